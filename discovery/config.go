@@ -218,7 +218,8 @@ func (c *Config) resolveEndpoints(ctx context.Context) (endpoints, error) {
 	}
 	advertise := netip.AddrPortFrom(bind.Addr(), 0)
 	if c.AdvertiseAddr != "" {
-		if advertise, err = resolveAddr(ctx, c.AdvertiseAddr); err != nil {
+		advertise, err = resolveAddr(ctx, c.AdvertiseAddr)
+		if err != nil {
 			return endpoints{}, fmt.Errorf("%w: advertise address %q: %w", ErrConfig, c.AdvertiseAddr, err)
 		}
 	}

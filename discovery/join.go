@@ -125,7 +125,7 @@ func (d *Discovery) joinSeeds(ctx context.Context) {
 // mustJoin reports whether the seeds should be tried: while this node is alone, while the others have an old address
 // for it, and while Config.Incomplete is true.
 func (d *Discovery) mustJoin() bool {
-	return !d.isStopping() && (d.gate.hasMoved() || d.isAlone() || d.incomplete != nil && d.incomplete())
+	return !d.isStopping() && (d.gate.hasMoved() || d.isAlone() || (d.incomplete != nil && d.incomplete()))
 }
 
 func (d *Discovery) isAlone() bool {

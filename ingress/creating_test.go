@@ -39,7 +39,8 @@ func TestRequestJustAfterACreateIsAnsweredByALaggingLeader(t *testing.T) {
 				n1.Reply(created)
 				for _, inbox := range inboxes {
 					got := n1.Hub.Leaf.To(inbox)
-					if len(got) != tc.replies || len(got) > 0 && strings.Contains(got[0].Body, `"error"`) {
+					failed := len(got) > 0 && strings.Contains(got[0].Body, `"error"`)
+					if len(got) != tc.replies || failed {
 						t.Errorf("replies %+v, want %d without an error", got, tc.replies)
 					}
 				}

@@ -63,7 +63,8 @@ func (s *Server) Load(group uint32) (load GroupLoad, ok bool) {
 			load.Units++
 		}
 		name := StreamName{Account: st.Account, Name: st.Name}
-		if st.Replicas > load.MaxReplicas || st.Replicas == load.MaxReplicas && name.Compare(load.MaxReplicasStream) < 0 {
+		winsTie := st.Replicas == load.MaxReplicas && name.Compare(load.MaxReplicasStream) < 0
+		if st.Replicas > load.MaxReplicas || winsTie {
 			load.MaxReplicas, load.MaxReplicasStream = st.Replicas, name
 		}
 	}

@@ -117,7 +117,8 @@ func (im *interestModel) prune() {
 	for seq, subject := range im.subjects {
 		needed := false
 		for _, c := range im.consumers {
-			needed = needed || seq >= c.floor && !c.acked[seq] && jsapi.SubjectMatches(c.filter, subject)
+			wants := seq >= c.floor && !c.acked[seq] && jsapi.SubjectMatches(c.filter, subject)
+			needed = needed || wants
 		}
 		if !needed {
 			delete(im.subjects, seq)

@@ -466,7 +466,7 @@ func (l *lifetimes) empty(stream, name string) {
 	seen := len(l.delivered())
 	for range 100 {
 		in := ask[jsapi.ConsumerResponse](l.n, "CONSUMER.INFO."+stream+"."+name, nil)
-		if in.Error != nil || in.NumPending == 0 && in.NumAckPending == 0 {
+		if in.Error != nil || (in.NumPending == 0 && in.NumAckPending == 0) {
 			return // it is empty, or was not used for too long
 		}
 		l.next(stream, name, `{"batch":100,"expires":900000000}`)

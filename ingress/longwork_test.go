@@ -321,7 +321,7 @@ func TestSweepGoesOnUnderTheNextLeader(t *testing.T) {
 				}
 				n.Term.Commit()
 				c, err := plan.ParseSweepCursor(n.Group.Sweeps(t)[plan.SweepDead])
-				if err != nil || !again && c.Seq == 0 {
+				if err != nil || (!again && c.Seq == 0) {
 					t.Fatalf("cursor %+v, %v", c, err)
 				}
 				n.EndTerm()

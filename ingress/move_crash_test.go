@@ -91,7 +91,8 @@ func (w *moveWorld) atPoint(want string, inject func(*moveWorld) error) <-chan s
 			point += " after the commit"
 		}
 		seen[point]++
-		hit := point == want && seen[point] == 1 || fmt.Sprint(point, "#", seen[point]) == want
+		isFirstHit := point == want && seen[point] == 1
+		hit := isFirstHit || fmt.Sprint(point, "#", seen[point]) == want
 		mu.Unlock()
 		if point == "before commit" {
 			w.wantSameRows()

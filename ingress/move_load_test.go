@@ -25,7 +25,7 @@ func (w *moveWorld) call(verb string, req, out any) {
 	}
 	reply, ok := w.request(jsapi.DefaultPrefix+"."+verb, "", string(body), 5*time.Second)
 	var r jsapi.Response
-	if !ok || json.Unmarshal(reply.Data, &r) != nil || r.Error != nil || out != nil && json.Unmarshal(reply.Data, out) != nil {
+	if !ok || json.Unmarshal(reply.Data, &r) != nil || r.Error != nil || (out != nil && json.Unmarshal(reply.Data, out) != nil) {
 		w.t.Fatalf("%s: %q", verb, reply.Data)
 	}
 }
@@ -249,7 +249,8 @@ func (l *moveLoad) publish(subject, hdr, body string) jsapi.PubAck {
 	began := time.Now()
 	ack := l.w.publish(subject, hdr, body)
 	l.locked(func() {
-		if l.longest = max(l.longest, time.Since(began)); ack.Seq == 0 {
+		l.longest = max(l.longest, time.Since(began))
+		if ack.Seq == 0 {
 			l.failures++
 		}
 	})
@@ -279,7 +280,8 @@ func (l *moveLoad) publishOnce(i int) {
 // updateKey counts in a key, so that its value equals its revision.
 func (l *moveLoad) updateKey(int) {
 	if ack := l.publish("kv.key", header(jsapi.HdrExpectedLastSubjectSeq, fmt.Sprint(l.revision)), fmt.Sprint(l.revision+1)); ack.Seq != 0 {
-		if l.revision++; ack.Seq != l.revision {
+		l.revision++
+		if ack.Seq != l.revision {
 			l.w.t.Errorf("revision %d follows %d", ack.Seq, l.revision-1)
 		}
 		return
@@ -302,7 +304,8 @@ func (l *moveLoad) work(consumer string) {
 	body := string(msg.Data[:min(len(msg.Data), 20)])
 	key, answer := consumer+" "+body, "+ACK"
 	l.locked(func() {
-		if l.runs[key]++; !l.confirmed[key].IsZero() && msg.at.After(l.confirmed[key]) {
+		l.runs[key]++
+		if !l.confirmed[key].IsZero() && msg.at.After(l.confirmed[key]) {
 			l.w.t.Errorf("%s was delivered after its ack was confirmed", key)
 		}
 	})

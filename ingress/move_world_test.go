@@ -241,7 +241,8 @@ func (w *moveWorld) start(old map[string]record.MetaRow) *moveNode {
 		w.change(&cfg)
 	}
 	var err error
-	if n.srv, err = ingress.New(cfg, n, n, func(group uint32) ingress.Store { return storeView{Store: w.groups[group].Store} }); err != nil {
+	n.srv, err = ingress.New(cfg, n, n, func(group uint32) ingress.Store { return storeView{Store: w.groups[group].Store} })
+	if err != nil {
 		w.t.Error(err)
 	}
 	return n

@@ -139,7 +139,9 @@ func TestOrderedConsumerRestartsWithASequenceThatNoClientExpects(t *testing.T) {
 			pass(200 * time.Millisecond)
 			n.Publish("s.a", "", "x")
 			next, _ := jsapi.ParseAckReply(n.Deliveries(pushTo)[before].Reply)
-			if next.StreamSeq != 1 || before == 0 && next.ConsumerSeq != 1 || before > 0 && next.ConsumerSeq < 1<<32 {
+			wrongFirst := before == 0 && next.ConsumerSeq != 1
+			notSkipped := before > 0 && next.ConsumerSeq < 1<<32
+			if next.StreamSeq != 1 || wrongFirst || notSkipped {
 				t.Errorf("after %d deliveries the new leader began with %+v", before, next)
 			}
 		})

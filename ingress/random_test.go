@@ -174,7 +174,8 @@ func (c *chaos) look() {
 func (c *chaos) judge(n *node, s sent) {
 	c.t.Helper()
 	if p := c.publishes[s.To]; p != nil {
-		if p.replies = append(p.replies, s); len(p.replies) > 1 {
+		p.replies = append(p.replies, s)
+		if len(p.replies) > 1 {
 			c.t.Fatalf("%s (%s) is answered twice: %+v", p.id, p.level, p.replies)
 		}
 		return

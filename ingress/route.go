@@ -15,7 +15,8 @@ import (
 // onAPI receives every API request of an account, on every node.
 func (s *Server) onAPI(a *accounts.Account, prefix string, m *Msg, at time.Time) {
 	req, ok := jsapi.ParseRequest(prefix, m.Subject)
-	if m.Reply == "" && (!ok || req.Verb == jsapi.VerbDirectGet) || a.Imports(m.Subject) {
+	lacksReplySubject := m.Reply == "" && (!ok || req.Verb == jsapi.VerbDirectGet)
+	if lacksReplySubject || a.Imports(m.Subject) {
 		return
 	}
 	if !ok {

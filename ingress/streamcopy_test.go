@@ -292,7 +292,8 @@ func (n *node) receiveBackup(inbox string) (data []byte, status string) {
 		if chunk.Body == "" {
 			return data, chunk.Header
 		}
-		if data = append(data, chunk.Body...); chunk.Reply != "" {
+		data = append(data, chunk.Body...)
+		if chunk.Reply != "" {
 			n.Ack(chunk.Reply, "")
 		}
 	}

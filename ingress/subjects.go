@@ -70,8 +70,9 @@ func (s *Server) onUnsupported(a *accounts.Account, prefix string, m *Msg) {
 	if strings.HasPrefix(verb, "$") {
 		return // PREFIX.$KV.> matches an import of the whole API as well as its own, and the stream replies
 	}
-	if slices.ContainsFunc(controlSubjects(), func(filter string) bool { return jsapi.SubjectMatches(filter, verb) }) ||
-		a.JetStream && s.cfg.CollectWorkers != nil && strings.HasPrefix(m.Subject, prefix+pullwatch.NextPrefix) {
+	isWatchedPull := a.JetStream && s.cfg.CollectWorkers != nil && strings.HasPrefix(m.Subject, prefix+pullwatch.NextPrefix)
+	matches := func(filter string) bool { return jsapi.SubjectMatches(filter, verb) }
+	if slices.ContainsFunc(controlSubjects(), matches) || isWatchedPull {
 		return
 	}
 	s.onAPI(a, prefix, m, time.Now())

@@ -39,7 +39,7 @@ func TestAckFloorPassesExhaustedMessagesThatAreRemoved(t *testing.T) {
 				}
 				tc.remove(n)
 				for range 2 {
-					if got := n.ConsumerInfo("C").AckFloor; got.Stream != tc.floor || tc.floor == 5 && got.Consumer != 5 {
+					if got := n.ConsumerInfo("C").AckFloor; got.Stream != tc.floor || (tc.floor == 5 && got.Consumer != 5) {
 						t.Errorf("floor %+v, want %d", got, tc.floor)
 					}
 					n.EndTerm()

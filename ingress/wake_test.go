@@ -131,7 +131,8 @@ func TestCutOffNodeRejectsPullsAndWakesItsWorkersAfterwards(t *testing.T) {
 		var cutOff atomic.Bool
 		cfg := watching(nil)
 		cfg.Subscribed = func(_, subject string) bool {
-			return strings.HasPrefix(subject, "_INBOX.") || !cutOff.Load() && jsapi.SubjectMatches("$JS.ACK.S.>", subject)
+			isReachableAck := !cutOff.Load() && jsapi.SubjectMatches("$JS.ACK.S.>", subject)
+			return strings.HasPrefix(subject, "_INBOX.") || isReachableAck
 		}
 		n2 := n1.addNode("n2", cfg)
 		const noResponders = "503 Nats-Subject: $JS.API.CONSUMER.MSG.NEXT."

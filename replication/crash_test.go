@@ -83,14 +83,16 @@ func newCrashBench(t *testing.T, disk *vfs.MemFS) *crashBench {
 		return nil
 	}))
 	var err error
-	if b.log, err = seglog.Open(
+	b.log, err = seglog.Open(
 		seglog.Config{FS: b.fs, Dir: "log", SegmentSize: 16 << 10, SyncPrepare: true},
-	); err != nil {
+	)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if b.store, err = storage.Open(
+	b.store, err = storage.Open(
 		storage.Config{FS: b.fs, Dir: "state", MemTableSize: 16 << 10},
-	); err != nil {
+	)
+	if err != nil {
 		t.Fatal(err)
 	}
 	b.snaps = b.newSnapshots(testRetention().InstallLogBytes)
@@ -331,7 +333,8 @@ func (b *crashBench) install(meta *raft.SnapshotMeta, r io.ReadCloser) {
 		b.t.Fatal(err)
 	}
 	n, err := io.CopyBuffer(struct{ io.Writer }{k}, struct{ io.Reader }{r}, make([]byte, 8<<10))
-	if err = errors.Join(err, r.Close(), k.Close()); err != nil {
+	err = errors.Join(err, r.Close(), k.Close())
+	if err != nil {
 		b.t.Fatal(err)
 	}
 	if n != meta.Size {

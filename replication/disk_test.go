@@ -376,7 +376,8 @@ func (d *fullDisk) fills(ballast int64) (stopped bool) {
 	}
 	if ballast > 0 {
 		d.rescued(failed, acked)
-	} else if stopped = len(d.n.fatal) > 0; stopped {
+	} else if len(d.n.fatal) > 0 {
+		stopped = true
 		err := <-d.n.fatal
 		d.t.Logf("full at %s: stopped: %v", *d.what.Load(), err)
 		if !strings.Contains(err.Error(), syscall.ENOSPC.Error()) {
@@ -410,7 +411,8 @@ func (d *fullDisk) rescued(failed int, acked map[uint64]string) {
 	}
 	deletes := 0
 	for seq := range acked { // as many as the ballast is good for
-		if deletes++; deletes > 20 {
+		deletes++
+		if deletes > 20 {
 			return
 		}
 		if _, ok := d.ask(request{delete: seq}); !ok {

@@ -51,7 +51,8 @@ func replaceFile(fsys storage.FS, path string, data []byte) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return fmt.Errorf("write %s: %w", tmp, err)
 	}
 	if err := fsys.Rename(tmp, path); err != nil {

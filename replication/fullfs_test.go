@@ -64,11 +64,13 @@ func (f *fullFS) need(op, name string, data []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	inPlace := op == "overwrite" || op == "sync" || op == "rename"
-	if !d.of[f] || inPlace && !d.overwrites {
+	needsNoSpace := inPlace && !d.overwrites
+	if !d.of[f] || needsNoSpace {
 		return nil
 	}
 	s := step{kindOf(name, data), op}
-	if d.count[s]++; s == d.at && d.count[s] == d.n {
+	d.count[s]++
+	if s == d.at && d.count[s] == d.n {
 		d.full, d.what = true, name
 	}
 	if !d.full {

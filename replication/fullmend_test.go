@@ -54,7 +54,8 @@ func damageOnAFullDisk(w *world, left int64) {
 	}
 	w.eventually("it waits for room", func() bool {
 		d := victim.group().Damage()
-		return len(victim.fatal) > 0 || d != nil && d.Waits == diskTooFullToRepair
+		waitsForSpace := d != nil && d.Waits == diskTooFullToRepair
+		return len(victim.fatal) > 0 || waitsForSpace
 	})
 	for i := range 50 {
 		w.put(value(50 + i))

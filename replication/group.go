@@ -93,7 +93,8 @@ func (g *Group) open(ctx context.Context) error {
 		return err
 	}
 	if d == nil {
-		if d, err = g.openUnmarked(ctx); err != nil || d == nil {
+		d, err = g.openUnmarked(ctx)
+		if err != nil || d == nil {
 			return err
 		}
 		if err := d.writeMarker(g.cfg.FS, g.cfg.Dir); err != nil {
@@ -114,12 +115,14 @@ func (g *Group) openUnmarked(ctx context.Context) (*Damage, error) {
 	server := ""
 	if err == nil {
 		var r *replica
-		if r, err = g.openReplica(g.cfg.Incarnation); r != nil {
+		r, err = g.openReplica(g.cfg.Incarnation)
+		if r != nil {
 			server = string(r.server)
 		}
 		if err == nil {
 			g.replica.Store(r)
-			if err = g.startInstance(ctx); err != nil {
+			err = g.startInstance(ctx)
+			if err != nil {
 				err = errors.Join(err, r.close())
 			}
 		}
@@ -200,7 +203,8 @@ func (g *Group) supervise(ctx context.Context) {
 			err = g.advanceRepair(ctx)
 		case reason := <-g.restartRequests:
 			g.logRestart(reason)
-			if err = g.restartInstance(ctx); err != nil {
+			err = g.restartInstance(ctx)
+			if err != nil {
 				err = fmt.Errorf("group %d: restart the Raft instance: %w", g.id, err)
 			}
 		case <-tick.C:

@@ -194,7 +194,8 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 
 func (h *Host) start(ctx context.Context) error {
 	var err error
-	if h.identity, err = openIdentity(&h.cfg); err != nil {
+	h.identity, err = openIdentity(&h.cfg)
+	if err != nil {
 		return err
 	}
 	h.lost.Store(h.identity.Lost)
@@ -258,7 +259,8 @@ func (h *Host) startTransport(ctx context.Context) error {
 	tc.Logger = h.log
 	tc.Resolve = h.resolveNode
 	var err error
-	if h.transport, err = transport.New(tc); err != nil {
+	h.transport, err = transport.New(tc)
+	if err != nil {
 		return err
 	}
 	ctx, h.stopTransport = context.WithCancel(context.WithoutCancel(ctx))

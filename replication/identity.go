@@ -153,7 +153,8 @@ func wrongOwnerError(dir, owner, node string) error {
 // neverHad reports whether a group has never had a replica in the directory. That happens in a new directory, and if
 // the node first ran with fewer groups than its cluster has.
 func (id *identity) neverHad(group uint32) bool {
-	return id.New || !id.Lost && id.Groups != 0 && int(group) > id.Groups
+	addedLater := !id.Lost && id.Groups != 0 && int(group) > id.Groups
+	return id.New || addedLater
 }
 
 // newReplicaIncarnation returns the incarnation for a replica that is created now. A group's first replica gets that of
@@ -167,7 +168,8 @@ func (id *identity) newReplicaIncarnation(group uint32) string {
 
 // recordGroupsCreated durably records that every group has its first replica.
 func (id *identity) recordGroupsCreated(groups int) error {
-	if id.sparse() || !id.New && id.Groups >= groups {
+	alreadyRecorded := !id.New && id.Groups >= groups
+	if id.sparse() || alreadyRecorded {
 		return nil
 	}
 	settled := *id

@@ -41,7 +41,8 @@ func TestEveryBitOfAnIdentity(t *testing.T) {
 		{"data/groups/0/INCARNATION", func() error { _, _, err := readIncarnation(fs, "data/groups/0"); return err }},
 	} {
 		good, ok, err := readFile(fs, tt.path)
-		if err = errors.Join(err, tt.read()); err != nil || !ok {
+		err = errors.Join(err, tt.read())
+		if err != nil || !ok {
 			t.Fatal(err)
 		}
 		try := func(what string, b []byte) {
@@ -95,7 +96,9 @@ func TestIdentitiesWithoutChecksums(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, ok, err := readIncarnation(fs, "g")
-		if whole && (err != nil || got != testIncarnation) || !whole && (ok || !errors.Is(err, record.ErrDamaged)) {
+		wronglyRejected := whole && (err != nil || got != testIncarnation)
+		wronglyAccepted := !whole && (ok || !errors.Is(err, record.ErrDamaged))
+		if wronglyRejected || wronglyAccepted {
 			t.Errorf("%q: %q, %t, %v", text, got, ok, err)
 		}
 	}
@@ -370,7 +373,8 @@ func TestLossOverPowerCuts(t *testing.T) {
 			if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
 				return nil
 			}
-			if left--; left < 0 {
+			left--
+			if left < 0 {
 				return cut
 			}
 			return nil

@@ -184,7 +184,8 @@ func (k *keeper) readSituation() (*situation, error) {
 	s.registered = node.Servers
 	s.held = h.Groups()
 	s.listed = h.listedGroups()
-	if s.onDisk, err = groupsOnDisk(h.cfg.FS, h.cfg.Dir, ""); err != nil {
+	s.onDisk, err = groupsOnDisk(h.cfg.FS, h.cfg.Dir, "")
+	if err != nil {
 		return nil, err
 	}
 	s.discarded, err = groupsOnDisk(h.cfg.FS, h.cfg.Dir, deletedSuffix)

@@ -44,11 +44,13 @@ func (tw *tripwire) before(n *node, op errorfs.Op) {
 	}
 	tw.mu.Lock()
 	defer tw.mu.Unlock()
-	if n != tw.victim || !strings.HasPrefix(op.Path, tw.dir) && !strings.HasPrefix(op.Path, "data/NODE") &&
-		op.Path != "data" && op.Path != "data/groups" {
+	isElsewhere := !strings.HasPrefix(op.Path, tw.dir) && !strings.HasPrefix(op.Path, "data/NODE") &&
+		op.Path != "data" && op.Path != "data/groups"
+	if n != tw.victim || isElsewhere {
 		return
 	}
-	if tw.left--; tw.left >= 0 {
+	tw.left--
+	if tw.left >= 0 {
 		return
 	}
 	n.w.fabric.Isolate(n.name, n.w.others(n)...)

@@ -44,7 +44,7 @@ func (in *instance) watchLeadership(ctx context.Context) {
 		case <-over:
 			current, over = nil, nil
 		case <-retry.C:
-			wanted = wanted || current == nil && in.isLeader()
+			wanted = wanted || (current == nil && in.isLeader())
 		case <-ctx.Done():
 			if current != nil {
 				current.end()

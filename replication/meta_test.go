@@ -299,7 +299,9 @@ func TestTopology(t *testing.T) {
 		at.cfg.Transport.Resolve = func(node string) (string, bool) { return "gossip:1", node == "b" }
 		at.cfg.LastAddress = func(node string) (string, bool) { return node + ":0", node != "y" }
 		for node, want := range map[string]string{"b": "gossip:1", "c": "c:1", "x": "x:0", "y": ""} {
-			if addr, ok := at.resolveNode(node); ok != (want != "") || ok && addr != want {
+			addr, ok := at.resolveNode(node)
+			wrongAddress := ok && addr != want
+			if ok != (want != "") || wrongAddress {
 				t.Errorf("address of %s: %q, %v, want %q", node, addr, ok, want)
 			}
 		}

@@ -144,8 +144,10 @@ func TestPointerIsGone(t *testing.T) {
 				}
 				w.powerCut(nil, 0, leader)
 				leader.up()
-				if d := leader.group().Damage(); snapshots != (d == nil) || d != nil && !strings.HasSuffix(d.File, "/POINTER") {
-					t.Errorf("after a power cut: %+v", d)
+				damage := leader.group().Damage()
+				wrongFile := damage != nil && !strings.HasSuffix(damage.File, "/POINTER")
+				if snapshots != (damage == nil) || wrongFile {
+					t.Errorf("after a power cut: %+v", damage)
 				}
 				w.publish("after", acked)
 				w.eventually("all to be sound", w.sound)

@@ -134,7 +134,8 @@ func (p *placedWorld) encode(v any) []byte {
 
 func (p *placedWorld) place(row PlacementRow) {
 	p.t.Helper()
-	if row.State = GroupOpen; row.Founder != "" {
+	row.State = GroupOpen
+	if row.Founder != "" {
 		row.State = GroupNew
 	}
 	p.write(func(h *Host) []record.MetaWrite {

@@ -235,7 +235,8 @@ func (h *Host) openRecovery(id uint32) (*recovery, error) {
 		return nil, err
 	}
 	r := &recovery{replica: rep, marked: d != nil, Recovered: Recovered{Group: id, Server: string(rep.server)}}
-	if err = g.verifyReplica(rep); err == nil {
+	err = g.verifyReplica(rep)
+	if err == nil {
 		err = r.readConfiguration()
 	}
 	if err != nil {

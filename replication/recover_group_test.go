@@ -17,7 +17,8 @@ func (p *placedWorld) wantNoService(nodes ...*node) {
 	for range 100 {
 		p.pause(100 * time.Millisecond)
 		for _, n := range nodes {
-			if elected = elected || n.group().Status().Role == RoleLeader; n.group().Term() != nil {
+			elected = elected || n.group().Status().Role == RoleLeader
+			if n.group().Term() != nil {
 				p.t.Fatalf("%s serves", n.name)
 			}
 		}

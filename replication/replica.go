@@ -76,10 +76,12 @@ func (g *Group) openFiles(r *replica) error {
 	lc.AwaitConfirm = true
 	sc.Fatal, sc.Damaged = g.fatal, g.takeOutOfService
 	var err error
-	if r.log, err = seglog.Open(lc); err != nil {
+	r.log, err = seglog.Open(lc)
+	if err != nil {
 		return err
 	}
-	if r.store, err = storage.Open(sc); err != nil {
+	r.store, err = storage.Open(sc)
+	if err != nil {
 		return err
 	}
 	keep := g.cfg.Retention
@@ -96,10 +98,12 @@ func (g *Group) openFiles(r *replica) error {
 	if err != nil {
 		return record.Damaged(lc.Dir, "cannot decode the log's seal: %w", err)
 	}
-	if r.clock, err = newGroupClock(g.host.cfg.Clock, payload, r.store.Applied().Time); err != nil {
+	r.clock, err = newGroupClock(g.host.cfg.Clock, payload, r.store.Applied().Time)
+	if err != nil {
 		return err
 	}
-	if r.marks, err = logstore.LoadMarks(string(r.server), payload); err != nil {
+	r.marks, err = logstore.LoadMarks(string(r.server), payload)
+	if err != nil {
 		return record.Damaged(lc.Dir, "cannot decode the log's seal: %w", err)
 	}
 	g.recordSnapshotTime()
@@ -194,7 +198,8 @@ func (g *Group) verifyReplica(r *replica) error {
 // acknowledged.
 func (r *replica) checkOwnMark() error {
 	m, at := r.marks.Of(string(r.server)), r.log.Position()
-	if planted.BelowMark || at.Term >= m.Term && at.Last >= m.Index {
+	reachesMark := at.Term >= m.Term && at.Last >= m.Index
+	if planted.BelowMark || reachesMark {
 		return nil
 	}
 	p := r.position()
@@ -277,7 +282,8 @@ func reconcileLog(log *seglog.Log, store *storage.Store, logger *zap.Logger) err
 	if first > snap.Index+1 {
 		return damagef("the log starts at %d, but the snapshot before it is at entry %d", first, snap.Index)
 	}
-	if differs, err = hasOtherTerm(log, a.Index, a.Term); err != nil {
+	differs, err = hasOtherTerm(log, a.Index, a.Term)
+	if err != nil {
 		return err
 	}
 	if differs {

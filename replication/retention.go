@@ -249,7 +249,7 @@ func (g *Group) keepStateSmall(ctx context.Context) {
 		quiet := q.update(in.replica.log.Stats().BatchBytes, interval)
 		_, short := g.currentRetention()
 		quietReclaimDue := quiet && q.checks%quietChecks == 0
-		if short || quietReclaimDue && in.replica.applied().Index != q.reclaimed {
+		if short || (quietReclaimDue && in.replica.applied().Index != q.reclaimed) {
 			q.reclaimed = in.reclaimSpace(ctx)
 		}
 		if quiet && g.id != Metadata {

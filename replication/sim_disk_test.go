@@ -77,7 +77,9 @@ func (f *faulty) fails(op errorfs.Op) error {
 	if e == nil || op.Kind != e.op || !strings.Contains(op.Path, e.file) || !strings.Contains(op.Path, e.group) {
 		return nil
 	}
-	if f.passed++; f.passed <= e.skip || e.once && f.passed > e.skip+1 {
+	f.passed++
+	alreadyFailed := e.once && f.passed > e.skip+1
+	if f.passed <= e.skip || alreadyFailed {
 		return nil
 	}
 	f.hits++

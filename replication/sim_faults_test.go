@@ -104,7 +104,8 @@ func (s *sim) draw(at time.Duration, add func(time.Duration, string, func())) {
 	case 16, 17:
 		var from *node
 		add(at, "unheard transfer to "+a.name, func() {
-			if from = s.leads(); from != nil {
+			from = s.leads()
+			if from != nil {
 				s.unheard(from)
 				s.transfer(a)
 			}

@@ -64,7 +64,8 @@ func (w *world) termOf(group uint32) (term *Term) {
 	w.eventually("a leader", func() bool {
 		for _, n := range w.nodes {
 			if h := n.host(); h != nil {
-				if term = h.servedTerm(group); term != nil && term.Check() == nil {
+				term = h.servedTerm(group)
+				if term != nil && term.Check() == nil {
 					return true
 				}
 			}

@@ -140,11 +140,12 @@ func (h *Host) serverToRegister(g *Group, registered string) (string, []record.M
 	// A group is placed if the placement rows decide which nodes hold it, which is true of every stream group once the host
 	// is sparse. A placed replica is registered so that it can be added. Any other replica must already be a member.
 	in, placed := g.instance.Load(), g.id != Metadata && h.sparse.Load()
-	if in == nil || !placed && !in.isMember() {
+	if in == nil || (!placed && !in.isMember()) {
 		return "", nil, fmt.Errorf("%w: this node's replica of group %d", record.ErrNotFound, g.id)
 	}
 	mine := string(in.replica.server)
-	if registered == mine || registered == "" && !placed {
+	needsNoRegistration := registered == "" && !placed
+	if registered == mine || needsNoRegistration {
 		return mine, nil, nil
 	}
 	group, at, err := Row[GroupRow](h.meta, GroupKey(g.id))

@@ -70,5 +70,6 @@ func (s *Store) isBacklogged(h *handle) bool {
 	level0 := &m.Levels[0]
 	memTablesFull := m.MemTable.Size > uint64(s.cfg.MemTables)*uint64(s.cfg.MemTableSize)
 	compacting := level0.FillFactor >= 1 || m.Compact.NumInProgress > 0
-	return memTablesFull || level0.Sublevels >= l0StopWrites && compacting
+	level0Full := level0.Sublevels >= l0StopWrites && compacting
+	return memTablesFull || level0Full
 }

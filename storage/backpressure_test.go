@@ -135,7 +135,8 @@ func TestOpenAgainOnAFullDisk(t *testing.T) {
 			if d := time.Since(begin); d > stopBound {
 				t.Errorf("%d bytes free: %v after %v", free, err, d)
 			}
-			if opened = err == nil; opened {
+			opened = err == nil
+			if opened {
 				must(t, s.Close())
 			} else if !errors.Is(err, syscall.ENOSPC) {
 				t.Errorf("%d bytes free: %v", free, err)
@@ -167,7 +168,8 @@ func TestOpenOnAFullDisk(t *testing.T) {
 			if d := time.Since(begin); d > stopBound {
 				t.Errorf("%d bytes: %v after %v", size, err, d)
 			}
-			if opened = err == nil; !opened {
+			opened = err == nil
+			if !opened {
 				if !errors.Is(err, syscall.ENOSPC) {
 					t.Errorf("%d bytes: %v", size, err)
 				}

@@ -125,7 +125,8 @@ func newExplorer(tb testing.TB, sc *script, seed uint64) *explorer {
 		base := path.Base(op.Path)
 		own := strings.HasPrefix(base, dbPrefix) || strings.HasPrefix(base, outPrefix)
 		manifest := strings.HasPrefix(base, "MANIFEST-") || isMarker(base)
-		if x.fail != 0 && (manifest || own && op.Kind == errorfs.OpFileSync) {
+		syncsOwnFile := own && op.Kind == errorfs.OpFileSync
+		if x.fail != 0 && (manifest || syncsOwnFile) {
 			return nil
 		}
 		if n := x.steps.Add(1); n == x.fail {
@@ -222,7 +223,8 @@ func (x *explorer) check(fs *vfs.MemFS, durable, published uint64) (err error) {
 	if err := s.PublishLocal(SnapshotMeta{Index: max(upTo, a.Reach()), Term: 1}); err != nil {
 		return err
 	}
-	if h, err = s.StateHash(x.tb.Context()); err == nil && h != x.sc.history[upTo] {
+	h, err = s.StateHash(x.tb.Context())
+	if err == nil && h != x.sc.history[upTo] {
 		err = fmt.Errorf("after going on: state %v, want %v", h, x.sc.history[upTo])
 	}
 	return err
@@ -254,7 +256,8 @@ func (x *explorer) life(seed uint64) (err error) {
 			err = s.Flush()
 		case 1, 2, 3:
 			meta := SnapshotMeta{Index: s.Applied().Index + r.Uint64N(2), Term: 1, Conf: []byte("c")}
-			if err = s.PublishLocal(meta); err == nil {
+			err = s.PublishLocal(meta)
+			if err == nil {
 				x.published.Store(meta.Index)
 			} else if errors.Is(err, ErrOvertaken) {
 				err = nil
@@ -264,7 +267,8 @@ func (x *explorer) life(seed uint64) (err error) {
 		case 5, 6:
 			err = x.install(s, source, min(s.Applied().Index+1+r.Uint64N(9), last), r.IntN(4) == 0)
 		case 7:
-			if err = s.Close(); err == nil {
+			err = s.Close()
+			if err == nil {
 				s, err = Open(x.config())
 			}
 		}
@@ -299,7 +303,8 @@ func (x *explorer) install(s, source *Store, upTo uint64, abort bool) error {
 		_, err = in.Write(make([]byte, 3))
 		return errors.Join(err, in.Abort(), c.Close())
 	}
-	if _, err = c.WriteTo(in); err == nil {
+	_, err = c.WriteTo(in)
+	if err == nil {
 		x.installed.Store(c.Meta().Index)
 		err = in.Commit()
 	}

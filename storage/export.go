@@ -56,7 +56,8 @@ func (s *Store) ExportStreams(omit []record.StreamID, f func(key, value []byte) 
 	omit = slices.Sorted(slices.Values(omit))
 	return s.ExportRows(func(key, value []byte) error {
 		stream := rowStream(key)
-		if _, omitted := slices.BinarySearch(omit, stream); omitted || stream == 0 && key[0] == prefixSweep {
+		isSweepRow := stream == 0 && key[0] == prefixSweep
+		if _, omitted := slices.BinarySearch(omit, stream); omitted || isSweepRow {
 			return nil
 		}
 		return f(key, value)

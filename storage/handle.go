@@ -95,7 +95,8 @@ func (s *Store) openDB(name string, mode openMode) (*handle, error) {
 	}
 	var err error
 	// Take the lock here instead of in pebble.Open, so that openError never mistakes "in use" for corruption.
-	if h.lock, err = pebble.LockDirectory(h.path, s.fs); err != nil {
+	h.lock, err = pebble.LockDirectory(h.path, s.fs)
+	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", h.path, err)
 	}
 	if mode == modeOpen {
@@ -152,7 +153,8 @@ func fileNamedIn(fsys FS, dir, text string) string {
 	}
 	for _, name := range names {
 		number, isTable := strings.CutSuffix(name, ".sst")
-		if strings.Contains(text, name) || isTable && strings.Contains(text, number) {
+		namesTable := isTable && strings.Contains(text, number)
+		if strings.Contains(text, name) || namesTable {
 			return fsys.PathJoin(dir, name)
 		}
 	}
@@ -410,7 +412,8 @@ func (h *handle) durableReach() (uint64, error) {
 			err = a.parseCovered(it.Value())
 		}
 	}
-	if err = errors.Join(err, it.Close()); err != nil {
+	err = errors.Join(err, it.Close())
+	if err != nil {
 		return 0, h.wrapCorruption(err)
 	}
 	h.durable = durableCache{known: true, flushCount: flushCount, reach: a.Reach()}

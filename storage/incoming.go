@@ -69,7 +69,7 @@ func (s *Store) hasInstallFiles(r *installRecord) bool {
 	for i := range r.received {
 		f := &r.received[i]
 		st, err := s.fs.Stat(s.fs.PathJoin(s.cfg.Dir, r.dbName, f.name))
-		if err != nil || f.done && st.Size() != int64(f.size) || st.Size() < int64(f.size-r.missingBytes(i)) {
+		if err != nil || (f.done && st.Size() != int64(f.size)) || st.Size() < int64(f.size-r.missingBytes(i)) {
 			return false
 		}
 	}

@@ -188,10 +188,11 @@ func (r *installRecord) checkFiles() (uint64, error) {
 		}
 		names[f.name] = true
 		at += fileHeadSize + uint64(len(f.name)) + f.size
+		sumBeforeEnd := r.step == stepFileSum && r.fileBytesLeft != 0
 		switch {
 		case f.done:
 			at += sha256.Size
-		case r.fileBytesLeft > f.size || r.step == stepFileSum && r.fileBytesLeft != 0:
+		case r.fileBytesLeft > f.size || sumBeforeEnd:
 			return 0, badIncoming("%d bytes of %d missing of file %q", r.fileBytesLeft, f.size, f.name)
 		default:
 			at -= r.fileBytesLeft

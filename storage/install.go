@@ -224,7 +224,7 @@ func (i *Install) createFile(name string) error {
 // isSafeFileName reports whether a received file name stays within its directory on every system, and is not the lock file.
 func isSafeFileName(name string) bool {
 	for _, c := range []byte(name) {
-		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+		letter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
 		if !letter && (c < '0' || c > '9') && c != '.' && c != '-' && c != '_' {
 			return false
 		}

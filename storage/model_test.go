@@ -283,7 +283,7 @@ type subjectRow struct {
 func rowsBelow(rows []subjectRow, from subjectRow, below uint64) (out []subjectRow) {
 	behind := map[string]bool{}
 	for _, r := range rows {
-		if r.Subject < from.Subject || r.Subject == from.Subject && r.Seq < from.Seq || behind[r.Subject] {
+		if r.Subject < from.Subject || (r.Subject == from.Subject && r.Seq < from.Seq) || behind[r.Subject] {
 			continue
 		}
 		out = append(out, r)

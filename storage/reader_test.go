@@ -238,7 +238,8 @@ func TestScanIsConsistent(t *testing.T) {
 	})
 	n := 0
 	must(t, s.ScanKeys(1, 0, func(seq uint64) bool {
-		if n++; seq == 0 {
+		n++
+		if seq == 0 {
 			commit(t, s, func(b *Batch) { b.DeleteMessages(1, 0, 100) })
 			must(t, s.Flush())
 		}

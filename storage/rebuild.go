@@ -133,7 +133,8 @@ func (t *salvagedTable) open(ctx context.Context) error {
 	}
 	var o pebble.Options
 	o.EnsureDefaults()
-	if t.reader, err = sstable.NewReader(ctx, readable, o.MakeReaderOptions()); err != nil {
+	t.reader, err = sstable.NewReader(ctx, readable, o.MakeReaderOptions())
+	if err != nil {
 		return errors.Join(err, readable.Close())
 	}
 	if err := t.loadRangeDeletes(ctx); err != nil {

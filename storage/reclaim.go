@@ -130,7 +130,8 @@ func (r reclaimer) compactBetween(ctx context.Context, boundaries []boundary) er
 // lie between live ones, as they do after a delayed job.
 func (r reclaimer) compactInParts(ctx context.Context, from, to boundary) error {
 	used, err := r.db.EstimateDiskUsage(from.key(), to.key())
-	if err = errors.Join(err, ctx.Err()); err != nil || used == 0 {
+	err = errors.Join(err, ctx.Err())
+	if err != nil || used == 0 {
 		return err
 	}
 	if used <= r.maxLive || to.seq-from.seq < 2 {

@@ -386,7 +386,8 @@ func flipBit(fs *vfs.MemFS, path string, at int64) error {
 		return err
 	}
 	b := make([]byte, 1)
-	if _, err = f.ReadAt(b, at); err == nil || errors.Is(err, io.EOF) {
+	_, err = f.ReadAt(b, at)
+	if err == nil || errors.Is(err, io.EOF) {
 		b[0] ^= 4
 		_, err = f.WriteAt(b, at)
 	}
@@ -406,7 +407,8 @@ func TestReadersDuringSwap(t *testing.T) {
 	must(t, dst.Flush())
 	n := 0
 	must(t, dst.ScanKeys(1, 0, func(uint64) bool {
-		if n++; n == 1 {
+		n++
+		if n == 1 {
 			install(t, dst, data, meta)
 			fill(t, dst, 1)
 			if !exists(fs, testDir+"/db-1") {

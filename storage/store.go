@@ -180,7 +180,8 @@ func (s *Store) removeLeftovers(ptr *Pointer, names []string) error {
 		_, isDB := parseDirNumber(name, dbPrefix)
 		_, isOut := parseDirNumber(name, outPrefix)
 		temp := name == pointerFile+tmpSuffix || name == incomingFile+tmpSuffix
-		kept := name == ptr.DB || s.install.saved != nil && name == s.install.saved.dbName
+		isSavedInstall := s.install.saved != nil && name == s.install.saved.dbName
+		kept := name == ptr.DB || isSavedInstall
 		if kept || (!isDB && !isOut && !temp) {
 			continue
 		}
@@ -205,7 +206,8 @@ func (s *Store) createFirstDB(ptr Pointer) (Pointer, error) {
 	if err == nil {
 		err = s.flush(h)
 	}
-	if err = errors.Join(err, s.closeHandle(h)); err != nil {
+	err = errors.Join(err, s.closeHandle(h))
+	if err != nil {
 		return Pointer{}, fmt.Errorf("make %s: %w", h.path, err)
 	}
 	ptr.creating = false

@@ -50,7 +50,8 @@ func TestLimitedViewStopsAmongTombstones(t *testing.T) {
 			v, err := s.ReadLimited(limit)
 			must(t, err)
 			err = scan(v, at, func() bool { rows++; return true })
-			if more = errors.As(err, &at); !more {
+			more = errors.As(err, &at)
+			if !more {
 				must(t, err)
 			}
 			if v.Used() > limit {

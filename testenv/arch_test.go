@@ -650,7 +650,8 @@ func checkBans(g importGraph, rows []banRow) (problems []string) {
 	for _, p := range g.ours() {
 		name := display(p.ImportPath)
 		for _, r := range rows {
-			if r.in != nil && !matchesAny(r.in, name) || matchesAny(r.except, name) {
+			outOfScope := r.in != nil && !matchesAny(r.in, name)
+			if outOfScope || matchesAny(r.except, name) {
 				continue
 			}
 			for _, path := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {

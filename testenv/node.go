@@ -63,7 +63,8 @@ func NewNode(cfg node.Config, ports *Ports) (*Node, error) {
 		cfg.Logger = zap.NewNop()
 	}
 	for _, p := range []*string{&cfg.Listen, &cfg.RaftListen} {
-		if *p != "" || p == &cfg.Listen && cfg.NATSConfig != "" {
+		listensByFile := p == &cfg.Listen && cfg.NATSConfig != ""
+		if *p != "" || listensByFile {
 			continue
 		}
 		addr, err := ports.Address()

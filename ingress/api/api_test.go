@@ -122,7 +122,9 @@ func TestPrecheck(t *testing.T) {
 		a := ask(tc.verb, tc.body)
 		a.Header = []byte(tc.header)
 		bad := Precheck(&a.Call)
-		if tc.want == 0 && bad != nil || tc.want != 0 && (bad == nil || bad.ErrCode != tc.want) {
+		unexpectedError := tc.want == 0 && bad != nil
+		wrongError := tc.want != 0 && (bad == nil || bad.ErrCode != tc.want)
+		if unexpectedError || wrongError {
 			t.Errorf("%v with %q %q: %v, want %d", tc.verb, tc.header, tc.body, bad, tc.want)
 		}
 		if len(a.replies) != 0 {

@@ -65,7 +65,7 @@ func (o *MsgDelete) Plan(p *plan.Planner) uint64 {
 		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "message delete not permitted"))
 	}
 	if s.Remove(o.req.Seq) {
-		return p.Tick()
+		return p.OpenEnvelope()
 	}
 	state := s.State()
 	inRange := state.Messages > 0 && o.req.Seq >= state.FirstSeq && o.req.Seq <= state.LastSeq

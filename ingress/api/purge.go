@@ -79,7 +79,8 @@ func NewPurge(c *Call, env PurgeEnv) *Purge {
 		c.Error(e)
 		return nil
 	}
-	if req.Sequence > 0 && req.Keep > 0 || len(req.Subject) > maxPurgeFilter {
+	conflicting := req.Sequence > 0 && req.Keep > 0
+	if conflicting || len(req.Subject) > maxPurgeFilter {
 		c.Error(jsapi.NewError(jsapi.CodeBadRequest))
 		return nil
 	}
@@ -124,7 +125,7 @@ func (o *Purge) Plan(p *plan.Planner) uint64 {
 		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamPurgeFailed, "stream purge not permitted"))
 	case o.subject == "" && o.beforeSeq == 0 && o.keep == 0:
 		o.stepPurged = s.PurgeAll()
-		return p.Tick()
+		return p.OpenEnvelope()
 	}
 	if o.slot == 0 {
 		o.slot = o.env.Slots.reserveAny()
@@ -209,7 +210,7 @@ func (o *Purge) planSweepRow(p *plan.Planner, s *plan.Stream) uint64 {
 	case o.stepPurged == 0:
 		return s.Rests()
 	}
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 // nextMatch advances nextSeq, and returns the sequence of the matching message that it has passed, or 0. ok is false if the
@@ -225,7 +226,7 @@ func (o *Purge) nextMatch(s *plan.Stream) (seq uint64, ok bool) {
 	}
 	m = s.Planned(o.nextSeq) // the finder does not see the messages in flight
 	o.nextSeq++
-	if m == nil || o.subject != "" && !jsapi.SubjectMatches(o.subject, m.Subject) {
+	if m == nil || (o.subject != "" && !jsapi.SubjectMatches(o.subject, m.Subject)) {
 		return 0, true
 	}
 	return m.Seq, true
@@ -306,7 +307,8 @@ func (o *Purge) resumeAfterRead(err error) {
 // Fail implements plan.Op. It sends no reply if the sweep row is or may be stored, because the leader that finishes the
 // purge replies. A rollup's publish is always notified.
 func (o *Purge) Fail(certain bool) {
-	rowMayExist := o.rowApplied || o.rowPlanned && !certain
+	mayBeCommitted := o.rowPlanned && !certain
+	rowMayExist := o.rowApplied || mayBeCommitted
 	if o.isRollup || !rowMayExist {
 		o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 	}

@@ -323,7 +323,8 @@ func (c *Conn) Flush(ctx context.Context) error {
 
 // Publish queues a message. header is a raw block or empty.
 func (c *Conn) Publish(subject, reply string, header, body []byte) error {
-	if !valid(subject) || reply != "" && !valid(reply) {
+	invalidReply := reply != "" && !valid(reply)
+	if !valid(subject) || invalidReply {
 		return fmt.Errorf("%w: %q", ErrSubject, subject)
 	}
 	c.mu.Lock()

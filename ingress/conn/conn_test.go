@@ -245,7 +245,9 @@ func TestMaxPayload(t *testing.T) {
 		ok     bool
 	}{{nil, 1000, true}, {nil, 1001, false}, {h, 1000 - len(h), true}, {h, 1001 - len(h), false}} {
 		err := c.Publish("x", "", tc.header, make([]byte, tc.body))
-		if tc.ok && err != nil || !tc.ok && !errors.Is(err, ErrTooLarge) {
+		unexpectedError := tc.ok && err != nil
+		wrongError := !tc.ok && !errors.Is(err, ErrTooLarge)
+		if unexpectedError || wrongError {
 			t.Errorf("header of %d, body of %d bytes: %v", len(tc.header), tc.body, err)
 		}
 	}

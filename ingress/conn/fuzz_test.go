@@ -25,7 +25,8 @@ func FuzzParseArgs(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if m.header > m.total || !headers && m.header != 0 || m.header < 0 {
+		strayHeader := !headers && m.header != 0
+		if m.header > m.total || strayHeader || m.header < 0 {
 			t.Fatalf("accepted %q as %+v", b, m)
 		}
 		line := m.subject + " " + fmt.Sprint(m.sid)

@@ -213,7 +213,8 @@ func (c *Consumer) needsRow(row *record.Pending) bool {
 	if row.Kind == record.PendingSettled {
 		return c.isAhead(row.Seq)
 	}
-	return c.isExhausted(row.Seq) || c.sparse != nil && row.Seq <= c.sparse.evictedUpTo
+	wasEvicted := c.sparse != nil && row.Seq <= c.sparse.evictedUpTo
+	return c.isExhausted(row.Seq) || wasEvicted
 }
 
 func (s *slot) row() record.Pending {
@@ -288,7 +289,7 @@ func (c *Consumer) confirmAck(out []Action, to string, now int64) []Action {
 		return out
 	}
 	log := c.changes
-	if log == nil || !log.dirty && len(log.inFlight) == 0 {
+	if log == nil || (!log.dirty && len(log.inFlight) == 0) {
 		return append(out, Action{Kind: ActReply, To: to})
 	}
 	if len(log.held) >= c.limits.MaxHeld {

@@ -99,7 +99,8 @@ func New(cfg Config, src Source, interest Interest, from *Loaded) *Consumer {
 
 // applyConfig sets the fields that are derived from the configuration.
 func (c *Consumer) applyConfig(now int64) {
-	if c.limits = c.cfg.Limits; c.limits == nil {
+	c.limits = c.cfg.Limits
+	if c.limits == nil {
 		c.limits = Limits{}.WithDefaults()
 	}
 	c.recordsBeforeSend = c.cfg.MaxDeliver == 1 && c.cfg.Ack != jsapi.AckNone && !c.cfg.Volatile

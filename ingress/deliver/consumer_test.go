@@ -174,7 +174,8 @@ func TestValidate(t *testing.T) {
 		cfg := explicit()
 		change(&cfg)
 		err := cfg.Validate()
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		wrongError := err != nil && !strings.Contains(err.Error(), want)
+		if (err == nil) != (want == "") || wrongError {
 			t.Errorf("error %v, want %q", err, want)
 		}
 	}
@@ -444,7 +445,8 @@ func (k *cycler) ack() {
 func (k *cycler) cycle() {
 	k.deliver()
 	k.ack()
-	if k.n++; k.n%256 == 0 {
+	k.n++
+	if k.n%256 == 0 {
 		k.tag++
 		k.c.TakeChange(&k.change, k.tag)
 		k.out = k.c.Applied(k.out[:0], k.tag, int64(k.s.last))

@@ -185,7 +185,8 @@ func (c *Consumer) sendJobs(earlier []Action, outbox []jobDelivery, tag uint64) 
 	jobs, first := c.jobs, &outbox[0]
 	r := &first.before
 	outlet, ok := c.outlet.(jobsOutlet)
-	if !ok || !r.coalesce && r.worker == "" {
+	isPlainPull := !r.coalesce && r.worker == ""
+	if !ok || isPlainPull {
 		return c.outlet.Send(earlier, first.toAction(first.to))
 	}
 	actions := jobs.actions[:0]

@@ -151,7 +151,7 @@ func (c *Consumer) mustStandBy(r *request, d *delivery) bool {
 	if c.pin != nil {
 		return g == nil || g.ID == ""
 	}
-	if g == nil || c.cfg.Priority != jsapi.PriorityOverflow || g.MinPending <= 0 && g.MinAckPending <= 0 {
+	if g == nil || c.cfg.Priority != jsapi.PriorityOverflow || (g.MinPending <= 0 && g.MinAckPending <= 0) {
 		return false
 	}
 	backlog := g.MinPending > 0 && uint64(g.MinPending) <= d.pending+1

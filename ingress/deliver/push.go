@@ -138,7 +138,8 @@ func (c *Consumer) chargePush(out []Action, d *delivery, now int64) []Action {
 		return out
 	}
 	p.outstanding += c.deliverySize(d) - len(d.msg.Subject) + len(c.cfg.DeliverSubject)
-	if p.outstanding > p.window/2 || c.cfg.Ack == jsapi.AckFlowControl && c.ackWindowFull() {
+	needsAcks := c.cfg.Ack == jsapi.AckFlowControl && c.ackWindowFull()
+	if p.outstanding > p.window/2 || needsAcks {
 		return c.requestFlow(out)
 	}
 	return out

@@ -237,7 +237,8 @@ func (m *model) delivered(a *Action) {
 	m.sent = append(m.sent, sentMsg{a.Seq, a.ConsumerSeq, a.Delivered})
 	q.batch--
 	if q.bytes > 0 {
-		if q.bytes -= size; q.bytes == 0 {
+		q.bytes -= size
+		if q.bytes == 0 {
 			q.batch = 0
 		}
 	}
@@ -417,7 +418,8 @@ func (m *model) quiesce() {
 		m.apply()
 	}
 	c := m.c
-	if c.Held() > 0 || c.changes != nil && len(c.changes.outbox) > 0 {
+	hasUnsent := c.changes != nil && len(c.changes.outbox) > 0
+	if c.Held() > 0 || hasUnsent {
 		m.fail("something still waits although all is applied")
 	}
 	want := map[uint64]record.Pending{}
@@ -496,7 +498,8 @@ func (m *model) ack() {
 		fallthrough
 	case "+NXT":
 		for s := range m.got {
-			if s == d.seq || m.cfg.Ack == jsapi.AckAll && s <= d.seq {
+			ackedByLater := m.cfg.Ack == jsapi.AckAll && s <= d.seq
+			if s == d.seq || ackedByLater {
 				m.acked[s] = true
 			}
 		}
@@ -590,7 +593,8 @@ func (m *model) drain() {
 		for ; from < len(m.sent); from++ { // acks bring more
 			d := m.sent[from]
 			for s := range m.got {
-				if s == d.seq || m.cfg.Ack == jsapi.AckAll && s <= d.seq {
+				ackedByLater := m.cfg.Ack == jsapi.AckAll && s <= d.seq
+				if s == d.seq || ackedByLater {
 					m.acked[s] = true
 				}
 			}
@@ -600,7 +604,8 @@ func (m *model) drain() {
 		m.now += int64(2 * time.Second)
 		m.see(m.c.Tick(nil, m.now))
 	}
-	if m.c.numPending != 0 || m.c.pending != nil && m.c.pending.count != 0 {
+	hasPending := m.c.pending != nil && m.c.pending.count != 0
+	if m.c.numPending != 0 || hasPending {
 		m.fail("left behind: %d to deliver, %+v", m.c.numPending, m.c.Info(m.now))
 	}
 	atMostOnce := m.cfg.MaxDeliver == 1 && m.cfg.Ack != jsapi.AckNone

@@ -28,7 +28,8 @@ func TestManyIdleRequestsCostFewChecks(t *testing.T) {
 		beats := 0
 		for i := range int64(n) {
 			for _, a := range c.Tick(nil, (round+1)*int64(time.Second)+i*step) {
-				if beats++; gone[a.To] {
+				beats++
+				if gone[a.To] {
 					t.Errorf("a heartbeat went to %s, which has left", a.To)
 				}
 			}

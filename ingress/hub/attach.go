@@ -66,7 +66,7 @@ func (p *plan) planUplinks() error {
 		f.opts.LeafNode.Remotes = append(f.opts.LeafNode.Remotes, p.remote())
 	}
 	p.uplinked = p.findUplinks()
-	p.attached = len(c.UplinkURLs) > 0 || c.Domain != "" && p.hasUplinks()
+	p.attached = len(c.UplinkURLs) > 0 || (c.Domain != "" && p.hasUplinks())
 	if p.attached && p.anonymousByDefault() {
 		p.auth, p.closed = true, true
 		if !has(f.raw, "authorization") { // or nats-server admits everybody beside the users of a system account

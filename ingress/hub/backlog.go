@@ -101,7 +101,8 @@ func (m *RouteMeter) Measure() (slow []string, sent map[string]int64) {
 			until[r.Rid] = mark
 		}
 	}
-	if m.until = until; len(until) == 0 {
+	m.until = until
+	if len(until) == 0 {
 		return nil, sent
 	}
 	for _, r := range m.routes(&server.RoutezOptions{Subscriptions: true}) {

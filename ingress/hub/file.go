@@ -75,7 +75,8 @@ func readFile(path, domain string) (*file, error) {
 		return nil, err
 	}
 	var err error
-	if f.raw, err = conf.ParseFileWithChecks(path); err != nil {
+	f.raw, err = conf.ParseFileWithChecks(path)
+	if err != nil {
 		return nil, fileError(path, err)
 	}
 	if err := cmp.Or(f.rejectJWT(), f.checkJetStreamKeys()); err != nil {

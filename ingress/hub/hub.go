@@ -74,11 +74,13 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 	if !cfg.HoldClients {
 		h.gate.open()
 	}
-	if h.opts, err = p.options(urls); err != nil {
+	h.opts, err = p.options(urls)
+	if err != nil {
 		return nil, err
 	}
 	limits := h.prepareRoom(h.opts)
-	if h.srv, err = server.NewServer(h.opts); err != nil {
+	h.srv, err = server.NewServer(h.opts)
+	if err != nil {
 		return nil, fileError(cfg.ConfigFile, err)
 	}
 	h.live.Store(h.opts)
@@ -272,7 +274,7 @@ func (h *Hub) RouteNames() ([]string, error) {
 
 // boundAddr is how to dial a listener: an unspecified host is replaced by loopback.
 func boundAddr(host string, port int) addr {
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+	if ip := net.ParseIP(host); host == "" || (ip != nil && ip.IsUnspecified()) {
 		host = "127.0.0.1"
 	}
 	return addr{host: host, port: port}

@@ -87,7 +87,7 @@ func isTreated(t *testing.T, format, path, key string) bool {
 	for _, value := range []string{"7", "false", "true", `"7s"`, "owner", "{}"} {
 		setting := key + ": " + value
 		warnings, err := check(t, fmt.Sprintf(format, setting))
-		if strings.Contains(fmt.Sprint(warnings, err), name) || err == nil && !reflect.DeepEqual(effect(setting), effect("")) {
+		if strings.Contains(fmt.Sprint(warnings, err), name) || (err == nil && !reflect.DeepEqual(effect(setting), effect(""))) {
 			return true
 		}
 	}
@@ -152,7 +152,8 @@ func TestIgnoredSettingsAreWarnedAbout(t *testing.T) {
 		"mappings { a: b }, jetstream { limits { }, domain: d }": "",
 	} {
 		got, err := check(t, text)
-		if err != nil || !strings.Contains(got, want) || want == "" && got != "" {
+		unexpectedWarning := want == "" && got != ""
+		if err != nil || !strings.Contains(got, want) || unexpectedWarning {
 			t.Errorf("%s: warnings %q, error %v; want %q", text, got, err, want)
 		}
 	}

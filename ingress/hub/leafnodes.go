@@ -20,7 +20,8 @@ func localAccount(r *server.RemoteLeafOpts) string { return cmp.Or(r.LocalAccoun
 // link. A listener alone does not decide that: its leaves often run no JetStream, and permissions may name the short
 // form. A domain says that there is more than one JetStream.
 func (f *file) longAcks(account string) bool {
-	return f.hasUplink(account) || f.acceptsLeafnodes() && f.js.Domain != ""
+	isNamedHub := f.acceptsLeafnodes() && f.js.Domain != ""
+	return f.hasUplink(account) || isNamedHub
 }
 
 func (f *file) acceptsLeafnodes() bool { return f.opts.LeafNode.Port != 0 }

@@ -74,7 +74,8 @@ func newPlan(cfg Config) (*plan, error) {
 	if err := p.planUplinks(); err != nil {
 		return nil, err
 	}
-	if p.text, err = render(f.raw); err != nil {
+	p.text, err = render(f.raw)
+	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrConfig, f.path, err)
 	}
 	p.digest, p.certificates = readCertificates(p.text, f.raw)
@@ -109,7 +110,8 @@ func (p *plan) mergeAddresses() error {
 				ErrConfig, s.key, s.fromFile, f.path, s.setting, s.given)
 		}
 	}
-	if p.listen = fileAddr(o.Host, o.Port, server.DEFAULT_PORT); c.Listen != "" || listen == (addr{}) {
+	p.listen = fileAddr(o.Host, o.Port, server.DEFAULT_PORT)
+	if c.Listen != "" || listen == (addr{}) {
 		p.listen, _ = parseAddr("listen", cmp.Or(c.Listen, DefaultListen)) // validated with Config
 	}
 	p.defaultHost()

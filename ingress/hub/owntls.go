@@ -118,7 +118,8 @@ func (k ownKey) secure(ctx context.Context, conn net.Conn, user string, first bo
 	}
 	var line []byte
 	if !first {
-		if line, err = readLine(conn); err != nil {
+		line, err = readLine(conn)
+		if err != nil {
 			return nil, err
 		}
 	}

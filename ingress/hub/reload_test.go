@@ -91,7 +91,8 @@ func TestReloadRenewsCertificates(t *testing.T) {
 
 	newCert, newKey := certFiles(t, x509.ExtKeyUsageServerAuth)
 	text, err := os.ReadFile(newCert)
-	if err = errors.Join(err, os.Rename(newCert, cert)); err != nil {
+	err = errors.Join(err, os.Rename(newCert, cert))
+	if err != nil {
 		t.Fatal(err)
 	}
 	if err := h.Reload(); !errors.Is(err, ErrConfig) {

@@ -72,7 +72,8 @@ func (h *Hub) changeRoom(change func(*room)) {
 	defer r.mu.Unlock()
 	change(r)
 	for name, l := range r.limits {
-		if l = r.raised(l); r.entering[name] {
+		l = r.raised(l)
+		if r.entering[name] {
 			l.conns = noLimit
 		}
 		if a, err := h.srv.LookupAccount(name); err == nil {

@@ -41,7 +41,9 @@ const (
 // ServeSystem makes the system account report JetStream as reports describes it. Call it once. It does nothing if there
 // is no system account, or if the configuration file disables JetStream.
 func (h *Hub) ServeSystem(reports SystemReports) error {
-	if js := h.JetStream(); js.Configured && !js.Enabled || h.srv.SystemAccount() == nil {
+	js := h.JetStream()
+	disabled := js.Configured && !js.Enabled
+	if disabled || h.srv.SystemAccount() == nil {
 		return nil
 	}
 	hooks, err := systemHooksOf(h.srv)
@@ -138,7 +140,8 @@ func (s *systemService) decode(r *systemRequest, options any) bool {
 // selects reports whether a request is meant for this server.
 func (s *systemService) selects(f *server.EventFilterOptions) bool {
 	matches := func(value, filter string) bool {
-		return filter == "" || filter == value || !f.ExactMatch && strings.Contains(value, filter)
+		matchesPart := !f.ExactMatch && strings.Contains(value, filter)
+		return filter == "" || filter == value || matchesPart
 	}
 	name, host := s.hooks.serverInfo()
 	tags := s.hub.live.Load().Tags

@@ -144,7 +144,8 @@ type meteredConn struct {
 // Read implements net.Conn.
 func (c *meteredConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.read += n; c.read >= checkBacklogEvery {
+	c.read += n
+	if c.read >= checkBacklogEvery {
 		c.read = 0
 		if own, ok := c.hub.own.client(c.account); ok {
 			own.stallIfBehind(c.hub.stallAbove())

@@ -222,7 +222,10 @@ func (h *Hub) confirm(c *uplinkConn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	a := u.accounts[c.account]
-	if u.conns[c.id] == nil || c.conflict != "" || c.confirmed && a.status.Up {
+	if u.conns[c.id] == nil || c.conflict != "" {
+		return
+	}
+	if c.confirmed && a.status.Up {
 		return
 	}
 	c.confirmed, c.failed = true, false
@@ -285,7 +288,7 @@ func (s *uplinkState) subscribes(subject string) bool {
 	defer s.mu.RUnlock()
 	has := func(key string) bool { return s.subs.MapIndex(reflect.ValueOf(key)).IsValid() }
 	dot := strings.LastIndexByte(subject, '.')
-	if has(subject) || dot > 0 && has(subject[:dot]+".*") {
+	if has(subject) || (dot > 0 && has(subject[:dot]+".*")) {
 		return true
 	}
 	for ; dot > 0; dot = strings.LastIndexByte(subject[:dot], '.') {

@@ -198,7 +198,8 @@ func (h *Hub) noteError(c *uplinkConn, text string) {
 // recordError keeps the last error of a host, and logs it unless it repeats. The caller holds uplinks.mu.
 func (h *Hub) recordError(a *uplinkAccount, host, text string) {
 	last, known := a.errors[host]
-	if !known && len(a.errors) >= maxUplinkErrors || h.ctx.Err() != nil {
+	isFull := !known && len(a.errors) >= maxUplinkErrors
+	if isFull || h.ctx.Err() != nil {
 		return
 	}
 	last.text = text[:min(len(text), maxErrorText)]

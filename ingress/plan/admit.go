@@ -68,7 +68,7 @@ func (p *Planner) AdmitOp(op *OpBase, reply string) bool {
 	}
 	// A stream whose backlog exceeds the free space is taken for the source of the flood. It must not use up the reserve,
 	// so each of its clients gets only one operation at a time.
-	if p.backlog.Bytes(op.Lane) > free || op.Query && p.backlog.Bytes(queryLane(op.Lane)) > free {
+	if p.backlog.Bytes(op.Lane) > free || (op.Query && p.backlog.Bytes(queryLane(op.Lane)) > free) {
 		from := sender{op.Lane, reply[:max(strings.LastIndexByte(reply, '.'), 0)]}
 		if p.usingReserve[from] || free < 3*op.Size { // large messages leave room for small ones
 			return false

@@ -154,7 +154,8 @@ func (s *Stream) AppliedCountLasts(from, upTo uint64, filters []string) (n uint6
 	}
 	s.plannedMatches(filters, func(subject string, st record.SubjectStat) {
 		_, planned := s.subjects.Get(subject)
-		if planned || st.Last > upTo && st.First <= upTo {
+		spansLimit := st.Last > upTo && st.First <= upTo
+		if planned || spansLimit {
 			st.Last, _ = s.AppliedLastOf(subject, upTo)
 		}
 		if st.Last >= from && st.Last <= upTo {

@@ -3,7 +3,7 @@
 //
 // An envelope is a batch of commands that becomes one Raft entry. To plan a change is to write it into the open envelope.
 // Sealing that envelope proposes it and opens the next. An envelope is in flight from then until this node has applied it.
-// A Planner numbers its envelopes 1, 2, 3 and so on; exported names call this envelope number a tick.
+// A Planner numbers its envelopes 1, 2, 3 and so on; some exported names call this envelope number a tick.
 //
 // The planned state of a stream is its applied state plus the changes of the open envelope and of those in flight, which
 // are kept in Overlays. Requests are validated against it, so they need not wait for earlier ones to commit.

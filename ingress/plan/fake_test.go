@@ -209,7 +209,8 @@ func (w *world) apply(e *command.Envelope) {
 			return err
 		case command.Sweep:
 			step, err := command.ParseSweep(body)
-			if w.sweeps[step.Kind] = slices.Clone(step.Cursor); step.Done {
+			w.sweeps[step.Kind] = slices.Clone(step.Cursor)
+			if step.Done {
 				delete(w.sweeps, step.Kind)
 			}
 			return err
@@ -343,7 +344,7 @@ func (w *world) create() *Stream {
 	w.t.Helper()
 	w.do(func(p *Planner) uint64 {
 		p.Create(1, []byte("d"), 1)
-		return p.Tick()
+		return p.OpenEnvelope()
 	})
 	w.p.Flush()
 	w.commitAll()
@@ -369,6 +370,6 @@ func (w *world) store(subject, body, id string) (*testOp, *uint64) {
 			w.t.Fatal(err)
 		}
 		*seq = s.Store(subject, nil, []byte(body), id).Seq
-		return p.Tick()
+		return p.OpenEnvelope()
 	}), seq
 }

@@ -93,7 +93,8 @@ func (f *Finder) nextCandidate(s *Stream, from uint64) (m *record.Message, next 
 		return nil, f.candidates.high + 1
 	}
 	seq := f.candidates.seqs[i]
-	if m = s.Get(seq); m == nil {
+	m = s.Get(seq)
+	if m == nil {
 		f.rowsSpent += missesPerMatch
 	}
 	return m, seq + 1
@@ -135,7 +136,8 @@ func (f *Finder) nextByScan(s *Stream, from uint64) (m *record.Message, next uin
 func (f *Finder) useIndex(s *Stream, from uint64) {
 	f.misses = 0
 	span := s.maxMessagesFrom(from)
-	if span <= probeRows || from >= s.tail.Base() && span <= stepRows {
+	shortTail := from >= s.tail.Base() && span <= stepRows
+	if span <= probeRows || shortTail {
 		f.scanTo = s.applied.LastSeq
 		return
 	}

@@ -87,7 +87,7 @@ func TestOldMessageDoesNotMakeJobsDearer(t *testing.T) {
 					for n := range under {
 						s.Remove(s.state.LastSeq - n)
 					}
-					return p.Tick()
+					return p.OpenEnvelope()
 				})
 			}
 			before := w.passed
@@ -121,7 +121,7 @@ func TestGapEndsWithTheRebuild(t *testing.T) {
 					s.Remove(seq)
 				}
 			}
-			return p.Tick()
+			return p.OpenEnvelope()
 		})
 		w.p.Flush()
 	}
@@ -155,7 +155,7 @@ func TestPrevIsRight(t *testing.T) {
 				if r.IntN(2) == 0 {
 					seq = s.SubjectStat(live[seq]).Last
 				}
-				w.do(func(p *Planner) uint64 { s.Remove(seq); return p.Tick() })
+				w.do(func(p *Planner) uint64 { s.Remove(seq); return p.OpenEnvelope() })
 				delete(live, seq)
 			}
 			if r.IntN(4) == 0 {

@@ -61,7 +61,8 @@ func (s *Stream) idGenerations() *generations {
 	if store, ok := s.planner.store.(idStore); ok {
 		s.generations.store = store
 		if row, err := store.IDIndex(s.ID); !s.fatalIf(err) && row != nil {
-			if s.generations.idIndex, err = parseIDIndex(row); err != nil {
+			s.generations.idIndex, err = parseIDIndex(row)
+			if err != nil {
 				s.planner.Fatal(fmt.Errorf("stream %d: %w", s.ID, err))
 			}
 		}

@@ -139,7 +139,8 @@ func TestEveryIDInTheWindowIsFound(t *testing.T) {
 		if step <= steps/4 && w.idIndex != nil {
 			t.Fatal("generations are used below their feature level")
 		}
-		if most = max(most, len(w.generations)); w.p.Planning() {
+		most = max(most, len(w.generations))
+		if w.p.Planning() {
 			w.checkIDs(until)
 		}
 	}
@@ -166,7 +167,7 @@ func TestGenerationOfImportedIDsMayExpireBeforeItIsWritten(t *testing.T) {
 		if _, next := s.TrimDedup(20, 1); next != 40 {
 			t.Errorf("the next trim is due at %d, want 40", next)
 		}
-		return p.Tick()
+		return p.OpenEnvelope()
 	})
 	w.p.Flush()
 	w.commitAll()

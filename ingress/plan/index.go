@@ -29,7 +29,8 @@ func (s *Stream) maxMessagesFrom(from uint64) uint64 {
 // select few subjects of many, so on the owner's goroutine the index is preferred unless the scan is short.
 func (s *Stream) preferScan(from uint64) bool {
 	n := s.maxMessagesFrom(from)
-	return n <= probeRows || s.frozen && n*subjectsPerMessage <= s.applied.Subjects
+	hasManySubjects := s.frozen && n*subjectsPerMessage <= s.applied.Subjects
+	return n <= probeRows || hasManySubjects
 }
 
 // storedSubjects calls f for the stored counters of the subjects that match a filter and sort after after, in order,

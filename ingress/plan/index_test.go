@@ -33,7 +33,8 @@ func TestSkippingPassesNoMatch(t *testing.T) {
 				if subject <= from || subject > to {
 					continue
 				}
-				if skips++; jsapi.SubjectMatches(filter, subject) {
+				skips++
+				if jsapi.SubjectMatches(filter, subject) {
 					t.Fatalf("%q: from %q to %q passes %q", filter, from, to, subject)
 				}
 			}

@@ -189,7 +189,8 @@ func (r *jobIndex) getApplied(key string) (value []byte, ok bool) {
 	filter, filtered := &s.filters.jobRows, s.filters.filtersJobRow(key)
 	if !filtered || !filter.excludes(s.planner, key) {
 		var err error
-		if value, ok, err = store.JobRow(s.ID, []byte(key)); s.fatalIf(err) {
+		value, ok, err = store.JobRow(s.ID, []byte(key))
+		if s.fatalIf(err) {
 			return nil, false
 		}
 		if ok && value == nil {

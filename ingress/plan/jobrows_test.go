@@ -80,7 +80,8 @@ func TestJobRowsMatchAMapWhateverIsInFlight(t *testing.T) {
 			switch op := rng.IntN(100); {
 			case op < 2:
 				for n := from; n < to; n++ {
-					if model[n] = nil; op == 0 {
+					model[n] = nil
+					if op == 0 {
 						rows.Delete(rowKey(n))
 					} else {
 						model[n] = rowKey(step)
@@ -115,7 +116,8 @@ func TestJobRowsMatchAMapWhateverIsInFlight(t *testing.T) {
 				for range 1 + rng.IntN(20) {
 					i := slices.IndexFunc(model[from:to], func(v []byte) bool { return v != nil })
 					key, value, ok := rows.Seek(rowKey(from), rowKey(to))
-					if ok != (i >= 0) || ok && (!bytes.Equal(key, rowKey(from+i)) || !bytes.Equal(value, model[from+i])) {
+					wrongRow := ok && (!bytes.Equal(key, rowKey(from+i)) || !bytes.Equal(value, model[from+i]))
+					if ok != (i >= 0) || wrongRow {
 						t.Fatalf("seed %d, step %d: seek from %d to %d found %q = %q, want offset %d", seed, step, from, to, key, value, i)
 					}
 					from += i + 1

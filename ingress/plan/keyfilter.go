@@ -249,7 +249,8 @@ func (s *Stream) storedStat(subject string) record.SubjectStat {
 	}
 	if !filter.excludes(p, subject) {
 		var err error
-		if st, ok, err = p.store.SubjectStat(s.ID, subject); s.fatalIf(err) {
+		st, ok, err = p.store.SubjectStat(s.ID, subject)
+		if s.fatalIf(err) {
 			return record.SubjectStat{}
 		}
 		p.subjectMemo.add(key, st)

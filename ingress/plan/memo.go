@@ -22,10 +22,12 @@ type memo[V any] struct {
 }
 
 func (m *memo[V]) get(k memoKey) (v V, ok bool) {
-	if v, ok = m.recent[k]; ok {
+	v, ok = m.recent[k]
+	if ok {
 		return v, true
 	}
-	if v, ok = m.older[k]; ok {
+	v, ok = m.older[k]
+	if ok {
 		delete(m.older, k)
 		m.add(k, v)
 	}

@@ -26,11 +26,11 @@ func TestSearchesAcrossHolesAreRight(t *testing.T) {
 				w.do(func(p *Planner) uint64 {
 					s.SkipTo(s.state.LastSeq+hole, 0)
 					live[s.Store(subject, nil, nil, "").Seq] = subject
-					return p.Tick()
+					return p.OpenEnvelope()
 				})
 			case n < 12:
 				seq := seqs[r.IntN(len(seqs))]
-				w.do(func(p *Planner) uint64 { s.Remove(seq); delete(live, seq); return p.Tick() })
+				w.do(func(p *Planner) uint64 { s.Remove(seq); delete(live, seq); return p.OpenEnvelope() })
 			case n < 17 && len(w.queue) == 0:
 				w.p.Flush()
 			case n < 16:
@@ -51,7 +51,8 @@ func TestSearchesAcrossHolesAreRight(t *testing.T) {
 				if i == 0 && s.state.FirstSeq != seq {
 					t.Fatalf("seed %d: the first sequence is %d, want %d", seed, s.state.FirstSeq, seq)
 				}
-				if last[live[seq]] = seq; first[live[seq]] == 0 {
+				last[live[seq]] = seq
+				if first[live[seq]] == 0 {
 					first[live[seq]] = seq
 				}
 			}

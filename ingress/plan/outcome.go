@@ -21,7 +21,8 @@ func (p *Planner) Durable(envelopeNumber uint64) []Op {
 	}
 	var ops []Op
 	for _, e := range p.inflight {
-		if !e.durable || e.ended && e.err != nil {
+		failed := e.ended && e.err != nil
+		if !e.durable || failed {
 			break
 		}
 		if !e.durableReported {

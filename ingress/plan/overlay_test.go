@@ -63,7 +63,7 @@ func TestOverlayAgainstADumbOne(t *testing.T) {
 				want, ok = c.v, c.tick > applied
 			}
 		}
-		if v, got := o.Get(k); got != ok || ok && v != want {
+		if v, got := o.Get(k); got != ok || (ok && v != want) {
 			t.Fatalf("seed %d step %d: key %d = %d, %v, want %d, %v", seed, step, k, v, got, want, ok)
 		}
 	}

@@ -150,7 +150,8 @@ func (s *Stream) nextPacked(from uint64) (*plannedPack, *pack.Record) {
 	k := s.packs.packAt(from)
 	if k == nil {
 		s.readPacks(from)
-		if k = s.packs.packAt(from); k == nil {
+		k = s.packs.packAt(from)
+		if k == nil {
 			return nil, nil
 		}
 	}
@@ -254,7 +255,8 @@ func (s *Stream) applyPacks(envelopeNumber uint64) {
 	}
 	s.packs.dropUnchanged(envelopeNumber, keep)
 	s.packs.known = slices.DeleteFunc(s.packs.known, func(k *plannedPack) bool {
-		return k.changedIn <= envelopeNumber && (k.key < s.state.FirstSeq || k.first > s.state.FirstSeq && k.changedIn > 0)
+		insideStream := k.first > s.state.FirstSeq && k.changedIn > 0
+		return k.changedIn <= envelopeNumber && (k.key < s.state.FirstSeq || insideStream)
 	})
 }
 

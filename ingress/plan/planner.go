@@ -198,10 +198,20 @@ func (p *Planner) Config() Config { return p.cfg }
 // Err returns the error that has suspended the Planner, or nil. After an error the owner gives up leadership.
 func (p *Planner) Err() error { return p.err }
 
-// Tick returns the number of the open envelope. Op.Plan returns it after writing into that envelope.
+// OpenEnvelope returns the number of the open envelope. Op.Plan returns it after writing into that envelope.
+func (p *Planner) OpenEnvelope() uint64 { return p.openNumber }
+
+// AppliedEnvelope returns the number of the last envelope that is applied on this node.
+func (p *Planner) AppliedEnvelope() uint64 { return p.appliedNumber }
+
+// Tick returns the number of the open envelope.
+//
+// Deprecated: Use OpenEnvelope.
 func (p *Planner) Tick() uint64 { return p.openNumber }
 
 // AppliedTick returns the number of the last envelope that is applied on this node.
+//
+// Deprecated: Use AppliedEnvelope.
 func (p *Planner) AppliedTick() uint64 { return p.appliedNumber }
 
 // Builder returns the encoder of the open envelope's commands.
@@ -220,7 +230,7 @@ func (p *Planner) Idle() bool {
 func (p *Planner) Settled(id record.StreamID) bool {
 	s := p.streams[id]
 	return p.phase == planning && !p.backlog.Has(id) && !p.backlog.Has(queryLane(id)) &&
-		(s == nil || max(s.lastChangedIn, s.lastAwaited) <= p.appliedNumber && len(s.reads) == 0 && !s.needsSweep)
+		(s == nil || (max(s.lastChangedIn, s.lastAwaited) <= p.appliedNumber && len(s.reads) == 0 && !s.needsSweep))
 }
 
 // Fatal suspends the Planner for the rest of the term, for example after a failed read of the store. Err returns the first

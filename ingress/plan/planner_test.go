@@ -27,7 +27,7 @@ func TestAnswersWaitForTheirEnvelope(t *testing.T) {
 	if rests.done != 0 {
 		t.Fatal("a verdict on a change in flight is answered before it is applied")
 	}
-	if told := w.p.Durable(w.p.Tick() - 1); len(told) != 2 || op.done != 0 || rests.done != 0 {
+	if told := w.p.Durable(w.p.OpenEnvelope() - 1); len(told) != 2 || op.done != 0 || rests.done != 0 {
 		t.Fatalf("told %d operations, done %d and %d: answered when the leader alone has it",
 			len(told), op.done, rests.done)
 	}
@@ -232,14 +232,14 @@ func TestPlanAgainstADumbStream(t *testing.T) {
 				if st.LastSeq == 0 || !s.Remove(st.FirstSeq+uint64(rng.IntN(int(st.LastSeq-st.FirstSeq+2)))) {
 					return s.Rests()
 				}
-				return p.Tick()
+				return p.OpenEnvelope()
 			})
 		case 7:
 			if rng.IntN(40) == 0 {
 				w.do(func(p *Planner) uint64 {
 					s, _ := p.Open(1)
 					s.PurgeAll()
-					return p.Tick()
+					return p.OpenEnvelope()
 				})
 			}
 		case 8, 9:
@@ -306,7 +306,8 @@ func (w *world) checkPlan(seed uint64, step int) {
 	}
 	for _, subject := range []string{"a", "b", "c", "d"} {
 		got := s.SubjectStat(subject)
-		if got.Count != counts[subject] || got.Count > 0 && got.Last != last[subject] {
+		wrongLast := got.Count > 0 && got.Last != last[subject]
+		if got.Count != counts[subject] || wrongLast {
 			w.t.Fatalf("seed %d step %d: %s is %+v, counted %d, last %d",
 				seed, step, subject, got, counts[subject], last[subject])
 		}
@@ -318,7 +319,7 @@ func (w *world) checkPlan(seed uint64, step int) {
 			w.t.Fatalf("seed %d step %d: first of %s is %d", seed, step, subject, firstOf)
 		}
 	}
-	if m := s.Next(1); (m == nil) != (n == 0) || m != nil && m.Seq != st.FirstSeq {
+	if m := s.Next(1); (m == nil) != (n == 0) || (m != nil && m.Seq != st.FirstSeq) {
 		w.t.Fatalf("seed %d step %d: Next(1) = %v, first is %d", seed, step, m, st.FirstSeq)
 	}
 }
@@ -370,7 +371,7 @@ func TestDedupIsPlannedAndTrimmed(t *testing.T) {
 		if n, next := s.TrimDedup(at, 10); n != 1 || next != 0 {
 			t.Errorf("trimmed %d and %d is next, want id1 alone, as id2 is the last message's", n, next)
 		}
-		return p.Tick()
+		return p.OpenEnvelope()
 	})
 	if _, _, ok := s.Dedup("id1"); ok {
 		t.Fatal("a trimmed id is still a duplicate")
@@ -393,7 +394,7 @@ func TestAMessageIDCanBeUsedAgain(t *testing.T) {
 	w.now += 1000
 	w.do(func(p *Planner) uint64 {
 		s.Store("a", nil, []byte("y"), "id")
-		return p.Tick()
+		return p.OpenEnvelope()
 	})
 	w.p.Flush()
 	w.commitAll()
@@ -403,7 +404,7 @@ func TestAMessageIDCanBeUsedAgain(t *testing.T) {
 	}
 	w.do(func(p *Planner) uint64 { // the first use leaves its window: the second must stay
 		s.TrimDedup(first, 10)
-		return p.Tick()
+		return p.OpenEnvelope()
 	})
 	w.p.Flush()
 	w.commitAll()

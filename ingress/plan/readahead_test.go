@@ -161,7 +161,7 @@ func TestReadAheadAgainstADumbStream(t *testing.T) {
 				if !s.Remove(1 + rng.Uint64N(n)) {
 					return s.Rests()
 				}
-				return p.Tick()
+				return p.OpenEnvelope()
 			})
 		case 1:
 			w.p.Flush()
@@ -224,7 +224,8 @@ func TestPrefetchReadsTheNextStepAndNoMore(t *testing.T) {
 	w.p.Flush()
 	for range step {
 		var m *record.Message
-		if m, from = f.Next(s, from); m == nil || m.Subject == "b" {
+		m, from = f.Next(s, from)
+		if m == nil || m.Subject == "b" {
 			t.Fatalf("found %v below %d", m, from)
 		}
 	}

@@ -29,7 +29,7 @@ func TestIDUsedAgainAfterItsWindow(t *testing.T) {
 			if trimFirst {
 				w.do(func(p *Planner) uint64 {
 					s.TrimDedup(old, 10)
-					return p.Tick()
+					return p.OpenEnvelope()
 				})
 			}
 			w.store("a", "y", "id")
@@ -107,10 +107,10 @@ func TestNoLeaderAckBehindARefusedEnvelope(t *testing.T) {
 	w.create()
 	a, _ := w.store("a", "one", "")
 	w.p.Flush()
-	first := w.p.Tick() - 1
+	first := w.p.OpenEnvelope() - 1
 	b, _ := w.store("a", "two", "")
 	w.p.Flush()
-	second := w.p.Tick() - 1
+	second := w.p.OpenEnvelope() - 1
 	if ops := w.p.Durable(second); len(ops) != 0 {
 		t.Fatalf("%d operations durable, the first envelope is not", len(ops))
 	}
@@ -127,7 +127,7 @@ func TestNoLeaderAckBehindARefusedEnvelope(t *testing.T) {
 	w.store("a", "four", "")
 	w.p.Flush()
 	w.refuse(record.ErrRefused)
-	if ops := w.p.Durable(w.p.Tick() - 1); len(ops) != 0 {
+	if ops := w.p.Durable(w.p.OpenEnvelope() - 1); len(ops) != 0 {
 		t.Fatalf("%d operations durable behind a refused envelope", len(ops))
 	}
 }
@@ -138,7 +138,7 @@ func TestStreamBeingDeletedIsNotThere(t *testing.T) {
 	s := w.create()
 	w.do(func(p *Planner) uint64 {
 		s.Delete()
-		return p.Tick()
+		return p.OpenEnvelope()
 	})
 	if _, err := w.p.Open(1); err == nil {
 		t.Fatal("a stream whose deletion is planned can be opened: its rows would come back")
@@ -173,7 +173,7 @@ func TestTailsOfAllStreamsAreBounded(t *testing.T) {
 			for range 4 {
 				s.Store("a", nil, make([]byte, 500), "")
 			}
-			return p.Tick()
+			return p.OpenEnvelope()
 		})
 		w.p.Flush()
 		w.commitAll()
@@ -267,7 +267,7 @@ func TestCountsWhileTheStoreIsAhead(t *testing.T) {
 			}
 			// What was removed since is found by neither; what was stored since must not hide the last.
 			if len(f) == 1 {
-				if got, ok := s.AppliedLast(f[0]); ok && got > last || got > high {
+				if got, ok := s.AppliedLast(f[0]); (ok && got > last) || got > high {
 					t.Fatalf("last of %v is %d, the applied state ends at %d with %d", f, got, last, high)
 				}
 			}

@@ -350,7 +350,8 @@ func (s *Stream) RemoveJob(seq uint64) *record.Message {
 	m, size := s.removePacked(seq)
 	packed := m != nil
 	if !packed {
-		if m = s.Planned(seq); m == nil || s.planner.phase != planning {
+		m = s.Planned(seq)
+		if m == nil || s.planner.phase != planning {
 			return nil
 		}
 		size = StoredSize(m.Subject, m.Header, m.Payload)

@@ -85,14 +85,14 @@ func (w *world) stream() *Stream {
 func (w *world) purge() *testOp {
 	return w.do(func(p *Planner) uint64 {
 		w.stream().PurgeAll()
-		return p.Tick()
+		return p.OpenEnvelope()
 	})
 }
 
 func (w *world) remove(seq uint64) *testOp {
 	return w.do(func(p *Planner) uint64 {
 		w.stream().Remove(seq)
-		return p.Tick()
+		return p.OpenEnvelope()
 	})
 }
 
@@ -153,7 +153,8 @@ func (z *sweeper) look(s *Stream) {
 func (o *sweepOp) Base() *OpBase { return &o.OpBase }
 
 func (o *sweepOp) Plan(*Planner) uint64 {
-	if o.more = false; o.run != o.z.run {
+	o.more = false
+	if o.run != o.z.run {
 		return 0
 	}
 	s := o.z.w.stream()
@@ -243,7 +244,7 @@ func TestSweepOfAPurgeBeforeARebuild(t *testing.T) {
 		if w.barriers == 0 {
 			w.stream().Store("a", nil, nil, "")
 		}
-		return p.Tick()
+		return p.OpenEnvelope()
 	})
 	w.purge()
 	w.p.Flush()

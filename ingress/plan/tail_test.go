@@ -99,7 +99,7 @@ func TestStoredShowsWhatTheStoreHasLost(t *testing.T) {
 	}
 	w.store("jobs", "x", "")
 	w.p.Flush()
-	w.do(func(p *Planner) uint64 { s.Remove(1); return p.Tick() })
+	w.do(func(p *Planner) uint64 { s.Remove(1); return p.OpenEnvelope() })
 	w.p.Flush()
 	for _, p := range w.queue { // applied both before either is told
 		e, err := command.ParseEnvelope(p.Entry)

@@ -62,7 +62,7 @@ func (a *Atomic) Plan(p *plan.Planner) uint64 {
 	a.ack.BatchID = a.id
 	a.ack.BatchSize = len(a.messages)
 	a.wasPlanned, a.stored = true, true
-	return p.Tick() // the number of the open envelope
+	return p.OpenEnvelope()
 }
 
 func (a *Atomic) unplanMessages() {
@@ -262,8 +262,10 @@ func (v *batchPreview) prepareRollup(o *Op) *jsapi.Error {
 		return err
 	}
 	kind, _ := o.parsed.RollupKind()
-	removesEarlier := kind == jsapi.RollupSubject && v.subjects[o.subject].count > 0 ||
-		kind == jsapi.RollupAll && v.messages > 0
+	rollsUpSubject := kind == jsapi.RollupSubject && v.subjects[o.subject].count > 0
+	rollsUpAll := kind == jsapi.RollupAll && v.messages > 0
+	removesEarlier := rollsUpSubject ||
+		rollsUpAll
 	if removesEarlier {
 		return jsapi.NewError(jsapi.CodeStreamRollupFailed, "batch rollup "+kind+" invalid")
 	}

@@ -121,10 +121,12 @@ func envelopeOfLastChange(s *plan.Stream) uint64 { return s.Rests() }
 // envelope that the reply must wait for.
 func (o *Op) resolveAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
 	if len(o.header) > 0 {
-		if o.err = o.checkExpected(s); o.err != nil {
+		o.err = o.checkExpected(s)
+		if o.err != nil {
 			return envelopeOfLastChange(s), true
 		}
-		if o.err = o.prepareSchedule(s); o.err != nil {
+		o.err = o.prepareSchedule(s)
+		if o.err != nil {
 			return envelopeOfLastChange(s), true
 		}
 		if o.parsed.StreamSource != nil {
@@ -137,12 +139,14 @@ func (o *Op) resolveAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
 		return envelopeOfLastChange(s), true
 	}
 	if len(o.header) > 0 {
-		if o.err = o.prepareAfterDedup(s); o.err != nil {
+		o.err = o.prepareAfterDedup(s)
+		if o.err != nil {
 			return envelopeOfLastChange(s), true
 		}
 	}
 	if o.target.Config.AllowMsgCounter {
-		if o.err = o.applyIncrement(lastMessage(s, o.subject)); o.err != nil {
+		o.err = o.applyIncrement(lastMessage(s, o.subject))
+		if o.err != nil {
 			return envelopeOfLastChange(s), true
 		}
 	}
@@ -153,7 +157,8 @@ func (o *Op) resolveAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
 		o.err = jsapi.ErrLowDiskSpace()
 		return noEnvelope, true
 	}
-	if o.err = o.chargeQuotaAndCheckLimits(s); o.err != nil {
+	o.err = o.chargeQuotaAndCheckLimits(s)
+	if o.err != nil {
 		return envelopeOfLastChange(s), true
 	}
 	return noEnvelope, false

@@ -192,7 +192,8 @@ func (c *Coalesced) outcomesKey() []byte {
 // also notifies the job batches that these members are not missing.
 func (c *Coalesced) replayOutcomes(p *plan.Planner, stored []byte) {
 	var err error
-	if c.outcomes, err = coalesce.Decode(stored, c.count); err != nil {
+	c.outcomes, err = coalesce.Decode(stored, c.count)
+	if err != nil {
 		p.Fatal(fmt.Errorf("job queue %s: %w", c.message.target.Config.Name, err))
 		return
 	}

@@ -30,7 +30,8 @@ func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 	if t.Config.AllowMsgCounter {
 		var err *jsapi.Error
 		m.Subject = o.subject
-		if o.header, o.payload, err = t.CountSourced(s, m); err != nil {
+		o.header, o.payload, err = t.CountSourced(s, m)
+		if err != nil {
 			return err
 		}
 	}

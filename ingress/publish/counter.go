@@ -24,7 +24,7 @@ func readCounter(m *record.Message) (c counter, err *jsapi.Error) {
 	}
 	c.total = readTotal(m.Payload)
 	sources, _ := jsapi.HeaderGet(m.Header, jsapi.HdrCounterSources)
-	if c.total == nil || len(sources) > 0 && json.Unmarshal(sources, &c.sources) != nil {
+	if c.total == nil || (len(sources) > 0 && json.Unmarshal(sources, &c.sources) != nil) {
 		return counter{}, jsapi.NewError(jsapi.CodeMessageCounterBroken)
 	}
 	return c, nil

@@ -18,7 +18,7 @@ func (t *Target) StoreImported(s *plan.Stream, m *record.Message, now int64) *js
 		return err
 	}
 	if t.jobs != nil {
-		if err := jobs.CheckBlock(m.Header, m.Payload); err != nil {
+		if err := jobs.CheckHeader(m.Header, m.Payload); err != nil {
 			return jsapi.WithText(err.ErrCode, fmt.Sprintf("message %d cannot become a job: %s", m.Seq, err.Description))
 		}
 	}

@@ -76,7 +76,7 @@ func (t *Target) HoldsID(s *plan.Stream, subject string, header []byte) bool {
 	if id == (jobs.Name{}) {
 		return false
 	}
-	_, held := jobs.Unique{Rows: s.JobRows(wholeQueue)}.Holder(id)
+	_, held := jobs.Unique{Rows: s.JobRows(wholeQueue)}.Lookup(id)
 	return held
 }
 
@@ -115,7 +115,7 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 			max(limit-deadLetterReserve, 0), deadLetterReserve))
 	}
 	if name != (jobs.Name{}) {
-		duplicateOf, _ = jobs.Unique{Rows: s.JobRows(wholeQueue)}.Holder(name)
+		duplicateOf, _ = jobs.Unique{Rows: s.JobRows(wholeQueue)}.Lookup(name)
 	}
 	return duplicateOf, nil
 }

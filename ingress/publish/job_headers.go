@@ -28,7 +28,7 @@ func (o *Op) prepareJobHeaderBlock() *jsapi.Error {
 	if o.target.jobs == nil {
 		return nil
 	}
-	if err := jobs.CheckBlock(o.header, o.payload); err != nil {
+	if err := jobs.CheckHeader(o.header, o.payload); err != nil {
 		return err
 	}
 	o.header = o.target.jobs.rules.WithoutCopiedNames(o.subject, o.header)

@@ -131,7 +131,9 @@ func (l limits) removeExcess(s *plan.Stream, subject string) {
 
 // exceededBy reports whether a stream has too many messages or bytes.
 func (l limits) exceededBy(s *plan.Stream) bool {
-	return l.messages > 0 && s.State().Messages > l.messages || l.bytes > 0 && s.State().Bytes > l.bytes
+	tooManyMessages := l.messages > 0 && s.State().Messages > l.messages
+	tooManyBytes := l.bytes > 0 && s.State().Bytes > l.bytes
+	return tooManyMessages || tooManyBytes
 }
 
 // trimSubject removes all but the newest keep messages of a subject. listener may be nil.

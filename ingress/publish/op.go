@@ -111,7 +111,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	if o.level == jsapi.LevelLeader {
 		p.ExpectLeaderAck()
 	}
-	return p.Tick() // the number of the open envelope
+	return p.OpenEnvelope()
 }
 
 // Unplan discards the result of an earlier Plan, whose envelope has failed. Plan calls it.

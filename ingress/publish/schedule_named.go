@@ -136,7 +136,7 @@ func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (seq uint64, r
 
 // checkNotNamed keeps a publisher from replacing or cancelling a named schedule.
 func (o *Op) checkNotNamed() *jsapi.Error {
-	if o.target.jobs == nil || !schedule.IsNamed(o.subject) && !schedule.IsNamed(string(o.parsed.Scheduler)) {
+	if o.target.jobs == nil || (!schedule.IsNamed(o.subject) && !schedule.IsNamed(string(o.parsed.Scheduler))) {
 		return nil
 	}
 	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf("a publish cannot change a named schedule: use the request %s, "+

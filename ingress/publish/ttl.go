@@ -65,7 +65,7 @@ func (t *Target) HasExemptMessages() bool {
 
 // Exempt reports whether max_age leaves a stored message alone: its TTL is "never", or it is a job queue's schedule.
 func (t *Target) Exempt(m *record.Message) bool {
-	return NeverExpires(m) || t.jobs != nil && isSchedule(m)
+	return NeverExpires(m) || (t.jobs != nil && isSchedule(m))
 }
 
 func ttlOf(m *record.Message) time.Duration {

@@ -45,7 +45,8 @@ func (j *Job) Signal(ctx context.Context, name string) (value []byte, ok bool, e
 	if j.lease == nil {
 		return nil, false, nil
 	}
-	if value, ok, err = j.lease.ask(ctx, j.lease.signalRequest(name)); err != nil {
+	value, ok, err = j.lease.ask(ctx, j.lease.signalRequest(name))
+	if err != nil {
 		err = fmt.Errorf("cannot read the signal %.80q: %w", name, err)
 	}
 	return value, ok, err

@@ -14,7 +14,8 @@ const compatNames = "abandon, celery-dead-letters, celery-keys, context, event-l
 // readCompat reports whether HOLDFAST_COMPAT makes the worker wait for every handler, as release 0.4.0 did.
 func readCompat() (neverAbandon bool, err error) {
 	for word := range strings.SplitSeq(os.Getenv("HOLDFAST_COMPAT"), ",") {
-		switch word = strings.ToLower(strings.TrimSpace(word)); {
+		word = strings.ToLower(strings.TrimSpace(word))
+		switch {
 		case word == "0.4", word == "0.4.0", word == "abandon":
 			neverAbandon = true
 		case word != "" && !slices.Contains(strings.Split(compatNames, ", "), word):

@@ -31,7 +31,8 @@ func (c *cable) Dial(network, address string) (_ net.Conn, err error) {
 func (c *cable) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.held = append(c.held, p...); c.unplugged {
+	c.held = append(c.held, p...)
+	if c.unplugged {
 		return len(p), nil
 	}
 	_, err := c.Conn.Write(c.held)

@@ -170,7 +170,8 @@ func (q *queue) job(verb jsapi.Verb, seq int) *jsapi.JobInfo {
 	var reply jsapi.JobInfoResponse
 	poll.Until(q.t, func(ctx context.Context) error {
 		m, err := q.nc.RequestWithContext(ctx, jsapi.JobSubject("$JS.API", verb, "Q"), fmt.Appendf(nil, `{"seq":%d}`, seq))
-		if reply = (jsapi.JobInfoResponse{}); err == nil {
+		reply = jsapi.JobInfoResponse{}
+		if err == nil {
 			err = json.Unmarshal(m.Data, &reply)
 		}
 		if reply.Error != nil {
@@ -209,7 +210,8 @@ type running struct {
 }
 
 func start(t *testing.T, nc *nats.Conn, cfg worker.Config, handle worker.Handler) running {
-	if cfg.Queue = "Q"; cfg.OnError == nil {
+	cfg.Queue = "Q"
+	if cfg.OnError == nil {
 		cfg.OnError = func(err error) { t.Log(err) }
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -83,7 +83,8 @@ func (l *lease) fail(jobs context.Context, failure error) error {
 func isDelay(text string) bool {
 	_, err := jsapi.ParseDuration(text)
 	isNumber := strings.Trim(text, "+-.0123456789 ") == ""
-	return err == nil && !isNumber || jsapi.ParseAck([]byte(jsapi.ReplyNak+" "+text)).HasDelay
+	isDuration := err == nil && !isNumber
+	return isDuration || jsapi.ParseAck([]byte(jsapi.ReplyNak+" "+text)).HasDelay
 }
 
 // rejection turns the results of confirm into an error. A lost lease is none: an earlier try may have ended it.
@@ -114,7 +115,8 @@ func (l *lease) repeat(ctx context.Context, m *nats.Msg, giveUp func() bool) (re
 		if l.w.nc.IsReconnecting() { // nats.go would buffer every try
 			continue
 		}
-		if reply, err = l.request(ctx, m, confirmTimeout); !mayRepeat(err) {
+		reply, err = l.request(ctx, m, confirmTimeout)
+		if !mayRepeat(err) {
 			break
 		}
 	}

@@ -97,7 +97,8 @@ func (w *worker) pull(ctx context.Context, free int, start func(*lease)) {
 // pullLimits returns the size and the lifetime of the next pull.
 func (w *worker) pullLimits(free int) (batch int, expiry time.Duration) {
 	consumer := w.consumer.Load()
-	if expiry = pullExpiry; w.readiness.isFailing() {
+	expiry = pullExpiry
+	if w.readiness.isFailing() {
 		expiry = probeExpiry
 	}
 	return atMost(min(free, maxBatch), consumer.MaxRequestBatch), atMost(expiry, consumer.MaxRequestExpires)

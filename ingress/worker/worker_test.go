@@ -41,7 +41,7 @@ func TestOutcomesWithoutHistory(t *testing.T) {
 			}
 			return nil, errors.New(failure)
 		})
-		if err == nil || err.Error() != failure && !strings.HasPrefix(err.Error(), "panic: no such user\n") {
+		if err == nil || (err.Error() != failure && !strings.HasPrefix(err.Error(), "panic: no such user\n")) {
 			t.Fatalf("failing with %q: %v", failure, err)
 		}
 	}
@@ -224,7 +224,7 @@ func TestEndsWithItsConsumerOrConnection(t *testing.T) {
 			end(q, nc)
 			done := make(chan error, 1)
 			go func() { done <- w.wait() }()
-			if err := receive(t, done); err == nil || !strings.Contains(err.Error(), want) && !strings.Contains(err.Error(), "no consumer") {
+			if err := receive(t, done); err == nil || (!strings.Contains(err.Error(), want) && !strings.Contains(err.Error(), "no consumer")) {
 				t.Errorf("Run returned %v", err)
 			}
 		})

@@ -271,7 +271,7 @@ func TestAutoscalerKeepsTheQuorum(t *testing.T) {
 			kills := []int{0, 30, 100}[seed%3]
 			for range 25 {
 				size := len(m.running())
-				if size == 2 || size < 7 && m.rand.IntN(2) == 0 {
+				if size == 2 || (size < 7 && m.rand.IntN(2) == 0) {
 					m.grow(1 + m.rand.IntN(2))
 				} else {
 					m.shrink(1+m.rand.IntN((min(size, m.s.MaxVoters)-1)/2), kills)

@@ -297,7 +297,9 @@ func TestSilentNodeLeavesAtOnce(t *testing.T) {
 		v := view("n1V n2V n3V n4V", Desired{Voters: []string{"n1", "n2", "n3"}})
 		v.Elsewhere, v.Leads = map[string]uint32{"n4": 1}, c.leads
 		v.Members[3].Contact = c.contact
-		if got := Step(s, v); got.Kind != c.want || got.Kind == Remove && got.Server != "n4/a" {
+		got := Step(s, v)
+		wrongServer := got.Kind == Remove && got.Server != "n4/a"
+		if got.Kind != c.want || wrongServer {
 			t.Errorf("%s: %v %s (%s), want %v", c.name, got.Kind, got.Server, got.Reason, c.want)
 		}
 	}

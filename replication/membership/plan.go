@@ -174,7 +174,8 @@ func Forgets(s Settings, desired Desired, n Node) bool {
 
 // isGone reports whether a node has been unavailable for long enough to lose its vote.
 func (s Settings) isGone(n *Node) bool {
-	return !n.Alive && n.For >= s.ReapAfter || n.Silent >= max(s.ReapAfter, s.Silence)
+	longDead := !n.Alive && n.For >= s.ReapAfter
+	return longDead || n.Silent >= max(s.ReapAfter, s.Silence)
 }
 
 // classifyNodes puts the voters of before, and the nodes that could become voters, into their classes.
@@ -211,7 +212,7 @@ func (out *nodeClasses) classifyVoters(s Settings, voters []string, byID map[str
 	for _, id := range voters {
 		switch n := byID[id]; {
 		case n != nil && n.Leaving:
-		case n == nil || s.isGone(n) || n.Stopping && !n.isResponsive():
+		case n == nil || s.isGone(n) || (n.Stopping && !n.isResponsive()):
 			gone = append(gone, id)
 		case n.Stopping:
 			running = append(running, id)

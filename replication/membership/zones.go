@@ -11,7 +11,7 @@ func spreadOverZones(voters, spare []string, byID map[string]*Node) []string {
 	inZone := func(id string) int {
 		count := 0
 		for _, voter := range voters {
-			if voter == id || byID[id].Zone != "" && byID[voter].Zone == byID[id].Zone {
+			if voter == id || (byID[id].Zone != "" && byID[voter].Zone == byID[id].Zone) {
 				count++
 			}
 		}

@@ -230,7 +230,8 @@ func (c *conn) nextFrame(limit int) (frame, error) {
 			return frame{}, err
 		}
 	}
-	if f.payload, err = readPayload(c.reader, n); err != nil {
+	f.payload, err = readPayload(c.reader, n)
+	if err != nil {
 		return frame{}, err
 	}
 	c.received.Store(int64(c.transport.uptime()))

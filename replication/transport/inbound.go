@@ -144,7 +144,8 @@ func (t *Transport) registerInbound(key inboundKey, c *conn, hs handshake) (old 
 	if old != nil && old.boot == hs.boot && old.dialNumber > hs.dial {
 		return nil, nil, errors.New("a newer connection is open")
 	}
-	if silent, err = t.claimNodeID(c); err != nil {
+	silent, err = t.claimNodeID(c)
+	if err != nil {
 		return nil, nil, err
 	}
 	t.state.inbound[key] = c

@@ -311,7 +311,8 @@ func TestLeaseExcludesAnotherLeader(t *testing.T) {
 						}
 					}
 				}
-				if len(holders) > 1 || len(holders) == 1 && leaders > 1 && holders[0] == l.id {
+				ambiguous := len(holders) == 1 && leaders > 1 && holders[0] == l.id
+				if len(holders) > 1 || ambiguous {
 					t.Fatalf("round %d: leases of %v among %d leaders", round, holders, leaders)
 				}
 			}

@@ -152,7 +152,8 @@ func (s *snapSender) run(
 	}
 	req := s.group.transport.requests.Add(1)
 	var err error
-	if s.finalReply, err = s.conn.expectReply(req); err != nil {
+	s.finalReply, err = s.conn.expectReply(req)
+	if err != nil {
 		return reply{}, err
 	}
 	r := s.group.routeTo(args.RPCHeader, addr)
@@ -188,7 +189,8 @@ func (s *snapSender) run(
 // already replied.
 func (s *snapSender) awaitStartOffset(size int64) (r reply, done bool, err error) {
 	for s.conn.acked.Load() < 0 {
-		if r, done, err = s.awaitEvent(nil); err != nil || done {
+		r, done, err = s.awaitEvent(nil)
+		if err != nil || done {
 			return r, done, err
 		}
 	}
@@ -222,7 +224,8 @@ func (s *snapSender) sendChunk(req uint64, size int64) (r reply, done bool, err 
 		)
 	}
 	for s.sent+n-s.conn.acked.Load() > int64(s.group.transport.cfg.SnapshotWindow) {
-		if r, done, err = s.awaitEvent(nil); err != nil || done {
+		r, done, err = s.awaitEvent(nil)
+		if err != nil || done {
 			return r, done, err
 		}
 	}

@@ -49,7 +49,8 @@ func (g *GroupTransport) promisedAgainst(candidate raft.ServerAddress) bool {
 func (g *GroupTransport) makePromise(l leaderState) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.state.leader != l || g.state.takingOver && l.term <= g.state.takeoverTerm {
+	alreadyTakingOver := g.state.takingOver && l.term <= g.state.takeoverTerm
+	if g.state.leader != l || alreadyTakingOver {
 		return false
 	}
 	g.state.promise = promise{leader: l.addr, until: g.cfg.Boottime() + g.transport.cfg.HeartbeatTimeout}

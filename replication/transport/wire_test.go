@@ -223,7 +223,9 @@ func TestFrames(t *testing.T) {
 	}
 	for n := range b {
 		_, err := readFrame(bufio.NewReader(bytes.NewReader(b[:n])), 7)
-		if n == 0 && !errors.Is(err, io.EOF) || n > 0 && !errors.Is(err, io.ErrUnexpectedEOF) {
+		wrongAtStart := n == 0 && !errors.Is(err, io.EOF)
+		wrongInFrame := n > 0 && !errors.Is(err, io.ErrUnexpectedEOF)
+		if wrongAtStart || wrongInFrame {
 			t.Errorf("the first %d bytes: %v", n, err)
 		}
 	}

@@ -314,7 +314,8 @@ func (g *Guard) growBallast(first bool) (more bool, err error) {
 		if _, err := g.removeBallast(); err != nil || g.cfg.Ballast == 0 {
 			return false, err
 		}
-		if g.ballastFile, err = g.cfg.FS.Create(g.ballastPath(), vfs.WriteCategoryUnspecified); err != nil {
+		g.ballastFile, err = g.cfg.FS.Create(g.ballastPath(), vfs.WriteCategoryUnspecified)
+		if err != nil {
 			g.ballastFile = nil
 			return false, err
 		}
@@ -323,7 +324,8 @@ func (g *Guard) growBallast(first bool) (more bool, err error) {
 	b := make([]byte, min(ballastChunk, g.cfg.Ballast-size))
 	random := rand.NewChaCha8([32]byte{byte(size >> 22)})
 	_, _ = random.Read(b) // never fails
-	if _, err = g.ballastFile.Write(b); err == nil {
+	_, err = g.ballastFile.Write(b)
+	if err == nil {
 		err = g.ballastFile.Sync()
 	}
 	if err != nil {

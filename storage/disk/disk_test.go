@@ -191,7 +191,8 @@ func testBallast(t *testing.T, errno syscall.Errno) {
 	}
 	must(t, f.Close())
 	// Another guard takes over the ballast, one with another size makes it anew.
-	if g = newGuard(t, q, minFree, ballast); g.Status().Ballast != ballast {
+	g = newGuard(t, q, minFree, ballast)
+	if g.Status().Ballast != ballast {
 		t.Errorf("after a restart: %+v", g.Status())
 	}
 	for _, size := range []int64{mb, 0} {

@@ -32,7 +32,8 @@ func TestARecordRendersToItsSize(t *testing.T) {
 		b, renderErr := rec.AppendMessage([]byte("x"))
 		m, parseErr := record.ParseMessage(1, b[1:])
 		alone, err := rec.AppendHeader(nil)
-		if err = errors.Join(err, renderErr, parseErr); err != nil || string(alone) != header || string(m.Header) != header ||
+		err = errors.Join(err, renderErr, parseErr)
+		if err != nil || string(alone) != header || string(m.Header) != header ||
 			string(m.Payload) != payload || rec.Size != len(header+payload) {
 			t.Fatalf("got %q and %q of size %d, %v; want %q and %q", m.Header, m.Payload, rec.Size, err, header, payload)
 		}
@@ -81,7 +82,7 @@ func FuzzEach(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, row []byte) {
 		err := Each(4, row, func(r Record) bool {
-			if _, err := r.AppendMessage(nil); r.Seq < 1 || r.Seq > 4 || err != nil && !errors.Is(err, record.ErrFormat) {
+			if _, err := r.AppendMessage(nil); r.Seq < 1 || r.Seq > 4 || (err != nil && !errors.Is(err, record.ErrFormat)) {
 				t.Errorf("record %d: %v", r.Seq, err)
 			}
 			return true

@@ -35,7 +35,8 @@ func TestCrashAfterEveryStep(t *testing.T) {
 			ran[kind] += n
 		}
 	}
-	if crashes < 500 || thin == 1 && (dropped == 0 || len(ran) != int(opSeal)+1) {
+	missedCases := thin == 1 && (dropped == 0 || len(ran) != int(opSeal)+1)
+	if crashes < 500 || missedCases {
 		t.Errorf("%d crashes, %d segments dropped, calls %v", crashes, dropped, ran)
 	}
 }
@@ -98,7 +99,8 @@ func runUntilKilled(t *testing.T, mem vfs.FS, kill int) (killed bool) {
 	t.Helper()
 	steps := 0
 	fs := &stepFS{FS: mem, rng: rand.New(rand.NewPCG(9, 9)), step: func(string) {
-		if steps++; steps == kill {
+		steps++
+		if steps == kill {
 			panic(errKilled)
 		}
 	}}

@@ -298,7 +298,8 @@ func failAt(t *testing.T, cause error, at int) bool {
 		if o.Kind.ReadOrWrite() == errorfs.OpIsRead || o.Kind == errorfs.OpFileClose {
 			return nil
 		}
-		if n++; n == at {
+		n++
+		if n == at {
 			return cause
 		}
 		return nil

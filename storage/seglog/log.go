@@ -125,10 +125,12 @@ func (l *Log) recoverFromDisk() (err error) {
 	if err != nil {
 		return err
 	}
-	if l.writer.dirFile, err = l.cfg.FS.OpenDir(l.cfg.Dir); err != nil {
+	l.writer.dirFile, err = l.cfg.FS.OpenDir(l.cfg.Dir)
+	if err != nil {
 		return fmt.Errorf("seglog: open %s: %w", l.cfg.Dir, err)
 	}
-	if l.pool, err = newPool(&l.cfg); err != nil {
+	l.pool, err = newPool(&l.cfg)
+	if err != nil {
 		return err
 	}
 	if err := l.prepareFiles(ld); err != nil {

@@ -728,7 +728,8 @@ func TestCheckReportsWhatItRead(t *testing.T) {
 	must(t, l.TruncateSuffix(2))
 	must(t, l.SetSealPayload([]byte("pay")))
 	must(t, l.Close())
-	if r, err = Check(cfg.FS, cfg.Dir); err != nil {
+	r, err = Check(cfg.FS, cfg.Dir)
+	if err != nil {
 		t.Fatal(err)
 	}
 	use := r.Segments[0].Use

@@ -48,7 +48,8 @@ type loadWatcher interface {
 func loadLog(fs vfs.FS, dir string, watcher loadWatcher) (*replayResult, error) {
 	l := &loader{fs: fs, dir: dir, result: &replayResult{}, watcher: watcher}
 	var err error
-	if l.names, err = fs.List(dir); err != nil {
+	l.names, err = fs.List(dir)
+	if err != nil {
 		return l.result, fmt.Errorf("seglog: list %s: %w", dir, err)
 	}
 	slices.Sort(l.names)
@@ -107,7 +108,8 @@ func (l *loader) findUnlisted(list []listEntry) {
 	for _, name := range l.names {
 		number, isSegment := segmentNumber(name)
 		live := slices.ContainsFunc(list, func(e listEntry) bool { return e.number == number })
-		if isSegment && !live || strings.HasSuffix(name, tempSuffix) {
+		staleSegment := isSegment && !live
+		if staleSegment || strings.HasSuffix(name, tempSuffix) {
 			l.result.unlisted = append(l.result.unlisted, name)
 		}
 	}

@@ -63,7 +63,8 @@ func (l *Log) writeSeal() error {
 	l.view.mu.RLock()
 	payload, version := l.view.state.payload, l.view.payloadVersion
 	l.view.mu.RUnlock()
-	if l.unconfirmed.Load() || seg.end == segmentHeaderSize || l.writer.sealed && l.writer.sealVersion == version {
+	alreadySealed := l.writer.sealed && l.writer.sealVersion == version
+	if l.unconfirmed.Load() || seg.end == segmentHeaderSize || alreadySealed {
 		return nil
 	}
 	b := &l.writer.batch

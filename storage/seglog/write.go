@@ -118,12 +118,14 @@ func (l *Log) appendToNewSegments(entries []Entry) error {
 	}
 	before := l.view.state.last
 	for i, piece := range pieces {
-		if err = l.rotateTo(fresh[i]); err != nil {
+		err = l.rotateTo(fresh[i])
+		if err != nil {
 			l.putBackSegments(fresh[i:])
 			break
 		}
 		l.openBatch(recordsSize(piece), true)
-		if err = l.appendTo(fresh[i], piece); err != nil {
+		err = l.appendTo(fresh[i], piece)
+		if err != nil {
 			l.putBackSegments(fresh[i+1:])
 			break
 		}

@@ -162,7 +162,8 @@ func TestALargePullDoesNotCloseASlowUplink(t *testing.T) {
 	check(t, err)
 	got := 0
 	for range batch.Messages() {
-		if got++; got == messages/2 { // with its default timeout, behind the deliveries
+		got++
+		if got == messages/2 { // with its default timeout, behind the deliveries
 			_, err := stream.Info(t.Context())
 			check(t, err)
 		}

@@ -33,7 +33,8 @@ const beforeHeartbeatCheck = 20 * time.Second
 
 func TestMain(m *testing.M) {
 	var err error
-	if trusted, err = external.NewCertificate(); err != nil {
+	trusted, err = external.NewCertificate()
+	if err != nil {
 		panic(err)
 	}
 	roots := x509.NewCertPool()
@@ -85,7 +86,8 @@ func attach(t *testing.T, theirs *external.Cluster, size int, configure func(*no
 	i := 0
 	c := launch(t, size, func(cfg *node.Config) {
 		cfg.NATSLeafURL, cfg.NATSCreds = theirs.LeafURL(theirs.Servers[i%len(theirs.Servers)].Leaf), theirs.LeafCreds
-		if i++; configure != nil {
+		i++
+		if configure != nil {
 			configure(cfg)
 		}
 	})

@@ -178,7 +178,8 @@ func (r *clusterRun) startAll(ctx context.Context, cond *condition, systems jobS
 	var g errgroup.Group
 	for name, s := range systems {
 		g.Go(func() (err error) {
-			if s.system, err = r.start(ctx, cond, kind(name), filepath.Join(dir, name)); err != nil {
+			s.system, err = r.start(ctx, cond, kind(name), filepath.Join(dir, name))
+			if err != nil {
 				return fmt.Errorf("starting %s: %w", name, err)
 			}
 			if command := drivers[name]; command != nil {

@@ -68,7 +68,8 @@ func failoverTable(ctx context.Context, c *failoverConfig, l *launcher, dir stri
 	for i, k := range c.Systems {
 		s, err := l.launch(ctx, k, failoverNodes, filepath.Join(dir, strconv.Itoa(i)))
 		if err == nil {
-			if err = runScenarios(ctx, &trial{kind: k, system: s}, c.scenarios(), &results, log); err != nil {
+			err = runScenarios(ctx, &trial{kind: k, system: s}, c.scenarios(), &results, log)
+			if err != nil {
 				err = fmt.Errorf("%s: %w\n%s", k.title(), err, s.logs())
 			}
 			err = errors.Join(err, s.stop())

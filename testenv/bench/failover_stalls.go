@@ -80,7 +80,8 @@ func stallTable(ctx context.Context, c *failoverConfig, l *launcher, dir string,
 	for _, k := range c.stallSystems() {
 		s, err := l.launchOnDisks(ctx, k, filepath.Join(dir, "stalls-"+string(k)))
 		if err == nil {
-			if err = runStalls(ctx, &trial{kind: k, system: s}, c, &results, log); err != nil {
+			err = runStalls(ctx, &trial{kind: k, system: s}, c, &results, log)
+			if err != nil {
 				err = fmt.Errorf("%s: %w\n%s", k.title(), err, s.logs())
 			}
 			err = errors.Join(err, s.stop())

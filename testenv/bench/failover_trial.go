@@ -63,7 +63,8 @@ func (t *trial) createQueue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if t.control, err = jetstream.New(nc); err != nil {
+	t.control, err = jetstream.New(nc)
+	if err != nil {
 		nc.Close()
 		return err
 	}

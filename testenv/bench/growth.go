@@ -117,7 +117,8 @@ func (g *growthRun) bracket(ctx context.Context, f *fleet, small, large *work) (
 		}
 	}
 	for _, w := range []*work{small, large, small} {
-		if g.r.c = g.small; w == large {
+		g.r.c = g.small
+		if w == large {
 			g.r.c = g.large
 		}
 		m := f.one(ctx, holdfast, *w)

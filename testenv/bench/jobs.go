@@ -90,7 +90,8 @@ func measureJobs(ctx context.Context, c *jobsConfig, out, log io.Writer) error {
 				return fmt.Errorf("%s: %w", p.name, err)
 			}
 			text = heading + "\n" + text
-			if _, err = fmt.Fprintln(out, text); err == nil && c.Update != "" {
+			_, err = fmt.Fprintln(out, text)
+			if err == nil && c.Update != "" {
 				err = jobsSection(p.name).update(c.Update, []byte(text))
 			}
 			if err != nil {

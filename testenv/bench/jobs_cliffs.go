@@ -61,7 +61,8 @@ func (r *jobsRun) onNewNode(ctx context.Context, measure func(context.Context, *
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	c, dir := &cliff{}, filepath.Join(r.dir, "cliff")
-	if c.system, err = r.launcher.launch(ctx, holdfast, 1, dir); err != nil {
+	c.system, err = r.launcher.launch(ctx, holdfast, 1, dir)
+	if err != nil {
 		return "", err
 	}
 	defer func() {
@@ -72,7 +73,8 @@ func (r *jobsRun) onNewNode(ctx context.Context, measure func(context.Context, *
 		return "", err
 	}
 	script := filepath.Join(r.c.Root, "testenv", "clients", "cliffbench.mjs")
-	if c.load, err = startDriver(ctx, []string{"node", script, c.system.urls}); err != nil {
+	c.load, err = startDriver(ctx, []string{"node", script, c.system.urls})
+	if err != nil {
 		return "", err
 	}
 	defer c.load.stop()
@@ -94,7 +96,8 @@ func (c *cliff) ask(ctx context.Context, subject, body string) time.Duration {
 	began := time.Now()
 	if c.err == nil {
 		reply, err := c.workers.Conn().RequestWithContext(ctx, subject, []byte(body))
-		if c.err = err; err == nil && bytes.Contains(reply.Data, []byte(`"error"`)) {
+		c.err = err
+		if err == nil && bytes.Contains(reply.Data, []byte(`"error"`)) {
 			c.err = fmt.Errorf("%s: %s", subject, reply.Data)
 		}
 	}
@@ -142,7 +145,8 @@ func (c *cliff) besideWaits(ctx context.Context, jobs int, openWaits func()) str
 	c.do(ctx, "delay", jobs)
 	c.ask(ctx, jsapi.JobSubject(jsapi.DefaultPrefix, jsapi.VerbJobDeclare, neighbourStream), "{}")
 	consumer, err := c.workers.Consumer(ctx, neighbourStream, jobConsumer)
-	if c.err = errors.Join(c.err, err); c.err != nil {
+	c.err = errors.Join(c.err, err)
+	if c.err != nil {
 		return ""
 	}
 	c.consumer = consumer

@@ -41,7 +41,8 @@ type queue struct {
 func (r *jobsRun) with(ctx context.Context, f func(*queue) error) (err error) {
 	dir := filepath.Join(r.dir, "system")
 	q := &queue{}
-	if q.system, err = r.launcher.launch(ctx, holdfast, jobNodes, dir); err != nil {
+	q.system, err = r.launcher.launch(ctx, holdfast, jobNodes, dir)
+	if err != nil {
 		return err
 	}
 	defer func() {
@@ -64,7 +65,8 @@ func (q *queue) connect(url string) error {
 		if err != nil {
 			return err
 		}
-		if *js, err = jetstream.New(nc); err != nil {
+		*js, err = jetstream.New(nc)
+		if err != nil {
 			nc.Close()
 			return err
 		}
@@ -87,17 +89,19 @@ func (q *queue) create(ctx context.Context, metadata map[string]string, consumer
 	if err := q.publisher.DeleteStream(ctx, jobStream); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return err
 	}
-	if q.stream, err = q.publisher.CreateStream(ctx, jetstream.StreamConfig{
+	q.stream, err = q.publisher.CreateStream(ctx, jetstream.StreamConfig{
 		Name: jobStream, Subjects: []string{"jobs.*"}, Replicas: len(q.system.members),
 		Retention: jetstream.WorkQueuePolicy, Metadata: metadata,
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	if err := q.connectToLeader(ctx); err != nil {
 		return err
 	}
 	consumer.Durable = jobConsumer
-	if q.consumer, err = q.workers.CreateConsumer(ctx, jobStream, consumer); err != nil {
+	q.consumer, err = q.workers.CreateConsumer(ctx, jobStream, consumer)
+	if err != nil {
 		return err
 	}
 	return rest(ctx, q.system.pids)
@@ -175,7 +179,8 @@ func (q *queue) publish(ctx context.Context, n int, job func(i int) *nats.Msg) (
 			}
 		}
 		if i < n {
-			if acks[i%jobWindow], err = q.publisher.PublishMsgAsync(job(i)); err != nil {
+			acks[i%jobWindow], err = q.publisher.PublishMsgAsync(job(i))
+			if err != nil {
 				return err
 			}
 		}

@@ -94,7 +94,8 @@ func millis(d time.Duration) string { return strconv.FormatInt(max(d.Millisecond
 // measureAll starts a system and returns the operations' cells. Errors of JetStream are results; those of Holdfast fail.
 func (b *backlog) measureAll(ctx context.Context, ops []operation, log io.Writer) (all []string, err error) {
 	dir := filepath.Join(b.dir, "system")
-	if b.system, err = b.launcher.launch(ctx, b.kind, b.nodes, dir); err != nil {
+	b.system, err = b.launcher.launch(ctx, b.kind, b.nodes, dir)
+	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, b.system.stop(), os.RemoveAll(dir)) }()

@@ -55,7 +55,8 @@ func (b *backlog) connect() error {
 		return err
 	}
 	b.stream = nil
-	if b.js, err = jetstream.New(nc); err != nil {
+	b.js, err = jetstream.New(nc)
+	if err != nil {
 		nc.Close()
 	}
 	return err
@@ -85,7 +86,8 @@ func (b *backlog) fill(ctx context.Context, retention jetstream.RetentionPolicy)
 	b.config = jetstream.StreamConfig{
 		Name: backlogStream, Subjects: []string{"big.>"}, Replicas: b.nodes, Retention: retention,
 	}
-	if b.stream, err = b.js.CreateStream(ctx, b.config); err != nil {
+	b.stream, err = b.js.CreateStream(ctx, b.config)
+	if err != nil {
 		return err
 	}
 	if _, err := b.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker"}); err != nil {
@@ -105,7 +107,8 @@ func (b *backlog) fill(ctx context.Context, retention jetstream.RetentionPolicy)
 			}
 		}
 		if seq <= b.size {
-			if acks[seq%window], err = b.js.PublishAsync(b.subject(seq), payload); err != nil {
+			acks[seq%window], err = b.js.PublishAsync(b.subject(seq), payload)
+			if err != nil {
 				return err
 			}
 		}

@@ -91,7 +91,9 @@ func (n *neighbour) turns(ctx context.Context) map[float64]float64 {
 func longestTurn(before, after map[float64]float64) time.Duration {
 	most, lowest := 0.0, 0.0
 	for bound, count := range after {
-		if count -= before[bound]; count > most || count == most && bound < lowest {
+		count -= before[bound]
+		winsTie := count == most && bound < lowest
+		if count > most || winsTie {
 			most, lowest = count, bound
 		}
 	}

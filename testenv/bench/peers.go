@@ -46,7 +46,8 @@ func (r *jobsRun) peers(ctx context.Context) (string, error) {
 		r.say("left out: %s", reason)
 	}
 	p := &peerRun{jobsRun: r, peerResults: results}
-	if p.drivers, err = buildDrivers(ctx, r.c.Root, p.contenders); err != nil {
+	p.drivers, err = buildDrivers(ctx, r.c.Root, p.contenders)
+	if err != nil {
 		return "", err
 	}
 	if err := p.runRounds(ctx); err != nil {

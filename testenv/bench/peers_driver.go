@@ -84,7 +84,8 @@ func startDriver(ctx context.Context, command []string) (*driver, error) {
 func (d *driver) do(ctx context.Context, s step) (res stepResult, err error) {
 	spare := context.AfterFunc(ctx, d.kill)
 	defer spare()
-	if err = d.requests.Encode(s); err == nil {
+	err = d.requests.Encode(s)
+	if err == nil {
 		err = d.replies.Decode(&res)
 	}
 	if err != nil {

@@ -38,7 +38,8 @@ func (c *holdfastClient) do(ctx context.Context, s step) (res stepResult, err er
 		return stepResult{Jobs: int(info.State.Msgs)}, nil
 	default:
 	}
-	if res, err = c.load(ctx, s); err == nil && s.Op == opClose {
+	res, err = c.load(ctx, s)
+	if err == nil && s.Op == opClose {
 		err = errors.Join(c.q.checkRecords(ctx, c.ran), c.q.publisher.DeleteStream(ctx, jobStream))
 	}
 	if s.Op == opRun || s.Op == opLatency || s.Op == opFlow {
@@ -56,7 +57,8 @@ func (q *queue) declare(ctx context.Context) (err error) {
 	if reply.Error != nil {
 		return fmt.Errorf("declaring the queue: %w", reply.Error)
 	}
-	if q.stream, err = q.publisher.Stream(ctx, jobStream); err != nil {
+	q.stream, err = q.publisher.Stream(ctx, jobStream)
+	if err != nil {
 		return err
 	}
 	if err := q.connectToLeader(ctx); err != nil {

@@ -81,7 +81,8 @@ func (p *peerResults) compare(r *jobRow) comparison {
 			best, result.peer, result.peerText = s, r.peers[i], c.title+" "+medianOf(s)
 		}
 	}
-	if result.lead = p.figures(r.ours).ratioTo(best); latency {
+	result.lead = p.figures(r.ours).ratioTo(best)
+	if latency {
 		result.lead = best.ratioTo(p.figures(r.ours))
 	}
 	return result

@@ -69,7 +69,8 @@ type jobSystem struct {
 
 // cpu returns the CPU time of the servers and of the load generator.
 func (s *jobSystem) cpu() (server, client time.Duration, err error) {
-	if server, err = familyCPU(s.pids...); err != nil {
+	server, err = familyCPU(s.pids...)
+	if err != nil {
 		return 0, 0, err
 	}
 	if s.driver == nil {
@@ -125,7 +126,8 @@ func (p *peerRun) startSystem(ctx context.Context, s *jobSystem, c *contender, d
 // attach starts the load generator of running servers. Without a command, this process makes the load.
 func (s *jobSystem) attach(ctx context.Context, command []string) (err error) {
 	if command != nil {
-		if s.driver, err = startDriver(ctx, command); err != nil {
+		s.driver, err = startDriver(ctx, command)
+		if err != nil {
 			return err
 		}
 		s.do = s.driver.do

@@ -47,10 +47,12 @@ func resume[T any](p *savedRuns, key string, measure func() (T, error)) (piece T
 		err = json.Unmarshal(text, &piece)
 		return piece, err
 	}
-	if piece, err = measure(); err != nil || p.file == "" {
+	piece, err = measure()
+	if err != nil || p.file == "" {
 		return piece, err
 	}
-	if p.Pieces[key], err = json.Marshal(piece); err != nil {
+	p.Pieces[key], err = json.Marshal(piece)
+	if err != nil {
 		return piece, err
 	}
 	text, err := json.Marshal(p)

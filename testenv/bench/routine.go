@@ -163,7 +163,8 @@ func (c *routineRunner) runAll(ctx context.Context, dir string, runs []*routineR
 			continue
 		}
 		wg.Go(func() {
-			if r.history, r.err = c.run(ctx, r, systems[i]); r.history != nil {
+			r.history, r.err = c.run(ctx, r, systems[i])
+			if r.history != nil {
 				r.result = routine.Check(r.history)
 			}
 			name := r.name()
@@ -181,7 +182,8 @@ func (r *routineRun) verify(strandedByDeploys int, log io.Writer) error {
 	}
 	counts := map[routine.Kind]int{}
 	for _, f := range r.result.Violations(strandedByDeploys) {
-		if counts[f.Kind]++; counts[f.Kind] <= shownViolations {
+		counts[f.Kind]++
+		if counts[f.Kind] <= shownViolations {
 			_, _ = io.WriteString(log, r.describe(f))
 		}
 	}

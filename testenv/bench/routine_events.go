@@ -83,10 +83,11 @@ func (c *routineRunner) run(ctx context.Context, r *routineRun, s *system) (*rou
 	plan := c.plan()
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(len(plan)+1)*c.AckWait+5*eventTimeout)
 	defer cancel()
-	if t.load, err = routine.Start(ctx, routine.Config{
+	t.load, err = routine.Start(ctx, routine.Config{
 		URLs: t.urls, Queue: routineQueue, Consumer: routineConsumer, Subject: routineSubject,
 		AckWait: c.AckWait, Workers: int(c.Workers), Kinds: c.workerKinds(r.workers), RunsOnce: r.runsOnce(), Seed: c.Seed,
-	}); err != nil {
+	})
+	if err != nil {
 		return nil, err
 	}
 	defer func() { cancel(); t.load.Close() }()
@@ -166,7 +167,8 @@ func (t *routineTrial) cause(ctx context.Context, k routine.EventKind) (e routin
 		err = node.stop()
 	default:
 		disks, detail := t.disks[leader:leader+1], "the disk of "+node.name
-		if t.stalls++; t.stalls%2 == 0 {
+		t.stalls++
+		if t.stalls%2 == 0 {
 			disks, detail = t.disks, "all disks"
 		}
 		e = t.load.Begin(ctx, k, detail)

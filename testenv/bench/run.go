@@ -197,13 +197,16 @@ func (f *fleet) one(ctx context.Context, k kind, w work) measurement {
 	limit := f.r.c.target()*(2+fillTime) + time.Duration(w.msgs/slowestRate)*time.Second + measureTimeout
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if m.Result, err = f.r.load(ctx, f.args(s, &w, f.r.c.target(), f.r.paces[where])...); err != nil {
+	m.Result, err = f.r.load(ctx, f.args(s, &w, f.r.c.target(), f.r.paces[where])...)
+	if err != nil {
 		return fail(err)
 	}
-	if m.Others, err = meter.others(); err != nil {
+	m.Others, err = meter.others()
+	if err != nil {
 		return fail(err)
 	}
-	if m.PeakRSS, err = largestRSS(s.pids, peakRSS); err != nil {
+	m.PeakRSS, err = largestRSS(s.pids, peakRSS)
+	if err != nil {
 		return fail(err)
 	}
 	if w.mode == modeConsume && w.msgs == 0 {
@@ -234,7 +237,8 @@ func restBy(ctx context.Context, cpu func() (time.Duration, error)) error {
 			return ctx.Err()
 		}
 		var now time.Duration
-		if now, err = cpu(); float64(now-before) <= restShare*float64(restWindow) {
+		now, err = cpu()
+		if float64(now-before) <= restShare*float64(restWindow) {
 			break
 		}
 		before = now

@@ -36,7 +36,8 @@ func (c *scaleCluster) connect() error {
 	if err != nil {
 		return err
 	}
-	if c.js, err = jetstream.New(nc, jetstream.WithDefaultTimeout(scaleCallTimeout)); err != nil {
+	c.js, err = jetstream.New(nc, jetstream.WithDefaultTimeout(scaleCallTimeout))
+	if err != nil {
 		nc.Close()
 	}
 	return err

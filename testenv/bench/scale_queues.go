@@ -60,7 +60,8 @@ func (t *scaleTrial) queuesInBudget(ctx context.Context) error {
 }
 
 func (t *scaleTrial) recordRSS(c *scaleCluster, field string, r reading) (err error) {
-	if r.value, err = c.rss(field); err == nil {
+	r.value, err = c.rss(field)
+	if err == nil {
 		t.record(r)
 	}
 	return err

@@ -44,7 +44,8 @@ func (t *scaleTrial) queueUp(ctx context.Context, k kind, settle time.Duration) 
 			return err
 		}
 		t.record(reading{title: k.title() + ": publishes per second", value: res.Rate})
-		if disk, err = c.diskAt(ctx, time.Now().Add(settle)); err != nil {
+		disk, err = c.diskAt(ctx, time.Now().Add(settle))
+		if err != nil {
 			return err
 		}
 		t.record(reading{title: fmt.Sprintf("%s: disk after %g s, MB", k.title(), settle.Seconds()), value: disk})

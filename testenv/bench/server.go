@@ -138,7 +138,8 @@ func (l *launcher) start(ctx context.Context, k kind, nodes int, dir string) (_ 
 	case holdfast:
 		var secret []string
 		if l.secure {
-			if secret, err = secretArgs(dir); err != nil {
+			secret, err = secretArgs(dir)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -147,7 +148,8 @@ func (l *launcher) start(ctx context.Context, k kind, nodes int, dir string) (_ 
 	default:
 		var routeTLS string
 		if l.secure {
-			if routeTLS, err = routeCertificate(dir); err != nil {
+			routeTLS, err = routeCertificate(dir)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -154,7 +154,8 @@ func (r *workflowsRun) startSystem(ctx context.Context, s *jobSystem, k kind, di
 		return err
 	}
 	script := filepath.Join(r.c.Root, "testenv", "clients", "workflowbench.mjs")
-	if s.driver, err = startDriver(ctx, []string{"node", script, string(k), s.urls}); err != nil {
+	s.driver, err = startDriver(ctx, []string{"node", script, string(k), s.urls})
+	if err != nil {
 		return err
 	}
 	_, err = r.measure(ctx, s, step{Op: opSteps, Jobs: 3, Payload: 16, Parallel: 8})

@@ -136,7 +136,7 @@ func exactNamesOnly(t *testing.T, e *testcluster.Cluster) {
 			t.Errorf("%q is that of %d", tc.first, known)
 		}
 		first := seq
-		if known := publish(block(tc.again)); known != 0 != tc.same || tc.same && known != first {
+		if known := publish(block(tc.again)); known != 0 != tc.same || (tc.same && known != first) {
 			t.Errorf("%q after %q is that of %d, want it to be the same: %v", tc.again, tc.first, known, tc.same)
 		}
 	}

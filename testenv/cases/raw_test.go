@@ -52,7 +52,7 @@ func connectRaw(t *testing.T, e *testcluster.Cluster, i int) *raw {
 
 // token leaves of a name what a subject may hold.
 func token(r rune) rune {
-	if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
+	if (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') {
 		return r
 	}
 	return '-'

@@ -48,7 +48,8 @@ func TestARecurringJobSurvivesLeaderKills(t *testing.T) {
 			t.Fatalf("%s %v was stored at %v, after a job that announced %v", job.Subject(), job.Headers(), meta.Timestamp, due)
 		}
 		if !due.IsZero() && next.Sub(due) != period {
-			if late++; meta.Timestamp.Sub(due) < period {
+			late++
+			if meta.Timestamp.Sub(due) < period {
 				t.Errorf("the firing due at %v is followed by that of %v, although it was on time", due, next)
 			}
 		}

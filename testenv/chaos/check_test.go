@@ -16,7 +16,9 @@ func wantProblem(t *testing.T, name string, v *Verdict, want string) {
 	t.Helper()
 	v.All = map[string]*Count{"quorum": {Acked: 1}}
 	v.Work = v.All
-	if got := v.Failed(); !strings.Contains(got, want) || want == "" && got != "" {
+	got := v.Failed()
+	unexpectedFailure := want == "" && got != ""
+	if !strings.Contains(got, want) || unexpectedFailure {
 		t.Errorf("%s: got %q, want %q", name, got, want)
 	}
 }

@@ -140,7 +140,8 @@ func (r *historyRig) publish(ctx context.Context, queue string, ids []int) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	must(r.t, "publishing", process.Until(ctx, func() error {
-		if ids = r.try(queue, ids); len(ids) > 0 {
+		ids = r.try(queue, ids)
+		if len(ids) > 0 {
 			return fmt.Errorf("job %d and %d others are not stored: %w", ids[0], len(ids)-1, r.lastErr)
 		}
 		return nil

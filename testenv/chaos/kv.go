@@ -150,7 +150,7 @@ func (h *kvHistory) check() kvResult {
 		}
 	}
 	for _, e := range h.values {
-		if w, ok := writes[e.ID]; !ok || w.Outcome == jepsen.Refused || w.Outcome == jepsen.Acked && w.Seq != e.Seq {
+		if w, ok := writes[e.ID]; !ok || w.Outcome == jepsen.Refused || (w.Outcome == jepsen.Acked && w.Seq != e.Seq) {
 			res.problems = append(res.problems, fmt.Sprintf("Key-Value: %q was not written as revision %d", e.ID, e.Seq))
 			break
 		}

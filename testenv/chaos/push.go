@@ -56,7 +56,8 @@ func (l *Load) startPush(ctx context.Context) error {
 	l.pushed = []*pushReader{{name: "durable push consumer"}, {name: "ordered push consumer", ordered: true}}
 	for _, r := range l.pushed {
 		var err error
-		if r.nc, _, err = l.connect(r.name); err != nil {
+		r.nc, _, err = l.connect(r.name)
+		if err != nil {
 			return err
 		}
 		context.AfterFunc(ctx, r.nc.Close)
@@ -111,7 +112,8 @@ func (r *pushReader) missing(stored map[string]uint64) (n int, first uint64) {
 		if seen[id] {
 			continue
 		}
-		if n++; n == 1 || seq < first {
+		n++
+		if n == 1 || seq < first {
 			first = seq
 		}
 	}
@@ -130,12 +132,14 @@ func (r *pushReader) check(stored map[string]uint64) pushResult {
 	var unstored, disordered int
 	for i, d := range r.got {
 		if seq, ok := stored[d.id]; !ok || seq != d.seq {
-			if unstored++; unstored == 1 {
+			unstored++
+			if unstored == 1 {
 				res.problems = append(res.problems, fmt.Sprintf("%s: %s is not stored as %d", r.name, d.id, d.seq))
 			}
 		}
 		if r.ordered && i > 0 && d.seq <= r.got[i-1].seq {
-			if disordered++; disordered == 1 {
+			disordered++
+			if disordered == 1 {
 				res.problems = append(res.problems, fmt.Sprintf("%s: %d came after %d", r.name, d.seq, r.got[i-1].seq))
 			}
 		}

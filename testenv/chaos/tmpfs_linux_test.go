@@ -98,7 +98,8 @@ func (d *smallDisks) wellAndEqual(ctx context.Context) error {
 		}
 		hashes = append(hashes, string(hash))
 	}
-	if hashes = slices.Compact(hashes); len(hashes) > 1 {
+	hashes = slices.Compact(hashes)
+	if len(hashes) > 1 {
 		return fmt.Errorf("they differ: %v", hashes)
 	}
 	return nil

@@ -91,7 +91,8 @@ func (l *Load) Judge(ctx context.Context) (*Verdict, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading everything back: %w", err)
 	}
-	if v.kv, err = l.kv.finish(ctx, js); err != nil {
+	v.kv, err = l.kv.finish(ctx, js)
+	if err != nil {
 		return nil, fmt.Errorf("reading the bucket: %w", err)
 	}
 	for _, r := range l.pushed {
@@ -167,7 +168,8 @@ func (l *Load) readAll(ctx context.Context, js jetstream.JetStream, v *Verdict) 
 			return nil, err
 		}
 		for m := range b.Messages() {
-			if last, err = v.note(m, read, last); err != nil {
+			last, err = v.note(m, read, last)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -148,8 +148,9 @@ func purgedOne(r *runner, d *Diff, op *Op) bool {
 		s := r.w.streams[stream]
 		return s != nil && s.info.State.LastSeq == r.before.last[stream]+1 && s.info.State.Msgs == r.before.messages[stream]
 	}
+	purgesAll := !strings.Contains(op.Body, `"filter":`) && !strings.Contains(op.Body, `"keep":`)
 	if !strings.HasPrefix(op.Subject, apiPrefix+"STREAM.PURGE.") ||
-		!strings.Contains(op.Body, `"filter":`) && !strings.Contains(op.Body, `"keep":`) {
+		purgesAll {
 		return false
 	}
 	got, _ := r.p.want.box(r.inbox)

@@ -48,7 +48,8 @@ func (p *Pair) start(ctx context.Context, dir string) error {
 		return err
 	}
 	want, got := p.servers.addresses()
-	if p.want, err = newClient(ctx, "jetstream", &p.profile, p.dialer(want)); err != nil {
+	p.want, err = newClient(ctx, "jetstream", &p.profile, p.dialer(want))
+	if err != nil {
 		return err
 	}
 	p.got, err = newClient(ctx, "holdfast", &p.profile, p.dialer(got))

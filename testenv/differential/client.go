@@ -220,7 +220,8 @@ func (c *client) ackSubject(ref AckRef) string {
 func (c *client) send(op *Op, box string, now time.Time) error {
 	subject, reply := c.expand(op.Subject, now), ""
 	if op.Ack != nil {
-		if subject = c.ackSubject(*op.Ack); subject == "" {
+		subject = c.ackSubject(*op.Ack)
+		if subject == "" {
 			return errSkipped
 		}
 	}

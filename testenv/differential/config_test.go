@@ -363,7 +363,8 @@ authorization { timeout: 30, auth_callout { issuer: `+public+`, account: AUTH, a
 		}
 		claims, reply := jwt.NewUserClaims(req.UserNkey), jwt.NewAuthorizationResponseClaims(req.UserNkey)
 		claims.Audience, reply.Audience = "APP", req.Server.ID
-		if reply.Jwt, err = claims.Encode(issuer); req.ConnectOptions.Username != "app" {
+		reply.Jwt, err = claims.Encode(issuer)
+		if req.ConnectOptions.Username != "app" {
 			reply.Jwt, reply.Error = "", "unknown user"
 		}
 		text, encodeErr := reply.Encode(issuer)

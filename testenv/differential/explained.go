@@ -89,8 +89,9 @@ func overQuotaAndInvalid(_ *runner, d *Diff, _ *Op) bool {
 
 // sampledLaterDelivery matches the numbers in the ack metric of a delivery that a later one has replaced.
 func sampledLaterDelivery(r *runner, d *Diff, op *Op) bool {
+	otherField := d.Path != "consumer_seq" && d.Path != "deliveries"
 	if op.Ack == nil || !strings.HasPrefix(d.What, "advisory METRIC.CONSUMER.ACK.") ||
-		d.Path != "consumer_seq" && d.Path != "deliveries" {
+		otherField {
 		return false
 	}
 	return !(&generator{w: r.w}).last(*op.Ack)
@@ -171,8 +172,10 @@ func ofStreams(_ *runner, d *Diff, _ *Op) bool { return d.Path == "cluster.leade
 
 // sequenceZero matches the deleted messages of a stream that never had one.
 func sequenceZero(r *runner, d *Diff, op *Op) bool {
+	listsZero := d.Path == "state.deleted" && d.Want == "[0]"
+	countsOne := d.Path == "state.num_deleted" && d.Want == "1"
 	return d.Got == absent && slices.ContainsFunc(r.streamsOf(d, op), neverStored) &&
-		(d.Path == "state.deleted" && d.Want == "[0]" || d.Path == "state.num_deleted" && d.Want == "1")
+		(listsZero || countsOne)
 }
 
 // beforeTheFirst matches the first sequence of a stream that never had a message.

@@ -49,8 +49,9 @@ func skippedFurther(r *runner, d *Diff, op *Op) bool {
 // resetToSkipped matches where a reset to the ack floor puts a filtered consumer that has no ack pending.
 func resetToSkipped(r *runner, d *Diff, op *Op) bool {
 	c := r.before.consumers[op.pulls()]
+	namesSequence := op.Body != "" && op.Body != `{"seq":0}`
 	if c == nil || op.Subject != api("CONSUMER.RESET", c.Stream, c.Name) || len(c.Config.Filters()) == 0 ||
-		c.NumAckPending > 0 || op.Body != "" && op.Body != `{"seq":0}` {
+		c.NumAckPending > 0 || namesSequence {
 		return false
 	}
 	got, err := strconv.ParseUint(d.Got, 10, 64)
@@ -141,7 +142,7 @@ func deliveredBeforeReply(r *runner, d *Diff, op *Op) bool {
 	was := r.before.consumers[op.pulls()]
 	changes := req.Verb == jsapi.VerbConsumerCreate || req.Verb == jsapi.VerbConsumerDurableCreate ||
 		req.Verb == jsapi.VerbConsumerReset
-	if !changes || d.What != "answer, message 1" || was == nil || !was.PushBound && was.NumWaiting == 0 {
+	if !changes || d.What != "answer, message 1" || was == nil || (!was.PushBound && was.NumWaiting == 0) {
 		return false
 	}
 	return slices.Contains([]string{
@@ -207,8 +208,10 @@ func resetForgotten(r *runner, d *Diff, op *Op) bool {
 	if c == nil || d.Got != "0" || !strings.HasPrefix(op.Subject, apiPrefix+"CONSUMER.RESET.") {
 		return false
 	}
-	return path == "delivered.consumer_seq" && d.Want == strconv.FormatUint(c.Delivered.Consumer, 10) ||
-		path == "delivered.stream_seq" && d.Want == strconv.FormatUint(c.Delivered.Stream, 10)
+	sameConsumerSeq := path == "delivered.consumer_seq" && d.Want == strconv.FormatUint(c.Delivered.Consumer, 10)
+	sameStreamSeq := path == "delivered.stream_seq" && d.Want == strconv.FormatUint(c.Delivered.Stream, 10)
+	return sameConsumerSeq ||
+		sameStreamSeq
 }
 
 // floorAtPurged matches the ack floor of a consumer with several unacked messages after a purge by subject.
@@ -278,7 +281,7 @@ func evictedAll(r *runner, d *Diff, op *Op) bool {
 			continue
 		}
 		if shown, path := r.shownOf(d, op); shown == c {
-			return strings.HasPrefix(path, "ack_floor.") || path == "num_ack_pending" && d.Got == "0"
+			return strings.HasPrefix(path, "ack_floor.") || (path == "num_ack_pending" && d.Got == "0")
 		}
 		if strings.HasPrefix(d.What, "advisory ADVISORY.CONSUMER.MSG_TERMINATED."+at.Stream+"."+at.Consumer) {
 			return d.Want == absent

@@ -99,7 +99,8 @@ func (g *generator) choose() Script {
 	}
 	n := g.IntN(total)
 	for _, c := range choices {
-		if n -= c.weight; n >= 0 {
+		n -= c.weight
+		if n >= 0 {
 			continue
 		}
 		if ops := c.make(); len(ops) > 0 {

@@ -111,7 +111,8 @@ func (g *generator) fastBatch(id string, message func() (Op, []string)) (ops Scr
 	for i := 1; i <= length; i++ {
 		op, lines := message()
 		action := fastAppend
-		switch seq++; {
+		seq++
+		switch {
 		case i == length:
 			action = pick(g, fastCommit, fastCommit, fastCommitWithout)
 		case i == 1:

@@ -116,7 +116,8 @@ func namedCall(_ *runner, d *Diff, op *Op) bool {
 	default:
 		return false
 	}
-	return (d.Path == "error" || d.Path == "message 1" && d.Want == absent) &&
+	extraMessage := d.Path == "message 1" && d.Want == absent
+	return (d.Path == "error" || extraMessage) &&
 		strings.Contains(d.Got, name) && strings.Contains(d.Got, " is not supported by this version of Holdfast")
 }
 

@@ -5,7 +5,8 @@ func rare() source {
 	g := new(profile).newGenerator(meantSeed, 0)
 	parts := []func() Script{meant, g.stale, g.ackedAhead, g.purgedBeyond, oddRequests, removedLast}
 	return func(w *world) (Op, bool) {
-		if g.w = w; len(g.queue) == 0 && len(parts) > 0 {
+		g.w = w
+		if len(g.queue) == 0 && len(parts) > 0 {
 			g.queue, parts = parts[0](), parts[1:]
 		}
 		return g.next(w)

@@ -54,7 +54,8 @@ func (s *servers) start(ctx context.Context, dir, config string) error {
 	if err != nil {
 		return err
 	}
-	if s.srv, err = server.NewServer(opts); err != nil {
+	s.srv, err = server.NewServer(opts)
+	if err != nil {
 		return err
 	}
 	s.srv.Start()

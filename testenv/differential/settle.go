@@ -33,7 +33,8 @@ func (r *runner) settle(ctx context.Context) error {
 			return err
 		}
 		diffs = r.explain(diffs)
-		if unexplained(diffs) == 0 && !pending || time.Now().After(deadline) {
+		agrees := unexplained(diffs) == 0 && !pending
+		if agrees || time.Now().After(deadline) {
 			r.found(diffs)
 			return r.part(ctx, diffs)
 		}
@@ -124,7 +125,8 @@ func (r *runner) compareBoxes() []Diff {
 // it closes: some get lost, and one that was taken for lost may still arrive. catchesUp reports whether JetStream has sent
 // no more of them in all than Holdfast.
 func (r *runner) lostOrLate(want, got int, catchesUp func() bool) bool {
-	return want == 0 && got == 1 && r.op.deletesStream() || want == 1 && got == 0 && catchesUp()
+	lost := want == 0 && got == 1 && r.op.deletesStream()
+	return lost || (want == 1 && got == 0 && catchesUp())
 }
 
 // title says what a box is.

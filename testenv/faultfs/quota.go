@@ -134,7 +134,8 @@ func (q *Quota) nameLocked(name string) *usage {
 func (q *Quota) forget(name string) {
 	if u := q.files[name]; u != nil {
 		delete(q.files, name)
-		if u.links--; u.links == 0 {
+		u.links--
+		if u.links == 0 {
 			q.used -= u.bytes
 		}
 	}

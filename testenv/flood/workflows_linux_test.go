@@ -67,7 +67,7 @@ type sleeperClient struct{ *nats.Conn }
 // expect checks that the answer to a request contains a text, or is empty if that is.
 func (w sleeperClient) expect(ctx context.Context, subject, body, want string) error {
 	m, err := w.RequestWithContext(ctx, subject, []byte(body))
-	if err == nil && (!bytes.Contains(m.Data, []byte(want)) || want == "" && len(m.Data)+len(m.Header) > 0) {
+	if err == nil && (!bytes.Contains(m.Data, []byte(want)) || (want == "" && len(m.Data)+len(m.Header) > 0)) {
 		return fmt.Errorf("%s %.80q got %v %.2000q, want %q", subject, body, m.Header, m.Data, want)
 	}
 	return err

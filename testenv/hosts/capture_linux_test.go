@@ -49,7 +49,8 @@ func startCapture(t *testing.T, private map[string]string) *capture {
 			if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
 				continue
 			}
-			if c.err = err; err != nil {
+			c.err = err
+			if err != nil {
 				return
 			}
 			// The socket sees a packet on each interface that it crosses. It leaves through one port only.

@@ -131,7 +131,8 @@ func (p *controlPlane) request(method, path string, body, into any) error {
 		return err
 	}
 	defer resp.Body.Close()
-	switch text, err = io.ReadAll(resp.Body); {
+	text, err = io.ReadAll(resp.Body)
+	switch {
 	case resp.StatusCode == http.StatusNotFound:
 		return fmt.Errorf("%s: %w", path, os.ErrNotExist)
 	case resp.StatusCode >= http.StatusMultipleChoices:

@@ -118,7 +118,7 @@ func (k *kubelet) syncPod(p *pod) {
 	name, deadline, check := p.Metadata.Name, p.Metadata.DeletionTimestamp, p.Spec.Containers[0].ReadinessProbe
 	phase, deleted, exited := "Running", !deadline.IsZero(), p.Child != nil && !p.Running()
 	switch {
-	case exited && (p.ExitCode() != 0 || !deleted && p.Spec.RestartPolicy != "Never"):
+	case exited && (p.ExitCode() != 0 || (!deleted && p.Spec.RestartPolicy != "Never")):
 		k.t.Fatalf("%s exited with code %d:\n%s", name, p.ExitCode(), p.Tail(2000))
 	case deleted && (exited || p.Child == nil):
 		k.disconnect(p.host)

@@ -189,7 +189,8 @@ func (c *cluster) spansZones(l layout) error {
 		votes := map[string]int{}
 		for _, n := range c.nodes {
 			if slices.Contains(g.voters, n.name) {
-				if votes[n.zone]++; 2*votes[n.zone] >= len(g.voters) {
+				votes[n.zone]++
+				if 2*votes[n.zone] >= len(g.voters) {
 					return fmt.Errorf("group %d depends on %s", id, n.zone)
 				}
 			}
@@ -204,7 +205,8 @@ func (c *cluster) awaitLayout(timeout time.Duration, goals ...goal) (l layout) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
 	err := harness.Until(ctx, slowPoll, func() (err error) {
-		if l, err = c.layout(); err != nil {
+		l, err = c.layout()
+		if err != nil {
 			return err
 		}
 		for _, met := range goals {

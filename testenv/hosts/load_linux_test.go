@@ -182,7 +182,8 @@ func (l *load) advance(c *client) {
 		l.longPauses = fmt.Appendf(l.longPauses, "%s %s paused for %v; now on %s, lost its node: %t\n",
 			c.last.Format(timeFormat), c.name, pause.Round(time.Millisecond), server, longest == &l.lost)
 	}
-	if pause >= maxIdle && (!c.cutOff || !c.healed.IsZero() && now.Sub(c.healed) >= healedFor) {
+	reachableAgain := !c.healed.IsZero() && now.Sub(c.healed) >= healedFor
+	if pause >= maxIdle && (!c.cutOff || reachableAgain) {
 		l.stalls = append(l.stalls, fmt.Sprintf("%s was idle for %v until %s, although it could reach the cluster",
 			c.name, pause, now.Format(time.TimeOnly)))
 	}

@@ -127,7 +127,8 @@ func (h *host) dial(ctx context.Context, network, address string) (conn net.Conn
 	go func() {
 		defer close(done)
 		runtime.LockOSThread() // never unlocked, so no other goroutine runs in the host's namespace
-		if err = unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err == nil {
+		err = unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET)
+		if err == nil {
 			conn, err = new(net.Dialer).DialContext(ctx, network, address)
 		}
 	}()

@@ -107,7 +107,8 @@ func requireOwnNamespaces(t *testing.T) {
 	must(t, err)
 	// unshare maps a single user or makes this the first process, and leaves every interface down.
 	fields := strings.Fields(string(uids))
-	unshared := len(fields) == 3 && fields[2] == "1" || os.Getpid() == 1
+	mapsOneUser := len(fields) == 3 && fields[2] == "1"
+	unshared := mapsOneUser || os.Getpid() == 1
 	if !unshared || slices.ContainsFunc(links, func(l net.Interface) bool { return l.Flags&net.FlagUp != 0 }) {
 		t.Fatalf("%s is set outside the test's namespaces; unset it", dirVariable)
 	}

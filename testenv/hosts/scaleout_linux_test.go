@@ -272,7 +272,8 @@ func (f *fleet) fillUp(rate int) int {
 	f.logf("%d nodes first rejected a publish at %d MiB", len(f.nodes), stored>>20)
 	for mark, grew := stored, time.Now(); time.Since(grew) < reclaim; {
 		f.wait(time.Second / 2)
-		if stored = f.load.fill(math.MaxInt, rate); stored-mark > stored/50 {
+		stored = f.load.fill(math.MaxInt, rate)
+		if stored-mark > stored/50 {
 			mark, grew = stored, time.Now()
 		}
 	}

@@ -79,7 +79,8 @@ func (s *services) update(api *controlPlane, pods []*pod) {
 			names += fmt.Sprintln(clientAddr, name, name+"."+namespace+".svc")
 		}
 		for _, p := range pods {
-			if !p.matches(service.Spec.Selector) || !p.ready && !service.Spec.PublishNotReadyAddresses {
+			unpublished := !p.ready && !service.Spec.PublishNotReadyAddresses
+			if !p.matches(service.Spec.Selector) || unpublished {
 				continue
 			}
 			if headless {

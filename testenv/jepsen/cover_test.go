@@ -13,7 +13,8 @@ func within(plan []Step, length time.Duration, slower float64) []string {
 	var out []string
 	at := firstQuiet
 	for _, s := range plan {
-		if at += time.Duration(slower * float64(cost(s.Name))); at > length {
+		at += time.Duration(slower * float64(cost(s.Name)))
+		if at > length {
 			break
 		}
 		out = append(out, s.Name)

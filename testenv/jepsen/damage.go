@@ -175,7 +175,8 @@ func damaging(ctx context.Context, w *world, s Step, few []*Node, f func(h *harm
 		if !w.c.Kind.Ours() {
 			continue
 		}
-		if harms[i].servers = serversOf(n.status(ctx)); len(harms[i].servers) == 0 {
+		harms[i].servers = serversOf(n.status(ctx))
+		if len(harms[i].servers) == 0 {
 			return fmt.Errorf("%s does not say which replicas it has", n.ID)
 		}
 	}
@@ -231,7 +232,7 @@ func (w *world) notices(ctx context.Context, h *harm, begin time.Time) bool {
 	told := await(ctx, noticesWithin, func() bool {
 		list := h.node.status(ctx)
 		h.seen = hurt(list) || h.replaced(serversOf(list))
-		return h.seen || h.want != noticed && w.c.Ready(ctx, h.node) == nil && readable(ctx, h.node)
+		return h.seen || (h.want != noticed && w.c.Ready(ctx, h.node) == nil && readable(ctx, h.node))
 	})
 	h.took = time.Since(begin).Round(time.Millisecond)
 	switch {

@@ -282,7 +282,8 @@ func TestFaultOfADiskThatStays(t *testing.T) {
 func TestPlainDisksCannotBeSick(t *testing.T) {
 	t.Parallel()
 	n := &Node{Slot: "n1"}
-	if n.disk = (&Cluster{}).watch(n, &loopDisk{}); n.disk == nil {
+	n.disk = (&Cluster{}).watch(n, &loopDisk{})
+	if n.disk == nil {
 		t.Fatal("no disk")
 	}
 	if _, err := n.sick(); !errors.Is(err, errNoSick) {

@@ -68,7 +68,8 @@ func drain(ctx context.Context, c *Cluster) error {
 	lost := false
 	err = process.Until(ctx, func() error {
 		cons, err := js.Consumer(ctx, streamWork, durable)
-		if lost = a.gone(err); lost {
+		lost = a.gone(err)
+		if lost {
 			return nil
 		}
 		if err != nil {
@@ -132,7 +133,8 @@ func lead(ctx context.Context, c *Cluster, js jetstream.JetStream, stream string
 	lost := false
 	err := process.Until(ctx, func() error {
 		s, err := js.Stream(ctx, stream)
-		if lost = a.gone(err); lost {
+		lost = a.gone(err)
+		if lost {
 			return nil
 		}
 		if err != nil {
@@ -219,7 +221,8 @@ func readOnce(ctx context.Context, js jetstream.JetStream, stream string, n read
 		if err := b.Error(); err != nil && !errors.Is(err, nats.ErrTimeout) {
 			return r, err
 		}
-		if idle++; len(r.Entries) > before {
+		idle++
+		if len(r.Entries) > before {
 			idle = 0
 		}
 		if ctx.Err() != nil {

@@ -54,7 +54,8 @@ func TestVictimsAreAMinority(t *testing.T) {
 		for _, s := range NewPlan(3, []string{"kill"}, size, 20) {
 			s.Fixed = true
 			hit := w.victims(t.Context(), s)
-			if len(hit) != minority(size) || hit[0] != w.node(s, 0) || len(hit) == 2 && hit[0] == hit[1] {
+			hitTwice := len(hit) == 2 && hit[0] == hit[1]
+			if len(hit) != minority(size) || hit[0] != w.node(s, 0) || hitTwice {
 				t.Errorf("%d nodes, %s: %d victims", size, s, len(hit))
 			}
 		}

@@ -53,7 +53,10 @@ func TestEffectsOnALog(t *testing.T) {
 		got, err := seglog.Check(vfs.Default, dir)
 		found := errors.Is(err, seglog.ErrDamaged)
 		whole := err == nil && got.LastIndex == last
-		if want == noticed && !found || want == harmless && !whole || want == either && !found && err != nil {
+		missed := want == noticed && !found
+		harmed := want == harmless && !whole
+		otherError := want == either && !found && err != nil
+		if missed || harmed || otherError {
 			t.Errorf("%s, %s at %d: effect %d, and the log says %v, last entry %d of %d", filepath.Base(file), what, at,
 				want, err, got.LastIndex, last)
 		}
@@ -65,7 +68,9 @@ func TestEffectsOnALog(t *testing.T) {
 		}
 		end := written(before)
 		for at := range before {
-			if at > 80 && at%997 > 0 && at < end-128 || at > end && at%4999 > 0 {
+			inMiddle := at > 80 && at%997 > 0 && at < end-128
+			afterEnd := at > end && at%4999 > 0
+			if inMiddle || afterEnd {
 				continue // all bytes of the first and last batches, some of the others
 			}
 			after := append([]byte(nil), before...)

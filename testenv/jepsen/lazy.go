@@ -68,7 +68,8 @@ func (d *lazyDisk) answer() error {
 	if err != nil {
 		return fmt.Errorf("lazyfs: %w", err)
 	}
-	if line = strings.TrimSpace(line); line != "ok" {
+	line = strings.TrimSpace(line)
+	if line != "ok" {
 		return fmt.Errorf("lazyfs: %s", line)
 	}
 	return nil

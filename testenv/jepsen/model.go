@@ -138,7 +138,8 @@ func checkRegisters(h *History, v *RegisterVerdict) {
 			v.Reads++
 		}
 		to := op.Return
-		open[op.Subject] = open[op.Subject] || op.Outcome == Unknown && !readable
+		mayBeStored := op.Outcome == Unknown && !readable
+		open[op.Subject] = open[op.Subject] || mayBeStored
 		if op.Outcome == Unknown {
 			seq, ok := landed[op.ID]
 			if !ok {

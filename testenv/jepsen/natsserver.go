@@ -69,7 +69,8 @@ func (*streamServer) remove(ctx context.Context, c *Cluster, id string) error {
 		if !n.Running() {
 			continue
 		}
-		if last = removeServer(ctx, n, body); last == nil {
+		last = removeServer(ctx, n, body)
+		if last == nil {
 			return nil
 		}
 	}

@@ -34,7 +34,8 @@ func TestMetricsTellTheClocks(t *testing.T) {
 		{"no number", clocks([]float64{120, 120}, []float64{0, 0}) + behindMetric + "{group=\"2\"} many\n", "many"},
 	} {
 		err := tells(tt.metrics, 2*time.Minute)
-		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		wrongError := err != nil && !strings.Contains(err.Error(), tt.want)
+		if (err == nil) != (tt.want == "") || wrongError {
 			t.Errorf("%s: %v, want %q", tt.name, err, tt.want)
 		}
 	}

@@ -77,10 +77,12 @@ func corrected(ctx context.Context, w *world, s Step) error {
 // open makes the stream, whose messages are to go after maxAge.
 func (c *watchedClock) open(ctx context.Context, maxAge time.Duration) error {
 	var err error
-	if c.nc, err = connectAny(c.w.c, "clock"); err != nil {
+	c.nc, err = connectAny(c.w.c, "clock")
+	if err != nil {
 		return err
 	}
-	if c.js, err = jetstream.New(c.nc, jetstream.WithDefaultTimeout(callTimeout)); err != nil {
+	c.js, err = jetstream.New(c.nc, jetstream.WithDefaultTimeout(callTimeout))
+	if err != nil {
 		return err
 	}
 	bound, cancel := context.WithTimeout(ctx, probeTime)

@@ -45,7 +45,8 @@ func bitflip(ctx context.Context, w *world, s Step) error {
 
 func truncate(ctx context.Context, w *world, s Step) error {
 	return damaging(ctx, w, s, w.few(s), func(h *harm, rng *rand.Rand) (err error) {
-		if h.file, err = pick(w, h.node, rng); err != nil {
+		h.file, err = pick(w, h.node, rng)
+		if err != nil {
 			return err
 		}
 		info, err := os.Stat(h.file)

@@ -41,10 +41,12 @@ type fullProbe struct {
 func newFullProbe(ctx context.Context, w *world) (*fullProbe, error) {
 	p := &fullProbe{w: w, subject: fmt.Sprintf("full.%d", w.h.now().Milliseconds())}
 	var err error
-	if p.nc, err = connectAny(w.c, "full"); err != nil {
+	p.nc, err = connectAny(w.c, "full")
+	if err != nil {
 		return nil, err
 	}
-	if p.js, err = jetstream.New(p.nc, jetstream.WithDefaultTimeout(callTimeout)); err == nil {
+	p.js, err = jetstream.New(p.nc, jetstream.WithDefaultTimeout(callTimeout))
+	if err == nil {
 		bound, cancel := context.WithTimeout(ctx, probeTime)
 		err = p.prepare(bound)
 		cancel()

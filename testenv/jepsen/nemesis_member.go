@@ -128,7 +128,8 @@ func (c *Cluster) extra(ctx context.Context, slot, id string) (*Node, error) {
 	n := &Node{Slot: slot, ID: id, dir: filepath.Join(c.dir, slot)}
 	for _, p := range []*string{&n.Client, &n.Admin} {
 		var err error
-		if *p, err = c.ports.Address(); err != nil {
+		*p, err = c.ports.Address()
+		if err != nil {
 			return nil, err
 		}
 	}

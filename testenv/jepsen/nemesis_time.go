@@ -209,7 +209,8 @@ func mixChunks(file, old string, rng *rand.Rand) error {
 		return err
 	}
 	for _, at := range differ[:(len(differ)+1)/2] {
-		if _, err = f.WriteAt(b[at:min(at+chunk, len(b))], int64(at)); err != nil {
+		_, err = f.WriteAt(b[at:min(at+chunk, len(b))], int64(at))
+		if err != nil {
 			break
 		}
 	}

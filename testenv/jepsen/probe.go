@@ -64,10 +64,12 @@ func startProbe(ctx context.Context, w *world) (*probe, error) {
 	p := &probe{w: w, began: time.Now(), times: map[string]*probeTimes{}, cancel: func() {}}
 	p.subject = fmt.Sprintf("clock.%d", w.h.now().Milliseconds())
 	var err error
-	if p.nc, err = connectAny(w.c, "probe"); err != nil {
+	p.nc, err = connectAny(w.c, "probe")
+	if err != nil {
 		return nil, err
 	}
-	if p.js, err = jetstream.New(p.nc, jetstream.WithDefaultTimeout(callTimeout)); err != nil {
+	p.js, err = jetstream.New(p.nc, jetstream.WithDefaultTimeout(callTimeout))
+	if err != nil {
 		return nil, err
 	}
 	bound, cancel := context.WithTimeout(ctx, probeTime)
@@ -133,7 +135,8 @@ func (p *probe) deliver(ctx context.Context, cons jetstream.Consumer) error {
 		}
 		for m := range b.Messages() {
 			id, t := string(m.Data()), &probeTimes{what: "its ack wait", from: asked, wait: probeWait, first: time.Now()}
-			switch p.times[id] = t; got % 3 {
+			p.times[id] = t
+			switch got % 3 {
 			case 0:
 				delete(p.times, id)
 				err = m.DoubleAck(ctx)

@@ -69,7 +69,8 @@ func TestReplicasAreAllDemanded(t *testing.T) {
 				}
 			}, tt.states...)
 			got, err := hashes(ctx, c)
-			if (err != nil) != (tt.why != "") || err != nil && !strings.Contains(err.Error(), tt.why) {
+			wrongError := err != nil && !strings.Contains(err.Error(), tt.why)
+			if (err != nil) != (tt.why != "") || wrongError {
 				t.Errorf("error %v, want %q", err, tt.why)
 			}
 			var f Finding

@@ -150,7 +150,8 @@ func Overlay(ctx context.Context, dir, module string, accept time.Duration) (str
 
 // acceptOverlay writes the product's file with another constant, and returns both names.
 func acceptOverlay(dir, module string, accept time.Duration) (from, to string, err error) {
-	if from, err = filepath.Abs(filepath.Join(module, acceptFile)); err != nil {
+	from, err = filepath.Abs(filepath.Join(module, acceptFile))
+	if err != nil {
 		return "", "", err
 	}
 	text, err := os.ReadFile(from)
@@ -176,7 +177,8 @@ const (
 
 // bootOverlay writes the product's file with a boot ID that can be changed, and returns both names.
 func bootOverlay(dir, module string) (from, to string, err error) {
-	if from, err = filepath.Abs(filepath.Join(module, bootFile)); err != nil {
+	from, err = filepath.Abs(filepath.Join(module, bootFile))
+	if err != nil {
 		return "", "", err
 	}
 	text, err := os.ReadFile(from)

@@ -87,7 +87,8 @@ type Cluster struct {
 // newCluster prepares a cluster; Start starts its processes.
 func newCluster(ctx context.Context, cfg Config) (*Cluster, error) {
 	c := &Cluster{Kind: cfg.Kind, Net: netcut.New(), dir: cfg.Dir, bin: cfg.Bin, args: cfg.Args, skewed: cfg.Skewed}
-	if c.copies = cfg.Copies; c.copies > 0 {
+	c.copies = cfg.Copies
+	if c.copies > 0 {
 		c.args = append(copiesFlags(cfg.Copies), c.args...)
 	}
 	if err := c.choose(); err != nil {
@@ -107,7 +108,8 @@ func newCluster(ctx context.Context, cfg Config) (*Cluster, error) {
 func (c *Cluster) prepare(ctx context.Context, n *Node, cfg *Config) error {
 	for _, p := range []*string{&n.Client, &n.Admin} {
 		var err error
-		if *p, err = c.ports.Address(); err != nil {
+		*p, err = c.ports.Address()
+		if err != nil {
 			return err
 		}
 	}
@@ -126,7 +128,8 @@ func (c *Cluster) prepare(ctx context.Context, n *Node, cfg *Config) error {
 func (c *Cluster) newPorts(ctx context.Context, n *Node) error {
 	for _, p := range []*string{&n.raft, &n.serf, &n.route, &n.raftAdv, &n.serfAdv, &n.routeAdv} {
 		var err error
-		if *p, err = c.ports.Address(); err != nil {
+		*p, err = c.ports.Address()
+		if err != nil {
 			return err
 		}
 	}

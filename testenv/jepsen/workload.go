@@ -70,17 +70,20 @@ func startLoad(ctx context.Context, c *Cluster, h *History, rate int, seed uint6
 			return l, err
 		}
 		l.wg.Go(func() { l.useRegisters(ctx, nc, js, i, len(c.Nodes)*writersPerNode+i) })
-		if _, js, err = l.connect(n, fmt.Sprint("worker-", i)); err != nil {
+		_, js, err = l.connect(n, fmt.Sprint("worker-", i))
+		if err != nil {
 			return l, err
 		}
 		l.workers.Go(func() { l.work(workCtx, js, n.Slot) })
-		if _, js, err = l.connect(n, fmt.Sprint("follower-", i)); err != nil {
+		_, js, err = l.connect(n, fmt.Sprint("follower-", i))
+		if err != nil {
 			return l, err
 		}
 		if err := l.follow(ctx, js, n, []string{followOrdered, followDurable, followPush}[i%3]); err != nil {
 			return l, err
 		}
-		if nc, _, err = l.connect(n, fmt.Sprint("patient-", i), nats.PingInterval(patience)); err != nil {
+		nc, _, err = l.connect(n, fmt.Sprint("patient-", i), nats.PingInterval(patience))
+		if err != nil {
 			return l, err
 		}
 		if err := l.lookUp(ctx, nc, n.Slot); err != nil {
@@ -202,7 +205,8 @@ func (l *load) useRegisters(ctx context.Context, nc *nats.Conn, js jetstream.Jet
 		}
 		if p.Outcome == Refused {
 			var told bool
-			if op.Seq, told = wrongLast(p.Error); !told {
+			op.Seq, told = wrongLast(p.Error)
+			if !told {
 				continue // nobody judged it
 			}
 		}

@@ -56,7 +56,8 @@ func (m *mounted) unmount() error {
 	m.disk.hang(false)
 	var err error
 	for range unmountTries {
-		if err = m.server.Unmount(); err == nil {
+		err = m.server.Unmount()
+		if err == nil {
 			m.server.Wait()
 			return nil
 		}

@@ -35,7 +35,8 @@ func Sever(port int) error {
 		}
 	}
 	// Accepted before the listener was gone.
-	if sockets, err = socketsAt(port); err != nil {
+	sockets, err = socketsAt(port)
+	if err != nil {
 		return errors.Join(err, nothing.Close())
 	}
 	for _, fd := range sockets.accepted {

@@ -43,7 +43,8 @@ func (n *inode) open() error {
 	defer n.mu.Unlock()
 	if n.handles == 0 {
 		var err error
-		if n.real, err = os.OpenFile(n.path, os.O_RDWR, 0); err != nil {
+		n.real, err = os.OpenFile(n.path, os.O_RDWR, 0)
+		if err != nil {
 			return err
 		}
 	}
@@ -55,7 +56,8 @@ func (n *inode) open() error {
 func (n *inode) close() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.handles--; n.handles > 0 {
+	n.handles--
+	if n.handles > 0 {
 		return nil
 	}
 	err := n.real.Close()
@@ -114,7 +116,8 @@ func (n *inode) readReal(p []byte, off int64) error {
 	got := 0
 	if off < n.disk {
 		var err error
-		if got, err = n.real.ReadAt(p[:min(int64(len(p)), n.disk-off)], off); err != nil && !errors.Is(err, io.EOF) {
+		got, err = n.real.ReadAt(p[:min(int64(len(p)), n.disk-off)], off)
+		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
 	}

@@ -93,7 +93,8 @@ func (f *FS) load(n *node, inodes map[uint64]*node) error {
 				return err
 			}
 		case info.Mode().IsRegular():
-			if child, err = f.adopt(filepath.Join(d.real(), e.Name()), info, inodes); err != nil {
+			child, err = f.adopt(filepath.Join(d.real(), e.Name()), info, inodes)
+			if err != nil {
 				return err
 			}
 		default:
@@ -153,7 +154,8 @@ func (f *FS) find(path []string) (*node, error) {
 		if n.dir == nil {
 			return nil, syscall.ENOTDIR
 		}
-		if n = n.dir.live[part]; n == nil {
+		n = n.dir.live[part]
+		if n == nil {
 			return nil, syscall.ENOENT
 		}
 	}

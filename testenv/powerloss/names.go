@@ -114,7 +114,8 @@ func (f *FS) Link(oldname, newname string) error {
 	if err == nil {
 		var d *directory
 		var base string
-		if d, base, err = f.findParent(to); err == nil && d.live[base] != nil {
+		d, base, err = f.findParent(to)
+		if err == nil && d.live[base] != nil {
 			err = syscall.EEXIST
 		}
 		if err == nil {

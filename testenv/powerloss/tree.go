@@ -78,7 +78,8 @@ func (f *FS) drop(d *directory, name string) error {
 
 // unref ends one use of a node.
 func (f *FS) unref(n *node) error {
-	if n.refs--; n.refs > 0 {
+	n.refs--
+	if n.refs > 0 {
 		return nil
 	}
 	if n.file != nil {
@@ -194,7 +195,8 @@ func (f *FS) displace(d *directory, name string) error {
 		err = os.Remove(at)
 	} else {
 		stage := f.newStage()
-		if err = os.Rename(at, stage); err == nil {
+		err = os.Rename(at, stage)
+		if err == nil {
 			n.dir.parent, n.dir.name, n.dir.stage = nil, "", stage
 		}
 	}

@@ -88,7 +88,8 @@ func (c *Cluster) Add(args ...string) error {
 	var ports [5]string
 	for i := range ports {
 		var err error
-		if ports[i], err = c.ports.Address(); err != nil {
+		ports[i], err = c.ports.Address()
+		if err != nil {
 			return err
 		}
 	}

@@ -27,10 +27,12 @@ type Account struct {
 // Open connects the account to the hub.
 func (a *Account) Open(hub ports.Hub) error {
 	var err error
-	if a.Conn, err = hub.Conn(a.Name); err != nil {
+	a.Conn, err = hub.Conn(a.Name)
+	if err != nil {
 		return err
 	}
-	if a.Link, err = hub.Link(a.Name); err != nil {
+	a.Link, err = hub.Link(a.Name)
+	if err != nil {
 		a.Conn.Close()
 	}
 	return err

@@ -67,7 +67,8 @@ func (e *Edit) merge(st *Set, changes *declare.Changes) (bad *jsapi.Error) {
 	}
 	env := st.Group.Quota.Limits().ConsumerEnv(st.Row.Account, st.Config())
 	env.StoredMetadata = e.c.cfg.Metadata
-	if e.cfg, bad = jsapi.CheckConsumerConfig(e.cfg, env); bad == nil {
+	e.cfg, bad = jsapi.CheckConsumerConfig(e.cfg, env)
+	if bad == nil {
 		e.cfg = e.cfg.WithStaticMetadata()
 	}
 	return bad

@@ -95,7 +95,8 @@ const minInactiveDue = int64(time.Minute)
 func (c *consumer) watchInactive(e *Scheduler) {
 	d := c.inactiveThreshold()
 	due := jsapi.After(e.Clock.Now(), max(int64(d), minInactiveDue))
-	if d <= 0 || c.gone || c.cfg.IsPush() || c.dueAt != 0 && c.dueAt <= due { // a later row predates a lower threshold
+	alreadyDue := c.dueAt != 0 && c.dueAt <= due
+	if d <= 0 || c.gone || c.cfg.IsPush() || alreadyDue { // a later row predates a lower threshold
 		return
 	}
 	c.dueAt = due

@@ -43,7 +43,8 @@ func (c *consumer) recount(e *Scheduler) {
 // isWaiting reports whether the consumer waits for a read on another goroutine, for its reset or for the planner,
 // before it can deliver.
 func (c *consumer) isWaiting() bool {
-	return c.machine.Counting() || c.finder.Waiting() || c.reset != nil || c.jobs != nil && c.jobs.Dispatching()
+	dispatching := c.jobs != nil && c.jobs.Dispatching()
+	return c.machine.Counting() || c.finder.Waiting() || c.reset != nil || dispatching
 }
 
 // whenCounted calls reply once the infos of the consumers are exact, which is at once unless a long read is running.

@@ -75,7 +75,8 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	if o.err = o.checkImport(); o.err != nil {
+	o.err = o.checkImport()
+	if o.err != nil {
 		return st.DependsOn()
 	}
 	env := st.Group.Quota.Limits().ConsumerEnv(st.Row.Account, st.Config())
@@ -95,7 +96,8 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	if old != nil && !old.gone {
 		return o.update(p, old, cfg)
 	}
-	if o.err = o.checkNew(cfg); o.err != nil {
+	o.err = o.checkNew(cfg)
+	if o.err != nil {
 		return st.DependsOn()
 	}
 	cur := o.cursor(s, cfg)

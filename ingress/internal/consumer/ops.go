@@ -38,8 +38,8 @@ func (o *deleteConsumerOp) Plan(p *plan.Planner) uint64 {
 		o.err = jsapi.NewError(jsapi.CodeConsumerNotFound)
 		return o.set.DependsOn()
 	}
-	c.gatherNow(o.set.scheduler, p.Tick()) // its acks have happened, and may remove messages
-	o.c, c.gone = c, true                  // none of its rows is written from now on
+	c.gatherNow(o.set.scheduler, p.OpenEnvelope()) // its acks have happened, and may remove messages
+	o.c, c.gone = c, true                          // none of its rows is written from now on
 	p.Builder().DeleteConsumer(o.set.Row.ID, c.id)
 	if c.jobs != nil {
 		c.jobs.Drop()

@@ -27,7 +27,8 @@ func (r *Replica) Count() (n int, err error) {
 	var bad error
 	err = r.Store.Consumers(r.ID, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool {
 		var d *plan.ConsumerDescription
-		if d, bad = plan.ParseConsumerDescription(b); bad == nil && !d.Config.Direct {
+		d, bad = plan.ParseConsumerDescription(b)
+		if bad == nil && !d.Config.Direct {
 			n++
 		}
 		return bad == nil

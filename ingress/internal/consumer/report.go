@@ -29,7 +29,7 @@ func (st *Set) Probes() []Probe {
 
 // Gone reports whether the consumer or its stream is being deleted. Read must not be called then.
 func (p *Probe) Gone() bool {
-	return p.c.set.Gone || !p.c.unloaded && (p.c.gone || p.c.set.Plan() == nil)
+	return p.c.set.Gone || (!p.c.unloaded && (p.c.gone || p.c.set.Plan() == nil))
 }
 
 // Read returns the consumer's info, without cluster and dynamic metadata. While counting is true, NumPending is 0.

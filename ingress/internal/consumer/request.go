@@ -92,8 +92,10 @@ func (st *Set) isStale(c *consumer, tok *jsapi.AckReply) bool {
 		return tok.Timestamp != 0 && tok.Timestamp != m.Time && tok.Timestamp < max(m.Time, created)
 	}
 	// The message has left. If it was imported or mirrored, it may be older than its stream; a repeated ack is confirmed.
-	imported := st.Config().Mirror != nil || st.Target.Import != nil && tok.StreamSeq <= st.Target.Import.LastSeq
-	return s.Skipped.Contains(tok.StreamSeq) || tok.Timestamp != 0 && tok.Timestamp < created && !imported
+	inImport := st.Target.Import != nil && tok.StreamSeq <= st.Target.Import.LastSeq
+	imported := st.Config().Mirror != nil || inImport
+	predatesStream := tok.Timestamp != 0 && tok.Timestamp < created && !imported
+	return s.Skipped.Contains(tok.StreamSeq) || predatesStream
 }
 
 // Ack handles an acknowledgement.

@@ -30,7 +30,8 @@ func (st *Set) resetConsumer(ac *api.Call) {
 	since := jsapi.UnixNano(*o.c.cfg.OptStartTime)
 	ac.Read(st.Plan(), func(s *plan.Stream) {
 		var found bool
-		if o.startSeq, found = s.AppliedAt(since); !found {
+		o.startSeq, found = s.AppliedAt(since)
+		if !found {
 			o.startSeq = s.Applied().LastSeq + 1
 		}
 	}, func() { st.SubmitCall(o, ac) })
@@ -57,12 +58,13 @@ func (o *resetOp) Plan(p *plan.Planner) uint64 {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	if o.err = o.check(); o.err != nil {
+	o.err = o.check()
+	if o.err != nil {
 		return st.DependsOn()
 	}
 	c := o.c
 	c.syncMachine(st.scheduler)
-	c.gatherNow(st.scheduler, p.Tick())
+	c.gatherNow(st.scheduler, p.OpenEnvelope())
 	from := c.lowestNeeded()
 	o.cursor = c.resetCursor(s, o.seq)
 	c.reset = o.cursor

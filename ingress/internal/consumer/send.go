@@ -45,8 +45,9 @@ func (c *consumer) Listening(origin *deliver.Origin, since int64) bool {
 // Room implements deliver.Outlet.
 func (c *consumer) Room(to string, origin *deliver.Origin) bool {
 	e := c.set.scheduler
+	deliversOnce := c.cfg.MaxDeliver == 1 && c.cfg.AckPolicy != jsapi.AckNone
 	switch {
-	case e.unreleased >= maxUnreleased && (c.jobs != nil || c.cfg.MaxDeliver == 1 && c.cfg.AckPolicy != jsapi.AckNone):
+	case e.unreleased >= maxUnreleased && (c.jobs != nil || deliversOnce):
 		return false
 	case origin != nil:
 		return e.pace.Room(origin.Account, origin.Inbox)

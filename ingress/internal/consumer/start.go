@@ -12,7 +12,9 @@ func (o *createConsumerOp) submit() {
 	st, cfg := o.set, &o.req.Config
 	searches := cfg.DeliverPolicy == jsapi.DeliverLast || cfg.DeliverPolicy == jsapi.DeliverLastPerSubject ||
 		cfg.DeliverPolicy == jsapi.DeliverByStartTime
-	if old := st.consumers[cfg.Name]; !searches || old != nil && !old.gone {
+	old := st.consumers[cfg.Name]
+	exists := old != nil && !old.gone
+	if !searches || exists {
 		st.SubmitCall(o, o.ac)
 		return
 	}

@@ -127,7 +127,7 @@ func (o *sweepOp) Plan(p *plan.Planner) uint64 {
 	}
 	o.rest = st.sweepStep(s, st.sweep.pass)
 	st.recordSweep(s, o.rest)
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 // Done implements plan.Op.

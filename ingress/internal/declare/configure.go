@@ -31,7 +31,8 @@ func DecodeChanges(body []byte) (*Changes, *jsapi.Error) {
 	if bad := jsapi.DecodeStrict(body, c); bad != nil {
 		return nil, bad
 	}
-	if len(c.Release) > 0 && c.Service == "" || len(c.Release) > maxTasks {
+	lacksService := len(c.Release) > 0 && c.Service == ""
+	if lacksService || len(c.Release) > maxTasks {
 		return nil, badRequest(`"release" needs a "service", and takes up to %d tasks`, maxTasks)
 	}
 	return c, cmp.Or(
@@ -62,7 +63,8 @@ func (p Patch) Apply(cfg any, metadata *map[string]string) *jsapi.Error {
 	for key, value := range p {
 		format := `{%q:%s}`
 		if strings.HasPrefix(key, "holdfast.") {
-			if format = `{"metadata":{%q:%s}}`; string(value) == "null" {
+			format = `{"metadata":{%q:%s}}`
+			if string(value) == "null" {
 				delete(*metadata, key)
 				continue
 			}

@@ -148,7 +148,8 @@ func (g *get) read(start func(*plan.Read), r *plan.Read) outcome {
 		}
 	}
 	start(r)
-	if inline = false; g.reading {
+	inline = false
+	if g.reading {
 		return needsRead
 	}
 	return proceed

@@ -162,7 +162,8 @@ func (e *Scheduler) forget(g *get) {
 		return
 	}
 	delete(e.open, g)
-	if e.waiting[g.st] -= g.cost; e.waiting[g.st] == 0 {
+	e.waiting[g.st] -= g.cost
+	if e.waiting[g.st] == 0 {
 		delete(e.waiting, g.st)
 	}
 }

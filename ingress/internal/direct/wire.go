@@ -39,8 +39,8 @@ func selects(q *jsapi.MsgGetRequest) bool {
 
 func conflicts(q *jsapi.MsgGetRequest) bool {
 	seq, at, next, multi := q.Seq > 0, q.StartTime != nil, q.NextFor != "", len(q.MultiLastFor) > 0
-	return q.LastFor != "" && (seq || at || next || multi || q.Batch > 0) ||
-		seq && at || next && multi || q.UpToSeq > 0 && q.UpToTime != nil
+	return (q.LastFor != "" && (seq || at || next || multi || q.Batch > 0)) ||
+		(seq && at) || (next && multi) || (q.UpToSeq > 0 && q.UpToTime != nil)
 }
 
 // appendHeader appends the stored headers of m and those that describe it, and leaves the block open.

@@ -151,7 +151,8 @@ func (j journal) with(names ...string) journal {
 	out := journal{Count: j.Count + uint64(len(names)), Names: slices.Concat(j.Names, names)}
 	size := 0
 	for i, n := range slices.Backward(out.Names) {
-		if size += len(n) + len(`"",`); size > journalBytes || len(out.Names)-i > journalNames {
+		size += len(n) + len(`"",`)
+		if size > journalBytes || len(out.Names)-i > journalNames {
 			out.Names = out.Names[i+1:]
 			break
 		}
@@ -360,7 +361,7 @@ func (d *Directory) Page(account string, keep func(*record.StreamRow) bool, offs
 	}
 	for _, stream := range names {
 		r := a.rows[stream]
-		if r.row.Phase != record.StreamLive || keep != nil && !keep(&r.row) {
+		if r.row.Phase != record.StreamLive || (keep != nil && !keep(&r.row)) {
 			continue
 		}
 		if total >= offset && len(out) < limit {

@@ -38,7 +38,9 @@ func TestDirectoryReservations(t *testing.T) {
 		{"A", "three", ">", "10065"}, // everything
 	} {
 		err := reserve(step.account, step.name, strings.Fields(step.subjects)...)
-		if step.want == "" && err != nil || step.want != "" && (err == nil || !strings.Contains(err.Error(), step.want)) {
+		unexpectedError := step.want == "" && err != nil
+		wrongError := step.want != "" && (err == nil || !strings.Contains(err.Error(), step.want))
+		if unexpectedError || wrongError {
 			t.Errorf("%s/%s of %q: %v, want %q", step.account, step.name, step.subjects, err, step.want)
 		}
 	}

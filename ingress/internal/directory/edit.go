@@ -128,7 +128,8 @@ func (d *Directory) writeNext(ctx context.Context) {
 	d.write(ctx, batch)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.writing = len(q.waiting) > 0; q.writing {
+	q.writing = len(q.waiting) > 0
+	if q.writing {
 		close(q.waiting[0].turn)
 	}
 }
@@ -142,7 +143,8 @@ func together(waiting []*edit) (batch, rest []*edit) {
 	}
 	names, size, bytes := make(map[string]bool), 0, 0
 	for _, e := range waiting {
-		fits := len(batch) < maxEdits && size+len(e.row.Name) <= maxEditNames && bytes+e.bytes <= maxEditBytes ||
+		withinLimits := len(batch) < maxEdits && size+len(e.row.Name) <= maxEditNames && bytes+e.bytes <= maxEditBytes
+		fits := withinLimits ||
 			len(batch) == 0
 		if !fits || e.alone || names[e.row.Name] || names[e.partner] || e.row.Account != first.row.Account {
 			rest = append(rest, e)
@@ -203,7 +205,8 @@ func (d *Directory) plan(ctx context.Context, batch []*edit) (entry metaEntry, l
 	ids, _ := d.meta.Get(idKey)
 	last := uint64(0)
 	if len(ids.Value) > 0 {
-		if last, err = strconv.ParseUint(string(ids.Value), 10, 32); err != nil {
+		last, err = strconv.ParseUint(string(ids.Value), 10, 32)
+		if err != nil {
 			return entry, batch, fmt.Errorf("row %s: %w", idKey, err)
 		}
 	}
@@ -258,7 +261,8 @@ func (d *Directory) judge(
 		if version == 0 || now.ID != e.row.ID {
 			return 0, fmt.Errorf("stream %s: %w", e.row.Name, record.ErrNotFound)
 		}
-		if e.next, err = e.change(&now); err == nil && e.alone && e.next != nil {
+		e.next, err = e.change(&now)
+		if err == nil && e.alone && e.next != nil {
 			err = gate.check(e.next)
 		}
 		return version, err

@@ -35,7 +35,8 @@ func (x mirrorIndex) add(name, origin string) {
 
 func (x mirrorIndex) remove(name, origin string) {
 	if i, found := slices.BinarySearch(x[origin], name); found {
-		if x[origin] = slices.Delete(x[origin], i, i+1); len(x[origin]) == 0 {
+		x[origin] = slices.Delete(x[origin], i, i+1)
+		if len(x[origin]) == 0 {
 			delete(x, origin)
 		}
 	}

@@ -11,7 +11,8 @@ import (
 // unit, as in "1H30M", it can only be minutes.
 func Warning(text string) string {
 	number, ok := strings.CutSuffix(strings.TrimSpace(text), "M")
-	if number = strings.TrimSpace(number); !ok || strings.Trim(number, "+-.0123456789") != "" {
+	number = strings.TrimSpace(number)
+	if !ok || strings.Trim(number, "+-.0123456789") != "" {
 		return ""
 	}
 	if _, err := Parse(text); err != nil {

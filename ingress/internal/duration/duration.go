@@ -48,7 +48,8 @@ func Parse(text string) (time.Duration, error) {
 	if err == nil && (rest != "" || !hasDays) {
 		more, err = time.ParseDuration(rest)
 	}
-	if err != nil || strings.Trim(days, "+-.0123456789") != "" || hasDays && strings.ContainsAny(rest, "+-") ||
+	signAfterDays := hasDays && strings.ContainsAny(rest, "+-")
+	if err != nil || strings.Trim(days, "+-.0123456789") != "" || signAfterDays ||
 		hours.Abs() > (math.MaxInt64-more.Abs())/24 {
 		return 0, fmt.Errorf("invalid duration %q", text)
 	}

@@ -128,7 +128,8 @@ func (t *transit) Serving(ctx context.Context, s *move.Streams) error {
 func (t *transit) Accept(ctx context.Context, id string, h *move.Handover) error {
 	var a *arrival
 	err := t.runOnEngine(ctx, func() error {
-		if a = t.arrivals[id]; a == nil {
+		a = t.arrivals[id]
+		if a == nil {
 			return handover.ErrTooLate
 		}
 		a.sourceReported.Store(true)

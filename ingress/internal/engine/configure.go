@@ -44,7 +44,8 @@ type configureOp struct {
 // Plan implements plan.Op.
 func (o *configureOp) Plan(p *plan.Planner) (dependsOn uint64) {
 	o.streams = nil
-	if o.err = o.prepare(); o.err != nil {
+	o.err = o.prepare()
+	if o.err != nil {
 		return o.st.DependsOn()
 	}
 	for _, update := range o.streams {
@@ -61,7 +62,8 @@ func (o *configureOp) prepare() (bad *jsapi.Error) {
 	if queue.Gone || queue.Plan() == nil {
 		return jsapi.NewError(jsapi.CodeStreamNotFound)
 	}
-	if o.consumers, bad = queue.consumers.PrepareEdits(o.changes); bad == nil && len(o.changes.Queue) > 0 {
+	o.consumers, bad = queue.consumers.PrepareEdits(o.changes)
+	if bad == nil && len(o.changes.Queue) > 0 {
 		bad = o.prepareUpdate(queue, o.changes.Queue)
 	}
 	if bad != nil || len(o.changes.History) == 0 {

@@ -22,7 +22,7 @@ func (e *Engine) handleDirectGet(c *request.Call) {
 		if !e.gets.Serve(&st.Stream, &r) {
 			c.RejectOverloaded()
 		}
-	case e.Term.Check() != nil || e.Planner.Err() != nil || st == nil && e.transit.isElsewhere(c):
+	case e.Term.Check() != nil || e.Planner.Err() != nil || (st == nil && e.transit.isElsewhere(c)):
 		e.mgr.Held.Hold(c)
 	case st == nil && !c.Confirmed && ports.RoutesGets(e.mgr.cfg) && e.mgr.cfg.ReadIndex != nil:
 		e.mgr.MetaAPI.Submit(c)

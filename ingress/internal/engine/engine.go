@@ -254,7 +254,8 @@ func (e *Engine) handleEvents(evs []event) {
 		if ev.stream != nil && ev.stream.Paused && e.transit.divert(ev) {
 			continue
 		}
-		if ev.kind == evPublish && e.deferUntilLoaded(ev.stream, ev) || e.handoff != nil && e.parkEvent(ev) {
+		deferred := ev.kind == evPublish && e.deferUntilLoaded(ev.stream, ev)
+		if deferred || (e.handoff != nil && e.parkEvent(ev)) {
 			continue
 		}
 		switch ev.kind {
@@ -385,7 +386,7 @@ func (e *Engine) Rebuilt() {
 				st.tasks.ForgetAgeRow()
 			}
 		}
-		if st.ChangedAt > e.Planner.AppliedTick() {
+		if st.ChangedAt > e.Planner.AppliedEnvelope() {
 			st.ChangedAt = 0
 			st.useDescription(st.applied)
 			st.consumers.Restore()
@@ -419,6 +420,6 @@ func (e *Engine) observeOutages(leading bool) {
 	}
 	e.Outages.Observe(leader.Health{
 		Now: e.Clock.Now(), Serving: leading && subscribed && e.handoff == nil,
-		Committing: !e.Planner.Idle(), Applied: e.Planner.AppliedTick(), NextTimer: e.Timers.Next(),
+		Committing: !e.Planner.Idle(), Applied: e.Planner.AppliedEnvelope(), NextTimer: e.Timers.Next(),
 	})
 }

@@ -49,13 +49,17 @@ func (o *importOp) Plan(p *plan.Planner) uint64 {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	if o.err = o.check(s); o.err != nil || o.req.Source == "" || o.state != nil && o.state.Done {
+	o.err = o.check(s)
+	alreadyDone := o.state != nil && o.state.Done
+	if o.err != nil || o.req.Source == "" || alreadyDone {
 		return st.DependsOn()
 	}
 	before := s.State().LastSeq
 	o.err = o.appendMessages(s, p.Now())
 	next := &jsapi.ImportState{Source: o.req.Source, LastSeq: s.State().LastSeq, Done: o.req.Done}
-	if o.err != nil && next.LastSeq == before || o.state != nil && *next == *o.state {
+	nothingStored := o.err != nil && next.LastSeq == before
+	unchanged := o.state != nil && *next == *o.state
+	if nothingStored || unchanged {
 		return st.DependsOn()
 	}
 	o.state = next

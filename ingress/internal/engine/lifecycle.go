@@ -57,7 +57,7 @@ func (o *createOp) Plan(p *plan.Planner) uint64 {
 	// No message of the stream is older than Created.
 	d := plan.StreamDescription{Account: o.st.Row.Account, Config: o.cfg, Created: time.Unix(0, p.Now()).UTC()}
 	p.Create(o.st.Row.ID, d.Encode(), max(o.cfg.FirstSeq, 1))
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 // Done implements plan.Op.
@@ -220,7 +220,7 @@ func (o *deleteOp) Plan(p *plan.Planner) uint64 {
 		return 0
 	}
 	s.Delete()
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 // Done implements plan.Op.

@@ -54,7 +54,7 @@ func (e *Engine) loadStream(st *stream) bool {
 // loadStep continues a load and reports whether it has ended, successfully or not.
 func (e *Engine) loadStep(st *stream) bool {
 	l := st.loading
-	if st.Gone || st.loaded || st.applied == nil && !e.loadDescription(st) {
+	if st.Gone || st.loaded || (st.applied == nil && !e.loadDescription(st)) {
 		return true
 	}
 	if !l.read {

@@ -115,7 +115,7 @@ func (mgr *Manager) Lead(ctx context.Context, group uint32, term ports.Term, sto
 		}
 		mgr.mu.Unlock()
 		replace := errors.Is(err, errSecondGroup) && term.Barrier(ctx) == nil
-		again = replace || err != nil && mgr.resignAfterFailure(ctx, e, err)
+		again = replace || (err != nil && mgr.resignAfterFailure(ctx, e, err))
 	}
 }
 

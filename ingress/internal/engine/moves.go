@@ -170,5 +170,6 @@ func (t *transit) intercept(c *request.Call) bool {
 // isElsewhere reports whether a stream that the engine lacks has moved, or may have.
 func (t *transit) isElsewhere(c *request.Call) bool {
 	row, _ := t.e.mgr.Dir.Row(c.Account.Name, c.Req.Stream)
-	return row.Phase == record.StreamLive && (t.withholds(row.ID) || row.Moved != 0 && row.Group != t.e.group)
+	movedAway := row.Moved != 0 && row.Group != t.e.group
+	return row.Phase == record.StreamLive && (t.withholds(row.ID) || movedAway)
 }

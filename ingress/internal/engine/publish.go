@@ -102,8 +102,9 @@ func (e *Engine) handlePublish(ev *event, leading bool) { //nolint:revive // fla
 func (st *stream) isPushedToQueue(m *ports.Msg) bool {
 	cfg := st.Config()
 	matches := func(filter string) bool { return jsapi.SubjectMatches(filter, m.Subject) }
-	return cfg.IsJobQueue() && (len(m.Data) == 0 && jsapi.HeaderStatus(m.Header) != "" ||
-		!slices.ContainsFunc(cfg.Subjects, matches) && !slices.ContainsFunc(st.Row.Subjects, matches))
+	isStatus := len(m.Data) == 0 && jsapi.HeaderStatus(m.Header) != ""
+	return cfg.IsJobQueue() && (isStatus ||
+		(!slices.ContainsFunc(cfg.Subjects, matches) && !slices.ContainsFunc(st.Row.Subjects, matches)))
 }
 
 // rejectUnavailable rejects a publish to a stream that is being deleted or is unreadable.

@@ -223,7 +223,8 @@ func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
 	mgr := g.e.mgr
 	moved, known := mgr.Watcher.Registry(g.e.group).Moved(w, subscription, time.Now())
 	l, ok := mgr.Accounts.Get(w.Inbox.Account).Link.(resubscriptions)
-	return ok && l.TakeResubscribed(w.Inbox.Subject) && !known || moved
+	newSubscription := ok && l.TakeResubscribed(w.Inbox.Subject) && !known
+	return newSubscription || moved
 }
 
 // rememberSubscription notes the subscription of a loop that another node has reported.

@@ -347,7 +347,7 @@ func (c *collection) readStream(i int, now int64) {
 			c.unread = append(c.unread, st.report)
 		}
 		// The rows lack the counts of jobs, but every term begins by loading the job queues.
-		if stored == nil || len(stored.consumers) > 0 && stored.Config.IsJobQueue() {
+		if stored == nil || (len(stored.consumers) > 0 && stored.Config.IsJobQueue()) {
 			c.later = append(c.later, i)
 			return
 		}

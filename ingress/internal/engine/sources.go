@@ -13,7 +13,8 @@ import (
 // of an import.
 func (st *stream) syncSources() {
 	cfg := st.applied.Config
-	if st.sources == nil && !source.Configured(cfg) || st.Gone || st.Row.Phase == record.StreamDeleting || st.Plan() == nil {
+	hasNoSources := st.sources == nil && !source.Configured(cfg)
+	if hasNoSources || st.Gone || st.Row.Phase == record.StreamDeleting || st.Plan() == nil {
 		return
 	}
 	if st.applied.Import.Open() {

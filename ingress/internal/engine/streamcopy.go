@@ -73,7 +73,7 @@ func (o *beginRestoreOp) Plan(p *plan.Planner) uint64 {
 		Import: &jsapi.ImportState{Source: jsapi.RestoreSource},
 	}
 	p.Create(o.st.Row.ID, d.Encode(), 1)
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 // Done implements plan.Op.

@@ -79,7 +79,7 @@ func (u *uploads) countUpload(client uploader, size int) {
 // resumeUploads is called after every turn. Commits cause turns, so it needs no timer.
 func (u *uploads) resumeUploads(now time.Time) {
 	p := u.group.Planner
-	if u.bytes == nil || p.Held() > p.Config().Budget/resumeShare && now.Sub(u.since) < maxUploadPause {
+	if u.bytes == nil || (p.Held() > p.Config().Budget/resumeShare && now.Sub(u.since) < maxUploadPause) {
 		return
 	}
 	for client, size := range u.bytes {

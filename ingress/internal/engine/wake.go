@@ -156,7 +156,7 @@ func (e *Engine) wakeReported(workers []inboxes.Worker, woken wokenInboxes) {
 func (e *Engine) wakeListed(workers []inboxes.Worker, woken wokenInboxes, began time.Time) {
 	mgr := e.mgr
 	workers = slices.DeleteFunc(workers, func(w inboxes.Worker) bool {
-		if woken[w.Inbox] || !w.Pull.Stale && mgr.Watcher.Registry(e.group).Refilled(e.Term.Number(), w) {
+		if woken[w.Inbox] || (!w.Pull.Stale && mgr.Watcher.Registry(e.group).Refilled(e.Term.Number(), w)) {
 			return true
 		}
 		if !mgr.Watcher.Subscribed(w.Inbox) {

@@ -50,9 +50,11 @@ func TestEachLaneKeepsItsOrder(t *testing.T) {
 		if q.Len() == 0 || rng.IntN(2) == 0 {
 			q.Push(e.lane, e, e.size)
 			model[e.lane] = append(model[e.lane], e)
-		} else if e = q.Pop(); e != model[e.lane][0] {
-			t.Fatalf("got %v, want %v", e, model[e.lane][0])
 		} else {
+			e = q.Pop()
+			if e != model[e.lane][0] {
+				t.Fatalf("got %v, want %v", e, model[e.lane][0])
+			}
 			model[e.lane] = model[e.lane][1:]
 			q.Yield(rng.IntN(5))
 		}

@@ -24,7 +24,7 @@ type expectation struct {
 func (e *Expected) Announce(group uint32, term uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if x := e.groups[group]; x.term <= term || x.term == term+1 && !x.until.IsZero() {
+	if x := e.groups[group]; x.term <= term || (x.term == term+1 && !x.until.IsZero()) {
 		e.set(group, expectation{term: term + 1, until: time.Now().Add(announcementLife)})
 	}
 }

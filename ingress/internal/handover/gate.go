@@ -81,7 +81,8 @@ func (g *Gate) Intercept(p Publish) bool {
 		return g.dropCopy(&p)
 	}
 	g.held = append(g.held, p)
-	if g.heldBytes += p.size(); g.heldBytes > g.limit {
+	g.heldBytes += p.size()
+	if g.heldBytes > g.limit {
 		g.release()
 	}
 	return true

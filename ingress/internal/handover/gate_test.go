@@ -131,7 +131,8 @@ func TestPassReportsTheConfirmedPages(t *testing.T) {
 	lost := errors.New("connection lost")
 	n, err := Pass(7, slices.Repeat([]Publish{large}, 5), func(b []byte) error {
 		page, err := Decode(b)
-		if pages = append(pages, page); page.Last {
+		pages = append(pages, page)
+		if page.Last {
 			return lost
 		}
 		return err

@@ -90,7 +90,8 @@ func Pass(term uint64, publishes []Publish, send func(page []byte) error) (confi
 		if err := send(page.encode()); err != nil {
 			return confirmed, err
 		}
-		if confirmed = end; page.Last {
+		confirmed = end
+		if page.Last {
 			return confirmed, nil
 		}
 	}

@@ -103,7 +103,7 @@ type Registry struct {
 func (r *Registry) touch(in Inbox, p Pull, now time.Time) *entry {
 	e := r.entries[in]
 	if e == nil {
-		if n := len(r.entries); n >= Max || n >= Max/2 && !p.Heartbeat || len(in.Subject) > MaxSubject {
+		if n := len(r.entries); n >= Max || (n >= Max/2 && !p.Heartbeat) || len(in.Subject) > MaxSubject {
 			return nil
 		}
 		if r.entries == nil {
@@ -128,7 +128,8 @@ func (r *Registry) Note(in Inbox, p Pull, now time.Time) bool {
 		return false
 	}
 	e.reported, e.taken, e.first.Shared = time.Time{}, time.Time{}, p.Shared
-	if e.lost, e.left = p.Lost, (time.Time{}); e.stream != p.Stream {
+	e.lost, e.left = p.Lost, (time.Time{})
+	if e.stream != p.Stream {
 		e.stream = strings.Clone(p.Stream)
 	}
 	if p.Lost {
@@ -279,7 +280,8 @@ func (r *Registry) Sweep(now time.Time, subscribed func(Inbox) bool) {
 			delete(r.entries, in)
 		case now.Sub(e.checked) < recheck:
 		case subscribed(in):
-			if e.unsubscribed = (time.Time{}); idle >= Grace { // most fetches end sooner, and must not stay for recheck
+			e.unsubscribed = time.Time{}
+			if idle >= Grace { // most fetches end sooner, and must not stay for recheck
 				e.checked = now
 			}
 		case e.unsubscribed.IsZero():

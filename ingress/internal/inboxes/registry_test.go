@@ -68,7 +68,8 @@ func TestReportListsEachWorkerOncePerRound(t *testing.T) {
 		want  int
 	}{{7, 3}, {7, 2}, {7, 0}, {8, 3}} {
 		got := r.Report(step.round, 3, time.Now(), anySubscriber)
-		if len(got) != step.want || len(got) > 0 && got[0].Pull.Batch != 500 {
+		wrongBatch := len(got) > 0 && got[0].Pull.Batch != 500
+		if len(got) != step.want || wrongBatch {
 			t.Fatalf("round %d: %+v, want %d workers with their first request", step.round, got, step.want)
 		}
 	}

@@ -151,7 +151,8 @@ func (t *Term) Propose(p *record.Proposal) {
 func (t *Term) Check() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.Ended || !t.Lease || t.CheckLimit > 0 && t.Checked >= t.CheckLimit {
+	checksUsedUp := t.CheckLimit > 0 && t.Checked >= t.CheckLimit
+	if t.Ended || !t.Lease || checksUsedUp {
 		return record.ErrNotLeader
 	}
 	t.Checked++

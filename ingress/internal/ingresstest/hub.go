@@ -280,7 +280,8 @@ func (m *Meta) Block(gate chan struct{}) { m.Set(func() { m.Gate = gate }) }
 
 func (v metaView) Leading() (leading bool) {
 	v.Set(func() {
-		if leading = v.Leader == v.node && (v.Limit == 0 || v.Asked < v.Limit); leading {
+		leading = v.Leader == v.node && (v.Limit == 0 || v.Asked < v.Limit)
+		if leading {
 			v.Asked++
 		}
 	})

@@ -99,7 +99,8 @@ func (n *Node) WantCounts(want jsapi.JobCounts) {
 	n.T.Helper()
 	info := n.ConsumerInfo("W")
 	got := *info.Holdfast
-	if got.DeadWaitingFor = ""; got != want || info.NumPending != want.Ready+want.Blocked || info.NumAckPending != int(want.Running) {
+	got.DeadWaitingFor = ""
+	if got != want || info.NumPending != want.Ready+want.Blocked || info.NumAckPending != int(want.Running) {
 		n.T.Fatalf("counts %+v, %d pending, %d ack pending; want %+v", got, info.NumPending, info.NumAckPending, want)
 	}
 }

@@ -57,7 +57,7 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 
 // Done implements plan.Op.
 func (o *dispatchOp) Done(p *plan.Planner) {
-	appliedEnvelope := p.AppliedTick()
+	appliedEnvelope := p.AppliedEnvelope()
 	o.consumer.handle.ExecuteActions(o.consumer.delivery.ReleaseJobs(nil, appliedEnvelope, p.Now()))
 	o.consumer.scheduler.MarkSent(o.lastConsumerSeq, p.Now())
 	o.consumer.submitReturns()

@@ -71,5 +71,5 @@
 //	deadletter  dead letters and redrive
 //	control     the JOB requests
 //	coalesce    the format of messages with many jobs or replies; no I/O
-//	writeback   the buffer and journal of a busy index
+//	writeback   the buffer and redo log of a busy index
 package jobqueue

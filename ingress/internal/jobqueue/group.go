@@ -55,7 +55,7 @@ func (g *Group) indexPool() *writeback.Pool {
 }
 
 // openEnvelope returns the number of the envelope that changes are being planned into.
-func (g *Group) openEnvelope() uint64 { return g.Planner.Tick() }
+func (g *Group) openEnvelope() uint64 { return g.Planner.OpenEnvelope() }
 
 // hasLevel reports whether every node supports a feature level.
 func (g *Group) hasLevel(level int) bool { return g.Features == nil || g.Features() >= level }

@@ -149,7 +149,7 @@ func (o *uncheckedJob) Plan(p *plan.Planner) uint64 {
 		return 0
 	}
 	s.Store(o.subject, []byte(o.header), []byte("x"), "")
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 func (o *uncheckedJob) Done(*plan.Planner) {}

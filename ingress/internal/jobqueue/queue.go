@@ -144,7 +144,7 @@ func (q *Queue) Reload() {
 	q.control.Rebuilt()
 	q.batches.reload()
 	for j := range q.allConsumers {
-		if j.changedInEnvelope > q.group.Planner.AppliedTick() { // the envelope with its last change has failed
+		if j.changedInEnvelope > q.group.Planner.AppliedEnvelope() { // the envelope with its last change has failed
 			j.changedInEnvelope, j.unflushed = 0, false
 			j.delivery.UndoJobs()
 			j.Load()

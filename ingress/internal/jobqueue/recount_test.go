@@ -142,7 +142,7 @@ func (j *indexedJob) lane() string {
 
 type row struct{ key, value []byte }
 
-// sortedRows is the part of writeback.Store that reading a journal needs.
+// sortedRows is the part of writeback.Store that reading a redo log needs.
 type sortedRows struct {
 	writeback.Store
 

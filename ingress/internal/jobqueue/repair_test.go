@@ -28,7 +28,7 @@ type changeOp struct {
 func (o *changeOp) Plan(p *plan.Planner) uint64 {
 	s, _ := p.Open(1)
 	o.change(s)
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 func (o *changeOp) Done(*plan.Planner) {}

@@ -25,9 +25,9 @@ func (q *Queue) Stored(m *record.Message) {
 	if j != nil && job.Replaces {
 		q.replaceRunning(m.Subject, job.Unique)
 	}
-	q.unique.Claim(job.Unique, job.Seq)
+	q.unique.Assign(job.Unique, job.Seq)
 	if !job.Aliased || q.group.hasLevel(feature.JobAliases) {
-		q.unique.Claim(job.ID, job.Seq)
+		q.unique.Assign(job.ID, job.Seq)
 	}
 	if began != 0 {
 		q.debounceRows().Continue(&job, began)
@@ -161,7 +161,7 @@ func (q *Queue) endReplaced(seq uint64, attempt jobs.Attempt) {
 // replaceRunning marks the holder of a unique name as replaced, before its replacement claims the name. A holder that still
 // exists at that point is running, because replacer.Replace has removed any other.
 func (q *Queue) replaceRunning(subject string, name jobs.Name) {
-	if holder, ok := q.unique.Holder(name); ok && q.group.hasLevel(feature.ReplaceRunning) {
+	if holder, ok := q.unique.Lookup(name); ok && q.group.hasLevel(feature.ReplaceRunning) {
 		j := q.consumerWithLease(subject, holder)
 		j.scheduler.Replace(holder)
 		j.recordChanges()

@@ -45,7 +45,7 @@ func (st *Stream) Unpause() {
 // Settled reports whether all changes of the stream are applied, and no operation or read of it is open.
 func (st *Stream) Settled() bool {
 	p := st.Group.Planner
-	return st.background == 0 && st.ChangedAt <= p.AppliedTick() && p.Settled(st.Row.ID)
+	return st.background == 0 && st.ChangedAt <= p.AppliedEnvelope() && p.Settled(st.Row.ID)
 }
 
 func (st *Stream) hold(op plan.Op) *backgroundOp {

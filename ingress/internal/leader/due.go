@@ -32,7 +32,7 @@ func (o *dueOp) Plan(p *plan.Planner) uint64 {
 		return 0
 	}
 	s.Due(o.kind, o.bucket, o.ticket)
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 // Done implements plan.Op.

@@ -62,7 +62,7 @@ func (st *Stream) DependsOn() uint64 {
 
 // Changed records that the open envelope changes a description, and returns that envelope's number.
 func (st *Stream) Changed(p *plan.Planner) uint64 {
-	st.ChangedAt = p.Tick()
+	st.ChangedAt = p.OpenEnvelope()
 	return st.ChangedAt
 }
 

@@ -65,10 +65,11 @@ func (o *trimOp) Plan(p *plan.Planner) uint64 {
 	if s == nil || o.t.st.Gone {
 		return 0
 	}
-	if o.n, o.next = s.TrimDedup(o.until, TrimStep); o.n == 0 {
+	o.n, o.next = s.TrimDedup(o.until, TrimStep)
+	if o.n == 0 {
 		return 0
 	}
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 // Done implements plan.Op.

@@ -127,7 +127,8 @@ func (o *expireOp) Plan(p *plan.Planner) uint64 {
 	}
 	now, step := p.Now(), newStep(s, expireStep)
 	for st := s.State(); st.Messages > 0 && o.t.expiry(st.FirstTime, age) <= now; st = s.State() {
-		if o.more = step.spent(); o.more || !o.expireFirst(s, step) {
+		o.more = step.spent()
+		if o.more || !o.expireFirst(s, step) {
 			break
 		}
 	}

@@ -23,7 +23,8 @@ type limitCursor struct {
 func shrink(s *plan.Stream, cfg *jsapi.StreamConfig, at limitCursor) (next limitCursor, more bool) {
 	step := newStep(s, LimitStep)
 	if n := cfg.MaxMsgsPer; n > 0 && !at.subjects {
-		if at, more = shrinkSubjects(s, uint64(n), at, step); more {
+		at, more = shrinkSubjects(s, uint64(n), at, step)
+		if more {
 			return at, true
 		}
 	}
@@ -33,8 +34,10 @@ func shrink(s *plan.Stream, cfg *jsapi.StreamConfig, at limitCursor) (next limit
 	}
 	above := func() bool {
 		st := s.State()
-		return st.Messages > 0 && (cfg.MaxMsgs > 0 && st.Messages > uint64(cfg.MaxMsgs) ||
-			cfg.MaxBytes > 0 && st.Bytes > uint64(cfg.MaxBytes))
+		tooManyMessages := cfg.MaxMsgs > 0 && st.Messages > uint64(cfg.MaxMsgs)
+		tooManyBytes := cfg.MaxBytes > 0 && st.Bytes > uint64(cfg.MaxBytes)
+		return st.Messages > 0 && (tooManyMessages ||
+			tooManyBytes)
 	}
 	for above() {
 		if step.spent() {
@@ -110,12 +113,13 @@ func (o *limitOp) Plan(p *plan.Planner) uint64 {
 	if s == nil || o.t.st.Gone || o.run != o.t.limiting {
 		return 0
 	}
-	if o.next, o.more = shrink(s, o.t.st.Config(), o.at); o.more {
+	o.next, o.more = shrink(s, o.t.st.Config(), o.at)
+	if o.more {
 		s.PutSweep(plan.SweepLimits, o.next.encode())
 	} else {
 		s.EndSweep(plan.SweepLimits)
 	}
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 // Done implements plan.Op.

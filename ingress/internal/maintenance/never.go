@@ -33,7 +33,8 @@ func (o *expireOp) expireAround(s *plan.Stream, until int64) {
 	for !step.spent() {
 		m, next := s.Search(max(c.seq, s.State().FirstSeq), nil, searchRows)
 		if m == nil {
-			if c.seq = next; next <= s.Applied().LastSeq {
+			c.seq = next
+			if next <= s.Applied().LastSeq {
 				break
 			}
 			c.time = s.Applied().LastTime + 1

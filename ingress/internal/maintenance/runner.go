@@ -130,7 +130,7 @@ type dropDueOp struct {
 // Plan implements plan.Op.
 func (o *dropDueOp) Plan(p *plan.Planner) uint64 {
 	p.DropDue(o.row.Stream, o.row.Bucket, o.row.Ticket)
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 // Done implements plan.Op.

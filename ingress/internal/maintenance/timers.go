@@ -92,7 +92,7 @@ func (t *Tasks) fireUntil(now int64) int64 {
 // timersWait reports whether the earliest timer is due and may not fire.
 func (t *Tasks) timersWait(now int64) bool {
 	until := t.fireUntil(now)
-	return until == 0 || until < now && until < t.st.Plan().NextTimer()
+	return until == 0 || (until < now && until < t.st.Plan().NextTimer())
 }
 
 // timerOp fires a bounded number of timers.

@@ -43,7 +43,8 @@ func (d *declarations) awaitTurn(ctx context.Context, account string, fits func(
 	stored, _ := d.turns.LoadOrStore(account, semaphore.NewWeighted(maxCreating))
 	turns, _ := stored.(*semaphore.Weighted)
 	weight := int64(1)
-	if err = turns.Acquire(ctx, weight); err == nil && !fits(maxCreating*streamsPerQueue) {
+	err = turns.Acquire(ctx, weight)
+	if err == nil && !fits(maxCreating*streamsPerQueue) {
 		turns.Release(weight)
 		weight = maxCreating
 		err = turns.Acquire(ctx, weight)

@@ -134,7 +134,8 @@ func (s *Service) readStream(group uint32, id record.StreamID) (st storedStream,
 		return st, errNotHeld
 	}
 	st.ID = id
-	if st.Description, st.State, err = store.Stream(id); err != nil {
+	st.Description, st.State, err = store.Stream(id)
+	if err != nil {
 		return st, err
 	}
 	err = store.Consumers(id, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool {

@@ -58,7 +58,8 @@ func originNames(mirror *jsapi.StreamSource, sources []*jsapi.StreamSource) (nam
 // requestedOrigins returns the origins that a create, update or restore names, if they have yet to be fetched.
 func (s *Service) requestedOrigins(c *request.Call) []string {
 	v := c.Req.Verb
-	if v != jsapi.VerbStreamCreate && v != jsapi.VerbStreamUpdate && v != jsapi.VerbStreamRestore ||
+	isOtherVerb := v != jsapi.VerbStreamCreate && v != jsapi.VerbStreamUpdate && v != jsapi.VerbStreamRestore
+	if isOtherVerb ||
 		c.OriginsFetched || !s.placed() {
 		return nil
 	}

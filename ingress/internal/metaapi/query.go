@@ -128,11 +128,13 @@ func (s *Service) askEach(
 			for more := true; more; {
 				reply, err := s.ask(ctx, group, query{Kind: kind, IDs: ids})
 				mu.Lock()
-				if failed = errors.Join(failed, err); err == nil {
+				failed = errors.Join(failed, err)
+				if err == nil {
 					use(reply)
 				}
 				mu.Unlock()
-				if more = err == nil && reply.Read > 0 && reply.Read < len(ids); more {
+				more = err == nil && reply.Read > 0 && reply.Read < len(ids)
+				if more {
 					ids = ids[reply.Read:]
 				}
 			}

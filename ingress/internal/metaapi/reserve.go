@@ -115,7 +115,8 @@ func (s *Service) checkCreate(
 	rules := s.cfg.Rules
 	env := rules.createEnv(account, group)
 	env.Lookup = s.currentLookup(ctx, account)
-	if cfg, bad = prepareNew(ac, env); bad != nil {
+	cfg, bad = prepareNew(ac, env)
+	if bad != nil {
 		return nil, bad
 	}
 	if s.cfg.Open != nil && !s.cfg.Open() {

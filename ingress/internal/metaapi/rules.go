@@ -197,11 +197,11 @@ func (r *Rules) checkFeatures(cfg *jsapi.StreamConfig) *jsapi.Error {
 // checkPlacement rejects a new placement in a cluster, where it would promise that some nodes do not store the stream.
 // A single node keeps it without effect, as a single JetStream server does. old may be nil.
 func (r *Rules) checkPlacement(group uint32, old, p *jsapi.Placement) *jsapi.Error {
-	if p == nil || old != nil && old.Cluster == p.Cluster && slices.Equal(old.Tags, p.Tags) {
+	if p == nil || (old != nil && old.Cluster == p.Cluster && slices.Equal(old.Tags, p.Tags)) {
 		return nil
 	}
 	c := Clustered(r.Cluster(group))
-	if c == nil || len(p.Tags) == 0 && p.Cluster == c.Name {
+	if c == nil || (len(p.Tags) == 0 && p.Cluster == c.Name) {
 		return nil
 	}
 	return jsapi.ErrInvalidConfig("placement is not supported by this version of Holdfast: " +

@@ -69,7 +69,7 @@ func (s *Service) Submit(c *request.Call) {
 	}
 	// Large calls cannot crowd out small ones.
 	if calls, bytes := s.calls.Add(1), s.bytes.Add(size); calls > maxCalls ||
-		bytes-size > maxBytes && size > maxBytes/maxCalls {
+		(bytes-size > maxBytes && size > maxBytes/maxCalls) {
 		release()
 		c.RejectOverloaded()
 		return

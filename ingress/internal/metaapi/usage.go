@@ -66,7 +66,8 @@ type usage struct {
 }
 
 func (u *usage) add(store ports.Store, id record.StreamID, f fact, size uint64) {
-	if u.Streams++; f.hasSaved {
+	u.Streams++
+	if f.hasSaved {
 		size += quota.SavedBytes(store, id)
 	}
 	charged := size * uint64(max(f.replicas, 1))

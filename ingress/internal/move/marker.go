@@ -92,7 +92,8 @@ func (m *Mover) tryDecide(ctx context.Context, s *Streams) (o outcome, err error
 	conds := []record.MetaCond{counted}
 	for _, st := range s.List {
 		row, unchanged := m.cfg.Dir.RowWithCond(s.Account, st.Name)
-		if conds = append(conds, unchanged); unchanged.Version != 0 && row.ID == 0 {
+		conds = append(conds, unchanged)
+		if unchanged.Version != 0 && row.ID == 0 {
 			return o, fmt.Errorf("%w: directory row of stream %q", record.ErrFormat, st.Name)
 		}
 		if row.ID != st.ID || row.Group != m.cfg.Group {

@@ -310,7 +310,7 @@ type writeOp struct {
 // Plan implements plan.Op.
 func (o *writeOp) Plan(p *plan.Planner) uint64 {
 	o.write(p)
-	return p.Tick()
+	return p.OpenEnvelope()
 }
 
 // Done implements plan.Op.

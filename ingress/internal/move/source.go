@@ -153,7 +153,8 @@ func (o *outgoing) run(ctx context.Context, begun chan<- error) {
 	begun <- nil
 	o.log.Info("moving streams to another group", zap.Uint64("bytes", o.status.Load.Bytes))
 	o.rows = o.m.rows.CopyRows(o.IDs(), maxUnsent)
-	if err = o.copyRows(ctx); err == nil {
+	err = o.copyRows(ctx)
+	if err == nil {
 		err = o.switchOver(ctx)
 	}
 	o.rows.Close()
@@ -193,7 +194,8 @@ func (o *outgoing) copyRows(ctx context.Context) error {
 			var rows []byte
 			rows, more, err = o.rows.Next(limit)
 			page, read = append(page, rows...), read+len(rows)
-			if o.status.Percent = int(min(99, 100*uint64(read)/max(o.status.Load.Bytes, 1))); rate > 0 {
+			o.status.Percent = int(min(99, 100*uint64(read)/max(o.status.Load.Bytes, 1)))
+			if rate > 0 {
 				due = now.Add(time.Duration(int64(len(rows)) * int64(time.Second) / rate))
 			}
 		}

@@ -38,7 +38,8 @@ func (o *outgoing) switchOver(ctx context.Context) error {
 		if left > 0 {
 			continue
 		}
-		if busy = o.trySwitch(ctx); !errors.Is(busy, ErrBusy) {
+		busy = o.trySwitch(ctx)
+		if !errors.Is(busy, ErrBusy) {
 			return busy
 		}
 		if !scope.Sleep(ctx, pollEvery) {
@@ -69,7 +70,8 @@ func (o *outgoing) trySwitch(ctx context.Context) error {
 		err = o.sendRest(pause)
 	}
 	for err == nil {
-		if err = o.commit(ctx); !errors.Is(err, record.ErrConflict) {
+		err = o.commit(ctx)
+		if !errors.Is(err, record.ErrConflict) {
 			return err
 		}
 		err = pause.Err() // another write came between; commit checks again

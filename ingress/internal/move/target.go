@@ -36,7 +36,8 @@ func (m *Mover) Serve(ctx context.Context, payload []byte) ([]byte, error) {
 	case s.Kind == stepRows, s.Kind == stepComplete:
 		err = m.takeRows(context.WithoutCancel(ctx), &s)
 	case s.Kind == stepServe:
-		if err = m.catchUp(ctx); err == nil {
+		err = m.catchUp(ctx)
+		if err == nil {
 			err = m.cfg.Engine.Serving(ctx, &s.Streams)
 		}
 	case s.Kind == stepHandover:

@@ -104,7 +104,8 @@ func (m *Mover) readSpecial() (map[record.StreamID]plan.StreamDescription, error
 			return
 		}
 		d, err := plan.ParseStreamDescription(b)
-		if invalid = cmp.Or(invalid, err); err == nil {
+		invalid = cmp.Or(invalid, err)
+		if err == nil {
 			special[id] = *d
 		}
 	}, func(record.StreamID, []byte) {})
@@ -140,8 +141,10 @@ func (s *selection) add(u *unit) bool {
 			subjects += len(subject) + len(`"",`)
 		}
 	}
-	if s.streams+len(u.rows) > MaxStreams || s.maxBytes > 0 && s.load.Bytes+u.load.Bytes > s.maxBytes ||
-		len(s.units) > 0 && (u.account != s.units[0].account || s.subjects+subjects > maxSubjectBytes) {
+	exceedsBytes := s.maxBytes > 0 && s.load.Bytes+u.load.Bytes > s.maxBytes
+	needsOwnMove := len(s.units) > 0 && (u.account != s.units[0].account || s.subjects+subjects > maxSubjectBytes)
+	if s.streams+len(u.rows) > MaxStreams || exceedsBytes ||
+		needsOwnMove {
 		return false
 	}
 	s.units, s.streams, s.subjects = append(s.units, u), s.streams+len(u.rows), s.subjects+subjects
@@ -201,7 +204,8 @@ func pickToShed(units []*unit, req *record.MoveRequest, now int64) (s selection)
 	var source float64
 	var candidates []*unit
 	for _, u := range units {
-		if source += measure(u.load); u.stays == nil && measure(u.load) > 0 && (u.moved == 0 || now-u.moved >= req.Rest) {
+		source += measure(u.load)
+		if u.stays == nil && measure(u.load) > 0 && (u.moved == 0 || now-u.moved >= req.Rest) {
 			candidates = append(candidates, u)
 		}
 	}

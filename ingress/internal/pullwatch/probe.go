@@ -96,7 +96,8 @@ func (w *Watcher) wakeLocalWorkers(group uint32, workers []inboxes.Worker) {
 				continue // seen while this node led; its own node wakes it
 			}
 		}
-		if worker.Pull.Stale = true; viaLeader && IsLoop(worker.Pull) {
+		worker.Pull.Stale = true
+		if viaLeader && IsLoop(worker.Pull) {
 			loops[worker.Inbox] = worker.Pull
 		} else {
 			w.EndPulls(worker.Inbox, worker.Pull)

@@ -77,7 +77,8 @@ func (w *Watcher) EndOpenPulls(ctx context.Context, group uint32, pulls OpenPull
 	for some := range slices.Chunk(pulls.Workers(), PageSize) {
 		if passing {
 			page, err := encodeWorkers(some)
-			if passing = err == nil && w.cfg.PassWorkers(ctx, group, page) == nil; passing {
+			passing = err == nil && w.cfg.PassWorkers(ctx, group, page) == nil
+			if passing {
 				continue
 			}
 		}

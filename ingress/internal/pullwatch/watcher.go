@@ -85,7 +85,9 @@ func (w *Watcher) WatchPull(a *accounts.Account, prefix string, m *ports.Msg) {
 	known := valid && w.notePull(a, stream, m, p)
 	// A pull from an uplink reaches the leader without this node's routes, so they say nothing about it. Of all the nodes
 	// that see it, the metadata leader reports a stream that does not exist.
-	if p.Shared && !known && w.cfg.Meta.Leading() || !p.Shared && (p.Lost || !valid) {
+	missingStream := p.Shared && !known && w.cfg.Meta.Leading()
+	unroutable := !p.Shared && (p.Lost || !valid)
+	if missingStream || unroutable {
 		a.NoResponders(m.Subject, m.Reply)
 		return
 	}

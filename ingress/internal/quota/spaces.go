@@ -28,7 +28,8 @@ func (l *Ledger) Stored() (bytes int64, histories []History) {
 	defer l.mu.Unlock()
 	for _, g := range l.groups {
 		for id, e := range g.streams {
-			if bytes += e.stored; e.history && e.stored > 0 && !e.foreign {
+			bytes += e.stored
+			if e.history && e.stored > 0 && !e.foreign {
 				histories = append(histories, e.asHistory(id))
 			}
 		}

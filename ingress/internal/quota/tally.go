@@ -170,8 +170,10 @@ func (t *Tally) checkBytes(id record.StreamID, k kind, want charge) *jsapi.Error
 		}
 	}
 	limit, more := t.limits.bytes(t.account, k), t.growth(id, want)
-	if more.account > 0 && account.exceeds(more.account, limit.account) ||
-		more.server > 0 && server.exceeds(more.server, limit.server) {
+	exceedsAccount := more.account > 0 && account.exceeds(more.account, limit.account)
+	exceedsServer := more.server > 0 && server.exceeds(more.server, limit.server)
+	if exceedsAccount ||
+		exceedsServer {
 		return jsapi.NewError([kinds]jsapi.ErrCode{
 			jsapi.CodeStorageResourcesExceeded, jsapi.CodeMemoryResourcesExceeded,
 		}[k])

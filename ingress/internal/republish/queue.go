@@ -96,7 +96,8 @@ func republishable(subject string) bool {
 	}
 	first, rest, _ := strings.Cut(subject, ".")
 	if first != "$JS" {
-		return rest == "" || first != "_R_" && first != "_GR_" && first != "$GR"
+		isUnreserved := first != "_R_" && first != "_GR_" && first != "$GR"
+		return rest == "" || isUnreserved
 	}
 	second, rest, _ := strings.Cut(rest, ".")
 	third, _, _ := strings.Cut(rest, ".")
@@ -164,8 +165,10 @@ func (q *Queue) Run(ctx context.Context) {
 func (q *Queue) drain(send func(*Copy) bool) {
 	for more := true; more; {
 		q.mu.Lock()
-		if more = q.next != nil && send(q.next); more {
-			if q.next = nil; q.queue.Len() > 0 {
+		more = q.next != nil && send(q.next)
+		if more {
+			q.next = nil
+			if q.queue.Len() > 0 {
 				q.next = q.queue.Pop()
 				q.bytes -= q.next.size()
 			}

@@ -100,7 +100,8 @@ func (h *Holder) rejectLeaderless(calls []*Call, reason string) {
 	e := jsapi.WithText(jsapi.CodeClusterNotAvail,
 		reason+"; the request may or may not have been executed, check the result and retry")
 	for _, c := range calls {
-		if replies || c.Mine || c.Req.Verb == jsapi.VerbDirectGet && ports.RoutesGets(h.cfg) && c.Account.JetStream {
+		isRoutedGet := c.Req.Verb == jsapi.VerbDirectGet && ports.RoutesGets(h.cfg) && c.Account.JetStream
+		if replies || c.Mine || isRoutedGet {
 			c.API().Error(e)
 		}
 	}

@@ -78,7 +78,8 @@ func (d Dialect) parseCron(text string, zone *time.Location) (*cron, error) {
 	c := &cron{zone: zone, timeOfDay: d == Jobs && !isStar(words[1]) && !isStar(words[2])}
 	sets, fields := [...]*set{&c.second, &c.minute, &c.hour, &c.day, &c.month, &c.weekday}, d.fields()
 	for i, f := range fields[:] {
-		if *sets[i] = f.parse(words[i]); *sets[i] == 0 {
+		*sets[i] = f.parse(words[i])
+		if *sets[i] == 0 {
 			return nil, fmt.Errorf("bad %s %.64q: use *, or values, rising ranges and steps from %d to %d, such as %s",
 				f.name, words[i], f.low, f.limit(), f.example)
 		}
@@ -114,7 +115,8 @@ func (f field) parseItem(item string) (values set) {
 	step := 1
 	if hasStep {
 		var err error
-		if step, err = strconv.Atoi(stepText); err != nil || step < 1 {
+		step, err = strconv.Atoi(stepText)
+		if err != nil || step < 1 {
 			return 0
 		}
 	}
@@ -123,11 +125,13 @@ func (f field) parseItem(item string) (values set) {
 	to := from
 	switch {
 	case fromText == "*" || fromText == "?":
-		if from, to = f.low, f.high; step == 1 {
+		from, to = f.low, f.high
+		if step == 1 {
 			values = wildcard
 		}
 	case isRange:
-		if to = f.value(toText); f.wraps && to == f.low && from > to { // fri-sun
+		to = f.value(toText)
+		if f.wraps && to == f.low && from > to { // fri-sun
 			to = f.limit()
 		}
 	case hasStep:

@@ -42,7 +42,8 @@ func (d Dialect) Parse(text string, zone *time.Location) (Pattern, *jsapi.Error)
 	var p Pattern
 	var err error
 	if at, ok := strings.CutPrefix(text, "@at "); ok {
-		if p.at, err = time.Parse(time.RFC3339, at); err != nil {
+		p.at, err = time.Parse(time.RFC3339, at)
+		if err != nil {
 			err = fmt.Errorf("bad time %.64q: use RFC 3339, such as @at 2030-01-31T08:00:00Z", at)
 		}
 	} else if every, ok := strings.CutPrefix(text, "@every "); ok {

@@ -144,7 +144,8 @@ func TestCronAgreesWithAMinuteByMinuteModelInEveryZone(t *testing.T) {
 			if seen[clock] {
 				continue
 			}
-			if seen[clock] = true; os.Getenv("SOAK") != "" {
+			seen[clock] = true
+			if os.Getenv("SOAK") != "" {
 				compareWithModels(t, zone, from, until)
 				continue
 			}

@@ -40,7 +40,8 @@ func (f *feed) run(ctx context.Context) {
 			continue
 		}
 		f.follow(ctx, s, silence)
-		if silence = min(2*silence, maxSilence); s.heard {
+		silence = min(2*silence, maxSilence)
+		if s.heard {
 			silence = minSilence
 		}
 		if s.progressed {
@@ -182,7 +183,8 @@ func (f *feed) follow(ctx context.Context, s *session, silence time.Duration) {
 			return
 		case <-check.C:
 		}
-		if quiet += heartbeat; s.active.Swap(false) {
+		quiet += heartbeat
+		if s.active.Swap(false) {
 			quiet = 0
 		}
 	}

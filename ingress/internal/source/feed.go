@@ -123,7 +123,8 @@ func (f *feed) release(n int) {
 		}
 	}
 	clear(f.queue[:n])
-	if f.queue, f.next = f.queue[n:], f.next-n; len(f.queue) == 0 {
+	f.queue, f.next = f.queue[n:], f.next-n
+	if len(f.queue) == 0 {
 		f.queue = nil
 	}
 	select {
@@ -178,7 +179,8 @@ func (f *feed) info() jsapi.StreamSourceInfo {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if info.Lag, info.Error = f.pending+f.messages, f.err; f.rejected != nil {
+	info.Lag, info.Error = f.pending+f.messages, f.err
+	if f.rejected != nil {
 		info.Error = f.rejected
 	}
 	if !f.contact.IsZero() {

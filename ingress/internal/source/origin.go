@@ -51,7 +51,8 @@ func originsOf(st *leader.Stream, cfg *jsapi.StreamConfig) []*origin {
 			id += " " + o.selection
 		}
 		o.consumer, o.metadata = name+leader.ShortHash(id), metadata
-		if o.mirror = cfg.Mirror != nil; o.mirror {
+		o.mirror = cfg.Mirror != nil
+		if o.mirror {
 			o.key = mirrorKey
 		}
 	}

@@ -135,7 +135,8 @@ func (o *step) planFeed(p *plan.Planner, f *feed, limit int) (cost int) {
 		cost, f.planned = cost+spent, items[i].cursor
 		share.items++
 	}
-	if f.next += share.items; share.items > 0 {
+	f.next += share.items
+	if share.items > 0 {
 		o.parts = append(o.parts, share)
 	}
 	if f.rejected != nil {
@@ -159,7 +160,8 @@ func (p *part) store(s *plan.Stream, it *item) (cost int, stored bool) {
 		s.SkipTo(upTo, 0)
 		cost += int(min(upTo-last, plan.MaxShortGap)) * gapCost
 	}
-	if it.subject == "" || f.mirror && it.seq <= last {
+	alreadyMirrored := f.mirror && it.seq <= last
+	if it.subject == "" || alreadyMirrored {
 		return cost, true
 	}
 	m := &record.Message{Subject: f.transform(it.subject), Header: f.header(it), Payload: it.payload}

@@ -95,7 +95,8 @@ func (s *session) receive(m *ports.Msg) {
 	f := s.f
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.session != s || isMessage && ack.Consumer != s.consumer {
+	fromOtherConsumer := isMessage && ack.Consumer != s.consumer
+	if f.session != s || fromOtherConsumer {
 		return
 	}
 	s.active.Store(true)
@@ -156,11 +157,12 @@ func (s *session) receiveHeartbeat(header []byte) {
 
 // queueFlowReply replies to a flow control request once the messages before it are stored.
 func (s *session) queueFlowReply(subject string) {
-	if _, ok := jsapi.ParseFlowControl(subject); !ok || s.flow != nil && s.flow.subject == subject {
+	if _, ok := jsapi.ParseFlowControl(subject); !ok || (s.flow != nil && s.flow.subject == subject) {
 		return
 	}
 	f := s.f
-	if s.repeats++; subject != s.answered {
+	s.repeats++
+	if subject != s.answered {
 		s.answered, s.repeats = subject, 0
 	}
 	if s.repeats >= maxRepeats {

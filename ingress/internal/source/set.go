@@ -36,7 +36,8 @@ type Set struct {
 func (s *Scheduler) NewSet(st *leader.Stream, conn ports.Conn) *Set {
 	set := &Set{scheduler: s, st: st, conn: conn}
 	var err error
-	if set.retired, err = parseEntries(st.Plan().SweepCursor(plan.SweepSources)); err != nil {
+	set.retired, err = parseEntries(st.Plan().SweepCursor(plan.SweepSources))
+	if err != nil {
 		s.group.Planner.Fatal(fmt.Errorf("stream %q: %w", st.Row.Name, err))
 	}
 	return set
@@ -87,7 +88,7 @@ type copySearch func() (map[uint64]uint64, error)
 // messages that were sourced elsewhere, which takes an import or a promoted mirror.
 func (set *Set) searchCopies(ctx context.Context, origins []*origin, kept map[uint64]*feed) copySearch {
 	store, id, state := set.scheduler.group.Store, set.st.Row.ID, set.st.Plan().Applied()
-	if state.Messages == 0 || set.st.Target.Import == nil && set.findRetired(mirrorKey) < 0 {
+	if state.Messages == 0 || (set.st.Target.Import == nil && set.findRetired(mirrorKey) < 0) {
 		return nil
 	}
 	wanted := make(map[uint64]bool)

@@ -46,7 +46,8 @@ func parseControl(reply string) (c control, ok bool) {
 	seq, seqErr := strconv.ParseUint(tokens[3], 10, 63)
 	act, actErr := strconv.ParseUint(tokens[4], 10, 8)
 	c.seq, c.action = seq, action(act)
-	if seqErr != nil || actErr != nil || !c.gapOK && tokens[2] != "fail" {
+	unknownGapMode := !c.gapOK && tokens[2] != "fail"
+	if seqErr != nil || actErr != nil || unknownGapMode {
 		return c, false
 	}
 	switch c.action {

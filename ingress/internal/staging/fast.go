@@ -43,9 +43,13 @@ func (s *Stream) takeFast(o *publish.Op, reply, subject string) {
 	case b == nil && (c.seq != 1 || c.action == actPing):
 		err = jsapi.NewError(jsapi.CodeBatchPublishUnknownBatchID)
 	case b == nil:
-		if b = s.openFast(handover.FastBatch{ID: strings.Clone(c.id), MaxFlow: c.flow, GapOK: c.gapOK}); b == nil {
+		b = s.openFast(handover.FastBatch{ID: strings.Clone(c.id), MaxFlow: c.flow, GapOK: c.gapOK})
+		if b == nil {
 			err = jsapi.NewError(jsapi.CodeBatchPublishTooManyInflight)
-		} else if b.Flow = b.flowLimit(o.Size); len(s.fast) > 1 {
+			break
+		}
+		b.Flow = b.flowLimit(o.Size)
+		if len(s.fast) > 1 {
 			b.Flow = 1
 		}
 	}
@@ -86,7 +90,8 @@ func (s *Stream) openFast(state handover.FastBatch) *fastBatch {
 func (b *fastBatch) submit(o *publish.Op, reply string, c control) {
 	s := b.s
 	op := &fastOp{OpBase: o.OpBase, b: b, reply: reply, seq: c.seq, action: c.action, size: o.Size}
-	if b.expires = s.deadline(); !s.group.Planner.AdmitOp(&op.OpBase, reply) {
+	b.expires = s.deadline()
+	if !s.group.Planner.AdmitOp(&op.OpBase, reply) {
 		s.reject(reply, jsapi.NewError(jsapi.CodeStreamTooManyRequests)) // the next message shows a gap
 		return
 	}
@@ -186,7 +191,8 @@ func (o *fastOp) Plan(p *plan.Planner) (rests uint64) {
 		if o.seq <= b.failed { // the plan is being rebuilt
 			b.failed = 0
 		}
-		if o.skipped = b.ended || b.failed != 0; o.skipped {
+		o.skipped = b.ended || b.failed != 0
+		if o.skipped {
 			o.message.Unplan()
 		} else {
 			rests = o.message.Plan(p)

@@ -62,7 +62,8 @@ func (s *Session) Backup(ctx context.Context, req *jsapi.SnapshotRequest) {
 		return
 	}
 	defer func() { _ = c.view.Close() }() // a failed read has returned its own error
-	if err = c.readStream(); err == nil && !req.NoConsumers {
+	err = c.readStream()
+	if err == nil && !req.NoConsumers {
 		err = c.readConsumers()
 	}
 	var out *download
@@ -77,14 +78,16 @@ func (s *Session) Backup(ctx context.Context, req *jsapi.SnapshotRequest) {
 		Response: jsapi.NewResponse(jsapi.VerbStreamSnapshot), Config: c.config, State: &c.state,
 	})
 	s.advise("SNAPSHOT_CREATE", "snapshot_create", &advisory{State: &c.state})
-	if err = out.awaitSubscriber(); err == nil {
+	err = out.awaitSubscriber()
+	if err == nil {
 		err = c.write(out, began.UnixNano())
 	}
 	if err != nil && ctx.Err() != nil {
 		err = errLeaderChanged
 	}
 	done := &advisory{Start: began}
-	if err = out.close(err); err != nil {
+	err = out.close(err)
+	if err != nil {
 		done.Error = err.Error()
 		s.log().Warn("stream backup failed", zap.Error(err))
 	} else {
@@ -103,7 +106,7 @@ func (s *Session) takeSnapshot(ctx context.Context) (*capture, error) {
 		if p.Idle() {
 			return 0, nil
 		}
-		return max(s.Stream.DependsOn(), p.Tick()-1), nil
+		return max(s.Stream.DependsOn(), p.OpenEnvelope()-1), nil
 	}).wait(applied)
 	if err != nil {
 		return nil, err
@@ -117,7 +120,8 @@ func (s *Session) takeSnapshot(ctx context.Context) (*capture, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.view, ok = view.(streamView); !ok {
+	c.view, ok = view.(streamView)
+	if !ok {
 		return nil, errors.Join(errNoSnapshots, view.Close())
 	}
 	if group.Term.Check() != nil { // the snapshot may lack changes of a newer leader
@@ -148,7 +152,8 @@ func (c *capture) readConsumers() error {
 	var invalid error
 	err := c.view.ReadConsumers(c.id, func(id record.ConsumerID, b []byte, cursor record.ConsumerState) bool {
 		var d *plan.ConsumerDescription
-		if d, invalid = plan.ParseConsumerDescription(b); invalid == nil && !d.Config.Direct {
+		d, invalid = plan.ParseConsumerDescription(b)
+		if invalid == nil && !d.Config.Direct {
 			c.consumers = append(c.consumers, storedConsumer{id, d, cursor})
 		}
 		return invalid == nil
@@ -181,7 +186,8 @@ func (c *capture) write(out io.Writer, now int64) error {
 	var failed error
 	err := c.view.Scan(c.id, c.state.FirstSeq, func(seq uint64, b []byte) bool {
 		var m record.Message
-		if m, failed = record.ParseMessage(seq, b); failed == nil {
+		m, failed = record.ParseMessage(seq, b)
+		if failed == nil {
 			failed = w.writeEntry(&m)
 		}
 		return failed == nil

@@ -127,7 +127,8 @@ func (c *archivedConsumer) rows(now int64) (record.ConsumerState, []record.Pendi
 			Delivered: min(max(p.Timestamp, 1), now),
 			Count:     uint32(min(st.Redelivered[seq], math.MaxInt32)) + 1, Kind: record.PendingAck,
 		}
-		if row.Due = jsapi.After(max(p.Timestamp, 1), ackWait(cfg, row.Count)); p.Timestamp > now {
+		row.Due = jsapi.After(max(p.Timestamp, 1), ackWait(cfg, row.Count))
+		if p.Timestamp > now {
 			row.Kind = record.PendingNak
 		}
 		rows, cur.AckFloorStream = append(rows, row), min(cur.AckFloorStream, seq-1)

@@ -89,7 +89,8 @@ func (l *loader) loadConsumer(ctx context.Context, a *archiveReader, check *cons
 		return nil
 	}
 	var bad *jsapi.Error
-	if c.Config, bad = check.Add(name, c.Config); bad != nil {
+	c.Config, bad = check.Add(name, c.Config)
+	if bad != nil {
 		return fmt.Errorf("consumer %.100q: %s", name, bad.Description)
 	}
 	now := l.session.Stream.Group.Wall()
@@ -117,7 +118,7 @@ func planConsumer(description []byte, cursor *record.ConsumerState, rows []recor
 		p.Builder().Consumer(&command.ConsumerChange{
 			Stream: s.ID, Consumer: s.State().NextConsumer, State: *cursor, Puts: rows,
 		})
-		return p.Tick(), nil
+		return p.OpenEnvelope(), nil
 	}
 }
 
@@ -201,6 +202,6 @@ func (l *loader) finish(ctx context.Context) error {
 	return l.session.submit(func(p *plan.Planner, s *plan.Stream) (uint64, error) {
 		s.SkipTo(last, min(max(jsapi.UnixNano(l.state.LastTime), 0), p.Now()))
 		s.Describe(d.Encode())
-		return p.Tick(), nil
+		return p.OpenEnvelope(), nil
 	}).wait(ctx)
 }

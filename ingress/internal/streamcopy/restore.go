@@ -47,7 +47,8 @@ func (s *Session) Restore(ctx context.Context, closing <-chan struct{}, d *plan.
 	s.advise("RESTORE_CREATE", "restore_create", &advisory{})
 
 	l := &loader{session: s, description: d}
-	if err = l.load(ctx, in); err == nil {
+	err = l.load(ctx, in)
+	if err == nil {
 		err = stream.SetReply(in.lastReply)
 	}
 	leaderReplies := err == nil

@@ -132,8 +132,10 @@ func (o *step) wait(ctx context.Context) error {
 
 // subscribe returns once the hub has the subscription, so that it reaches the client's server before the reply does.
 func (s *Session) subscribe(ctx context.Context, subject string, handle func(*ports.Msg)) (cancel func(), err error) {
-	if cancel, err = s.Account.Serve(subject, handle); err == nil {
-		if err = s.Account.Conn.Flush(ctx); err != nil {
+	cancel, err = s.Account.Serve(subject, handle)
+	if err == nil {
+		err = s.Account.Conn.Flush(ctx)
+		if err != nil {
 			cancel()
 		}
 	}

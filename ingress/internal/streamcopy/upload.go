@@ -82,7 +82,8 @@ func (u *upload) ack(c *chunk) {
 func (u *upload) take() (*chunk, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if len(u.mu.chunks) == 0 || u.mu.err != nil && !u.mu.rejected {
+	interrupted := u.mu.err != nil && !u.mu.rejected
+	if len(u.mu.chunks) == 0 || interrupted {
 		return nil, u.mu.err
 	}
 	c := u.mu.chunks[0]
@@ -120,7 +121,8 @@ func (u *upload) Read(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if u.rest, u.received = c.Data, u.received+int64(len(c.Data)); len(c.Data) == 0 {
+		u.rest, u.received = c.Data, u.received+int64(len(c.Data))
+		if len(c.Data) == 0 {
 			u.lastReply = c.Reply
 		}
 	}

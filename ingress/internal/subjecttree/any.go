@@ -15,7 +15,7 @@ func (n *node[T]) any(rest string, f func([]T) bool) bool {
 	}
 	token, rest, more := strings.Cut(rest, ".")
 	for _, child := range [2]*node[T]{n.next[token], n.next["*"]} {
-		if child != nil && (more && child.any(rest, f) || !more && f(child.here)) {
+		if child != nil && ((more && child.any(rest, f)) || (!more && f(child.here))) {
 			return true
 		}
 	}

@@ -106,7 +106,8 @@ func (n *node[T]) overlap(tokens []string, except T) (v T, ok bool) {
 	if len(tokens) == 0 {
 		return n.other(except)
 	}
-	if v, ok = n.next[">"].other(except); ok {
+	v, ok = n.next[">"].other(except)
+	if ok {
 		return v, true
 	}
 	switch tokens[0] {
@@ -117,7 +118,8 @@ func (n *node[T]) overlap(tokens []string, except T) (v T, ok bool) {
 			if token == ">" {
 				continue
 			}
-			if v, ok = child.overlap(tokens[1:], except); ok {
+			v, ok = child.overlap(tokens[1:], except)
+			if ok {
 				return v, true
 			}
 		}
@@ -125,7 +127,8 @@ func (n *node[T]) overlap(tokens []string, except T) (v T, ok bool) {
 	}
 	for _, token := range [2]string{tokens[0], "*"} {
 		if child := n.next[token]; child != nil {
-			if v, ok = child.overlap(tokens[1:], except); ok {
+			v, ok = child.overlap(tokens[1:], except)
+			if ok {
 				return v, true
 			}
 		}
@@ -149,10 +152,12 @@ func (n *node[T]) other(except T) (v T, ok bool) {
 // below is other for everything below the node.
 func (n *node[T]) below(except T) (v T, ok bool) {
 	for _, child := range n.next {
-		if v, ok = child.other(except); ok {
+		v, ok = child.other(except)
+		if ok {
 			return v, true
 		}
-		if v, ok = child.below(except); ok {
+		v, ok = child.below(except)
+		if ok {
 			return v, true
 		}
 	}

@@ -45,7 +45,8 @@ func TestSubjectTreeAgainstPairs(t *testing.T) {
 		want := false
 		for other, subjects := range have {
 			for _, o := range subjects {
-				want = want || other != except && jsapi.SubjectsOverlap(o, s)
+				overlaps := other != except && jsapi.SubjectsOverlap(o, s)
+				want = want || overlaps
 			}
 		}
 		got, ok := tree.Overlap(s, except)

@@ -14,7 +14,8 @@ func Pick(tb testing.TB) uint64 {
 	seed := uint64(1)
 	if text := os.Getenv("SEED"); text != "" {
 		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+		seed, err = strconv.ParseUint(text, 10, 64)
+		if err != nil {
 			tb.Fatalf("SEED=%q is not a number", text)
 		}
 	} else if os.Getenv("SOAK") == "1" {

@@ -78,7 +78,8 @@ func (p *Policy) UntilSearch() time.Duration {
 
 // UnloadIdle unloads idle streams for one time slice, if too many are loaded and a search is due.
 func (p *Policy) UnloadIdle() {
-	if !p.OverLimit() || p.loads < searchEveryLoads && p.turn < p.next {
+	notDue := p.loads < searchEveryLoads && p.turn < p.next
+	if !p.OverLimit() || notDue {
 		return
 	}
 	p.group.BeginSlice()

@@ -31,7 +31,8 @@ func readAll(t *testing.T, z *Lazy) (read []*raft.Log, placeholders []uint64) {
 		if err := z.GetLog(i, &l); err != nil || l.Index != i || l.Term != 1 {
 			t.Fatalf("entry %d has index %d and term %d: %v", i, l.Index, l.Term, err)
 		}
-		if read = append(read, &l); len(l.Data) == 0 {
+		read = append(read, &l)
+		if len(l.Data) == 0 {
 			placeholders = append(placeholders, i)
 		}
 	}

@@ -349,7 +349,8 @@ func TestTheLoadFromTheEndOfAMoveIsNotTrusted(t *testing.T) {
 	in, out := w.input(), w.last
 	for _, want := range []int{1, 0, 1} {
 		in.Now = in.Now.Add(2 * time.Minute)
-		if out = Place(Settings{}.WithDefaults(), in, out.Memory); len(out.StreamMoves) != want {
+		out = Place(Settings{}.WithDefaults(), in, out.Memory)
+		if len(out.StreamMoves) != want {
 			t.Fatalf("got the moves %+v, want %d", out.StreamMoves, want)
 		}
 	}

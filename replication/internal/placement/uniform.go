@@ -24,7 +24,7 @@ func (r *round) copyMetadataMembers(g *group) {
 func (g *group) leaveUniform() {
 	var holders []*node
 	for i, n := range g.memberNodes {
-		if m := g.Members[i]; m.Voter || m.Healthy && n.up() {
+		if m := g.Members[i]; m.Voter || (m.Healthy && n.up()) {
 			holders = append(holders, n)
 		}
 	}

@@ -118,7 +118,8 @@ func (w *world) input() Cluster {
 		if n.disk > 0 {
 			in.Disk = Disk{Used: used[id], Free: max(0, n.disk-used[id])}
 		}
-		switch in.Gone = !w.runs(id) && w.now.Sub(n.diedAt) >= goneAfter; {
+		in.Gone = !w.runs(id) && w.now.Sub(n.diedAt) >= goneAfter
+		switch {
 		case in.Gone:
 		case len(c.Voters) < 5:
 			c.Voters = append(c.Voters, id)
@@ -209,7 +210,9 @@ func (w *world) check(in *Cluster, out *Result) {
 		}
 	}
 	for key := range started {
-		if count := receiving[key]; count > maxRepairs || count > 1 && !key.Repair {
+		count := receiving[key]
+		parallelMoves := count > 1 && !key.Repair
+		if count > maxRepairs || parallelMoves {
 			w.t.Fatalf("%d copies at once of the kind %+v", count, key)
 		}
 	}
@@ -257,7 +260,8 @@ func (w *world) moveStreams(m StreamMove) {
 	left, gap, moved := float64(m.Bytes)+m.Rate, size(from.load())-size(to.load()), 0
 	space := cmp.Or(m.MaxBytes, math.MaxInt64)
 	from.streams = slices.DeleteFunc(from.streams, func(s Load) bool {
-		if moved == 64 || !m.All && (left <= 0 || size(s) >= gap || size(s) == 0) || s.Bytes > space {
+		skips := !m.All && (left <= 0 || size(s) >= gap || size(s) == 0)
+		if moved == 64 || skips || s.Bytes > space {
 			return false
 		}
 		space -= s.Bytes

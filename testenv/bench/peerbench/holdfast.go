@@ -47,7 +47,8 @@ func (s *holdfastSystem) reset(_ context.Context, req *request) (_ string, err e
 	if req.Op == "close" {
 		return "", nil
 	}
-	if s.conn, err = nats.Connect(req.URL); err != nil {
+	s.conn, err = nats.Connect(req.URL)
+	if err != nil {
 		return "", err
 	}
 	s.client, s.task, s.labels = holdfast.New(s.conn), holdfast.NewTask[string, any]("JOBS", "bench"), nil

@@ -52,7 +52,8 @@ func (l *load) do(ctx context.Context, req *request) (res reply, err error) {
 		for _, stop := range l.stops {
 			g.Go(stop)
 		}
-		if err, l.stops = g.Wait(), nil; err != nil {
+		err, l.stops = g.Wait(), nil
+		if err != nil {
 			return res, err
 		}
 		res.Versions, err = l.reset(ctx, req)

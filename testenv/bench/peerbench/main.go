@@ -37,14 +37,16 @@ func run(ctx context.Context, args []string) (err error) {
 	var l load
 	connections := riverConnections
 	if len(args) == 3 {
-		if connections, err = strconv.Atoi(args[2]); err != nil {
+		connections, err = strconv.Atoi(args[2])
+		if err != nil {
 			return err
 		}
 		args = args[:2]
 	}
 	switch {
 	case len(args) == 2 && args[0] == "river":
-		if l.system, err = newRiver(ctx, args[1], int32(connections)); err != nil {
+		l.system, err = newRiver(ctx, args[1], int32(connections))
+		if err != nil {
 			return err
 		}
 	case len(args) == 2 && args[0] == "asynq":

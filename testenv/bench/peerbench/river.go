@@ -42,7 +42,8 @@ func newRiver(ctx context.Context, url string, connections int32) (*riverSystem,
 	}
 	cfg.MinConns, cfg.MaxConns = connections, connections
 	s := &riverSystem{}
-	if s.pool, err = pgxpool.NewWithConfig(ctx, cfg); err != nil {
+	s.pool, err = pgxpool.NewWithConfig(ctx, cfg)
+	if err != nil {
 		return nil, err
 	}
 	migrator, err := rivermigrate.New(riverpgxv5.New(s.pool), nil)

@@ -78,7 +78,8 @@ func (b *nodes) plan(in *instance, plan *backend.InstancePlan) ([]*srv, error) {
 				cfg.Peers = append(cfg.Peers, other.Name+"="+raft[j])
 			}
 		}
-		if n.run, err = testenv.NewNode(cfg, b.ports); err != nil {
+		n.run, err = testenv.NewNode(cfg, b.ports)
+		if err != nil {
 			return nil, err
 		}
 		made = append(made, n)

@@ -39,7 +39,8 @@ func lettersOf(queue, name string) jetstream.StreamConfig {
 func (g *cluster) streamHolds(js jetstream.JetStream, name string, want uint64) (s jetstream.Stream) {
 	g.t.Helper()
 	poll.For(g.t, name+" fills", func(ctx context.Context) (err error) {
-		if s, err = js.Stream(ctx, name); err == nil && s.CachedInfo().State.Msgs != want {
+		s, err = js.Stream(ctx, name)
+		if err == nil && s.CachedInfo().State.Msgs != want {
 			err = fmt.Errorf("%d messages, want %d", s.CachedInfo().State.Msgs, want)
 		}
 		return err

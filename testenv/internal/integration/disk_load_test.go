@@ -73,7 +73,8 @@ func (d *fullDisks) pour(subject string, size int) (acked int) {
 			body := make([]byte, size)
 			_, _ = random.Read(body) // never fails
 			var err error
-			if futures[i], err = d.js.PublishAsync(subject, body); err != nil {
+			futures[i], err = d.js.PublishAsync(subject, body)
+			if err != nil {
 				d.t.Fatal(err)
 			}
 		}
@@ -114,7 +115,8 @@ func workOff(t *testing.T, s jetstream.Stream, n int) {
 			}
 			got++
 		}
-		if n -= got; got == 0 && !errors.Is(b.Error(), jetstream.ErrConsumerLeadershipChanged) {
+		n -= got
+		if got == 0 && !errors.Is(b.Error(), jetstream.ErrConsumerLeadershipChanged) {
 			t.Fatalf("%d messages were not delivered: %v", n, b.Error())
 		}
 	}

@@ -59,7 +59,8 @@ func newFullDisks(t *testing.T, size, minFree int, options ...func(*node.Config)
 	d.Cluster = g.Cluster
 	d.nc, d.cons = queue(t, d.Nodes[0], size)
 	var err error
-	if d.js, err = jetstream.New(d.nc); err != nil {
+	d.js, err = jetstream.New(d.nc)
+	if err != nil {
 		t.Fatal(err)
 	}
 	return d

@@ -165,7 +165,8 @@ func TestEachJobLeavesOneRecordAcrossLeaderKills(t *testing.T) {
 	var queue jetstream.Stream
 	var workers jetstream.Consumer
 	poll.For(t, "creating the queue", func(ctx context.Context) (err error) {
-		if queue, err = js.CreateStream(ctx, queueWithHistory("Q", "")); err == nil {
+		queue, err = js.CreateStream(ctx, queueWithHistory("Q", ""))
+		if err == nil {
 			_, err = js.CreateStream(ctx, historyOf("Q"))
 		}
 		if err == nil {

@@ -68,7 +68,8 @@ func (g *cluster) leaderOf(group int, id string) (leader string) {
 		if err != nil {
 			return err.Error()
 		}
-		if leader = groups[group].Leader; leader == "" {
+		leader = groups[group].Leader
+		if leader == "" {
 			return "there is none"
 		}
 		return ""

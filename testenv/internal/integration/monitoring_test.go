@@ -139,7 +139,8 @@ func TestMonitoring(t *testing.T) {
 			text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", file))
 			noError(t, err)
 			names := regexp.MustCompile(`\bholdfast_[a-z_]+`).FindAllString(string(text), -1)
-			if len(names) == 0 || strings.HasSuffix(file, ".json") && !json.Valid(text) {
+			invalidJSON := strings.HasSuffix(file, ".json") && !json.Valid(text)
+			if len(names) == 0 || invalidJSON {
 				t.Errorf("%s names no metric, or is invalid", file)
 			}
 			for _, name := range names {
@@ -182,7 +183,8 @@ func TestMonitoring(t *testing.T) {
 			var body string
 			poll.Until(t, func() string {
 				var status int
-				if status, body = monitoringGet(t, n, "/jsz?consumers=true&config=true&raft=true"); status != http.StatusOK {
+				status, body = monitoringGet(t, n, "/jsz?consumers=true&config=true&raft=true")
+				if status != http.StatusOK {
 					return body
 				}
 				return ""

@@ -88,7 +88,8 @@ func (g *cluster) placed(groups, copies int, ids ...string) {
 	g.t.Helper()
 	zoneOf, zones := make(map[string]string), make(map[string]bool)
 	for _, id := range ids {
-		if zoneOf[id] = g.Get(id).Config().Zone; zoneOf[id] == "" {
+		zoneOf[id] = g.Get(id).Config().Zone
+		if zoneOf[id] == "" {
 			zoneOf[id] = id
 		}
 		zones[zoneOf[id]] = true
@@ -107,7 +108,8 @@ func (g *cluster) placed(groups, copies int, ids ...string) {
 				holds[m.Node]++
 				spread[zoneOf[m.Node]] = true
 			}
-			if leads[p.Leader]++; len(spread) != min(copies, len(zones)) || spread[""] {
+			leads[p.Leader]++
+			if len(spread) != min(copies, len(zones)) || spread[""] {
 				return fmt.Sprintf("group %d is on %s", group.Group, roll(p.Members))
 			}
 		}
@@ -126,7 +128,9 @@ func (g *cluster) placed(groups, copies int, ids ...string) {
 func (g *cluster) noted(id, text string) {
 	g.t.Helper()
 	g.untilAvailability(id, "the note "+text, func(a *node.Availability) string {
-		if notes := strings.Join(a.Notes, "; "); !strings.Contains(notes, text) || text == "" && notes != "" {
+		notes := strings.Join(a.Notes, "; ")
+		unexpectedNotes := text == "" && notes != ""
+		if !strings.Contains(notes, text) || unexpectedNotes {
 			return "the notes are: " + notes
 		}
 		return ""

@@ -30,7 +30,7 @@ func TestPushConsumerFollowsItsSubscribers(t *testing.T) {
 	want := func(bound bool, pending uint64) {
 		t.Helper()
 		info, err := c.Info(bounded(t))
-		if err != nil || info.PushBound != bound || !bound && info.NumPending != pending {
+		if err != nil || info.PushBound != bound || (!bound && info.NumPending != pending) {
 			t.Fatalf("want bound %v and %d pending: %+v, %v", bound, pending, info, err)
 		}
 	}
@@ -135,7 +135,8 @@ func TestListingALargeBucketWhileItIsWritten(t *testing.T) {
 				replaced[key] = history == 1
 				_, errKV := writer.Publish(context.WithoutCancel(ctx), "$KV."+bucket+"."+key, []byte("w"))
 				_, errS := writer.Publish(context.WithoutCancel(ctx), "S.a", nil)
-				if longest = max(longest, time.Since(began)); errKV != nil || errS != nil {
+				longest = max(longest, time.Since(began))
+				if errKV != nil || errS != nil {
 					t.Error(errKV, errS)
 					return
 				}

@@ -282,7 +282,8 @@ func admitted(t *testing.T, conns []*nats.Conn, calls []quotaCall, code jsapi.Er
 		wg.Go(func() {
 			testcluster.Retry(t, func(ctx context.Context) error {
 				reply, err := call.send(ctx, conns[i%len(conns)])
-				if codes[i] = reply.code(); codes[i] == jsapi.CodeClusterNotAvail {
+				codes[i] = reply.code()
+				if codes[i] == jsapi.CodeClusterNotAvail {
 					return errors.New(reply.Error.Description)
 				}
 				return err

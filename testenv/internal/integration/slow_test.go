@@ -116,7 +116,8 @@ func (g *cluster) healthy(ids ...string) (stop func()) {
 					"http://"+g.Get(id).Config().AdminListen+"/healthz", http.NoBody)
 				if err == nil {
 					var resp *http.Response
-					if resp, err = http.DefaultClient.Do(req); err == nil {
+					resp, err = http.DefaultClient.Do(req)
+					if err == nil {
 						err = resp.Body.Close()
 					}
 				}

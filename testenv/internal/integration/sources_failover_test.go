@@ -105,7 +105,8 @@ func wantEachOnce(ctx context.Context, t *testing.T, s jetstream.Stream, total i
 		}
 		seen[string(m.Data())] = true
 		if from := strings.Fields(m.Headers().Get("Nats-Stream-Source")); len(from) > 1 {
-			if last[from[0]]++; from[1] != strconv.Itoa(last[from[0]]) {
+			last[from[0]]++
+			if from[1] != strconv.Itoa(last[from[0]]) {
 				t.Fatalf("%s: message %d from %s has the sequence %s", info.Config.Name, last[from[0]], from[0], from[1])
 			}
 		}

@@ -30,7 +30,8 @@ func awaitInfo(ctx context.Context, t *testing.T, s jetstream.Stream, holds func
 	noError(t, harness.Until(ctx, 5*time.Millisecond, func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		if info, err = s.Info(ctx); err != nil || holds(info) {
+		info, err = s.Info(ctx)
+		if err != nil || holds(info) {
 			return err
 		}
 		text := fmt.Sprintf("stream %s: %+v", info.Config.Name, info.State)

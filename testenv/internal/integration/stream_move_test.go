@@ -104,7 +104,8 @@ func TestClientsWorkThroughStreamMoves(t *testing.T) {
 	noError(t, err)
 	last, acked, sent := int(s.CachedInfo().State.LastSeq), []uint64(nil), 0
 	for _, p := range publishers {
-		if acked, sent = append(acked, p.sequences...), sent+p.sent; !slices.IsSorted(p.sequences) {
+		acked, sent = append(acked, p.sequences...), sent+p.sent
+		if !slices.IsSorted(p.sequences) {
 			t.Errorf("%s was stored out of order", p.subject)
 		}
 	}
@@ -153,7 +154,8 @@ func TestJobsSurviveStreamMovesAndLeaderChanges(t *testing.T) {
 		var a node.Availability
 		g.must(g.Admin("n1", http.MethodGet, "/availability", &a))
 		leader, _ := g.Node(a.Groups[group].Placement.Leader)
-		switch round++; {
+		round++
+		switch {
 		case leader == nil:
 		case round%3 == 1:
 			_ = g.Admin(leader.ID(), http.MethodPost, fmt.Sprint("/transfer?group=", group), new(node.Transferred)) // may fail

@@ -64,7 +64,8 @@ func (c copyClient) backup(name string) *streamArchive {
 		if len(m.Data) == 0 {
 			return a
 		}
-		if a.data = append(a.data, m.Data...); m.Reply != "" {
+		a.data = append(a.data, m.Data...)
+		if m.Reply != "" {
 			noError(c.t, m.Respond(nil))
 		}
 	}

@@ -91,7 +91,8 @@ func (c *sparseScenario) findLacking() string {
 		}
 		c.lacks[id] = 1 + 2 + 3 + 4
 		for _, g := range groups[1:] {
-			if c.lacks[id] -= g.Group; len(g.Members) != 3 || strings.Contains(roll(g.Members), "-") {
+			c.lacks[id] -= g.Group
+			if len(g.Members) != 3 || strings.Contains(roll(g.Members), "-") {
 				return fmt.Sprintf("group %d has %s", g.Group, roll(g.Members))
 			}
 		}

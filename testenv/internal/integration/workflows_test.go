@@ -173,7 +173,8 @@ func awaitReply[T any](q *workflowQueue, verb, body string, ok func(*T) bool) *T
 		if err != nil {
 			return err
 		}
-		if reply = new(T); json.Unmarshal(m.Data, reply) != nil || strings.Contains(string(m.Data), `"error":`) || !ok(reply) {
+		reply = new(T)
+		if json.Unmarshal(m.Data, reply) != nil || strings.Contains(string(m.Data), `"error":`) || !ok(reply) {
 			return fmt.Errorf("answered %s", m.Data)
 		}
 		return nil

@@ -101,7 +101,8 @@ func (r *Result) String() string {
 func (r *Result) Kinds() []string { return slices.Sorted(maps.Keys(r.Findings)) }
 
 func (r *Result) add(kind, format string, args ...any) {
-	if r.Findings[kind]++; r.Findings[kind] <= maxExamples {
+	r.Findings[kind]++
+	if r.Findings[kind] <= maxExamples {
 		r.Examples[kind] = append(r.Examples[kind], fmt.Sprintf(format, args...))
 	}
 }
@@ -146,7 +147,8 @@ func (h *history) check() *Result {
 			r.add("overlapping", "tenant %s held %d leases at %v", tenant, n, at)
 		}
 	}
-	if r.MostRunning, _ = mostRunning(all); r.Done == 0 {
+	r.MostRunning, _ = mostRunning(all)
+	if r.Done == 0 {
 		r.add("stuck", "no job was done, so nothing was tested")
 	}
 	return r
@@ -165,7 +167,8 @@ func (r *Result) checkRuns(j *job, runs []*delivery) {
 		if removed > 0 && d.asked > removed {
 			r.add("returned", "%s was delivered %v after its removal was confirmed", j.id, d.arrived-removed)
 		}
-		if attempt = d.attempt; d.reply == replyNak && d.confirmed > 0 && attempt > 0 {
+		attempt = d.attempt
+		if d.reply == replyNak && d.confirmed > 0 && attempt > 0 {
 			due = d.replied + retryBase<<(min(attempt, maxDeliver)-1)/2
 		}
 	}

@@ -33,15 +33,18 @@ func (l *Load) Finish(ctx context.Context) (*Result, error) {
 	})
 	l.stopWorks()
 	l.workers.Wait()
-	if l.saw.stored, err = readAll(ctx, js, queueName, allSubjects); err != nil {
+	l.saw.stored, err = readAll(ctx, js, queueName, allSubjects)
+	if err != nil {
 		return nil, err
 	}
-	if l.saw.dead, err = readAll(ctx, js, deadName, allSubjects); err != nil {
+	l.saw.dead, err = readAll(ctx, js, deadName, allSubjects)
+	if err != nil {
 		return nil, err
 	}
 	r := l.saw.check()
 	if l.flows != nil {
-		if l.flows.records, err = readRecords(ctx, js, flowRecords); err != nil {
+		l.flows.records, err = readRecords(ctx, js, flowRecords)
+		if err != nil {
 			return nil, fmt.Errorf("reading stream %s: %w", flowRecords, err)
 		}
 		l.flows.check(r)

@@ -94,7 +94,8 @@ func (f *flowFacts) derive(j *flowJob, facts map[string]*flowFacts) {
 	for _, need := range j.needs {
 		failed, released = failed || facts[need.id].outcome != outcomeDone, max(released, facts[need.id].endsFrom)
 	}
-	switch f.outcome, f.endsFrom = outcomeDone, never; {
+	f.outcome, f.endsFrom = outcomeDone, never
+	switch {
 	case failed && !j.tolerant:
 		f.outcome, f.endsFrom = outcomeDependency, released
 	case j.doomed:

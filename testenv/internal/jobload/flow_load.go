@@ -43,18 +43,20 @@ func (l *Load) startWorkflows(setup, publishCtx, workCtx context.Context, client
 }
 
 func (c *client) createFlowQueue(ctx context.Context) (err error) {
-	if c.queue, err = c.js.CreateStream(ctx, jetstream.StreamConfig{
+	c.queue, err = c.js.CreateStream(ctx, jetstream.StreamConfig{
 		Name: flowQueue, Subjects: []string{flowSubject},
 		Retention: jetstream.WorkQueuePolicy, Discard: jetstream.DiscardNew,
 		Metadata: map[string]string{
 			"holdfast.jobs": "true", "holdfast.dead_letter": flowDead, "holdfast.history": flowRecords,
 		},
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	for name, key := range map[string]string{flowDead: "holdfast.dead_letter_for", flowRecords: "holdfast.history_for"} {
 		cfg := jetstream.StreamConfig{Name: name, Metadata: map[string]string{key: flowQueue}}
-		if _, err = c.js.CreateStream(ctx, cfg); err != nil {
+		_, err = c.js.CreateStream(ctx, cfg)
+		if err != nil {
 			return err
 		}
 	}
@@ -90,7 +92,8 @@ func newWorkflow(name string, rng *rand.Rand) (jobs []*flowJob, messages []*nats
 			if b > 0 {
 				m.Header.Set("Holdfast-After", strings.Join(after, ","))
 			}
-			if j.tolerant = b > 0 && rng.IntN(3) == 0; j.tolerant {
+			j.tolerant = b > 0 && rng.IntN(3) == 0
+			if j.tolerant {
 				m.Header.Set("Holdfast-On-Failure", "run")
 			}
 			if rng.IntN(8) == 0 { // so that most waiters find their batch unfinished

@@ -51,7 +51,7 @@ func (h *libraryHistory) check(r *Result) {
 		case stored[j.seqs[0]]:
 		case len(ends) == 1 && ends[0] != "done" && !slices.Contains(j.doomed, ends[0]):
 			r.add("library failed", "job %s is %s", j.name, ends[0])
-		case len(ends) == 0 || ends[0] == "done" && !j.finished:
+		case len(ends) == 0 || (ends[0] == "done" && !j.finished):
 			r.add("library lost", "job %s, sequence %d, has records %v; finished: %t", j.name, j.seqs[0], ends, j.finished)
 		default:
 			j.checkFailureJobs(r, ends[0], failureJobs[j.seqs[0]])
@@ -93,7 +93,9 @@ func (j *libraryJob) checkFailureJobs(r *Result, state string, got []string) {
 		r.add("library failure task", "job %s is %s; its failure jobs %v ran %d times", j.name, state, got, len(j.undone))
 	}
 	for _, run := range j.undone {
-		if charge := j.saved["charge"]; run.state != state || charge != "" && run.charge != strconv.Quote(charge) {
+		charge := j.saved["charge"]
+		wrongCharge := charge != "" && run.charge != strconv.Quote(charge)
+		if run.state != state || wrongCharge {
 			r.add("library failure task", "job %s is %s with the charge %q, but its failure job saw %v",
 				j.name, state, charge, run)
 		}
@@ -102,7 +104,8 @@ func (j *libraryJob) checkFailureJobs(r *Result, state string, got []string) {
 
 func (j *libraryJob) checkSignalAndMessages(r *Result) {
 	if j.signal != "" {
-		if r.Signals++; j.received != j.signal {
+		r.Signals++
+		if j.received != j.signal {
 			r.add("library signal lost", "job %s was signalled %q, and received %q", j.name, j.signal, j.received)
 		}
 	}

@@ -30,7 +30,8 @@ type libraryLoad struct {
 // startLibrary starts the worker, and the producer once the worker has declared the queue.
 func (l *Load) startLibrary(ctx context.Context, js jetstream.JetStream, cfg Config) (err error) {
 	log, urls := filepath.Join(cfg.Dir, "library.log"), strings.Join(cfg.URLs, ",")
-	if l.library.worker, err = process.StartChild(log, nil, cfg.Library, "work", urls); err != nil {
+	l.library.worker, err = process.StartChild(log, nil, cfg.Library, "work", urls)
+	if err != nil {
 		return err
 	}
 	if err := retry(ctx, func(ctx context.Context) error {
@@ -82,10 +83,12 @@ func (l *libraryLoad) finish(ctx context.Context, js jetstream.JetStream, r *Res
 		return err
 	}
 	h := libraryHistory{log: string(log)}
-	if h.stored, err = readAll(ctx, js, libraryQueue, ">"); err != nil {
+	h.stored, err = readAll(ctx, js, libraryQueue, ">")
+	if err != nil {
 		return err
 	}
-	if h.records, err = readRecords(ctx, js, libraryQueue+"_HISTORY"); err != nil {
+	h.records, err = readRecords(ctx, js, libraryQueue+"_HISTORY")
+	if err != nil {
 		return fmt.Errorf("reading the history of %s: %w", libraryQueue, err)
 	}
 	h.check(r)

@@ -139,16 +139,18 @@ func (l *Load) connect(ctx context.Context, url string) (*client, error) {
 	}
 	c := &client{js: js}
 	return c, retry(ctx, func(ctx context.Context) (err error) {
-		if c.queue, err = js.CreateStream(ctx, jetstream.StreamConfig{
+		c.queue, err = js.CreateStream(ctx, jetstream.StreamConfig{
 			Name: queueName, Subjects: []string{allSubjects}, Retention: jetstream.WorkQueuePolicy,
 			Discard: jetstream.DiscardNew, Duplicates: time.Hour,
 			Metadata: map[string]string{"holdfast.jobs": "true", "holdfast.dead_letter": deadName},
-		}); err != nil {
+		})
+		if err != nil {
 			return err
 		}
-		if _, err = js.CreateStream(ctx, jetstream.StreamConfig{
+		_, err = js.CreateStream(ctx, jetstream.StreamConfig{
 			Name: deadName, Metadata: map[string]string{"holdfast.dead_letter_for": queueName},
-		}); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 		c.consumer, err = c.queue.CreateConsumer(ctx, jetstream.ConsumerConfig{

@@ -59,7 +59,8 @@ func Mount(ctx context.Context, dir string) (*Disk, error) {
 	d := &Disk{watchdog: exec.Command("sh", "-c", watchdogScript, "sh", dir)} //nolint:noctx // must outlive this process
 	d.watchdog.SysProcAttr = &syscall.SysProcAttr{Setsid: true}               // Ctrl-C must not reach it
 	var err error
-	if d.lifeline, err = d.watchdog.StdinPipe(); err != nil {
+	d.lifeline, err = d.watchdog.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	if err := d.watchdog.Start(); err != nil {

@@ -44,10 +44,12 @@ func New(ctx context.Context, port int, settings ...string) (*Server, error) {
 // NewIn is New with the files in an empty directory of the caller's choice, which Close deletes.
 func NewIn(ctx context.Context, dir string, port int, settings ...string) (s *Server, err error) {
 	s = &Server{dir: dir, port: strconv.Itoa(port), settings: settings}
-	if s.Bin, err = findPrograms(); err != nil {
+	s.Bin, err = findPrograms()
+	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
-	if err = s.create(ctx); err == nil {
+	err = s.create(ctx)
+	if err == nil {
 		err = s.Start(ctx)
 	}
 	if err != nil {

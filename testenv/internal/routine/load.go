@@ -219,7 +219,8 @@ func (l *Load) Finish(ctx context.Context) (*History, error) {
 		if err != nil {
 			return err
 		}
-		if state = &s.CachedInfo().State; state.Msgs > 0 {
+		state = &s.CachedInfo().State
+		if state.Msgs > 0 {
 			return fmt.Errorf("%d jobs remain", state.Msgs)
 		}
 		return nil

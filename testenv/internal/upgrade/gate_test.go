@@ -52,7 +52,8 @@ func (c *client) checkUngated(t *testing.T) {
 	c.checkJobQueue(t)
 	var s jetstream.Stream
 	poll.For(t, c.name+", using a new feature", func(ctx context.Context) (err error) {
-		if s, err = c.js.CreateStream(ctx, gatedStream()); err == nil {
+		s, err = c.js.CreateStream(ctx, gatedStream())
+		if err == nil {
 			_, err = c.js.Publish(ctx, "gated", nil, jetstream.WithMsgTTL(time.Second))
 		}
 		return err

@@ -176,7 +176,8 @@ func (q *busyQueue) work() {
 			reply.Data, reply.Header = []byte("+SNOOZE 200ms"), nats.Header{"Holdfast-Checkpoint": {encode(string(steps) + "1")}}
 		}
 		if answer, err := nc.RequestMsg(reply, time.Second); err == nil && len(answer.Data) == 0 {
-			if saved[id] = len(steps) + 1; len(steps) == 2 {
+			saved[id] = len(steps) + 1
+			if len(steps) == 2 {
 				q.done.Add(1)
 			}
 		}

@@ -75,7 +75,8 @@ func (r *rollout) start() {
 	must(t, r.c.WaitReady(bounded(t)))
 	for _, n := range r.c.Nodes {
 		cl := startClient(t, n)
-		if r.clients = append(r.clients, cl); r.level >= historyLevel {
+		r.clients = append(r.clients, cl)
+		if r.level >= historyLevel {
 			cl.startCopies(t)
 		}
 	}

@@ -27,7 +27,8 @@ func backUpStream(t *testing.T, js jetstream.JetStream, name string) (archive []
 		if len(m.Data) == 0 {
 			return archive
 		}
-		if archive = append(archive, m.Data...); m.Reply != "" {
+		archive = append(archive, m.Data...)
+		if m.Reply != "" {
 			must(t, m.Respond(nil))
 		}
 	}

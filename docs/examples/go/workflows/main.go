@@ -257,7 +257,8 @@ func say(ctx context.Context, c *holdfast.Client, user, text, id string) (*holdf
 		if err != nil {
 			return nil, err
 		}
-		if _, err = chat.Send(ctx, "chat", text, holdfast.ID(id)); err == nil {
+		_, err = chat.Send(ctx, "chat", text, holdfast.ID(id))
+		if err == nil {
 			return chat, nil
 		}
 		if info, unknown := chat.Info(ctx); unknown != nil || info.Ended.IsZero() {

@@ -78,7 +78,7 @@ func (o *jobOp) lookupJob() *record.Message {
 	case ref.Unique != "":
 		filter, _ := declare.FilterOf(q.stream.Config(), ref.Task) // checkRef has validated the task
 		name := jobs.UniqueName(ref.Tenant, strings.Replace(filter, "*", ref.Tenant, 1), ref.Unique)
-		seq, _ = jobs.Unique{Rows: s.JobRows(0)}.Holder(name)
+		seq, _ = jobs.Unique{Rows: s.JobRows(0)}.Lookup(name)
 	case seq == 0:
 		seq = q.env.History.SeqOfID(jobs.IDName(ref.Tenant, ref.ID))
 	case ref.Follow:

@@ -302,7 +302,7 @@ func decodeRecord(m *record.Message) *jsapi.JobInfo {
 // SeqOfID returns the sequence of the stored job that has an ID, or else that of the last recorded one. It returns 0 if
 // the ID is free.
 func (q *Queue) SeqOfID(id jobs.Name) uint64 {
-	if seq, ok := (jobs.Unique{Rows: q.rows}).Holder(id); ok {
+	if seq, ok := (jobs.Unique{Rows: q.rows}).Lookup(id); ok {
 		return seq
 	}
 	_, s := q.historyStream()

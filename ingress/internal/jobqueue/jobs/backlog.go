@@ -23,8 +23,8 @@ func (s *Scheduler) Index(job *Job, now int64) bool {
 	}
 	s.backlog.next = job.Seq + 1
 	s.rows.forgetKept(job.Seq)
-	if _, taken := s.index.unique.Holder(job.Unique); !taken { // a job that died in an earlier consumer lost its name
-		s.index.unique.Claim(job.Unique, job.Seq)
+	if _, taken := s.index.unique.Lookup(job.Unique); !taken { // a job that died in an earlier consumer lost its name
+		s.index.unique.Assign(job.Unique, job.Seq)
 	}
 	s.index.addEntry(newEntry(job), max(now, job.Time))
 	return true

@@ -41,7 +41,7 @@
 // corrupt index, Review revisits waiting jobs after a change that affects many, and Handover tracks jobs that move to
 // another consumer. docs/contributing/formats.md describes the rows.
 //
-// The rest of the package needs no Scheduler. Rules, CheckBlock and LinkReader read and validate the headers of a job.
+// The rest of the package needs no Scheduler. Rules, CheckHeader and LinkReader read and validate the headers of a job.
 // Unique, Debounces and Schedules keep rows that belong to the whole queue.
 //
 // # Terms
@@ -75,13 +75,6 @@
 //   - To drain a process is to give it no jobs, so that it becomes idle for a trial.
 //   - A group is always a Raft group. In a cluster with several, a trial claims a process instead of draining it, which
 //     stops all groups from giving it jobs.
-//
-// These words have a second, unrelated meaning:
-//
-//   - A block is a series of entries in a chain (chain.go), or the encoded headers of a message (headerblock.go).
-//   - In unique.go, a job claims a unique name or an ID, and is then its holder.
-//   - A rateWindow has nothing to do with the trial window, nor a process that is reserved for a trial with reserved lanes.
-//   - The journal is the log of changed rows in package writeback, not the journal of a workflow.
 //
 // # Cost
 //

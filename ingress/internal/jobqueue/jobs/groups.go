@@ -72,7 +72,7 @@ type receivedReport struct {
 	at int64
 }
 
-// claim is the period for which this group reserves a process for a trial.
+// claim is the period for which this group keeps a process idle for a trial.
 type claim struct{ since, until int64 }
 
 // remoteSighting is when a process was last reported to run jobs and suspects for other groups.
@@ -134,7 +134,7 @@ func (o *otherGroups) hasEarlierClaim(a Activity) bool {
 
 func (o *otherGroups) hasClaimed(id uint64, now int64) bool { return o.claims[id].until > now }
 
-// claimProcess reserves a process for a trial, or renews the claim, until that trial has had time to poll again.
+// claimProcess claims a process for a trial, or renews the claim, until that trial has had time to poll again.
 func (o *otherGroups) claimProcess(id uint64, now int64) {
 	c := o.claims[id]
 	if c.until <= now {

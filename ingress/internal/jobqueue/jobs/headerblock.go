@@ -19,9 +19,9 @@ import (
 const crlf = "\r\n"
 
 // headerLines yields the lines that follow the first one, as the server reads them. It omits the closing empty line.
-func headerLines(block []byte) iter.Seq[[]byte] {
+func headerLines(header []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		_, rest, _ := bytes.Cut(block, []byte(crlf))
+		_, rest, _ := bytes.Cut(header, []byte(crlf))
 		for len(rest) > 0 && string(rest) != crlf {
 			var line []byte
 			line, rest, _ = bytes.Cut(rest, []byte(crlf))
@@ -32,23 +32,23 @@ func headerLines(block []byte) iter.Seq[[]byte] {
 	}
 }
 
-// CheckBlock rejects the header block of a new job if a client would read it differently from the server.
-func CheckBlock(block, payload []byte) *jsapi.Error {
-	if problem := blockProblem(block, payload); problem != "" {
+// CheckHeader rejects the header block of a new job if a client would read it differently from the server.
+func CheckHeader(header, payload []byte) *jsapi.Error {
+	if problem := headerProblem(header, payload); problem != "" {
 		return jsapi.WithText(jsapi.CodeBadRequest, problem)
 	}
 	return nil
 }
 
-func blockProblem(block, payload []byte) string {
-	if len(block) == 0 {
+func headerProblem(header, payload []byte) string {
+	if len(header) == 0 {
 		return ""
 	}
-	if first, _, _ := bytes.Cut(block, []byte(crlf)); !jsapi.ValidHeader(block) || hasLineBreak(first) {
+	if first, _, _ := bytes.Cut(header, []byte(crlf)); !jsapi.ValidHeader(header) || hasLineBreak(first) {
 		return "malformed header block: begin with NATS/1.0, end each line with CRLF, and close with an empty line"
 	}
 	r := lineReader{noPayload: len(payload) == 0}
-	for line := range headerLines(block) {
+	for line := range headerLines(header) {
 		name, value, problem := r.readLine(line)
 		if problem == "" {
 			problem = valueProblem(name, value)
@@ -61,10 +61,10 @@ func blockProblem(block, payload []byte) string {
 }
 
 // Readable returns the header block of a stored job so that every client reads it as the server does. That is m.Header
-// itself, unless the job comes from a release that did not call CheckBlock.
+// itself, unless the job comes from a release that did not call CheckHeader.
 func Readable(m *record.Message) []byte {
 	noStatus := len(m.Header) == 0 || bytes.HasPrefix(m.Header, []byte(jsapi.HeaderVersion))
-	if noStatus && blockProblem(m.Header, m.Payload) == "" {
+	if noStatus && headerProblem(m.Header, m.Payload) == "" {
 		return m.Header
 	}
 	r, out := lineReader{noPayload: len(m.Payload) == 0}, jsapi.BeginHeader(nil, nil)
@@ -195,8 +195,8 @@ func isStatusCode(value []byte) bool {
 }
 
 // HeaderValue returns the value of the first header with a name in any case, or nil if there is none.
-func HeaderValue(block []byte, name string) []byte {
-	for line := range headerLines(block) {
+func HeaderValue(header []byte, name string) []byte {
+	for line := range headerLines(header) {
 		if value, ok := headerValueOf(line, name); ok && len(value) > 0 {
 			return value
 		} else if ok {

@@ -21,8 +21,8 @@ type headers struct {
 	problem string
 }
 
-func (h *headers) parse(block []byte) {
-	_, rest, _ := bytes.Cut(block, []byte("\r\n"))
+func (h *headers) parse(header []byte) {
+	_, rest, _ := bytes.Cut(header, []byte("\r\n"))
 	for len(rest) > 0 {
 		var line []byte
 		line, rest, _ = bytes.Cut(rest, []byte("\r\n"))

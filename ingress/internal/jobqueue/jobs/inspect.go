@@ -99,7 +99,7 @@ func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
 // BlockingLimit returns the first limit of the consumer that keeps a ready job from running, or "".
 func (s *Scheduler) BlockingLimit(job *Job, now int64) jsapi.JobHold {
 	switch t := s.lanes.tenants[job.Tenant]; {
-	case s.leases.windowFull():
+	case s.leases.atLimit():
 		return jsapi.HeldByMaxAckPending
 	case t != nil && s.policy.atTenantCap(t):
 		return jsapi.HeldByTenantMaxRunning

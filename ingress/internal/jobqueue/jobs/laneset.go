@@ -147,7 +147,7 @@ func (ls *laneSet) clear() {
 	}
 }
 
-// A new job that waits behind longQueueLength others, or for longDelay, would outlast the journal of the buffer. Its row is
+// A new job that waits behind longQueueLength others, or for longDelay, would outlast the redo log of the buffer. Its row is
 // therefore written directly.
 const (
 	longQueueLength = 1 << 14

@@ -115,7 +115,7 @@ func (lt *leaseTable) assignWorker(l *lease) {
 	}
 }
 
-func (lt *leaseTable) windowFull() bool {
+func (lt *leaseTable) atLimit() bool {
 	return lt.policy.cfg.MaxAckPending > 0 && len(lt.bySeq) >= lt.policy.cfg.MaxAckPending
 }
 

@@ -320,7 +320,7 @@ func (m *model) candidates(now int64) ([]uint64, Status) {
 	case m.indexing:
 		return nil, Indexing
 	case m.cfg.MaxAckPending > 0 && len(m.leases) >= m.cfg.MaxAckPending:
-		return nil, WindowFull
+		return nil, AtLeaseLimit
 	}
 	var ready []laneID
 	for id := range m.lanes {

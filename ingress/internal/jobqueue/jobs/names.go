@@ -14,9 +14,9 @@ func (r Rules) fromSubject(subject string) (tenant, key string) {
 	return (&jsapi.JobQueue{TenantToken: r.TenantToken, KeyFromSubject: r.KeyFromSubject}).FromSubject(subject)
 }
 
-// WithNames returns the Readable block of a job with its tenant and key under their exact header names,
-// because clients match names exactly. It returns block itself if nothing is missing.
-func (r Rules) WithNames(subject string, block []byte) []byte {
+// WithNames returns the Readable header of a job with its tenant and key under their exact header names,
+// because clients match names exactly. It returns header itself if nothing is missing.
+func (r Rules) WithNames(subject string, header []byte) []byte {
 	var added []byte
 	add := func(name, value string) {
 		if value != "" {
@@ -29,7 +29,7 @@ func (r Rules) WithNames(subject string, block []byte) []byte {
 		add(jsapi.HdrJobKey, key)
 		add(hdrFromSubject, "true")
 	}
-	for line := range headerLines(block) {
+	for line := range headerLines(header) {
 		for _, name := range [...]string{jsapi.HdrJobTenant, jsapi.HdrJobKey} {
 			if value, ok := headerValueOf(line, name); ok && string(line[:len(name)]) != name {
 				add(name, string(value))
@@ -37,25 +37,25 @@ func (r Rules) WithNames(subject string, block []byte) []byte {
 		}
 	}
 	if added == nil {
-		return block
+		return header
 	}
-	out := make([]byte, 0, jsapi.OpenHeaderLen(block)+len(added)+len(crlf))
-	return jsapi.EndHeader(append(jsapi.BeginHeader(out, block), added...))
+	out := make([]byte, 0, jsapi.OpenHeaderLen(header)+len(added)+len(crlf))
+	return jsapi.EndHeader(append(jsapi.BeginHeader(out, header), added...))
 }
 
-// WithoutCopiedNames removes the headers that WithNames adds from the block of a publish, so that a worker may reuse a
-// delivery's headers. It returns block itself if there is nothing to remove. block must have passed CheckBlock. A tenant or
+// WithoutCopiedNames removes the headers that WithNames adds from the header of a publish, so that a worker may reuse a
+// delivery's headers. It returns header itself if it removes nothing. header must have passed CheckHeader. A tenant or
 // key that contradicts the subject and was not copied from a delivery stays, so that Check rejects it.
-func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
+func (r Rules) WithoutCopiedNames(subject string, header []byte) []byte {
 	var copied, hasNames bool
-	for line := range headerLines(block) {
+	for line := range headerLines(header) {
 		_, marker := headerValueOf(line, hdrFromSubject)
 		_, tenant := headerValueOf(line, jsapi.HdrJobTenant)
 		_, key := headerValueOf(line, jsapi.HdrJobKey)
 		copied, hasNames = copied || marker, hasNames || tenant || key
 	}
 	if !copied && !hasNames {
-		return block
+		return header
 	}
 	tenant, key := r.fromSubject(subject)
 	redundant := func(line []byte, name, fromSubject string) bool {
@@ -68,12 +68,12 @@ func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
 		case string(line[:len(name)]) == name:
 			return false
 		}
-		exact, found := jsapi.HeaderGet(block, name)
+		exact, found := jsapi.HeaderGet(header, name)
 		return found && bytes.Equal(exact, value)
 	}
 	var buf [512]byte
 	out, removed := jsapi.BeginHeader(buf[:0], nil), false
-	for line := range headerLines(block) {
+	for line := range headerLines(header) {
 		_, marker := headerValueOf(line, hdrFromSubject)
 		if marker || redundant(line, jsapi.HdrJobTenant, tenant) || redundant(line, jsapi.HdrJobKey, key) {
 			removed = true
@@ -82,7 +82,7 @@ func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
 		}
 	}
 	if !removed {
-		return block
+		return header
 	}
 	return bytes.Clone(jsapi.EndHeader(out))
 }

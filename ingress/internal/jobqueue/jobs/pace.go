@@ -55,7 +55,7 @@ func (rl *rateLimiter) tenantAllowedAt(tenant Name) int64 {
 	if rl.policy.cfg.TenantRateCount <= 0 {
 		return 0
 	}
-	return max(rl.paceOf(tenant).next, rl.tenantWindows[tenant].allowedAt(rl.policy.cfg.tenantRate(), rl.policy.clock))
+	return max(rl.paceOf(tenant).next, rl.tenantCounters[tenant].allowedAt(rl.policy.cfg.tenantRate(), rl.policy.clock))
 }
 
 // chargeTenant counts a delivery against the rate of its tenant. Take updates only the turn of the lane that delivered. The
@@ -67,10 +67,10 @@ func (rl *rateLimiter) chargeTenant(tenant Name, consumerSeq uint64) {
 	}
 	slot := max(r.slotFor(rl.paceOf(tenant).next, rl.policy.clock), rl.resumeAt)
 	rl.putPace(tenant, pace{slot + r.interval, r.interval})
-	if rl.tenantWindows[tenant] == nil {
-		rl.tenantWindows[tenant] = new(rateWindow)
+	if rl.tenantCounters[tenant] == nil {
+		rl.tenantCounters[tenant] = new(rateCounter)
 	}
-	rl.addToWindow(rl.tenantWindows[tenant], r, slot, tenant, consumerSeq)
+	rl.addToCounter(rl.tenantCounters[tenant], r, slot, tenant, consumerSeq)
 }
 
 // refundTenant reverses chargeTenant for a delivery whose slot is still the last one, and reports whether it did.
@@ -80,7 +80,7 @@ func (rl *rateLimiter) refundTenant(l *lease) bool {
 		return false
 	}
 	rl.putPace(l.lane.tenant, pace{l.start, p.interval})
-	rl.tenantWindows[l.lane.tenant].uncountLast()
+	rl.tenantCounters[l.lane.tenant].uncountLast()
 	return true
 }
 
@@ -140,11 +140,11 @@ func (rl *rateLimiter) nextInSweep() (tenant Name, p pace, ok bool) {
 // revisePace deletes the row of an idle tenant, or converts a row that was written under another tenant rate. busy is nil
 // if the tenant holds no lease. It reports whether the tenant's lanes may now deliver at another time.
 func (rl *rateLimiter) revisePace(name Name, p pace, busy *busyTenant) (changed bool) {
-	held := p.next > rl.policy.clock || !rl.tenantWindows[name].expireLate(rl.policy.clock)
+	held := p.next > rl.policy.clock || !rl.tenantCounters[name].expireLate(rl.policy.clock)
 	idle := !held && p.next+rateBurst <= rl.policy.clock && busy == nil
 	switch interval := rl.policy.tenantInterval(); {
 	case interval == 0 || idle:
-		delete(rl.tenantWindows, name)
+		delete(rl.tenantCounters, name)
 		rl.rows.delete(rl.rows.nameKey(kindPace, name))
 		rl.rows.dirty = true
 	case interval != p.interval:

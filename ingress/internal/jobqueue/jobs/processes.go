@@ -100,7 +100,7 @@ func (ps *Processes) removeSuspect(p *workerProcess, l *lease) {
 	}
 }
 
-// drainProcess reserves a process for a consumer's trial, until that consumer has had time to poll again.
+// drainProcess keeps a process idle for a consumer's trial, until that consumer has had time to poll again.
 func (ps *Processes) drainProcess(id uint64, consumer *roster, now int64) {
 	if ps.drainUntil <= now {
 		ps.drains = map[uint64]consumerEvent{}

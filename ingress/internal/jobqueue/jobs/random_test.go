@@ -172,7 +172,7 @@ func (r *trial) publishJob() {
 	}
 	if r.rng.IntN(5) == 0 {
 		job.Unique = name(1 + r.rng.IntN(4))
-		if holder, taken := (Unique{r.names}).Holder(job.Unique); holder != r.m.holders[job.Unique] {
+		if holder, taken := (Unique{r.names}).Lookup(job.Unique); holder != r.m.holders[job.Unique] {
 			r.t.Fatalf("the unique name is held by %d, want %d", holder, r.m.holders[job.Unique])
 		} else if taken && r.rng.IntN(2) == 0 {
 			return

@@ -9,7 +9,7 @@ const rateBurst = int64(100 * time.Millisecond)
 //
 // Each delivery has a slot, which is its earliest time, at least one interval after the previous slot. Only the last slot
 // is stored. A delivery that is sent much later than its slot could put too many deliveries into the next period, so a
-// rateWindow in memory delays the delivery that comes count deliveries after it.
+// rateCounter in memory delays the delivery that comes count deliveries after it.
 type rate struct {
 	count  uint64
 	period int64
@@ -47,8 +47,8 @@ func (r rate) slotFor(earliest, now int64) int64 {
 	return now - min(r.maxCatchUp(), r.margin)
 }
 
-// rateWindow counts the deliveries under a rate, and remembers for one period those that were sent late.
-type rateWindow struct {
+// rateCounter counts the deliveries under a rate, and remembers for one period those that were sent late.
+type rateCounter struct {
 	taken, sent uint64
 	late        []lateSend
 }
@@ -60,47 +60,47 @@ type lateSend struct {
 	until  int64
 }
 
-// allowedAt returns the earliest time of the next delivery. w may be nil.
-func (w *rateWindow) allowedAt(r rate, now int64) (at int64) {
-	if w == nil {
+// allowedAt returns the earliest time of the next delivery. c may be nil.
+func (c *rateCounter) allowedAt(r rate, now int64) (at int64) {
+	if c == nil {
 		return 0
 	}
-	if w.taken-w.sent >= r.count { // the delivery that is r.count earlier has not even been sent
+	if c.taken-c.sent >= r.count { // the delivery that is r.count earlier has not even been sent
 		return now + r.period
 	}
-	for i := 0; i < len(w.late) && w.late[i].number+r.count <= w.taken+1; i++ {
-		at = w.late[i].until
+	for i := 0; i < len(c.late) && c.late[i].number+r.count <= c.taken+1; i++ {
+		at = c.late[i].until
 	}
 	return at
 }
 
-// expireLate forgets the late deliveries that no longer matter, and reports whether none is left. w may be nil.
-func (w *rateWindow) expireLate(now int64) (empty bool) {
-	for w != nil && len(w.late) > 0 && w.late[0].until <= now {
-		w.late = w.late[1:]
+// expireLate forgets the late deliveries that no longer matter, and reports whether none is left. c may be nil.
+func (c *rateCounter) expireLate(now int64) (empty bool) {
+	for c != nil && len(c.late) > 0 && c.late[0].until <= now {
+		c.late = c.late[1:]
 	}
-	return w == nil || len(w.late) == 0
+	return c == nil || len(c.late) == 0
 }
 
-// uncountLast forgets the last delivery, if it has been sent. w may be nil.
-func (w *rateWindow) uncountLast() {
-	if w == nil || w.taken == 0 || w.sent < w.taken {
+// uncountLast forgets the last delivery, if it has been sent. c may be nil.
+func (c *rateCounter) uncountLast() {
+	if c == nil || c.taken == 0 || c.sent < c.taken {
 		return
 	}
-	if n := len(w.late); n > 0 && w.late[n-1].number == w.taken {
-		w.late = w.late[:n-1]
+	if n := len(c.late); n > 0 && c.late[n-1].number == c.taken {
+		c.late = c.late[:n-1]
 	}
-	w.taken--
-	w.sent--
+	c.taken--
+	c.sent--
 }
 
-// unsentDelivery is a delivery that a rateWindow has counted, and that MarkSent has not reported yet.
+// unsentDelivery is a delivery that a rateCounter has counted, and that MarkSent has not reported yet.
 type unsentDelivery struct {
 	consumerSeq, number uint64
 	slot                int64
 	rate                rate
-	window              *rateWindow
-	tenant              Name // the key of window in rateLimiter.tenantWindows, if it is a tenant's
+	counter             *rateCounter
+	tenant              Name // the key of counter in rateLimiter.tenantCounters, if it is a tenant's
 }
 
 // rateLimiter enforces the consumer's rate (this file) and the rate per tenant (pace.go).
@@ -108,19 +108,19 @@ type rateLimiter struct {
 	policy *policy
 	rows   *rowStore
 
-	lastSlot      int64                // the slot of the last delivery under the consumer's rate
-	window        rateWindow           // for the consumer's rate
-	tenantWindows map[Name]*rateWindow // for the tenants with a delivery that is unsent or was sent late
-	unsent        []unsentDelivery     // in the order of their consumer sequences
-	resumeAt      int64                // no delivery is made before this time; see skipBurst
-	sweep         sweep
+	lastSlot       int64                 // the slot of the last delivery under the consumer's rate
+	counter        rateCounter           // for the consumer's rate
+	tenantCounters map[Name]*rateCounter // for the tenants with a delivery that is unsent or was sent late
+	unsent         []unsentDelivery      // in the order of their consumer sequences
+	resumeAt       int64                 // no delivery is made before this time; see skipBurst
+	sweep          sweep
 }
 
-// addToWindow counts the delivery that Take is making in a window.
-func (rl *rateLimiter) addToWindow(w *rateWindow, r rate, slot int64, tenant Name, consumerSeq uint64) {
-	w.expireLate(rl.policy.clock)
-	w.taken++
-	rl.unsent = append(rl.unsent, unsentDelivery{consumerSeq, w.taken, slot, r, w, tenant})
+// addToCounter counts the delivery that Take is making.
+func (rl *rateLimiter) addToCounter(c *rateCounter, r rate, slot int64, tenant Name, consumerSeq uint64) {
+	c.expireLate(rl.policy.clock)
+	c.taken++
+	rl.unsent = append(rl.unsent, unsentDelivery{consumerSeq, c.taken, slot, r, c, tenant})
 }
 
 // markSent counts the unsent deliveries up to a consumer sequence as sent.
@@ -128,15 +128,15 @@ func (rl *rateLimiter) markSent(consumerSeq uint64, now int64) {
 	for len(rl.unsent) > 0 && rl.unsent[0].consumerSeq <= consumerSeq {
 		u := &rl.unsent[0]
 		rl.unsent = rl.unsent[1:]
-		w := u.window
+		c := u.counter
 		until := now + u.rate.period + u.rate.margin/2
 		sentLate := now-u.slot > u.rate.margin/2
-		if n := len(w.late); sentLate && (n == 0 || w.late[n-1].until < until) {
-			w.late = append(w.late, lateSend{u.number, until})
+		if n := len(c.late); sentLate && (n == 0 || c.late[n-1].until < until) {
+			c.late = append(c.late, lateSend{u.number, until})
 		}
-		w.sent = u.number
-		if w.sent == w.taken && w.expireLate(now) && rl.tenantWindows[u.tenant] == w {
-			delete(rl.tenantWindows, u.tenant)
+		c.sent = u.number
+		if c.sent == c.taken && c.expireLate(now) && rl.tenantCounters[u.tenant] == c {
+			delete(rl.tenantCounters, u.tenant)
 		}
 	}
 }
@@ -145,7 +145,7 @@ func (rl *rateLimiter) markSent(consumerSeq uint64, now int64) {
 func (rl *rateLimiter) chargeConsumer(consumerSeq uint64) {
 	if r := rl.policy.cfg.consumerRate(); r.count > 0 {
 		rl.lastSlot = max(r.slotFor(rl.lastSlot+r.interval, rl.policy.clock), rl.resumeAt)
-		rl.addToWindow(&rl.window, r, rl.lastSlot, Name{}, consumerSeq)
+		rl.addToCounter(&rl.counter, r, rl.lastSlot, Name{}, consumerSeq)
 	}
 }
 
@@ -153,19 +153,19 @@ func (rl *rateLimiter) chargeConsumer(consumerSeq uint64) {
 func (rl *rateLimiter) refundConsumer(l *lease) {
 	if rl.lastSlot == l.start {
 		rl.lastSlot = max(rl.lastSlot-rl.policy.cfg.consumerRate().interval, 0)
-		rl.window.uncountLast()
+		rl.counter.uncountLast()
 	}
 }
 
 // consumerAllowedAt returns the earliest time of the consumer's next delivery.
 func (rl *rateLimiter) consumerAllowedAt() int64 {
 	if r := rl.policy.cfg.consumerRate(); r.count > 0 && rl.lastSlot > 0 {
-		return max(rl.lastSlot+r.interval, rl.window.allowedAt(r, rl.policy.clock), rl.resumeAt)
+		return max(rl.lastSlot+r.interval, rl.counter.allowedAt(r, rl.policy.clock), rl.resumeAt)
 	}
 	return rl.resumeAt
 }
 
-// skipBurst is called by Load. The windows are not stored, so the next slots begin only after any burst of the previous
+// skipBurst is called by Load. The counters are not stored, so the next slots begin only after any burst of the previous
 // leader would have ended.
 func (rl *rateLimiter) skipBurst(lastDelivery int64) {
 	if lastDelivery != 0 && rl.policy.cfg.consumerRate().maxCatchUp()+rl.policy.cfg.tenantRate().maxCatchUp() > 0 {

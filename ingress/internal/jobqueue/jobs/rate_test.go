@@ -73,7 +73,7 @@ func TestNoPeriodHasMoreDeliveriesThanItsRate(t *testing.T) {
 			}
 		}
 		q.wait(3 * time.Minute)
-		if len(q.rates.tenantWindows) > 0 {
+		if len(q.rates.tenantCounters) > 0 {
 			t.Errorf("%+v: an idle tenant has a window", cfg)
 		}
 		q.wantDrained()

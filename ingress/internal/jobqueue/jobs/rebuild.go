@@ -23,9 +23,9 @@ type Rebuild struct {
 	cursor []byte // the key at which Collect continues, or nil in the second phase
 	// notBefore is when the first phase may end.
 	notBefore int64
-	// lostRows is set if Load could not read the index, which may then lack leases. lostJournal is set if the cause was the
-	// journal of the buffer.
-	lostRows, lostJournal bool
+	// lostRows is set if Load could not read the index, which may then lack leases. lostRedoLog is set if the cause was the
+	// redo log of the buffer.
+	lostRows, lostRedoLog bool
 }
 
 const (
@@ -53,7 +53,7 @@ func (r *Rebuild) NotBefore() int64 { return r.notBefore }
 func (r *Rebuild) Begin(notBefore, now int64) {
 	ix := r.index
 	ix.advanceClock(now)
-	if r.lostJournal {
+	if r.lostRedoLog {
 		writeback.Discard(ix.rows.store)
 	}
 	for _, l := range ix.leases.bySeq {
@@ -75,7 +75,7 @@ func (r *Rebuild) Begin(notBefore, now int64) {
 	ix.backlog.next = 1
 	r.review.next = 0
 	ix.rows.phase, r.cursor = rebuildCollecting, []byte{kindLease}
-	r.lostRows, r.lostJournal = false, false
+	r.lostRows, r.lostRedoLog = false, false
 	r.putRow()
 }
 

@@ -22,7 +22,7 @@ type Rows interface {
 }
 
 // Store is the Rows of one consumer. Only the consumer's Scheduler may read them, because the newest rows may exist only in
-// the journal of its writeback.Buffer.
+// the redo log of its writeback.Buffer.
 type Store interface {
 	writeback.Store
 	// Emptied is a hint from Flush: no row with from <= key < to is left, and many were deleted since the last Flush.
@@ -32,7 +32,7 @@ type Store interface {
 // ErrCorrupt reports a row that is missing or cannot be decoded.
 var ErrCorrupt = errors.New("job index is corrupt")
 
-// The first byte of a key. A purge deletes kindJob to kindDead as one range. The journal uses 0xf0 and 0xf1.
+// The first byte of a key. A purge deletes kindJob to kindDead as one range. The redo log uses 0xf0 and 0xf1.
 const (
 	kindState = iota + 1
 	kindLease
@@ -73,7 +73,7 @@ func (rs *rowStore) put(key, value []byte)                  { rs.buffer.Put(key,
 func (rs *rowStore) delete(key []byte)                      { rs.buffer.Delete(key) }
 func (rs *rowStore) deleteRange(from, to []byte)            { rs.buffer.DeleteRange(from, to) }
 
-// putThrough writes a row that will not change soon directly to the Store, bypassing the buffer and its journal.
+// putThrough writes a row that will not change soon directly to the Store, bypassing the buffer and its redo log.
 func (rs *rowStore) putThrough(key, value []byte) { rs.buffer.PutThrough(key, value) }
 
 // seek returns the first row with from <= key < to.

@@ -199,7 +199,7 @@ func (q *queue) publish(job Job, delay time.Duration) uint64 {
 	q.last++
 	job.Seq, job.Time, job.Due = q.last, q.now, q.now+int64(delay)
 	q.jobs[job.Seq] = &job
-	Unique{q.names}.Claim(job.Unique, job.Seq)
+	Unique{q.names}.Assign(job.Unique, job.Seq)
 	q.Add(&job, q.now)
 	return job.Seq
 }

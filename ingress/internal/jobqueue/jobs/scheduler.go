@@ -136,7 +136,7 @@ func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 	if env.Processes == nil {
 		s.roster.processes = &Processes{}
 	}
-	s.rates = rateLimiter{policy: &s.policy, rows: &s.rows, tenantWindows: map[Name]*rateWindow{}, sweep: sweep{at: Never}}
+	s.rates = rateLimiter{policy: &s.policy, rows: &s.rows, tenantCounters: map[Name]*rateCounter{}, sweep: sweep{at: Never}}
 	s.delays = delayCounts{policy: &s.policy, rows: &s.rows, buckets: list{prefix: []byte{kindBucket}}}
 	s.lanes = laneSet{
 		policy: &s.policy, rows: &s.rows, rates: &s.rates, delays: &s.delays,
@@ -175,8 +175,8 @@ func Create(env Env, cfg Config, first uint64) *Scheduler {
 // Load returns the Scheduler of an existing consumer, and its Err. After an error, the Scheduler still holds the leases
 // that could be read, so that a Rebuild can keep them.
 func Load(env Env, cfg Config) (*Scheduler, error) {
-	buffer, journalErr := writeback.Load(env.Rows, env.Pool)
-	if journalErr != nil {
+	buffer, redoLogErr := writeback.Load(env.Rows, env.Pool)
+	if redoLogErr != nil {
 		buffer = writeback.New(env.Rows, env.Pool)
 	}
 	s := newScheduler(env, cfg, buffer)
@@ -186,9 +186,9 @@ func Load(env Env, cfg Config) (*Scheduler, error) {
 	if !d.complete() {
 		s = newScheduler(env, cfg, buffer) // discards the fields that were decoded
 	}
-	if journalErr != nil {
-		s.rows.err = fmt.Errorf("%w: %w", ErrCorrupt, journalErr)
-		s.rebuild.lostJournal = true
+	if redoLogErr != nil {
+		s.rows.err = fmt.Errorf("%w: %w", ErrCorrupt, redoLogErr)
+		s.rebuild.lostRedoLog = true
 	}
 	s.rows.checkDecoded(&d, "state")
 	s.lanes.resetCensus()
@@ -314,7 +314,7 @@ func (s *Scheduler) ProcessDue(died []DeadJob, now int64) []DeadJob {
 	s.index.advanceClock(s.policy.clock) // countedUntil can now pass the removed buckets
 	s.lanes.sweepPaces()
 	if s.rows.buffer.Deadline() <= s.policy.clock {
-		s.rows.dirty = true // so that a Flush follows, which shortens the journal
+		s.rows.dirty = true // so that a Flush follows, which shortens the redo log
 	}
 	return died
 }

@@ -9,8 +9,8 @@ const (
 	Found Status = iota
 	// Empty means that no job is ready, or that only tenants at their cap or rate have one.
 	Empty
-	// WindowFull means that the consumer holds max_ack_pending leases.
-	WindowFull
+	// AtLeaseLimit means that the consumer holds max_ack_pending leases.
+	AtLeaseLimit
 	// RateLimited means that a job is ready, but the rate delays it until ReadyAt.
 	RateLimited
 	// Indexing means that the backlog is not indexed yet, or that the index must be rebuilt.
@@ -37,8 +37,8 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 	switch {
 	case s.backlog.pending() || s.rows.err != nil:
 		return Delivery{}, Indexing
-	case s.leases.windowFull():
-		return Delivery{}, WindowFull
+	case s.leases.atLimit():
+		return Delivery{}, AtLeaseLimit
 	}
 	if s.roster.trials.Len() == 0 {
 		return s.peekLanes(nil)
@@ -205,7 +205,7 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 // ReadyAt returns the earliest time at which Peek can find a job, or Never if another call has to change something
 // first. A time that has passed is returned as longAgo. It reads no rows.
 func (s *Scheduler) ReadyAt() int64 {
-	if s.backlog.pending() || s.leases.windowFull() || s.rows.err != nil {
+	if s.backlog.pending() || s.leases.atLimit() || s.rows.err != nil {
 		return Never
 	}
 	at := min(s.roster.nextTrialAt(s.policy.clock), s.lanes.firstTurn(firstOrdinaryClass), s.nextReservedTurn())

@@ -16,8 +16,8 @@ func UniqueName(tenant, subject, name string) Name {
 	return hashName(TenantName(tenant), subject, []byte(name))
 }
 
-// Holder returns the sequence of the job that holds a name.
-func (u Unique) Holder(name Name) (seq uint64, ok bool) {
+// Lookup returns the sequence of the job that holds a name.
+func (u Unique) Lookup(name Name) (seq uint64, ok bool) {
 	if name == (Name{}) {
 		return 0, false
 	}
@@ -26,8 +26,8 @@ func (u Unique) Holder(name Name) (seq uint64, ok bool) {
 	return seq, n > 0
 }
 
-// Claim gives a name to a job that was just stored. An earlier holder loses it.
-func (u Unique) Claim(name Name, seq uint64) {
+// Assign gives a name to a job that was just stored. An earlier job loses it.
+func (u Unique) Assign(name Name, seq uint64) {
 	if name != (Name{}) {
 		u.Rows.Put(uniqueKey(name), binary.AppendUvarint(nil, seq))
 	}
@@ -35,12 +35,12 @@ func (u Unique) Claim(name Name, seq uint64) {
 
 // Release frees a name if this job holds it. The owner calls it for every job that leaves the stream.
 func (u Unique) Release(name Name, seq uint64) {
-	if holder, ok := u.Holder(name); ok && holder == seq {
+	if current, ok := u.Lookup(name); ok && current == seq {
 		u.Rows.Delete(uniqueKey(name))
 	}
 }
 
-// Drop frees an ID. Unlike Release it does not check the holder, because no other stored job can have that ID.
+// Drop frees an ID. Unlike Release it does not check which job has it, because no other stored job can have that ID.
 func (u Unique) Drop(id Name) {
 	if id != (Name{}) {
 		u.Rows.Delete(uniqueKey(id))

@@ -7,7 +7,7 @@ import (
 )
 
 // Store is the planned state of the rows beneath a Buffer. It copies the arguments that it keeps, and its results need
-// to stay valid only until the next call. Keys that start with 0xf0 or 0xf1 belong to the journal, and no key is empty.
+// to stay valid only until the next call. Keys that start with 0xf0 or 0xf1 belong to the redo log, and no key is empty.
 type Store interface {
 	Get(key []byte) (value []byte, ok bool)
 	// Seek returns the first row with from <= key < to.
@@ -24,7 +24,7 @@ type Store interface {
 const (
 	// busyFor is how long a Buffer stays busy after it last had Config.BusyChanges within a second.
 	busyFor = int64(2 * time.Second)
-	// maxBuffered is the size of the largest key and value that go into the journal.
+	// maxBuffered is the size of the largest key and value that go into the redo log.
 	maxBuffered = 4 << 10
 )
 
@@ -39,13 +39,13 @@ type Buffer struct {
 	busyUntil   int64
 }
 
-// contents holds the cache and the journal of an open Buffer.
+// contents holds the cache and the redo log of an open Buffer.
 type contents struct {
 	cache
-	journal
+	redoLog
 }
 
-// New returns a Buffer for a Store without a journal. If pool is nil, it never opens.
+// New returns a Buffer for a Store without a redo log. If pool is nil, it never opens.
 func New(store Store, pool *Pool) *Buffer {
 	if pool == nil {
 		pool = NewPool(Config{})
@@ -57,7 +57,7 @@ func (b *Buffer) openContents(firstRecord uint64) {
 	b.pool.open++
 	b.open = &contents{
 		cache:   cache{table: newTable(), store: b.store, pool: b.pool},
-		journal: journal{first: firstRecord, head: firstRecord},
+		redoLog: redoLog{first: firstRecord, head: firstRecord},
 	}
 	b.open.recorded.reset()
 	b.open.unrecorded.reset()
@@ -111,7 +111,7 @@ func (b *Buffer) Put(key, value []byte) {
 }
 
 // PutThrough is Put for a row that will not change soon. It writes straight to the Store, and takes no space in the
-// journal or in memory.
+// redo log or in memory.
 func (b *Buffer) PutThrough(key, value []byte) {
 	b.changes++
 	b.store.Put(key, value)
@@ -169,7 +169,7 @@ func (b *Buffer) Deadline() int64 {
 	return max(b.busyUntil, 1)
 }
 
-// Flush writes the changes to the Store as journal records, and opens or closes the Buffer. It must be called before an
+// Flush writes the changes to the Store as redo log records, and opens or closes the Buffer. It must be called before an
 // envelope with changes is sealed. now is in nanoseconds.
 func (b *Buffer) Flush(now int64) {
 	if now-b.countedFrom > int64(time.Second) {
@@ -183,14 +183,14 @@ func (b *Buffer) Flush(now int64) {
 	c := b.open
 	if c == nil {
 		if busy && b.pool.mayOpen() {
-			b.openContents(uint64(max(now, 1))) // above the deleted records of earlier journals
+			b.openContents(uint64(max(now, 1))) // above the deleted records of earlier redo logs
 			b.open.writeHead()
 		}
 		return
 	}
 	c.recordChanges()
 	if now < b.busyUntil {
-		c.retireRecords(b.pool.journalShare(), b.pool.memoryShare(c.bytes)/2)
+		c.retireRecords(b.pool.redoLogShare(), b.pool.memoryShare(c.bytes)/2)
 		c.evictCleanRows()
 		return
 	}

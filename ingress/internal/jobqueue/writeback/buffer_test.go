@@ -218,7 +218,7 @@ func TestBuffersShareTheirPool(t *testing.T) {
 	}
 }
 
-func TestNoJournalIsWrittenUnlessAllowed(t *testing.T) {
+func TestNoRedoLogIsWrittenUnlessAllowed(t *testing.T) {
 	t.Parallel()
 	store := newMemStore(0)
 	b := opened(store, NewPool(Config{Bytes: 1 << 20, Allowed: func() bool { return false }}))
@@ -244,7 +244,7 @@ func TestRetirementIsBounded(t *testing.T) {
 	}
 }
 
-func TestLoadRejectsACorruptJournal(t *testing.T) {
+func TestLoadRejectsACorruptRedoLog(t *testing.T) {
 	t.Parallel()
 	second := string(recordKey(uint64(start) + 1))
 	for name, corrupt := range map[string]func(rows map[string]string){

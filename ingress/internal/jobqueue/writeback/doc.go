@@ -1,17 +1,17 @@
 // Package writeback keeps the rows of a busy job index in the leader's memory, so that a row which is soon replaced or
 // deleted never reaches the store. It has no goroutine or clock. Buffer (buffer.go) is the entry point. It combines a
-// journal (journal.go) with a cache (cache.go), which keeps its rows in a sorted table (table.go).
+// redo log (redolog.go) with a cache (cache.go), which keeps its rows in a sorted table (table.go).
 //
-// # Journal
+// # Redo log
 //
 // A Buffer passes every call to its Store until its rows change often. It then opens: Flush stores the changes of an
-// envelope as one journal record, and the rows stay in memory as dirty. When the journal or the dirty rows exceed their
+// envelope as one redo log record, and the rows stay in memory as dirty. When the redo log or the dirty rows exceed their
 // limit, the oldest record is retired: the rows that have not changed since are written, and the record is deleted. A
 // Buffer that is no longer busy retires all its records, in bounded steps, and closes.
 //
 // A delete goes to the Store at once, unless the row is known not to be there. The Store therefore holds no row that
-// was deleted, but it may lack a row or hold an earlier value. Store and journal together are complete after each Flush,
-// and Load restores the dirty rows from the journal. Nothing else may read the Store's rows while there is a journal.
+// was deleted, but it may lack a row or hold an earlier value. Store and redo log together are complete after each Flush,
+// and Load restores the dirty rows from the redo log. Nothing else may read the Store's rows while there is a redo log.
 //
 // # Cache
 //
@@ -24,5 +24,5 @@
 // The Buffers of a group share a Pool. An open Buffer gets an equal share, of which dirty rows take at most half. A
 // closed Buffer holds no rows, and stays closed while the Pool has no room for it.
 //
-// The journal's rows are described in docs/contributing/formats.md.
+// The redo log's rows are described in docs/contributing/formats.md.
 package writeback

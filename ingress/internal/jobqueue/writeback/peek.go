@@ -9,7 +9,7 @@ type Reader interface {
 	Each(from, to []byte, f func(value []byte))
 }
 
-// Peek returns the current value of one row without a Buffer, or nil if there is none. It reads the whole journal.
+// Peek returns the current value of one row without a Buffer, or nil if there is none. It reads the whole redo log.
 func Peek(store Reader, key []byte) (value []byte, err error) {
 	store.Each([]byte{kindRecord}, []byte{kindRecord + 1}, func(record []byte) {
 		for len(record) > 0 {

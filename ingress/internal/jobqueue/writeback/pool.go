@@ -10,12 +10,12 @@ type Config struct {
 	MinShare int
 	// BusyChanges is how many changes within a second make a Buffer busy. Default 1,024.
 	BusyChanges int
-	// Allowed reports whether every node can read a journal. If it is nil, they can.
+	// Allowed reports whether every node can read a redo log. If it is nil, they can.
 	Allowed func() bool
 }
 
-// maxJournalBytes bounds the journals of a Pool together, and so the time that a new leader takes to load them.
-const maxJournalBytes = 4 << 20
+// maxRedoLogBytes bounds the redo logs of a Pool together, and so the time that a new leader takes to load them.
+const maxRedoLogBytes = 4 << 20
 
 // A Pool divides memory among Buffers. It is not safe for concurrent use.
 type Pool struct {
@@ -40,5 +40,5 @@ func (p *Pool) memoryShare(used int) int {
 	return max(min(p.cfg.Bytes/p.open, p.cfg.Bytes-p.bytes+used), p.cfg.MinShare)
 }
 
-// journalShare returns the size limit of one journal.
-func (p *Pool) journalShare() int { return min(p.cfg.Bytes/2, maxJournalBytes) / p.open }
+// redoLogShare returns the size limit of one redo log.
+func (p *Pool) redoLogShare() int { return min(p.cfg.Bytes/2, maxRedoLogBytes) / p.open }

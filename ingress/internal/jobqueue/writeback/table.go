@@ -19,7 +19,7 @@ const (
 type row struct {
 	data         []byte // the key, then the value
 	older, newer *row   // in a list of dirty rows; nil if it is clean
-	record       uint64 // the last journal record that holds it, or 0
+	record       uint64 // the last redo log record that holds it, or 0
 	keyLen       int32
 	presence     presence
 	linked       bool // no row exists between this key and the next one of the table

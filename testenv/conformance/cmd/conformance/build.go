@@ -54,7 +54,8 @@ func build(ctx context.Context, dir string) (*binaries, error) {
 		src = strings.TrimSpace(src)
 		target := []string{natsGo + s.pkg}
 		if s.pkg == patchedSuite {
-			if target, err = patch(src, dir); err != nil {
+			target, err = patch(src, dir)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -55,7 +55,8 @@ func parseFlags() (*options, error) {
 	flag.BoolVar(&o.verbose, "v", false, "have the servers log, to tester.log in the cache")
 	flag.Parse()
 	var err error
-	if o.run, err = regexp.Compile(*pattern); err != nil {
+	o.run, err = regexp.Compile(*pattern)
+	if err != nil {
 		return nil, fmt.Errorf("-run: %w", err)
 	}
 	switch {
@@ -68,7 +69,8 @@ func parseFlags() (*options, error) {
 	case o.timeout < time.Second:
 		return nil, fmt.Errorf("-timeout is %v; give 1s or more", o.timeout)
 	}
-	if o.cache, err = filepath.Abs(o.cache); err != nil {
+	o.cache, err = filepath.Abs(o.cache)
+	if err != nil {
 		return nil, err
 	}
 	if o.state == "" {

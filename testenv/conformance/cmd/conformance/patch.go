@@ -51,7 +51,8 @@ func patch(src, dir string) (args []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if source, err = fix(source); err != nil {
+		source, err = fix(source)
+		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		fixed := filepath.Join(dir, name+".patched")

@@ -52,7 +52,8 @@ func run(ctx context.Context) error {
 	if *verbose {
 		options.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 		var err error
-		if log, err = zap.NewDevelopment(); err != nil {
+		log, err = zap.NewDevelopment()
+		if err != nil {
 			return err
 		}
 	}

@@ -212,12 +212,14 @@ func (c *cli) build(ctx context.Context, cfg *jepsen.Config, skewed bool) (err e
 		return file, nil
 	}
 	if cfg.Disk.Lazy() {
-		if cfg.Lazyfs, err = compile("testenv", "lazyfs"); err != nil {
+		cfg.Lazyfs, err = compile("testenv", "lazyfs")
+		if err != nil {
 			cfg.Log("%v", err) // what needs it is reported as not run
 		}
 	}
 	if c.Library {
-		if cfg.Library, err = compile("testenv/clients", "programs/load"); err != nil {
+		cfg.Library, err = compile("testenv/clients", "programs/load")
+		if err != nil {
 			return err
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"errors"
 )
 
-// The first bytes of the journal's keys.
+// The first bytes of the redo log's keys.
 const (
 	kindHead   = 0xf0
 	kindRecord = 0xf1
@@ -22,7 +22,7 @@ const (
 const (
 	// recordBytes is the size at which a record is written before the Flush. The value of a row is below 64 KiB.
 	recordBytes = 32 << 10
-	// minRecordCost is what a small record counts towards the size of the journal.
+	// minRecordCost is what a small record counts towards the size of the redo log.
 	minRecordCost = 512
 	// retireStep is how many rows and records a Flush retires at most, beyond those that it adds.
 	retireStep = 1024
@@ -30,11 +30,11 @@ const (
 	headEvery = 64
 )
 
-// ErrCorrupt reports a journal that cannot be decoded, or that lacks a record.
-var ErrCorrupt = errors.New("journal is corrupt")
+// ErrCorrupt reports a redo log that cannot be decoded, or that lacks a record.
+var ErrCorrupt = errors.New("redo log is corrupt")
 
-// journal tracks the records in the Store, and the changes that the next record will hold.
-type journal struct {
+// redoLog tracks the records in the Store, and the changes that the next record will hold.
+type redoLog struct {
 	head  uint64 // the value of the head row, from which Load searches for records; at most first
 	first uint64 // the number of the oldest record
 	sizes []int  // of the records, oldest first
@@ -62,12 +62,12 @@ func cutBytes(b []byte) (field, rest []byte, ok bool) {
 	return b[n : n+int(size)], b[n+int(size):], true
 }
 
-func (j *journal) nextRecord() uint64 { return j.first + uint64(len(j.sizes)) }
+func (l *redoLog) nextRecord() uint64 { return l.first + uint64(len(l.sizes)) }
 
-func (j *journal) countRecord(record []byte) {
+func (l *redoLog) countRecord(record []byte) {
 	size := max(len(record), minRecordCost)
-	j.sizes = append(j.sizes, size)
-	j.size += size
+	l.sizes = append(l.sizes, size)
+	l.size += size
 }
 
 func (c *contents) writeHead() {
@@ -94,7 +94,7 @@ func (c *contents) changeRow(r *row, value []byte) {
 	c.recordIfLarge()
 }
 
-// forgetRow takes a row out of the journal, because the Store's state of its key is current.
+// forgetRow takes a row out of the redo log, because the Store's state of its key is current.
 func (c *contents) forgetRow(r *row) {
 	if r.record != 0 {
 		c.ops = appendOp(c.ops, opForget, r.key(), nil)
@@ -136,7 +136,7 @@ func (c *contents) writeRecord() {
 	c.added++
 }
 
-// retireRecords retires the oldest records, in one bounded step, until the journal and the dirty rows are within the
+// retireRecords retires the oldest records, in one bounded step, until the redo log and the dirty rows are within the
 // given sizes. The caller has recorded all changes.
 func (c *contents) retireRecords(maxSize, maxDirtyBytes int) {
 	for left := c.added + retireStep; left > 0 && (c.size > maxSize || c.dirtyBytes > maxDirtyBytes); left-- {
@@ -157,7 +157,7 @@ func (c *contents) retireRecords(maxSize, maxDirtyBytes int) {
 	}
 }
 
-// Load returns a Buffer for a Store that may have a journal. If pool is nil, it retires that journal and stays closed.
+// Load returns a Buffer for a Store that may have a redo log. If pool is nil, it retires that redo log and stays closed.
 func Load(store Store, pool *Pool) (*Buffer, error) {
 	b := New(store, pool)
 	value, ok := store.Get([]byte{kindHead})
@@ -180,7 +180,7 @@ func Load(store Store, pool *Pool) (*Buffer, error) {
 	return b, nil
 }
 
-// Discard deletes a journal that Load cannot read. The other rows may then be missing or outdated.
+// Discard deletes a redo log that Load cannot read. The other rows may then be missing or outdated.
 func Discard(store Store) { store.DeleteRange([]byte{kindHead}, []byte{kindRecord + 1}) }
 
 // replayRecord restores the dirty rows of the next record, and reports whether the record is valid.

@@ -72,7 +72,7 @@ func TestStoredJobsCostFewRows(t *testing.T) {
 	q.wantDrained()
 }
 
-func TestLeasesAndAttemptsInTheJournalSurviveAFailover(t *testing.T) {
+func TestLeasesAndAttemptsInTheRedoLogSurviveAFailover(t *testing.T) {
 	t.Parallel()
 	q := newBusyQueue(t)
 	q.run(500, func(i int) { q.publish(mixedJob(i, 500), 0) })
