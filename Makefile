@@ -53,7 +53,7 @@ SOAK_ALL   ?= 2
 CI_STAGES := vet lint test test-slow ci-sim ci-race ci-kills ci-differential ci-conformance apidiff deploy-check
 CI_STAGES += check-libraries oldest-python oracle libraries clients console-test
 
-RELEASE_STAGES := docs first-job chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts cut-off conformance planted
+RELEASE_STAGES := docs first-job rehearsal chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts cut-off conformance planted
 
 SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-queue soak-kills soak-full-disks soak-chaos chaos-scale
 SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts kubernetes
@@ -153,7 +153,7 @@ packages: $(JS_MODULES) clients-python ## the libraries' npm tarball and wheel, 
 	$(VENV)/bin/python -m build --no-isolation --wheel --outdir bin/dist clients/python | tail -1
 
 INSTALLERS := $(CURDIR)/.cache/installers
-first-job: export PATH := $(INSTALLERS)/bin:$(INSTALLERS)/node_modules/.bin:$(PATH)
+first-job rehearsal: export PATH := $(INSTALLERS)/bin:$(INSTALLERS)/node_modules/.bin:$(PATH)
 first-job: $(INSTALLERS)/installed ## a first job from the built packages, with pip, uv, npm and pnpm and without Go
 	.ci/dist host
 	cd clients/server && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
@@ -161,6 +161,23 @@ first-job: $(INSTALLERS)/installed ## a first job from the built packages, with 
 	cd clients/js && npx tsc --noEmit --strict --checkJs --module node16 --resolveJsonModule --types node --skipLibCheck ../server/npm/index.js
 	cd clients/js && npx eslint --stdin --stdin-filename server.cjs <../server/npm/index.js
 	cd clients/server && $(VENV)/bin/python -m pytest -q -s -p no:cacheprovider $(ARGS)
+
+# In a network namespace with only loopback, nothing can be published to a real registry or installed from one.
+REHEARSAL := $(CURDIR)/.cache/rehearsal
+rehearsal: $(JS_MODULES) $(INSTALLERS)/installed $(REHEARSAL)/installed clients-python ## publish to registries on loopback, install by name and run a first job (Linux)
+	cd .ci/release && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
+	  $(VENV)/bin/mypy --cache-dir $(VENV)/mypy-release
+	$(call in_modules,. clients/go clients/go/otel,go mod download)
+	cd .ci/release && unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' - \
+	  $(VENV)/bin/python -m pytest -q -p no:cacheprovider $(ARGS)
+
+# Later versions of Verdaccio need Node 22. The wheels are the Python library's dependencies.
+$(REHEARSAL)/installed: testenv/clients/requirements.txt
+	python3 -m venv --clear $(@D)/venv && rm -rf $(@D)/wheels
+	$(@D)/venv/bin/pip install --quiet pypiserver==2.4.3
+	$(@D)/venv/bin/pip download --quiet --only-binary :all: --constraint $< --dest $(@D)/wheels nats-py
+	npm install --silent --ignore-scripts --no-audit --prefix $(@D) verdaccio@6.8.0
+	touch $@
 
 SITE_TOOLS := .cache/site/venv/installed .ci/site/node_modules/.package-lock.json
 docs: $(SITE_TOOLS) $(JS_MODULES) ## the manual and the libraries' APIs as a site in bin/site; fails on a broken link (needs Node and Python)

@@ -1,9 +1,14 @@
+# docs/contributing/releasing.md says what to set up. The registries trust this file's name and its environments' names.
 name: Release
 on:
   push:
     tags: ["v[0-9]*"]
 permissions:
   contents: read
+concurrency: release-${{ github.ref }}
+defaults:
+  run:
+    shell: bash # in a container, the default is sh
 jobs:
   check:
     runs-on: ubuntu-24.04
@@ -17,44 +22,105 @@ jobs:
         with:
           fetch-depth: 0 # the compatibility checks read earlier releases
           persist-credentials: false
-      - name: Check that the tag is the version of the source
-        run: grep -Fx "const Version = \"${GITHUB_REF_NAME#v}\"" cmd/node/version.go
-      - name: Check that the Go library's otel module requires this release
-        run: grep -Fx $'\t'"github.com/holdfast-mq/holdfast/clients/go $GITHUB_REF_NAME" clients/go/otel/go.mod
-      - if: vars.REGISTRY_HOST == ''
-        run: echo "Set the repository variable REGISTRY_HOST; see CONTRIBUTING.md" && exit 1
+      - run: python3 .ci/release check "$GITHUB_REF_NAME"
       - uses: ./.github/actions/setup
-      - run: make ci
-      - run: make release-check
+      # Before the tests, because a file that they left in the checkout would change the binaries' version.
       - run: make dist
       - uses: actions/upload-artifact@v4
         with:
           name: dist
           path: bin/dist
+          overwrite: true
+      - run: make ci
+      - run: make release-check
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs
+          name: logs-${{ github.run_attempt }}
           include-hidden-files: true
           path: |
             .cache/results
             bin/_artifacts
 
-  publish:
+  pypi:
     needs: check
+    if: vars.PYPI_UPLOAD_URL != ''
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [pypi-server, pypi-library]
+    # PyPI lets one workflow and environment create only one project.
+    environment: ${{ matrix.target }}
     permissions:
-      contents: write
-      packages: write
+      contents: read
+      id-token: write
     steps:
-      - uses: actions/checkout@v5
+      - &checkout
+        uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - &download
+        uses: actions/download-artifact@v4
         with:
           name: dist
           path: bin/dist
+      - run: pipx install uv==0.9.9
+      - run: python3 .ci/release publish "$GITHUB_REF_NAME" ${{ matrix.target }}
+        env:
+          PYPI_UPLOAD_URL: ${{ vars.PYPI_UPLOAD_URL }}
+
+  npm:
+    needs: check
+    if: vars.NPM_REGISTRY != ''
+    runs-on: ubuntu-24.04
+    timeout-minutes: 70
+    environment: npm
+    permissions:
+      contents: read
+      id-token: write
+    steps:
+      - *checkout
+      - *download
+      - uses: actions/setup-node@v5
+        with:
+          # Trusted publishing needs Node 22.14 and npm 11.5.1. Node 22 comes with npm 10.
+          node-version: ">=24.5 <25"
+          registry-url: ${{ vars.NPM_REGISTRY }}
+          package-manager-cache: false
+      - run: python3 .ci/release publish "$GITHUB_REF_NAME" npm
+        env:
+          NPM_REGISTRY: ${{ vars.NPM_REGISTRY }}
+          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }} # only for a package's first version
+
+  go:
+    needs: check
+    if: vars.GO_REMOTE != ''
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v5 # keeps its credentials for the push
+        with:
+          fetch-depth: 0
+      - *download
+      - run: python3 .ci/release publish "$GITHUB_REF_NAME" go
+        env:
+          GO_REMOTE: ${{ vars.GO_REMOTE }}
+
+  image-and-chart:
+    needs: check
+    if: vars.REGISTRY_HOST != ''
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - *checkout
+      - *download
       - uses: docker/setup-buildx-action@v3
       # Helm reads Docker's credentials too.
       - uses: docker/login-action@v3
@@ -62,9 +128,21 @@ jobs:
           registry: ${{ vars.REGISTRY_HOST }}
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - run: make push-image push-chart REGISTRY="$REGISTRY_HOST/${GITHUB_REPOSITORY_OWNER,,}"
+      - run: python3 .ci/release publish "$GITHUB_REF_NAME" image chart
         env:
-          REGISTRY_HOST: ${{ vars.REGISTRY_HOST }}
-      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." bin/dist/* bin/chart/*.tgz
+          REGISTRY: ${{ vars.REGISTRY_HOST }}/${{ github.repository_owner }}
+
+  # Last, because it announces the release. A job without its variable is skipped, which does not stop this one.
+  github:
+    needs: [check, pypi, npm, go, image-and-chart]
+    if: ${{ !cancelled() && !contains(needs.*.result, 'failure') && !contains(needs.*.result, 'cancelled') }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+    steps:
+      - *checkout
+      - *download
+      - run: python3 .ci/release publish "$GITHUB_REF_NAME" github
         env:
           GH_TOKEN: ${{ github.token }}

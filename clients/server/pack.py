@@ -71,7 +71,17 @@ def npm_manifest(version: str) -> dict[str, Any]:
     return manifest
 
 
+def wheel_name(version: str, platform: Platform) -> str:
+    return f"holdfast_mq_server-{python_version(version)}-py3-none-{'.'.join(platform.wheel_tags)}.whl"
+
+
+def tarball_name(package: str, version: str) -> str:
+    """Return the name that `npm pack` gives a package's file."""
+    return f"{package.lstrip('@').replace('/', '-')}-{version}.tgz"
+
+
 def write_wheel(out: Path, version: str, platform: Platform, build: Path) -> Path:
+    path = out / wheel_name(version, platform)
     version = python_version(version)
     stem = f"holdfast_mq_server-{version}"
     info = f"{stem}.dist-info"
@@ -100,7 +110,6 @@ def write_wheel(out: Path, version: str, platform: Platform, build: Path) -> Pat
     record = "".join(f"{name},sha256={record_hash(data)},{len(data)}\n" for name, data in files.items())
     files[f"{info}/RECORD"] = f"{record}{info}/RECORD,,\n".encode()
 
-    path = out / f"{stem}-py3-none-{'.'.join(platform.wheel_tags)}.whl"
     with zipfile.ZipFile(path, "w") as wheel:
         for name, data in files.items():
             entry = zipfile.ZipInfo(name, time.gmtime(MODIFIED)[:6])
@@ -130,10 +139,9 @@ def write_npm_launcher(out: Path, version: str, platforms: list[Platform]) -> Pa
 
 
 def write_tarball(out: Path, manifest: dict[str, Any], sources: list[Path]) -> Path:
-    """Write an npm package, under the name that `npm pack` would give it."""
     files = {"package.json": json.dumps(manifest, indent=2).encode()}
     files |= {source.name: source.read_bytes() for source in [SOURCES / "README.md", *sources]}
-    path = out / f"{manifest['name'].lstrip('@').replace('/', '-')}-{manifest['version']}.tgz"
+    path = out / tarball_name(manifest["name"], manifest["version"])
     with gzip.GzipFile(path, "wb", compresslevel=6, mtime=0) as stream, tarfile.open(fileobj=stream, mode="w") as tarball:
         for name, data in files.items():
             entry = tarfile.TarInfo(f"package/{name}")
