@@ -21,7 +21,8 @@ func conventionalArgs(root *kong.Node, args []string) []string {
 		if arg == "help" && len(command.Children) > 0 {
 			return slices.Concat(args[:n], args[n+1:], []string{"--help"})
 		}
-		if command = childNamed(command, arg); command == nil {
+		command = childNamed(command, arg)
+		if command == nil {
 			return args
 		}
 	}

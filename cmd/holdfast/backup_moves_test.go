@@ -37,7 +37,8 @@ func checkOneCopyOfEachStream(t *testing.T, file string) *archive.Manifest {
 		if seen[string(key)] || bytes.HasPrefix(key, []byte("W\x00\x00\x00\x00")) {
 			return fmt.Errorf("the row %q is a marker, or is in two groups", key)
 		}
-		if seen[string(key)] = true; storage.IsMessageRow(key) {
+		seen[string(key)] = true
+		if storage.IsMessageRow(key) {
 			messages++
 		}
 		return nil

@@ -56,7 +56,9 @@ func (c shopClient) send(subject, body, want string, headers ...string) {
 		m.Header.Set(headers[i], headers[i+1])
 	}
 	reply, err := c.js.Conn().RequestMsgWithContext(c.ctx, m)
-	if c.must(err); !strings.Contains(string(reply.Data), want) || want == "" && len(reply.Data) > 0 {
+	c.must(err)
+	unexpectedBody := want == "" && len(reply.Data) > 0
+	if !strings.Contains(string(reply.Data), want) || unexpectedBody {
 		c.t.Fatalf("%s %q: got %s, want %q", subject, body, reply.Data, want)
 	}
 }

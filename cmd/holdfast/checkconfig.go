@@ -30,8 +30,10 @@ func (c *serveCmd) checkConfig(env *shell.Env, cfg node.Config) error {
 	for _, settings := range []any{cfg, serveCmd{LogLevel: c.LogLevel, LogFormat: c.LogFormat}} {
 		for field, value := range reflect.ValueOf(settings).Fields() {
 			name := field.Tag.Get("name")
-			empty := value.IsZero() || value.Kind() == reflect.Slice && value.Len() == 0
-			if name == "" || empty && field.Tag.Get("default") == "" {
+			emptyList := value.Kind() == reflect.Slice && value.Len() == 0
+			empty := value.IsZero() || emptyList
+			unset := empty && field.Tag.Get("default") == ""
+			if name == "" || unset {
 				continue
 			}
 			line, err := yaml.Marshal(map[string]any{name: value.Interface()})

@@ -50,7 +50,8 @@ func (n limitedNode) awaitLog(text string) string {
 	n.t.Helper()
 	var log []byte
 	poll.Until(n.t, func() string {
-		if log, _ = os.ReadFile(n.logFile); strings.Contains(string(log), text) {
+		log, _ = os.ReadFile(n.logFile)
+		if strings.Contains(string(log), text) {
 			return ""
 		}
 		return fmt.Sprintf("no %q in:\n%s", text, log)

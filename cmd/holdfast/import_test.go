@@ -172,7 +172,8 @@ func (x *importTest) wantDeliveries(stream, name string, n int, first ...uint64)
 	}
 	var got []uint64
 	for m := range value(c.Fetch(n, jetstream.FetchContext(x.ctx)))(x.t).Messages() {
-		if got = append(got, value(m.Metadata())(x.t).Sequence.Stream); len(got) < n {
+		got = append(got, value(m.Metadata())(x.t).Sequence.Stream)
+		if len(got) < n {
 			x.must(m.Ack())
 		} else {
 			x.must(m.DoubleAck(x.ctx))
@@ -193,7 +194,8 @@ func (x *importTest) wantSame(name string) {
 	for seq, n := uint64(0), state.Msgs; n > 0; n-- {
 		want := value(a.GetMsg(x.ctx, seq+1, jetstream.WithGetMsgSubject(">")))(x.t)
 		got := value(b.GetMsg(x.ctx, seq+1, jetstream.WithGetMsgSubject(">")))(x.t)
-		if seq = want.Sequence; !bytes.Equal(got.Data, want.Data) {
+		seq = want.Sequence
+		if !bytes.Equal(got.Data, want.Data) {
 			x.t.Fatalf("%s: message %d has another payload", name, seq)
 		}
 		got.Data, want.Data = nil, nil

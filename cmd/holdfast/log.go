@@ -17,7 +17,7 @@ func newLogger(level, format string, out io.Writer) (*zap.Logger, error) {
 	}
 	var enc zapcore.Encoder
 	switch {
-	case format == "console" || format == "auto" && terminal(out):
+	case format == "console", format == "auto" && terminal(out):
 		c := zap.NewDevelopmentEncoderConfig()
 		c.EncodeTime = zapcore.TimeEncoderOfLayout("15:04:05.000")
 		c.EncodeLevel = zapcore.CapitalLevelEncoder

@@ -59,7 +59,7 @@ func (c *placedTest) settle() (voters map[uint32][]string) {
 		}
 		voters = make(map[uint32][]string)
 		for _, g := range a.Groups {
-			if g.Placement == nil || g.Healthy < 3 || len(g.Placement.Moves) > 0 || g.Group != 0 && len(g.Placement.Members) != 3 {
+			if g.Placement == nil || g.Healthy < 3 || len(g.Placement.Moves) > 0 || (g.Group != 0 && len(g.Placement.Members) != 3) {
 				return fmt.Errorf("group %d: %+v, %+v", g.Group, g, g.Placement)
 			}
 			for _, m := range g.Placement.Members {

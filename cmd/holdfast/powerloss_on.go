@@ -26,7 +26,8 @@ func fileSystem(dir string) (storage.FS, error) { //nolint:ireturn // one of two
 	leak := 0
 	if s := os.Getenv(leakVariable); s != "" {
 		var err error
-		if leak, err = strconv.Atoi(s); err != nil {
+		leak, err = strconv.Atoi(s)
+		if err != nil {
 			return nil, fmt.Errorf("%s=%q: want 0 to 100", leakVariable, s)
 		}
 	}

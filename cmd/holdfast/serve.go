@@ -70,7 +70,8 @@ func (c *serveCmd) Run(env *shell.Env) error {
 	if c.Check {
 		return c.checkConfig(env, cfg)
 	}
-	if cfg.FS, err = fileSystem(cfg.DataDir); err != nil {
+	cfg.FS, err = fileSystem(cfg.DataDir)
+	if err != nil {
 		return err
 	}
 	n, err := start(env, cfg)

@@ -64,7 +64,8 @@ func checkRepeats(ctx *kong.Context) (warnings []string, err error) {
 		if p.Flag == nil || p.Resolved || p.Flag.IsCumulative() || p.Flag.Target.Kind() == reflect.Slice || p.Flag.IsBool() {
 			continue
 		}
-		if seen[p.Flag]++; seen[p.Flag] != 2 {
+		seen[p.Flag]++
+		if seen[p.Flag] != 2 {
 			continue
 		}
 		if p.Flag.Tag.Has("once") {
@@ -86,7 +87,8 @@ func emptySelections(ctx *kong.Context) (warnings []string) {
 		if v == nil || p.Resolved || !v.Target.IsZero() {
 			continue
 		}
-		if v.Target.Type() == reflect.TypeFor[[]string]() || v.Target.Kind() == reflect.String && v.Tag.Has("once") {
+		selector := v.Target.Kind() == reflect.String && v.Tag.Has("once")
+		if v.Target.Type() == reflect.TypeFor[[]string]() || selector {
 			warnings = append(warnings, v.ShortSummary()+" is empty, which is the same as leaving it out")
 		}
 	}

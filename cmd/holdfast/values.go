@@ -132,7 +132,8 @@ func numberMapper[T int | time.Duration](parse func(string) (T, error)) kong.Map
 func (c *cli) durationMapper(parse func(string) (time.Duration, error)) kong.MapperFunc {
 	return func(ctx *kong.DecodeContext, target reflect.Value) error {
 		if warning := jsapi.DurationWarning(trimValue(ctx.Scan.Peek().String())); warning != "" {
-			if warning = ctx.Value.ShortSummary() + ": " + warning; !slices.Contains(c.warnings, warning) {
+			warning = ctx.Value.ShortSummary() + ": " + warning
+			if !slices.Contains(c.warnings, warning) {
 				c.warnings = append(c.warnings, warning)
 			}
 		}

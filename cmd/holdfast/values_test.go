@@ -203,7 +203,8 @@ func TestFlagsReadTheSharedSpellingsOfDurations(t *testing.T) {
 		if err == nil {
 			_, err = p.Parse(args)
 		}
-		if (err != nil) != want.Error || err == nil && c.Work.Grace.Milliseconds() != want.MS ||
+		wrongValue := err == nil && c.Work.Grace.Milliseconds() != want.MS
+		if (err != nil) != want.Error || wrongValue ||
 			strings.Contains(stderr.String(), "ambiguous") != want.Warning {
 			t.Errorf("got %v, error %v and warning %q; want %+v", c.Work.Grace, err, stderr, want)
 		}

@@ -25,7 +25,8 @@ func ignoreEmptyVariables(parser *kong.Kong) error {
 		if flag, ok := v.(*kong.Flag); ok {
 			flag.Tag.Envs = slices.DeleteFunc(slices.Clone(flag.Tag.Envs), func(name string) bool {
 				value, set := os.LookupEnv(name)
-				return set && trimValue(value) == "" || natsclient.IgnoresVariable(name)
+				empty := set && trimValue(value) == ""
+				return empty || natsclient.IgnoresVariable(name)
 			})
 		}
 		return next(nil)

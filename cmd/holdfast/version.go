@@ -24,7 +24,8 @@ func (versionCmd) Run(env *shell.Env) error {
 func describeBuild(info *debug.BuildInfo) string {
 	var b strings.Builder
 	line := func(name, value string) {
-		if value = strings.TrimSpace(value); value != "" {
+		value = strings.TrimSpace(value)
+		if value != "" {
 			fmt.Fprintf(&b, "  %-12s %s\n", name, value)
 		}
 	}

@@ -34,7 +34,9 @@ func (w workTest) spawn(setup, flags, script string) *workChild {
 	c.logPipe = log
 	go func() { _, _ = io.Copy(c, log) }()
 	w.t.Cleanup(func() {
-		if _, _ = c.cmd.Process.Kill(), c.cmd.Wait(); w.t.Failed() {
+		_ = c.cmd.Process.Kill()
+		_ = c.cmd.Wait()
+		if w.t.Failed() {
 			w.t.Logf("the worker printed:\n%.5000s", c.log())
 		}
 	})

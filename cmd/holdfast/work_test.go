@@ -231,7 +231,10 @@ func TestWorkStopsCancelledJobsBeforeTheirKeysMoveOn(t *testing.T) {
 	for seq := 1; seq <= keys; seq++ {
 		stopped := strings.Index(log, fmt.Sprintf("<stopped %d>", seq))
 		next := strings.Index(log, fmt.Sprintf("<started %d>", seq+keys))
-		if cancelled := seq <= keys/2; cancelled && (stopped < 0 || next < stopped) || !cancelled && max(stopped, next) >= 0 {
+		cancelled := seq <= keys/2
+		outOfOrder := cancelled && (stopped < 0 || next < stopped)
+		ranUnexpectedly := !cancelled && max(stopped, next) >= 0
+		if outOfOrder || ranUnexpectedly {
 			t.Errorf("job %d stopped at offset %d of the log, and the next job of its key started at %d", seq, stopped, next)
 		}
 	}

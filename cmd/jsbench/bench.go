@@ -71,7 +71,8 @@ func runOnce(ctx context.Context, c *Config) (r Result, err error) {
 		}
 	}
 	if c.consumes() { // before the clock starts: JetStream first elects a leader for it
-		if b.consumer, err = b.createConsumer(ctx); err != nil {
+		b.consumer, err = b.createConsumer(ctx)
+		if err != nil {
 			return Result{}, err
 		}
 	}
@@ -140,7 +141,8 @@ func (b *bench) load(ctx context.Context) (time.Duration, error) {
 func (b *bench) judge(ctx context.Context, runErr error) (lost int, err error) {
 	problems := []error{runErr}
 	if b.c.consumes() {
-		if lost = b.t.acked.missingIn(b.t.received); lost > 0 {
+		lost = b.t.acked.missingIn(b.t.received)
+		if lost > 0 {
 			problems = append(problems, fmt.Errorf("%w: %d of %d acknowledged messages were not delivered",
 				errLost, lost, b.t.acked.len()))
 		}
@@ -202,7 +204,8 @@ func (b *bench) verifyEmpty(ctx context.Context) error {
 // open connects, makes the stream, and connects again to its leader.
 func (b *bench) open(ctx context.Context) error {
 	var err error
-	if b.admin, b.js, err = b.connect(ctx); err != nil {
+	b.admin, b.js, err = b.connect(ctx)
+	if err != nil {
 		return err
 	}
 	if err := b.openStream(ctx); err != nil {
@@ -355,7 +358,8 @@ func (b *bench) close(ctx context.Context) error {
 	case !b.c.Keep:
 		err = b.deleteStream(ctx)
 	case b.c.consumes():
-		if err = b.stream.DeleteConsumer(ctx, durable); errors.Is(err, jetstream.ErrConsumerNotFound) {
+		err = b.stream.DeleteConsumer(ctx, durable)
+		if errors.Is(err, jetstream.ErrConsumerNotFound) {
 			err = nil
 		}
 	}

@@ -27,7 +27,8 @@ func (s *shuffler) add(m jetstream.Msg) {
 		s.stuck = m
 		return
 	}
-	if s.waiting = append(s.waiting, m); len(s.waiting) == shuffleGroup {
+	s.waiting = append(s.waiting, m)
+	if len(s.waiting) == shuffleGroup {
 		s.ackWaiting()
 	}
 }

@@ -34,7 +34,9 @@ func TestUnknownHoldfastHeadersAreStoredCountedAndLoggedOnce(t *testing.T) {
 	}
 	for _, key := range []string{"Holdfast-Acks", "Holdfast-Delay", "holdfast-ack"} {
 		_, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: "S", Header: nats.Header{key: {"None"}}})
-		if weak := key == "holdfast-ack"; (err != nil) != weak || weak && !strings.Contains(err.Error(), "weaker") {
+		weak := key == "holdfast-ack"
+		rejectedAsWeaker := err != nil && strings.Contains(err.Error(), "weaker")
+		if (err != nil) != weak || rejectedAsWeaker != weak {
 			t.Errorf("%s: %v", key, err)
 		}
 	}

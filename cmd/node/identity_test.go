@@ -99,7 +99,8 @@ func TestAllIdentitiesDamaged(t *testing.T) {
 				}
 				data := filepath.Join(c.Dir, n.ID())
 				who, ok, err := replication.ReadIdentity(storage.DefaultFS(), data)
-				if err != nil || !ok || who.Cluster != "" && who.Cluster != cluster {
+				otherCluster := who.Cluster != "" && who.Cluster != cluster
+				if err != nil || !ok || otherCluster {
 					t.Errorf("%s: %+v, %t, %v; it was of cluster %s", n.ID(), who, ok, err, cluster)
 				}
 				if logs, err := filepath.Glob(filepath.Join(data, "groups", "*", "log", "*.seg")); err != nil || len(logs) < 2 {
@@ -200,7 +201,7 @@ func saidSo(t *testing.T, n *node.Node, file string) {
 			t.Errorf("health %+v, want both groups out of service", h)
 		}
 		kept, err := filepath.Glob(filepath.Join(filepath.Dir(file), "damaged-*", "NODE"))
-		if err != nil || len(kept) > 1 || len(kept) == 1 && !strings.Contains(h.Reasons[0], filepath.Dir(kept[0])) {
+		if err != nil || len(kept) > 1 || (len(kept) == 1 && !strings.Contains(h.Reasons[0], filepath.Dir(kept[0]))) {
 			t.Errorf("health %+v, want it to name where the file is kept: %v, %v", h, kept, err)
 		}
 	}

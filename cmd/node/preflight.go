@@ -22,10 +22,12 @@ const lookupTimeout = 5 * time.Second
 // preflight validates the settings, the files that they name and the data directory, and logs the warnings about
 // them. It writes nothing and opens no port. Start and Check share it; the hub's warnings go to hubLog.
 func (n *Node) preflight(cfg Config, hubLog *zap.Logger) (err error) {
-	if n.cfg, err = config.Load(cfg, BuildVersion()); err != nil {
+	n.cfg, err = config.Load(cfg, BuildVersion())
+	if err != nil {
 		return err
 	}
-	if n.auth, err = peerauth.Load(n.cfg); err == nil {
+	n.auth, err = peerauth.Load(n.cfg)
+	if err == nil {
 		n.credentials, err = admin.LoadCredentials(n.cfg)
 	}
 	if err == nil { // the hub's configuration depends on the secret

@@ -122,7 +122,8 @@ func startSecured(t *testing.T, secrets ...string) []observedNode {
 	var nodes []observedNode
 	for _, id := range []string{"n1", "n2", "n3"} {
 		c := secretConfig(t, id, secrets...)
-		if c.BootstrapExpect = 3; nodes != nil {
+		c.BootstrapExpect = 3
+		if nodes != nil {
 			c.Join = []string{nodes[0].peers.Gossip().Addr().String()}
 		}
 		nodes = append(nodes, startObserved(t, c))
@@ -161,7 +162,8 @@ func storeOn(t *testing.T, n observedNode, id string) uint64 {
 	poll.Until(t, func() bool { // a loaded machine can cause elections
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		if _, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "JOBS"}); err == nil {
+		_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "JOBS"})
+		if err == nil {
 			ack, err = js.Publish(ctx, "JOBS", []byte(id), jetstream.WithMsgID(id))
 		}
 		return err == nil
@@ -333,7 +335,8 @@ func TestSecurityInvalidInputIsCountedAndLoggedOnce(t *testing.T) {
 	for _, path := range []string{"/members", "/raft", "/healthz", "/readyz", "/metrics"} {
 		_, body := request(t, n.Node, http.MethodGet, path, "", "")
 		const series = `holdfast_peer_rejections_total{plane="raft",reason="malformed"} 4`
-		if containsSecret(body) || path == "/metrics" && !strings.Contains(body, series) {
+		seriesMissing := path == "/metrics" && !strings.Contains(body, series)
+		if containsSecret(body) || seriesMissing {
 			t.Errorf("%s: %s", path, body)
 		}
 	}
@@ -380,7 +383,8 @@ func TestSecurityFirstSecretCanBeAddedToExistingData(t *testing.T) {
 	stopping.Wait()
 	for i, n := range nodes {
 		nodes[i] = n.restart(t, func(c *Config) {
-			if c.ClusterSecret = newSecret; i > 0 {
+			c.ClusterSecret = newSecret
+			if i > 0 {
 				c.Join = []string{nodes[0].peers.Gossip().Addr().String()}
 			}
 		})

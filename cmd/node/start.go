@@ -56,7 +56,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 }
 
 func (n *Node) claimDataDir(ctx context.Context) (err error) {
-	if n.lock, err = datadir.Claim(ctx, n.cfg); err != nil {
+	n.lock, err = datadir.Claim(ctx, n.cfg)
+	if err != nil {
 		return err
 	}
 	return datadir.Adopt(n.cfg)

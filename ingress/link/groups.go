@@ -68,7 +68,8 @@ func (o *outbox) nameGroups(f *frame) bool {
 	// Half of the line is left to the hub, which adds account and origin on a route.
 	room := o.maxLine/2 - f.lineLen()
 	for i, name := range groups {
-		if room -= len(name) + 1; room < 0 {
+		room -= len(name) + 1
+		if room < 0 {
 			o.stats.GroupsOmitted += uint64(len(groups) - i)
 			groups = groups[:i]
 			break
@@ -100,7 +101,8 @@ func (d *deferred) count(f *frame, delta int) {
 	if f.isSmall() {
 		d.small += size
 	}
-	if d.subjects[f.subject] += delta; d.subjects[f.subject] == 0 {
+	d.subjects[f.subject] += delta
+	if d.subjects[f.subject] == 0 {
 		delete(d.subjects, f.subject)
 	}
 }
@@ -117,7 +119,8 @@ func (o *outbox) resume(upTo uint64) {
 		o.nameGroups(f)
 		o.append(f)
 	}
-	if d.frames = slices.Delete(d.frames, 0, n); len(d.frames) > 0 {
+	d.frames = slices.Delete(d.frames, 0, n)
+	if len(d.frames) > 0 {
 		o.appendPing(time.Now(), nil)
 	}
 }

@@ -87,7 +87,8 @@ func newRig(t *testing.T, cfg Config) *rig {
 		r.states = append(r.states, s)
 	}
 	var err error
-	if r.Link, err = New(cfg); err != nil {
+	r.Link, err = New(cfg)
+	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

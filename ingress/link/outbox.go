@@ -329,7 +329,8 @@ func (o *outbox) ponged() bool {
 		return false
 	}
 	w := o.pings[0]
-	if o.pings = o.pings[1:]; len(o.pings) == 0 {
+	o.pings = o.pings[1:]
+	if len(o.pings) == 0 {
 		o.pings = nil
 	}
 	o.resume(w.deferred)

@@ -124,7 +124,8 @@ func (l *level) set(token string, n *node) {
 func hasWildcard(subject string) bool {
 	for rest := subject; rest != ""; {
 		var token string
-		if token, rest, _ = strings.Cut(rest, "."); token == "*" || token == ">" {
+		token, rest, _ = strings.Cut(rest, ".")
+		if token == "*" || token == ">" {
 			return true
 		}
 	}
@@ -220,7 +221,7 @@ func (l *level) match(subject, queue string) bool {
 		token, rest, more := strings.Cut(subject, ".")
 		star, literal := l.star, l.tokens[token]
 		if !more {
-			return star != nil && star.subs.wanted(queue) || literal != nil && literal.subs.wanted(queue)
+			return (star != nil && star.subs.wanted(queue)) || (literal != nil && literal.subs.wanted(queue))
 		}
 		switch {
 		case star != nil && literal != nil:
@@ -255,5 +256,8 @@ func (l *level) matchUnder(prefix string) bool {
 	}
 	token, rest, _ := strings.Cut(prefix, ".")
 	star, literal := l.star, l.tokens[token]
-	return star != nil && star.next.matchUnder(rest) || literal != nil && literal.next.matchUnder(rest)
+	if star != nil && star.next.matchUnder(rest) {
+		return true
+	}
+	return literal != nil && literal.next.matchUnder(rest)
 }

@@ -44,7 +44,8 @@ func newBlockWriter(w io.Writer) *blockWriter {
 func (b *blockWriter) write(p []byte) {
 	for len(p) > 0 && b.err == nil {
 		n := min(len(p), wordSize+maxBlock-len(b.buf))
-		if b.buf, p = append(b.buf, p[:n]...), p[n:]; len(b.buf) == wordSize+maxBlock {
+		b.buf, p = append(b.buf, p[:n]...), p[n:]
+		if len(b.buf) == wordSize+maxBlock {
 			b.emit()
 		}
 	}

@@ -79,7 +79,8 @@ func (r *Reader) ReadGroup(f func(key, value []byte) error) error {
 				return err
 			}
 		case typeGroupEnd:
-			if r.groupsLeft--; r.groupsLeft == 0 {
+			r.groupsLeft--
+			if r.groupsLeft == 0 {
 				return r.blocks.end()
 			}
 			return nil
@@ -96,10 +97,12 @@ func (r *Reader) ReadGroup(f func(key, value []byte) error) error {
 }
 
 func (r *Reader) row(f func(key, value []byte) error) (err error) {
-	if r.key, err = r.field(r.key); err != nil {
+	r.key, err = r.field(r.key)
+	if err != nil {
 		return err
 	}
-	if r.value, err = r.field(r.value); err != nil {
+	r.value, err = r.field(r.value)
+	if err != nil {
 		return err
 	}
 	return f(r.key, r.value)

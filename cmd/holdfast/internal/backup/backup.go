@@ -52,7 +52,8 @@ func (c *Cmd) Run(env *shell.Env) error {
 	if err == nil {
 		err = partial.Sync()
 	}
-	if err = errors.Join(err, partial.Close()); err == nil {
+	err = errors.Join(err, partial.Close())
+	if err == nil {
 		err = publishFile(partial.Name(), c.File)
 	}
 	if err != nil {
@@ -111,7 +112,8 @@ type syncingWriter struct {
 // Write implements io.Writer.
 func (w *syncingWriter) Write(p []byte) (int, error) {
 	n, err := w.f.Write(p)
-	if w.unsynced += n; err == nil && w.unsynced >= syncEvery {
+	w.unsynced += n
+	if err == nil && w.unsynced >= syncEvery {
 		w.unsynced, err = 0, w.f.Sync()
 	}
 	return n, err

@@ -35,7 +35,8 @@ func newProgress(w io.Writer, step string) *progress {
 func (p *progress) update(done, total uint64, bytes int64) {
 	if now := time.Now(); !now.Before(p.next) {
 		p.print(min(99, 100*done/max(total, 1)), bytes)
-		if p.next = now.Add(progressLine); p.terminal {
+		p.next = now.Add(progressLine)
+		if p.terminal {
 			p.next = now.Add(progressRedraw)
 		}
 	}

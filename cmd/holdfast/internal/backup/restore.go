@@ -17,7 +17,8 @@ import (
 
 // Run builds a node of a new cluster from a backup. It verifies a whole file before it writes anything.
 func (c *RestoreCmd) Run(env *shell.Env) (err error) {
-	if c.part, err = parsePart(c.Part); err != nil {
+	c.part, err = parsePart(c.Part)
+	if err != nil {
 		return err
 	}
 	if !c.VerifyOnly {
@@ -134,7 +135,8 @@ func parsePart(text string) (part node.BackupPart, err error) {
 		return part, nil
 	}
 	number, of, _ := strings.Cut(text, "/")
-	if part.Number, err = strconv.Atoi(number); err == nil {
+	part.Number, err = strconv.Atoi(number)
+	if err == nil {
 		part.Of, err = strconv.Atoi(of)
 	}
 	if err != nil || part.Of == 0 {

@@ -142,7 +142,8 @@ func (t *tally) recordDelivery(seq uint64, payload []byte) {
 	for int64(len(list)) <= n {
 		list = append(list, 0)
 	}
-	if list[n]++; list[n] == 1 {
+	list[n]++
+	if list[n] == 1 {
 		t.mu.distinct++
 	}
 	t.mu.copies[pub] = list

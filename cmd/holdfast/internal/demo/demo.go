@@ -87,7 +87,8 @@ func (c *Cmd) Run(env *shell.Env) (err error) {
 	defer cancel(nil)
 	dir := c.Dir
 	if dir == "" {
-		if dir, err = os.MkdirTemp("", "holdfast-demo-"); err != nil {
+		dir, err = os.MkdirTemp("", "holdfast-demo-")
+		if err != nil {
 			return err
 		}
 		defer func() {

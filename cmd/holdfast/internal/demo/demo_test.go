@@ -87,7 +87,7 @@ func TestDemoCounts(t *testing.T) {
 		err := d.report(d.results(read))
 		switch {
 		case tt.problem == "" && err != nil, tt.problem != "" &&
-			(err == nil || err.Error() != tt.problem && !strings.HasPrefix(err.Error(), tt.problem)):
+			(err == nil || !strings.HasPrefix(err.Error(), tt.problem)):
 			t.Errorf("%s: %v, want %q", tt.name, err, tt.problem)
 		case !strings.Contains(out.String(), tt.text):
 			t.Errorf("%s: %q does not say %q", tt.name, out, tt.text)

@@ -47,7 +47,8 @@ func newLocalCluster(dir, profile string, each []ports) (*localCluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	if dir, err = filepath.Abs(dir); err != nil {
+	dir, err = filepath.Abs(dir)
+	if err != nil {
 		return nil, err
 	}
 	if err := node.CheckWritable(dir); err != nil {

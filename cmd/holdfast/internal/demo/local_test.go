@@ -96,7 +96,8 @@ func TestDirectoryInUse(t *testing.T) {
 	if err := c.stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	if b, err = os.ReadFile(c.nodes[0].logFile()); err != nil || regexp.MustCompile(`"level":"(warn|error)"`).Match(b) {
+	b, err = os.ReadFile(c.nodes[0].logFile())
+	if err != nil || regexp.MustCompile(`"level":"(warn|error)"`).Match(b) {
 		t.Errorf("a healthy start and stop logged a warning (%v):\n%s", err, b)
 	}
 	checkStopped(t, data)

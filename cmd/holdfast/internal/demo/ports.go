@@ -31,10 +31,12 @@ func reservePorts(ctx context.Context) (each []ports, lock io.Closer, err error)
 	var lc net.ListenConfig
 	for _, block := range rand.Perm((lastFreePort + 1 - firstFreePort) / portsPerBlock) { //nolint:gosec // no secret
 		first := firstFreePort + block*portsPerBlock
-		if lock, err = lc.ListenPacket(ctx, "udp", loopback(first)); err != nil {
+		lock, err = lc.ListenPacket(ctx, "udp", loopback(first))
+		if err != nil {
 			continue
 		}
-		if each, err = freePortsFrom(ctx, first+1); err == nil {
+		each, err = freePortsFrom(ctx, first+1)
+		if err == nil {
 			return each, lock, nil
 		}
 		_ = lock.Close() // nothing was written to it

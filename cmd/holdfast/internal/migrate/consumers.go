@@ -11,8 +11,8 @@ import (
 // lasting reports whether a consumer is copied. One without a durable name is, if it tracks acks and is meant to
 // outlive its clients.
 func lasting(cfg *jsapi.ConsumerConfig) bool {
-	return !cfg.Direct && !cfg.Sourcing &&
-		(cfg.IsDurable() || cfg.AckPolicy != jsapi.AckNone && cfg.InactiveThreshold >= time.Minute)
+	longLived := cfg.AckPolicy != jsapi.AckNone && cfg.InactiveThreshold >= time.Minute
+	return !cfg.Direct && !cfg.Sourcing && (cfg.IsDurable() || longLived)
 }
 
 func (r *run) inspectConsumer(s *stream, d *described[jsapi.ConsumerInfo]) {
@@ -54,7 +54,8 @@ func (r *run) notePosition(s *stream, c *jsapi.ConsumerInfo) {
 	}
 	policy := c.Config.DeliverPolicy
 	estimated := policy == jsapi.DeliverNew || policy == jsapi.DeliverLast
-	if lacksFloor(c) && estimated || mayHideLastValue(c) {
+	startEstimated := lacksFloor(c) && estimated
+	if startEstimated || mayHideLastValue(c) {
 		s.note("the source does not report the oldest unacknowledged message of consumer %s, so the copy may deliver older "+
 			"ones; to avoid that, let its workers finish the %s awaiting an ack", c.Name,
 			natsclient.Count(uint64(c.NumAckPending), "message"))
@@ -77,7 +78,8 @@ func (r *run) copyConsumer(ctx context.Context, s *stream, c *jsapi.ConsumerInfo
 		return 0, err
 	}
 	request := jsapi.ImportConsumer{Config: *s.targetConfig(c), NextSeq: next}
-	if request.LastValuesTo, err = r.lastValuesEnd(ctx, s, c); err != nil {
+	request.LastValuesTo, err = r.lastValuesEnd(ctx, s, c)
+	if err != nil {
 		return 0, err
 	}
 	if request.LastValuesTo >= next {

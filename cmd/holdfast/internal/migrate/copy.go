@@ -71,7 +71,8 @@ func (r *run) checkSubject(ctx context.Context, s *stream, m *jsapi.StoredMsg) e
 		return nil
 	}
 	same, err := r.from.getter(s.name, m.Subject)(ctx, m.Sequence)
-	if err != nil || same != nil && same.Sequence == m.Sequence {
+	stillStored := same != nil && same.Sequence == m.Sequence
+	if err != nil || stillStored {
 		return err
 	}
 	return fmt.Errorf("the subject of message %d is not valid UTF-8, so the source reports it as %+.200q; "+
@@ -129,7 +130,7 @@ func (s *stream) explain(err error) error {
 // finish opens the stream to clients.
 func (r *run) finish(ctx context.Context, s *stream) error {
 	target, err := r.to.streamInfo(ctx, s.name)
-	if err == nil && (s.origins.attach(&target.info.Config) || s.sealed && !target.info.Config.Sealed) {
+	if err == nil && (s.origins.attach(&target.info.Config) || (s.sealed && !target.info.Config.Sealed)) {
 		target.info.Config.Sealed = target.info.Config.Sealed || s.sealed
 		_, err = call[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbStreamUpdate, s.name), target.info.Config)
 	}

@@ -17,7 +17,9 @@ func expired(cfg *jsapi.StreamConfig, m *jsapi.StoredMsg, now time.Time) bool {
 		ttl, _ = jsapi.ParseTTL(value) // an invalid one has no effect
 	}
 	age := now.Sub(m.Time)
-	return ttl > 0 && age >= ttl || ttl != jsapi.TTLNever && cfg.MaxAge > 0 && age >= cfg.MaxAge
+	pastTTL := ttl > 0 && age >= ttl
+	pastMaxAge := ttl != jsapi.TTLNever && cfg.MaxAge > 0 && age >= cfg.MaxAge
+	return pastTTL || pastMaxAge
 }
 
 // surplusExpired reports whether every message that the target has and the source lacks is old enough to have expired.
@@ -43,12 +45,14 @@ func (r *run) surplusExpired(ctx context.Context, source, target *jsapi.StreamIn
 		now := cmp.Or(source.TimeStamp, asked).Add(time.Since(asked)) // by the source's clock
 		// It may have been acknowledged before it expired, so a target with other settings must not deliver it.
 		mayBeAcked := source.Config.Retention != jsapi.LimitsPolicy
-		if !expired(&source.Config, m, now) || mayBeAcked && !expired(&target.Config, m, now) {
+		keptByTarget := mayBeAcked && !expired(&target.Config, m, now)
+		if !expired(&source.Config, m, now) || keptByTarget {
 			return false, nil
 		}
 		// Those above the first sequence do not count, because they may have expired since the source's info.
 		if m.Sequence < source.State.FirstSeq {
-			if surplus--; surplus == 0 {
+			surplus--
+			if surplus == 0 {
 				break
 			}
 		}

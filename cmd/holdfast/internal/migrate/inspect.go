@@ -74,7 +74,8 @@ func (r *run) selected(ctx context.Context) ([]string, error) {
 	}
 	slices.Sort(names)
 	return slices.DeleteFunc(names, func(name string) bool {
-		return len(r.Stream) > 0 && !slices.Contains(r.Stream, name) || slices.Contains(r.Exclude, name)
+		unselected := len(r.Stream) > 0 && !slices.Contains(r.Stream, name)
+		return unselected || slices.Contains(r.Exclude, name)
 	}), nil
 }
 

@@ -54,7 +54,8 @@ func (r *run) inspectJobQueue(ctx context.Context, s *stream) error {
 	s.note("it becomes a job queue: a nak or a missed ack_wait retries a job after a growing delay, and Holdfast- headers " +
 		"take effect, also those of stored messages")
 	s.note("a prefetched job counts as running, so workers should pull only as many as they run at once")
-	if cfg.MaxAge > 0 || cfg.Discard == jsapi.DiscardOld && (cfg.MaxMsgs > 0 || cfg.MaxBytes > 0) || cfg.MaxMsgsPer > 0 {
+	discardsOld := cfg.Discard == jsapi.DiscardOld && (cfg.MaxMsgs > 0 || cfg.MaxBytes > 0)
+	if cfg.MaxAge > 0 || discardsOld || cfg.MaxMsgsPer > 0 {
 		s.note("its max_age or limits may remove jobs without a dead letter")
 	}
 	if cfg.AllowSchedules {
@@ -71,7 +72,8 @@ func (r *run) inspectJobQueue(ctx context.Context, s *stream) error {
 	if err != nil && !jsapi.IsCode(err, jsapi.CodeStreamNotFound) {
 		return err
 	}
-	if slices.Contains(r.sourceStreams, dead) || err == nil && target.info.Config.DeadLetterFor() != s.name {
+	takenOnTarget := err == nil && target.info.Config.DeadLetterFor() != s.name
+	if slices.Contains(r.sourceStreams, dead) || takenOnTarget {
 		s.problem(`another stream has the name of its dead-letter stream, %s; first create the queue on the target with `+
 			`"holdfast queue add %s --subjects SUBJECTS --dead-letter NAME", and delete its consumer`, dead, s.name)
 	}

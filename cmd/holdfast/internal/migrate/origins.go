@@ -37,7 +37,8 @@ func placeholder(cfg *jsapi.StreamConfig) string { return "holdfast-import." + c
 
 // attach undoes withoutOrigins, and reports whether it has changed cfg.
 func (o *origins) attach(cfg *jsapi.StreamConfig) bool {
-	if o.mirror == nil && len(o.sources) == 0 || cfg.Mirror != nil || len(cfg.Sources) > 0 {
+	noOrigins := o.mirror == nil && len(o.sources) == 0
+	if noOrigins || cfg.Mirror != nil || len(cfg.Sources) > 0 {
 		return false
 	}
 	cfg.Mirror, cfg.MirrorDirect, cfg.Sources = o.mirror, o.direct, o.sources

@@ -57,7 +57,8 @@ func TestReadYieldsNothingBehindAFailedGet(t *testing.T) {
 	}
 	var failed error
 	for m, err := range read(t.Context(), get, 0, &jsapi.StreamState{Msgs: 9000, FirstSeq: 1, LastSeq: 9000}) {
-		if failed = err; m != nil && m.Sequence >= 700 {
+		failed = err
+		if m != nil && m.Sequence >= 700 {
 			t.Fatalf("yielded %d", m.Sequence)
 		}
 	}

@@ -41,11 +41,13 @@ func (r *run) say(format string, args ...any) { natsclient.Line(r.stdout, format
 func (r *run) connectAndRun(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if r.from, err = r.connect("--from", r.From, &r.Source, cancel); err != nil {
+	r.from, err = r.connect("--from", r.From, &r.Source, cancel)
+	if err != nil {
 		return err
 	}
 	defer r.from.nc.Close()
-	if r.to, err = r.connect("--to", r.To, &r.Target, cancel); err != nil {
+	r.to, err = r.connect("--to", r.To, &r.Target, cancel)
+	if err != nil {
 		return err
 	}
 	defer r.to.nc.Close()
@@ -102,7 +104,8 @@ func (r *run) inspectAll(ctx context.Context) (streams []*stream, err error) {
 			return nil, fmt.Errorf("stream %s: %w", name, err)
 		}
 		r.describe(s)
-		if streams = append(streams, s); len(s.problems) > 0 {
+		streams = append(streams, s)
+		if len(s.problems) > 0 {
 			rejected = append(rejected, name)
 		}
 	}

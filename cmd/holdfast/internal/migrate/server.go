@@ -36,7 +36,8 @@ func (s *server) exchange(ctx context.Context, subject string, body any) ([]byte
 	var data []byte
 	if body != nil {
 		var err error
-		if data, err = json.Marshal(body); err != nil {
+		data, err = json.Marshal(body)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -99,7 +100,8 @@ func (s *server) streamNames(ctx context.Context) (names []string, err error) {
 	for {
 		page, err := call[jsapi.StreamNamesResponse](ctx, s, s.subject(jsapi.VerbStreamNames),
 			jsapi.PagedRequest{Offset: len(names)})
-		if names = append(names, page.Streams...); err != nil || len(page.Streams) == 0 || len(names) >= page.Total {
+		names = append(names, page.Streams...)
+		if err != nil || len(page.Streams) == 0 || len(names) >= page.Total {
 			return names, err
 		}
 	}
@@ -120,7 +122,8 @@ func (s *server) consumers(ctx context.Context, stream string) (all []*described
 		if err == nil && len(page.Missing) > 0 {
 			err = fmt.Errorf("the consumers %s on %s are offline; repair or delete them", page.Missing, s.flag)
 		}
-		if all = append(all, page.Consumers...); err != nil || len(page.Consumers) == 0 || len(all) >= page.Total {
+		all = append(all, page.Consumers...)
+		if err != nil || len(page.Consumers) == 0 || len(all) >= page.Total {
 			return all, err
 		}
 	}

@@ -116,7 +116,8 @@ func (d *dialer) dialAny(network, address string, timeout time.Duration) (conn n
 	}
 	for _, i := range rand.Perm(len(ips)) { //nolint:gosec // spreads the load
 		target, tcp := net.JoinHostPort(ips[i], port), net.Dialer{Timeout: timeout / time.Duration(len(ips))}
-		if conn, err = tcp.DialContext(ctx, network, target); err == nil {
+		conn, err = tcp.DialContext(ctx, network, target)
+		if err == nil {
 			break
 		}
 		d.noteFailure(target, err)
@@ -189,7 +190,8 @@ func (o *serverOrder) planRound(pool []nats.Server) {
 			o.announced = append(o.announced, host)
 		}
 	}
-	if o.rounds++; len(o.announced) > 0 {
+	o.rounds++
+	if len(o.announced) > 0 {
 		o.todo, o.announced = append(o.todo, o.announced[0]), o.announced[1:]
 	}
 }

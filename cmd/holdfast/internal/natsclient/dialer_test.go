@@ -21,7 +21,8 @@ func TestConfiguredServersComeBeforeEachAnnouncedOne(t *testing.T) {
 		got := ""
 		for i := range want {
 			server, round, first := order.next(pool)
-			if got += server.URL.Host; round != i/3 || first != (i%3 == 0) {
+			got += server.URL.Host
+			if round != i/3 || first != (i%3 == 0) {
 				t.Errorf("try %d is in round %d, first: %t", i, round, first)
 			}
 		}

@@ -35,10 +35,12 @@ type Moment struct {
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (m *Moment) UnmarshalText(text []byte) (err error) {
 	*m = Moment{set: true, text: string(text)}
-	if m.at, err = ParseTime(m.text); err == nil || errors.Is(err, errNoZone) {
+	m.at, err = ParseTime(m.text)
+	if err == nil || errors.Is(err, errNoZone) {
 		return err
 	}
-	if m.ago, err = jsapi.ParseDuration(string(text)); err != nil || m.ago < 0 {
+	m.ago, err = jsapi.ParseDuration(string(text))
+	if err != nil || m.ago < 0 {
 		return fmt.Errorf("%.64q is not a time; give an age such as 90m or 2d, or a time such as 2026-03-01T08:00:00Z", text)
 	}
 	return nil

@@ -45,7 +45,8 @@ func (s *socket) watch(uploading func() bool) {
 		if last == nil {
 			continue
 		}
-		if pause = maxSilence - time.Since(*last); pause > 0 {
+		pause = maxSilence - time.Since(*last)
+		if pause > 0 {
 			continue
 		}
 		if s.staysOpenFor(lastChance) && !uploading() && s.lastRead.Load() == last {

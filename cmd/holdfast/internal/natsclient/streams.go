@@ -75,7 +75,8 @@ func CheckIsQueue(cfg *jsapi.StreamConfig) error {
 
 // CheckName rejects a name of a stream, consumer or domain that is neither empty nor valid.
 func CheckName(what, name string) error {
-	if name == "" || jsapi.ValidName(name) && len(name) <= jsapi.MaxNameLen {
+	valid := jsapi.ValidName(name) && len(name) <= jsapi.MaxNameLen
+	if name == "" || valid {
 		return nil
 	}
 	return fmt.Errorf(`%s: %.300q is not a name; give up to %d bytes without spaces or any of . * > / \`,

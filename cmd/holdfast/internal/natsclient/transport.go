@@ -50,7 +50,8 @@ func (t transport) ReadRecords(ctx context.Context, stream string, from, end uin
 		if err != nil || m.Header.Get(nats.JSLastSequence) != strconv.FormatUint(previous, 10) {
 			return nil
 		}
-		if previous = seq; seq < end {
+		previous = seq
+		if seq < end {
 			records = append(records, &jsapi.StoredMsg{Subject: m.Header.Get(nats.JSSubject), Sequence: seq, Data: m.Data})
 		}
 	}

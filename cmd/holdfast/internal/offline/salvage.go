@@ -174,8 +174,12 @@ type deletion struct {
 }
 
 func (d *deletion) has(seq uint64, from origin) bool {
-	return d != nil && (from.entry <= d.upTo && d.upTo != 0 || d.seqs[seq] ||
-		slices.ContainsFunc(d.ranges, func(r [2]uint64) bool { return r[0] <= seq && seq <= r[1] }))
+	if d == nil {
+		return false
+	}
+	purged := d.upTo != 0 && from.entry <= d.upTo
+	return purged || d.seqs[seq] ||
+		slices.ContainsFunc(d.ranges, func(r [2]uint64) bool { return r[0] <= seq && seq <= r[1] })
 }
 
 // salvager reads one replica.

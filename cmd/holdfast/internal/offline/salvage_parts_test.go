@@ -135,7 +135,8 @@ func TestSalvageOfAGap(t *testing.T) {
 	_, lines := salvaged(t, r.Sources[0].Streams[0].File)
 	var marked uint64
 	for _, l := range lines {
-		if l.BehindGap != (l.Entry >= gap.Next) || l.Entry > gap.After && l.Entry < gap.Next {
+		insideGap := l.Entry > gap.After && l.Entry < gap.Next
+		if l.BehindGap != (l.Entry >= gap.Next) || insideGap {
 			t.Errorf("message %d of entry %d: behind a gap %t, which is %+v", l.Seq, l.Entry, l.BehindGap, gap)
 		}
 		if l.BehindGap {

@@ -323,7 +323,8 @@ func (w *salvager) copyMessageRow(id record.StreamID, key uint64, row []byte, at
 		serialized, malformed = r.AppendMessage(nil)
 		return malformed == nil && copyOne(r.Seq, serialized)
 	})
-	if err = cmp.Or(err, malformed); err != nil {
+	err = cmp.Or(err, malformed)
+	if err != nil {
 		w.addProblem(fmt.Errorf("entry %d: %w", at.entry, err))
 	}
 	return failed

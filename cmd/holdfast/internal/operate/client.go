@@ -112,7 +112,7 @@ func adminURL(admin string) (string, error) {
 	if err == nil && u.Port() != "" {
 		_, err = strconv.ParseUint(u.Port(), 10, 16)
 	}
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return "", fmt.Errorf("--admin: %q is not the address of an admin listener; give one such as 127.0.0.1:%s",
 			admin, DefaultPort)
 	}
@@ -157,7 +157,8 @@ func ReplyError(resp *http.Response) error {
 func decode(resp *http.Response, body []byte, out any) error {
 	_, health := out.(*node.Health)
 	_, check := out.(*node.StopCheck)
-	if resp.StatusCode == http.StatusOK || (health || check) && resp.StatusCode == http.StatusServiceUnavailable {
+	negativeResult := (health || check) && resp.StatusCode == http.StatusServiceUnavailable
+	if resp.StatusCode == http.StatusOK || negativeResult {
 		if err := json.Unmarshal(body, out); err != nil {
 			return fmt.Errorf("reply from %s: %w", resp.Request.URL, err)
 		}

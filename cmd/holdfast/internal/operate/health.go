@@ -73,7 +73,8 @@ var errUnhealthy = errors.New("see the log, or holdfast cluster status")
 
 // probe tries HTTPS first, because a TLS listener logs each plain request as an error.
 func probe(ctx context.Context, target string) (cutOff bool, err error) {
-	if cutOff, err = probeURL(ctx, "https://"+target); errors.Is(err, http.ErrSchemeMismatch) {
+	cutOff, err = probeURL(ctx, "https://"+target)
+	if errors.Is(err, http.ErrSchemeMismatch) {
 		return probeURL(ctx, "http://"+target)
 	}
 	return cutOff, err

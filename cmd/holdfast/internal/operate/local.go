@@ -15,8 +15,10 @@ import (
 func localCertificate(admin string) *x509.Certificate {
 	base, _ := adminURL(admin) // baseURL reports the error
 	u, err := url.Parse(base)
-	if err != nil || strings.HasPrefix(strings.ToLower(admin), "http://") ||
-		u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback() {
+	if err != nil || strings.HasPrefix(strings.ToLower(admin), "http://") {
+		return nil
+	}
+	if u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback() {
 		return nil
 	}
 	text, _ := os.ReadFile(os.Getenv("HOLDFAST_ADMIN_TLS_CERT")) //nolint:gosec // the node's setting; it may be unreadable
@@ -31,7 +33,8 @@ func localCertificate(admin string) *x509.Certificate {
 // trustLocal accepts the local node's certificate under one of its own names, which rarely include loopback.
 func trustLocal(cfg *tls.Config, cert *x509.Certificate, host string) {
 	if cfg.RootCAs == nil {
-		if cfg.RootCAs, _ = x509.SystemCertPool(); cfg.RootCAs == nil {
+		cfg.RootCAs, _ = x509.SystemCertPool()
+		if cfg.RootCAs == nil {
 			cfg.RootCAs = x509.NewCertPool()
 		}
 	}

@@ -215,6 +215,9 @@ func faultTolerance(a *node.Availability) string {
 // everyGroupIsLed reports whether the cluster has placed groups, and all that hold streams have a leader.
 func everyGroupIsLed(a *node.Availability) bool {
 	return !slices.ContainsFunc(a.Groups, func(g node.GroupAvailability) bool {
-		return g.Placement == nil || g.Placement.Leader == "" && g.Placement.State != replication.GroupNew
+		if g.Placement == nil {
+			return true
+		}
+		return g.Placement.Leader == "" && g.Placement.State != replication.GroupNew
 	})
 }

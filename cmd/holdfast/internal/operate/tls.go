@@ -22,7 +22,8 @@ func (f *Flags) httpClient(local *x509.Certificate, host string) (*http.Client, 
 		if err != nil {
 			return nil, fmt.Errorf("--admin-tls-ca: %w", err)
 		}
-		if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(pem) {
+		cfg.RootCAs = x509.NewCertPool()
+		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
 			return nil, fmt.Errorf("--admin-tls-ca: %s holds no PEM certificate", f.TLSCA)
 		}
 	}
@@ -38,9 +39,9 @@ func (f *Flags) httpClient(local *x509.Certificate, host string) (*http.Client, 
 func (f *Flags) baseURL(admin string) (string, error) {
 	base, err := adminURL(admin)
 	rest, plain := strings.CutPrefix(base, "http://")
+	tlsRequested := f.TLSCA != "" || strings.HasPrefix(strings.ToLower(f.Admin), "https://")
 	switch {
-	case !plain || f.TLSCA == "" && !strings.HasPrefix(strings.ToLower(f.Admin), "https://") &&
-		localCertificate(f.Admin) == nil:
+	case !plain, !tlsRequested && localCertificate(f.Admin) == nil:
 		return base, err
 	case strings.Contains(admin, "://"):
 		return "", fmt.Errorf("--admin: %s is not encrypted, but --admin-tls-ca is set; use https://", admin)

@@ -58,7 +58,8 @@ func (b *backlog) add(entries []entry) (unknown []subject) {
 // has reports whether a row that is in the table is in the backlog, and checks its subject.
 func (b *backlog) has(e entry) bool {
 	s, known := b.known[e.n]
-	b.stale = b.stale || known && s != e.subject
+	subjectChanged := known && s != e.subject
+	b.stale = b.stale || subjectChanged
 	if u := b.unrouted[e.subject]; u != nil {
 		u.seen = true
 	}

@@ -46,7 +46,8 @@ func awaitedBy(rows []*row, p *page) (batches []string, last int64) {
 		}
 		h, _ := parseHeaders(row.Headers) // an invalid row is not sent
 		for name := range strings.SplitSeq(header(h, jsapi.HdrJobAfter), ",") {
-			if name = strings.TrimSpace(name); name != "" {
+			name = strings.TrimSpace(name)
+			if name != "" {
 				batches, last = append(batches, name), row.N
 			}
 		}

@@ -138,7 +138,8 @@ func newJob(e entry, m *nats.Msg, queue *jsapi.StreamConfig) *job {
 	tenant, key = cmp.Or(tenant, header(m.Header, jsapi.HdrJobTenant)), cmp.Or(key, header(m.Header, jsapi.HdrJobKey))
 	names := func(kind string, values ...string) (all []name) {
 		for _, value := range values {
-			if value = strings.TrimSpace(value); value != "" {
+			value = strings.TrimSpace(value)
+			if value != "" {
 				all = append(all, name{tenant, kind, value})
 			}
 		}

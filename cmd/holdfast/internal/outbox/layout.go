@@ -59,7 +59,9 @@ func (t *table) inspect(ctx context.Context) error {
 	if t.layout.OID != 0 && now.SequenceFile != t.layout.SequenceFile { // a scanner could miss rows
 		return fmt.Errorf("the sequence of %s was restarted or altered", t.name)
 	}
-	if t.layout, t.inspected = now, time.Now(); !now.RowSecurity {
+	t.layout = now
+	t.inspected = time.Now()
+	if !now.RowSecurity {
 		return nil
 	}
 	policy, err := queryOne[struct{ SQL string }](ctx, t, selectPolicy, now.OID)

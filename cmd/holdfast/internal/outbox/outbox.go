@@ -168,7 +168,8 @@ func (s *service) serve(ctx context.Context, t *table) error {
 			sleep(ctx, reconnectEvery)
 			continue
 		}
-		if announced = false; !s.monitor.active.Swap(true) {
+		announced = false
+		if !s.monitor.active.Swap(true) {
 			s.log.line("Relaying %s. Ctrl-C stops.", s.name)
 		}
 		if err := s.relay(ctx, statements, t); err != nil {
@@ -194,7 +195,8 @@ func (s *service) relay(ctx, statements context.Context, t *table) error {
 		r.wait(ctx)
 		// Behind a pooler, relays take turns whenever they have no page to publish.
 		for began := time.Now(); ; sleep(ctx, pollEvery/4) {
-			if locked, err = t.lock(statements, t.layout.OID); err != nil {
+			locked, err = t.lock(statements, t.layout.OID)
+			if err != nil {
 				return err
 			}
 			if locked || r.publishing > 0 || ctx.Err() != nil || time.Since(began) > turnTime {

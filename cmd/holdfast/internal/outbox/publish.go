@@ -70,7 +70,8 @@ func (p *publisher) publish(ctx context.Context, jobs []*job) {
 	defer func() { _ = sub.Unsubscribe() }() // fails if there is no subscription
 	waiting := make(map[string]*job, len(jobs))
 	for i, j := range jobs {
-		if j.msg.Reply, j.err = inbox+strconv.Itoa(i), err; err == nil {
+		j.msg.Reply, j.err = inbox+strconv.Itoa(i), err
+		if err == nil {
 			j.err = p.uploader.Publish(ctx, j.msg)
 		}
 		switch {

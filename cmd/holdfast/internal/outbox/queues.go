@@ -140,7 +140,8 @@ func (q *queues) find(ctx context.Context, filter string, subjects []subject) (r
 			q.log.warn(fmt.Sprintf("rows stay in the table, because %s keeps no history, which detects repeated rows; "+
 				"add one with: %s", queue.Name, q.client.CommandLine("holdfast", "queue", "edit", queue.Name, "--history")))
 		case len(missing) == 0:
-			if found[s] = nil; unknown == "" || s.Value() < unknown { // the same example each time
+			found[s] = nil
+			if unknown == "" || s.Value() < unknown { // the same example each time
 				unknown = s.Value()
 			}
 		}

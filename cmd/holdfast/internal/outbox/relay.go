@@ -142,7 +142,8 @@ func (r *relay) scan(ctx context.Context) error {
 	if began.Before(r.scanAt) {
 		return nil
 	}
-	if r.scanAt = began.Add(pollEvery); len(r.backlog.known) >= maxBacklog {
+	r.scanAt = began.Add(pollEvery)
+	if len(r.backlog.known) >= maxBacklog {
 		r.log.warn(fmt.Sprintf("%d rows wait; later rows are not read until some of them are relayed", maxBacklog))
 		return nil
 	}
@@ -299,7 +300,8 @@ func (r *relay) record(ctx context.Context) error {
 				delete(r.backlog.known, n)
 			}
 		}
-		if r.stored, r.kept = nil, append(r.kept, kept...); len(kept) > 0 {
+		r.stored, r.kept = nil, append(r.kept, kept...)
+		if len(kept) > 0 {
 			r.log.warn("rows are relayed but not deleted, because another transaction locks them, or a trigger, rule or " +
 				"row-level security policy keeps them; retrying")
 		}

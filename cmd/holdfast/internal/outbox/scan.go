@@ -55,7 +55,8 @@ func (s *scanner) scan(ctx context.Context, t *table) (entries []entry, more boo
 	limit := scanRows + s.repeated
 	for again := true; again; {
 		var seen snapshot
-		if entries, seen, err = t.list(ctx, s.floor, limit); err != nil {
+		entries, seen, err = t.list(ctx, s.floor, limit)
+		if err != nil {
 			return nil, false, err
 		}
 		again, s.costs = false, [...]time.Duration{seen.took, s.costs[0], s.costs[1], s.costs[2]}
@@ -70,7 +71,8 @@ func (s *scanner) scan(ctx context.Context, t *table) (entries []entry, more boo
 	if len(entries) > 0 {
 		s.top = max(s.top, entries[len(entries)-1].n)
 	}
-	if more = len(entries) == limit; more {
+	more = len(entries) == limit
+	if more {
 		s.floor = min(s.floor, entries[limit-1].n)
 	}
 	for _, e := range entries {
@@ -92,8 +94,8 @@ func (s *scanner) settle(ctx context.Context, t *table) error {
 	if last := t.layout.LastValue; last != nil {
 		s.top = max(s.top, *last)
 	}
-	if t.layout.Sequence == 0 || s.top == s.settled ||
-		s.top < s.settled+writersEveryRows && time.Since(s.settledAt) < writersEvery {
+	checkedRecently := s.top < s.settled+writersEveryRows && time.Since(s.settledAt) < writersEvery
+	if t.layout.Sequence == 0 || s.top == s.settled || checkedRecently {
 		return nil
 	}
 	writers, err := t.writers(ctx)

@@ -47,10 +47,12 @@ func openSession(ctx context.Context, config *pgx.ConnConfig) (*session, error) 
 	s := &session{conn: conn}
 	// A pooler invents the process ID that it reports at login.
 	direct, err := s.script(ctx, fmt.Sprintf("SELECT pg_backend_pid() = %d", conn.PgConn().PID()))
-	if s.pooled = !direct; direct {
+	s.pooled = !direct
+	if direct {
 		_, err = s.script(ctx, fmt.Sprintf(applySettings, false, sessionSettings))
 	} else if err == nil {
-		if _, err = s.script(ctx, "BEGIN"); err == nil {
+		_, err = s.script(ctx, "BEGIN")
+		if err == nil {
 			_, err = s.script(ctx, "COMMIT")
 		} else if hasCode(err, "08P01") {
 			err = setupError{fmt.Errorf("the connection pooler allows no transaction (%w); set its pool_mode to "+
@@ -85,7 +87,8 @@ func (s *session) lock(ctx context.Context, oid uint32) (locked bool, err error)
 	if s.locked {
 		sql = "COMMIT; " + sql
 	}
-	if s.locked, err = s.script(ctx, sql); err == nil && !s.locked {
+	s.locked, err = s.script(ctx, sql)
+	if err == nil && !s.locked {
 		_, err = s.script(ctx, "COMMIT")
 	}
 	return s.locked, err

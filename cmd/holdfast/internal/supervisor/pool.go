@@ -104,12 +104,14 @@ func (p *Pool) Start(argv, env []string, files []*os.File) (*Program, error) {
 	}
 	s := p.take()
 	if s == nil {
-		if s, err = spawn(); err != nil {
+		s, err = spawn()
+		if err != nil {
 			return nil, err
 		}
 	}
 	var reply message
-	if err = run.send(s.conn); err == nil {
+	err = run.send(s.conn)
+	if err == nil {
 		reply, err = receive(s.conn)
 	}
 	switch {

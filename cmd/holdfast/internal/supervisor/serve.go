@@ -119,7 +119,8 @@ func (t *tree) supervise(requests <-chan message, wake <-chan os.Signal) {
 // followWorker suspends the processes while the worker is suspended, because it then renews no lease.
 func (t *tree) followWorker() {
 	was := t.suspended
-	if t.suspended = isSuspended(os.Getppid()); t.suspended && !was {
+	t.suspended = isSuspended(os.Getppid())
+	if t.suspended && !was {
 		t.signal(syscall.SIGSTOP)
 	} else if was && !t.suspended {
 		t.signal(syscall.SIGCONT)

@@ -64,7 +64,8 @@ func descendantsOutside(group int) (pids []int) {
 		}
 	}
 	for queue := children[os.Getpid()]; len(queue) > 0; queue = queue[1:] {
-		if queue = append(queue, children[queue[0].pid]...); queue[0].group != group {
+		queue = append(queue, children[queue[0].pid]...)
+		if queue[0].group != group {
 			pids = append(pids, queue[0].pid)
 		}
 	}

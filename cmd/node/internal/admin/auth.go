@@ -73,7 +73,8 @@ func bearsToken(header string, want *digest) bool {
 func isLocalHostHeader(header string) bool {
 	host := (&url.URL{Host: header}).Hostname()
 	ip, err := netip.ParseAddr(host)
-	return header == "" || strings.EqualFold(host, "localhost") || err == nil && ip.IsLoopback()
+	loopback := err == nil && ip.IsLoopback()
+	return header == "" || strings.EqualFold(host, "localhost") || loopback
 }
 
 // mayUseData returns an error if the admin listener must not expose payloads or change queues. Where NATS clients

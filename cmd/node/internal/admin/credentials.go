@@ -40,8 +40,9 @@ func (c *Credentials) Reload() error { return errors.Join(c.loadTokens(), c.load
 
 // loadTokens reads the tokens that are configured, and keeps their digests.
 func (c *Credentials) loadTokens() error {
+	noTokens := !config.HasAdminToken(&c.cfg.Config) && c.cfg.AdminReadOnlyTokenFile == ""
 	switch {
-	case c.cfg.AdminListen == "" || !config.HasAdminToken(&c.cfg.Config) && c.cfg.AdminReadOnlyTokenFile == "":
+	case c.cfg.AdminListen == "" || noTokens:
 		return nil
 	case !config.HasAdminToken(&c.cfg.Config):
 		return config.NewError(config.ReadOnlyTokenFlag,
@@ -63,7 +64,10 @@ func (c *Credentials) loadTokens() error {
 
 // readToken replaces sum with the digest of the token in a file. It reads a pipe only once.
 func (c *Credentials) readToken(flag, path string, sum *digest) error {
-	if path == "" || *sum != (digest{}) && config.IsPipe(path) {
+	if path == "" {
+		return nil
+	}
+	if alreadyRead := *sum != (digest{}); alreadyRead && config.IsPipe(path) {
 		return nil
 	}
 	token, err := config.ReadToken(flag, path)
@@ -83,8 +87,9 @@ const (
 // loadCertificate reads the certificate of the admin listener, if one is configured.
 func (c *Credentials) loadCertificate() error {
 	cert, key := c.cfg.AdminTLSCert, c.cfg.AdminTLSKey
+	noTLS := cert == "" && key == ""
 	switch {
-	case c.cfg.AdminListen == "" || cert == "" && key == "":
+	case c.cfg.AdminListen == "" || noTLS:
 		return nil
 	case key == "":
 		return config.NewError(certFlag, "is set without "+keyFlag, "give both or neither")

@@ -52,10 +52,12 @@ func (m moveRoutes) onStart(w http.ResponseWriter, r *http.Request) {
 
 func (m moveRoutes) parseRequest(q url.Values) (req *record.MoveRequest, err error) {
 	req = &record.MoveRequest{Account: q.Get("account"), Streams: q["stream"], Empty: q.Has("from")}
-	if req.Empty == (len(req.Streams) > 0) || req.Empty && req.Account != "" {
+	groupWithAccount := req.Empty && req.Account != ""
+	if req.Empty == (len(req.Streams) > 0) || groupWithAccount {
 		return nil, errors.New("give either stream, with an optional account, or from to move all streams of a group")
 	}
-	if req.To, err = m.parseGroup(q, "to"); err == nil && req.Empty {
+	req.To, err = m.parseGroup(q, "to")
+	if err == nil && req.Empty {
 		req.From, err = m.parseGroup(q, "from")
 	}
 	return req, err
@@ -103,8 +105,11 @@ func (m moveRoutes) findStreams(ctx context.Context, account string, names []str
 	rows := make(map[string]record.StreamRow)
 	m.view.Meta.Scan(replication.StreamPrefix, func(r record.MetaRow) bool {
 		var row record.StreamRow
-		if json.Unmarshal(r.Value, &row) != nil || !slices.Contains(names, row.Name) ||
-			account != "" && row.Account != account {
+		if json.Unmarshal(r.Value, &row) != nil {
+			return true
+		}
+		otherAccount := account != "" && row.Account != account
+		if otherAccount || !slices.Contains(names, row.Name) {
 			return true
 		}
 		if other, taken := rows[row.Name]; taken {

@@ -64,7 +64,8 @@ func (s *Server) onOKToStop(w http.ResponseWriter, r *http.Request) {
 	id := cmp.Or(r.URL.Query().Get("node"), s.cfg.NodeID)
 	check := cluster.StopCheck{Node: id, Reasons: s.node.Surveyor.StopObstacles(r.Context(), id)}
 	status := http.StatusServiceUnavailable
-	if check.OK = len(check.Reasons) == 0; check.OK {
+	check.OK = len(check.Reasons) == 0
+	if check.OK {
 		status = http.StatusOK
 	}
 	reply(w, status, check)
@@ -101,7 +102,8 @@ func (s *Server) onTransfer(w http.ResponseWriter, r *http.Request) {
 		}
 		// On separate hosts every admin listener has the same loopback address, so a redirect would lead back here.
 		// With TLS, the leader's certificate may not name its address, as in a pod.
-		if p.Admin != s.cfg.AdminAddr() && r.TLS == nil || p.Leader == s.cfg.NodeID {
+		canRedirect := p.Admin != s.cfg.AdminAddr() && r.TLS == nil
+		if canRedirect || p.Leader == s.cfg.NodeID {
 			reply(w, http.StatusMisdirectedRequest, p)
 			return
 		}

@@ -93,8 +93,9 @@ func TestSecurityReadOnlyTokenIsReloadedAndNeverEqualsTheAdminToken(t *testing.T
 		{s.cfg.AdminReadOnlyTokenFile, next, "the same token"},
 	} {
 		writeToken(t, step.file, step.content)
-		if err := s.credentials.Reload(); (err == nil) != (step.problem == "") ||
-			err != nil && !strings.Contains(err.Error(), step.problem) {
+		err := s.credentials.Reload()
+		wrongError := err != nil && !strings.Contains(err.Error(), step.problem)
+		if (err == nil) != (step.problem == "") || wrongError {
 			t.Errorf("%+v: %v", step, err)
 		}
 		// Without a node to remove, a request that reaches the handler gets 400.

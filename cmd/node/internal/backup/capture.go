@@ -101,11 +101,13 @@ func (s *Source) tryCapture(ctx context.Context, c *Capture) error {
 		if err := s.takeCheckpoints(ctx, c, stale, now); err != nil {
 			return err
 		}
-		if now, err = s.readDirectory(ctx); err != nil {
+		now, err = s.readDirectory(ctx)
+		if err != nil {
 			return err
 		}
 		var chosen map[record.StreamID]*streamCopy
-		if chosen, stale = chooseCopies(c.taken, first, now); len(stale) > 0 {
+		chosen, stale = chooseCopies(c.taken, first, now)
+		if len(stale) > 0 {
 			continue
 		}
 		c.manifest = archive.Manifest{
@@ -126,7 +128,8 @@ func (s *Source) takeCheckpoints(ctx context.Context, c *Capture, groups []uint3
 			if old != nil {
 				old.release(ctx)
 			}
-			if taken[i], err = s.takeCheckpoint(ctx, group, c.noteLoss); err != nil {
+			taken[i], err = s.takeCheckpoint(ctx, group, c.noteLoss)
+			if err != nil {
 				return fmt.Errorf("group %d: %w", group, err)
 			}
 			return nil

@@ -45,7 +45,8 @@ func (s *Source) takeCheckpoint(ctx context.Context, group uint32, lost func(err
 			return c, nil
 		}
 		c.release(ctx)
-		if failures = append(failures, err); ctx.Err() != nil {
+		failures = append(failures, err)
+		if ctx.Err() != nil {
 			break
 		}
 	}
@@ -131,7 +132,8 @@ func (c *checkpoint) readSeries(ctx context.Context, put func(key, value []byte)
 		if err := c.callPatiently(ctx, request{Op: opRead, Page: c.page}, &page); err != nil {
 			return err
 		}
-		if c.page++; len(page) == 0 {
+		c.page++
+		if len(page) == 0 {
 			return nil
 		}
 		if err := readPage(page, put); err != nil {

@@ -51,7 +51,8 @@ func (e *export) send(ctx context.Context, files *storage.Checkpoint) error {
 		streams, err := readStreams(s)
 		for i := 0; i < len(streams) && err == nil; i++ {
 			var value []byte
-			if value, err = json.Marshal(&streams[i]); err == nil {
+			value, err = json.Marshal(&streams[i])
+			if err == nil {
 				err = put(nil, value)
 			}
 		}
@@ -98,7 +99,8 @@ func (e *export) sendSeries(
 		}
 		return flush()
 	})
-	if err = errors.Join(err, s.Close()); err == nil && len(page) > 0 {
+	err = errors.Join(err, s.Close())
+	if err == nil && len(page) > 0 {
 		err = flush()
 	}
 	if err != nil {

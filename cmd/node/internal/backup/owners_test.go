@@ -63,7 +63,8 @@ func TestBackupTakesOneWholeCopyOfAMovingStream(t *testing.T) {
 		before, taken := listing(c.before), make(map[uint32]*checkpoint)
 		for i, state := range c.copies {
 			group := &checkpoint{group: uint32(i + 1), before: before}
-			if taken[group.group] = group; state != none {
+			taken[group.group] = group
+			if state != none {
 				group.streams = []streamCopy{{Row: record.StreamRow{ID: 1}, State: state}}
 			}
 		}

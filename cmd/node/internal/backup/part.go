@@ -36,7 +36,8 @@ func (p Part) String() string { return fmt.Sprintf("%d/%d", p.Number, p.Of) }
 
 // Check returns a *config.Error unless p is a part or zero.
 func (p Part) Check() error {
-	if p == (Part{}) || 1 <= p.Number && p.Number <= p.Of && p.Of <= MaxParts {
+	inRange := 1 <= p.Number && p.Number <= p.Of && p.Of <= MaxParts
+	if p == (Part{}) || inRange {
 		return nil
 	}
 	return config.NewError("--part", "is "+p.String(), fmt.Sprintf("give K/N with K from 1 to N, and N up to %d", MaxParts))

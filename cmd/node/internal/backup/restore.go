@@ -107,7 +107,8 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string, opts Res
 	if names, err := dataFiles(dir); err != nil || len(names) != 1 {
 		return "", errors.Join(fmt.Errorf("another process has written to %s", dir), err)
 	}
-	if clusterID, err = seedDataDir(ctx, r, dir, nodeID, opts); err == nil {
+	clusterID, err = seedDataDir(ctx, r, dir, nodeID, opts)
+	if err == nil {
 		return clusterID, nil
 	}
 	err = errors.Join(err, emptyDataDir(dir))

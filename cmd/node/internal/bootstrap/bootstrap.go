@@ -76,7 +76,7 @@ func (b *Bootstrapper) Start(ctx context.Context, tasks *task.Group) error {
 		})
 	case len(b.cfg.Peers) > 0:
 		tasks.Go(func(ctx context.Context) { b.runBootstrap(ctx, b.votersFromPeers) })
-	case b.cfg.BootstrapExpect > 1 || b.cfg.BootstrapExpect == 1 && len(b.cfg.Join) > 0:
+	case b.cfg.BootstrapExpect > 1, b.cfg.BootstrapExpect == 1 && len(b.cfg.Join) > 0:
 		tasks.Go(func(ctx context.Context) { b.runBootstrap(ctx, b.votersUnlessBlocked) })
 	case len(b.cfg.Join) > 0: // the cluster's leader adds this node
 	default:

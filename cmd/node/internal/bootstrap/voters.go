@@ -36,7 +36,8 @@ func (b *Bootstrapper) votersUnlessBlocked(ctx context.Context) []replication.Fo
 func (b *Bootstrapper) votersFromGossip(context.Context) []replication.Founder {
 	var out []replication.Founder
 	for _, m := range b.peers.Members() {
-		if m.Status != discovery.Alive || m.Tags.Expect == 0 && m.Tags.ClusterID == "" {
+		onlyJoins := m.Tags.Expect == 0 && m.Tags.ClusterID == ""
+		if m.Status != discovery.Alive || onlyJoins {
 			continue
 		}
 		if m.Tags.ClusterID != "" || m.Tags.Expect != b.cfg.BootstrapExpect { // a cluster member blocks, whatever its Expect

@@ -16,7 +16,9 @@ func TestAnnouncementsYieldToLaterTermsAndExpire(t *testing.T) {
 		}
 		want := func(node string) {
 			t.Helper()
-			if l, ok := s.get(7); ok != (node != "") || ok && l.node != node || slices.Contains(s.full(), 7) != ok {
+			l, ok := s.get(7)
+			wrongNode := ok && l.node != node
+			if ok != (node != "") || wrongNode || slices.Contains(s.full(), 7) != ok {
 				t.Errorf("got %+v, %v; want %q", l, ok, node)
 			}
 		}

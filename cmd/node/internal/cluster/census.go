@@ -57,7 +57,8 @@ func (sv *Surveyor) takeCensus(ctx context.Context, ids []string) *Census {
 	}
 	for _, id := range ids {
 		c.running[id] = c.running[id] || !s.Unreachable[id]
-		stopping := s.Stopping[id] || s.Unreachable[id] && draining[id]
+		leftWhileDraining := s.Unreachable[id] && draining[id]
+		stopping := s.Stopping[id] || leftWhileDraining
 		if c.running[id] && !stopping && !sv.view.Leaving(id) {
 			c.staying = append(c.staying, id)
 		}
@@ -134,7 +135,8 @@ func (c *Census) Replacing(id string) string {
 		balancing := slices.ContainsFunc(row.Moves, func(m replication.ReplicaMove) bool {
 			return m.From == id && !m.Repair
 		})
-		planned := !row.Has(id) && !balancing || row.Waiting != "" // it may be queued behind other repairs
+		replaced := !row.Has(id) && !balancing
+		planned := replaced || row.Waiting != "" // it may be queued behind other repairs
 		if !row.Uniform && c.isVoter(id, group) && planned && c.canRepair(group) {
 			return fmt.Sprintf("its copy of group %d is being replaced", group) + c.describeProgress(group)
 		}

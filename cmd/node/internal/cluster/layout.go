@@ -102,7 +102,8 @@ func readLayout(meta *replication.Meta, groups int) (*Layout, error) {
 	if l.Placed {
 		scanErr = meta.Scan(replication.PlacementPrefix, func(r record.MetaRow) bool {
 			var row replication.PlacementRow
-			if rowErr = json.Unmarshal(r.Value, &row); rowErr == nil {
+			rowErr = json.Unmarshal(r.Value, &row)
+			if rowErr == nil {
 				l.rows[row.Group], l.versions[r.Key] = row, r.Version
 			}
 			return rowErr == nil

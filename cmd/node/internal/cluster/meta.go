@@ -79,7 +79,7 @@ func (m *Meta) GroupLeader(group uint32) (leader string, heard time.Time) {
 	}
 	// A replica knows nothing before it is added and after it is removed, and nothing new while it receives a snapshot.
 	l, ok := m.leads.get(group)
-	if ok && l.at.After(heard) && (g == nil || l.node == leader || g.Term() == nil && l.Term >= g.Status().Term) {
+	if ok && l.at.After(heard) && (g == nil || l.node == leader || (g.Term() == nil && l.Term >= g.Status().Term)) {
 		return l.node, l.at
 	}
 	return leader, heard

@@ -21,7 +21,8 @@ func (sv *Surveyor) AwaitQuorum(ctx context.Context, waiting func(why string)) {
 	for {
 		why := sv.Census(ctx).quorumNeeds(sv.cfg.NodeID)
 		wasHeld := sv.held.Swap(why != "")
-		if ctx.Err() != nil || why == "" && !wasHeld {
+		mayStop := why == "" && !wasHeld
+		if ctx.Err() != nil || mayStop {
 			return
 		}
 		if why == "" {

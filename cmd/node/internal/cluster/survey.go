@@ -133,7 +133,8 @@ func (sv *Surveyor) Survey(ctx context.Context, ids []string) *Survey {
 	for i, id := range ids {
 		calls.Go(func() {
 			var b []byte
-			if b, errs[i] = sv.host.Transport().Call(ctx, id, replication.Metadata, CallReport, nil); errs[i] == nil {
+			b, errs[i] = sv.host.Transport().Call(ctx, id, replication.Metadata, CallReport, nil)
+			if errs[i] == nil {
 				errs[i] = json.Unmarshal(b, &reports[i])
 			}
 		})

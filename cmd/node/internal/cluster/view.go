@@ -107,7 +107,7 @@ func (v *View) newestReplica(id string, group uint32) string {
 		if newDirectory { // a placed replica has an incarnation of its own, which only the registry knows
 			registered = ""
 		}
-	} else if newDirectory || gossiped != "" && registered == "" {
+	} else if newDirectory || (gossiped != "" && registered == "") {
 		return id + "/" + gossiped
 	}
 	for _, m := range v.groupMembers(group) {
@@ -175,7 +175,8 @@ func (v *View) MissingInitialVoters() []string {
 	desired, version := v.Desired()
 	for _, id := range ids {
 		_, registered := v.Meta.Get(replication.NodeKey(id))
-		dropped := version != 0 && !desired.Has(id) || v.Leaving(id)
+		undesired := version != 0 && !desired.Has(id)
+		dropped := undesired || v.Leaving(id)
 		if !registered && !dropped {
 			missing = append(missing, id)
 		}

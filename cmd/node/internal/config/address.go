@@ -45,7 +45,8 @@ func (a address) String() string { return net.JoinHostPort(a.host, strconv.Itoa(
 // unspecified reports whether a means every interface, which other nodes cannot dial.
 func (a address) unspecified() bool {
 	ip, err := netip.ParseAddr(a.host)
-	return a.host == "" || err == nil && ip.IsUnspecified()
+	unspecified := err == nil && ip.IsUnspecified()
+	return a.host == "" || unspecified
 }
 
 // loopback reports whether only this machine can dial a. Host names other than localhost are not resolved.
@@ -162,7 +163,8 @@ func (c *Config) expandShorthands() {
 func expandAddress(value, host, port string, schemes ...string) string {
 	value = strings.TrimSpace(value)
 	if scheme, rest, _ := strings.Cut(value, "://"); strings.TrimSuffix(rest, "/") != "" {
-		if scheme = strings.ToLower(scheme); scheme == "tcp" || slices.Contains(schemes, scheme) {
+		scheme = strings.ToLower(scheme)
+		if scheme == "tcp" || slices.Contains(schemes, scheme) {
 			value = strings.TrimSuffix(rest, "/")
 		}
 	}

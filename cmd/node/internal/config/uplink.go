@@ -50,8 +50,9 @@ func (c *Config) leafURLs() ([]*url.URL, *Error) {
 
 func isLeafURL(u *url.URL) bool {
 	port, err := strconv.ParseUint(u.Port(), 10, 16)
+	validPort := u.Port() == "" || (err == nil && port > 0)
 	return slices.Contains([]string{"nats", "tls", "nats-leaf"}, u.Scheme) && u.Hostname() != "" &&
-		(u.Port() == "" || err == nil && port > 0) && strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment == ""
+		validPort && strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment == ""
 }
 
 // checkUplink validates the settings that attach the node to other NATS servers.

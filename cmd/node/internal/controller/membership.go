@@ -27,7 +27,8 @@ func (c *Controller) runMetadataRound(ctx context.Context, nodes []membership.No
 			c.leadingSince = time.Now()
 		}
 		s = c.surveyAndUpdateNodes(ctx, nodes)
-		if err = c.updateDesired(ctx, nodes); err != nil && ctx.Err() == nil {
+		err = c.updateDesired(ctx, nodes)
+		if err != nil && ctx.Err() == nil {
 			c.log.Warn("cannot update the desired membership; retrying", zap.Error(err))
 		}
 		if err := c.placer.round(ctx, nodes, s); err != nil && ctx.Err() == nil {
@@ -109,7 +110,8 @@ func (c *Controller) changeGroup(ctx context.Context, g *replication.Group) memb
 	// A new leader sends snapshots from the start. A leader that is being replaced therefore transfers before its
 	// replacement is added, or else after the copy.
 	installing := placed && slices.ContainsFunc(v.Members, func(m membership.Member) bool { return m.Installing })
-	if !installing && (next.Kind == membership.None || placed && next.Kind == membership.AddFollower) {
+	addsReplica := placed && next.Kind == membership.AddFollower
+	if !installing && (next.Kind == membership.None || addsReplica) {
 		c.transferIfReplaced(ctx, g, v, layout.Placement(g.ID()).Leader)
 	}
 	if next.Kind == membership.None {
@@ -166,7 +168,8 @@ func (c *Controller) observeGroup(
 	}
 	var err error
 	// A graceful shutdown closes the store before it stops the controller.
-	if v.Elsewhere, err = c.streamGroupMembers(layout); err != nil && !errors.Is(err, record.ErrClosed) {
+	v.Elsewhere, err = c.streamGroupMembers(layout)
+	if err != nil && !errors.Is(err, record.ErrClosed) {
 		c.log.Warn("membership change is waiting: cannot read the members of the groups", zap.Error(err))
 	}
 	return v, err == nil

@@ -178,7 +178,8 @@ func (p *placer) dropRetiredGroupRows(b *batch, layout *cluster.Layout) {
 
 func (p *placer) logChange(before, after replication.PlacementRow, waitLevel zapcore.Level) {
 	log := p.log.With(zap.Uint32("group", after.Group))
-	if before.State != after.State || !slices.Equal(before.Voters, after.Voters) && (!before.Uniform || !after.Uniform) {
+	votersChanged := !slices.Equal(before.Voters, after.Voters) && (!before.Uniform || !after.Uniform)
+	if before.State != after.State || votersChanged {
 		log.Info("placement", zap.String("state", string(after.State)), zap.Strings("voters", after.Voters))
 	}
 	for _, m := range after.Moves {

@@ -81,7 +81,8 @@ func Claim(ctx context.Context, c *config.Settings) (lock *Lock, err error) {
 	defer cancel()
 	// The lock comes first if it exists, because its error names the process that also holds the addresses.
 	if _, err := os.Stat(filepath.Join(c.DataDir, LockFile)); err == nil {
-		if lock, err = awaitLock(ctx, c.DataDir); err != nil {
+		lock, err = awaitLock(ctx, c.DataDir)
+		if err != nil {
 			return nil, err
 		}
 	}

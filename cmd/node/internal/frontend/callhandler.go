@@ -86,7 +86,8 @@ func (h *callHandler) onBacklog(context.Context, string, uint32, []byte) ([]byte
 	b, room := h.hub.ClientBacklog(), maxBacklogReply
 	for account, subjects := range b.Slow {
 		for i, subject := range subjects {
-			if room -= len(subject) + 1; room < 0 {
+			room -= len(subject) + 1
+			if room < 0 {
 				b.Slow[account] = subjects[:i]
 				break
 			}

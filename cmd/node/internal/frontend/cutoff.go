@@ -30,7 +30,7 @@ func (f *Frontend) whyCutOff() string {
 	placed, why := f.view.Layout().Placed, ""
 	for _, group := range f.servingGroups() {
 		why = f.whyUnreachable(group)
-		if placed && why == "" || !placed && why != "" {
+		if reachable := why == ""; reachable == placed {
 			break
 		}
 	}

@@ -43,7 +43,8 @@ func (i *groupInfo) describeLocal(group uint32) *jsapi.ClusterInfo {
 	if g != nil {
 		st = g.Status()
 	}
-	if st.Leader == "" && group != replication.Metadata && i.view.Layout().Placed || g == nil {
+	placedWithoutLeader := st.Leader == "" && group != replication.Metadata && i.view.Layout().Placed
+	if placedWithoutLeader || g == nil {
 		return i.describeUnheld(group)
 	}
 	info := &jsapi.ClusterInfo{Leader: st.Leader}
@@ -74,7 +75,8 @@ func (i *groupInfo) describeUnheld(group uint32) *jsapi.ClusterInfo {
 		return nil
 	}
 	info, members := new(jsapi.ClusterInfo), i.view.Members(group)
-	if info.Leader, _ = i.view.Leader(group); len(members) < 2 {
+	info.Leader, _ = i.view.Leader(group)
+	if len(members) < 2 {
 		return info
 	}
 	info.Name, info.RaftGroup = i.hub.ClusterName(), fmt.Sprint(group)

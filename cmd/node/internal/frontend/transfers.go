@@ -72,7 +72,8 @@ func (t *Transfers) Transfer(ctx context.Context, g *replication.Group, to strin
 // but rejects the leadership until it may vote again.
 func transferToAny(ctx context.Context, targets []string, transfer func(context.Context, string) error) (err error) {
 	for _, id := range targets {
-		if err = transfer(ctx, id); err == nil || errors.Is(err, record.ErrNotLeader) || ctx.Err() != nil {
+		err = transfer(ctx, id)
+		if err == nil || errors.Is(err, record.ErrNotLeader) || ctx.Err() != nil {
 			break
 		}
 	}

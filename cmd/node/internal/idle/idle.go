@@ -47,9 +47,10 @@ func watch(ctx context.Context, sample func() usage, evict, release func()) {
 	idle, wasBusy := 0, false
 	task.Every(ctx, pollSeconds*time.Second, func() bool {
 		now := sample()
+		idle++
 		if now.entries > last.entries+busyEntries*pollSeconds || now.allocated > last.allocated+busyBytes*pollSeconds {
 			idle, wasBusy = 0, true
-		} else if idle++; idle >= idlePolls && (wasBusy || now.free > maxFreeBytes) {
+		} else if idle >= idlePolls && (wasBusy || now.free > maxFreeBytes) {
 			if wasBusy {
 				evict()
 			}

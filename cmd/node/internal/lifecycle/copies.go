@@ -40,7 +40,8 @@ func (m *Member) Evacuate(ctx context.Context) {
 		if ctx.Err() != nil {
 			return false // the census was cut short
 		}
-		if why = now; why == "" {
+		why = now
+		if why == "" {
 			return false
 		}
 		m.state.staying.Store(&now)

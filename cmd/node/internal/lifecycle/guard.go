@@ -87,7 +87,8 @@ func (g *guard) checkFixedPeers(ctx context.Context) (ours bool, foreign string)
 func (g *guard) checkGossipPeers(ctx context.Context) (ours bool, foreign string) {
 	for _, m := range g.peers.Gossip().Members() {
 		own := m.NodeID != g.cfg.NodeID && m.Tags.ClusterID == g.host.ClusterID()
-		ours = ours || own && m.Status == discovery.Alive
+		livePeer := own && m.Status == discovery.Alive
+		ours = ours || livePeer
 	}
 	if err := g.peers.Gossip().ForeignSeed(ctx, g.cfg.Join); err != nil {
 		foreign = strings.Join(strings.Fields(err.Error()), " ")
@@ -152,7 +153,9 @@ type reminder struct {
 
 // advance reports whether a call is due, and if so schedules the next one.
 func (r *reminder) advance(now time.Time, s presence) bool {
-	if !s.alive.IsZero() && !s.alive.Equal(r.last.alive) || s.accepted && !r.last.accepted {
+	newlyAlive := !s.alive.IsZero() && !s.alive.Equal(r.last.alive)
+	newlyAccepted := s.accepted && !r.last.accepted
+	if newlyAlive || newlyAccepted {
 		r.next, r.pause = now, 0
 	}
 	r.last = s

@@ -45,7 +45,8 @@ func (m *Member) onMember(_ context.Context, _ string, _ uint32, payload []byte)
 		}
 		placed := layout.Placed && group != replication.Metadata // such a replica has an incarnation of its own
 		if slices.ContainsFunc(row.Members, func(peer replication.Member) bool {
-			return peer.Server == string(payload) || placed && peer.Node == id
+			sameNode := placed && peer.Node == id
+			return peer.Server == string(payload) || sameNode
 		}) {
 			in = append(in, group)
 		}
@@ -189,7 +190,8 @@ func (m *Member) failIfRemoved(ctx context.Context) {
 	task.Every(ctx, removedTick, func() bool {
 		g := m.host.Group(replication.Metadata)
 		st := g.Status()
-		if m.host.ClusterID() == "" || st.Replicating && cluster.HasReplica(st, g.Server()) || m.leaving.Load() {
+		replicating := st.Replicating && cluster.HasReplica(st, g.Server())
+		if m.host.ClusterID() == "" || replicating || m.leaving.Load() {
 			return true
 		}
 		if m.askMembership(ctx, g.Server()) != isRemoved || m.leaving.Load() {

@@ -126,7 +126,8 @@ func outline(r *Jsz) (out string) {
 				out += "+"
 			}
 			for _, c := range s.Consumers {
-				if out += ":" + c.Name; c.Config != nil {
+				out += ":" + c.Name
+				if c.Config != nil {
 					out += "+"
 				}
 			}

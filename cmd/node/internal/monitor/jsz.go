@@ -73,12 +73,14 @@ func parseJszOptions(query url.Values) (*JszOptions, error) {
 		"accounts": &o.Accounts, "streams": &o.Streams, "consumers": &o.Consumers, "config": &o.Config, "raft": &o.Raft,
 		"leader-only": &o.LeaderOnly, "stream-leader-only": &o.StreamLeaderOnly,
 	} {
-		if *to, err = strconv.ParseBool(cmp.Or(query.Get(name), "false")); err != nil {
+		*to, err = strconv.ParseBool(cmp.Or(query.Get(name), "false"))
+		if err != nil {
 			return nil, fmt.Errorf("invalid value for %s; use true or false", name)
 		}
 	}
 	for name, to := range map[string]*int{"offset": &o.Offset, "limit": &o.Limit} {
-		if *to, err = strconv.Atoi(cmp.Or(query.Get(name), "0")); err != nil {
+		*to, err = strconv.Atoi(cmp.Or(query.Get(name), "0"))
+		if err != nil {
 			return nil, fmt.Errorf("invalid value for %s; use a whole number", name)
 		}
 	}

@@ -93,7 +93,8 @@ type JszRaftGroup struct {
 // BuildJsz turns a complete report into the reply of a node. It changes the report.
 func BuildJsz(node string, server *Server, o JszOptions, report *Report) (*Jsz, error) {
 	o.Streams = o.Streams || o.Consumers
-	o.Accounts = o.Accounts || o.Streams && o.Account == ""
+	streamsOfAllAccounts := o.Streams && o.Account == ""
+	o.Accounts = o.Accounts || streamsOfAllAccounts
 	return (&jszBuilder{node: node, server: server, options: &o, report: report}).build()
 }
 
@@ -120,7 +121,8 @@ func (b *jszBuilder) build() (*Jsz, error) {
 		}
 		// As in JetStream, an account is charged for each replica.
 		account.add(s.Config, s.State.Bytes*uint64(max(s.Config.Replicas, 1)), 0)
-		if !b.options.Streams || b.options.StreamLeaderOnly && !led {
+		leftToLeader := b.options.StreamLeaderOnly && !led
+		if !b.options.Streams || leftToLeader {
 			continue
 		}
 		detail, err := b.stream(s)

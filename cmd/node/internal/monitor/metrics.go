@@ -46,7 +46,8 @@ func (s *Source) led(ctx context.Context) (streams []ingress.StreamReport, faile
 	for i, group := range held {
 		wg.Go(func() {
 			var report *ingress.GroupReport
-			if report, errs[i] = s.Local.Report(ctx, group, ingress.ReportQuery{Totals: true}); errs[i] == nil {
+			report, errs[i] = s.Local.Report(ctx, group, ingress.ReportQuery{Totals: true})
+			if errs[i] == nil {
 				groups[i] = report.Streams
 			}
 		})

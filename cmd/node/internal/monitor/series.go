@@ -74,7 +74,8 @@ func (b *seriesBuilder) addConsumers(s *ingress.StreamReport, now time.Time) {
 		if !c.Config.IsDurable() && c.Config.AckPolicy == jsapi.AckNone {
 			continue
 		}
-		if samples = appendConsumer(samples[:0], c, now); b.admit(len(samples)) {
+		samples = appendConsumer(samples[:0], c, now)
+		if b.admit(len(samples)) {
 			b.add(samples, account, label("consumer", c.Name), stream)
 		}
 	}

@@ -21,7 +21,8 @@ func (b *seriesBuilder) addSources(s *ingress.StreamReport) {
 	byName := make(map[string]totals)
 	for _, info := range infos {
 		t := byName[info.Name]
-		if t.lag += float64(info.Lag); info.Error != nil {
+		t.lag += float64(info.Lag)
+		if info.Error != nil {
 			t.errors++
 		}
 		byName[info.Name] = t

@@ -145,7 +145,7 @@ func (s *Source) group(ctx context.Context, id uint32, q ingress.ReportQuery) (G
 			g.Err = fmt.Errorf("no report from %s, the leader of group %d: %w", g.Leader, id, err)
 		}
 		replaced := s.Leader(id) != g.Leader
-		if !pause(ctx) || time.Since(began) > electionWait && !replaced {
+		if !pause(ctx) || (time.Since(began) > electionWait && !replaced) {
 			g.Missing = s.Local.StreamNames(id, q)
 			return g, nil
 		}
@@ -174,7 +174,8 @@ func (s *Source) ask(ctx context.Context, leader string, group uint32, q ingress
 			return nil, err
 		}
 		streams = append(streams, page.Streams...)
-		if q.After = page.Next; q.After == (ingress.StreamName{}) {
+		q.After = page.Next
+		if q.After == (ingress.StreamName{}) {
 			page.Streams = streams
 			return page, nil
 		}

@@ -21,7 +21,8 @@ type fakeLocal map[uint32][]ingress.StreamReport
 func (f fakeLocal) Report(_ context.Context, group uint32, q ingress.ReportQuery) (*ingress.GroupReport, error) {
 	out := &ingress.GroupReport{Cluster: &jsapi.ClusterInfo{Leader: "n2"}}
 	out.Streams = slices.DeleteFunc(slices.Clone(f[group]), func(s ingress.StreamReport) bool {
-		return s.Compare(q.After) <= 0 || q.Account != "" && q.Account != s.Account
+		otherAccount := q.Account != "" && q.Account != s.Account
+		return s.Compare(q.After) <= 0 || otherAccount
 	})
 	if q.Limit > 0 && len(out.Streams) > q.Limit {
 		out.Streams, out.Next = out.Streams[:q.Limit], out.Streams[q.Limit-1].StreamName

@@ -124,7 +124,8 @@ func causeOf(message string, fields []zap.Field) string {
 		}
 	}
 	return strings.Map(func(r rune) rune {
-		if r == '.' || r >= '0' && r <= '9' {
+		digit := r >= '0' && r <= '9'
+		if r == '.' || digit {
 			return -1
 		}
 		return r
@@ -155,7 +156,8 @@ func (c core) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.Che
 func (c core) Write(e zapcore.Entry, fields []zap.Field) error {
 	if i := slices.IndexFunc(fields, func(f zap.Field) bool { return f.Key == field }); i >= 0 {
 		more, repeat := c.filter.record(c.filter.nodeOf(fields[i].String), causeOf(e.Message, fields))
-		if fields = slices.Concat(fields, more); repeat {
+		fields = slices.Concat(fields, more)
+		if repeat {
 			e.Level = zapcore.DebugLevel
 		}
 	}

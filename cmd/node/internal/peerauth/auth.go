@@ -35,7 +35,8 @@ func Load(cfg *config.Settings) (*Auth, error) {
 		return nil, err
 	}
 	if secrets != nil {
-		if a.Keyring, err = secret.NewKeyring(secrets...); err != nil {
+		a.Keyring, err = secret.NewKeyring(secrets...)
+		if err != nil {
 			return nil, err
 		}
 		a.secretsLoaded(secrets)

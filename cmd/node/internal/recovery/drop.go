@@ -72,7 +72,8 @@ func (o *Operator) Drop(ctx context.Context, group uint32) (*Dropped, error) {
 			return nil, err
 		}
 		// The group goes first, so that no stream is created in it or moved to it afterwards.
-		if err = o.retire(ctx, group); errors.Is(err, record.ErrConflict) {
+		err = o.retire(ctx, group)
+		if errors.Is(err, record.ErrConflict) {
 			continue
 		}
 		if err == nil {

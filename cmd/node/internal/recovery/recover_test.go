@@ -27,7 +27,9 @@ func TestRecoveryIsRejectedIfAnotherWayLosesLess(t *testing.T) {
 		"give --survivor b":     {at("a", 2, 5), at("b", 2, 6)},
 		"c has a more recent r": {at("a", 2, 9), at("c", 3, 5)},
 	} {
-		if err := checkSurvivor(replicas, "a"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		err := checkSurvivor(replicas, "a")
+		wrongError := err != nil && !strings.Contains(err.Error(), want)
+		if (err == nil) != (want == "") || wrongError {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -73,7 +73,8 @@ func (w *Watcher) poll() bool {
 	previous := w.polled
 	w.polled = w.fingerprint()
 	w.polls++
-	return w.polled == previous && (w.polled != w.loaded || w.Failed() && w.polls >= retryPolls)
+	retryDue := w.Failed() && w.polls >= retryPolls
+	return w.polled == previous && (w.polled != w.loaded || retryDue)
 }
 
 // Fingerprint identifies the contents of files. It reads only regular ones, because a pipe can be read only once.

@@ -93,7 +93,8 @@ func TestSecurityRemovingASecretClosesOnlyItsConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 		g.CloseUntrusted()
-		if errOld, errCurrent = echo(old), echo(current); errOld == nil || errCurrent != nil {
+		errOld, errCurrent = echo(old), echo(current)
+		if errOld == nil || errCurrent != nil {
 			t.Errorf("removed secret: %v; current secret: %v", errOld, errCurrent)
 		}
 	})

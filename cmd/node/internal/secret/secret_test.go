@@ -76,7 +76,8 @@ func TestSecurityHandshakeNeedsAnAcceptedSecretInBothDirections(t *testing.T) {
 		x, y := keyring(t, tc.x...).TLS(Raft), keyring(t, tc.y...).TLS(Raft)
 		for _, pair := range [][2]*tls.Config{{x, y}, {y, x}} {
 			c, s := handshake(t, pair[0], pair[1])
-			if (c == nil) != tc.ok || (s == nil) != tc.ok || s != nil && Classify(s) != WrongSecret {
+			wrongReason := s != nil && Classify(s) != WrongSecret
+			if (c == nil) != tc.ok || (s == nil) != tc.ok || wrongReason {
 				t.Errorf("%s: client %v, server %v", tc.name, c, s)
 			}
 		}

@@ -125,7 +125,8 @@ func (r *Reports) collect(ctx context.Context, q ingress.ReportQuery, read readR
 		group := r.node.Group(id)
 		out.Groups = append(out.Groups, monitor.Group{ID: id, Leader: group.Leader, Cluster: r.forTools(group, names)})
 		wg.Go(func() {
-			if streams[i], errs[i] = r.readEngine(ctx, id, q); errs[i] != nil {
+			streams[i], errs[i] = r.readEngine(ctx, id, q)
+			if errs[i] != nil {
 				streams[i], errs[i] = read(ctx, id, q)
 			}
 		})

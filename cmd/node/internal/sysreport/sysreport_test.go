@@ -32,7 +32,9 @@ func fakeStreams(group uint32, q ingress.ReportQuery, messages uint64) []ingress
 		StreamName: name, Group: group, Config: &jsapi.StreamConfig{}, State: jsapi.StreamState{Msgs: messages, Consumers: 1},
 		Consumers: []ingress.ConsumerReport{{ConsumerInfo: jsapi.ConsumerInfo{Name: "W"}, Counting: true}},
 	}}, func(s ingress.StreamReport) bool {
-		return q.Account != "" && q.Account != s.Account || q.Stream != "" && q.Stream != s.Name
+		otherAccount := q.Account != "" && q.Account != s.Account
+		otherStream := q.Stream != "" && q.Stream != s.Name
+		return otherAccount || otherStream
 	})
 }
 
