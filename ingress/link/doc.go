@@ -56,6 +56,6 @@
 //
 // TakeResubscribed reports that the subscription of a subject has ended within the last 10 s.
 //
-// Push consumers ask Subscribed instead, which counts only subscriptions to exactly their subject and has no grace.
+// Push consumers use Subscribed instead, which counts only subscriptions to exactly their subject and has no grace.
 // WatchSubscribers reports its changes.
 package link

@@ -7,27 +7,27 @@ import (
 	"time"
 )
 
-// appendGroups appends the queue groups that listen to subject, each once. found is false if nobody listens.
+// appendGroups appends the queue groups that subscribe to subject, each once. found is false without any subscriber.
 func (t *table) appendGroups(groups []string, subject string) (_ []string, found bool) {
 	if strings.HasPrefix(subject, serviceReply) {
 		return groups, true // the hub picks the groups in the importing account
 	}
 	collect := func(l listeners) {
-		found = found || !l.empty()
+		found = found || !l.isEmpty()
 		for _, q := range l.queues {
 			groups = append(groups, q.name)
 		}
 	}
 	t.mu.RLock()
 	collect(t.subs.literal[subject])
-	t.subs.wild.each(subject, collect)
+	t.subs.wild.eachMatch(subject, collect)
 	t.mu.RUnlock()
 	slices.Sort(groups)
 	return slices.Compact(groups), found
 }
 
-// each calls f for the subscriptions that match subject, a literal one.
-func (l *level) each(subject string, f func(listeners)) {
+// eachMatch calls f for the subscriptions that match a literal subject.
+func (l *level) eachMatch(subject string, f func(listeners)) {
 	if l.rest != nil {
 		f(l.rest.subs)
 	}
@@ -36,15 +36,15 @@ func (l *level) each(subject string, f func(listeners)) {
 		switch {
 		case n == nil:
 		case more:
-			n.next.each(rest, f)
+			n.next.eachMatch(rest, f)
 		default:
 			f(n.subs)
 		}
 	}
 }
 
-// deferred holds messages whose subject had no known subscriber. A request and the subscription of its reply reach us
-// on different connections, so a queue group may be on its way. The hub sends it before its next PONG.
+// deferred holds messages whose subject had no known subscriber. A request and the subscription to its reply arrive on
+// different connections, so a queue subscription may be in transit. The hub sends it before its next PONG.
 type deferred struct {
 	frames   []*frame       // oldest first
 	subjects map[string]int // frames by subject; later messages queue behind them
@@ -53,15 +53,15 @@ type deferred struct {
 	total    uint64 // frames ever deferred
 }
 
-// route names the queue groups of f's subject in f. It returns false if f has to be deferred. The lock is held.
-func (o *outbox) route(f *frame) bool {
+// routeToGroups adds the queue groups of its subject to f. It returns false if f must be deferred. The lock is held.
+func (o *outbox) routeToGroups(f *frame) bool {
 	if o.groups == nil || f.queue != "" {
 		return true
 	}
 	return o.up && o.later.subjects[f.subject] == 0 && o.nameGroups(f)
 }
 
-// nameGroups reports whether the subject has a subscriber. The lock is held.
+// nameGroups sets f.queue to the subject's queue groups, and reports whether it has a subscriber. The lock is held.
 func (o *outbox) nameGroups(f *frame) bool {
 	groups, found := o.groups.appendGroups(o.names[:0], f.subject)
 	o.names = groups
@@ -86,16 +86,18 @@ func (o *outbox) deferFrame(f *frame) {
 		d.subjects = make(map[string]int)
 	}
 	kept := *f
-	kept.ack, kept.header, kept.body = bytes.Clone(f.ack), bytes.Clone(f.header), bytes.Clone(f.body)
+	kept.ack = bytes.Clone(f.ack)
+	kept.header = bytes.Clone(f.header)
+	kept.body = bytes.Clone(f.body)
 	d.frames = append(d.frames, &kept)
 	d.total++
-	d.count(&kept, 1)
+	d.adjustCounts(&kept, 1)
 	if len(d.frames) == 1 && o.up {
 		o.appendPing(time.Now(), nil)
 	}
 }
 
-func (d *deferred) count(f *frame, delta int) {
+func (d *deferred) adjustCounts(f *frame, delta int) {
 	size := delta * (f.lineLen() + f.size())
 	d.bytes += size
 	if f.isSmall() {
@@ -107,17 +109,17 @@ func (d *deferred) count(f *frame, delta int) {
 	}
 }
 
-// resume sends the frames among the first upTo that were ever deferred. The lock is held.
-func (o *outbox) resume(upTo uint64) {
+// sendDeferred buffers the deferred frames up to number upTo, counted as in deferred.total. The lock is held.
+func (o *outbox) sendDeferred(upTo uint64) {
 	d := &o.later
 	n := len(d.frames) - int(d.total-upTo)
 	if n <= 0 {
 		return
 	}
 	for _, f := range d.frames[:n] {
-		d.count(f, -1)
+		d.adjustCounts(f, -1)
 		o.nameGroups(f)
-		o.append(f)
+		o.appendFrame(f)
 	}
 	d.frames = slices.Delete(d.frames, 0, n)
 	if len(d.frames) > 0 {
@@ -125,7 +127,7 @@ func (o *outbox) resume(upTo uint64) {
 	}
 }
 
-func (o *outbox) deferring() bool {
+func (o *outbox) hasDeferred() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.later.frames) > 0

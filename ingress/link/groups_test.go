@@ -17,12 +17,12 @@ func groupBox(c Config) (*outbox, *table) {
 func wantWritten(t *testing.T, o *outbox, want string, frames ...frame) {
 	t.Helper()
 	for i := range frames {
-		if err := o.put(&frames[i]); err != nil {
+		if err := o.enqueueFrame(&frames[i]); err != nil {
 			t.Fatal(err)
 		}
 	}
-	b := o.take()
-	o.wrote(len(b))
+	b := o.takeBuffer()
+	o.recordWrite(len(b))
 	if string(b) != want {
 		t.Errorf("wrote %q\n want %q", b, want)
 	}
@@ -39,7 +39,7 @@ func TestMessagesNameEveryQueueGroupOnce(t *testing.T) {
 	wantWritten(t, o, "LMSG a.b | x 0\r\n\r\n", frame{subject: "a.b", queue: "x"})
 	subs.add("a.b", strings.Repeat("z", 200), 1)
 	wantWritten(t, o, "LMSG a.b | x y 0\r\n\r\n", frame{subject: "a.b"})
-	if got := o.snapshot().GroupsOmitted; got != 1 {
+	if got := o.snapshotStats().GroupsOmitted; got != 1 {
 		t.Errorf("%d groups omitted from a full line, want 1", got)
 	}
 }
@@ -51,16 +51,16 @@ func TestMessageWaitsForASubscriptionOnItsWay(t *testing.T) {
 	wantWritten(t, o, "PING\r\nLMSG known 0\r\n\r\n", frame{subject: "i", body: []byte("1")}, frame{subject: "known"})
 	subs.add("i", "q", 1)
 	wantWritten(t, o, "", frame{subject: "i", body: []byte("2")}) // it must not overtake
-	o.ponged()
+	o.onPong()
 	wantWritten(t, o, "LMSG i | q 1\r\n1\r\nPING\r\n")
-	o.ponged()
+	o.onPong()
 	wantWritten(t, o, "LMSG i | q 1\r\n2\r\nLMSG i | q 1\r\n3\r\n", frame{subject: "i", body: []byte("3")})
 
-	o.shut(time.Now())
+	o.markDisconnected(time.Now())
 	wantWritten(t, o, "", frame{subject: "i", hold: true})
-	o.open(time.Now())
+	o.markConnected(time.Now())
 	wantWritten(t, o, "LMSG i | q 0\r\n\r\n")
-	if got := o.snapshot().Pending; got != 0 {
+	if got := o.snapshotStats().Pending; got != 0 {
 		t.Errorf("%d bytes pending, want none", got)
 	}
 }
@@ -78,7 +78,7 @@ func TestRepliesHaveRoomThatDeliveriesCannotTake(t *testing.T) {
 		{"small replies", frame{subject: "a", body: make([]byte, 1000)}, 99},
 	} {
 		taken := 0
-		for !errors.Is(o.put(&c.f), ErrOverflow) {
+		for !errors.Is(o.enqueueFrame(&c.f), ErrOverflow) {
 			taken++
 		}
 		if taken != c.want {

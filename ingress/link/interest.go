@@ -6,48 +6,50 @@ import (
 	"time"
 )
 
-// serviceReply starts the reply subjects that nats-server makes for service imports. They are in no table.
+// serviceReply is the prefix of nats-server's reply subjects for service imports. The hub never lists them.
 const serviceReply = "_R_."
 
-// table is the interest of the account with the rules about when to believe it.
+// table holds the subscriptions of the account, and tracks whether they can be trusted yet.
 type table struct {
 	grace time.Duration
 	limit int
 
-	mu       sync.RWMutex
-	subs     sublist
-	gone     withdrawn
-	complete bool                             // the hub has sent everything it had when the link came up
-	believe  time.Time                        // from when on the table is believed, once complete
-	settled  bool                             // that time has passed
-	overflow bool                             // something was left out
-	watchers map[string]map[*watcher]struct{} // by subject
+	mu         sync.RWMutex
+	subs       sublist
+	gone       withdrawn
+	complete   bool                             // the hub has sent all subscriptions that existed when the link came up
+	graceEnd   time.Time                        // when the grace period of a complete table ends
+	graceEnded bool                             // that time has passed
+	overflow   bool                             // a subscription was dropped because of limit
+	watchers   map[string]map[*watcher]struct{} // by subject
 }
 
-// reset forgets everything: a new connection gets a new table.
+// reset empties the table for a new connection.
 func (t *table) reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.subs, t.gone = sublist{}, withdrawn{}
-	t.complete, t.settled, t.overflow = false, false, false
+	t.complete = false
+	t.graceEnded = false
+	t.overflow = false
 }
 
-// completed starts the grace.
-func (t *table) completed(now time.Time) {
+// markComplete records that the hub has sent all subscriptions, and starts the grace period.
+func (t *table) markComplete(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.complete = true
-	t.believe = now.Add(t.grace)
+	t.graceEnd = now.Add(t.grace)
 	for subject := range t.watchers { // subscriptions may have ended while the link was down
-		t.notify(subject)
+		t.notifyWatchers(subject)
 	}
 }
 
-// doubt makes interest unknown until the next completed table.
-func (t *table) doubt() {
+// markIncomplete makes interest unknown until the next call of markComplete.
+func (t *table) markIncomplete() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.complete, t.settled = false, false
+	t.complete, t.graceEnded = false, false
 }
 
 func (t *table) add(subject, queue string, weight int) {
@@ -58,7 +60,7 @@ func (t *table) add(subject, queue string, weight int) {
 		t.subs.remove(subject, queue)
 		t.overflow = true
 	}
-	t.notify(subject)
+	t.notifyWatchers(subject)
 }
 
 func (t *table) remove(subject, queue string) {
@@ -67,7 +69,7 @@ func (t *table) remove(subject, queue string) {
 	t.subs.remove(subject, queue)
 	now := time.Now()
 	t.gone.add(subject, now, now.Add(-max(t.grace, keepWithdrawn)))
-	t.notify(subject)
+	t.notifyWatchers(subject)
 }
 
 func (t *table) size() int {
@@ -76,62 +78,62 @@ func (t *table) size() int {
 	return t.subs.count
 }
 
-// has reports whether somebody listens to subject, or whether that is unknown.
-func (t *table) has(subject string) bool {
-	return strings.HasPrefix(subject, serviceReply) || t.lookup(subject, "")
+// mayHaveSubscriber reports whether subject has a subscriber, or whether that is unknown.
+func (t *table) mayHaveSubscriber(subject string) bool {
+	return strings.HasPrefix(subject, serviceReply) || t.mayMatch(subject, "")
 }
 
-// young is has for a request that came at since. Within the grace of the request its subscription may still be
-// on its way, but one that has ended since the request came is over, however young all of it is.
-func (t *table) young(subject string, since time.Time) bool {
+// mayHaveSubscriberSince is mayHaveSubscriber for a request that arrived at since. During the grace period it assumes
+// that the subscription is in transit, unless the hub has withdrawn it since the request arrived.
+func (t *table) mayHaveSubscriberSince(subject string, since time.Time) bool {
 	age := time.Since(since)
-	if age < t.grace && t.left(subject, since) {
+	if age < t.grace && t.unsubscribedSince(subject, since) {
 		return false
 	}
-	return t.has(subject) || age < t.grace
+	return t.mayHaveSubscriber(subject) || age < t.grace
 }
 
-// left says that nobody listens to subject any more, and that somebody did at or after the time.
-func (t *table) left(subject string, since time.Time) bool {
+// unsubscribedSince reports whether subject has no subscriber now, but lost one at or after since.
+func (t *table) unsubscribedSince(subject string, since time.Time) bool {
 	if strings.HasPrefix(subject, serviceReply) {
 		return false
 	}
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.complete && !t.overflow && t.gone.since(subject, since) && !t.subs.match(subject, "")
+	return t.complete && !t.overflow && t.gone.endedSince(subject, since) && !t.subs.match(subject, "")
 }
 
-// hasQueue reports whether the queue group has a member on subject, or whether that is unknown.
-func (t *table) hasQueue(subject, queue string) bool { return t.lookup(subject, queue) }
+// mayHaveQueueMember reports whether the queue group has a member on subject, or whether that is unknown.
+func (t *table) mayHaveQueueMember(subject, queue string) bool { return t.mayMatch(subject, queue) }
 
-func (t *table) lookup(subject, queue string) bool {
+func (t *table) mayMatch(subject, queue string) bool {
 	t.mu.RLock()
-	known, settled := t.known()
-	found := !known || t.subs.match(subject, queue)
+	trusted, graceJustEnded := t.isTrusted()
+	found := !trusted || t.subs.match(subject, queue)
 	t.mu.RUnlock()
-	if settled {
-		t.settle()
+	if graceJustEnded {
+		t.recordGraceEnd()
 	}
 	return found
 }
 
-// known reports whether the table is to be believed, and whether that has just become so for good. The lock
-// is held.
-func (t *table) known() (known, settled bool) {
+// isTrusted reports whether the table can be trusted, and whether its grace period has ended without being recorded yet. The
+// lock is held.
+func (t *table) isTrusted() (trusted, graceJustEnded bool) {
 	switch {
 	case !t.complete || t.overflow:
 		return false, false
-	case t.settled:
+	case t.graceEnded:
 		return true, false
 	default:
-		now := !time.Now().Before(t.believe)
-		return now, now
+		ended := !time.Now().Before(t.graceEnd)
+		return ended, ended
 	}
 }
 
-// settle spares later lookups the look at the clock.
-func (t *table) settle() {
+// recordGraceEnd records that the grace period has ended, so that later lookups need not read the clock.
+func (t *table) recordGraceEnd() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.settled = t.complete && !time.Now().Before(t.believe)
+	t.graceEnded = t.complete && !time.Now().Before(t.graceEnd)
 }

@@ -76,7 +76,7 @@ func TestSublistAgainstDefinition(t *testing.T) {
 		for k := range d {
 			s.remove(k[0], k[1])
 		}
-		if s.count != 0 || len(s.literal) != 0 || !s.wild.empty() {
+		if s.count != 0 || len(s.literal) != 0 || !s.wild.isEmpty() {
 			t.Fatalf("seed %d: not empty: %+v", seed, s)
 		}
 	}
@@ -124,7 +124,7 @@ func FuzzSublist(f *testing.F) {
 		}
 		s.remove(one, "")
 		s.remove(two, "")
-		if s.count != 0 || len(s.literal) != 0 || !s.wild.empty() {
+		if s.count != 0 || len(s.literal) != 0 || !s.wild.isEmpty() {
 			t.Fatalf("not empty: %+v", s)
 		}
 	})
@@ -136,13 +136,13 @@ func TestInterestRules(t *testing.T) {
 		tab := &table{grace: 2 * time.Second, limit: 10}
 		has := func(subject string, want bool) {
 			t.Helper()
-			if got := tab.has(subject); got != want {
+			if got := tab.mayHaveSubscriber(subject); got != want {
 				t.Errorf("%s: %v, want %v", subject, got, want)
 			}
 		}
 		hasQueue := func(subject string, want bool) {
 			t.Helper()
-			if got := tab.hasQueue(subject, "q"); got != want {
+			if got := tab.mayHaveQueueMember(subject, "q"); got != want {
 				t.Errorf("%s queue q: %v, want %v", subject, got, want)
 			}
 		}
@@ -151,7 +151,7 @@ func TestInterestRules(t *testing.T) {
 		tab.add("w.*", "q", 1)
 		pass(time.Hour)
 		has("nobody", true) // still not complete
-		tab.completed(time.Now())
+		tab.markComplete(time.Now())
 		pass(2*time.Second - 1)
 		has("nobody", true)
 		pass(1)
@@ -164,14 +164,14 @@ func TestInterestRules(t *testing.T) {
 		has("_R_.xyz", true)
 		tab.remove("a", "")
 		has("a", false)
-		if !tab.settled {
+		if !tab.graceEnded {
 			t.Error("the clock is still looked at")
 		}
-		tab.doubt()
+		tab.markIncomplete()
 		has("nobody", true)
 		hasQueue("a", true)
 		tab.reset()
-		tab.completed(time.Now())
+		tab.markComplete(time.Now())
 		has("nobody", true)
 		pass(2 * time.Second)
 		has("nobody", false)
@@ -182,25 +182,25 @@ func TestInterestRules(t *testing.T) {
 func TestInterestOverflow(t *testing.T) {
 	t.Parallel()
 	tab := &table{limit: 3}
-	tab.completed(time.Now())
+	tab.markComplete(time.Now())
 	for i := range 3 {
 		tab.add(fmt.Sprint(i), "", 1)
 	}
 	tab.add("1", "", 1) // known already
-	if tab.has("x") || tab.size() != 3 {
+	if tab.mayHaveSubscriber("x") || tab.size() != 3 {
 		t.Errorf("at the limit: %d", tab.size())
 	}
 	tab.add("x.*", "", 1)
-	if !tab.has("y") || tab.size() != 3 {
-		t.Errorf("past the limit: interest %v, %d subscriptions", tab.has("y"), tab.size())
+	if !tab.mayHaveSubscriber("y") || tab.size() != 3 {
+		t.Errorf("past the limit: interest %v, %d subscriptions", tab.mayHaveSubscriber("y"), tab.size())
 	}
 	tab.remove("1", "")
-	if !tab.has("y") {
+	if !tab.mayHaveSubscriber("y") {
 		t.Error("what was left out is still unknown")
 	}
 	tab.reset()
-	tab.completed(time.Now())
-	if tab.has("y") {
+	tab.markComplete(time.Now())
+	if tab.mayHaveSubscriber("y") {
 		t.Error("a new table starts afresh")
 	}
 }
@@ -211,7 +211,7 @@ func TestHundredThousandSubscriptions(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	tab := &table{limit: n}
-	tab.completed(time.Now())
+	tab.markComplete(time.Now())
 	for i := range n {
 		if i%2 == 0 {
 			tab.add(fmt.Sprintf("_INBOX.%022d.*", i), "", 1)
@@ -227,8 +227,8 @@ func TestHundredThousandSubscriptions(t *testing.T) {
 		t.Logf("%d bytes for a subscription", each)
 	}
 	allocs := testing.AllocsPerRun(1000, func() {
-		if !tab.has("_INBOX.0000000000000000050000.7") || tab.has("_INBOX.0000000000000000050001.7") ||
-			!tab.has("_INBOX.0000000000000000050001") {
+		if !tab.mayHaveSubscriber("_INBOX.0000000000000000050000.7") || tab.mayHaveSubscriber("_INBOX.0000000000000000050001.7") ||
+			!tab.mayHaveSubscriber("_INBOX.0000000000000000050001") {
 			t.Error("wrong answer")
 		}
 	})
@@ -240,7 +240,7 @@ func TestHundredThousandSubscriptions(t *testing.T) {
 
 func BenchmarkInterest(b *testing.B) {
 	tab := &table{limit: 1 << 20}
-	tab.completed(time.Now())
+	tab.markComplete(time.Now())
 	for i := range 100_000 {
 		tab.add(fmt.Sprintf("_INBOX.%d.*", i), "", 1)
 		tab.add(fmt.Sprintf("literal.%d", i), "", 1)
@@ -251,7 +251,7 @@ func BenchmarkInterest(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				tab.has(subject)
+				tab.mayHaveSubscriber(subject)
 			}
 		})
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Link is a leafnode connection that comes back. Its methods may be called from any goroutine, also before
-// and after Run.
+// Link is a leafnode connection that reconnects automatically. Its methods may be called from any goroutine, also before and
+// after Run.
 type Link struct {
 	cfg      Config
 	out      *outbox
@@ -25,9 +25,9 @@ type Link struct {
 	id uint64 // of the current connection on the hub; belongs to the goroutine of Run
 }
 
-// Msg is a message as Send takes it.
+// Msg is the argument of Send.
 type Msg struct {
-	// Subject is what the message is routed by and, unless the reply is of the delivery form, shown as.
+	// Subject routes the message. Subscribers see it too, unless Reply has the form ack@subject.
 	Subject string
 	// Reply is empty for none.
 	Reply string
@@ -35,21 +35,21 @@ type Msg struct {
 	Header []byte
 	// Body is the payload.
 	Body []byte
-	// Queue names the queue group that gets the message, beside plain subscribers; if it is empty, see
+	// Queue names the queue group that gets the message, in addition to plain subscribers. If it is empty, see
 	// Config.QueueGroups.
 	Queue string
-	// Fenced says that the right to send was checked before the call and does not last, as with a status or
-	// an answer under a lease: while the link is down the message is refused instead of kept.
+	// Fenced marks a message whose permission to be sent may expire, such as a status or a reply under a lease. While the
+	// link is down, such a message is rejected instead of buffered.
 	Fenced bool
 }
 
-// Delivery is a message as DeliverQueue takes it.
+// Delivery is the argument of DeliverQueue.
 type Delivery struct {
-	// Inbox is what the message is routed by.
+	// Inbox is the subject that routes the message.
 	Inbox string
 	// Ack is the reply the subscriber sees: $JS.ACK.… with at least eight dots.
 	Ack []byte
-	// Subject is what the subscriber sees as the message's subject.
+	// Subject is the subject that the subscriber sees.
 	Subject string
 	// Header and Body are as in Msg.
 	Header, Body []byte
@@ -57,7 +57,7 @@ type Delivery struct {
 	Queue string
 }
 
-// New makes a Link; Run connects it. The error wraps ErrConfig.
+// New returns a Link that is down until Run connects it. The error wraps ErrConfig.
 func New(cfg Config) (*Link, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -76,25 +76,25 @@ func New(cfg Config) (*Link, error) {
 	return l, nil
 }
 
-// Send queues a message. It does not block and keeps nothing of m. While the link is down the message waits
-// for a connection within Config.HoldFor, unless it is Fenced. Errors: ErrTooLarge, ErrBadSubject,
-// ErrBadHeader, ErrNoHeaders, ErrOverflow, ErrDown.
+// Send queues a copy of a message, and does not block. While the link is down, the message waits for a connection within
+// Config.HoldFor, unless it is Fenced. The errors are ErrTooLarge, ErrBadSubject, ErrBadHeader, ErrNoHeaders, ErrOverflow
+// and ErrDown.
 func (l *Link) Send(m Msg) error {
-	return l.out.put(&frame{
+	return l.out.enqueueFrame(&frame{
 		subject: m.Subject, reply: m.Reply, queue: m.Queue, header: m.Header, body: m.Body, hold: !m.Fenced,
 	})
 }
 
-// Deliver queues a message that is routed to inbox and shown there under subject, with ackReply ($JS.ACK.…,
-// at least eight dots) as its reply. It does not block and keeps nothing of its arguments. While the link
-// is down it returns ErrDown. The other errors are those of Send.
+// Deliver queues a message that is routed to inbox and shown there under subject, with ackReply ($JS.ACK.…, at least eight
+// dots) as its reply. It copies its arguments and does not block. While the link is down it returns ErrDown. The other
+// errors are those of Send.
 func (l *Link) Deliver(inbox string, ackReply []byte, subject string, header, body []byte) error {
-	return l.out.put(&frame{subject: inbox, ack: ackReply, visible: subject, header: header, body: body})
+	return l.out.enqueueFrame(&frame{subject: inbox, ack: ackReply, visible: subject, header: header, body: body})
 }
 
 // DeliverQueue is Deliver to the members of a queue group as well as to plain subscribers.
 func (l *Link) DeliverQueue(d Delivery) error {
-	return l.out.put(&frame{
+	return l.out.enqueueFrame(&frame{
 		subject: d.Inbox, ack: d.Ack, visible: d.Subject, header: d.Header, body: d.Body, queue: d.Queue,
 	})
 }
@@ -102,7 +102,7 @@ func (l *Link) DeliverQueue(d Delivery) error {
 // Flush waits until the hub has processed everything sent before. It fails with ErrDown if the link is or
 // goes down, or with ctx's error.
 func (l *Link) Flush(ctx context.Context) error {
-	if l.out.deferring() { // these are written after the next PONG
+	if l.out.hasDeferred() { // deferred messages are written after the next PONG
 		if err := l.roundTrip(ctx); err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (l *Link) Flush(ctx context.Context) error {
 
 func (l *Link) roundTrip(ctx context.Context) error {
 	done := make(chan error, 1)
-	if err := l.out.ping(time.Now(), done); err != nil {
+	if err := l.out.sendPing(time.Now(), done); err != nil {
 		return err
 	}
 	select {
@@ -123,27 +123,26 @@ func (l *Link) roundTrip(ctx context.Context) error {
 	}
 }
 
-// Interest reports whether somebody in the account listens to subject, which must be literal, or whether
-// that is unknown; see the package comment.
-func (l *Link) Interest(subject string) bool { return l.interest.has(subject) }
+// Interest reports whether a literal subject has a subscriber in the account, or whether that is unknown; see the package
+// comment.
+func (l *Link) Interest(subject string) bool { return l.interest.mayHaveSubscriber(subject) }
 
-// InterestYoung is Interest for a request that arrived at since: if it is younger than Config.Grace the
-// subscription of its reply may still be on its way, and the answer is true, unless the hub said after the
-// request that the subscription has ended.
+// InterestYoung is Interest for a request that arrived at since. For Config.Grace it assumes that the subscription to the
+// reply is in transit and returns true, unless the hub has withdrawn that subscription since the request arrived.
 func (l *Link) InterestYoung(subject string, since time.Time) bool {
-	return l.interest.young(subject, since)
+	return l.interest.mayHaveSubscriberSince(subject, since)
 }
 
-// QueueInterest reports whether the queue group has a member that listens to subject, or whether that is
-// unknown.
-func (l *Link) QueueInterest(subject, queue string) bool { return l.interest.hasQueue(subject, queue) }
+// QueueInterest reports whether a member of the queue group subscribes to subject, or whether that is unknown.
+func (l *Link) QueueInterest(subject, queue string) bool {
+	return l.interest.mayHaveQueueMember(subject, queue)
+}
 
-// Limit returns the largest header and body together that the link takes now, and a clause that names the setting
-// behind it.
+// Limit returns the current size limit for header and body together, and a clause that names the responsible setting.
 func (l *Link) Limit() (bytes int, text string) {
 	l.out.mu.Lock()
 	defer l.out.mu.Unlock()
-	return l.out.largest(), l.out.limitText()
+	return l.out.maxMessageSize(), l.out.limitText()
 }
 
 // Status returns the link's state.
@@ -155,22 +154,22 @@ func (l *Link) Status() Status {
 
 // Stats returns counters.
 func (l *Link) Stats() Stats {
-	s := l.out.snapshot()
+	s := l.out.snapshotStats()
 	s.Subscriptions = l.interest.size()
 	return s
 }
 
-// Run connects, and connects again whenever the connection breaks, until ctx ends; then it returns nil.
-// Only one Run may be in progress.
+// Run connects, and reconnects whenever the connection breaks. It returns nil when ctx ends. Only one Run may be in
+// progress.
 func (l *Link) Run(ctx context.Context) error {
 	backoff := l.cfg.BackoffMin
 	for ctx.Err() == nil {
-		accepted, err := l.session(ctx)
+		accepted, err := l.runConnection(ctx)
 		if accepted {
 			backoff = l.cfg.BackoffMin
 		}
 		l.setDown(err)
-		// Up to a fifth is random, so that the links of many accounts do not come in step.
+		// The jitter keeps the links of many accounts from reconnecting at the same time.
 		jitter := time.Duration(rand.Int64N(int64(backoff)/5 + 1)) //nolint:gosec // no secret
 		timer := time.NewTimer(backoff - jitter)
 		select {
@@ -183,53 +182,53 @@ func (l *Link) Run(ctx context.Context) error {
 	return nil
 }
 
-// session is one connection, from dialing to its end. It reports whether the hub accepted it.
-func (l *Link) session(ctx context.Context) (accepted bool, err error) {
+// runConnection dials the hub and uses the connection until it breaks. It reports whether the hub accepted it.
+func (l *Link) runConnection(ctx context.Context) (accepted bool, err error) {
 	dialCtx, cancel := context.WithTimeout(ctx, l.cfg.ConnectTimeout)
 	conn, err := l.cfg.Dial(dialCtx)
 	cancel()
 	if err != nil {
 		return false, fmt.Errorf("link: dial: %w", err)
 	}
-	// Closing is all there is to do with a connection, and the only error it gives is that it is closed.
+	// Close fails only on a connection that is already closed.
 	closeConn := func() { _ = conn.Close() }
 	defer closeConn()
 	unhook := context.AfterFunc(ctx, closeConn)
 	defer unhook()
 
 	l.interest.reset()
-	defer l.interest.doubt()
+	defer l.interest.markIncomplete()
 	p := newParser(conn)
 	p.maxLine = max(maxInfo, 2*l.cfg.MaxControlLine) // imports lengthen a subject after the hub has checked it
 	if err := l.handshake(conn, p); err != nil {
 		return false, err
 	}
 	if l.cfg.Exempt != nil && l.cfg.Exempt(l.id) {
-		l.out.exempt(l.cfg.MaxExempt)
+		l.out.setExemptLimit(l.cfg.MaxExempt)
 	} else {
-		l.out.exempt(0)
+		l.out.setExemptLimit(0)
 	}
 	now := time.Now()
-	l.interest.completed(now)
-	l.out.open(now)
+	l.interest.markComplete(now)
+	l.out.markConnected(now)
 
 	stop := make(chan struct{})
 	writer := make(chan error, 1)
 	go func() {
-		err := l.write(conn, stop)
+		err := l.writeLoop(conn, stop)
 		closeConn() // ends the reader
 		writer <- err
 	}()
 	l.setUp(now)
-	readErr := l.read(p)
+	readErr := l.readLoop(p)
 	closeConn() // ends the writer
 	close(stop)
 	writeErr := <-writer
-	l.out.shut(time.Now())
+	l.out.markDisconnected(time.Now())
 	if ctx.Err() != nil {
 		return true, ctx.Err()
 	}
-	// The first failure closed the connection; what that made fail says nothing.
+	// The first failure closed the connection. The errors that follow from closing it are omitted.
 	if isClosed(readErr) {
 		return true, writeErr
 	}
@@ -239,12 +238,12 @@ func (l *Link) session(ctx context.Context) (accepted bool, err error) {
 	return true, errors.Join(readErr, writeErr)
 }
 
-// isClosed reports whether the error comes from using a connection after we closed it.
+// isClosed reports whether the error comes from using a connection that the link has closed.
 func isClosed(err error) bool {
 	return errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)
 }
 
-// handshake introduces the link and reads until the hub has accepted it.
+// handshake sends CONNECT and reads until the hub has accepted the link.
 func (l *Link) handshake(conn net.Conn, p *parser) error {
 	if err := conn.SetDeadline(time.Now().Add(l.cfg.ConnectTimeout)); err != nil {
 		return fmt.Errorf("link: handshake: %w", err)
@@ -256,9 +255,9 @@ func (l *Link) handshake(conn net.Conn, p *parser) error {
 	if e.op != opInfo {
 		return fmt.Errorf("%w: the hub did not begin with INFO", ErrProtocol)
 	}
-	l.learn(e.info)
+	l.applyInfo(e.info)
 	l.id = e.info.ClientID
-	line, err := hello(l.cfg)
+	line, err := encodeConnect(l.cfg)
 	if err != nil {
 		return err
 	}
@@ -280,58 +279,58 @@ func (l *Link) handshake(conn net.Conn, p *parser) error {
 				return fmt.Errorf("link: handshake: %w", err)
 			}
 		default:
-			l.apply(e)
+			l.applyElement(e)
 		}
 	}
 }
 
-// read applies what the hub sends until the connection breaks.
-func (l *Link) read(p *parser) error {
-	var said error
+// readLoop handles the hub's protocol elements until the connection breaks.
+func (l *Link) readLoop(p *parser) error {
+	var hubErr error
 	for {
 		e, err := p.next()
 		if err != nil {
-			return errors.Join(said, fmt.Errorf("link: read: %w", err))
+			return errors.Join(hubErr, fmt.Errorf("link: read: %w", err))
 		}
 		switch e.op {
 		case opPing:
-			l.out.pong()
+			l.out.sendPong()
 		case opPong:
-			if !l.out.ponged() {
+			if !l.out.onPong() {
 				return fmt.Errorf("%w: PONG without PING", ErrProtocol)
 			}
 		case opErr:
-			// The hub closes the connection if it means it; then this is why.
-			said = fmt.Errorf("%w: %s", ErrHub, e.text)
+			// Not every -ERR is fatal. If the hub closes the connection, this is the reason.
+			hubErr = fmt.Errorf("%w: %s", ErrHub, e.text)
 		default:
-			l.apply(e)
+			l.applyElement(e)
 		}
 	}
 }
 
-// apply handles the elements that mean the same before and after the link is up.
-func (l *Link) apply(e element) {
+// applyElement handles the elements that mean the same before and after the link is up.
+func (l *Link) applyElement(e element) {
 	switch e.op {
 	case opInfo:
-		l.learn(e.info)
+		l.applyInfo(e.info)
 	case opSub:
 		l.interest.add(e.subject, e.queue, e.weight)
 	case opUnsub:
 		l.interest.remove(e.subject, e.queue)
 	case opMsg:
-		l.out.unexpected()
+		l.out.countUnexpected()
 	case opOK, opPing, opPong, opErr:
 	}
 }
 
-// learn takes the hub's limits. An INFO that states none changes nothing.
-func (l *Link) learn(i info) {
+// applyInfo records the hub's limits and name. An INFO without them changes nothing.
+func (l *Link) applyInfo(i info) {
 	if i.MaxPayload > 0 {
 		limit := i.MaxPayload
 		if l.cfg.MaxPayload > 0 {
 			limit = min(limit, l.cfg.MaxPayload)
 		}
-		l.out.limits(limit, i.Headers)
+		l.out.setLimits(limit, i.Headers)
 	}
 	if i.ServerName != "" {
 		l.mu.Lock()
@@ -340,8 +339,8 @@ func (l *Link) learn(i info) {
 	}
 }
 
-// write writes what gathers in the outbox and pings, until stop is closed or a write fails.
-func (l *Link) write(conn net.Conn, stop <-chan struct{}) error {
+// writeLoop drains the outbox and sends pings, until stop is closed or a write fails.
+func (l *Link) writeLoop(conn net.Conn, stop <-chan struct{}) error {
 	ticker := time.NewTicker(l.cfg.PingInterval)
 	defer ticker.Stop()
 	for {
@@ -353,19 +352,19 @@ func (l *Link) write(conn net.Conn, stop <-chan struct{}) error {
 				return err
 			}
 		case <-l.out.wake:
-			if err := l.drain(conn, stop); err != nil {
+			if err := l.drainOutbox(conn, stop); err != nil {
 				return fmt.Errorf("link: write: %w", err)
 			}
 		}
 	}
 }
 
-// drain writes until the outbox is empty.
-func (l *Link) drain(conn net.Conn, stop <-chan struct{}) error {
+// drainOutbox writes until the outbox is empty.
+func (l *Link) drainOutbox(conn net.Conn, stop <-chan struct{}) error {
 	for {
-		b := l.out.take()
+		b := l.out.takeBuffer()
 		if len(b) == 0 {
-			l.out.recycle(b)
+			l.out.recycleBuffer(b)
 			return nil
 		}
 		var err error
@@ -377,7 +376,7 @@ func (l *Link) drain(conn net.Conn, stop <-chan struct{}) error {
 		if err != nil {
 			return err
 		}
-		l.out.recycle(b)
+		l.out.recycleBuffer(b)
 	}
 }
 
@@ -389,7 +388,7 @@ func (l *Link) writeAll(conn net.Conn, b []byte) error {
 		if _, err := conn.Write(part); err != nil {
 			return err
 		}
-		l.out.wrote(len(part))
+		l.out.recordWrite(len(part))
 	}
 	return nil
 }
@@ -415,12 +414,16 @@ func (l *Link) writeOversize(conn net.Conn, b []byte, stop <-chan struct{}) erro
 }
 
 func (l *Link) setUp(now time.Time) {
-	l.change(func(s *Status) { s.Up, s.Since, s.Err = true, now, nil })
+	l.updateStatus(func(s *Status) {
+		s.Up = true
+		s.Since = now
+		s.Err = nil
+	})
 }
 
-// setDown notes that the link is down, or why it still is.
+// setDown records that the link is down, and the latest reason.
 func (l *Link) setDown(err error) {
-	l.change(func(s *Status) {
+	l.updateStatus(func(s *Status) {
 		if s.Up {
 			s.Up, s.Since = false, time.Now()
 			s.Losses++
@@ -429,8 +432,8 @@ func (l *Link) setDown(err error) {
 	})
 }
 
-// change changes the status and tells the callback if the link went up or down.
-func (l *Link) change(f func(*Status)) {
+// updateStatus applies f to the status, and calls OnStatus if the link went up or down.
+func (l *Link) updateStatus(f func(*Status)) {
 	l.mu.Lock()
 	was := l.status.Up
 	f(&l.status)

@@ -506,11 +506,11 @@ func TestConfig(t *testing.T) {
 	if err != nil || l.cfg.BackoffMax != time.Minute {
 		t.Errorf("%v, %v", l.cfg.BackoffMax, err)
 	}
-	l.learn(info{MaxPayload: 50, Headers: true})
+	l.applyInfo(info{MaxPayload: 50, Headers: true})
 	if err := l.Send(Msg{Subject: "a", Body: make([]byte, 51)}); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("the hub's limit: %v", err)
 	}
-	l.learn(info{MaxPayload: 500, Headers: true})
+	l.applyInfo(info{MaxPayload: 500, Headers: true})
 	if err := l.Send(Msg{Subject: "a", Body: make([]byte, 101)}); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("our own limit: %v", err)
 	}
@@ -532,10 +532,10 @@ func sending(tb testing.TB) *Link {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	l.out.limits(1<<20, true)
-	l.out.open(time.Now())
+	l.out.setLimits(1<<20, true)
+	l.out.markConnected(time.Now())
 	stop, done := make(chan struct{}), make(chan error, 1)
-	go func() { done <- l.write(sink{}, stop) }()
+	go func() { done <- l.writeLoop(sink{}, stop) }()
 	tb.Cleanup(func() {
 		close(stop)
 		if err := <-done; err != nil {

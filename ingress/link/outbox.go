@@ -13,7 +13,7 @@ const (
 	maxWrite = 1 << 20
 	// keepBuffer is the largest buffer kept for reuse.
 	keepBuffer = 4 << 20
-	// lineSlack covers what a protocol line holds beside its subject, reply and queue: separators and sizes.
+	// lineSlack covers the separators and sizes of a protocol line.
 	lineSlack = 48
 	// smallMessage is the largest message that counts in the reserve for replies.
 	smallMessage = 4 << 10
@@ -25,18 +25,17 @@ const (
 	headerEnd   = "\r\n\r\n"
 )
 
-// Stats counts what a Link did since New.
+// Stats holds the counters of a Link since New.
 type Stats struct {
-	// Sent and SentBytes count messages taken into the buffer, and their bytes on the wire.
+	// Sent and SentBytes count the accepted messages, and their bytes on the wire.
 	Sent, SentBytes uint64
 	// Writes counts writes to connections.
 	Writes uint64
-	// Overflow counts messages refused with ErrOverflow, Down those refused with ErrDown, Invalid those
-	// refused for their size, subject or header.
+	// Overflow counts messages rejected with ErrOverflow, Down those rejected with ErrDown, and Invalid those rejected for
+	// their size, subject or header.
 	Overflow, Down, Invalid uint64
-	// Lost counts messages that were taken into the buffer but not written to a connection before it broke
-	// or the hold ended; of an interrupted write all count. A message lost in the kernel's buffers is not
-	// counted.
+	// Lost counts buffered messages that were not written before the connection broke or Config.HoldFor passed. All messages
+	// of an interrupted write count. A message lost in the kernel's buffers does not.
 	Lost uint64
 	// Connects counts connections the hub accepted.
 	Connects uint64
@@ -50,7 +49,7 @@ type Stats struct {
 	Subscriptions int
 }
 
-// frame is one message, in the parts its protocol line is made of.
+// frame is one outgoing message.
 type frame struct {
 	subject string
 	reply   string // of a plain message
@@ -76,7 +75,7 @@ func (f *frame) isSmall() bool { return f.ack == nil && f.size() <= smallMessage
 type waiter struct {
 	sent time.Time
 	done chan error // nil for a keepalive; capacity one otherwise
-	// deferred is how many frames had been deferred when it was sent.
+	// deferred is the value of deferred.total when the PING was sent.
 	deferred uint64
 }
 
@@ -86,28 +85,28 @@ type outbox struct {
 	limit   int
 	holdFor time.Duration
 	current func() int    // Config.CurrentMaxPayload
-	wake    chan struct{} // capacity one: something is in buf
-	groups  *table        // where to look up queue groups; nil: nowhere
+	wake    chan struct{} // capacity one; signals that buf is not empty
+	groups  *table        // where to look up queue groups; nil without Config.QueueGroups
 
 	mu        sync.Mutex
 	buf       []byte // not yet taken by the writer
 	bufCount  int    // messages in buf
 	spare     []byte // reused as the next buf
 	writing   int    // bytes the writer has taken and not yet written
-	taken     int    // messages in what the writer has taken
+	taken     int    // messages in the buffer that the writer has taken
 	up        bool
 	downSince time.Time // while not up
 	maxMsg    int       // largest message; the last hub's limit while down
-	headers   bool      // the hub takes headers
+	headers   bool      // the hub accepts headers
 	pings     []waiter  // oldest first
 	stats     Stats
 
-	smallBuf, smallTaken int      // bytes of small messages in buf, and in what the writer has taken
+	smallBuf, smallTaken int      // bytes of small messages in buf, and in the writer's buffer
 	maxExempt            int      // largest message while the link is exempt from maxMsg; else 0
 	oversizeBuf          bool     // buf holds a message above maxMsg
-	later                deferred // see route
+	later                deferred // see routeToGroups
 	names                []string // scratch space of nameGroups
-	// confirm is set by take, for the writer alone, if the buffer holds a message above maxMsg. It receives when the
+	// confirm is set by takeBuffer if the buffer holds a message above maxMsg. Only the writer uses it. It receives when the
 	// hub has processed the buffer.
 	confirm chan error
 }
@@ -123,14 +122,14 @@ func newOutbox(c Config, now time.Time) *outbox {
 	}
 }
 
-// put appends a message to the buffer, or says why not.
-func (o *outbox) put(f *frame) error {
-	err := f.check(o.maxLine)
+// enqueueFrame validates a message and appends it to the buffer.
+func (o *outbox) enqueueFrame(f *frame) error {
+	err := f.validate(o.maxLine)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
 	case err != nil:
-	case f.size() > o.largest():
+	case f.size() > o.maxMessageSize():
 		err = fmt.Errorf("%w: %d bytes, and %s", ErrTooLarge, f.size(), o.limitText())
 	case len(f.header) > 0 && !o.headers:
 		err = ErrNoHeaders
@@ -143,35 +142,35 @@ func (o *outbox) put(f *frame) error {
 		o.stats.Down++
 		return ErrDown
 	}
-	if o.full(f) {
+	if o.isFull(f) {
 		o.stats.Overflow++
 		return ErrOverflow
 	}
 	o.stats.Sent++
-	if o.route(f) {
-		o.append(f)
+	if o.routeToGroups(f) {
+		o.appendFrame(f)
 	} else {
 		o.deferFrame(f)
 	}
 	return nil
 }
 
-// full reports whether there is no room for a message of f's kind. The lock is held.
-func (o *outbox) full(f *frame) bool {
+// isFull reports whether the buffer has no space for a message of f's kind. The lock is held.
+func (o *outbox) isFull(f *frame) bool {
 	switch {
 	case f.isSmall():
 		return o.smallBuf+min(o.smallTaken, o.writing)+o.later.small >= o.limit
 	case f.ack != nil:
-		return o.pending() >= (o.limit+1)/2
+		return o.pendingBytes() >= (o.limit+1)/2
 	default:
-		return o.pending() >= o.limit
+		return o.pendingBytes() >= o.limit
 	}
 }
 
-func (o *outbox) pending() int { return len(o.buf) + o.writing + o.later.bytes }
+func (o *outbox) pendingBytes() int { return len(o.buf) + o.writing + o.later.bytes }
 
-// append adds a message to the buffer. The lock is held.
-func (o *outbox) append(f *frame) {
+// appendFrame adds a message to the buffer. The lock is held.
+func (o *outbox) appendFrame(f *frame) {
 	before := len(o.buf)
 	o.buf = f.appendTo(o.buf)
 	o.bufCount++
@@ -180,11 +179,11 @@ func (o *outbox) append(f *frame) {
 		o.smallBuf += len(o.buf) - before
 	}
 	o.oversizeBuf = o.oversizeBuf || f.size() > o.maxMsg
-	o.signal()
+	o.wakeWriter()
 }
 
-// largest returns the size of the largest message. The lock is held.
-func (o *outbox) largest() int {
+// maxMessageSize returns the size of the largest message. The lock is held.
+func (o *outbox) maxMessageSize() int {
 	if o.current != nil {
 		return min(o.maxMsg, o.current())
 	}
@@ -193,21 +192,21 @@ func (o *outbox) largest() int {
 
 // limitText names the setting that bounds a message. The lock is held.
 func (o *outbox) limitText() string {
-	if o.largest() > o.maxMsg {
+	if o.maxMessageSize() > o.maxMsg {
 		return fmt.Sprintf("max_pending allows %d", o.maxExempt)
 	}
-	return fmt.Sprintf("max_payload is %d", o.largest())
+	return fmt.Sprintf("max_payload is %d", o.maxMessageSize())
 }
 
-func (o *outbox) signal() {
+func (o *outbox) wakeWriter() {
 	select {
 	case o.wake <- struct{}{}:
 	default:
 	}
 }
 
-// check finds what the hub would answer by closing the connection.
-func (f *frame) check(maxLine int) error {
+// validate rejects a message for which the hub would close the connection.
+func (f *frame) validate(maxLine int) error {
 	if f.subject == "" || !isToken(f.subject) || !isToken(f.reply) || !isToken(f.queue) ||
 		!isToken(f.visible) || !isToken(f.ack) {
 		return ErrBadSubject
@@ -215,7 +214,7 @@ func (f *frame) check(maxLine int) error {
 	if line := f.lineLen(); line > maxLine {
 		return fmt.Errorf("%w: a protocol line of %d bytes, and max_control_line allows %d", ErrTooLarge, line, maxLine)
 	}
-	// A delivered block is the publisher's, and nobody's to judge.
+	// The header of a delivery comes from its publisher, and is passed on without validation.
 	if len(f.header) > 0 && f.ack == nil && !isHeader(f.header) {
 		return ErrBadHeader
 	}
@@ -238,7 +237,7 @@ func isToken[T string | []byte](s T) bool {
 	return true
 }
 
-// appendTo appends the message in the form of the wire.
+// appendTo appends the message in its wire format.
 func (f *frame) appendTo(b []byte) []byte {
 	if len(f.header) > 0 {
 		b = append(b, "HMSG "...)
@@ -279,8 +278,8 @@ func (f *frame) appendTo(b []byte) []byte {
 	return append(b, "\r\n"...)
 }
 
-// ping appends a PING. done, if not nil, receives nil for its PONG or the reason why there will be none.
-func (o *outbox) ping(now time.Time, done chan error) error {
+// sendPing appends a PING. done, if not nil, receives nil when the PONG arrives, or an error if the connection breaks.
+func (o *outbox) sendPing(now time.Time, done chan error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.up {
@@ -290,18 +289,18 @@ func (o *outbox) ping(now time.Time, done chan error) error {
 	return nil
 }
 
-// appendPing is ping with the lock held.
+// appendPing is sendPing with the lock held.
 func (o *outbox) appendPing(now time.Time, done chan error) {
 	o.buf = append(o.buf, "PING\r\n"...)
 	o.pings = append(o.pings, waiter{sent: now, done: done, deferred: o.later.total})
-	o.signal()
+	o.wakeWriter()
 }
 
-// keepAlive pings if no ping is outstanding, and fails if the oldest is older than patience.
-func (o *outbox) keepAlive(now time.Time, patience time.Duration) error {
+// keepAlive sends a PING if none is outstanding, and fails if the oldest is older than timeout.
+func (o *outbox) keepAlive(now time.Time, timeout time.Duration) error {
 	o.mu.Lock()
 	waiting := len(o.pings) > 0
-	stale := waiting && now.Sub(o.pings[0].sent) >= patience
+	stale := waiting && now.Sub(o.pings[0].sent) >= timeout
 	o.mu.Unlock()
 	switch {
 	case stale:
@@ -309,20 +308,20 @@ func (o *outbox) keepAlive(now time.Time, patience time.Duration) error {
 	case waiting:
 		return nil
 	default:
-		return o.ping(now, nil)
+		return o.sendPing(now, nil)
 	}
 }
 
-// pong answers a PING of the hub.
-func (o *outbox) pong() {
+// sendPong replies to a PING of the hub.
+func (o *outbox) sendPong() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.buf = append(o.buf, "PONG\r\n"...)
-	o.signal()
+	o.wakeWriter()
 }
 
-// ponged settles the oldest ping. It reports whether there was one.
-func (o *outbox) ponged() bool {
+// onPong completes the oldest outstanding PING. It returns false if there is none.
+func (o *outbox) onPong() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.pings) == 0 {
@@ -333,48 +332,48 @@ func (o *outbox) ponged() bool {
 	if len(o.pings) == 0 {
 		o.pings = nil
 	}
-	o.resume(w.deferred)
+	o.sendDeferred(w.deferred)
 	if w.done != nil {
 		w.done <- nil
 	}
 	return true
 }
 
-// open makes the buffer, with what was held for it, available to the writer of a new connection.
-func (o *outbox) open(now time.Time) {
+// markConnected passes the buffer to the writer of a new connection. It drops held messages if Config.HoldFor has passed.
+func (o *outbox) markConnected(now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if now.Sub(o.downSince) >= o.holdFor {
-		o.discard()
+		o.discardMessages()
 	}
 	o.up = true
 	o.stats.Connects++
-	o.resume(o.later.total) // the interest table is complete
-	o.signal()
+	o.sendDeferred(o.later.total) // the interest table is complete
+	o.wakeWriter()
 }
 
-// limits sets what the hub takes.
-func (o *outbox) limits(maxMsg int, headers bool) {
+// setLimits records the hub's message size limit and whether it supports headers.
+func (o *outbox) setLimits(maxMsg int, headers bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.maxMsg, o.headers = maxMsg, headers
 }
 
-// exempt sets the largest message of a link that is exempt from the hub's limit; 0 if it is not.
-func (o *outbox) exempt(maxMsg int) {
+// setExemptLimit sets the largest message of a link that is exempt from the hub's limit; 0 if it is not.
+func (o *outbox) setExemptLimit(maxMsg int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.maxExempt = maxMsg
 }
 
-// shut ends the use by a connection: what is in the buffer is lost, outstanding pings fail.
-func (o *outbox) shut(now time.Time) {
+// markDisconnected ends a connection's use of the outbox: buffered messages are lost, and outstanding pings fail.
+func (o *outbox) markDisconnected(now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.up {
 		o.up = false
 		o.downSince = now
-		o.discard()
+		o.discardMessages()
 	}
 	if o.writing > 0 {
 		o.stats.Lost += uint64(o.taken)
@@ -388,15 +387,23 @@ func (o *outbox) shut(now time.Time) {
 	o.pings = nil
 }
 
-// discard drops the buffer's messages. The lock is held.
-func (o *outbox) discard() {
+// discardMessages drops the buffer's messages. The lock is held.
+func (o *outbox) discardMessages() {
 	o.stats.Lost += uint64(o.bufCount + len(o.later.frames))
-	o.buf, o.bufCount, o.smallBuf, o.oversizeBuf = o.buf[:0], 0, 0, false
+	o.resetBuffer(o.buf)
 	o.later = deferred{total: o.later.total}
 }
 
-// take hands the buffer to the writer; wrote must be called for each write of it.
-func (o *outbox) take() []byte {
+// resetBuffer continues with an empty buffer that reuses the memory of b. The lock is held.
+func (o *outbox) resetBuffer(b []byte) {
+	o.buf = b[:0]
+	o.bufCount = 0
+	o.smallBuf = 0
+	o.oversizeBuf = false
+}
+
+// takeBuffer passes the buffer to the writer, which must call recordWrite after each write.
+func (o *outbox) takeBuffer() []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.confirm = nil
@@ -405,21 +412,24 @@ func (o *outbox) take() []byte {
 		o.appendPing(time.Now(), o.confirm)
 	}
 	b := o.buf
-	o.writing, o.taken, o.smallTaken = len(b), o.bufCount, o.smallBuf
-	o.buf, o.bufCount, o.spare, o.smallBuf, o.oversizeBuf = o.spare[:0], 0, nil, 0, false
+	o.writing = len(b)
+	o.taken = o.bufCount
+	o.smallTaken = o.smallBuf
+	o.resetBuffer(o.spare)
+	o.spare = nil
 	return b
 }
 
-// wrote tells how much of the taken buffer has been written.
-func (o *outbox) wrote(n int) {
+// recordWrite records that n more bytes of the taken buffer have been written.
+func (o *outbox) recordWrite(n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.writing -= n
 	o.stats.Writes++
 }
 
-// recycle gives a written buffer back.
-func (o *outbox) recycle(b []byte) {
+// recycleBuffer keeps a written buffer for reuse.
+func (o *outbox) recycleBuffer(b []byte) {
 	if cap(b) > keepBuffer {
 		return
 	}
@@ -428,16 +438,16 @@ func (o *outbox) recycle(b []byte) {
 	o.spare = b
 }
 
-func (o *outbox) unexpected() {
+func (o *outbox) countUnexpected() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.stats.Unexpected++
 }
 
-func (o *outbox) snapshot() Stats {
+func (o *outbox) snapshotStats() Stats {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	s := o.stats
-	s.Pending = o.pending()
+	s.Pending = o.pendingBytes()
 	return s
 }

@@ -44,7 +44,7 @@ func TestWireForm(t *testing.T) {
 			"HMSG d + " + ack + "@o q 28 29\r\nNATS/1.0 404 No Messages\r\n\r\nv\r\n",
 		},
 	} {
-		if err := c.f.check(DefaultMaxControlLine); err != nil {
+		if err := c.f.validate(DefaultMaxControlLine); err != nil {
 			t.Errorf("%q: %v", c.want, err)
 		}
 		if got := string(c.f.appendTo(nil)); got != c.want {
@@ -56,14 +56,14 @@ func TestWireForm(t *testing.T) {
 // openBox is an outbox with a connection and no writer.
 func openBox(c Config) *outbox {
 	o := newOutbox(c.withDefaults(), time.Now())
-	o.open(time.Now())
+	o.markConnected(time.Now())
 	return o
 }
 
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	o := openBox(Config{MaxControlLine: 200})
-	o.limits(100, true)
+	o.setLimits(100, true)
 	long := strings.Repeat("x", 200-lineSlack)
 	good := []byte("NATS/1.0\r\n\r\n")
 	for _, c := range []struct {
@@ -95,11 +95,11 @@ func TestRefusals(t *testing.T) {
 		{"header too short", frame{subject: "a", header: []byte("\r\n\r\n")}, ErrBadHeader},
 		{"HTTP header", frame{subject: "a", header: []byte("HTTP/1.0\r\n\r\n")}, ErrBadHeader},
 	} {
-		before := o.snapshot()
-		if err := o.put(&c.f); !errors.Is(err, c.want) {
+		before := o.snapshotStats()
+		if err := o.enqueueFrame(&c.f); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, err, c.want)
 		}
-		after := o.snapshot()
+		after := o.snapshotStats()
 		if c.want != nil && (after.Pending != before.Pending || after.Invalid != before.Invalid+1) {
 			t.Errorf("%s: refused, but %+v became %+v", c.name, before, after)
 		}
@@ -107,8 +107,8 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: taken, but %+v became %+v", c.name, before, after)
 		}
 	}
-	o.limits(100, false)
-	if err := o.put(&frame{subject: "a", header: good}); !errors.Is(err, ErrNoHeaders) {
+	o.setLimits(100, false)
+	if err := o.enqueueFrame(&frame{subject: "a", header: good}); !errors.Is(err, ErrNoHeaders) {
 		t.Errorf("headers to a hub without: %v", err)
 	}
 }
@@ -119,30 +119,30 @@ func TestPendingLimit(t *testing.T) {
 	size := len(msg.appendTo(nil))
 	o := openBox(Config{PendingLimit: 3*size + 1})
 	for i := range 4 { // the limit is not reached before the fourth
-		if err := o.put(&msg); err != nil {
+		if err := o.enqueueFrame(&msg); err != nil {
 			t.Fatalf("message %d: %v", i, err)
 		}
 	}
-	if err := o.put(&msg); !errors.Is(err, ErrOverflow) {
+	if err := o.enqueueFrame(&msg); !errors.Is(err, ErrOverflow) {
 		t.Fatalf("past the limit: %v", err)
 	}
-	b := o.take()
+	b := o.takeBuffer()
 	if len(b) != 4*size {
 		t.Fatalf("took %d bytes, want %d", len(b), 4*size)
 	}
-	if err := o.put(&msg); !errors.Is(err, ErrOverflow) {
+	if err := o.enqueueFrame(&msg); !errors.Is(err, ErrOverflow) {
 		t.Errorf("taken, but not written: %v", err)
 	}
-	o.pong() // protocol answers are not refused
-	o.wrote(len(b))
-	o.recycle(b)
-	if err := o.put(&msg); err != nil {
+	o.sendPong() // protocol answers are not refused
+	o.recordWrite(len(b))
+	o.recycleBuffer(b)
+	if err := o.enqueueFrame(&msg); err != nil {
 		t.Errorf("after the write: %v", err)
 	}
 	want := Stats{
 		Sent: 5, SentBytes: uint64(5 * size), Writes: 1, Overflow: 2, Connects: 1, Pending: size + 6,
 	}
-	if got := o.snapshot(); got != want {
+	if got := o.snapshotStats(); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
@@ -155,18 +155,18 @@ func TestHold(t *testing.T) {
 		o := newOutbox(c, time.Now())
 		put := func(f frame, want error) {
 			t.Helper()
-			if err := o.put(&f); !errors.Is(err, want) {
+			if err := o.enqueueFrame(&f); !errors.Is(err, want) {
 				t.Fatalf("%s: %v, want %v", f.subject, err, want)
 			}
 		}
 		take := func(want string) {
 			t.Helper()
-			b := o.take()
-			o.wrote(len(b))
+			b := o.takeBuffer()
+			o.recordWrite(len(b))
 			if string(b) != want {
 				t.Fatalf("took %q, want %q", b, want)
 			}
-			o.recycle(b)
+			o.recycleBuffer(b)
 		}
 		const a = "LMSG a 0\r\n\r\n"
 
@@ -175,27 +175,27 @@ func TestHold(t *testing.T) {
 		put(fenced, ErrDown)
 		pass(time.Second - 1)
 		put(held, nil)
-		o.open(time.Now())
+		o.markConnected(time.Now())
 		take(a + a)
 
 		// A hold that lasts too long is dropped as a whole.
-		o.shut(time.Now())
+		o.markDisconnected(time.Now())
 		put(held, nil)
 		pass(time.Second)
 		put(held, ErrDown)
-		o.open(time.Now())
+		o.markConnected(time.Now())
 		take("")
 
 		// What waits for a connection that breaks is lost, held or not.
 		put(held, nil)
 		put(fenced, nil)
-		o.take()
+		o.takeBuffer()
 		put(fenced, nil)
-		o.shut(time.Now())
+		o.markDisconnected(time.Now())
 		put(held, nil)
-		o.open(time.Now())
+		o.markConnected(time.Now())
 		take(a)
-		if s := o.snapshot(); s.Lost != 1+3 || s.Down != 2 || s.Sent != 7 || s.Pending != 0 {
+		if s := o.snapshotStats(); s.Lost != 1+3 || s.Down != 2 || s.Sent != 7 || s.Pending != 0 {
 			t.Errorf("%+v", s)
 		}
 	})
@@ -205,15 +205,15 @@ func TestPings(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(Config{}.withDefaults(), time.Now())
 	now := time.Now()
-	if err := o.ping(now, nil); !errors.Is(err, ErrDown) {
+	if err := o.sendPing(now, nil); !errors.Is(err, ErrDown) {
 		t.Errorf("ping while down: %v", err)
 	}
-	o.open(now)
+	o.markConnected(now)
 	done := make(chan error, 1)
-	if o.ponged() {
+	if o.onPong() {
 		t.Error("a PONG out of the blue was taken")
 	}
-	if err := errors.Join(o.ping(now, done), o.ping(now.Add(time.Second), nil)); err != nil {
+	if err := errors.Join(o.sendPing(now, done), o.sendPing(now.Add(time.Second), nil)); err != nil {
 		t.Fatal(err)
 	}
 	if err := o.keepAlive(now.Add(3*time.Second-1), 3*time.Second); err != nil {
@@ -222,19 +222,19 @@ func TestPings(t *testing.T) {
 	if err := o.keepAlive(now.Add(3*time.Second), 3*time.Second); !errors.Is(err, ErrStale) {
 		t.Errorf("patience ended: %v", err)
 	}
-	if !o.ponged() || <-done != nil {
+	if !o.onPong() || <-done != nil {
 		t.Error("first PONG")
 	}
-	if !o.ponged() || o.ponged() {
+	if !o.onPong() || o.onPong() {
 		t.Error("second and third PONG")
 	}
 	if err := o.keepAlive(now.Add(time.Hour), time.Second); err != nil || len(o.pings) != 1 {
 		t.Errorf("keepalive: %v, %d outstanding", err, len(o.pings))
 	}
-	if err := o.ping(now, done); err != nil {
+	if err := o.sendPing(now, done); err != nil {
 		t.Fatal(err)
 	}
-	o.shut(now)
+	o.markDisconnected(now)
 	if err := <-done; !errors.Is(err, ErrDown) {
 		t.Errorf("connection broke: %v", err)
 	}
@@ -244,12 +244,12 @@ func TestPings(t *testing.T) {
 func TestBuffersShrink(t *testing.T) {
 	t.Parallel()
 	o := openBox(Config{})
-	if err := o.put(&frame{subject: "a", body: make([]byte, keepBuffer)}); err != nil {
+	if err := o.enqueueFrame(&frame{subject: "a", body: make([]byte, keepBuffer)}); err != nil {
 		t.Fatal(err)
 	}
-	b := o.take()
-	o.wrote(len(b))
-	o.recycle(b)
+	b := o.takeBuffer()
+	o.recordWrite(len(b))
+	o.recycleBuffer(b)
 	if o.spare != nil {
 		t.Errorf("a buffer of %d bytes was kept", cap(o.spare))
 	}

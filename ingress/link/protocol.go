@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// readBuffer is the size of the read buffer, and the longest line taken that holds no subject and is no INFO.
+	// readBuffer is the size of the read buffer. It also bounds the lines other than INFO that have no subject.
 	readBuffer = 64 << 10
-	// maxInfo is the longest INFO line taken; it holds permission and URL lists.
+	// maxInfo bounds an INFO line, which holds lists of permissions and URLs.
 	maxInfo = 1 << 20
 	// maxSkip is the largest message skipped; nats-server allows max_payload up to 64 MiB and advises 8.
 	maxSkip = 64 << 20
@@ -21,7 +21,7 @@ const (
 	maxErrText = 512
 )
 
-// claimedVersion is the version of nats-server whose leafnode protocol is spoken; a hub may have a minimum.
+// claimedVersion is the nats-server version whose leafnode protocol the link speaks. A hub may require a minimum.
 const claimedVersion = "2.15.3"
 
 // op is the kind of a protocol element.
@@ -48,7 +48,7 @@ type element struct {
 	info    info   // opInfo
 }
 
-// info is what matters of an INFO line.
+// info holds the fields of an INFO line that the link uses.
 type info struct {
 	ServerName string `json:"server_name"`
 	MaxPayload int    `json:"max_payload"`
@@ -67,10 +67,10 @@ type connect struct {
 	Password string `json:"pass,omitempty"`
 }
 
-// hello is the line that introduces the link, with a PING whose PONG says that it is accepted and that the
-// whole interest table has been sent.
-func hello(c Config) ([]byte, error) {
-	j, err := json.Marshal(connect{ //nolint:gosec // the hub is who the password is for
+// encodeConnect returns the CONNECT line, followed by a PING. Its PONG confirms that the hub has accepted the link and
+// has sent all subscriptions.
+func encodeConnect(c Config) ([]byte, error) {
+	j, err := json.Marshal(connect{ //nolint:gosec // the password is meant for the hub
 		Version: claimedVersion, ServerID: c.Name, Name: c.Name, Headers: true, Protocol: 1,
 		User: c.User, Password: c.Password,
 	})
@@ -80,7 +80,7 @@ func hello(c Config) ([]byte, error) {
 	return fmt.Appendf(nil, "CONNECT %s\r\nPING\r\n", j), nil
 }
 
-// parser reads protocol elements. Whatever comes, it holds at most readBuffer and one line.
+// parser reads protocol elements. For any input, it holds at most readBuffer bytes and one line.
 type parser struct {
 	r       *bufio.Reader
 	maxLine int // of a line with a subject
@@ -90,9 +90,9 @@ func newParser(r io.Reader) *parser {
 	return &parser{r: bufio.NewReaderSize(r, readBuffer), maxLine: readBuffer}
 }
 
-// next returns the next element. An error of the reader comes as it is, anything else is ErrProtocol.
+// next returns the next element. Read errors are returned unchanged, and all others wrap ErrProtocol.
 func (p *parser) next() (element, error) {
-	line, err := p.line()
+	line, err := p.readLine()
 	if err != nil {
 		return element{}, err
 	}
@@ -113,23 +113,23 @@ func (p *parser) next() (element, error) {
 		}
 		return e, nil
 	case "LS+", "LS-":
-		return subscription(string(name), arg)
+		return parseSubscription(string(name), arg)
 	case "LMSG", "HMSG":
-		return element{op: opMsg}, p.skip(arg)
+		return element{op: opMsg}, p.skipPayload(arg)
 	default:
 		return element{}, fmt.Errorf("%w: unknown operation %.32q", ErrProtocol, name)
 	}
 }
 
-// line reads a line without its end. It is valid until the next read.
-func (p *parser) line() ([]byte, error) {
+// readLine reads a line without its terminator. The result is valid until the next read.
+func (p *parser) readLine() ([]byte, error) {
 	line, err := p.r.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
 		switch name, _, _ := bytes.Cut(line, []byte(" ")); string(name) {
 		case "INFO":
-			line, err = p.long(line, "INFO", maxInfo)
+			line, err = p.readLongLine(line, "INFO", maxInfo)
 		case "LS+", "LS-", "LMSG", "HMSG":
-			line, err = p.long(line, "line", p.maxLine)
+			line, err = p.readLongLine(line, "line", p.maxLine)
 		default:
 			return nil, fmt.Errorf("%w: line longer than %d bytes: %.32q…", ErrProtocol, readBuffer, line)
 		}
@@ -140,8 +140,8 @@ func (p *parser) line() ([]byte, error) {
 	return bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r")), nil
 }
 
-// long reads the rest of a line that is longer than the buffer.
-func (p *parser) long(start []byte, kind string, limit int) ([]byte, error) {
+// readLongLine reads the rest of a line that is longer than the buffer.
+func (p *parser) readLongLine(start []byte, kind string, limit int) ([]byte, error) {
 	long := bytes.Clone(start)
 	for {
 		part, err := p.r.ReadSlice('\n')
@@ -155,10 +155,10 @@ func (p *parser) long(start []byte, kind string, limit int) ([]byte, error) {
 	}
 }
 
-// subscription parses the rest of an LS+ or LS- line.
-func subscription(name string, arg []byte) (element, error) {
+// parseSubscription parses the rest of an LS+ or LS- line.
+func parseSubscription(name string, arg []byte) (element, error) {
 	var f [4][]byte
-	n := split(arg, f[:])
+	n := splitWords(arg, f[:])
 	e := element{op: opSub, weight: 1}
 	if name == "LS-" {
 		e.op = opUnsub
@@ -180,8 +180,8 @@ func subscription(name string, arg []byte) (element, error) {
 	return e, nil
 }
 
-// split puts the words of b into f and returns their number, at most len(f).
-func split(b []byte, f [][]byte) int {
+// splitWords puts the words of b into f and returns their number, at most len(f).
+func splitWords(b []byte, f [][]byte) int {
 	n := 0
 	for n < len(f) {
 		b = bytes.TrimLeft(b, " \t")
@@ -198,8 +198,8 @@ func split(b []byte, f [][]byte) int {
 	return n
 }
 
-// skip reads over the payload of a message; its size is the last word of the line.
-func (p *parser) skip(arg []byte) error {
+// skipPayload discards the payload of a message, whose size is the last word of the line.
+func (p *parser) skipPayload(arg []byte) error {
 	size := arg[bytes.LastIndexByte(arg, ' ')+1:]
 	n, err := strconv.ParseUint(string(size), 10, 32)
 	if err != nil || n > maxSkip {

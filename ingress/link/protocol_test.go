@@ -138,7 +138,7 @@ func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
 func TestHello(t *testing.T) {
 	t.Parallel()
-	b, err := hello(Config{Name: "n", User: "u\"", Password: "p>"})
+	b, err := encodeConnect(Config{Name: "n", User: "u\"", Password: "p>"})
 	if err != nil {
 		t.Fatal(err)
 	}

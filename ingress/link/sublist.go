@@ -2,9 +2,9 @@ package link
 
 import "strings"
 
-// sublist holds the subscriptions of the account by subject. Literal subjects, the great majority, are a
-// map; subjects with wildcards are a tree by token. A lookup costs one map access and a walk over the
-// tree's nodes that match, and does not allocate. It is not safe for concurrent use.
+// sublist holds the subscriptions of the account by subject. Literal subjects, the great majority, are in a map. Subjects
+// with wildcards are in a tree of tokens. A lookup costs one map access and a walk over the matching nodes, and does not
+// allocate. A sublist is not safe for concurrent use.
 type sublist struct {
 	literal map[string]listeners
 	wild    level
@@ -22,12 +22,12 @@ type queueGroup struct {
 	weight int
 }
 
-func (l listeners) empty() bool { return !l.plain && len(l.queues) == 0 }
+func (l listeners) isEmpty() bool { return !l.plain && len(l.queues) == 0 }
 
-// wanted reports whether there is any subscription, or one of the queue group if one is named.
-func (l listeners) wanted(queue string) bool {
+// hasSubscription reports whether the queue group has a subscription or, if queue is empty, whether there is any.
+func (l listeners) hasSubscription(queue string) bool {
 	if queue == "" {
-		return !l.empty()
+		return !l.isEmpty()
 	}
 	for i := range l.queues {
 		if l.queues[i].name == queue {
@@ -88,7 +88,7 @@ type node struct {
 	subs listeners
 }
 
-func (l *level) empty() bool { return len(l.tokens) == 0 && l.star == nil && l.rest == nil }
+func (l *level) isEmpty() bool { return len(l.tokens) == 0 && l.star == nil && l.rest == nil }
 
 // get returns the node of a token, or nil.
 func (l *level) get(token string) *node {
@@ -134,7 +134,7 @@ func hasWildcard(subject string) bool {
 
 func (s *sublist) add(subject, queue string, weight int) {
 	if hasWildcard(subject) {
-		n := s.wild.node(subject)
+		n := s.wild.ensureNode(subject)
 		s.count -= n.subs.size()
 		n.subs = n.subs.with(queue, weight)
 		s.count += n.subs.size()
@@ -150,8 +150,8 @@ func (s *sublist) add(subject, queue string, weight int) {
 	s.literal[subject] = l
 }
 
-// node finds or makes the node of a subject.
-func (l *level) node(subject string) *node {
+// ensureNode returns the node of a subject, and creates it if necessary.
+func (l *level) ensureNode(subject string) *node {
 	for {
 		token, rest, more := strings.Cut(subject, ".")
 		n := l.get(token)
@@ -178,15 +178,14 @@ func (s *sublist) remove(subject, queue string) {
 	s.count -= l.size()
 	l = l.without(queue)
 	s.count += l.size()
-	if l.empty() {
+	if l.isEmpty() {
 		delete(s.literal, subject)
 		return
 	}
 	s.literal[subject] = l
 }
 
-// remove takes a subscription out, cuts the branch if it has become bare, and returns how many were taken
-// out.
+// remove deletes a subscription, prunes a branch that has become empty, and returns the number of deleted subscriptions.
 func (l *level) remove(subject, queue string) int {
 	token, rest, more := strings.Cut(subject, ".")
 	n := l.get(token)
@@ -201,27 +200,29 @@ func (l *level) remove(subject, queue string) int {
 		n.subs = n.subs.without(queue)
 		removed -= n.subs.size()
 	}
-	if n.subs.empty() && n.next.empty() {
+	if n.subs.isEmpty() && n.next.isEmpty() {
 		l.set(token, nil)
 	}
 	return removed
 }
 
-// match reports whether a subscription matches subject, a literal one: any subscription if queue is empty,
-// else one of that queue group.
+// match reports whether a subscription matches a literal subject. If queue is not empty, only that queue group counts.
 func (s *sublist) match(subject, queue string) bool {
-	return s.literal[subject].wanted(queue) || s.wild.match(subject, queue)
+	return s.literal[subject].hasSubscription(queue) || s.wild.match(subject, queue)
 }
 
 func (l *level) match(subject, queue string) bool {
 	for {
-		if l.rest != nil && l.rest.subs.wanted(queue) {
+		if l.rest != nil && l.rest.subs.hasSubscription(queue) {
 			return true
 		}
 		token, rest, more := strings.Cut(subject, ".")
 		star, literal := l.star, l.tokens[token]
 		if !more {
-			return (star != nil && star.subs.wanted(queue)) || (literal != nil && literal.subs.wanted(queue))
+			if star != nil && star.subs.hasSubscription(queue) {
+				return true
+			}
+			return literal != nil && literal.subs.hasSubscription(queue)
 		}
 		switch {
 		case star != nil && literal != nil:
@@ -252,7 +253,7 @@ func (s *sublist) matchUnder(prefix string) bool {
 
 func (l *level) matchUnder(prefix string) bool {
 	if prefix == "" || l.rest != nil {
-		return !l.empty()
+		return !l.isEmpty()
 	}
 	token, rest, _ := strings.Cut(prefix, ".")
 	star, literal := l.star, l.tokens[token]

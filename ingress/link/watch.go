@@ -13,7 +13,7 @@ func (l *Link) Subscribed(subject, queue string) bool {
 	if queue == "" {
 		return t.overflow || subs.plain
 	}
-	return t.overflow || subs.wanted(queue)
+	return t.overflow || subs.hasSubscription(queue)
 }
 
 // HasSubscriber reports whether any known subscription matches a literal subject. Unlike Interest it has no grace.
@@ -49,14 +49,15 @@ func (l *Link) WatchSubscribers(subject string, changed func()) (cancel func()) 
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if delete(t.watchers[subject], w); len(t.watchers[subject]) == 0 {
+		delete(t.watchers[subject], w)
+		if len(t.watchers[subject]) == 0 {
 			delete(t.watchers, subject)
 		}
 	}
 }
 
-// notify calls the watchers of a subject. The lock is held.
-func (t *table) notify(subject string) {
+// notifyWatchers calls the watchers of a subject. The lock is held.
+func (t *table) notifyWatchers(subject string) {
 	for w := range t.watchers[subject] {
 		w.changed()
 	}

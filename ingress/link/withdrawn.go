@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// maxWithdrawn bounds the subscriptions that are remembered after their end.
+// maxWithdrawn bounds the number of ended subscriptions that are remembered.
 const maxWithdrawn = 1 << 16
 
 // keepWithdrawn is how long they are remembered at least. Clients wait 2 s between attempts to reconnect.
 const keepWithdrawn = 10 * time.Second
 
-// TakeResubscribed reports whether a subscription to exactly this subject has ended lately, as when a client that
-// now uses it has reconnected. It reports each end once.
+// TakeResubscribed reports whether a subscription to exactly this subject has ended recently, as when its client has
+// reconnected. It reports each ended subscription once.
 func (l *Link) TakeResubscribed(subject string) bool {
 	t := &l.interest
 	t.mu.Lock()
@@ -24,10 +24,9 @@ func (l *Link) TakeResubscribed(subject string) bool {
 	return true
 }
 
-// withdrawn remembers, for a while, subscriptions that have ended. Of a subject that is in no table it
-// tells "was there, and left" from "may still be on its way". It forgets the oldest beyond its bound, and
-// two ends of one subject at the end of the first: what is forgotten is unknown, which is always right to
-// say.
+// withdrawn remembers the subscriptions that ended recently. For a subject without a subscriber, it distinguishes a
+// subscription that has ended from one that may be in transit. Beyond maxWithdrawn it drops the oldest entries, and a
+// subject that ended twice expires with its first entry. That is safe, because a forgotten subject counts as unknown.
 type withdrawn struct {
 	subs  sublist
 	queue []withdrawal // oldest first, from head on
@@ -39,7 +38,7 @@ type withdrawal struct {
 	at      time.Time
 }
 
-// add notes the end of a subscription and forgets what ended before the time.
+// add records the end of a subscription, and drops the entries that are older than before.
 func (w *withdrawn) add(subject string, now, before time.Time) {
 	for len(w.queue) > w.head && (w.queue[w.head].at.Before(before) || len(w.queue)-w.head >= maxWithdrawn) {
 		w.subs.remove(w.queue[w.head].subject, "")
@@ -55,21 +54,21 @@ func (w *withdrawn) add(subject string, now, before time.Time) {
 	w.queue = append(w.queue, withdrawal{subject, now})
 }
 
-// since says that a subscription which matched subject, a literal one, has ended at or after the time.
-func (w *withdrawn) since(subject string, t time.Time) bool {
+// endedSince reports whether a subscription that matched a literal subject has ended at or after t.
+func (w *withdrawn) endedSince(subject string, t time.Time) bool {
 	if !w.subs.match(subject, "") {
 		return false
 	}
 	for i := len(w.queue) - 1; i >= w.head && !w.queue[i].at.Before(t); i-- {
-		if covers(w.queue[i].subject, subject) {
+		if patternMatches(w.queue[i].subject, subject) {
 			return true
 		}
 	}
 	return false
 }
 
-// covers says that a subscription's subject matches a literal one.
-func covers(pattern, subject string) bool {
+// patternMatches reports whether a subscription's pattern matches a literal subject.
+func patternMatches(pattern, subject string) bool {
 	for {
 		p, patternRest, patternMore := strings.Cut(pattern, ".")
 		s, subjectRest, subjectMore := strings.Cut(subject, ".")

@@ -15,13 +15,13 @@ func TestYoungInterestEndsWithItsSubscription(t *testing.T) {
 		tab := &table{grace: 2 * time.Second, limit: 10}
 		young := func(subject string, since time.Time, want bool) {
 			t.Helper()
-			if got := tab.young(subject, since); got != want {
+			if got := tab.mayHaveSubscriberSince(subject, since); got != want {
 				t.Errorf("%s: %v, want %v", subject, got, want)
 			}
 		}
 		asked := time.Now()
 		young("inbox.a", asked, true) // there is no table yet
-		tab.completed(asked)
+		tab.markComplete(asked)
 		tab.add("inbox.a", "", 0)
 		tab.add("mux.*", "", 0)
 		pass(time.Millisecond)
@@ -37,7 +37,7 @@ func TestYoungInterestEndsWithItsSubscription(t *testing.T) {
 		tab.remove("inbox.a", "")
 
 		tab.reset()
-		tab.completed(time.Now())
+		tab.markComplete(time.Now())
 		young("inbox.a", asked, true) // the hub of a new connection has said nothing of it
 		pass(2 * time.Second)
 		young("inbox.a", asked, false) // too old to be on its way
@@ -51,15 +51,15 @@ func TestWithdrawnIsBounded(t *testing.T) {
 	for i := range maxWithdrawn + 10 {
 		w.add(fmt.Sprintf("s.%d", i), t0, t0.Add(-time.Second))
 	}
-	if w.since("s.9", t0) || !w.since("s.10", t0) || w.subs.count != maxWithdrawn {
+	if w.endedSince("s.9", t0) || !w.endedSince("s.10", t0) || w.subs.count != maxWithdrawn {
 		t.Errorf("%d are remembered, want the newest %d", w.subs.count, maxWithdrawn)
 	}
-	if w.since("s.10", t0.Add(1)) {
+	if w.endedSince("s.10", t0.Add(1)) {
 		t.Error("an end before the time counts")
 	}
 	later := t0.Add(time.Minute)
 	w.add("last", later, later.Add(-time.Second))
-	if w.subs.count != 1 || w.since("s.10", t0) || !w.since("last", t0) {
+	if w.subs.count != 1 || w.endedSince("s.10", t0) || !w.endedSince("last", t0) {
 		t.Errorf("%d are remembered after a minute, want 1", w.subs.count)
 	}
 }
@@ -68,7 +68,7 @@ func TestCovers(t *testing.T) {
 	t.Parallel()
 	for _, pattern := range []string{"a", "a.b", "*", "a.*", "*.b", "a.>", ">", "*.*.c"} {
 		for _, subject := range []string{"a", "b", "a.b", "a.c", "x.b", "a.b.c", "x.y.z"} {
-			if got, want := covers(pattern, subject), matches(pattern, subject); got != want {
+			if got, want := patternMatches(pattern, subject), matches(pattern, subject); got != want {
 				t.Errorf("%s %s: %v, want %v", pattern, subject, got, want)
 			}
 		}
