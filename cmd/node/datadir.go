@@ -14,7 +14,7 @@ const LockFile = datadir.LockFile
 // ErrInUse reports that another process uses the data directory.
 var ErrInUse = datadir.ErrInUse
 
-// DirLock is the right to use a data directory. The operating system takes it back when the process ends.
+// DirLock is the exclusive use of a data directory. The operating system releases it when the process exits.
 type DirLock = datadir.Lock
 
 // LockDir takes the lock of an existing data directory, or returns ErrInUse at once.
@@ -46,7 +46,7 @@ func RestorePart(ctx context.Context, r io.Reader, dir, nodeID string, part Back
 // RestoreOptions has the Part to restore, and KeepSequences, which is "holdfast restore --keep-sequences".
 type RestoreOptions = backup.RestoreOptions
 
-// RestoreWith is what "holdfast restore" does. Unlike RestorePart, it by default makes streams skip the sequences that
+// RestoreWith implements "holdfast restore". Unlike RestorePart, it by default makes streams skip the sequences that
 // clients may remember from after the backup.
 func RestoreWith(ctx context.Context, r io.Reader, dir, nodeID string, opts RestoreOptions) (clusterID string, err error) {
 	return backup.Restore(ctx, r, dir, nodeID, opts)

@@ -2,7 +2,7 @@
 //
 // Start validates the Config and the files that it names, as Check does, and claims the data directory. It then builds
 // the node from the bottom up: the replicas of the groups, the embedded NATS server, ingress, gossip, and the admin
-// listener. Node.Stop passes on the node's vote and leaderships, and then stops Raft, gossip, ingress, the NATS server
+// listener. Node.Stop transfers the node's vote and leaderships, and then stops Raft, gossip, ingress, the NATS server
 // and the admin listener. Node.Reload reads the credential files and the NATS configuration again.
 //
 // A node that must not run reports a ConfigError through Node.Failed: one with the ID of another live node, one that was

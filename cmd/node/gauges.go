@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/membership"
 )
 
-// gauges returns the figures that this node reports for placement.
-func (n *Node) gauges() cluster.Gauges {
+// placementGauges returns the figures that this node reports for placement.
+func (n *Node) placementGauges() cluster.Gauges {
 	loads := &loadCache{measure: n.front.Load, loads: make(map[uint32]cachedLoad)}
 	return cluster.Gauges{
 		Free: func() (int64, bool) {
@@ -21,8 +21,8 @@ func (n *Node) gauges() cluster.Gauges {
 	}
 }
 
-// A load is reused for reuseFactor times as long as it took to measure, up to maxReuse. That takes longer the more streams
-// a group has, and surveys may come many times a second.
+// A load is reused for reuseFactor times as long as it took to measure, up to maxReuse. Measuring is slower the more
+// streams a group has, and surveys may come many times a second.
 const (
 	reuseFactor = 50
 	maxReuse    = 2 * time.Second

@@ -14,7 +14,8 @@ import (
 func (n *Node) Health() Health {
 	h := Health{Status: "ok", Notes: n.view.Notes()}
 	degraded := func(reason string) {
-		h.Status, h.Reasons = "degraded", append(h.Reasons, reason)
+		h.Status = "degraded"
+		h.Reasons = append(h.Reasons, reason)
 	}
 	if s := n.disk.Status(); s.Refusing {
 		degraded(s.Reason)
@@ -32,7 +33,8 @@ func (n *Node) Health() Health {
 		h.Notes = append(h.Notes, text)
 	}
 	if err := n.host.Failed(); err != nil {
-		h.Status, h.Reasons = "failed", append(h.Reasons, err.Error())
+		h.Status = "failed"
+		h.Reasons = append(h.Reasons, err.Error())
 	}
 	h.OK = len(h.Reasons) == 0
 	return h
@@ -47,7 +49,7 @@ func (n *Node) dropsReplica(g *replication.Group) bool {
 
 // Readiness lists the reasons why the node does not serve. It is empty if the node is ready.
 func (n *Node) Readiness() []string {
-	why := n.readiness()
+	why := n.unreadyReasons()
 	named := slices.ContainsFunc(why, func(s string) bool { return strings.Contains(s, config.SecretFlag) })
 	if mismatch := n.auth.Mismatch(); len(why) > 0 && mismatch != "" && !named {
 		return append([]string{mismatch}, why...)
@@ -55,7 +57,7 @@ func (n *Node) Readiness() []string {
 	return why
 }
 
-func (n *Node) ready() bool { return len(n.readiness()) == 0 }
+func (n *Node) isReady() bool { return len(n.unreadyReasons()) == 0 }
 
 // catchingUp is Readiness for an orchestrator. Once the node has been ready, only its own shutdown or fault counts, so that
 // an election or another node's failure does not take it out of its load balancer.
@@ -68,8 +70,8 @@ func (n *Node) catchingUp() []string {
 	return n.Readiness()
 }
 
-// readiness is Readiness without the hint about a mismatched cluster secret.
-func (n *Node) readiness() []string {
+// unreadyReasons is Readiness without the hint about a mismatched cluster secret.
+func (n *Node) unreadyReasons() []string {
 	why := append(n.boot.WaitingFor(), n.boot.WaitingAfterRestore()...)
 	if n.host.ClusterID() == "" {
 		why = append(why, "not a member of a cluster yet")

@@ -56,7 +56,7 @@ type Node struct {
 	member   *lifecycle.Member
 	admin    *admin.Server
 
-	wasReady atomic.Bool // readiness has found nothing to wait for, at least once
+	wasReady atomic.Bool // the node has been ready at least once
 	stopOnce sync.Once
 	stopErr  error
 }
@@ -64,10 +64,10 @@ type Node struct {
 // Failed receives an error when the node cannot continue. The caller must then call Stop.
 func (n *Node) Failed() <-chan error { return n.state.Failed() }
 
-// Left is closed when an operator has taken the node out of its cluster: the process should stop then.
+// Left is closed when an operator has removed the node from its cluster. The process should then exit.
 func (n *Node) Left() <-chan struct{} { return n.member.Left() }
 
-// AdminURL is where operators connect; empty without an admin listener.
+// AdminURL returns the URL of the admin listener, or "" if there is none.
 func (n *Node) AdminURL() string {
 	if n.admin == nil {
 		return ""
@@ -81,7 +81,7 @@ func (n *Node) FeatureLevel() int { return n.view.Level() }
 // Routes returns the IDs of the nodes to which this node has a NATS route.
 func (n *Node) Routes() ([]string, error) { return n.front.Hub.RouteNames() }
 
-// ClientURL is where NATS clients connect.
+// ClientURL returns the URL at which NATS clients connect.
 func (n *Node) ClientURL() string { return n.front.Hub.ClientURL() }
 
 // ClientListener describes how clients reach a node.

@@ -19,9 +19,9 @@ import (
 // lookupTimeout bounds the name lookups of Check.
 const lookupTimeout = 5 * time.Second
 
-// preflight validates the settings, the files that they name and the data directory, and logs the warnings about
+// validateSettings validates the settings, the files that they name and the data directory, and logs the warnings about
 // them. It writes nothing and opens no port. Start and Check share it; the hub's warnings go to hubLog.
-func (n *Node) preflight(cfg Config, hubLog *zap.Logger) (err error) {
+func (n *Node) validateSettings(cfg Config, hubLog *zap.Logger) (err error) {
 	n.cfg, err = config.Load(cfg, BuildVersion())
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (n *Node) preflight(cfg Config, hubLog *zap.Logger) (err error) {
 // running on the data directory and the addresses. It returns the effective configuration.
 func Check(ctx context.Context, cfg Config) (Config, error) {
 	n := &Node{log: cfg.Logger}
-	if err := n.preflight(cfg, cfg.Logger); err != nil {
+	if err := n.validateSettings(cfg, cfg.Logger); err != nil {
 		return Config{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)

@@ -35,17 +35,18 @@ import (
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{log: cfg.Logger, state: lifecycle.NewState(), latencies: metrics.NewLatencies()}
 	n.files = reload.NewWatcher(func() string { return fingerprintFiles(&cfg) }, n.loadFiles)
-	if err := n.preflight(cfg, zap.NewNop()); err != nil { // the hub logs its warnings when it starts
+	if err := n.validateSettings(cfg, zap.NewNop()); err != nil { // the hub logs its warnings when it starts
 		return nil, err
 	}
-	n.tasks, n.peers = task.NewGroup(ctx), cluster.NewPeers(n.cfg)
+	n.tasks = task.NewGroup(ctx)
+	n.peers = cluster.NewPeers(n.cfg)
 	n.outages = outage.NewFilter(n.log, n.peers.NodeAt)
 	n.log = n.outages.Logger()
 	n.cfg.Logger = n.log
 	n.descriptors = descriptors.NewGuard(n.log)
 	for _, step := range []func(context.Context) error{
 		n.cfg.AwaitAdvertisedName, n.claimDataDir, n.watchDisk,
-		n.startGroups, n.startFrontend, n.join, n.serveSystemAccount, n.startAdmin,
+		n.startGroups, n.startFrontend, n.joinCluster, n.serveSystemAccount, n.startAdmin,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, errors.Join(err, n.Stop(ctx))
@@ -106,7 +107,8 @@ func (n *Node) startGroups(context.Context) error {
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
 	}
-	n.host, n.view = host, cluster.NewView(n.cfg, host, n.peers, n.tasks)
+	n.host = host
+	n.view = cluster.NewView(n.cfg, host, n.peers, n.tasks)
 	n.tasks.Go(func(ctx context.Context) { n.outages.Run(ctx, n.view.Connected) })
 	n.tasks.Go(func(ctx context.Context) { idle.ReleaseMemory(ctx, n.view.Applied, n.shared.EvictBlocks) })
 	n.clocks = cluster.NewClocks(n.view)
@@ -128,18 +130,18 @@ func (n *Node) startFrontend(ctx context.Context) error {
 	return n.front.StartIngress(ctx)
 }
 
-// join starts gossip, the bootstrap and the membership loops. It does not wait for other nodes.
-func (n *Node) join(ctx context.Context) error {
+// joinCluster starts gossip, the bootstrap and the membership loops. It does not wait for other nodes.
+func (n *Node) joinCluster(ctx context.Context) error {
 	n.boot = bootstrap.New(n.cfg, n.view, n.auth.Keyring)
 	if err := n.joinWithPart(); err != nil {
 		return err
 	}
 	n.boot.HandleCalls()
 	n.member = lifecycle.NewMember(n.cfg, n.view, n.state, lifecycle.Node{
-		Addresses: n.front.Hub, TransferAll: n.front.Transfers.TransferAll, Ready: n.ready, Census: n.surveyor.Census,
+		Addresses: n.front.Hub, TransferAll: n.front.Transfers.TransferAll, Ready: n.isReady, Census: n.surveyor.Census,
 	})
 	n.member.HandleCalls()
-	n.surveyor.SetGauges(n.gauges())
+	n.surveyor.SetGauges(n.placementGauges())
 	n.surveyor.HandleCalls()
 	control := controller.New(n.cfg, n.view, n.surveyor, n.front.Transfers, n.state)
 	control.HandleCalls()
@@ -160,7 +162,7 @@ func (n *Node) join(ctx context.Context) error {
 	return nil
 }
 
-// joinWithPart hands a restored part of a backup over to its cluster, if the data directory holds one.
+// joinWithPart adds a restored part of a backup to its cluster, if the data directory holds one.
 func (n *Node) joinWithPart() error {
 	joiner, err := backup.NewJoiner(n.cfg, n.view)
 	if joiner == nil {
@@ -175,7 +177,7 @@ func (n *Node) joinWithPart() error {
 	return nil
 }
 
-// serveSystemAccount follows join, because the node's health depends on the bootstrap.
+// serveSystemAccount follows joinCluster, because the node's health depends on the bootstrap.
 func (n *Node) serveSystemAccount(context.Context) error {
 	return n.front.Hub.ServeSystem(sysreport.New(&sysreport.Node{
 		DataDir: n.cfg.DataDir, Leaders: n.front.Reports, Replicas: n.front.Server.Replicas(),
@@ -202,8 +204,8 @@ func (n *Node) startAdmin(ctx context.Context) (err error) {
 		return nil
 	}
 	registry := metrics.NewRegistry(&metrics.Sources{
-		Settings: n.cfg, Started: n.state.Started(), Ready: n.ready, View: n.view, Hub: n.front.Hub, Server: n.front.Server,
-		Disk: n.disk, Caches: n.shared, CacheSizes: n.caches, Rejections: n.auth.Rejections,
+		Settings: n.cfg, Started: n.state.Started(), Ready: n.isReady, View: n.view, Hub: n.front.Hub,
+		Server: n.front.Server, Disk: n.disk, Caches: n.shared, CacheSizes: n.caches, Rejections: n.auth.Rejections,
 		ReloadFailed: n.files.Failed, AdminCertificate: n.credentials.Certificate, RejectedConns: n.descriptors.Rejected,
 	}, n.latencies)
 	n.admin, err = admin.Start(ctx, n.cfg, n.credentials, n.tasks, &admin.Node{

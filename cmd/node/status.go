@@ -17,7 +17,7 @@ type (
 	Transferred = admin.Transferred
 	// ReplicaHash is a digest of the state of one replica: an element of /hash.
 	ReplicaHash = admin.ReplicaHash
-	// MemberStatus is what a node knows of one node of the cluster: an element of /members.
+	// MemberStatus describes one node of the cluster: an element of /members.
 	MemberStatus = cluster.MemberStatus
 	// Availability is the body of /availability: which nodes reply now, and how many more may fail.
 	Availability = cluster.Availability
@@ -25,7 +25,7 @@ type (
 	Reachability = cluster.Reachability
 	// GroupAvailability compares a group's healthy voters with the majority that it needs.
 	GroupAvailability = cluster.GroupAvailability
-	// GroupPlacement says where a group lives, and how that is changing.
+	// GroupPlacement describes where a group lives, and how that is changing.
 	GroupPlacement = cluster.GroupPlacement
 	// CopyProgress describes a replica that is being copied to a node.
 	CopyProgress = cluster.CopyProgress

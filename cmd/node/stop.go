@@ -32,16 +32,16 @@ func (n *Node) Evacuate(ctx context.Context) <-chan struct{} {
 }
 
 // Stop shuts the node down gracefully. It is idempotent, and also undoes a start that failed. Unless Evacuate came first,
-// it waits for copies as that does, for at most half of the time that ctx allows.
+// it waits for copies like Evacuate, for at most half of the time that ctx allows.
 func (n *Node) Stop(ctx context.Context) error {
-	n.stopOnce.Do(func() { n.stopErr = n.stop(ctx) })
+	n.stopOnce.Do(func() { n.stopErr = n.stopParts(ctx) })
 	return n.stopErr
 }
 
 // transferTimeout bounds the transfer of all leaderships in a graceful shutdown.
 const transferTimeout = 5 * time.Second
 
-func (n *Node) stop(ctx context.Context) error {
+func (n *Node) stopParts(ctx context.Context) error {
 	var errs []error
 	n.state.BeginStop()
 	var announced sync.WaitGroup

@@ -13,9 +13,10 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
 )
 
-// authorize requires a token if there is one, and a loopback Host header otherwise. Requests with the read-only token go
-// to readOnly. A probe without credentials gets the status of /healthz, /readyz or /caught-up, without the reasons.
-func (s *Server) authorize(next, readOnly http.Handler) http.Handler {
+// requireAuthorization requires a token if there is one, and a loopback Host header otherwise. Requests with the
+// read-only token go to readOnly. A probe without credentials gets the status of /healthz, /readyz or /caught-up, without
+// the reasons.
+func (s *Server) requireAuthorization(next, readOnly http.Handler) http.Handler {
 	probes := http.NewServeMux()
 	probes.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		replyHealth(w, Health{OK: s.node.Status.Health().OK})
@@ -35,7 +36,7 @@ func (s *Server) authorize(next, readOnly http.Handler) http.Handler {
 			http.Error(w, "the Host header must be localhost or a loopback address", http.StatusForbidden)
 		case want == nil && !isLocalHostHeader(r.Host):
 			// A web page whose DNS name resolves to 127.0.0.1 passes the cross-origin check.
-			reply(w, http.StatusForbidden, Problem{
+			replyJSON(w, http.StatusForbidden, Problem{
 				Error: "without " + config.TokenFlag + ", the Host header must be localhost or a loopback address",
 			})
 		case want == nil, isOpenMonitoring(s.cfg, r):
@@ -60,7 +61,7 @@ func (s *Server) authorize(next, readOnly http.Handler) http.Handler {
 
 func replyUnauthorized(w http.ResponseWriter) {
 	w.Header().Set("WWW-Authenticate", "Bearer")
-	reply(w, http.StatusUnauthorized, Problem{Error: "the request has no valid token (Authorization: Bearer …)"})
+	replyJSON(w, http.StatusUnauthorized, Problem{Error: "the request has no valid token (Authorization: Bearer …)"})
 }
 
 func bearsToken(header string, want *digest) bool {

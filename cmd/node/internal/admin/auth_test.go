@@ -47,7 +47,7 @@ func TestSecurityOnlyAuthorizedRequestsReachTheRoutes(t *testing.T) {
 		s := &Server{cfg: cfg, credentials: credentials, node: &Node{Status: unready{}}}
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, tt.url, http.NoBody)
 		r.Header.Set("Authorization", tt.authorization)
-		s.authorize(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(reached) }), nil).ServeHTTP(w, r)
+		s.requireAuthorization(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(reached) }), nil).ServeHTTP(w, r)
 		if w.Code != tt.want || strings.Contains(w.Body.String(), "private") {
 			t.Errorf("%+v: %d %s", tt, w.Code, w.Body)
 		}

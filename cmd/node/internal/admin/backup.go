@@ -22,14 +22,14 @@ func (s *Server) backupHandler() http.HandlerFunc {
 	})
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := s.mayUseData(); err != nil {
-			reply(w, http.StatusForbidden, Problem{Error: err.Error()})
+			replyJSON(w, http.StatusForbidden, Problem{Error: err.Error()})
 			return
 		}
 		select {
 		case slot <- struct{}{}:
 			defer func() { <-slot }()
 		default:
-			reply(w, http.StatusConflict, Problem{
+			replyJSON(w, http.StatusConflict, Problem{
 				Error: "this node is already sending a backup, or is stopping; wait, or use another node",
 			})
 			return
@@ -50,7 +50,7 @@ func (s *Server) backupHandler() http.HandlerFunc {
 func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter) error {
 	c, err := s.node.Backups.Capture(ctx)
 	if err != nil {
-		reply(w, http.StatusServiceUnavailable, Problem{Error: "cannot begin a backup: " + err.Error()})
+		replyJSON(w, http.StatusServiceUnavailable, Problem{Error: "cannot begin a backup: " + err.Error()})
 		return err
 	}
 	defer c.Release(ctx)

@@ -80,7 +80,7 @@ func (b consoleBackend) Cluster(ctx context.Context) console.Cluster {
 	}
 	own := b.s.node.View.ClockWarnings()
 	for _, warning := range availability.Clocks {
-		// The notes have this node's own. Their figures may differ, because they were read at another moment.
+		// The notes include this node's own. Their figures may differ, because they were read at another moment.
 		subject, _, _ := strings.Cut(warning, " is ")
 		if !slices.ContainsFunc(own, func(text string) bool { return strings.HasPrefix(text, subject+" is ") }) {
 			c.Notes = append(c.Notes, warning)

@@ -142,8 +142,8 @@ func readPEM(flag, path string) ([]byte, error) {
 	return b, nil
 }
 
-// secure wraps the admin listener in TLS if there is a certificate. Each handshake uses the latest one.
-func (c *Credentials) secure(l net.Listener) net.Listener {
+// wrapTLS wraps the admin listener in TLS if there is a certificate. Each handshake uses the latest one.
+func (c *Credentials) wrapTLS(l net.Listener) net.Listener {
 	if c.certificate.Load() == nil {
 		return l
 	}
@@ -153,7 +153,7 @@ func (c *Credentials) secure(l net.Listener) net.Listener {
 	})
 }
 
-func (c *Credentials) scheme() string {
+func (c *Credentials) urlScheme() string {
 	if c.certificate.Load() == nil {
 		return "http"
 	}

@@ -20,7 +20,7 @@ func (g groupRoutes) register(routes *router) {
 
 func (g groupRoutes) onGet(w http.ResponseWriter, _ *http.Request) {
 	layout := g.view.Layout()
-	reply(w, http.StatusOK, struct {
+	replyJSON(w, http.StatusOK, struct {
 		Wanted int      `json:"wanted"`
 		Open   []uint32 `json:"open"`
 	}{max(layout.Wanted, g.view.ClusterRow().Groups), append([]uint32{}, layout.Open...)})
@@ -30,7 +30,7 @@ func (g groupRoutes) onSet(w http.ResponseWriter, r *http.Request) {
 	text, least := r.URL.Query().Get("count"), max(g.view.ClusterRow().Groups, 1)
 	count, err := strconv.Atoi(text)
 	if err != nil || count < least || count > replication.MaxGroups {
-		reply(w, http.StatusBadRequest, Problem{Error: fmt.Sprintf(
+		replyJSON(w, http.StatusBadRequest, Problem{Error: fmt.Sprintf(
 			"count: is %.64q; give a number from %d, the cluster's --groups, to %d", text, least, replication.MaxGroups)})
 		return
 	}

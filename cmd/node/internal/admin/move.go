@@ -20,7 +20,7 @@ type moveRoutes struct{ view *cluster.View }
 
 func (m moveRoutes) register(routes *router) {
 	routes.handleRead("/moves", func(w http.ResponseWriter, r *http.Request) {
-		reply(w, http.StatusOK, m.view.Moves(r.Context()))
+		replyJSON(w, http.StatusOK, m.view.Moves(r.Context()))
 	})
 	routes.handle("POST /move", m.onStart)
 	routes.handleRead("/move", m.onStatus)
@@ -31,13 +31,13 @@ func (m moveRoutes) register(routes *router) {
 func (m moveRoutes) onStart(w http.ResponseWriter, r *http.Request) {
 	req, err := m.parseRequest(r.URL.Query())
 	if err != nil {
-		reply(w, http.StatusBadRequest, Problem{Error: err.Error()})
+		replyJSON(w, http.StatusBadRequest, Problem{Error: err.Error()})
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
 	defer cancel()
 	if !req.Empty {
-		err = m.locate(ctx, req)
+		err = m.resolveSource(ctx, req)
 	}
 	var move *record.MoveRow
 	if err == nil && req.From != 0 {
@@ -47,7 +47,7 @@ func (m moveRoutes) onStart(w http.ResponseWriter, r *http.Request) {
 		replyResult(w, err)
 		return
 	}
-	reply(w, http.StatusOK, move)
+	replyJSON(w, http.StatusOK, move)
 }
 
 func (m moveRoutes) parseRequest(q url.Values) (req *record.MoveRequest, err error) {
@@ -72,9 +72,9 @@ func (m moveRoutes) parseGroup(q url.Values, name string) (uint32, error) {
 	return uint32(group), nil
 }
 
-// locate sets the source and the account of a request, and keeps the streams of that source. From stays 0 if all streams
-// are in the target.
-func (m moveRoutes) locate(ctx context.Context, req *record.MoveRequest) error {
+// resolveSource sets the source and the account of a request, and keeps the streams of that source. From stays 0 if all
+// streams are in the target.
+func (m moveRoutes) resolveSource(ctx context.Context, req *record.MoveRequest) error {
 	rows, err := m.findStreams(ctx, req.Account, req.Streams)
 	if err != nil {
 		return err
@@ -129,7 +129,8 @@ func (m moveRoutes) onStatus(w http.ResponseWriter, r *http.Request) {
 	from, errFrom := strconv.ParseUint(q.Get("from"), 10, 32)
 	to, errTo := strconv.ParseUint(q.Get("to"), 10, 32)
 	if errFrom != nil || errTo != nil || q.Get("id") == "" || q.Get("account") == "" || q.Get("stream") == "" {
-		reply(w, http.StatusBadRequest, Problem{Error: "give id, from, to, account and stream as POST /move returned them"})
+		replyJSON(w, http.StatusBadRequest,
+			Problem{Error: "give id, from, to, account and stream as POST /move returned them"})
 		return
 	}
 	move := record.MoveRow{
@@ -139,7 +140,7 @@ func (m moveRoutes) onStatus(w http.ResponseWriter, r *http.Request) {
 	if status.Phase == record.MoveInterrupted {
 		m.readOutcome(r.Context(), &status)
 	}
-	reply(w, http.StatusOK, status)
+	replyJSON(w, http.StatusOK, status)
 }
 
 // readOutcome sets the phase of an interrupted move from the directory, if the move has ended.

@@ -19,7 +19,7 @@ import (
 func (s *Server) onRemove(w http.ResponseWriter, r *http.Request) {
 	id := r.URL.Query().Get("node")
 	if id == "" {
-		reply(w, http.StatusBadRequest, Problem{Error: "node: give the id of the node to remove"})
+		replyJSON(w, http.StatusBadRequest, Problem{Error: "node: give the id of the node to remove"})
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
@@ -57,7 +57,7 @@ func confirmClocks(w http.ResponseWriter, r *http.Request, confirm func(context.
 		replyResult(w, err)
 		return
 	}
-	reply(w, http.StatusOK, accepted)
+	replyJSON(w, http.StatusOK, accepted)
 }
 
 func (s *Server) onOKToStop(w http.ResponseWriter, r *http.Request) {
@@ -68,7 +68,7 @@ func (s *Server) onOKToStop(w http.ResponseWriter, r *http.Request) {
 	if check.OK {
 		status = http.StatusOK
 	}
-	reply(w, status, check)
+	replyJSON(w, status, check)
 }
 
 // Transferred is the body of a successful /transfer.
@@ -85,7 +85,7 @@ func (s *Server) onTransfer(w http.ResponseWriter, r *http.Request) {
 	number, err := strconv.ParseUint(text, 10, 32)
 	group := uint32(number)
 	if err != nil || !layout.Has(group) {
-		reply(w, http.StatusBadRequest, Problem{Error: fmt.Sprintf("group %q: give %s", text, describeGroups(layout))})
+		replyJSON(w, http.StatusBadRequest, Problem{Error: fmt.Sprintf("group %q: give %s", text, describeGroups(layout))})
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
@@ -104,7 +104,7 @@ func (s *Server) onTransfer(w http.ResponseWriter, r *http.Request) {
 		// With TLS, the leader's certificate may not name its address, as in a pod.
 		canRedirect := p.Admin != s.cfg.AdminAddr() && r.TLS == nil
 		if canRedirect || p.Leader == s.cfg.NodeID {
-			reply(w, http.StatusMisdirectedRequest, p)
+			replyJSON(w, http.StatusMisdirectedRequest, p)
 			return
 		}
 		leader, err = s.node.Frontend.Transfers.Forward(ctx, group, p.Leader, to)
@@ -113,7 +113,7 @@ func (s *Server) onTransfer(w http.ResponseWriter, r *http.Request) {
 		replyResult(w, err)
 		return
 	}
-	reply(w, http.StatusOK, Transferred{OK: true, Group: group, Leader: leader})
+	replyJSON(w, http.StatusOK, Transferred{OK: true, Group: group, Leader: leader})
 }
 
 // describeGroups returns the numbers of all groups, as a range if they have no gaps.
@@ -154,5 +154,5 @@ func (s *Server) onHash(w http.ResponseWriter, r *http.Request) {
 		}
 		out = append(out, ReplicaHash{Group: g.ID(), Index: h.Index, Rows: h.Rows, Sum: hex.EncodeToString(h.Sum[:])})
 	}
-	reply(w, http.StatusOK, out)
+	replyJSON(w, http.StatusOK, out)
 }

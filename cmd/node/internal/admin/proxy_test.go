@@ -28,7 +28,7 @@ func TestSecurityOnlyTheProxyWithATokenNamesAUser(t *testing.T) {
 		r.RemoteAddr, r.Header = c.peer, http.Header{
 			"Authorization": {"Bearer " + c.token}, "X-Email": {"from the browser", "值班"}, "X-Forwarded-For": {"192.0.2.7"},
 		}
-		s.handler().ServeHTTP(w, r)
+		s.newHandler().ServeHTTP(w, r)
 		var user any
 		for _, entry := range logs.TakeAll() {
 			user = entry.ContextMap()["user"]

@@ -13,13 +13,13 @@ import (
 func (s *Server) groupAction(act func(ctx context.Context, group uint32, r *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := s.mayUseData(); err != nil {
-			reply(w, http.StatusForbidden, Problem{Error: err.Error()})
+			replyJSON(w, http.StatusForbidden, Problem{Error: err.Error()})
 			return
 		}
 		text := r.URL.Query().Get("group")
 		group, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {
-			reply(w, http.StatusBadRequest, Problem{Error: fmt.Sprintf("group %q: give the number of a group", text)})
+			replyJSON(w, http.StatusBadRequest, Problem{Error: fmt.Sprintf("group %q: give the number of a group", text)})
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
@@ -29,7 +29,7 @@ func (s *Server) groupAction(act func(ctx context.Context, group uint32, r *http
 			replyResult(w, err)
 			return
 		}
-		reply(w, http.StatusOK, result)
+		replyJSON(w, http.StatusOK, result)
 	}
 }
 

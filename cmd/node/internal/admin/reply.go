@@ -28,7 +28,7 @@ type Health struct {
 	Notes []string `json:"notes,omitempty"`
 }
 
-func reply(w http.ResponseWriter, status int, v any) {
+func replyJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	enc := json.NewEncoder(w)
@@ -41,7 +41,7 @@ func replyHealth(w http.ResponseWriter, h Health) {
 	if !h.OK {
 		status = http.StatusServiceUnavailable
 	}
-	reply(w, status, h)
+	replyJSON(w, status, h)
 }
 
 // replyResult reports the result of an operator's action.
@@ -49,12 +49,12 @@ func replyResult(w http.ResponseWriter, err error) {
 	status := http.StatusConflict
 	switch {
 	case err == nil:
-		reply(w, http.StatusOK, Health{OK: true})
+		replyJSON(w, http.StatusOK, Health{OK: true})
 		return
 	case errors.Is(err, record.ErrNotFound):
 		status = http.StatusNotFound
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, record.ErrUnknownOutcome):
 		status = http.StatusGatewayTimeout
 	}
-	reply(w, status, Problem{Error: err.Error()})
+	replyJSON(w, status, Problem{Error: err.Error()})
 }

@@ -33,7 +33,7 @@ func (t *router) handleRead(path string, h http.HandlerFunc) {
 func (t *router) serveReadOnly(w http.ResponseWriter, r *http.Request) {
 	// Without a pattern, the mux replies that there is no such route.
 	if _, pattern := t.mux.Handler(r); pattern != "" && !t.readable[pattern] {
-		reply(w, http.StatusForbidden, Problem{Error: fmt.Sprintf(
+		replyJSON(w, http.StatusForbidden, Problem{Error: fmt.Sprintf(
 			"this token is read-only, so nothing was done; %s %.64s needs the token in the node's %s",
 			r.Method, r.URL.EscapedPath(), config.TokenFlag)})
 		return

@@ -56,7 +56,7 @@ func TestSecurityReadOnlyTokenReachesOnlyTheListedRoutes(t *testing.T) {
 		"/raft", "/readyz", "/varz", "/caught-up", "/groups",
 	}
 	s := serverWithTokens(t)
-	handler, routes := s.handler(), s.routes().readable
+	handler, routes := s.newHandler(), s.newRoutes().readable
 	for _, path := range reads {
 		if !routes["GET "+path] {
 			t.Errorf("GET %s is closed to the read-only token", path)
@@ -85,7 +85,7 @@ func TestSecurityReadOnlyTokenIsReloadedAndNeverEqualsTheAdminToken(t *testing.T
 	t.Parallel()
 	const next = "the-next-token-of-support"
 	s := serverWithTokens(t)
-	handler := s.handler()
+	handler := s.newHandler()
 	for _, step := range []struct{ file, content, problem string }{
 		{s.cfg.AdminReadOnlyTokenFile, next, ""},
 		{s.cfg.AdminReadOnlyTokenFile, "short", "holds 5 characters"},

@@ -32,7 +32,7 @@ const (
 	operateTimeout = time.Minute
 )
 
-// Node is what the admin listener needs from the rest of its node.
+// Node holds the parts of the node that the admin listener uses.
 type Node struct {
 	View     *cluster.View
 	Surveyor *cluster.Surveyor
@@ -80,7 +80,7 @@ func Start(ctx context.Context, cfg *config.Settings, c *Credentials, tasks *tas
 		addr: l.Addr(), stopped: make(chan struct{}),
 	}
 	s.srv = &http.Server{
-		Handler:           s.handler(),
+		Handler:           s.newHandler(),
 		ReadHeaderTimeout: headerTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		IdleTimeout:       idleTimeout,
@@ -88,15 +88,15 @@ func Start(ctx context.Context, cfg *config.Settings, c *Credentials, tasks *tas
 	}
 	go func() {
 		defer close(s.stopped)
-		if err := s.srv.Serve(c.secure(node.Limit(l))); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.srv.Serve(c.wrapTLS(node.Limit(l))); !errors.Is(err, http.ErrServerClosed) {
 			s.log.Error("the admin listener has failed", zap.Error(err))
 		}
 	}()
 	return s, nil
 }
 
-// URL is where operators connect.
-func (s *Server) URL() string { return s.credentials.scheme() + "://" + s.addr.String() }
+// URL returns the URL at which operators connect.
+func (s *Server) URL() string { return s.credentials.urlScheme() + "://" + s.addr.String() }
 
 // Close stops the listener. Replies in progress get closeTimeout to finish.
 func (s *Server) Close() error {
@@ -111,17 +111,18 @@ func (s *Server) Close() error {
 	return err
 }
 
-func (s *Server) handler() http.Handler {
-	routes := s.routes()
+func (s *Server) newHandler() http.Handler {
+	routes := s.newRoutes()
 	// A page in a browser on this machine must not be able to remove nodes.
 	sameOrigin := http.NewCrossOriginProtection().Handler
-	return s.withConsolePage(s.authorize(sameOrigin(routes.mux), sameOrigin(http.HandlerFunc(routes.serveReadOnly))))
+	readOnly := sameOrigin(http.HandlerFunc(routes.serveReadOnly))
+	return s.withConsolePage(s.requireAuthorization(sameOrigin(routes.mux), readOnly))
 }
 
-func (s *Server) routes() *router {
+func (s *Server) newRoutes() *router {
 	routes := newRouter()
 	get := func(path string, f func() any) {
-		routes.handleRead(path, func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, f()) })
+		routes.handleRead(path, func(w http.ResponseWriter, _ *http.Request) { replyJSON(w, http.StatusOK, f()) })
 	}
 	get("/raft", func() any { return s.node.View.RaftStatus() })
 	get("/members", func() any { return s.node.View.MemberStatus() })
@@ -139,7 +140,7 @@ func (s *Server) routes() *router {
 	routes.handleRead("/availability", func(w http.ResponseWriter, r *http.Request) {
 		availability := s.node.Surveyor.Availability(r.Context())
 		availability.Notes = append(availability.Notes, s.node.Frontend.Server.UnreachableStreams()...)
-		reply(w, http.StatusOK, availability)
+		replyJSON(w, http.StatusOK, availability)
 	})
 	routes.handleRead("/ok-to-stop", s.onOKToStop)
 	routes.handle("GET /hash", s.onHash) // it reads the whole disk

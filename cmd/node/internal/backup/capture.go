@@ -53,8 +53,9 @@ func (c *Capture) noteLoss(err error) {
 	}
 }
 
-// groups returns the checkpoints in the order of the archive, whose stream groups are numbered from 1 without gaps.
-func (c *Capture) groups() []*checkpoint {
+// orderedCheckpoints returns the checkpoints in the order of the archive, whose stream groups are numbered from 1 without
+// gaps.
+func (c *Capture) orderedCheckpoints() []*checkpoint {
 	return slices.SortedFunc(maps.Values(c.taken), func(a, b *checkpoint) int { return cmp.Compare(a.group, b.group) })
 }
 
@@ -114,7 +115,7 @@ func (s *Source) tryCapture(ctx context.Context, c *Capture) error {
 			Cluster: s.host.ClusterID(), Node: s.cfg.NodeID, Version: s.cfg.Version, FeatureLevel: s.view.Level(),
 			RowFormat: storage.FormatVersion,
 		}
-		return c.describe(chosen, now)
+		return c.completeManifest(chosen, now)
 	}
 }
 
@@ -144,14 +145,15 @@ func (s *Source) takeCheckpoints(ctx context.Context, c *Capture, groups []uint3
 	return err
 }
 
-// describe completes the manifest, and derives the rows of group 0 and each checkpoint's omissions from the chosen copies.
-func (c *Capture) describe(chosen map[record.StreamID]*streamCopy, now *directory) error {
+// completeManifest completes the manifest, and derives the rows of group 0 and each checkpoint's omissions from the
+// chosen copies.
+func (c *Capture) completeManifest(chosen map[record.StreamID]*streamCopy, now *directory) error {
 	if err := checkPartners(chosen, now); err != nil {
 		return err
 	}
 	c.manifest.Groups = []archive.Position{now.position}
 	var rows []record.StreamRow
-	for i, taken := range c.groups() {
+	for i, taken := range c.orderedCheckpoints() {
 		c.manifest.Groups = append(c.manifest.Groups, taken.position)
 		for j := range taken.streams {
 			s := &taken.streams[j]
@@ -170,7 +172,7 @@ func (c *Capture) describe(chosen map[record.StreamID]*streamCopy, now *director
 	for len(c.manifest.Groups) <= now.cluster.Groups { // a cluster has at least --groups groups
 		c.manifest.Groups = append(c.manifest.Groups, archive.Position{})
 	}
-	if now.placed() {
+	if now.isPlaced() {
 		c.manifest.MinGroups, c.manifest.Copies = now.cluster.Groups, now.cluster.Copies
 	}
 	c.metadata = now.rows

@@ -40,7 +40,7 @@ func (s *Source) takeCheckpoint(ctx context.Context, group uint32, lost func(err
 	var failures []error
 	for _, node := range s.holdersOf(group) {
 		c := &checkpoint{group: group, calls: s.host.Transport(), node: node, token: rand.Text(), stopKeeping: func() {}}
-		err := c.open(ctx, lost)
+		err := c.openOnHolder(ctx, lost)
 		if err == nil {
 			return c, nil
 		}
@@ -86,8 +86,8 @@ func (s *Source) holdersOf(group uint32) []string {
 	return append([]string{s.cfg.NodeID}, nodes...)
 }
 
-func (c *checkpoint) open(ctx context.Context, lost func(error)) error {
-	reply, err := c.call(ctx, request{Op: opOpen})
+func (c *checkpoint) openOnHolder(ctx context.Context, lost func(error)) error {
+	reply, err := c.callHolder(ctx, request{Op: opOpen})
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (c *checkpoint) open(ctx context.Context, lost func(error)) error {
 		return err
 	}
 	keeper := task.NewGroup(ctx)
-	keeper.Go(func(ctx context.Context) { c.keep(ctx, lost) })
+	keeper.Go(func(ctx context.Context) { c.keepAlive(ctx, lost) })
 	c.stopKeeping = func() {
 		keeper.Cancel()
 		keeper.Wait()
@@ -106,10 +106,10 @@ func (c *checkpoint) open(ctx context.Context, lost func(error)) error {
 	})
 }
 
-// keep prevents the expiry of the checkpoint until ctx ends.
-func (c *checkpoint) keep(ctx context.Context, lost func(error)) {
+// keepAlive prevents the expiry of the checkpoint until ctx ends.
+func (c *checkpoint) keepAlive(ctx context.Context, lost func(error)) {
 	task.Every(ctx, keepInterval, func() bool {
-		err := c.callPatiently(ctx, request{Op: opKeep}, nil)
+		err := c.callWithRetries(ctx, request{Op: opKeep}, nil)
 		if err != nil && ctx.Err() == nil {
 			lost(err)
 		}
@@ -119,7 +119,7 @@ func (c *checkpoint) keep(ctx context.Context, lost func(error)) {
 
 // exportRows calls put for every row, except those of the streams in c.omit.
 func (c *checkpoint) exportRows(ctx context.Context, put func(key, value []byte) error) error {
-	if err := c.callPatiently(ctx, request{Op: opExport, Omit: c.omit}, nil); err != nil {
+	if err := c.callWithRetries(ctx, request{Op: opExport, Omit: c.omit}, nil); err != nil {
 		return err
 	}
 	return c.readSeries(ctx, put)
@@ -129,7 +129,7 @@ func (c *checkpoint) exportRows(ctx context.Context, put func(key, value []byte)
 func (c *checkpoint) readSeries(ctx context.Context, put func(key, value []byte) error) error {
 	for {
 		var page []byte
-		if err := c.callPatiently(ctx, request{Op: opRead, Page: c.page}, &page); err != nil {
+		if err := c.callWithRetries(ctx, request{Op: opRead, Page: c.page}, &page); err != nil {
 			return err
 		}
 		c.page++
@@ -151,17 +151,17 @@ func (c *checkpoint) release(ctx context.Context) {
 	c.stopKeeping = nil
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
-	_, _ = c.call(ctx, request{Op: opClose})
+	_, _ = c.callHolder(ctx, request{Op: opClose})
 }
 
-// callPatiently repeats a call that does not reach the holder, for as long as the holder would keep the checkpoint.
-func (c *checkpoint) callPatiently(ctx context.Context, r request, reply *[]byte) error {
+// callWithRetries repeats a call that does not reach the holder, for as long as the holder would keep the checkpoint.
+func (c *checkpoint) callWithRetries(ctx context.Context, r request, reply *[]byte) error {
 	limited, cancel := context.WithTimeout(ctx, exportExpiry)
 	defer cancel()
 	var page []byte
 	var err error
 	task.Every(limited, cluster.FastTick, func() bool {
-		page, err = c.call(limited, r)
+		page, err = c.callHolder(limited, r)
 		_, rejected := errors.AsType[*transport.RemoteError](err)
 		return err != nil && !rejected
 	})
@@ -177,7 +177,7 @@ func (c *checkpoint) callPatiently(ctx context.Context, r request, reply *[]byte
 	return nil
 }
 
-func (c *checkpoint) call(ctx context.Context, r request) ([]byte, error) {
+func (c *checkpoint) callHolder(ctx context.Context, r request) ([]byte, error) {
 	r.Token = c.token
 	payload, err := json.Marshal(r)
 	if err != nil {

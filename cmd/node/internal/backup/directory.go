@@ -42,7 +42,7 @@ func (s *Source) readDirectory(ctx context.Context) (*directory, error) {
 	var invalid error
 	store := g.Reader()
 	err := store.ScanMeta("", func(row record.MetaRow) bool {
-		invalid = d.add(row)
+		invalid = d.addRow(row)
 		return invalid == nil
 	})
 	if err := errors.Join(err, invalid); err != nil {
@@ -50,13 +50,13 @@ func (s *Source) readDirectory(ctx context.Context) (*directory, error) {
 	}
 	a := store.Applied()
 	d.position = archive.Position{Index: a.Index, Term: a.Term, Time: a.Time}
-	for group := 1; !d.placed() && group <= d.cluster.Groups; group++ {
+	for group := 1; !d.isPlaced() && group <= d.cluster.Groups; group++ {
 		d.groups = append(d.groups, uint32(group))
 	}
 	return d, nil
 }
 
-func (d *directory) add(row record.MetaRow) (err error) {
+func (d *directory) addRow(row record.MetaRow) (err error) {
 	switch {
 	case row.Key == replication.ClusterKey:
 		err = json.Unmarshal(row.Value, &d.cluster)
@@ -77,7 +77,7 @@ func (d *directory) add(row record.MetaRow) (err error) {
 	return nil
 }
 
-func (d *directory) placed() bool { return d.cluster.LastGroup != 0 }
+func (d *directory) isPlaced() bool { return d.cluster.LastGroup != 0 }
 
 // groupsInUse returns the groups that a backup needs. Placed groups come and go, so it does not wait for an empty one.
 func (d *directory) groupsInUse() []uint32 {
@@ -85,7 +85,7 @@ func (d *directory) groupsInUse() []uint32 {
 	for _, entry := range d.streams {
 		used[entry.group] = true
 	}
-	return slices.DeleteFunc(slices.Clone(d.groups), func(group uint32) bool { return d.placed() && !used[group] })
+	return slices.DeleteFunc(slices.Clone(d.groups), func(group uint32) bool { return d.isPlaced() && !used[group] })
 }
 
 // describesCluster reports whether a row of group 0 is about the cluster's members, or about its groups by their numbers.

@@ -45,8 +45,8 @@ func newExport(token string, cancel context.CancelCauseFunc, failure func() erro
 	}
 }
 
-// send produces both series, and returns when the last page has been read.
-func (e *export) send(ctx context.Context, files *storage.Checkpoint) error {
+// sendPages produces both series, and returns when the last page has been read.
+func (e *export) sendPages(ctx context.Context, files *storage.Checkpoint) error {
 	err := e.sendSeries(ctx, files, func(s *storage.Store, put func(key, value []byte) error) error {
 		streams, err := readStreams(s)
 		for i := 0; i < len(streams) && err == nil; i++ {
@@ -117,8 +117,8 @@ func (e *export) beginRows(omit []record.StreamID) {
 	}
 }
 
-// read returns the next page, or the last one again if its reply was lost.
-func (e *export) read(ctx context.Context, number uint64) ([]byte, error) {
+// nextPage returns the next page, or the last one again if its reply was lost.
+func (e *export) nextPage(ctx context.Context, number uint64) ([]byte, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {

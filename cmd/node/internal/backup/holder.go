@@ -40,7 +40,7 @@ const (
 )
 
 const (
-	// exportExpiry is how long a node keeps a checkpoint that is not asked for.
+	// exportExpiry is how long a node keeps a checkpoint without a request for it.
 	exportExpiry = 30 * time.Second
 	// keepInterval is the pause between two opKeep.
 	keepInterval = 3 * time.Second
@@ -70,8 +70,9 @@ type exportKey struct {
 	group uint32
 }
 
-// run removes the checkpoints that have expired or take space that the node needs, and all of them when ctx ends.
-func (h *holder) run(ctx context.Context) {
+// expireCheckpoints removes the checkpoints that have expired or take space that the node needs, and all of them when ctx
+// ends.
+func (h *holder) expireCheckpoints(ctx context.Context) {
 	task.Every(ctx, disk.PollEvery, func() bool {
 		h.relieveDisk()
 		h.mu.Lock()
@@ -102,9 +103,9 @@ func (h *holder) onCall(ctx context.Context, from string, group uint32, payload 
 	}
 	key := exportKey{from, group}
 	if r.Op == opOpen {
-		return h.open(ctx, key, r.Token)
+		return h.openCheckpoint(ctx, key, r.Token)
 	}
-	e := h.use(key, r.Token)
+	e := h.touchExport(key, r.Token)
 	if e == nil {
 		return nil, errNoExport
 	}
@@ -118,15 +119,15 @@ func (h *holder) onCall(ctx context.Context, from string, group uint32, payload 
 	}
 	switch r.Op {
 	case opRead:
-		return e.read(ctx, r.Page)
+		return e.nextPage(ctx, r.Page)
 	case opExport:
 		e.beginRows(r.Omit)
 	}
 	return nil, nil
 }
 
-// use returns a checkpoint and postpones its expiry, or returns nil.
-func (h *holder) use(key exportKey, token string) *export {
+// touchExport returns a checkpoint and postpones its expiry, or returns nil.
+func (h *holder) touchExport(key exportKey, token string) *export {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	e := h.exports[key]
@@ -137,8 +138,8 @@ func (h *holder) use(key exportKey, token string) *export {
 	return e
 }
 
-// open takes a checkpoint that holds everything acknowledged before the call.
-func (h *holder) open(ctx context.Context, key exportKey, token string) ([]byte, error) {
+// openCheckpoint takes a checkpoint that holds everything acknowledged before the call.
+func (h *holder) openCheckpoint(ctx context.Context, key exportKey, token string) ([]byte, error) {
 	g := h.view.Host.Group(key.group)
 	if g == nil || key.group == replication.Metadata {
 		return nil, errors.New("the node has no replica")
@@ -149,7 +150,7 @@ func (h *holder) open(ctx context.Context, key exportKey, token string) ([]byte,
 	scope, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	e := newExport(token, cancel, func() error { return context.Cause(scope) })
 	e.pressure = diskPressure(h.diskStatus())
-	if !h.add(key, e) {
+	if !h.registerExport(key, e) {
 		cancel(nil)
 		return nil, errNoExport
 	}
@@ -169,7 +170,7 @@ func (h *holder) open(ctx context.Context, key exportKey, token string) ([]byte,
 	a := files.Applied()
 	go func() {
 		defer finish()
-		if err := e.send(scope, files); err != nil {
+		if err := e.sendPages(scope, files); err != nil {
 			cancel(err)
 		}
 		e.files.Store(nil)
@@ -180,8 +181,8 @@ func (h *holder) open(ctx context.Context, key exportKey, token string) ([]byte,
 	return json.Marshal(archive.Position{Index: a.Index, Term: a.Term, Time: a.Time})
 }
 
-// add registers an export, unless the node is stopping. The caller then calls h.running.Done.
-func (h *holder) add(key exportKey, e *export) bool {
+// registerExport registers an export, unless the node is stopping. The caller then calls h.running.Done.
+func (h *holder) registerExport(key exportKey, e *export) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.exports == nil {

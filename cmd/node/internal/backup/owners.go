@@ -13,7 +13,7 @@ import (
 // The checkpoints therefore decide which streams the backup has, and its directory is derived from them. Using group 0's
 // directory instead could drop a dead-letter stream that holds jobs of a queue which is kept.
 
-// A streamCopy is what one checkpoint holds of a stream.
+// A streamCopy is the data that one checkpoint holds of a stream.
 type streamCopy struct {
 	// Row is the stream's directory row according to the group. A partial copy has only the ID.
 	Row      record.StreamRow `json:"row"`
@@ -23,7 +23,7 @@ type streamCopy struct {
 	State    copyState `json:"state,omitempty"`
 }
 
-// copyState says how far a move has come with a copy.
+// copyState is the progress of a move, as it affects one copy.
 type copyState int
 
 const (
@@ -32,9 +32,9 @@ const (
 	copyPartial                  // it is being received
 )
 
-// usable reports whether a copy in c holds everything that was acknowledged before the backup began, and is no leftover.
+// isUsable reports whether a copy in c holds everything that was acknowledged before the backup began, and is not obsolete.
 // now was read after all checkpoints were taken.
-func (c *checkpoint) usable(s *streamCopy, now *directory) bool {
+func (c *checkpoint) isUsable(s *streamCopy, now *directory) bool {
 	before, listedBefore := c.before.streams[s.Row.ID]
 	_, listedNow := now.streams[s.Row.ID]
 	switch {
@@ -58,7 +58,7 @@ func chooseCopies(
 		for i := range c.streams {
 			s := &c.streams[i]
 			s.Row.Group = group
-			if c.usable(s, now) && (chosen[s.Row.ID] == nil || now.streams[s.Row.ID].group == group) {
+			if c.isUsable(s, now) && (chosen[s.Row.ID] == nil || now.streams[s.Row.ID].group == group) {
 				chosen[s.Row.ID] = s
 			}
 		}

@@ -58,13 +58,13 @@ type pendingPart struct {
 	Groups []uint32 `json:"groups"`
 }
 
-// identify returns a text that differs between any two backups.
-func identify(m *archive.Manifest) string {
+// backupID returns a text that differs between any two backups.
+func backupID(m *archive.Manifest) string {
 	return fmt.Sprintf("cluster %s at %s", m.Cluster, m.Created.UTC().Format(time.RFC3339Nano))
 }
 
 func writePendingPart(dir string, part Part, m *archive.Manifest) error {
-	pending := pendingPart{Part: part, Backup: identify(m)}
+	pending := pendingPart{Part: part, Backup: backupID(m)}
 	for group := uint32(1); int(group) < len(m.Groups); group++ {
 		if part.Has(group) {
 			pending.Groups = append(pending.Groups, group)
@@ -78,7 +78,7 @@ func writePendingPart(dir string, part Part, m *archive.Manifest) error {
 	return errors.Join(json.NewEncoder(f).Encode(pending), f.Sync(), f.Close(), datadir.Sync(dir))
 }
 
-// A Joiner hands this node's part of a backup over to the cluster of part 1.
+// A Joiner adds this node's part of a backup to the cluster of part 1.
 type Joiner struct {
 	cfg  *config.Settings
 	view *cluster.View
@@ -121,7 +121,7 @@ func (j *Joiner) Run(ctx context.Context) (rejection error) {
 		}
 		attempt, cancel := context.WithTimeout(ctx, cluster.ChangeTimeout)
 		defer cancel()
-		err := j.handOver(attempt)
+		err := j.transferPart(attempt)
 		if _, final := errors.AsType[*config.Error](err); final {
 			rejection = err
 		} else if err != nil {
@@ -132,13 +132,13 @@ func (j *Joiner) Run(ctx context.Context) (rejection error) {
 	return rejection
 }
 
-// handOver takes each step that is still to do, so it also continues after a crash. The replicas stay closed until the
+// transferPart runs each step that remains, so it also continues after a crash. The replicas stay closed until the
 // claim is committed: a second copy of a part would be a second history of its groups.
-func (j *Joiner) handOver(ctx context.Context) error {
+func (j *Joiner) transferPart(ctx context.Context) error {
 	if err := j.view.ReadIndex(ctx, replication.Metadata); err != nil {
 		return err
 	}
-	if err := j.claim(ctx); err != nil {
+	if err := j.claimPart(ctx); err != nil {
 		return err
 	}
 	if err := j.view.Host.AdoptPart(); err != nil {
@@ -152,14 +152,14 @@ func (j *Joiner) handOver(ctx context.Context) error {
 	return j.cfg.FileSystem().RemoveAll(j.dir)
 }
 
-// claim records in group 0 that this node brings its part.
-func (j *Joiner) claim(ctx context.Context) error {
+// claimPart records in group 0 that this node brings its part.
+func (j *Joiner) claimPart(ctx context.Context) error {
 	row, at, err := replication.Row[cluster.PartsRow](j.view.Host.Meta(), cluster.PartsKey)
 	if err != nil {
 		return err
 	}
 	self := j.cfg.NodeID + "/" + j.view.Host.Incarnation()
-	if problem := j.part.conflict(&row, self); problem != "" {
+	if problem := j.part.describeConflict(&row, self); problem != "" {
 		return config.NewError("--data-dir",
 			fmt.Sprintf("%s holds part %s of the backup of %s, but %s", j.cfg.DataDir, j.part.Part, j.part.Backup, problem),
 			againRemedy)
@@ -176,8 +176,8 @@ func (j *Joiner) claim(ctx context.Context) error {
 		[]record.MetaWrite{{Key: cluster.PartsKey, Value: value}})
 }
 
-// conflict says why a cluster cannot take the part from the data directory self, or returns "".
-func (p *pendingPart) conflict(row *cluster.PartsRow, self string) string {
+// describeConflict explains why a cluster cannot take the part from the data directory self, or returns "".
+func (p *pendingPart) describeConflict(row *cluster.PartsRow, self string) string {
 	switch {
 	case len(row.Nodes) == 0:
 		return "the cluster that it has joined was not restored in parts"

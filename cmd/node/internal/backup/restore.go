@@ -125,7 +125,9 @@ func seedDataDir(
 	if err := errors.Join(os.WriteFile(marker, nil, 0o600), datadir.Sync(dir)); err != nil {
 		return "", err
 	}
-	m, cfg, groups := &r.Manifest, replication.Config{NodeID: nodeID, Dir: dir}, seedGroups(r, nodeID, opts)
+	m := &r.Manifest
+	cfg := replication.Config{NodeID: nodeID, Dir: dir}
+	groups := seedGroups(r, nodeID, opts)
 	if m.MinGroups == 0 && part.Of <= 1 {
 		clusterID, err = replication.Seed(ctx, cfg, m.FeatureLevel, groups)
 	} else {
@@ -143,7 +145,9 @@ func seedDataDir(
 
 // seedGroups returns the groups of an archive. Group 0 also gets the rows that keep the new cluster closed.
 func seedGroups(r *archive.Reader, nodeID string, opts RestoreOptions) []replication.SeedGroup {
-	groups, part, rows := make([]replication.SeedGroup, len(r.Manifest.Groups)), opts.Part, r.ReadGroup
+	groups := make([]replication.SeedGroup, len(r.Manifest.Groups))
+	part := opts.Part
+	rows := r.ReadGroup
 	if !opts.KeepSequences {
 		skip := skipSequences(time.Since(r.Manifest.Created))
 		rows = func(put func(key, value []byte) error) error {
@@ -158,7 +162,7 @@ func seedGroups(r *archive.Reader, nodeID string, opts RestoreOptions) []replica
 		if err != nil || part.Of <= 1 {
 			return err
 		}
-		parts := cluster.PartsRow{Backup: identify(&r.Manifest), Nodes: make([]string, part.Of)}
+		parts := cluster.PartsRow{Backup: backupID(&r.Manifest), Nodes: make([]string, part.Of)}
 		parts.Nodes[0] = nodeID
 		value, err := json.Marshal(parts)
 		return errors.Join(err, put([]byte(cluster.PartsKey), value))

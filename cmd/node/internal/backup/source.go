@@ -29,7 +29,7 @@ func Start(cfg *config.Settings, view *cluster.View, diskStatus func() disk.Stat
 	}}
 	view.Host.Transport().Handle(cluster.CallBarrier, h.onBarrier)
 	view.Host.Transport().Handle(cluster.CallCheckpoint, h.onCall)
-	tasks.Go(h.run)
+	tasks.Go(h.expireCheckpoints)
 	return &Source{cfg: cfg, host: view.Host, view: view}
 }
 
@@ -61,7 +61,7 @@ func (c *Capture) writeRows(ctx context.Context, out *archive.Writer) error {
 		}
 		return out.Row(key, value)
 	}
-	groups := c.groups()
+	groups := c.orderedCheckpoints()
 	for i := range len(c.manifest.Groups) - 1 {
 		if i < len(groups) {
 			if err := groups[i].exportRows(ctx, put); err != nil {

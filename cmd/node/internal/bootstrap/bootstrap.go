@@ -220,7 +220,7 @@ func (b *Bootstrapper) onBegun(context.Context, string, uint32, []byte) ([]byte,
 	switch {
 	case b.proposing.Load() || b.storedVoters() != nil || b.host.Lost() || b.joinOnly != "":
 		return []byte(hasBegun), nil
-	case len(b.blockers()) > 0:
+	case len(b.listBlockers()) > 0:
 		return []byte(isBlocked), nil
 	}
 	return []byte(notBegun), nil

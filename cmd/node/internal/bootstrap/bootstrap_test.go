@@ -124,12 +124,12 @@ func TestAMemberThatIsDownStillRulesOutABootstrap(t *testing.T) {
 	peers := cluster.NewPeers(cfg)
 	peers.SetGossip(gossip)
 	b := New(cfg, cluster.NewView(cfg, host, peers, tasks), nil)
-	if got := b.blockers(); len(got) > 0 {
+	if got := b.listBlockers(); len(got) > 0 {
 		t.Errorf("blockers of a node that has seen no member: %q", got)
 	}
 
 	peers.Update([]discovery.Member{{NodeID: "n2", Status: discovery.Failed, Tags: discovery.Tags{ClusterID: "c"}}})
-	if got := strings.Join(b.blockers(), "; "); !strings.Contains(got, "n2 belongs to a cluster") {
+	if got := strings.Join(b.listBlockers(), "; "); !strings.Contains(got, "n2 belongs to a cluster") {
 		t.Errorf("blockers: %q", got)
 	}
 	if reply, err := b.onBegun(t.Context(), "", 0, nil); err != nil || string(reply) != isBlocked {

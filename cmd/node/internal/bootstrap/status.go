@@ -33,7 +33,7 @@ func (b *Bootstrapper) WaitingFor() []string {
 	if clusterMember(b.peers.Members()) == nil {
 		why = append(why, b.describeHeadCount())
 	}
-	why = append(why, b.blockers()...)
+	why = append(why, b.listBlockers()...)
 	if !b.seedsMayHideCluster(gossip) && clusterMember(b.peers.Members()) == nil {
 		why = append(why, gossip.Unreached()...)
 	}

@@ -20,7 +20,7 @@ import (
 
 // votersUnlessBlocked returns the initial voters, or nil while a bootstrap would be unsafe.
 func (b *Bootstrapper) votersUnlessBlocked(ctx context.Context) []replication.Founder {
-	blockers := strings.Join(b.blockers(), "; ")
+	blockers := strings.Join(b.listBlockers(), "; ")
 	if blockers == "" {
 		return b.votersFromGossip(ctx)
 	}
@@ -83,11 +83,11 @@ func (b *Bootstrapper) onIdentity(context.Context, string, uint32, []byte) ([]by
 	return []byte(b.host.Incarnation()), nil
 }
 
-// blockers lists the reasons why this node must not take part in a bootstrap, however many nodes are
+// listBlockers lists the reasons why this node must not take part in a bootstrap, however many nodes are
 // present. Every node runs with --bootstrap-expect, so new nodes can reach that number among themselves. They may
-// bootstrap only if they can rule out an existing cluster: seeds that do not answer might be members of one,
+// bootstrap only if they can rule out an existing cluster: seeds that do not reply might be members of one,
 // and a member that gossip has seen proves one, even if it is down now.
-func (b *Bootstrapper) blockers() []string {
+func (b *Bootstrapper) listBlockers() []string {
 	gossip := b.peers.Gossip()
 	if gossip == nil {
 		if len(b.cfg.Join) > 0 {
@@ -114,7 +114,7 @@ func (b *Bootstrapper) blockers() []string {
 	return blockers
 }
 
-// seedsMayHideCluster reports whether the seeds that do not answer could be the majority of a cluster. Without a
+// seedsMayHideCluster reports whether the seeds that do not reply could be the majority of a cluster. Without a
 // secret all nodes are on this machine, and dead seeds never hold up a bootstrap, as in release 0.1.0.
 func (b *Bootstrapper) seedsMayHideCluster(gossip *discovery.Discovery) bool {
 	return b.secured && !gossip.ReachedAllBut((b.Expect()-1)/2)

@@ -24,7 +24,7 @@ const (
 type lead struct {
 	Group uint32 `json:"group"`
 	Term  uint64 `json:"term"`
-	// Full says that the leader or a majority of the voters is low on disk space.
+	// Full means that the leader or a majority of the voters is low on disk space.
 	Full bool `json:"full,omitempty"`
 	// Totals are the bytes per account.
 	Totals json.RawMessage `json:"totals,omitempty"`
@@ -66,8 +66,8 @@ func (s *leads) put(l receivedLead) bool {
 	return true
 }
 
-// full drops the expired announcements, and returns the groups that other leaders have announced as full.
-func (s *leads) full() (groups []uint32) {
+// fullGroups drops the expired announcements, and returns the groups that other leaders have announced as full.
+func (s *leads) fullGroups() (groups []uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for group, l := range s.byGroup {
@@ -113,7 +113,7 @@ func NewAnnouncer(v *View, lowDisk func() bool) *Announcer {
 }
 
 // GroupFull reports whether the leader of a group, or a majority of its voters, is low on disk space. While the layout is
-// not placed, this node stands in for the leader.
+// not placed, this node counts as the leader.
 func (a *Announcer) GroupFull(group uint32) bool {
 	if full := a.full.Load(); full != nil && slices.Contains(*full, group) {
 		return true
@@ -150,14 +150,14 @@ func (a *Announcer) Wake() {
 // Run serves CallLeads, and announces until ctx ends.
 func (a *Announcer) Run(ctx context.Context, totals Totals) {
 	a.view.Host.Transport().Handle(CallLeads, func(_ context.Context, from string, _ uint32, b []byte) ([]byte, error) {
-		return strconv.AppendBool(nil, a.lowDisk()), a.receive(from, b, totals)
+		return strconv.AppendBool(nil, a.lowDisk()), a.receiveAnnouncement(from, b, totals)
 	})
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	tick := time.NewTicker(announceEvery)
 	defer tick.Stop()
 	for {
-		a.send(ctx, &calls, a.collect(totals))
+		a.sendAnnouncements(ctx, &calls, a.collectLeads(totals))
 		select {
 		case <-ctx.Done():
 			return
@@ -167,7 +167,7 @@ func (a *Announcer) Run(ctx context.Context, totals Totals) {
 	}
 }
 
-func (a *Announcer) receive(from string, payload []byte, totals Totals) error {
+func (a *Announcer) receiveAnnouncement(from string, payload []byte, totals Totals) error {
 	var announced []lead
 	if err := json.Unmarshal(payload, &announced); err != nil {
 		return err
@@ -184,9 +184,9 @@ func (a *Announcer) receive(from string, payload []byte, totals Totals) error {
 	return nil
 }
 
-// collect returns the groups to announce, and updates a.full.
-func (a *Announcer) collect(totals Totals) (led []lead) {
-	full := slices.DeleteFunc(a.view.Meta.leads.full(), a.hasTerm)
+// collectLeads returns the groups to announce, and updates a.full.
+func (a *Announcer) collectLeads(totals Totals) (led []lead) {
+	full := slices.DeleteFunc(a.view.Meta.leads.fullGroups(), a.hasTerm)
 	placed := a.view.Layout().Placed
 	for _, g := range a.view.Host.Groups()[1:] {
 		t := g.Term()
@@ -226,8 +226,8 @@ func (a *Announcer) majorityFull(members []replication.Member) bool {
 	return low > voters/2
 }
 
-// send starts a call to each node whose previous one has ended, if this node leads any group.
-func (a *Announcer) send(ctx context.Context, calls *sync.WaitGroup, led []lead) {
+// sendAnnouncements starts a call to each node whose previous one has ended, if this node leads any group.
+func (a *Announcer) sendAnnouncements(ctx context.Context, calls *sync.WaitGroup, led []lead) {
 	nodes := make(map[string]bool)
 	payload, err := json.Marshal(led)
 	if err == nil && slices.ContainsFunc(a.view.Host.Groups(), func(g *replication.Group) bool { return g.Term() != nil }) {

@@ -18,7 +18,7 @@ func TestAnnouncementsYieldToLaterTermsAndExpire(t *testing.T) {
 			t.Helper()
 			l, ok := s.get(7)
 			wrongNode := ok && l.node != node
-			if ok != (node != "") || wrongNode || slices.Contains(s.full(), 7) != ok {
+			if ok != (node != "") || wrongNode || slices.Contains(s.fullGroups(), 7) != ok {
 				t.Errorf("got %+v, %v; want %q", l, ok, node)
 			}
 		}

@@ -141,7 +141,7 @@ func (sv *Surveyor) Availability(ctx context.Context) Availability {
 	var spare []int
 	for _, group := range c.layout.AllGroups() {
 		m := sv.countHealthyVoters(c, group)
-		a.Groups = append(a.Groups, GroupAvailability{group, m.Healthy, m.Needed, m.Problems, c.placement(group)})
+		a.Groups = append(a.Groups, GroupAvailability{group, m.Healthy, m.Needed, m.Problems, c.describePlacement(group)})
 		if c.layout.Placement(group).State != replication.GroupNew {
 			spare = append(spare, m.Healthy-m.Needed)
 		}
@@ -160,7 +160,7 @@ func (sv *Surveyor) countHealthyVoters(c *Census, group uint32) membership.Margi
 	return membership.Without(c.rules, c.members[group], "", unavailable)
 }
 
-func (c *Census) placement(group uint32) *GroupPlacement {
+func (c *Census) describePlacement(group uint32) *GroupPlacement {
 	if !c.layout.Placed {
 		return nil
 	}

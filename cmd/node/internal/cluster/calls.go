@@ -48,7 +48,7 @@ const (
 	// CallServing asks a node whether it leads a group and has subscribed to its subjects. The reply is "true" or
 	// "false".
 	CallServing = replication.FirstFreeKind + 40
-	// CallAPIStats asks a node how many API requests of an account it has answered. The payload is the account's name.
+	// CallAPIStats asks a node how many API requests of an account it has replied to. The payload is the account's name.
 	CallAPIStats = replication.FirstFreeKind + 44
 	// CallSendCommit asks a group's leader to append a barrier, which carries its commit index to the followers.
 	CallSendCommit = replication.FirstFreeKind + 45
@@ -64,9 +64,9 @@ const (
 	CallStreams = replication.FirstFreeKind + 80
 	// CallBarrier asks a group's leader to reply once it has applied every entry that it has proposed so far.
 	CallBarrier = replication.FirstFreeKind + 90
-	// CallPhase carries the caller's phase, and is answered with the receiver's.
+	// CallPhase carries the caller's phase. The reply is the receiver's phase.
 	CallPhase = replication.FirstFreeKind + 104
-	// CallLeads carries the groups that the caller leads, and is answered with whether the receiver is low on disk space.
+	// CallLeads carries the groups that the caller leads. The reply is whether the receiver is low on disk space.
 	CallLeads = replication.FirstFreeKind + 120
 	// CallQuery asks a group's leader about its streams. See ingress.Server.ServeQuery.
 	CallQuery = replication.FirstFreeKind + 121

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/membership"
 )
 
-// A Census joins a survey of all nodes with the layout. It answers whether a node may stop, and whether a new one is ready.
+// A Census joins a survey of all nodes with the layout. It decides whether a node may stop, and whether a new one is ready.
 // Its methods do no I/O.
 type Census struct {
 	rules  membership.Settings

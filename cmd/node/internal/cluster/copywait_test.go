@@ -20,8 +20,8 @@ func TestANewNodeWaitsThroughAMissedCensus(t *testing.T) {
 		{0, unreported, unknown},
 		{time.Second, lacking, "group 4 lacks a copy"},
 		{time.Minute, unreported, unknown},
-		{time.Minute + leaderPatience - 1, unreported, unknown},
-		{time.Minute + leaderPatience, unreported, ""},
+		{time.Minute + leaderReportWait - 1, unreported, unknown},
+		{time.Minute + leaderReportWait, unreported, ""},
 		{2 * time.Minute, whole, ""},
 	} {
 		if got := w.Reason(step.census, "f", start.Add(step.after)); got != step.want {

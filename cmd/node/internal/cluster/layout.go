@@ -13,7 +13,7 @@ import (
 
 // A Layout lists the stream groups and where they should live, according to the local metadata replica. It is immutable.
 type Layout struct {
-	// Placed says that placement rows list the groups. Otherwise they are 1 to --groups, on every node.
+	// Placed means that placement rows list the groups. Otherwise they are 1 to --groups, on every node.
 	Placed bool
 	// Copies is the setting on which the nodes last agreed; 0 means all.
 	Copies int

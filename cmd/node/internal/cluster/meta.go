@@ -114,9 +114,9 @@ func watchMeta(tasks *task.Group, host *replication.Host, log *zap.Logger) *Meta
 	return m
 }
 
-// commitPatience is how long a follower waits for the commit index before it asks for it. A busy leader sends it with
+// commitIndexWait is how long a follower waits for the commit index before it asks for it. A busy leader sends it with
 // the next entry, but an idle one takes up to a second.
-const commitPatience = 5 * time.Millisecond
+const commitIndexWait = 5 * time.Millisecond
 
 // ReadIndex returns when this replica has applied everything that the group's leader has applied now.
 func (v *View) ReadIndex(ctx context.Context, group uint32) error {
@@ -133,7 +133,7 @@ func (v *View) ReadIndex(ctx context.Context, group uint32) error {
 
 // awaitApplied returns when this replica has applied an entry that the group's leader has applied.
 func (v *View) awaitApplied(ctx context.Context, g *replication.Group, index uint64) error {
-	brief, cancel := context.WithTimeout(ctx, commitPatience)
+	brief, cancel := context.WithTimeout(ctx, commitIndexWait)
 	err := g.WaitApplied(brief, index)
 	cancel()
 	if !errors.Is(err, context.DeadlineExceeded) {

@@ -88,7 +88,7 @@ func (v *View) RaftStatus() []replication.Status {
 	return out
 }
 
-// Notes lists what an operator should know about recovery, clocks, voters and copies, although nothing is broken here.
+// Notes lists the warnings about recovery, clocks, voters and copies. None of them is a fault of this node.
 func (v *View) Notes() []string {
 	return slices.Concat(v.recoveryNotes(), v.clockNotes(), v.voterNotes(), v.PlacementWarnings(), v.leaderlessNotes())
 }

@@ -53,7 +53,7 @@ type report struct {
 	LowDisk  bool `json:"low_disk,omitempty"`
 	// Clocks are its ClockWarnings.
 	Clocks []string `json:"clocks,omitempty"`
-	// Held says that the node is stopping, but takes another census before it exits.
+	// Held means that the node is stopping, but takes another census before it exits.
 	Held bool `json:"held,omitempty"`
 	// Disk is reported only where placement needs it.
 	Disk membership.Disk `json:"disk,omitzero"`
@@ -98,13 +98,13 @@ func (sv *Surveyor) onReport(context.Context, string, uint32, []byte) ([]byte, e
 		}
 	}
 	if sv.gauges.Free != nil && (sv.cfg.Copies != 0 || sv.view.Layout().Placed) {
-		sv.measure(&r)
+		sv.addMeasurements(&r)
 	}
 	return json.Marshal(r)
 }
 
-// measure adds the disk use of this node, and the size and load of the groups that it leads.
-func (sv *Surveyor) measure(r *report) {
+// addMeasurements adds the disk use of this node, and the size and load of the groups that it leads.
+func (sv *Surveyor) addMeasurements(r *report) {
 	var used int64
 	for _, g := range sv.host.Groups() {
 		size := int64(g.Reader().Stats().DiskBytes)

@@ -31,7 +31,7 @@ const (
 	TransferTimeout = 5 * time.Second
 )
 
-// A View answers questions about the members of the cluster from this node's replicas and from gossip.
+// A View describes the members of the cluster, based on this node's replicas and on gossip.
 type View struct {
 	Host  *replication.Host
 	Meta  *Meta

@@ -42,22 +42,22 @@ func parseAddress(s string) (address, error) {
 // String returns host:port.
 func (a address) String() string { return net.JoinHostPort(a.host, strconv.Itoa(a.port)) }
 
-// unspecified reports whether a means every interface, which other nodes cannot dial.
-func (a address) unspecified() bool {
+// isUnspecified reports whether a means every interface, which other nodes cannot dial.
+func (a address) isUnspecified() bool {
 	ip, err := netip.ParseAddr(a.host)
 	unspecified := err == nil && ip.IsUnspecified()
 	return a.host == "" || unspecified
 }
 
-// loopback reports whether only this machine can dial a. Host names other than localhost are not resolved.
-func (a address) loopback() bool {
+// isLoopback reports whether only this machine can dial a. Host names other than localhost are not resolved.
+func (a address) isLoopback() bool {
 	ip, err := netip.ParseAddr(a.host)
 	return err == nil && ip.IsLoopback()
 }
 
 // conflictsWith reports whether a and b cannot both be listened on.
 func (a address) conflictsWith(b address) bool {
-	return a.port == b.port && a.port != 0 && (a.host == b.host || a.unspecified() || b.unspecified())
+	return a.port == b.port && a.port != 0 && (a.host == b.host || a.isUnspecified() || b.isUnspecified())
 }
 
 // normalizeAddress returns the normalized form of s, or s itself if it is not an address.
@@ -74,7 +74,7 @@ func parseDialAddress(v *problems, setting, s, port string) (address, bool) {
 	switch {
 	case err != nil:
 		v.add(setting, err.Error(), "give host:port, such as 10.0.0.1:"+port)
-	case a.unspecified():
+	case a.isUnspecified():
 		v.add(setting, s+" means every interface and cannot be dialed", "give the address of the node")
 	case a.port == 0:
 		v.add(setting, s+" has port 0 and cannot be dialed", "give the port of the node")
@@ -87,7 +87,7 @@ func parseDialAddress(v *problems, setting, s, port string) (address, bool) {
 // IsLoopback reports whether only this machine can dial the address host:port.
 func IsLoopback(hostPort string) bool {
 	a, _ := parseAddress(hostPort)
-	return a.loopback()
+	return a.isLoopback()
 }
 
 // HasPort reports whether an address is host:port, with a port other than 0.
@@ -143,7 +143,7 @@ func (c *Config) expandShorthands() {
 		if err != nil {
 			continue
 		}
-		if *l.advertise == "" && c.advertises(a) {
+		if *l.advertise == "" && c.advertiseApplies(a) {
 			*l.advertise = c.Advertise
 		}
 		*l.advertise = expandAddress(*l.advertise, cmp.Or(c.Advertise, a.host), strconv.Itoa(a.port), l.schemes...)
@@ -200,11 +200,11 @@ func hostAddress(host string) address {
 	return a
 }
 
-// advertises reports whether Advertise applies to a listener. One on loopback cannot be reached at another host.
-func (c *Config) advertises(listen address) bool {
+// advertiseApplies reports whether Advertise applies to a listener. One on loopback cannot be reached at another host.
+func (c *Config) advertiseApplies(listen address) bool {
 	advertised := hostAddress(c.Advertise)
-	return validHost(c.Advertise) && !advertised.unspecified() && listen.port != 0 &&
-		(!listen.loopback() || advertised.loopback())
+	return validHost(c.Advertise) && !advertised.isUnspecified() && listen.port != 0 &&
+		(!listen.isLoopback() || advertised.isLoopback())
 }
 
 // checkHosts validates Bind and Advertise.
@@ -218,7 +218,7 @@ func (c *Config) checkHosts(v *problems) {
 				"give one without a port; ports are set with "+s.ports)
 		}
 	}
-	if validHost(c.Advertise) && hostAddress(c.Advertise).unspecified() {
+	if validHost(c.Advertise) && hostAddress(c.Advertise).isUnspecified() {
 		v.add("--advertise", c.Advertise+" means every interface and cannot be dialed",
 			"give the address at which other nodes and clients reach this node")
 	}
@@ -230,11 +230,11 @@ func (c *Config) secretConfigured() bool { return c.ClusterSecretFile != "" || c
 // AdminAddr is the admin address that other nodes list for this one.
 func (s *Settings) AdminAddr() string {
 	a, err := parseAddress(s.AdminListen)
-	if err != nil || a.loopback() {
+	if err != nil || a.isLoopback() {
 		return s.AdminListen
 	}
 	host := s.Advertise
-	if host == "" && a.unspecified() {
+	if host == "" && a.isUnspecified() {
 		raft, _ := s.advertisedRaftAddr()
 		host, _, _ = net.SplitHostPort(raft)
 	}

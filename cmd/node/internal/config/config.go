@@ -21,7 +21,7 @@ const (
 const Hostname = "hostname"
 
 const (
-	// DefaultMetricsLimit is what a Config.MetricsLimit of 0 means.
+	// DefaultMetricsLimit applies if Config.MetricsLimit is 0.
 	DefaultMetricsLimit = 200_000
 
 	monitoringAuthToken = "token"

@@ -85,7 +85,7 @@ func (c *Config) expandAndValidate(file *hub.FileSettings) error {
 		c.ExplicitListeners = slices.Concat(c.ExplicitListeners, []string{"route-listen"})
 	}
 	c.expandShorthands()
-	errs := c.validate()
+	errs := c.collectErrors()
 	for _, err := range errs {
 		if e, ok := errors.AsType[*Error](err); ok && fromFile && e.Setting == "--route-listen" {
 			e.Setting, e.Problem = natsConfigFlag, fmt.Sprintf(`"cluster.listen" in %s: %s`, c.NATSConfig, e.Problem)
@@ -110,7 +110,7 @@ func (s *Settings) CheckNATSConfig(keyring *secret.Keyring, log *zap.Logger) err
 		return natsConfigError(err)
 	}
 	if c.Listen != "" || c.NATSConfig == "" {
-		clients = "" // Config.listeners has it
+		clients = "" // Config.enabledListeners has it
 	}
 	for _, l := range []listener{
 		{key: "listen", value: clients},
@@ -126,10 +126,10 @@ func (s *Settings) CheckNATSConfig(keyring *secret.Keyring, log *zap.Logger) err
 		if err != nil {
 			return conflict(l.key, l.value, "and "+err.Error(), "give host:port")
 		}
-		for _, other := range slices.Concat(c.listeners(), s.fileListeners) {
+		for _, other := range slices.Concat(c.enabledListeners(), s.fileListeners) {
 			if b, _ := parseAddress(other.value); a.conflictsWith(b) {
-				return conflict(l.key, l.value, "which "+other.name()+" uses too",
-					"change the port in the file, or give "+other.name()+" another one")
+				return conflict(l.key, l.value, "which "+other.settingName()+" uses too",
+					"change the port in the file, or give "+other.settingName()+" another one")
 			}
 		}
 		l.setting = natsConfigFlag

@@ -29,16 +29,16 @@ type listener struct {
 	bound     bool   // the host is that of --bind
 }
 
-// name returns the flag or the key that sets the address.
-func (l *listener) name() string {
+// settingName returns the flag or the key that sets the address.
+func (l *listener) settingName() string {
 	if l.key != "" {
 		return strconv.Quote(l.key)
 	}
 	return l.setting
 }
 
-// listeners returns the node's listeners: Raft, gossip, routes, clients and admin, as far as they are enabled.
-func (c *Config) listeners() []listener {
+// enabledListeners returns the node's listeners: Raft, gossip, routes, clients and admin, as far as they are enabled.
+func (c *Config) enabledListeners() []listener {
 	plane := func(name, value, dialed, port string) listener {
 		return listener{
 			setting: "--" + name + "-listen", value: value,
@@ -74,7 +74,7 @@ func (c *Config) listeners() []listener {
 // checkListeners validates every listen address and its advertised address.
 func (c *Config) checkListeners(v *problems) {
 	var taken []listener
-	for _, l := range c.listeners() {
+	for _, l := range c.enabledListeners() {
 		a, err := parseAddress(l.value)
 		if err != nil {
 			v.add(l.setting, err.Error(), "give host:port, such as 127.0.0.1:"+l.port)
@@ -90,7 +90,7 @@ func (c *Config) checkListeners(v *problems) {
 		if l.advertise != "" {
 			c.checkPlane(v, l, a)
 		}
-		if l.setting == "--admin-listen" && !a.loopback() && !HasAdminToken(c) {
+		if l.setting == "--admin-listen" && !a.isLoopback() && !HasAdminToken(c) {
 			v.add(l.setting, l.value+" can be reached from the network, and anybody could remove nodes there",
 				"give --admin-token-file, or a loopback address such as 127.0.0.1:8222")
 		}
@@ -99,11 +99,15 @@ func (c *Config) checkListeners(v *problems) {
 
 // checkPlane validates a listener that other nodes connect to.
 func (c *Config) checkPlane(v *problems, l listener, a address) {
-	setting, value, advertise := l.setting, l.value, l.advertise
+	setting := l.setting
+	value := l.value
+	advertise := l.advertise
 	if l.bound {
-		setting, value, advertise = "--bind", c.Bind, "--advertise"
+		setting = "--bind"
+		value = c.Bind
+		advertise = "--advertise"
 	}
-	if !a.loopback() && !c.secretConfigured() {
+	if !a.isLoopback() && !c.secretConfigured() {
 		v.add(setting, value+" can be reached from the network, and there is no cluster secret",
 			"make one with `holdfast secret new` and give it to every node with --cluster-secret-file, "+
 				"or use a loopback address (a single node needs only --listen to serve remote clients)")
@@ -111,14 +115,14 @@ func (c *Config) checkPlane(v *problems, l listener, a address) {
 	switch {
 	case l.dialed != "":
 		parseDialAddress(v, l.advertise, l.dialed, l.port)
-	case c.Advertise != "" && (!validHost(c.Advertise) || hostAddress(c.Advertise).unspecified()):
+	case c.Advertise != "" && (!validHost(c.Advertise) || hostAddress(c.Advertise).isUnspecified()):
 		// checkHosts reports it.
 	case c.Advertise != "" && a.port == 0:
 		v.add(l.setting, l.value+" has no fixed port for --advertise to announce", "give a port other than 0")
 	case c.Advertise != "":
 		v.add("--advertise", c.Advertise+" cannot reach a node that listens for other nodes on loopback",
 			"add --bind with an address of this machine, or 0.0.0.0")
-	case a.unspecified():
+	case a.isUnspecified():
 		v.add(setting, value+" means every interface, which other nodes cannot dial",
 			"give "+advertise+" with the address at which they reach this node")
 	}
@@ -129,7 +133,7 @@ const listenRetry = 50 * time.Millisecond
 
 // AwaitListeners returns once every address can be listened on, or an error if one is still in use when ctx ends.
 func (s *Settings) AwaitListeners(ctx context.Context) (err error) {
-	for _, l := range slices.Concat(s.listeners(), s.fileListeners) {
+	for _, l := range slices.Concat(s.enabledListeners(), s.fileListeners) {
 		task.Every(ctx, listenRetry, func() bool {
 			err = l.tryListen(context.WithoutCancel(ctx)) // at least once, even if ctx has ended
 			return errors.Is(err, syscall.EADDRINUSE)
@@ -144,7 +148,7 @@ func (s *Settings) AwaitListeners(ctx context.Context) (err error) {
 // CheckLocalAddresses reports the listeners whose hosts do not belong to this machine. It opens no port.
 func (s *Settings) CheckLocalAddresses(ctx context.Context) error {
 	v := &problems{}
-	for _, l := range slices.Concat(s.listeners(), s.fileListeners) {
+	for _, l := range slices.Concat(s.enabledListeners(), s.fileListeners) {
 		if err := l.checkLocal(ctx); err != nil {
 			e := l.explainListenError(err)
 			v.add(e.Setting, e.Problem, e.Cure)
@@ -163,7 +167,7 @@ func (l *listener) explainListenError(err error) *Error {
 		e.Setting, e.Cure = "--bind", "give an address of this machine; behind NAT, give the outside address to --advertise"
 	}
 	if l.key != "" {
-		e.Problem = l.name() + ": " + e.Problem
+		e.Problem = l.settingName() + ": " + e.Problem
 	}
 	return e
 }
@@ -188,7 +192,7 @@ func (l *listener) tryListen(ctx context.Context) error {
 // checkLocal reports a host that does not belong to this machine, without listening on it.
 func (l *listener) checkLocal(ctx context.Context) error {
 	a, _ := parseAddress(l.value)
-	if a.unspecified() || a.loopback() {
+	if a.isUnspecified() || a.isLoopback() {
 		return nil
 	}
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", a.host)

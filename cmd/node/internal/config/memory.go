@@ -85,14 +85,14 @@ func withFragmentation(caches int64) int64 { return caches + max(caches-minReser
 
 const minReserve = 64 << 20
 
-// heapLimit leaves room for the storage caches that cgo builds keep outside the Go heap, and for the binary, the
+// heapLimit leaves space for the storage caches that cgo builds keep outside the Go heap, and for the binary, the
 // allocator's overhead and the collector's lag.
 func heapLimit(budget, caches int64) int64 {
 	return max(budget-max(budget/6, minReserve)-caches, budget/3)
 }
 
 // plannedReplicas is the number of stream groups that the memory is divided for. With one group per node, a node holds as
-// many replicas as there are copies. Open replicas cannot shrink their buffers, so the first ones must leave that room.
+// many replicas as there are copies. Open replicas cannot shrink their buffers, so the first ones must leave that space.
 func (c *Config) plannedReplicas() int { return max(c.Groups, c.Copies, 1) }
 
 // ReplicaBuffers sizes a replica that is opened while the node holds this many replicas of stream groups.

@@ -16,7 +16,7 @@ import (
 const (
 	leafURLFlag     = "--nats-leaf-url"
 	defaultLeafPort = "7422"
-	// minUplinkPayload leaves room for an API reply.
+	// minUplinkPayload leaves space for an API reply.
 	minUplinkPayload = 4 << 10
 )
 

@@ -16,10 +16,10 @@ import (
 func (c *Config) Validate() error {
 	expanded := *c
 	expanded.expandShorthands()
-	return errors.Join(expanded.validate()...)
+	return errors.Join(expanded.collectErrors()...)
 }
 
-func (c *Config) validate() []error {
+func (c *Config) collectErrors() []error {
 	v := &problems{}
 	switch {
 	case c.NodeID == "":
@@ -89,7 +89,9 @@ func (c *Config) checkNumbers(v *problems) {
 // checkCombinations rejects settings that contradict each other.
 func (c *Config) checkCombinations(v *problems) {
 	const one = "give only one of them"
-	join, peers, expect := len(c.Join) > 0, len(c.Peers) > 0, c.BootstrapExpect != 0
+	join := len(c.Join) > 0
+	peers := len(c.Peers) > 0
+	expect := c.BootstrapExpect != 0
 	for _, s := range []struct {
 		wrong                    bool
 		setting, problem, remedy string

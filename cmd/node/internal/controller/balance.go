@@ -20,9 +20,9 @@ import (
 // period.
 const backoffFactor = 3
 
-// handoverWait is how long a group keeps its leader after a stream move. The move's row is deleted by its commit, before
+// afterMoveWait is how long a group keeps its leader after a stream move. The move's row is deleted by its commit, before
 // the source has passed its parked requests to the target's leader.
-const handoverWait = time.Second
+const afterMoveWait = time.Second
 
 // balancer holds the state for spreading the stream groups' leaders over the voters. Only Run's goroutine uses it.
 type balancer struct {
@@ -65,12 +65,12 @@ func (b *balancer) observeTerm(group uint32, t *replication.Term, now time.Time,
 	delete(b.sent, group)
 }
 
-// observeMoves keeps in moved the groups that are in a stream move, or have been within handoverWait.
+// observeMoves keeps in moved the groups that are in a stream move, or have been within afterMoveWait.
 func (b *balancer) observeMoves(moving map[uint32]bool, now time.Time) {
 	for group, ended := range b.moved {
 		if ended.IsZero() {
 			b.moved[group] = now
-		} else if now.Sub(ended) >= handoverWait {
+		} else if now.Sub(ended) >= afterMoveWait {
 			delete(b.moved, group)
 		}
 	}
@@ -79,8 +79,8 @@ func (b *balancer) observeMoves(moving map[uint32]bool, now time.Time) {
 	}
 }
 
-// forget drops the state of the groups that this node no longer holds.
-func (b *balancer) forget(held func(group uint32) bool) {
+// forgetGroups drops the state of the groups that this node no longer holds.
+func (b *balancer) forgetGroups(held func(group uint32) bool) {
 	for group := range b.terms {
 		if !held(group) {
 			delete(b.terms, group)
@@ -95,7 +95,7 @@ func (b *balancer) forget(held func(group uint32) bool) {
 // one to a node that leads at least two fewer.
 func (c *Controller) balanceLeaders(ctx context.Context) {
 	now, layout := time.Now(), c.view.Layout()
-	c.balancer.forget(func(group uint32) bool { return c.host.Group(group) != nil })
+	c.balancer.forgetGroups(func(group uint32) bool { return c.host.Group(group) != nil })
 	c.balancer.observeMoves(movingGroups(c.view), now)
 	leaders := make(map[uint32]string)
 	for _, g := range c.host.Groups()[1:] {

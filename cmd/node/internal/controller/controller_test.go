@@ -105,7 +105,7 @@ func TestBalanceWaitsForTheHandoverOfAStreamMove(t *testing.T) {
 		{0, nil, false},
 		{time.Minute, map[uint32]bool{1: true}, true},
 		{time.Minute, nil, true},
-		{handoverWait - 1, nil, true},
+		{afterMoveWait - 1, nil, true},
 		{1, nil, false},
 	} {
 		now = now.Add(round.after)

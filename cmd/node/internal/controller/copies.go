@@ -63,7 +63,7 @@ func (p *placer) adoptCopies(ctx context.Context, layout *cluster.Layout, row re
 // highDiskUse is the mean disk use above which the cluster can no longer even out its copies.
 const highDiskUse = 0.8
 
-// diskNote warns if the nodes that are meant to stay are short of space on average.
+// diskNote warns if the nodes that are meant to stay are low on disk space on average.
 func diskNote(layout *cluster.Layout, nodes []membership.Node, s *cluster.Survey) string {
 	sum, count := 0.0, 0
 	for i := range nodes {

@@ -31,7 +31,7 @@ func (c *Controller) runMetadataRound(ctx context.Context, nodes []membership.No
 		if err != nil && ctx.Err() == nil {
 			c.log.Warn("cannot update the desired membership; retrying", zap.Error(err))
 		}
-		if err := c.placer.round(ctx, nodes, s); err != nil && ctx.Err() == nil {
+		if err := c.placer.runRound(ctx, nodes, s); err != nil && ctx.Err() == nil {
 			c.log.Warn("cannot update the placement of the groups; retrying", zap.Error(err))
 		}
 	} else {

@@ -37,7 +37,7 @@ func (c *Controller) collectNodes() []membership.Node {
 			c.histories[id] = s
 		}
 		if s.alive != alive {
-			if !alive && !stopping[id] { // a graceful shutdown is no failure
+			if !alive && !stopping[id] { // a graceful shutdown is not a failure
 				s.fails = append(s.fails, now)
 			}
 			s.alive, s.since = alive, since

@@ -66,9 +66,10 @@ func (b *batch) commit(ctx context.Context, meta *cluster.Meta) error {
 	return meta.Write(ctx, b.conds, b.writes)
 }
 
-// round adopts a changed --copies, or else places the groups. A conflict is no error: the next round sees the newer rows.
-func (p *placer) round(ctx context.Context, nodes []membership.Node, s *cluster.Survey) error {
-	if p.view.Level() < replication.PlacementLevel || !p.needed() {
+// runRound adopts a changed --copies, or else places the groups. A conflict is not an error: the next round sees the
+// newer rows.
+func (p *placer) runRound(ctx context.Context, nodes []membership.Node, s *cluster.Survey) error {
+	if p.view.Level() < replication.PlacementLevel || !p.isNeeded() {
 		return nil
 	}
 	row, at, err := replication.Row[replication.ClusterRow](p.view.Host.Meta(), replication.ClusterKey)
@@ -86,11 +87,11 @@ func (p *placer) round(ctx context.Context, nodes []membership.Node, s *cluster.
 	case !layout.Placed && layout.Wanted > 1 && !p.view.Restoring():
 		err = p.writePlaced(ctx, layout, row, at.Version)
 	case layout.Placed && (!p.view.Restoring() || row.Copies == p.cfg.Copies):
-		// A restored cluster first needs its number of copies, lest every node receive every group.
-		in := p.observe(layout, nodes, s)
+		// A restored cluster first needs its number of copies. Otherwise every node would receive every group.
+		in := p.observeCluster(layout, nodes, s)
 		in.LastGroup, in.RepairOnly = row.LastGroup, change.disputed || p.view.Restoring()
 		in.MinGroups, in.SpreadByRate = max(row.Groups, layout.Wanted), layout.Wanted > 1
-		err = p.place(ctx, layout, &in, at.Version)
+		err = p.placeGroups(ctx, layout, &in, at.Version)
 	}
 	if err == nil {
 		err = p.writeNotes(ctx, cluster.PlacementNotes{Copies: change.waits, Disks: diskNote(layout, nodes, s)})
@@ -101,8 +102,8 @@ func (p *placer) round(ctx context.Context, nodes []membership.Node, s *cluster.
 	return err
 }
 
-// needed reports whether the cluster has or wants placement rows, or has notes to remove.
-func (p *placer) needed() bool {
+// isNeeded reports whether the cluster has or wants placement rows, or has notes to remove.
+func (p *placer) isNeeded() bool {
 	layout := p.view.Layout()
 	return p.cfg.Copies != 0 || layout.Placed || layout.Wanted > 1 || p.view.PlacementNotes() != cluster.PlacementNotes{}
 }
@@ -120,9 +121,11 @@ func (p *placer) writePlaced(ctx context.Context, layout *cluster.Layout, row re
 	return b.commit(ctx, p.view.Meta)
 }
 
-// place writes the rows that Place changes, and then starts its stream moves. clusterVersion is that of the cluster row
-// on which the input depends.
-func (p *placer) place(ctx context.Context, layout *cluster.Layout, in *membership.Cluster, clusterVersion uint64) error {
+// placeGroups writes the rows that Place changes, and then starts its stream moves. clusterVersion is that of the cluster
+// row on which the input depends.
+func (p *placer) placeGroups(
+	ctx context.Context, layout *cluster.Layout, in *membership.Cluster, clusterVersion uint64,
+) error {
 	out := membership.Place(p.rules, *in, &p.previous)
 	p.previous = out
 	b := &batch{conds: []record.MetaCond{{Key: replication.ClusterKey, Version: clusterVersion}}}

@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// observe returns the nodes and groups as Place needs them.
-func (p *placer) observe(layout *cluster.Layout, nodes []membership.Node, s *cluster.Survey) membership.Cluster {
+// observeCluster returns the nodes and groups as Place needs them.
+func (p *placer) observeCluster(layout *cluster.Layout, nodes []membership.Node, s *cluster.Survey) membership.Cluster {
 	desired, rules := layout.Desired(replication.Metadata), p.cfg.MembershipRules()
 	in := membership.Cluster{Now: time.Now(), Copies: layout.Copies, Voters: desired.Voters, Followers: desired.Followers}
 	for i := range nodes {
@@ -33,8 +33,9 @@ func (p *placer) observe(layout *cluster.Layout, nodes []membership.Node, s *clu
 	moving := movingGroups(p.view)
 	for _, id := range layout.Groups {
 		g := membership.PlacedGroup{
-			Row: layout.Placement(id), Leader: s.Leader(id), Members: p.members(layout.Placement(id), s), Moving: moving[id],
-			Data: s.Size(id), Size: s.Size(id) + cmp.Or(p.cfg.SegmentSize, seglog.DefaultSegmentSize),
+			Row: layout.Placement(id), Leader: s.Leader(id), Members: p.placedMembers(layout.Placement(id), s),
+			Moving: moving[id],
+			Data:   s.Size(id), Size: s.Size(id) + cmp.Or(p.cfg.SegmentSize, seglog.DefaultSegmentSize),
 		}
 		if load, ok := s.Load(id); ok {
 			g.Load = &load
@@ -45,8 +46,8 @@ func (p *placer) observe(layout *cluster.Layout, nodes []membership.Node, s *clu
 	return in
 }
 
-// members returns one reported replica per node. Of a node with two, only the current one counts.
-func (p *placer) members(row replication.PlacementRow, s *cluster.Survey) []membership.PlacedMember {
+// placedMembers returns one reported replica per node. Of a node with two, only the current one counts.
+func (p *placer) placedMembers(row replication.PlacementRow, s *cluster.Survey) []membership.PlacedMember {
 	var out []membership.PlacedMember
 	reported, rules := s.Reported(row.Group), p.cfg.MembershipRules()
 	for i := range reported {

@@ -67,7 +67,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		if age > electionTime {
 			if current == nil {
 				w.active.Store(true)
-				current = w.begin(ctx, problem)
+				current = w.beginOutage(ctx, problem)
 			}
 			if w.Action != config.CutOffNone {
 				current.sendAway(age)
@@ -77,7 +77,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	})
 }
 
-func (w *Watcher) begin(ctx context.Context, problem string) *outage {
+func (w *Watcher) beginOutage(ctx context.Context, problem string) *outage {
 	if w.Action == config.CutOffNone {
 		w.Log.Warn("this node is cut off, or the cluster has no quorum", zap.String("cause", problem))
 		return &outage{}
@@ -94,7 +94,7 @@ func (w *Watcher) begin(ctx context.Context, problem string) *outage {
 	}
 }
 
-// An outage holds what was done to the clients. Its times count from the loss of the leaders.
+// An outage records which clients were advised or disconnected. Its times count from the loss of the leaders.
 type outage struct {
 	hub           Hub
 	log           *zap.Logger
@@ -131,12 +131,12 @@ func (o *outage) sendAway(now time.Duration) {
 		advised, known := o.advised[connection.ID]
 		switch {
 		case !known:
-			if o.advise(connection, now) {
+			if o.adviseToLeave(connection, now) {
 				stillOpen[connection.ID] = now
 			}
 		case o.mayDisconnect && now-advised == leaveTime:
 			stillOpen[connection.ID] = advised
-			o.disconnect(connection, lastID)
+			o.disconnectClient(connection, lastID)
 		default:
 			stillOpen[connection.ID] = advised
 		}
@@ -144,8 +144,8 @@ func (o *outage) sendAway(now time.Duration) {
 	o.advised = stillOpen
 }
 
-// advise reports whether it has sent the notice.
-func (o *outage) advise(connection *hub.ClientActivity, now time.Duration) bool {
+// adviseToLeave reports whether it has sent the notice.
+func (o *outage) adviseToLeave(connection *hub.ClientActivity, now time.Duration) bool {
 	if !o.usesJetStream(connection.Account, connection.Published, connection.Subscribed) {
 		return false
 	}
@@ -168,7 +168,7 @@ func (o *outage) advise(connection *hub.ClientActivity, now time.Duration) bool 
 	return true
 }
 
-func (o *outage) disconnect(connection *hub.ClientActivity, lastID uint64) {
+func (o *outage) disconnectClient(connection *hub.ClientActivity, lastID uint64) {
 	c := o.clients[connection.Identity]
 	if c.lastID == 0 {
 		c.lastID = lastID

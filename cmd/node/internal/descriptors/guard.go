@@ -42,9 +42,9 @@ func (g *Guard) MaxClients() int { return g.limit - 2*g.reserve }
 func (g *Guard) Rejected() uint64 { return g.rejected.Load() }
 
 // AdmitClient reports whether the connection of a new client may stay open.
-func (g *Guard) AdmitClient(conn net.Conn) bool { return g.admit(conn, g.reserve) }
+func (g *Guard) AdmitClient(conn net.Conn) bool { return g.admitConn(conn, g.reserve) }
 
-func (g *Guard) admit(conn net.Conn, reserve int) bool {
+func (g *Guard) admitConn(conn net.Conn, reserve int) bool {
 	if descriptorOf(conn) < g.limit-reserve {
 		return true
 	}
@@ -80,7 +80,7 @@ type adminListener struct {
 func (l adminListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
-		if err != nil || l.guard.admit(conn, l.guard.reserve*7/8) {
+		if err != nil || l.guard.admitConn(conn, l.guard.reserve*7/8) {
 			return conn, err
 		}
 		_ = conn.Close()

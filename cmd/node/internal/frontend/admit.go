@@ -125,7 +125,9 @@ type Gate struct {
 func NewGate() *Gate { return &Gate{opened: make(chan struct{})} }
 
 func (g *Gate) open(view *cluster.View, server *ingress.Server, announcer *cluster.Announcer) {
-	g.view, g.server, g.announcer = view, server, announcer
+	g.view = view
+	g.server = server
+	g.announcer = announcer
 	close(g.opened)
 }
 

@@ -15,7 +15,7 @@ import (
 const (
 	// backlogTimeout bounds how long a node that does not reply delays deliveries.
 	backlogTimeout = 250 * time.Millisecond
-	// askAfter is how many bytes must have gone to a node before it is asked again.
+	// askAfter is how many bytes must have been sent to a node before its backlog is requested again.
 	askAfter = 64 << 10
 	// maxBacklogReply bounds the subjects in one reply, in bytes.
 	maxBacklogReply = 512 << 10
@@ -31,8 +31,8 @@ type backlogMeter struct {
 	sentWhenClear map[string]int64
 }
 
-// measure implements ingress.Config.Backlog.
-func (m *backlogMeter) measure(ctx context.Context) (window int, slow map[string][]string) {
+// measureBacklog implements ingress.Config.Backlog.
+func (m *backlogMeter) measureBacklog(ctx context.Context) (window int, slow map[string][]string) {
 	routed, sent := m.routes.Measure()
 	remote := make(map[string]*hub.Backlog)
 	var wg sync.WaitGroup

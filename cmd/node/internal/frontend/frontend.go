@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-// Node is what a Frontend needs from the rest of its node.
+// Node holds the parts of the node that a Frontend uses.
 type Node struct {
 	Auth   *peerauth.Auth
 	Clocks *cluster.Clocks
@@ -117,17 +117,17 @@ func (f *Frontend) StartIngress(context.Context) error {
 	f.Server, err = ingress.New(f.cfg.SizeBuffers(ingress.Config{
 		Node: f.cfg.NodeID, Domain: f.Hub.Domain(), Version: f.node.Release, MinAck: minAck, Groups: uint32(f.cfg.Groups),
 		CallMover: f.callMover, MoveRate: int64(f.cfg.MoveBytesPerSecond()),
-		Layout: layouts.current, AskLeader: calls.askLeader, RateWindow: f.cfg.PlacementRules().Window,
+		Layout: layouts.currentLayout, AskLeader: calls.askLeader, RateWindow: f.cfg.PlacementRules().Window,
 		GroupsOpening: f.view.GroupsOpening,
 		Voters:        f.lastingVoters, ReadIndex: f.view.ReadIndex, FeatureLevel: f.view.Level,
 		Cluster: f.groups.describeLocal, LeaderCluster: f.groups.describeFromLeader,
-		RepliesWithoutLeader: f.routes.repliesWithoutLeader, Resign: f.Transfers.resign, StepDown: f.Transfers.stepDown,
+		RepliesWithoutLeader: f.routes.repliesWithoutLeader, Resign: f.Transfers.resignGroup, StepDown: f.Transfers.stepDown,
 		AwaitSuccessor: calls.awaitSuccessor, Successors: calls,
 		CollectWorkers: calls.collectWorkers, PassWorkers: calls.passWorkers, RelayGets: calls.relayGets,
 		AskReceived: calls.askReceived, PeerAPIStats: calls.peerAPIStats, PauseClient: calls.pauseClient,
 		CheckSubject: f.Hub.CheckSubscription, Subscribed: f.Hub.Subscribed, Imported: f.Hub.Imported,
 		BehindUplink: f.Hub.BehindUplink, Detached: f.isDetached, Receivers: receivers,
-		Quotas: f.Quotas(), Backlog: backlog.measure, Open: f.node.Open, GroupFull: announcer.GroupFull,
+		Quotas: f.Quotas(), Backlog: backlog.measureBacklog, Open: f.node.Open, GroupFull: announcer.GroupFull,
 		AgesTrusted: f.node.Clocks.AgesTrusted, Now: f.node.Clocks.Now, DiskSpare: f.node.DiskSpare,
 		ForTerm: f.configureTerm, ObservePublish: f.node.ObservePublish, Logger: f.log.Named("ingress"),
 	}, f.Hub.MaxPayload(), 0), natsHub{f.Hub, f.cfg.NodeID, f.log}, f.view.Meta, f.readReplica)

@@ -66,15 +66,15 @@ func TestTransferIsRepeatedForAShortTime(t *testing.T) {
 func TestLinkIsUnstableOnlyWhileItKeepsBeingLost(t *testing.T) {
 	t.Parallel()
 	var w lossWindow
-	if w.add(unstableLosses - 1) {
+	if w.recordTotal(unstableLosses - 1) {
 		t.Error("unstable too early")
 	}
 	for second := range unstableSeconds - 1 {
-		if !w.add(unstableLosses) {
+		if !w.recordTotal(unstableLosses) {
 			t.Errorf("stable after %d s", second)
 		}
 	}
-	if w.add(unstableLosses) {
+	if w.recordTotal(unstableLosses) {
 		t.Error("still unstable")
 	}
 }

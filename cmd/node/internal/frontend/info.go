@@ -69,7 +69,7 @@ func (i *groupInfo) describeLocal(group uint32) *jsapi.ClusterInfo {
 	return info
 }
 
-// describeUnheld describes a group without the help of a local replica. No replica is known to be current.
+// describeUnheld describes a group without using a local replica. No replica is known to be current.
 func (i *groupInfo) describeUnheld(group uint32) *jsapi.ClusterInfo {
 	if !i.view.Layout().Has(group) {
 		return nil

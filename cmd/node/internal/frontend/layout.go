@@ -23,8 +23,8 @@ type convertedLayout struct {
 	from *cluster.Layout
 }
 
-// current implements ingress.Config.Layout.
-func (a *layoutAdapter) current() *ingress.Layout {
+// currentLayout implements ingress.Config.Layout.
+func (a *layoutAdapter) currentLayout() *ingress.Layout {
 	l := a.view.Layout()
 	if last := a.last.Load(); last != nil && last.from == l {
 		return &last.Layout

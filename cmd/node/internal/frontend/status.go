@@ -17,7 +17,7 @@ func (f *Frontend) Readiness() []string {
 		why = append(why, fmt.Sprintf("hub link down for %v", time.Since(since).Round(time.Millisecond)))
 	}
 	groups := f.view.Layout().AllGroups()
-	if f.view.Layout().Placed { // the clients of the other groups are served, and no other node need be better off
+	if f.view.Layout().Placed { // the clients of the other groups are served, and other nodes may have the same problem
 		groups = groups[:1]
 	}
 	return append(why, f.hubReadiness(groups)...)
@@ -61,7 +61,7 @@ func (f *Frontend) connectionProblems() []string {
 // maxStreamNotes bounds the streams that /healthz names.
 const maxStreamNotes = 10
 
-// Notes lists what is wrong between the node's clients and the leaders, for /healthz.
+// Notes lists the problems between the node's clients and the leaders, for /healthz.
 func (f *Frontend) Notes() []string {
 	notes := f.hubReadiness(f.view.Layout().AllGroups())
 	if _, down := f.Server.LinkDown(); down {
@@ -91,8 +91,8 @@ const (
 // lossWindow holds the total of a loss counter for each of the last seconds.
 type lossWindow [unstableSeconds]uint64
 
-// add records this second's total and reports whether the connection is unstable.
-func (w *lossWindow) add(total uint64) bool {
+// recordTotal records this second's total and reports whether the connection is unstable.
+func (w *lossWindow) recordTotal(total uint64) bool {
 	oldest := w[0]
 	copy(w[:], w[1:])
 	w[len(w)-1] = total
@@ -103,7 +103,7 @@ func (w *lossWindow) add(total uint64) bool {
 func (f *Frontend) watchLinks(ctx context.Context) {
 	var window lossWindow
 	task.Every(ctx, time.Second, func() bool {
-		f.linkUnstable.Store(window.add(f.Server.LinkLosses()))
+		f.linkUnstable.Store(window.recordTotal(f.Server.LinkLosses()))
 		return true
 	})
 }

@@ -185,8 +185,8 @@ func (t *Transfers) TransferAll(ctx context.Context) {
 	transferIfLeading(t.host.Group(replication.Metadata)) // last, because it records the other groups' new leaders
 }
 
-// resign implements ingress.Config.Resign. It transfers the group in the background.
-func (t *Transfers) resign(group uint32) {
+// resignGroup implements ingress.Config.Resign. It transfers the group in the background.
+func (t *Transfers) resignGroup(group uint32) {
 	t.tasks.Go(func(ctx context.Context) {
 		if err := t.stepDown(ctx, group, ""); err != nil {
 			t.log.Warn("cannot transfer leadership", zap.Uint32("group", group), zap.Error(err))

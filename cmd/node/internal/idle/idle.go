@@ -32,7 +32,7 @@ type usage struct {
 // indexes of the node's replicas, and evict empties its caches.
 func ReleaseMemory(ctx context.Context, applied func() uint64, evict func()) {
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/memory/classes/heap/free:bytes"}}
-	watch(ctx, func() usage {
+	releaseWhenIdle(ctx, func() usage {
 		metrics.Read(samples)
 		return usage{applied(), samples[0].Value.Uint64(), samples[1].Value.Uint64()}
 	}, evict, func() {
@@ -41,8 +41,9 @@ func ReleaseMemory(ctx context.Context, applied func() uint64, evict func()) {
 	})
 }
 
-// watch calls evict and release once after each busy period, and release whenever an idle node holds much free heap.
-func watch(ctx context.Context, sample func() usage, evict, release func()) {
+// releaseWhenIdle calls evict and release once after each busy period, and release whenever an idle node holds much free
+// heap.
+func releaseWhenIdle(ctx context.Context, sample func() usage, evict, release func()) {
 	var last usage
 	idle, wasBusy := 0, false
 	task.Every(ctx, pollSeconds*time.Second, func() bool {

@@ -12,7 +12,7 @@ func TestMemoryIsReleasedOnlyByAnIdleNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var entries, allocated, free, evictions, releases atomic.Uint64
 		sample := func() usage { return usage{entries.Load(), allocated.Load(), free.Load()} }
-		go watch(t.Context(), sample, func() { evictions.Add(1) }, func() {
+		go releaseWhenIdle(t.Context(), sample, func() { evictions.Add(1) }, func() {
 			releases.Add(1)
 			free.Store(0)
 		})

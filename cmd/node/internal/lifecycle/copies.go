@@ -38,7 +38,7 @@ func (m *Member) Evacuate(ctx context.Context) {
 	task.Every(ctx, censusTick, func() bool {
 		first, now := why == "", m.reasonToStay(ctx, began)
 		if ctx.Err() != nil {
-			return false // the census was cut short
+			return false // the census was interrupted
 		}
 		why = now
 		if why == "" {

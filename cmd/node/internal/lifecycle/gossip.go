@@ -28,7 +28,7 @@ func (m *Member) StartGossip(tasks *task.Group, auth *peerauth.Auth, boot *boots
 	}
 	g, err := discovery.Start(tasks.Context(), auth.SecureGossip(discovery.Config{
 		NodeID: m.cfg.NodeID, BindAddr: m.cfg.SerfListen, AdvertiseAddr: m.cfg.SerfAdvertise,
-		Join: m.seeds(book), SnapshotPath: filepath.Join(m.cfg.DataDir, "gossip"), Profile: profile,
+		Join: m.seedAddresses(book), SnapshotPath: filepath.Join(m.cfg.DataDir, "gossip"), Profile: profile,
 		Tags: discovery.Tags{
 			ClusterID: m.host.ClusterID(), NodeID: m.cfg.NodeID, Expect: boot.Expect(),
 			RaftAddr: m.view.RaftAddr(), RouteAddr: m.node.Addresses.RouteAddr(), AdminAddr: m.cfg.AdminAddr(),
@@ -47,7 +47,7 @@ func (m *Member) StartGossip(tasks *task.Group, auth *peerauth.Auth, boot *boots
 			m.peers.Update(members)
 		}
 	})
-	tasks.Go(func(ctx context.Context) { // apart from the loop above, which must not wait for the disk
+	tasks.Go(func(ctx context.Context) { // separate from the loop above, which must not wait for the disk
 		task.Every(ctx, cluster.FastTick, func() bool {
 			book.update(m.peers.Members(), m.peers.Forgotten)
 			return true
@@ -56,8 +56,8 @@ func (m *Member) StartGossip(tasks *task.Group, auth *peerauth.Auth, boot *boots
 	return nil
 }
 
-// seeds returns the gossip addresses to try: those of --join, then the stored ones, those of the voters first.
-func (m *Member) seeds(book *addressBook) []string {
+// seedAddresses returns the gossip addresses to try: those of --join, then the stored ones, those of the voters first.
+func (m *Member) seedAddresses(book *addressBook) []string {
 	seeds := slices.Clone(m.cfg.Join)
 	add := func(addr string) {
 		if len(seeds) < discovery.MaxSeeds && !slices.Contains(seeds, addr) {

@@ -151,8 +151,8 @@ type reminder struct {
 	last  presence
 }
 
-// advance reports whether a call is due, and if so schedules the next one.
-func (r *reminder) advance(now time.Time, s presence) bool {
+// takeDueCall reports whether a call is due, and if so schedules the next one.
+func (r *reminder) takeDueCall(now time.Time, s presence) bool {
 	newlyAlive := !s.alive.IsZero() && !s.alive.Equal(r.last.alive)
 	newlyAccepted := s.accepted && !r.last.accepted
 	if newlyAlive || newlyAccepted {
@@ -188,7 +188,7 @@ func (g *guard) callRepeatedly(
 			if reminders[server] == nil {
 				reminders[server] = &reminder{}
 			}
-			if !reminders[server].advance(time.Now(), presenceOf(id)) {
+			if !reminders[server].takeDueCall(time.Now(), presenceOf(id)) {
 				continue
 			}
 			ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)

@@ -108,7 +108,7 @@ func (m *Member) Leave(ctx context.Context) error {
 	}
 }
 
-// Left is closed when Leave has taken the node out of its cluster. The process should exit then.
+// Left is closed when Leave has removed the node from its cluster. The process should exit then.
 func (m *Member) Left() <-chan struct{} { return m.left }
 
 // leaveInBackground finishes a Leave that may outlast its request.

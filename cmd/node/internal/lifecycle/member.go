@@ -19,7 +19,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Node is what a Member needs from the rest of its node.
+// Node holds the parts of the node that a Member uses.
 type Node struct {
 	// Addresses are those of the embedded NATS server.
 	Addresses interface {
@@ -34,7 +34,7 @@ type Node struct {
 	Census func(context.Context) *cluster.Census
 }
 
-// A Member keeps this node registered in its cluster, and takes it in and out.
+// A Member keeps this node registered in its cluster, and handles its joining and leaving.
 type Member struct {
 	cfg   *config.Settings
 	log   *zap.Logger
@@ -89,7 +89,9 @@ func (m *Member) Start(tasks *task.Group) {
 // keepRegistered keeps this node's registry row current while it is a member of every group. It also announces the
 // cluster ID in gossip and, after the loss of the NODE file, the new incarnation once that is registered.
 func (m *Member) keepRegistered(ctx context.Context) {
-	tagged, named, version := false, !m.host.Lost(), m.cfg.Version
+	tagged := false
+	named := !m.host.Lost()
+	version := m.cfg.Version
 	var last time.Time
 	task.Every(ctx, cluster.FastTick, func() bool {
 		if m.registered.Load() && time.Since(last) < cluster.MembershipTick { // readiness waits for the first time

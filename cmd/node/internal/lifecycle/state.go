@@ -81,10 +81,10 @@ func (s *State) markReady() { s.joining.Store(new(string)) }
 
 // Restarting reports whether a failure to reach a node is explained by a start or a graceful shutdown.
 func (s *State) Restarting(id string) bool {
-	return s.stopping.Load() || s.restarts.expected(id, s.started, time.Now())
+	return s.stopping.Load() || s.restarts.isAbsenceExpected(id, s.started, time.Now())
 }
 
-func (s *State) phase() string {
+func (s *State) currentPhase() string {
 	switch {
 	case s.stopping.Load():
 		return phaseStopping
@@ -123,23 +123,23 @@ type restarts struct {
 	until map[string]time.Time // guarded by mu; nodes that have reported no phase are missing
 }
 
-// record notes the phase that a node has reported.
-func (r *restarts) record(id, phase string, now time.Time) {
+// recordPhase notes the phase that a node has reported.
+func (r *restarts) recordPhase(id, phase string, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.set(id, phase, now)
+	r.setDeadline(id, phase, now)
 }
 
-// recordFirst is record for a reply, which a later notice from the same node may have overtaken.
+// recordFirst is recordPhase for a reply, which a later notice from the same node may have overtaken.
 func (r *restarts) recordFirst(id, phase string, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, known := r.until[id]; !known {
-		r.set(id, phase, now)
+		r.setDeadline(id, phase, now)
 	}
 }
 
-func (r *restarts) set(id, phase string, now time.Time) {
+func (r *restarts) setDeadline(id, phase string, now time.Time) {
 	if r.until == nil {
 		r.until = make(map[string]time.Time)
 	}
@@ -153,8 +153,8 @@ func (r *restarts) set(id, phase string, now time.Time) {
 	}
 }
 
-// expected reports whether a node may be unreachable at the time now, for a process that began at the time started.
-func (r *restarts) expected(id string, started, now time.Time) bool {
+// isAbsenceExpected reports whether a node may be unreachable at the time now, for a process that began at the time started.
+func (r *restarts) isAbsenceExpected(id string, started, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	until, known := r.until[id]
@@ -165,8 +165,8 @@ func (r *restarts) expected(id string, started, now time.Time) bool {
 }
 
 func (m *Member) onPhase(_ context.Context, from string, _ uint32, phase []byte) ([]byte, error) {
-	m.state.restarts.record(from, string(phase), time.Now())
-	return []byte(m.state.phase()), nil
+	m.state.restarts.recordPhase(from, string(phase), time.Now())
+	return []byte(m.state.currentPhase()), nil
 }
 
 // AnnouncePhase sends this node's phase to the other nodes, and records theirs. A node that has failed, or that
@@ -180,8 +180,8 @@ func (m *Member) AnnouncePhase(ctx context.Context) {
 	defer r.sending.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, phaseTimeout)
 	defer cancel()
-	phase, ids := m.state.phase(), m.view.Configured()
-	r.record(m.cfg.NodeID, phase, time.Now())
+	phase, ids := m.state.currentPhase(), m.view.Configured()
+	r.recordPhase(m.cfg.NodeID, phase, time.Now())
 	delete(ids, m.cfg.NodeID)
 	var calls sync.WaitGroup
 	for id := range ids {

@@ -46,7 +46,7 @@ func NewRegistry(sources *Sources, l *Latencies) *prometheus.Registry {
 	return r
 }
 
-// collector reads every number when it is asked: nothing is counted for it.
+// collector reads every value at scrape time, and keeps no counters of its own.
 type collector struct{ *Sources }
 
 // Describe implements prometheus.Collector: the set of series depends on the groups and peers, so it is not
@@ -56,12 +56,12 @@ func (collector) Describe(chan<- *prometheus.Desc) {}
 // Collect implements prometheus.Collector.
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	e := emitter{out: out}
-	e.of("version", c.Settings.Version, "node", c.Settings.NodeID).gauge("build_info", "Always 1.", 1)
+	e.withLabels("version", c.Settings.Version, "node", c.Settings.NodeID).gauge("build_info", "Always 1.", 1)
 	e.gauge("up_seconds", "Time since this node started.", time.Since(c.Started).Seconds())
 	e.gauge("ready", "Whether this node serves.", boolValue(c.Ready()))
 	e.gauge("feature_level", "Feature level of the cluster; it rises when every node is upgraded.", float64(c.View.Level()))
 	for _, g := range c.View.Host.Groups() {
-		e := e.of("group", strconv.FormatUint(uint64(g.ID()), 10))
+		e := e.withLabels("group", strconv.FormatUint(uint64(g.ID()), 10))
 		collectCorruption(e, g)
 		collectGroup(e, g)
 		collectLog(e, g)
@@ -106,28 +106,28 @@ func (c collector) collectCache(e emitter) {
 
 func (c collector) collectTransport(e emitter) {
 	k := c.View.Host.Transport().Counters()
-	sent, received := e.of("direction", "sent"), e.of("direction", "received")
-	sent.count("transport_frames_total", "Frames between nodes.", &k.FramesSent)
-	received.count("transport_frames_total", "Frames between nodes.", &k.FramesReceived)
-	sent.count("transport_bytes_total", "Bytes between nodes.", &k.BytesSent)
-	received.count("transport_bytes_total", "Bytes between nodes.", &k.BytesReceived)
-	sent.count("transport_snapshots_total", "Snapshots between nodes.", &k.SnapshotsSent)
-	received.count("transport_snapshots_total", "Snapshots between nodes.", &k.SnapshotsReceived)
-	e.count("transport_snapshots_resumed_total", "Snapshot transfers that resumed after an interruption.",
+	sent, received := e.withLabels("direction", "sent"), e.withLabels("direction", "received")
+	sent.eventCounter("transport_frames_total", "Frames between nodes.", &k.FramesSent)
+	received.eventCounter("transport_frames_total", "Frames between nodes.", &k.FramesReceived)
+	sent.eventCounter("transport_bytes_total", "Bytes between nodes.", &k.BytesSent)
+	received.eventCounter("transport_bytes_total", "Bytes between nodes.", &k.BytesReceived)
+	sent.eventCounter("transport_snapshots_total", "Snapshots between nodes.", &k.SnapshotsSent)
+	received.eventCounter("transport_snapshots_total", "Snapshots between nodes.", &k.SnapshotsReceived)
+	e.eventCounter("transport_snapshots_resumed_total", "Snapshot transfers that resumed after an interruption.",
 		&k.SnapshotsResumed)
-	e.count("transport_dial_errors_total", "Connections to nodes that failed.", &k.DialErrors)
-	e.count("transport_handshakes_refused_total", "Connections rejected by this node.", &k.HandshakeRefused)
-	e.count("transport_twins_refused_total", "Connections rejected because of a duplicate node ID.",
+	e.eventCounter("transport_dial_errors_total", "Connections to nodes that failed.", &k.DialErrors)
+	e.eventCounter("transport_handshakes_refused_total", "Connections rejected by this node.", &k.HandshakeRefused)
+	e.eventCounter("transport_twins_refused_total", "Connections rejected because of a duplicate node ID.",
 		&k.TwinsRefused)
-	e.count("transport_protocol_errors_total", "Connections closed for malformed frames.", &k.ProtocolErrors)
-	e.count("transport_timeouts_total", "Requests to nodes that timed out.", &k.Timeouts)
-	e.count("transport_stalled_total", "Appends not sent because a log write hangs.", &k.Stalled)
-	e.count("transport_votes_embargoed_total", "Votes not sent or answered.", &k.VotesEmbargoed)
+	e.eventCounter("transport_protocol_errors_total", "Connections closed for malformed frames.", &k.ProtocolErrors)
+	e.eventCounter("transport_timeouts_total", "Requests to nodes that timed out.", &k.Timeouts)
+	e.eventCounter("transport_stalled_total", "Appends not sent because a log write hangs.", &k.Stalled)
+	e.eventCounter("transport_votes_embargoed_total", "Votes not sent or answered.", &k.VotesEmbargoed)
 }
 
 func (c collector) collectRejections(e emitter) {
 	c.Rejections.Each(func(p secret.Plane, reason secret.Reason, count uint64) {
-		e.of("plane", string(p), "reason", string(reason)).counter("peer_rejections_total",
+		e.withLabels("plane", string(p), "reason", string(reason)).counter("peer_rejections_total",
 			"Connections and packets between nodes that failed authentication or the handshake.", float64(count))
 	})
 }

@@ -12,7 +12,9 @@ func (c collector) collectCopies(e emitter, g *replication.Group) {
 	if g.Term() == nil {
 		return
 	}
-	layout, st, rules := c.View.Layout(), g.Status(), c.Settings.MembershipRules()
+	layout := c.View.Layout()
+	st := g.Status()
+	rules := c.Settings.MembershipRules()
 	missing := layout.WantedCopies(g.ID())
 	for _, m := range cluster.ReplicaStates(g, st.Members, st.LastLog) {
 		if m.Voter && !m.Offline(rules) {

@@ -6,10 +6,10 @@ func (c collector) collectCredentials(e emitter) {
 	e.gauge("reload_failed", "Whether a changed credential or NATS configuration file is not in use; see the log.",
 		boolValue(c.ReloadFailed()))
 	for file, cert := range c.Hub.Certificates() {
-		collectCertificate(e.of("listener", "nats", "file", file), cert)
+		collectCertificate(e.withLabels("listener", "nats", "file", file), cert)
 	}
 	if cert := c.AdminCertificate(); cert != nil {
-		collectCertificate(e.of("listener", "admin", "file", c.Settings.AdminTLSCert), cert)
+		collectCertificate(e.withLabels("listener", "admin", "file", c.Settings.AdminTLSCert), cert)
 	}
 }
 

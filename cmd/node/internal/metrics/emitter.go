@@ -13,21 +13,25 @@ type emitter struct {
 	labels []string // of every series
 }
 
-// of returns an emitter whose series have further labels.
-func (e emitter) of(labels ...string) emitter {
+// withLabels returns an emitter whose series have further labels.
+func (e emitter) withLabels(labels ...string) emitter {
 	return emitter{e.out, slices.Concat(e.labels, labels)}
 }
 
-func (e emitter) gauge(name, help string, v float64) { e.send(name, help, prometheus.GaugeValue, v) }
-
-func (e emitter) counter(name, help string, v float64) {
-	e.send(name, help, prometheus.CounterValue, v)
+func (e emitter) gauge(name, help string, v float64) {
+	e.sendMetric(name, help, prometheus.GaugeValue, v)
 }
 
-// count sends a counter of events.
-func (e emitter) count(name, help string, v *atomic.Uint64) { e.counter(name, help, float64(v.Load())) }
+func (e emitter) counter(name, help string, v float64) {
+	e.sendMetric(name, help, prometheus.CounterValue, v)
+}
 
-func (e emitter) send(name, help string, kind prometheus.ValueType, v float64) {
+// eventCounter sends a counter of events.
+func (e emitter) eventCounter(name, help string, v *atomic.Uint64) {
+	e.counter(name, help, float64(v.Load()))
+}
+
+func (e emitter) sendMetric(name, help string, kind prometheus.ValueType, v float64) {
 	var names, values []string
 	for i := 0; i+1 < len(e.labels); i += 2 {
 		names, values = append(names, e.labels[i]), append(values, e.labels[i+1])

@@ -21,16 +21,20 @@ func (c collector) collectIngress(e emitter) {
 	_, down := c.Server.LinkDown()
 	e.gauge("hub_link_up", "Whether every account's link to the hub is up.", boolValue(!down))
 	for _, q := range c.Server.QuotaUsage() {
-		of := e.of("account", q.Account, "setting", q.Setting)
+		of := e.withLabels("account", q.Account, "setting", q.Setting)
 		of.gauge("quota_limit_bytes", "A byte limit of an account, or without one of the server.", float64(q.Limit))
 		of.gauge("quota_used_bytes", "What counts against that limit in the whole cluster.", float64(q.Used))
 	}
 }
 
 func (c collector) collectConnections(e emitter) {
-	up, losses, rejections := true, uint64(0), uint64(0)
+	up := true
+	losses := uint64(0)
+	rejections := uint64(0)
 	for _, s := range c.Server.ConnStatus() {
-		up, losses, rejections = up && s.Up && !s.Unstable, losses+s.Losses, rejections+s.Rejections
+		up = up && s.Up && !s.Unstable
+		losses += s.Losses
+		rejections += s.Rejections
 	}
 	e.gauge("hub_client_up", "Whether every account's client connection to the hub is up and stable.", boolValue(up))
 	e.counter("hub_client_losses_total", "Client connections to the hub that were lost.", float64(losses))
@@ -47,8 +51,8 @@ func (c collector) collectConnections(e emitter) {
 	fired, duplicate, rejected := c.Server.Firings()
 	e.counter("schedule_firings_total", "Firings of schedules that stored a message.", float64(fired))
 	const skipped = "Firings of schedules that were skipped because of a unique job or a limit."
-	e.of("reason", "unique").counter("schedule_firings_skipped_total", skipped, float64(duplicate))
-	e.of("reason", "limit").counter("schedule_firings_skipped_total", skipped, float64(rejected))
+	e.withLabels("reason", "unique").counter("schedule_firings_skipped_total", skipped, float64(duplicate))
+	e.withLabels("reason", "limit").counter("schedule_firings_skipped_total", skipped, float64(rejected))
 	e.counter("job_records_dropped_total",
 		"Jobs that ended without the record that their history should have.",
 		float64(c.Server.JobRecordsDropped()))
@@ -65,7 +69,7 @@ func (c collector) collectConnections(e emitter) {
 	for _, g := range c.View.Host.Groups() {
 		leader := g.Status().Leader
 		routed, _ := c.Hub.Route(leader)
-		e.of("group", strconv.FormatUint(uint64(g.ID()), 10)).gauge("leader_route_up",
+		e.withLabels("group", strconv.FormatUint(uint64(g.ID()), 10)).gauge("leader_route_up",
 			"Whether this node leads the group or has a route to its leader.",
 			boolValue(routed || leader == c.Settings.NodeID))
 	}
@@ -73,7 +77,7 @@ func (c collector) collectConnections(e emitter) {
 
 func (c collector) collectUplinks(e emitter) {
 	for _, u := range c.Hub.Uplinks() {
-		of := e.of("account", u.Account)
+		of := e.withLabels("account", u.Account)
 		of.gauge("uplink_up", "Whether the account is attached to its external NATS servers.", boolValue(u.Up))
 		of.counter("uplink_losses_total", "Uplinks to external NATS servers that were lost.", float64(u.Losses))
 	}

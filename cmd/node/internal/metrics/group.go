@@ -10,7 +10,7 @@ func collectCorruption(e emitter, g *replication.Group) {
 	d := g.Damage()
 	e.gauge("group_damaged", "Whether the group's local data is corrupt and not replaced yet.", boolValue(d != nil))
 	if d != nil {
-		e.of("file", d.File).gauge("damage_info", "Always 1, for a corrupt group.", 1)
+		e.withLabels("file", d.File).gauge("damage_info", "Always 1, for a corrupt group.", 1)
 	}
 }
 
@@ -32,7 +32,7 @@ func collectGroup(e emitter, g *replication.Group) {
 	e.gauge("raft_voters", "Voters of the group.", float64(voters))
 	e.counter("raft_instances_total", "Raft instances created for the replica.", float64(st.Instances))
 	for _, p := range g.Progress() {
-		e := e.of("replica", p.Server)
+		e := e.withLabels("replica", p.Server)
 		e.gauge("raft_peer_lag_entries", "Entries another replica has not acknowledged, seen by the leader.",
 			float64(st.LastLog-min(p.Match, st.LastLog)))
 		if p.Contact >= 0 {

@@ -33,7 +33,7 @@ func scrape(c prometheus.Collector) []string {
 func TestUnknownFreeSpaceIsNotReportedAsANumber(t *testing.T) {
 	t.Parallel()
 	for free, want := range map[int64]bool{-1: false, 7: true} {
-		lines := scrape(emitted(func(e emitter) { collectDisk(e.of("a", "b"), disk.Status{Free: free, Refusing: true}) }))
+		lines := scrape(emitted(func(e emitter) { collectDisk(e.withLabels("a", "b"), disk.Status{Free: free, Refusing: true}) }))
 		got := slices.Contains(lines, fmt.Sprint(`holdfast_disk_free_bytes{a="b"} `, free))
 		if got != want || !slices.Contains(lines, `holdfast_disk_refusing{a="b"} 1`) {
 			t.Errorf("%d bytes free: %q", free, lines)

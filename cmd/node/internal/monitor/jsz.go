@@ -29,7 +29,9 @@ type Server struct {
 // API counts the requests of all accounts.
 func (s *Server) API() (sum jsapi.APIStats) {
 	for _, a := range s.Accounts {
-		sum.Level, sum.Total, sum.Errors = a.API.Level, sum.Total+a.API.Total, sum.Errors+a.API.Errors
+		sum.Level = a.API.Level
+		sum.Total += a.API.Total
+		sum.Errors += a.API.Errors
 	}
 	return sum
 }
@@ -118,7 +120,7 @@ func JszHandler(s *Source, describe func(context.Context) *Server) http.Handler 
 		}
 		var body []byte
 		switch {
-		case !admit.run(w, r, func(ctx context.Context) { body, err = s.jsz(ctx, describe(ctx), o) }):
+		case !admit.runInSlot(w, r, func(ctx context.Context) { body, err = s.encodeJsz(ctx, describe(ctx), o) }):
 		case errors.Is(err, errNotMetaLeader):
 			http.Error(w, err.Error(), http.StatusBadRequest)
 		case err != nil:
@@ -130,7 +132,7 @@ func JszHandler(s *Source, describe func(context.Context) *Server) http.Handler 
 	})
 }
 
-func (s *Source) jsz(ctx context.Context, server *Server, o *JszOptions) ([]byte, error) {
+func (s *Source) encodeJsz(ctx context.Context, server *Server, o *JszOptions) ([]byte, error) {
 	if o.LeaderOnly && server.Meta.Leader != s.Node {
 		return nil, errNotMetaLeader
 	}
@@ -142,8 +144,8 @@ func (s *Source) jsz(ctx context.Context, server *Server, o *JszOptions) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	// KEDA always sets acc. If it saw a cluster, it would search for the consumer's leader under host names of its
-	// own making, and keep asking that node after it has failed. Any node's reply is right, so it need not.
+	// KEDA always sets acc. If it saw a cluster, it would search for the consumer's leader under host names that it guesses,
+	// and keep asking that node after it has failed. That search is unnecessary, because any node's reply is correct.
 	if o.Account != "" {
 		reply.Meta = nil
 	}

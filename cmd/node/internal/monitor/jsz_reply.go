@@ -106,11 +106,11 @@ type jszBuilder struct {
 }
 
 func (b *jszBuilder) build() (*Jsz, error) {
-	out, details := b.begin()
+	out, details := b.newReply()
 	for i := range b.report.Streams {
 		s := &b.report.Streams[i]
 		led := b.report.Group(s.Group).Leader == b.node
-		out.count(s)
+		out.countStream(s)
 		if b.options.Raft && led {
 			out.StreamsLeader++
 			out.ConsumersLeader += s.State.Consumers
@@ -125,7 +125,7 @@ func (b *jszBuilder) build() (*Jsz, error) {
 		if !b.options.Streams || leftToLeader {
 			continue
 		}
-		detail, err := b.stream(s)
+		detail, err := b.describeStream(s)
 		if err != nil {
 			return nil, err
 		}
@@ -134,8 +134,8 @@ func (b *jszBuilder) build() (*Jsz, error) {
 	return out, nil
 }
 
-// begin returns a reply without streams, and its accounts by name.
-func (b *jszBuilder) begin() (out *Jsz, details map[string]*JszAccount) {
+// newReply returns a reply without streams, and its accounts by name.
+func (b *jszBuilder) newReply() (out *Jsz, details map[string]*JszAccount) {
 	s := b.server
 	out = &Jsz{
 		ID: s.ID, Now: b.report.Now, Total: len(s.Accounts),
@@ -149,13 +149,15 @@ func (b *jszBuilder) begin() (out *Jsz, details map[string]*JszAccount) {
 	for _, a := range b.options.selectAccounts(s.Accounts) {
 		d := &JszAccount{Name: a.Name, ID: a.Name}
 		// JetStream shows an account's limits here, and -1 as an unsigned number.
-		d.ReservedMemory, d.ReservedStore, d.API = uint64(a.Limits.MaxMemory), uint64(a.Limits.MaxStore), a.API
+		d.ReservedMemory = uint64(a.Limits.MaxMemory)
+		d.ReservedStore = uint64(a.Limits.MaxStore)
+		d.API = a.API
 		details[a.Name], out.Details = d, append(out.Details, d)
 	}
 	return out, details
 }
 
-func (r *Jsz) count(s *ingress.StreamReport) {
+func (r *Jsz) countStream(s *ingress.StreamReport) {
 	r.Streams++
 	r.Consumers += s.State.Consumers
 	r.Messages += s.State.Msgs
@@ -171,7 +173,7 @@ func (u *JszUsage) add(cfg *jsapi.StreamConfig, used, reserved uint64) {
 	}
 }
 
-func (b *jszBuilder) stream(s *ingress.StreamReport) (JszStream, error) {
+func (b *jszBuilder) describeStream(s *ingress.StreamReport) (JszStream, error) {
 	o, cluster := b.options, b.report.Group(s.Group).Cluster
 	out := JszStream{
 		Name: s.Name, Created: s.Created, Cluster: cluster, State: &s.State, Mirror: s.Mirror, Sources: s.Sources,

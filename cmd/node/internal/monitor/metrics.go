@@ -26,7 +26,7 @@ func MetricsHandler(node prometheus.Gatherer, s *Source, limit int) http.Handler
 	admit := newSlots()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var queues []*dto.MetricFamily
-		if !admit.run(w, r, func(ctx context.Context) { queues = s.gather(ctx, limit) }) {
+		if !admit.runInSlot(w, r, func(ctx context.Context) { queues = s.gatherSeries(ctx, limit) }) {
 			return
 		}
 		promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
@@ -36,8 +36,8 @@ func MetricsHandler(node prometheus.Gatherer, s *Source, limit int) http.Handler
 	})
 }
 
-// led returns the streams of the groups that this node leads, and how many of those groups failed to report.
-func (s *Source) led(ctx context.Context) (streams []ingress.StreamReport, failed int) {
+// ledStreams returns the streams of the groups that this node leads, and how many of those groups failed to report.
+func (s *Source) ledStreams(ctx context.Context) (streams []ingress.StreamReport, failed int) {
 	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
 	held := s.Held()
@@ -58,13 +58,13 @@ func (s *Source) led(ctx context.Context) (streams []ingress.StreamReport, faile
 			failed++
 		}
 	}
-	return merge(groups), failed
+	return mergeStreams(groups), failed
 }
 
-// gather builds the series without a registry, whose checks and sorting would take most of a large scrape's time.
+// gatherSeries builds the series without a registry, whose checks and sorting would take most of a large scrape's time.
 // Streams come before consumers, so that one stream's consumers cannot displace other streams.
-func (s *Source) gather(ctx context.Context, limit int) []*dto.MetricFamily {
-	streams, failed := s.led(ctx)
+func (s *Source) gatherSeries(ctx context.Context, limit int) []*dto.MetricFamily {
+	streams, failed := s.ledStreams(ctx)
 	b, now := &seriesBuilder{budget: budget{left: limit}}, s.Now()
 	for i := range streams {
 		b.addStream(&streams[i], now, deadLetters(streams, &streams[i]))
@@ -73,10 +73,10 @@ func (s *Source) gather(ctx context.Context, limit int) []*dto.MetricFamily {
 	for i := range streams {
 		b.addConsumers(&streams[i], now)
 	}
-	b.put(seriesOmitted, nil, float64(b.omitted))
-	b.put(groupsOmitted, nil, float64(failed))
+	b.addSeries(seriesOmitted, nil, float64(b.omitted))
+	b.addSeries(groupsOmitted, nil, float64(failed))
 	stats := b.addStats(streams)
-	return append(b.families(), stats...)
+	return append(b.metricFamilies(), stats...)
 }
 
 // deadLetters returns the dead-letter stream of a job queue, or nil. It is always in the queue's group.

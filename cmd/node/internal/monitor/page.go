@@ -36,7 +36,7 @@ func (s *Source) Serve(ctx context.Context, group uint32, request []byte) ([]byt
 		}
 		size += estimateSize(&page.Streams[i])
 	}
-	return encode(page)
+	return encodePage(page)
 }
 
 // estimateSize returns roughly how many bytes a stream takes in a page.
@@ -64,7 +64,7 @@ func textSize(description string, subjects []string, metadata map[string]string)
 func (s *Source) fetchPage(
 	ctx context.Context, node string, group uint32, q ingress.ReportQuery,
 ) (*ingress.GroupReport, error) {
-	request, err := encode(q)
+	request, err := encodePage(q)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (s *Source) fetchPage(
 	return page, nil
 }
 
-func encode(v any) ([]byte, error) {
+func encodePage(v any) ([]byte, error) {
 	var b bytes.Buffer
 	err := gob.NewEncoder(&b).Encode(v)
 	return b.Bytes(), err

@@ -61,7 +61,7 @@ func (b *seriesBuilder) addStream(s *ingress.StreamReport, now time.Time, dead *
 		samples = append(samples, sample{gauge: streamDeadLetters, value: float64(dead.State.Msgs)})
 	}
 	if b.admit(len(samples)) {
-		b.add(samples, label("account", s.Account), label("stream", s.Name))
+		b.addSamples(samples, label("account", s.Account), label("stream", s.Name))
 	}
 }
 
@@ -76,7 +76,7 @@ func (b *seriesBuilder) addConsumers(s *ingress.StreamReport, now time.Time) {
 		}
 		samples = appendConsumer(samples[:0], c, now)
 		if b.admit(len(samples)) {
-			b.add(samples, account, label("consumer", c.Name), stream)
+			b.addSamples(samples, account, label("consumer", c.Name), stream)
 		}
 	}
 }
@@ -128,18 +128,18 @@ func (b *budget) admit(n int) bool {
 	return true
 }
 
-// add takes labels in the order of their names. "stream" is the last.
-func (b *seriesBuilder) add(samples []sample, labels ...*dto.LabelPair) {
+// addSamples takes labels in the order of their names. "stream" is the last.
+func (b *seriesBuilder) addSamples(samples []sample, labels ...*dto.LabelPair) {
 	for _, s := range samples {
 		if s.state == "" {
-			b.put(s.gauge, labels, s.value)
+			b.addSeries(s.gauge, labels, s.value)
 		} else {
-			b.put(s.gauge, slices.Insert(slices.Clip(labels), len(labels)-1, b.state(s.state)), s.value)
+			b.addSeries(s.gauge, slices.Insert(slices.Clip(labels), len(labels)-1, b.stateLabel(s.state)), s.value)
 		}
 	}
 }
 
-func (b *seriesBuilder) state(name string) *dto.LabelPair {
+func (b *seriesBuilder) stateLabel(name string) *dto.LabelPair {
 	if b.states == nil {
 		b.states = make(map[string]*dto.LabelPair)
 	}
@@ -149,20 +149,22 @@ func (b *seriesBuilder) state(name string) *dto.LabelPair {
 	return b.states[name]
 }
 
-func (b *seriesBuilder) put(g gauge, labels []*dto.LabelPair, value float64) {
+func (b *seriesBuilder) addSeries(g gauge, labels []*dto.LabelPair, value float64) {
 	s := &struct { // one allocation instead of three
 		metric dto.Metric
 		gauge  dto.Gauge
 		value  float64
 	}{value: value}
-	s.metric.Label, s.metric.Gauge, s.gauge.Value = labels, &s.gauge, &s.value
+	s.metric.Label = labels
+	s.metric.Gauge = &s.gauge
+	s.gauge.Value = &s.value
 	b.series[g] = append(b.series[g], &s.metric)
 }
 
-func (b *seriesBuilder) families() (out []*dto.MetricFamily) {
+func (b *seriesBuilder) metricFamilies() (out []*dto.MetricFamily) {
 	for g, series := range &b.series {
 		if len(series) > 0 {
-			out = append(out, gaugeTable[g].family(dto.MetricType_GAUGE, series))
+			out = append(out, gaugeTable[g].newFamily(dto.MetricType_GAUGE, series))
 		}
 	}
 	return out

@@ -30,7 +30,7 @@ func (b *seriesBuilder) addSources(s *ingress.StreamReport) {
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		samples := []sample{{gauge: sourceLag, value: byName[name].lag}, {gauge: sourceErrors, value: byName[name].errors}}
 		if b.admit(len(samples)) {
-			b.add(samples, label("account", s.Account), label("origin", name), label("stream", s.Name))
+			b.addSamples(samples, label("account", s.Account), label("origin", name), label("stream", s.Name))
 		}
 	}
 }

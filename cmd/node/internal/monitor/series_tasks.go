@@ -40,12 +40,13 @@ func (b *seriesBuilder) addStats(streams []ingress.StreamReport) []*dto.MetricFa
 	for _, q := range queues {
 		s.addDurations(q)
 	}
-	b.put(statsOmitted, nil, float64(s.omitted))
+	b.addSeries(statsOmitted, nil, float64(s.omitted))
 	return slices.DeleteFunc([]*dto.MetricFamily{
-		rejectedPublishes.family(dto.MetricType_COUNTER, s.rejected), taskEvents.family(dto.MetricType_COUNTER, s.events),
-		taskWait.family(dto.MetricType_HISTOGRAM, s.wait), taskRun.family(dto.MetricType_HISTOGRAM, s.run),
-		skippedFirings.family(dto.MetricType_COUNTER, s.skipped), putOff.family(dto.MetricType_COUNTER, s.putOff),
-		unreadMessages.family(dto.MetricType_COUNTER, s.unread),
+		rejectedPublishes.newFamily(dto.MetricType_COUNTER, s.rejected),
+		taskEvents.newFamily(dto.MetricType_COUNTER, s.events),
+		taskWait.newFamily(dto.MetricType_HISTOGRAM, s.wait), taskRun.newFamily(dto.MetricType_HISTOGRAM, s.run),
+		skippedFirings.newFamily(dto.MetricType_COUNTER, s.skipped), putOff.newFamily(dto.MetricType_COUNTER, s.putOff),
+		unreadMessages.newFamily(dto.MetricType_COUNTER, s.unread),
 	}, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 })
 }
 
@@ -55,11 +56,11 @@ func (s *statsBuilder) addCounters(q *ingress.StreamReport) {
 		return
 	}
 	account, stream := label("account", q.Account), label("stream", q.Name)
-	s.rejected = append(s.rejected, counter(q.Totals.Rejected, account, stream))
-	s.skipped = append(s.skipped, counter(q.Totals.SkippedFirings, account, stream))
-	s.putOff = append(s.putOff, counter(q.Totals.Unreadable, account, label("cause", "unreadable"), stream),
-		counter(q.Totals.NoVersion, account, label("cause", "version"), stream))
-	s.unread = append(s.unread, counter(q.Totals.Unread, account, stream))
+	s.rejected = append(s.rejected, newCounter(q.Totals.Rejected, account, stream))
+	s.skipped = append(s.skipped, newCounter(q.Totals.SkippedFirings, account, stream))
+	s.putOff = append(s.putOff, newCounter(q.Totals.Unreadable, account, label("cause", "unreadable"), stream),
+		newCounter(q.Totals.NoVersion, account, label("cause", "version"), stream))
+	s.unread = append(s.unread, newCounter(q.Totals.Unread, account, stream))
 }
 
 func (s *statsBuilder) addEvents(q *ingress.StreamReport) {
@@ -71,7 +72,7 @@ func (s *statsBuilder) addEvents(q *ingress.StreamReport) {
 		}
 		t, task := q.Totals.Tasks[name], label("task", name)
 		for i, n := range [len(events)]uint64{t.Cancelled, t.Dead, t.Done, t.Enqueued, t.Failed} {
-			s.events = append(s.events, counter(n, account, label("event", events[i]), stream, task))
+			s.events = append(s.events, newCounter(n, account, label("event", events[i]), stream, task))
 		}
 	}
 }
@@ -84,8 +85,8 @@ func (s *statsBuilder) addDurations(q *ingress.StreamReport) {
 			continue
 		}
 		labels := []*dto.LabelPair{account, stream, label("task", name)}
-		s.wait = append(s.wait, &dto.Metric{Label: labels, Histogram: export(&t.Wait, t.Wait.Seconds)})
-		s.run = append(s.run, &dto.Metric{Label: labels, Histogram: export(&t.Run, t.Run.Seconds)})
+		s.wait = append(s.wait, &dto.Metric{Label: labels, Histogram: exportHistogram(&t.Wait, t.Wait.Seconds)})
+		s.run = append(s.run, &dto.Metric{Label: labels, Histogram: exportHistogram(&t.Run, t.Run.Seconds)})
 	}
 }
 
@@ -98,7 +99,7 @@ func seriesOf(h histogram) int {
 	return series
 }
 
-func export(h histogram, sum float64) *dto.Histogram {
+func exportHistogram(h histogram, sum float64) *dto.Histogram {
 	out := &dto.Histogram{SampleCount: new(h.Count()), SampleSum: &sum}
 	for bound, count := range h.Cumulative() {
 		out.Bucket = append(out.Bucket, &dto.Bucket{UpperBound: &bound, CumulativeCount: &count})
@@ -106,13 +107,13 @@ func export(h histogram, sum float64) *dto.Histogram {
 	return out
 }
 
-func counter(value uint64, labels ...*dto.LabelPair) *dto.Metric {
+func newCounter(value uint64, labels ...*dto.LabelPair) *dto.Metric {
 	return &dto.Metric{Label: labels, Counter: &dto.Counter{Value: new(float64(value))}}
 }
 
 // description names a metric.
 type description struct{ name, help string }
 
-func (d description) family(kind dto.MetricType, series []*dto.Metric) *dto.MetricFamily {
+func (d description) newFamily(kind dto.MetricType, series []*dto.Metric) *dto.MetricFamily {
 	return &dto.MetricFamily{Name: &d.name, Help: &d.help, Type: &kind, Metric: series}
 }

@@ -18,9 +18,9 @@ type slots chan struct{}
 
 func newSlots() slots { return make(slots, maxBuilding) }
 
-// run calls build once a slot is free, and then starts the write timeout. If no slot becomes free in time, it replies
+// runInSlot calls build once a slot is free, and then starts the write timeout. If no slot becomes free in time, it replies
 // with 503 and returns false.
-func (s slots) run(w http.ResponseWriter, r *http.Request, build func(context.Context)) bool {
+func (s slots) runInSlot(w http.ResponseWriter, r *http.Request, build func(context.Context)) bool {
 	ctx, cancel := context.WithTimeout(r.Context(), reportTimeout)
 	defer cancel()
 	select {

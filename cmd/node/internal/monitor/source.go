@@ -21,7 +21,7 @@ const (
 	pollEvery = 50 * time.Millisecond
 )
 
-// ErrUnsupported is what Source.Call returns if the other node rejects the call.
+// ErrUnsupported is the error of Source.Call if the other node rejects the call.
 var ErrUnsupported = errors.New("it rejected the request; if it runs an older release, upgrade it")
 
 // Local is the node's own ingress.Server.
@@ -92,7 +92,7 @@ func (s *Source) Report(ctx context.Context, q ingress.ReportQuery) *Report {
 	for began := time.Now(); ; {
 		out := s.askAll(ctx, q)
 		again := len(out.Groups) > 1 && out.Err() == nil && time.Since(began) < electionWait && s.omitsStream(out, q)
-		if !again || !pause(ctx) {
+		if !again || !waitForPoll(ctx) {
 			return out
 		}
 	}
@@ -103,12 +103,12 @@ func (s *Source) askAll(ctx context.Context, q ingress.ReportQuery) *Report {
 	out, streams := &Report{Groups: make([]Group, len(ids))}, make([][]ingress.StreamReport, len(ids))
 	var wg sync.WaitGroup
 	for i, id := range ids {
-		wg.Go(func() { out.Groups[i], streams[i] = s.group(ctx, id, q) })
+		wg.Go(func() { out.Groups[i], streams[i] = s.reportGroup(ctx, id, q) })
 	}
 	wg.Wait()
 	ids = s.Groups()
 	out.Groups = slices.DeleteFunc(out.Groups, func(g Group) bool { return g.Err != nil && !slices.Contains(ids, g.ID) })
-	out.Now, out.Streams = s.Now(), merge(streams)
+	out.Now, out.Streams = s.Now(), mergeStreams(streams)
 	return out
 }
 
@@ -121,8 +121,9 @@ func (s *Source) omitsStream(r *Report, q ingress.ReportQuery) bool {
 	})
 }
 
-// merge sorts the streams of several groups. A stream that two leaders report, because it has just moved, appears once.
-func merge(groups [][]ingress.StreamReport) []ingress.StreamReport {
+// mergeStreams sorts the streams of several groups. A stream that two leaders report, because it has just moved, appears
+// once.
+func mergeStreams(groups [][]ingress.StreamReport) []ingress.StreamReport {
 	if len(groups) == 1 {
 		return groups[0]
 	}
@@ -131,11 +132,11 @@ func merge(groups [][]ingress.StreamReport) []ingress.StreamReport {
 	return slices.CompactFunc(all, func(a, b ingress.StreamReport) bool { return a.StreamName == b.StreamName })
 }
 
-func (s *Source) group(ctx context.Context, id uint32, q ingress.ReportQuery) (Group, []ingress.StreamReport) {
+func (s *Source) reportGroup(ctx context.Context, id uint32, q ingress.ReportQuery) (Group, []ingress.StreamReport) {
 	for began := time.Now(); ; {
 		g := Group{ID: id, Leader: s.Leader(id), Err: fmt.Errorf("group %d has no leader", id)}
 		if g.Leader != "" {
-			report, err := s.ask(ctx, g.Leader, id, q)
+			report, err := s.fetchReport(ctx, g.Leader, id, q)
 			if err == nil {
 				return Group{ID: id, Leader: g.Leader, Cluster: report.Cluster}, report.Streams
 			}
@@ -145,15 +146,17 @@ func (s *Source) group(ctx context.Context, id uint32, q ingress.ReportQuery) (G
 			g.Err = fmt.Errorf("no report from %s, the leader of group %d: %w", g.Leader, id, err)
 		}
 		replaced := s.Leader(id) != g.Leader
-		if !pause(ctx) || (time.Since(began) > electionWait && !replaced) {
+		if !waitForPoll(ctx) || (time.Since(began) > electionWait && !replaced) {
 			g.Missing = s.Local.StreamNames(id, q)
 			return g, nil
 		}
 	}
 }
 
-// ask returns all pages of a leader's report. It gives up when the group has another leader.
-func (s *Source) ask(ctx context.Context, leader string, group uint32, q ingress.ReportQuery) (*ingress.GroupReport, error) {
+// fetchReport returns all pages of a leader's report. It stops when the group has another leader.
+func (s *Source) fetchReport(
+	ctx context.Context, leader string, group uint32, q ingress.ReportQuery,
+) (*ingress.GroupReport, error) {
 	if leader == s.Node {
 		return s.Local.Report(ctx, group, q)
 	}
@@ -161,7 +164,7 @@ func (s *Source) ask(ctx context.Context, leader string, group uint32, q ingress
 	defer cancel()
 	go func() {
 		defer cancel()
-		for pause(ctx) {
+		for waitForPoll(ctx) {
 			if s.Leader(group) != leader {
 				return
 			}
@@ -182,8 +185,8 @@ func (s *Source) ask(ctx context.Context, leader string, group uint32, q ingress
 	}
 }
 
-// pause waits for pollEvery. It returns false if ctx ends first.
-func pause(ctx context.Context) bool {
+// waitForPoll waits for pollEvery. It returns false if ctx ends first.
+func waitForPoll(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
 		return false

@@ -21,8 +21,12 @@ func Config(t *testing.T) config.Config {
 	t.Helper()
 	const ephemeral = "127.0.0.1:0"
 	c := config.Default()
-	c.NodeID, c.Logger, c.DataDir = "n1", zap.NewNop(), filepath.Join(t.TempDir(), "a", "b")
-	c.Listen, c.RaftListen, c.SerfListen = ephemeral, ephemeral, ephemeral
+	c.NodeID = "n1"
+	c.Logger = zap.NewNop()
+	c.DataDir = filepath.Join(t.TempDir(), "a", "b")
+	c.Listen = ephemeral
+	c.RaftListen = ephemeral
+	c.SerfListen = ephemeral
 	c.RouteListen, c.AdminListen = ephemeral, ephemeral
 	c.DiskBallast = 1 << 20 // every node fills it with random bytes
 	return c

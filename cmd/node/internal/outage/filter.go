@@ -57,7 +57,7 @@ func (f *Filter) Run(ctx context.Context, connected func(node string) bool) {
 	task.Every(ctx, time.Second, func() bool {
 		for _, node := range f.quietNodes() {
 			if connected(node) { // without the lock, because the transport may be logging under its own
-				f.end(node)
+				f.endOutage(node)
 			}
 		}
 		return true
@@ -78,21 +78,21 @@ func (f *Filter) quietNodes() (nodes []string) {
 	return nodes
 }
 
-func (f *Filter) end(node string) {
+func (f *Filter) endOutage(node string) {
 	f.mu.Lock()
 	o := f.outages[node]
 	delete(f.outages, node)
 	f.mu.Unlock()
-	f.log.Info("a node is reachable again", append(o.summary(), zap.String("node", node))...)
+	f.log.Info("a node is reachable again", append(o.summaryFields(), zap.String("node", node))...)
 }
 
-func (o *outage) summary() []zap.Field {
+func (o *outage) summaryFields() []zap.Field {
 	length := o.failed.Sub(o.began).Round(time.Second)
 	return []zap.Field{zap.Stringer("failing_for", length), zap.Int("failures", o.failures)}
 }
 
-// record counts a failure, and reports whether its line is a repeat. A reminder gets more fields.
-func (f *Filter) record(node, cause string) (more []zap.Field, repeat bool) {
+// recordFailure counts a failure, and reports whether its line is a repeat. A reminder gets more fields.
+func (f *Filter) recordFailure(node, cause string) (more []zap.Field, repeat bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now, o := time.Now(), f.outages[node]
@@ -108,7 +108,7 @@ func (f *Filter) record(node, cause string) (more []zap.Field, repeat bool) {
 			o.causes = append(o.causes, cause)
 		}
 	case now.Sub(o.logged) >= remindEvery:
-		more = o.summary()
+		more = o.summaryFields()
 	default:
 		return nil, true
 	}
@@ -155,7 +155,7 @@ func (c core) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.Che
 // Write implements zapcore.Core.
 func (c core) Write(e zapcore.Entry, fields []zap.Field) error {
 	if i := slices.IndexFunc(fields, func(f zap.Field) bool { return f.Key == field }); i >= 0 {
-		more, repeat := c.filter.record(c.filter.nodeOf(fields[i].String), causeOf(e.Message, fields))
+		more, repeat := c.filter.recordFailure(c.filter.nodeOf(fields[i].String), causeOf(e.Message, fields))
 		fields = slices.Concat(fields, more)
 		if repeat {
 			e.Level = zapcore.DebugLevel

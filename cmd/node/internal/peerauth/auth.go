@@ -111,8 +111,8 @@ func (a *Auth) SecureGossip(c discovery.Config) discovery.Config {
 	return c
 }
 
-// gossipReason classifies an error of which memberlist passed on only the text. It returns false for a
-// connection that only ended, or that the guard has recorded.
+// gossipReason classifies an error of which memberlist kept only the text. It returns false for a connection that was merely
+// closed, or whose failure the guard has recorded.
 func gossipReason(err error) (secret.Reason, bool) {
 	has := func(s string) bool { return strings.Contains(err.Error(), s) }
 	switch {

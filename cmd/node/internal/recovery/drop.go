@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Dropped describes a group that is given up, or would be.
+// Dropped describes a group that was dropped, or would be.
 type Dropped struct {
 	Group uint32 `json:"group"`
 	// Done is false if nothing was changed.
@@ -26,7 +26,7 @@ type StreamName struct {
 	Name    string `json:"name"`
 }
 
-// PlanDrop returns what Drop would give up, or the error that it would return. It changes nothing.
+// PlanDrop returns the group and streams that Drop would delete, or the error that it would return. It changes nothing.
 func (o *Operator) PlanDrop(ctx context.Context, group uint32) (*Dropped, error) {
 	if err := o.view.ReadIndex(ctx, replication.Metadata); err != nil {
 		return nil, fmt.Errorf("group 0 must have a leader first: %w", err)
@@ -63,7 +63,7 @@ func (o *Operator) checkDrop(ctx context.Context, group uint32) error {
 		"\"holdfast cluster recover --group %d --survivor %s\"", replicas[0].node, group, replicas[0].node)
 }
 
-// Drop gives up a group of which no running node has a healthy replica, and frees the names and subjects of its streams.
+// Drop deletes a group of which no running node has a healthy replica, and frees the names and subjects of its streams.
 // It may be repeated, and then finishes a call that was interrupted.
 func (o *Operator) Drop(ctx context.Context, group uint32) (*Dropped, error) {
 	for {
@@ -72,7 +72,7 @@ func (o *Operator) Drop(ctx context.Context, group uint32) (*Dropped, error) {
 			return nil, err
 		}
 		// The group goes first, so that no stream is created in it or moved to it afterwards.
-		err = o.retire(ctx, group)
+		err = o.retireGroup(ctx, group)
 		if errors.Is(err, record.ErrConflict) {
 			continue
 		}
@@ -87,8 +87,9 @@ func (o *Operator) Drop(ctx context.Context, group uint32) (*Dropped, error) {
 	}
 }
 
-// retire deletes the rows of a group and aborts its moves. The row that it leaves makes returning replicas keep their files.
-func (o *Operator) retire(ctx context.Context, group uint32) error {
+// retireGroup deletes the rows of a group and aborts its moves. The row that it leaves makes returning replicas keep
+// their files.
+func (o *Operator) retireGroup(ctx context.Context, group uint32) error {
 	key := replication.PlacementKey(group)
 	placement, exists := o.view.Meta.Get(key)
 	if !exists {

@@ -55,7 +55,7 @@ func (w *Watcher) Run(ctx context.Context, log *zap.Logger) {
 			return
 		case <-time.After(pollEvery):
 		}
-		if !w.poll() {
+		if !w.pollFiles() {
 			continue
 		}
 		if err := w.Load(); err == nil {
@@ -66,8 +66,8 @@ func (w *Watcher) Run(ctx context.Context, log *zap.Logger) {
 	}
 }
 
-// poll reports whether a load is due. The files must be the same in two polls, because a half-written one can be valid.
-func (w *Watcher) poll() bool {
+// pollFiles reports whether a load is due. The files must be the same in two polls, because a half-written one can be valid.
+func (w *Watcher) pollFiles() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	previous := w.polled

@@ -35,7 +35,7 @@ type RejectedError struct {
 
 // Error names the cause and the remedy.
 func (e *RejectedError) Error() string {
-	cause, remedy := e.Reason.advice()
+	cause, remedy := e.Reason.causeAndRemedy()
 	return cause + ": " + remedy
 }
 
@@ -76,14 +76,14 @@ func (g *Guard) Secure(raw net.Conn, dialer bool) (net.Conn, error) {
 	}
 	secured, err := c.handshake()
 	if err != nil {
-		return nil, c.failed(err)
+		return nil, c.recordFailure(err)
 	}
 	c.Conn = secured
 	peer := secured.ConnectionState().PeerCertificates[0]
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.keyring.Trusts(g.plane, peer) { // removed during the handshake, so CloseUntrusted may have missed it
-		return nil, c.reject(WrongSecret, ErrWrongSecret)
+		return nil, c.rejectPeer(WrongSecret, ErrWrongSecret)
 	}
 	g.open[c] = peer
 	return c, nil
@@ -109,9 +109,9 @@ func (g *Guard) Mismatch() string {
 	return ""
 }
 
-// begin registers an inbound handshake. At the limit it closes the oldest one of the host that has the most, so
-// stalled connections neither block new ones nor displace those of other hosts.
-func (g *Guard) begin(raw net.Conn) {
+// beginHandshake registers an inbound handshake. At the limit it closes the oldest handshake of the host that has the
+// most, so stalled connections neither block new ones nor displace those of other hosts.
+func (g *Guard) beginHandshake(raw net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pending = append(g.pending, pendingConn{raw, hostOf(raw.RemoteAddr().String())})
@@ -128,8 +128,8 @@ func (g *Guard) begin(raw net.Conn) {
 	g.pending = slices.Delete(g.pending, i, i+1)
 }
 
-// end unregisters an inbound handshake and reports whether begin closed it.
-func (g *Guard) end(raw net.Conn) (displaced bool) {
+// endHandshake unregisters an inbound handshake and reports whether beginHandshake closed it.
+func (g *Guard) endHandshake(raw net.Conn) (displaced bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	before := len(g.pending)
@@ -157,16 +157,16 @@ func (c *conn) handshake() (*tls.Conn, error) {
 		return secured, err
 	}
 	secured := tls.Server(c.raw, config)
-	c.guard.begin(c.raw)
+	c.guard.beginHandshake(c.raw)
 	err := secured.Handshake() //nolint:noctx // bounded by the deadline
-	if c.guard.end(c.raw) {
+	if c.guard.endHandshake(c.raw) {
 		err = errDisplaced
 	}
 	return secured, err
 }
 
-// failed records a failed handshake, unless the connection only ended.
-func (c *conn) failed(err error) error {
+// recordFailure records a failed handshake, unless the connection was merely closed.
+func (c *conn) recordFailure(err error) error {
 	reason := Classify(err)
 	header, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
@@ -178,11 +178,10 @@ func (c *conn) failed(err error) error {
 	case Disconnected(err), c.dialer && reason == Stalled: // an unreachable node is not a rejected one
 		return fmt.Errorf("TLS handshake: %w", err)
 	}
-	return c.reject(reason, err)
+	return c.rejectPeer(reason, err)
 }
 
-// Disconnected reports whether err only says that one side closed the connection, as a port probe or a node
-// that stops does.
+// Disconnected reports whether err only means that one side closed the connection, as a port probe or a stopping node does.
 func Disconnected(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
@@ -198,7 +197,7 @@ func isPlaintextNode(p Plane, start [5]byte) bool {
 	return start[0] <= lastMessageType && start[1]&0xf0 == msgpackMap
 }
 
-func (c *conn) reject(reason Reason, detail error) error {
+func (c *conn) rejectPeer(reason Reason, detail error) error {
 	err, peer := &RejectedError{reason}, c.raw.RemoteAddr().String()
 	c.guard.rejections.Record(c.guard.plane, reason, peer, detail)
 	if c.dialer && (reason == WrongSecret || reason == NoSecret) {
@@ -216,12 +215,12 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 	switch plain := c.guard.keyring == nil; {
 	case plain && n > 0 && c.dialer && b[0] == alertRecord:
-		return 0, c.reject(NoSecret, errors.New("this node has no secret"))
+		return 0, c.rejectPeer(NoSecret, errors.New("this node has no secret"))
 	case plain && n > 0 && !c.dialer && b[0] == handshakeRecord:
 		_, _ = io.WriteString(c.raw, noSecretAlert) // the connection is rejected either way
-		return 0, c.reject(NoSecret, errors.New("this node has no secret"))
+		return 0, c.rejectPeer(NoSecret, errors.New("this node has no secret"))
 	case !plain && err != nil && Classify(err) == WrongSecret:
-		return n, c.reject(WrongSecret, err)
+		return n, c.rejectPeer(WrongSecret, err)
 	}
 	return n, err
 }

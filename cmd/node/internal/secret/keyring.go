@@ -25,7 +25,7 @@ const (
 	Gossip Plane = "gossip"
 )
 
-func planes() []Plane { return []Plane{Raft, Routes, Gossip} }
+func allPlanes() []Plane { return []Plane{Raft, Routes, Gossip} }
 
 // ErrWrongSecret means that the key of a TLS peer is derived from no secret in the keyring.
 var ErrWrongSecret = errors.New("the peer has a different cluster secret")
@@ -35,7 +35,7 @@ type Keyring struct {
 	current atomic.Pointer[map[Plane][]key] // the key in use comes first
 }
 
-// key is what one secret yields for one plane.
+// key is the key material that one secret yields for one plane.
 type key struct {
 	aes    []byte // used for gossip packets only
 	public ed25519.PublicKey
@@ -58,9 +58,9 @@ func (k *Keyring) Replace(secrets ...string) error {
 		return fmt.Errorf("%d secrets: want 1 or %d", len(secrets), maxSecrets)
 	}
 	next := make(map[Plane][]key)
-	for _, p := range planes() {
+	for _, p := range allPlanes() {
 		for _, s := range secrets {
-			derived, err := derive(s, p)
+			derived, err := deriveKey(s, p)
 			if err != nil {
 				return fmt.Errorf("derive the %s key: %w", p, err)
 			}
@@ -71,7 +71,7 @@ func (k *Keyring) Replace(secrets ...string) error {
 	return nil
 }
 
-func derive(secret string, p Plane) (key, error) {
+func deriveKey(secret string, p Plane) (key, error) {
 	const salt, aesKeySize = "holdfast cluster secret v1", 32
 	material, err := hkdf.Key(sha256.New, []byte(secret), []byte(salt), string(p), aesKeySize+ed25519.SeedSize)
 	if err != nil {
@@ -92,11 +92,11 @@ func derive(secret string, p Plane) (key, error) {
 	return key{material[:aesKeySize], public, &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}}, nil
 }
 
-func (k *Keyring) keys(p Plane) []key { return (*k.current.Load())[p] }
+func (k *Keyring) keysOf(p Plane) []key { return (*k.current.Load())[p] }
 
 // GossipKeys returns one AES-256 key per secret. The first encrypts; all decrypt.
 func (k *Keyring) GossipKeys() [][]byte {
-	keys := k.keys(Gossip)
+	keys := k.keysOf(Gossip)
 	out := make([][]byte, len(keys))
 	for i, key := range keys {
 		out[i] = slices.Clone(key.aes)
@@ -107,7 +107,7 @@ func (k *Keyring) GossipKeys() [][]byte {
 // TLS returns a configuration for both the dialer and the listener of a plane. Each side proves that it has
 // the first secret and accepts a peer that proves either one. The configuration and its clones follow Replace.
 func (k *Keyring) TLS(p Plane) *tls.Config {
-	own := func() *tls.Certificate { return k.keys(p)[0].cert }
+	own := func() *tls.Certificate { return k.keysOf(p)[0].cert }
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		ClientAuth:             tls.RequireAnyClientCert,
@@ -127,5 +127,5 @@ func (k *Keyring) TLS(p Plane) *tls.Config {
 
 // Trusts reports whether the key in a peer's certificate is derived from a secret that is in the keyring now.
 func (k *Keyring) Trusts(p Plane, peer *x509.Certificate) bool {
-	return slices.ContainsFunc(k.keys(p), func(key key) bool { return key.public.Equal(peer.PublicKey) })
+	return slices.ContainsFunc(k.keysOf(p), func(key key) bool { return key.public.Equal(peer.PublicKey) })
 }

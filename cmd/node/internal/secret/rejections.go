@@ -23,11 +23,11 @@ const (
 	WrongNode    Reason = "wrong_node"    // the peer is not the node that was dialed
 	Malformed    Reason = "malformed"     // garbage, or an oversized or truncated handshake
 	Stalled      Reason = "stalled"       // the handshake did not finish in time
-	Overloaded   Reason = "overloaded"    // dropped to make room for a newer handshake
+	Overloaded   Reason = "overloaded"    // dropped to admit a newer handshake
 )
 
-// advice returns the cause and the remedy, for the log.
-func (r Reason) advice() (cause, remedy string) {
+// causeAndRemedy returns the cause and the remedy, for the log.
+func (r Reason) causeAndRemedy() (cause, remedy string) {
 	const same = "give every node the same --cluster-secret-file or HOLDFAST_CLUSTER_SECRET"
 	switch r {
 	case WrongSecret:
@@ -97,15 +97,15 @@ func NewRejections(log *zap.Logger) *Rejections {
 // Record notes one rejection, by this node or of this node. addr is the peer's host or host:port; detail may
 // be nil.
 func (r *Rejections) Record(p Plane, reason Reason, addr string, detail error) {
-	if !r.note(source{p, reason, clip(hostOf(addr))}) {
+	if !r.countRejection(source{p, reason, clipDetail(hostOf(addr))}) {
 		return
 	}
 	if detail != nil {
-		detail = errors.New(clip(detail.Error()))
+		detail = errors.New(clipDetail(detail.Error()))
 	}
-	cause, remedy := reason.advice()
+	cause, remedy := reason.causeAndRemedy()
 	r.log.Warn("peer rejected: "+cause, zap.String("plane", string(p)), zap.String("reason", string(reason)),
-		zap.String("peer", clip(addr)), zap.String("remedy", remedy), zap.Error(detail))
+		zap.String("peer", clipDetail(addr)), zap.String("remedy", remedy), zap.Error(detail))
 }
 
 func hostOf(addr string) string {
@@ -115,24 +115,24 @@ func hostOf(addr string) string {
 	return addr
 }
 
-func clip(s string) string { return strings.Clone(s[:min(len(s), maxDetail)]) }
+func clipDetail(s string) string { return strings.Clone(s[:min(len(s), maxDetail)]) }
 
-// note counts a rejection and reports whether to log it.
-func (r *Rejections) note(s source) bool {
+// countRejection counts a rejection and reports whether to log it.
+func (r *Rejections) countRejection(s source) bool {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.counts[source{plane: s.plane, reason: s.reason}]++
 	last, known := r.seen[s]
-	if !known && !r.makeRoom(now) {
+	if !known && !r.makeSpace(now) {
 		return false
 	}
 	r.seen[s] = now
 	return !known || now.Sub(last) > forgetAfter
 }
 
-// makeRoom reports whether another source fits into the table. r.mu is held.
-func (r *Rejections) makeRoom(now time.Time) bool {
+// makeSpace reports whether another source fits into the table. r.mu is held.
+func (r *Rejections) makeSpace(now time.Time) bool {
 	if len(r.seen) >= maxSources && now.After(r.sweepAt) {
 		r.sweepAt = now.Add(time.Minute)
 		maps.DeleteFunc(r.seen, func(_ source, last time.Time) bool { return now.Sub(last) > forgetAfter })
@@ -154,7 +154,7 @@ func (r *Rejections) Count(p Plane, reason Reason) uint64 {
 
 // Each calls f with the count of every plane and reason, including those that are zero.
 func (r *Rejections) Each(f func(Plane, Reason, uint64)) {
-	for _, p := range planes() {
+	for _, p := range allPlanes() {
 		for _, reason := range []Reason{WrongSecret, NoSecret, OtherCluster, WrongNode, Malformed, Stalled, Overloaded} {
 			f(p, reason, r.Count(p, reason))
 		}

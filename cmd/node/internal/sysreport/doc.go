@@ -1,4 +1,4 @@
-// Package sysreport supplies what the NATS system account reports about JetStream: JSZ, HEALTHZ, RAFTZ, and the
+// Package sysreport supplies the NATS system account's reports about JetStream: JSZ, HEALTHZ, RAFTZ, and the
 // jetstream key of VARZ and STATSZ. The hub receives the requests and sends the replies.
 //
 // Tools ask all servers and compare the replies, so a node describes itself, as a JetStream server does. It reports the

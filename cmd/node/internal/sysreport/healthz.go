@@ -81,7 +81,7 @@ func (r *Reports) findMissing(ctx context.Context, o *healthOptions) ([]healthEr
 		return nil, nil
 	}
 	q := ingress.ReportQuery{Account: o.Account, Stream: o.Stream}
-	report, err := r.collect(ctx, q, r.node.Replicas.StreamsWithConsumers)
+	report, err := r.collectStreams(ctx, q, r.node.Replicas.StreamsWithConsumers)
 	named := func(c ingress.ConsumerReport) bool { return c.Name == o.Consumer }
 	switch {
 	case err != nil:

@@ -43,16 +43,18 @@ func (r *Reports) Jsz(ctx context.Context, options []byte) (any, error) {
 	if o.LeaderOnly && server.Meta.Leader != r.node.Leaders.Node {
 		return nil, nil
 	}
-	out, err := r.build(ctx, server, &o, ingress.ReportQuery{}) // the totals cover all accounts
+	out, err := r.buildJsz(ctx, server, &o, ingress.ReportQuery{}) // the totals cover all accounts
 	if err != nil {
 		return disabled{ID: server.ID, Disabled: true}, err
 	}
-	s := r.summarize(server, ingress.Usage{
+	s := r.buildSummary(server, ingress.Usage{
 		Memory: out.Memory, Store: out.Store, ReservedMemory: out.ReservedMemory, ReservedStore: out.ReservedStore,
 	})
-	out.JszUsage, out.Config, out.Meta = s.Stats, s.Config, s.Meta
+	out.JszUsage = s.Stats
+	out.Config = s.Config
+	out.Meta = s.Meta
 	if o.LeaderOnly { // tools take a metadata group for a cluster, so a single node shows its own only when asked
-		out.Meta = r.meta(server)
+		out.Meta = r.describeMetaGroup(server)
 	}
 	return jszReply{out, s.Limits}, nil
 }
@@ -68,7 +70,7 @@ func (r *Reports) AccountJsz(ctx context.Context, account string, options []byte
 		return nil, fmt.Errorf("account %q not found, or not jetstream enabled", account)
 	}
 	o.Account = account
-	out, err := r.build(ctx, server, &o, ingress.ReportQuery{Account: account})
+	out, err := r.buildJsz(ctx, server, &o, ingress.ReportQuery{Account: account})
 	if err != nil {
 		return nil, err
 	}
@@ -79,14 +81,14 @@ func hasAccount(server *monitor.Server, name string) bool {
 	return slices.ContainsFunc(server.Accounts, func(a monitor.Account) bool { return a.Name == name })
 }
 
-func (r *Reports) build(
+func (r *Reports) buildJsz(
 	ctx context.Context, server *monitor.Server, o *monitor.JszOptions, q ingress.ReportQuery,
 ) (*monitor.Jsz, error) {
 	read := r.node.Replicas.Streams
 	if o.Consumers {
 		read = r.node.Replicas.StreamsWithConsumers
 	}
-	report, err := r.collect(ctx, q, read)
+	report, err := r.collectStreams(ctx, q, read)
 	if err != nil {
 		return nil, err
 	}
@@ -114,12 +116,14 @@ func nameRaftGroups(s *monitor.JszStream) {
 
 type readReplica func(ctx context.Context, group uint32, q ingress.ReportQuery) ([]ingress.StreamReport, error)
 
-// collect returns this node's view of the selected streams in the groups that it holds.
-func (r *Reports) collect(ctx context.Context, q ingress.ReportQuery, read readReplica) (*monitor.Report, error) {
+// collectStreams returns this node's view of the selected streams in the groups that it holds.
+func (r *Reports) collectStreams(ctx context.Context, q ingress.ReportQuery, read readReplica) (*monitor.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	held, names := r.node.Leaders.Held(), r.node.ServerNames()
-	out, streams, errs := &monitor.Report{}, make([][]ingress.StreamReport, len(held)), make([]error, len(held))
+	out := &monitor.Report{}
+	streams := make([][]ingress.StreamReport, len(held))
+	errs := make([]error, len(held))
 	var wg sync.WaitGroup
 	for i, id := range held {
 		group := r.node.Group(id)

@@ -31,10 +31,10 @@ const syncInterval = 2 * time.Minute
 
 // Summary implements hub.SystemReports.
 func (r *Reports) Summary() any {
-	return r.summarize(r.node.Describe(), r.usage.get(r.node.Replicas.Usage))
+	return r.buildSummary(r.node.Describe(), r.usage.get(r.node.Replicas.Usage))
 }
 
-func (r *Reports) summarize(server *monitor.Server, used ingress.Usage) *summary {
+func (r *Reports) buildSummary(server *monitor.Server, used ingress.Usage) *summary {
 	q := r.node.Limits()
 	capacity := func(quota int64, used uint64) int64 {
 		if quota >= 0 {
@@ -54,12 +54,12 @@ func (r *Reports) summarize(server *monitor.Server, used ingress.Usage) *summary
 		Limits: limits{q.MaxRequestBatch, q.MaxAckPending, q.MaxDuplicates, q.DefaultMaxConsumers},
 	}
 	if len(server.Meta.Replicas) > 0 {
-		out.Meta, out.Stats.HAAssets = r.meta(server), len(r.node.Leaders.Held())+1
+		out.Meta, out.Stats.HAAssets = r.describeMetaGroup(server), len(r.node.Leaders.Held())+1
 	}
 	return out
 }
 
-func (r *Reports) meta(server *monitor.Server) *monitor.JszMeta {
+func (r *Reports) describeMetaGroup(server *monitor.Server) *monitor.JszMeta {
 	meta, group := server.JszMeta(), r.forTools(server.Meta, r.node.ServerNames())
 	meta.Leader, meta.Replicas = group.Leader, group.Replicas
 	return meta

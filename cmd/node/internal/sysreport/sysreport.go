@@ -18,7 +18,7 @@ type Replicas interface {
 	Usage() ingress.Usage
 }
 
-// Node is what the reports need from their node. The functions do not wait for disks or other nodes.
+// Node holds the parts of the node that the reports use. The functions do not wait for disks or other nodes.
 type Node struct {
 	DataDir string
 	// Leaders is used only for the groups that this node leads.

@@ -26,7 +26,7 @@ func (g *Group) Go(f func(context.Context)) { g.wg.Go(func() { f(g.ctx) }) }
 // Context returns the context that Cancel ends.
 func (g *Group) Context() context.Context { return g.ctx }
 
-// Cancel tells the goroutines to return.
+// Cancel ends the context of the goroutines.
 func (g *Group) Cancel() { g.cancel() }
 
 // Wait returns when all goroutines have returned.
