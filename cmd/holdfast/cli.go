@@ -49,7 +49,7 @@ func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong,
 }
 
 // otherCommands returns a pattern of the commands that args do not name, because building their parsers takes longer than
-// most commands run. All are needed to tell whether a variable of Holdfast is mistyped, which serve always checks.
+// most commands run. All are needed to detect a mistyped HOLDFAST_ variable, which serve always checks.
 func otherCommands(args []string) []string {
 	if len(args) == 0 || args[0] == "serve" {
 		return nil
@@ -79,25 +79,25 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	return kong.DefaultHelpPrinter(options, ctx)
 }
 
-// helped is the panic with which --help leaves the parser.
-type helped struct{ code int }
+// helpExit is the panic with which --help leaves the parser.
+type helpExit struct{ code int }
 
 // run parses the command line and runs the command. It returns the exit code.
 func run(env *shell.Env) (code int) {
 	host, err := os.Hostname()
 	if err != nil {
-		host = "" // refused unless --node-id is given
+		host = "" // rejected unless --node-id is given
 	}
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
-		case helped:
+		case helpExit:
 			code = r.code
 		default:
 			panic(r)
 		}
 	}()
-	parser, err := newParser(&cli{}, env, host, func(code int) { panic(helped{code}) })
+	parser, err := newParser(&cli{}, env, host, func(code int) { panic(helpExit{code}) })
 	if err != nil {
 		_, _ = fmt.Fprintln(env.Stderr, "holdfast:", err)
 		return shell.ExitFailed
@@ -126,7 +126,7 @@ func exitCode(env *shell.Env, err error) int {
 	var exit *shell.ExitError
 	var config *node.ConfigError
 	switch {
-	case errors.As(err, &config): // also one that only the other nodes could show
+	case errors.As(err, &config): // including a mistake that was found after contact with other nodes
 		return shell.ExitUsage
 	case errors.As(err, &exit):
 		return exit.Code

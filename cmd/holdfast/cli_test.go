@@ -34,7 +34,7 @@ func parsed(t *testing.T, args ...string) (node.Config, error) {
 		t.Fatal(err)
 	}
 	_, err = p.Parse(append([]string{"serve"}, args...))
-	return c.Serve.config(), err
+	return c.Serve.givenConfig(), err
 }
 
 func TestExitCodes(t *testing.T) {
@@ -94,10 +94,10 @@ func TestExitCodes(t *testing.T) {
 			t.Errorf("%s: code %d (want %d), stdout %q, stderr %q", tt.name, code, tt.code, stdout, stderr)
 		}
 	}
-	if got := exitCode(&shell.Env{Stderr: &bytes.Buffer{}}, atOnce(syscall.SIGINT)); got != 130 {
+	if got := exitCode(&shell.Env{Stderr: &bytes.Buffer{}}, immediateExitError(syscall.SIGINT)); got != 130 {
 		t.Errorf("second SIGINT: %d, want 130", got)
 	}
-	if got := exitCode(&shell.Env{Stderr: &bytes.Buffer{}}, atOnce(syscall.SIGTERM)); got != 143 {
+	if got := exitCode(&shell.Env{Stderr: &bytes.Buffer{}}, immediateExitError(syscall.SIGTERM)); got != 143 {
 		t.Errorf("second SIGTERM: %d, want 143", got)
 	}
 	foreign := shell.Exit(shell.ExitStopped, fmt.Errorf("stopped: %w", &node.ConfigError{Setting: "--data-dir"}))

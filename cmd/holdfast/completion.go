@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
-// completeCommand is what the scripts call with the words up to the cursor. It prints one candidate per line, with a tab
-// before its description. Where there is none, the shell completes file names.
+// completeCommand is the command that the scripts call with the words up to the cursor. It prints one candidate per
+// line, with a tab before its description. Without candidates, the shell completes file names.
 const completeCommand = "__complete"
 
 const bashCompletion = `# Add to ~/.bashrc:  eval "$(holdfast completion bash)"

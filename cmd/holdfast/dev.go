@@ -56,17 +56,17 @@ func (c *devCmd) Run(env *shell.Env) (err error) {
 	}
 	defer func() { err = errors.Join(err, folder.Remove()) }()
 	cfg.Logger, cfg.DataDir = log, filepath.Join(folder.Path, "data")
-	n, err := start(env, cfg)
+	n, err := startNode(env, cfg)
 	if err != nil || n == nil {
 		return err
 	}
 	if err := c.awaitExit(env, n, folder.Path, parentExited); err != nil {
-		return stopFailed(env, n, log, err)
+		return stopFailedNode(env, n, log, err)
 	}
-	return stop(env, n, stopTimeout)
+	return stopNode(env, n, stopTimeout)
 }
 
-// awaitExit announces the node once it is ready. It returns nil when it is told to exit, or the node's failure.
+// awaitExit announces the node once it is ready. It returns nil on a request to exit, or the node's failure.
 func (c *devCmd) awaitExit(env *shell.Env, n *node.Node, dir string, parentExited <-chan struct{}) error {
 	tick := time.NewTicker(devReadyPoll)
 	defer tick.Stop()
@@ -83,7 +83,7 @@ func (c *devCmd) awaitExit(env *shell.Env, n *node.Node, dir string, parentExite
 			reasons := n.Readiness()
 			if len(reasons) == 0 {
 				tick.Stop()
-				c.announce(env, n, dir)
+				c.announceNode(env, n, dir)
 			} else if time.Now().After(deadline) {
 				return errors.New("it did not become ready: " + strings.Join(reasons, "; "))
 			}
@@ -91,7 +91,7 @@ func (c *devCmd) awaitExit(env *shell.Env, n *node.Node, dir string, parentExite
 	}
 }
 
-func (c *devCmd) announce(env *shell.Env, n *node.Node, dir string) {
+func (c *devCmd) announceNode(env *shell.Env, n *node.Node, dir string) {
 	report := devReport{
 		URL: n.ClientURL(), Console: n.AdminURL() + "/", Dir: dir, PID: os.Getpid(), Version: node.BuildVersion(),
 	}

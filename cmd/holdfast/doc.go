@@ -1,9 +1,9 @@
-// Command holdfast runs and looks after nodes of the queue.
+// Command holdfast runs and manages the nodes of the queue, and is also their command-line client.
 //
 // # Commands
 //
-//	serve            a node, until a signal
-//	dev              a throwaway node for development and tests
+//	serve            run a node until a signal stops it
+//	dev              run a throwaway node for development and tests
 //	queue add        create a job queue with its dead-letter stream and a consumer
 //	queue edit       change the settings of a queue and its consumer
 //	queue ls         list the job queues
@@ -14,7 +14,7 @@
 //	queue dead       show dead letters
 //	queue schedules  list the recurring jobs
 //	queue service add
-//	                 give tasks to a consumer of their own
+//	                 assign tasks to a consumer of their own
 //	queue service rm return them to the default consumer
 //	queue redrive    move dead letters back into their queue
 //	queue pause      stop delivering jobs
@@ -44,49 +44,50 @@
 //	work             run a program, or call a URL, for each job of a queue
 //	outbox           publish the rows of a PostgreSQL table as jobs
 //	import           copy streams and their consumers from a JetStream server
-//	demo             three nodes, clients, kill -9, and a count of what was lost
-//	cluster local    three or more nodes on this machine, until a signal
-//	cluster status   how the groups stand, as one node sees them
-//	cluster members  the nodes and what they are in the groups
-//	cluster transfer hand a group to another node
+//	demo             run three nodes under load, kill leaders, and count lost messages
+//	cluster local    run three or more nodes on this machine until a signal stops them
+//	cluster status   show the state of the groups, as one node sees them
+//	cluster members  list the nodes and their roles in the groups
+//	cluster transfer transfer the leadership of a group to another node
 //	cluster groups   show or change the number of groups
 //	cluster move     move streams to another group
 //	cluster accept-clock
-//	                 say that the wall clocks are right; --backwards repairs a clock that is ahead
+//	                 confirm that the wall clocks are correct; --backwards repairs a clock that is ahead
 //	cluster ok-to-stop
 //	                 exit 0 only if every group keeps a majority without a node
-//	cluster remove   take a node out
-//	cluster recover  continue with one node, in every group or in some, after the majority was lost for good
+//	cluster remove   remove a node from the cluster
+//	cluster recover  continue with one node, in every group or in some, after the majority was lost permanently
 //	cluster drop-group
-//	                 give up a group that has no survivor
+//	                 delete a group that has lost every copy
 //	health           exit 0 only if the local node is ready
-//	leave            take the asked node out, and stop it
+//	leave            remove the contacted node from its cluster, and stop it
 //	backup           write a backup of a running cluster
 //	restore          build a node of a new cluster from a backup, or from a part of it
-//	check, dump      the files of a node that is stopped
-//	salvage          copies out of them what verifies
+//	check            check the files of a stopped node for corruption
+//	dump             list the contents of those files
+//	salvage          extract the intact messages from those files
 //	secret new       print a new cluster secret
 //	completion       print a completion script for a shell
-//	version
+//	version          print the version
 //
 // # Settings
 //
-// A setting of serve is taken from the flag, else from the environment, else from the file of --config, else
-// it is the default of node.Config. The file is YAML, its keys are the names of the flags; a key it does not
-// know is refused. With --check-config, serve validates the settings, prints the effective ones and exits.
+// For each setting of serve, the flag overrides the environment, which overrides the file of --config, which
+// overrides the default of node.Config. The file is YAML, and its keys are the names of the flags. An unknown
+// key is rejected. With --check-config, serve validates the settings, prints the effective ones and exits.
 //
 // # Signals and exit codes
 //
-// The first SIGTERM or SIGINT stops a node gracefully: its vote and leaderships move, every publish is answered.
-// The second one ends the process at once; if the node is waiting for its copies to be replaced, it ends only that wait.
+// The first SIGTERM or SIGINT stops a node gracefully: its vote and leaderships move, and every publish gets a reply.
+// A second signal exits immediately, or, if the node is waiting for its copies to be replaced, ends only that wait.
 // A node reloads the cluster secret, the admin tokens, certificates and --nats-config when they change, and on SIGHUP.
 //
-//	0    done, or stopped in order
-//	1    failed
+//	0    success, or a graceful shutdown
+//	1    failure
 //	2    wrong usage or configuration, or the cluster rejected the node
 //	3    check, dump, salvage, backup or restore found corruption
-//	4    a node that ran could not go on, because its disk failed, was full or hung; the last line of the log
-//	     names the file. What it acknowledged is safe on the others: start it again, on a disk that works
+//	4    a running node could not continue, because its disk failed, was full or hung; the last line of the log
+//	     names the file. Acknowledged messages are safe on the other nodes: restart it on a working disk
 //	5-8  job wait: the job is dead, was cancelled, outlasted --timeout, or ended with an unknown outcome
-//	130  ended at once by SIGINT, 143 by SIGTERM
+//	130  immediate exit on SIGINT; 143 on SIGTERM
 package main

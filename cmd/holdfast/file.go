@@ -91,7 +91,7 @@ func parseSettings(r io.Reader, known []string) (map[string]string, error) {
 		if !slices.Contains(known, key.Value) {
 			return nil, fmt.Errorf("line %d: unknown setting %q; did you mean %s? Settings of nats-server, such as "+
 				"max_payload, belong in the nats-config file. This file accepts %s",
-				key.Line, key.Value, nearest(key.Value, known), strings.Join(known, ", "))
+				key.Line, key.Value, nearestName(key.Value, known), strings.Join(known, ", "))
 		}
 		if seen[key.Value] {
 			return nil, fmt.Errorf("line %d: %q is given twice; give it once", key.Line, key.Value)
@@ -153,7 +153,7 @@ func settingText(key string, value *yaml.Node) (string, error) {
 	return "", fmt.Errorf("line %d: %q is neither a value nor a list of values", value.Line, key)
 }
 
-// useFile makes the parser take settings from a file, where neither flag nor environment gives them.
+// useFile makes the parser take settings from a file, unless a flag or a variable sets them.
 func (c *serveCmd) useFile(ctx *kong.Context, path string) error {
 	var known []string
 	for _, f := range ctx.Flags() {
@@ -173,9 +173,9 @@ func (c *serveCmd) useFile(ctx *kong.Context, path string) error {
 		text, given := settings[flag.Name]
 		switch {
 		case !given || setByVariable(flag):
-			return nil, nil //nolint:nilnil // kong's word for no opinion
+			return nil, nil //nolint:nilnil // nil makes kong try the next source
 		case flag.PlaceHolder == "FILE":
-			return locate(flag.Name, text, filepath.Dir(path))
+			return locateFile(flag.Name, text, filepath.Dir(path))
 		case flag.Name == "data-dir" && strings.EqualFold(text, "null"):
 			c.warnings = append(c.warnings,
 				"data-dir: using the directory "+shell.Absolute(text)+", although null means not set")

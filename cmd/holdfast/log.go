@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// newLogger makes the one logger of the process.
+// newLogger creates the only logger of the process.
 func newLogger(level, format string, out io.Writer) (*zap.Logger, error) {
 	l, err := zapcore.ParseLevel(level)
 	if err != nil || l > zapcore.ErrorLevel {
@@ -17,7 +17,7 @@ func newLogger(level, format string, out io.Writer) (*zap.Logger, error) {
 	}
 	var enc zapcore.Encoder
 	switch {
-	case format == "console", format == "auto" && terminal(out):
+	case format == "console", format == "auto" && isTerminal(out):
 		c := zap.NewDevelopmentEncoderConfig()
 		c.EncodeTime = zapcore.TimeEncoderOfLayout("15:04:05.000")
 		c.EncodeLevel = zapcore.CapitalLevelEncoder
@@ -32,8 +32,8 @@ func newLogger(level, format string, out io.Writer) (*zap.Logger, error) {
 	return zap.New(zapcore.NewCore(enc, zapcore.Lock(zapcore.AddSync(out)), l)), nil
 }
 
-// terminal says whether people read what is written to out.
-func terminal(out io.Writer) bool {
+// isTerminal reports whether out is a character device, such as a terminal.
+func isTerminal(out io.Writer) bool {
 	f, ok := out.(*os.File)
 	if !ok {
 		return false

@@ -25,7 +25,7 @@ func clientProcess(env *shell.Env) *natsclient.Process {
 	p := &natsclient.Process{
 		Env: env, DefaultURL: nats.DefaultURL, FindNode: admin.ClientURL,
 	}
-	if f, ok := env.Stdin.(*os.File); ok && terminal(f) {
+	if f, ok := env.Stdin.(*os.File); ok && isTerminal(f) {
 		p.Terminal = f
 	}
 	return p

@@ -63,11 +63,11 @@ func expandPath(path string) (string, error) {
 	return filepath.Join(home, rest), nil
 }
 
-// locate finds a file that the configuration file names: from the working directory, else from dir.
-func locate(setting, written, dir string) (string, error) {
+// locateFile finds a file that the configuration file names: from the working directory, else from dir.
+func locateFile(setting, written, dir string) (string, error) {
 	path, _, err := resolvePath(written)
 	if err != nil || path == "" || filepath.IsAbs(path) || shell.Exists(path) {
-		return written, nil //nolint:nilerr // normalize reports it
+		return written, nil //nolint:nilerr // normalizeValue reports it
 	}
 	here, beside := shell.Absolute(path), shell.Absolute(filepath.Join(dir, path))
 	switch {

@@ -4,5 +4,5 @@ package main
 
 import "github.com/holdfast-mq/holdfast/storage"
 
-// fileSystem is what a node keeps its data on; nil = the operating system's.
-func fileSystem(string) (storage.FS, error) { return nil, nil } //nolint:ireturn,nilnil // one of two
+// fileSystem returns the file system of the data directory. nil means that of the operating system.
+func fileSystem(string) (storage.FS, error) { return nil, nil } //nolint:ireturn,nilnil // each build tag has its own version

@@ -22,7 +22,7 @@ const leakVariable = "HOLDFAST_POWERLOSS_LEAK"
 const controlVariable = "HOLDFAST_POWERLOSS_CONTROL"
 
 // fileSystem makes SIGKILL a power cut: see testenv/powerloss.
-func fileSystem(dir string) (storage.FS, error) { //nolint:ireturn // one of two
+func fileSystem(dir string) (storage.FS, error) { //nolint:ireturn // each build tag has its own version
 	leak := 0
 	if s := os.Getenv(leakVariable); s != "" {
 		var err error
@@ -34,7 +34,7 @@ func fileSystem(dir string) (storage.FS, error) { //nolint:ireturn // one of two
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, err
 	}
-	// Gossip writes its file of addresses itself, and syncs nothing: no power cut needs to keep it.
+	// Gossip writes its address file directly and never syncs it, so a power cut may lose it.
 	if err := os.Remove(filepath.Join(dir, "gossip")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -21,17 +21,17 @@ import (
 )
 
 const (
-	// stopTimeout bounds a stop in order: handing over, answering, closing.
+	// stopTimeout bounds a graceful shutdown: transferring leaderships, replying to requests and closing files.
 	stopTimeout = 30 * time.Second
-	// failedTimeout is stopTimeout of a node that can not go on: others wait to take its place.
-	failedTimeout = 5 * time.Second
-	// stopGrace is how much later than its timeout a stop is given up.
+	// failedStopTimeout replaces stopTimeout after a fatal error, because other nodes are waiting to take over.
+	failedStopTimeout = 5 * time.Second
+	// stopGrace is how long after its timeout a shutdown is abandoned.
 	stopGrace = 2 * time.Second
-	// readyPoll is how often a starting node is asked whether it serves.
+	// readyPoll is how often the readiness of a starting node is polled.
 	readyPoll = 100 * time.Millisecond
-	// waitNote is how long a start may take before the reasons to wait are printed.
-	waitNote = 3 * time.Second
-	// secretVariable may hold the cluster secret; it is no flag, because other users see those.
+	// waitReportDelay is how long a start may take before the reasons to wait are printed.
+	waitReportDelay = 3 * time.Second
+	// secretVariable may hold the cluster secret. There is no such flag, because other users can see flags.
 	secretVariable = "HOLDFAST_CLUSTER_SECRET"
 )
 
@@ -50,8 +50,8 @@ func (c *serveCmd) BeforeResolve(ctx *kong.Context) error {
 	return nil
 }
 
-// config returns the configuration of the node as given.
-func (c *serveCmd) config() node.Config {
+// givenConfig returns the configuration of the node as given.
+func (c *serveCmd) givenConfig() node.Config {
 	cfg := node.Config(c.Node)
 	if secret := os.Getenv(secretVariable); trimValue(secret) != "" {
 		cfg.ClusterSecret = secret
@@ -60,7 +60,7 @@ func (c *serveCmd) config() node.Config {
 	return cfg
 }
 
-// Run runs a node until a signal, its failure, or an operator who takes it out.
+// Run runs a node until a signal arrives, the node fails, or it leaves its cluster.
 func (c *serveCmd) Run(env *shell.Env) error {
 	log, err := newLogger(c.LogLevel, c.LogFormat, env.Stderr)
 	if err != nil {
@@ -74,7 +74,7 @@ func (c *serveCmd) Run(env *shell.Env) error {
 	if err != nil {
 		return err
 	}
-	n, err := start(env, cfg)
+	n, err := startNode(env, cfg)
 	if err != nil || n == nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (c *serveCmd) Run(env *shell.Env) error {
 		log.Warn("clients need no login, and in a container the node listens on every interface by default; "+
 			"configure users with --nats-config, or choose an interface with --listen", zap.String("address", l.Addr))
 	}
-	return attend(env, n, log, cfg.DataDir)
+	return superviseNode(env, n, log, cfg.DataDir)
 }
 
 // isOpenByDefault reports whether a container's default, and no flag, lets anonymous clients in from every interface.
@@ -92,8 +92,8 @@ func isOpenByDefault(cfg *node.Config, l node.ClientListener) bool {
 	return cfg.Container && l.Open && net.ParseIP(bound).IsUnspecified() && cfg.Bind == "" && given == ""
 }
 
-// start starts the node; a signal meanwhile stops it: n is nil then.
-func start(env *shell.Env, cfg node.Config) (*node.Node, error) {
+// startNode starts the node. If a signal arrives meanwhile, it stops the node and returns nil for it.
+func startNode(env *shell.Env, cfg node.Config) (*node.Node, error) {
 	ctx, cancel := context.WithCancel(env.Context)
 	defer cancel()
 	var n *node.Node
@@ -113,50 +113,50 @@ func start(env *shell.Env, cfg node.Config) (*node.Node, error) {
 	select {
 	case <-done:
 	case sig := <-env.Signals:
-		return nil, atOnce(sig)
+		return nil, immediateExitError(sig)
 	}
 	if n == nil {
-		return nil, nil //nolint:nilnil // stopped in order before it was there
+		return nil, nil //nolint:nilnil // a signal arrived before startup finished
 	}
-	return nil, stop(env, n, stopTimeout)
+	return nil, stopNode(env, n, stopTimeout)
 }
 
-// attend waits for what ends a node, and says when it serves.
-func attend(env *shell.Env, n *node.Node, log *zap.Logger, dir string) error {
+// superviseNode announces the node once it is ready, and stops it after a signal, a failure or its removal.
+func superviseNode(env *shell.Env, n *node.Node, log *zap.Logger, dir string) error {
 	tick := time.NewTicker(readyPoll)
 	defer tick.Stop()
-	began, noted := time.Now(), ""
+	began, printedReasons := time.Now(), ""
 	for {
 		select {
 		case sig := <-env.Signals:
 			log.Info("received a signal; shutting down gracefully", zap.String("signal", sig.String()))
-			if err := evacuate(env, n, log); err != nil {
-				return stopFailed(env, n, log, err)
+			if err := evacuateNode(env, n, log); err != nil {
+				return stopFailedNode(env, n, log, err)
 			}
-			return stop(env, n, stopTimeout)
+			return stopNode(env, n, stopTimeout)
 		case <-env.Reloads:
-			reload(n, log)
+			reloadNode(n, log)
 		case err := <-n.Failed():
-			return stopFailed(env, n, log, err)
+			return stopFailedNode(env, n, log, err)
 		case <-n.Left():
 			env.Line("This node has left its cluster.")
-			return stop(env, n, stopTimeout)
+			return stopNode(env, n, stopTimeout)
 		case <-tick.C:
 			why := strings.Join(n.Readiness(), "; ")
 			if why == "" {
 				tick.Stop()
-				announce(env, n, dir)
-			} else if why != noted && time.Since(began) > waitNote {
-				noted = why
+				announceNode(env, n, dir)
+			} else if why != printedReasons && time.Since(began) > waitReportDelay {
+				printedReasons = why
 				env.Line("Waiting: %s.", why)
 			}
 		}
 	}
 }
 
-// evacuate waits until the cluster can do without this node's copies, or for another signal. It returns the error of a
+// evacuateNode waits until the cluster can do without this node's copies, or for another signal. It returns the error of a
 // node that fails meanwhile.
-func evacuate(env *shell.Env, n *node.Node, log *zap.Logger) error {
+func evacuateNode(env *shell.Env, n *node.Node, log *zap.Logger) error {
 	ctx, cancel := context.WithCancel(env.Context)
 	defer cancel()
 	done := n.Evacuate(ctx)
@@ -168,7 +168,7 @@ func evacuate(env *shell.Env, n *node.Node, log *zap.Logger) error {
 		case <-done:
 			return nil
 		case <-env.Reloads:
-			reload(n, log)
+			reloadNode(n, log)
 		case err := <-n.Failed():
 			return err
 		case sig := <-env.Signals:
@@ -181,13 +181,13 @@ func evacuate(env *shell.Env, n *node.Node, log *zap.Logger) error {
 	}
 }
 
-func stopFailed(env *shell.Env, n *node.Node, log *zap.Logger, err error) error {
+func stopFailedNode(env *shell.Env, n *node.Node, log *zap.Logger, err error) error {
 	err = fmt.Errorf("the node cannot continue: %w", err)
 	log.Error("stopping after a fatal error", zap.Error(err))
-	return shell.Exit(shell.ExitStopped, errors.Join(err, stop(env, n, failedTimeout)))
+	return shell.Exit(shell.ExitStopped, errors.Join(err, stopNode(env, n, failedStopTimeout)))
 }
 
-func reload(n *node.Node, log *zap.Logger) {
+func reloadNode(n *node.Node, log *zap.Logger) {
 	if err := n.Reload(); err != nil {
 		log.Error("reload failed; each file named here keeps its previous settings", zap.Error(err))
 		return
@@ -195,26 +195,26 @@ func reload(n *node.Node, log *zap.Logger) {
 	log.Info("reloaded")
 }
 
-// stop stops a node in order, or at once at a further signal.
-func stop(env *shell.Env, n *node.Node, timeout time.Duration) error {
+// stopNode shuts a node down gracefully. A further signal makes it return immediately.
+func stopNode(env *shell.Env, n *node.Node, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(env.Context, timeout)
 	defer cancel()
-	late := time.NewTimer(timeout + stopGrace)
-	defer late.Stop()
+	deadline := time.NewTimer(timeout + stopGrace)
+	defer deadline.Stop()
 	done := make(chan error, 1)
 	go func() { done <- n.Stop(ctx) }()
 	select {
 	case err := <-done:
 		return err
 	case sig := <-env.Signals:
-		return atOnce(sig)
-	case <-late.C:
-		// A disk that hangs holds whoever waits for it, for ever. The end of the process does not wait.
+		return immediateExitError(sig)
+	case <-deadline.C:
+		// A hung disk would block Stop forever, but the process can exit without it.
 		return shell.Exit(shell.ExitStopped, fmt.Errorf("the node did not stop within %v", timeout+stopGrace))
 	}
 }
 
-func atOnce(sig os.Signal) error {
+func immediateExitError(sig os.Signal) error {
 	code := shell.ExitFailed
 	if s, ok := sig.(syscall.Signal); ok {
 		code = shell.ExitSignal + int(s)
@@ -222,8 +222,8 @@ func atOnce(sig os.Signal) error {
 	return shell.Exit(code, fmt.Errorf("second signal (%v): exiting immediately", sig))
 }
 
-// announce says where the node is and what to type next.
-func announce(env *shell.Env, n *node.Node, dir string) {
+// announceNode prints the node's addresses and the commands to try next.
+func announceNode(env *shell.Env, n *node.Node, dir string) {
 	url := n.ClientURL()
 	env.Line("\nHoldfast %s is ready.\n", node.BuildVersion())
 	steps := demo.FirstSteps(url)

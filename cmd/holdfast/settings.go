@@ -22,7 +22,8 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 	}
 	values, readsVariables := slices.Clone(command.Positional), false
 	for _, flag := range command.Flags {
-		values, readsVariables = append(values, flag.Value), readsVariables || len(flag.Envs) > 0
+		values = append(values, flag.Value)
+		readsVariables = readsVariables || len(flag.Envs) > 0
 	}
 	warnings, err := checkRepeats(ctx)
 	if err != nil {
@@ -30,7 +31,7 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 	}
 	warnings = append(warnings, c.warnings...)
 	for _, v := range values {
-		warning, err := normalize(v)
+		warning, err := normalizeValue(v)
 		if err != nil {
 			return fmt.Errorf("%s: %w", v.ShortSummary(), err)
 		}
@@ -39,15 +40,16 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 		}
 	}
 	known := knownVariables(ctx.Model.Node)
-	if command.Name == "serve" { // it has a log
-		c.Serve.warnings, c.Serve.variables = append(c.Serve.warnings, warnings...), known
+	if command.Name == "serve" { // it logs the warnings once it has a logger
+		c.Serve.warnings = append(c.Serve.warnings, warnings...)
+		c.Serve.variables = known
 		return nil
 	}
 	warnings = append(warnings, emptySelections(ctx)...)
 	for _, name := range unknownVariables(os.Environ(), known) {
 		if readsVariables {
 			warnings = append(warnings, fmt.Sprintf("ignoring the unknown variable %s; did you mean %s?",
-				name, nearest(name, known)))
+				name, nearestName(name, known)))
 		}
 	}
 	for _, warning := range warnings {
@@ -77,7 +79,7 @@ func checkRepeats(ctx *kong.Context) (warnings []string, err error) {
 }
 
 // emptySelections warns of each list, and each flag with the tag "once", that is given but empty. An unset shell variable
-// must not silently widen what a command acts on. Released commands accept these, so they are no error.
+// must not silently widen what a command acts on. Released commands accept these, so they are not errors.
 func emptySelections(ctx *kong.Context) (warnings []string) {
 	for _, p := range ctx.Path {
 		v := p.Positional
@@ -95,8 +97,8 @@ func emptySelections(ctx *kong.Context) (warnings []string) {
 	return slices.Compact(warnings)
 }
 
-// normalize rewrites a parsed value into the form that the commands expect.
-func normalize(v *kong.Value) (warning string, err error) {
+// normalizeValue rewrites a parsed value into the form that the commands expect.
+func normalizeValue(v *kong.Value) (warning string, err error) {
 	switch {
 	case isPath(v):
 		path, literal, err := resolvePath(v.Target.String())
@@ -116,17 +118,17 @@ func normalize(v *kong.Value) (warning string, err error) {
 	return durationWarning(v), nil
 }
 
-// AfterApply notes which settings were given.
+// AfterApply records which settings were given.
 func (c *serveCmd) AfterApply(ctx *kong.Context) error { //nolint:unparam // the parser requires it
 	for _, flag := range []string{"raft-listen", "serf-listen", "route-listen"} {
-		if (c.Node.Bind != "" || c.Node.NATSConfig != "") && given(ctx, flag) {
+		if (c.Node.Bind != "" || c.Node.NATSConfig != "") && isFlagGiven(ctx, flag) {
 			c.Node.ExplicitListeners = append(c.Node.ExplicitListeners, flag)
 		}
 	}
-	if c.Node.Container && given(ctx, "admin-listen") {
+	if c.Node.Container && isFlagGiven(ctx, "admin-listen") {
 		c.Node.ExplicitListeners = append(c.Node.ExplicitListeners, "admin-listen")
 	}
-	c.nodeIDGiven = given(ctx, "node-id")
+	c.nodeIDGiven = isFlagGiven(ctx, "node-id")
 	c.disableListeners(ctx)
 	return nil
 }
@@ -144,15 +146,15 @@ func (c *serveCmd) disableListeners(ctx *kong.Context) {
 		{"serf-listen", "HOLDFAST_SERF_LISTEN", &c.Node.SerfListen, clustered},
 		{"route-listen", "HOLDFAST_ROUTE_LISTEN", &c.Node.RouteListen, clustered},
 	} {
-		if value, set := os.LookupEnv(l.variable); set && value == "" && !l.needed && !given(ctx, l.flag) {
+		if value, set := os.LookupEnv(l.variable); set && value == "" && !l.needed && !isFlagGiven(ctx, l.flag) {
 			*l.address = ""
 			c.warnings = append(c.warnings, l.variable+" is empty, which turns the listener off; unset it for the default")
 		}
 	}
 }
 
-// given reports whether the command line, the environment or the configuration file sets a flag.
-func given(ctx *kong.Context, name string) bool {
+// isFlagGiven reports whether the command line, the environment or the configuration file sets a flag.
+func isFlagGiven(ctx *kong.Context, name string) bool {
 	return slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == name }) ||
 		slices.ContainsFunc(ctx.Flags(), func(f *kong.Flag) bool { return f.Name == name && setByVariable(f) })
 }
@@ -163,7 +165,7 @@ func (c *serveCmd) nodeConfig(log *zap.Logger) node.Config {
 	for _, warning := range c.warnings {
 		log.Warn(warning)
 	}
-	cfg := c.config()
+	cfg := c.givenConfig()
 	cfg.Logger, cfg.DataDir = log, shell.Absolute(cfg.DataDir)
 	if !c.nodeIDGiven {
 		cfg.NodeID = cfg.DefaultNodeID()

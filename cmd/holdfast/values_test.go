@@ -76,7 +76,7 @@ func TestVariablesMayHaveAnyCaseBlanksAndQuotes(t *testing.T) {
 	want.MinAck, want.Groups, want.NodeID, want.DataDir = "quorum", 2, "N1", "/var/lib/q"
 	want.DiskMinFree, want.DiskBallast = 1<<30, 512
 	want.Join, want.Peers = []string{"a:1", "b:2", "c:3"}, []string{"n1=a:1", "n2=b:2"}
-	if diff := cmp.Diff(want, c.Serve.config()); diff != "" || c.Serve.LogFormat != "json" || c.Serve.LogLevel != "warn" {
+	if diff := cmp.Diff(want, c.Serve.givenConfig()); diff != "" || c.Serve.LogFormat != "json" || c.Serve.LogLevel != "warn" {
 		t.Errorf("log %q, %q; (-want +got):\n%s", c.Serve.LogFormat, c.Serve.LogLevel, diff)
 	}
 }

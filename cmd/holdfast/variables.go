@@ -53,7 +53,7 @@ func knownVariables(command *kong.Node) []string {
 	return known
 }
 
-// unknownVariables returns the names of the HOLDFAST_ variables in environ that are no setting.
+// unknownVariables returns the names of the HOLDFAST_ variables in environ that name no setting.
 func unknownVariables(environ, known []string) []string {
 	var unknown []string
 	for _, entry := range environ {
@@ -71,12 +71,12 @@ func unknownVariables(environ, known []string) []string {
 func warnOfUnknownVariables(log *zap.Logger, environ, known []string) {
 	for _, name := range unknownVariables(environ, known) {
 		log.Warn("ignoring an unknown environment variable",
-			zap.String("variable", name), zap.String("nearest", nearest(name, known)))
+			zap.String("variable", name), zap.String("nearest", nearestName(name, known)))
 	}
 }
 
-// nearest returns the candidate with the smallest edit distance from name.
-func nearest(name string, candidates []string) string {
+// nearestName returns the candidate with the smallest edit distance from name.
+func nearestName(name string, candidates []string) string {
 	name = strings.ToLower(name[:min(len(name), 64)])
 	return slices.MinFunc(candidates, func(a, b string) int {
 		return editDistance(name, strings.ToLower(a)) - editDistance(name, strings.ToLower(b))

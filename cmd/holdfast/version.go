@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
-// Run prints the version, and what the build recorded about itself.
+// Run prints the version, and the build information.
 func (versionCmd) Run(env *shell.Env) error {
 	text := "holdfast " + node.BuildVersion() + "\n"
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -17,11 +17,11 @@ import (
 // adminTimeout bounds connecting and each call that is not measured.
 const adminTimeout = 20 * time.Second
 
-// errLost says that the server lost messages that it had acknowledged.
+// errLost means that the server lost messages that it had acknowledged.
 var errLost = errors.New("messages were lost")
 
-// errRefused says that publishes or acks failed.
-var errRefused = errors.New("requests failed")
+// errRejected means that publishes or acks failed.
+var errRejected = errors.New("requests failed")
 
 // A bench is one run against one stream.
 type bench struct {
@@ -38,7 +38,7 @@ type bench struct {
 	consumer jetstream.Consumer // nil in the publish modes
 }
 
-// runAll makes all runs and prints each; it stops at the first that cannot be believed, after printing it.
+// runAll makes all runs and prints each. It stops after printing the first invalid one.
 func runAll(ctx context.Context, c *Config, w io.Writer) error {
 	for range c.Runs {
 		r, err := runOnce(ctx, c)
@@ -57,9 +57,9 @@ func runOnce(ctx context.Context, c *Config) (r Result, err error) {
 	//nolint:gosec // The number of a run need not be secret.
 	b := &bench{c: c, url: c.URL, fill: newFiller(c), t: newTally(c, rand.Uint32())}
 	defer func() {
-		err = errors.Join(err, b.close(context.WithoutCancel(ctx)))
+		err = errors.Join(err, b.tearDown(context.WithoutCancel(ctx)))
 	}()
-	if err := b.open(ctx); err != nil {
+	if err := b.setUp(ctx); err != nil {
 		return Result{}, err
 	}
 	if c.Mode == modeConsume || c.Mode == modeFetch {
@@ -70,17 +70,17 @@ func runOnce(ctx context.Context, c *Config) (r Result, err error) {
 			return Result{}, fmt.Errorf("prefill: %w", err)
 		}
 	}
-	if c.consumes() { // before the clock starts: JetStream first elects a leader for it
+	if c.hasConsumer() { // before the clock starts: JetStream first elects a leader for it
 		b.consumer, err = b.createConsumer(ctx)
 		if err != nil {
 			return Result{}, err
 		}
 	}
-	return b.measure(ctx)
+	return b.measureRun(ctx)
 }
 
-// measure runs the mode between two looks at the CPU clocks and verifies it.
-func (b *bench) measure(ctx context.Context) (Result, error) {
+// measureRun runs the mode between two readings of the CPU clocks, and verifies the result.
+func (b *bench) measureRun(ctx context.Context) (Result, error) {
 	server, err := processCPU(b.c.PIDs)
 	if err != nil {
 		return Result{}, err
@@ -89,10 +89,10 @@ func (b *bench) measure(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	begin := b.t.now()
-	b.t.moved()
-	end, runErr := b.load(ctx)
-	drained := b.t.now()
+	begin := b.t.elapsed()
+	b.t.recordProgress()
+	end, runErr := b.runWorkload(ctx)
+	drained := b.t.elapsed()
 
 	r := newResult(b.c, b.t, max(end-begin, time.Nanosecond))
 	r.Drain = (drained - end).Seconds()
@@ -106,13 +106,13 @@ func (b *bench) measure(ctx context.Context) (Result, error) {
 	}
 	r.ServerCPU = perMillion(serverNow-server, r.Msgs)
 	r.ClientCPU = perMillion(ownNow-own, r.Msgs)
-	r.Lost, err = b.judge(ctx, runErr)
+	r.Lost, err = b.validateRun(ctx, runErr)
 	return r, err
 }
 
-// load is what is measured. It returns when the last message counted, as time since the run began.
-func (b *bench) load(ctx context.Context) (time.Duration, error) {
-	if !b.c.consumes() {
+// runWorkload runs the measured workload. It returns the time at which the last message was counted, since the run began.
+func (b *bench) runWorkload(ctx context.Context) (time.Duration, error) {
+	if !b.c.hasConsumer() {
 		err := b.publishAll(ctx, measured)
 		return time.Duration(b.t.progress.Load()), err
 	}
@@ -137,10 +137,10 @@ func (b *bench) load(ctx context.Context) (time.Duration, error) {
 	return end, b.awaitDrained(ctx, b.consumer)
 }
 
-// judge decides whether the run may be believed. It returns how many acknowledged messages are missing.
-func (b *bench) judge(ctx context.Context, runErr error) (lost int, err error) {
+// validateRun checks that the run is valid. It returns how many acknowledged messages are missing.
+func (b *bench) validateRun(ctx context.Context, runErr error) (lost int, err error) {
 	problems := []error{runErr}
-	if b.c.consumes() {
+	if b.c.hasConsumer() {
 		lost = b.t.acked.missingIn(b.t.received)
 		if lost > 0 {
 			problems = append(problems, fmt.Errorf("%w: %d of %d acknowledged messages were not delivered",
@@ -152,12 +152,12 @@ func (b *bench) judge(ctx context.Context, runErr error) (lost int, err error) {
 		return lost, errors.Join(problems...)
 	case b.c.Mode == modeWorkq || b.c.WorkQueue:
 		problems = append(problems, b.verifyEmpty(ctx))
-	case !b.c.consumes():
+	case !b.c.hasConsumer():
 		lost, err = b.verifyStored(ctx)
 		problems = append(problems, err)
 	}
 	if n := b.t.failures.Load(); n > 0 && !b.c.TolerateErrors {
-		problems = append(problems, fmt.Errorf("%w: %d, the first: %w", errRefused, n, b.t.reason()))
+		problems = append(problems, fmt.Errorf("%w: %d, the first: %w", errRejected, n, b.t.firstFailure()))
 	}
 	return lost, errors.Join(problems...)
 }
@@ -168,7 +168,7 @@ func (b *bench) judge(ctx context.Context, runErr error) (lost int, err error) {
 func (b *bench) verifyStored(ctx context.Context) (missing int, err error) {
 	want := b.before + uint64(b.t.acked.len())
 	mayBeMore := b.t.failures.Load() > 0
-	err = b.await(ctx, func() (string, error) {
+	err = b.pollUntil(ctx, func() (string, error) {
 		info, err := b.stream.Info(ctx)
 		if err != nil {
 			return "", fmt.Errorf("stream info: %w", err)
@@ -189,7 +189,7 @@ func (b *bench) verifyStored(ctx context.Context) (missing int, err error) {
 
 // verifyEmpty waits until a work queue holds nothing.
 func (b *bench) verifyEmpty(ctx context.Context) error {
-	return b.await(ctx, func() (string, error) {
+	return b.pollUntil(ctx, func() (string, error) {
 		info, err := b.stream.Info(ctx)
 		if err != nil {
 			return "", fmt.Errorf("stream info: %w", err)
@@ -201,10 +201,10 @@ func (b *bench) verifyEmpty(ctx context.Context) error {
 	})
 }
 
-// open connects, makes the stream, and connects again to its leader.
-func (b *bench) open(ctx context.Context) error {
+// setUp connects, creates the stream, and reconnects to its leader.
+func (b *bench) setUp(ctx context.Context) error {
 	var err error
-	b.admin, b.js, err = b.connect(ctx)
+	b.admin, b.js, err = b.connectServers(ctx)
 	if err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func (b *bench) open(ctx context.Context) error {
 		}
 	}
 	for range b.c.Conns {
-		nc, _, err := b.connect(ctx)
+		nc, _, err := b.connectServers(ctx)
 		if err != nil {
 			return err
 		}
@@ -226,7 +226,7 @@ func (b *bench) open(ctx context.Context) error {
 	return nil
 }
 
-// openStream takes the stream as it is (--keep) or makes it anew.
+// openStream uses the existing stream (--keep), or deletes it and creates it again.
 func (b *bench) openStream(ctx context.Context) error {
 	if b.c.Keep {
 		s, err := b.js.Stream(ctx, b.c.Stream)
@@ -250,7 +250,7 @@ func (b *bench) openStream(ctx context.Context) error {
 	if b.c.Mode == modeWorkq || b.c.WorkQueue {
 		cfg.Retention = jetstream.WorkQueuePolicy
 	}
-	s, err := create(ctx, b.js.CreateStream, cfg)
+	s, err := createWithRetry(ctx, b.js.CreateStream, cfg)
 	if err != nil {
 		return fmt.Errorf("create stream %s: %w", b.c.Stream, err)
 	}
@@ -266,8 +266,9 @@ func (b *bench) openStream(ctx context.Context) error {
 	return nil
 }
 
-// create repeats a request that gets no reply once, because a JetStream cluster loses some while it elects leaders.
-func create[C, T any](ctx context.Context, request func(context.Context, C) (T, error), cfg C) (T, error) {
+// createWithRetry retries a request once if it gets no reply, because a JetStream cluster loses requests while it elects
+// leaders.
+func createWithRetry[C, T any](ctx context.Context, request func(context.Context, C) (T, error), cfg C) (T, error) {
 	created, err := request(ctx, cfg)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return request(ctx, cfg)
@@ -283,17 +284,17 @@ func (b *bench) deleteStream(ctx context.Context) error {
 	return nil
 }
 
-// narrowToLeader keeps the server that leads the stream, if it is one of --url: its best case, and the same
-// for every system. With --to-follower it keeps another one. It waits for a leader, which a new stream may not have yet.
+// narrowToLeader keeps only the server that leads the stream, if it is in --url. That is the best case for every system.
+// With --to-follower it keeps another server. It waits for a leader, which a new stream may not have yet.
 func (b *bench) narrowToLeader(ctx context.Context) error {
 	leader := ""
-	err := b.await(ctx, func() (string, error) {
+	err := b.pollUntil(ctx, func() (string, error) {
 		info, err := b.stream.Info(ctx)
 		switch {
 		case err != nil:
 			return "", fmt.Errorf("stream info: %w", err)
 		case info.Cluster == nil:
-			return "", nil // a server without cluster
+			return "", nil // a server without a cluster
 		case info.Cluster.Leader == "":
 			return "the stream has no leader", nil
 		}
@@ -305,9 +306,9 @@ func (b *bench) narrowToLeader(ctx context.Context) error {
 	}
 	for url := range strings.SplitSeq(b.c.URL, ",") {
 		b.url = strings.TrimSpace(url)
-		nc, _, err := b.connect(ctx)
+		nc, _, err := b.connectServers(ctx)
 		if err != nil {
-			continue // not our server then
+			continue // an unreachable server is not a candidate
 		}
 		name := nc.ConnectedServerName()
 		nc.Close()
@@ -322,15 +323,15 @@ func (b *bench) narrowToLeader(ctx context.Context) error {
 	return nil
 }
 
-// connect opens a connection that stays with its servers: the servers a cluster tells of are not used.
-func (b *bench) connect(ctx context.Context) (*nats.Conn, jetstream.JetStream, error) {
+// connectServers opens a connection that uses only the given servers, and ignores those that the cluster announces.
+func (b *bench) connectServers(ctx context.Context) (*nats.Conn, jetstream.JetStream, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, nil, err
 	}
 	opts := []nats.Option{
 		nats.Name("jsbench"), nats.Timeout(adminTimeout),
 		nats.MaxReconnects(-1), nats.IgnoreDiscoveredServers(),
-		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { b.t.fail(err) }),
+		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { b.t.recordFailure(err) }),
 	}
 	if b.c.Creds != "" {
 		opts = append(opts, nats.UserCredentials(b.c.Creds))
@@ -350,14 +351,14 @@ func (b *bench) connect(ctx context.Context) (*nats.Conn, jetstream.JetStream, e
 	return nc, js, nil
 }
 
-// close deletes what the run made and closes its connections.
-func (b *bench) close(ctx context.Context) error {
+// tearDown deletes the stream or consumer that the run created, and closes its connections.
+func (b *bench) tearDown(ctx context.Context) error {
 	var err error
 	switch {
 	case b.stream == nil:
 	case !b.c.Keep:
 		err = b.deleteStream(ctx)
-	case b.c.consumes():
+	case b.c.hasConsumer():
 		err = b.stream.DeleteConsumer(ctx, durable)
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
 			err = nil

@@ -214,7 +214,7 @@ func TestClusterLeaderIsFound(t *testing.T) {
 	urls := startCluster(t)
 	c := mustParse(t, "pub-async", "--replicas=3", "--msgs=500", "--url="+strings.Join(urls, ", "))
 	b := &bench{c: c, url: c.URL, fill: newFiller(c), t: newTally(c, 1)}
-	if err := b.open(t.Context()); err != nil {
+	if err := b.setUp(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	info, err := b.stream.Info(t.Context())
@@ -224,7 +224,7 @@ func TestClusterLeaderIsFound(t *testing.T) {
 	if got := b.conns[0].ConnectedServerName(); got != info.Cluster.Leader {
 		t.Errorf("publishers are connected to %s; the leader is %s", got, info.Cluster.Leader)
 	}
-	if err := b.close(t.Context()); err != nil {
+	if err := b.tearDown(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	// Another name: the replicas may still be deleting the first stream.
@@ -282,7 +282,7 @@ func TestRefusalsFail(t *testing.T) {
 			t.Fatal(err)
 		}
 		r, err := runOnce(t.Context(), mustParse(t, append(args, extra...)...))
-		if !errors.Is(err, errRefused) || errors.Is(err, errLost) || r.Errors != 20 || r.Msgs != 10 {
+		if !errors.Is(err, errRejected) || errors.Is(err, errLost) || r.Errors != 20 || r.Msgs != 10 {
 			t.Errorf("%v: %d errors, %d messages, %v; want 20, 10, errRefused", extra, r.Errors, r.Msgs, err)
 		}
 		if err == nil || !strings.Contains(err.Error(), "maximum messages exceeded") {
@@ -352,8 +352,8 @@ func TestNobodyAnswers(t *testing.T) {
 		args []string
 		want error
 	}{
-		{[]string{"pub-sync"}, errRefused},
-		{[]string{"pub-async"}, errRefused},
+		{[]string{"pub-sync"}, errRejected},
+		{[]string{"pub-async"}, errRejected},
 		{[]string{"pub-async", "--light"}, errStalled},
 	}
 	for _, tt := range tests {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Modes of a run; the package comment says what each does.
+// Modes of a run; the package comment describes each.
 const (
 	modePubSync  = "pub-sync"
 	modePubAsync = "pub-async"
@@ -73,7 +73,7 @@ type Config struct {
 	JSON  bool   `name:"json" help:"Print JSON instead of benchmark lines."`
 }
 
-// Validate checks what the flags alone cannot say. kong calls it.
+// Validate checks the rules that the flags' tags cannot express. kong calls it.
 func (c *Config) Validate() error {
 	for _, n := range []struct {
 		name          string
@@ -119,7 +119,7 @@ func (c *Config) validateShape() error {
 		return errors.New("use either --subjects or --random-subjects")
 	case c.RandomIDs && c.MsgID:
 		return errors.New("use either --msg-id or --random-ids")
-	case c.WorkQueue && !c.consumes():
+	case c.WorkQueue && !c.hasConsumer():
 		return errors.New("--work-queue is for consume and fetch")
 	case c.Rate > 0 && (c.Mode == modeConsume || c.Mode == modeFetch):
 		return errors.New("--rate is for pub-sync, pub-async and workq")
@@ -146,7 +146,7 @@ func (c *Config) perPublisher() int {
 	return (c.Msgs + c.Publishers - 1) / c.Publishers
 }
 
-// consumes says whether the mode has a consumer.
-func (c *Config) consumes() bool {
+// hasConsumer reports whether the mode has a consumer.
+func (c *Config) hasConsumer() bool {
 	return c.Mode == modeConsume || c.Mode == modeFetch || c.Mode == modeWorkq
 }

@@ -11,23 +11,22 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// durable is the name of the consumer that a run makes and deletes.
+// durable is the name of the consumer that a run creates and deletes.
 const durable = "JSBENCH"
 
-// pollEvery is how often the end of a run is looked for. The clock stops with the last message, not with
-// the look.
+// pollEvery is the interval at which the end of a run is polled. The clock stops with the last message, not with the poll.
 const pollEvery = time.Millisecond
 
 // infoEvery is how often the server is asked whether it has processed every ack.
 const infoEvery = 20 * time.Millisecond
 
-// createConsumer makes the consumer anew.
+// createConsumer creates the consumer, and replaces an existing one.
 func (b *bench) createConsumer(ctx context.Context) (jetstream.Consumer, error) {
 	err := b.stream.DeleteConsumer(ctx, durable)
 	if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return nil, fmt.Errorf("delete consumer: %w", err)
 	}
-	cons, err := create(ctx, b.stream.CreateConsumer, jetstream.ConsumerConfig{
+	cons, err := createWithRetry(ctx, b.stream.CreateConsumer, jetstream.ConsumerConfig{
 		Durable: durable, AckPolicy: jetstream.AckExplicitPolicy,
 		MaxAckPending: b.c.MaxPending, AckWait: b.c.AckWait,
 	})
@@ -41,7 +40,7 @@ func (b *bench) createConsumer(ctx context.Context) (jetstream.Consumer, error) 
 // subscription does, and a client whose first pull finds no responder waits for 30 s.
 func (b *bench) awaitPulls(ctx context.Context) error {
 	subject := "$JS.API.CONSUMER.MSG.NEXT." + b.c.Stream + "." + durable
-	return b.await(ctx, func() (string, error) {
+	return b.pollUntil(ctx, func() (string, error) {
 		one, cancel := context.WithTimeout(ctx, adminTimeout)
 		defer cancel()
 		_, err := b.conns[0].RequestWithContext(one, subject, []byte("{")) // rejected, so it takes no message
@@ -55,8 +54,8 @@ func (b *bench) awaitPulls(ctx context.Context) error {
 	})
 }
 
-// consumeAll receives until every message is there that was acknowledged by the time that published is
-// closed, and returns when the last of them arrived, as time since the run began.
+// consumeAll receives every message that was acknowledged before published is closed. It returns the time at which the last
+// of them arrived, since the run began.
 func (b *bench) consumeAll(ctx context.Context, published <-chan struct{}) (time.Duration, error) {
 	stopping, stop := context.WithCancel(ctx)
 	defer stop()
@@ -78,7 +77,7 @@ func (b *bench) consumeAll(ctx context.Context, published <-chan struct{}) (time
 	return last, err
 }
 
-// awaitReceived returns when nothing is missing, and with an error when nothing moves any more.
+// awaitReceived returns when no message is missing, or with an error when progress stalls.
 func (b *bench) awaitReceived(ctx context.Context, published <-chan struct{}) error {
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
@@ -88,7 +87,7 @@ func (b *bench) awaitReceived(ctx context.Context, published <-chan struct{}) er
 			return ctx.Err()
 		case <-tick.C:
 		}
-		if b.t.idle() > b.c.Stall {
+		if b.t.idleTime() > b.c.Stall {
 			return fmt.Errorf("%w: %d of %d acknowledged messages were not delivered for %v",
 				errStalled, b.t.acked.missingIn(b.t.received), b.t.acked.len(), b.c.Stall)
 		}
@@ -105,7 +104,7 @@ func (b *bench) awaitReceived(ctx context.Context, published <-chan struct{}) er
 
 // consumeLoop is one client that consumes by callback until ctx ends.
 func (b *bench) consumeLoop(ctx context.Context) error {
-	nc, js, err := b.connect(ctx)
+	nc, js, err := b.connectServers(ctx)
 	if err != nil {
 		return err
 	}
@@ -116,11 +115,11 @@ func (b *bench) consumeLoop(ctx context.Context) error {
 	}
 	failed := make(chan error, 1)
 	acks := &shuffler{t: b.t}
-	handle := func(m jetstream.Msg) { b.receive(ctx, m) }
+	handle := func(m jetstream.Msg) { b.countAndAck(ctx, m) }
 	if b.c.Stuck {
 		handle = func(m jetstream.Msg) {
 			acks.add(m) // first: the last count ends the run
-			b.count(m)
+			b.countDelivery(m)
 		}
 	}
 	cc, err := cons.Consume(handle,
@@ -145,13 +144,13 @@ func (b *bench) consumeLoop(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("consume: %w", err)
 	}
-	acks.finish()
-	return nc.Flush() // acks on their way
+	acks.ackRest()
+	return nc.Flush() // acks in transit
 }
 
 // fetchLoop is one client that fetches batch after batch until ctx ends.
 func (b *bench) fetchLoop(ctx context.Context) error {
-	nc, js, err := b.connect(ctx)
+	nc, js, err := b.connectServers(ctx)
 	if err != nil {
 		return err
 	}
@@ -168,14 +167,14 @@ func (b *bench) fetchLoop(ctx context.Context) error {
 		}
 		got := 0
 		for m := range batch.Messages() {
-			b.receive(ctx, m)
+			b.countAndAck(ctx, m)
 			got++
 		}
 		if err := batch.Error(); err != nil && ctx.Err() == nil {
-			b.t.fail(fmt.Errorf("fetch: %w", err))
+			b.t.recordFailure(fmt.Errorf("fetch: %w", err))
 		}
 		if got == b.c.Batch {
-			b.t.observe(time.Since(began))
+			b.t.recordLatencies(time.Since(began))
 		}
 	}
 	return nc.Flush()
@@ -185,30 +184,30 @@ func (b *bench) fetchLoop(ctx context.Context) error {
 // takes to end, so it is short.
 const fetchWait = 500 * time.Millisecond
 
-// count counts a delivery, unless it is a message of another run.
-func (b *bench) count(m jetstream.Msg) {
+// countDelivery counts a delivery, unless it is a message of another run.
+func (b *bench) countDelivery(m jetstream.Msg) {
 	t := b.t
 	s, ok := readStamp(m.Data())
 	ours := ok && s.run == t.run
 	isNew := ours && t.received.add(s.number)
 	if isNew {
-		t.moved()
+		t.recordProgress()
 		if b.c.Mode == modeWorkq {
-			t.observe(t.now() - time.Duration(s.at))
+			t.recordLatencies(t.elapsed() - time.Duration(s.at))
 		}
 	} else if ours {
 		t.repeats.Add(1)
 	}
 }
 
-// receive counts a delivery and acknowledges it.
-func (b *bench) receive(ctx context.Context, m jetstream.Msg) {
+// countAndAck counts a delivery and acknowledges it.
+func (b *bench) countAndAck(ctx context.Context, m jetstream.Msg) {
 	t := b.t
-	b.count(m)
+	b.countDelivery(m)
 	began := time.Now()
 	var err error
 	if b.c.DoubleAck {
-		// The context of the run ends when the last message is there; its ack must still be confirmed.
+		// The context of the run ends when the last message has arrived, but its ack must still be confirmed.
 		one, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.c.Timeout)
 		err = m.DoubleAck(one)
 		cancel()
@@ -217,15 +216,15 @@ func (b *bench) receive(ctx context.Context, m jetstream.Msg) {
 	}
 	switch {
 	case err != nil:
-		t.fail(fmt.Errorf("ack: %w", err))
+		t.recordFailure(fmt.Errorf("ack: %w", err))
 	case b.c.DoubleAck && b.c.Mode == modeConsume:
-		t.observe(time.Since(began))
+		t.recordLatencies(time.Since(began))
 	}
 }
 
 // awaitDrained returns when the server has processed every ack.
 func (b *bench) awaitDrained(ctx context.Context, cons jetstream.Consumer) error {
-	return b.await(ctx, func() (string, error) {
+	return b.pollUntil(ctx, func() (string, error) {
 		info, err := cons.Info(ctx)
 		if err != nil {
 			return "", fmt.Errorf("consumer info: %w", err)
@@ -238,8 +237,8 @@ func (b *bench) awaitDrained(ctx context.Context, cons jetstream.Consumer) error
 	})
 }
 
-// await asks every infoEvery until look returns no complaint, or fails with the last one after --stall.
-func (b *bench) await(ctx context.Context, look func() (string, error)) error {
+// pollUntil polls every infoEvery until look reports no problem. After --stall it fails with the last problem.
+func (b *bench) pollUntil(ctx context.Context, look func() (string, error)) error {
 	deadline := time.Now().Add(b.c.Stall)
 	tick := time.NewTicker(infoEvery)
 	defer tick.Stop()

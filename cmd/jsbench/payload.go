@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 )
 
-// stampSize is what a message says about itself: run u32, number u32, time u64, big-endian.
+// stampSize is the size of a stamp: run u32, number u32, time u64, big-endian.
 const stampSize = 16
 
 // A stamp is the head of a message.
@@ -35,7 +35,7 @@ func readStamp(data []byte) (s stamp, ok bool) {
 	}, true
 }
 
-// A filler makes payloads. It may be shared.
+// A filler creates payloads. It is safe for concurrent use.
 type filler struct {
 	size int
 	pool []byte // at least twice size; payloads are windows of it
@@ -56,8 +56,8 @@ func newFiller(c *Config) *filler {
 	return f
 }
 
-// payload returns a new payload with the stamp. Random ones differ from message to message.
-func (f *filler) payload(s stamp) []byte {
+// newPayload returns a new payload with the stamp. Random ones differ from message to message.
+func (f *filler) newPayload(s stamp) []byte {
 	const step = 4099 // prime, so that windows do not line up with blocks
 	data := make([]byte, f.size)
 	copy(data, f.pool[int(s.number)*step%(len(f.pool)-f.size):])

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// errStalled says that nothing moved for --stall.
+// errStalled means that there was no progress for --stall.
 var errStalled = errors.New("stalled")
 
 // A publisher sends the messages numbered first to last-1.
@@ -26,20 +26,20 @@ type publisher struct {
 	nc          *nats.Conn
 	first, last int
 	began       time.Time
-	until       time.Time // stop then; zero: never
+	until       time.Time // when to stop; zero means never
 	why         purpose
 }
 
-// A purpose says what publishing is for.
+// A purpose is the reason for publishing.
 type purpose uint8
 
 const (
-	measured purpose = iota // it is what is measured
-	prefill                 // it fills a stream: no latencies, no --max-duration
+	measured purpose = iota // publishing is the measured workload
+	prefill                 // publishing fills a stream, without latencies or --max-duration
 )
 
-// publishAll runs the publishers until every message is acknowledged or refused. An error means that the run
-// cannot be judged; a refused message is only counted.
+// publishAll runs the publishers until every message is acknowledged or rejected. An error means that the run cannot be
+// validated. A rejected message is only counted.
 func (b *bench) publishAll(ctx context.Context, why purpose) error {
 	var until time.Time
 	if why == measured && b.c.MaxDuration > 0 {
@@ -62,25 +62,25 @@ func (b *bench) publishAll(ctx context.Context, why purpose) error {
 func (p *publisher) run(ctx context.Context) error {
 	switch {
 	case p.b.c.Mode == modePubSync:
-		return p.sync(ctx)
+		return p.publishSync(ctx)
 	case p.b.c.Light:
-		return p.light(ctx)
+		return p.publishLight(ctx)
 	default:
-		return p.async(ctx)
+		return p.publishAsync(ctx)
 	}
 }
 
-// over says whether publishing number n should not begin. Looking at the clock each time would cost too much
-// where nothing waits for an answer; where something does, 64 messages may take long.
-func (p *publisher) over(n int) bool {
+// mustStop reports whether publishing must stop before message n. It reads the clock only every 64 messages, because that is
+// costly. In pub-sync and with --rate it reads it each time, because 64 messages may take long.
+func (p *publisher) mustStop(n int) bool {
 	look := n%64 == 0 || p.b.c.Mode == modePubSync || p.b.c.Rate > 0
 	return look && !p.until.IsZero() && time.Now().After(p.until)
 }
 
-// next waits until message n is due under --rate or --pause, and reports whether to publish it. The schedule of
+// awaitTurn waits until message n is due under --rate or --pause, and reports whether to publish it. The schedule of
 // --rate is fixed: a publisher that fell behind catches up.
-func (p *publisher) next(ctx context.Context, n int) bool {
-	if n >= p.last || p.over(n) {
+func (p *publisher) awaitTurn(ctx context.Context, n int) bool {
+	if n >= p.last || p.mustStop(n) {
 		return false
 	}
 	var wait time.Duration
@@ -107,11 +107,11 @@ func randomToken() string {
 	return strconv.FormatUint(rand.Uint64(), 36) + strconv.FormatUint(rand.Uint64(), 36)
 }
 
-// message builds message n, stamped with the present time.
-func (p *publisher) message(n int) *nats.Msg {
+// newMessage builds message n, stamped with the present time.
+func (p *publisher) newMessage(n int) *nats.Msg {
 	c := p.b.c
-	s := stamp{run: p.b.t.run, number: uint32(n), at: int64(p.b.t.now())}
-	m := &nats.Msg{Subject: c.Subject, Data: p.b.fill.payload(s)}
+	s := stamp{run: p.b.t.run, number: uint32(n), at: int64(p.b.t.elapsed())}
+	m := &nats.Msg{Subject: c.Subject, Data: p.b.fill.newPayload(s)}
 	if c.Subjects > 1 {
 		m.Subject += "." + strconv.Itoa(n%c.Subjects)
 	}
@@ -134,31 +134,31 @@ func (p *publisher) message(n int) *nats.Msg {
 	return m
 }
 
-// done counts the outcome of the message with this stamp.
-func (p *publisher) done(s stamp, err error) {
+// recordOutcome counts the outcome of the message with this stamp.
+func (p *publisher) recordOutcome(s stamp, err error) {
 	t := p.b.t
-	t.moved()
+	t.recordProgress()
 	if err != nil {
-		t.fail(err)
+		t.recordFailure(err)
 		return
 	}
 	if !t.acked.add(s.number) {
-		t.fail(fmt.Errorf("message %d was acknowledged twice", s.number))
+		t.recordFailure(fmt.Errorf("message %d was acknowledged twice", s.number))
 		return
 	}
-	if p.why == measured && !p.b.c.consumes() {
-		t.observe(t.now() - time.Duration(s.at))
+	if p.why == measured && !p.b.c.hasConsumer() {
+		t.recordLatencies(t.elapsed() - time.Duration(s.at))
 	}
 }
 
-// sync publishes one message after the other.
-func (p *publisher) sync(ctx context.Context) error {
+// publishSync publishes one message after the other.
+func (p *publisher) publishSync(ctx context.Context) error {
 	js, err := jetstream.New(p.nc)
 	if err != nil {
 		return err
 	}
-	for n := p.first; p.next(ctx, n); n++ {
-		m := p.message(n)
+	for n := p.first; p.awaitTurn(ctx, n); n++ {
+		m := p.newMessage(n)
 		one, cancel := context.WithTimeout(ctx, p.b.c.Timeout)
 		_, err := js.PublishMsg(one, m)
 		cancel()
@@ -166,7 +166,7 @@ func (p *publisher) sync(ctx context.Context) error {
 			return ctx.Err()
 		}
 		s, _ := readStamp(m.Data)
-		p.done(s, err)
+		p.recordOutcome(s, err)
 	}
 	return ctx.Err()
 }
@@ -177,8 +177,8 @@ type window struct {
 	stall time.Duration
 }
 
-// enter waits for a free slot.
-func (w *window) enter(ctx context.Context) error {
+// acquireSlot waits for a free slot.
+func (w *window) acquireSlot(ctx context.Context) error {
 	select {
 	case w.slots <- struct{}{}:
 		return nil
@@ -196,54 +196,54 @@ func (w *window) enter(ctx context.Context) error {
 	}
 }
 
-func (w *window) leave() { <-w.slots }
+func (w *window) releaseSlot() { <-w.slots }
 
-// drain waits until nothing is in flight.
-func (w *window) drain(ctx context.Context) error {
+// awaitEmpty waits until nothing is in flight.
+func (w *window) awaitEmpty(ctx context.Context) error {
 	for range cap(w.slots) {
-		if err := w.enter(ctx); err != nil {
+		if err := w.acquireSlot(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// async publishes with the jetstream package.
-func (p *publisher) async(ctx context.Context) error {
+// publishAsync publishes with the jetstream package.
+func (p *publisher) publishAsync(ctx context.Context) error {
 	c := p.b.c
 	w := &window{slots: make(chan struct{}, c.Window), stall: c.Stall}
 	js, err := jetstream.New(p.nc,
-		jetstream.WithPublishAsyncMaxPending(c.Window+1), // the window is ours
+		jetstream.WithPublishAsyncMaxPending(c.Window+1), // the publisher enforces its own window
 		jetstream.WithPublishAsyncTimeout(c.Timeout),
 		jetstream.WithPublishAsyncAckHandler(func(_ jetstream.JetStream, m *nats.Msg, _ *jetstream.PubAck) {
 			s, _ := readStamp(m.Data)
-			p.done(s, nil)
-			w.leave()
+			p.recordOutcome(s, nil)
+			w.releaseSlot()
 		}),
 		jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, m *nats.Msg, err error) {
 			s, _ := readStamp(m.Data)
-			p.done(s, err)
-			w.leave()
+			p.recordOutcome(s, err)
+			w.releaseSlot()
 		}))
 	if err != nil {
 		return err
 	}
 	defer js.CleanupPublisher()
-	for n := p.first; p.next(ctx, n); n++ {
-		if err := w.enter(ctx); err != nil {
+	for n := p.first; p.awaitTurn(ctx, n); n++ {
+		if err := w.acquireSlot(ctx); err != nil {
 			return err
 		}
-		if _, err := js.PublishMsgAsync(p.message(n)); err != nil {
+		if _, err := js.PublishMsgAsync(p.newMessage(n)); err != nil {
 			return fmt.Errorf("publish: %w", err)
 		}
 	}
-	return w.drain(ctx)
+	return w.awaitEmpty(ctx)
 }
 
-// light publishes with plain requests: one inbox, and the slot's number as the last token of the reply
+// publishLight publishes with plain requests: one inbox, and the slot's number as the last token of the reply
 // subject. It costs the client less than the jetstream package, which matters when client and servers share
 // cores.
-func (p *publisher) light(ctx context.Context) error {
+func (p *publisher) publishLight(ctx context.Context) error {
 	c := p.b.c
 	w := &window{slots: make(chan struct{}, c.Window), stall: min(c.Stall, c.Timeout)}
 	free := make(chan int, c.Window)
@@ -255,17 +255,17 @@ func (p *publisher) light(ctx context.Context) error {
 	sub, err := p.nc.Subscribe(inbox+"*", func(m *nats.Msg) {
 		slot, err := strconv.Atoi(strings.TrimPrefix(m.Subject, inbox))
 		if err != nil || slot < 0 || slot >= len(sent) {
-			p.b.t.fail(fmt.Errorf("a reply on %s, which nobody asked for", m.Subject))
+			p.b.t.recordFailure(fmt.Errorf("a reply on %s, which nobody asked for", m.Subject))
 			return
 		}
 		s := sent[slot].Swap(nil)
 		if s == nil {
-			p.b.t.fail(errors.New("a second reply to one publish"))
+			p.b.t.recordFailure(errors.New("a second reply to one publish"))
 			return
 		}
-		p.done(*s, readPubAck(m))
+		p.recordOutcome(*s, readPubAck(m))
 		free <- slot
-		w.leave()
+		w.releaseSlot()
 	})
 	if err != nil {
 		return err
@@ -274,12 +274,12 @@ func (p *publisher) light(ctx context.Context) error {
 	if err := sub.SetPendingLimits(-1, -1); err != nil {
 		return err
 	}
-	for n := p.first; p.next(ctx, n); n++ {
-		if err := w.enter(ctx); err != nil {
+	for n := p.first; p.awaitTurn(ctx, n); n++ {
+		if err := w.acquireSlot(ctx); err != nil {
 			return err
 		}
-		slot := <-free // there is one, the window has as many
-		m := p.message(n)
+		slot := <-free // a slot is free, because the window has the same capacity
+		m := p.newMessage(n)
 		m.Reply = inbox + strconv.Itoa(slot)
 		s, _ := readStamp(m.Data)
 		sent[slot].Store(&s)
@@ -287,10 +287,10 @@ func (p *publisher) light(ctx context.Context) error {
 			return fmt.Errorf("publish: %w", err)
 		}
 	}
-	return w.drain(ctx)
+	return w.awaitEmpty(ctx)
 }
 
-// readPubAck tells a PubAck from an error or a status.
+// readPubAck distinguishes a PubAck from an error or a status.
 func readPubAck(m *nats.Msg) error {
 	if len(m.Data) == 0 {
 		return fmt.Errorf("status %s instead of a PubAck", m.Header.Get("Status"))

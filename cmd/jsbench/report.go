@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A Result is what one run measured. Times and counts that do not apply are zero.
+// A Result holds the measurements of one run. Times and counts that do not apply are zero.
 type Result struct {
 	Label      string  `json:"label,omitempty"`
 	Mode       string  `json:"mode"`
@@ -31,10 +31,10 @@ type Result struct {
 	ClientCPU  float64 `json:"client_cpu_s_per_1m"`
 }
 
-// newResult fills in what the tally and the configuration know.
+// newResult fills in the fields that come from the tally and the configuration.
 func newResult(c *Config, t *tally, took time.Duration) Result {
 	msgs := t.acked.len()
-	if c.consumes() {
+	if c.hasConsumer() {
 		msgs = t.received.len()
 	}
 	q := t.percentiles(0.5, 0.99, 1)
@@ -56,7 +56,7 @@ func perMillion(cpu time.Duration, msgs int) float64 {
 	return cpu.Seconds() * 1e6 / float64(msgs)
 }
 
-// print writes the result as the configuration wants it.
+// print writes the result in the configured format.
 func (r *Result) print(c *Config, w io.Writer) error {
 	if c.JSON {
 		return json.NewEncoder(w).Encode(r)

@@ -11,7 +11,7 @@ import (
 // shuffleGroup is how many deliveries --stuck collects before it acks them in random order.
 const shuffleGroup = 100
 
-// A shuffler acks the deliveries of one client out of order, and holds the first one back until finish.
+// A shuffler acks the deliveries of one client out of order, and holds the first one back until ackRest.
 type shuffler struct {
 	t *tally
 
@@ -40,8 +40,8 @@ func (s *shuffler) ackWaiting() {
 	s.waiting = s.waiting[:0]
 }
 
-// finish acks the rest, and the first delivery last.
-func (s *shuffler) finish() {
+// ackRest acks the rest, and the first delivery last.
+func (s *shuffler) ackRest() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ackWaiting()
@@ -52,6 +52,6 @@ func (s *shuffler) finish() {
 
 func (s *shuffler) ack(m jetstream.Msg) {
 	if err := m.Ack(); err != nil {
-		s.t.fail(fmt.Errorf("ack: %w", err))
+		s.t.recordFailure(fmt.Errorf("ack: %w", err))
 	}
 }

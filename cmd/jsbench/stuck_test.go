@@ -29,7 +29,7 @@ func TestShufflerAcksOutOfOrderAndTheFirstLast(t *testing.T) {
 	if len(acked) != 2*shuffleGroup || slices.IsSorted(acked) || slices.Contains(acked, 0) {
 		t.Errorf("acks before the end: %v", acked)
 	}
-	s.finish()
+	s.ackRest()
 	if distinct := slices.Compact(slices.Sorted(slices.Values(acked))); len(distinct) != n || acked[n-1] != 0 {
 		t.Errorf("all acks: %v", acked)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A numberSet holds message numbers. All methods may be called at the same time.
+// A numberSet holds message numbers. It is safe for concurrent use.
 type numberSet struct {
 	words []atomic.Uint64
 	limit uint32
@@ -19,7 +19,7 @@ func newNumberSet(limit int) *numberSet {
 	return &numberSet{words: make([]atomic.Uint64, (limit+63)/64), limit: uint32(limit)}
 }
 
-// add puts a number in and reports whether it is new; one out of range never is.
+// add inserts a number and reports whether it is new. A number out of range never is.
 func (s *numberSet) add(n uint32) bool {
 	if n >= s.limit {
 		return false
@@ -43,7 +43,7 @@ func (s *numberSet) missingIn(other *numberSet) int {
 	return missing
 }
 
-// A tally is what one run counts.
+// A tally holds the counts of one run.
 type tally struct {
 	began time.Time
 	run   uint32
@@ -65,24 +65,24 @@ func newTally(c *Config, run uint32) *tally {
 	}
 }
 
-// now is the time since the run began.
-func (t *tally) now() time.Duration { return time.Since(t.began) }
+// elapsed is the time since the run began.
+func (t *tally) elapsed() time.Duration { return time.Since(t.began) }
 
-// moved notes progress.
-func (t *tally) moved() { t.progress.Store(int64(t.now())) }
+// recordProgress records that the run has made progress.
+func (t *tally) recordProgress() { t.progress.Store(int64(t.elapsed())) }
 
-// idle is how long nothing has moved.
-func (t *tally) idle() time.Duration { return t.now() - time.Duration(t.progress.Load()) }
+// idleTime returns the time since the last progress.
+func (t *tally) idleTime() time.Duration { return t.elapsed() - time.Duration(t.progress.Load()) }
 
-// observe adds latencies.
-func (t *tally) observe(some ...time.Duration) {
+// recordLatencies adds latencies.
+func (t *tally) recordLatencies(some ...time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.latencies = append(t.latencies, some...)
 }
 
-// fail counts a failed publish or ack and keeps the first reason.
-func (t *tally) fail(err error) {
+// recordFailure counts a failed publish or ack and keeps the first reason.
+func (t *tally) recordFailure(err error) {
 	t.failures.Add(1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -91,8 +91,8 @@ func (t *tally) fail(err error) {
 	}
 }
 
-// reason is the first failure.
-func (t *tally) reason() error {
+// firstFailure is the first failure.
+func (t *tally) firstFailure() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.firstErr

@@ -37,7 +37,7 @@ func TestPayloads(t *testing.T) {
 		}
 		for n := range 100 {
 			s := stamp{run: 1, number: uint32(n)}
-			data := f.payload(s)
+			data := f.newPayload(s)
 			if got, ok := readStamp(data); len(data) != size || !ok || got != s {
 				t.Fatalf("payload of %d bytes with %+v; want %d and %+v", len(data), got, size, s)
 			}
@@ -87,7 +87,7 @@ func TestPercentiles(t *testing.T) {
 		t.Error(diff)
 	}
 	for i := range 101 {
-		tl.observe(time.Duration(100 - i))
+		tl.recordLatencies(time.Duration(100 - i))
 	}
 	if diff := cmp.Diff([]time.Duration{50, 99, 100}, tl.percentiles(0.5, 0.99, 1)); diff != "" {
 		t.Error(diff)

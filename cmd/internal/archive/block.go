@@ -27,7 +27,7 @@ var (
 
 func newChecksum() hash.Hash32 { return crc32.New(crc32.MakeTable(crc32.Castagnoli)) }
 
-// blockWriter cuts a byte stream into checksummed blocks. Its first error is final.
+// blockWriter splits a byte stream into checksummed blocks. Its first error is final.
 type blockWriter struct {
 	w   io.Writer
 	sum hash.Hash32
@@ -46,7 +46,7 @@ func (b *blockWriter) write(p []byte) {
 		n := min(len(p), wordSize+maxBlock-len(b.buf))
 		b.buf, p = append(b.buf, p[:n]...), p[n:]
 		if len(b.buf) == wordSize+maxBlock {
-			b.emit()
+			b.writeBlock()
 		}
 	}
 }
@@ -54,12 +54,12 @@ func (b *blockWriter) write(p []byte) {
 // flush writes the buffered data, if there is any.
 func (b *blockWriter) flush() {
 	if len(b.buf) > wordSize {
-		b.emit()
+		b.writeBlock()
 	}
 }
 
-// emit writes a block, even an empty one.
-func (b *blockWriter) emit() {
+// writeBlock writes a block, even an empty one.
+func (b *blockWriter) writeBlock() {
 	if b.err != nil {
 		return
 	}
@@ -81,7 +81,7 @@ type blockReader struct {
 func newBlockReader(r io.Reader) (*blockReader, error) {
 	b := &blockReader{r: r, sum: newChecksum(), buf: make([]byte, maxBlock+2*wordSize)}
 	header := b.buf[:headerSize]
-	err := b.fill(header)
+	err := b.readFull(header)
 	if n := min(int(b.offset), len(magic)); string(header[:n]) != magic[:n] {
 		return nil, ErrNotArchive
 	}
@@ -98,7 +98,7 @@ func newBlockReader(r io.Reader) (*blockReader, error) {
 	return b, nil
 }
 
-func (b *blockReader) fill(p []byte) error {
+func (b *blockReader) readFull(p []byte) error {
 	n, err := io.ReadFull(b.r, p)
 	b.offset += int64(n)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -107,10 +107,10 @@ func (b *blockReader) fill(p []byte) error {
 	return err
 }
 
-// next reads one block into b.data.
-func (b *blockReader) next() error {
+// readBlock reads one block into b.data.
+func (b *blockReader) readBlock() error {
 	start := b.offset
-	if err := b.fill(b.buf[:wordSize]); err != nil {
+	if err := b.readFull(b.buf[:wordSize]); err != nil {
 		return err
 	}
 	length := binary.BigEndian.Uint32(b.buf)
@@ -118,7 +118,7 @@ func (b *blockReader) next() error {
 		return fmt.Errorf("%w: invalid length of the block at byte %d", ErrCorrupt, start)
 	}
 	end := wordSize + int(length)
-	if err := b.fill(b.buf[wordSize : end+wordSize]); err != nil {
+	if err := b.readFull(b.buf[wordSize : end+wordSize]); err != nil {
 		return err
 	}
 	b.sum.Write(b.buf[:end])
@@ -129,10 +129,10 @@ func (b *blockReader) next() error {
 	return nil
 }
 
-// take returns between 1 and n bytes, which are valid until the next call.
-func (b *blockReader) take(n uint64) ([]byte, error) {
+// takeBytes returns between 1 and n bytes, which are valid until the next call.
+func (b *blockReader) takeBytes(n uint64) ([]byte, error) {
 	if len(b.data) == 0 {
-		if err := b.next(); err != nil {
+		if err := b.readBlock(); err != nil {
 			return nil, err
 		}
 		if len(b.data) == 0 {
@@ -146,22 +146,22 @@ func (b *blockReader) take(n uint64) ([]byte, error) {
 
 // ReadByte implements io.ByteReader.
 func (b *blockReader) ReadByte() (byte, error) {
-	p, err := b.take(1)
+	p, err := b.takeBytes(1)
 	if err != nil {
 		return 0, err
 	}
 	return p[0], nil
 }
 
-// end checks that only the empty block is left.
-func (b *blockReader) end() error {
+// checkEnd checks that only the empty block is left.
+func (b *blockReader) checkEnd() error {
 	if len(b.data) == 0 {
-		if err := b.next(); err != nil {
+		if err := b.readBlock(); err != nil {
 			return err
 		}
 	}
 	end := b.offset
-	err := b.fill(b.buf[:1])
+	err := b.readFull(b.buf[:1])
 	switch {
 	case len(b.data) > 0 || b.offset > end:
 		return fmt.Errorf("%w: data follows its last record", ErrCorrupt)

@@ -17,7 +17,7 @@
 //	'M'  manifest  one field: a Manifest as JSON; the first record
 //	'R'  row       two fields: key and value
 //	'G'            no fields: the end of a group's rows
-//	'X'  failure   one field: why the node gave up; a complete archive has none
+//	'X'  failure   one field: why the node aborted the backup; a complete archive has none
 //
 // The groups follow each other from 0. The rows of group 0 are those of the metadata group, by their text keys. The rows
 // of a stream group are those of package storage, in key order.

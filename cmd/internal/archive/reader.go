@@ -11,7 +11,7 @@ import (
 // maxField bounds the memory that a reader needs. It is well above the largest message that a node accepts.
 const maxField = 256 << 20
 
-// ErrAborted means that the node gave up while it wrote the archive.
+// ErrAborted means that the node failed while it wrote the archive.
 var ErrAborted = errors.New("the node aborted the backup")
 
 // Reader reads an archive. It returns only data whose checksum it has verified.
@@ -34,7 +34,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := a.field(nil)
+	text, err := a.readField(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -46,8 +46,8 @@ func NewReader(r io.Reader) (*Reader, error) {
 	return a, nil
 }
 
-// field reads a field into buf.
-func (r *Reader) field(buf []byte) ([]byte, error) {
+// readField reads a field into buf.
+func (r *Reader) readField(buf []byte) ([]byte, error) {
 	length, err := binary.ReadUvarint(r.blocks)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (r *Reader) field(buf []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: a field of %d bytes", ErrCorrupt, length)
 	}
 	for buf = buf[:0]; uint64(len(buf)) < length; {
-		p, err := r.blocks.take(length - uint64(len(buf)))
+		p, err := r.blocks.takeBytes(length - uint64(len(buf)))
 		if err != nil {
 			return nil, err
 		}
@@ -75,17 +75,17 @@ func (r *Reader) ReadGroup(f func(key, value []byte) error) error {
 		}
 		switch kind {
 		case typeRow:
-			if err := r.row(f); err != nil {
+			if err := r.readRow(f); err != nil {
 				return err
 			}
 		case typeGroupEnd:
 			r.groupsLeft--
 			if r.groupsLeft == 0 {
-				return r.blocks.end()
+				return r.blocks.checkEnd()
 			}
 			return nil
 		case typeFailure:
-			text, err := r.field(nil)
+			text, err := r.readField(nil)
 			if err != nil {
 				return err
 			}
@@ -96,12 +96,12 @@ func (r *Reader) ReadGroup(f func(key, value []byte) error) error {
 	}
 }
 
-func (r *Reader) row(f func(key, value []byte) error) (err error) {
-	r.key, err = r.field(r.key)
+func (r *Reader) readRow(f func(key, value []byte) error) (err error) {
+	r.key, err = r.readField(r.key)
 	if err != nil {
 		return err
 	}
-	r.value, err = r.field(r.value)
+	r.value, err = r.readField(r.value)
 	if err != nil {
 		return err
 	}

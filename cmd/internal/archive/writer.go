@@ -24,12 +24,12 @@ func NewWriter(w io.Writer, m *Manifest) (*Writer, error) {
 		return nil, err
 	}
 	a := &Writer{newBlockWriter(w)}
-	a.record(typeManifest, text)
+	a.writeRecord(typeManifest, text)
 	a.blocks.flush()
 	return a, a.blocks.err
 }
 
-func (w *Writer) record(kind byte, fields ...[]byte) {
+func (w *Writer) writeRecord(kind byte, fields ...[]byte) {
 	w.blocks.write([]byte{kind})
 	var length [binary.MaxVarintLen64]byte
 	for _, field := range fields {
@@ -40,25 +40,25 @@ func (w *Writer) record(kind byte, fields ...[]byte) {
 
 // Row adds a row to the current group.
 func (w *Writer) Row(key, value []byte) error {
-	w.record(typeRow, key, value)
+	w.writeRecord(typeRow, key, value)
 	return w.blocks.err
 }
 
 // EndGroup ends the current group.
 func (w *Writer) EndGroup() error {
-	w.record(typeGroupEnd)
+	w.writeRecord(typeGroupEnd)
 	return w.blocks.err
 }
 
 // Close completes the archive after its last group. It does not close the underlying writer.
 func (w *Writer) Close() error {
 	w.blocks.flush()
-	w.blocks.emit()
+	w.blocks.writeBlock()
 	return w.blocks.err
 }
 
-// Abort tells the reader, if it can still be reached, why the archive is incomplete.
+// Abort writes the reason why the archive is incomplete, if the reader can still be reached.
 func (w *Writer) Abort(cause error) {
-	w.record(typeFailure, []byte(cause.Error()))
+	w.writeRecord(typeFailure, []byte(cause.Error()))
 	w.blocks.flush()
 }

@@ -34,7 +34,7 @@ func (c *Cmd) Run(env *shell.Env) error {
 	}
 	switch c.File {
 	case standardStream:
-		return c.stream(env)
+		return c.backUpToStdout(env)
 	case "":
 		return shell.Usage(errors.New("the file name is empty; give the name of a new file, or - for standard output"))
 	}
@@ -48,7 +48,7 @@ func (c *Cmd) Run(env *shell.Env) error {
 	}
 	ctx, cancel := env.UntilSignal()
 	defer cancel(nil)
-	result, err := c.download(ctx, env, &syncingWriter{f: partial})
+	result, err := c.downloadArchive(ctx, env, &syncingWriter{f: partial})
 	if err == nil {
 		err = partial.Sync()
 	}
@@ -69,8 +69,8 @@ func (c *Cmd) Run(env *shell.Env) error {
 	return nil
 }
 
-// stream writes the backup to standard output, and everything else to standard error.
-func (c *Cmd) stream(env *shell.Env) error {
+// backUpToStdout writes the backup to standard output, and everything else to standard error.
+func (c *Cmd) backUpToStdout(env *shell.Env) error {
 	switch {
 	case isTerminal(env.Stdout):
 		return shell.Usage(errors.New("standard output is a terminal; pipe the backup to a command, or give a file name"))
@@ -84,7 +84,7 @@ func (c *Cmd) stream(env *shell.Env) error {
 	if f, ok := regularFile(env.Stdout); ok {
 		out, sync = &syncingWriter{f: f}, f.Sync
 	}
-	result, err := c.download(ctx, env, out)
+	result, err := c.downloadArchive(ctx, env, out)
 	if err == nil {
 		err = sync()
 	}
@@ -119,8 +119,8 @@ func (w *syncingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// download copies the node's archive to w, and verifies it on the way. --timeout limits each wait for data.
-func (c *Cmd) download(ctx context.Context, env *shell.Env, w io.Writer) (*backupResult, error) {
+// downloadArchive copies the node's archive to w, and verifies it on the way. --timeout limits each wait for data.
+func (c *Cmd) downloadArchive(ctx context.Context, env *shell.Env, w io.Writer) (*backupResult, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idle := time.AfterFunc(c.Client.Timeout, func() {
@@ -156,7 +156,7 @@ func (c *Cmd) download(ctx context.Context, env *shell.Env, w io.Writer) (*backu
 			return nil
 		})
 	}
-	report.end(body.bytes, err)
+	report.printFinal(body.bytes, err)
 	switch {
 	case errors.Is(err, archive.ErrTruncated):
 		return nil, fmt.Errorf("the connection to %s ended after %s; see its log", c.Client.Admin, byteCount(body.bytes))

@@ -42,8 +42,8 @@ func (p *progress) update(done, total uint64, bytes int64) {
 	}
 }
 
-// end is the last report; err is the step's result.
-func (p *progress) end(bytes int64, err error) {
+// printFinal prints the last report; err is the step's result.
+func (p *progress) printFinal(bytes int64, err error) {
 	if err == nil {
 		p.print(100, bytes)
 	}

@@ -27,7 +27,7 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 		}
 	}
 	if c.File == standardStream {
-		return c.stream(env)
+		return c.restoreFromStdin(env)
 	}
 	if series, _, _ := listSeries(c.File); len(series) > 0 { // any other path is checked below
 		c.File = series[len(series)-1]
@@ -60,7 +60,7 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 	}
 	var cluster string
 	err = readWithProgress(ctx, newProgress(env.Stderr, "Restoring"), whole(), func(backup io.Reader) (err error) {
-		cluster, err = c.restore(ctx, backup)
+		cluster, err = c.restoreArchive(ctx, backup)
 		return err
 	})
 	if err != nil {
@@ -70,26 +70,30 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 	return nil
 }
 
-func (c *RestoreCmd) restore(ctx context.Context, backup io.Reader) (cluster string, err error) {
+func (c *RestoreCmd) restoreArchive(ctx context.Context, backup io.Reader) (cluster string, err error) {
 	opts := node.RestoreOptions{Part: c.part, KeepSequences: c.KeepSequences}
 	return node.RestoreWith(ctx, backup, c.DataDir, c.NodeID, opts)
 }
 
-// stream restores from standard input in one pass. Each block is verified before it is used, and the restore removes
-// what it wrote if a later block is bad or missing.
-func (c *RestoreCmd) stream(env *shell.Env) error {
+// restoreFromStdin restores from standard input in one pass. Each block is verified before it is used, and the restore
+// removes what it wrote if a later block is bad or missing.
+func (c *RestoreCmd) restoreFromStdin(env *shell.Env) error {
 	if isTerminal(env.Stdin) {
 		return shell.Usage(errors.New("standard input is a terminal; pipe a backup to this command, or give a file"))
 	}
 	ctx, cancel := env.UntilSignal()
 	defer cancel(nil)
 	var cluster string
-	step, failure, read := "Restoring", "nothing was restored", func(backup io.Reader) (err error) {
-		cluster, err = c.restore(ctx, backup)
+	step := "Restoring"
+	failure := "nothing was restored"
+	read := func(backup io.Reader) (err error) {
+		cluster, err = c.restoreArchive(ctx, backup)
 		return err
 	}
 	if c.VerifyOnly {
-		step, failure, read = "Verifying", "standard input", node.CheckBackup
+		step = "Verifying"
+		failure = "standard input"
+		read = node.CheckBackup
 	}
 	report := newProgress(env.Stderr, step)
 	report.unsized = true
@@ -103,7 +107,7 @@ func (c *RestoreCmd) stream(env *shell.Env) error {
 	if err == nil {
 		err = read(io.MultiReader(&head, in))
 	}
-	report.end(in.bytes, err)
+	report.printFinal(in.bytes, err)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", failure, archiveError(err))
@@ -125,7 +129,7 @@ func readWithProgress(ctx context.Context, report *progress, file *io.SectionRea
 		return nil
 	}
 	err := read(m)
-	report.end(m.bytes, err)
+	report.printFinal(m.bytes, err)
 	return err
 }
 

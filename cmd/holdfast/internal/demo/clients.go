@@ -39,8 +39,8 @@ type publisher struct {
 // onQueue reports whether p publishes to the work queue.
 func (p *publisher) onQueue() bool { return strings.HasPrefix(p.subject, queueSubject) }
 
-// id is the text that identifies a message: publisher/number.
-func (p *publisher) id(n int64) string { return fmt.Sprintf("%d/%d", p.number, n) }
+// messageID is the text that identifies a message: publisher/number.
+func (p *publisher) messageID(n int64) string { return fmt.Sprintf("%d/%d", p.number, n) }
 
 // parseID reads the ID at the start of a payload.
 func parseID(payload []byte) (pub int, n int64, err error) {
@@ -62,7 +62,7 @@ func (p *publisher) run(ctx context.Context, quit <-chan struct{}, js jetstream.
 			return
 		default:
 		}
-		if !p.publish(ctx, js, n) {
+		if !p.publishMessage(ctx, js, n) {
 			return
 		}
 		p.acked.Add(1)
@@ -75,9 +75,9 @@ func (p *publisher) run(ctx context.Context, quit <-chan struct{}, js jetstream.
 	}
 }
 
-// publish sends message n until it is acked. It returns false if ctx ends first.
-func (p *publisher) publish(ctx context.Context, js jetstream.JetStream, n int64) bool {
-	id := p.id(n)
+// publishMessage sends message n until it is acked. It returns false if ctx ends first.
+func (p *publisher) publishMessage(ctx context.Context, js jetstream.JetStream, n int64) bool {
+	id := p.messageID(n)
 	msg := &nats.Msg{Subject: p.subject, Data: []byte(id + strings.Repeat(" ", payloadSize-len(id)))}
 	opts := []jetstream.PublishOpt{jetstream.WithRetryAttempts(0)}
 	if p.withID {
@@ -157,7 +157,7 @@ func (t *tally) recordAck(seq uint64) {
 	t.mu.confirmed++
 }
 
-func (t *tally) distinct() int {
+func (t *tally) countDistinct() int {
 	t.lock.Lock()
 	defer t.lock.Unlock()
 	return t.mu.distinct
@@ -165,14 +165,14 @@ func (t *tally) distinct() int {
 
 // clients holds the goroutines and connections of the publishers and workers.
 type clients struct {
-	quit       chan struct{} // closed: publishers finish their message and end
+	quit       chan struct{} // closed to make the publishers finish their message and exit
 	publishers sync.WaitGroup
 	workers    sync.WaitGroup
-	cancel     context.CancelFunc // ends everything
+	cancel     context.CancelFunc // stops all clients
 	conns      []*nats.Conn
 }
 
-// stop ends all clients and closes their connections.
+// stop stops all clients and closes their connections.
 func (c *clients) stop() {
 	if c.cancel != nil {
 		c.cancel()
@@ -189,7 +189,7 @@ func (d *demo) startClients(ctx context.Context, publishers int, c *clients) err
 	ctx, c.cancel = context.WithCancel(ctx)
 	c.quit = make(chan struct{})
 	connect := func(name string) (jetstream.JetStream, error) {
-		js, err := d.connect(name)
+		js, err := d.connectClient(name)
 		if err != nil {
 			return nil, err
 		}
@@ -251,11 +251,11 @@ func (w *worker) start(ctx context.Context, js jetstream.JetStream) (jetstream.C
 		return nil, fmt.Errorf("consumer of %s: %w", w.stream, err)
 	}
 	w.last = time.Now()
-	return consumer.Consume(func(msg jetstream.Msg) { w.handle(ctx, msg) })
+	return consumer.Consume(func(msg jetstream.Msg) { w.handleMessage(ctx, msg) })
 }
 
-// handle counts and acknowledges a message. A message whose ack is lost is redelivered.
-func (w *worker) handle(ctx context.Context, msg jetstream.Msg) {
+// handleMessage counts and acknowledges a message. A message whose ack is lost is redelivered.
+func (w *worker) handleMessage(ctx context.Context, msg jetstream.Msg) {
 	meta, err := msg.Metadata()
 	if err != nil {
 		return

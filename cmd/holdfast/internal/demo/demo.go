@@ -110,18 +110,18 @@ func (c *Cmd) Run(env *shell.Env) (err error) {
 	}
 	d := &demo{env: env, cluster: cluster, queue: newTally(), logged: newTally()}
 	d.events = make(chan string, maxEvents)
-	defer func() { err = errors.Join(err, cluster.stop(env.Context)) }()
+	defer func() { err = errors.Join(err, cluster.stopNodes(env.Context)) }()
 	return d.run(ctx, c)
 }
 
 func (d *demo) run(ctx context.Context, c *Cmd) error {
 	d.env.Line("Starting three nodes, each a process of its own …")
 	began := time.Now()
-	if err := d.cluster.start(ctx); err != nil {
+	if err := d.cluster.startNodes(ctx); err != nil {
 		return err
 	}
 	d.env.Line("All three serve after %.1f s: %s", time.Since(began).Seconds(),
-		strings.Join(d.cluster.urls(), " "))
+		strings.Join(d.cluster.clientURLs(), " "))
 	if err := d.createStreams(ctx); err != nil {
 		return err
 	}
@@ -136,15 +136,15 @@ func (d *demo) run(ctx context.Context, c *Cmd) error {
 		return err
 	}
 	d.env.Line("\nPublishers stop; the workers take what is left …")
-	if err := d.drain(ctx, &all); err != nil {
+	if err := d.drainClients(ctx, &all); err != nil {
 		return err
 	}
-	return d.verify(ctx)
+	return d.verifyStreams(ctx)
 }
 
-// connect opens a connection of a stock client to the cluster.
-func (d *demo) connect(name string) (jetstream.JetStream, error) {
-	nc, err := nats.Connect(strings.Join(d.cluster.urls(), ","), nats.Name(name), nats.MaxReconnects(-1),
+// connectClient opens a connection of a stock client to the cluster.
+func (d *demo) connectClient(name string) (jetstream.JetStream, error) {
+	nc, err := nats.Connect(strings.Join(d.cluster.clientURLs(), ","), nats.Name(name), nats.MaxReconnects(-1),
 		nats.ReconnectWait(100*time.Millisecond), nats.RetryOnFailedConnect(true),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if err != nil {
@@ -156,7 +156,7 @@ func (d *demo) connect(name string) (jetstream.JetStream, error) {
 func (d *demo) createStreams(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, demoSetup)
 	defer cancel()
-	js, err := d.connect("demo-setup")
+	js, err := d.connectClient("demo-setup")
 	if err != nil {
 		return err
 	}
@@ -207,15 +207,15 @@ func (d *demo) runScript(ctx context.Context, length time.Duration) error {
 			continue
 		case <-tick.C:
 		}
-		if done, err := s.step(ctx, time.Since(d.began)); done || err != nil {
+		if done, err := s.runDueStep(ctx, time.Since(d.began)); done || err != nil {
 			return err
 		}
 		last = d.printProgress(ctx, last)
 	}
 }
 
-// step performs the kill or restart that is due.
-func (s *script) step(ctx context.Context, passed time.Duration) (done bool, err error) {
+// runDueStep performs the kill or restart that is due.
+func (s *script) runDueStep(ctx context.Context, passed time.Duration) (done bool, err error) {
 	if s.dead != nil {
 		if time.Now().After(s.back) {
 			s.returning = s.d.restartNode(ctx, s.dead)
@@ -247,7 +247,7 @@ func (d *demo) printProgress(ctx context.Context, last int) int {
 		retries += int(p.retries.Load())
 	}
 	leader := "-"
-	if p := d.cluster.leader(ctx); p != nil {
+	if p := d.cluster.findLeader(ctx); p != nil {
 		leader = p.id
 	}
 	var notes []string
@@ -256,19 +256,19 @@ func (d *demo) printProgress(ctx context.Context, last int) int {
 	}
 	d.env.Line("%3.0fs  acked %7d (%+5d)  consumed %7d  retries %4d  leader %-2s  %s",
 		time.Since(d.began).Seconds(), acked,
-		acked-last, d.queue.distinct()+d.logged.distinct(), retries, leader, strings.Join(notes, "; "))
+		acked-last, d.queue.countDistinct()+d.logged.countDistinct(), retries, leader, strings.Join(notes, "; "))
 	return acked
 }
 
 // killLeader kills the leader of the streams' group as a crash would.
 func (d *demo) killLeader(ctx context.Context) (*process, error) {
-	victim := d.cluster.leader(ctx)
+	victim := d.cluster.findLeader(ctx)
 	if victim == nil {
 		d.events <- "no leader to kill yet"
 		return nil, nil //nolint:nilnil // tried again at the next tick
 	}
 	k := &leaderKill{victim: victim.id, acked: make(chan time.Time, 1)}
-	if err := victim.kill(); err != nil {
+	if err := victim.killProcess(); err != nil {
 		return nil, err
 	}
 	k.at = time.Now()
@@ -285,7 +285,7 @@ func (d *demo) restartNode(ctx context.Context, p *process) chan error {
 	began, done := time.Now(), make(chan error, 1)
 	d.events <- "starting " + p.id + " again"
 	go func() {
-		err := p.start(ctx, d.cluster.program)
+		err := p.startProcess(ctx, d.cluster.program)
 		if err == nil {
 			err = d.cluster.awaitReady(ctx, p)
 		}

@@ -25,11 +25,11 @@ func newAckedDemo(t *testing.T, acked int64) (*demo, *bytes.Buffer) {
 	return d, &out
 }
 
-// results counts as verify does, with all that was read in one tally.
+// results counts as verifyStreams does, with all that was read in one tally.
 func (d *demo) results(read *tally) []count {
 	var out []count
 	for _, k := range []struct{ queue, id bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
-		out = append(out, d.count(fmt.Sprint(k), read,
+		out = append(out, d.countMessages(fmt.Sprint(k), read,
 			func(p *publisher) bool { return p.onQueue() == k.queue && p.withID == k.id }))
 	}
 	return out
@@ -84,7 +84,7 @@ func TestDemoCounts(t *testing.T) {
 		d, out := newAckedDemo(t, tt.acked)
 		read := whole()
 		tt.change(read)
-		err := d.report(d.results(read))
+		err := d.printResult(d.results(read))
 		switch {
 		case tt.problem == "" && err != nil, tt.problem != "" &&
 			(err == nil || !strings.HasPrefix(err.Error(), tt.problem)):
@@ -103,11 +103,11 @@ func TestTally(t *testing.T) {
 	r.recordAck(1)
 	r.recordDelivery(1, []byte("0/0 "))
 	r.recordDelivery(2, []byte("0/5 "))
-	if r.mu.redelivered != 2 || r.mu.afterAck != 1 || r.mu.confirmed != 1 || r.distinct() != 2 ||
+	if r.mu.redelivered != 2 || r.mu.afterAck != 1 || r.mu.confirmed != 1 || r.countDistinct() != 2 ||
 		len(r.mu.copies[0]) != 6 {
 		t.Errorf("again %d, after ack %d, confirmed %d, distinct %d, copies %v", r.mu.redelivered, r.mu.afterAck,
 			r.mu.confirmed,
-			r.distinct(), r.mu.copies)
+			r.countDistinct(), r.mu.copies)
 	}
 	for _, bad := range []string{"", "x/1 ", "1/y ", "1 "} {
 		r.mu.unexpected = nil
@@ -120,7 +120,7 @@ func TestTally(t *testing.T) {
 func TestMessageIdentity(t *testing.T) {
 	t.Parallel()
 	p := &publisher{number: 63}
-	pub, n, err := parseID([]byte(p.id(1 << 40)))
+	pub, n, err := parseID([]byte(p.messageID(1 << 40)))
 	if pub != 63 || n != 1<<40 || err != nil {
 		t.Errorf("%d/%d, %v", pub, n, err)
 	}

@@ -58,16 +58,16 @@ func newLocalCluster(dir, profile string, each []ports) (*localCluster, error) {
 	for i, p := range each {
 		id := "n" + strconv.Itoa(i+1)
 		n := &process{id: id, dir: filepath.Join(dir, id)}
-		n.client, n.admin = loopback(p.client), loopback(p.admin)
+		n.client, n.admin = loopbackAddress(p.client), loopbackAddress(p.admin)
 		n.args = []string{
 			"serve", "--node-id", id, "--data-dir", filepath.Join(n.dir, "data"), "--listen", n.client,
-			"--raft-listen", loopback(p.raft), "--serf-listen", loopback(p.serf),
-			"--route-listen", loopback(p.route),
+			"--raft-listen", loopbackAddress(p.raft), "--serf-listen", loopbackAddress(p.serf),
+			"--route-listen", loopbackAddress(p.route),
 			"--admin-listen", n.admin, "--bootstrap-expect", strconv.Itoa(min(len(each), localNodes)), "--profile", profile,
 			"--log-format", "json",
 		}
 		if i > 0 {
-			n.args = append(n.args, "--join", loopback(each[0].serf))
+			n.args = append(n.args, "--join", loopbackAddress(each[0].serf))
 		}
 		c.nodes = append(c.nodes, n)
 	}
@@ -82,10 +82,10 @@ func (c *localCluster) setCopies(copies string) {
 	}
 }
 
-// start starts every node and returns when all of them serve.
-func (c *localCluster) start(ctx context.Context) error {
+// startNodes starts every node and returns when all of them serve.
+func (c *localCluster) startNodes(ctx context.Context) error {
 	for _, n := range c.nodes {
-		if err := n.start(ctx, c.program); err != nil {
+		if err := n.startProcess(ctx, c.program); err != nil {
 			return err
 		}
 	}
@@ -107,7 +107,7 @@ func (c *localCluster) awaitReady(ctx context.Context, n *process) error {
 	run := n.current.Load()
 	for {
 		var h node.Health
-		if err := n.get(ctx, "/readyz", &h); err == nil {
+		if err := n.getAdmin(ctx, "/readyz", &h); err == nil {
 			if h.OK {
 				return nil
 			}
@@ -123,13 +123,13 @@ func (c *localCluster) awaitReady(ctx context.Context, n *process) error {
 	}
 }
 
-// leader returns the node that reports leading the streams' group in the highest term, or nil.
-func (c *localCluster) leader(ctx context.Context) *process {
+// findLeader returns the node that reports leading the streams' group in the highest term, or nil.
+func (c *localCluster) findLeader(ctx context.Context) *process {
 	var best *process
 	var term uint64
 	for _, n := range c.nodes {
 		var groups []replication.Status
-		if n.alive() == nil || n.get(ctx, "/raft", &groups) != nil {
+		if n.currentExecution() == nil || n.getAdmin(ctx, "/raft", &groups) != nil {
 			continue
 		}
 		for i := range groups {
@@ -142,8 +142,8 @@ func (c *localCluster) leader(ctx context.Context) *process {
 	return best
 }
 
-// urls returns the client URLs.
-func (c *localCluster) urls() []string {
+// clientURLs returns the client URLs.
+func (c *localCluster) clientURLs() []string {
 	var out []string
 	for _, n := range c.nodes {
 		out = append(out, "nats://"+n.client)
@@ -151,14 +151,14 @@ func (c *localCluster) urls() []string {
 	return out
 }
 
-// stop shuts all nodes down gracefully, in parallel.
-func (c *localCluster) stop(ctx context.Context) error {
+// stopNodes shuts all nodes down gracefully, in parallel.
+func (c *localCluster) stopNodes(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, localStop)
 	defer cancel()
 	errs := make([]error, len(c.nodes))
 	var wg sync.WaitGroup
 	for i, n := range c.nodes {
-		wg.Go(func() { errs[i] = n.stop(ctx) })
+		wg.Go(func() { errs[i] = n.stopProcess(ctx) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)
@@ -174,7 +174,7 @@ func (c *LocalCmd) Run(env *shell.Env) (err error) {
 	each := make([]ports, c.Nodes)
 	for i := range each {
 		each[i] = fixedPorts(i)
-		if err := each[i].checkFree(ctx); err != nil { // or another cluster would answer in place of this one
+		if err := each[i].checkFree(ctx); err != nil { // otherwise another cluster would reply in place of this one
 			return shell.Usage(err)
 		}
 	}
@@ -185,9 +185,9 @@ func (c *LocalCmd) Run(env *shell.Env) (err error) {
 	if c.Copies != "all" {
 		cluster.setCopies(c.Copies)
 	}
-	defer func() { err = errors.Join(err, cluster.stop(env.Context)) }()
+	defer func() { err = errors.Join(err, cluster.stopNodes(env.Context)) }()
 	env.Line("Starting %d nodes below %s …", c.Nodes, shell.Absolute(c.Dir))
-	if err := cluster.start(ctx); err != nil {
+	if err := cluster.startNodes(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -199,16 +199,16 @@ func (c *LocalCmd) Run(env *shell.Env) (err error) {
 	}
 	env.Line("\nThe web console is at http://%s/, and on the admin address of each other node.", cluster.nodes[0].admin)
 	env.Line("\nNext, in another terminal:\n")
-	for _, line := range FirstSteps(strings.Join(cluster.urls(), ",")) {
+	for _, line := range FirstSteps(strings.Join(cluster.clientURLs(), ",")) {
 		env.Line("  %s", line)
 	}
 	env.Line("  holdfast cluster status --admin %s", cluster.nodes[0].admin)
 	env.Line("\nCtrl-C stops them all.")
-	return cluster.watch(ctx, env)
+	return cluster.watchNodes(ctx, env)
 }
 
-// watch reports each node that exits. It returns when ctx ends, or with an error when no node is left.
-func (c *localCluster) watch(ctx context.Context, env *shell.Env) error {
+// watchNodes reports each node that exits. It returns when ctx ends, or with an error when no node is left.
+func (c *localCluster) watchNodes(ctx context.Context, env *shell.Env) error {
 	ended := make(chan *process, len(c.nodes))
 	for _, n := range c.nodes {
 		exited := n.current.Load().exited

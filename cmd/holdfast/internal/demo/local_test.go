@@ -28,24 +28,24 @@ func TestLocalCluster(t *testing.T) {
 	}
 	c.program = binary
 	defer func() {
-		if err := c.stop(context.Background()); err != nil {
+		if err := c.stopNodes(context.Background()); err != nil {
 			t.Error(err)
 		}
 	}()
-	if err := c.start(ctx); err != nil {
+	if err := c.startNodes(ctx); err != nil {
 		t.Fatal(err)
 	}
-	leader := c.leader(ctx)
+	leader := c.findLeader(ctx)
 	if leader == nil {
 		t.Fatal("ready without a leader")
 	}
-	if err := leader.kill(); err != nil {
+	if err := leader.killProcess(); err != nil {
 		t.Fatal(err)
 	}
-	if err := leader.kill(); err == nil || !strings.Contains(err.Error(), "is not running") {
+	if err := leader.killProcess(); err == nil || !strings.Contains(err.Error(), "is not running") {
 		t.Errorf("a second kill: %v", err)
 	}
-	for next := leader; next == leader || next == nil; next = c.leader(ctx) {
+	for next := leader; next == leader || next == nil; next = c.findLeader(ctx) {
 		select {
 		case <-time.After(localPoll):
 		case <-ctx.Done():
@@ -65,15 +65,15 @@ func TestDirectoryInUse(t *testing.T) {
 	}
 	c.program = binary
 	defer func() {
-		if err := c.stop(context.Background()); err != nil {
+		if err := c.stopNodes(context.Background()); err != nil {
 			t.Error(err)
 		}
 	}()
-	if err := c.start(t.Context()); err != nil {
+	if err := c.startNodes(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	second := &process{id: "second", dir: filepath.Join(dir, "second"), args: c.nodes[0].args}
-	if err := second.start(t.Context(), c.program); err != nil {
+	if err := second.startProcess(t.Context(), c.program); err != nil {
 		t.Fatal(err)
 	}
 	r := second.current.Load()
@@ -93,7 +93,7 @@ func TestDirectoryInUse(t *testing.T) {
 	if code, _, errs := try(t, "check", data); code != shell.ExitUsage || !strings.Contains(errs, want) {
 		t.Errorf("check of a running node: %d %s", code, errs)
 	}
-	if err := c.stop(context.Background()); err != nil {
+	if err := c.stopNodes(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	b, err = os.ReadFile(c.nodes[0].logFile())
@@ -154,7 +154,7 @@ func TestLocalClusterFailsWhenNoNodeIsLeft(t *testing.T) {
 		n.current.Store(run)
 	}
 	var out strings.Builder
-	if err := c.watch(t.Context(), &shell.Env{Stdout: &out}); err == nil {
+	if err := c.watchNodes(t.Context(), &shell.Env{Stdout: &out}); err == nil {
 		t.Error("no error, although every node has exited")
 	}
 	if got := strings.Count(out.String(), "exit status 1"); got != localNodes {
@@ -166,7 +166,7 @@ func TestLocalClusterNamesTheNodeThatExitsAtItsStart(t *testing.T) {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	each := reserved(t)
 	var lc net.ListenConfig
-	taken, err := lc.Listen(t.Context(), "tcp", loopback(each[1].raft))
+	taken, err := lc.Listen(t.Context(), "tcp", loopbackAddress(each[1].raft))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,10 +176,10 @@ func TestLocalClusterNamesTheNodeThatExitsAtItsStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.program = binary
-	if err := c.start(t.Context()); err == nil || !strings.Contains(err.Error(), "n2 exited") {
+	if err := c.startNodes(t.Context()); err == nil || !strings.Contains(err.Error(), "n2 exited") {
 		t.Errorf("a start with n2's port in use: %v", err)
 	}
-	_ = c.stop(context.Background()) // the other nodes may not handle signals yet
+	_ = c.stopNodes(context.Background()) // the other nodes may not handle signals yet
 }
 
 func TestLocalClusterRejectsADirectoryItCannotCreate(t *testing.T) {

@@ -31,7 +31,7 @@ func reservePorts(ctx context.Context) (each []ports, lock io.Closer, err error)
 	var lc net.ListenConfig
 	for _, block := range rand.Perm((lastFreePort + 1 - firstFreePort) / portsPerBlock) { //nolint:gosec // no secret
 		first := firstFreePort + block*portsPerBlock
-		lock, err = lc.ListenPacket(ctx, "udp", loopback(first))
+		lock, err = lc.ListenPacket(ctx, "udp", loopbackAddress(first))
 		if err != nil {
 			continue
 		}
@@ -61,14 +61,14 @@ func freePortsFrom(ctx context.Context, first int) ([]ports, error) {
 func (p ports) checkFree(ctx context.Context) error {
 	var lc net.ListenConfig
 	for _, port := range []int{p.client, p.raft, p.serf, p.route, p.admin} {
-		if l, err := lc.Listen(ctx, "tcp", loopback(port)); err != nil || l.Close() != nil {
-			return fmt.Errorf("%s is in use; stop the process that listens there", loopback(port))
+		if l, err := lc.Listen(ctx, "tcp", loopbackAddress(port)); err != nil || l.Close() != nil {
+			return fmt.Errorf("%s is in use; stop the process that listens there", loopbackAddress(port))
 		}
 	}
-	if l, err := lc.ListenPacket(ctx, "udp", loopback(p.serf)); err != nil || l.Close() != nil {
-		return fmt.Errorf("%s (UDP) is in use; stop the process that listens there", loopback(p.serf))
+	if l, err := lc.ListenPacket(ctx, "udp", loopbackAddress(p.serf)); err != nil || l.Close() != nil {
+		return fmt.Errorf("%s (UDP) is in use; stop the process that listens there", loopbackAddress(p.serf))
 	}
 	return nil
 }
 
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+func loopbackAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

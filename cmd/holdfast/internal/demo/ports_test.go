@@ -56,12 +56,12 @@ func TestLocalClusterNamesTheGossipPortInUse(t *testing.T) {
 	t.Parallel()
 	p := reserved(t)[0]
 	var lc net.ListenConfig
-	l, err := lc.ListenPacket(t.Context(), "udp", loopback(p.serf))
+	l, err := lc.ListenPacket(t.Context(), "udp", loopbackAddress(p.serf))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if err := p.checkFree(t.Context()); err == nil || !strings.Contains(err.Error(), loopback(p.serf)+" (UDP)") {
+	if err := p.checkFree(t.Context()); err == nil || !strings.Contains(err.Error(), loopbackAddress(p.serf)+" (UDP)") {
 		t.Errorf("%v does not name UDP port %d", err, p.serf)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 )
 
-// process is one node in a process of its own, of this same program.
+// process is one node, run as a child process of this program.
 type process struct {
 	id   string
 	dir  string // holds data/ and log
@@ -34,13 +34,13 @@ type execution struct {
 
 func (p *process) logFile() string { return filepath.Join(p.dir, "log") }
 
-// get requests a path from the node's admin listener.
-func (p *process) get(ctx context.Context, path string, out any) error {
+// getAdmin requests a path from the node's admin listener.
+func (p *process) getAdmin(ctx context.Context, path string, out any) error {
 	return (&operate.Flags{Admin: p.admin, Timeout: localReply}).Get(ctx, path, out)
 }
 
-// start starts the process; its output is appended to its log file.
-func (p *process) start(ctx context.Context, program string) error {
+// startProcess starts the process; its output is appended to its log file.
+func (p *process) startProcess(ctx context.Context, program string) error {
 	if err := os.MkdirAll(p.dir, 0o750); err != nil {
 		return err
 	}
@@ -48,9 +48,11 @@ func (p *process) start(ctx context.Context, program string) error {
 	if err != nil {
 		return err
 	}
-	// Not bound to ctx: it is ended by stop or kill, which wait for it.
+	// The process is not bound to ctx. stopProcess and killProcess end it, and wait for it.
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), program, p.args...) //nolint:gosec // this program
-	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, childEnvironment()
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.Env = childEnvironment()
 	cmd.SysProcAttr = processAttributes()
 	if err := cmd.Start(); err != nil {
 		return errors.Join(fmt.Errorf("start %s: %w", p.id, err), log.Close())
@@ -75,8 +77,8 @@ func childEnvironment() []string {
 	return out
 }
 
-// alive returns the current execution, or nil if the process is not running.
-func (p *process) alive() *execution {
+// currentExecution returns the current execution, or nil if the process is not running.
+func (p *process) currentExecution() *execution {
 	r := p.current.Load()
 	if r == nil {
 		return nil
@@ -89,9 +91,9 @@ func (p *process) alive() *execution {
 	}
 }
 
-// kill ends the process as a crash would (SIGKILL) and waits for its end.
-func (p *process) kill() error {
-	r := p.alive()
+// killProcess simulates a crash with SIGKILL, and waits for the process to exit.
+func (p *process) killProcess() error {
+	r := p.currentExecution()
 	if r == nil {
 		return fmt.Errorf("%s is not running", p.id)
 	}
@@ -102,10 +104,10 @@ func (p *process) kill() error {
 	return nil
 }
 
-// stop shuts the process down with SIGTERM, and kills it if ctx ends. An exit
+// stopProcess shuts the process down with SIGTERM, and kills it if ctx ends. An exit
 // code other than 0 is an error.
-func (p *process) stop(ctx context.Context) error {
-	r := p.alive()
+func (p *process) stopProcess(ctx context.Context) error {
+	r := p.currentExecution()
 	if r == nil {
 		return nil
 	}
@@ -119,6 +121,6 @@ func (p *process) stop(ctx context.Context) error {
 		}
 		return nil
 	case <-ctx.Done():
-		return errors.Join(fmt.Errorf("%s did not stop in time", p.id), p.kill())
+		return errors.Join(fmt.Errorf("%s did not stop in time", p.id), p.killProcess())
 	}
 }

@@ -29,16 +29,16 @@ func TestGoOnWithOneOfThree(t *testing.T) {
 	}
 	c.program = binary
 	defer func() {
-		if err := c.stop(context.Background()); err != nil {
+		if err := c.stopNodes(context.Background()); err != nil {
 			t.Error(err)
 		}
 	}()
-	if err := c.start(ctx); err != nil {
+	if err := c.startNodes(ctx); err != nil {
 		t.Fatal(err)
 	}
 	const messages = 50
 	want := publish(ctx, t, c.nodes[0], "before", messages)
-	survivor := c.leader(ctx)
+	survivor := c.findLeader(ctx)
 	if survivor == nil {
 		t.Fatal("nobody leads")
 	}
@@ -48,7 +48,7 @@ func TestGoOnWithOneOfThree(t *testing.T) {
 		t.Errorf("recovery of a running node: %d %s", code, errs)
 	}
 	for _, n := range c.nodes {
-		if err := n.kill(); err != nil {
+		if err := n.killProcess(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -60,7 +60,7 @@ func TestGoOnWithOneOfThree(t *testing.T) {
 	if code != shell.ExitOK || !strings.Contains(out, survivor.id+" is the only voter now") {
 		t.Fatalf("recovery: %d %s %s", code, out, errs)
 	}
-	if err := survivor.start(ctx, c.program); err != nil {
+	if err := survivor.startProcess(ctx, c.program); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.awaitReady(ctx, survivor); err != nil {

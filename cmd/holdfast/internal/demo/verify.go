@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// drain lets the publishers finish their last message and the workers empty the streams.
-func (d *demo) drain(ctx context.Context, c *clients) error {
+// drainClients lets the publishers finish their last message and the workers empty the streams.
+func (d *demo) drainClients(ctx context.Context, c *clients) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
 	for _, w := range d.workers {
@@ -29,7 +29,7 @@ func (d *demo) drain(ctx context.Context, c *clients) error {
 		<-ended
 		return fmt.Errorf("publishers did not finish within %v", drainTime)
 	}
-	js, err := d.connect("demo-drain")
+	js, err := d.connectClient("demo-drain")
 	if err != nil {
 		return err
 	}
@@ -73,12 +73,12 @@ type count struct {
 	acked, read, lost, twice, unacked int64
 }
 
-// verify reads the streams with a new client, and compares their messages with the acked ones.
-func (d *demo) verify(ctx context.Context) error {
+// verifyStreams reads the streams with a new client, and compares their messages with the acked ones.
+func (d *demo) verifyStreams(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
 	began := time.Now()
-	js, err := d.connect("demo-reader")
+	js, err := d.connectClient("demo-reader")
 	if err != nil {
 		return err
 	}
@@ -102,17 +102,17 @@ func (d *demo) verify(ctx context.Context) error {
 		return fmt.Errorf("%d messages are left in %s although every one was acked", len(left.mu.seqs),
 			queueName)
 	}
-	return d.report([]count{
-		d.count("work queue, with Nats-Msg-Id", d.queue,
+	return d.printResult([]count{
+		d.countMessages("work queue, with Nats-Msg-Id", d.queue,
 			func(p *publisher) bool { return p.onQueue() && p.withID }),
-		d.count("work queue, without", d.queue, func(p *publisher) bool { return p.onQueue() && !p.withID }),
-		d.count("limits, with Nats-Msg-Id", log, func(p *publisher) bool { return !p.onQueue() && p.withID }),
-		d.count("limits, without", log, func(p *publisher) bool { return !p.onQueue() && !p.withID }),
+		d.countMessages("work queue, without", d.queue, func(p *publisher) bool { return p.onQueue() && !p.withID }),
+		d.countMessages("limits, with Nats-Msg-Id", log, func(p *publisher) bool { return !p.onQueue() && p.withID }),
+		d.countMessages("limits, without", log, func(p *publisher) bool { return !p.onQueue() && !p.withID }),
 	})
 }
 
-// count compares the acked messages of some publishers with those read.
-func (d *demo) count(name string, read *tally, which func(*publisher) bool) count {
+// countMessages compares the acked messages of some publishers with those read.
+func (d *demo) countMessages(name string, read *tally, which func(*publisher) bool) count {
 	c := count{name: name}
 	for _, p := range d.pubs {
 		if !which(p) {
@@ -140,21 +140,23 @@ func (d *demo) count(name string, read *tally, which func(*publisher) bool) coun
 	return c
 }
 
-// report prints the result and returns an error if a guarantee was broken.
-func (d *demo) report(counts []count) error {
+// printResult prints the result and returns an error if a guarantee was broken.
+func (d *demo) printResult(counts []count) error {
 	rows := [][]string{{"", "ACKED", "READ BACK", "LOST", "STORED TWICE"}}
 	var total count
 	withID := int64(0)
 	for i, c := range counts {
-		rows = append(rows, c.row())
-		total.acked, total.read, total.lost = total.acked+c.acked, total.read+c.read, total.lost+c.lost
+		rows = append(rows, c.tableRow())
+		total.acked += c.acked
+		total.read += c.read
+		total.lost += c.lost
 		total.twice, total.unacked = total.twice+c.twice, total.unacked+c.unacked
 		if i%2 == 0 {
 			withID += c.twice
 		}
 	}
 	total.name = "all"
-	if err := d.env.Table(append(rows, total.row())); err != nil {
+	if err := d.env.Table(append(rows, total.tableRow())); err != nil {
 		return err
 	}
 	retries := int64(0)
@@ -191,7 +193,7 @@ func (d *demo) report(counts []count) error {
 	return nil
 }
 
-func (c *count) row() []string {
+func (c *count) tableRow() []string {
 	return []string{
 		c.name, fmt.Sprint(c.acked), fmt.Sprint(c.read), fmt.Sprint(c.lost),
 		fmt.Sprint(c.twice),

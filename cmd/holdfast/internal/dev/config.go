@@ -21,7 +21,7 @@ const (
 	memoryBytes = 256 << 20
 	// segmentBytes holds the largest message twice. The log switches to larger files if an entry needs them.
 	segmentBytes = 2 << 20
-	// logBytes is the size of the Raft log at which it is cut. No follower ever reads it.
+	// logBytes is the size at which the Raft log is truncated. No follower ever reads it.
 	logBytes        = 16 << 20
 	trailingEntries = 16
 
@@ -45,9 +45,9 @@ func (o *Options) Config(ctx context.Context) (node.Config, error) {
 
 	cfg := node.DefaultConfig()
 	cfg.NodeID = "dev"
-	cfg.Listen = loopback(port)
-	cfg.AdminListen = loopback(consolePort)
-	cfg.RaftListen = loopback(0)
+	cfg.Listen = loopbackAddress(port)
+	cfg.AdminListen = loopbackAddress(consolePort)
+	cfg.RaftListen = loopbackAddress(0)
 	cfg.SerfListen, cfg.RouteListen = "", ""
 	cfg.DiskMinFree, cfg.DiskBallast = 0, 0
 	cfg.Memory = memoryBytes
@@ -77,7 +77,7 @@ func checkPort(ctx context.Context, flag string, port int) error {
 	if port < 0 || port > math.MaxUint16 {
 		return portError(flag, fmt.Sprintf("%d is not a port from 0 to 65535", port))
 	}
-	address := loopback(port)
+	address := loopbackAddress(port)
 	inUse := portError(flag, address+" is in use by another process")
 	// On macOS, listening on loopback succeeds beside a server on every interface, and would take its local clients.
 	dialer := net.Dialer{Timeout: dialTimeout}
@@ -98,4 +98,4 @@ func portError(flag, problem string) error {
 	return &node.ConfigError{Setting: flag, Problem: problem, Cure: "give another port, or use --free-ports"}
 }
 
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+func loopbackAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -43,7 +43,7 @@ func NewFolder(ctx context.Context) (*Folder, error) {
 	f := &Folder{Path: path}
 	f.startCleaner(ctx)
 	f.lock = tryLock(path)
-	if f.lock == nil { // the file system has no locks, so others could not tell that the folder is in use
+	if f.lock == nil { // the file system has no locks, so others could not detect that the folder is in use
 		return f, nil
 	}
 	if err := os.WriteFile(filepath.Join(path, markerFile), nil, 0o600); err != nil {
@@ -100,7 +100,7 @@ func removeAbandoned(parent string) {
 	}
 }
 
-// tryLock locks a directory until the result is closed or the process ends. It returns nil if it cannot.
+// tryLock locks a directory until the result is closed or the process exits. It returns nil if it cannot.
 func tryLock(path string) *os.File {
 	dir, err := os.Open(path)
 	if err != nil {

@@ -8,34 +8,34 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// lasting reports whether a consumer is copied. One without a durable name is, if it tracks acks and is meant to
-// outlive its clients.
-func lasting(cfg *jsapi.ConsumerConfig) bool {
+// isLongLived reports whether a consumer is copied. A consumer without a durable name is copied only if it tracks acks
+// and is meant to outlive its clients.
+func isLongLived(cfg *jsapi.ConsumerConfig) bool {
 	longLived := cfg.AckPolicy != jsapi.AckNone && cfg.InactiveThreshold >= time.Minute
 	return !cfg.Direct && !cfg.Sourcing && (cfg.IsDurable() || longLived)
 }
 
 func (r *run) inspectConsumer(s *stream, d *described[jsapi.ConsumerInfo]) {
 	c := &d.info
-	if c.Config == nil || !lasting(c.Config) {
-		s.note("consumer %s is ephemeral or feeds another stream, and is not copied", c.Name)
+	if c.Config == nil || !isLongLived(c.Config) {
+		s.addNote("consumer %s is ephemeral or feeds another stream, and is not copied", c.Name)
 		return
 	}
 	s.consumers = append(s.consumers, c)
 	if bad := jsapi.DecodeStrict(d.config, new(jsapi.ConsumerConfig)); bad != nil {
-		s.note("a setting of consumer %s is not copied: %s", c.Name, bad.Description)
+		s.addNote("a setting of consumer %s is not copied: %s", c.Name, bad.Description)
 	}
 	if _, bad := jsapi.CheckConsumerConfig(s.targetConfig(c), &jsapi.ConsumerEnv{Stream: s.config}); bad != nil {
-		s.problem("consumer %s: %s", c.Name, bad.Description)
+		s.addProblem("consumer %s: %s", c.Name, bad.Description)
 	}
 	if s.config.IsJobQueue() {
 		s.noteJobConsumer(c)
 	}
 	if c.NumWaiting > 0 || c.PushBound {
-		s.note("consumer %s has connected workers; stop them first", c.Name)
+		s.addNote("consumer %s has connected workers; stop them first", c.Name)
 	}
 	if limit := c.Config.InactiveThreshold; limit > 0 {
-		s.note("consumer %s is deleted unless it is used within %s of the import", c.Name, limit)
+		s.addNote("consumer %s is deleted unless it is used within %s of the import", c.Name, limit)
 	}
 	if s.config.Retention != jsapi.WorkQueuePolicy {
 		r.notePosition(s, c)
@@ -47,17 +47,17 @@ func (r *run) notePosition(s *stream, c *jsapi.ConsumerInfo) {
 	switch {
 	case !mayHaveExhausted(c):
 	case r.SkipExhausted:
-		s.note("consumer %s may have given up messages after max_deliver; they are skipped", c.Name)
+		s.addNote("consumer %s may have given up messages after max_deliver; they are skipped", c.Name)
 	default:
-		s.note("consumer %s may have given up messages after max_deliver, so it starts from its beginning; "+
+		s.addNote("consumer %s may have given up messages after max_deliver, so it starts from its beginning; "+
 			"see --skip-exhausted", c.Name)
 	}
 	policy := c.Config.DeliverPolicy
 	estimated := policy == jsapi.DeliverNew || policy == jsapi.DeliverLast
 	startEstimated := lacksFloor(c) && estimated
 	if startEstimated || mayHideLastValue(c) {
-		s.note("the source does not report the oldest unacknowledged message of consumer %s, so the copy may deliver older "+
-			"ones; to avoid that, let its workers finish the %s awaiting an ack", c.Name,
+		s.addNote("the source does not report the oldest unacknowledged message of consumer %s, so the copy may deliver "+
+			"older ones; to avoid that, let its workers finish the %s awaiting an ack", c.Name,
 			natsclient.Count(uint64(c.NumAckPending), "message"))
 	}
 }
@@ -85,7 +85,7 @@ func (r *run) copyConsumer(ctx context.Context, s *stream, c *jsapi.ConsumerInfo
 	if request.LastValuesTo >= next {
 		switch n, err := r.createConsumer(ctx, s, &request); {
 		case jsapi.IsCode(err, jsapi.CodeInvalidJSON): // the target is of release 0.3.0 or earlier
-		case err != nil, n >= undone(c):
+		case err != nil, n >= countOutstanding(c):
 			return n, err
 		default: // its initial values end earlier, as on a mirror that was behind
 			if err := r.deleteConsumer(ctx, s, c.Name); err != nil {
@@ -98,11 +98,11 @@ func (r *run) copyConsumer(ctx context.Context, s *stream, c *jsapi.ConsumerInfo
 	return r.createConsumer(ctx, s, &request)
 }
 
-// undone returns how many messages a consumer of the source has yet to get acknowledged.
-func undone(c *jsapi.ConsumerInfo) uint64 { return c.NumPending + uint64(c.NumAckPending) }
+// countOutstanding returns how many messages of a source consumer are undelivered or unacknowledged.
+func countOutstanding(c *jsapi.ConsumerInfo) uint64 { return c.NumPending + uint64(c.NumAckPending) }
 
 func (r *run) createConsumer(ctx context.Context, s *stream, c *jsapi.ImportConsumer) (uint64, error) {
-	made, err := call[jsapi.ConsumerInfo](ctx, r.to, r.to.subject(jsapi.VerbStreamImport, s.name),
+	made, err := callAPI[jsapi.ConsumerInfo](ctx, r.to, r.to.apiSubject(jsapi.VerbStreamImport, s.name),
 		jsapi.ImportRequest{Source: s.source, Consumer: c})
 	if jobs := made.Holdfast; jobs != nil {
 		return jobs.Ready + jobs.Blocked + jobs.Delayed + jobs.Waiting, err
@@ -110,9 +110,9 @@ func (r *run) createConsumer(ctx context.Context, s *stream, c *jsapi.ImportCons
 	return made.NumPending, err
 }
 
-// deleteConsumers removes those that an interrupted run has created, because their positions may be out of date.
+// deleteConsumers removes the consumers that an interrupted run has created, because their positions may be out of date.
 func (r *run) deleteConsumers(ctx context.Context, s *stream) error {
-	consumers, err := r.to.consumers(ctx, s.name)
+	consumers, err := r.to.listConsumers(ctx, s.name)
 	for _, c := range consumers {
 		if err := r.deleteConsumer(ctx, s, c.info.Name); err != nil {
 			return err
@@ -122,7 +122,7 @@ func (r *run) deleteConsumers(ctx context.Context, s *stream) error {
 }
 
 func (r *run) deleteConsumer(ctx context.Context, s *stream, name string) error {
-	_, err := call[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbConsumerDelete, s.name, name), nil)
+	_, err := callAPI[jsapi.Response](ctx, r.to, r.to.apiSubject(jsapi.VerbConsumerDelete, s.name, name), nil)
 	if jsapi.IsCode(err, jsapi.CodeConsumerNotFound) {
 		return nil
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// expired reports whether max_age or its TTL has ended a message.
-func expired(cfg *jsapi.StreamConfig, m *jsapi.StoredMsg, now time.Time) bool {
+// isExpired reports whether a message has outlived max_age or its TTL.
+func isExpired(cfg *jsapi.StreamConfig, m *jsapi.StoredMsg, now time.Time) bool {
 	var ttl time.Duration
 	if cfg.AllowMsgTTL {
 		value, _ := jsapi.HeaderGet(m.Header, jsapi.HdrTTL)
@@ -29,10 +29,10 @@ func (r *run) surplusExpired(ctx context.Context, source, target *jsapi.StreamIn
 		return false, nil
 	}
 	name, surplus := source.Config.Name, target.State.Msgs-source.State.Msgs
-	nextKept, stop := iter.Pull2(read(ctx, r.from.getter(name, ">"), 0, &source.State))
+	nextKept, stop := iter.Pull2(readMessages(ctx, r.from.messageGetter(name, ">"), 0, &source.State))
 	defer stop()
 	kept, more := &jsapi.StoredMsg{}, true
-	for m, err := range read(ctx, r.to.getter(name, ">"), 0, &target.State) {
+	for m, err := range readMessages(ctx, r.to.messageGetter(name, ">"), 0, &target.State) {
 		for err == nil && more && m.Sequence >= source.State.FirstSeq && kept.Sequence < m.Sequence {
 			kept, err, more = nextKept()
 		}
@@ -45,8 +45,8 @@ func (r *run) surplusExpired(ctx context.Context, source, target *jsapi.StreamIn
 		now := cmp.Or(source.TimeStamp, asked).Add(time.Since(asked)) // by the source's clock
 		// It may have been acknowledged before it expired, so a target with other settings must not deliver it.
 		mayBeAcked := source.Config.Retention != jsapi.LimitsPolicy
-		keptByTarget := mayBeAcked && !expired(&target.Config, m, now)
-		if !expired(&source.Config, m, now) || keptByTarget {
+		keptByTarget := mayBeAcked && !isExpired(&target.Config, m, now)
+		if !isExpired(&source.Config, m, now) || keptByTarget {
 			return false, nil
 		}
 		// Those above the first sequence do not count, because they may have expired since the source's info.

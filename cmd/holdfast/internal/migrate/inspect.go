@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// stream is what a run knows of one stream.
+// stream holds a run's information about one stream.
 type stream struct {
 	name   string
 	source string // identifies the stream on the source, also against a later one of the same name
@@ -31,15 +31,15 @@ type stream struct {
 	summaries []string // of the copied consumers
 }
 
-func (s *stream) note(format string, args ...any) {
+func (s *stream) addNote(format string, args ...any) {
 	s.notes = append(s.notes, fmt.Sprintf(format, args...))
 }
 
-func (s *stream) problem(format string, args ...any) {
+func (s *stream) addProblem(format string, args ...any) {
 	s.problems = append(s.problems, fmt.Sprintf(format, args...))
 }
 
-func (s *stream) done() bool { return s.earlier != nil && s.earlier.Done }
+func (s *stream) isImported() bool { return s.earlier != nil && s.earlier.Done }
 
 func sourceOf(info *jsapi.StreamInfo) string {
 	return "stream created " + info.Created.UTC().Format(time.RFC3339Nano)
@@ -47,10 +47,10 @@ func sourceOf(info *jsapi.StreamInfo) string {
 
 // checkServers fails early unless the source is a JetStream server and the target accepts imports.
 func (r *run) checkServers(ctx context.Context) error {
-	if _, err := once[jsapi.Response](ctx, r.from, r.from.subject(jsapi.VerbStreamNames), nil); err != nil {
+	if _, err := callOnce[jsapi.Response](ctx, r.from, r.from.apiSubject(jsapi.VerbStreamNames), nil); err != nil {
 		return fmt.Errorf("cannot list the streams of --from: %w", err)
 	}
-	_, err := once[jsapi.Response](ctx, r.to, r.to.subject(jsapi.VerbStreamImport, "holdfast-import-probe"), nil)
+	_, err := callOnce[jsapi.Response](ctx, r.to, r.to.apiSubject(jsapi.VerbStreamImport, "holdfast-import-probe"), nil)
 	switch {
 	case err == nil, jsapi.IsCode(err, jsapi.CodeStreamNotFound):
 		return nil
@@ -60,8 +60,8 @@ func (r *run) checkServers(ctx context.Context) error {
 	return fmt.Errorf("--to accepts no import: %w", err)
 }
 
-// selected returns the names of the streams to copy, sorted.
-func (r *run) selected(ctx context.Context) ([]string, error) {
+// selectedStreams returns the names of the streams to copy, sorted.
+func (r *run) selectedStreams(ctx context.Context) ([]string, error) {
 	names, err := r.from.streamNames(ctx)
 	if err != nil {
 		return nil, err
@@ -79,8 +79,8 @@ func (r *run) selected(ctx context.Context) ([]string, error) {
 	}), nil
 }
 
-// inspect reads a stream's settings on both sides and changes nothing.
-func (r *run) inspect(ctx context.Context, name string) (*stream, error) {
+// inspectStream reads a stream's settings on both sides and changes nothing.
+func (r *run) inspectStream(ctx context.Context, name string) (*stream, error) {
 	source, err := r.from.streamInfo(ctx, name)
 	if err != nil {
 		return nil, err
@@ -88,30 +88,30 @@ func (r *run) inspect(ctx context.Context, name string) (*stream, error) {
 	info := &source.info
 	s := &stream{name: name, source: sourceOf(info), state: info.State, config: info.Config.Clone()}
 	if bad := jsapi.DecodeStrict(source.config, new(jsapi.StreamConfig)); bad != nil {
-		s.note("a setting is not copied: %s", bad.Description)
+		s.addNote("a setting is not copied: %s", bad.Description)
 	}
 	s.adaptConfig()
 	s.origins = originsOf(s.config)
 	switch {
 	case s.config.IsJobQueue() || s.config.DeadLetterFor() != "" || s.config.HistoryFor() != "":
-		s.problem(`job queues and their dead-letter and history streams are not imported; use "holdfast backup"`)
+		s.addProblem(`job queues and their dead-letter and history streams are not imported; use "holdfast backup"`)
 		return s, nil
 	case slices.Contains(r.JobQueue, name):
 		s.makeJobQueue()
 	case s.config.Retention == jsapi.WorkQueuePolicy:
-		s.note("it stays a plain work queue, without delays and dead letters; --job-queue %s makes it a job queue", name)
+		s.addNote("it stays a plain work queue, without delays and dead letters; --job-queue %s makes it a job queue", name)
 	}
 	if err := r.inspectTarget(ctx, s); err != nil {
 		return nil, err
 	}
-	if s.done() {
+	if s.isImported() {
 		s.notes = nil
 		return s, nil
 	}
 	r.checkLeafnode(s)
 	r.checkOrigins(s)
 	s.checkConfig()
-	consumers, err := r.from.consumers(ctx, name)
+	consumers, err := r.from.listConsumers(ctx, name)
 	for _, c := range consumers {
 		r.inspectConsumer(s, c)
 	}
@@ -130,34 +130,34 @@ func (s *stream) adaptConfig() {
 	}
 	if cfg.Placement != nil {
 		cfg.Placement = nil
-		s.note("placement is not copied, because Holdfast chooses the nodes that store a stream")
+		s.addNote("placement is not copied, because Holdfast chooses the nodes that store a stream")
 	}
 }
 
-// fileOverMemory is the most that a message counts more in a file stream than in a memory stream of JetStream.
+// fileOverMemory is the largest amount by which a message counts more in a JetStream file stream than in a memory stream.
 const fileOverMemory = 18
 
 func (s *stream) checkConfig() {
 	cfg := s.config
 	if _, bad := jsapi.CheckStreamConfig(cfg, &jsapi.StreamEnv{}); bad != nil {
-		s.problem("%s", bad.Description)
+		s.addProblem("%s", bad.Description)
 	}
 	need := s.state.Bytes + fileOverMemory*s.state.Msgs
 	if cfg.Storage == jsapi.MemoryStorage && cfg.MaxBytes > 0 && need > uint64(cfg.MaxBytes) && !s.exists {
-		s.problem("its messages count as up to %d bytes in Holdfast; first create it there with that max_bytes", need)
+		s.addProblem("its messages count as up to %d bytes in Holdfast; first create it there with that max_bytes", need)
 	}
 	if cfg.AllowSchedules {
-		s.note("its schedules will fire on both sides until you delete it from the source")
+		s.addNote("its schedules will fire on both sides until you delete it from the source")
 	}
 }
 
 func (r *run) inspectTarget(ctx context.Context, s *stream) error {
-	status, err := call[jsapi.ImportResponse](ctx, r.to, r.to.subject(jsapi.VerbStreamImport, s.name), nil)
+	status, err := callAPI[jsapi.ImportResponse](ctx, r.to, r.to.apiSubject(jsapi.VerbStreamImport, s.name), nil)
 	switch {
 	case jsapi.IsCode(err, jsapi.CodeStreamNotFound):
 		return nil
 	case jsapi.IsCode(err, jsapi.CodeBadRequest), jsapi.IsCode(err, jsapi.CodeStreamInvalidConfig):
-		s.problem("it exists on the target, where %s", status.Error.Description)
+		s.addProblem("it exists on the target, where %s", status.Error.Description)
 	case err != nil:
 		return err
 	}
@@ -165,11 +165,11 @@ func (r *run) inspectTarget(ctx context.Context, s *stream) error {
 	switch earlier := s.earlier; {
 	case earlier == nil, earlier.Open() && r.Restart:
 	case earlier.Source != s.source && earlier.Open():
-		s.problem("the target has an unfinished copy of another stream of this name; --restart deletes it")
+		s.addProblem("the target has an unfinished copy of another stream of this name; --restart deletes it")
 	case earlier.Source != s.source:
-		s.problem("the target has a copy of another stream of this name; delete it there")
+		s.addProblem("the target has a copy of another stream of this name; delete it there")
 	case earlier.Done && earlier.LastSeq != s.state.LastSeq:
-		s.problem("it was imported up to sequence %d, but the source is now at %d; "+
+		s.addProblem("it was imported up to sequence %d, but the source is now at %d; "+
 			"delete it on the target to import it again", earlier.LastSeq, s.state.LastSeq)
 	}
 	target, err := r.to.streamInfo(ctx, s.name)
@@ -183,10 +183,10 @@ func (r *run) inspectTarget(ctx context.Context, s *stream) error {
 func (s *stream) compareKind(has *jsapi.StreamConfig) {
 	switch {
 	case s.config.IsJobQueue() && !has.IsJobQueue():
-		s.problem("it exists on the target as a plain stream, which cannot become a job queue; delete it there")
-	case s.done():
+		s.addProblem("it exists on the target as a plain stream, which cannot become a job queue; delete it there")
+	case s.isImported():
 	case has.IsJobQueue() && !s.config.IsJobQueue():
-		s.problem("it exists on the target as a job queue; add --job-queue %s, or delete it there", s.name)
+		s.addProblem("it exists on the target as a job queue; add --job-queue %s, or delete it there", s.name)
 	default:
 		s.compareConfig(has)
 	}
@@ -195,44 +195,44 @@ func (s *stream) compareKind(has *jsapi.StreamConfig) {
 // compareConfig checks the settings of a stream that exists on the target. They are kept, also by --restart.
 func (s *stream) compareConfig(has *jsapi.StreamConfig) {
 	has.Sealed = false
-	s.origins.attach(has) // an unfinished copy lacks them
+	s.origins.restoreInto(has) // an unfinished copy lacks them
 	want, bad := jsapi.CheckStreamConfig(s.config, &jsapi.StreamEnv{})
 	switch {
 	case bad != nil: // checkConfig reports it
 	case has.Retention != want.Retention:
-		s.problem("it exists on the target with another retention; delete it there")
+		s.addProblem("it exists on the target with another retention; delete it there")
 	case !jsapi.StreamConfigEqual(has, want):
-		s.note("it exists on the target with other settings, which are kept")
+		s.addNote("it exists on the target with other settings, which are kept")
 		if !slices.Equal(has.Subjects, want.Subjects) {
-			s.note("its subjects are %s on the target and %s on the source",
+			s.addNote("its subjects are %s on the target and %s on the source",
 				strings.Join(has.Subjects, ", "), strings.Join(want.Subjects, ", "))
 		}
 		s.config = has
 	}
 }
 
-// describe prints what the run will do with a stream.
-func (r *run) describe(s *stream) {
+// printPlan prints what the run will do with a stream.
+func (r *run) printPlan(s *stream) {
 	action := ""
 	switch {
 	case len(s.problems) > 0:
 		action = "; cannot be imported"
-	case s.done():
-		r.say("%s: already imported", s.name)
+	case s.isImported():
+		r.printLine("%s: already imported", s.name)
 		return
 	case s.earlier != nil && r.Restart:
 		action = "; starts again"
 	case s.earlier != nil:
 		action = fmt.Sprintf("; resumes after sequence %d", s.earlier.LastSeq)
 	}
-	r.say("%s: %s, %s, %s%s", s.name, natsclient.Count(s.state.Msgs, "message"), mebibytes(s.state.Bytes),
+	r.printLine("%s: %s, %s, %s%s", s.name, natsclient.Count(s.state.Msgs, "message"), formatMebibytes(s.state.Bytes),
 		natsclient.Count(uint64(len(s.consumers)), "consumer"), action)
 	for _, text := range s.problems {
-		r.say("  unsupported: %s", text)
+		r.printLine("  unsupported: %s", text)
 	}
 	for _, text := range s.notes {
-		r.say("  note: %s", text)
+		r.printLine("  note: %s", text)
 	}
 }
 
-func mebibytes(n uint64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
+func formatMebibytes(n uint64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }

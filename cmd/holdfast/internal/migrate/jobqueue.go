@@ -21,10 +21,10 @@ func withEntries(metadata, entries map[string]string) map[string]string {
 func (s *stream) makeJobQueue() {
 	switch cfg := s.config; {
 	case cfg.Retention != jsapi.WorkQueuePolicy:
-		s.problem("only a work queue can become a job queue, and its retention is %s; leave it out of --job-queue",
+		s.addProblem("only a work queue can become a job queue, and its retention is %s; leave it out of --job-queue",
 			cfg.Retention)
 	case s.sealed:
-		s.problem("a sealed stream cannot become a job queue; leave it out of --job-queue")
+		s.addProblem("a sealed stream cannot become a job queue; leave it out of --job-queue")
 	default:
 		cfg.Metadata = withEntries(cfg.Metadata, map[string]string{
 			jsapi.MetaJobs: "true", jsapi.MetaDeadLetter: s.name + "_DEAD",
@@ -51,30 +51,30 @@ func (s *stream) deadLetterConfig() *jsapi.StreamConfig {
 // inspectJobQueue lists how the job queue will differ from the work queue, and checks its dead-letter stream.
 func (r *run) inspectJobQueue(ctx context.Context, s *stream) error {
 	cfg, dead := s.config, s.deadLetterName()
-	s.note("it becomes a job queue: a nak or a missed ack_wait retries a job after a growing delay, and Holdfast- headers " +
-		"take effect, also those of stored messages")
-	s.note("a prefetched job counts as running, so workers should pull only as many as they run at once")
+	s.addNote("it becomes a job queue: a nak or a missed ack_wait retries a job after a growing delay, and Holdfast- " +
+		"headers take effect, also those of stored messages")
+	s.addNote("a prefetched job counts as running, so workers should pull only as many as they run at once")
 	discardsOld := cfg.Discard == jsapi.DiscardOld && (cfg.MaxMsgs > 0 || cfg.MaxBytes > 0)
 	if cfg.MaxAge > 0 || discardsOld || cfg.MaxMsgsPer > 0 {
-		s.note("its max_age or limits may remove jobs without a dead letter")
+		s.addNote("its max_age or limits may remove jobs without a dead letter")
 	}
 	if cfg.AllowSchedules {
-		s.note("workers get the jobs that its schedules fire, but not the schedules themselves")
+		s.addNote("workers get the jobs that its schedules fire, but not the schedules themselves")
 	}
 	if len(s.consumers) == 0 {
-		s.note(`it has no consumer; after the import, "holdfast queue add %s" creates one`, s.name)
+		s.addNote(`it has no consumer; after the import, "holdfast queue add %s" creates one`, s.name)
 	}
 	if dead == "" {
 		return nil
 	}
-	s.note("jobs that are terminated or reach max_deliver move to the dead-letter stream %s", dead)
+	s.addNote("jobs that are terminated or reach max_deliver move to the dead-letter stream %s", dead)
 	target, err := r.to.streamInfo(ctx, dead)
 	if err != nil && !jsapi.IsCode(err, jsapi.CodeStreamNotFound) {
 		return err
 	}
 	takenOnTarget := err == nil && target.info.Config.DeadLetterFor() != s.name
 	if slices.Contains(r.sourceStreams, dead) || takenOnTarget {
-		s.problem(`another stream has the name of its dead-letter stream, %s; first create the queue on the target with `+
+		s.addProblem(`another stream has the name of its dead-letter stream, %s; first create the queue on the target with `+
 			`"holdfast queue add %s --subjects SUBJECTS --dead-letter NAME", and delete its consumer`, dead, s.name)
 	}
 	return nil
@@ -88,7 +88,7 @@ func (r *run) createDeadLetters(ctx context.Context, s *stream) error {
 	}
 	_, err := r.to.streamInfo(ctx, name)
 	if jsapi.IsCode(err, jsapi.CodeStreamNotFound) {
-		err = r.create(ctx, s.deadLetterConfig())
+		err = r.createStream(ctx, s.deadLetterConfig())
 	}
 	if err != nil {
 		return fmt.Errorf("dead-letter stream %s: %w", name, err)
@@ -110,16 +110,16 @@ func makeJobConsumer(cfg *jsapi.ConsumerConfig) {
 // noteJobConsumer lists how a consumer of the job queue will differ from the source's.
 func (s *stream) noteJobConsumer(c *jsapi.ConsumerInfo) {
 	if !c.Config.IsDurable() {
-		s.note("consumer %s becomes durable", c.Name)
+		s.addNote("consumer %s becomes durable", c.Name)
 	}
 	if len(c.Config.BackOff) > 0 {
 		cfg := s.targetConfig(c)
 		retry := cfg.JobConsumer()
-		s.note("consumer %s: backoff becomes an ack_wait of %s and retry delays that double from %s to %s",
+		s.addNote("consumer %s: backoff becomes an ack_wait of %s and retry delays that double from %s to %s",
 			c.Name, cfg.AckWait, retry.RetryBase, retry.RetryMax)
 	}
 	if c.Config.MaxDeliver <= 0 {
-		s.note("consumer %s has no max_deliver, so it retries a failing job forever; set one after the import", c.Name)
+		s.addNote("consumer %s has no max_deliver, so it retries a failing job forever; set one after the import", c.Name)
 	}
 }
 

@@ -37,8 +37,8 @@ func (r *run) checkLeafnode(s *stream) {
 	switch limit := s.config.MaxMsgSize; {
 	case !r.from.mayBeBehindLeafnode(), s.state.Bytes <= largest:
 	case r.from.inOtherDomain() && s.state.Bytes/max(s.state.Msgs, 1) > largest+requestOverhead:
-		s.problem("its messages are too large: %s", r.from.leafnodeHazard())
+		s.addProblem("its messages are too large: %s", r.from.leafnodeHazard())
 	case limit <= 0 || uint64(limit) > largest:
-		s.note("%s if it has such messages", r.from.leafnodeHazard())
+		s.addNote("%s if it has such messages", r.from.leafnodeHazard())
 	}
 }

@@ -25,24 +25,28 @@ func withoutOrigins(cfg *jsapi.StreamConfig) *jsapi.StreamConfig {
 		return cfg
 	}
 	plain := cfg.Clone()
-	plain.Mirror, plain.MirrorDirect, plain.Sources = nil, false, nil
+	plain.Mirror = nil
+	plain.MirrorDirect = false
+	plain.Sources = nil
 	if len(plain.Subjects) == 0 {
-		plain.Subjects = []string{placeholder(cfg)}
+		plain.Subjects = []string{placeholderSubject(cfg)}
 	}
 	return plain
 }
 
-// placeholder is the subject of a stream that has none until its import ends.
-func placeholder(cfg *jsapi.StreamConfig) string { return "holdfast-import." + cfg.Name }
+// placeholderSubject is the subject of a stream that has none until its import ends.
+func placeholderSubject(cfg *jsapi.StreamConfig) string { return "holdfast-import." + cfg.Name }
 
-// attach undoes withoutOrigins, and reports whether it has changed cfg.
-func (o *origins) attach(cfg *jsapi.StreamConfig) bool {
+// restoreInto undoes withoutOrigins, and reports whether it has changed cfg.
+func (o *origins) restoreInto(cfg *jsapi.StreamConfig) bool {
 	noOrigins := o.mirror == nil && len(o.sources) == 0
 	if noOrigins || cfg.Mirror != nil || len(cfg.Sources) > 0 {
 		return false
 	}
-	cfg.Mirror, cfg.MirrorDirect, cfg.Sources = o.mirror, o.direct, o.sources
-	if o.mirror != nil || slices.Equal(cfg.Subjects, []string{placeholder(cfg)}) {
+	cfg.Mirror = o.mirror
+	cfg.MirrorDirect = o.direct
+	cfg.Sources = o.sources
+	if o.mirror != nil || slices.Equal(cfg.Subjects, []string{placeholderSubject(cfg)}) {
 		cfg.Subjects = o.subjects
 	}
 	return true
@@ -54,12 +58,12 @@ func (r *run) checkOrigins(s *stream) {
 		switch {
 		case origin == nil:
 		case origin.External != nil:
-			s.note("it will continue to copy %s through %s, which the target must be able to reach",
+			s.addNote("it will continue to copy %s through %s, which the target must be able to reach",
 				origin.Name, origin.External.APIPrefix)
 		case slices.Contains(r.JobQueue, origin.Name):
-			s.problem("it copies from %s, but a job queue cannot be mirrored or sourced", origin.Name)
+			s.addProblem("it copies from %s, but a job queue cannot be mirrored or sourced", origin.Name)
 		default:
-			s.note("it will continue to copy from the stream %s of the target", origin.Name)
+			s.addNote("it will continue to copy from the stream %s of the target", origin.Name)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func mayHaveExhausted(c *jsapi.ConsumerInfo) bool {
 	return c.NumRedelivered > c.NumAckPending // it had a limit before
 }
 
-// lacksFloor reports whether the ack floor says nothing. A replicated consumer reports 0 until its first message is
+// lacksFloor reports whether the ack floor is uninformative. A replicated consumer reports 0 until its first message is
 // acknowledged, wherever it started.
 func lacksFloor(c *jsapi.ConsumerInfo) bool { return c.NumAckPending > 0 && c.AckFloor.Stream == 0 }
 
@@ -50,9 +50,9 @@ func (r *run) nextSeq(ctx context.Context, s *stream, c *jsapi.ConsumerInfo) (ui
 	}
 	switch {
 	case lacksFloor(c):
-		return r.beginning(ctx, s, c)
+		return r.firstDeliverable(ctx, s, c)
 	case mayHaveExhausted(c) && !r.SkipExhausted:
-		first, err := r.beginning(ctx, s, c)
+		first, err := r.firstDeliverable(ctx, s, c)
 		return min(first, next), err
 	case mayHideLastValue(c):
 		hidden, err := r.atCreation(ctx, s, c, 1)
@@ -74,8 +74,8 @@ func (r *run) lastValuesEnd(ctx context.Context, s *stream, c *jsapi.ConsumerInf
 	return min(next-1, s.state.LastSeq), err
 }
 
-// beginning returns a sequence below which the consumer has never delivered.
-func (r *run) beginning(ctx context.Context, s *stream, c *jsapi.ConsumerInfo) (uint64, error) {
+// firstDeliverable returns a sequence below which the consumer has never delivered.
+func (r *run) firstDeliverable(ctx context.Context, s *stream, c *jsapi.ConsumerInfo) (uint64, error) {
 	switch cfg := c.Config; {
 	case cfg.DeliverPolicy == jsapi.DeliverLast:
 		return r.atCreation(ctx, s, c, 1)
@@ -112,7 +112,7 @@ func (r *run) atCreation(ctx context.Context, s *stream, c *jsapi.ConsumerInfo, 
 
 // firstSince returns the sequence of the copy's first message at or after a time, or else the next sequence.
 func (r *run) firstSince(ctx context.Context, s *stream, t time.Time) (uint64, error) {
-	m, err := r.to.next(ctx, s.name, jsapi.MsgGetRequest{StartTime: &t, NextFor: ">"})
+	m, err := r.to.nextMessage(ctx, s.name, jsapi.MsgGetRequest{StartTime: &t, NextFor: ">"})
 	if m == nil {
 		return s.state.LastSeq + 1, err
 	}
@@ -154,7 +154,7 @@ func (r *run) eachOf(ctx context.Context, s *stream, c *jsapi.ConsumerInfo, in s
 	state := s.state
 	state.FirstSeq, state.LastSeq = min(state.FirstSeq, in.first), in.last
 	for _, filter := range filters {
-		for m, err := range read(ctx, r.to.getter(s.name, filter), in.first-1, &state) {
+		for m, err := range readMessages(ctx, r.to.messageGetter(s.name, filter), in.first-1, &state) {
 			if err != nil {
 				return err
 			}

@@ -17,8 +17,8 @@ type progress struct {
 	shown       time.Duration // after began
 }
 
-// count adds a message, and prints a line now and then.
-func (p *progress) count(w io.Writer) {
+// countMessage adds a message, and periodically prints a line.
+func (p *progress) countMessage(w io.Writer) {
 	p.copied++
 	elapsed := time.Since(p.began)
 	if elapsed-p.shown < progressEvery {

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Gets are pipelined in two ways. The sequences are cut into ranges, of which several are read at once; that serves
+// Gets are pipelined in two ways. The sequences are split into ranges, of which several are read at once; that serves
 // sparse streams. Within a range, consecutive sequences are requested at once for as long as most of them exist.
 const (
 	maxRanges = 8
@@ -30,11 +30,13 @@ type block struct {
 	err      error
 }
 
-func size(m *jsapi.StoredMsg) int { return len(m.Subject) + len(m.Header) + len(m.Data) }
+func messageSize(m *jsapi.StoredMsg) int { return len(m.Subject) + len(m.Header) + len(m.Data) }
 
-// read yields the messages above after and up to the last sequence of state, in order. The number of requests depends
-// on the number of messages, not on the gaps between them.
-func read(ctx context.Context, get getFunc, after uint64, state *jsapi.StreamState) iter.Seq2[*jsapi.StoredMsg, error] {
+// readMessages yields the messages above after and up to the last sequence of state, in order. The number of requests
+// depends on the number of messages, not on the gaps between them.
+func readMessages(
+	ctx context.Context, get getFunc, after uint64, state *jsapi.StreamState,
+) iter.Seq2[*jsapi.StoredMsg, error] {
 	return func(yield func(*jsapi.StoredMsg, error) bool) {
 		if state.Msgs == 0 {
 			return
@@ -47,11 +49,13 @@ func read(ctx context.Context, get getFunc, after uint64, state *jsapi.StreamSta
 		from, width := max(after+1, state.FirstSeq), rangeWidth(state)
 		for from <= state.LastSeq || len(ranges) > 0 {
 			for from <= state.LastSeq && len(ranges) < maxRanges {
-				first, last, out := from, from+min(width-1, state.LastSeq-from), make(chan block, rangeBlocks)
+				first := from
+				last := from + min(width-1, state.LastSeq-from)
+				out := make(chan block, rangeBlocks)
 				readers.Go(func() { readRange(ctx, get, first, last, out) })
 				ranges, from = append(ranges, out), last+1
 			}
-			if !drain(ctx, ranges[0], yield) {
+			if !yieldRange(ctx, ranges[0], yield) {
 				return
 			}
 			ranges = ranges[1:]
@@ -64,8 +68,8 @@ func rangeWidth(state *jsapi.StreamState) uint64 {
 	return max((state.LastSeq-state.FirstSeq+1)/state.Msgs, 1) * messages
 }
 
-// drain yields the messages of one range, and reports whether to go on.
-func drain(ctx context.Context, blocks <-chan block, yield func(*jsapi.StoredMsg, error) bool) bool {
+// yieldRange yields the messages of one range, and reports whether to continue.
+func yieldRange(ctx context.Context, blocks <-chan block, yield func(*jsapi.StoredMsg, error) bool) bool {
 	for b := range blocks {
 		if b.err != nil {
 			yield(nil, b.err)
@@ -91,7 +95,9 @@ func readRange(ctx context.Context, get getFunc, from, last uint64, out chan<- b
 	for window, bytes := 1, 0; from <= last && b.err == nil; {
 		var replies []*jsapi.StoredMsg
 		replies, b.err = getAll(ctx, get, from, min(uint64(window), last-from+1))
-		found, largest, began := 0, 1, from
+		found := 0
+		largest := 1
+		began := from
 		for _, m := range replies {
 			if m == nil || m.Sequence > last {
 				from = last + 1
@@ -99,7 +105,9 @@ func readRange(ctx context.Context, get getFunc, from, last uint64, out chan<- b
 			}
 			if m.Sequence >= from { // the gets into a gap all return the message behind it
 				b.messages, from = append(b.messages, m), m.Sequence+1
-				found, largest, bytes = found+1, max(largest, size(m)), bytes+size(m)
+				found++
+				largest = max(largest, messageSize(m))
+				bytes += messageSize(m)
 			}
 		}
 		window = min(nextWindow(found, from-began), max(readBytes/largest, 1))

@@ -34,7 +34,7 @@ func TestReadYieldsEveryMessageOnceWhateverTheGaps(t *testing.T) {
 		}
 		had := random.IntN(len(seqs))
 		var got []uint64
-		for m, err := range read(t.Context(), get, seqs[had], state) {
+		for m, err := range readMessages(t.Context(), get, seqs[had], state) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -56,7 +56,7 @@ func TestReadYieldsNothingBehindAFailedGet(t *testing.T) {
 		return &jsapi.StoredMsg{Sequence: seq}, nil
 	}
 	var failed error
-	for m, err := range read(t.Context(), get, 0, &jsapi.StreamState{Msgs: 9000, FirstSeq: 1, LastSeq: 9000}) {
+	for m, err := range readMessages(t.Context(), get, 0, &jsapi.StreamState{Msgs: 9000, FirstSeq: 1, LastSeq: 9000}) {
 		failed = err
 		if m != nil && m.Sequence >= 700 {
 			t.Fatalf("yielded %d", m.Sequence)

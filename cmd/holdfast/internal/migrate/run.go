@@ -36,17 +36,17 @@ func Import(ctx context.Context, o *Options, stdout, stderr io.Writer) error {
 	return nil
 }
 
-func (r *run) say(format string, args ...any) { natsclient.Line(r.stdout, format, args...) }
+func (r *run) printLine(format string, args ...any) { natsclient.Line(r.stdout, format, args...) }
 
 func (r *run) connectAndRun(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	r.from, err = r.connect("--from", r.From, &r.Source, cancel)
+	r.from, err = r.connectServer("--from", r.From, &r.Source, cancel)
 	if err != nil {
 		return err
 	}
 	defer r.from.nc.Close()
-	r.to, err = r.connect("--to", r.To, &r.Target, cancel)
+	r.to, err = r.connectServer("--to", r.To, &r.Target, cancel)
 	if err != nil {
 		return err
 	}
@@ -57,13 +57,13 @@ func (r *run) connectAndRun(ctx context.Context) (err error) {
 		return err
 	}
 	if r.DryRun {
-		r.say("Dry run: nothing is unsupported, and nothing was changed.")
+		r.printLine("Dry run: nothing is unsupported, and nothing was changed.")
 		return nil
 	}
-	return r.importAll(ctx, slices.DeleteFunc(streams, (*stream).done))
+	return r.importAll(ctx, slices.DeleteFunc(streams, (*stream).isImported))
 }
 
-func (r *run) connect(flag, url string, flags *natsclient.Flags, fail func(error)) (*server, error) {
+func (r *run) connectServer(flag, url string, flags *natsclient.Flags, fail func(error)) (*server, error) {
 	if strings.TrimSpace(url) == "" { // the library would take its default
 		return nil, fmt.Errorf("%s is empty; give a URL such as nats://HOST:4222", flag)
 	}
@@ -82,7 +82,7 @@ func (r *run) inspectAll(ctx context.Context) (streams []*stream, err error) {
 	if err := r.checkServers(ctx); err != nil {
 		return nil, err
 	}
-	names, err := r.selected(ctx)
+	names, err := r.selectedStreams(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -90,20 +90,21 @@ func (r *run) inspectAll(ctx context.Context) (streams []*stream, err error) {
 		return nil, errors.New("--from has no stream to import; check its account and --from-js-domain")
 	}
 	if from, to := r.from.nc.MaxPayload(), r.to.nc.MaxPayload(); from > to {
-		r.say("note: max_payload is %d on the source and %d on the target; a larger message stops the import", from, to)
+		r.printLine("note: max_payload is %d on the source and %d on the target; a larger message stops the import",
+			from, to)
 	}
 	for _, name := range r.JobQueue {
 		if !slices.Contains(names, name) {
-			r.say("note: --job-queue %s has no effect, because --stream or --exclude leaves that stream out", name)
+			r.printLine("note: --job-queue %s has no effect, because --stream or --exclude leaves that stream out", name)
 		}
 	}
 	var rejected []string
 	for _, name := range names {
-		s, err := r.inspect(ctx, name)
+		s, err := r.inspectStream(ctx, name)
 		if err != nil {
 			return nil, fmt.Errorf("stream %s: %w", name, err)
 		}
-		r.describe(s)
+		r.printPlan(s)
 		streams = append(streams, s)
 		if len(s.problems) > 0 {
 			rejected = append(rejected, name)
@@ -118,15 +119,15 @@ func (r *run) inspectAll(ctx context.Context) (streams []*stream, err error) {
 
 func (r *run) importAll(ctx context.Context, streams []*stream) error {
 	began, differing := time.Now(), make(map[string]bool)
-	if err := each(ctx, streams, r.copyMessages); err != nil {
+	if err := forEachStream(ctx, streams, r.copyMessages); err != nil {
 		return err
 	}
-	for _, check := range []func(context.Context, *stream) (string, error){r.verify, r.copyAndVerifyConsumers} {
-		err := each(ctx, streams, func(ctx context.Context, s *stream) error {
+	for _, check := range []func(context.Context, *stream) (string, error){r.verifyCopy, r.copyAndVerifyConsumers} {
+		err := forEachStream(ctx, streams, func(ctx context.Context, s *stream) error {
 			difference, err := check(ctx, s)
 			if difference != "" && !differing[s.name] {
 				differing[s.name] = true
-				r.say("%s: %s", s.name, difference)
+				r.printLine("%s: %s", s.name, difference)
 			}
 			return err
 		})
@@ -138,20 +139,20 @@ func (r *run) importAll(ctx context.Context, streams []*stream) error {
 				natsclient.Count(uint64(len(differing)), "stream"))
 		}
 	}
-	if err := each(ctx, streams, r.finish); err != nil {
+	if err := forEachStream(ctx, streams, r.finishImport); err != nil {
 		return err
 	}
 	verdict := "the counts are verified"
 	if len(differing) > 0 {
 		verdict = "the verification failed, so the copy is not complete (--allow-changes)"
 	}
-	r.say("Imported %s; %s. This run copied %s in %s.", natsclient.Count(uint64(len(streams)), "stream"), verdict,
+	r.printLine("Imported %s; %s. This run copied %s in %s.", natsclient.Count(uint64(len(streams)), "stream"), verdict,
 		natsclient.Count(r.copied, "message"), time.Since(began).Round(100*time.Millisecond))
 	return nil
 }
 
-// each calls f for one stream after the other, until it fails.
-func each(ctx context.Context, streams []*stream, f func(context.Context, *stream) error) error {
+// forEachStream calls f for each stream in turn, and stops at the first error.
+func forEachStream(ctx context.Context, streams []*stream, f func(context.Context, *stream) error) error {
 	for _, s := range streams {
 		if err := f(ctx, s); err != nil {
 			return fmt.Errorf("stream %s: %w; run the command again to resume", s.name, err)

@@ -24,15 +24,15 @@ type server struct {
 	fitsReplies bool
 }
 
-func (s *server) subject(verb jsapi.Verb, names ...string) string {
+func (s *server) apiSubject(verb jsapi.Verb, names ...string) string {
 	return strings.Join(append([]string{jsapi.DomainPrefix(s.domain), verb.String()}, names...), ".")
 }
 
 // errNoReply marks a request that may succeed if it is sent again.
 var errNoReply = errors.New("no reply")
 
-// exchange sends one request and returns the reply.
-func (s *server) exchange(ctx context.Context, subject string, body any) ([]byte, error) {
+// exchangeRequest sends one request and returns the reply.
+func (s *server) exchangeRequest(ctx context.Context, subject string, body any) ([]byte, error) {
 	var data []byte
 	if body != nil {
 		var err error
@@ -57,35 +57,35 @@ func (s *server) exchange(ctx context.Context, subject string, body any) ([]byte
 	return nil, fmt.Errorf("%s: %w", s.flag, err)
 }
 
-// once calls the API and decodes the reply into a T. The error of a reply is returned as a *jsapi.Error.
-func once[T any](ctx context.Context, s *server, subject string, body any) (reply T, err error) {
-	data, err := s.exchange(ctx, subject, body)
+// callOnce calls the API and decodes the reply into a T. The error of a reply is returned as a *jsapi.Error.
+func callOnce[T any](ctx context.Context, s *server, subject string, body any) (reply T, err error) {
+	data, err := s.exchangeRequest(ctx, subject, body)
 	if err == nil {
 		err = jobclient.DecodeReply(data, &reply)
 	}
 	return reply, err
 }
 
-// call is once with retries.
-func call[T any](ctx context.Context, s *server, subject string, body any) (reply T, err error) {
-	err = s.retry(ctx, func() (err error) {
-		reply, err = once[T](ctx, s, subject, body)
+// callAPI is callOnce with retries.
+func callAPI[T any](ctx context.Context, s *server, subject string, body any) (reply T, err error) {
+	err = s.retryRequest(ctx, func() (err error) {
+		reply, err = callOnce[T](ctx, s, subject, body)
 		return err
 	})
 	return reply, err
 }
 
-// patience is for how many timeouts a request is repeated, which outlasts an election or a restart.
-const patience = 6
+// retryTimeouts is for how many timeouts a request is retried. That outlasts an election or a restart.
+const retryTimeouts = 6
 
-// retry calls f until it succeeds or fails for a reason other than a leader change or overload.
-func (s *server) retry(ctx context.Context, f func() error) error {
+// retryRequest calls f until it succeeds or fails for a reason other than a leader change or overload.
+func (s *server) retryRequest(ctx context.Context, f func() error) error {
 	began := time.Now()
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		err := f()
 		transient := errors.Is(err, errNoReply) || jsapi.IsCode(err, jsapi.CodeClusterNotAvail) ||
 			jsapi.IsCode(err, jsapi.CodeStreamTooManyRequests)
-		if !transient || time.Since(began)/patience > s.timeout {
+		if !transient || time.Since(began)/retryTimeouts > s.timeout {
 			return err
 		}
 		select {
@@ -98,7 +98,7 @@ func (s *server) retry(ctx context.Context, f func() error) error {
 
 func (s *server) streamNames(ctx context.Context) (names []string, err error) {
 	for {
-		page, err := call[jsapi.StreamNamesResponse](ctx, s, s.subject(jsapi.VerbStreamNames),
+		page, err := callAPI[jsapi.StreamNamesResponse](ctx, s, s.apiSubject(jsapi.VerbStreamNames),
 			jsapi.PagedRequest{Offset: len(names)})
 		names = append(names, page.Streams...)
 		if err != nil || len(page.Streams) == 0 || len(names) >= page.Total {
@@ -108,17 +108,18 @@ func (s *server) streamNames(ctx context.Context) (names []string, err error) {
 }
 
 func (s *server) streamInfo(ctx context.Context, name string) (*described[jsapi.StreamInfo], error) {
-	return call[*described[jsapi.StreamInfo]](ctx, s, s.subject(jsapi.VerbStreamInfo, name), nil)
+	return callAPI[*described[jsapi.StreamInfo]](ctx, s, s.apiSubject(jsapi.VerbStreamInfo, name), nil)
 }
 
-func (s *server) consumers(ctx context.Context, stream string) (all []*described[jsapi.ConsumerInfo], err error) {
+func (s *server) listConsumers(ctx context.Context, stream string) (all []*described[jsapi.ConsumerInfo], err error) {
 	type list struct {
 		Total     int                              `json:"total"`
 		Consumers []*described[jsapi.ConsumerInfo] `json:"consumers"`
 		Missing   []string                         `json:"missing"`
 	}
 	for {
-		page, err := call[list](ctx, s, s.subject(jsapi.VerbConsumerList, stream), jsapi.PagedRequest{Offset: len(all)})
+		page, err := callAPI[list](ctx, s, s.apiSubject(jsapi.VerbConsumerList, stream),
+			jsapi.PagedRequest{Offset: len(all)})
 		if err == nil && len(page.Missing) > 0 {
 			err = fmt.Errorf("the consumers %s on %s are offline; repair or delete them", page.Missing, s.flag)
 		}
@@ -129,7 +130,7 @@ func (s *server) consumers(ctx context.Context, stream string) (all []*described
 	}
 }
 
-// described is the info of a stream or consumer with its configuration as it came, which may have unknown settings.
+// described is the info of a stream or consumer with its raw configuration, which may have unknown settings.
 type described[T any] struct {
 	info   T
 	config json.RawMessage
@@ -145,18 +146,18 @@ func (d *described[T]) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// getter returns the getFunc for the messages of a stream that match a filter.
-func (s *server) getter(stream, filter string) getFunc {
+// messageGetter returns the getFunc for the messages of a stream that match a filter.
+func (s *server) messageGetter(stream, filter string) getFunc {
 	return func(ctx context.Context, seq uint64) (*jsapi.StoredMsg, error) {
-		return s.next(ctx, stream, jsapi.MsgGetRequest{Seq: seq, NextFor: filter})
+		return s.nextMessage(ctx, stream, jsapi.MsgGetRequest{Seq: seq, NextFor: filter})
 	}
 }
 
-// next returns the first message that a get selects, or nil.
-func (s *server) next(ctx context.Context, stream string, req jsapi.MsgGetRequest) (*jsapi.StoredMsg, error) {
+// nextMessage returns the first message that a get selects, or nil.
+func (s *server) nextMessage(ctx context.Context, stream string, req jsapi.MsgGetRequest) (*jsapi.StoredMsg, error) {
 	var reply jsapi.MsgGetResponse
-	err := s.retry(ctx, func() error {
-		data, err := s.exchange(ctx, s.subject(jsapi.VerbStreamMsgGet, stream), req)
+	err := s.retryRequest(ctx, func() error {
+		data, err := s.exchangeRequest(ctx, s.apiSubject(jsapi.VerbStreamMsgGet, stream), req)
 		if errors.Is(err, errNoReply) && !s.fitsReplies && s.mayBeBehindLeafnode() { // a retry could close the link again
 			return fmt.Errorf("no reply from %s to a get of message %d; %s", s.flag, req.Seq, s.leafnodeHazard())
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// verify compares a copy with the source as it is now. It returns what differs, with the remedy, or "".
-func (r *run) verify(ctx context.Context, s *stream) (string, error) {
+// verifyCopy compares a copy with the source as it is now. It returns what differs, with the remedy, or "".
+func (r *run) verifyCopy(ctx context.Context, s *stream) (string, error) {
 	asked := time.Now()
 	source, err := r.from.streamInfo(ctx, s.name)
 	if err != nil {
@@ -40,7 +40,7 @@ func (r *run) verify(ctx context.Context, s *stream) (string, error) {
 			return "", err
 		}
 		if ok {
-			r.say("%s: %d copied messages have since expired on the source", s.name, has.Msgs-now.Msgs)
+			r.printLine("%s: %d copied messages have since expired on the source", s.name, has.Msgs-now.Msgs)
 			return r.verifyUnused(ctx, s)
 		}
 	}
@@ -50,7 +50,7 @@ func (r *run) verify(ctx context.Context, s *stream) (string, error) {
 
 // verifyUnused looks for deliveries since the inspection. Otherwise it takes the newer positions.
 func (r *run) verifyUnused(ctx context.Context, s *stream) (string, error) {
-	all, err := r.from.consumers(ctx, s.name)
+	all, err := r.from.listConsumers(ctx, s.name)
 	if err != nil {
 		return "", err
 	}
@@ -59,7 +59,7 @@ func (r *run) verifyUnused(ctx context.Context, s *stream) (string, error) {
 		before[c.Name] = c.Delivered.Consumer
 	}
 	all = slices.DeleteFunc(all, func(d *described[jsapi.ConsumerInfo]) bool {
-		return d.info.Config == nil || !lasting(d.info.Config)
+		return d.info.Config == nil || !isLongLived(d.info.Config)
 	})
 	var now []*jsapi.ConsumerInfo
 	for _, d := range all {
@@ -81,7 +81,7 @@ func (r *run) copyAndVerifyConsumers(ctx context.Context, s *stream) (string, er
 	var short []string
 	for _, c := range s.consumers {
 		n, err := r.copyConsumer(ctx, s, c)
-		want, schedules := undone(c), uint64(0)
+		want, schedules := countOutstanding(c), uint64(0)
 		if err == nil && n < want && s.config.IsJobQueue() && s.config.AllowSchedules {
 			schedules, err = r.countSchedules(ctx, s, c)
 		}

@@ -31,17 +31,17 @@ func encodedSize(m *jsapi.StoredMsg) int {
 	return messageOverhead + maxEscape*len(m.Subject) + base64.StdEncoding.EncodedLen(len(m.Header)+len(m.Data))
 }
 
-// room is how many bytes the messages of one request may take.
-func (w *writer) room() int {
+// maxBatchBytes is how many bytes the messages of one request may take.
+func (w *writer) maxBatchBytes() int {
 	return max(min(int(w.to.nc.MaxPayload()), batchBytes)-requestOverhead, 4)
 }
 
-// add queues a message, after sending the batch if it does not fit in.
-func (w *writer) add(ctx context.Context, m *jsapi.StoredMsg) error {
+// addMessage queues a message, after sending the batch if it does not fit in.
+func (w *writer) addMessage(ctx context.Context, m *jsapi.StoredMsg) error {
 	size := encodedSize(m)
-	if len(w.batch) > 0 && (len(w.batch) == jsapi.MaxImportBatch || w.bytes+size > w.room() ||
+	if len(w.batch) > 0 && (len(w.batch) == jsapi.MaxImportBatch || w.bytes+size > w.maxBatchBytes() ||
 		m.Sequence-w.batch[0].Sequence >= jsapi.MaxImportSpan) {
-		if err := w.flush(ctx); err != nil {
+		if err := w.flushBatch(ctx); err != nil {
 			return err
 		}
 	}
@@ -49,34 +49,36 @@ func (w *writer) add(ctx context.Context, m *jsapi.StoredMsg) error {
 	return nil
 }
 
-// flush sends the batch and waits until it is committed.
-func (w *writer) flush(ctx context.Context) error {
+// flushBatch sends the batch and waits until it is committed.
+func (w *writer) flushBatch(ctx context.Context) error {
 	if len(w.batch) == 0 {
 		return nil
 	}
 	requests := []*jsapi.ImportRequest{{Source: w.source, After: w.after, Messages: w.batch}}
-	if w.bytes > w.room() {
-		requests = w.split(*w.batch[0])
+	if w.bytes > w.maxBatchBytes() {
+		requests = w.splitMessage(*w.batch[0])
 	}
-	err := w.to.retry(ctx, func() error {
+	err := w.to.retryRequest(ctx, func() error {
 		for _, req := range requests {
-			if _, err := once[jsapi.Response](ctx, w.to, w.subject, req); err != nil {
+			if _, err := callOnce[jsapi.Response](ctx, w.to, w.subject, req); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
 	if err == nil {
-		w.after, w.batch, w.bytes = w.batch[len(w.batch)-1].Sequence, nil, 0
+		w.after = w.batch[len(w.batch)-1].Sequence
+		w.batch = nil
+		w.bytes = 0
 	}
 	return err
 }
 
-// split returns the requests for a message that is too large for one.
-func (w *writer) split(m jsapi.StoredMsg) (requests []*jsapi.ImportRequest) {
+// splitMessage returns the requests for a message that is too large for one.
+func (w *writer) splitMessage(m jsapi.StoredMsg) (requests []*jsapi.ImportRequest) {
 	offset := 0
 	for len(m.Data) > 0 {
-		n := min(len(m.Data), base64.StdEncoding.DecodedLen(w.room()))
+		n := min(len(m.Data), base64.StdEncoding.DecodedLen(w.maxBatchBytes()))
 		part := &jsapi.ImportPart{Seq: m.Sequence, Offset: offset, Data: m.Data[:n]}
 		requests = append(requests, &jsapi.ImportRequest{Source: w.source, Part: part})
 		m.Data, offset = m.Data[n:], offset+n

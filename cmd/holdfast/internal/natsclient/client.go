@@ -16,10 +16,10 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Process is what a command has from its process.
+// Process is the environment in which a client command runs.
 type Process struct {
 	*shell.Env
-	// Terminal is where a person answers questions, or nil.
+	// Terminal is the input for confirmation prompts, or nil.
 	Terminal io.Reader
 	// DefaultURL is the server if no flag or variable names one. If nothing listens there, FindNode is asked for the URL
 	// of the node on this host.
@@ -74,7 +74,7 @@ func (c *Client) connect(ctx context.Context, onError func(error)) error {
 		d.OnError = func(err error) {
 			if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, nats.ErrMaxSubscriptionsExceeded) ||
 				compat.Restores(compat.Outages) {
-				onError(err) // a reconnect may cure the others
+				onError(err) // a reconnect may resolve the others
 			}
 		}
 	}
@@ -96,7 +96,7 @@ func (c *Client) connect(ctx context.Context, onError func(error)) error {
 	return dial(url)
 }
 
-// IfPermitted calls optional. A permissions violation ends only that call, and is no error.
+// IfPermitted calls optional. A permissions violation ends only that call, and is not an error.
 func (c *Client) IfPermitted(ctx context.Context, optional func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -26,13 +26,13 @@ func (f *Flags) Check(prefix string) error {
 	return CheckName(prefix+"js-domain", f.Domain)
 }
 
-// Dial is what Connect needs besides the flags.
+// Dial holds the options of Connect that are not flags.
 type Dial struct {
 	URL, Name string
 	Timeout   time.Duration
 	// Prefix is as for Check. IfDown is the remedy if no server is reachable.
 	Prefix, IfDown string
-	// OnError is told of errors that the server reports on its own, such as a permissions violation.
+	// OnError receives the server's asynchronous errors, such as a permissions violation.
 	OnError func(error)
 	// OnFailure, if set, gets the error of each address whenever a reconnect meets a new one.
 	OnFailure func(failures string)
@@ -70,9 +70,9 @@ func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
 	}
 	nc, err := nats.Connect(d.URL, append(options, d.Options...)...)
 	if err != nil {
-		return nil, d.explain(err, dialer.describeFailures())
+		return nil, d.explainError(err, dialer.describeFailures())
 	}
-	dialer.adopt(nc)
+	dialer.setConnection(nc)
 	return nc, nil
 }
 
@@ -88,8 +88,8 @@ func (f *Flags) readNKey(options *nats.Options) error {
 	return option(options)
 }
 
-// explain adds a remedy to the error of a first connect. failures describes the addresses that were not reached.
-func (d *Dial) explain(err error, failures string) error {
+// explainError adds a remedy to the error of a first connect. failures describes the addresses that were not reached.
+func (d *Dial) explainError(err error, failures string) error {
 	remedy := ""
 	switch {
 	case errors.Is(err, nats.ErrNoServers):

@@ -40,8 +40,8 @@ func newDialer(config *Dial, refresh nats.Option) *dialer {
 	return &dialer{config: config, refresh: refresh, tryTimeout: config.Timeout, failures: map[string]string{}}
 }
 
-// adopt takes the connection once it is open.
-func (d *dialer) adopt(nc *nats.Conn) {
+// setConnection takes the connection once it is open.
+func (d *dialer) setConnection(nc *nats.Conn) {
 	all, announced := nc.Servers(), nc.DiscoveredServers()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -72,7 +72,7 @@ func (d *dialer) nextServer(pool []nats.Server, _ nats.ServerInfo) (*nats.Server
 		go d.noteFailure(d.config.Prefix+"nkey", err)
 	}
 	pause := tryPause + rand.N(tryPause) //nolint:gosec // jitter
-	server, round, first := d.order.next(pool)
+	server, round, first := d.order.nextServer(pool)
 	if first && round > 0 {
 		pause += d.nc.Opts.ReconnectWait
 	}
@@ -168,8 +168,8 @@ type serverOrder struct {
 
 func (o *serverOrder) restart() { *o = serverOrder{configured: o.configured, lost: o.last} }
 
-// next returns a server of a pool that is not empty, its round from 0, and whether it begins that round.
-func (o *serverOrder) next(pool []nats.Server) (server *nats.Server, round int, first bool) {
+// nextServer returns a server of a pool that is not empty, its round from 0, and whether it begins that round.
+func (o *serverOrder) nextServer(pool []nats.Server) (server *nats.Server, round int, first bool) {
 	for server == nil {
 		if len(o.todo) == 0 {
 			o.planRound(pool)

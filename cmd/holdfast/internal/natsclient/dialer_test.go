@@ -20,7 +20,7 @@ func TestConfiguredServersComeBeforeEachAnnouncedOne(t *testing.T) {
 		order.restart()
 		got := ""
 		for i := range want {
-			server, round, first := order.next(pool)
+			server, round, first := order.nextServer(pool)
 			got += server.URL.Host
 			if round != i/3 || first != (i%3 == 0) {
 				t.Errorf("try %d is in round %d, first: %t", i, round, first)

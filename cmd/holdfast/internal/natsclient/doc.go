@@ -1,4 +1,4 @@
-// Package natsclient holds what the commands that are NATS clients share: the flags of a connection, connecting with
+// Package natsclient holds the shared code of the commands that are NATS clients: the flags of a connection, connecting with
 // errors that name those flags, requests to the JetStream API, and output that is safe to print.
 //
 // Results go to standard output, as text or as one JSON document, and progress goes to standard error. Payloads, names

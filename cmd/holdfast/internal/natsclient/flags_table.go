@@ -29,7 +29,7 @@ type ClientFlags struct {
 	Timeout time.Duration `default:"10s" help:"How long to wait for the connection and for each reply." group:"Connection"`
 	JSON    bool          `name:"json" help:"Print the result as JSON."`
 
-	// Options are added by the command, and are no flag.
+	// Options are added by the command, and have no flag.
 	Options []nats.Option `kong:"-"`
 	// Persistent is set by a command that repeats its requests. Its connection leaves a silent server, and reconnects for
 	// ever, also after its credentials were rejected.

@@ -49,7 +49,7 @@ func (m *Moment) UnmarshalText(text []byte) (err error) {
 // Warning describes an ambiguous age, or is empty.
 func (m *Moment) Warning() string { return jsapi.DurationWarning(m.text) }
 
-func (m *Moment) resolve(now time.Time) time.Time {
+func (m *Moment) absoluteTime(now time.Time) time.Time {
 	if m.at.IsZero() {
 		return now.Add(-m.ago)
 	}
@@ -73,11 +73,13 @@ func (m *Match) Selects(job *jsapi.JobInfo, now time.Time) bool {
 	return is(m.Tenant, job.Tenant) && is(m.Key, job.Key) && is(m.ID, job.ID, job.MsgID) &&
 		is(m.Reason, cmp.Or(job.Reason, last.Reason)) &&
 		strings.Contains(strings.ToLower(last.Text), strings.ToLower(string(m.Error))) &&
-		!m.TooOld(at, now) && (!m.Until.set || at.Before(m.Until.resolve(now)))
+		!m.TooOld(at, now) && (!m.Until.set || at.Before(m.Until.absoluteTime(now)))
 }
 
 // TooOld reports whether a time is before --since, so that a scan from the newest message can stop.
-func (m *Match) TooOld(at, now time.Time) bool { return m.Since.set && at.Before(m.Since.resolve(now)) }
+func (m *Match) TooOld(at, now time.Time) bool {
+	return m.Since.set && at.Before(m.Since.absoluteTime(now))
+}
 
 // LastError returns the last failed attempt of a job, or the zero value.
 func LastError(job *jsapi.JobInfo) (last jsapi.JobError) {

@@ -51,7 +51,7 @@ func (o *outage) noteReconnect(nc *nats.Conn) {
 	o.logLine("Reconnected to %s.", nc.ConnectedAddr())
 }
 
-func (o *outage) check() error {
+func (o *outage) currentError() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.lost == nil {

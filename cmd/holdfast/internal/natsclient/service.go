@@ -16,7 +16,7 @@ const reconnectWait = 250 * time.Millisecond
 // Validate is called by the parser.
 func (f *ServiceFlags) Validate() error { return f.Access.Check("--") }
 
-// Client returns the flags of a connection that reconnects for ever.
+// Client returns the flags of a connection that reconnects forever.
 func (f *ServiceFlags) Client() *ClientFlags {
 	return &ClientFlags{Server: f.Server, Access: f.Access, Timeout: f.Timeout, Persistent: true}
 }
@@ -49,4 +49,4 @@ func (c *Client) Watch(log func(format string, args ...any), denied func(error))
 
 // Outage returns why a persistent connection is down, or nil. Unlike the connection's methods, it does not wait for a try
 // to reconnect.
-func (c *Client) Outage() error { return c.outage.check() }
+func (c *Client) Outage() error { return c.outage.currentError() }

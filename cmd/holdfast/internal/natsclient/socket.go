@@ -12,14 +12,14 @@ const (
 	// pingEvery makes an idle connection receive something well within maxSilence.
 	pingEvery = 2 * time.Second
 	// A socket is closed if it has received nothing for maxSilence, and then for lastChance. In the second period, a
-	// process that was suspended itself can read what has arrived, or get its ping answered.
+	// process that was suspended itself can read what has arrived, or get the reply to its ping.
 	maxSilence, lastChance = 6 * time.Second, 2 * time.Second
 )
 
 var errSilent = errors.New("the server has stopped responding")
 
 // A socket closes itself when its server is frozen or unreachable, which makes nats.go reconnect. It looks for any byte, not
-// for the answers to pings, because those wait behind a slow download.
+// for the replies to pings, because those wait behind a slow download.
 type socket struct {
 	net.Conn
 	handshakeTimeout time.Duration
@@ -30,16 +30,16 @@ type socket struct {
 	closing  sync.Once
 }
 
-// newSocket takes a function that excuses silence. Without one, the socket is not watched.
+// newSocket takes a function that reports when silence is expected. Without one, the socket is not watched.
 func newSocket(conn net.Conn, handshakeTimeout time.Duration, uploading func() bool) *socket {
 	s := &socket{Conn: conn, handshakeTimeout: handshakeTimeout, closed: make(chan struct{})}
 	if uploading != nil {
-		go s.watch(uploading)
+		go s.closeWhenSilent(uploading)
 	}
 	return s
 }
 
-func (s *socket) watch(uploading func() bool) {
+func (s *socket) closeWhenSilent(uploading func() bool) {
 	for pause := maxSilence; s.staysOpenFor(pause); {
 		last := s.lastRead.Load()
 		if last == nil {

@@ -58,7 +58,7 @@ func NoQueueError(name string) error {
 	return fmt.Errorf(`%w %q; "holdfast queue ls" lists the queues`, ErrNoQueue, name)
 }
 
-// CheckIsQueue returns an error that says what a stream is, unless it is a job queue.
+// CheckIsQueue returns an error that names the kind of a stream, unless it is a job queue.
 func CheckIsQueue(cfg *jsapi.StreamConfig) error {
 	switch {
 	case cfg.DeadLetterFor() != "":

@@ -24,17 +24,17 @@ const (
 // TransferTime returns how long a message may take to reach the server.
 func TransferTime(bytes int) time.Duration { return time.Duration(bytes) * time.Second / slowestLink }
 
-// An Uploader sends jobs at the pace of the link, on a connection with [ClientFlags.Persistent]. The answer to a ping proves
+// An Uploader sends jobs at the pace of the link, on a connection with [ClientFlags.Persistent]. The reply to a ping proves
 // that all earlier messages have arrived. It is safe for concurrent use.
 type Uploader struct {
 	nc  *nats.Conn
-	due atomic.Pointer[time.Time] // when a very large message must have arrived; nil if none is on its way
+	due atomic.Pointer[time.Time] // when a very large message must have arrived; nil if none is in transit
 
 	mu       sync.Mutex
 	inFlight int
 }
 
-// Busy reports whether a very large message may still be on its way, so that the server has nothing to answer.
+// Busy reports whether a very large message may still be in transit, so that the server has nothing to reply to.
 func (u *Uploader) Busy() bool {
 	due := u.due.Load()
 	return due != nil && time.Now().Before(*due)
@@ -55,7 +55,7 @@ func (u *Uploader) Publish(ctx context.Context, m *nats.Msg) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.inFlight+size > maxInFlight {
-		if !u.ping(ctx) {
+		if !u.confirmArrival(ctx) {
 			return nats.ErrReconnectBufExceeded // as for any publish without a connection
 		}
 		u.inFlight = 0
@@ -65,8 +65,8 @@ func (u *Uploader) Publish(ctx context.Context, m *nats.Msg) error {
 	return u.nc.PublishMsg(m)
 }
 
-// ping reports whether the messages that were written have arrived. If not, the connection or ctx has ended.
-func (u *Uploader) ping(ctx context.Context) bool {
+// confirmArrival reports whether the messages that were written have arrived. If not, the connection or ctx has ended.
+func (u *Uploader) confirmArrival(ctx context.Context) bool {
 	defer u.due.CompareAndSwap(u.due.Load(), nil)
 	ctx, cancel := context.WithTimeout(ctx, maxTransfer)
 	defer cancel()
@@ -74,12 +74,12 @@ func (u *Uploader) ping(ctx context.Context) bool {
 }
 
 // ReplyContext returns a context for awaiting replies. Its timeout starts when the messages have arrived, so that none is
-// repeated while it is on its way. It ends early if the connection is lost before that.
+// repeated while it is in transit. It ends early if the connection is lost before that.
 func (u *Uploader) ReplyContext(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	late := time.AfterFunc(arrivalCheck, func() {
 		defer cancel()
-		if u.ping(ctx) {
+		if u.confirmArrival(ctx) {
 			select {
 			case <-time.After(timeout):
 			case <-ctx.Done():

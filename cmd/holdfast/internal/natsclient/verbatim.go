@@ -10,7 +10,7 @@ import (
 // Verbatim is an argument that keeps every byte. The parser would trim the quotes and spaces of a string.
 type Verbatim struct {
 	Text string
-	// Given tells an empty argument from a missing one.
+	// Given distinguishes an empty argument from a missing one.
 	Given bool
 }
 

@@ -59,11 +59,13 @@ func (s *dataDir) groupPath(group int, name string) string {
 
 // openStore opens the state of a group for reading.
 func (s *dataDir) openStore(group int) (*storage.Store, error) {
-	return storage.Open(storage.Config{Dir: s.groupPath(group, "state"), ReadOnly: true, Damaged: ignore, Fatal: ignore})
+	return storage.Open(storage.Config{
+		Dir: s.groupPath(group, "state"), ReadOnly: true, Damaged: ignoreCorruption, Fatal: ignoreCorruption,
+	})
 }
 
-// ignore is the corruption callback of a store. The read that finds the corruption returns it too.
-func ignore(error) {}
+// ignoreCorruption is the corruption callback of a store. The read that finds the corruption returns it too.
+func ignoreCorruption(error) {}
 
 // printIdentity prints the node's identity. It returns false if the file NODE is corrupt.
 func (s *dataDir) printIdentity(env *shell.Env) bool {

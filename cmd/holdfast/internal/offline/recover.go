@@ -27,7 +27,7 @@ func (c *RecoverCmd) Run(env *shell.Env) error {
 		return shell.Usage(errors.New("give the data directory of the stopped survivor, or --group for a running cluster"))
 	}
 	if len(groups) > 0 {
-		err = errors.Join(err, c.print(env, groups))
+		err = errors.Join(err, c.printResult(env, groups))
 	}
 	switch {
 	case err != nil || c.Client.JSON:
@@ -97,7 +97,7 @@ func withRemedy(err error) error {
 	return err
 }
 
-func (c *RecoverCmd) print(env *shell.Env, groups []node.RecoveredGroup) error {
+func (c *RecoverCmd) printResult(env *shell.Env, groups []node.RecoveredGroup) error {
 	if printed, err := c.Client.Print(env, groups); printed {
 		return err
 	}

@@ -47,7 +47,7 @@ func (c *SalvageCmd) Run(env *shell.Env) error {
 		}
 		for _, source := range s.replicaDirs(group) {
 			w := &salvager{env: env, report: r, group: group, dir: source, out: c.Out, names: names}
-			if err := w.run(); err != nil {
+			if err := w.copyReplica(); err != nil {
 				return errors.Join(err, s.lock.Release())
 			}
 		}
@@ -100,7 +100,7 @@ const keptPrefix = "group-"
 // groupsWithFiles returns the groups that the node holds or has quarantined files of, ascending.
 func (s *dataDir) groupsWithFiles() []int {
 	groups := slices.Clone(s.groups)
-	for _, dir := range glob(s.dir, "damaged-*", keptPrefix+"*") {
+	for _, dir := range globSorted(s.dir, "damaged-*", keptPrefix+"*") {
 		if n, err := strconv.Atoi(strings.TrimPrefix(filepath.Base(dir), keptPrefix)); err == nil {
 			groups = append(groups, n)
 		}
@@ -114,19 +114,19 @@ func (s *dataDir) replicaDirs(group int) []string {
 	var dirs []string
 	if slices.Contains(s.groups, group) {
 		dirs = append(dirs, s.groupPath(group, ""))
-		dirs = append(dirs, glob(dirs[0], "damaged-*")...)
+		dirs = append(dirs, globSorted(dirs[0], "damaged-*")...)
 	}
-	for _, kept := range glob(s.dir, "damaged-*", keptPrefix+strconv.Itoa(group)) {
+	for _, kept := range globSorted(s.dir, "damaged-*", keptPrefix+strconv.Itoa(group)) {
 		if shell.Exists(filepath.Join(kept, "DAMAGED")) { // else the files of its last replica were healthy, and are gone
 			dirs = append(dirs, kept)
 		}
-		dirs = append(dirs, glob(kept, "damaged-*")...)
+		dirs = append(dirs, globSorted(kept, "damaged-*")...)
 	}
 	return dirs
 }
 
-// glob returns the paths below dir that match a pattern, sorted.
-func glob(dir string, pattern ...string) []string {
+// globSorted returns the paths below dir that match a pattern, sorted.
+func globSorted(dir string, pattern ...string) []string {
 	found, _ := fs.Glob(os.DirFS(dir), path.Join(pattern...)) // the patterns are valid
 	for i := range found {
 		found[i] = filepath.Join(dir, found[i])
@@ -201,8 +201,8 @@ type salvager struct {
 	movedIn map[record.StreamID]map[uint64]bool
 }
 
-// run copies a replica's messages. It returns errors of the output; corruption goes into the report.
-func (w *salvager) run() error {
+// copyReplica copies a replica's messages. It returns errors of the output; corruption goes into the report.
+func (w *salvager) copyReplica() error {
 	name, err := filepath.Rel(w.report.Dir, w.dir)
 	if err != nil {
 		name = w.dir
@@ -286,6 +286,6 @@ func (w *salvager) outputFile(id record.StreamID) (*streamFile, error) {
 	if d := w.descriptions[id]; json.Valid(d) {
 		head.Description = d
 	}
-	err = f.write(head)
+	err = f.writeLine(head)
 	return f, err
 }

@@ -18,9 +18,9 @@ func (w *salvager) noteRow(c record.RowChange) error {
 	switch id, seqs, ok := storage.ChangedMessages(c); {
 	case !ok:
 	case c.Op == record.RowDelete:
-		w.deletions(id).seqs[seqs[0]] = true
+		w.deletionsOf(id).seqs[seqs[0]] = true
 	case c.Op == record.RowDeleteRange:
-		w.deletions(id).ranges = append(w.deletions(id).ranges, seqs)
+		w.deletionsOf(id).ranges = append(w.deletionsOf(id).ranges, seqs)
 	}
 	return nil
 }

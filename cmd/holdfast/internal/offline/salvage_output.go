@@ -96,7 +96,7 @@ func newStreamFile(path string, summary *salvageStream) (*streamFile, error) {
 	return &streamFile{f: f, w: w, enc: json.NewEncoder(w), summary: summary}, nil
 }
 
-func (f *streamFile) write(line any) error { return f.enc.Encode(line) }
+func (f *streamFile) writeLine(line any) error { return f.enc.Encode(line) }
 
 func (f *streamFile) writeMessage(m *record.Message, from origin) error {
 	a := f.summary
@@ -111,7 +111,7 @@ func (f *streamFile) writeMessage(m *record.Message, from origin) error {
 		a.First = m.Seq
 	}
 	a.Last = m.Seq
-	return f.write(salvageLine{
+	return f.writeLine(salvageLine{
 		Seq: m.Seq, Subject: m.Subject, Time: m.Time, Header: m.Header, Payload: m.Payload, Entry: from.entry,
 		BehindGap: from.gaps > 0,
 	})

@@ -24,7 +24,7 @@ const logCommand = 0
 // If the pointer file is corrupt, it uses the newest database that opens. If none does, it rebuilds one from the
 // tables, in scratch. The errors describe the corruption. The store is nil if no state could be read.
 func openState(ctx context.Context, dir, scratch string) (*storage.Store, []error) {
-	c := storage.Config{Dir: filepath.Join(dir, "state"), ReadOnly: true, Damaged: ignore, Fatal: ignore}
+	c := storage.Config{Dir: filepath.Join(dir, "state"), ReadOnly: true, Damaged: ignoreCorruption, Fatal: ignoreCorruption}
 	s, corruption := storage.Open(c)
 	switch {
 	case corruption == nil:
@@ -41,7 +41,7 @@ func openState(ctx context.Context, dir, scratch string) (*storage.Store, []erro
 	}
 	found := []error{corruption}
 	for _, db := range dbs {
-		to := storage.Config{Dir: filepath.Join(scratch, db), Damaged: ignore, Fatal: ignore}
+		to := storage.Config{Dir: filepath.Join(scratch, db), Damaged: ignoreCorruption, Fatal: ignoreCorruption}
 		s, lost, err := storage.Rebuild(ctx, storage.DefaultFS(), filepath.Join(c.Dir, db), to)
 		found = append(found, lost...)
 		if err == nil {
@@ -241,7 +241,7 @@ func (w *salvager) scanLog() error {
 				return err
 			}
 			if t == command.DeleteStream {
-				w.deletions(id).upTo = at.entry
+				w.deletionsOf(id).upTo = at.entry
 				delete(w.movedIn, id)
 			} else {
 				w.descriptions[id] = slices.Clone(description)
@@ -254,7 +254,7 @@ func (w *salvager) scanLog() error {
 	return errors.Join(corruption, failed)
 }
 
-func (w *salvager) deletions(id record.StreamID) *deletion {
+func (w *salvager) deletionsOf(id record.StreamID) *deletion {
 	if w.deleted[id] == nil {
 		w.deleted[id] = &deletion{seqs: make(map[uint64]bool)}
 	}
@@ -267,10 +267,10 @@ func (w *salvager) noteDeletes(body []byte) error {
 		return err
 	}
 	for _, k := range d.Keys {
-		w.deletions(k.Stream).seqs[k.Seq] = true
+		w.deletionsOf(k.Stream).seqs[k.Seq] = true
 	}
 	for _, r := range d.Ranges {
-		at := w.deletions(r.Stream)
+		at := w.deletionsOf(r.Stream)
 		at.ranges = append(at.ranges, [2]uint64{r.First, r.Last})
 	}
 	return nil

@@ -23,7 +23,7 @@ import (
 // maxReply limits the size of a reply, in bytes.
 const maxReply = 16 << 20
 
-// TokenVariable may hold the admin token in place of a file. It is no flag, because other users see those.
+// TokenVariable may hold the admin token in place of a file. There is no such flag, because other users can see flags.
 const TokenVariable = "HOLDFAST_ADMIN_TOKEN"
 
 // DefaultPort is the default port of admin listeners.
@@ -50,8 +50,8 @@ func isUnknownRoute(err error) bool {
 	return ok && e.code == http.StatusNotFound
 }
 
-// call sends one request to an admin listener and decodes its reply into out.
-func (f *Flags) call(ctx context.Context, method, admin, path string, out any) error {
+// callAdmin sends one request to an admin listener and decodes its reply into out.
+func (f *Flags) callAdmin(ctx context.Context, method, admin, path string, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
 	resp, err := f.Send(ctx, method, admin, path)
@@ -62,7 +62,7 @@ func (f *Flags) call(ctx context.Context, method, admin, path string, out any) e
 	if err := errors.Join(err, resp.Body.Close()); err != nil {
 		return fmt.Errorf("reply from %s: %w", admin, err)
 	}
-	return decode(resp, body, out)
+	return decodeReply(resp, body, out)
 }
 
 // Send sends one request to an admin listener. The caller closes the body of the response.
@@ -79,7 +79,7 @@ func (f *Flags) Send(ctx context.Context, method, admin, path string) (*http.Res
 	if err != nil {
 		return nil, shell.Usage(err)
 	}
-	token, err := f.token()
+	token, err := f.readToken()
 	if err != nil {
 		return nil, shell.Usage(err)
 	}
@@ -126,9 +126,9 @@ func adminURL(admin string) (string, error) {
 	return strings.TrimSuffix(u.String(), "/"), nil
 }
 
-// token reads the token file as a node does, but leaves it to the receiver to reject a short token: the receiver may
+// readToken reads the token file as a node does, but leaves it to the receiver to reject a short token: the receiver may
 // be a proxy.
-func (f *Flags) token() (string, error) {
+func (f *Flags) readToken() (string, error) {
 	if f.TokenFile == "" {
 		return strings.TrimSpace(os.Getenv(TokenVariable)), nil
 	}
@@ -145,16 +145,16 @@ func (f *Flags) token() (string, error) {
 
 // Get requests a path from the node that the flags name, and decodes the reply into out.
 func (f *Flags) Get(ctx context.Context, path string, out any) error {
-	return f.call(ctx, http.MethodGet, f.Admin, path, out)
+	return f.callAdmin(ctx, http.MethodGet, f.Admin, path, out)
 }
 
 // ReplyError returns the error in a response whose status is not 200.
 func ReplyError(resp *http.Response) error {
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxReply))
-	return errors.Join(decode(resp, body, nil), err)
+	return errors.Join(decodeReply(resp, body, nil), err)
 }
 
-func decode(resp *http.Response, body []byte, out any) error {
+func decodeReply(resp *http.Response, body []byte, out any) error {
 	_, health := out.(*node.Health)
 	_, check := out.(*node.StopCheck)
 	negativeResult := (health || check) && resp.StatusCode == http.StatusServiceUnavailable

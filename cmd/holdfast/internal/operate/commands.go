@@ -67,10 +67,10 @@ func (c *TransferCmd) Run(env *shell.Env) error {
 	}
 	path := "/transfer?" + q.Encode()
 	var done node.Transferred
-	err := c.Client.call(env.Context, http.MethodPost, c.Client.Admin, path, &done)
+	err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, path, &done)
 	var other *misdirectedError
 	if errors.As(err, &other) && other.Admin != "" {
-		err = c.Client.call(env.Context, http.MethodPost, other.Admin, path, &done)
+		err = c.Client.callAdmin(env.Context, http.MethodPost, other.Admin, path, &done)
 	}
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func (c *AcceptClockCmd) Run(env *shell.Env) error {
 	if c.Backwards {
 		path += "/backwards"
 	}
-	err := c.Client.call(env.Context, http.MethodPost, c.Client.Admin, path, &groups)
+	err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, path, &groups)
 	if c.Backwards && isUnknownRoute(err) {
 		return errors.New("this node's version has no --backwards: upgrade every node first")
 	}
@@ -125,7 +125,7 @@ func (c *AcceptClockCmd) Run(env *shell.Env) error {
 func (c *RemoveCmd) Run(env *shell.Env) error {
 	path := "/remove?" + url.Values{"node": {c.Node}}.Encode()
 	var done node.Health
-	if err := c.Client.call(env.Context, http.MethodPost, c.Client.Admin, path, &done); err != nil {
+	if err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, path, &done); err != nil {
 		return err
 	}
 	if printed, err := c.Client.Print(env, done); printed {
@@ -138,7 +138,7 @@ func (c *RemoveCmd) Run(env *shell.Env) error {
 // Run makes the node at --admin leave its cluster.
 func (c *LeaveCmd) Run(env *shell.Env) error {
 	var done node.Health
-	if err := c.Client.call(env.Context, http.MethodPost, c.Client.Admin, "/leave", &done); err != nil {
+	if err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, "/leave", &done); err != nil {
 		return err
 	}
 	if printed, err := c.Client.Print(env, done); printed {

@@ -26,7 +26,7 @@ func (c *GroupsCmd) Run(env *shell.Env) error {
 	var groups groupCount
 	err := c.Client.Get(env.Context, "/groups", &groups)
 	if err == nil && c.Count != nil {
-		err = c.set(env, &groups)
+		err = c.setGroups(env, &groups)
 	}
 	if isUnknownRoute(err) {
 		return errors.New("the node's version cannot change the number of groups; upgrade every node to 0.5.0 or later")
@@ -49,9 +49,9 @@ func (c *GroupsCmd) Run(env *shell.Env) error {
 	return nil
 }
 
-func (c *GroupsCmd) set(env *shell.Env, groups *groupCount) error {
+func (c *GroupsCmd) setGroups(env *shell.Env, groups *groupCount) error {
 	path := fmt.Sprint("/groups?count=", *c.Count)
-	if err := c.Client.call(env.Context, http.MethodPost, c.Client.Admin, path, &struct{}{}); err != nil {
+	if err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, path, &struct{}{}); err != nil {
 		return err
 	}
 	for deadline := time.Now().Add(c.Client.Timeout); groups.Wanted != *c.Count || len(groups.Open) < *c.Count; {

@@ -26,7 +26,7 @@ func (c *HealthCmd) Run(env *shell.Env) error {
 	ctx, cancel := context.WithTimeout(env.Context, c.Timeout)
 	defer cancel()
 	_, target, _ := strings.Cut(base+"/"+c.Route, "://")
-	cutOff, err := probe(ctx, target)
+	cutOff, err := probeNode(ctx, target)
 	if err == nil && cutOff && c.ReadyNodes != "" {
 		err = c.checkNoBetterNode(ctx, base)
 	}
@@ -36,8 +36,8 @@ func (c *HealthCmd) Run(env *shell.Env) error {
 	return err
 }
 
-// checkNoBetterNode tells a node's isolation from a cluster without a quorum, which the node alone cannot do. The name
-// service is the witness: a node that it lists as ready, and that is silent or serves, may be part of a majority.
+// checkNoBetterNode distinguishes a node's isolation from a cluster without a quorum, which the node alone cannot do. The
+// name service decides: a node that it lists as ready, and that is silent or serves, may be part of a majority.
 func (c *HealthCmd) checkNoBetterNode(ctx context.Context, base string) error {
 	admin, err := url.Parse(base)
 	if err != nil {
@@ -53,7 +53,7 @@ func (c *HealthCmd) checkNoBetterNode(ctx context.Context, base string) error {
 	better := make(chan string, len(addresses))
 	for _, address := range addresses {
 		go func() {
-			cutOff, err := probe(ctx, net.JoinHostPort(address, admin.Port())+"/"+c.Route)
+			cutOff, err := probeNode(ctx, net.JoinHostPort(address, admin.Port())+"/"+c.Route)
 			if cutOff || errors.Is(err, errUnhealthy) || errors.Is(err, syscall.ECONNREFUSED) {
 				better <- ""
 			} else {
@@ -71,8 +71,8 @@ func (c *HealthCmd) checkNoBetterNode(ctx context.Context, base string) error {
 
 var errUnhealthy = errors.New("see the log, or holdfast cluster status")
 
-// probe tries HTTPS first, because a TLS listener logs each plain request as an error.
-func probe(ctx context.Context, target string) (cutOff bool, err error) {
+// probeNode tries HTTPS first, because a TLS listener logs each plain request as an error.
+func probeNode(ctx context.Context, target string) (cutOff bool, err error) {
 	cutOff, err = probeURL(ctx, "https://"+target)
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		return probeURL(ctx, "http://"+target)

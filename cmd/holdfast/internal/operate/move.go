@@ -22,14 +22,14 @@ const (
 
 // Run moves streams, in as many moves as that takes.
 func (c *MoveCmd) Run(env *shell.Env) error {
-	q, err := c.query()
+	q, err := c.buildQuery()
 	if err != nil {
 		return shell.Usage(err)
 	}
 	moves := []node.MoveStatus{}
 	for more := true; more; more = !c.NoWait {
 		var move *node.MoveStatus
-		if err := c.Client.call(env.Context, http.MethodPost, c.Client.Admin, "/move?"+q.Encode(), &move); err != nil {
+		if err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, "/move?"+q.Encode(), &move); err != nil {
 			if isUnknownRoute(err) {
 				return errors.New("the node's version cannot move streams; upgrade every node")
 			}
@@ -38,7 +38,7 @@ func (c *MoveCmd) Run(env *shell.Env) error {
 		if move == nil {
 			break
 		}
-		if err := c.follow(env, move); err != nil {
+		if err := c.followMove(env, move); err != nil {
 			return err
 		}
 		moves = append(moves, *move)
@@ -50,7 +50,7 @@ func (c *MoveCmd) Run(env *shell.Env) error {
 	return err
 }
 
-func (c *MoveCmd) query() (url.Values, error) {
+func (c *MoveCmd) buildQuery() (url.Values, error) {
 	q := url.Values{"to": {strconv.FormatUint(uint64(c.To), 10)}}
 	switch {
 	case c.All && c.From != 0 && len(c.Streams) == 0 && c.Account == "":
@@ -63,8 +63,8 @@ func (c *MoveCmd) query() (url.Values, error) {
 	return q, nil
 }
 
-// follow waits for the end of a move, unless --no-wait is set, and keeps its status up to date.
-func (c *MoveCmd) follow(env *shell.Env, move *node.MoveStatus) error {
+// followMove waits for the end of a move, unless --no-wait is set, and keeps its status up to date.
+func (c *MoveCmd) followMove(env *shell.Env, move *node.MoveStatus) error {
 	say := func(format string, args ...any) {
 		if !c.Client.JSON {
 			env.Line(format, args...)

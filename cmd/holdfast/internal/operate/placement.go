@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// placed reports whether the cluster has, or has had, a number of copies. The asked node may then hold only some groups.
-func (s *clusterStatus) placed() bool {
+// isPlaced reports whether the cluster has, or has had, a number of copies. The asked node may then hold only some groups.
+func (s *clusterStatus) isPlaced() bool {
 	return s.Availability != nil && len(s.Availability.Groups) > 0 && s.Availability.Groups[0].Placement != nil
 }
 
@@ -28,7 +28,9 @@ func (s *clusterStatus) placementRows() [][]string {
 		if g.Group == replication.Metadata {
 			row[1] = "metadata"
 		} else if p.Leader != "" {
-			row[3], row[4], row[5] = fmt.Sprint(p.Streams), size(p.Bytes), fmt.Sprintf("%.0f", p.Rate)
+			row[3] = fmt.Sprint(p.Streams)
+			row[4] = formatSize(p.Bytes)
+			row[5] = fmt.Sprintf("%.0f", p.Rate)
 		}
 		rows = append(rows, row)
 	}
@@ -41,16 +43,16 @@ func (s *clusterStatus) printNodes(env *shell.Env) error {
 		return nil
 	}
 	nodes := s.Availability.Nodes
-	if !s.placed() && !slices.ContainsFunc(nodes, func(n node.Reachability) bool { return n.Zone != "" }) {
+	if !s.isPlaced() && !slices.ContainsFunc(nodes, func(n node.Reachability) bool { return n.Zone != "" }) {
 		return nil
 	}
 	rows := [][]string{{"NODE", "ZONE", "STATE"}}
-	if s.placed() {
+	if s.isPlaced() {
 		rows[0] = append(rows[0], "DISK", "HOLDS")
 	}
 	for _, n := range nodes {
 		row := []string{n.ID, shell.Dash(n.Zone), nodeState(n)}
-		if s.placed() {
+		if s.isPlaced() {
 			row = append(row, diskUse(n), groupList(s.heldBy(n.ID)))
 		}
 		rows = append(rows, row)
@@ -76,7 +78,7 @@ func diskUse(n node.Reachability) string {
 	if n.DiskUsed == 0 {
 		return "-"
 	}
-	return fmt.Sprintf("%s (%d%%)", size(n.DiskUsed), 100*n.DiskUsed/(n.DiskUsed+n.DiskFree))
+	return fmt.Sprintf("%s (%d%%)", formatSize(n.DiskUsed), 100*n.DiskUsed/(n.DiskUsed+n.DiskFree))
 }
 
 // heldBy returns the stream groups of which a node has a replica.
@@ -135,7 +137,7 @@ func printGroupChanges(env *shell.Env, group uint32, p *node.GroupPlacement) {
 			kind = "repair"
 		}
 		if m.Total > 0 {
-			phase = fmt.Sprintf("%d%% of %s", 100*m.Sent/m.Total, size(m.Total))
+			phase = fmt.Sprintf("%d%% of %s", 100*m.Sent/m.Total, formatSize(m.Total))
 		} else if m.Behind > 0 {
 			phase = fmt.Sprintf("%s, lag %d", phase, m.Behind)
 		}
@@ -162,4 +164,4 @@ func describeStreamMove(m *record.MoveStatus) string {
 		streams, m.Account, m.From, m.To, m.Phase, m.Percent, natsclient.Size(m.Load.Bytes))
 }
 
-func size(bytes int64) string { return natsclient.Size(uint64(max(bytes, 0))) }
+func formatSize(bytes int64) string { return natsclient.Size(uint64(max(bytes, 0))) }

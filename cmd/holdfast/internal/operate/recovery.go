@@ -18,18 +18,18 @@ type DropGroupCmd struct {
 	Confirm bool   `help:"Give up its streams for good. Without this, the command only lists them."`
 }
 
-// Run gives up a group that has no survivor, or fails with what that would lose.
+// Run drops a group that has no survivor, or fails with a list of the streams that would be lost.
 func (c *DropGroupCmd) Run(env *shell.Env) error {
 	var result node.DroppedGroup
 	path := fmt.Sprintf("/drop-group?group=%d&confirm=%t", c.Group, c.Confirm)
-	if err := c.Client.call(env.Context, http.MethodPost, c.Client.Admin, path, &result); err != nil {
+	if err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, path, &result); err != nil {
 		return err
 	}
 	printed, err := c.Client.Print(env, result)
 	if !printed && len(result.Streams) > 0 {
 		rows := [][]string{{"ACCOUNT", "STREAM"}}
 		for _, s := range result.Streams {
-			rows = append(rows, []string{printable(s.Account), printable(s.Name)})
+			rows = append(rows, []string{quoteUnprintable(s.Account), quoteUnprintable(s.Name)})
 		}
 		err = env.Table(rows)
 	}
@@ -45,8 +45,8 @@ func (c *DropGroupCmd) Run(env *shell.Env) error {
 	return nil
 }
 
-// printable quotes a name that has characters which a terminal would not show.
-func printable(name string) string {
+// quoteUnprintable quotes a name that has characters which a terminal would not show.
+func quoteUnprintable(name string) string {
 	if quoted := strconv.QuoteToGraphic(name); quoted[1:len(quoted)-1] != name {
 		return quoted
 	}
@@ -56,6 +56,6 @@ func printable(name string) string {
 // RecoverGroup asks a running cluster to make the replica on the node survivor the only voter of a group.
 func (f *Flags) RecoverGroup(ctx context.Context, group uint32, survivor string) (result node.RecoveredGroup, err error) {
 	query := url.Values{"group": {strconv.FormatUint(uint64(group), 10)}, "survivor": {survivor}}
-	err = f.call(ctx, http.MethodPost, f.Admin, "/recover?"+query.Encode(), &result)
+	err = f.callAdmin(ctx, http.MethodPost, f.Admin, "/recover?"+query.Encode(), &result)
 	return result, err
 }

@@ -47,7 +47,7 @@ func (c *StatusCmd) Run(env *shell.Env) error {
 
 // groupRows returns the table of groups.
 func (s *clusterStatus) groupRows() [][]string {
-	if s.placed() {
+	if s.isPlaced() {
 		return s.placementRows()
 	}
 	rows := [][]string{{"GROUP", "ROLE", "LEADER", "TERM", "COMMIT", "APPLIED", "LAST", "MEMBERS"}}
@@ -112,7 +112,7 @@ func (s *clusterStatus) printLowDisks(env *shell.Env) {
 // ledBy returns the numbers of the stream groups that a node leads.
 func (s *clusterStatus) ledBy(id string) []string {
 	var led []string
-	if s.placed() {
+	if s.isPlaced() {
 		for _, g := range s.Availability.Groups[1:] {
 			if g.Placement.Leader == id {
 				led = append(led, fmt.Sprint(g.Group))

@@ -36,18 +36,18 @@ func newBacklog() *backlog {
 	}
 }
 
-// add takes the entries that are new, and returns the subjects that must be looked up for them.
-func (b *backlog) add(entries []entry) (unknown []subject) {
+// addEntries takes the entries that are new, and returns the subjects that must be looked up for them.
+func (b *backlog) addEntries(entries []entry) (unknown []subject) {
 	now := time.Now()
 	for _, e := range entries {
-		if b.has(e) {
+		if b.markSeen(e) {
 			continue
 		}
 		b.known[e.n] = e.subject
 		if u := b.unrouted[e.subject]; u != nil {
 			u.entries, u.seen = append(u.entries, e), true
 		} else if l := b.laneOf(e.subject); l != nil {
-			l.add(e, now)
+			l.addEntry(e, now)
 		} else {
 			b.unrouted[e.subject], unknown = &unrouted{entries: []entry{e}, seen: true}, append(unknown, e.subject)
 		}
@@ -55,8 +55,8 @@ func (b *backlog) add(entries []entry) (unknown []subject) {
 	return unknown
 }
 
-// has reports whether a row that is in the table is in the backlog, and checks its subject.
-func (b *backlog) has(e entry) bool {
+// markSeen reports whether a row that is in the table is in the backlog, and checks its subject.
+func (b *backlog) markSeen(e entry) bool {
 	s, known := b.known[e.n]
 	subjectChanged := known && s != e.subject
 	b.stale = b.stale || subjectChanged
@@ -76,8 +76,8 @@ func (b *backlog) laneOf(s subject) *lane {
 	return nil
 }
 
-// route applies the result of a lookup. A new queue gets all of its rows at once, which keeps their order.
-func (b *backlog) route(found routes) {
+// applyRoutes applies the result of a lookup. A new queue gets all of its rows at once, which keeps their order.
+func (b *backlog) applyRoutes(found routes) {
 	for _, l := range b.lanes {
 		if queue, asked := found[l.subject]; asked && !sameQueue(queue, l.queue) {
 			b.stale = true
@@ -108,7 +108,7 @@ func (b *backlog) route(found routes) {
 	sortEntries(entries)
 	now := time.Now()
 	for _, e := range entries {
-		b.laneOf(e.subject).add(e, now)
+		b.laneOf(e.subject).addEntry(e, now)
 	}
 }
 
@@ -118,13 +118,13 @@ func sameQueue(a, b *jsapi.StreamConfig) bool {
 		a.MaxBytes == b.MaxBytes
 }
 
-// due returns the subjects to look up again, and drops the lanes that are no longer used.
-func (b *backlog) due(now time.Time) []subject {
+// dueSubjects returns the subjects to look up again, and drops the lanes that are no longer used.
+func (b *backlog) dueSubjects(now time.Time) []subject {
 	subjects, before := slices.Collect(maps.Keys(b.unrouted)), len(b.lanes)
 	for name, l := range b.lanes {
 		switch {
 		case l.queue == nil || now.Sub(l.checked) < queuesKept:
-		case l.empty() && now.Sub(l.used) > queuesKept:
+		case l.isEmpty() && now.Sub(l.used) > queuesKept:
 			delete(b.lanes, name)
 		default:
 			subjects, l.checked = append(subjects, l.subject), now
@@ -141,7 +141,8 @@ func (b *backlog) due(now time.Time) []subject {
 	return subjects
 }
 
-// forgetUnseen drops the unrouted rows that somebody has deleted. All rows must have been passed to has since its last call.
+// forgetUnseen drops the unrouted rows that were deleted from the table. Every row must have been passed to markSeen since
+// the last call.
 func (b *backlog) forgetUnseen() {
 	for s, u := range b.unrouted {
 		if u.seen {

@@ -26,7 +26,7 @@ func entriesOf(first int64, subjects ...string) (entries []entry) {
 
 func wantPage(t *testing.T, l *lane, now time.Time, want ...int64) []entry {
 	t.Helper()
-	page, _ := l.take(now)
+	page, _ := l.takePage(now)
 	if !slices.EqualFunc(page, want, func(e entry, n int64) bool { return e.n == n }) {
 		t.Fatalf("the page is %v, want the rows %v", page, want)
 	}
@@ -53,17 +53,17 @@ func TestIndexFindsTheQueueOfASubject(t *testing.T) {
 
 func TestANewQueueGetsAllItsRowsInOrder(t *testing.T) {
 	b, rows := newBacklog(), entriesOf(1, "q.a", "q.b", "other", "q.a", "q.c")
-	if unknown := b.add(rows); len(unknown) != 4 || len(b.add(rows)) != 0 {
+	if unknown := b.addEntries(rows); len(unknown) != 4 || len(b.addEntries(rows)) != 0 {
 		t.Fatalf("want four lookups, each once; got %v", unknown)
 	}
-	b.route(routes{unique.Make("q.c"): jobQueue("Q", "q.>")})
+	b.applyRoutes(routes{unique.Make("q.c"): jobQueue("Q", "q.>")})
 	wantPage(t, b.lanes["Q"], time.Now(), 1, 2, 4, 5)
 
 	b.forgetUnseen()
-	if b.forgetUnseen(); len(b.due(time.Now())) != 0 || b.has(rows[2]) || b.stale {
+	if b.forgetUnseen(); len(b.dueSubjects(time.Now())) != 0 || b.markSeen(rows[2]) || b.stale {
 		t.Error("a row that was deleted is still in the backlog")
 	}
-	if b.route(routes{unique.Make("q.c"): nil}); !b.stale {
+	if b.applyRoutes(routes{unique.Make("q.c"): nil}); !b.stale {
 		t.Error("the backlog keeps the lane of a deleted queue")
 	}
 }
@@ -72,7 +72,7 @@ func TestALaneRetriesItsRowsInOrder(t *testing.T) {
 	l, now := newLane(jobQueue("Q", "q.>"), subject{}), time.Now()
 	add := func(first int64, subjects ...string) {
 		for _, e := range entriesOf(first, subjects...) {
-			l.add(e, now)
+			l.addEntry(e, now)
 		}
 	}
 	add(2, "q.full", "q.a")
@@ -80,12 +80,12 @@ func TestALaneRetriesItsRowsInOrder(t *testing.T) {
 	add(4, "q.full")
 	wantPage(t, l, now) // one page at a time
 	l.round.failed[page[0].subject] = true
-	l.finish(page[:1])
+	l.finishPage(page[:1])
 	wantPage(t, l, now) // the rows of a failed subject are not even read
 	add(1, "q.a")
 	page = wantPage(t, l, now, 4, 1)
 	l.round.blocked = true
-	l.finish(page)
+	l.finishPage(page)
 	add(5, "q.b")
 	wantPage(t, l, now)
 	wantPage(t, l, now.Add(2*retryAfter), 1, 2, 4, 5)
@@ -94,7 +94,7 @@ func TestALaneRetriesItsRowsInOrder(t *testing.T) {
 func TestSnapshotAcrossTheWraparoundOfTransactionIDs(t *testing.T) {
 	s := snapshot{xmax: 5, running: []uint32{math.MaxUint32 - 1, 3}}
 	for xid, want := range map[uint32]bool{math.MaxUint32 - 1: false, math.MaxUint32: true, 3: false, 4: true, 5: false} {
-		if s.ended(xid) != want {
+		if s.hasEnded(xid) != want {
 			t.Errorf("ended(%d) is not %t", xid, want)
 		}
 	}
@@ -102,12 +102,12 @@ func TestSnapshotAcrossTheWraparoundOfTransactionIDs(t *testing.T) {
 
 func TestTheSearchForMembersSkipsTheRowsOfOtherQueues(t *testing.T) {
 	b := newBacklog()
-	b.route(routes{unique.Make("a.x"): jobQueue("A", "a.>", "b.*.>", "c"), unique.Make("d.x"): jobQueue("D", "d.>")})
-	b.add(entriesOf(1, slices.Repeat([]string{"a.x"}, pageRows)...))
+	b.applyRoutes(routes{unique.Make("a.x"): jobQueue("A", "a.>", "b.*.>", "c"), unique.Make("d.x"): jobQueue("D", "d.>")})
+	b.addEntries(entriesOf(1, slices.Repeat([]string{"a.x"}, pageRows)...))
 	if got := b.crowdedPrefixes(b.lanes["D"]); !slices.Equal(got, []string{"a."}) || len(b.crowdedPrefixes(b.lanes["A"])) > 0 {
 		t.Errorf("the prefixes are %q, want only that of the other queue", got)
 	}
-	if got := mentions([]string{"v1", `a"b`, "v1"}); !slices.Equal(got, []string{"%a%", "%v1%"}) {
+	if got := memberPatterns([]string{"v1", `a"b`, "v1"}); !slices.Equal(got, []string{"%a%", "%v1%"}) {
 		t.Errorf("the patterns are %q", got)
 	}
 }

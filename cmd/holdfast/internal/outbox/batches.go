@@ -24,7 +24,7 @@ func (r *relay) holdWaiters(ctx context.Context, p *page, rows []*row) error {
 	for _, e := range p.entries {
 		sent = append(sent, e.n)
 	}
-	members, err := r.table.members(ctx, batches, last, sent, r.backlog.crowdedPrefixes(p.lane))
+	members, err := r.table.findMembers(ctx, batches, last, sent, r.backlog.crowdedPrefixes(p.lane))
 	for _, m := range members {
 		if l := r.backlog.laneOf(unique.Make(m.Subject)); l != nil && l.queue != nil && l != p.lane {
 			continue
@@ -45,7 +45,7 @@ func awaitedBy(rows []*row, p *page) (batches []string, last int64) {
 			continue
 		}
 		h, _ := parseHeaders(row.Headers) // an invalid row is not sent
-		for name := range strings.SplitSeq(header(h, jsapi.HdrJobAfter), ",") {
+		for name := range strings.SplitSeq(headerValue(h, jsapi.HdrJobAfter), ",") {
 			name = strings.TrimSpace(name)
 			if name != "" {
 				batches, last = append(batches, name), row.N
@@ -71,8 +71,8 @@ func (b *backlog) crowdedPrefixes(except *lane) []string {
 	return prefixes
 }
 
-// mentions returns LIKE patterns, of which the headers of each member of the batches match at least one.
-func mentions(batches []string) (patterns []string) {
+// memberPatterns returns LIKE patterns, of which the headers of each member of the batches match at least one.
+func memberPatterns(batches []string) (patterns []string) {
 	const maxPatterns = 32 // more cost as much as they save
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(batches))) {
 		if i := strings.IndexFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == '\\' }); i >= 0 {
@@ -92,13 +92,13 @@ type member struct {
 	Subject, Batches, Tenant string
 }
 
-// members returns the rows before a number that are members of one of the batches, except some. It searches the text of
+// findMembers returns the rows before a number that are members of one of the batches, except some. It searches the text of
 // the headers, which may not be valid JSON. That is slow, so cheaper tests first leave out the subjects with one of the
 // prefixes, and the rows that do not mention a batch.
-func (t *table) members(ctx context.Context, batches []string, before int64, except []int64, prefixes []string,
+func (t *table) findMembers(ctx context.Context, batches []string, before int64, except []int64, prefixes []string,
 ) ([]member, error) {
 	const value = `"\s*:\s*\[?\s*"?((?<=")(?:[^"\\]|\\.)*|[-.0-9]+)`
-	return query[member](ctx, t, `SELECT min(n)::bigint, subject, batches, tenant FROM (
+	return queryAll[member](ctx, t, `SELECT min(n)::bigint, subject, batches, tenant FROM (
 			SELECT n, coalesce(left(subject, $6), '') AS subject,
 				regexp_replace(substring(headers::text FROM $4), $7, $8, 'g') AS batches,
 				regexp_replace(coalesce(substring(headers::text FROM $5), ''), $7, $8, 'g') AS tenant
@@ -107,5 +107,5 @@ func (t *table) members(ctx context.Context, batches []string, before int64, exc
 				THEN headers::text ILIKE '%holdfast-batch%' AND n <> ALL($3::bigint[]) END OFFSET 0
 		) AS earlier WHERE string_to_array(replace(batches, ' ', ''), ',') && $1::text[] GROUP BY subject, batches, tenant`,
 		batches, before, except, `(?i)"holdfast-batch`+value, `(?i)"holdfast-tenant`+value, maxSubject+1, `\\(.)`, `\1`,
-		prefixes, mentions(batches))
+		prefixes, memberPatterns(batches))
 }

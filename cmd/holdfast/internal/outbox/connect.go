@@ -47,15 +47,15 @@ func parseURL(url string) (*pgx.ConnConfig, error) {
 	return config, nil
 }
 
-// connect opens a connection. Its errors quote no part of the URL.
-func connect(ctx context.Context, config *pgx.ConnConfig) (*pgx.Conn, error) {
+// connectDatabase opens a connection. Its errors quote no part of the URL.
+func connectDatabase(ctx context.Context, config *pgx.ConnConfig) (*pgx.Conn, error) {
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err == nil {
 		return conn, nil
 	}
 	failure := func(cause string) error { return errors.New("cannot connect to PostgreSQL: " + cause) }
 	if rejection, ok := errors.AsType[*pgconn.PgError](err); ok {
-		if cause := misconfiguration(rejection.Code); cause != "" {
+		if cause := describeLoginError(rejection.Code); cause != "" {
 			return nil, setupError{failure(cause)}
 		}
 		return nil, failure(cmp.Or(map[string]string{
@@ -80,8 +80,8 @@ func connect(ctx context.Context, config *pgx.ConnConfig) (*pgx.Conn, error) {
 	return nil, failure("the handshake failed; check the port, sslmode and target_session_attrs in --postgres")
 }
 
-// misconfiguration describes the SQLSTATEs of a login that trying again does not change.
-func misconfiguration(code string) string {
+// describeLoginError describes the SQLSTATEs of a login that trying again does not change.
+func describeLoginError(code string) string {
 	return map[string]string{
 		"28P01": "authentication failed; check the user and password",
 		"28000": "the user is unknown, or pg_hba.conf does not admit it from this host with this sslmode",

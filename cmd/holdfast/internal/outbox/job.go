@@ -21,14 +21,14 @@ const maxSubject = 3 << 10
 // An invalidError is a defect of the row itself. Other errors are retried.
 type invalidError struct{ error }
 
-func invalid(format string, args ...any) error { return invalidError{fmt.Errorf(format, args...)} }
+func invalidRow(format string, args ...any) error { return invalidError{fmt.Errorf(format, args...)} }
 
 func isInvalid(err error) bool {
 	_, ok := errors.AsType[invalidError](err)
 	return ok
 }
 
-// A job is a row on its way to a queue.
+// A job is a row that is being published to a queue.
 type job struct {
 	entry entry
 	msg   *nats.Msg
@@ -44,23 +44,23 @@ type name struct{ tenant, kind, value string }
 func checkSubject(s string) error {
 	switch {
 	case len(s) > maxSubject:
-		return invalid("the subject is longer than %d bytes", maxSubject)
+		return invalidRow("the subject is longer than %d bytes", maxSubject)
 	case !jsapi.ValidLiteral(s) || strings.ContainsFunc(s, unicode.IsControl) || strings.Contains(s, " ") ||
 		strings.HasPrefix(s, "$"):
-		return invalid("%.100q is not the subject of a job; give one without spaces, wildcards or a leading $", s)
+		return invalidRow("%.100q is not the subject of a job; give one without spaces, wildcards or a leading $", s)
 	}
 	return nil
 }
 
-// message returns the publish of a row, or an invalidError.
-func (r *row) message() (*nats.Msg, error) {
+// toMessage returns the publish of a row, or an invalidError.
+func (r *row) toMessage() (*nats.Msg, error) {
 	switch {
 	case r.TooLarge:
-		return nil, invalid("the payload exceeds the server's max_payload, or the headers exceed 64 KiB")
+		return nil, invalidRow("the payload exceeds the server's max_payload, or the headers exceed 64 KiB")
 	case r.ID == "":
-		return nil, invalid("the id is empty; give a UUID")
+		return nil, invalidRow("the id is empty; give a UUID")
 	case r.TwoPayloads:
-		return nil, invalid("both payload and payload_text are set; set one of them to NULL")
+		return nil, invalidRow("both payload and payload_text are set; set one of them to NULL")
 	}
 	if err := checkSubject(r.Subject); err != nil {
 		return nil, err
@@ -69,20 +69,20 @@ func (r *row) message() (*nats.Msg, error) {
 	if err != nil {
 		return nil, err
 	}
-	if header(h, jsapi.HdrMsgID) != "" {
-		return nil, invalid("the header %s is set from the column id; use %s for an ID of your own",
+	if headerValue(h, jsapi.HdrMsgID) != "" {
+		return nil, invalidRow("the header %s is set from the column id; use %s for an ID of your own",
 			jsapi.HdrMsgID, jsapi.HdrJobID)
 	}
 	// These rows would never get a PubAck.
-	if slices.Contains([]string{"1", "true", "on"}, strings.ToLower(header(h, "Nats-Trace-Only"))) &&
-		header(h, "Nats-Trace-Dest") != "" {
-		return nil, invalid("the header Nats-Trace-Only keeps the job from being stored; leave it out")
+	if slices.Contains([]string{"1", "true", "on"}, strings.ToLower(headerValue(h, "Nats-Trace-Only"))) &&
+		headerValue(h, "Nats-Trace-Dest") != "" {
+		return nil, invalidRow("the header Nats-Trace-Only keeps the job from being stored; leave it out")
 	}
 	if h.Get(jsapi.HdrBatchID) != "" && h.Get(jsapi.HdrBatchCommit) == "" {
-		return nil, invalid("rows are not published as an atomic batch; leave out the header %s", jsapi.HdrBatchID)
+		return nil, invalidRow("rows are not published as an atomic batch; leave out the header %s", jsapi.HdrBatchID)
 	}
 	h.Set(jsapi.HdrMsgID, r.ID)
-	if header(h, jsapi.HdrJobID) == "" && h.Get(jsapi.HdrSchedule) == "" { // a schedule cannot have an ID
+	if headerValue(h, jsapi.HdrJobID) == "" && h.Get(jsapi.HdrSchedule) == "" { // a schedule cannot have an ID
 		h.Set(jsapi.HdrJobID, r.ID)
 	}
 	return &nats.Msg{Subject: r.Subject, Header: h, Data: r.Payload}, nil
@@ -94,12 +94,12 @@ func parseHeaders(text []byte) (nats.Header, error) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	if len(text) > 0 && decoder.Decode(&fields) != nil {
-		return nil, invalid(`the headers are not a JSON object such as {"Holdfast-Key": "order-7"}`)
+		return nil, invalidRow(`the headers are not a JSON object such as {"Holdfast-Key": "order-7"}`)
 	}
 	h := nats.Header{}
 	for field, value := range fields {
 		if field == "" || strings.ContainsFunc(field, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }) {
-			return nil, invalid("%.100q is not the name of a header", field)
+			return nil, invalidRow("%.100q is not the name of a header", field)
 		}
 		values, isArray := value.([]any)
 		if !isArray {
@@ -109,20 +109,20 @@ func parseHeaders(text []byte) (nats.Header, error) {
 			switch v.(type) {
 			case string, json.Number, bool:
 			default:
-				return nil, invalid("the header %.100q is null or nested; give a string, or leave it out", field)
+				return nil, invalidRow("the header %.100q is null or nested; give a string, or leave it out", field)
 			}
 			if text := fmt.Sprint(v); !strings.ContainsAny(text, "\r\n\x00") {
 				h.Add(field, text)
 				continue
 			}
-			return nil, invalid("the header %.100q has a line break or a null character", field)
+			return nil, invalidRow("the header %.100q has a line break or a null character", field)
 		}
 	}
 	return h, nil
 }
 
-// header returns the value of a header whose name may have any case.
-func header(h nats.Header, field string) string {
+// headerValue returns the value of a header whose name may have any case.
+func headerValue(h nats.Header, field string) string {
 	for key, values := range h {
 		if strings.EqualFold(key, field) {
 			return strings.Trim(values[0], " \t")
@@ -135,7 +135,8 @@ func header(h nats.Header, field string) string {
 func newJob(e entry, m *nats.Msg, queue *jsapi.StreamConfig) *job {
 	j := &job{entry: e, msg: m}
 	tenant, key := queue.JobQueue().FromSubject(m.Subject)
-	tenant, key = cmp.Or(tenant, header(m.Header, jsapi.HdrJobTenant)), cmp.Or(key, header(m.Header, jsapi.HdrJobKey))
+	tenant = cmp.Or(tenant, headerValue(m.Header, jsapi.HdrJobTenant))
+	key = cmp.Or(key, headerValue(m.Header, jsapi.HdrJobKey))
 	names := func(kind string, values ...string) (all []name) {
 		for _, value := range values {
 			value = strings.TrimSpace(value)
@@ -145,8 +146,8 @@ func newJob(e entry, m *nats.Msg, queue *jsapi.StreamConfig) *job {
 		}
 		return all
 	}
-	batches := func(field string) []name { return names("batch", strings.Split(header(m.Header, field), ",")...) }
-	exclusive := append(names("key", key), names("unique", header(m.Header, jsapi.HdrJobUnique))...)
+	batches := func(field string) []name { return names("batch", strings.Split(headerValue(m.Header, field), ",")...) }
+	exclusive := append(names("key", key), names("unique", headerValue(m.Header, jsapi.HdrJobUnique))...)
 	j.holds = append(batches(jsapi.HdrJobBatch), exclusive...)
 	j.follows = append(batches(jsapi.HdrJobAfter), exclusive...)
 	return j

@@ -53,22 +53,26 @@ func newLane(queue *jsapi.StreamConfig, s subject) *lane {
 	return &lane{queue: queue, subject: s, checked: time.Now(), round: newRound(), limit: pageRows}
 }
 
-func (l *lane) add(e entry, now time.Time) {
+func (l *lane) addEntry(e entry, now time.Time) {
 	l.todo, l.used = append(l.todo, e), now
 	l.idle = l.idle && !l.round.allows(e) // an idle lane is not busy
 }
 
-func (l *lane) empty() bool { return !l.busy && len(l.todo)+len(l.waiting) == 0 }
+func (l *lane) isEmpty() bool { return !l.busy && len(l.todo)+len(l.waiting) == 0 }
 
-// take returns the rows of the next page, if there is one, and their size.
-func (l *lane) take(now time.Time) (entries []entry, size int64) {
+// takePage returns the rows of the next page, if there is one, and their size.
+func (l *lane) takePage(now time.Time) (entries []entry, size int64) {
 	if l.busy {
 		return nil, 0
 	}
 	if !l.retryAt.IsZero() && now.After(l.retryAt) {
 		l.todo, l.waiting = slices.Concat(l.waiting, l.todo), nil
 		sortEntries(l.todo)
-		l.round, l.retried, l.retryAt, l.limit, l.idle = newRound(), len(l.todo), time.Time{}, probeRows, false
+		l.round = newRound()
+		l.retried = len(l.todo)
+		l.retryAt = time.Time{}
+		l.limit = probeRows
+		l.idle = false
 	}
 	l.idle = l.idle || l.round.blocked || !slices.ContainsFunc(l.todo, l.round.allows)
 	if len(l.waiting) > 0 && l.retryAt.IsZero() && (l.idle || l.retried <= 0) {
@@ -82,12 +86,14 @@ func (l *lane) take(now time.Time) (entries []entry, size int64) {
 		size += l.todo[count].size
 	}
 	entries, l.todo = l.todo[:count:count], l.todo[count:]
-	l.busy, l.retried, l.limit = true, l.retried-count, min(4*l.limit, pageRows)
+	l.busy = true
+	l.retried -= count
+	l.limit = min(4*l.limit, pageRows)
 	return entries, size
 }
 
-// finish ends the page, of which the given rows stay in the table.
-func (l *lane) finish(waiting []entry) { l.busy, l.waiting = false, append(l.waiting, waiting...) }
+// finishPage ends the page, of which the given rows stay in the table.
+func (l *lane) finishPage(waiting []entry) { l.busy, l.waiting = false, append(l.waiting, waiting...) }
 
 func sortEntries(entries []entry) {
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.n, b.n) })

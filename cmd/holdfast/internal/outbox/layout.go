@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A layout is what the catalog says about the table.
+// A layout is the catalog's description of the table.
 type layout struct {
 	OID uint32
 	// Columns has the type of each column that is not computed.
@@ -47,8 +47,8 @@ const selectPolicy = `SELECT string_agg(rule, ' AND ') FROM (
 			WHERE CASE grantee WHEN 0 THEN true ELSE pg_has_role(grantee, 'USAGE') END)
 	) AS policy ON polcmd IN (command, '*') GROUP BY command) AS rules`
 
-// inspect reads the layout again, since the table may be altered at any time. It fails if rows may be hidden.
-func (t *table) inspect(ctx context.Context) error {
+// refreshLayout reads the layout again, since the table may be altered at any time. It fails if rows may be hidden.
+func (t *table) refreshLayout(ctx context.Context) error {
 	now, err := queryOne[layout](ctx, t, selectLayout, t.name)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (t *table) inspect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if allowed, err := t.script(ctx, "SELECT "+policy.SQL); allowed || t.conn.IsClosed() {
+	if allowed, err := t.runScript(ctx, "SELECT "+policy.SQL); allowed || t.conn.IsClosed() {
 		return err
 	}
 	return setupError{fmt.Errorf("row-level security may hide rows of %s from the relay; give its user BYPASSRLS, or "+
@@ -79,8 +79,8 @@ func (l *layout) isText(column string) bool {
 	return slices.Contains([]string{"text", "character varying", "json", "jsonb"}, l.Columns[column])
 }
 
-// payloads returns the SQL of a row's two payloads, as bytea and as text.
-func (l *layout) payloads() (bytes, text string) {
+// payloadSQL returns the SQL of a row's two payloads, as bytea and as text.
+func (l *layout) payloadSQL() (bytes, text string) {
 	bytes, text = "payload", "NULL::text"
 	if l.isText("payload") {
 		bytes = "convert_to(payload::text, 'UTF8')"
@@ -91,9 +91,9 @@ func (l *layout) payloads() (bytes, text string) {
 	return bytes, text
 }
 
-// size returns the SQL of the size of a row's payload.
-func (l *layout) size() string {
-	bytes, text := l.payloads()
+// sizeSQL returns the SQL of the size of a row's payload.
+func (l *layout) sizeSQL() string {
+	bytes, text := l.payloadSQL()
 	return fmt.Sprintf("coalesce(octet_length(%s), octet_length(%s), 0)", bytes, text)
 }
 

@@ -44,7 +44,7 @@ type monitor struct {
 	countedAt time.Time
 }
 
-// A sighting says that the rows up to top existed at about this time.
+// A sighting records that the rows up to top existed at about this time.
 type sighting struct {
 	top int64
 	at  time.Time
@@ -65,8 +65,8 @@ func (m *monitor) noteStep(problem error) {
 	m.problem, m.stepped = problem, time.Now()
 }
 
-// health returns nil if the relay works, or could take over.
-func (m *monitor) health() error {
+// checkHealth returns nil if the relay works, or could take over.
+func (m *monitor) checkHealth() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
@@ -108,8 +108,8 @@ func (m *monitor) sightedAge(n int64) time.Duration {
 	return 0
 }
 
-// count reads the table on a connection of its own, so that it also works in a relay that stands by or is stuck.
-func (m *monitor) count(ctx context.Context) (*counts, error) {
+// countRows reads the table on a connection of its own, so that it also works in a relay that stands by or is stuck.
+func (m *monitor) countRows(ctx context.Context) (*counts, error) {
 	m.counting.Lock()
 	defer m.counting.Unlock()
 	if time.Since(m.countedAt) < countKept {
@@ -144,12 +144,12 @@ func (m *monitor) serveMetrics(w http.ResponseWriter, r *http.Request) {
 			func() float64 { return value }))
 	}
 	number := map[bool]float64{true: 1}
-	gauge("healthy", "1 while /healthz replies 200.", number[m.health() == nil])
+	gauge("healthy", "1 while /healthz replies 200.", number[m.checkHealth() == nil])
 	gauge("active", "1 while this relay works, 0 while it stands by or has a failure.", number[m.active.Load()])
 	registry.MustRegister(prometheus.NewCounterFunc(
 		prometheus.CounterOpts{Name: "holdfast_outbox_relayed_total", Help: "Rows that this relay has stored as jobs."},
 		func() float64 { return float64(m.relayed.Load()) }))
-	if c, err := m.count(r.Context()); err != nil {
+	if c, err := m.countRows(r.Context()); err != nil {
 		m.log.warn("cannot count the rows for /metrics: " + err.Error())
 	} else {
 		gauge("waiting_rows", "Rows in the table that have no error.", float64(c.Waiting))
@@ -160,15 +160,15 @@ func (m *monitor) serveMetrics(w http.ResponseWriter, r *http.Request) {
 }
 
 func (m *monitor) serveHealth(w http.ResponseWriter, _ *http.Request) {
-	if err := m.health(); err != nil {
+	if err := m.checkHealth(); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
 	_, _ = fmt.Fprintln(w, "ok") // the client has left
 }
 
-// listen serves HTTP on an address until the server is closed.
-func (m *monitor) listen(ctx context.Context, address string) (*http.Server, error) {
+// serveHTTPOn serves HTTP on an address until the server is closed.
+func (m *monitor) serveHTTPOn(ctx context.Context, address string) (*http.Server, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("--listen: %w; give a free HOST:PORT", err)

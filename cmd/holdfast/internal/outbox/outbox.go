@@ -55,7 +55,7 @@ func (c *Command) Run(p *natsclient.Process) error {
 	return p.Run("holdfast outbox", flags, func(ctx context.Context, client *natsclient.Client) error {
 		s := newService(client, config, name)
 		if c.Listen != "" {
-			server, err := s.monitor.listen(ctx, string(c.Listen))
+			server, err := s.monitor.serveHTTPOn(ctx, string(c.Listen))
 			if err != nil {
 				return err
 			}
@@ -65,7 +65,7 @@ func (c *Command) Run(p *natsclient.Process) error {
 		defer cancel()
 		closed := make(chan error, 1)
 		go func() {
-			closed <- s.queues.probe(ctx)
+			closed <- s.queues.probeCluster(ctx)
 			cancel()
 		}()
 		if err := s.run(ctx, c.Connection.Timeout); err != nil {
@@ -102,9 +102,9 @@ func newService(client *natsclient.Client, config *pgx.ConnConfig, name string) 
 // run returns an error if the table cannot be opened within startTimeout. Once it was open, every failure is retried.
 func (s *service) run(ctx context.Context, startTimeout time.Duration) error {
 	for opened, deadline := false, time.Now().Add(startTimeout); ; sleep(ctx, reconnectEvery) {
-		t, err := s.open(ctx)
+		t, err := s.openUsableTable(ctx)
 		if err == nil {
-			opened, err = true, s.serve(ctx, t)
+			opened, err = true, s.relayWhenLocked(ctx, t)
 			t.close(ctx) // frees the lock
 		}
 		s.monitor.active.Store(false)
@@ -121,8 +121,8 @@ func (s *service) run(ctx context.Context, startTimeout time.Duration) error {
 	}
 }
 
-// open returns the table once it is known to be usable.
-func (s *service) open(ctx context.Context) (*table, error) {
+// openUsableTable returns the table once it is known to be usable.
+func (s *service) openUsableTable(ctx context.Context) (*table, error) {
 	if err := s.queues.checkReachable(); err != nil {
 		return nil, err
 	}
@@ -130,9 +130,9 @@ func (s *service) open(ctx context.Context) (*table, error) {
 	if err != nil {
 		return nil, err
 	}
-	asynchronous, err := t.script(ctx, "SELECT current_setting('synchronous_commit') = 'off'")
+	asynchronous, err := t.runScript(ctx, "SELECT current_setting('synchronous_commit') = 'off'")
 	if err == nil {
-		err = t.rehearse(ctx)
+		err = t.tryStatements(ctx)
 	}
 	if err != nil {
 		t.close(ctx)
@@ -145,8 +145,8 @@ func (s *service) open(ctx context.Context) (*table, error) {
 	return t, nil
 }
 
-// serve relays whenever it has the lock, until an error or the end of ctx.
-func (s *service) serve(ctx context.Context, t *table) error {
+// relayWhenLocked relays whenever it has the lock, until an error or the end of ctx.
+func (s *service) relayWhenLocked(ctx context.Context, t *table) error {
 	// A graceful shutdown interrupts no statement, so that it leaves no stored row behind.
 	statements, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -156,7 +156,7 @@ func (s *service) serve(ctx context.Context, t *table) error {
 		if err := s.queues.checkReachable(); err != nil {
 			return err
 		}
-		locked, err := t.lock(statements, t.layout.OID)
+		locked, err := t.tryLock(statements, t.layout.OID)
 		if err != nil {
 			return err
 		}
@@ -172,30 +172,30 @@ func (s *service) serve(ctx context.Context, t *table) error {
 		if !s.monitor.active.Swap(true) {
 			s.log.line("Relaying %s. Ctrl-C stops.", s.name)
 		}
-		if err := s.relay(ctx, statements, t); err != nil {
+		if err := s.relayRows(ctx, statements, t); err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-// relay works until it loses the lock or the cluster, or its backlog is stale.
-func (s *service) relay(ctx, statements context.Context, t *table) error {
+// relayRows works until it loses the lock or the cluster, or its backlog is stale.
+func (s *service) relayRows(ctx, statements context.Context, t *table) error {
 	r := s.newRelay(ctx, t)
 	defer r.cancel()
 	for locked := true; locked && ctx.Err() == nil && !r.backlog.stale && s.queues.checkReachable() == nil; {
-		err := r.step(statements)
+		err := r.runDueWork(statements)
 		if err == nil && r.publishing == 0 {
-			err = t.release(statements)
+			err = t.releaseToPooler(statements)
 		}
 		if err != nil {
 			return err
 		}
 		s.monitor.noteStep(nil)
-		r.wait(ctx)
+		r.awaitWork(ctx)
 		// Behind a pooler, relays take turns whenever they have no page to publish.
 		for began := time.Now(); ; sleep(ctx, pollEvery/4) {
-			locked, err = t.lock(statements, t.layout.OID)
+			locked, err = t.tryLock(statements, t.layout.OID)
 			if err != nil {
 				return err
 			}
@@ -207,7 +207,7 @@ func (s *service) relay(ctx, statements context.Context, t *table) error {
 	if err := r.stop(statements); err != nil {
 		return err
 	}
-	return t.release(statements)
+	return t.releaseToPooler(statements)
 }
 
 func sleep(ctx context.Context, d time.Duration) {

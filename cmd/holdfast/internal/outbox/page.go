@@ -26,11 +26,11 @@ type rejection struct {
 	reason error
 }
 
-// publish sends the rows, which are those of the entries.
-func (p *page) publish(ctx context.Context, to *publisher, rows []*row) {
+// publishRows sends the rows, which are those of the entries.
+func (p *page) publishRows(ctx context.Context, to *publisher, rows []*row) {
 	var jobs []*job
 	for i, r := range rows {
-		if m, err := r.message(); err != nil {
+		if m, err := r.toMessage(); err != nil {
 			p.rejected = append(p.rejected, rejection{r.N, err})
 		} else {
 			jobs = append(jobs, newJob(p.entries[i], m, p.queue))
@@ -48,7 +48,7 @@ func (p *page) publishNext(ctx context.Context, to *publisher, jobs []*job) (lat
 	for _, j := range jobs {
 		switch {
 		case !p.round.allows(j.entry) || j.followsAny(p.round.held) || p.mayLackMember(j):
-			p.postpone(j)
+			p.postponeJob(j)
 			continue
 		case j.followsAny(ahead):
 			later = append(later, j)
@@ -58,7 +58,7 @@ func (p *page) publishNext(ctx context.Context, to *publisher, jobs []*job) (lat
 		j.addNames(ahead)
 	}
 	if len(now) > 0 {
-		to.publish(ctx, now)
+		to.publishJobs(ctx, now)
 	}
 	for _, j := range now {
 		switch {
@@ -67,7 +67,7 @@ func (p *page) publishNext(ctx context.Context, to *publisher, jobs []*job) (lat
 		case isInvalid(j.err):
 			p.rejected = append(p.rejected, rejection{j.entry.n, j.err})
 		case ctx.Err() == nil:
-			p.postpone(j)
+			p.postponeJob(j)
 			p.round.failed[j.entry.subject] = true
 			p.round.blocked = p.round.blocked || blocksQueue(j, p.queue)
 			to.log.warn(fmt.Sprintf("cannot publish to %s: %v; retrying", p.queue.Name, j.err))
@@ -79,12 +79,12 @@ func (p *page) publishNext(ctx context.Context, to *publisher, jobs []*job) (lat
 // mayLackMember reports whether a job waits for a batch, and an earlier row of the page was rejected. holdWaiters then
 // decides in the next round.
 func (p *page) mayLackMember(j *job) bool {
-	return header(j.msg.Header, jsapi.HdrJobAfter) != "" &&
+	return headerValue(j.msg.Header, jsapi.HdrJobAfter) != "" &&
 		slices.ContainsFunc(p.rejected, func(r rejection) bool { return r.n < j.entry.n })
 }
 
-// postpone leaves a row in the table, and with it those that must follow it.
-func (p *page) postpone(j *job) {
+// postponeJob leaves a row in the table, and with it those that must follow it.
+func (p *page) postponeJob(j *job) {
 	j.addNames(p.round.held)
 	p.waiting = append(p.waiting, j.entry)
 }

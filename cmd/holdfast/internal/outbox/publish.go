@@ -29,7 +29,7 @@ type publisher struct {
 	log      *logger
 
 	mu sync.Mutex
-	// Each call of publish gets the permission errors, which the server reports instead of a reply.
+	// Each call of publishJobs gets the permission errors, which the server reports instead of a reply.
 	listeners map[chan error]bool
 }
 
@@ -49,7 +49,7 @@ func newPublisher(client *natsclient.Client, log *logger) *publisher {
 	return p
 }
 
-func (p *publisher) listen(size int) (violations chan error, stop func()) {
+func (p *publisher) watchViolations(size int) (violations chan error, stop func()) {
 	violations = make(chan error, size)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -61,9 +61,9 @@ func (p *publisher) listen(size int) (violations chan error, stop func()) {
 	}
 }
 
-// publish sends the jobs, and sets the error of each.
-func (p *publisher) publish(ctx context.Context, jobs []*job) {
-	violations, stop := p.listen(len(jobs) + probeRows)
+// publishJobs sends the jobs, and sets the error of each.
+func (p *publisher) publishJobs(ctx context.Context, jobs []*job) {
+	violations, stop := p.watchViolations(len(jobs) + probeRows)
 	defer stop()
 	inbox, replies := p.nc.NewInbox()+".", make(chan *nats.Msg, 2*len(jobs))
 	sub, err := p.nc.ChanSubscribe(inbox+"*", replies)
@@ -116,7 +116,7 @@ func readAck(m *nats.Msg) error {
 	}
 	err := jobclient.DecodeReply(m.Data, &ack)
 	if rejection, ok := errors.AsType[*jsapi.Error](err); ok && blamesJob(rejection) {
-		return invalid("%s (%d)", rejection.Description, rejection.ErrCode)
+		return invalidRow("%s (%d)", rejection.Description, rejection.ErrCode)
 	}
 	if err == nil && ack.Stream == "" {
 		return fmt.Errorf("the reply %.100q is not a PubAck", m.Data)
@@ -124,7 +124,7 @@ func readAck(m *nats.Msg) error {
 	return err
 }
 
-// blamesJob tells a defect of the job from a condition of the queue, the account or the cluster.
+// blamesJob distinguishes a defect of the job from a condition of the queue, the account or the cluster.
 func blamesJob(e *jsapi.Error) bool {
 	const badRequest = 400
 	switch {

@@ -26,7 +26,7 @@ const (
 // published, so a row cannot call other services with the relay's permissions.
 //
 // It is safe for concurrent use. Its fields spare the relay's loop any call of the NATS connection, which can block while
-// the network is cut.
+// the network is partitioned.
 type queues struct {
 	client *natsclient.Client
 	log    *logger
@@ -53,14 +53,14 @@ func (q *queues) checkReachable() error {
 	return nil
 }
 
-// probe asks for the number of streams until ctx ends, or the server closes the connection for good.
-func (q *queues) probe(ctx context.Context) error {
+// probeCluster asks for the number of streams until ctx ends, or the server closes the connection permanently.
+func (q *queues) probeCluster(ctx context.Context) error {
 	const afterAllStreams = 1 << 30
 	for ; ctx.Err() == nil; sleep(ctx, probeEvery) {
 		if q.client.Conn.IsClosed() {
 			return fmt.Errorf("the NATS server closed the connection: %w", q.client.Conn.LastError())
 		}
-		if list, err := q.list(ctx, "", afterAllStreams); err == nil {
+		if list, err := q.listStreams(ctx, "", afterAllStreams); err == nil {
 			q.streams.Store(int64(list.Total))
 			q.maxPayload.Store(q.client.Conn.MaxPayload())
 		} else if q.client.Uploader.Busy() { // the request waits behind a large row
@@ -70,7 +70,7 @@ func (q *queues) probe(ctx context.Context) error {
 	return nil
 }
 
-func (q *queues) list(ctx context.Context, filter string, offset int) (*jsapi.StreamListResponse, error) {
+func (q *queues) listStreams(ctx context.Context, filter string, offset int) (*jsapi.StreamListResponse, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, ackTimeout, errors.New("no reply in time"))
 	defer cancel()
 	request := jsapi.StreamListRequest{PagedRequest: jsapi.PagedRequest{Offset: offset}, Subject: filter}
@@ -90,7 +90,7 @@ func (q *queues) lookUp(ctx context.Context, subjects []subject, results chan<- 
 	var requests sync.WaitGroup
 	start := func(filter string, subjects []subject) {
 		requests.Go(func() {
-			found, err := q.find(ctx, filter, subjects)
+			found, err := q.findQueues(ctx, filter, subjects)
 			if err != nil && ctx.Err() == nil {
 				q.log.warn(fmt.Sprintf("cannot look up the queue of a row: %v; retrying", err))
 			}
@@ -115,11 +115,11 @@ func (q *queues) lookUp(ctx context.Context, subjects []subject, results chan<- 
 	return done
 }
 
-// find looks for the queues of the subjects among the streams that a filter selects.
-func (q *queues) find(ctx context.Context, filter string, subjects []subject) (routes, error) {
+// findQueues looks for the queues of the subjects among the streams that a filter selects.
+func (q *queues) findQueues(ctx context.Context, filter string, subjects []subject) (routes, error) {
 	all, missing := index{}, []string{}
 	for offset, total := 0, 1; offset < total; offset += jsapi.ListLimit {
-		list, err := q.list(ctx, filter, offset)
+		list, err := q.listStreams(ctx, filter, offset)
 		if err != nil {
 			return nil, err
 		}

@@ -65,7 +65,7 @@ func (s *service) newRelay(ctx context.Context, t *table) *relay {
 	r.publish = func(p *page, rows []*row) {
 		r.publishing++
 		go func() {
-			if p.publish(ctx, s.publisher, rows); len(p.stored) > 0 {
+			if p.publishRows(ctx, s.publisher, rows); len(p.stored) > 0 {
 				s.queues.noteReply()
 			}
 			select {
@@ -82,12 +82,12 @@ func (s *service) newRelay(ctx context.Context, t *table) *relay {
 	return r
 }
 
-// step does the work that is due.
-func (r *relay) step(ctx context.Context) error {
+// runDueWork runs one step of the relay.
+func (r *relay) runDueWork(ctx context.Context) error {
 	r.behind = false
-	r.refresh()
+	r.refreshRoutes()
 	// The next pages are published while the rows of the last ones are deleted.
-	for _, work := range []func(context.Context) error{r.scan, r.dispatch, r.record, r.sweep} {
+	for _, work := range []func(context.Context) error{r.scanNewRows, r.dispatchPages, r.recordOutcomes, r.sweepTable} {
 		if err := work(ctx); err != nil {
 			return err
 		}
@@ -95,26 +95,26 @@ func (r *relay) step(ctx context.Context) error {
 	return nil
 }
 
-// wait returns when the next step is due, having taken the results of the goroutines.
-func (r *relay) wait(ctx context.Context) {
+// awaitWork returns when the next step is due, having taken the results of the goroutines.
+func (r *relay) awaitWork(ctx context.Context) {
 	pause := min(time.Until(r.scanAt), pollEvery)
 	if r.behind || r.backlog.stale {
 		pause = 0
 	}
 	select {
 	case p := <-r.pages:
-		r.finish(p)
+		r.finishPage(p)
 	case found := <-r.routes:
-		r.backlog.route(found)
+		r.backlog.applyRoutes(found)
 	case <-time.After(pause):
 	case <-ctx.Done():
 	}
 	for {
 		select {
 		case p := <-r.pages:
-			r.finish(p)
+			r.finishPage(p)
 		case found := <-r.routes:
-			r.backlog.route(found)
+			r.backlog.applyRoutes(found)
 		default:
 			return
 		}
@@ -127,17 +127,17 @@ func (r *relay) stop(ctx context.Context) error {
 	for timeout := time.After(stopWait); r.publishing > 0; {
 		select {
 		case p := <-r.pages:
-			r.finish(p)
+			r.finishPage(p)
 		case <-timeout: // a write to NATS blocks
 			r.publishing = 0
 		}
 	}
 	r.deleteAt = time.Time{}
-	return r.record(ctx)
+	return r.recordOutcomes(ctx)
 }
 
-// scan adds the new rows to the backlog.
-func (r *relay) scan(ctx context.Context) error {
+// scanNewRows adds the new rows to the backlog.
+func (r *relay) scanNewRows(ctx context.Context) error {
 	began := time.Now()
 	if began.Before(r.scanAt) {
 		return nil
@@ -148,17 +148,17 @@ func (r *relay) scan(ctx context.Context) error {
 		return nil
 	}
 	if began.Sub(r.table.inspected) > inspectEvery {
-		if err := r.table.inspect(ctx); err != nil {
+		if err := r.table.refreshLayout(ctx); err != nil {
 			return err
 		}
 	}
-	entries, more, err := r.scanner.scan(ctx, r.table)
+	entries, more, err := r.scanner.listNewRows(ctx, r.table)
 	if err != nil {
 		return err
 	}
 	r.monitor.noteTop(r.scanner.top)
 	before := len(r.backlog.known)
-	unknown := r.backlog.add(entries)
+	unknown := r.backlog.addEntries(entries)
 	if more {
 		r.scanAt = began
 	} else if len(r.backlog.known) == before {
@@ -171,7 +171,7 @@ func (r *relay) scan(ctx context.Context) error {
 	for done, timeout := r.lookUp(unknown), time.After(lookupWait); ; {
 		select {
 		case found := <-r.routes:
-			r.backlog.route(found)
+			r.backlog.applyRoutes(found)
 		case <-done:
 			return nil
 		case <-timeout:
@@ -180,19 +180,19 @@ func (r *relay) scan(ctx context.Context) error {
 	}
 }
 
-// sweep compares the next part of the table with the backlog. That finds what scans do not: rows that somebody has
-// corrected, changed or deleted, and rows with a value of n that is out of sequence. It takes about 1% of a core of
-// the database.
-func (r *relay) sweep(ctx context.Context) error {
+// sweepTable compares the next part of the table with the backlog. It finds the rows that scans miss: those that were
+// corrected, changed or deleted, and those with a value of n that is out of sequence. It takes about 1% of a core of the
+// database.
+func (r *relay) sweepTable(ctx context.Context) error {
 	if time.Now().Before(r.sweepAt) {
 		return nil
 	}
-	entries, seen, err := r.table.list(ctx, r.sweptTo, sweepRows)
+	entries, seen, err := r.table.listEntries(ctx, r.sweptTo, sweepRows)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if !r.backlog.has(e) && e.n <= r.scanner.floor {
+		if !r.backlog.markSeen(e) && e.n <= r.scanner.floor {
 			r.scanner, r.table.inspected = newScanner(), time.Time{} // the sequence may have been set back
 		}
 	}
@@ -207,21 +207,21 @@ func (r *relay) sweep(ctx context.Context) error {
 	return nil
 }
 
-// refresh looks for the queues that were missing, and for changes of the others.
-func (r *relay) refresh() {
+// refreshRoutes looks for the queues that were missing, and for changes of the others.
+func (r *relay) refreshRoutes() {
 	select {
 	case <-r.refreshed:
 	default:
 		return
 	}
 	if now := time.Now(); now.After(r.refreshAt) {
-		subjects := r.backlog.due(now)
+		subjects := r.backlog.dueSubjects(now)
 		r.refreshed, r.refreshAt = r.lookUp(subjects), now.Add(retryAfter+time.Duration(len(subjects))*retryPerRow)
 	}
 }
 
-// dispatch reads and starts the next page of each lane that has one.
-func (r *relay) dispatch(ctx context.Context) error {
+// dispatchPages reads and starts the next page of each lane that has one.
+func (r *relay) dispatchPages(ctx context.Context) error {
 	var pages []*page
 	var numbers []int64
 	now, bytes := time.Now(), int64(0)
@@ -230,7 +230,7 @@ func (r *relay) dispatch(ctx context.Context) error {
 			r.behind = true
 			break
 		}
-		if entries, size := l.take(now); len(entries) > 0 {
+		if entries, size := l.takePage(now); len(entries) > 0 {
 			pages, bytes = append(pages, &page{lane: l, queue: l.queue, round: l.round, entries: entries}), bytes+size
 			for _, e := range entries {
 				numbers = append(numbers, e.n)
@@ -240,7 +240,7 @@ func (r *relay) dispatch(ctx context.Context) error {
 	if len(pages) == 0 {
 		return nil
 	}
-	rows, err := r.read(ctx, numbers)
+	rows, err := r.readRows(ctx, numbers)
 	if err != nil || r.backlog.stale {
 		return err
 	}
@@ -258,16 +258,16 @@ func (r *relay) dispatch(ctx context.Context) error {
 	return nil
 }
 
-// read returns rows by number, and forgets those that no longer wait.
-func (r *relay) read(ctx context.Context, numbers []int64) (map[int64]*row, error) {
-	if err := r.table.inspect(ctx); err != nil { // the rows may use a column that was just added
+// readRows returns rows by number, and forgets those that no longer wait.
+func (r *relay) readRows(ctx context.Context, numbers []int64) (map[int64]*row, error) {
+	if err := r.table.refreshLayout(ctx); err != nil { // the rows may use a column that was just added
 		return nil, err
 	}
-	rows, err := r.table.read(ctx, numbers, r.queues.maxPayload.Load())
+	rows, err := r.table.readRows(ctx, numbers, r.queues.maxPayload.Load())
 	byNumber := make(map[int64]*row, len(rows))
 	for i := range rows {
 		byNumber[rows[i].N] = &rows[i]
-		r.backlog.has(entry{n: rows[i].N, subject: unique.Make(rows[i].Subject)})
+		r.backlog.markSeen(entry{n: rows[i].N, subject: unique.Make(rows[i].Subject)})
 	}
 	for _, n := range numbers {
 		if byNumber[n] == nil {
@@ -277,20 +277,22 @@ func (r *relay) read(ctx context.Context, numbers []int64) (map[int64]*row, erro
 	return byNumber, err
 }
 
-func (r *relay) finish(p *page) {
+func (r *relay) finishPage(p *page) {
 	r.publishing--
-	p.lane.finish(p.waiting)
+	p.lane.finishPage(p.waiting)
 	r.stored, r.rejected = append(r.stored, p.stored...), append(r.rejected, p.rejected...)
 	r.monitor.relayed.Add(uint64(len(p.stored)))
 }
 
-// record writes the outcomes of the finished pages to the table.
-func (r *relay) record(ctx context.Context) error {
+// recordOutcomes writes the outcomes of the finished pages to the table.
+func (r *relay) recordOutcomes(ctx context.Context) error {
 	if len(r.kept) > 0 && time.Now().After(r.deleteAt) {
-		r.stored, r.kept, r.deleteAt = append(r.stored, r.kept...), nil, time.Now().Add(retryAfter)
+		r.stored = append(r.stored, r.kept...)
+		r.kept = nil
+		r.deleteAt = time.Now().Add(retryAfter)
 	}
 	if len(r.stored) > 0 {
-		kept, err := r.table.remove(ctx, r.stored)
+		kept, err := r.table.deleteRows(ctx, r.stored)
 		if err != nil {
 			return err
 		}
@@ -316,5 +318,5 @@ func (r *relay) record(ctx context.Context) error {
 		delete(r.backlog.known, row.n)
 	}
 	r.rejected = nil
-	return r.table.reject(ctx, numbers, reasons)
+	return r.table.rejectRows(ctx, numbers, reasons)
 }

@@ -16,22 +16,23 @@ const (
 	beforeAllRows = math.MinInt64
 )
 
-// A snapshot says which transactions a statement saw as ended, and how long it took in the server.
+// A snapshot records which transactions a statement saw as ended, and how long it took in the server.
 type snapshot struct {
 	xmax    uint32
 	running []uint32
 	took    time.Duration
 }
 
-func (s snapshot) ended(xid uint32) bool {
+func (s snapshot) hasEnded(xid uint32) bool {
 	return int32(xid-s.xmax) < 0 && !slices.Contains(s.running, xid) // transaction IDs wrap around
 }
 
 // A scanner finds new rows without reading the whole table, whose waiting and deleted rows would make each poll slow.
 //
 // Transactions commit out of the order of n, so it cannot simply continue after the last row. A transaction locks the
-// sequence before it draws a value, and until it ends. The scanner reads who holds that lock, moves on, and goes back in
-// the first snapshot in which such a writer has ended. It therefore never lists a row without those committed before it.
+// sequence before it draws a value, and until it ends. The scanner reads the holders of that lock, continues, and goes
+// back in the first snapshot in which such a writer has ended. It therefore never lists a row without those committed
+// before it.
 type scanner struct {
 	// top is the highest value of n that is known to be drawn, and settled was top when the writers were last read.
 	top, settled int64
@@ -50,18 +51,19 @@ func newScanner() *scanner {
 	return &scanner{top: beforeAllRows, settled: beforeAllRows, floor: beforeAllRows, writers: map[uint32]int64{}}
 }
 
-// scan returns the new rows in the order of n, among others that it has returned before. more means that it stopped early.
-func (s *scanner) scan(ctx context.Context, t *table) (entries []entry, more bool, err error) {
+// listNewRows returns the new rows in the order of n, among others that it has returned before. more means that it
+// stopped early.
+func (s *scanner) listNewRows(ctx context.Context, t *table) (entries []entry, more bool, err error) {
 	limit := scanRows + s.repeated
 	for again := true; again; {
 		var seen snapshot
-		entries, seen, err = t.list(ctx, s.floor, limit)
+		entries, seen, err = t.listEntries(ctx, s.floor, limit)
 		if err != nil {
 			return nil, false, err
 		}
 		again, s.costs = false, [...]time.Duration{seen.took, s.costs[0], s.costs[1], s.costs[2]}
 		for xid, below := range s.writers {
-			if seen.ended(xid) {
+			if seen.hasEnded(xid) {
 				again, s.floor = again || below < s.floor, min(s.floor, below)
 				delete(s.writers, xid)
 			}
@@ -80,7 +82,7 @@ func (s *scanner) scan(ctx context.Context, t *table) (entries []entry, more boo
 			s.repeated++
 		}
 	}
-	return entries, more, s.settle(ctx, t)
+	return entries, more, s.readWriters(ctx, t)
 }
 
 // idlePause returns the time between scans that find nothing. They stay slow if n has no sequence that the scanner can
@@ -89,8 +91,8 @@ func (s *scanner) idlePause() time.Duration {
 	return min(max(30*slices.Min(s.costs[:]), pollEvery), 2*time.Second)
 }
 
-// settle reads the writers, so that the next scan can raise the floor.
-func (s *scanner) settle(ctx context.Context, t *table) error {
+// readWriters reads the writers, so that the next scan can raise the floor.
+func (s *scanner) readWriters(ctx context.Context, t *table) error {
 	if last := t.layout.LastValue; last != nil {
 		s.top = max(s.top, *last)
 	}
@@ -98,7 +100,7 @@ func (s *scanner) settle(ctx context.Context, t *table) error {
 	if t.layout.Sequence == 0 || s.top == s.settled || checkedRecently {
 		return nil
 	}
-	writers, err := t.writers(ctx)
+	writers, err := t.listWriters(ctx)
 	if err != nil || slices.Contains(writers, 0) { // no snapshot shows the end of a transaction that has no ID
 		return err
 	}

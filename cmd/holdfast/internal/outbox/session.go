@@ -40,20 +40,20 @@ type session struct {
 }
 
 func openSession(ctx context.Context, config *pgx.ConnConfig) (*session, error) {
-	conn, err := connect(ctx, config)
+	conn, err := connectDatabase(ctx, config)
 	if err != nil {
 		return nil, err
 	}
 	s := &session{conn: conn}
 	// A pooler invents the process ID that it reports at login.
-	direct, err := s.script(ctx, fmt.Sprintf("SELECT pg_backend_pid() = %d", conn.PgConn().PID()))
+	direct, err := s.runScript(ctx, fmt.Sprintf("SELECT pg_backend_pid() = %d", conn.PgConn().PID()))
 	s.pooled = !direct
 	if direct {
-		_, err = s.script(ctx, fmt.Sprintf(applySettings, false, sessionSettings))
+		_, err = s.runScript(ctx, fmt.Sprintf(applySettings, false, sessionSettings))
 	} else if err == nil {
-		_, err = s.script(ctx, "BEGIN")
+		_, err = s.runScript(ctx, "BEGIN")
 		if err == nil {
-			_, err = s.script(ctx, "COMMIT")
+			_, err = s.runScript(ctx, "COMMIT")
 		} else if hasCode(err, "08P01") {
 			err = setupError{fmt.Errorf("the connection pooler allows no transaction (%w); set its pool_mode to "+
 				"transaction or session, or connect directly", err)}
@@ -72,13 +72,13 @@ func (s *session) close(ctx context.Context) {
 	_ = s.conn.Close(ctx) // closes the socket in any case
 }
 
-// lock reports whether this session has the lock of a table. Behind a pooler, it commits the changes so far and takes the
+// tryLock reports whether this session has the lock of a table. Behind a pooler, it commits the changes so far and takes the
 // lock again in the same request.
-func (s *session) lock(ctx context.Context, oid uint32) (locked bool, err error) {
+func (s *session) tryLock(ctx context.Context, oid uint32) (locked bool, err error) {
 	keys := fmt.Sprintf("(%d, %d::oid::int)", lockClass, oid)
 	if !s.pooled {
 		if !s.locked {
-			s.locked, err = s.script(ctx, "SELECT pg_try_advisory_lock"+keys)
+			s.locked, err = s.runScript(ctx, "SELECT pg_try_advisory_lock"+keys)
 		}
 		return s.locked, err
 	}
@@ -87,25 +87,25 @@ func (s *session) lock(ctx context.Context, oid uint32) (locked bool, err error)
 	if s.locked {
 		sql = "COMMIT; " + sql
 	}
-	s.locked, err = s.script(ctx, sql)
+	s.locked, err = s.runScript(ctx, sql)
 	if err == nil && !s.locked {
-		_, err = s.script(ctx, "COMMIT")
+		_, err = s.runScript(ctx, "COMMIT")
 	}
 	return s.locked, err
 }
 
-// release commits the changes so far, and returns the server's session and the lock to the pooler, if there is one.
-func (s *session) release(ctx context.Context) error {
+// releaseToPooler commits the changes so far, and returns the server's session and the lock to the pooler, if there is one.
+func (s *session) releaseToPooler(ctx context.Context) error {
 	if !s.pooled || !s.locked {
 		return nil
 	}
 	s.locked = false
-	_, err := s.script(ctx, "COMMIT")
+	_, err := s.runScript(ctx, "COMMIT")
 	return err
 }
 
-// script runs statements in one request, and reports whether the first value that they return is true.
-func (s *session) script(ctx context.Context, sql string) (bool, error) {
+// runScript runs statements in one request, and reports whether the first value that they return is true.
+func (s *session) runScript(ctx context.Context, sql string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	results, err := s.conn.PgConn().Exec(ctx, sql).ReadAll()

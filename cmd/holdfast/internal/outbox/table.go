@@ -76,27 +76,27 @@ func openTable(ctx context.Context, config *pgx.ConnConfig, name string) (*table
 		return nil, err
 	}
 	t := &table{session: s, name: name}
-	if err := t.inspect(ctx); err != nil {
+	if err := t.refreshLayout(ctx); err != nil {
 		t.close(ctx)
 		return nil, err
 	}
 	return t, nil
 }
 
-// rehearse runs each statement on no rows, so that a missing column or privilege shows before any publish.
-func (t *table) rehearse(ctx context.Context) error {
-	_, err := t.read(ctx, nil, 0)
+// tryStatements runs each statement on no rows, so that a missing column or privilege shows before any publish.
+func (t *table) tryStatements(ctx context.Context) error {
+	_, err := t.readRows(ctx, nil, 0)
 	if err == nil {
-		err = t.reject(ctx, nil, nil)
+		err = t.rejectRows(ctx, nil, nil)
 	}
 	if err == nil {
-		_, err = t.remove(ctx, nil)
+		_, err = t.deleteRows(ctx, nil)
 	}
 	return err
 }
 
-// list returns the first rows after a number that have no error, and the snapshot in which it saw them.
-func (t *table) list(ctx context.Context, after int64, limit int) ([]entry, snapshot, error) {
+// listEntries returns the first rows after a number that have no error, and the snapshot in which it saw them.
+func (t *table) listEntries(ctx context.Context, after int64, limit int) ([]entry, snapshot, error) {
 	list, err := queryOne[struct {
 		Numbers, Sizes []int64
 		Subjects       []string
@@ -106,7 +106,7 @@ func (t *table) list(ctx context.Context, after int64, limit int) ([]entry, snap
 	}](ctx, t, `SELECT array_agg(n ORDER BY n), array_agg(size ORDER BY n), array_agg(subject ORDER BY n),
 			pg_snapshot_xmax(pg_current_snapshot())::xid, ARRAY(SELECT pg_snapshot_xip(pg_current_snapshot())::xid),
 			clock_timestamp() - statement_timestamp()
-		FROM (SELECT n::bigint, `+t.layout.size()+` AS size, coalesce(left(subject, $3), '') AS subject
+		FROM (SELECT n::bigint, `+t.layout.sizeSQL()+` AS size, coalesce(left(subject, $3), '') AS subject
 			FROM `+t.name+` AS outbox WHERE n > $1::bigint AND error IS NULL ORDER BY outbox.n LIMIT $2) AS listed`,
 		after, limit, maxSubject+1)
 	entries := make([]entry, len(list.Numbers))
@@ -116,9 +116,9 @@ func (t *table) list(ctx context.Context, after int64, limit int) ([]entry, snap
 	return entries, snapshot{xmax: list.Xmax, running: list.Running, took: list.Took}, err
 }
 
-// writers returns the IDs of the running transactions that have drawn a value of n. The ID of one that has not written
+// listWriters returns the IDs of the running transactions that have drawn a value of n. The ID of one that has not written
 // yet is 0. A transaction's own ID is older than those of its subtransactions.
-func (t *table) writers(ctx context.Context) ([]uint32, error) {
+func (t *table) listWriters(ctx context.Context) ([]uint32, error) {
 	list, err := queryOne[struct{ IDs []uint32 }](ctx, t, `SELECT ARRAY(
 		SELECT coalesce((array_agg(transactionid ORDER BY age(transactionid) DESC)
 			FILTER (WHERE locktype = 'transactionid' AND mode = 'ExclusiveLock'))[1], '0')
@@ -128,26 +128,27 @@ func (t *table) writers(ctx context.Context) ([]uint32, error) {
 	return list.IDs, err
 }
 
-// read returns those of the given rows that still wait.
-func (t *table) read(ctx context.Context, numbers []int64, maxPayload int64) ([]row, error) {
-	payload, text := t.layout.payloads()
-	return query[row](ctx, t, `SELECT n, coalesce(id::text, ''), coalesce(left(subject, $4), ''),
+// readRows returns those of the given rows that still wait.
+func (t *table) readRows(ctx context.Context, numbers []int64, maxPayload int64) ([]row, error) {
+	payload, text := t.layout.payloadSQL()
+	return queryAll[row](ctx, t, `SELECT n, coalesce(id::text, ''), coalesce(left(subject, $4), ''),
 			CASE WHEN fits THEN headers::text END, CASE WHEN fits THEN coalesce(bytes, convert_to(text, 'UTF8')) END,
 			NOT fits, bytes IS NOT NULL AND text IS NOT NULL
 		FROM (SELECT n, id, subject, headers, `+payload+` AS bytes, `+text+` AS text,
-				`+t.layout.size()+` <= $2 AND coalesce(octet_length(headers::text), 0) <= $3 AS fits
+				`+t.layout.sizeSQL()+` <= $2 AND coalesce(octet_length(headers::text), 0) <= $3 AS fits
 			FROM `+t.name+` WHERE n = ANY($1) AND error IS NULL) AS page`,
 		numbers, maxPayload, 2*jsapi.MaxHeaderLen, maxSubject+1)
 }
 
-// unlocked selects the rows $1, except those that another transaction has locked. Waiting for it would stop all queues.
-func (t *table) unlocked() string {
+// unlockedRowsSQL selects the rows $1, except those that another transaction has locked. Waiting for it would stop all
+// queues.
+func (t *table) unlockedRowsSQL() string {
 	return "ANY(ARRAY(SELECT n FROM " + t.name + " WHERE n = ANY($1::bigint[]) FOR UPDATE SKIP LOCKED))"
 }
 
-// remove deletes rows, and returns those that it could not delete.
-func (t *table) remove(ctx context.Context, numbers []int64) (kept []int64, err error) {
-	deleted, err := t.exec(ctx, "DELETE FROM "+t.name+" WHERE n = "+t.unlocked(), numbers)
+// deleteRows deletes rows, and returns those that it could not delete.
+func (t *table) deleteRows(ctx context.Context, numbers []int64) (kept []int64, err error) {
+	deleted, err := t.exec(ctx, "DELETE FROM "+t.name+" WHERE n = "+t.unlockedRowsSQL(), numbers)
 	if err != nil || deleted == int64(len(numbers)) {
 		return nil, err
 	}
@@ -156,10 +157,11 @@ func (t *table) remove(ctx context.Context, numbers []int64) (kept []int64, err 
 	return list.Kept, err
 }
 
-// reject sets the error of each row that is not locked.
-func (t *table) reject(ctx context.Context, numbers []int64, reasons []string) error {
+// rejectRows sets the error of each row that is not locked.
+func (t *table) rejectRows(ctx context.Context, numbers []int64, reasons []string) error {
 	_, err := t.exec(ctx, "UPDATE "+t.name+
-		" SET error = ($2::text[])[array_position($1::bigint[], n::bigint)] WHERE n = "+t.unlocked(), numbers, reasons)
+		" SET error = ($2::text[])[array_position($1::bigint[], n::bigint)] WHERE n = "+t.unlockedRowsSQL(),
+		numbers, reasons)
 	return err
 }
 
@@ -167,31 +169,31 @@ func (t *table) exec(ctx context.Context, sql string, args ...any) (affected int
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	tag, err := t.conn.Exec(ctx, sql, args...)
-	return tag.RowsAffected(), t.explain(err)
+	return tag.RowsAffected(), t.explainError(err)
 }
 
-func query[T any](ctx context.Context, t *table, sql string, args ...any) ([]T, error) {
+func queryAll[T any](ctx context.Context, t *table, sql string, args ...any) ([]T, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	rows, err := t.conn.Query(ctx, sql, args...)
 	if err != nil {
-		return nil, t.explain(err)
+		return nil, t.explainError(err)
 	}
 	all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[T])
-	return all, t.explain(err)
+	return all, t.explainError(err)
 }
 
 // queryOne is for statements that always return one row.
 func queryOne[T any](ctx context.Context, t *table, sql string, args ...any) (one T, err error) {
-	all, err := query[T](ctx, t, sql, args...)
+	all, err := queryAll[T](ctx, t, sql, args...)
 	if len(all) > 0 {
 		one = all[0]
 	}
 	return one, err
 }
 
-// explain adds a remedy to the error of a statement.
-func (t *table) explain(err error) error {
+// explainError adds a remedy to the error of a statement.
+func (t *table) explainError(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// giveUpAfter is how long processes may survive SIGKILL before Stop returns without them.
-const giveUpAfter = 3 * time.Second
+// abandonAfter is how long processes may survive SIGKILL before Stop abandons them.
+const abandonAfter = 3 * time.Second
 
 // ErrLost means that a supervisor was killed, or could not get the threads or the memory that it needs.
 var ErrLost = errors.New("the job's supervisor process has died")
@@ -30,7 +30,7 @@ type supervisor struct {
 	conn *net.UnixConn
 }
 
-func spawn() (*supervisor, error) {
+func spawnSupervisor() (*supervisor, error) {
 	syscall.ForkLock.RLock() // no other child may inherit an end, or it would hide the worker's death
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 	if err == nil {
@@ -43,12 +43,14 @@ func spawn() (*supervisor, error) {
 	}
 	ours, theirs := os.NewFile(uintptr(pair[0]), "supervisor"), os.NewFile(uintptr(pair[1]), "worker")
 	defer func() { _, _ = ours.Close(), theirs.Close() }() // both have been copied
-	conn, err := connect(ours)
+	conn, err := connectSocket(ours)
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(executable()) //nolint:gosec,noctx // this program, which exits when conn closes
-	cmd.Args, cmd.Env, cmd.Stdin = []string{processName}, append(os.Environ(), marker+"=1", "GOMAXPROCS=1"), theirs
+	cmd := exec.Command(executablePath()) //nolint:gosec,noctx // this program, which exits when conn closes
+	cmd.Args = []string{processName}
+	cmd.Env = append(os.Environ(), marker+"=1", "GOMAXPROCS=1")
+	cmd.Stdin = theirs
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // signals to the worker's group must not reach it
 	if err := cmd.Start(); err != nil {
 		_ = conn.Close()
@@ -65,8 +67,8 @@ func (s *supervisor) close() {
 	_, _ = syscall.Wait4(s.pid, nil, 0, nil) // ReapOrphans may have been first
 }
 
-// take returns an idle supervisor, or nil.
-func (p *Pool) take() (s *supervisor) {
+// takeIdle returns an idle supervisor, or nil.
+func (p *Pool) takeIdle() (s *supervisor) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if last := len(p.idle) - 1; last >= 0 {
@@ -75,16 +77,16 @@ func (p *Pool) take() (s *supervisor) {
 	return s
 }
 
-func (p *Pool) put(s *supervisor) {
+func (p *Pool) putIdle(s *supervisor) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.idle = append(p.idle, s)
 }
 
-// Close ends the idle supervisors.
+// Close stops the idle supervisors.
 func (p *Pool) Close() {
 	var closing sync.WaitGroup
-	for s := p.take(); s != nil; s = p.take() {
+	for s := p.takeIdle(); s != nil; s = p.takeIdle() {
 		closing.Go(s.close)
 	}
 	closing.Wait()
@@ -102,9 +104,9 @@ func (p *Pool) Start(argv, env []string, files []*os.File) (*Program, error) {
 	for _, f := range files {
 		run.files = append(run.files, int(f.Fd()))
 	}
-	s := p.take()
+	s := p.takeIdle()
 	if s == nil {
-		s, err = spawn()
+		s, err = spawnSupervisor()
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +114,7 @@ func (p *Pool) Start(argv, env []string, files []*os.File) (*Program, error) {
 	var reply message
 	err = run.send(s.conn)
 	if err == nil {
-		reply, err = receive(s.conn)
+		reply, err = receiveMessage(s.conn)
 	}
 	switch {
 	case err != nil:
@@ -123,7 +125,7 @@ func (p *Pool) Start(argv, env []string, files []*os.File) (*Program, error) {
 		return nil, syscall.Errno(reply.value)
 	}
 	program := &Program{pool: p, supervisor: s, exited: make(chan struct{}), ended: make(chan error, 1)}
-	go program.watch(reply.value)
+	go program.watchProcesses(reply.value)
 	return program, nil
 }
 
@@ -146,8 +148,8 @@ func (e ExitError) Error() string {
 	return fmt.Sprint("exit status ", e.ExitStatus())
 }
 
-func (p *Program) watch(group int) {
-	m, err := receive(p.supervisor.conn)
+func (p *Program) watchProcesses(group int) {
+	m, err := receiveMessage(p.supervisor.conn)
 	if err != nil {
 		p.err = ErrLost
 	} else if m.value != 0 {
@@ -155,7 +157,7 @@ func (p *Program) watch(group int) {
 	}
 	close(p.exited)
 	if err == nil {
-		_, err = receive(p.supervisor.conn)
+		_, err = receiveMessage(p.supervisor.conn)
 	}
 	if err != nil {
 		_ = syscall.Kill(-group, syscall.SIGKILL) // fails if the group is empty
@@ -173,17 +175,17 @@ func (p *Program) Err() error {
 }
 
 // Stop sends SIGTERM to the processes that are left, and SIGKILL 10 s later. It returns as soon as all have exited, or
-// with an error if it cannot tell that they have.
+// with an error if it cannot confirm that they have.
 func (p *Program) Stop() error {
 	conn := p.supervisor.conn
 	if len(p.ended) == 0 {
-		_ = conn.SetReadDeadline(time.Now().Add(killAfter + giveUpAfter))
-		_ = message{kind: msgStop}.send(conn) // watch gets the error too
+		_ = conn.SetReadDeadline(time.Now().Add(killAfter + abandonAfter))
+		_ = message{kind: msgStop}.send(conn) // watchProcesses gets the error too
 	}
 	err := <-p.ended
 	if err == nil {
 		_ = conn.SetReadDeadline(time.Time{})
-		p.pool.put(p.supervisor)
+		p.pool.putIdle(p.supervisor)
 		return nil
 	}
 	go p.supervisor.close()

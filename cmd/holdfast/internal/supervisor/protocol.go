@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// The kinds of message. The worker sends the first two. A run is answered by failed, or by started, exited and ended.
+// The kinds of message. The worker sends the first two. The reply to a run is failed, or else started, exited and ended.
 const (
 	msgRun     = iota // value: the number of arguments; words: the path, the arguments and the variables
 	msgStop           // ignored if no program is running
@@ -46,7 +46,7 @@ func (m message) send(conn *net.UnixConn) error {
 	return err
 }
 
-func receive(conn *net.UnixConn) (message, error) {
+func receiveMessage(conn *net.UnixConn) (message, error) {
 	header, rights := make([]byte, headerSize), make([]byte, syscall.CmsgSpace(4*maxFiles))
 	n, rightsSize, _, _, err := conn.ReadMsgUnix(header, rights)
 	if err == nil {
@@ -68,8 +68,8 @@ func receive(conn *net.UnixConn) (message, error) {
 	return m, err
 }
 
-// connect returns a connection on a copy of one end of a socket pair.
-func connect(socket *os.File) (*net.UnixConn, error) {
+// connectSocket returns a connection on a copy of one end of a socket pair.
+func connectSocket(socket *os.File) (*net.UnixConn, error) {
 	conn, err := net.FileConn(socket)
 	unix, _ := conn.(*net.UnixConn)
 	return unix, err

@@ -21,17 +21,17 @@ const (
 )
 
 // Starting here saves each supervisor the memory of most other packages' initialization, and works in test binaries. It also
-// keeps serve on the main thread, whose end would trigger the programs' parent-death signal.
+// keeps servePrograms on the main thread, whose exit would trigger the programs' parent-death signal.
 func init() { //nolint:gochecknoinits // see above
 	if len(os.Args) == 1 && os.Getenv(marker) != "" {
-		serve()
+		servePrograms()
 		syscall.Exit(0)
 	}
 }
 
-// serve runs the programs that the worker sends on standard input, until that closes.
-func serve() {
-	conn, err := connect(os.Stdin)
+// servePrograms runs the programs that the worker sends on standard input, until that closes.
+func servePrograms() {
+	conn, err := connectSocket(os.Stdin)
 	if err != nil {
 		return
 	}
@@ -46,7 +46,7 @@ func serve() {
 	requests := make(chan message)
 	go func() {
 		defer close(requests)
-		for m, err := receive(conn); err == nil; m, err = receive(conn) {
+		for m, err := receiveMessage(conn); err == nil; m, err = receiveMessage(conn) {
 			requests <- m
 		}
 	}()
@@ -55,13 +55,13 @@ func serve() {
 			continue
 		}
 		t := tree{conn: conn}
-		if errno := t.start(m); errno != 0 {
-			t.report(msgFailed, int(errno))
+		if errno := t.startProgram(m); errno != 0 {
+			t.reportEvent(msgFailed, int(errno))
 			continue
 		}
-		t.report(msgStarted, t.leader)
-		t.supervise(requests, wake)
-		t.report(msgEnded, 0)
+		t.reportEvent(msgStarted, t.leader)
+		t.superviseProcesses(requests, wake)
+		t.reportEvent(msgEnded, 0)
 	}
 }
 
@@ -72,11 +72,11 @@ type tree struct {
 	suspended bool
 }
 
-func (t *tree) report(kind byte, value int) {
+func (t *tree) reportEvent(kind byte, value int) {
 	_ = message{kind: kind, value: value}.send(t.conn) // if the worker is gone, the requests end too
 }
 
-func (t *tree) start(m message) syscall.Errno {
+func (t *tree) startProgram(m message) syscall.Errno {
 	attributes := &syscall.ProcAttr{Env: m.words[1+m.value:], Sys: programAttributes()}
 	for _, fd := range m.files {
 		attributes.Files = append(attributes.Files, uintptr(fd))
@@ -90,14 +90,14 @@ func (t *tree) start(m message) syscall.Errno {
 	return errno
 }
 
-// supervise returns when no process is left.
-func (t *tree) supervise(requests <-chan message, wake <-chan os.Signal) {
+// superviseProcesses returns when no process is left.
+func (t *tree) superviseProcesses(requests <-chan message, wake <-chan os.Signal) {
 	poll := time.NewTicker(pollEvery)
 	defer poll.Stop()
 	var deadline <-chan time.Time
-	for kill := false; t.reap(); {
+	for kill := false; t.reapProcesses(); {
 		if kill { // repeatedly, because a process may have forked since the last time
-			t.signal(syscall.SIGKILL)
+			t.signalProcesses(syscall.SIGKILL)
 		}
 		select {
 		case _, open := <-requests:
@@ -105,7 +105,7 @@ func (t *tree) supervise(requests <-chan message, wake <-chan os.Signal) {
 				kill, requests = true, nil
 			} else if deadline == nil {
 				deadline = time.After(killAfter)
-				t.signal(syscall.SIGTERM, syscall.SIGCONT)
+				t.signalProcesses(syscall.SIGTERM, syscall.SIGCONT)
 			}
 		case <-deadline:
 			kill = true
@@ -121,14 +121,14 @@ func (t *tree) followWorker() {
 	was := t.suspended
 	t.suspended = isSuspended(os.Getppid())
 	if t.suspended && !was {
-		t.signal(syscall.SIGSTOP)
+		t.signalProcesses(syscall.SIGSTOP)
 	} else if was && !t.suspended {
-		t.signal(syscall.SIGCONT)
+		t.signalProcesses(syscall.SIGCONT)
 	}
 }
 
-// reap collects the processes that have exited, and reports whether any is left.
-func (t *tree) reap() bool {
+// reapProcesses collects the processes that have exited, and reports whether any is left.
+func (t *tree) reapProcesses() bool {
 	for {
 		var status syscall.WaitStatus
 		switch pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG, nil); {
@@ -137,13 +137,14 @@ func (t *tree) reap() bool {
 		case pid == 0:
 			return true
 		case pid == t.leader:
-			t.report(msgExited, int(status))
+			t.reportEvent(msgExited, int(status))
 		}
 	}
 }
 
-// signal sends each signal once to every process. An error means that the process has exited, or belongs to another user.
-func (t *tree) signal(signals ...syscall.Signal) {
+// signalProcesses sends each signal once to every process. An error means that the process has exited, or belongs to
+// another user.
+func (t *tree) signalProcesses(signals ...syscall.Signal) {
 	for _, s := range signals {
 		_ = syscall.Kill(-t.leader, s)
 		for _, pid := range descendantsOutside(t.leader) {

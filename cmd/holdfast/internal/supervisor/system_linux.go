@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// executable returns a path that names this very program, even after an upgrade has replaced its file.
-func executable() string {
+// executablePath returns a path that names this very program, even after an upgrade has replaced its file.
+func executablePath() string {
 	const self = "/proc/self/exe"
 	if _, err := os.Stat(self); err != nil {
 		return os.Args[0]

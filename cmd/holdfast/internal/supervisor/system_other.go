@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-func executable() string {
+func executablePath() string {
 	path, _ := os.Executable()
 	return cmp.Or(path, os.Args[0])
 }
