@@ -86,7 +86,7 @@ func groupID(reason string, parts []string) string {
 // splitError returns the start of an error as fixed text at the even indexes, and the values between them at the odd ones.
 func splitError(text string) []string { return splitValues(ErrorSummary(text), isHTTPStatus) }
 
-// splitValues is splitError for any text. isFixed tells which words count as fixed text although they look like values.
+// splitValues is splitError for any text. isFixed reports which words count as fixed text although they look like values.
 func splitValues(text string, isFixed func(text string, start, end int) bool) (parts []string) {
 	compared, start, at := 0, 0, 0
 	for at < len(text) && compared < maxComparedBytes {

@@ -38,7 +38,7 @@ func ErrorSummary(text string) string {
 }
 
 // isHTTPStatus reports whether the word text[start:end] ends in the status of a failed HTTP request. Unlike other numbers,
-// that says what went wrong.
+// that describes the failure.
 func isHTTPStatus(text string, start, end int) bool {
 	const digits, firstOfProxies, lastOfProxies = 3, 520, 530
 	if end-start < digits || strings.ContainsAny(text[start:end-digits], "0123456789/@") {

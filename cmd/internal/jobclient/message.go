@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// previewBytes is one more than a list shows, so that it can tell whether its last character is complete.
+// previewBytes is one more than a list shows, so that it can detect whether its last character is complete.
 const previewBytes = jsapi.MaxJobData + 1
 
 // Previews returns a client that reads only the start of each message's payload. Lists use it, because encoding a large

@@ -22,7 +22,7 @@ func DecodeRecord(m *jsapi.StoredMsg) (job *jsapi.JobInfo, whole bool) {
 	data, whole := m.Data, PayloadSize(m) == len(m.Data)
 	if !whole {
 		dec, end := json.NewDecoder(bytes.NewReader(data)), int64(0)
-		for _, err := dec.Token(); err == nil && dec.More(); { // More fails after a number that may be cut
+		for _, err := dec.Token(); err == nil && dec.More(); { // More fails after a number that may be truncated
 			end = dec.InputOffset()
 			_, err = dec.Token()
 			if err == nil {

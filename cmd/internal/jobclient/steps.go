@@ -11,7 +11,7 @@ import (
 // Step is an entry of a checkpoint that a client library has written.
 type Step struct {
 	Name string
-	// Status says in a few words what the step is and how far it has come.
+	// Status describes the kind and the progress of the step in a few words.
 	Status string
 	// Open is set if the job still waits in this step.
 	Open bool

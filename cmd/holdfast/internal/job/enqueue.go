@@ -125,7 +125,7 @@ func (e *enqueuer) enqueueMessage(ctx context.Context, payloads [][]byte) ([]enq
 	return outcomes, nil
 }
 
-// send repeats one message, with the payloads at the indexes, until it is answered.
+// send repeats one message, with the payloads at the indexes, until it gets a reply.
 func (e *enqueuer) send(ctx context.Context, payloads [][]byte, indexes []int) ([]enqueued, error) {
 	m := &nats.Msg{Subject: e.subject, Header: nats.Header{
 		coalescedHeader: {strconv.Itoa(len(indexes))}, jsapi.HdrMsgID: {rand.Text()},

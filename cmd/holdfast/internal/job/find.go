@@ -155,7 +155,7 @@ func (q *queue) scanForID(ctx context.Context, id, tenant string) (found []jsapi
 	return found, err
 }
 
-// complete adds what a listing or a dead letter lacks: the payload, or the earlier errors.
+// complete adds the fields that a listing or a dead letter lacks: the payload, or the earlier errors.
 func (q *queue) complete(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
 	if job.Ended.IsZero() {
 		return q.findSeq(ctx, jsapi.JobInfoRequest{JobRef: jsapi.JobRef{Seq: job.Seq}})
@@ -177,7 +177,7 @@ func ambiguousID(id string, jobs []jsapi.JobInfo) error {
 	return fmt.Errorf("several jobs have the ID %q: %s; give a sequence, or --tenant", id, strings.Join(candidates, ", "))
 }
 
-// describeSearch says why a job that is not stored was not found.
+// describeSearch explains why a job that is not stored was not found.
 func (q *queue) describeSearch() string {
 	text := "no dead letter or record of it was found."
 	switch {

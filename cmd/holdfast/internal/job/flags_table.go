@@ -25,7 +25,7 @@ type Command struct {
 // defaultScan is the default of --scan.
 const defaultScan = 250000
 
-// lookupFlags say how a job on the command line is found.
+// lookupFlags control how a job on the command line is found.
 type lookupFlags struct {
 	ByID   bool             `name:"by-id" xor:"by" help:"Take a number as an ID instead of a sequence."`
 	BySeq  bool             `name:"by-seq" xor:"by" help:"Take a number as a sequence, even if another job has it as its ID."`

@@ -72,7 +72,7 @@ const (
 	sampleBytes = 8 << 20
 )
 
-// bounded ends a scan of a stream at the limit, and records that it was cut. what describes the part that was read.
+// bounded ends a scan of a stream at the limit, and records the truncation. what describes the part that was read.
 func (q *queue) bounded(stream *jsapi.StreamInfo, what string, visit visitor) visitor {
 	read, limit := 0, q.scanLimit
 	if average := stream.State.Bytes/max(stream.State.Msgs, 1) + 1; q.sampling {
@@ -138,7 +138,7 @@ func (q *queue) predates(job *jsapi.JobInfo) bool {
 	return job.Ended.Before(q.info.Created.Add(-clockSkew))
 }
 
-// noHistory says why a queue has no records, and how to get them.
+// noHistory explains why a queue has no records, and how to get them.
 func (q *queue) noHistory() string {
 	return fmt.Sprintf("%s keeps no history; add one with: %s", q.name,
 		q.CommandLine("holdfast", "queue", "edit", q.name, "--history"))

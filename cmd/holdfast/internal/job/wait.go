@@ -138,7 +138,7 @@ func pause(ctx context.Context) {
 	}
 }
 
-// await calls poll until it reports the end, or until --timeout, which is no error.
+// await calls poll until it reports the end, or until --timeout, which is not an error.
 func (c *waitCmd) await(ctx context.Context, q *queue, poll func(context.Context) (ended bool, err error)) error {
 	waiting := ctx
 	if c.Timeout != nil {

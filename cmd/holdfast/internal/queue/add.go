@@ -148,7 +148,7 @@ func (a *addCmd) compareFixed(have *jsapi.StreamConfig) error {
 		"or create another queue", a.Name, differs)
 }
 
-// compare rejects the other flags that differ from what exists, and says how to apply them.
+// compare rejects the other flags that differ from the existing settings, and explains how to apply them.
 func (a *addCmd) compare(c *client, have *parts) error {
 	var changes []change
 	what, edit := "queue "+a.Name, []string{"holdfast", "queue", "edit", a.Name}
@@ -234,7 +234,7 @@ func (a *addCmd) createQueue(ctx context.Context, c *client, have *parts) (*jsap
 	return created, err
 }
 
-// createConsumer lowers the default of max_ack_pending to what the account or the stream allows.
+// createConsumer lowers the default of max_ack_pending to the limit of the account or the stream.
 func (a *addCmd) createConsumer(ctx context.Context, c *client) (*jsapi.ConsumerInfo, error) {
 	cfg, err := checkConfigs(a.queueConfig(), a.consumerConfig())
 	if err != nil {

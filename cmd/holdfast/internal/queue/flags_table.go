@@ -119,7 +119,7 @@ type workersCmd struct {
 	Client natsclient.ClientFlags `embed:""`
 }
 
-// selection says which messages peek and dead show.
+// selection chooses the messages that peek and dead show.
 type selection struct {
 	Filter string    `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
 	Seq    sequences `xor:"start" placeholder:"N" help:"Only these sequences, with their whole payloads."`

@@ -176,7 +176,7 @@ func (c *client) summaries(ctx context.Context, streams []*jsapi.StreamInfo) ([]
 	return queues, nil
 }
 
-// Run shows one queue, or what a plain stream lacks.
+// Run shows one queue, or the features that a plain stream lacks.
 func (i *infoCmd) Run(p *natsclient.Process) error {
 	return run(p, &i.Client, func(ctx context.Context, c *client) error {
 		queue, err := c.Queue(ctx, i.Name)
@@ -281,7 +281,7 @@ func (s *summary) describe(w io.Writer) {
 	}
 }
 
-// unpaired says why a queue has no dead-letter stream.
+// unpaired explains why a queue has no dead-letter stream.
 func unpaired(queue *jsapi.StreamConfig) string {
 	if name := queue.JobQueue().DeadLetter; name != "" {
 		return fmt.Sprintf("stream %q is missing, or lacks the metadata %s=%s", name, jsapi.MetaDeadLetterFor, queue.Name)

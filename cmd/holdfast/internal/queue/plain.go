@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// plainStream is what info shows of a stream that is not a job queue.
+// plainStream is the output of info for a stream that is not a job queue.
 type plainStream struct {
 	*jsapi.StreamNotes
 	Name     string              `json:"name"`

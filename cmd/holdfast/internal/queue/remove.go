@@ -146,7 +146,7 @@ func (k *purgeCmd) remove(ctx context.Context, c *client, stream *jsapi.StreamIn
 		if err := c.Confirm(ctx, action); err != nil {
 			return 0, err
 		}
-		body.Sequence = stream.State.LastSeq + 1 // what was published during the question stays
+		body.Sequence = stream.State.LastSeq + 1 // messages that were published during the prompt stay
 	}
 	reply, err := natsclient.Request[jsapi.PurgeResponse](ctx, c.Client, c.Subject(jsapi.VerbStreamPurge, name), body)
 	if _, replied := errors.AsType[*jsapi.Error](err); err != nil && !replied {
@@ -161,7 +161,7 @@ func (c *client) printRemoved(stream *jsapi.StreamInfo, n uint64) error {
 	})
 }
 
-// Run deletes the queue first, so that no job dies without a dead-letter stream. A repeat deletes what is left.
+// Run deletes the queue first, so that no job dies without a dead-letter stream. A repeat deletes the rest.
 func (r *rmCmd) Run(p *natsclient.Process) error {
 	return run(p, &r.Client, func(ctx context.Context, c *client) error {
 		streams, err := r.streams(ctx, c)

@@ -39,7 +39,7 @@ func (s *consumerSettings) checkRetryFor(cfg *jsapi.ConsumerConfig) error {
 	return nil
 }
 
-// describeRetries says how long a job that keeps failing is retried.
+// describeRetries describes how long a job that keeps failing is retried.
 func describeRetries(cfg *jsapi.ConsumerConfig) string {
 	switch longest := longestRetries(cfg.JobConsumer(), cfg.MaxDeliver); {
 	case cfg.MaxDeliver <= 0:

@@ -41,7 +41,7 @@ func (a *scheduleAddCmd) Run(p *natsclient.Process) error {
 
 func defaultSubject(queue, schedule string) string { return strings.ToLower(queue) + "." + schedule }
 
-// tenantWarnings reports that a part of a schedule's name has become the tenant of its jobs. That is no error, because a
+// tenantWarnings reports that a part of a schedule's name has become the tenant of its jobs. That is not an error, because a
 // name such as acme.digest may be meant so.
 func tenantWarnings(queue *jsapi.StreamConfig, req *jsapi.ScheduleRequest) []string {
 	position, tokens := queue.JobQueue().TenantToken, strings.Split(req.Subject, ".")

@@ -36,7 +36,7 @@ func numbered(noun string, seqs []uint64) string {
 	return noun + " " + strings.Join(words, ", ")
 }
 
-// notFound says that messages do not exist.
+// notFound reports that messages do not exist.
 func notFound(noun string, seqs []uint64) string {
 	if len(seqs) == 1 {
 		return numbered(noun, seqs) + " was not found"

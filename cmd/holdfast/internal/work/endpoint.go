@@ -21,7 +21,7 @@ const (
 	maxFailed = 10_000
 )
 
-// A health is what a request has shown of its endpoint.
+// A health is the state of an endpoint, as one request found it.
 type health int
 
 const (
@@ -89,7 +89,7 @@ func (e *endpoint) begin(seq uint64) (request uint64, snooze time.Duration) {
 	if e.waiting() {
 		return 0, 0
 	}
-	// Otherwise a few bad jobs of a high priority would get every probe, and look like an outage for ever.
+	// Otherwise a few bad jobs of a high priority would get every probe, and look like an outage forever.
 	if e.pause > 0 && e.requests >= e.pausedAfter+plainProbes && e.failed[seq] != 0 {
 		if e.searchUntil.IsZero() {
 			e.searchUntil = time.Now().Add(searchTime)
@@ -107,7 +107,7 @@ func (e *endpoint) begin(seq uint64) (request uint64, snooze time.Duration) {
 	return e.requests, 0
 }
 
-// end records what a request has shown, with the reply's Retry-After or 0. It reports whether a failure is the job's own.
+// end records the result of a request, with the reply's Retry-After or 0. It reports whether a failure is the job's own.
 func (e *endpoint) end(request, seq uint64, h health, retryAfter time.Duration) (own bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -158,7 +158,7 @@ func (e *endpoint) noteFailure(request, seq uint64, retryAfter time.Duration) (o
 		e.retryAt = time.Now().Add(pause)
 		e.pause, e.nextProbe = minProbePause, e.retryAt
 	}
-	// A job's first failure may be the start of an outage. Only the next requests can tell.
+	// A job's first failure may be the start of an outage. Only the next requests can show that.
 	return !down && request > e.resumedAfter && (suspect || e.failed[seq] != request)
 }
 

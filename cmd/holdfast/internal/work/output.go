@@ -18,7 +18,7 @@ import (
 // maxControlLine is how much of a line on descriptor 3 is read, unless it is a checkpoint.
 const maxControlLine = 4096
 
-// output is the bounded part of what a process has written. Each read method runs on its own goroutine until the end of
+// output is the bounded part of a process's output. Each read method runs on its own goroutine until the end of
 // its pipe, and has its own fields. A read error means that the pipe was closed after the process had been stopped.
 type output struct {
 	steps
@@ -26,7 +26,7 @@ type output struct {
 	job  *worker.Job
 	warn func(text string)
 
-	result          []byte // with one byte too many if it must be cut
+	result          []byte // with one byte too many if it must be truncated
 	resultSize      int64  // of the whole output; 0 for a reply
 	stdout, stderr  tail
 	snooze, badLine error
@@ -122,7 +122,7 @@ func (o *output) actOnLine(ctx context.Context, line string) error {
 	return nil
 }
 
-// readLine returns the start of the next line. Of a checkpoint, it returns enough to tell whether that is too long.
+// readLine returns the start of the next line. Of a checkpoint, it returns enough to detect whether that is too long.
 func readLine(lines *bufio.Reader) (string, error) {
 	part, more, err := lines.ReadLine()
 	line := string(part)

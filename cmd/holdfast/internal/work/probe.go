@@ -27,7 +27,7 @@ var (
 	errStopping = errors.New("the worker is stopping")
 )
 
-// A probe answers /readyz and /livez. It is safe for concurrent use.
+// A probe serves /readyz and /livez. It is safe for concurrent use.
 type probe struct {
 	log func(format string, args ...any)
 

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// SecretVariable may hold the secret that signs requests. It is no flag, because other users see those.
+// SecretVariable may hold the secret that signs requests. There is no such flag, because other users can see flags.
 const SecretVariable = "HOLDFAST_WEBHOOK_SECRET" //nolint:gosec // the name of a variable
 
 const (

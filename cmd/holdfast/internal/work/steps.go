@@ -15,7 +15,7 @@ import (
 // maxCheckpoint is the longest checkpoint of a program. The next run gets it in a variable, which Linux limits to 128 KiB.
 const maxCheckpoint = 64 << 10
 
-// steps is the part of an output that concerns checkpoints and signals. Its answers go to descriptor 4.
+// steps is the part of an output that concerns checkpoints and signals. Its replies go to descriptor 4.
 type steps struct {
 	answers io.Writer
 	used    bool    // the reader has waited for the server
@@ -42,7 +42,7 @@ func (o *output) checkpoint(ctx context.Context, text string) {
 	}
 }
 
-// sync tells the program whether its checkpoints are saved.
+// sync reports to the program whether its checkpoints are saved.
 func (o *output) sync() {
 	if o.unsaved == nil && o.badLine == nil {
 		o.answer("saved")
@@ -51,7 +51,7 @@ func (o *output) sync() {
 	}
 }
 
-// signal tells the program the value of a signal, on one line.
+// signal sends the program the value of a signal, on one line.
 func (o *output) signal(ctx context.Context, name string) {
 	o.used = true
 	switch value, ok, err := o.job.Signal(ctx, name); {
