@@ -51,7 +51,10 @@ const (
 	// HeldByWorkflowWorker means that the job was skipped for a worker without support for workflows.
 	HeldByWorkflowWorker JobHold = "workflow_worker"
 	HeldByNoWorker       JobHold = "no_worker" // the consumer has no pull and no lease
-	HeldByBacklog        JobHold = "backlog"
+	// HeldByQuota means that a full quota has postponed the job, or that jobs which wait to save their state hold the
+	// workers' slots. JobInfo.Quota names the quota.
+	HeldByQuota   JobHold = "quota"
+	HeldByBacklog JobHold = "backlog"
 )
 
 // The values of JobError.Reason, JobInfo.Reason and HdrDeadReason.
@@ -132,6 +135,8 @@ type JobInfo struct {
 	Forever bool `json:"forever,omitempty"`
 
 	Published time.Time `json:"published"`
+	// ScheduledAt is the value of HdrJobScheduledAt.
+	ScheduledAt time.Time `json:"scheduled_at,omitzero"`
 	// Due is the time from which a waiting job may run, or the next firing of a schedule.
 	Due time.Time `json:"due,omitzero"`
 	// ClockOffset is how far the other times are known to be ahead of wall time. Due and Next are wall times.
@@ -180,6 +185,8 @@ type JobInfo struct {
 	Version int `json:"version,omitempty"`
 	// PutOff is the reason why the job was postponed. It is set until the job's next delivery.
 	PutOff string `json:"put_off,omitempty"`
+	// Quota names the full quota that holds the job back. It is set with HeldByQuota, and while a running job waits to save.
+	Quota string `json:"quota,omitempty"`
 
 	Progress    string `json:"progress,omitempty"`
 	TraceParent string `json:"traceparent,omitempty"`

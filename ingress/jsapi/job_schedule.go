@@ -46,3 +46,7 @@ type ScheduleResponse struct {
 	// Warnings describe how the ambiguous parts of a SchedulePut's pattern are read.
 	Warnings []string `json:"warnings,omitempty"`
 }
+
+// HdrJobScheduledAt is the RFC 3339 time of the firing that has enqueued a job. The server sets it from feature level 14, and
+// it stays the same through retries and redrives.
+const HdrJobScheduledAt = "X-Holdfast-Scheduled-At"

@@ -20,6 +20,8 @@ type earlierJobs interface {
 	TenantOf(seq uint64) (tenant jobs.Name, known bool)
 	// RetryNow ends the backoff of a stored job, and reports whether it had one.
 	RetryNow(seq uint64) bool
+	// FinishesIfReplaced reports whether a stored job only loses its unique name to a replacement.
+	FinishesIfReplaced(seq uint64) bool
 }
 
 // UseReplacer sets the queue's Replacer. Call it after UseJobs, and only on a job queue.
@@ -29,7 +31,7 @@ func (t *Target) UseReplacer(r Replacer) {
 }
 
 // resolveReplacement handles Holdfast-Replace on a valid job. On entry, o.ack.Seq is the job that holds its unique name, or
-// 0. With the header, the new job is no duplicate, and it replaces the holder unless that is running.
+// 0. With the header, the new job is no duplicate, and it removes the holder unless that is running or must finish.
 func (o *Op) resolveReplacement() {
 	holder, t := o.ack.Seq, o.target
 	if t.jobs == nil {
@@ -44,6 +46,7 @@ func (o *Op) resolveReplacement() {
 	case t.Config.DenyDelete:
 		o.err = jsapi.WithText(jsapi.CodeBadRequest,
 			jsapi.HdrJobReplace+" cancels a job, which the queue's deny_delete forbids: remove the header")
+	case t.jobs.earlier != nil && t.jobs.earlier.FinishesIfReplaced(holder):
 	case !t.jobs.replacer.Running(o.subject, holder):
 		o.replacedSeq = holder
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -91,6 +92,7 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 		return FiringRejected, jsapi.ErrLowDiskSpace()
 	}
 	o := a.composeFiring(s, m, next, read)
+	o.stampFiring(cmp.Or(pattern.At(), due-t.Ahead()))
 	isJobQueue := a.target.Config.IsJobQueue()
 	if next == noFiring && isJobQueue {
 		a.target.removeSchedule(s, m.Seq) // first, so that a full queue has room for the job
@@ -166,6 +168,18 @@ func (a *Appender) composeFiring(s *plan.Stream, m *record.Message, next int64, 
 	ttl, _ := jsapi.ParseTTL(h.ScheduleTTL) // checked before the schedule was stored
 	o.raiseTTL(ttl)
 	return o
+}
+
+// stampFiring gives the job of a schedule the wall time of its firing. That has whole milliseconds, so that every language
+// derives the same idempotency key from it.
+func (o *Op) stampFiring(at int64) {
+	t := o.target
+	tooOld := t.Require != nil && t.Require(feature.ScheduledAt, "") != nil
+	if t.jobs == nil || tooOld {
+		return
+	}
+	text := time.Unix(0, at).UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano)
+	o.header = jsapi.HeaderSet(o.header, jsapi.HdrJobScheduledAt, text)
 }
 
 func zoneOf(h *jsapi.PublishHeaders) *time.Location {

@@ -128,6 +128,7 @@ func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (seq uint64, r
 	}
 	firings := jobs.Schedules{Rows: s.JobRows(wholeQueue)}.Get(m.Seq)
 	o := a.composeFiring(s, m, nextFiring(s.Timeline(), m, firings, a.planner.Now()), nil)
+	o.stampFiring(nextWallTime(s))
 	outcome, err := a.appendFiring(s, o)
 	a.recordFiring(s, m.Seq, outcome, firings.Next)
 	retried = a.retryDuplicate(outcome, o.ack.Seq)

@@ -150,6 +150,7 @@ func (o *declareOp) Done(*plan.Planner) {
 		Workflows: o.set.Group.Features.Require(feature.Workflows, "") == nil,
 	}
 	reply.WorkflowOptions = o.set.Group.Features.Require(feature.WorkflowOptions, "") == nil
+	reply.OnReplace = o.set.Group.Features.Require(feature.OnReplace, "") == nil
 	o.ac.Answer(reply)
 }
 

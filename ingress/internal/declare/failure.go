@@ -32,6 +32,8 @@ type Response struct {
 	MaxAttempts int `json:"max_attempts,omitempty"`
 	// WorkflowOptions is true if the cluster supports the versions and options of workflows.
 	WorkflowOptions bool `json:"workflow_options,omitempty"`
+	// OnReplace is true if the cluster supports the option on_replace of workflows.
+	OnReplace bool `json:"on_replace,omitempty"`
 	// Warnings describe the schedules and tasks that the request's Code lacks.
 	Warnings []string `json:"warnings,omitempty"`
 }

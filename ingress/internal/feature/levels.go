@@ -57,3 +57,10 @@ const (
 	WorkflowOptions = 13 // the versions and options of workflows
 	ErrorFields     = 13 // the fields of errors
 )
+
+// Level 14 is not released yet.
+const (
+	OnReplace   = 14 // the option of a workflow to finish although it is replaced
+	ScheduledAt = 14 // the time of its firing in the job of a schedule
+	Receipts    = 14 // the IDs of requests in a mailbox, and all of its IDs in a record
+)

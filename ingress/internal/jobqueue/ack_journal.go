@@ -23,6 +23,7 @@ func (r *workerReply) parseJournal(q *Queue, body []byte) (rest []byte, rejectio
 	}
 	switch {
 	case !q.group.hasLevel(feature.Workflows) || jsapi.ParseAck(rest).Kind == jsapi.AckNext,
+		r.journal.UsesOnReplace() && !q.group.hasLevel(feature.OnReplace),
 		r.journal.UsesOptions() && !q.group.hasLevel(feature.WorkflowOptions):
 		return nil, jsapi.ReplyErrUnknown
 	case !q.history.On():
@@ -157,6 +158,9 @@ func (a *journalAck) saveAppend(entries *journal.Append) {
 	a.savedAt = a.now
 	if a.gone {
 		return
+	}
+	if entries.OnReplace != "" && q.journals.FinishesIfReplaced(a.seq) {
+		a.scheduler.UndoReplace(a.seq) // it may have been replaced while its first step ran
 	}
 	q.steps.Discard(a.seq, entries.Discard)
 	q.batches.markActed(a.seq, entries)

@@ -183,3 +183,95 @@ func TestReplaceAndTenantRateAreValidated(t *testing.T) {
 		}
 	})
 }
+
+const finishing = `,"on_replace":"finish"`
+
+func TestAReplacedWorkflowWithTheOptionFinishes(t *testing.T) {
+	t.Parallel()
+	sleep := awaiting(`{"name":"nap","timeout":60000}`)
+	for name, play := range map[string]func(n *node, job sent, replace func()){
+		"while it sleeps": func(n *node, job sent, replace func()) {
+			n.confirm(job, appending(0, finishing, "reserve")+sleep, "")
+			n.FailOver()
+			n.Replan(replace)
+		},
+		"between its steps": func(n *node, job sent, replace func()) {
+			n.wantAnswer(job, appending(0, finishing, "reserve"), "+SAVED")
+			replace()
+			n.confirm(job, sleep, "")
+		},
+		"during its first step": func(n *node, job sent, replace func()) {
+			replace()
+			n.wantAnswer(job, appending(0, finishing, "reserve"), "+SAVED")
+			n.FailOver()
+			n.confirm(job, "-NAK 1m", "")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+				n.PublishJob("s.a", replacing()...)
+				play(n, n.wantWorkflows(1)[0], func() { n.Burst(1, debouncedForAnHour) })
+				n.Burst(1, debouncedForAnHour) // it replaces job 2, which has saved nothing
+				pass(61 * time.Second)
+				resumed := n.wantWorkflows(1)[0]
+				n.wantJournal(resumed, "reserve")
+				n.confirm(resumed, "+ACK", "")
+				n.Burst(1, debouncedForAnHour) // the end of job 1 has not freed the name of job 3
+				pass(time.Hour + time.Second)
+				n.confirm(n.wantWorkflows(4)[0], "+ACK", "")
+				n.wantRecords("2 cancelled", "1 done", "3 cancelled", "4 done")
+			})
+		})
+	}
+}
+
+func debouncedForAnHour(int) (subject, block string) {
+	return "s.a", header(replacing(jsapi.HdrJobDelay, "1h")...)
+}
+
+func TestAReplacedWorkflowWithoutTheOptionOrAnEntryIsCancelled(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		for i, saves := range []string{appending(0, "", "reserve"), appending(0, finishing)} {
+			n.PublishJob("s.a", replacing()...)
+			n.confirm(n.wantWorkflows(uint64(i + 1))[0], saves+"+SNOOZE 1h", "")
+		}
+		n.PublishJob("s.a", replacing()...)
+		n.wantRecords("1 cancelled", "2 cancelled")
+		n.wantAnswer(n.wantWorkflows(3)[0], appending(0, `,"on_replace":"keep"`, "x"), "-ERR bad journal")
+	})
+}
+
+func TestAFinishingWorkflowIsRedrivenBesideItsReplacement(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.PublishJob("s.a", replacing(jsapi.HdrJobMaxDelay, "1h")...)
+		n.confirm(n.wantWorkflows(1)[0], appending(0, finishing, "reserve")+"+TERM", "")
+		n.Burst(1, debouncedForAnHour)
+		deadPair{n}.wantRedriven(n.Send(redriveS, "", `{"restart":true}`), 0, 1, 0)
+		deadPair{n}.wantRedriven(n.Send(redriveS, "", ""), 1, 0, 0)
+		n.Burst(1, debouncedForAnHour)
+		resumed := n.wantWorkflows(3)[0]
+		n.wantJournal(resumed, "reserve", redriveEntry)
+		n.confirm(resumed, "+ACK", "")
+		n.wantRecords("1 dead", "2 cancelled", "3 done")
+	})
+}
+
+func TestOnReplaceNeedsItsFeatureLevel(t *testing.T) {
+	t.Parallel()
+	level := feature.OnReplace - 1
+	withHistory(t, Config{FeatureLevel: func() int { return level }}, nil, func(t *testing.T, n *node) {
+		n.PublishJob("s.a")
+		job := n.wantWorkflows(1)[0]
+		for _, want := range []string{jsapi.ReplyErrUnknown, "+SAVED"} {
+			declared := n.Reply(n.sendJobCall("DECLARE", "{}")).Body
+			if strings.Contains(declared, `"on_replace":true`) != (level == feature.OnReplace) {
+				t.Errorf("at level %d: %s", level, declared)
+			}
+			n.wantAnswer(job, appending(0, finishing, "reserve"), want)
+			level++
+		}
+	})
+}

@@ -38,6 +38,7 @@
 //	info.go                     a consumer's info; its warnings are in warnings.go, ascii.go and leftovers.go
 //	recorder.go                 counting for the statistics
 //	quota.go, postpone.go       delays for a full quota, and for a corrected clock
+//	receipts.go                 the IDs by which a job and its record recognize a repeated request
 //	enqueues.go, alias.go       repeated coalesced enqueues, and IDs that several jobs share
 //	processes.go                what worker processes run for other Raft groups
 //

@@ -166,7 +166,7 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 		}
 	}
 	if q.history.On() {
-		q.history.End(&info, m, job.ID)
+		q.history.End(&info, m, job.ID, q.receiptsOf(m.Seq))
 	} else {
 		q.history.Describe(&info, m)
 	}

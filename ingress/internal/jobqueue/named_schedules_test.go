@@ -233,3 +233,59 @@ func TestEveryPutOfAnAmbiguousPatternWarns(t *testing.T) {
 		}
 	})
 }
+
+// wantScheduledAt checks the time of the firing in a delivery and in its job's info.
+func (n *node) wantScheduledAt(job sent, want time.Time) {
+	n.T.Helper()
+	value, _ := jsapi.HeaderGet([]byte(job.Header), jsapi.HdrJobScheduledAt)
+	info := n.jobCall("INFO", m{"seq": n.Seqs([]sent{job})[0]})
+	if string(value) != want.UTC().Format(time.RFC3339Nano) || !info.ScheduledAt.Equal(want) {
+		n.T.Fatalf("the header has %q and the info %v, want %v", value, info.ScheduledAt, want)
+	}
+}
+
+func TestAJobKeepsTheTimeOfItsFiring(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.declareUndo(nil)
+		copied := m{jsapi.HdrJobScheduledAt: "1999-01-01T00:00:00Z"}
+		firing := n.changeSchedule(everyMinute(m{"subject": "s.trip", "pattern": "@hourly", "headers": copied})).Next[0]
+		n.EndTerm() // the firing is late
+		pass(time.Until(firing) + 10*time.Minute)
+		n.Lead()
+		pass(time.Second)
+		job := n.wantWorkflows(2)[0]
+		n.wantScheduledAt(job, firing)
+		n.confirm(job, "-NAK", "")
+		job = n.wantWorkflows(2)[0]
+		n.wantScheduledAt(job, firing)
+		n.confirm(job, "+TERM", "")
+		n.wantScheduledAt(n.wantWorkflows(3)[0], firing) // the failure job
+		n.wantScheduledAt(job, firing)                   // from the record
+		deadPair{n}.wantRedriven(n.Send(redriveS, "", `{"restart":true}`), 1, 0, 0)
+		job = n.wantWorkflows(4)[0]
+		n.confirm(job, "+ACK", "")
+		n.wantScheduledAt(job, firing)
+
+		pass(1234567 * time.Microsecond)
+		seq := n.changeSchedule(scheduleAction(jsapi.ScheduleRun)).Seq
+		n.wantScheduledAt(n.wantWorkflows(seq)[0], time.Now().Truncate(time.Millisecond))
+		for _, value := range []string{"soon", "9999-12-31T23:59:59-12:00"} {
+			seq = n.PublishJob("s.a", jsapi.HdrJobScheduledAt, value).Seq
+			if info := n.jobCall("CANCEL", m{"seq": seq}); !info.ScheduledAt.IsZero() {
+				t.Errorf("%s was read as %v", value, info.ScheduledAt)
+			}
+		}
+	})
+}
+
+func TestTheTimeOfAFiringNeedsItsFeatureLevel(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{FeatureLevel: func() int { return feature.ScheduledAt - 1 }}, nil, func(t *testing.T, n *node) {
+		n.changeSchedule(everyMinute(nil))
+		pass(61 * time.Second)
+		if job := n.WantJobs(2)[0]; strings.Contains(job.Header, jsapi.HdrJobScheduledAt) {
+			t.Errorf("the job has the headers %q", job.Header)
+		}
+	})
+}

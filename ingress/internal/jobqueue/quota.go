@@ -3,6 +3,7 @@ package jobqueue
 import (
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/saved"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -48,6 +49,33 @@ func (j *jobConsumer) postponeForQuota(m *record.Message, now int64) bool {
 	}
 	job, _ := q.rules.Read(m)
 	return j.scheduler.Move(&job, due, now)
+}
+
+// describeQuota names the full quota in the info of a job that waits for it, or for the slots of jobs that do.
+func (j *jobConsumer) describeQuota(info *jsapi.JobInfo, job *jobs.Job) {
+	q := j.queue
+	if !q.quota.On() {
+		return
+	}
+	var held bool
+	switch info.HeldBy {
+	case jsapi.HeldByTime:
+		ownDelayIsOver := job.Due < info.Due.UnixNano() && info.Attempts == 0
+		held = ownDelayIsOver && !q.hasSaved(job.Seq) &&
+			q.quota.MayHavePostponed(q.stats.table.Name(info.Subject), info.Due.UnixNano())
+	case jsapi.HeldByBacklog, jsapi.HeldByMaxAckPending:
+		// Some jobs can always save above the quota, so it never holds every slot for long.
+		waiting := q.quota.CountWaiting(j.scheduler.Running)
+		held = waiting > 0 && 2*waiting >= uint64(j.scheduler.Info().Running)
+	default:
+	}
+	if held {
+		info.HeldBy = jsapi.HeldByQuota
+	}
+	waitsToSave := info.State == jsapi.JobRunning && q.quota.Waits(job.Seq)
+	if held || waitsToSave {
+		info.Quota = q.quota.FullQuota()
+	}
 }
 
 // admitToQuota rejects a reply that must wait for quota before it saves its checkpoint and size more bytes. An ack is never

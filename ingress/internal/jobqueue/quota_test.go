@@ -380,3 +380,41 @@ func TestStateFromBeforeTheUpgradeIsCountedAndItsJobsFinish(t *testing.T) {
 		}
 	})
 }
+
+func TestJobInfoNamesTheQuotaThatSavesWaitFor(t *testing.T) {
+	t.Parallel()
+	const named = "max_file of 300000 bytes is used up"
+	withHistory(t, Config{Quotas: maxFile(300_000)}, nil, func(t *testing.T, n *node) {
+		wantHeld := func(seq uint64, state jsapi.JobState, by jsapi.JobHold, quota string) {
+			t.Helper()
+			got := n.wantHeld(seq, state, by).Quota
+			if !strings.HasPrefix(got, quota) || (got == "") != (quota == "") {
+				t.Fatalf("job %d names the quota %q, want %q", seq, got, quota)
+			}
+		}
+		n.Burst(4, func(int) (string, string) { return "s.large", "" })
+		n.PublishJob("s.large", jsapi.HdrJobDelay, "500ms")
+		n.PublishJob("s.plain")
+		running, save := n.Fetch(3), appending(0, "", twoHundredKB, twoHundredKB)
+		wantHeld(6, jsapi.JobReady, jsapi.HeldByBacklog, "")
+		n.wantAnswer(running[0], save, "+SAVED") // it gets the permit
+		n.wantAnswer(running[1], save, "-ERR quota")
+		wantHeld(6, jsapi.JobReady, jsapi.HeldByBacklog, "") // most slots are really busy
+		n.wantAnswer(running[2], save, "-ERR quota")
+		wantHeld(6, jsapi.JobReady, jsapi.HeldByQuota, named)
+		wantHeld(1, jsapi.JobRunning, "", "")
+		wantHeld(2, jsapi.JobRunning, "", named)
+
+		n.wantAnswer(running[0], appending(2, "", twoHundredKB, twoHundredKB), "+SAVED")
+		n.confirm(n.WantJobs(6)[0], "+ACK", "")
+		wantHeld(4, jsapi.JobDelayed, jsapi.HeldByQuota, named)
+		wantHeld(5, jsapi.JobDelayed, jsapi.HeldByTime, "")
+
+		n.confirm(running[0], "+ACK", "")
+		n.confirm(running[1], save+"+ACK", "")
+		n.wantAnswer(running[2], save, "+SAVED")
+		wantHeld(3, jsapi.JobRunning, "", "")
+		pass(2 * time.Second)
+		wantHeld(4, jsapi.JobReady, jsapi.HeldByBacklog, "")
+	})
+}

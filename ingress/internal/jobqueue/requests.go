@@ -75,6 +75,7 @@ func (x controlIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	}
 	x.queue.suspensions.describeWaits(info, now)
 	j.describePutOff(info)
+	j.describeQuota(info, job)
 	j.repairIfInconsistent()
 }
 

@@ -93,6 +93,10 @@ func (r replacer) Running(subject string, seq uint64) bool {
 	return j != nil && j.scheduler.Running(seq)
 }
 
+func (r replacer) FinishesIfReplaced(seq uint64) bool {
+	return r.queue.journals.FinishesIfReplaced(seq)
+}
+
 func (r replacer) TenantOf(seq uint64) (tenant jobs.Name, known bool) {
 	if m := r.queue.plannedMessage(seq); m != nil {
 		return r.queue.rules.Tenant(m.Subject, m.Header), true
@@ -159,9 +163,10 @@ func (q *Queue) endReplaced(seq uint64, attempt jobs.Attempt) {
 }
 
 // replaceRunning marks the holder of a unique name as replaced, before its replacement claims the name. A holder that still
-// exists at that point is running, because replacer.Replace has removed any other.
+// exists at that point is running or must finish, because replacer.Replace has removed any other.
 func (q *Queue) replaceRunning(subject string, name jobs.Name) {
-	if holder, ok := q.unique.Lookup(name); ok && q.group.hasLevel(feature.ReplaceRunning) {
+	holder, ok := q.unique.Lookup(name)
+	if ok && q.group.hasLevel(feature.ReplaceRunning) && !q.journals.FinishesIfReplaced(holder) {
 		j := q.consumerWithLease(subject, holder)
 		j.scheduler.Replace(holder)
 		j.recordChanges()

@@ -83,6 +83,9 @@ func (d Dialect) Error(code jsapi.ErrCode, format string, args ...any) *jsapi.Er
 // Interval returns the duration of @every, or 0 for other patterns.
 func (p Pattern) Interval() time.Duration { return p.every }
 
+// At returns the wall time of @at, or 0 for any other pattern.
+func (p Pattern) At() int64 { return nanos(p.at) }
+
 // Wait returns the interval of @every or the time from now until @at. It is 0 for a cron expression.
 func (p Pattern) Wait(now int64) time.Duration {
 	if p.every == 0 && p.cron == nil {

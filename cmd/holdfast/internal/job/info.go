@@ -16,6 +16,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
+const quotaRemedy = "Remove jobs or dead letters, or raise the quota."
+
 // Validate is called by the parser.
 func (c *infoCmd) Validate() error {
 	switch {
@@ -66,6 +68,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("State", string(job.State))
 	row("Why", q.explain(ctx, job))
 	row("Put off", job.PutOff)
+	row("Quota", job.Quota)
 	row("Subject", job.Subject)
 	row("ID", job.ID)
 	row("Message ID", job.MsgID)
@@ -91,6 +94,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Target", job.Target)
 	row("Consumer", job.Consumer)
 	row("Worker", job.Worker)
+	row("Scheduled for", natsclient.When(job.ScheduledAt, now.Add(-job.ClockOffset)))
 	row("Published", natsclient.When(job.Published, now))
 	row("Last fired", natsclient.When(job.LastFired, now))
 	row("Due", natsclient.When(job.Due, now.Add(-job.ClockOffset)))
@@ -103,9 +107,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Redriven from", redrivenFrom(job))
 	row("Redriven as", q.describeSuccessor(ctx, job))
 	q.describeWorkflow(job, row)
-	for _, e := range job.Errors {
-		describeError(e, now, row)
-	}
+	describeErrors(job, now, row)
 	row("Progress", job.Progress)
 	row("Result", string(job.Result))
 	if job.ResultTruncated {
@@ -121,6 +123,29 @@ func describePayload(job *jsapi.JobInfo) string {
 		return string(job.Data) + "... (" + natsclient.Size(uint64(job.Size)) + " in all)"
 	}
 	return string(job.Data)
+}
+
+func describeErrors(job *jsapi.JobInfo, now time.Time, row func(name, value string)) {
+	for _, e := range job.Errors {
+		describeError(e, now, row)
+	}
+	if len(job.Errors) > 0 && !isFailing(job) {
+		row("", "These are earlier errors. The job has continued since.")
+	}
+}
+
+// isFailing reports whether a job's last error, if it has one, explains its present state.
+func isFailing(job *jsapi.JobInfo) bool {
+	switch job.State {
+	case jsapi.JobDead:
+		return true
+	case jsapi.JobCancelled: // a framework ends a failed try like this
+		return job.Journal == nil
+	case jsapi.JobReady, jsapi.JobBlocked: // a workflow may be ready because one of its waits has ended
+		return job.Journal == nil && job.Attempts > 0
+	default:
+		return job.Retrying()
+	}
 }
 
 // describeError writes one row for each line of an error.
@@ -176,6 +201,9 @@ func (q *queue) explainHold(ctx context.Context, job *jsapi.JobInfo) string {
 	}
 	switch job.HeldBy {
 	case "":
+		if job.Quota != "" {
+			return "It cannot save its state until a full quota has space. " + quotaRemedy
+		}
 		return explainEnd(job)
 	case jsapi.HeldByNoConsumer:
 		return "No consumer takes its subject. See: " + queueCommand("info")
@@ -217,6 +245,11 @@ func explainOtherHold(job *jsapi.JobInfo) string {
 		return "It is put off until a worker with its version is free. After a rollback, deploy at least that version."
 	case jsapi.HeldByUnreadable:
 		return "It is put off, because a worker's code cannot read it. It continues soon after a rollback or a fix."
+	case jsapi.HeldByQuota:
+		if job.State == jsapi.JobDelayed {
+			return "It is postponed, because a full quota has no space for the state that it will save. " + quotaRemedy
+		}
+		return "The workers' slots are held by jobs that wait for a full quota to save their state. " + quotaRemedy
 	case jsapi.HeldByBacklog:
 		return "The workers are busy, or other jobs are ahead of it."
 	default: // from a later release
@@ -333,6 +366,8 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 	add("ended", natsclient.Relative(job.Ended, now))
 	add("worker", job.Worker)
 	switch {
+	case job.Quota != "":
+		add("waits for a full quota:", job.Quota)
 	case job.State == jsapi.JobRunning:
 		add("started", natsclient.Relative(job.Started, now))
 		add("lease ends", natsclient.Relative(job.LeaseEnd, now))
@@ -384,5 +419,8 @@ func summarizeOutcome(job *jsapi.JobInfo) (label, value string) {
 	}
 	last := natsclient.LastError(job)
 	last.Text = jobclient.ErrorSummary(last.Text)
-	return "", errorText(last)
+	if !isFailing(job) {
+		label = "earlier error"
+	}
+	return label, errorText(last)
 }

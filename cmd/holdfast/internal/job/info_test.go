@@ -55,3 +55,44 @@ func TestReadyJobIsNotDueInTheFuture(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestOnlyACurrentErrorLooksLikeAFailure(t *testing.T) {
+	t.Parallel()
+	journal, approval := &jsapi.JobJournal{Entries: 3}, []jsapi.JobWait{{Name: "approval", Signals: []string{"approval"}}}
+	const current, earlier = "nak: declined", "earlier error nak: declined"
+	for _, c := range []struct {
+		want string
+		job  jsapi.JobInfo
+	}{
+		{current, jsapi.JobInfo{State: jsapi.JobDead, Journal: journal}},
+		{current, jsapi.JobInfo{State: jsapi.JobDelayed, Attempts: 1}},
+		{current, jsapi.JobInfo{State: jsapi.JobReady, Attempts: 1}},
+		{current, jsapi.JobInfo{State: jsapi.JobDelayed, HeldBy: jsapi.HeldByTime, Waits: []jsapi.JobWait{{Retry: true}}}},
+		{"", jsapi.JobInfo{State: jsapi.JobDelayed, HeldBy: jsapi.HeldBySignal, Journal: journal, Waits: approval}},
+		{earlier, jsapi.JobInfo{State: jsapi.JobDelayed, Attempts: 1, WaitingForSignal: "approval"}},
+		{earlier, jsapi.JobInfo{State: jsapi.JobDelayed, Attempts: 1, Sleeping: true}},
+		{earlier, jsapi.JobInfo{State: jsapi.JobReady, Journal: journal}},
+		{earlier, jsapi.JobInfo{State: jsapi.JobRunning, Attempts: 2}},
+		{earlier, jsapi.JobInfo{State: jsapi.JobCancelled, Journal: journal}},
+	} {
+		c.job.Errors = []jsapi.JobError{{Reason: jsapi.JobReasonNak, Text: "declined"}}
+		if label, value := summarizeOutcome(&c.job); strings.TrimSpace(label+" "+value) != c.want {
+			t.Errorf("%+v: got %q %q, want %q", c.job, label, value, c.want)
+		}
+		var last string
+		describeErrors(&c.job, time.Now(), func(_, value string) { last += value })
+		if strings.Contains(last, "earlier errors") == (c.want == current) {
+			t.Errorf("%+v: job info shows %q", c.job, last)
+		}
+	}
+}
+
+func TestAWaitForASignalOffersToSendIt(t *testing.T) {
+	t.Parallel()
+	q := &queue{Client: &natsclient.Client{Flags: &natsclient.ClientFlags{}}, name: "Q"}
+	waits := []jsapi.JobWait{{Name: "reminder"}, {Name: "approval", Signals: []string{"approval"}}}
+	got := q.explain(t.Context(), &jsapi.JobInfo{Seq: 7, HeldBy: jsapi.HeldBySignal, Waits: waits})
+	if !strings.Contains(got, "holdfast job signal Q 7 approval") {
+		t.Errorf("got %q", got)
+	}
+}

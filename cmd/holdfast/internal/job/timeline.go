@@ -164,7 +164,9 @@ const shownWaits = 100
 // explainWaits says what a suspended workflow waits for, and how to end its first wait.
 func (q *queue) explainWaits(job *jsapi.JobInfo) string {
 	text := "It waits for " + jobclient.DescribeWaits(job.Waits...) + ". "
-	switch wait := job.Waits[0]; {
+	// Moving a deadline may time out another wait, so a wait that can be answered comes first.
+	answerable := slices.IndexFunc(job.Waits, func(w jsapi.JobWait) bool { return len(w.Signals)+len(w.Topics) > 0 })
+	switch wait := job.Waits[max(answerable, 0)]; {
 	case len(wait.Signals) > 0:
 		return text + "To send a signal: " + q.jobCommand("signal", job.Seq, wait.Signals[0], "JSON")
 	case len(wait.Topics) > 0:

@@ -54,7 +54,7 @@ func describeTasks(w io.Writer, stats *jsapi.JobStatsResponse) {
 	if len(tasks) > 1 {
 		tasks = append(tasks, stats.Total)
 	}
-	line(w, "TASK\tENQUEUED\tDONE\tFAILED\tDEAD\tCANCELLED\tWAIT P50\tP95\tP99\tRUN P50\tP95\tP99\tEARLIER P95")
+	line(w, "TASK\tENQUEUED\tDONE\tFAILED\tDEAD\tCANCELLED\tWAIT P50\tP95\tP99\tLAST RUN P50\tP95\tP99\tEARLIER P95")
 	for i := range tasks {
 		t := &tasks[i]
 		earlier := latency(t.EarlierRun.P95)
@@ -65,7 +65,8 @@ func describeTasks(w io.Writer, stats *jsapi.JobStatsResponse) {
 			t.Enqueued, t.Done, t.Failed, t.Dead, t.Cancelled, latency(t.Wait.P50), latency(t.Wait.P95), latency(t.Wait.P99),
 			latency(t.Run.P50), latency(t.Run.P95), latency(t.Run.P99), earlier)
 	}
-	line(w, "\nFAILED counts attempts. EARLIER P95 is the run time in the rest of the last 24 hours.")
+	line(w, "\nFAILED counts attempts, and the tries of steps. LAST RUN is the time from a job's last delivery to its result")
+	line(w, "or error, so it leaves out the steps before a sleep or a wait. EARLIER P95 is that in the rest of the last 24 hours.")
 }
 
 func describeTimeline(w io.Writer, series []jsapi.JobStatsPoint) {
@@ -76,7 +77,7 @@ func describeTimeline(w io.Writer, series []jsapi.JobStatsPoint) {
 	if len(series) > maxTimelineRows {
 		series, percentile = byHour(series), "WORST P95"
 	}
-	line(w, "\nFROM (UTC)\tENQUEUED\tDONE\tFAILED\tDEAD\tREJECTED\tWAIT %s\tRUN %[1]s\tREADY AT END", percentile)
+	line(w, "\nFROM (UTC)\tENQUEUED\tDONE\tFAILED\tDEAD\tREJECTED\tWAIT %s\tLAST RUN %[1]s\tREADY AT END", percentile)
 	for i := range series {
 		p := &series[i]
 		line(w, "%s\t%d\t%d\t%d\t%d\t%d\t%s\t%s\t%d", p.Time.UTC().Format("Jan 2 15:04"),

@@ -2,8 +2,12 @@ package work
 
 import (
 	"context"
+	"slices"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 )
 
@@ -25,5 +29,17 @@ func TestTheErrorOfATimeoutHasTheLastOutput(t *testing.T) {
 	_, err := r.handle(ctx, &worker.Job{})
 	if want := "the job exceeded its Holdfast-Timeout: page 7"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+func TestProgramsAndEndpointsGetTheTimeOfAFiring(t *testing.T) {
+	t.Parallel()
+	const at = "2030-01-01T08:00:00Z"
+	job := &worker.Job{Header: nats.Header{jsapi.HdrJobScheduledAt: {at}}}
+	if !slices.Contains(environment(job), "JOB_SCHEDULED_AT="+at) {
+		t.Error("the environment lacks the time")
+	}
+	if got := new(webhook).headers(job).Get("Holdfast-Scheduled-At"); got != at {
+		t.Errorf("the request has the time %q", got)
 	}
 }

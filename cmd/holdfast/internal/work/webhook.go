@@ -225,6 +225,7 @@ func (h *webhook) headers(job *worker.Job) http.Header {
 	set(jsapi.HdrJobID, job.ID)
 	set(jsapi.HdrJobTenant, job.Tenant)
 	set(jsapi.HdrJobKey, job.Key)
+	set("Holdfast-Scheduled-At", header(job, jsapi.HdrJobScheduledAt))
 	set(jsapi.HdrJobProgress, job.Progress())
 	for name, value := range job.Trace {
 		set(name, value)

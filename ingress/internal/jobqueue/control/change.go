@@ -107,13 +107,7 @@ type runOp struct {
 
 // Plan implements plan.Op.
 func (o *runOp) Plan(p *plan.Planner) uint64 {
-	if m := o.lookupJob(); o.err == nil {
-		o.err = o.queue.moveJob(m, o.info, o.due, o.at, p.Now())
-		if o.err == nil {
-			o.info = o.queue.describeInDetail(o.queue.planned(), m)
-		}
-	}
-	return o.queue.env.History.DependsOn()
+	return o.planOnce(func(m *record.Message) *jsapi.Error { return o.queue.moveJob(m, o.info, o.due, o.at, p.Now()) })
 }
 
 // moveJob changes the due time of the job that info describes, or returns why it cannot. m is nil if the job has ended.

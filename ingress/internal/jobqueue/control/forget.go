@@ -27,12 +27,7 @@ type forgetOp struct {
 }
 
 // Plan implements plan.Op.
-func (o *forgetOp) Plan(*plan.Planner) uint64 {
-	if m := o.lookupJob(); o.err == nil {
-		o.err = o.appendEntry(m)
-	}
-	return o.queue.env.History.DependsOn()
-}
+func (o *forgetOp) Plan(*plan.Planner) uint64 { return o.planOnce(o.appendEntry) }
 
 // appendEntry adds the entry that forgets the step to the job's journal. m is nil if the job has ended.
 func (o *forgetOp) appendEntry(m *record.Message) *jsapi.Error {
@@ -50,6 +45,5 @@ func (o *forgetOp) appendEntry(m *record.Message) *jsapi.Error {
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
 	q.env.Index.Forget(m, o.step)
-	o.info = q.describeInDetail(q.planned(), m)
 	return nil
 }

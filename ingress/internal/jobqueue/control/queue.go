@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -46,6 +47,10 @@ type Index interface {
 	Signal(m *record.Message, name string, value []byte) error
 	// Send is Signal for a message whose ID the job has not seen.
 	Send(m *record.Message, topic, id string, value []byte) error
+	// Remember adds the ID of a request to a job's mailbox, if the queue can keep it. It checks no quota, but
+	// HasSpaceToRemember does.
+	Remember(seq uint64, id string)
+	HasSpaceToRemember(seq uint64) bool
 	// Forget makes a workflow that is not running repeat a step.
 	Forget(m *record.Message, step string)
 	// CancelBatch starts to cancel the members of a batch.
@@ -63,6 +68,7 @@ type History interface {
 	Plan() *plan.Stream
 	Describe(info *jsapi.JobInfo, m *record.Message)
 	Record(seq uint64) *jsapi.JobInfo
+	Receipts(seq uint64) mailbox.Receipts
 	RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo
 	Tenants() (tenants []string, complete bool)
 	SeqOfID(id jobs.Name) uint64

@@ -46,8 +46,8 @@ func (q *Queue) checkMessage(req *jsapi.JobSignalRequest) *jsapi.Error {
 	return nil
 }
 
-// signalOp is JOB.SIGNAL. While the job is stored, a repeat succeeds, and the first value of a name or of a message ID
-// stays. After the job has ended, its signals are gone, so a repeat is rejected like a new signal.
+// signalOp is JOB.SIGNAL. The first value of a name or of a message ID stays. After the job has ended, only a repeat
+// succeeds, which its record recognizes by the message ID or by hdrRequestID.
 type signalOp struct {
 	jobOp
 	req jsapi.JobSignalRequest
@@ -67,18 +67,25 @@ func (o *signalOp) Plan(*plan.Planner) uint64 {
 func (o *signalOp) storeSignal(m *record.Message) *jsapi.Error {
 	q, info := o.queue, o.info
 	req := &o.req
+	o.duplicate = o.hasSeen(m, o.requestID(wasIgnored))
+	if o.duplicate || o.hasSeen(m, o.requestID(tookEffect)) {
+		return nil
+	}
 	if req.Topic != "" {
-		o.duplicate = q.env.Journals.Mailbox(info.Seq).Seen(req.MessageID)
-	} else {
+		o.duplicate = o.hasSeen(m, req.MessageID)
+	} else if m != nil {
 		_, o.duplicate = q.env.Steps.Value(info.Seq, req.Name)
 	}
 	switch {
+	case o.duplicate:
+		if req.Topic == "" { // a repeated message is recognized by its own ID
+			o.rememberIfSpace(m, wasIgnored)
+		}
+		return nil
 	case m == nil:
 		return badRequest("job %d has ended as %s, so it takes no signal or message", info.Seq, info.State)
 	case info.State == jsapi.JobSchedule:
 		return badRequest("message %d is a schedule: send the signal to one of its jobs", info.Seq)
-	case o.duplicate:
-		return nil
 	case q.stream.Config().Sealed:
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
@@ -93,6 +100,9 @@ func (o *signalOp) storeSignal(m *record.Message) *jsapi.Error {
 	}
 	if err != nil {
 		return badRequest("%v", err)
+	}
+	if id := o.requestID(tookEffect); id != "" {
+		q.env.Index.Remember(m.Seq, id)
 	}
 	o.info = q.describeInDetail(q.planned(), m)
 	return nil

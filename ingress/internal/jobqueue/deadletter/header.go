@@ -2,6 +2,7 @@ package deadletter
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"time"
 
@@ -82,10 +83,14 @@ func jobHeader(letter []byte) []byte {
 
 // withoutWait returns the header block of a job without the batches that it waits for.
 func withoutWait(h []byte) []byte {
+	return withoutHeaders(h, jsapi.HdrJobAfter, jsapi.HdrJobOnFailure, jsapi.HdrJobEmpty)
+}
+
+// withoutHeaders returns a header block without the headers that have these names in any case.
+func withoutHeaders(h []byte, names ...string) []byte {
 	for line := range strings.SplitSeq(string(h), crlf) {
 		name, _, _ := strings.Cut(line, ":")
-		if strings.EqualFold(name, jsapi.HdrJobAfter) || strings.EqualFold(name, jsapi.HdrJobOnFailure) ||
-			strings.EqualFold(name, jsapi.HdrJobEmpty) {
+		if slices.ContainsFunc(names, func(unwanted string) bool { return strings.EqualFold(name, unwanted) }) {
 			h = jsapi.HeaderRemove(h, name)
 		}
 	}

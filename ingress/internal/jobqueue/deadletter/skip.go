@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -59,8 +60,20 @@ func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*reco
 	case batches.Cancelled:
 		return nil, skipCancelled
 	default:
-		return job, checkAccepted(q.stream, job)
+		return job, q.checkBesideReplacement(letter, job, how)
 	}
+}
+
+// checkBesideReplacement is checkAccepted. But a debounced workflow that must finish continues beside a later job that has
+// its unique name, so it removes that name from the job.
+func (q *Queue) checkBesideReplacement(letter, job *record.Message, how options) skipCause {
+	cause := checkAccepted(q.stream, job)
+	resumesDebounced := cause == skipDuplicate && !how.restart && hasJournal(letter) && jobs.Replaces(job.Header)
+	if !resumesDebounced || !q.Journals().FinishesIfReplaced(letter.Seq) {
+		return cause
+	}
+	job.Header = withoutHeaders(job.Header, jsapi.HdrJobUnique, jsapi.HdrJobReplace, jsapi.HdrJobMaxDelay)
+	return checkAccepted(q.stream, job)
 }
 
 // checkAccepted returns why the queue would never store a job or sees it as a duplicate, or skipNone.

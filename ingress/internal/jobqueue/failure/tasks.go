@@ -130,15 +130,15 @@ func (t *Tasks) Compose(m *record.Message) (task string, job *record.Message) {
 	return task, &record.Message{Subject: subject, Header: headerOf(m, onFailure.Headers)}
 }
 
-// headerOf returns the header block of the failure job of m. Besides the declared headers, it has m's tenant, priority and
-// application headers, such as the trace context.
+// headerOf returns the header block of the failure job of m. Besides the declared headers, it has m's tenant, priority,
+// time of firing and application headers, such as the trace context.
 func headerOf(m *record.Message, declared map[string]string) []byte {
 	block := jsapi.AppendHeader(beginHeader(declared), hdrOf, strconv.FormatUint(m.Seq, 10))
 	_, lines, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(m)), []byte("\n"))
 	for line := range bytes.Lines(lines) {
 		has := func(prefix string) bool { return bytes.EqualFold(line[:min(len(line), len(prefix))], []byte(prefix)) }
 		inheritsPriority := has(jsapi.HdrJobPriority+":") && declared[jsapi.HdrJobPriority] == ""
-		inherited := has(jsapi.HdrJobTenant+":") || inheritsPriority
+		inherited := has(jsapi.HdrJobTenant+":") || has(jsapi.HdrJobScheduledAt+":") || inheritsPriority
 		isUserHeader := !has("Holdfast-") && !has("X-Holdfast-") && !has("Nats-")
 		if inherited || isUserHeader {
 			block = append(block, line...)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/pack"
 )
@@ -11,17 +12,23 @@ import (
 // encoder composes records. The zero value is ready.
 type encoder struct{ pack.Writer }
 
-// encode returns a record whose payload renders to json.Marshal of info. Only the record of an ordinary job (see
+// body is the payload of a record.
+type body struct {
+	jsapi.JobInfo
+	Receipts mailbox.Receipts `json:"receipts,omitempty"`
+}
+
+// encode returns a record whose payload renders to json.Marshal of its body. Only the record of an ordinary job (see
 // isOrdinary) is compact.
 func (e *encoder) encode(subject string, ref reference, info *jsapi.JobInfo) (pack.Record, error) {
 	ref.writeHeader(&e.Writer)
 	e.BeginPayload()
-	if isOrdinary(info) {
+	if isOrdinary(info) && len(ref.receipts) == 0 {
 		e.writeFields(info)
 		return e.Record(subject), nil
 	}
-	body, err := json.Marshal(*info) // a copy, so that info stays on its caller's stack
-	e.Text(string(body))
+	text, err := json.Marshal(body{*info, ref.receipts}) // a copy, so that info stays on its caller's stack
+	e.Text(string(text))
 	r := e.Record(subject)
 	e.Writer = pack.Writer{} // its buffer may have become large
 	return r, err
@@ -45,6 +52,7 @@ func (e *encoder) writeFields(info *jsapi.JobInfo) {
 		e.Literal("]")
 	}
 	e.writeTime(`,"published":"`, info.Published)
+	e.writeTime(`,"scheduled_at":"`, info.ScheduledAt)
 	e.writeTime(`,"started":"`, info.Started)
 	e.writeTime(`,"ended":"`, info.Ended)
 	e.writeText(`,"worker":`, info.Worker)
@@ -65,7 +73,8 @@ func (e *encoder) writeFields(info *jsapi.JobInfo) {
 // JobInfo.
 func isOrdinary(r *jsapi.JobInfo) bool {
 	required := r.Subject != "" && r.State != "" && !r.Published.IsZero() && min(r.Priority, r.MaxAttempts, r.Size) >= 0
-	texts := len(r.HeldBy) + len(r.OnFailure) + len(r.WaitingForSignal) + len(r.Reason) + len(r.Progress) + len(r.PutOff)
+	texts := len(r.HeldBy) + len(r.OnFailure) + len(r.WaitingForSignal) + len(r.Reason) + len(r.Progress) + len(r.PutOff) +
+		len(r.Quota)
 	lists := len(r.After) + len(r.Steps) + len(r.WaitingFor) + len(r.Errors) + len(r.RedrivenFrom) + len(r.Checkpoint) +
 		len(r.Signals) + len(r.Waits) + len(r.Unread) + len(r.UnreadMessages)
 	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/pack"
@@ -36,6 +37,8 @@ type reference struct {
 	id    jobs.Name // zero for none
 	// earlier are the job's sequences before its redrives.
 	earlier []uint64
+	// receipts identify the job's messages and requests. Unlike the other fields, they are in the record's payload.
+	receipts mailbox.Receipts
 }
 
 // writeHeader writes the header block of the record.

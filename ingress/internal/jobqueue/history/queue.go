@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -104,10 +105,10 @@ func (q *Queue) Describe(info *jsapi.JobInfo, m *record.Message) {
 
 // End appends the record of a job that has just been removed from the planned state. The caller has set the outcome and
 // the details of the last attempt in info, and End completes it. id is the job's jobs.Job.ID.
-func (q *Queue) End(info *jsapi.JobInfo, m *record.Message, id jobs.Name) {
+func (q *Queue) End(info *jsapi.JobInfo, m *record.Message, id jobs.Name, receipts mailbox.Receipts) {
 	q.Describe(info, m)
 	q.deleteNotes(info)
-	q.appendRecord(info, id)
+	q.appendRecord(info, id, receipts)
 }
 
 // Finish replaces the record of a dead job with one that says done, after a late ack has removed its dead letter.
@@ -125,13 +126,13 @@ func (q *Queue) Finish(seq uint64, ack *Reply) {
 	info.Reason, info.DeadSeq = "", 0
 	info.ResultTruncated = ack.Truncated
 	id := jobs.IDName(info.Tenant, info.ID)
-	if q.appendRecord(info, id) && !history.Config().DenyDelete {
+	if q.appendRecord(info, id, decodeReceipts(old)) && !history.Config().DenyDelete {
 		s.Remove(old.Seq)
 	}
 }
 
 // appendRecord plans a record, and reports whether it was stored.
-func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name) bool {
+func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name, receipts mailbox.Receipts) bool {
 	history, s := q.historyStream()
 	subject := string(info.State) + "." + info.Subject
 	switch {
@@ -151,8 +152,9 @@ func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name) bool {
 	if info.Seq <= q.lowSeq || info.Published.UnixNano() <= q.env.Evictor.lowUntil {
 		info.Data = info.Data[:min(len(info.Data), lowData)]
 		abridgeRecord(info)
+		receipts = receipts.Few()
 	}
-	ref := reference{queue: q.stream.Row.ID, seq: info.Seq, id: id, earlier: info.RedrivenFrom}
+	ref := reference{queue: q.stream.Row.ID, seq: info.Seq, id: id, earlier: info.RedrivenFrom, receipts: receipts}
 	r, err := q.encodeToFit(history, subject, ref, info)
 	if err != nil {
 		return q.dropRecord(err.Error())
@@ -200,6 +202,7 @@ func (q *Queue) encodeToFit(
 	exceedsMaxBytes := limit > 0 && size > limit
 	if size > int64(q.maxPayload()) || exceedsMaxBytes {
 		abridgeRecord(info)
+		ref.receipts = ref.receipts.Few()
 		return q.encoder.encode(subject, ref, info)
 	}
 	return r, err
@@ -297,6 +300,23 @@ func decodeRecord(m *record.Message) *jsapi.JobInfo {
 		return nil
 	}
 	return info
+}
+
+// Receipts returns those in the planned record of a job.
+func (q *Queue) Receipts(seq uint64) mailbox.Receipts {
+	_, s := q.historyStream()
+	if s == nil {
+		return nil
+	}
+	return decodeReceipts(recordOf(s, q.stream.Row.ID, seq))
+}
+
+func decodeReceipts(m *record.Message) mailbox.Receipts {
+	var decoded body
+	if m == nil || json.Unmarshal(m.Payload, &decoded) != nil {
+		return nil
+	}
+	return decoded.Receipts
 }
 
 // SeqOfID returns the sequence of the stored job that has an ID, or else that of the last recorded one. It returns 0 if

@@ -16,7 +16,7 @@ type headers struct {
 	attempts, timeout, replace, backoff                  []byte
 	batch, after, onFailure                              []byte
 	parent, position, empty, reuseID, maxDelay           []byte
-	id, alias, schedule, target, ttl                     []byte
+	id, alias, schedule, target, ttl, scheduledAt        []byte
 	// problem describes the first header that is unknown, empty or repeated.
 	problem string
 }
@@ -39,6 +39,8 @@ func (h *headers) parse(header []byte) {
 			h.ttl = trimLeft(value)
 		case string(name) == hdrAlias && h.alias == nil:
 			h.alias = trimLeft(value)
+		case string(name) == jsapi.HdrJobScheduledAt && h.scheduledAt == nil:
+			h.scheduledAt = trimLeft(value)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -68,6 +69,9 @@ func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	info.Timeout = string(h.timeout)
 	info.Batches, info.After = h.batchNames(), h.awaitedBatches()
 	info.OnFailure = string(h.onFailure)
+	if h.scheduledAt != nil && len(h.schedule) == 0 {
+		info.ScheduledAt = parseFiring(h.scheduledAt)
+	}
 	if parent := h.parseParent(Name{}); parent != nil {
 		info.Parent = parent.Seq
 	}
@@ -84,6 +88,15 @@ func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	}
 	tenant, key := r.fromSubject(subject)
 	info.Tenant, info.Key = cmp.Or(tenant, string(h.tenant)), cmp.Or(key, string(h.key))
+}
+
+// parseFiring reads jsapi.HdrJobScheduledAt. A publisher may have set that, so the result is zero for an invalid value.
+func parseFiring(text []byte) time.Time {
+	at, err := time.Parse(time.RFC3339, string(text))
+	if err != nil || !Timestamp(at.UnixNano()).Equal(at) {
+		return time.Time{}
+	}
+	return at.UTC()
 }
 
 // ID returns the Job.ID of a publish that has passed Check.

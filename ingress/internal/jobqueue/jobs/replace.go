@@ -43,6 +43,14 @@ func (s *Scheduler) Replace(seq uint64) {
 	}
 }
 
+// UndoReplace lets a running job continue after its current attempt, although Replace was called for it.
+func (s *Scheduler) UndoReplace(seq uint64) {
+	if l := s.leases.bySeq[seq]; l != nil && l.replaced {
+		l.replaced = false
+		s.leases.putRow(l)
+	}
+}
+
 // replacedJob is a job whose last attempt has ended after Replace.
 type replacedJob struct {
 	seq     uint64

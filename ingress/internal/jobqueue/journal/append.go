@@ -39,6 +39,8 @@ type Append struct {
 	Version uint32 `json:"version"`
 	// Children is empty, or "cancel" if the job's descendants end with it.
 	Children string `json:"children"`
+	// OnReplace is empty, or "finish" if a replacement must not end the job once it has entries.
+	OnReplace string `json:"on_replace"`
 
 	// Entries each end with a line feed.
 	Entries  []byte `json:"-"`
@@ -52,7 +54,8 @@ func (a *Append) parse(text []byte) (rest []byte, rejection string) {
 	if rejection != "" {
 		return nil, rejection
 	}
-	rejection = cmp.Or(checkVersion(a.Version), checkOption("children", a.Children, "cancel"))
+	rejection = cmp.Or(checkVersion(a.Version), checkOption("children", a.Children, "cancel"),
+		checkOption("on_replace", a.OnReplace, "finish"))
 	if rejection != "" {
 		return nil, rejection
 	}
@@ -114,6 +117,9 @@ func (s *Store) Append(seq, run uint64, a *Append, now int64) {
 	h := s.readHead(seq)
 	if a.Children != "" {
 		h.flags |= flagCancelsChildren
+	}
+	if a.OnReplace != "" && h.entries+a.Count > 0 {
+		h.flags |= flagFinishes
 	}
 	s.putLines(&h, a.Entries, now)
 	h.lastRun = run

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -20,6 +21,8 @@ const (
 	envelopeReads = 32 << 20
 	// recordMessages is how many bytes of unread messages a record holds.
 	recordMessages = 32 << 10
+	// receiptCost is how many bytes of that budget a byte of receipts uses, because each receipt is a row of its own.
+	receiptCost = 128
 	// shortValue is the size up to which a record keeps every value.
 	shortValue = 16
 )
@@ -87,6 +90,21 @@ func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo, envelope uint64) {
 	if info.Journal != nil {
 		s.summarizeLines(seq, info.Journal)
 	}
+}
+
+// Receipts returns the IDs in a job's mailbox for its history record. Call it after Summarize, whose budget it shares.
+func (s *Store) Receipts(seq uint64) mailbox.Receipts {
+	h := s.readHead(seq)
+	if h.mailboxID == 0 {
+		return nil
+	}
+	latest := uint64(mailbox.MaxSeen)
+	if s.summarized > envelopeReads {
+		latest = mailbox.FewReceipts
+	}
+	receipts := mailbox.Open(s.rows, h.mailboxID).Receipts(latest)
+	s.summarized += len(receipts) * receiptCost
+	return receipts
 }
 
 // summarizeLines sets the Lines of a record to at most recordBytes. It leaves out the largest values, and then the oldest

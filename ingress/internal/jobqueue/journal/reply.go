@@ -61,6 +61,9 @@ func (r *Reply) UsesOptions() bool {
 		appendUsesOptions
 }
 
+// UsesOnReplace reports whether the reply needs feature.OnReplace.
+func (r *Reply) UsesOnReplace() bool { return r.Append != nil && r.Append.OnReplace != "" }
+
 func badJournal(format string, args ...any) string {
 	return jsapi.ReplyErrPrefix + "bad journal: " + fmt.Sprintf(format, args...)
 }

@@ -40,6 +40,7 @@ const (
 	flagUnreadRound                 // unread messages have restarted the job, and it has taken none since
 	flagUnreadable                  // a worker has put the job off, and it has not been delivered since
 	flagNoVersion                   // likewise, because no free worker had its version
+	flagFinishes                    // a replacement takes only the job's unique name (feature level 14)
 )
 
 // head is the row of a job that has any state. It names and sums up the job's other rows.
@@ -213,6 +214,16 @@ func (s *Store) Send(seq uint64, topic, id string, value []byte, now int64) erro
 	h.mailBytes = uint64(box.Bytes())
 	s.putHead(seq, &h)
 	return nil
+}
+
+// Remember is mailbox.Box.Remember for a stored job.
+func (s *Store) Remember(seq uint64, id string) {
+	h := s.readHead(seq)
+	s.assignID(&h.mailboxID)
+	box := mailbox.Open(s.rows, h.mailboxID)
+	box.Remember(id)
+	h.mailBytes = uint64(box.Bytes())
+	s.putHead(seq, &h)
 }
 
 // Restart begins a new journal for a stored job, and replaces its payload. The mailbox stays.

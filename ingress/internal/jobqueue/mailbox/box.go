@@ -33,10 +33,11 @@ const (
 
 // The byte that follows the number of the mailbox in a key.
 const (
-	rowIndex   = iota // the type index, as JSON
-	rowMessage        // an unread message, by sequence and topic
-	rowSeen           // the digest of a remembered ID
-	rowRing           // the same digest by the message's number modulo MaxSeen, to forget the oldest ID
+	rowIndex    = iota // the type index, as JSON
+	rowMessage         // an unread message, by sequence and topic
+	rowSeen            // the digest of a remembered ID
+	rowRing            // the same digest by the message's number modulo MaxSeen, to forget the oldest ID
+	rowRequests        // like rowRing, for the IDs of requests
 	rowEnd
 )
 
@@ -54,11 +55,13 @@ type span struct {
 	Count uint64 `json:"count"`
 }
 
-// index sums up a mailbox. Sent counts all messages that it has ever received.
+// index sums up a mailbox. Sent counts all messages that it has ever received, and Requests all calls of Remember.
 type index struct {
 	Sent   uint64          `json:"sent"`
 	Bytes  int             `json:"bytes"`
 	Topics map[string]span `json:"topics"`
+	// From feature level 14.
+	Requests uint64 `json:"requests,omitempty"`
 }
 
 // Box is one mailbox. It caches the index, so it is valid only while nothing else changes its rows. The zero Box is empty,
@@ -114,9 +117,9 @@ func (b *Box) Unread() (counts map[string]int) {
 	return counts
 }
 
-// Seen reports whether one of the latest MaxSeen messages had an ID.
+// Seen reports whether one of the latest MaxSeen messages, or of the remembered requests, had an ID.
 func (b *Box) Seen(id string) (seen bool) {
-	if b.index.Sent > 0 {
+	if b.index.Sent+b.index.Requests > 0 {
 		_, seen = b.rows.Get(b.key(rowSeen, digestOf(id)...))
 	}
 	return seen
@@ -132,13 +135,10 @@ func (b *Box) Add(topic, id string, value []byte, now int64) error {
 		return fmt.Errorf("the job has reached the limit of %d unread messages: send again when it has received some", total)
 	}
 	if b.index.Sent >= MaxSeen {
-		b.forgetID(b.index.Sent)
+		b.forgetID(b.ringKey(b.index.Sent))
 	}
 	if id != "" {
-		digest := digestOf(id)
-		b.rows.Put(b.key(rowSeen, digest...), nil)
-		b.rows.Put(b.ringKey(b.index.Sent), digest)
-		b.index.Bytes += rowOverhead
+		b.putID(b.ringKey(b.index.Sent), id)
 	}
 	b.index.Sent++
 	unread, ok := b.index.Topics[topic]
@@ -153,10 +153,17 @@ func (b *Box) Add(topic, id string, value []byte, now int64) error {
 	return nil
 }
 
-func (b *Box) forgetID(sent uint64) {
-	if digest, ok := b.rows.Get(b.ringKey(sent)); ok {
+func (b *Box) putID(ringKey []byte, id string) {
+	digest := digestOf(id)
+	b.rows.Put(b.key(rowSeen, digest...), nil)
+	b.rows.Put(ringKey, digest)
+	b.index.Bytes += rowOverhead
+}
+
+func (b *Box) forgetID(ringKey []byte) {
+	if digest, ok := b.rows.Get(ringKey); ok {
 		b.rows.Delete(b.key(rowSeen, digest...))
-		b.rows.Delete(b.ringKey(sent))
+		b.rows.Delete(ringKey)
 		b.index.Bytes -= rowOverhead
 	}
 }
@@ -212,7 +219,7 @@ func (b *Box) Take(topic string) {
 
 // Delete removes all rows of the mailbox.
 func (b *Box) Delete() {
-	if b.index.Sent > maxSingleDeletes {
+	if b.index.Sent+b.index.Requests > maxSingleDeletes {
 		b.rows.DeleteRange(b.key(rowIndex), b.key(rowEnd))
 		return
 	}
@@ -222,7 +229,10 @@ func (b *Box) Delete() {
 		}
 	}
 	for sent := range b.index.Sent {
-		b.forgetID(sent)
+		b.forgetID(b.ringKey(sent))
+	}
+	for number := range b.index.Requests {
+		b.forgetID(b.requestKey(number))
 	}
 	b.indexBlob().Put(nil)
 }

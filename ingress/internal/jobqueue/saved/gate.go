@@ -1,6 +1,7 @@
 package saved
 
 import (
+	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -12,6 +13,8 @@ const (
 	// A new job is postponed by at least postponeBy. The postponed jobs of a queue are due postponeGap apart, which keeps
 	// their order, and bounds the work for a large backlog.
 	postponeBy, postponeGap = time.Second, time.Millisecond
+	// waitLasts is how long after a rejected save its job counts as waiting. It allows for a slow upload.
+	waitLasts = 5 * retryWithin
 	// maxTasks bounds Gate.largestSave.
 	maxTasks = 1024
 )
@@ -32,10 +35,17 @@ type Gate struct {
 	largestSave map[string]int // by task
 	rejectedAt  int64          // when a save was last rejected
 	lastDue     int64          // of the last postponed job
+
+	// For job info.
+	waiting   map[uint64]int64 // by job: when its save was last rejected
+	prunedAt  int64            // when waiting was last pruned
+	fullQuota string           // names the quota that last rejected a write
 }
 
 // NewGate returns the Gate for the queue of a Counter.
-func NewGate(c *Counter) *Gate { return &Gate{counter: c, largestSave: make(map[string]int)} }
+func NewGate(c *Counter) *Gate {
+	return &Gate{counter: c, largestSave: make(map[string]int), waiting: make(map[uint64]int64)}
+}
 
 // On reports whether a byte limit is set. Otherwise everything is admitted.
 func (g *Gate) On() bool { return g.counter.stream.Target.Quota.On() }
@@ -52,6 +62,7 @@ func (g *Gate) checkQuota(seq uint64, size int) *jsapi.Error {
 		g.overdraft = overdraft{}
 	} else {
 		g.overdraft.renewIfRepaid(all, g.now())
+		g.fullQuota, _, _ = strings.Cut(err.Description, ":") // without the advice for the writer
 	}
 	return err
 }
@@ -69,9 +80,11 @@ func (g *Gate) AdmitSave(s *Save) *jsapi.Error {
 	g.largestSave[s.Task] = max(g.largestSave[s.Task], s.Size)
 	err := g.checkQuota(s.Seq, s.Size)
 	if err == nil || g.overdraft.admitSave(s) {
+		delete(g.waiting, s.Seq)
 		return nil
 	}
 	g.rejectedAt = g.now()
+	g.noteWaiting(s.Seq)
 	return err
 }
 

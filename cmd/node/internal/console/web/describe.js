@@ -53,6 +53,7 @@ const holds = new Map([
   ["no_worker", "No worker is asking for jobs"],
   ["workflow_worker", "Waits for a worker that supports workflows: one with a library of 0.5.0 or later"],
   ["backlog", "Waits for a free worker"],
+  ["quota", "Waits for a full quota"],
 ]);
 
 /**

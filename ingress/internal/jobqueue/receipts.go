@@ -1,0 +1,27 @@
+package jobqueue
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
+)
+
+// Remember implements control.Index.
+func (x controlIndex) Remember(seq uint64, id string) {
+	q := x.queue
+	if q.history.On() && q.group.hasLevel(feature.Receipts) && !q.stream.Config().Sealed {
+		q.journals.Remember(seq, id)
+	}
+}
+
+// HasSpaceToRemember implements control.Index.
+func (x controlIndex) HasSpaceToRemember(seq uint64) bool {
+	return x.queue.quota.Fits(seq, mailbox.RequestSize)
+}
+
+// receiptsOf returns the receipts for the record of a job that is leaving the queue.
+func (q *Queue) receiptsOf(seq uint64) mailbox.Receipts {
+	if q.journals.Empty() || !q.group.hasLevel(feature.Receipts) {
+		return nil
+	}
+	return q.journals.Receipts(seq)
+}
