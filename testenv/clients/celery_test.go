@@ -76,6 +76,7 @@ func TestCelery(t *testing.T) {
 		"Kills": celeryTest.kills, "Features": celeryTest.features, "Outage": celeryTest.outage, "Logins": celeryTest.logins,
 		"Network": celeryTest.network, "Crash": celeryTest.crash, "Results": celeryTest.results,
 		"Sharing": celeryTest.sharing, "ResultsOfRelease": celeryTest.resultsOfRelease,
+		"FailedChord": celeryTest.failedChord,
 	}
 	if os.Getenv("SOAK") == "1" {
 		tests["LargeChord"] = celeryTest.largeChord
