@@ -46,6 +46,8 @@ const (
 	hdrUnreadable  = "X-Holdfast-Unreadable"
 	hdrVersion     = "Holdfast-Journal-Version"
 	hdrNoTenant    = "X-Holdfast-No-Tenant"
+	hdrRequestID   = "X-Holdfast-Request-Id"
+	hdrScheduledAt = "X-Holdfast-Scheduled-At"
 	hdrTTL         = "Nats-TTL"
 )
 

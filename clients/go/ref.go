@@ -179,7 +179,9 @@ func (r *Ref[A, R]) Cancel(ctx context.Context) error {
 
 // RunNow ends the job's delay, its pause before a retry, or its [Sleep]. A [WaitFor] times out. Of a workflow's several
 // deadlines, it ends only the earliest.
-func (r *Ref[A, R]) RunNow(ctx context.Context) error { return r.call(ctx, "RUN", apiRequest{}, nil) }
+func (r *Ref[A, R]) RunNow(ctx context.Context) error {
+	return r.call(ctx, "RUN", apiRequest{requestID: rand.Text()}, nil)
+}
 
 // Signal stores a named value with the job, before or during its [WaitFor]. The first value of a name wins; a later one
 // is no error. A job takes up to 64 signals of 16 KiB each.
@@ -220,6 +222,7 @@ func (r *Ref[A, R]) sendValue(ctx context.Context, request apiRequest, value any
 	if err != nil {
 		return false, invalidf("the value for %q: %w", name, err)
 	}
+	request.requestID = rand.Text()
 	var reply signalReply
 	err = r.call(ctx, "SIGNAL", request, &reply)
 	return reply.Duplicate, err
@@ -259,6 +262,8 @@ type Info[A, R any] struct {
 	Result R
 	// Task is set by [Queue.Jobs].
 	Task string
+	// ScheduledAt is the time of the schedule's firing that has enqueued the job.
+	ScheduledAt time.Time
 }
 
 // StepInfo is a saved step of a job.
@@ -308,6 +313,9 @@ type jobInfo struct {
 	Size                           int
 	ResultTruncated                bool `json:"result_truncated"`
 
+	ScheduledAt time.Time `json:"scheduled_at"`
+	Quota       string
+
 	Unread  map[string]int
 	Journal journalPage
 	DeadSeq uint64 `json:"dead_seq"` // the sequence of its dead letter, or 0
@@ -328,6 +336,8 @@ func (j *jobInfo) summary() string {
 	switch {
 	case j.lacksWorker():
 		text += ", without a worker"
+	case j.Quota != "":
+		text += ", waiting for a full quota (" + j.Quota + ")"
 	case j.HeldBy != "":
 		text += ", held by " + j.HeldBy
 	}
@@ -355,6 +365,7 @@ func typedInfo[A, R any](job *jobInfo) *Info[A, R] {
 		Seq: job.Seq, ID: job.ID, Tenant: job.Tenant, Key: job.Key, Priority: job.Priority, State: job.State,
 		HeldBy: job.HeldBy, Attempts: job.Attempts, MaxAttempts: job.MaxAttempts, Enqueued: job.Published, Due: job.Due,
 		Started: job.Started, Ended: job.Ended, Worker: job.Worker, Progress: job.Progress, Unread: job.Unread,
+		ScheduledAt: job.ScheduledAt,
 	}
 	for _, failure := range job.Errors {
 		info.Errors = append(info.Errors, failure.String())

@@ -205,9 +205,12 @@ func (m *memory) storeJob(request *Request) {
 	}
 }
 
-// addJob stores a job. If replaced is not nil, the job takes its unique name, and cancels it unless it is running.
+// addJob stores a job. If replaced is not nil, the job takes its unique name, and cancels it unless it is running or
+// must finish.
 func (m *memory) addJob(job, replaced *memoryJob) {
-	if replaced != nil && replaced.State == "" {
+	if replaced != nil && replaced.finishes {
+		replaced.headers = slices.Clone(replaced.headers).without(hdrUnique)
+	} else if replaced != nil && replaced.State == "" {
 		if replaced.runs == 0 && !replaced.latestDue.IsZero() && replaced.latestDue.Before(job.latestDue) {
 			job.latestDue = replaced.latestDue
 		}
@@ -246,6 +249,7 @@ func (m *memory) newJob(r *Request) *memoryJob {
 	if longest := r.Header(hdrMaxDelay); longest != "" {
 		job.latestDue = m.now.Add(parseDuration(longest))
 	}
+	job.ScheduledAt, _ = time.Parse(time.RFC3339, r.Header(hdrScheduledAt))
 	job.Due, _ = time.Parse(time.RFC3339, r.Header(hdrDeliverAt))
 	if r.Header(hdrDelay) != "" {
 		m.setDelay(job, r.Header(hdrDelay))
@@ -423,6 +427,8 @@ func (m *memory) handleJobRequest(verb string, job *memoryJob, request *apiReque
 		answer = info
 	case verb == "CANCEL":
 		m.cancelWithChildren(job, "")
+	case job.messageIDs[request.MessageID]:
+		answer = signalReply{Duplicate: true}
 	case job.ended():
 		err = fmt.Errorf("%w: job %d has ended", ErrRejected, job.Seq)
 	case verb == "RUN" && job.State != "":

@@ -119,6 +119,9 @@ func (q memoryQueue) redrive(request *apiRequest) redriveReply {
 			continue
 		}
 		reply.Redriven++
+		if q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil { // it runs beside its replacement
+			job.headers = slices.Clone(job.headers).without(hdrUnique)
+		}
 		job.State, job.Reason = "", ""
 		job.Ended, job.Due = time.Time{}, q.now
 		job.Attempts, job.attemptsAtProgress = 0, 0
@@ -133,10 +136,11 @@ func (q memoryQueue) redrive(request *apiRequest) redriveReply {
 // reasonToSkip returns why a dead job cannot be redriven, or "".
 func (q memoryQueue) reasonToSkip(job *memoryJob) string {
 	sameID := q.findJob(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
+	needsName := !job.finishes || job.headers.get(hdrReplace) == ""
 	switch {
 	case slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failureOf == job }):
 		return skippedFailureTask
-	case sameID != nil && !sameID.ended(), q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil:
+	case sameID != nil && !sameID.ended(), needsName && q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil:
 		return skippedDuplicate
 	}
 	return ""

@@ -80,8 +80,10 @@ func (s *memorySchedules) firstUntil(end time.Time) (first *memorySchedule) {
 
 // fire moves a schedule to its next firing, and returns its job.
 func (s *memorySchedules) fire(schedule *memorySchedule, now time.Time) *Request {
+	at := schedule.next.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano)
 	schedule.next = schedule.firings(now)
 	s.stored = slices.DeleteFunc(s.stored, func(other *memorySchedule) bool { return other.next.IsZero() })
 	job := schedule.job
+	job.headers = slices.Clone(job.headers).with(hdrScheduledAt, at)
 	return &job
 }

@@ -29,6 +29,7 @@ type memoryWorkflow struct {
 	version         int
 	putOff          string // why the handlers of this Drain or Advance cannot run the job
 	cancelsChildren bool
+	finishes        bool // a replacement takes only its unique name
 	succeeded       bool // although it is dead
 	// ignoresMessages is true if the job has restarted for unread messages, and has received none since.
 	ignoresMessages bool
@@ -170,11 +171,13 @@ func (m *memory) enqueueFailureTask(failed *memoryJob) {
 		header{hdrFailure, base64.StdEncoding.EncodeToString([]byte(toJSON(failure)))})
 	job := m.newJob(&request)
 	job.failureOf = failed
+	job.ScheduledAt = failed.ScheduledAt
 	if request.Header(hdrPriority) == "" {
 		job.Priority = failed.Priority
 	}
 	for _, h := range failed.headers {
-		if !strings.Contains(h.name, "Holdfast-") && !strings.HasPrefix(h.name, "Nats-") {
+		ofApplication := !strings.Contains(h.name, "Holdfast-") && !strings.HasPrefix(h.name, "Nats-")
+		if ofApplication || h.name == hdrScheduledAt {
 			job.headers = append(job.headers, h)
 		}
 	}
@@ -274,6 +277,7 @@ func (r *memoryRun) appendEntries(text string) string {
 		job.version = options.Version
 	}
 	job.cancelsChildren = job.cancelsChildren || options.Children != ""
+	job.finishes = job.finishes || options.OnReplace != ""
 	job.ignoresMessages = job.ignoresMessages && len(options.Take) == 0
 	for range options.Count {
 		line, text, _ = strings.Cut(text, "\n")

@@ -213,6 +213,9 @@ func (c *conn) call(ctx context.Context, verb, queue string, request *apiRequest
 		api = "STREAM."
 	}
 	m := &nats.Msg{Subject: c.api + api + verb + "." + queue, Data: body}
+	if request.requestID != "" {
+		m.Header = nats.Header{hdrRequestID: {request.requestID}}
+	}
 	answer, err := c.request(ctx, m, answerTimeout+parseDuration(request.Wait)+request.extraTime, request.flight)
 	if err != nil {
 		return err
@@ -275,6 +278,7 @@ type apiRequest struct {
 	Paused   *bool               `json:"paused,omitempty"`
 	Code     map[string][]string `json:"code,omitempty"`
 
+	requestID string        // lets the server recognize a repeat, which would otherwise fail or take effect again
 	withData  bool          // sends "data":true, which a list takes in place of Data
 	extraTime time.Duration // how much longer than usual the reply may take
 	flight    *flight       // of the current try, if the request carries the application's data

@@ -211,7 +211,7 @@ func (w *worker) declareQueue(ctx context.Context) error {
 		return err
 	}
 	for task, h := range w.handlers {
-		if err := h.options.checkOldServer(task); err != nil && !info.WorkflowOptions {
+		if err := h.options.checkServer(task, info); err != nil {
 			return err
 		}
 		if !info.Workflows && (h.workflow || h.task.onFailure != nil) {

@@ -118,6 +118,17 @@ func (j *Job) MaxAttempts() int {
 // LastAttempt reports whether the job is dead if this attempt fails. A workflow's attempts start again with each saved step.
 func (j *Job) LastAttempt() bool { return j.MaxAttempts() > 0 && j.Attempt >= j.MaxAttempts() }
 
+// ScheduledAt returns the time of the schedule's firing that has enqueued the job, in UTC, or the zero time for any other
+// job. Retries and redrives keep it, so it can name a billing period or be an idempotency key. It needs Holdfast 0.7.0.
+func (j *Job) ScheduledAt() time.Time {
+	at, err := time.Parse(time.RFC3339, j.Header(hdrScheduledAt))
+	if err != nil && j.Header("Nats-Scheduler") != "" {
+		cause := errors.New("ScheduledAt is zero, because the schedule fired before every node had Holdfast 0.7.0")
+		jobHost{j}.warn(adviceError{cause, "scheduled at"})
+	}
+	return at
+}
+
 // Progress returns the text last given to [Job.SetProgress], in this run or an earlier one.
 func (j *Job) Progress() string {
 	if text := j.progress.Load(); text != nil {

@@ -26,7 +26,7 @@ import (
 // A context's deadline ends no call, so set it inside the step's function.
 //
 // A job whose saved arguments or values this code cannot read is put off until a rollback or a fix. Besides the defaults of
-// its jobs, a workflow takes the options [Version], [Children] and [OnUnread].
+// its jobs, a workflow takes the options [Version], [Children], [OnUnread] and [OnReplace].
 func NewWorkflow[A, R any](queue, name string, defaults ...Option) *Task[A, R] {
 	options, defaults := splitWorkflowOptions(defaults)
 	task := NewTask[A, R](queue, name, defaults...)

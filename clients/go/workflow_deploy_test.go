@@ -256,6 +256,7 @@ func TestWorkflowOptionsAreChecked(t *testing.T) {
 		"from 0 to 1000000":        NewWorkflow[int, any]("Q", "a", Version(-1)),
 		`"cancel" or "keep"`:       NewWorkflow[int, any]("Q", "a", Children("")),
 		`must be "restart"`:        NewWorkflow[int, any]("Q", "a", OnUnread("drop")),
+		`"finish" or "cancel"`:     NewWorkflow[int, any]("Q", "a", OnReplace("keep")),
 	} {
 		_, err := task.Enqueue(t.Context(), c, 1)
 		wantError(t, err, ErrInvalid, part)
@@ -263,5 +264,7 @@ func TestWorkflowOptionsAreChecked(t *testing.T) {
 	withFake(t, func(t *testing.T, _ *fakeServer, c *Client) {
 		handler := NewWorkflow[int, any]("Q", "a", Children("cancel")).Handle(nil)
 		wantError(t, c.Work(t.Context(), Worker{}, handler), ErrTooOld, "Children, which needs Holdfast 0.6.0")
+		handler = NewWorkflow[int, any]("Q", "b", OnReplace("finish")).Handle(nil)
+		wantError(t, c.Work(t.Context(), Worker{}, handler), ErrTooOld, "OnReplace, which needs Holdfast 0.7.0")
 	})
 }

@@ -106,6 +106,9 @@ func (e *engine) nextAppend() (options appendOptions, lines []byte) {
 	if e.options.children == childrenCancel {
 		options.Children = childrenCancel
 	}
+	if e.options.onReplace == onReplaceFinish {
+		options.OnReplace = onReplaceFinish
+	}
 	for _, p := range e.pending {
 		if options.Count > 0 && len(lines)+len(p.line) > e.host.appendLimit()/2 { // failed tries travel twice
 			break

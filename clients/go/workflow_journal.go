@@ -262,15 +262,16 @@ func (j *journal) listSteps() (steps []StepInfo) {
 
 // appendOptions are the options of +JOURNAL.
 type appendOptions struct {
-	At       int          `json:"at"`
-	Count    int          `json:"count"`
-	Progress bool         `json:"progress,omitempty"`
-	Errors   []string     `json:"errors,omitempty"`
-	Take     []messageRef `json:"take,omitempty"`
-	Discard  []string     `json:"discard,omitempty"`
-	Acted    []actedBatch `json:"acted,omitempty"`
-	Version  int          `json:"version,omitempty"`
-	Children string       `json:"children,omitempty"`
+	At        int          `json:"at"`
+	Count     int          `json:"count"`
+	Progress  bool         `json:"progress,omitempty"`
+	Errors    []string     `json:"errors,omitempty"`
+	Take      []messageRef `json:"take,omitempty"`
+	Discard   []string     `json:"discard,omitempty"`
+	Acted     []actedBatch `json:"acted,omitempty"`
+	Version   int          `json:"version,omitempty"`
+	Children  string       `json:"children,omitempty"`
+	OnReplace string       `json:"on_replace,omitempty"`
 }
 
 type messageRef struct {

@@ -10,12 +10,14 @@ const (
 	childrenCancel  = "cancel"
 	childrenKeep    = "keep"
 	onUnreadRestart = "restart"
+	onReplaceFinish = "finish"
+	onReplaceCancel = "cancel"
 )
 
 // workflowOptions are the options that only [NewWorkflow] takes.
 type workflowOptions struct {
-	version            int
-	children, onUnread string
+	version                       int
+	children, onUnread, onReplace string
 }
 
 type workflowOption struct {
@@ -49,6 +51,14 @@ func OnUnread(rule string) Option {
 	return &workflowOption{"OnUnread", func(o *workflowOptions) { o.onUnread = cmp.Or(rule, `""`) }}
 }
 
+// OnReplace is an option of [NewWorkflow]: what a [Debounce] does to a job that has saved a durable call. With "finish",
+// that job runs to its end, and the new one runs as well; that needs Holdfast 0.7.0. With "cancel", the default, it is
+// cancelled where it stands, without its failure task.
+func OnReplace(rule string) Option {
+	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.
+	return &workflowOption{"OnReplace", func(o *workflowOptions) { o.onReplace = cmp.Or(rule, `""`) }}
+}
+
 // splitWorkflowOptions separates the options of a workflow from the defaults of its jobs.
 func splitWorkflowOptions(all []Option) (options workflowOptions, defaults []Option) {
 	for _, option := range all {
@@ -69,14 +79,20 @@ func (o workflowOptions) validate(task string) error {
 		return invalidf(`Children of workflow %s must be "cancel" or "keep"`, task)
 	case o.onUnread != "" && o.onUnread != onUnreadRestart:
 		return invalidf(`OnUnread of workflow %s must be "restart", or be left out`, task)
+	case o.onReplace != "" && o.onReplace != onReplaceFinish && o.onReplace != onReplaceCancel:
+		return invalidf(`OnReplace of workflow %s must be "finish" or "cancel"`, task)
 	}
 	return nil
 }
 
-// checkOldServer returns an error if the workflow cannot run on a server before 0.6.0.
-func (o workflowOptions) checkOldServer(task string) error {
-	var option string
+// checkServer returns an error if the server is too old for one of the options.
+func (o workflowOptions) checkServer(task string, server *queueInfo) error {
+	option, release := "", "0.6.0"
 	switch {
+	case o.onReplace == onReplaceFinish && !server.OnReplace:
+		option, release = "OnReplace", "0.7.0"
+	case server.WorkflowOptions:
+		return nil
 	case o.version > 0:
 		option = "Version"
 	case o.children == childrenCancel:
@@ -86,8 +102,8 @@ func (o workflowOptions) checkOldServer(task string) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("%w: workflow %s uses the option %s, which needs Holdfast 0.6.0 on every node",
-		ErrTooOld, task, option)
+	return fmt.Errorf("%w: workflow %s uses the option %s, which needs Holdfast %s on every node",
+		ErrTooOld, task, option, release)
 }
 
 // versionsOf returns the versions above 0, by task.

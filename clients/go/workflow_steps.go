@@ -186,6 +186,7 @@ func (j *Job) stopCause(ctx context.Context) error {
 // enterStep claims the name of a step for this run. It returns the saved step, or else a new one.
 func (j *Job) enterStep(ctx context.Context, name, kind string) (step savedStep, saved bool, err error) {
 	s := &j.steps
+	jobHost{j}.warnIfDebounced(`to let it finish, declare it with NewWorkflow and OnReplace("finish")`)
 	if s.failed.Load() {
 		j.recommendWorkflow("continues after a failed step, which a later run repeats")
 	}

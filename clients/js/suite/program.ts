@@ -63,6 +63,7 @@ interface Command {
   version?: number;
   children?: "cancel" | "keep";
   on_unread?: "restart";
+  on_replace?: "finish" | "cancel";
   message_id?: string;
   remote?: boolean;
   attempts?: number;
@@ -226,6 +227,8 @@ async function act(queue: Queue, command: Command, job: Job, remoteStep: () => u
       return job.map(command.name, queue.task<unknown>(command.task), command.items ?? []);
     case "attempts":
       return { max: job.maxAttempts, last: job.lastAttempt, enqueued: job.enqueuedAt };
+    case "scheduled_at":
+      return job.scheduledAt?.getTime() ?? 0;
     case "progress":
       return job.progress(command.text);
     case "block":
@@ -284,8 +287,8 @@ async function define(queue: Queue, names: string[], command: Command): Promise<
   const kind = command.workflow ? "workflow" : "task";
   const handler = (args: { value?: unknown } | undefined, job: Job) => remote(queue, args?.value, job);
   const onFailure = command.on_failure ? queue[kind]("undo", handler) : undefined;
-  const { version, children, on_unread: onUnread } = command;
-  if (names.includes("remote")) queue[kind]("remote", { onFailure, version, children, onUnread }, handler);
+  const { version, children, on_unread: onUnread, on_replace: onReplace } = command;
+  if (names.includes("remote")) queue[kind]("remote", { onFailure, version, children, onUnread, onReplace }, handler);
   for (const [name, handler] of Object.entries(HANDLERS)) if (names.includes(name)) queue.task(name, handler);
   if (names.includes("double")) {
     const { z } = await import("zod");

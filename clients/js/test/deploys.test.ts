@@ -10,7 +10,7 @@ import type { FakeServer } from "../src/testing/server.js";
 import type { DefinitionOptions } from "../src/worker/definition.js";
 import { declare } from "../src/worker/thread/declare.js";
 import type { ConsumerConfig } from "../src/worker/thread/protocol.js";
-import { needOfNewServer } from "../src/workflow/options.js";
+import { needOfNewServer, needOfOnReplace } from "../src/workflow/options.js";
 
 type Handler = (job: Job) => unknown;
 
@@ -350,4 +350,10 @@ test("the options are checked, and need a server that has them", async () => {
   const config = { queue: "Q", timeouts: new Map(), failureTasks: new Map(), ...needs } as ConsumerConfig;
   const oldServer = () => Promise.resolve({ consumer: "workers", ack_wait: 1, workflows: true });
   await assert.rejects(declare(config, oldServer), { code: "too_old", message: /option onUnread.*0\.6\.0/ });
+
+  assert.throws(() => queue.workflow("w", { onReplace: "keep" as never }), /must be "finish" or "cancel"/);
+  assert.equal(needOfOnReplace("w", { onReplace: "cancel" }), undefined);
+  const finishing = { ...config, needOfOnReplace: needOfOnReplace("w", { onReplace: "finish" }) };
+  const serverOf060 = async () => ({ ...(await oldServer()), workflow_options: true });
+  await assert.rejects(declare(finishing, serverOf060), { code: "too_old", message: /option onReplace.*0\.7\.0/ });
 });

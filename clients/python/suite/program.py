@@ -173,6 +173,8 @@ def act(job: Job, action: Command) -> Any:
             job.restart(**action.get("args") or {})
         case "attempts":
             return {"max": job.max_attempts, "last": job.last_attempt, "enqueued": job.enqueued_at.isoformat()}
+        case "scheduled_at":
+            return round(job.scheduled_at.timestamp() * 1000) if job.scheduled_at else 0
         case "progress":
             job.set_progress(action["text"])
         case "block":
@@ -357,7 +359,8 @@ def register(jobs: Queue, names: list[str], command: Command) -> None:
     for name in names:
         declare = jobs.workflow if name == "remote" and command.get("workflow") else jobs.task
         undo = declare("undo")(handlers[name]) if name == "remote" and command.get("on_failure") else None
-        options = {key: command[key] for key in ("version", "children", "on_unread") if key in command and name == "remote"}
+        of_workflows = ("version", "children", "on_unread", "on_replace")
+        options = {key: command[key] for key in of_workflows if key in command and name == "remote"}
         declare(name, on_failure=undo, **options)(handlers[name])
 
 

@@ -423,3 +423,16 @@ def test_only_a_new_option_needs_a_new_server(h: Harness, option: dict[str, Any]
     h.deploy(flow, **option)
     with pytest.raises(ServerTooOldError, match=f"workflow flow uses the option {min(option)}, which needs Holdfast 0.6.0"):
         _io.call(Engine(h.queue, {}).leases._pulls.declare())  # type: ignore[arg-type]
+
+
+def test_only_on_replace_finish_needs_release_0_7(h: Harness) -> None:
+    async def flow(job: Job) -> int:
+        return await job.astep("one", h.do, 1)  # type: ignore[no-any-return]
+
+    api = h.server._api
+    vars(h.server).update(_api=lambda *request: api(*request) | {"on_replace": False})
+    h.deploy(flow, on_replace="cancel")
+    _io.call(Engine(h.queue, {}).leases._pulls.declare())  # type: ignore[arg-type]
+    h.deploy(flow, on_replace="finish")
+    with pytest.raises(ServerTooOldError, match=r"workflow flow uses the option on_replace, which needs Holdfast 0.7.0"):
+        _io.call(Engine(h.queue, {}).leases._pulls.declare())  # type: ignore[arg-type]

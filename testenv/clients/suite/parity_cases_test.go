@@ -46,6 +46,17 @@ func waitCheckApprove(settings ...object) func(*trial) {
 	}
 }
 
+// replaceSleepingWorkflow lets a debounced workflow save a step and sleep, and enqueues it again with a long delay.
+func replaceSleepingWorkflow(c *trial, settings ...object) (sleeping, next job) {
+	sleeping = c.add(object{"debounce": object{"name": "d", "delay_ms": 1}})
+	c.start(append(settings, asWorkflow)...)
+	r := c.runOf(sleeping, 1)
+	r.runStep("reserve", "stock")
+	r.send("sleep", forAnHour("packing"))
+	c.becomes(sleeping, "delayed")
+	return sleeping, c.add(object{"debounce": object{"name": "d", "delay_ms": hourMS}})
+}
+
 // Each case must leave no job that runs later.
 var parityCases = []struct {
 	name string
@@ -272,6 +283,50 @@ var parityCases = []struct {
 		c.ends(first, "cancelled", "replaced")
 		c.start()
 		c.finishInOrder(second)
+	}},
+	{"a replaced workflow is cancelled", func(c *trial) {
+		sleeping, _ := replaceSleepingWorkflow(c)
+		c.ends(sleeping, "cancelled", "replaced")
+		c.awaitLog("dropped halfway")
+	}},
+	{"a replaced workflow finishes", func(c *trial) {
+		sleeping, next := replaceSleepingWorkflow(c, object{"on_replace": "finish"})
+		sleeping.send("run_now").ok()
+		r := c.runOf(sleeping, 1)
+		r.savedStep("reserve", "stock")
+		r.send("permanent", object{"text": "broken"})
+		c.becomes(sleeping, "dead")
+		sleeping.send("redrive").ok()
+		c.next().finish("shipped")
+		c.becomes(sleeping, "done")
+		c.becomes(next, "delayed")
+		next.send("run_now").ok()
+		c.finishInOrder(next)
+	}},
+	{"a firing has its time, also after a redrive", func(c *trial) {
+		at := time.Now().Add(2 * time.Second).Truncate(time.Second)
+		c.schedule("@at " + at.Format(time.RFC3339)).ok()
+		c.start()
+		r := c.next()
+		r.send("scheduled_at").is(at.UnixMilli())
+		r.send("permanent", object{"text": "broken"})
+		c.until(func() error {
+			return expect(decode[jobInfo](c.t, c.send("info", object{"seq": r.Seq}).ok()).State, "dead")
+		})
+		c.send("redrive", object{"seq": r.Seq}).ok()
+		r = c.next()
+		r.send("scheduled_at").is(at.UnixMilli())
+		r.finish(nil)
+		r = c.runOf(c.add(nil), 1)
+		r.send("scheduled_at").is(0)
+		r.finish(nil)
+	}},
+	{"a message with a known ID after the end", func(c *trial) {
+		j, message := c.add(nil), object{"name": "chat", "value": 1, "message_id": "m"}
+		j.send("send", message).is(object{"duplicate": false})
+		j.send("cancel").ok()
+		j.send("send", message).is(object{"duplicate": true})
+		j.send("send", message, object{"message_id": "other"}).fails("rejected", "ended")
 	}},
 	{"wait, check, approve in a task", waitCheckApprove()},
 	{"wait, check, approve in a workflow", waitCheckApprove(asWorkflow)},

@@ -86,3 +86,61 @@ func failureJobKnowsOfASuccess(p *program) {
 	r.finish(nil)
 	j.result().fails("dead", "too large")
 }
+
+func TestDebouncedJobsWithStepsWarnOnce(t *testing.T) {
+	t.Parallel()
+	together(t, libraries(), func(t *testing.T, l language) {
+		for _, c := range []struct {
+			settings object
+			remedy   string
+			warnings int
+		}{
+			{object{}, "declare it with", 1},
+			{asWorkflow, "set the option", 1},
+			{object{"workflow": true, "on_replace": "cancel"}, "", 0},
+		} {
+			p := newQueue(t).worker(l, c.settings)
+			for range 2 {
+				j := p.enqueue("remote", nil, object{"debounce": object{"name": "d", "delay_ms": 1}})
+				r := p.nextRun()
+				r.runStep("reserve", "stock")
+				r.finish(nil)
+				j.result().ok()
+			}
+			p.awaitLog(c.remedy)
+			equal(t, "the warnings", strings.Count(p.logged(), "dropped halfway"), c.warnings)
+		}
+	})
+}
+
+func TestRequestWhoseReplyIsLostSucceedsAfterTheEnd(t *testing.T) {
+	t.Parallel()
+	together(t, libraries(), func(t *testing.T, l language) {
+		q, link := newQueue(t), sharedLink(t)
+		worker, caller := q.worker(l, asWorkflow), q.start(l, via(link))
+		for _, c := range []struct {
+			wait, request string
+			fields        object
+		}{
+			{"wait_for", "signal", object{"name": "chat", "value": 1}},
+			{"receive", "send", object{"name": "chat", "value": 1, "message_id": "m"}},
+			{"sleep", "run_now", nil},
+		} {
+			s := caller.newScript(nil)
+			s.moveTo(worker)
+			s.suspend(q, c.wait, fromChat("chat"))
+			link.Limit(0, 1) // the request arrives, and its reply does not
+			sent := s.job.send(c.request, c.fields)
+			worker.nextRun().finish("paid")
+			q.await(s.job.Seq, "done")
+			link.Drop()
+			link.Limit(0, 0)
+			if c.fields == nil {
+				sent.ok()
+			} else {
+				sent.is(object{"duplicate": false})
+			}
+			s.job.send("signal", object{"name": "chat", "value": 1}).fails("rejected", "has ended")
+		}
+	})
+}

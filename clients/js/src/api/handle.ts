@@ -62,6 +62,8 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   unread?: Record<string, number> | undefined;
   worker: string | undefined;
   enqueuedAt: Date;
+  /** The time of the schedule's firing that has enqueued it. */
+  scheduledAt?: Date | undefined;
   dueAt: Date | undefined;
   startedAt: Date | undefined;
   endedAt: Date | undefined;
@@ -107,6 +109,7 @@ export function toInfo<Args, Result>(queue: RemoteQueue, job: WireInfo, tenantTo
     unread: job.unread,
     worker: job.worker,
     enqueuedAt: new Date(job.published),
+    ...(job.scheduled_at !== undefined && { scheduledAt: new Date(job.scheduled_at) }),
     dueAt: toDate(job.due),
     startedAt: toDate(job.started),
     endedAt: toDate(job.ended),
@@ -114,7 +117,8 @@ export function toInfo<Args, Result>(queue: RemoteQueue, job: WireInfo, tenantTo
 }
 
 /** Says what a job is doing, and how its last attempt failed. */
-function describeState({ state, subject, held_by: heldBy, put_off: putOff, errors }: WireInfo): string {
+function describeState({ state, subject, held_by: heldBy, put_off: putOff, quota, errors }: WireInfo): string {
+  if (quota) return `${subject} is ${state}, and waits for a full quota: ${quota}`;
   const why = heldBy === "no_worker" ? ", but no worker is running; start one, or check the queue's name" : "";
   const hold = heldBy && !why ? ` (held by: ${putOff ? `${heldBy}: ${putOff}` : heldBy})` : "";
   const error = errors?.at(-1)?.text?.split("\n", 1)[0];

@@ -64,6 +64,18 @@ export class Job {
     return new Date(Number(this.#run.delivery.ack.split(".").at(-2)!.slice(0, -6)));
   }
 
+  /**
+   * The time of the schedule's firing that has enqueued the job, or undefined for any other job. Retries and redrives keep it,
+   * so it can name a billing period or be an idempotency key. It needs Holdfast 0.7.0.
+   */
+  get scheduledAt(): Date | undefined {
+    const time = this.headers["X-Holdfast-Scheduled-At"];
+    if (time === undefined && "Nats-Scheduler" in this.headers) {
+      this.#run.warn("job.scheduledAt is undefined, because the schedule fired before every node had Holdfast 0.7.0");
+    }
+    return time === undefined ? undefined : new Date(time);
+  }
+
   get id(): string | undefined {
     return this.headers["Holdfast-Id"];
   }

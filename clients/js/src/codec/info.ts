@@ -2,7 +2,7 @@
 
 type Texts = "id" | "held_by" | "tenant" | "key" | "reason" | "progress" | "worker" | "due" | "started" | "ended";
 
-export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "checkpoint" | "put_off", string>> {
+export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "checkpoint" | "put_off" | "quota", string>> {
   seq: number;
   subject: string;
   state: "blocked" | "waiting" | "delayed" | "ready" | "running" | "done" | "dead" | "cancelled";
@@ -10,6 +10,7 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   attempts: number;
   max_attempts?: number;
   published: string;
+  scheduled_at?: string;
   size?: number;
   dead_seq?: number;
   duplicate?: boolean;

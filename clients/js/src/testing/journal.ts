@@ -53,6 +53,10 @@ export class FakeJournal {
     return this.#inputs.find((input) => input.type === "signal" && input.name === name);
   }
 
+  hasHadMessage(id: string | undefined): boolean {
+    return this.#messageIds.has(id);
+  }
+
   /** Stores a signal or message. */
   send(
     { name, topic, message_id: id, value = "" }: Partial<Record<"name" | "topic" | "message_id" | "value", string>>,

@@ -99,13 +99,16 @@ export class FakeManagement {
       if (seq && seq !== job.seq) continue;
       const { "Holdfast-Tenant": tenant, "Holdfast-Unique": unique, "Holdfast-Id": id } = job.headers;
       const hasId = ({ headers }: FakeJob) => headers["Holdfast-Id"] === id && headers["Holdfast-Tenant"] === tenant;
-      const taken = this.holder(queue, { task: job.task, tenant, unique }) ?? (id && this.#select(queue, {}).some(hasId));
+      const holder = this.holder(queue, { task: job.task, tenant, unique });
+      const runsBeside = holder && job.finishes && "Holdfast-Replace" in job.headers;
+      const taken = (holder && !runsBeside) || (id && this.#select(queue, {}).some(hasId));
       const hasFailureJob = this.store.jobs.some(({ failed }) => failed === job);
       if (hasFailureJob || taken) {
         const cause = hasFailureJob ? "failure_task" : "duplicate";
         reply.skipped_for[cause] = (reply.skipped_for[cause] ?? 0) + 1;
         reply.skipped++;
       } else {
+        if (runsBeside) delete job.headers["Holdfast-Unique"];
         this.store.revive(job);
         reply.redriven++;
       }

@@ -57,12 +57,13 @@ export class FakeSchedules {
   *fire(now: number): Iterable<[queue: QueueState, subject: string, headers: Headers, payload: string]> {
     for (const [key, schedule] of this.stored) {
       if (schedule.next > now) continue;
+      const firing = { "X-Holdfast-Scheduled-At": new Date(schedule.next).toISOString() };
       if ((schedule.next = schedule.pattern(now)) === Infinity) this.stored.delete(key);
       const { name, overlap, subject, headers, data } = schedule.request;
       yield [
         schedule.queue,
         subject,
-        { ...(!overlap && { "Holdfast-Unique": `schedule-${name}` }), ...headers },
+        { ...(!overlap && { "Holdfast-Unique": `schedule-${name}` }), ...headers, ...firing },
         fromBase64(data),
       ];
     }

@@ -27,7 +27,7 @@ const MAX_WORKFLOW_RESULT = 256 << 10;
 const MAX_CHECKPOINT = 256 << 10;
 const MAX_WAITS = 64;
 /** The headers that a failure job does not take from the failed job. */
-const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Priority$)/;
+const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Priority$|Scheduled-At$)/;
 
 export interface FakeJob {
   seq: number;
@@ -58,6 +58,8 @@ export interface FakeJob {
   children: FakeJob[];
   /** Its end cancels its descendants, by its own option or that of an ancestor which has ended. */
   cancelsChildren?: boolean;
+  /** A replacement takes only its unique name. */
+  finishes?: boolean;
   errors: string[];
   /** The fields of its last error. */
   errorFields?: Record<string, unknown>;
@@ -143,7 +145,7 @@ export class FakeServer implements Transport, Leases {
 
   async request({ subject, data, headers }: Request): Promise<Reply> {
     const [, , , verb = "", name = ""] = subject.split(".");
-    const answer = headers
+    const answer = headers?.["Holdfast-Jobs"]
       ? this.#enqueue(subject, wire.decodeFields(data))
       : await this.#answer(verb, this.client.queues.get(name)!, JSON.parse(wire.toText(data)) as Body);
     return { data: wire.toBytes(JSON.stringify(answer)), coalesced: false };
@@ -253,11 +255,13 @@ export class FakeServer implements Transport, Leases {
       progress?: boolean;
       version?: number;
       children?: "cancel";
+      on_replace?: "finish";
     };
     if (options.at !== job.journal.lines.length) return `-ERR bad journal: the next index is not ${options.at}`;
     const error = job.journal.append(lines.splice(0, options.count), this.now, options);
     if (!error && options.at === 0 && !job.headers["Holdfast-Checkpoint"]) job.version = options.version;
     if (!error && options.children) job.cancelsChildren = true;
+    if (!error && options.on_replace) job.finishes = true;
     if (options.errors) job.errorFields = undefined;
     job.errors.push(...(options.errors ?? []));
     if (options.progress) job.failures = 0;
@@ -370,7 +374,9 @@ export class FakeServer implements Transport, Leases {
     const place = headers["Holdfast-Position"] && `${headers["Holdfast-Batch"]} ${headers["Holdfast-Position"]}`;
     let named = this.#sharing(job, "Holdfast-Id").at(-1);
     if (headers["Holdfast-Reuse-Id"] && named?.end && named.end.state !== "done") named = undefined;
-    const unique = this.#sharing(job, "Holdfast-Unique").findLast((other) => !other.end && other.task === job.task);
+    const unique = this.#sharing(job, "Holdfast-Unique").findLast(
+      (other) => !other.end && other.task === job.task && "Holdfast-Unique" in other.headers,
+    );
     const earlier = this.#sharing(job, "place", place)[0] ?? named ?? (headers["Holdfast-Replace"] ? undefined : unique);
     const problem = this.#batches.admit(job.queue.name, headers);
     if (problem) return earlier ? { seq: earlier.seq, duplicate: true } : { problem };
@@ -380,7 +386,8 @@ export class FakeServer implements Transport, Leases {
     if (earlier) return { seq: earlier.seq, duplicate: true };
     if (unique?.runs === 0 && job.latest < Infinity) job.latest = Math.min(job.latest, unique.latest);
     job.due = Math.min(job.due, job.latest);
-    if (unique && !unique.run) this.#end(unique, { state: "cancelled", reason: "replaced" });
+    if (unique?.finishes) delete unique.headers["Holdfast-Unique"];
+    else if (unique && !unique.run) this.#end(unique, { state: "cancelled", reason: "replaced" });
     for (const header of ["Holdfast-Id", "Holdfast-Unique", "Holdfast-Key"]) this.#sharing(job, header).push(job);
     this.#sharing(job, "place", place).push(job);
     this.#parent(headers)?.children.push(job);
@@ -397,6 +404,7 @@ export class FakeServer implements Transport, Leases {
     const named = this.#management.holder(queue, body) ?? this.#find(queue, body.tenant, "Holdfast-Id", body.id).at(-1);
     const job = body.seq ? this.jobs[body.seq - 1] : named;
     if (job?.queue !== queue) return refusal(10037, "job not found");
+    if (job.end && verb === "SIGNAL" && job.journal.hasHadMessage(body.message_id)) return { duplicate: true };
     if (job.end && (verb === "RUN" || verb === "SIGNAL")) return refusal(10003, "the job has ended");
     if (verb === "CANCEL") this.#cancel(job);
     if (verb === "RUN") return this.#runNow(job);
@@ -456,6 +464,7 @@ export class FakeServer implements Transport, Leases {
       published,
       ...this.#state(job),
       id: headers["Holdfast-Id"],
+      scheduled_at: headers["X-Holdfast-Scheduled-At"],
       key: headers["Holdfast-Key"],
       tenant: headers["Holdfast-Tenant"],
       progress: headers["Holdfast-Progress"],

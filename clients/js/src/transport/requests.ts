@@ -1,7 +1,7 @@
 // Requests to the job API, with their retries and errors.
 import { toBytes, toText } from "../codec/wire.js";
 import { HoldfastError } from "../errors.js";
-import { performance } from "../runtime/globals.js";
+import { performance, randomUUID } from "../runtime/globals.js";
 import { abortable, pause, type Reply, type Transport } from "./transport.js";
 
 /** How long a request is repeated without an answer, unless the client has a `requestTimeout`. */
@@ -9,6 +9,9 @@ export const RETRY_TIME = 15_000;
 
 /** A larger request waits its turn with the enqueues. */
 const BULK_SIZE = 4096;
+
+/** The requests whose repeat would fail or take effect again, unless the server recognizes it by its ID. */
+const NEED_AN_ID = ["SIGNAL", "RUN"];
 
 /** The errors of requests that release 0.5.0 has added. */
 const SINCE_0_5 = /unknown field "(topic|task|unique)"|^invalid "view"|feature level 12/;
@@ -41,6 +44,7 @@ export interface Declared {
   max_attempts?: number;
   workflows?: boolean;
   workflow_options?: boolean;
+  on_replace?: boolean;
   failure_tasks?: Record<string, FailureTask>;
 }
 
@@ -144,10 +148,11 @@ export async function call<Body>(
   const data = toBytes(JSON.stringify(body));
   const retry = new Retry(patience, deadline);
   const bulk = data.length > BULK_SIZE;
+  const extra = NEED_AN_ID.includes(verb) && { headers: { "X-Holdfast-Request-Id": randomUUID() } };
   let detail: string;
   do {
     const reply = await transport.request(
-      { subject, data, bulk, timeout: wait + retry.timeout, limit: wait + retry.limit },
+      { subject, data, ...extra, bulk, timeout: wait + retry.timeout, limit: wait + retry.limit },
       signal,
     );
     retry.record(reply);

@@ -46,14 +46,14 @@ export class Definition implements TaskDefinition {
   constructor(
     readonly queue: QueueState,
     readonly name: string,
-    { schema, onFailure, discardResult = false, version, children, onUnread, ...options }: DefinitionOptions,
+    { schema, onFailure, discardResult = false, version, children, onUnread, onReplace, ...options }: DefinitionOptions,
     readonly isWorkflow: boolean,
   ) {
     this.what = `the input of task ${checkTaskName(name)}`;
     if (schema && !schema["~standard"]) throw invalid(`the schema of task ${name} does not implement Standard Schema`);
     if (typeof discardResult !== "boolean") throw invalid("discardResult must be true or false");
     this.discardResult = discardResult;
-    this.workflowOptions = checkWorkflowOptions(name, isWorkflow, { version, children, onUnread });
+    this.workflowOptions = checkWorkflowOptions(name, isWorkflow, { version, children, onUnread, onReplace });
     this.schema = schema;
     this.values = new Values(queue, `task ${name}`);
     this.defaults = toHeaders(options, queue.log.once);

@@ -16,12 +16,12 @@ import {
   Suspension,
   Unreadable,
 } from "../errors.js";
-import { describeOpenMap, putOff, SUCCEEDED } from "../workflow/ending.js";
+import { describeOpenMap, putOff, REPLACEABLE_TASK, REPLACEABLE_WORKFLOW, SUCCEEDED } from "../workflow/ending.js";
 import { readFailedWork } from "../workflow/failed.js";
 import { fieldsHeader } from "../workflow/failures.js";
 import { type Host, systemClock } from "../workflow/host.js";
 import { Journal } from "../workflow/journal.js";
-import { needOfNewServer } from "../workflow/options.js";
+import { needOfNewServer, needOfOnReplace } from "../workflow/options.js";
 import { outsideHandler, Workflow } from "../workflow/workflow.js";
 import { Batches } from "./batches.js";
 import type { Definition } from "./definition.js";
@@ -58,6 +58,8 @@ export interface Leases {
   readonly maxAttempts?: number | undefined;
   /** The server has the workflow features of release 0.6.0. */
   readonly hasWorkflowOptions?: boolean | undefined;
+  /** The server is too old for the option `onReplace`. */
+  readonly lacksOnReplace?: boolean | undefined;
   /** Sends a reply until the server answers it. If it `suspends`, an empty answer ends the lease. */
   ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string>;
   /** Sends a reply for a lease that has ended. */
@@ -173,7 +175,16 @@ export class Run implements Host {
   }
 
   get steps(): Steps | Workflow {
-    return this.definition.isWorkflow ? this.workflow("") : (this.#steps ??= new Steps(this));
+    return this.definition.isWorkflow ? this.workflow("") : (this.#steps ??= this.#startSteps());
+  }
+
+  #startSteps(): Steps {
+    if (this.#isDebounced) this.warn(REPLACEABLE_TASK);
+    return new Steps(this);
+  }
+
+  get #isDebounced(): boolean {
+    return rareHeader(this.delivery, "Holdfast-Replace") !== undefined;
   }
 
   /** Returns the calls of a workflow, for a `feature` that plain tasks lack. */
@@ -306,7 +317,8 @@ export class Run implements Host {
     const { workflowOptions } = this.definition;
     const { version = 0 } = workflowOptions;
     if (this.version > version) return `the job has version ${this.version}, and this code has version ${version}`;
-    return this.hasWorkflowOptions ? undefined : needOfNewServer(this.task, workflowOptions);
+    const need = this.leases.lacksOnReplace ? needOfOnReplace(this.task, workflowOptions) : undefined;
+    return this.hasWorkflowOptions ? need : (need ?? needOfNewServer(this.task, workflowOptions));
   }
 
   async #readFailure({ task, seq, id, state, reason, error, succeeded = false }: FailureHeader): Promise<JobFailure> {
@@ -321,6 +333,7 @@ export class Run implements Host {
   /** The handler of a suspended workflow never returns, but the middleware around it must. */
   async #runWorkflow(journal: Journal, handler: () => unknown): Promise<unknown> {
     if (this.suspension) throw this.suspension;
+    if (!this.definition.workflowOptions.onReplace && this.#isDebounced) this.warn(REPLACEABLE_WORKFLOW);
     const ending = await (this.#workflow = new Workflow(this, journal, this.definition)).run(handler);
     if ("value" in ending) return ending.value;
     this.#interrupted = this.#stopped !== undefined;

@@ -8,7 +8,7 @@ import { performance, processWide, setImmediate } from "../runtime/globals.js";
 import type { Warn } from "../runtime/log.js";
 import { platform } from "../runtime/platform.js";
 import { describeJob, describePutOff, describeUnread, putOff } from "../workflow/ending.js";
-import { needOfNewServer } from "../workflow/options.js";
+import { needOfNewServer, needOfOnReplace } from "../workflow/options.js";
 import { reportLeftovers } from "./leftovers.js";
 import type { WorkerOptions } from "./options.js";
 import type { QueueState } from "./queue.js";
@@ -66,6 +66,7 @@ let loop: LoopReporter | undefined;
 export class Worker implements Leases {
   maxAttempts: number | undefined;
   hasWorkflowOptions: boolean | undefined;
+  lacksOnReplace = false;
   #stopReport: (() => void) | undefined;
   readonly #id = ++ids.last;
   readonly #thread: WorkerThread;
@@ -130,6 +131,7 @@ export class Worker implements Leases {
       hasWorkflows: tasks.some((task) => task.isWorkflow),
       versions: versionsOf(queue),
       needOfNewServer: tasks.map((task) => needOfNewServer(task.name, task.workflowOptions)).find(Boolean),
+      needOfOnReplace: tasks.map((task) => needOfOnReplace(task.name, task.workflowOptions)).find(Boolean),
       failureTasks: new Map(tasks.flatMap((task) => (task.onFailure ? [[task.name, task.onFailure.asFailureTask()]] : []))),
       concurrency,
       grace: toMillis(grace, "grace", queue.log.once),
@@ -242,6 +244,7 @@ export class Worker implements Leases {
     if (event.op === "declared") {
       this.maxAttempts = event.maxAttempts;
       this.hasWorkflowOptions = event.hasWorkflowOptions;
+      this.lacksOnReplace = !event.hasOnReplace;
       return void (this.#stopReport ??= reportLeftovers(this.queue, this.#config.service));
     }
     if (event.op === "draining")

@@ -27,6 +27,11 @@ export const describeOpenMap = (map: string) =>
   `a job has ended or restarted while children of its map "${map}" were unfinished, and they continue; ` +
   'set the option children to "cancel" to stop them when the job ends, or to "keep"';
 
+const DROPPED = "a debounced job is dropped halfway if it is enqueued again, and nothing undoes its saved steps";
+
+export const REPLACEABLE_WORKFLOW = `${DROPPED}; set the option onReplace to "finish" to let it finish, or to "cancel"`;
+export const REPLACEABLE_TASK = `${DROPPED}; to let it finish, declare it with queue.workflow and onReplace: "finish"`;
+
 /** What the server has done with a job that had unread messages at its end. */
 export interface Unread {
   outcome: "done" | "restarted" | "dead";

@@ -147,8 +147,12 @@ export class Journal {
       lines += value ? `${JSON.stringify(head)}\t${value}\n` : `${JSON.stringify(head)}\n`;
       for (const name in effects) (lists[name] ??= []).push(...effects[name as keyof Effects]!);
     }
-    const { version, children } = this.options;
-    const declared = { version: version || undefined, children: children === "cancel" ? children : undefined };
+    const { version, children, onReplace } = this.options;
+    const declared = {
+      version: version || undefined,
+      children: children === "cancel" ? children : undefined,
+      on_replace: onReplace === "finish" ? onReplace : undefined,
+    };
     const options = { at: this.length, count: entries.length, progress: progress || undefined, ...lists, ...declared };
     const body = lines ? `+JOURNAL ${JSON.stringify(options)}\n${lines}${reply}` : reply;
     const answer = await this.host.ask(body, suspends);

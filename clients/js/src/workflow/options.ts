@@ -16,10 +16,15 @@ export interface WorkflowOptions {
   children?: "cancel" | "keep" | undefined;
   /** With `"restart"`, a workflow whose handler returns while it has unread messages starts again with its arguments. */
   onUnread?: "restart" | undefined;
+  /**
+   * What a debounce does to a workflow's job that has saved a step or a wait. With `"finish"`, that job runs to its end, and
+   * the new one runs as well. With `"cancel"`, the default, it is cancelled where it stands, without its failure task.
+   */
+  onReplace?: "finish" | "cancel" | undefined;
 }
 
 export function checkWorkflowOptions(task: string, isWorkflow: boolean, options: WorkflowOptions): WorkflowOptions {
-  const { version = 0, children = "keep", onUnread = "restart" } = options;
+  const { version = 0, children = "keep", onUnread = "restart", onReplace = "cancel" } = options;
   const given = Object.entries(options).find(([, value]) => value !== undefined)?.[0];
   if (given && !isWorkflow) throw invalid(`the option ${given} needs a workflow; declare ${task} with queue.workflow`);
   if (!Number.isInteger(version) || version < 0 || version > MAX_VERSION) {
@@ -27,6 +32,7 @@ export function checkWorkflowOptions(task: string, isWorkflow: boolean, options:
   }
   if (!["cancel", "keep"].includes(children)) throw invalid(`children of workflow ${task} must be "cancel" or "keep"`);
   if (onUnread !== "restart") throw invalid(`onUnread of workflow ${task} must be "restart", or be left out`);
+  if (!["finish", "cancel"].includes(onReplace)) throw invalid(`onReplace of workflow ${task} must be "finish" or "cancel"`);
   return options;
 }
 
@@ -34,4 +40,10 @@ export function checkWorkflowOptions(task: string, isWorkflow: boolean, options:
 export function needOfNewServer(task: string, { version, children, onUnread }: WorkflowOptions): string | undefined {
   const option = version ? "version" : children === "cancel" ? "children" : onUnread && "onUnread";
   return option && `workflow ${task} uses the option ${option}, which needs Holdfast 0.6.0 on every node`;
+}
+
+/** Returns why a server before 0.7.0 cannot run a workflow, if it cannot. */
+export function needOfOnReplace(task: string, { onReplace }: WorkflowOptions): string | undefined {
+  if (onReplace !== "finish") return undefined;
+  return `workflow ${task} uses the option onReplace, which needs Holdfast 0.7.0 on every node`;
 }

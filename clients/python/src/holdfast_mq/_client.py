@@ -208,6 +208,7 @@ class Queue(Management):
         version: int | None = None,
         children: Literal["cancel", "keep"] | None = None,
         on_unread: Literal["restart"] | None = None,
+        on_replace: Literal["finish", "cancel"] | None = None,
         suspend: Literal["always"] | None = None,
         **options: Unpack[Options],
     ) -> _Decorator:
@@ -220,11 +221,14 @@ class Queue(Management):
         they have stopped. With `on_unread="restart"`, a job whose handler returns while it has unread messages starts
         again. These three need Holdfast 0.6.0.
 
+        With `on_replace="finish"`, a job that has saved a step or a wait runs to its end although a debounce replaces it,
+        and the new job runs as well. That needs Holdfast 0.7.0. With "cancel", the default, it is cancelled where it stands.
+
         With `suspend="always"`, a waiting job is suspended once no step runs, which cancels all other work of its handler.
         Use it for waits inside a Pydantic AI tool, `asyncio.shield` or `asyncio.wait_for`, which otherwise keep their slot.
         """
         declare = self._declarer(name, options, discard_result)
-        workflow = WorkflowOptions(version, children, on_unread, suspend)
+        workflow = WorkflowOptions(version, children, on_unread, suspend, on_replace)
         return self._registrar(name, declare, cron, time_zone, on_failure, workflow)
 
     def _registrar(

@@ -73,6 +73,8 @@ class Info:
     unread: dict[str, int] = field(default_factory=dict)
     """How many messages of each topic the job has not received."""
     task: str = field(default="", compare=False)
+    scheduled_at: datetime | None = None
+    """The time of the schedule's firing that has enqueued the job."""
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update({"unread": {}} | state)  # a pickle of release 0.4.0 lacks it
@@ -96,7 +98,7 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
             steps |= journal.values()
     plain = ("id", "tenant", "key", "max_attempts", "progress", "reason", "held_by", "waiting_for_signal", "worker")
     optional: dict[str, Any] = {name: reply.get(name) for name in plain}
-    for name in ("published", "due", "started", "ended"):
+    for name in ("published", "due", "started", "ended", "scheduled_at"):
         optional[name] = _codec.parse_time(reply[name]) if name in reply else None
     return Info(
         seq=endpoint.sequences.add(reply["seq"]) if endpoint else reply["seq"],
@@ -332,6 +334,8 @@ class Handle(Generic[R_co]):
         held_by, errors = job.get("held_by"), job.get("errors")
         if held_by in _NO_WORKER:
             text += ", but no worker takes it: start one, or check the queue's name"
+        elif quota := job.get("quota"):
+            text += f", and waits for a full quota: {quota}"
         elif put_off := job.get("put_off"):
             text += f", and is put off: {put_off}"
         elif signal := job.get("waiting_for_signal"):

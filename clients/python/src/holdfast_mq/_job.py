@@ -12,6 +12,7 @@ from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, cast, overload
 
 from ._calls import Received
+from ._codec import parse_time
 from ._codec._changes import Guard
 from ._runtime import _io, _threads
 from ._transport._results import result_of
@@ -60,6 +61,19 @@ class Job(Run):
     def enqueued_at(self) -> datetime:
         """When the job was stored, or redriven."""
         return datetime.fromtimestamp(int(self._lease.ack.rsplit(b".", 2)[1]) // 1000 / 1e6, timezone.utc)
+
+    @property
+    def scheduled_at(self) -> datetime | None:
+        """The time of the schedule's firing that has enqueued the job, in UTC, or None for any other job.
+
+        Retries and redrives keep it, so it can name a billing period or be an idempotency key. It needs Holdfast 0.7.0.
+        """
+        if time := self.headers.get("X-Holdfast-Scheduled-At"):
+            return parse_time(time)
+        if "Nats-Scheduler" in self.headers:
+            cause = "the schedule fired before every node had Holdfast 0.7.0"
+            self.task._warn_once("scheduled_at", f"job.scheduled_at is None, because {cause}")
+        return None
 
     @property
     def key(self) -> str | None:

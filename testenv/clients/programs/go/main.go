@@ -65,6 +65,7 @@ type command struct {
 	Version          int
 	Children         string
 	OnUnread         string  `json:"on_unread"`
+	OnReplace        string  `json:"on_replace"`
 	MessageID        *string `json:"message_id"`
 	Attempts         *int
 	BackoffMS        *millis `json:"backoff_ms"`

@@ -50,6 +50,9 @@ func (c *command) workflowOptions() (options []holdfast.Option) {
 	if c.Children != "" {
 		options = append(options, holdfast.Children(c.Children))
 	}
+	if c.OnReplace != "" {
+		options = append(options, holdfast.OnReplace(c.OnReplace))
+	}
 	if c.OnUnread != "" {
 		options = append(options, holdfast.OnUnread(c.OnUnread))
 	}
@@ -225,6 +228,8 @@ func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep func() 
 		return holdfast.Map(ctx, job, c.Name, newRawTask(job.Queue, c.Task), c.Items)
 	case "attempts":
 		return object{"max": job.MaxAttempts(), "last": job.LastAttempt(), "enqueued": job.Enqueued}, nil
+	case "scheduled_at":
+		return max(job.ScheduledAt().UnixMilli(), 0), nil
 	case "progress":
 		return nil, job.SetProgress(c.Text)
 	case "block":

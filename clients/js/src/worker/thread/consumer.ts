@@ -218,8 +218,8 @@ export class Consumer {
       throw invalid(`queue ${queue} has the tenant token ${actual || "none"}; correct or remove tenantToken`);
     }
     this.#declared = declared;
-    if (declared.max_attempts)
-      this.emit({ op: "declared", maxAttempts: declared.max_attempts, hasWorkflowOptions: declared.workflow_options });
+    const { max_attempts: maxAttempts, workflow_options: hasWorkflowOptions, on_replace: hasOnReplace } = declared;
+    if (maxAttempts) this.emit({ op: "declared", maxAttempts, hasWorkflowOptions, hasOnReplace });
     this.leases.ackWait = declared.ack_wait / 1e6;
     this.leases.tenantToken = actual;
     this.#declareProblem = undefined;

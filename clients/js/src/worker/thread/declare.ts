@@ -11,6 +11,9 @@ export async function declare(config: ConsumerConfig, send: (request: object) =>
   const tasks = [...timeouts.keys()];
   const request = { tenant_token: tenantToken || undefined, service, tasks: service && tasks };
   const declared = await send(request);
+  if (!declared.on_replace && config.needOfOnReplace) {
+    throw new HoldfastError("too_old", `queue ${queue}: ${config.needOfOnReplace}; upgrade the cluster first`);
+  }
   if (!declared.workflow_options && config.needOfNewServer) {
     throw new HoldfastError("too_old", `queue ${queue}: ${config.needOfNewServer}; upgrade the cluster first`);
   }

@@ -26,6 +26,8 @@ export interface ConsumerConfig {
   versions?: Record<string, number> | undefined;
   /** Why a server before 0.6.0 cannot run these workflows. */
   needOfNewServer?: string | undefined;
+  /** Why a server before 0.7.0 cannot. */
+  needOfOnReplace?: string | undefined;
   /** The `onFailure` of the tasks that have one. */
   failureTasks: Map<string, FailureTask>;
   concurrency: number;
@@ -56,7 +58,7 @@ export type ConsumerEvent =
   | { op: "jobs"; firstLease: number; fields: string[]; tenantToken: number }
   | { op: "stop"; lease: number; cause: StopCause }
   | { op: "pulse" }
-  | { op: "declared"; maxAttempts: number; hasWorkflowOptions: boolean | undefined }
+  | { op: "declared"; maxAttempts: number; hasWorkflowOptions: boolean | undefined; hasOnReplace?: boolean | undefined }
   | { op: "unread"; subject: string; ack: string; unread: Unread }
   /** The shutdown has begun; it has taken long enough to be logged. */
   | { op: "stopping" }

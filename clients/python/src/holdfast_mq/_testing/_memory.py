@@ -62,6 +62,8 @@ class Record:
     """Why the code could not read it in its last run."""
     children: list[Record] = field(default_factory=list)
     cancels_children: bool = False
+    finishes: bool = False
+    """Whether a replacement takes only its unique name."""
     error_fields: dict[str, Any] = field(default_factory=dict)
     """Those of its last error."""
 
@@ -315,6 +317,7 @@ class Memory(Connection):
         if not options["at"] and "Holdfast-Checkpoint" not in job.headers:
             job.version = options.get("version", 0)
         job.cancels_children |= "children" in options
+        job.finishes |= "on_replace" in options
         if errors := options.get("errors"):
             job.errors, job.error_fields = job.errors + errors, {}
         job.failures = 0 if options["progress"] else job.failures
@@ -397,6 +400,7 @@ class Memory(Connection):
             "state": state,
             "held_by": held_by,
             "published": job.published.isoformat(),
+            "scheduled_at": job.headers.get("X-Holdfast-Scheduled-At"),
             "priority": job.priority,
             "attempts": job.failures + (state in ("running", "done")),
             "max_attempts": job.policy()["attempts"],
@@ -458,7 +462,7 @@ class Memory(Connection):
         return old or job, old is not None
 
     def _add(self, job: Record, replaced: Record | None) -> None:
-        if replaced and replaced.state == "ready":
+        if replaced and replaced.state == "ready" and not replaced.finishes:
             if not replaced.runs and job.latest < math.inf:
                 job.latest = min(job.latest, replaced.latest)
             self._end(replaced, "cancelled", "replaced")
@@ -473,7 +477,7 @@ class Memory(Connection):
         if verb == "SCHEDULE":
             self.schedules.apply(queue, request, self._date(self.now))
         if verb in ("DECLARE", "SCHEDULE"):
-            return {"workflows": True, "workflow_options": True}
+            return {"workflows": True, "workflow_options": True, "on_replace": True}
         if verb in VERBS:
             return self._management.answer(verb, queue, request)
         if verb == "RESULTS":
@@ -490,7 +494,7 @@ class Memory(Connection):
             return {"error": {"err_code": 10037, "description": "job not found"}}
         if "wait" in request and not job.ended:
             raise HoldfastError(f"job {job.seq} has not ended; {self._obstacle(job)}")
-        if verb in ("SIGNAL", "RUN") and job.ended:
+        if verb in ("SIGNAL", "RUN") and job.ended and not job.journal.has_had_message(request.get("message_id")):
             raise Rejection("the job has ended")
         if verb == "CANCEL":
             self._cancel(job)
@@ -517,6 +521,8 @@ class Memory(Connection):
 
     def _revive(self, job: Record) -> str | None:
         unique = job.scoped("Holdfast-Unique")
+        if unique and job.finishes and "Holdfast-Replace" in job.headers and not self._named[(*unique, job.subject)].ended:
+            unique = None  # it runs beside its replacement
         names = [name for name in (job.scoped("Holdfast-Id"), unique and (*unique, job.subject)) if name]
         if any(other.failure_of is job for other in self.jobs):
             return "failure_task"

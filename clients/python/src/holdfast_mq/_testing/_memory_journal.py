@@ -74,12 +74,15 @@ class MemoryJournal:
         """Append an entry of the server's own."""
         self.lines.append(b"%d\t%b\n" % (now, dump(head)))
 
+    def has_had_message(self, message_id: str | None) -> bool:
+        return message_id in self._message_ids
+
     def receive(self, request: dict[str, Any], now: int) -> dict[str, Any]:
         """Store a signal or a message, and return the fields that the reply gains."""
         value, seq = base64.b64decode(request["value"]), next(self._seqs)
         if not is_name(name := request.get("topic") or request.get("name", "")) or " " in name:
             raise Rejection(f'invalid name "{name}": use 1 to 255 bytes without spaces')
-        if request.get("name") in self.signals or request.get("message_id") in self._message_ids:
+        if request.get("name") in self.signals or self.has_had_message(request.get("message_id")):
             return {"duplicate": True}
         if "topic" not in request:
             if len(value) > MAX_MESSAGE or len(self.signals) >= MAX_SIGNALS:

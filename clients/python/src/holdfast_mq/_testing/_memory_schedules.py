@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timezone
 from typing import Any
 
 from ._memory_cron import Pattern, parse_pattern
@@ -52,10 +52,12 @@ class MemorySchedules:
         for key, schedule in list(self.stored.items()):
             if schedule.next > now:
                 continue
+            at = schedule.next.astimezone(timezone.utc).isoformat(timespec="milliseconds")
             if following := schedule.pattern(now):
                 schedule.next = following
             else:
                 del self.stored[key]
             request = schedule.request
             unique = {} if request.get("overlap") else {"Holdfast-Unique": f"schedule-{request['name']}"}
-            yield request["subject"], unique | request["headers"], base64.b64decode(request["data"])
+            headers = unique | request["headers"] | {"X-Holdfast-Scheduled-At": at}
+            yield request["subject"], headers, base64.b64decode(request["data"])

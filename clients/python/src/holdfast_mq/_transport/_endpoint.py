@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import itertools
 import json
+import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -34,6 +35,9 @@ NO_WORKFLOWS = "upgrade every node to Holdfast 0.5.0 or later, which workflows, 
 NO_MANAGEMENT = "upgrade every node to Holdfast 0.5.0 or later, which this call needs"
 NO_TENANT = {"X-Holdfast-No-Tenant": "true"}
 """Has a queue with tenants in its subjects reject a job, instead of reading a part of the task's name as the tenant."""
+
+_NEED_AN_ID = ("SIGNAL", "RUN")
+"""The requests whose repeat would fail or take effect again, unless the server recognizes it by its ID."""
 
 _PHRASES = {  # by which the errors of servers before 0.6.0, which have no reason, are recognised
     "feature_level": ["feature level"],
@@ -72,6 +76,8 @@ class Handlers:
     """Those of the workflows that have one. It follows the handlers that are added later."""
     need_of_new_server: str | None = None
     """Why a server before 0.6.0 cannot run them."""
+    need_of_on_replace: str | None = None
+    """Why a server before 0.7.0 cannot."""
 
 
 class Endpoint:
@@ -84,6 +90,8 @@ class Endpoint:
         """The tenant's position in subjects, 0 if it is a header, or None if that is not known yet."""
         self.has_history = False
         """Set once a job's record has been seen."""
+        self.lacks_on_replace = False
+        """Whether the last declaration has found the server too old for the option `on_replace`."""
         self.sequences = sequences or Sequences()
         self.waits = Waits(self.request)
         self._wanted_token = tenant_token
@@ -108,6 +116,7 @@ class Endpoint:
         """Send a request until it is answered. `wait` is how long the server may hold it."""
         subject, data = f"{self.api}.{api}.{verb}.{self.name}", json.dumps(body).encode()
         deadline = deadline or time.monotonic() + self.connection.settings.timeout
+        headers = {"X-Holdfast-Request-Id": secrets.token_hex(12)} if verb in _NEED_AN_ID else None
         effect = "it was not sent"
         for tries in itertools.count():
             try:
@@ -117,7 +126,7 @@ class Endpoint:
                     await self.connection.window.wait_for_room()
                     deadline += 0 if tries else time.monotonic() - start
                 effect = "it may have taken effect"
-                message = await self.connection.request(subject, data, wait + try_timeout(tries, deadline))
+                message = await self.connection.request(subject, data, wait + try_timeout(tries, deadline), headers)
                 reply = parse_reply(message.data)
                 if "error" in reply:
                     raise self.error(reply["error"])
@@ -159,6 +168,9 @@ class Endpoint:
         reply = await self.request("DECLARE", body, deadline=deadline)
         declared = reply.get("failure_tasks") or {}
         changes = {name: wanted for name, wanted in tasks.items() if declared.get(name) != wanted}
+        self.lacks_on_replace = not reply.get("on_replace")
+        if self.lacks_on_replace and handlers and handlers.need_of_on_replace:
+            raise ServerTooOldError(f"{handlers.need_of_on_replace}; upgrade the cluster first")
         if not reply.get("workflow_options") and handlers and handlers.need_of_new_server:
             raise ServerTooOldError(f"{handlers.need_of_new_server}; upgrade the cluster first")
         if not reply.get("workflows") and handlers and (handlers.has_workflow or changes):

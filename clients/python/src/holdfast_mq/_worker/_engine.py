@@ -87,6 +87,7 @@ class Engine:
             raise InvalidError(f"the queue {queue.name} has no tasks; import the modules that define them first")
         self.endpoint, self.hooks, self.limits = queue._endpoint, queue._hooks, Limits()
         needs = [task._workflow_options.need_of_new_server(name) for name, task in self._handlers.items()]
+        newer_needs = [task._workflow_options.need_of_on_replace(name) for name, task in self._handlers.items()]
         self.leases = LeaseLoop(
             self.endpoint,
             self._dispatch,
@@ -99,6 +100,7 @@ class Engine:
                 any(task._is_workflow for task in self._handlers.values()),
                 queue._versions,
                 next(filter(None, needs), None),
+                next(filter(None, newer_needs), None),
             ),
             runner=self,
         )

@@ -83,6 +83,17 @@ class Handler:
             remedy = 'set the option children to "cancel" to stop them when the job ends, or to "keep"'
             self._warn_once("children", f"{problem}, and they continue; {remedy}")
 
+    def _warn_if_replaceable(self, headers: Mapping[str, str]) -> None:
+        """Call it for a job that saves steps."""
+        if "Holdfast-Replace" not in headers or self._workflow_options.on_replace:
+            return
+        problem = "a debounced job is dropped halfway if it is enqueued again, and nothing undoes its saved steps"
+        if self._is_workflow:
+            remedy = 'set the option on_replace to "finish" to let it finish, or to "cancel"'
+        else:
+            remedy = 'to let it finish, declare it with @queue.workflow and on_replace="finish"'
+        self._warn_once("on_replace", f"{problem}; {remedy}")
+
 
 class Run:
     """The base of `Job`: the state of one run, which the worker and the handler's durable calls share."""
@@ -148,6 +159,7 @@ class Run:
     def _durable(self) -> WorkflowRun | TaskSteps:
         with _io.lock():
             if self._calls is None:
+                self.task._warn_if_replaceable(self.headers)
                 children = Children(self.task.queue, self._lease, of_workflow=False)
                 self._calls = TaskSteps(self._load(), children, self.task._suggest_workflow)
             return self._calls

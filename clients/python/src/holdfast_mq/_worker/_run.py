@@ -123,7 +123,10 @@ def _mismatch(job: Run) -> str | None:
         return f"this worker has {task.name} as a task, but gets jobs of a workflow"
     if job.version > (version := options.version or 0):
         return f"the job has version {job.version}, and this code has version {version}"
-    return None if job._channel.workflow_options else options.need_of_new_server(task.name)  # for a handler added later
+    # A worker has checked these at its start, but not for a handler that was added later.
+    if task.queue._endpoint.lacks_on_replace and (need := options.need_of_on_replace(task.name)):
+        return need
+    return None if job._channel.workflow_options else options.need_of_new_server(task.name)
 
 
 def _call_with_journal(job: Run, handler: Callable[[], Any]) -> Any:
@@ -143,6 +146,7 @@ async def _load_journals(job: Run) -> WorkflowRun | None:
     if FAILURE in job.headers:
         job.failure = await link.load_failure(task.queue._handlers)
     if task._is_workflow:
+        task._warn_if_replaceable(job.headers)
         await link.load()
         job._link = link
         children = Children(task.queue, lease, of_workflow=True)

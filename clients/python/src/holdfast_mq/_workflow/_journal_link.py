@@ -150,6 +150,8 @@ class JournalLink:
         if entries:
             options: dict[str, Any] = {"at": self.journal.length, "count": len(entries), "progress": progress}
             options |= self._version() | ({"children": "cancel"} if self.options.children == "cancel" else {})
+            if self.options.on_replace == "finish":
+                options["on_replace"] = "finish"
             for entry in entries:
                 for name, items in entry.options.items():
                     options.setdefault(name, []).extend(items)

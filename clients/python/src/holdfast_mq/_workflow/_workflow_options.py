@@ -8,6 +8,12 @@ from typing import Literal
 from ..errors import InvalidError
 
 MAX_VERSION = 1_000_000
+_CHOICES = {
+    "children": ["cancel", "keep"],
+    "on_unread": ["restart"],
+    "suspend": ["always"],
+    "on_replace": ["finish", "cancel"],
+}
 
 
 @dataclass(frozen=True)
@@ -16,11 +22,12 @@ class WorkflowOptions:
     children: Literal["cancel", "keep"] | None = None
     on_unread: Literal["restart"] | None = None
     suspend: Literal["always"] | None = None
+    on_replace: Literal["finish", "cancel"] | None = None
 
     def __post_init__(self) -> None:
         if self.version is not None and (type(self.version) is not int or not 0 <= self.version <= MAX_VERSION):
             raise InvalidError(f"version must be a whole number from 0 to {MAX_VERSION}, not {self.version!r}")
-        for option, values in [("children", ["cancel", "keep"]), ("on_unread", ["restart"]), ("suspend", ["always"])]:
+        for option, values in _CHOICES.items():
             if (value := getattr(self, option)) is not None and value not in values:
                 raise InvalidError(f"{option} must be {', '.join(map(repr, values))} or None, not {value!r}")
 
@@ -28,3 +35,9 @@ class WorkflowOptions:
         """Return why a server before 0.6.0 cannot run the workflow, if it cannot."""
         option = "version" if self.version else "children" if self.children == "cancel" else self.on_unread and "on_unread"
         return option and f"workflow {task} uses the option {option}, which needs Holdfast 0.6.0 on every node"
+
+    def need_of_on_replace(self, task: str) -> str | None:
+        """Return why a server before 0.7.0 cannot run the workflow, if it cannot."""
+        if self.on_replace != "finish":
+            return None
+        return f"workflow {task} uses the option on_replace, which needs Holdfast 0.7.0 on every node"
