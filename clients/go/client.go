@@ -26,6 +26,7 @@ type Client struct {
 	name           string
 	logger         *slog.Logger
 	middleware     []Middleware
+	errorFields    fieldOptions
 	tenantTokens   map[string]int
 	queues         sync.Map // name to *queueInfo
 	workers        sync.Map // the *workerHealth of each running worker, to its queue

@@ -64,8 +64,8 @@ type JobError struct {
 	fields string
 }
 
-// Fields returns the JSON object of the job's last error, like [StepFailedError.Fields], but without members that hold
-// credentials. It is {} if there are none, and on a server before 0.6.0.
+// Fields returns the JSON object of the job's last error, like [StepFailedError.Fields]. It is {} if there are none, and
+// on a server before 0.6.0.
 func (e *JobError) Fields() json.RawMessage { return json.RawMessage(cmp.Or(e.fields, noFields)) }
 
 func (e *JobError) Error() string {

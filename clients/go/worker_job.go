@@ -338,7 +338,7 @@ func (j *Job) sendFailure(err error) {
 	var details headers
 	if errors.As(err, new(unsavedResultError)) {
 		details = details.with(hdrSucceeded, "true")
-	} else if fields := jobErrorFields(err); fields != nil {
+	} else if fields := (jobHost{j}).jobErrorFields(err); fields != nil {
 		details = details.with(hdrErrorFields, base64.StdEncoding.EncodeToString(fields))
 	}
 	var retry retryError

@@ -43,6 +43,7 @@ type StepFailedError struct {
 	Type    string
 	Message string
 	// Fields is the JSON object of the cause. It is {} if the cause has no exported fields, or over 3 KiB of them.
+	// It lacks those that may hold secrets; see [WithErrorFields].
 	// For a map, it has those of the child's [JobError], and those of the child's own error.
 	Fields json.RawMessage
 
@@ -62,9 +63,9 @@ type savedError struct {
 	Fields  json.RawMessage `json:"fields"`
 }
 
-func encodeError(err error) json.RawMessage {
-	name, cause := errorType(err)
-	return json.RawMessage(toJSON(savedError{name, cutText(fmt.Sprint(err), maxErrorText/2), ownFields(cause)}))
+func encodeError(err error, fields json.RawMessage) json.RawMessage {
+	name, _ := errorType(err)
+	return json.RawMessage(toJSON(savedError{name, cutText(fmt.Sprint(err), maxErrorText/2), fields}))
 }
 
 // stepError returns the [*StepFailedError] of a saved failure.
@@ -235,7 +236,7 @@ func (c *durableCall) saveFailedTry(entry *journalEntry, policy retryPolicy, cau
 		return cause
 	}
 	entry.State = stepFailed
-	entry.value = encodeError(cause)
+	c.withoutLock(func() { entry.value = encodeError(cause, c.host.causeFields(cause)) })
 	if !errors.As(cause, new(permanentError)) && !errors.As(cause, new(*StepFailedError)) {
 		policy, err := c.completePolicy(policy)
 		if err != nil {

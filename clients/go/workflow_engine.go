@@ -3,6 +3,7 @@ package holdfast
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -39,6 +40,8 @@ type engineHost interface {
 	appendLimit() int
 	draining() bool
 	warn(err error)
+	// causeFields returns the fields that are saved with a failed try.
+	causeFields(err error) json.RawMessage
 }
 
 // An engine decides the outcomes of the durable calls of one run of a workflow. It does no I/O.

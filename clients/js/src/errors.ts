@@ -103,7 +103,7 @@ export class StepFailedError extends Error {
   readonly step: string;
   /** A child's `JobFailedError`, or an `Error` with the `name` of the original error's type, and its `message`. */
   declare readonly cause: Error;
-  /** The original error's own properties, such as `code`, as far as they are JSON and fit into 3 KiB. */
+  /** The original error's own properties, such as `code`, as far as they are JSON, safe to store and fit into 3 KiB. */
   readonly fields: Readonly<Record<string, unknown>>;
 
   constructor(step: string, cause: Error, fields?: Record<string, unknown>) {

@@ -1,5 +1,6 @@
 // The state behind a Holdfast object: its connection, queues, workers and middleware.
 import { toMillis } from "../codec/options.js";
+import type { FieldOptions } from "../codec/redaction.js";
 import { closed, invalid } from "../errors.js";
 import { readCompat } from "../runtime/compat.js";
 import { Log } from "../runtime/log.js";
@@ -18,12 +19,19 @@ import type { HoldfastOptions } from "./options.js";
 /** Only the entry point for Node can open a connection thread. */
 export const threads: { open?: (options: ConnectOptions, forTestNode?: boolean) => SharedThread } = {};
 
+function toPaths(paths: unknown, option: string): string[] {
+  if (Array.isArray(paths) && paths.every((path): path is string => typeof path === "string" && path !== ""))
+    return [...paths];
+  throw invalid(`${option} must be a list of names, such as ["detail", "response.data.message"]`);
+}
+
 export class Client implements WorkerClient {
   readonly queues = new Map<string, QueueState>();
   readonly workers = new Set<StoppableWorker>();
   readonly aroundEnqueue: AroundEnqueue;
   readonly log: Log;
   readonly patience: number;
+  readonly fieldOptions: FieldOptions;
   readonly stopped = new Map<string, string>();
   /** Replaces the server in tests. */
   fake: (Transport & { readonly strict: boolean; workerThread(): WorkerThread }) | undefined;
@@ -36,7 +44,15 @@ export class Client implements WorkerClient {
   #closing: Promise<void> | undefined;
   #closed = false;
 
-  constructor({ connection, middleware = [], logger = console, requestTimeout = RETRY_TIME, ...options }: HoldfastOptions) {
+  constructor({
+    connection,
+    middleware = [],
+    logger = console,
+    requestTimeout = RETRY_TIME,
+    keepErrorFields = [],
+    omitErrorFields = [],
+    ...options
+  }: HoldfastOptions) {
     readCompat();
     this.aroundEnqueue = middleware.flatMap((layer) => layer.enqueue?.bind(layer) ?? []);
     this.#aroundRun = middleware.flatMap((layer) => layer.run?.bind(layer) ?? []);
@@ -44,6 +60,10 @@ export class Client implements WorkerClient {
     this.patience = toMillis(requestTimeout, "requestTimeout", this.log.once);
     if (this.patience === 0) throw invalid("requestTimeout must be more than 0");
     if (typeof (options.tlsFirst ?? false) !== "boolean") throw invalid("tlsFirst must be true or false");
+    this.fieldOptions = {
+      keep: toPaths(keepErrorFields, "keepErrorFields"),
+      omit: toPaths(omitErrorFields, "omitErrorFields"),
+    };
     this.#supplied = connection && new SuppliedTransport(connection, options.jsDomain);
     this.#options = options;
   }

@@ -23,7 +23,18 @@ export class Holdfast {
   constructor(options: HoldfastOptions = {}) {
     checkOptions(options, [
       ...(["servers", "user", "password", "token", "credsFile", "nkeyFile", "caFile", "certFile", "keyFile"] as const),
-      ...(["tlsFirst", "jsDomain", "requestTimeout", "inboxPrefix", "name", "connection", "middleware", "logger"] as const),
+      ...([
+        "tlsFirst",
+        "jsDomain",
+        "requestTimeout",
+        "inboxPrefix",
+        "name",
+        "connection",
+        "middleware",
+        "logger",
+        "keepErrorFields",
+        "omitErrorFields",
+      ] as const),
     ]);
     this.client = new Client(options);
   }

@@ -19,6 +19,13 @@ export interface HoldfastOptions extends ConnectOptions {
   connection?: NatsConnection | undefined;
   /** Wraps every enqueue and every run. The first is outermost. */
   middleware?: readonly Middleware[] | undefined;
+  /**
+   * The fields of errors that are stored although they may hold secrets, such as `"detail"` or `"response.data.message"`.
+   * By default, a dependency's error keeps only numbers, booleans and codes, and no error keeps credentials.
+   */
+  keepErrorFields?: readonly string[] | undefined;
+  /** Further fields of errors that are never stored. A name without dots applies at any depth. */
+  omitErrorFields?: readonly string[] | undefined;
   /** Receives warnings and the failures of jobs. The default is `console`. */
   logger?: { warn(message: string): void; error(message: string): void } | undefined;
 }

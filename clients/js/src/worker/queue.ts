@@ -1,4 +1,5 @@
 // The handlers and schedules that this process has declared for a queue.
+import type { FieldOptions } from "../codec/redaction.js";
 import { type Connection, RemoteQueue } from "../transport/queue.js";
 import type { Definition } from "./definition.js";
 import type { JobView, Run } from "./run.js";
@@ -16,6 +17,7 @@ export interface WorkerClient extends Connection {
   readonly workers: Set<StoppableWorker>;
   /** Why workers have ended without the application asking for it, by queue. */
   readonly stopped: Map<string, string>;
+  readonly fieldOptions: FieldOptions;
   /** Returns the thread for a new worker. */
   workerThread(): WorkerThread;
   /** Returns the `Job` of the public API for a run. */

@@ -19,6 +19,7 @@ import {
 import { describeOpenMap, putOff, REPLACEABLE_TASK, REPLACEABLE_WORKFLOW, SUCCEEDED } from "../workflow/ending.js";
 import { readFailedWork } from "../workflow/failed.js";
 import { fieldsHeader } from "../workflow/failures.js";
+import { ErrorFields } from "../workflow/fields.js";
 import { type Host, systemClock } from "../workflow/host.js";
 import { Journal } from "../workflow/journal.js";
 import { needOfNewServer, needOfOnReplace } from "../workflow/options.js";
@@ -172,6 +173,10 @@ export class Run implements Host {
 
   get batches(): Batches {
     return (this.#batches ??= new Batches(this));
+  }
+
+  get errorFields(): ErrorFields {
+    return new ErrorFields(this.queue.client.fieldOptions, (message, kind) => this.warn(message, kind));
   }
 
   get steps(): Steps | Workflow {
@@ -359,6 +364,7 @@ export class Run implements Host {
     }
     const verb =
       error instanceof PermanentError || this.#batches?.failures.has(error) || hasFailedStep(error) ? "+TERM" : "-NAK";
-    return { headers: headers + fieldsHeader(error), body: `${verb} ${describe(error).slice(0, 8192)}`, failure: { error } };
+    headers += fieldsHeader(error, this.errorFields);
+    return { headers, body: `${verb} ${describe(error).slice(0, 8192)}`, failure: { error } };
   }
 }

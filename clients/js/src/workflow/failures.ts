@@ -1,7 +1,7 @@
 // Converts between errors and their saved form, and decides about a step's next try.
 import { parse, stringify } from "../codec/json.js";
 import { checkOptions, orNow, type StepOptions, toMillis } from "../codec/options.js";
-import { cut, toBase64, toBytes } from "../codec/wire.js";
+import { cut, toBase64 } from "../codec/wire.js";
 import {
   hasFailedStep,
   HoldfastError,
@@ -12,11 +12,9 @@ import {
   summarize,
 } from "../errors.js";
 import type { Warn } from "../runtime/log.js";
+import type { ErrorFields } from "./fields.js";
 
 const MAX_MESSAGE = 4096;
-const MAX_FIELDS = 3072;
-/** The errors of HTTP clients hold the whole request. */
-const CREDENTIALS = /"[\w-]*(authorization|cookie|password|api[-_]?key)":/i;
 
 /** Retry settings in milliseconds. With `attempts` 0 there is no limit. */
 export interface Policy {
@@ -46,40 +44,20 @@ export function retryDelay(error: unknown, tries: number, step: Partial<Policy>,
   return Math.ceil((Math.min(base * 2 ** Math.min(tries - 1, 60), max) * (1 + Math.random())) / 2);
 }
 
-/** Returns an error's own properties, as far as they fit. `accept` gets each as a member of a JSON object. */
-function fieldsOf(error: unknown, accept: (member: string) => boolean = () => true): Record<string, unknown> {
-  const fields: [string, unknown][] = [];
-  let free = MAX_FIELDS;
-  for (const key of typeof error === "object" && error ? Object.keys(error) : []) {
-    if (["name", "message", "stack", "cause"].includes(key)) continue;
-    try {
-      const json = stringify(Reflect.get(error as object, key));
-      const member = `"${key}":${json},`;
-      const size = toBytes(member).length;
-      if (size > free || !accept(member)) continue;
-      free -= size;
-      fields.push([key, parse(json)]);
-    } catch {
-      // A field such as a socket is not JSON, and is left out.
-    }
-  }
-  return Object.fromEntries(fields);
-}
-
-export function encodeError(error: unknown): string {
+export function encodeError(error: unknown, fields: ErrorFields): string {
   const { type, message } = summarize(error);
-  return stringify({ type, message: cut(message, MAX_MESSAGE), fields: fieldsOf(error) });
+  return stringify({ type, message: cut(message, MAX_MESSAGE), fields: fields.of(error, type) });
 }
 
 /** Returns the header that passes the fields of a job's error to its parent and callers, if it has any. It never throws. */
-export function fieldsHeader(error: unknown): string {
+export function fieldsHeader(error: unknown, fields: ErrorFields): string {
   try {
     const relayed = error instanceof StepFailedError || error instanceof JobFailedError;
     if (!relayed && error instanceof HoldfastError) return "";
-    const isDelay = (member: string) => error instanceof RetryError && member.startsWith('"after":');
-    const json = stringify(
-      relayed ? error.fields : fieldsOf(error, (member) => !isDelay(member) && !CREDENTIALS.test(member)),
-    );
+    const { type } = summarize(error);
+    const stored = relayed ? fields.relay(error.fields, type) : fields.of(error, type);
+    if (error instanceof RetryError) delete stored.after;
+    const json = stringify(stored);
     return json === "{}" ? "" : `X-Holdfast-Error-Fields: ${toBase64(json)}\r\n`;
   } catch {
     return "";

@@ -3,6 +3,7 @@ import type { BatchResults } from "../codec/results.js";
 import type { Values } from "../codec/values.js";
 import type { Headers } from "../codec/wire.js";
 import { performance, setImmediate, timers } from "../runtime/globals.js";
+import type { ErrorFields } from "./fields.js";
 import type { WorkflowOptions } from "./options.js";
 
 export interface Clock {
@@ -52,6 +53,7 @@ export interface Children {
 export interface Host {
   readonly clock: Clock;
   readonly batches: Children;
+  readonly errorFields: ErrorFields;
   /** The server has the workflow features of release 0.6.0. */
   readonly hasWorkflowOptions: boolean;
   /** Why the handler must stop, if it must. */

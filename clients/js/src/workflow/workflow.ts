@@ -282,7 +282,7 @@ export class Workflow {
     const head: Head = { kind: "step", name, state: ms === undefined ? "failed" : "retrying", tries, ms };
     const backoff = ms === undefined ? undefined : this.#backoff(step);
     const settled = backoff && (() => this.#engine.wait(backoff));
-    this.#engine.save({ head, value: encodeError(error), effects: { errors: [text] }, settled });
+    this.#engine.save({ head, value: encodeError(error, host.errorFields), effects: { errors: [text] }, settled });
   }
 
   /** Returns the wait before a step's next try. Its deadline is in the journal. */

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, Literal, ParamSpec
 
 from . import _codec
 from ._codec._changes import Guard
+from ._codec._redaction import FieldOptions
 from ._handle import Handle, reference
 from ._job import Job
 from ._manage import Management
@@ -73,6 +74,13 @@ class _Decorator(Protocol):
     def __call__(self, function: Callable[P, R], /) -> Task[P, R]: ...
 
 
+def _paths(option: str, names: Sequence[str]) -> tuple[str, ...]:
+    paths = tuple(names) if isinstance(names, Iterable) and not isinstance(names, str) else ("",)
+    if not all(isinstance(path, str) and path for path in paths):
+        raise InvalidError(f'{option} must be a list of names, such as ["detail", "response.text"]')
+    return paths
+
+
 class Holdfast:
     """A client. It connects at its first use, and again in a forked process. Threads and event loops can share it.
 
@@ -80,6 +88,10 @@ class Holdfast:
     `url` may list several servers with commas. `creds`, `nkey`, `ca`, `cert` and `key` are paths, which are read at each
     connect. `tls_first` is for a server with `handshake_first`, and `js_domain` for nodes behind other NATS servers.
     `request_timeout` is how long an enqueue or another request is retried without progress.
+
+    A dependency's exception stores only numbers, booleans and codes as its fields, and no exception stores credentials.
+    `keep_error_fields` names further fields to store, such as "detail" or "response.text", and `omit_error_fields` further
+    ones to leave out.
     """
 
     _stand_in: Memory | None = None  # the test client sets it on one instance, or on the class
@@ -103,6 +115,8 @@ class Holdfast:
         tls_first: bool | None = None,
         request_timeout: Duration = DEFAULT_TIMEOUT,
         middleware: Sequence[Middleware] = (),
+        keep_error_fields: Sequence[str] = (),
+        omit_error_fields: Sequence[str] = (),
     ) -> None:
         _compat.selected()
         if not (timeout := seconds(request_timeout)):
@@ -111,6 +125,9 @@ class Holdfast:
             url, user, password, token, creds, nkey, ca, cert, key, inbox_prefix, name, js_domain, tls_first, timeout
         )
         self._middleware = tuple(middleware)
+        self._field_options = FieldOptions(
+            _paths("keep_error_fields", keep_error_fields), _paths("omit_error_fields", omit_error_fields)
+        )
         self._queues: dict[str, Queue] = {}
         self._workers: set[Engine] = set()
         self._probes = KeptProbes()
@@ -165,6 +182,7 @@ class Queue(Management):
         self.name = check_token("a queue name", name)
         self._client, self._middleware = client, client._middleware
         self._workers, self._probes = client._workers, client._probes
+        self._field_options = client._field_options
         self._tenant_token: int | None = None
         self._handlers: dict[str, Task[..., Any]] = {}
         self._versions: dict[str, int] = {}  # of the workflows that have one

@@ -53,7 +53,8 @@ class UnknownJobError(HoldfastError):
 class JobFailedError(HoldfastError):
     """A job ended without a result. `reason` is the server's, and `last_error` that of the last failed attempt.
 
-    `fields` has the public attributes of that attempt's exception that are JSON. A server before 0.6.0 keeps none.
+    `fields` has the public attributes of that attempt's exception that are JSON and safe to store. A server before 0.6.0
+    keeps none.
     """
 
     _permanent = False
@@ -76,7 +77,7 @@ class StepFailedError(HoldfastError):
     """A workflow's step has failed for good. If the handler does not catch it, the job becomes a dead letter.
 
     It is the same in every run, so it has only what was saved of the step's exception: the name of its `type`, its
-    `message`, and as `fields` its public attributes that are JSON. That of a map is also a JobFailedError.
+    `message`, and as `fields` its public attributes that are JSON and safe to store. That of a map is also a JobFailedError.
     """
 
     def __init__(self, step: str, type: str, message: str, fields: dict[str, _typing.Any] | None = None) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any, ClassVar, Protocol
 
+from .._codec._redaction import FieldOptions
 from .._codec._signature import Signature
 from .._journal_link import Failure
 from .._runtime import _io
@@ -14,6 +15,7 @@ from .._transport._endpoint import Endpoint
 from .._transport._lease import Lease
 from .._transport._sequences import Sequences
 from .._workflow._children import Children, Enqueuer
+from .._workflow._fields import ErrorFields
 from .._workflow._journal_link import JOURNAL, VERSION, JournalLink
 from .._workflow._steps import Channel, Steps
 from .._workflow._task_steps import TaskSteps
@@ -38,6 +40,7 @@ class Registry(Enqueuer, Protocol):
     _crons: dict[str, tuple[str, str | None]]
     _schedules: set[str]
     _probes: KeptProbes
+    _field_options: FieldOptions
 
     @property
     def _handlers(self) -> Mapping[str, Handler]: ...
@@ -66,6 +69,11 @@ class Handler:
     _is_workflow = False
     _workflow_options = WorkflowOptions()
     _on_failure: Handler | None = None
+
+    @property
+    def _error_fields(self) -> ErrorFields:
+        module = getattr(self._signature.function, "__module__", None) or ""
+        return ErrorFields(self.queue._field_options, module, self._warn_once)
 
     def _suggest_workflow(self, problem: str) -> None:
         if "workflow" not in self._warned:

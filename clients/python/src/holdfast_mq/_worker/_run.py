@@ -207,5 +207,5 @@ def _failed(job: Run, error: BaseException) -> Ending:
     permanent = is_permanent(error) or follows_failed_step(error)
     if permanent and job._link:
         job._link.warn_of_open_map()
-    marks = fields_header(error) + (SUCCEEDED if permanent and job._succeeded else b"")
+    marks = fields_header(error, job.task._error_fields) + (SUCCEEDED if permanent and job._succeeded else b"")
     return Ending((b"+TERM " if permanent else b"-NAK ") + describe(error), headers.encode() + marks, error)

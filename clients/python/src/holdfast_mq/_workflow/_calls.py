@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import inspect
-import re
 import warnings
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -18,11 +16,10 @@ from .._codec._shapes import is_record, shape_of
 from .._transport._results import failure, result_of
 from .._transport._sequences import Sequences
 from ..errors import HoldfastError, JobFailedError, PermanentError, RetryAfter, StepFailedError
+from ._fields import ErrorFields
 from ._journal import Entry, dump
 
 MAX_ERROR = 8 << 10
-# The errors of HTTP clients hold the whole request.
-_CREDENTIALS = re.compile(rb'(authorization|cookie|password|api[-_]?key)":', re.IGNORECASE)
 
 
 @dataclass
@@ -154,36 +151,22 @@ def misfit(name: str, error: Exception) -> PermanentError:
     return PermanentError(f"the saved value of {name!r} does not fit its type: {error}")
 
 
-def encode_error(error: BaseException, message: str) -> bytes:
-    """Return an error's type, its message, and those public attributes that are JSON and fit."""
+def encode_error(error: BaseException, message: str, fields: ErrorFields) -> bytes:
+    """Return an error's type, its message and its fields."""
     saved = {"type": type(error).__name__, "message": message, "fields": {}}
     while len(dump(saved)) > MAX_ERROR:
         saved["message"] = message = message[: len(message) // 2]
-    return dump(saved | {"fields": _json_fields(vars(error), MAX_ERROR - len(dump(saved)))})
+    return dump(saved | {"fields": fields.of(error, MAX_ERROR - len(dump(saved)))})
 
 
-def fields_header(error: BaseException) -> bytes:
+def fields_header(error: BaseException, fields: ErrorFields) -> bytes:
     """Return the header that passes the fields of a job's error to its parent and its callers, if it has any."""
     if isinstance(error, ChildFailedError) and error.__cause__:
         error = error.__cause__
-    attributes = dict(vars(error))
     if isinstance(error, StepFailedError | JobFailedError):
-        attributes = attributes.get("fields", {})
-    elif isinstance(error, HoldfastError):
-        return b""
-    elif isinstance(error, RetryAfter):
-        attributes.pop("delay", None)
-    fields = _json_fields(attributes, MAX_ERROR, _CREDENTIALS.search)
-    return b"X-Holdfast-Error-Fields: %b\r\n" % base64.b64encode(dump(fields)) if fields else b""
-
-
-def _json_fields(
-    attributes: Mapping[str, Any], room: int, is_secret: Callable[[bytes], object] = lambda _: False
-) -> dict[str, Any]:
-    fields: dict[str, Any] = {}
-    for name, value in attributes.items():
-        with contextlib.suppress(Exception):
-            if not name.startswith("_") and len(data := _codec.encode({name: value})) <= room and not is_secret(data):
-                fields |= _codec.loads(data)
-                room -= len(data) - 1
-    return fields
+        stored = fields.relay(error, vars(error).get("fields", {}), MAX_ERROR)
+    else:
+        stored = {} if isinstance(error, HoldfastError) else fields.of(error, MAX_ERROR)
+    if isinstance(error, RetryAfter):
+        stored.pop("delay", None)
+    return b"X-Holdfast-Error-Fields: %b\r\n" % base64.b64encode(dump(stored)) if stored else b""

@@ -18,6 +18,7 @@ from .._transport._endpoint import TENANT, Endpoint
 from .._transport._lease import LEASE_LOST, NO_HISTORY, Cause, Lease
 from .._transport._replies import TOO_LARGE
 from ..errors import HoldfastError, Interrupted, PermanentError
+from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
 from ._steps import STOPS, Channel, ask_within_quota
 from ._workflow_options import WorkflowOptions
@@ -46,6 +47,8 @@ class WorkflowTask(Protocol):
 
     _workflow_options: WorkflowOptions
 
+    @property
+    def _error_fields(self) -> ErrorFields: ...
     def _warn_once(self, kind: str, text: str) -> None: ...
     def _warn_of_children(self, map_name: str) -> None: ...
 
@@ -73,6 +76,10 @@ class JournalLink:
     @property
     def max_payload(self) -> int:
         return self._endpoint.connection.max_payload
+
+    @property
+    def error_fields(self) -> ErrorFields:
+        return self._task._error_fields
 
     def warn_of_open_map(self) -> None:
         """Call it when the job ends or restarts."""

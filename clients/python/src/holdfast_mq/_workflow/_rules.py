@@ -23,6 +23,7 @@ from .._transport._wire import milliseconds, or_now
 from ..errors import Interrupted, PermanentError, RetryAfter, Snooze
 from ._calls import Durable, Map, Restart, Saved, Step, Wait, encode_error
 from ._failures import describe, is_permanent, message_of
+from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
 from ._journal_link import BatchChanged, JournalLink
 
@@ -352,7 +353,9 @@ class Workflow:
             elif isinstance(result, bytes):
                 self._save(_entry(call, "done", result, tries=tries if tries > 1 else None, took=took or None))
             else:
-                entry = _failed_try(call, result, tries, {**await self._link.policy(), **call.policy})
+                entry = _failed_try(
+                    call, result, tries, {**await self._link.policy(), **call.policy}, self._link.error_fields
+                )
                 if not isinstance(result, Snooze):
                     when = "for good" if entry.is_outcome else f"in try {tries}"
                     _sentry.capture(result)
@@ -459,8 +462,8 @@ def _take_append(unsaved: deque[Entry]) -> list[Entry]:
     return entries
 
 
-def _failed_try(step: Step, error: BaseException, tries: int, policy: dict[str, int]) -> Entry:
-    value = encode_error(error, message_of(error))
+def _failed_try(step: Step, error: BaseException, tries: int, policy: dict[str, int], fields: ErrorFields) -> Entry:
+    value = encode_error(error, message_of(error), fields)
     if isinstance(error, Snooze):
         return _entry(step, "retrying", value, tries=tries - 1, ms=milliseconds(or_now(error.delay)))
     if is_permanent(error) or 0 < policy["attempts"] <= tries:
