@@ -71,6 +71,7 @@ JS_MODULES := clients/js/node_modules/.package-lock.json
 python_for = $(shell $(1) -c 'import sys; assert sys.version_info.minor >= $(subst 3.,,$(2)); print(sys.executable)' 2>/dev/null \
   || echo $(CURDIR)/.cache/python-$(3)/bin/python)
 DJANGO_PYTHON ?= $(call python_for,python3,3.12,3.13)
+DJANGO_VENV := $(CURDIR)/.cache/venv-django
 NEWEST_PYTHON ?= $(call python_for,python3,3.14,3.14)
 OLDEST_PYTHON ?= $(call python_for,python3.10,3.10,3.10)
 
@@ -288,11 +289,12 @@ apidiff: ## the exported API of the server and the Go library is compatible with
 
 RELEASED_PROGRAMS = PYTHON=$(VENV)/bin/python ARGS='$(ARGS)' $(IN_MEMORY) .ci/released-programs
 WITH_LIBRARIES = $(filter $(RELEASE),$(call releases_from,4))
-released-programs: bin/holdfast packages ## the whole corpus today and on each release from 0.4.0 on, and those releases' suites on today's code
+released-programs corpus: export CORPUS_DJANGO_PYTHON := $(DJANGO_VENV)/bin/python
+released-programs: bin/holdfast packages $(DJANGO_VENV)/installed ## the whole corpus today and on each release from 0.4.0 on, and those releases' suites on today's code
 	CORPUS_SLOW=1 $(MAKE) libraries ARGS="-run Corpus"
 	$(RELEASED_PROGRAMS) $(WITH_LIBRARIES)
 
-corpus: $(JS_MODULES) clients-python ## only the corpus of users' programs, on the releases themselves (RELEASE=commit ARGS="-run Corpus/js")
+corpus: $(JS_MODULES) clients-python $(DJANGO_VENV)/installed ## only the corpus of users' programs, on the releases themselves (RELEASE=commit ARGS="-run Corpus/js")
 	$(RELEASED_PROGRAMS) --corpus $(WITH_LIBRARIES)
 
 upgrade: $(if $(RECORD),clients-python) ## build each release from git history and upgrade a running cluster of it (RELEASE=commit; RECORD=1 keeps its fixture)
@@ -502,6 +504,11 @@ $(INSTALLERS)/installed: | $(VENV)/installed
 $(OLDEST_VENV)/installed: testenv/clients/requirements.txt | $(filter $(CURDIR)/.cache/%,$(OLDEST_PYTHON))
 	$(OLDEST_PYTHON) -m venv --clear $(OLDEST_VENV)
 	$(OLDEST_VENV)/bin/pip install --quiet --constraint $< celery nats-py nkeys opentelemetry-sdk pydantic pytest
+	touch $@
+
+$(DJANGO_VENV)/installed: testenv/clients/requirements.txt | $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON))
+	$(DJANGO_PYTHON) -m venv --clear $(DJANGO_VENV)
+	$(DJANGO_VENV)/bin/pip install --quiet --constraint $< django nats-py
 	touch $@
 
 $(CURDIR)/.cache/helm/bin/helm:

@@ -6,18 +6,22 @@ import (
 	"strings"
 )
 
-// The names in HOLDFAST_COMPAT that restore a behaviour which this library had in release 0.4.0.
+// The names in HOLDFAST_COMPAT that restore a behaviour which this library had in an earlier release.
 const (
 	compatAbandon       = "abandon"
+	compatBadData       = "bad-data"
+	compatFailureSteps  = "failure-steps"
 	compatLargeIntegers = "large-integers"
 	compatValues        = "values"
 )
 
-// compatNames includes those of the other libraries, because one variable serves a whole deployment.
-var compatNames = []string{ //nolint:gochecknoglobals // a constant list
-	compatAbandon, "celery-dead-letters", "celery-keys", "context", "event-loop", "handles",
-	compatLargeIntegers, "nats-variables", "outages", "span-names", "supervisor", compatValues,
-}
+// The names of each release include those of the other libraries, because one variable serves a whole deployment.
+const (
+	compatNamesOf04 = "abandon, celery-dead-letters, celery-keys, context, event-loop, handles, " +
+		"large-integers, nats-variables, outages, span-names, supervisor, values"
+	compatNamesOf05 = "bad-data, celery-throws, failure-steps, numeric-ids, quick-exit"
+	compatNames     = compatNamesOf04 + ", " + compatNamesOf05
+)
 
 // compatEnabled reports whether HOLDFAST_COMPAT selects the old behaviour with this name.
 func compatEnabled(name string) bool { return slices.Contains(selectedCompatNames(), name) }
@@ -25,9 +29,9 @@ func compatEnabled(name string) bool { return slices.Contains(selectedCompatName
 // checkCompat returns an error if HOLDFAST_COMPAT has an unknown name.
 func checkCompat() error {
 	for _, name := range selectedCompatNames() {
-		if !slices.Contains(compatNames, name) {
-			return invalidf("HOLDFAST_COMPAT has the unknown name %.100q; use 0.4, or any of these, separated by commas: %s",
-				name, strings.Join(compatNames, ", "))
+		if !slices.Contains(strings.Split(compatNames, ", "), name) {
+			return invalidf("HOLDFAST_COMPAT has the unknown name %.100q; "+
+				"use 0.4, 0.5, or any of these, separated by commas: %s", name, compatNames)
 		}
 	}
 	return nil
@@ -39,7 +43,9 @@ func selectedCompatNames() (names []string) {
 		switch word {
 		case "":
 		case "0.4", "0.4.0":
-			names = append(names, compatNames...)
+			names = append(names, strings.Split(compatNamesOf04, ", ")...)
+		case "0.5", "0.5.0":
+			names = append(names, strings.Split(compatNamesOf05, ", ")...)
 		default:
 			names = append(names, word)
 		}

@@ -13,11 +13,11 @@ func TestCompatSpellings(t *testing.T) {
 	file := must(decode[struct {
 		Names []string
 		Cases []struct {
-			Value, Unknown  string
-			Context, Values bool
+			Value, Unknown       string
+			Context, Values, Bad bool
 		}
 	}](must(os.ReadFile("../../testenv/cases/compat.json"))))
-	equal(t, compatNames, file.Names)
+	equal(t, compatNames, strings.Join(file.Names, ", "))
 	for _, c := range file.Cases {
 		t.Setenv("HOLDFAST_COMPAT", c.Value)
 		if c.Unknown != "" {
@@ -26,6 +26,7 @@ func TestCompatSpellings(t *testing.T) {
 		}
 		equal(t, checkCompat(), nil)
 		equal(t, []bool{compatEnabled("context"), compatEnabled(compatValues)}, []bool{c.Context, c.Values})
+		equal(t, compatEnabled(compatBadData), c.Bad)
 	}
 }
 

@@ -62,6 +62,8 @@ type Job struct {
 	hasWorkflowOptions bool
 	// failedOptions are those of the workflow whose failure this job handles.
 	failedOptions workflowOptions
+	// mapInSteps is the name of a map whose results are in the Steps of Failure.
+	mapInSteps string
 }
 
 // A jobOwner runs jobs: it is a worker, or a [TestClient].
@@ -335,6 +337,9 @@ func checkAck(r *reply) {
 // sendFailure logs a failed attempt, and sends +TERM for a permanent error or else -NAK.
 func (j *Job) sendFailure(err error) {
 	j.owner.report(j, err)
+	if j.mapInSteps != "" {
+		jobHost{j}.warn(mapInStepsAdvice(j.mapInSteps))
+	}
 	var details headers
 	if errors.As(err, new(unsavedResultError)) {
 		details = details.with(hdrSucceeded, "true")

@@ -18,13 +18,14 @@ const maxPutOffReason = 1 << 10
 type unreadableError struct{ error }
 
 func unreadablef(format string, args ...any) error {
-	return unreadableError{fmt.Errorf(format, args...)}
+	return asUnreadable(permanentf(format, args...))
 }
 
-// asUnreadable turns an error that would kill the job into one that puts it off. It keeps nil.
+// asUnreadable turns an error that would kill the job into one that puts it off, unless the job is to die as in
+// release 0.5.0. It keeps nil.
 func asUnreadable(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || compatEnabled(compatBadData) {
+		return err
 	}
 	return unreadableError{errors.New(err.Error())}
 }
@@ -44,7 +45,8 @@ func (j *Job) savedVersion(code int) int {
 // putOffUnreadable snoozes a job that this code cannot read. That uses no attempt.
 func (j *Job) putOffUnreadable(cause error) {
 	j.owner.warn(j, fmt.Errorf("jobs of task %s are put off, because this code cannot read them: %w; "+
-		"they continue after a rollback or a fix", j.Task, cause))
+		"they continue after a rollback or a fix; if a job's data is bad, cancel it, which runs its failure task, "+
+		"or set HOLDFAST_COMPAT=bad-data, with which such jobs die", j.Task, cause))
 	words := strings.FieldsFunc(cause.Error(), func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) })
 	reason := strings.TrimSpace(cutText(strings.Join(words, " "), maxPutOffReason))
 	j.sendReply(unknownSnooze, headers{{hdrUnstarted, "true"}, {hdrUnreadable, reason}}, j.checkOutcome)
@@ -90,6 +92,11 @@ func openMapAdvice(name string) error {
 	return adviceError{fmt.Errorf("a job has ended or restarted while children of its map %q were unfinished, "+
 		`and they continue; set the option Children to "cancel" to stop them when the job ends, or to "keep"`,
 		name), "children"}
+}
+
+func mapInStepsAdvice(name string) error {
+	return adviceError{fmt.Errorf("a failure task has failed, and Failure.Steps has the results of the map %q; "+
+		"if it expects only steps there, as in release 0.5.0, set HOLDFAST_COMPAT=failure-steps", name), "map in steps"}
 }
 
 func passedStepAdvice(step, saved string) error {

@@ -115,7 +115,8 @@ func (f *Failure) readMap(host jobHost, saved *journal, call *savedCall) (err er
 			list = append(list, finished[member.Position])
 		}
 	}
-	if len(list) == call.Count {
+	if len(list) == call.Count && !compatEnabled(compatFailureSteps) {
+		host.mapInSteps = call.Name
 		f.Steps[call.Name] = json.RawMessage(toJSON(list))
 	} else {
 		f.Children[call.Name] = finished

@@ -123,18 +123,6 @@ export class Suspension extends Error {
   override message = "the job is suspended, and continues in a later run";
 }
 
-/** This code cannot read what a workflow's job has saved. The job is put off, and the handler never sees this error. */
-export class Unreadable extends Error {}
-
-/** Runs `read`, which decodes something that a job has saved. */
-export function orUnreadable<T>(read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    throw new Unreadable(messageOf(error));
-  }
-}
-
 /** Reports whether an error is, or was caused by, a `StepFailedError`. `Promise.any` throws a list of causes. */
 export function hasFailedStep(error: unknown, depth = 0): boolean {
   if (error instanceof StepFailedError) return true;

@@ -8,7 +8,7 @@ import { buildSync } from "esbuild";
 import { z } from "zod";
 import { readCompat, restores } from "../src/runtime/compat.js";
 import "../src/runtime/context.js";
-import { Holdfast } from "../src/index.js";
+import { Holdfast, PermanentError } from "../src/index.js";
 import { TestClient } from "../src/testing.js";
 import { ParentLost, toError } from "../src/transport/requests.js";
 import { readSettings } from "../src/transport/settings.js";
@@ -26,14 +26,14 @@ test("the variable has the names and spellings of the shared table", async (t) =
   queue.task("t", () => {});
   const { names, cases } = JSON.parse(readFileSync("../../testenv/cases/compat.json", "utf8")) as {
     names: string[];
-    cases: { value: string; context?: boolean; values?: boolean; unknown?: string }[];
+    cases: { value: string; context?: boolean; values?: boolean; bad?: boolean; unknown?: string }[];
   };
-  setCompat(t, "0.4");
+  setCompat(t, "0.4,0.5");
   assert.deepEqual([...readCompat()], names);
-  for (const { value, context, values, unknown } of cases) {
+  for (const { value, context, values, bad = false, unknown } of cases) {
     setCompat(t, value);
     if (unknown === undefined) {
-      assert.deepEqual([restores("context"), restores("values")], [context, values], value);
+      assert.deepEqual([restores("context"), restores("values"), restores("bad-data")], [context, values, bad], value);
       continue;
     }
     const error = { code: "invalid", message: new RegExp(`unknown name "${unknown}"`) };
@@ -156,4 +156,40 @@ test("an error is recognized by its reason, or else by the phrase of an older se
       [wanted, wanted, otherwise, otherwise],
     );
   }
+});
+
+test("a failure task that fails beside a map names its setting, which moves the map to the children", async (t) => {
+  for (const compat of ["", "0.5"]) {
+    setCompat(t, compat);
+    const { queue, jobs, warnings } = setUp(true);
+    const seen: unknown[] = [];
+    const child = queue.task("child", (item: number) => item);
+    const undo = queue.task("undo", (_: void, { failure }) => {
+      seen.push(failure?.steps, failure?.children);
+      throw new PermanentError("no");
+    });
+    const order = queue.workflow("order", { onFailure: undo }, async (_: void, job) => {
+      await job.map("checks", child, [7]);
+      throw new PermanentError("no");
+    });
+    await order.enqueue();
+    for (let i = 0; i < 2; i++) await jobs.drain().catch(() => {});
+    assert.deepEqual(seen, compat ? [{}, { checks: { 0: 7 } }] : [{ checks: [7] }, {}]);
+    assert.equal(warnings.join().includes("HOLDFAST_COMPAT=failure-steps"), !compat);
+  }
+});
+
+test("a job that is put off names the setting with which it dies", async (t) => {
+  const { queue, jobs, warnings } = setUp();
+  let runs = 0;
+  const order = queue.workflow("order", async (_: void, job) => {
+    await (runs++ === 0 ? job.step("a", () => 1) : job.sleep("a", "1s"));
+    await job.sleep("b", "1s");
+  });
+  const handle = await order.enqueue();
+  await jobs.advance("2s");
+  assert.match(warnings.join(), /runs its failure task, or set HOLDFAST_COMPAT=bad-data/);
+  setCompat(t, "bad-data");
+  await assert.rejects(handle.result(), /it was saved as a step/);
+  assert.equal((await handle.info()).state, "dead");
 });

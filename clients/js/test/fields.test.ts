@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { runInThisContext } from "node:vm";
+import { buildSync } from "esbuild";
 import "../src/runtime/context.js";
 import { Redaction } from "../src/codec/redaction.js";
 import { Holdfast, type HoldfastOptions, type JobFailedError, PermanentError } from "../src/index.js";
@@ -48,14 +50,24 @@ test("the place at which an error was created decides whose it is", async () => 
   for (const [error, isOwn] of [
     [thrownIn("book (/app/src (old)/book.js:3:9)", fields), true],
     [thrownIn("file:///app/book.mjs:3:9", fields), true],
-    [Object.assign(new Error("bundled"), fields), true],
-    [Object.assign(new Error("bundled"), fields, { sql: "SELECT 'x'" }), false],
+    [Object.assign(new PermanentError("copied"), fields, { routine: "a b" }), false],
     [thrownIn("Parser.parse (/app/node_modules/pg/parser.js:3:9)", fields, quoted), false],
     [thrownIn("async node:internal/fs/promises:3:9", fields), false],
     [fields, false],
   ] as const) {
     assert.deepEqual((await store(error)).fields, isOwn ? fields : { code: "E1" });
   }
+});
+
+test("in a bundle, a driver's fields give its error away", () => {
+  const contents = `import { ErrorFields } from "./src/workflow/fields.ts";
+    const fields = new ErrorFields({ keep: [], omit: [] }, () => {});
+    for (const more of [{}, { sql: "a b" }]) report(fields.of(Object.assign(new Error("no"), { detail: "a b" }, more)));`;
+  const [bundle] = buildSync({ stdin: { contents, resolveDir: "." }, bundle: true, write: false }).outputFiles;
+  const stored: string[] = [];
+  const run = runInThisContext(`(report) => { ${bundle!.text} }`) as (report: (it: object) => void) => void;
+  run((it) => stored.push(JSON.stringify(it)));
+  assert.deepEqual(stored, ['{"detail":"a b"}', "{}"]);
 });
 
 test("a dependency's error stays one inside the application's, and options overrule the rules", async () => {

@@ -1,10 +1,16 @@
 """HOLDFAST_COMPAT, and the calls that must keep working for programs of earlier releases."""
 
 import json
+import math
 import random
+import sys
+import threading
+import time
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from kombu import Connection as Broker
@@ -15,8 +21,10 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 import holdfast_mq.celery  # noqa: F401  # registers holdfast://
 from holdfast_mq import Holdfast, Job, Queue, errors
 from holdfast_mq._runtime import _compat, _io
+from holdfast_mq._supervisor._launch import _with_changes_of_application
 from holdfast_mq._transport import _sequences
 from holdfast_mq._transport._settings import Settings
+from holdfast_mq._worker._exit import _await_pending_work
 from holdfast_mq.otel import Tracing
 from holdfast_mq.testing import TestClient
 
@@ -24,8 +32,8 @@ SHARED = json.loads((Path(__file__).parents[3] / "testenv/cases/compat.json").re
 
 
 def test_the_release_selects_the_shared_names(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("HOLDFAST_COMPAT", "0.4")
-    assert sorted(_compat.selected()) == SHARED["names"]
+    monkeypatch.setenv("HOLDFAST_COMPAT", "0.4,0.5")
+    assert _compat.selected() == set(SHARED["names"])
 
 
 @pytest.mark.parametrize("case", SHARED["cases"], ids=ascii)
@@ -33,6 +41,7 @@ def test_the_shared_spellings(case: dict[str, Any], monkeypatch: pytest.MonkeyPa
     monkeypatch.setenv("HOLDFAST_COMPAT", case["value"])
     if "unknown" not in case:
         assert [_compat.restores("context"), _compat.restores("values")] == [case["context"], case["values"]]
+        assert _compat.restores("bad-data") == ("bad" in case)
         return
     for create in (Holdfast, TestClient, lambda: Broker("holdfast://").transport):
         with pytest.raises(Exception, match=f"HOLDFAST_COMPAT has the unknown name '{case['unknown']}'"):
@@ -168,3 +177,86 @@ def test_an_error_is_recognised_by_its_reason_or_else_its_phrase(
         error = queue._endpoint.error({"err_code": code, **fields})
         assert type(error) is expected and fields["description"] in str(error)
         assert getattr(error, "_reason", reason) == reason
+
+
+def test_a_known_sequence_that_is_also_an_id_gets_a_warning(queue: Queue, memory: TestClient, caplog: Any) -> None:
+    task = queue.task("t")(lambda: None)
+    first, second = (task.using(id=id).enqueue().seq for id in ("2", "7"))
+    _io.warn_once.cache_clear()
+    assert queue.handle(first).info().id == "2" and queue.handle(seq=second).info().id == "7" and not caplog.text
+    assert queue.handle(2).info().id == "7" and "HOLDFAST_COMPAT=numeric-ids" in caplog.text
+
+
+def test_a_marked_sequence_travels_as_a_number(queue: Queue, memory: TestClient, monkeypatch: Any, caplog: Any) -> None:
+    monkeypatch.setenv("HOLDFAST_COMPAT", "numeric-ids")
+
+    @queue.task("t")
+    def echo(job: Job, number: int) -> list[int]:
+        return [number, job.seq]
+
+    handle = echo.enqueue(echo.enqueue(0).seq)
+    memory.drain()
+    assert handle.result() == [1, 2] and not caplog.text
+
+
+@pytest.mark.parametrize("compat", ["", "0.5"])
+def test_a_failure_task_that_meets_a_map(
+    compat: str, queue: Queue, memory: TestClient, monkeypatch: Any, caplog: Any
+) -> None:
+    monkeypatch.setenv("HOLDFAST_COMPAT", compat)
+    child, seen = queue.task("child")(lambda: 7), []
+
+    @queue.task("undo", max_attempts=1)
+    def undo(job: Job) -> None:
+        seen.append(job.failure and (job.failure.steps, job.failure.children))
+        raise errors.PermanentError
+
+    @queue.workflow("order", on_failure=undo)
+    def order(job: Job) -> None:
+        job.map("checks", [child.call()])
+        raise errors.PermanentError
+
+    order.enqueue()
+    for _ in range(2):
+        with pytest.raises(errors.PermanentError):
+            memory.drain()
+    assert seen == [({"checks": None}, {"checks": {0: 7}}) if compat else ({"checks": [7]}, {})]
+    assert ("HOLDFAST_COMPAT=failure-steps" in caplog.text) != bool(compat)
+
+
+def test_bad_data_names_its_setting(queue: Queue, memory: TestClient, monkeypatch: Any, caplog: Any) -> None:
+    def count() -> int:
+        return None  # type: ignore[return-value]
+
+    handle = queue.workflow("order")(lambda job: job.step("count", count)).enqueue()
+    memory.drain()
+    assert handle.info().state == "delayed" and "runs its failure task, or set HOLDFAST_COMPAT=bad-data" in caplog.text
+    monkeypatch.setenv("HOLDFAST_COMPAT", "bad-data")
+    with pytest.raises(errors.PermanentError, match="does not fit"):
+        memory.advance("15s")
+    assert handle.info().state == "dead"
+
+
+def test_worker_processes_get_the_variables_of_the_application(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / ".env").write_text('export ROTATED="old"\nSECRET=placeholder\n')
+    (tmp_path / "agent.py").write_text('os.environ["APPLIED"] = "1"')
+    monkeypatch.setitem(sys.modules, "sitecustomize", SimpleNamespace(__file__=str(tmp_path / "agent.py")))
+    start = {"PYTHONPATH": "agent:app", "FLAGS": "-a", "POPPED": "x", "SECRET_FILE": "/gone", "KEY": ""}
+    now = {"PYTHONPATH": "app", "FLAGS": "-a -b", "APPLIED": "1", "ROTATED": "old", "SECRET": "s", "KEY": "k"}
+    with patch.dict("os.environ", now, clear=True):
+        passed = _with_changes_of_application(start, [str(tmp_path)])
+    assert passed == {"PYTHONPATH": "agent:app", "FLAGS": "-a", "POPPED": "x", "SECRET": "s", "KEY": "k"}
+
+
+def test_the_exit_names_the_threads_that_it_waits_for(caplog: pytest.LogCaptureFixture) -> None:
+    joined = threading.Event()
+
+    def beat() -> None:
+        while "heartbeat" not in caplog.text and time.monotonic() < deadline:
+            time.sleep(0.01)
+        joined.set()
+
+    deadline = time.monotonic() + 30
+    threading.Thread(target=beat, name="heartbeat").start()
+    assert _await_pending_work(joined, lambda: math.inf)
+    assert len(caplog.messages) == 1 and "HOLDFAST_COMPAT=quick-exit" in caplog.text

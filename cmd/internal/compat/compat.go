@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Variable is 0.4 for all names, or a list of names that is separated by commas.
+// Variable is a list that is separated by commas. It has names, or a release such as 0.5 for all of its names.
 const Variable = "HOLDFAST_COMPAT"
 
 // The names that have an effect on commands.
@@ -19,7 +19,13 @@ const (
 )
 
 // allNames includes those of the libraries, because one variable serves a whole deployment.
-func allNames() []string {
+func allNames() []string { return slices.Concat(namesOf04(), namesOf05()) }
+
+func namesOf05() []string {
+	return []string{"bad-data", "celery-throws", "failure-steps", "numeric-ids", "quick-exit"}
+}
+
+func namesOf04() []string {
 	return []string{
 		"abandon", "celery-dead-letters", "celery-keys", "context", "event-loop", "handles",
 		"large-integers", NATSVariables, Outages, "span-names", "supervisor", "values",
@@ -33,7 +39,7 @@ func Restores(name string) bool { return slices.Contains(selected(), name) }
 func Check() error {
 	for _, name := range selected() {
 		if !slices.Contains(allNames(), name) {
-			return fmt.Errorf("%s has the unknown name %.100q; use 0.4, or any of these, separated by commas: %s",
+			return fmt.Errorf("%s has the unknown name %.100q; use 0.4, 0.5, or any of these, separated by commas: %s",
 				Variable, name, strings.Join(allNames(), ", "))
 		}
 	}
@@ -45,7 +51,9 @@ func selected() (names []string) {
 		switch word = strings.ToLower(strings.TrimSpace(word)); word {
 		case "":
 		case "0.4", "0.4.0":
-			names = append(names, allNames()...)
+			names = append(names, namesOf04()...)
+		case "0.5", "0.5.0":
+			names = append(names, namesOf05()...)
 		default:
 			names = append(names, word)
 		}

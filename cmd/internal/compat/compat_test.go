@@ -17,6 +17,7 @@ func TestSpellings(t *testing.T) {
 			Unknown string `json:"unknown"`
 			Context bool   `json:"context"`
 			Values  bool   `json:"values"`
+			Bad     bool   `json:"bad"`
 		} `json:"cases"`
 	}
 	data, err := os.ReadFile("../../../testenv/cases/compat.json")
@@ -33,7 +34,7 @@ func TestSpellings(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), strconv.Quote(c.Unknown)) {
 				t.Errorf("%q: got %v, want an error that names %s", c.Value, err, c.Unknown)
 			}
-		case err != nil || Restores("context") != c.Context || Restores("values") != c.Values:
+		case err != nil, Restores("context") != c.Context, Restores("values") != c.Values, Restores("bad-data") != c.Bad:
 			t.Errorf("%q selects %q, with the error %v", c.Value, selected(), err)
 		}
 	}

@@ -1,2 +1,2 @@
-// Package compat reads the variable HOLDFAST_COMPAT, which restores behaviours of release 0.4.0.
+// Package compat reads the variable HOLDFAST_COMPAT, which restores behaviours of earlier releases.
 package compat

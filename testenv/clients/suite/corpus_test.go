@@ -23,13 +23,14 @@ type userProgram struct {
 	broken     []string
 	compat     string
 	slow       bool
+	django     bool
 	server     string
 	output     string
 }
 
 var (
 	headerComment = regexp.MustCompile(`^(?:#|//) ?(.*)`)
-	headerField   = regexp.MustCompile(`^(Since|Broken|Compat|Slow|Server|Output):\s*(.*)`)
+	headerField   = regexp.MustCompile(`^(Since|Broken|Compat|Slow|Needs|Server|Output):\s*(.*)`)
 )
 
 func readUserProgram(t *testing.T, path string) userProgram {
@@ -70,6 +71,8 @@ func (p *userProgram) set(field, value string) {
 		p.compat = value
 	case "Slow":
 		p.slow = true
+	case "Needs":
+		p.django = value == "Django"
 	case "Server":
 		p.server += value + "\n"
 	}
@@ -89,6 +92,8 @@ func (p *userProgram) compatSettings() []string {
 	switch {
 	case p.compat == "" || corpusRelease != "":
 		return []string{""}
+	case wholeCorpus && slices.Contains(p.broken, "0.6.0"):
+		return []string{p.compat, "0.5"}
 	case wholeCorpus:
 		return []string{p.compat, "0.4"}
 	default:
@@ -102,6 +107,8 @@ var (
 	corpusTree    = cmp.Or(os.Getenv("RELEASED_TREE"), root)
 	wholeCorpus   = soak || os.Getenv("CORPUS_SLOW") == "1"
 	corpusPython  = cmp.Or(os.Getenv("CORPUS_PYTHON"), os.Getenv("PYTHON"), "python3")
+	// djangoPython has Django, which needs a later Python than the other programs use.
+	djangoPython = os.Getenv("CORPUS_DJANGO_PYTHON")
 )
 
 // A corpusKind is a language of the corpus. install puts its library into a directory, or builds its programs there.
@@ -147,6 +154,9 @@ func (k corpusKind) runAll(t *testing.T) {
 	for _, p := range programs {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
+			if p.django && djangoPython == "" {
+				t.Skip("make released-programs sets CORPUS_DJANGO_PYTHON")
+			}
 			check(t, install())
 			for _, compat := range p.compatSettings() {
 				err := k.run(t, dir, &p, compat)
@@ -173,6 +183,8 @@ func (k corpusKind) run(t *testing.T, installed string, p *userProgram, compat s
 	command := slices.Concat(k.interpreter, []string{file})
 	if k.interpreter == nil {
 		command = []string{filepath.Join(installed, "bin", p.name)}
+	} else if p.django {
+		command = []string{djangoPython, file}
 	}
 	node := shared
 	if p.server != "" {

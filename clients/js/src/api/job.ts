@@ -1,6 +1,6 @@
 import type { Json, Stored } from "../codec/json.js";
 import type { StepOptions, WaitOptions } from "../codec/options.js";
-import type { JobFailure } from "../codec/results.js";
+import type { BuiltFailure, JobFailure } from "../codec/results.js";
 import { encodeHeaders, parseAck, toBytes } from "../codec/wire.js";
 import { invalid, type StepFailedError } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
@@ -93,7 +93,7 @@ export class Job {
   }
 
   /** In a task that runs as another's `onFailure`, the job that has failed. */
-  get failure(): JobFailure | undefined {
+  get failure(): JobFailure | BuiltFailure | undefined {
     return this.#run.failure;
   }
 

@@ -2,6 +2,7 @@
 //
 // A listener takes away Node's default action, so a process with an HTTP server would outlive its workers. This module
 // therefore ends it, if it does not end by itself.
+import { restores } from "../runtime/compat.js";
 import { processWide } from "../runtime/globals.js";
 import { platform } from "../runtime/platform.js";
 import { handleSubprocesses } from "../worker/subprocesses.js";
@@ -52,13 +53,15 @@ class Shutdown {
   readonly #warn = signalled()[0]?.warn;
   readonly #drained = new Set<object>();
   readonly #cleanup = platform.asyncHooks && new Cleanup(platform.asyncHooks);
-  readonly #pending = new PendingWork();
+  readonly #pending = restores("quick-exit") ? undefined : new PendingWork();
   #graceEnd = performance.now() + this.#grace;
   /** When the first SIGTERM or SIGINT arrived, and whether the application has a handler for it too. */
   #stop: { at: number; shared: boolean } | undefined;
   #lastWork: { at: number; description: string } | undefined;
+  /** When the last worker ended. */
+  #drainedAt = performance.now();
   #restarted = false;
-  #warned = false;
+  readonly #warnings = new Set<string>();
 
   constructor(private readonly cause: NodeJS.Signals) {
     watchExit();
@@ -99,6 +102,7 @@ class Shutdown {
 
   ended(worker: Drainable): void {
     if (![...workers].some(({ queue }) => queue === worker.queue)) this.#drained.add(worker.queue);
+    this.#drainedAt = performance.now();
     this.#cleanup?.record();
   }
 
@@ -106,14 +110,22 @@ class Shutdown {
     if (workers.size > 0) return;
     const now = performance.now();
     // The subprocess of an unfinished handler is not worth a wait, and cannot be told from others.
-    const description = this.#pending.find(!hasUnfinishedHandlers(), this.#graceEnd - now);
+    const description = this.#pending?.find(!hasUnfinishedHandlers(), this.#graceEnd - now);
     if (description) this.#lastWork = { at: now, description };
-    if (!this.#cleanedUp()) return;
+    if (!this.#cleanedUp()) {
+      if (now - this.#drainedAt < MIN_PATIENCE + SETTLE_TIME) return;
+      const awaited = this.#stop?.shared ? "the application's handler of the signal" : "the code that follows work()";
+      return this.#warnOnce("cleanup", `the process waits for ${awaited}; to exit sooner, call process.exit() there`);
+    }
     if (now >= this.#graceEnd || !this.#lastWork || now - this.#lastWork.at >= SETTLE_TIME) return process.exit();
-    if (!description || this.#warned) return;
-    this.#warned = true;
-    const remedy = "to exit sooner, end it after work() resolves, or repeat the signal";
-    this.#warn?.(`the workers have stopped, and ${description} gets the rest of the grace period; ${remedy}`);
+    if (!description) return;
+    const remedy = "to exit sooner, end it after work() resolves, repeat the signal, or set HOLDFAST_COMPAT=quick-exit";
+    this.#warnOnce("pending", `${description} gets the rest of the grace period; ${remedy}`);
+  }
+
+  #warnOnce(kind: string, message: string): void {
+    if (!this.#warnings.has(kind)) this.#warn?.(`the workers have stopped, and ${message}`);
+    this.#warnings.add(kind);
   }
 
   /** Reports whether the code behind `work`, and the application's signal handlers, have finished. */

@@ -14,15 +14,16 @@ import {
   RetryError,
   summarize,
   Suspension,
-  Unreadable,
 } from "../errors.js";
+import { restores } from "../runtime/compat.js";
 import { describeOpenMap, putOff, REPLACEABLE_TASK, REPLACEABLE_WORKFLOW, SUCCEEDED } from "../workflow/ending.js";
-import { readFailedWork } from "../workflow/failed.js";
+import { describeMapInSteps, readFailedWork } from "../workflow/failed.js";
 import { fieldsHeader } from "../workflow/failures.js";
 import { ErrorFields } from "../workflow/fields.js";
 import { type Host, systemClock } from "../workflow/host.js";
 import { Journal } from "../workflow/journal.js";
 import { needOfNewServer, needOfOnReplace } from "../workflow/options.js";
+import { Unreadable } from "../workflow/unreadable.js";
 import { outsideHandler, Workflow } from "../workflow/workflow.js";
 import { Batches } from "./batches.js";
 import type { Definition } from "./definition.js";
@@ -132,6 +133,8 @@ export class Run implements Host {
   #interrupted = false;
   /** Why the workflow's code cannot read the job. */
   #unreadable: string | undefined;
+  /** The name of a map whose results are in the steps of `failure`. */
+  #mapInSteps: string | undefined;
   // Most handlers use none of these, so they are created on demand.
   #headers: Headers | undefined;
   #controller: AbortController | undefined;
@@ -282,7 +285,7 @@ export class Run implements Host {
       const permanent = error instanceof HoldfastError && error.code === "invalid";
       if (permanent) this.#warnOfBigInts();
       // A schema's own code, such as a transform, may throw any error for the arguments of an older job.
-      if (this.#hasEntries) return putOff(messageOf(error));
+      if (this.#hasEntries && !restores("bad-data")) return putOff(messageOf(error));
       const outcome = this.#fail(permanent ? new PermanentError(error.message) : error);
       return error instanceof UndeclaredKeys ? { ...outcome, undeclared: error.message } : outcome;
     }
@@ -327,7 +330,8 @@ export class Run implements Host {
   }
 
   async #readFailure({ task, seq, id, state, reason, error, succeeded = false }: FailureHeader): Promise<JobFailure> {
-    const { steps, children, openMap } = await readFailedWork(this);
+    const { steps, children, openMap, mapInSteps } = await readFailedWork(this);
+    this.#mapInSteps = mapInSteps;
     const parent = this.queue.tasks.get(task);
     if (openMap !== undefined && parent?.isWorkflow && !parent.workflowOptions.children) {
       this.warn(describeOpenMap(openMap), undefined, task);
@@ -355,6 +359,7 @@ export class Run implements Host {
     if (stopped && error !== stopped.error) {
       error = new HoldfastError(stopped.error.code, stopped.error.message, { cause: error });
     }
+    if (this.#mapInSteps !== undefined) this.warn(describeMapInSteps(this.#mapInSteps), "map in steps");
     let headers = "";
     try {
       if (error instanceof RetryError)

@@ -21,7 +21,8 @@ export function putOff(why: string): { headers: string; body: string; unreadable
 export const describeJob = (seq: number, task: string, queue: string) => `job ${seq} of task ${task} in queue ${queue}`;
 
 export const describePutOff = (job: string, why: string) =>
-  `${job} is put off, because this code cannot read it: ${why}; it continues after a rollback or a fix`;
+  `${job} is put off, because this code cannot read it: ${why}; it continues after a rollback or a fix; ` +
+  "if its data is bad, cancel it, which runs its failure task, or set HOLDFAST_COMPAT=bad-data, with which such jobs die";
 
 export const describeOpenMap = (map: string) =>
   `a job has ended or restarted while children of its map "${map}" were unfinished, and they continue; ` +

@@ -1,5 +1,6 @@
 // Reads what a failed job has saved, for its failure job.
 import { decodeResult, readBatch, type ResultPage } from "../codec/results.js";
+import { restores } from "../runtime/compat.js";
 import { History, type Saved } from "./history.js";
 import type { Host } from "./host.js";
 import { readPage } from "./journal.js";
@@ -9,7 +10,13 @@ interface FailedWork {
   children: Record<string, Record<number, unknown>>;
   /** The name of a map whose children have not all ended. */
   openMap?: string;
+  /** The name of a map whose results are in `steps`. */
+  mapInSteps?: string;
 }
+
+export const describeMapInSteps = (map: string) =>
+  `it has failed, and failure.steps has the results of the map "${map}"; ` +
+  "if it expects only steps there, as in release 0.5.0, set HOLDFAST_COMPAT=failure-steps";
 
 export async function readFailedWork(host: Host): Promise<FailedWork> {
   const history = new History();
@@ -17,14 +24,19 @@ export async function readFailedWork(host: Host): Promise<FailedWork> {
   const steps = Object.entries(history.values());
   const children: [string, Record<number, unknown>][] = [];
   let openMap: string | undefined;
+  let mapInSteps: string | undefined;
   for (const map of history.maps()) {
     const { pending, members } = await readChildren(host, history, map);
     const done = members.filter(({ state }) => state === "done");
     if (pending) openMap ??= map.name;
-    if (done.length === map.count) steps.push([map.name, done.map(resultOrNull)]);
-    else children.push([map.name, Object.fromEntries(done.map((member) => [member.position, resultOrNull(member)]))]);
+    if (done.length === map.count && !restores("failure-steps")) {
+      steps.push([map.name, done.map(resultOrNull)]);
+      mapInSteps ??= map.name;
+    } else {
+      children.push([map.name, Object.fromEntries(done.map((member) => [member.position, resultOrNull(member)]))]);
+    }
   }
-  return { steps: Object.fromEntries(steps), children: Object.fromEntries(children), openMap };
+  return { steps: Object.fromEntries(steps), children: Object.fromEntries(children), openMap, mapInSteps };
 }
 
 async function readChildren(host: Host, history: History, { batch = "", count }: Saved) {

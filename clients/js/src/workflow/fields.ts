@@ -10,8 +10,10 @@ const MAX_PATHS_IN_WARNING = 10;
 const NO_FIELDS = ["name", "message", "stack", "cause"];
 /** What is read of an object that is not JSON, such as a response with its socket. */
 const STATUS_NAMES = ["status", "statusCode", "code"];
-/** In a bundle, only such fields give away the error of an HTTP client or a database driver. */
-const CLIENT_FIELDS = ["isAxiosError", "timings", "request", "sql", "routine", "command", "clientVersion", "$metadata"];
+/** The fields of well-known HTTP clients and database drivers. A bundle or a copy hides their errors' origin. */
+const CLIENT_FIELDS = ["isAxiosError", "sqlMessage", "routine", "clientVersion", "$metadata"];
+/** Those that the application's errors may have too. They count only in a bundle that includes this library. */
+const LIKELY_CLIENT_FIELDS = ["timings", "request", "sql", "command"];
 
 /** Returns the file in which an error was created, if its stack shows one. */
 function fileOf({ stack, message }: Partial<Error>): string | undefined {
@@ -23,9 +25,10 @@ function fileOf({ stack, message }: Partial<Error>): string | undefined {
 const LIBRARY_FILE = fileOf(new Error("here"));
 
 function isOwn(error: object): boolean {
+  if (CLIENT_FIELDS.some((name) => name in error)) return false;
   if ([PermanentError, RetryError, StepFailedError, HoldfastError].some((type) => error instanceof type)) return true;
   const file = fileOf(error);
-  if (file === LIBRARY_FILE) return file !== undefined && !CLIENT_FIELDS.some((name) => name in error);
+  if (file === LIBRARY_FILE) return file !== undefined && !LIKELY_CLIENT_FIELDS.some((name) => name in error);
   return file !== undefined && !/^node:|(^|[\\/])node_modules[\\/]/.test(file);
 }
 

@@ -2,7 +2,7 @@
 import { fromJson } from "../codec/json.js";
 import { checkOptions, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../codec/options.js";
 import { fromBase64, toBase64 } from "../codec/wire.js";
-import { describe, messageOf, orPermanent, orUnreadable, PermanentError, StepFailedError, Unreadable } from "../errors.js";
+import { describe, messageOf, orPermanent, PermanentError, StepFailedError } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { describeOpenMap } from "./ending.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
@@ -12,6 +12,7 @@ import type { ChildTask, Host, TaskDefinition } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
 import { MapCall } from "./map.js";
 import { stepScope } from "./scope.js";
+import { orUnreadable, Unreadable, unreadable } from "./unreadable.js";
 
 interface StepCall {
   name: string;
@@ -210,12 +211,13 @@ export class Workflow {
     if (typeof name !== "string" || name === "") throw new TypeError("its first argument must be a name");
     if (this.#used.has(name)) {
       const remedy = kind === "signal" ? "use waitForAny with a new name" : "in a loop, add the round's number";
-      throw new (journal.replaying ? Unreadable : Error)(`the name is used twice in one run; ${remedy}`);
+      const problem = `the name is used twice in one run; ${remedy}`;
+      throw journal.replaying ? unreadable(problem) : new Error(problem);
     }
     this.#used.add(name);
     journal.reach(name);
     const saved = journal.history.calls.get(name);
-    if (saved && saved.kind !== kind) throw new Unreadable(`it was saved as a ${saved.kind}; give it a new name`);
+    if (saved && saved.kind !== kind) throw unreadable(`it was saved as a ${saved.kind}; give it a new name`);
     return saved;
   }
 

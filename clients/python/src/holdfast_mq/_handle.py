@@ -19,6 +19,7 @@ from ._runtime import _compat, _io
 from ._transport._endpoint import NO_WORKFLOWS, Endpoint
 from ._transport._redrive import redrive_job
 from ._transport._results import failure, result_of
+from ._transport._sequences import Marked
 from ._transport._waits import POLL, Waits
 from ._transport._wire import Duration, duration, seconds
 from ._workflow._journal import Journal
@@ -137,7 +138,7 @@ class Handle(Generic[R_co]):
         self._seq = job if isinstance(job, int) else None
         self.id = None if isinstance(job, int) else job
         """The ID that this handle was made from, if any."""
-        self._unchecked = self._seq is not None and not is_seq
+        self._unchecked = self._seq is not None and not is_seq and not isinstance(job, Marked)
         self.duplicate = False
         """Whether the enqueue stored nothing, because this job had its ID or unique name already."""
 
@@ -150,6 +151,14 @@ class Handle(Generic[R_co]):
         if self._seq is None or self._unchecked:
             return self._seq
         return self._queue._sequences.add(self._seq)
+
+    @seq.setter
+    def seq(self, seq: int | None) -> None:
+        self._seq = seq
+
+    @seq.deleter
+    def seq(self) -> None:  # unittest.mock deletes an attribute before it restores it
+        del self._seq
 
     def result(self, timeout: Duration | None = None) -> R_co:
         """Wait until the job has ended, also through outages, and return its result.
@@ -249,6 +258,8 @@ class Handle(Generic[R_co]):
     async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
         if self._may_be_id():
             await self._check_not_an_id()
+        elif self._unchecked and self._seq is not None and not _compat.restores("handles"):
+            await self._warn_if_also_an_id()
         job: dict[str, object] = {"id": self.id} if self._seq is None else {"seq": self._seq, "follow": True}
         if self._seq is None and self._tenant:
             job["tenant"] = self._tenant
@@ -259,7 +270,8 @@ class Handle(Generic[R_co]):
             raise UnknownJobError(f"{self._queue.name} has no job {self._seq or self.id!r} ({error}); {hint}") from None
 
     def _may_be_id(self) -> bool:
-        return self._unchecked and self._seq not in self._queue._sequences and not _compat.restores("handles")
+        is_new_number = self._unchecked and self._seq is not None and self._seq not in self._queue._sequences
+        return is_new_number and not _compat.restores("handles")
 
     async def _check_not_an_id(self) -> None:
         """Raise an error if the number that this handle was made from is also the ID of another job."""
@@ -273,6 +285,17 @@ class Handle(Generic[R_co]):
                 remedy += ", or set HOLDFAST_COMPAT=handles to read every number as a sequence"
                 raise InvalidError(f"{number} is ambiguous: it is a sequence, and the ID of job {by_id['seq']}; {remedy}")
         self._unchecked = False
+
+    async def _warn_if_also_an_id(self) -> None:
+        """The client has returned this number as a sequence, but the application may mean an ID."""
+        try:
+            await self._check_not_an_id()
+        except (InvalidError, UnknownJobError):
+            self._unchecked = False
+            _io.warn_once(
+                f"queue {self._queue.name}: a number in handle() is read as a sequence, although another job has it as "
+                "its ID; use handle(id=...) or handle(seq=...), or set HOLDFAST_COMPAT=numeric-ids to get an error"
+            )
 
     async def _find(self, **job: object) -> dict[str, Any]:
         try:

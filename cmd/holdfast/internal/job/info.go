@@ -244,7 +244,9 @@ func explainOtherHold(job *jsapi.JobInfo) string {
 	case jsapi.HeldByVersion:
 		return "It is put off until a worker with its version is free. After a rollback, deploy at least that version."
 	case jsapi.HeldByUnreadable:
-		return "It is put off, because a worker's code cannot read it. It continues soon after a rollback or a fix."
+		return "It is put off, because a worker's code cannot read it. It continues soon after a rollback or a fix. " +
+			"If its data is bad, cancel it, which runs its failure task. " +
+			"On workers with HOLDFAST_COMPAT=bad-data, such jobs die instead."
 	case jsapi.HeldByQuota:
 		if job.State == jsapi.JobDelayed {
 			return "It is postponed, because a full quota has no space for the state that it will save. " + quotaRemedy

@@ -1,4 +1,4 @@
-"""HOLDFAST_COMPAT, which restores behaviours of release 0.4.0."""
+"""HOLDFAST_COMPAT, which restores behaviours of earlier releases."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Literal, get_args
 from ..errors import InvalidError
 
 # One variable serves a whole deployment, so the names of the other libraries are valid too.
-Name = Literal[
+_NameOf04 = Literal[
     "abandon",
     "celery-dead-letters",
     "celery-keys",
@@ -23,7 +23,10 @@ Name = Literal[
     "supervisor",
     "values",
 ]
+_NameOf05 = Literal["bad-data", "celery-throws", "failure-steps", "numeric-ids", "quick-exit"]
+Name = Literal[_NameOf04, _NameOf05]
 _NAMES: frozenset[str] = frozenset(get_args(Name))
+_RELEASES = {"0.4": _NameOf04, "0.4.0": _NameOf04, "0.5": _NameOf05, "0.5.0": _NameOf05}
 
 
 def restores(name: Name) -> bool:
@@ -39,11 +42,10 @@ def selected() -> frozenset[str]:
 @functools.cache
 def _parse(value: str) -> frozenset[str]:
     words = {word.strip().lower() for word in value.split(",")} - {""}
-    releases = words & {"0.4", "0.4.0"}
-    unknown = words - releases - _NAMES
-    if unknown:
+    names = frozenset(name for word in words for name in get_args(_RELEASES.get(word)) or [word])
+    if unknown := names - _NAMES:
         raise InvalidError(
             f"HOLDFAST_COMPAT has the unknown name {min(unknown)!r}; "
-            f"use 0.4, or any of these, separated by commas: {', '.join(sorted(_NAMES))}"
+            f"use 0.4, 0.5, or any of these, separated by commas: {', '.join(sorted(_NAMES))}"
         )
-    return _NAMES if releases else frozenset(words)
+    return names

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import sys
 import threading
 from collections.abc import Sequence
@@ -35,6 +36,8 @@ def become_supervisor(flags: Flags, sources: Sequence[str], *, has_loaded_applic
             min(variables),
         )
     environment = start_environment()
+    if has_loaded_application:
+        environment = _with_changes_of_application(environment, sources)
     if compat := os.environ.get("HOLDFAST_COMPAT"):  # the application may have loaded it from a file
         environment["HOLDFAST_COMPAT"] = compat
     if sys.platform == "win32" or not (has_loaded_application or _is_wrapped()):  # Windows's exec starts another process
@@ -65,6 +68,34 @@ def start_environment() -> dict[str, str]:
     if directory and directory in before_it and directory not in paths:
         environment["PYTHONPATH"] = os.pathsep.join([directory, *paths])
     return environment
+
+
+def _with_changes_of_application(start: dict[str, str], directories: Sequence[str]) -> dict[str, str]:
+    """Add the variables that the application has set, because it may be unable to read a secret again.
+
+    Leave out the changes that each worker process repeats: those of a wrapper, of a .env file, and extensions of a value.
+    """
+    wrappers = [getattr(sys.modules.get(name), "__file__", None) for name in ("sitecustomize", "usercustomize")]
+    of_wrappers = {"PYTHONPATH", *re.findall(r"""["'](\w+)["']""", _read_files([Path(path) for path in wrappers if path]))}
+    dotenv = _read_files([Path(directory, ".env") for directory in directories])
+    added: dict[str, str] = {}
+    for name, value in os.environ.items():
+        extends_old_value = bool(start.get(name)) and start[name] in value
+        is_in_dotenv = re.search(rf"""^(export )?{re.escape(name)} *= *["']?{re.escape(value)}""", dotenv, re.MULTILINE)
+        if name not in of_wrappers and not extends_old_value and not is_in_dotenv:
+            added[name] = value
+    # The application has removed SECRET_FILE or SECRET_FD, after it has read SECRET from there.
+    consumed = {name for name in start.keys() - os.environ.keys() if name.rpartition("_")[0] in added}
+    return {name: value for name, value in start.items() if name not in consumed} | added
+
+
+def _read_files(paths: Sequence[Path]) -> str:
+    texts = []
+    for path in paths:
+        with contextlib.suppress(OSError):
+            if path.is_file():  # a named pipe would block
+                texts.append(path.read_text(errors="replace"))
+    return "\n".join(texts)
 
 
 def _is_wrapped() -> bool:

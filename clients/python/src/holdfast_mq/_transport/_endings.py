@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 
+from .._runtime import _compat
 from .._runtime._io import log
 from .._runtime._logs import escape
-from ..errors import Interrupted
+from ..errors import Interrupted, PermanentError
 
 SUCCEEDED = b"X-Holdfast-Succeeded: true\r\n"
 """Marks the +TERM of a job whose handler has returned."""
@@ -22,12 +23,21 @@ class Unreadable(Interrupted):
         return f"{UNREADABLE}: {line}\r\n".encode()
 
 
+def unreadable(problem: str) -> Unreadable | PermanentError:
+    """Return the error for saved data that does not fit the code. It puts the job off, or kills it as in release 0.5.0."""
+    return PermanentError(problem) if _compat.restores("bad-data") else Unreadable(problem)
+
+
 def describe_job(seq: int, task: str, queue: str) -> str:
     return f"job {seq} of task {task} in queue {queue}"
 
 
 def describe_put_off(job: str, why: object) -> str:
-    return f"{job} is put off, because this code cannot read it: {why}; it continues after a rollback or a fix"
+    return (
+        f"{job} is put off, because this code cannot read it: {why}; it continues after a rollback or a fix; "
+        "if its data is bad, cancel it, which runs its failure task, "
+        "or set HOLDFAST_COMPAT=bad-data, with which such jobs die"
+    )
 
 
 def split_success(body: bytes) -> tuple[bytes, bytes]:

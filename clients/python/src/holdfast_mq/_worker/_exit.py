@@ -12,6 +12,7 @@ from collections.abc import Callable
 from types import FrameType
 
 from .._runtime import _clock as time
+from .._runtime import _compat
 from .._runtime._io import log
 
 EXIT_TIME = 5.0  # how long any thread may delay the exit
@@ -28,6 +29,7 @@ def ensure_exit(code: int, patience: float = EXIT_TIME, grace_end: Callable[[], 
     """End the process if other threads keep it alive after the main thread's code has finished.
 
     They get `patience` seconds. If one of them has work left, they also get the time until the monotonic `grace_end`.
+    The log names them before `docker stop` would kill the process.
     """
     finished, joined = threading.Event(), threading.Event()
 
@@ -37,16 +39,16 @@ def ensure_exit(code: int, patience: float = EXIT_TIME, grace_end: Callable[[], 
 
     def watch() -> None:
         finished.wait()
-        if joined.wait(patience):
+        if joined.wait(min(patience, EXIT_TIME)):
             return
-        idle_polls = 0
-        while idle_polls < IDLE_POLLS and time.monotonic() < grace_end():
-            if joined.wait(POLL_TIME):
+        if patience > EXIT_TIME:
+            log.warning("the worker has stopped; these threads get up to %g s: %s", patience, _names_of_threads())
+            if joined.wait(patience - EXIT_TIME):
                 return
-            idle_polls = 0 if _has_pending_work() else idle_polls + 1
+        if not _compat.restores("quick-exit") and _await_pending_work(joined, grace_end):
+            return
         try:
-            names = ", ".join(thread.name for thread in _awaited_threads())
-            log.warning("the worker has stopped; exiting although these threads still run: %s", names)
+            log.warning("the worker has stopped; exiting although these threads still run: %s", _names_of_threads())
             atexit._run_exitfuncs()
             sys.stdout.flush()
         finally:
@@ -76,6 +78,26 @@ def exit_with_signal(number: int) -> None:
         os._exit(128 + number)  # the first process of a container ignores its own signal
 
     threading._register_atexit(before_joins)  # type: ignore[attr-defined]
+
+
+def _await_pending_work(joined: threading.Event, grace_end: Callable[[], float]) -> bool:
+    """Wait until the threads are idle, or the grace period is over. Report whether they have all ended."""
+    idle_polls, warned = 0, False
+    while idle_polls < IDLE_POLLS and time.monotonic() < grace_end():
+        if joined.wait(POLL_TIME):
+            return True
+        idle_polls = 0 if _has_pending_work() else idle_polls + 1
+        if not idle_polls and not warned:
+            warned = True
+            remedy = "to exit sooner, end them in a stop hook, make them daemons, or set HOLDFAST_COMPAT=quick-exit"
+            log.warning(
+                "the worker has stopped; these threads get the rest of the grace period: %s; %s", _names_of_threads(), remedy
+            )
+    return False
+
+
+def _names_of_threads() -> str:
+    return ", ".join(thread.name for thread in _awaited_threads())
 
 
 def _awaited_threads() -> list[threading.Thread]:

@@ -110,6 +110,7 @@ class Run:
     """The job that has failed, if this one runs as its `on_failure`."""
     _calls: WorkflowRun | TaskSteps | None = None
     _link: JournalLink | None = None  # of a workflow
+    _map_in_steps: str | None = None  # a map whose results are in the steps of `failure`
     _succeeded = False  # the handler has returned a result that cannot be saved
     _steps: Steps | None = None
     _stop_event: threading.Event | None = None

@@ -11,6 +11,7 @@ from celery.worker import state
 from kombu.exceptions import DecodeError
 from kombu.transport import base
 
+from .._runtime import _compat
 from .._workflow._failures import describe
 from ._sources import JobReceipt, Receipt, final_failure
 
@@ -141,7 +142,7 @@ def _report_failure(request: Any, exc_info: Any, events: dict[str, Any]) -> None
     elif isinstance(error, TimeLimitExceeded) and error.args:
         finish(_timed_out(request.task, error.args[0]))
     elif request.acknowledged and not events.get("task-rejected", {}).get("requeue"):
-        if _is_expected(request.task, exc_info, error):
+        if _is_expected(request.task, exc_info, error) and not _compat.restores("celery-throws"):
             finish(b"+ACK " + text)
         else:
             finish(b"+TERM " + text if "task-rejected" in events else final_failure(text))
