@@ -48,7 +48,8 @@ func Check() error {
 
 func selected() (names []string) {
 	for word := range strings.SplitSeq(os.Getenv(Variable), ",") {
-		switch word = strings.ToLower(strings.TrimSpace(word)); word {
+		word = strings.ToLower(strings.TrimSpace(word))
+		switch word {
 		case "":
 		case "0.4", "0.4.0":
 			names = append(names, namesOf04()...)
