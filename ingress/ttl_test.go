@@ -3,6 +3,7 @@ package ingress_test
 import (
 	"fmt"
 	"math"
+	"os"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -232,6 +233,52 @@ func TestPublishesPassABacklogOfExpiries(t *testing.T) {
 		n.Term.Release()
 		pass(time.Second)
 		n.WantStored(replaced + total + 1)
+	})
+}
+
+func TestTenThousandMessagesExpireAtOnce(t *testing.T) {
+	t.Parallel()
+	publishWhileMessagesExpire(t, 10_000)
+}
+
+func TestAMillionMessagesExpireAtOnce(t *testing.T) {
+	if os.Getenv("SOAK") == "" {
+		t.Skip("takes a minute; set SOAK=1")
+	}
+	t.Parallel()
+	publishWhileMessagesExpire(t, 1_000_000)
+}
+
+// publishWhileMessagesExpire checks that a publish waits for a bounded number of expiries, however many are due.
+func publishWhileMessagesExpire(t *testing.T, total uint64) {
+	const maxExpiriesPerPublish = 1024 // the step in flight, and the one that shares the publish's envelope
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.CreateStream(m{"allow_msg_ttl": true})
+		for i := range total {
+			n.Hub.Client.Inject(Msg{Subject: fmt.Sprint("s.", i), Header: []byte(withTTL("1"))})
+			if i%1000 == 0 {
+				wait()
+			}
+		}
+		wait()
+		if stored := n.Group.Messages(t); stored != total {
+			t.Fatalf("%d messages are stored, want %d", stored, total)
+		}
+		n.Term.Hold()
+		pass(2 * time.Second)
+		for due, published := total, uint64(0); due > 0; {
+			inbox := n.Publish("s.plain", "", "x")
+			for len(n.Hub.Leaf.To(inbox)) == 0 {
+				n.Term.Commit()
+			}
+			published++
+			expired := due - (n.Group.Messages(t) - published)
+			if expired == 0 || expired > maxExpiriesPerPublish {
+				t.Fatalf("%d of %d due messages expired during publish %d, want 1 to %d", expired, due, published, maxExpiriesPerPublish)
+			}
+			due -= expired
+		}
+		n.Term.Release()
 	})
 }
 

@@ -15,6 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
@@ -207,12 +209,19 @@ func TestRoutesOfFile(t *testing.T) {
 func TestRouteAuthorization(t *testing.T) {
 	t.Parallel()
 	conf := `cluster { authorization { user: r, password: p } }`
-	a := routed(t, "a", Config{ConfigFile: write(t, "hub.conf", conf)})
+	core, logs := observer.New(zap.InfoLevel)
+	a := routed(t, "a", Config{ConfigFile: write(t, "hub.conf", conf), Log: zap.New(core)})
+	wrongPassword := write(t, "hub.conf", `cluster { authorization { user: r, password: wrong } }`)
+	rejected := routed(t, "rejected", Config{ConfigFile: wrongPassword, Routes: []string{a.RouteAddr()}})
+	poll.Within(t, testTimeout, "the rejection of the wrong password", func() bool {
+		return logs.FilterMessageSnippet("authentication error").Len() > 0
+	})
 	b := routed(t, "b", Config{ConfigFile: write(t, "hub.conf", conf), Routes: []string{a.RouteAddr()}})
 	waitRoutes(t, a, b)
 	c := routed(t, "c", Config{ConfigFile: write(t, "hub.conf", conf)})
 	setRoutes(t, c, a.RouteAddr())
-	waitRoutes(t, a, b, c)
+	waitRoutes(t, a, b, c) // these and no others
+	waitRoutes(t, rejected)
 }
 
 // pinned makes a TLS configuration of the given key that accepts the same key only.

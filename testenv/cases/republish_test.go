@@ -2,7 +2,6 @@ package cases
 
 import (
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -46,36 +45,4 @@ func copiesAndTimers(t *testing.T, e *testcluster.Cluster) {
 		}
 		return nil
 	})
-}
-
-// TestAMillionMessagesExpireAtOnce logs how long that takes, and how long a publish waits meanwhile.
-func TestAMillionMessagesExpireAtOnce(t *testing.T) {
-	if os.Getenv("SOAK") == "" {
-		t.Skip("takes a minute; set SOAK=1")
-	}
-	const total = 1_000_000
-	c := connect(t, testcluster.Start(t, 1, testcluster.Options{}), 0)
-	s := c.stream(&jetstream.StreamConfig{Name: "MANY", Subjects: []string{"many.>"}, AllowMsgTTL: true})
-	due := time.Now().Add(30 * time.Second)
-	for i := range total {
-		m := nats.NewMsg(fmt.Sprint("many.", i))
-		m.Header.Set(jetstream.MsgTTLHeader, max(time.Until(due), time.Second).String())
-		if _, err := c.js.PublishMsgAsync(m, jetstream.WithStallWait(time.Minute)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	<-c.js.PublishAsyncComplete()
-	t.Logf("%d messages are stored %v before they are due", c.state(s).Msgs, time.Until(due))
-	<-time.After(time.Until(due) - time.Second)
-	var slowest time.Duration
-	began, plain := time.Now(), uint64(0)
-	for c.state(s).Msgs > plain {
-		if time.Since(began) > 10*time.Minute {
-			t.Fatalf("%d messages have not expired", c.state(s).Msgs-plain)
-		}
-		sent := time.Now()
-		c.publish("many.plain", "x")
-		slowest, plain = max(slowest, time.Since(sent)), plain+1
-	}
-	t.Logf("expired in %v; the slowest of %d publishes took %v", time.Since(began), plain, slowest)
 }
