@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -55,5 +56,41 @@ func setDefaults(c *Config) error {
 		c.MinAck = jsapi.LevelNone
 	}
 	c.Plan.Timeout = cmp.Or(c.Plan.Timeout, plan.DefaultTimeout)
+	setCallbackDefaults(c)
 	return nil
+}
+
+// setCallbackDefaults sets the callbacks for which nil means a fixed result, so that the parts of a Server can call them
+// without a check. For the others, nil turns a feature off.
+func setCallbackDefaults(c *Config) {
+	if c.AgesTrusted == nil {
+		c.AgesTrusted = func(uint32) bool { return true }
+	}
+	if c.Now == nil {
+		c.Now = func() int64 { return time.Now().UnixNano() }
+	}
+	if c.Open == nil {
+		c.Open = func() bool { return true }
+	}
+	if c.GroupsOpening == nil {
+		c.GroupsOpening = func() bool { return false }
+	}
+	if c.PeerAPIStats == nil {
+		c.PeerAPIStats = func(context.Context, string) jsapi.APIStats { return jsapi.APIStats{} }
+	}
+	if c.Cluster == nil {
+		c.Cluster = func(uint32) *jsapi.ClusterInfo { return &jsapi.ClusterInfo{Leader: c.Node} }
+	}
+	if c.CheckSubject == nil {
+		c.CheckSubject = func(string) error { return nil }
+	}
+	if c.Imported == nil {
+		c.Imported = func(_, _ string) bool { return false }
+	}
+	if c.BehindUplink == nil {
+		c.BehindUplink = func(_, _ string) bool { return false }
+	}
+	if c.Detached == nil {
+		c.Detached = func(string) bool { return false }
+	}
 }

@@ -217,7 +217,9 @@ func TestReadReachesADeposedLeaderToo(t *testing.T) {
 			inbox := p.send("$JS.API."+call, "", body)
 			p.now.Reply(inbox)
 			pass(time.Minute)
-			p.old.WantNoReply(inbox, "its lease is over")
+			if len(p.old.Hub.Leaf.To(inbox)) > 0 { // it has not heard of its successor, but never replies from its state
+				p.old.WantError(inbox, jsapi.CodeClusterNotAvail, "no leader was reachable")
+			}
 		}
 	})
 }

@@ -23,13 +23,13 @@ var effects = map[string]struct {
 	"delivery":   {nil, 1, func(n *node) string { return n.Pull("C", pullOne) }, "", 3},
 	"status 404": {nil, 0, func(n *node) string { return n.Pull("C", `{"batch":1,"no_wait":true}`) }, "404", 2},
 	"status 408": {nil, 0, func(n *node) string {
-		inbox := n.Pull("C", `{"batch":1,"expires":1000000000}`)
+		inbox := n.Pull("C", `{"batch":1,"expires":1010000000}`) // between two polls of the server, which also check
 		pass(2 * time.Second)
 		return inbox
 	}, "408", 2},
 	"status 409": {m{"max_batch": 1}, 0, func(n *node) string { return n.Pull("C", `{"batch":2}`) }, "409", 2},
 	"idle heartbeat": {nil, 0, func(n *node) string {
-		inbox := n.Pull("C", `{"batch":1,"expires":10000000000,"idle_heartbeat":1000000000}`)
+		inbox := n.Pull("C", `{"batch":1,"expires":10000000000,"idle_heartbeat":1010000000}`)
 		pass(1500 * time.Millisecond)
 		return inbox
 	}, "100", 2},

@@ -32,20 +32,22 @@ type transferTest struct {
 
 func inTransfer(t *testing.T, f func(t *testing.T, x *transferTest)) {
 	t.Helper()
-	inTransferTo(t, nil, f)
+	inTransferTo(t, unreachableSuccessors{}, f)
+}
+
+// unreachableSuccessors take no publishes, like the nodes of an early release.
+type unreachableSuccessors struct{}
+
+func (unreachableSuccessors) Announce(context.Context, uint32, []byte) {}
+
+func (unreachableSuccessors) Pass(context.Context, uint32, []byte) error {
+	return errors.ErrUnsupported
 }
 
 func inTransferTo(t *testing.T, to ingress.Successors, f func(t *testing.T, x *transferTest)) {
 	t.Helper()
 	x := &transferTest{}
-	cfg := Config{Successors: to, AwaitSuccessor: func(ctx context.Context, group uint32, term uint64, pulls bool) error {
-		for !x.next.Server.Claim(group, term, pulls) {
-			if !scope.Sleep(ctx, time.Millisecond) {
-				return ctx.Err()
-			}
-		}
-		return nil
-	}}
+	cfg := Config{Successors: to}
 	cfg.PassWorkers = func(_ context.Context, group uint32, page []byte) error {
 		if !x.passWorkers {
 			return errors.ErrUnsupported
@@ -59,7 +61,7 @@ func inTransferTo(t *testing.T, to ingress.Successors, f func(t *testing.T, x *t
 		x.old, x.next = n, n.addNode("n2", watching(&alive))
 		alive = []*node{x.next}
 		x.begun, x.result, x.done = make(chan struct{}), make(chan error), make(chan error, 1)
-		pass(time.Second)
+		pass(5 * time.Second) // until the leader has collected the workers, and so knows all pulls
 		f(t, x)
 	})
 }
@@ -110,8 +112,8 @@ func TestTransferEndsPullsOnceTheSuccessorServes(t *testing.T) {
 		pullThrough(worker, consumePull, x.next) // the worker is a client of the successor
 		x.start()
 		x.stepDown()
-		if got := x.old.Hub.Client.Inject(Msg{Subject: nextSubject, Reply: worker, Data: []byte(consumePull)}); got != 1 {
-			t.Fatalf("a pull between the terms reached %d subscriptions, want 1", got)
+		if got := x.old.Hub.Client.Inject(Msg{Subject: nextSubject, Reply: worker, Data: []byte(consumePull)}); got != 2 {
+			t.Fatalf("a pull between the terms reached %d subscriptions, want those of the old leader and its watcher", got)
 		}
 		fetch := x.old.Pull("C", `{"batch":3,"expires":1000000000}`)
 		pass(300 * time.Millisecond)
@@ -123,8 +125,8 @@ func TestTransferEndsPullsOnceTheSuccessorServes(t *testing.T) {
 		if err := <-x.done; err != nil {
 			t.Fatal(err)
 		}
-		if got := x.old.Hub.Client.Inject(Msg{Subject: nextSubject, Reply: worker}); got != 0 {
-			t.Fatalf("the old leader still has %d subscriptions for pulls", got)
+		if got := x.old.Hub.Client.Inject(Msg{Subject: nextSubject, Reply: worker}); got != 1 {
+			t.Fatalf("the old leader has %d subscriptions for pulls, want only that of its watcher", got)
 		}
 		pass(time.Minute)
 		x.next.wantStatuses(worker) // a second status would make the worker pull twice

@@ -57,6 +57,12 @@ func inWorld(t *testing.T, cfg Config, f func(t *testing.T, n *node)) {
 	ingresstest.Run(t, cfg, func(t *testing.T, n *ingresstest.Node) { f(t, &node{n}) })
 }
 
+// inBareWorld is inWorld with only the callbacks of cfg.
+func inBareWorld(t *testing.T, cfg Config, f func(t *testing.T, n *node)) {
+	t.Helper()
+	ingresstest.RunBare(t, cfg, func(t *testing.T, n *ingresstest.Node) { f(t, &node{n}) })
+}
+
 func (n *node) addNode(name string, cfg Config) *node { return &node{n.AddNode(name, cfg)} }
 
 func ask[T any](n *node, verb string, req any) T {

@@ -1,7 +1,6 @@
 package ingress_test
 
 import (
-	"context"
 	"encoding/json"
 	"slices"
 	"sync/atomic"
@@ -29,24 +28,11 @@ func inPlacedCluster(t *testing.T, groups []uint32, f func(*testing.T, *placedCl
 	t.Helper()
 	c := new(placedCluster)
 	c.place([]uint32{1}, groups...)
-	var leader atomic.Pointer[node]
 	c.cfg = Config{
 		Layout: c.layout.Load, Resign: func(uint32) { c.resigns.Add(1) },
-		ReadIndex: func(context.Context, uint32) error { return nil },
-		AskLeader: func(_ context.Context, group uint32, query []byte) ([]byte, error) {
-			return leader.Load().Server.ServeQuery(group, query)
-		},
-		RelayGets: func(_ context.Context, _ string, group uint32, page []byte) error {
-			if n := leader.Load(); n != nil {
-				return n.Server.ServeGets(group, page) //nolint:contextcheck // the gets outlive the call
-			}
-			return record.ErrNotLeader
-		},
+		Voters: func(uint32) int { return 3 },
 	}
-	inWorld(t, c.cfg, func(t *testing.T, n *node) {
-		leader.Store(n)
-		f(t, c, n)
-	})
+	inWorld(t, c.cfg, func(t *testing.T, n *node) { f(t, c, n) })
 }
 
 // moveStream changes the group in the directory row of stream S.

@@ -502,7 +502,7 @@ func TestCallsWithoutALeader(t *testing.T) {
 		pass(keepFor + time.Second)
 		n.Lead()
 		pass(time.Second)
-		n.WantNoReply(late, "its time is over")
+		n.WantError(late, jsapi.CodeClusterNotAvail, "no leader was reachable")
 	})
 }
 

@@ -53,12 +53,12 @@ func TestRequestsThatWaitForALoadAreAnsweredWhenTheTermEnds(t *testing.T) {
 		publish, pull := n.Publish("s.a", "", "x"), n.Pull("C1", `{"batch":3}`)
 		info := n.Send("$JS.API.CONSUMER.INFO.S.C1", "", "")
 		n.EndTerm()
-		n.Lead()
-		pass(10 * time.Second)
-		n.WantError(publish, jsapi.CodeClusterNotAvail, "outcome unknown")
 		if got := n.Reply(pull).Header; !strings.Contains(got, "Leadership Change") {
 			t.Errorf("pull: %q", got)
 		}
+		n.Lead()
+		pass(10 * time.Second)
+		n.WantError(publish, jsapi.CodeClusterNotAvail, "outcome unknown")
 		if got := n.Reply(info).Body; !strings.Contains(got, `"num_pending":1`) {
 			t.Errorf("info: %s", got)
 		}

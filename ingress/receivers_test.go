@@ -277,10 +277,15 @@ func (l *resubscribingLink) TakeResubscribed(subject string) bool {
 	return ok
 }
 
+// unknownReceivers cannot tell one subscription from another, so only the link knows of a reconnect.
+type unknownReceivers struct{ fakeReceivers }
+
+func (*unknownReceivers) Find(_, _ string) (any, bool) { return nil, true }
+
 // A loop pulls when it reconnects, although it may be busy or have a pull waiting.
 func TestReconnectedLoopKeepsOnePull(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
+	inWorld(t, Config{Receivers: new(unknownReceivers)}, func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		n.CreateConsumer("C", nil)
 		l := &resubscribingLink{Link: n.Hub.Leaf}

@@ -37,8 +37,12 @@ func TestSubscriptionsPerStream(t *testing.T) {
 			}
 			n.EndTerm()
 			for _, subject := range workerRequests("S") {
-				if n.Hub.Client.Inject(Msg{Subject: subject}) != 0 {
-					t.Errorf("%d groups: %s is subscribed after the term", groups, subject)
+				watchers := 0
+				if strings.Contains(subject, ".MSG.NEXT.") { // every node watches its clients' pulls
+					watchers = 1
+				}
+				if got := n.Hub.Client.Inject(Msg{Subject: subject}); got != watchers {
+					t.Errorf("%d groups: %s has %d subscriptions after the term, want %d", groups, subject, got, watchers)
 				}
 			}
 		})

@@ -59,14 +59,14 @@ func (a *Account) ConnStatus() (conn.Status, bool) {
 
 // Imports reports whether the account imports an API subject from another account, which then replies to it.
 func (a *Account) Imports(subject string) bool {
-	return a.set.cfg.Imported != nil && a.set.cfg.Imported(a.Name, subject)
+	return a.set.cfg.Imported(a.Name, subject)
 }
 
 // BehindUplink reports whether a reply subject belongs to a client behind the uplink, which only the API of a domain
 // crosses.
 func (a *Account) BehindUplink(subject string) bool {
 	cfg := a.set.cfg
-	return a.Uplink && cfg.Domain != "" && cfg.BehindUplink != nil && cfg.BehindUplink(a.Name, subject)
+	return a.Uplink && cfg.Domain != "" && cfg.BehindUplink(a.Name, subject)
 }
 
 // Counts are the request counters of an account on this node.

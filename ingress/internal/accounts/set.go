@@ -106,7 +106,7 @@ func (s *Set) LinkDown() (since time.Time, down bool) {
 
 // Detached reports whether the uplink of an account is down.
 func (s *Set) Detached(account string) bool {
-	return s.cfg.Detached != nil && s.cfg.Detached(account)
+	return s.cfg.Detached(account)
 }
 
 // AnyDetached reports whether some uplink is down. This node then cannot account for the pulls of its workers.

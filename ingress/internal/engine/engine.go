@@ -105,7 +105,7 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	e.Features = mgr.cfg.FeatureLevel
 	e.reporter = newReporter()
 	e.handover = newHandover(e)
-	e.AgesTrusted = func() bool { return mgr.cfg.AgesTrusted == nil || mgr.cfg.AgesTrusted(group) }
+	e.AgesTrusted = func() bool { return mgr.cfg.AgesTrusted(group) }
 	e.runner = maintenance.NewRunner(e.Group, e.AgesTrusted, &mgr.counts.firings)
 	e.evictor = history.NewEvictor(e.Group, e.findEvictable, &mgr.counts.recordsEvicted)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{

@@ -37,10 +37,7 @@ func (r *Replicas) Streams(ctx context.Context, group uint32, q ReportQuery) ([]
 // StreamsWithConsumers is Streams with the consumers whose positions are replicated. Only a leader knows their waiting
 // pulls, the states of their jobs and, outside job queues, their pending messages.
 func (r *Replicas) StreamsWithConsumers(ctx context.Context, group uint32, q ReportQuery) ([]StreamReport, error) {
-	now := time.Now()
-	if r.mgr.Clock.Now != nil {
-		now = time.Unix(0, r.mgr.Clock.Now())
-	}
+	now := time.Unix(0, r.mgr.Clock.Now())
 	return r.collect(ctx, group, q, func(stream *consumer.Replica, out *StreamReport) error {
 		infos, err := stream.Infos(ctx.Done())
 		for i := range infos {

@@ -4,8 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"math"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,6 +26,11 @@ type Cluster struct {
 	Group   *Group
 	terms   uint64
 	Inboxes int
+
+	bare         bool // see RunBare
+	mu           sync.Mutex
+	nodes        []*Node // guarded by mu
+	workerRounds atomic.Uint64
 }
 
 // Node is one server.
@@ -35,15 +41,28 @@ type Node struct {
 	Hub    *Hub
 	Term   *Term // nil while it does not lead
 
-	Cancel context.CancelFunc
-	done   chan struct{}
+	Cancel  context.CancelFunc
+	done    chan struct{}
+	crashed atomic.Bool
 }
 
-// Run runs a test in virtual time with one node, n, that leads everything.
+// Run runs a test in virtual time with one node, n, that leads everything. The callbacks that cfg leaves nil, on this and
+// later nodes, are those of Node.Defaults.
 func Run(t *testing.T, cfg ingress.Config, f func(t *testing.T, n *Node)) {
 	t.Helper()
+	new(Cluster).run(t, cfg, f)
+}
+
+// RunBare is Run without the defaults, for tests of what a nil callback means.
+func RunBare(t *testing.T, cfg ingress.Config, f func(t *testing.T, n *Node)) {
+	t.Helper()
+	(&Cluster{bare: true}).run(t, cfg, f)
+}
+
+func (w *Cluster) run(t *testing.T, cfg ingress.Config, f func(t *testing.T, n *Node)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &Cluster{T: t, Meta: newFakeMeta(), Group: NewGroup(t)}
+		w.T, w.Meta, w.Group = t, newFakeMeta(), NewGroup(t)
 		n := w.AddNode("n1", cfg)
 		w.Meta.Set(func() { w.Meta.Leader = "n1" })
 		n.Lead()
@@ -54,16 +73,19 @@ func Run(t *testing.T, cfg ingress.Config, f func(t *testing.T, n *Node)) {
 // AddNode starts a server; it is closed with the test.
 func (w *Cluster) AddNode(name string, cfg ingress.Config) *Node {
 	w.T.Helper()
+	n := &Node{Cluster: w, Name: name, Hub: newFakeHub()}
 	cfg.Node, cfg.Logger, cfg.Version = name, zap.NewNop(), "2.15.2"
-	if cfg.FeatureLevel == nil {
-		cfg.FeatureLevel = func() int { return math.MaxInt }
+	if !w.bare {
+		cfg = n.withDefaults(cfg)
 	}
-	hub := newFakeHub()
-	srv, err := ingress.New(cfg, hub, metaView{w.Meta, name}, func(uint32) ingress.Store { return Store{w.Group.Store} })
+	srv, err := ingress.New(cfg, n.Hub, metaView{w.Meta, name}, func(uint32) ingress.Store { return Store{w.Group.Store} })
 	if err != nil {
 		w.T.Fatal(err)
 	}
-	n := &Node{Cluster: w, Name: name, Server: srv, Hub: hub}
+	n.Server = srv
+	w.mu.Lock()
+	w.nodes = append(w.nodes, n)
+	w.mu.Unlock()
 	w.T.Cleanup(func() {
 		n.EndTerm()
 		srv.Close()
@@ -74,6 +96,7 @@ func (w *Cluster) AddNode(name string, cfg ingress.Config) *Node {
 // Lead begins the next term of the group on this node.
 func (n *Node) Lead() *Term {
 	n.terms++
+	n.crashed.Store(false)
 	n.Term = NewTerm(n.Group, n.terms)
 	n.Meta.Set(func() { n.Meta.Leaders[1] = n.Name })
 	ctx, cancel := context.WithCancel(n.T.Context())
@@ -315,6 +338,7 @@ func Advance(d time.Duration) {
 // Crash makes a node a dead leader: it is still named as the leader of all groups, nobody
 // hears of it, and nothing of it comes or goes.
 func (n *Node) Crash() {
+	n.crashed.Store(true)
 	n.Term.Set(func() { n.Term.Lease = false })
 	now := time.Now()
 	n.Meta.Set(func() {

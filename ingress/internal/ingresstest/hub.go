@@ -31,7 +31,7 @@ type Hub struct {
 }
 
 func newFakeHub() *Hub {
-	return &Hub{Client: NewConn(), Leaf: &Link{}}
+	return &Hub{Client: NewConn(), Leaf: &Link{received: make(map[string]uint64)}}
 }
 
 func (h *Hub) Accounts() []ingress.Account {
@@ -154,6 +154,17 @@ func (c *Conn) Handler(subject string) func(*ingress.Msg) {
 	return nil
 }
 
+func (c *Conn) subscribes(subject string) bool {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	for _, s := range c.Subs {
+		if jsapi.SubjectMatches(s.Subject, subject) {
+			return true
+		}
+	}
+	return false
+}
+
 // Subjects lists what is subscribed, but for the API.
 func (c *Conn) Subjects() []string {
 	c.Mu.Lock()
@@ -173,11 +184,12 @@ func (c *Conn) Subjects() []string {
 type Link struct {
 	Mu          sync.Mutex
 	Messages    []Sent
-	Gone        map[string]bool // subjects that nobody listens on
-	full        string          // Send overflows for this subject
-	down        bool            // for what is fenced: the rest is kept
-	bad         error           // what Deliver returns, if not nil
-	CountChecks func() int      // of checks; may be nil
+	Gone        map[string]bool   // subjects that nobody listens on
+	received    map[string]uint64 // messages per subject while it was not Gone; nil = not counted
+	full        string            // Send overflows for this subject
+	down        bool              // for what is fenced: the rest is kept
+	bad         error             // what Deliver returns, if not nil
+	CountChecks func() int        // of checks; may be nil
 }
 
 func (l *Link) add(m *Sent) {
@@ -186,6 +198,15 @@ func (l *Link) add(m *Sent) {
 	}
 	m.At = time.Now()
 	l.Messages = append(l.Messages, *m)
+	if l.received != nil && !l.Gone[m.To] {
+		l.received[m.To]++
+	}
+}
+
+func (l *Link) countReceived(subject string) uint64 {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	return l.received[subject]
 }
 
 func (l *Link) Send(m *ingress.Outgoing) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
+	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 )
 
@@ -52,7 +53,7 @@ func must[T any](n *node, verb string, req any) T {
 }
 
 func TestMain(m *testing.M) {
-	// These tests let days pass. Those of held requests are in package ingress, and use the real interval.
-	request.RetryEvery = time.Second
+	// These tests let days pass. Those of held requests and lost pulls are in package ingress, and use the real intervals.
+	request.RetryEvery, pullwatch.ProbeEvery = time.Second, time.Minute
 	goleak.VerifyTestMain(m)
 }

@@ -42,7 +42,7 @@ const untrustedWait = time.Second
 // While nothing may expire by age, it keeps every batch at least untrustedWait away from its expiry.
 func (q *Queue) batchAgeFrom(idleSince int64) int64 {
 	from := q.group.Clock.Timeline().Shift(idleSince)
-	if trusted := q.group.AgesTrusted; trusted != nil && !trusted() {
+	if !q.group.AgesTrusted() {
 		from = max(from, q.now()-int64(q.batches.set.Keep-untrustedWait))
 	}
 	return from

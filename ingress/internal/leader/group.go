@@ -25,7 +25,7 @@ type Group struct {
 	Quota    *quota.Ledger
 	Features Features
 	Outages  Outages
-	// AgesTrusted reports whether something may expire by age now. nil means always.
+	// AgesTrusted reports whether something may expire by age now.
 	AgesTrusted func() bool
 	Began       time.Time // see Arrived
 	// Post runs a function on the engine's goroutine, after the events that wait now. Any goroutine may call it.

@@ -12,7 +12,7 @@ const minStall = int64(500 * time.Millisecond)
 // Outages records when workers could not reach the leader of a group, so that this time is not charged to them. There
 // are two kinds. While no leader serves, acks and progress reports are lost. During a stall they are only late.
 type Outages struct {
-	// Detached, if set, reports whether the uplink of an account is down.
+	// Detached reports whether the uplink of an account is down.
 	Detached func(account string) bool
 
 	began      int64 // of the latest outage
@@ -88,7 +88,7 @@ func (o *Outages) Grace(account string, now, due, heard, wait int64) (until, beg
 	if now-o.last.Now >= minStall { // within this turn
 		o.stalled(o.last.Now, now)
 	}
-	if o.Detached != nil && o.Detached(account) {
+	if o.Detached(account) {
 		return jsapi.After(now, wait), now
 	}
 	until = due

@@ -75,9 +75,6 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 
 // awaitOpeningGroups gives the groups that are about to open some time to do so.
 func (s *Service) awaitOpeningGroups(ctx context.Context) {
-	if s.cfg.GroupsOpening == nil {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.HoldFor/2)
 	defer cancel()
 	for changed := s.cfg.Meta.Changed(); s.cfg.GroupsOpening(); changed = s.cfg.Meta.Changed() {
@@ -119,7 +116,7 @@ func (s *Service) checkCreate(
 	if bad != nil {
 		return nil, bad
 	}
-	if s.cfg.Open != nil && !s.cfg.Open() {
+	if !s.cfg.Open() {
 		return nil, jsapi.NewError(jsapi.CodeClusterNotAvail)
 	}
 	return cfg, rules.checkFeatures(cfg)

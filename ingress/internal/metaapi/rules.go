@@ -38,12 +38,7 @@ func (r *Rules) Voters(group uint32) int {
 }
 
 // Cluster describes the leader and replicas of a group.
-func (r *Rules) Cluster(group uint32) *jsapi.ClusterInfo {
-	if r.Config.Cluster != nil {
-		return r.Config.Cluster(group)
-	}
-	return &jsapi.ClusterInfo{Leader: r.Config.Node}
-}
+func (r *Rules) Cluster(group uint32) *jsapi.ClusterInfo { return r.Config.Cluster(group) }
 
 // Clustered returns c unless it describes a single node. Replies other than infos show only that, as in JetStream.
 func Clustered(c *jsapi.ClusterInfo) *jsapi.ClusterInfo {
@@ -210,9 +205,6 @@ func (r *Rules) checkPlacement(group uint32, old, p *jsapi.Placement) *jsapi.Err
 
 // CheckSubjects returns the first reason why one of the subjects cannot be subscribed.
 func (r *Rules) CheckSubjects(subjects ...string) error {
-	if r.Config.CheckSubject == nil {
-		return nil
-	}
 	for _, subject := range subjects {
 		if err := r.Config.CheckSubject(subject); err != nil {
 			return err

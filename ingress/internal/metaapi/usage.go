@@ -39,11 +39,9 @@ func (s *Service) accountInfo(ctx context.Context, c *request.Call, ac *api.Call
 	info := &jsapi.AccountInfo{Domain: s.cfg.Domain}
 	info.Limits = s.cfg.Quota.Limits().Account(c.Account.Name)
 	info.API = APIStats(c.Account)
-	if s.cfg.PeerAPIStats != nil {
-		peers := s.cfg.PeerAPIStats(ctx, c.Account.Name)
-		info.API.Total += peers.Total
-		info.API.Errors += peers.Errors
-	}
+	peers := s.cfg.PeerAPIStats(ctx, c.Account.Name)
+	info.API.Total += peers.Total
+	info.API.Errors += peers.Errors
 	var u usage
 	if len(rows) <= manyStreams {
 		u = s.usageOf(ctx, rows)

@@ -225,7 +225,7 @@ func (m *Mover) checkLevel() error {
 
 // checkReady returns an error if this group cannot take part in a move now.
 func (m *Mover) checkReady() error {
-	if trusted := m.cfg.AgesTrusted; trusted != nil && !trusted(m.cfg.Group) {
+	if !m.cfg.AgesTrusted(m.cfg.Group) {
 		return fmt.Errorf(`the clock of group %d was set recently; wait, or run "holdfast cluster accept-clock"`,
 			m.cfg.Group)
 	}

@@ -68,7 +68,7 @@ func (w *Watcher) Follow(m directory.Move) {
 	from.probe.withdraw(m.Key)
 	from.workers.Follow(m.Account, m.Name, &to.workers, time.Now())
 	w.cfg.Scope.Go(func() {
-		for began := time.Now(); time.Since(began) < watchMoveFor && scope.Sleep(w.cfg.Scope.Ctx, probeEvery); {
+		for began := time.Now(); time.Since(began) < watchMoveFor && scope.Sleep(w.cfg.Scope.Ctx, ProbeEvery); {
 			if w.leaderSubscribes(m.Key) {
 				to.probe.offer(m.Key)
 				w.wakeLocalWorkers(m.To, to.workers.TakeLost(m.Account, m.Name))

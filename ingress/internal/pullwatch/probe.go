@@ -12,8 +12,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// probeEvery is how often a node checks that its clients' pulls reach the leader of each group.
-const probeEvery = 100 * time.Millisecond
+// ProbeEvery is how often a node checks that its clients' pulls reach the leader of each group. It is a variable only for
+// tests in virtual time; see request.RetryEvery.
+var ProbeEvery = 100 * time.Millisecond //nolint:gochecknoglobals // only TestMain assigns it
 
 // leaderProbe follows whether this node's hub knows the subscriptions of a group's leader, by one stream of the group.
 // They vanish when the leader dies or the route to it breaks, and with them the pulls of this node's clients.
@@ -52,7 +53,7 @@ func (w *Watcher) leaderSubscribes(stream directory.Key) bool {
 
 // watchLeaders probes every group until the server closes.
 func (w *Watcher) watchLeaders() {
-	for scope.Sleep(w.cfg.Scope.Ctx, probeEvery) {
+	for scope.Sleep(w.cfg.Scope.Ctx, ProbeEvery) {
 		for _, group := range w.cfg.Layout().Groups {
 			w.probeLeader(group)
 		}

@@ -127,7 +127,7 @@ func (w *Watcher) notePull(a *accounts.Account, stream string, m *ports.Msg, ori
 	g := w.watched.get(group)
 	g.probe.offer(key)
 	if p.Lost {
-		w.probeLeader(group) // an outage may be shorter than probeEvery
+		w.probeLeader(group) // an outage may be shorter than ProbeEvery
 	}
 	in := inboxes.Inbox{Account: a.Name, Subject: m.Reply}
 	if !g.workers.Note(in, p, time.Now()) {

@@ -12,7 +12,7 @@ import (
 
 // Clock computes the deadlines that are stored with a request, so that any node can finish it.
 type Clock struct {
-	// Now returns the cluster time in nanoseconds since 1970. If it is nil, this node's wall clock is used.
+	// Now returns the cluster time in nanoseconds since 1970.
 	Now func() int64
 	// HoldFor is how long a leader works on a request.
 	HoldFor time.Duration
@@ -21,14 +21,7 @@ type Clock struct {
 // Deadline returns the deadline of a request that arrived at came. It is in cluster time, because another node may check
 // it.
 func (k Clock) Deadline(came time.Time) int64 {
-	return k.now() + int64(k.HoldFor-time.Since(came))
-}
-
-func (k Clock) now() int64 {
-	if k.Now == nil {
-		return time.Now().UnixNano()
-	}
-	return k.Now()
+	return k.Now() + int64(k.HoldFor-time.Since(came))
 }
 
 // lateAnswer is how long after its deadline a stored request still gets a reply. A late reply is harmless.
@@ -44,7 +37,7 @@ func (k Clock) LateCall(a *accounts.Account, stream string, verb jsapi.Verb, r *
 	m := new(ports.Msg)
 	if r != nil {
 		m.Subject, m.Data = r.Subject, r.Body
-		if k.now() < r.Deadline+int64(lateAnswer) {
+		if k.Now() < r.Deadline+int64(lateAnswer) {
 			m.Reply = r.Reply
 		}
 	}
