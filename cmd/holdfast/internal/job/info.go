@@ -334,7 +334,7 @@ func (q *queue) describeSuccessor(ctx context.Context, job *jsapi.JobInfo) strin
 	return fmt.Sprintf("job %d, which is %s. See: %s", latest.Seq, latest.State, q.jobCommand("info", latest.Seq))
 }
 
-// describeLetter says whether a job's dead letter still exists, and how to redrive it.
+// describeLetter reports whether a job's dead letter still exists, and how to redrive it.
 func (q *queue) describeLetter(ctx context.Context, job *jsapi.JobInfo) string {
 	if job.DeadSeq == 0 {
 		return ""

@@ -31,7 +31,7 @@ type runner struct {
 	resources   resources
 	stderr      io.Writer
 	fail        context.CancelCauseFunc // takes a fatalError
-	abort       chan struct{}           // closed when the grace period is cut short
+	abort       chan struct{}           // closed when the grace period is interrupted
 }
 
 // loggedError is the error of a job whose end is in the log already.
@@ -42,7 +42,7 @@ func (e loggedError) Unwrap() error { return e.error }
 func (r *runner) log(format string, args ...any) { natsclient.Line(r.stderr, format, args...) }
 
 func (r *runner) logError(err error) {
-	// Only handle knows the whole size of a result, so it reports a cut.
+	// Only handle knows the whole size of a result, so it reports a truncation.
 	if _, logged := errors.AsType[loggedError](err); !logged && !errors.Is(err, worker.ErrResultTruncated) {
 		r.log("Warning: %s", err.Error())
 	}
@@ -124,7 +124,7 @@ func (r *runner) notStarted(cause error) (summary string, err error) {
 	return "returned to the queue", worker.Snooze(0)
 }
 
-// outcome returns the outcome of a job whose process has exited by itself, with the given error.
+// outcome returns the outcome of a job whose process has exited without being stopped, with the given error.
 func outcome(job *worker.Job, out *output, exit error) (summary string, err error) {
 	switch status, exited := errors.AsType[supervisor.ExitError](exit); {
 	case exit != nil:

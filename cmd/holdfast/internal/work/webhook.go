@@ -230,7 +230,7 @@ func (h *webhook) headers(job *worker.Job) http.Header {
 	for name, value := range job.Trace {
 		set(name, value)
 	}
-	// The time tells the job from one with its sequence in an earlier queue of that name.
+	// The time distinguishes the job from one with its sequence in an earlier queue of that name.
 	id := sha256.Sum256(fmt.Append(nil, h.queue, " ", job.Seq, " ", job.Published.UnixNano()))
 	h.signer.sign(all, fmt.Sprintf("msg_%x", id[:16]), time.Now(), job.Data)
 	return all
