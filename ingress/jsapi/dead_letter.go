@@ -30,7 +30,13 @@ type RedriveResponse struct {
 	Response
 	Redriven uint64 `json:"redriven"`
 	Skipped  uint64 `json:"skipped"`
-	// FirstSeq and LastSeq are the sequences of the first and the last new job in the queue. Other publishes can lie
+	// Relatives counts those of Redriven that the request has not selected, but whose jobs the selected ones need. Resumed
+	// counts the cancelled descendants that continue. Both leave out the work of an earlier leader.
+	Relatives uint64 `json:"relatives,omitempty"`
+	Resumed   uint64 `json:"resumed,omitempty"`
+	// Already is set if the letter Seq is gone because an earlier redrive has brought it back with a relative.
+	Already bool `json:"already,omitempty"`
+	// FirstSeq and LastSeq are the sequences of the first and the last selected job in the queue. Other jobs can lie
 	// between them. Both are absent if no letter was moved, or if the leader changed during the run.
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	LastSeq  uint64 `json:"last_seq,omitempty"`
@@ -51,4 +57,14 @@ type RedriveSkips struct {
 	Handled uint64 `json:"handled,omitempty"`
 	// FailureTask means that its own failure job was enqueued. Restart or Force overrides that.
 	FailureTask uint64 `json:"failure_task,omitempty"`
+	// Children means that its death has cancelled descendants which cannot continue. A RedriveWarning says why. Restart
+	// or Force overrides that.
+	Children uint64 `json:"children,omitempty"`
+}
+
+// RedriveWarning is an element of "warnings" in the reply to STREAM.REDRIVE: something that the redrive has left undone.
+type RedriveWarning struct {
+	Text string `json:"text"`
+	// Letter is set if redriving this dead letter is the remedy.
+	Letter uint64 `json:"letter,omitempty"`
 }

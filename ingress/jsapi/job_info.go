@@ -169,6 +169,18 @@ type JobInfo struct {
 	// RedrivenFrom are the sequences that the job had before its redrives: the first, and up to 31 of the latest.
 	RedrivenFrom []uint64 `json:"redriven_from,omitempty"`
 
+	// The next four fields are only in the reply to a request about one job.
+
+	// RedrivenWith is the dead job whose redrive has brought this one back, because it needs it.
+	RedrivenWith uint64 `json:"redriven_with,omitempty"`
+	// UnfinishedChildren counts the job's children that are still in the queue. The reply to JOB.CANCEL counts those that
+	// it leaves there.
+	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`
+	// CancelsChildren is set for a stored workflow whose descendants end with it.
+	CancelsChildren bool `json:"cancels_children,omitempty"`
+	// FailureTask is the task that is enqueued if a stored job dies or is cancelled.
+	FailureTask string `json:"failure_task,omitempty"`
+
 	// Checkpoint is the last value of HdrJobCheckpoint. CheckpointTruncated is set if a record holds only a part of it.
 	Checkpoint          []byte `json:"checkpoint,omitempty"`
 	CheckpointTruncated bool   `json:"checkpoint_truncated,omitempty"`

@@ -31,6 +31,8 @@ type JobBulkRequest struct {
 	// State and View are those of the search. A job that no longer meets them is left as it is.
 	State JobState `json:"state,omitempty"`
 	View  JobView  `json:"view,omitempty"`
+	// Children makes "cancel" include the descendants of each job. Release 0.6.0 rejects it.
+	Children bool `json:"children,omitempty"`
 }
 
 // JobBulkResponse is the reply to JOB.BULK. Jobs that had already left the queue or the state are in neither count.
@@ -40,4 +42,6 @@ type JobBulkResponse struct {
 	// Skipped counts the jobs that JOB.RUN would reject, and Why is the reason for the first.
 	Skipped uint64 `json:"skipped,omitempty"`
 	Why     string `json:"why,omitempty"`
+	// UnfinishedChildren counts the children of the cancelled jobs that are still in the queue.
+	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`
 }

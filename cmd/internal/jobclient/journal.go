@@ -120,9 +120,3 @@ func (c Client) CheckSteps(ctx context.Context, queue string, seq uint64, names 
 	}
 	return nil
 }
-
-// RedriveRequest is the whole body of STREAM.REDRIVE. jsapi's type lacks Forget in order to stay comparable.
-type RedriveRequest struct {
-	jsapi.RedriveRequest
-	Forget []string `json:"forget,omitempty"`
-}

@@ -127,6 +127,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	if len(o.worker) > 0 {
 		j.scheduler.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
 	}
+	wasKept := j.queue.kept.has(o.seq) && o.holdsLease(j.scheduler.Attempt(o.seq))
 	switch {
 	case o.journal != nil:
 		o.result = o.planJournal(p.Now())
@@ -134,6 +135,9 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		o.result = o.planSteps(p.Now())
 	default:
 		o.result = o.planOrdinary(p.Now())
+	}
+	if wasKept && o.rejection == "" {
+		j.queue.kept.handleLateReply(o.seq, o.lateReply())
 	}
 	o.countFailure()
 	switch o.result.Outcome {

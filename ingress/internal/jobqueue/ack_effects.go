@@ -62,6 +62,20 @@ func (o *ackOp) endCause() endCause {
 // diesAfterHandlerReturned reports whether the job dies although its handler has returned a result.
 func (o *ackOp) diesAfterHandlerReturned() bool { return o.report.Succeeded || o.diesUnread }
 
+// lateReply returns the part of a planned reply that matters for a job which was kept during its run.
+func (o *ackOp) lateReply() lateReply {
+	reply := lateReply{notifies: o.cancelled}
+	// A checkpoint may describe a wait, which the reply can no longer begin.
+	if o.steps != nil && o.steps.Signal == "" && !o.kind.pausesJob() {
+		reply.checkpoint = o.steps.Checkpoint
+	}
+	mayRestart := o.journal != nil && o.journal.RestartsIfUnread && o.consumer.queue.journals.Mailbox(o.seq).Unread() != nil
+	if o.kind.isAck() && !o.kind.statesOutcome() && !mayRestart {
+		reply.finished = &o.report
+	}
+	return reply
+}
+
 // finishRecord changes a dead job to done in its history record and its batches, when a late ack removes its dead letter.
 func (o *ackOp) finishRecord(letter *record.Message) {
 	q := o.consumer.queue

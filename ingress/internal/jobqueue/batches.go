@@ -32,7 +32,7 @@ func newBatchCoordinator(q *Queue) *batchCoordinator {
 		Rows: q.planned.JobRows(wholeQueue), HasLetter: q.deadLetters.Has,
 		BatchEnded: func(name jobs.Name) { q.control.BatchEnded(name) },
 		Require:    func(what string) *jsapi.Error { return q.group.Features.Require(feature.Children, what) },
-		AgeFrom:    q.batchAgeFrom, Cascaded: q.failures.noteCascaded,
+		AgeFrom:    q.batchAgeFrom, Cascaded: q.failures.noteCascaded, EarlierSeqs: q.steps.EarlierSeqs,
 	})}
 	c.linkReader.Rules = q.rules
 	c.set.Keep, c.set.Max = q.stream.Config().BatchLimits()
@@ -163,6 +163,11 @@ func (c *batchCoordinator) countEnd(m *record.Message, job *jobs.Job, j *jobCons
 	if j != nil && j.scheduler.Running(m.Seq) {
 		c.set.Stopping(m.Seq, links)
 	}
+	if c.queue.kept.has(m.Seq) {
+		info.Steps = jobs.BatchTexts(c.set.EndKept(links, &jsapi.JobResult{Seq: m.Seq, State: info.State}, c.now()))
+		c.scheduleNextStep()
+		return
+	}
 	awaited := c.set.End(m.Seq, links, info.State, c.now())
 	info.Steps = jobs.BatchTexts(awaited)
 	if info.DeadSeq != 0 {
@@ -272,7 +277,7 @@ func (o *batchStepOp) Plan(p *plan.Planner) uint64 {
 	o.bytes = 0
 	if o.coordinator.queue.canChange() {
 		o.coordinator.set.Step(p.Now(), o.handleJob)
-		o.coordinator.queue.failures.unblockFailureJobs()
+		o.coordinator.queue.releaseUnblocked()
 		o.coordinator.scheduleNextStep()
 	}
 	return o.coordinator.queue.history.DependsOn()
@@ -293,7 +298,11 @@ func (o *batchStepOp) handleJob(seq uint64, v batches.Verdict) (more bool) {
 	}
 	switch j := q.consumerWithJob(m.Subject, &job); {
 	case v == batches.Cancel || v == batches.CancelDescendant || c.set.Cancelled(c.linksOf(m)):
-		q.cancelJob(m.Subject, seq, v == batches.CancelDescendant)
+		why := endCause{cascaded: v == batches.CancelDescendant}
+		if keeper := c.set.Keeper(); q.kept.store.HasRoot(keeper) {
+			why.keptFor = keeper
+		}
+		q.cancelJob(m.Subject, seq, why)
 	case v == batches.Kill:
 		c.killJob(&job, j)
 	case j != nil:

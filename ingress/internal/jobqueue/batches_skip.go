@@ -54,8 +54,9 @@ func (o *redriveDependentsOp) Plan(p *plan.Planner) uint64 {
 		if !ok {
 			continue
 		}
-		o.full = o.visitLetter(p, v) != nil
-		if o.full {
+		more, err := o.visitLetter(p, v)
+		o.full = err != nil
+		if more || o.full {
 			break
 		}
 		c.set.Visited(v)
@@ -65,24 +66,24 @@ func (o *redriveDependentsOp) Plan(p *plan.Planner) uint64 {
 }
 
 // visitLetter redrives a dead letter if the skipped member was the cause of its death, and then continues with the jobs that
-// depend on that one.
-func (o *redriveDependentsOp) visitLetter(p *plan.Planner, v batches.Visit) *jsapi.Error {
+// depend on that one. If more is true, the next step must visit the letter again.
+func (o *redriveDependentsOp) visitLetter(p *plan.Planner, v batches.Visit) (more bool, _ *jsapi.Error) {
 	c := o.coordinator
 	letter := c.queue.deadLetters.Get(v.Letter)
 	if letter == nil {
-		return nil
+		return false, nil
 	}
 	o.bytes += len(letter.Header) + len(letter.Payload)
 	links := c.linksOf(letter.Message)
 	dead := &batches.Casualty{Seq: letter.Job, Links: links, Dependency: letter.Reason == jsapi.JobReasonDependency}
 	if !c.set.Blocked(v, dead) {
-		return nil
+		return false, nil
 	}
-	job, err := c.queue.deadLetters.RedriveOne(p, &o.appender, letter)
-	if job != nil && err == nil {
-		c.set.Resume(job.Seq, links)
+	job, more, err := c.queue.deadLetters.RedriveOne(p, &o.appender, letter)
+	if job != 0 {
+		c.set.Resume(job, links)
 	}
-	return err
+	return more, err
 }
 
 // Done implements plan.Op.

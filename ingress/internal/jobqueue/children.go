@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -59,11 +60,17 @@ func (c members) AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error
 
 // CancelChildren implements control.Index.
 func (x controlIndex) CancelChildren(seq uint64) {
-	if x.queue.journals.CancelsChildren(seq) { // the end of the job cancels them; see Queue.prepareFailureAndCascade
+	q := x.queue
+	m := q.plannedMessage(seq)
+	if m != nil && q.journals.CancelsChildren(seq) { // its end cancels them; see Queue.prepareFailureAndCascade
 		return
 	}
-	x.queue.batches.set.CancelChildren(seq)
-	x.queue.batches.scheduleNextStep()
+	// A failure job that undoes the children's work must wait until they have stopped, which only a cascade reports.
+	if m != nil && q.group.hasLevel(feature.Relatives) && q.failures.failureTaskOf(m) != "" {
+		q.batches.set.Cascade(seq, 0)
+	}
+	q.batches.set.CancelChildren(seq)
+	q.batches.scheduleNextStep()
 }
 
 // CancelTree implements control.Index.

@@ -145,7 +145,7 @@ func (j *jobConsumer) Drop() {
 
 	// Let the remaining consumers index this consumer's jobs, and start the failure jobs and parked jobs that waited for it.
 	j.reassignJobs()
-	j.queue.failures.unblockFailureJobs()
+	j.queue.releaseUnblocked()
 	j.reviewPeers()
 }
 
@@ -189,7 +189,7 @@ func (j *jobConsumer) recordChanges() {
 func (j *jobConsumer) recordAndRequestDispatch() {
 	j.removeReplaced()
 	j.transferRequeued()
-	j.queue.failures.unblockFailureJobs()
+	j.queue.releaseUnblocked()
 	j.recordChanges()
 	j.requestDispatch()
 }
@@ -287,6 +287,7 @@ func (j *jobConsumer) noteExpiry(seq uint64, reason jobs.Reason, text string) {
 func (j *jobConsumer) noteStopped(seq uint64) {
 	j.queue.batches.noteStopped(seq)
 	j.queue.failures.noteStopped(seq)
+	j.queue.kept.noteStopped(seq)
 }
 
 // chargeFailureJob implements jobs.Env.MustStopAfterDeath. It adds up the failure jobs of the jobs that die in one

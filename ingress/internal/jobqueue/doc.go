@@ -31,6 +31,7 @@
 //	ack_steps.go, steps.go      checkpoints and signals
 //	ack_journal.go              the replies of workflows; also ack_unread.go, suspensions.go and versions.go
 //	batches.go                  batches and their waiters; also batches_members.go, batches_skip.go and children.go
+//	kept.go, relatives.go       the descendants that a death cancels, and the relatives that a redrive brings back
 //	failures.go                 failure jobs
 //	requests.go                 the JOB requests; also views.go, workers.go, stats.go and release.go
 //	services.go                 several consumers on one queue; also keys.go and handover.go
@@ -64,6 +65,7 @@
 //	batches     batches, their waiters and results, and the children of jobs; no I/O
 //	steps       checkpoints, signals and the earlier sequences of redriven jobs; no I/O
 //	failure     failure tasks, and the jobs that run them; no I/O
+//	kept        the jobs that are cancelled for a dead ancestor, until its redrive; no I/O
 //	saved       the size of all saved state, and which jobs may save more at a full quota
 //	journal     the entries, waits and restarts of workflows; no I/O
 //	mailbox     the messages of one job; no I/O

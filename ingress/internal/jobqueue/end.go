@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -15,7 +16,8 @@ import (
 //  2. Both call planEffectsOfRemoval, which frees the job's names, and then takes the next steps in order.
 //  3. prepareFailureAndCascade builds the failure job and cancels the descendants, while the job still has its saved state.
 //  4. reportFinalInfo passes the final info to the batches, the history and the waiting requests.
-//  5. planEffectsOfRemoval deletes the saved state, removes the job from its scheduler, and stores the failure job.
+//  5. planEffectsOfRemoval deletes the saved state unless the job is kept, removes the job from its scheduler, and
+//     stores the failure job.
 //
 // A job that dies stays in the queue at first, so processDeath only takes step 3 and stores the failure job. The other steps
 // follow when its dead letter is stored.
@@ -36,6 +38,8 @@ type endCause struct {
 	expired         bool   // by its TTL or by max_age
 	removed         bool   // by a limit, a purge or a delete request
 	cascaded        bool   // it is cancelled with its descendants, because an ancestor has ended
+	keptFor         uint64 // that ancestor, if it is dead and the job is kept for its redrive; see keptJobs
+	diesInQueue     bool   // it has just died, and stays in the queue until it is moved to the dead letters
 	handlerReturned bool   // only for a dead job: it has died although its handler had returned a result
 	failureSeq      uint64 // its failure job, or 0; Queue.planEffectsOfRemoval sets it
 }
@@ -79,8 +83,8 @@ func (q *Queue) expireJob(seq uint64) (stored uint64) {
 // dead letters. For handlerReturned, see endCause.
 func (q *Queue) processDeath(seq uint64, handlerReturned bool) {
 	if m := q.plannedMessage(seq); m != nil {
-		failureJob := q.prepareFailureAndCascade(m, &endCause{state: jsapi.JobDead, handlerReturned: handlerReturned})
-		q.failures.storeFailureJob(failureJob)
+		why := endCause{state: jsapi.JobDead, diesInQueue: true, handlerReturned: handlerReturned}
+		q.failures.storeFailureJob(q.prepareFailureAndCascade(m, &why))
 	}
 }
 
@@ -94,10 +98,15 @@ func (q *Queue) prepareFailureAndCascade(m *record.Message, why *endCause) (fail
 	if why.cascaded { // the ancestor's cascade cancels them, but a failure job needs a cascade of its own to wait for
 		cascades = failureJob != nil
 	}
-	if cascades {
-		q.batches.set.Cascade(m.Seq)
-		q.batches.scheduleNextStep()
+	switch {
+	case !cascades:
+		return failureJob
+	case why.diesInQueue && q.group.hasLevel(feature.Relatives):
+		q.kept.addRoot(m.Seq)
+	default:
+		q.batches.set.Cascade(m.Seq, why.keptFor)
 	}
+	q.batches.scheduleNextStep()
 	return failureJob
 }
 
@@ -117,6 +126,10 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 		q.passOnAlias(&job, why)
 	}
 	j := q.consumerWithJob(m.Subject, &job)
+	q.kept.endRoot(m.Seq, why.letterSeq)
+	if why.keptFor != 0 {
+		q.kept.keep(m, &job, j, why.keptFor)
+	}
 	failureJob := q.prepareFailureAndCascade(m, why)
 	if !why.doneByWorker() { // even a done job may have a failure job, if JOB.FINISH ends it after its death
 		why.failureSeq = q.failures.links.FailureSeq(m.Seq)
@@ -124,8 +137,12 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 	if q.history.On() || q.control.Watches(m.Seq) {
 		q.reportFinalInfo(m, &job, j, why)
 	}
-	q.steps.End(m.Seq)
-	q.failures.cleanUpJob(m, why)
+	if why.keptFor != 0 {
+		q.journals.Keep(m.Seq)
+	} else {
+		q.steps.End(m.Seq)
+		q.failures.cleanUpJob(m, why)
+	}
 	if why.state == jsapi.JobDone { // otherwise a dead letter or a failure job may keep the state
 		q.quota.Release(m.Seq)
 	}
@@ -134,6 +151,12 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 		j.recordAndRequestDispatch()
 	}
 	q.failures.storeFailureJob(failureJob)
+}
+
+// releaseUnblocked lets the jobs run that have waited for a lease or a cascade which has just ended.
+func (q *Queue) releaseUnblocked() {
+	q.kept.releaseStopped()
+	q.failures.unblockFailureJobs()
 }
 
 // reportFinalInfo passes the final info of a job to its batches, its history and the requests that wait for it. Its consumer

@@ -58,15 +58,29 @@ func (f *failures) declareTasks(changes declare.FailureTasks) (declare.FailureTa
 func (f *failures) composeFailureJob(m *record.Message) (failureJob *record.Message, task string, checkpoint []byte) {
 	q := f.queue
 	task, failureJob = f.tasks.Compose(m)
-	switch {
-	case failureJob == nil, // its task has no failure task
-		!q.history.On() || !q.group.hasLevel(feature.FailureTasks) || q.stream.Config().Sealed,
-		f.links.FailureSeq(m.Seq) != 0, // it has a failure job already
-		f.links.RecordOf(m) != nil:     // it is a failure job itself
+	if failureJob == nil || !f.mayGetFailureJob(m) {
 		return nil, "", nil
 	}
 	failureJob.Payload = q.journals.WithArguments(m).Payload
 	return failureJob, task, q.steps.Checkpoint(m.Seq)
+}
+
+// mayGetFailureJob reports whether the job m gets a failure job if its task has a failure task. It does not if it has one
+// already, or is one itself.
+func (f *failures) mayGetFailureJob(m *record.Message) bool {
+	q := f.queue
+	supported := q.history.On() && q.group.hasLevel(feature.FailureTasks) && !q.stream.Config().Sealed
+	return supported && f.links.FailureSeq(m.Seq) == 0 && f.links.RecordOf(m) == nil
+}
+
+// failureTaskOf returns the task of the failure job that the job m would get if it failed now, or "".
+func (f *failures) failureTaskOf(m *record.Message) string {
+	_, failureJob := f.tasks.Compose(m)
+	if failureJob == nil || !f.mayGetFailureJob(m) {
+		return ""
+	}
+	task, _, _ := declare.SplitSubject(f.queue.stream.Config(), failureJob.Subject)
+	return task
 }
 
 // failureJobSize returns the bytes that the death of a stored job would add to storedBytes.
@@ -140,7 +154,7 @@ func (f *failures) cleanUpJob(m *record.Message, why *endCause) {
 	}
 	q.journals.Drop(m.Seq)
 	if f.links.IsFailureJob(m) {
-		isStored := func(seq uint64) bool { return q.plannedMessage(seq) != nil }
+		isStored := func(seq uint64) bool { return q.plannedMessage(seq) != nil || q.kept.has(seq) }
 		f.links.End(m.Seq, isStored)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/kept"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/saved"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
@@ -37,6 +38,7 @@ type Queue struct {
 	control     *control.Queue
 	batches     *batchCoordinator
 	failures    *failures
+	kept        *keptJobs
 	enqueues    Enqueues
 	stats       recorder
 
@@ -79,7 +81,8 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.steps = steps.Load(q.rows)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
 	q.failures = newFailures(q)
-	stores := deadletter.Stores{Journals: q.journals, Failures: q.failures.links}
+	q.kept = &keptJobs{queue: q, store: kept.Load(rows)}
+	stores := deadletter.Stores{Journals: q.journals, Failures: q.failures.links, Kept: q.kept.store}
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, stores, out.MaxPayload)
 	q.batches = newBatchCoordinator(q)
 	q.control = control.New(control.Env{
@@ -126,6 +129,7 @@ func (q *Queue) SetUnloaded(consumers int) {
 	}
 	verifyCounts(q)
 	q.batches.scheduleNextStep()
+	q.kept.schedulePoll(0)
 	q.enqueues.updateTimer()
 	q.stats.depth = q.sumJobCounts()
 	q.group.Post(q.startMovingDead)
@@ -141,6 +145,8 @@ func (q *Queue) Reload() {
 	q.journals.Reload()
 	q.history.Reload()
 	q.failures.reload()
+	q.kept.reload()
+	q.deadLetters.Reload()
 	q.control.Rebuilt()
 	q.batches.reload()
 	for j := range q.allConsumers {
@@ -173,6 +179,7 @@ func (q *Queue) Detach() {
 	if q != nil {
 		q.group.Timers.Set(q.batches, noTimer)
 		q.group.Timers.Set(&q.enqueues, noTimer)
+		q.group.Timers.Set(q.kept, noTimer)
 		q.stats.cancelSave()
 		for j := range q.allConsumers {
 			j.repair.close()

@@ -190,6 +190,7 @@ func (s *sortedRows) byKind() map[byte][]row {
 
 // recount is a queue as its stored rows describe it.
 type recount struct {
+	kept      int // the jobs that are kept for a redrive
 	jobs      map[uint64]*storedJob
 	schedules uint64
 	indexes   map[string]*storedIndex // by consumer
@@ -276,19 +277,19 @@ func (n *node) recount() *recount {
 		return true
 	}))
 	queueRows := rows[0]
-	r.checkQueueRows(queueRows)
 	delete(rows, 0)
 	r.expect(len(rows) == 0, "deleted consumers have left rows: %v", rows)
 	for _, x := range r.indexes {
 		x.read()
 	}
+	r.checkQueueRows(queueRows, r.checkKept(queueRows))
 	r.checkHolders()
 	r.checkCascades(queueRows)
 	return r
 }
 
 // checkQueueRows checks that the names, errors and checkpoints of jobs leave with them.
-func (r *recount) checkQueueRows(rows []row) {
+func (r *recount) checkQueueRows(rows []row, kept map[uint64]bool) {
 	var heads, stated uint64
 	for _, row := range rows {
 		switch kind, value := row.key[0], fields(row.value); kind {
@@ -298,7 +299,8 @@ func (r *recount) checkQueueRows(rows []row) {
 			r.expect(job != nil && (job.Unique == name || job.ID == name), "job %d holds a name that it does not have", seq)
 		case rowErrors, rowProgress, rowStepsHead:
 			seq := binary.BigEndian.Uint64(row.key[1:])
-			r.expect(r.jobs[seq] != nil, "the removed job %d has a row of kind %d", seq, kind)
+			isKept := kind == rowStepsHead && kept[seq]
+			r.expect(r.jobs[seq] != nil || isKept, "the removed job %d has a row of kind %d", seq, kind)
 			if kind == rowStepsHead {
 				heads++
 			}

@@ -160,12 +160,13 @@ func (x controlIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
 	return moved
 }
 
-func (x controlIndex) Cancel(subject string, seq uint64) { x.queue.cancelJob(subject, seq, false) }
+func (x controlIndex) Cancel(subject string, seq uint64) { x.queue.cancelJob(subject, seq, endCause{}) }
 
-// cancelJob removes a job. If it is running, its worker learns that from the answer to its next reply. For cascaded, see
-// endCause.
-func (q *Queue) cancelJob(subject string, seq uint64, cascaded bool) {
-	q.endJob(seq, endCause{state: jsapi.JobCancelled, cascaded: cascaded})
+// cancelJob removes a job. If it is running, its worker learns that from the answer to its next reply. It sets
+// the state of why.
+func (q *Queue) cancelJob(subject string, seq uint64, why endCause) {
+	why.state = jsapi.JobCancelled
+	q.endJob(seq, why)
 	if j := q.consumerWithLease(subject, seq); j != nil {
 		j.scheduler.Cancel(seq)
 		j.recordChanges()

@@ -53,6 +53,7 @@ func (q *Queue) Purged() {
 	q.steps.Purge()
 	q.failures.links.Purge()
 	q.journals.Purge()
+	q.kept.store.Purge()
 	q.scheduleRows().Purge()
 	q.debounceRows().Purge()
 	q.batches.set.Purge()

@@ -71,12 +71,7 @@ const rowTask, rowCascade, rowBlocks, rowFailure = 52, 60, 61, 177
 
 // checkCascades checks that each cascade counts its tasks and the leases of its descendants, and holds its failure job back.
 func (r *recount) checkCascades(rows []row) {
-	leased := map[uint64]bool{}
-	for _, x := range r.indexes {
-		for seq, j := range x.jobs {
-			leased[seq] = leased[seq] || j.place == "lease"
-		}
-	}
+	leased := r.leasedJobs()
 	stated, found := map[uint64]uint64{}, map[uint64]uint64{}
 	for _, row := range rows { // in the order of their kinds
 		switch value := fields(row.value); row.key[0] {

@@ -65,6 +65,7 @@ var trialActions = []struct {
 	{20, (*queueTrial).reply},
 	{2, (*queueTrial).replyLate},
 	{6, (*queueTrial).replyWithOptions},
+	{3, (*queueTrial).killParent},
 	{10, (*queueTrial).changeJob},
 	{3, (*queueTrial).inspect},
 	{2, (*queueTrial).changeSchedule},
@@ -294,7 +295,9 @@ func (r *queueTrial) changeJob() {
 	case 8, 9:
 		r.request("JOB.SIGNAL.S", m{"seq": seq, pick(r, "name", "topic"): pick(r, "go", "go", "t")})
 	case 10:
-		r.request("JOB.BULK.S", m{"action": pick(r, "run", "run", "cancel"), "seqs": []uint64{seq, r.seq(), r.seq()}})
+		r.request("JOB.BULK.S", m{
+			"action": pick(r, "run", "run", "cancel"), "seqs": []uint64{seq, r.seq(), r.seq()}, "children": r.oneIn(4),
+		})
 	case 11:
 		r.request("STREAM.MSG.DELETE.S", m{"seq": seq})
 	default:
@@ -403,7 +406,14 @@ func (r *queueTrial) changeStream() {
 }
 
 func (r *queueTrial) redrive() {
-	r.request("STREAM.REDRIVE.S", m{"limit": pick(r, 1, 5), "force": r.oneIn(2), "restart": r.oneIn(3)})
+	if r.oneIn(8) {
+		r.request("STREAM.PURGE.D", m{"keep": r.rng.IntN(3)})
+		return
+	}
+	r.request("STREAM.REDRIVE.S", m{
+		"limit": pick(r, 1, 5), "force": r.oneIn(2), "restart": r.oneIn(4), "relatives": !r.oneIn(4),
+		"filter": pick(r, "", "s.a", "s.b"),
+	})
 }
 
 func (r *queueTrial) wait() {
@@ -749,6 +759,7 @@ func runTrials(t *testing.T, quick uint64, extra func(*queueTrial)) {
 					}
 				}
 				r.drain()
+				r.checkNothingKept()
 			})
 		})
 	}

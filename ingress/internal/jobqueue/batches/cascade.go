@@ -10,6 +10,10 @@ import (
 // any more. Its row counts its unfinished tasks, and the leases of descendants that have left the queue. It visits each
 // batch once, including those that were cancelled before, because their members may still have leases. A batch without
 // pending members is not marked as cancelled, so its dead letters can still be redriven. This needs feature level 13.
+//
+// A cascade with a keeper, from level 14, marks no batch as cancelled and leaves stand-ins alone, because the owner keeps
+// its jobs for a redrive of that dead job.
+type cascade struct{ root, keeper uint64 }
 
 func (s *Set) pairKey(kind byte, first, second uint64) []byte {
 	return binary.BigEndian.AppendUint64(s.numberKey(kind, first), second)
@@ -46,8 +50,18 @@ func (s *Set) childrenOf(seq uint64) []batch {
 	return batches
 }
 
-// Cascade has Step cancel the descendants of a job. It must be called before the job's End.
-func (s *Set) Cascade(root uint64) { s.visitChildren(root, root) }
+// Cascade has Step cancel the descendants of a job. It must be called before the job's End. keeper is the dead job for
+// which they are kept, or 0.
+func (s *Set) Cascade(root, keeper uint64) { s.visitChildren(cascade{root, keeper}, root) }
+
+// Keeper returns the keeper of the cascade whose verdict CancelDescendant is being applied, or 0.
+func (s *Set) Keeper() uint64 { return s.keeper }
+
+// Keeping reports whether a cascade with this keeper may cancel further jobs.
+func (s *Set) Keeping(keeper uint64) bool {
+	_, ok := s.rows.Get(s.numberKey(kindKeeping, keeper))
+	return ok
+}
 
 // Cascading reports whether Env.Cascaded has yet to be called for a job.
 func (s *Set) Cascading(root uint64) bool {
@@ -57,50 +71,71 @@ func (s *Set) Cascading(root uint64) bool {
 
 // countOpen changes the number of tasks and leases that a cascade waits for.
 func (s *Set) countOpen(root uint64, delta int) {
-	var open uint64
-	if value, ok := s.rows.Get(s.numberKey(kindCascade, root)); ok {
-		s.decodeNumbers(value, &open)
-	}
-	switch left := int(open) + delta; {
-	case left < 0:
-		s.markCorrupt()
-	case left > 0:
-		s.rows.Put(s.numberKey(kindCascade, root), s.encodeNumbers(uint64(left)))
-	default:
-		s.rows.Delete(s.numberKey(kindCascade, root))
+	if s.changeCount(kindCascade, root, delta) == 0 {
 		s.env.Cascaded(root)
 	}
 }
 
+// changeCount changes the number in a row, which exists only while that is above 0. It returns the new number.
+func (s *Set) changeCount(kind byte, seq uint64, delta int) int {
+	var count uint64
+	if value, ok := s.rows.Get(s.numberKey(kind, seq)); ok {
+		s.decodeNumbers(value, &count)
+	}
+	left := int(count) + delta
+	switch {
+	case left < 0:
+		s.markCorrupt()
+	case left > 0:
+		s.rows.Put(s.numberKey(kind, seq), s.encodeNumbers(uint64(left)))
+	default:
+		s.rows.Delete(s.numberKey(kind, seq))
+	}
+	return left
+}
+
+func (s *Set) countTasks(c cascade, delta int) {
+	if c.keeper != 0 {
+		s.changeCount(kindKeeping, c.keeper, delta)
+	}
+	s.countOpen(c.root, delta)
+}
+
 func (s *Set) addCascadeTask(t task) {
 	s.addTask(t)
-	s.countOpen(t.root, 1)
+	s.countTasks(t.cascade, 1)
 }
 
 // visitChildren adds the tasks for the children of the job seq, and returns the number of batches that it has read.
-func (s *Set) visitChildren(root, seq uint64) int {
+func (s *Set) visitChildren(c cascade, seq uint64) int {
 	batches := s.childrenOf(seq)
 	for _, b := range batches {
-		s.visitBatch(root, b.name, b.id)
+		s.visitBatch(c, b.name, b.id)
 	}
-	if id, _, ok := s.nextPair(kindEarlier, seq, 0); ok {
-		s.addCascadeTask(task{kind: taskCascadeEarlier, id: seq, from: id, root: root})
+	seqs := []uint64{seq}
+	if s.env.EarlierSeqs != nil {
+		seqs = append(seqs, s.env.EarlierSeqs(seq)...)
+	}
+	for _, was := range seqs {
+		if id, _, ok := s.nextPair(kindEarlier, was, 0); ok {
+			s.addCascadeTask(task{kind: taskCascadeEarlier, id: was, from: id, cascade: c})
+		}
 	}
 	return len(batches)
 }
 
-func (s *Set) visitBatch(root uint64, name jobs.Name, id uint64) {
+func (s *Set) visitBatch(c cascade, name jobs.Name, id uint64) {
 	b, ok := s.batchOf(tie{name: name, id: id})
-	if !ok || s.hasTag(&b, tagVisited, root) {
+	if !ok || s.hasTag(&b, tagVisited, c.root) {
 		return
 	}
-	if b.pending > 0 {
+	if b.pending > 0 && c.keeper == 0 {
 		s.closeBatch(&b)
 		b.flags |= flagCancelled
 	}
-	s.putTag(&b, tagVisited, root, nil)
+	s.putTag(&b, tagVisited, c.root, appendExtended(nil, c.keeper))
 	s.putBatch(&b)
-	s.addCascadeTask(task{kind: taskCascade, id: id, root: root})
+	s.addCascadeTask(task{kind: taskCascade, id: id, cascade: c})
 }
 
 // continueCascade is advanceTask for a task of a cascade.
@@ -112,18 +147,21 @@ func (s *Set) continueCascade(t *task, budget int, now int64, apply Apply) (left
 		}
 		seq := s.nextLink(t.id, Member, t.from)
 		t.from, finished = seq+1, seq == 0
-		if finished || s.withdrawStandIn(t.id, seq, now) {
+		staysMember := t.keeper != 0 && s.isStandIn(t.id, seq)
+		if finished || staysMember || s.withdrawStandIn(t.id, seq, now) {
 			continue
 		}
-		left -= s.visitChildren(t.root, seq)
+		left -= s.visitChildren(t.cascade, seq)
+		s.keeper = t.keeper
 		more := apply(seq, CancelDescendant)
+		s.keeper = 0
 		s.awaitLease(t.root, seq)
 		if !more {
 			return 0, false
 		}
 	}
 	if finished {
-		s.countOpen(t.root, -1)
+		s.countTasks(t.cascade, -1)
 	}
 	return left, finished
 }
@@ -137,7 +175,7 @@ func (s *Set) visitEarlier(t *task) bool {
 	}
 	if ok {
 		t.from = id + 1
-		s.visitBatch(t.root, jobs.Name(name), id)
+		s.visitBatch(t.cascade, jobs.Name(name), id)
 	}
 	return ok
 }

@@ -39,6 +39,8 @@
 //	CanRevive, Revive, Correct    a dead letter is redriven, or removed by a late ack
 //	CanAct, MarkHandled, Handled  a parent acts on the failures of its children
 //	Resume, NextVisit, Blocked    a dead member is skipped; find the letters that it has caused
+//	EndKept, ReleaseKept, DropKept a job is cancelled for a dead ancestor; it is resumed, or not
+//	Failures, ChildBatches        a redrive looks for the relatives that a job needs; see relatives.go
 //	Deadline, Step                the work that a change leaves behind
 //	Status, Describe, Info, Next  inspect
 //

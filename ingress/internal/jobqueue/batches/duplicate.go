@@ -141,13 +141,19 @@ func (s *Set) Alias(p Publish) (seq uint64) {
 func (s *Set) withdrawStandIn(id, seq uint64, now int64) bool {
 	link, _ := s.rows.Get(s.linkKey(id, Member, seq))
 	if len(link) != len(jobs.Name{}) {
-		return false
+		return slices.Equal(link, []byte{linkWithdrawn})
 	}
 	name := jobs.Name(link)
 	s.putJoined(seq, slices.DeleteFunc(s.joinedBy(seq), func(b jobs.Batch) bool { return b.Name == name }))
-	s.rows.Put(s.linkKey(id, Member, seq), nil)
+	s.rows.Put(s.linkKey(id, Member, seq), []byte{linkWithdrawn})
 	s.endMember(name, jsapi.JobCancelled, now)
 	return true
+}
+
+// isStandIn reports whether a job is, or was, only a stand-in in the batch id.
+func (s *Set) isStandIn(id, seq uint64) bool {
+	link, _ := s.rows.Get(s.linkKey(id, Member, seq))
+	return len(link) > 0
 }
 
 // endJoined is End for the batches that a job has joined through duplicates. A dead job keeps its list for a redrive.

@@ -99,7 +99,9 @@ type Casualty struct {
 // that waited in a step saw the failure itself, so any death counts, unless it has acted on the failure.
 func (s *Set) Blocked(v Visit, c *Casualty) bool {
 	b, _ := s.readBatch(v.name)
-	if !s.hasLink(b.id, Waiter, c.Seq) {
+	// A workflow sees the end of its children without becoming a waiter, if they end before it suspends.
+	isParent := b.closed() && slices.Contains(s.ChildBatches(c.Seq), v.name)
+	if !s.hasLink(b.id, Waiter, c.Seq) && !isParent {
 		return false
 	}
 	if !c.Dependency && (containsBatch(c.Links.After, v.name) || b.flags&flagHandled != 0) {

@@ -33,6 +33,8 @@ const (
 	kindEarlier              // by job and batch ID: the job's children before a restart
 	kindCascade              // by root: the tasks and leases that its cascade waits for
 	kindBlocks               // by job and root: a lease that a cascade waits for
+	kindKeeping              // by dead job: the tasks of the cascades that keep their jobs for it
+	kindCameBack             // by dead letter: it was redriven because a relative needed it
 	kindEnd
 )
 
@@ -50,20 +52,23 @@ const (
 // The tags.
 const (
 	tagLetter   uint64 = (iota + 1) << 56 // a dead letter of a member or waiter
-	tagRedriven                           // a job whose letter was redriven
+	tagRedriven                           // a job whose letter was redriven; the row may have the job that needed it
 	tagRejected                           // the identity of a member that was rejected
 	tagAlias                              // the identity of a duplicate; the row has the sequence of its original
 	tagStopping                           // a member that has ended, but whose worker still holds a lease
 	tagPosition                           // a position; the row has the sequence of its member
 	tagTied                               // a job that has ended, and may still have ties to the batch
 	tagEarlier                            // a job that had its members as children before a restart
-	tagVisited                            // the root of a cascade that has reached the batch
+	tagVisited                            // the root of a cascade that has reached the batch; the row has its keeper, if any
 	tagValue    uint64 = 1<<56 - 1
 )
 
 // The link of a stand-in holds the batch's name while the job is stored. It holds linkDead once the job has died and
-// its joined row remains for a redrive. Other links are empty.
-const linkDead = 1
+// its joined row remains for a redrive, and linkWithdrawn once a cancel has taken it out. Other links are empty.
+const (
+	linkDead      = 1
+	linkWithdrawn = 2
+)
 
 // The key functions share one buffer, so a key is valid until the next one is built.
 

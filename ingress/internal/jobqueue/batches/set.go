@@ -19,6 +19,8 @@ type Env struct {
 	Cascaded func(root uint64)
 	// HasLetter reports whether the dead-letter stream has a sequence.
 	HasLetter func(seq uint64) bool
+	// EarlierSeqs, if set, returns the sequences that a stored job had before its redrives.
+	EarlierSeqs func(seq uint64) []uint64
 	// Require returns an error that names a feature while some node cannot read tags and joined rows.
 	Require func(feature string) *jsapi.Error
 }
@@ -37,6 +39,8 @@ type Set struct {
 
 	anyStopping bool // there is a stopping row
 	anyResume   bool // there may be a resume row
+
+	keeper uint64 // see Keeper
 
 	keyBuf   [32]byte
 	valueBuf [96]byte

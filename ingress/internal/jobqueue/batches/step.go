@@ -28,7 +28,7 @@ const (
 	Kill
 	// Cancel removes the job. It may have left the queue already.
 	Cancel
-	// CancelDescendant is Cancel for a job whose own descendants are being cancelled by a Cascade.
+	// CancelDescendant is Cancel for a job whose own descendants are being cancelled by a Cascade. See Keeper.
 	CancelDescendant
 )
 
@@ -49,7 +49,10 @@ const (
 
 // task is the value of a task row. The task works on the links of the batch id, starting at the sequence from. Only the
 // tasks of a cascade have a root.
-type task struct{ kind, id, from, root uint64 }
+type task struct {
+	kind, id, from uint64
+	cascade
+}
 
 func (t *task) role() Role {
 	switch t.kind {
@@ -62,7 +65,8 @@ func (t *task) role() Role {
 }
 
 func (s *Set) addTask(t task) {
-	s.rows.Put(s.numberKey(kindTask, s.nextTask), appendExtended(s.encodeNumbers(t.kind, t.id, t.from), t.root))
+	value := appendExtended(appendExtended(s.encodeNumbers(t.kind, t.id, t.from), t.root), t.keeper)
+	s.rows.Put(s.numberKey(kindTask, s.nextTask), value)
 	s.nextTask++
 	s.saveState()
 }
@@ -91,8 +95,11 @@ func (s *Set) Step(now int64, apply Apply) {
 	for left > 0 && s.firstTask != s.nextTask && s.err == nil {
 		var t task
 		value, _ := s.rows.Get(s.numberKey(kindTask, s.firstTask))
-		if rest := s.decodeNumbers(value, &t.kind, &t.id, &t.from); len(rest) > 0 {
-			s.decodeNumbers(rest, &t.root)
+		value = s.decodeNumbers(value, &t.kind, &t.id, &t.from)
+		for _, optional := range []*uint64{&t.root, &t.keeper} {
+			if len(value) > 0 {
+				value = s.decodeNumbers(value, optional)
+			}
 		}
 		var finished bool
 		left, finished = s.advanceTask(&t, left, now, apply)
@@ -177,6 +184,10 @@ func (s *Set) deleteLink(id uint64, role Role, seq uint64) {
 		s.resultAt(id, value).Put(nil)
 	case tag == tagTied:
 		s.deleteTies(value, id)
+	case tag == tagLetter:
+		if s.CameBack(value) {
+			s.rows.Delete(s.numberKey(kindCameBack, value))
+		}
 	case tag == tagEarlier:
 		s.rows.Delete(s.pairKey(kindEarlier, value, id))
 	}

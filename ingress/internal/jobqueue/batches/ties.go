@@ -12,9 +12,10 @@ const MaxHeld = 1000
 
 // The flags of a tie. A tie without tiePosition is a hold: the batch is not forgotten while the job is stored.
 const (
-	tieChildren = 1 << iota // the members are the job's children
-	tieResults              // the batch keeps its results for the job, and then for its dead letter
-	tiePosition             // the job stands in for a duplicate at a position
+	tieChildren  = 1 << iota // the members are the job's children
+	tieResults               // the batch keeps its results for the job, and then for its dead letter
+	tiePosition              // the job stands in for a duplicate at a position
+	tieAbandoned             // a redrive has restarted the job, so it no longer needs these children
 )
 
 // A tie is a relation of a job to a batch that the job's headers do not show. A job that becomes a dead letter keeps

@@ -27,10 +27,12 @@ func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
 		return badRequest(`invalid "action" %.64q: use run or cancel`, req.Action)
 	case req.View == viewEnded && req.Action != "cancel":
 		return badRequest("dead letters cannot run: redrive them")
+	case req.Children && (req.Action != "cancel" || req.View == viewEnded):
+		return badRequest(`"children" needs the action cancel, and jobs that are in the queue`)
 	case len(req.Seqs) == 0 || len(req.Seqs) > jsapi.MaxJobListScan:
 		return badRequest(`"seqs" has %d sequences: send 1 to %d`, len(req.Seqs), jsapi.MaxJobListScan)
 	}
-	o := &bulkOp{queue: q, call: call, wanted: wanted, cancels: req.Action == "cancel"}
+	o := &bulkOp{queue: q, call: call, wanted: wanted, cancels: req.Action == "cancel", children: req.Children}
 	slices.Sort(req.Seqs)
 	// Cancelling the oldest job first would release the next one of its key, or fail the jobs that wait for its batch.
 	if o.cancels {
@@ -49,6 +51,8 @@ type bulkOp struct {
 	call    *api.Call
 	wanted  selector
 	cancels bool
+	// children makes the cancel include the descendants.
+	children bool
 
 	applied, planned bulkProgress
 	err              *jsapi.Error
@@ -103,6 +107,12 @@ func (o *bulkOp) changeJob(m *record.Message, info *jsapi.JobInfo, now int64) *j
 	case o.cancels && info.State == jsapi.JobSchedule:
 		q.planned().Remove(m.Seq)
 	case o.cancels:
+		q.env.Index.DescribeRelatives(info, m)
+		if o.children {
+			q.env.Index.CancelChildren(m.Seq)
+		} else {
+			o.planned.UnfinishedChildren += childrenLeft(info)
+		}
 		q.env.Index.Cancel(m.Subject, m.Seq)
 	case o.wanted.retrying() && len(info.Waits) > 0 && !journal.Waits(info.Waits).Earliest().Retry:
 		return badRequest("job %d has a deadline before its retry, which would pass instead: run it by itself", m.Seq)

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
@@ -50,14 +51,20 @@ type cancelOp struct {
 func (o *cancelOp) Plan(p *plan.Planner) uint64 {
 	q := o.queue
 	m := o.lookupJob()
-	if o.children && o.err == nil && q.checkDeletable() == nil {
+	if q.planned() != nil {
+		o.err = cmp.Or(q.checkDeletable(), o.err)
+	}
+	if o.err != nil {
+		return q.env.History.DependsOn()
+	}
+	left := childrenLeft(o.info)
+	if o.children {
 		q.env.Index.CancelChildren(o.info.Seq)
+		left = 0
 	}
 	switch {
-	case q.planned() == nil:
-	case q.checkDeletable() != nil:
-		o.err = q.checkDeletable()
 	case m == nil:
+		q.env.Index.CancelKept(o.info.Seq)
 	case o.info.State == jsapi.JobSchedule:
 		q.planned().Remove(m.Seq)
 		o.info.State = jsapi.JobCancelled
@@ -68,7 +75,17 @@ func (o *cancelOp) Plan(p *plan.Planner) uint64 {
 		q.env.Index.Cancel(m.Subject, m.Seq)
 		q.ending = nil
 	}
+	o.info = new(*o.info) // other requests may share it
+	o.info.UnfinishedChildren = left
 	return q.env.History.DependsOn()
+}
+
+// childrenLeft returns how many children stay in the queue if only the job itself is cancelled.
+func childrenLeft(info *jsapi.JobInfo) uint64 {
+	if info.CancelsChildren {
+		return 0
+	}
+	return info.UnfinishedChildren
 }
 
 func (q *Queue) runJob(call *api.Call) *jsapi.Error {

@@ -86,11 +86,14 @@ func (o *jobOp) lookupJob() *record.Message {
 	}
 	if m := s.Planned(seq); m != nil {
 		o.info = q.describeInDetail(s, m)
+		q.env.Index.DescribeRelatives(o.info, m)
 		return m
 	}
 	o.info = q.env.History.Record(seq)
 	if o.info == nil {
 		o.err = jsapi.WithText(jsapi.CodeNoMessageFound, o.whyUnknown(s))
+	} else {
+		q.env.Index.DescribeRelatives(o.info, nil)
 	}
 	return nil
 }

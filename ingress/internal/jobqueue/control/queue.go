@@ -58,6 +58,10 @@ type Index interface {
 	// CancelTree is CancelBatch for their descendants too, and CancelChildren for the descendants of one job.
 	CancelTree(name jobs.Name)
 	CancelChildren(seq uint64)
+	// CancelKept keeps a redrive from resuming a job that the death of an ancestor has cancelled.
+	CancelKept(seq uint64)
+	// DescribeRelatives completes the info of a job. m is nil if the job has ended.
+	DescribeRelatives(info *jsapi.JobInfo, m *record.Message)
 	// Skip counts a dead job that has left the queue as done, and starts to redrive the jobs that died because of it.
 	Skip(seq uint64, links jobs.Links, result []byte)
 }

@@ -3,7 +3,11 @@ package deadletter
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -12,6 +16,18 @@ import (
 type options struct {
 	restart, force bool
 	forget         []string
+
+	// alone is set if the request has declined "relatives". Its letters then bring no others along, and are never skipped
+	// because of their children.
+	alone bool
+	// withDead is set unless alone is, or the cluster is below feature.Relatives. It is not stored.
+	withDead bool
+}
+
+// forRelatives returns the options for a job that the request has not selected. The children of a job with a failure job
+// count as handled, so force must reach them.
+func (o options) forRelatives() options {
+	return options{force: o.force, alone: o.alone, withDead: o.withDead}
 }
 
 // cursor holds the parameters and the progress of a redrive. Purged counts the letters that were moved.
@@ -26,16 +42,44 @@ type cursor struct {
 	// moved letters.
 	firstJob, lastJob uint64
 	causes            skipCounts // of the letters that this leader has skipped
+
+	// These are not stored either.
+	relatives, resumed uint64 // see jsapi.RedriveResponse
+	warnings           []jsapi.RedriveWarning
+	parents            []uint64 // of the first jobs that were moved
 }
 
-// countMoved counts a letter that became the job seq.
-func (c *cursor) countMoved(seq uint64) {
+// maxWarnings bounds the warnings of each kind in a reply.
+const maxWarnings = 8
+
+func (c *cursor) countMoved(job *record.Message, parent *jobs.Lease) {
 	c.Purged++
-	if c.Purged == 1 {
-		c.firstJob = seq
+	if c.Purged == c.relatives+1 {
+		c.firstJob = job.Seq
 	}
 	if c.firstJob != 0 {
-		c.lastJob = seq
+		c.lastJob = job.Seq
+	}
+	if parent != nil && len(c.parents) < maxWarnings && !slices.Contains(c.parents, parent.Seq) {
+		c.parents = append(slices.Clip(c.parents), parent.Seq)
+	}
+}
+
+func (c *cursor) countRelative() {
+	c.Purged++
+	c.relatives++
+}
+
+func (c *cursor) countResumed() { c.resumed++ }
+
+func (c *cursor) countSkipped(cause skipCause) {
+	c.skipped++
+	c.causes[cause]++
+}
+
+func (c *cursor) warn(text string) {
+	if len(c.warnings) < maxWarnings {
+		c.warnings = append(slices.Clip(c.warnings), jsapi.RedriveWarning{Text: text})
 	}
 }
 
@@ -49,11 +93,13 @@ const (
 	flagRestart = 1 << 32
 	flagForce   = 1 << 33
 	forgetShift = 34 // of the number of steps to forget
+	flagAlone   = 1 << 62
 )
 
 // encode returns the value of the sweep row: the stream ID with the flags, the limit and the number skipped as
 // uvarints, then the names of the steps to forget, and a plan.PurgeCursor.
-func (c *cursor) encode() []byte {
+// An older leader cannot read flagAlone, so it needs a level from feature.Relatives on.
+func (c *cursor) encode(level int) []byte {
 	var b []byte
 	source := c.letterStreamID | uint64(len(c.forget))<<forgetShift
 	if c.force {
@@ -61,6 +107,9 @@ func (c *cursor) encode() []byte {
 	}
 	if c.restart {
 		source |= flagRestart
+	}
+	if c.alone && level >= feature.Relatives {
+		source |= flagAlone
 	}
 	for _, n := range []uint64{source, c.limit, c.skipped} {
 		b = binary.AppendUvarint(b, n)
@@ -80,6 +129,8 @@ func parseCursor(b []byte) (c cursor, err error) {
 		}
 		*field, b = n, b[size:]
 	}
+	c.alone = c.letterStreamID&flagAlone != 0
+	c.letterStreamID &^= flagAlone
 	for range c.letterStreamID >> forgetShift {
 		n, size := binary.Uvarint(b)
 		if size <= 0 || n > uint64(len(b)-size) {

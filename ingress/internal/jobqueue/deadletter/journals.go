@@ -3,6 +3,7 @@ package deadletter
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/failure"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/kept"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -22,12 +23,13 @@ const (
 type Stores struct {
 	Journals *journal.Store
 	Failures *failure.Store
+	Kept     *kept.Store // only of the queue
 }
 
 // storesOf returns the Stores of a dead-letter stream. They are valid until a letter is removed.
 func storesOf(letters *plan.Stream) Stores {
 	journals := journal.Load(letters.JobRows(wholeStream))
-	return Stores{journals, failure.Load(letters.JobRows(wholeStream), journals)}
+	return Stores{Journals: journals, Failures: failure.Load(letters.JobRows(wholeStream), journals)}
 }
 
 func hasJournal(letter *record.Message) bool { return headerText(letter.Header, hdrJournal) != "" }

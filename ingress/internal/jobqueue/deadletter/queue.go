@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -33,6 +34,18 @@ type Jobs interface {
 	Export(seq uint64) []byte
 	// Import passes that state to the job seq, which a redrive has just made of a letter.
 	Import(seq, letter uint64, from steps.Origin)
+	// Resume is Redriven and Import for the kept job seq. It returns the size of the state.
+	Resume(seq uint64, job *record.Message) uint64
+
+	// Batches returns the batches of the queue, Links those of a job's header, and BatchName one of the job's tenant.
+	Batches() *batches.Set
+	Links(job *record.Message) jobs.Links
+	BatchName(job *record.Message, text string) jobs.Name
+	// LatestWait returns the batches of the latest step of a job, or nil if they are unknown.
+	LatestWait(seq uint64) []jobs.Name
+	// DeadAncestor follows the parents that have dead letters upwards, beginning with the given one. It returns the last
+	// of them and its letter, or zeros.
+	DeadAncestor(parent uint64) (seq, letter uint64)
 }
 
 // Streams finds another stream of a queue's account by name.
@@ -58,6 +71,14 @@ type Queue struct {
 	woken   bool       // a job has died since the last step was planned
 	redrive *redriveOp // the running redrive, or nil
 	letters letterIndex
+	single  *tree // the unfinished work of RedriveOne, or nil
+	epoch   int   // counts the calls of Reload
+}
+
+// Reload is called after the plan was rebuilt. The trees that are being walked then begin again.
+func (q *Queue) Reload() {
+	q.epoch++
+	q.single = nil
 }
 
 // New returns the Queue of a job queue. maxPayload returns the account's largest message in bytes.
@@ -75,6 +96,35 @@ func plannedMessage(s *plan.Stream, seq uint64) *record.Message { return s.Plann
 func (q *Queue) Has(seq uint64) bool {
 	s := q.streams.Plan(q.stream, q.TargetName())
 	return s != nil && plannedMessage(s, seq) != nil
+}
+
+// HasLetterOf reports whether the dead-letter stream has the letter of a job, and how many bytes it has read. It does not
+// load that stream.
+func (q *Queue) HasLetterOf(job, letter uint64) (exists bool, size int) {
+	s := q.streams.Plan(q.stream, q.TargetName())
+	if s == nil || letter > s.State().LastSeq {
+		return false, 0
+	}
+	m := plannedMessage(s, letter)
+	if m == nil {
+		return false, 0
+	}
+	return headerNumber(m.Header, jsapi.HdrDeadSequence) == job, len(m.Header) + len(m.Payload)
+}
+
+// Removals is a value that changes whenever a letter is removed.
+type Removals struct {
+	stream record.StreamID
+	count  uint64
+}
+
+// Removals returns the present value. It does not load the dead-letter stream.
+func (q *Queue) Removals() Removals {
+	s := q.streams.Plan(q.stream, q.TargetName())
+	if s == nil {
+		return Removals{}
+	}
+	return Removals{stream: s.ID, count: s.State().LastSeq - s.State().Messages}
 }
 
 const (

@@ -29,6 +29,15 @@ type request struct {
 	jsapi.RedriveRequest
 	Forget []string `json:"forget"`
 	Task   string   `json:"task"`
+	// Relatives is true by default, except with Seq. The clients of release 0.6.0 redrive the jobs of a tree one by one, and
+	// fail if one of them is back already.
+	Relatives *bool `json:"relatives"`
+}
+
+// response is the reply to STREAM.REDRIVE. Warnings is not in jsapi.RedriveResponse for the same reason.
+type response struct {
+	jsapi.RedriveResponse
+	Warnings []jsapi.RedriveWarning `json:"warnings,omitempty"`
 }
 
 func (r *request) parseOptions(features leader.Features) (options, *jsapi.Error) {
@@ -44,7 +53,11 @@ func (r *request) parseOptions(features leader.Features) (options, *jsapi.Error)
 	}
 	// Below its feature level a flag would have no effect, and an older leader could not read it from the cursor.
 	restart := r.Restart && features.Require(feature.Checkpoints, "") == nil
-	return options{restart: restart, force: r.Force && tooOld == nil, forget: r.Forget}, nil
+	alone := r.Seq != 0
+	if r.Relatives != nil {
+		alone = !*r.Relatives
+	}
+	return options{restart: restart, force: r.Force && tooOld == nil, forget: r.Forget, alone: alone}, nil
 }
 
 // Redrive serves STREAM.REDRIVE. The dead-letter stream must have loaded. reply and deadline tell another leader where
@@ -73,7 +86,9 @@ func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
 	at := cursor{options: how, limit: req.Limit, PurgeCursor: plan.PurgeCursor{
 		Filter: req.Filter, From: req.Seq, UpTo: cmp.Or(req.Seq, math.MaxUint64), Reply: reply, Deadline: deadline,
 	}}
-	q.stream.SubmitCall(q.newRedrive(call, at), call)
+	o := q.newRedrive(call, at)
+	o.asked = req.Seq
+	q.stream.SubmitCall(o, call)
 }
 
 // Resume continues the redrive that an earlier leader left in a sweep row. call returns the request to reply to.
@@ -108,16 +123,23 @@ type redriveOp struct {
 	finder       plan.Finder
 	out          publish.Appender
 	applied      cursor
-	hasSweepRow  bool // the applied state has the sweep row
-	awaitsFinder bool // the next step waits for the finder
+	hasSweepRow  bool   // the applied state has the sweep row
+	awaitsFinder bool   // the next step waits for the finder
+	asked        uint64 // the only letter that the request names, or 0
+
+	walk *walk
+	tree *tree // of the letter at the cursor, while that is unfinished
 
 	// Results of Plan.
 	planned cursor
 	more    bool
+	waits   bool // the tree waits for a cascade
+	already bool // the letter asked has come back with a relative
 	err     *jsapi.Error
 }
 
 func (q *Queue) newRedrive(call *api.Call, at cursor) *redriveOp {
+	at.withDead = !at.alone && q.level() >= feature.Relatives
 	o := &redriveOp{queue: q, call: call, applied: at}
 	o.finder.Wake = func(err error) {
 		if o.awaitsFinder && err == nil { // after an error, the next leader continues
@@ -135,7 +157,8 @@ func (q *Queue) newRedrive(call *api.Call, at cursor) *redriveOp {
 // that has only skipped letters need not rewrite it, because the next leader can skip them again.
 func (o *redriveOp) Plan(p *plan.Planner) uint64 {
 	q := o.queue
-	o.planned, o.more = o.applied, false
+	o.planned = o.applied
+	o.more, o.waits, o.already = false, false, false
 	queue := q.stream.Plan()
 	if queue == nil || q.stream.Gone {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
@@ -148,11 +171,14 @@ func (o *redriveOp) Plan(p *plan.Planner) uint64 {
 		o.planned.letterStreamID = uint64(from.Row.ID)
 		o.planned.UpTo = min(o.planned.UpTo, from.Plan().Applied().LastSeq) // a job that dies again is not redriven twice
 		o.err = o.moveLetters(newStep(p, from, q.stream, &o.out))
-		o.more = o.err == nil && !o.planned.finished()
+		o.more = o.err == nil && (o.tree != nil || !o.planned.finished())
+		if !o.more {
+			o.completeReply()
+		}
 	}
 	switch {
 	case o.more && (!o.hasSweepRow || o.planned.Purged > o.applied.Purged):
-		queue.PutSweep(plan.SweepRedrive, o.planned.encode())
+		queue.PutSweep(plan.SweepRedrive, o.planned.encode(q.level()))
 	case !o.more && o.hasSweepRow:
 		queue.EndSweep(plan.SweepRedrive)
 	}
@@ -160,6 +186,28 @@ func (o *redriveOp) Plan(p *plan.Planner) uint64 {
 		return q.stream.DependsOn()
 	}
 	return max(q.stream.DependsOn(), from.DependsOn())
+}
+
+// level returns the cluster's feature level.
+func (q *Queue) level() int {
+	if features := q.stream.Group.Features; features != nil {
+		return features()
+	}
+	return math.MaxInt
+}
+
+// completeReply adds what can be known only after the last letter.
+func (o *redriveOp) completeReply() {
+	at, jobs := &o.planned, o.queue.jobs
+	o.already = o.asked != 0 && at.Purged+at.skipped == 0 && jobs.Batches().CameBack(o.asked)
+	for _, parent := range at.parents {
+		seq, letter := jobs.DeadAncestor(parent)
+		if seq != 0 && !slices.ContainsFunc(at.warnings, func(w jsapi.RedriveWarning) bool { return w.Letter == letter }) {
+			const format = "job %d, an ancestor of a redriven job, is still dead: redrive its dead letter %d to finish it"
+			warning := jsapi.RedriveWarning{Letter: letter, Text: fmt.Sprintf(format, seq, letter)}
+			at.warnings = append(slices.Clip(at.warnings), warning)
+		}
+	}
 }
 
 // checkSource returns the dead-letter stream, if there is one, and an error if the redrive cannot continue.
@@ -188,7 +236,28 @@ func (o *redriveOp) checkSource() (*leader.Stream, *jsapi.Error) {
 // moveLetters plans one step and advances o.planned.
 func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 	at := &o.planned
+	if o.walk == nil || o.walk.epoch != o.queue.epoch {
+		o.walk, o.tree = o.queue.newWalk(s.from.Plan(), o.selects), nil
+	}
 	o.finder.Step()
+	for o.tree != nil || o.beginTree(s) {
+		finished, waits, err := o.tree.advance(s, at)
+		o.waits = waits
+		if !finished {
+			return nil
+		}
+		at.From, o.tree = o.tree.letter+1, nil
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// beginTree sets o.tree for the next letter that is not skipped, and reports whether this step has found one. The cursor
+// stays at that letter.
+func (o *redriveOp) beginTree(s *step) bool {
+	at := &o.planned
 	for !at.finished() && !s.exhausted() {
 		found, next := o.finder.Next(s.from.Plan(), at.From)
 		at.From = next
@@ -199,19 +268,20 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 		if m == nil {
 			continue
 		}
-		oldSeq := headerNumber(m.Header, jsapi.HdrDeadSequence)
-		job, cause := o.queue.jobOf(m, oldSeq, at.options)
-		if cause != skipNone {
-			at.skipped++
-			at.causes[cause]++
-			continue
+		job, cause := o.queue.jobOf(m, headerNumber(m.Header, jsapi.HdrDeadSequence), at.options)
+		if cause == skipNone {
+			at.From, o.tree = m.Seq, o.queue.newTree(s, o.walk, m, job, at.options)
+			return true
 		}
-		if err := o.queue.moveLetter(s, m, job, at.options); err != nil {
-			return err
-		}
-		at.countMoved(job.Seq)
+		at.countSkipped(cause)
 	}
-	return nil
+	return false
+}
+
+// selects reports whether the redrive would reach a letter by itself.
+func (o *redriveOp) selects(letter *record.Message) bool {
+	at := &o.planned
+	return at.From <= letter.Seq && letter.Seq <= at.UpTo && jsapi.SubjectMatches(cmp.Or(at.Filter, ">"), letter.Subject)
 }
 
 // moveLetter stores the job that a letter becomes, sets its sequence, and removes the letter.
@@ -254,7 +324,9 @@ func (o *redriveOp) Done(*plan.Planner) {
 	if o.more {
 		o.hasSweepRow, o.out = true, publish.Appender{}
 		o.awaitsFinder = o.finder.Waiting()
-		if !o.awaitsFinder {
+		if o.waits && !o.awaitsFinder {
+			o.queue.stream.Group.Later(loadPoll, func() { o.queue.submitWhenLoaded(o) })
+		} else if !o.awaitsFinder {
 			o.queue.submitWhenLoaded(o)
 		}
 		return
@@ -262,9 +334,11 @@ func (o *redriveOp) Done(*plan.Planner) {
 	if o.queue.redrive == o {
 		o.queue.redrive = nil
 	}
-	reply := jsapi.RedriveResponse{
+	reply := response{Warnings: o.applied.warnings}
+	reply.RedriveResponse = jsapi.RedriveResponse{
 		Response: jsapi.NewResponse(jsapi.VerbStreamRedrive), Redriven: o.applied.Purged, Skipped: o.applied.skipped,
 		FirstSeq: o.applied.firstJob, LastSeq: o.applied.lastJob, SkippedFor: o.applied.causes.toResponse(),
+		Relatives: o.applied.relatives, Resumed: o.applied.resumed, Already: o.already,
 	}
 	reply.Error = o.err
 	if o.err != nil {

@@ -85,15 +85,30 @@ func (q *Queue) Remove(l *Letter) *jsapi.Error {
 	return nil
 }
 
-// RedriveOne redrives a letter that Get has returned. The job is nil if the letter must stay. An error means that the
-// queue has no space for it now.
-func (q *Queue) RedriveOne(p *plan.Planner, out *publish.Appender, l *Letter) (*record.Message, *jsapi.Error) {
+// RedriveOne redrives a letter that Get has returned, with the descendants that its death has cancelled, but with no other
+// letter. It returns the new job, or 0 if the letter must stay. If more is true, the caller must repeat the call in a later
+// step. An error means that the queue has no space now.
+func (q *Queue) RedriveOne(p *plan.Planner, out *publish.Appender, l *Letter) (job uint64, more bool, _ *jsapi.Error) {
 	from, _ := q.letterStream()
-	job, cause := q.jobOf(l.Message, l.Job, options{})
-	if cause != skipNone || from.Config().DenyDelete || q.stream.Config().Sealed {
-		return nil, nil
+	s, t := newStep(p, from, q.stream, out), q.single
+	q.single = nil
+	if from.Config().DenyDelete || q.stream.Config().Sealed {
+		return 0, false, nil
 	}
-	return job, q.moveLetter(newStep(p, from, q.stream, out), l.Message, job, options{})
+	if t == nil || t.letter != l.Seq {
+		how := options{alone: true}
+		m, cause := q.jobOf(l.Message, l.Job, how)
+		if cause != skipNone {
+			return 0, false, nil
+		}
+		t = q.newTree(s, q.newWalk(from.Plan(), func(*record.Message) bool { return false }), l.Message, m, how)
+	}
+	var counts cursor
+	finished, _, err := t.advance(s, &counts)
+	if !finished {
+		q.single = t
+	}
+	return counts.lastJob, !finished, err
 }
 
 // DependsOn returns the envelope that the results of these methods depend on.

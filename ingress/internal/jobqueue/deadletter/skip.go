@@ -23,6 +23,7 @@ const (
 	skipCancelled
 	skipHandled
 	skipFailureTask
+	skipChildren
 	skipCauses // the number of causes
 )
 
@@ -34,8 +35,20 @@ func (c *skipCounts) toResponse() jsapi.RedriveSkips {
 	return jsapi.RedriveSkips{
 		NotAccepted: c[skipNotAccepted], Duplicate: c[skipDuplicate],
 		BatchForgotten: c[skipForgotten], BatchCancelled: c[skipCancelled],
-		Handled: c[skipHandled], FailureTask: c[skipFailureTask],
+		Handled: c[skipHandled], FailureTask: c[skipFailureTask], Children: c[skipChildren],
 	}
+}
+
+// explain returns the cause of a result of jobOf as a clause.
+func (c skipCause) explain() string {
+	return [skipCauses]string{
+		skipNotAccepted: "the queue no longer accepts its subject, size or headers",
+		skipDuplicate:   "a stored job has its ID or unique name",
+		skipForgotten:   "its batch was forgotten",
+		skipCancelled:   "its batch was cancelled",
+		skipHandled:     "its parent has handled the failure",
+		skipFailureTask: "its failure task may have undone its steps",
+	}[c]
 }
 
 // jobOf returns the job that a letter becomes if the queue has space, or why the letter is skipped. oldSeq is the sequence

@@ -23,7 +23,7 @@ const (
 
 // kinds are the first bytes of the keys that count as saved state. The Counter's row has a size for each, in this order.
 var kinds = [...]byte{ //nolint:gochecknoglobals // never changed
-	1,      // the checkpoints and signals of dead letters
+	1,      // the checkpoints and signals of dead letters; in a queue, the messages of kept jobs
 	57,     // kept results
 	97, 98, // checkpoints and signals
 	journal.SizeKind,

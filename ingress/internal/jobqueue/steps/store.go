@@ -196,6 +196,18 @@ func (s *Store) Due(seq uint64) int64 {
 	return h.until
 }
 
+// Suspension returns the arguments of the job's latest Suspend.
+func (s *Store) Suspension(seq uint64) (awaited string, until int64) {
+	h, _ := s.readHead(seq)
+	return h.awaited, h.until
+}
+
+// EarlierSeqs returns the sequences that a job had before its redrives.
+func (s *Store) EarlierSeqs(seq uint64) []uint64 {
+	h, _ := s.readHead(seq)
+	return h.earlierSeqs
+}
+
 // Describe adds the wait and the earlier sequences to the info of a stored job.
 func (s *Store) Describe(info *jsapi.JobInfo, now int64) {
 	h, _ := s.readHead(info.Seq)
