@@ -183,7 +183,9 @@ type listPage struct {
 
 // list calls visit for each job that matches the filter, until visit returns false.
 func (q *Queue) list(ctx context.Context, f Filter, visit func(job *listedJob, tenantToken int) bool) error {
-	for _, request := range f.requests() {
+	requests := f.requests()
+	for i := range requests {
+		request := requests[i]
 		request.Limit, request.withData = pageSize, true
 		for reply := (listPage{Next: 1}); reply.Next != 0; {
 			request.From, reply = reply.Next, listPage{TenantToken: q.client.tenantTokens[q.name]}
@@ -217,7 +219,9 @@ func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
 	if f.Task == "" && f.Tenant == "" {
 		q.warnOfEmptyFilter()
 	}
-	for _, search := range f.requests() {
+	searches := f.requests()
+	for i := range searches {
+		search := searches[i]
 		switch f.State {
 		case "":
 			search.View = viewPending

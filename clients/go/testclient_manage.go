@@ -137,10 +137,11 @@ func (q memoryQueue) redrive(request *apiRequest) redriveReply {
 func (q memoryQueue) reasonToSkip(job *memoryJob) string {
 	sameID := q.findJob(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
 	needsName := !job.finishes || job.headers.get(hdrReplace) == ""
+	nameIsTaken := needsName && q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil
 	switch {
 	case slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failureOf == job }):
 		return skippedFailureTask
-	case sameID != nil && !sameID.ended(), needsName && q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil:
+	case sameID != nil && !sameID.ended(), nameIsTaken:
 		return skippedDuplicate
 	}
 	return ""

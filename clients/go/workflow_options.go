@@ -87,7 +87,8 @@ func (o workflowOptions) validate(task string) error {
 
 // checkServer returns an error if the server is too old for one of the options.
 func (o workflowOptions) checkServer(task string, server *queueInfo) error {
-	option, release := "", "0.6.0"
+	var option string
+	release := "0.6.0"
 	switch {
 	case o.onReplace == onReplaceFinish && !server.OnReplace:
 		option, release = "OnReplace", "0.7.0"

@@ -47,6 +47,6 @@ type ScheduleResponse struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// HdrJobScheduledAt is the RFC 3339 time of the firing that has enqueued a job. The server sets it from feature level 14, and
-// it stays the same through retries and redrives.
+// HdrJobScheduledAt is the RFC 3339 time of the firing that has enqueued a job. The server sets it from feature level 14,
+// and it stays the same through retries and redrives.
 const HdrJobScheduledAt = "X-Holdfast-Scheduled-At"

@@ -66,7 +66,7 @@ func (j *jobConsumer) describeQuota(info *jsapi.JobInfo, job *jobs.Job) {
 	case jsapi.HeldByBacklog, jsapi.HeldByMaxAckPending:
 		// Some jobs can always save above the quota, so it never holds every slot for long.
 		waiting := q.quota.CountWaiting(j.scheduler.Running)
-		held = waiting > 0 && 2*waiting >= uint64(j.scheduler.Info().Running)
+		held = waiting > 0 && 2*waiting >= j.scheduler.Info().Running
 	default:
 	}
 	if held {

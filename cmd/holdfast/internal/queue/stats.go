@@ -65,8 +65,8 @@ func describeTasks(w io.Writer, stats *jsapi.JobStatsResponse) {
 			t.Enqueued, t.Done, t.Failed, t.Dead, t.Cancelled, latency(t.Wait.P50), latency(t.Wait.P95), latency(t.Wait.P99),
 			latency(t.Run.P50), latency(t.Run.P95), latency(t.Run.P99), earlier)
 	}
-	line(w, "\nFAILED counts attempts, and the tries of steps. LAST RUN is the time from a job's last delivery to its result")
-	line(w, "or error, so it leaves out the steps before a sleep or a wait. EARLIER P95 is that in the rest of the last 24 hours.")
+	line(w, "\nFAILED counts attempts, and the tries of steps. EARLIER P95 is LAST RUN in the rest of the last 24 hours.")
+	line(w, "LAST RUN is the time from a delivery to its result or error. It leaves out the steps before a sleep or wait.")
 }
 
 func describeTimeline(w io.Writer, series []jsapi.JobStatsPoint) {

@@ -25,7 +25,7 @@ func (o *jobOp) requestID(prefix string) string {
 	return prefix + string(id)
 }
 
-// hasSeen reports whether the job that info describes has had a message or request with an ID. m is nil if the job has ended.
+// hasSeen reports whether the job has had a message or request with an ID. m is nil if the job has ended.
 func (o *jobOp) hasSeen(m *record.Message, id string) bool {
 	switch env := &o.queue.env; {
 	case id == "":
