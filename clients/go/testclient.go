@@ -149,7 +149,11 @@ type memoryJob struct {
 	failureOf          *memoryJob // whose failure task this is
 
 	letterDeleted bool
+	replaced      bool // it has lost its unique name
 }
+
+// isInLastRun reports whether a job was replaced while it ran, and so neither runs again nor dies.
+func (j *memoryJob) isInLastRun() bool { return j.replaced && !j.finishes }
 
 func (j *memoryJob) ended() bool { return j.State != "" && j.State != "running" }
 
@@ -208,9 +212,12 @@ func (m *memory) storeJob(request *Request) {
 // addJob stores a job. If replaced is not nil, the job takes its unique name, and cancels it unless it is running or
 // must finish.
 func (m *memory) addJob(job, replaced *memoryJob) {
-	if replaced != nil && replaced.finishes {
+	switch {
+	case replaced == nil:
+	case replaced.finishes, m.strict && replaced.State == "running":
+		replaced.replaced = true
 		replaced.headers = slices.Clone(replaced.headers).without(hdrUnique)
-	} else if replaced != nil && replaced.State == "" {
+	case replaced.State == "":
 		if replaced.runs == 0 && !replaced.latestDue.IsZero() && replaced.latestDue.Before(job.latestDue) {
 			job.latestDue = replaced.latestDue
 		}

@@ -165,6 +165,9 @@ func (r *memoryRun) send(sent *reply) {
 	if sent.answer == "" {
 		sent.answer = r.applyToWorkflow(sent)
 	}
+	if r.stored.State == "" && r.stored.isInLastRun() {
+		r.endJob(r.stored, stateCancelled, "replaced")
+	}
 	r.mu.Unlock()
 	sent.done(sent)
 }
@@ -224,7 +227,7 @@ func (r *memoryRun) failAttempt(failure attemptError, delay string) {
 		delay = fmt.Sprint(min(policy.Base<<min(failures-1, 27), policy.Max), "ms") // more doublings could overflow
 	}
 	r.setDelay(job, delay)
-	if failure.Reason == "term" || failures >= policy.Attempts {
+	if dies := failure.Reason == "term" || failures >= policy.Attempts; dies && !job.isInLastRun() {
 		r.endJob(job, stateDead, failure.Reason)
 	}
 }

@@ -57,6 +57,19 @@ func replaceSleepingWorkflow(c *trial, settings ...object) (sleeping, next job) 
 	return sleeping, c.add(object{"debounce": object{"name": "d", "delay_ms": hourMS}})
 }
 
+// replacedWhileItRuns requires a state of a workflow that is replaced before its first step, and then ends its run.
+func replacedWhileItRuns(state, do string, fields object, settings ...object) func(*trial) {
+	return func(c *trial) {
+		j := c.add(object{"debounce": object{"name": "d", "delay_ms": 1}})
+		c.start(append(settings, asWorkflow)...)
+		r := c.runOf(j, 1)
+		c.add(object{"debounce": object{"name": "d", "delay_ms": hourMS}})
+		r.runStep("reserve", "stock")
+		r.send(do, fields)
+		c.becomes(j, state)
+	}
+}
+
 // Each case must leave no job that runs later.
 var parityCases = []struct {
 	name string
@@ -303,6 +316,12 @@ var parityCases = []struct {
 		next.send("run_now").ok()
 		c.finishInOrder(next)
 	}},
+	{"a workflow that is replaced in its first run sleeps", replacedWhileItRuns("cancelled", "sleep", forAnHour("packing"))},
+	{"a workflow that is replaced in its first run fails", replacedWhileItRuns("cancelled", "permanent", object{"text": "x"})},
+	{
+		"a workflow that is replaced in its first run finishes",
+		replacedWhileItRuns("delayed", "sleep", forAnHour("packing"), object{"on_replace": "finish"}),
+	},
 	{"a firing has its time, also after a redrive", func(c *trial) {
 		at := time.Now().Add(2 * time.Second).Truncate(time.Second)
 		c.schedule("@at " + at.Format(time.RFC3339)).ok()

@@ -60,6 +60,8 @@ export interface FakeJob {
   cancelsChildren?: boolean;
   /** A replacement takes only its unique name. */
   finishes?: boolean;
+  /** It has lost its unique name. Unless it `finishes`, its current run is its last. */
+  replaced?: boolean;
   errors: string[];
   /** The fields of its last error. */
   errorFields?: Record<string, unknown>;
@@ -386,14 +388,20 @@ export class FakeServer implements Transport, Leases {
     if (earlier) return { seq: earlier.seq, duplicate: true };
     if (unique?.runs === 0 && job.latest < Infinity) job.latest = Math.min(job.latest, unique.latest);
     job.due = Math.min(job.due, job.latest);
-    if (unique?.finishes) delete unique.headers["Holdfast-Unique"];
-    else if (unique && !unique.run) this.#end(unique, { state: "cancelled", reason: "replaced" });
+    if (unique) this.#replace(unique);
     for (const header of ["Holdfast-Id", "Holdfast-Unique", "Holdfast-Key"]) this.#sharing(job, header).push(job);
     this.#sharing(job, "place", place).push(job);
     this.#parent(headers)?.children.push(job);
     this.jobs.push(job);
     this.#open.add(job);
     return { seq: job.seq, duplicate: false };
+  }
+
+  #replace(job: FakeJob): void {
+    if (!job.finishes && !job.run) return this.#end(job, { state: "cancelled", reason: "replaced" });
+    if (!job.finishes && !this.strict) return;
+    job.replaced = true;
+    delete job.headers["Holdfast-Unique"];
   }
 
   async #answer(verb: string, queue: QueueState, body: Body): Promise<object> {
@@ -603,6 +611,7 @@ export class FakeServer implements Transport, Leases {
     const { failure, unreadable } = outcome;
     const success = splitSuccess(outcome.body);
     if (success) return this.#succeed(job, ...success);
+    if (job.replaced && !job.finishes) return void this.#end(job, { state: "cancelled", reason: "replaced" });
     if (unreadable !== undefined) {
       job.putOff = unreadable;
       this.#putOff.add(job);

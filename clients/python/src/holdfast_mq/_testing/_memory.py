@@ -64,12 +64,18 @@ class Record:
     cancels_children: bool = False
     finishes: bool = False
     """Whether a replacement takes only its unique name."""
+    replaced_in_run: bool = False
     error_fields: dict[str, Any] = field(default_factory=dict)
     """Those of its last error."""
 
     @property
     def ended(self) -> bool:
         return self.state in ("done", "dead", "cancelled")
+
+    @property
+    def in_last_run(self) -> bool:
+        """Whether it was replaced while it ran, and so neither runs again nor dies."""
+        return self.replaced_in_run and not self.finishes
 
     @property
     def priority(self) -> int:
@@ -237,7 +243,10 @@ class Memory(Connection):
         lease.outcome = b""
 
     async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes:
-        return self._answer(lease, body, headers)
+        answer, job = self._answer(lease, body, headers), self.jobs[lease.seq - 1]
+        if job.state == "ready" and job.in_last_run:
+            self._end(job, "cancelled", "replaced")
+        return answer
 
     def _answer(self, lease: Lease, body: bytes, headers: bytes) -> bytes:
         job, given = self.jobs[lease.seq - 1], _wire.decode_headers(headers)
@@ -304,7 +313,7 @@ class Memory(Connection):
     def _fail(self, job: Record, reason: str, delay: str | None, succeeded: bool) -> None:
         policy = job.policy()
         job.state, job.failures = "ready", job.failures + 1
-        if reason == "term" or job.failures >= policy["attempts"]:
+        if (reason == "term" or job.failures >= policy["attempts"]) and not job.in_last_run:
             self._end(job, "dead", reason, succeeded)
         elif self.strict:
             job.due = self._after(delay) if delay else self.now + min(policy["base"] << (job.failures - 1), policy["max"])
@@ -466,6 +475,8 @@ class Memory(Connection):
             if not replaced.runs and job.latest < math.inf:
                 job.latest = min(job.latest, replaced.latest)
             self._end(replaced, "cancelled", "replaced")
+        elif replaced and replaced.state == "running":
+            replaced.replaced_in_run = self.strict
         job.due = min(job.due, job.latest)
         self.jobs.append(job)
         if parent := job.headers.get("Holdfast-Parent"):
