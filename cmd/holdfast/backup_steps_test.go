@@ -88,7 +88,8 @@ func (c shopClient) enqueueOrder() {
 const chatMessage = `{"id":"chat","topic":"turns","message_id":"first","value":"b25l"}`
 
 // start leaves job 1 waiting for its three children in a service. The first is done, the second waits for a signal, and the
-// third is a dead letter with a checkpoint. The job chat is a restarted workflow with an unread message.
+// third is a dead letter with a checkpoint. The job chat is a restarted workflow with an unread message. The death
+// of a trip has cancelled its child leg.
 func (c shopClient) start() {
 	c.t.Helper()
 	c.call("DECLARE", `{"service":"labels","tasks":["label"]}`, `"created":true`)
@@ -111,6 +112,14 @@ func (c shopClient) start() {
 	c.send(c.take("workers", "chat", ""), "+RESTART {}\ntwo", "")
 	c.send(c.take("workers", "chat", ""), `+JOURNAL {"at":1,"count":1}`+"\ngreeted\n"+
 		`+AWAIT {"suspend":true,"waits":[{"name":"pause","signals":["go"]}]}`, "")
+
+	c.send("shop.trip", "", `"seq":`)
+	trip := c.take("workers", "trip", "")
+	c.send("shop.label", "", `"seq":`, jsapi.HdrJobParent, trip, jsapi.HdrJobBatch, "legs", jsapi.HdrJobID, "leg")
+	c.send(c.take("labels", "label", ""), "+SIGNAL booked forever", "", jsapi.HdrJobCheckpoint, "bGVn")
+	c.send(trip, `+JOURNAL {"at":0,"count":1,"children":"cancel"}`+"\nplanned\n+TERM", "")
+	c.call("INFO", `{"id":"leg","wait":"10s"}`, `"state":"cancelled"`)
+	poll.For(c.t, "the second letter", func() bool { return c.stream("SHOP_DEAD").CachedInfo().State.Msgs == 2 })
 }
 
 // finish continues everything that start has left.
@@ -119,7 +128,7 @@ func (c shopClient) finish() {
 	c.call("INFO", `{"seq":1}`, `"waiting_for":["labels"]`)
 	c.call("INFO", `{"seq":3}`, `"waiting_for_signal":"printed"`)
 	c.call("DECLARE", `{"service":"other","tasks":["label"]}`, `belongs to \"labels\"`)
-	c.send("$JS.API.STREAM.REDRIVE.SHOP", "", `"redriven":1`)
+	c.send("$JS.API.STREAM.REDRIVE.SHOP", `{"seq":1}`, `"redriven":1`)
 	c.send(c.take("labels", "label", "dGhyZWU="), "+ACK six", "")
 	c.call("SIGNAL", `{"seq":3,"name":"printed"}`, `"state":"ready"`)
 	c.send(c.take("labels", "label", "dHdv"), "+ACK two", "")
@@ -141,4 +150,8 @@ func (c shopClient) finish() {
 	chat := c.take("workers", "chat", "")
 	c.send(chat, "+READ 1", "\tgreeted\n")
 	c.send(chat, `+AWAIT {"waits":[{"name":"turn","topics":["turns"]}]}`, `"value":"b25l"`)
+
+	c.send("$JS.API.STREAM.REDRIVE.SHOP", "", `"resumed":1`)
+	c.call("SIGNAL", `{"id":"leg","name":"booked"}`, `"state":"ready"`)
+	c.take("labels", "label", "bGVn")
 }

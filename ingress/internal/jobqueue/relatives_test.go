@@ -246,6 +246,16 @@ func TestARedriveSaysWhatItLeavesDead(t *testing.T) {
 	}
 }
 
+func TestARedriveDoesNotRecommendOneThatWouldBeSkipped(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.killThreeGenerations()
+		must[jsapi.Response](n, "JOB.CANCEL.S", m{"batch": "upper"})
+		n.Call("STREAM.MSG.DELETE.D", `{"seq":3}`)
+		n.wantTree(m{"seq": 1, "relatives": true}, "1 0 0", "would skip it, because its batch was cancelled")
+	})
+}
+
 func TestARedriveLeavesTheChildrenOfASettledMap(t *testing.T) {
 	t.Parallel()
 	for _, req := range []m{{"restart": true}, {"forget": []string{"upper"}}} {

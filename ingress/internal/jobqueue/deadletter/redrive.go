@@ -203,10 +203,20 @@ func (o *redriveOp) completeReply() {
 	for _, parent := range at.parents {
 		seq, letter := jobs.DeadAncestor(parent)
 		if seq != 0 && !slices.ContainsFunc(at.warnings, func(w jsapi.RedriveWarning) bool { return w.Letter == letter }) {
-			const format = "job %d, an ancestor of a redriven job, is still dead: redrive its dead letter %d to finish it"
-			warning := jsapi.RedriveWarning{Letter: letter, Text: fmt.Sprintf(format, seq, letter)}
-			at.warnings = append(slices.Clip(at.warnings), warning)
+			at.warnings = append(slices.Clip(at.warnings), o.queue.describeDeadAncestor(seq, letter))
 		}
+	}
+}
+
+func (q *Queue) describeDeadAncestor(seq, letter uint64) jsapi.RedriveWarning {
+	remedy := fmt.Sprintf("redrive its dead letter %d to finish it", letter)
+	if l := q.Get(letter); l != nil {
+		if _, cause := q.jobOf(l.Message, seq, options{}); cause != skipNone {
+			remedy = "a redrive would skip it, because " + cause.explain()
+		}
+	}
+	return jsapi.RedriveWarning{
+		Letter: letter, Text: fmt.Sprintf("job %d, an ancestor of a redriven job, is still dead: %s", seq, remedy),
 	}
 }
 
