@@ -161,3 +161,51 @@ func TestWorkWaitsForBatches(t *testing.T) {
 	w.wantOf("job", shell.ExitOK, "cancel Q 1")
 	w.wantOf("job", shell.ExitOK, "wait Q 2 --result", "resumed acme 1")
 }
+
+// killFamily lets the job 1 die after its child 2. Its child 3 is delayed.
+func (j jobTest) killFamily(options string) {
+	j.add("q.parent")
+	parent := j.take()
+	j.add("q.child", "Holdfast-Batch:b", "Holdfast-Position:0", "Holdfast-Parent:"+parent)
+	j.add("q.child", "Holdfast-Batch:b", "Holdfast-Position:1", "Holdfast-Parent:"+parent, "Holdfast-Delay:1h")
+	j.reply(j.take(), "+TERM")
+	j.await("Q", "1 in Q_DEAD")
+	j.reply(parent, `+JOURNAL {"at":0,"count":1`+options+"}\n"+chargeDone+"\n+TERM")
+	j.await("Q", "2 in Q_DEAD")
+}
+
+func TestEachCommandRedrivesAJobWithItsRelatives(t *testing.T) {
+	t.Parallel()
+	for name, redrive := range map[string]func(jobTest){
+		"by sequence": func(j jobTest) {
+			j.want(shell.ExitOK, "redrive Q --seq 2", "Moved 2 dead letters", "1 dead relative", "Resumed 1 descendant",
+				"Dead letter 2 is now job 6")
+		},
+		"with a step to forget": func(j jobTest) {
+			j.want(shell.ExitOK, "redrive Q --forget charge", "Moved 2 dead letters", "Dead letter 1 had already come back")
+		},
+		"rerun": func(j jobTest) { j.job(shell.ExitOK, "rerun Q 1", "Job 1 runs again as job 6") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j := newJobTest(startQueueTest(t, ""), "")
+			j.killFamily(`,"children":"cancel"`)
+			redrive(j)
+			j.want(shell.ExitOK, "redrive Q --seq 1", "Dead letter 1 had already come back")
+			j.job(shell.ExitOK, "rerun Q 2", "has already come back with the redrive of job 1", "Job 2 was left alone")
+			j.job(shell.ExitOK, "info Q 3", "Redriven as job 5")
+			j.wantSeqs("", 4, 5, 6)
+		})
+	}
+}
+
+func TestCommandsWarnOfTheRelativesThatTheyLeave(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	j.killFamily("")
+	j.want(shell.ExitOK, "redrive Q --seq 1", "Warning: job 1, an ancestor of a redriven job, is still dead")
+	j.want(shell.ExitOK, "redrive Q --seq 2", "Dead letter 2 is now job 5")
+	j.job(shell.ExitOK, "cancel Q 5", "Warning: job 5 leaves 2 unfinished child jobs", "holdfast job cancel Q 5")
+	j.job(shell.ExitOK, "cancel Q 5 --children")
+	j.job(6, "wait Q 3")
+}

@@ -25,6 +25,8 @@ type bulkResult struct {
 	TimedOut uint64 `json:"timed_out,omitempty"`
 	// Why is the server's reason for the first skipped job.
 	Why string `json:"why,omitempty"`
+	// UnfinishedChildren counts the children of the cancelled jobs that stay in the queue.
+	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`
 
 	repeated bool // a request was sent twice
 }
@@ -52,8 +54,9 @@ func (b *bulkFlags) request(tenant natsclient.Value) jsapi.JobSearchRequest {
 }
 
 // changeAll counts the selected jobs, asks, and then runs or cancels exactly those.
-func (b *bulkFlags) changeAll(ctx context.Context, q *queue, action string, tenant natsclient.Value) error {
-	transport, search := q.waitForLeaders(), b.request(tenant)
+func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRequest, tenant natsclient.Value) error {
+	transport, search, action := q.waitForLeaders(), b.request(tenant), req.Action
+	req.State, req.View = search.State, search.View
 	seqs, err := q.Jobs.SearchAll(ctx, q.name, search)
 	if err != nil {
 		return err
@@ -65,6 +68,9 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, action string, tena
 		if err != nil {
 			return err
 		}
+	}
+	if req.Children {
+		plan += ", and their descendants"
 	}
 	if result.TimedOut > 0 {
 		plan += ", and time out " + natsclient.Count(result.TimedOut, "wait") + " for a signal or a message"
@@ -90,13 +96,18 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, action string, tena
 			natsclient.Line(q.Stderr, "%s %d of %d so far.", done, result.Changed, result.Matched)
 			reported = time.Now()
 		}
-		reply, err := q.Jobs.ChangeJobs(ctx, q.name,
-			jsapi.JobBulkRequest{Action: action, Seqs: page, State: search.State, View: search.View})
+		req.Seqs = page
+		reply, err := q.Jobs.ChangeJobs(ctx, q.name, req)
 		if err != nil {
 			return fmt.Errorf("stopped after at least %d of %d jobs: %w", result.Changed, result.Matched, err)
 		}
 		result.Changed, result.Skipped = result.Changed+reply.Changed, result.Skipped+reply.Skipped
 		result.Why = cmp.Or(result.Why, reply.Why)
+		result.UnfinishedChildren += reply.UnfinishedChildren
+	}
+	if result.UnfinishedChildren > 0 {
+		natsclient.Line(q.Stderr, "Warning: the cancelled jobs leave %s in the queue. To include them, add --children.",
+			natsclient.Count(result.UnfinishedChildren, "unfinished child job"))
 	}
 	if result.Skipped > 0 {
 		err = fmt.Errorf("skipped %s; the first because %s", natsclient.Count(result.Skipped, "job"), result.Why)

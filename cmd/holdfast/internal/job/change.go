@@ -23,7 +23,7 @@ type change struct {
 
 // Validate is called by the parser.
 func (c *cancelCmd) Validate() error {
-	if err := c.Bulk.check(&c.Lookup, len(c.Jobs) > 0 || c.Batch != "" || c.Children); err != nil || c.Bulk.All {
+	if err := c.Bulk.check(&c.Lookup, len(c.Jobs) > 0 || c.Batch != ""); err != nil || c.Bulk.All {
 		return err
 	}
 	return checkTarget(c.Queue, len(c.Jobs), c.Batch, &c.Lookup)
@@ -34,7 +34,7 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	if c.Bulk.All {
 		return q.run(p, &c.Client, func(ctx context.Context) error {
-			return c.Bulk.changeAll(ctx, q, "cancel", c.Lookup.Tenant)
+			return c.Bulk.changeAll(ctx, q, jsapi.JobBulkRequest{Action: "cancel", Children: c.Children}, c.Lookup.Tenant)
 		})
 	}
 	if c.Batch != "" {
@@ -47,11 +47,19 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 			return q.printBatch(batch)
 		})
 	}
+	return q.run(p, &c.Client, func(ctx context.Context) error {
+		return q.changeEach(ctx, c.Jobs, &c.Lookup, c.cancelOne(q))
+	})
+}
+
+func (c *cancelCmd) cancelOne(q *queue) change {
 	cancel := change{done: "cancelled"}
 	wasRunning := make(map[uint64]bool)
 	cancel.apply = func(ctx context.Context, job *jsapi.JobInfo) (_ *jsapi.JobInfo, err error) {
 		wasRunning[job.Seq] = job.State == jsapi.JobRunning
-		if job.Ended.IsZero() || c.Children {
+		// A redrive would resume a child that the death of its parent has cancelled, unless it is cancelled again.
+		mayBeResumed := job.State == jsapi.JobCancelled && len(job.Batches) > 0
+		if job.Ended.IsZero() || c.Children || mayBeResumed {
 			req := jsapi.JobCancelRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Children: c.Children}
 			job, err = q.request(ctx, jsapi.VerbJobCancel, req)
 			if err != nil {
@@ -60,6 +68,10 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 		}
 		if job.State != jsapi.JobCancelled && !c.Children {
 			return nil, fmt.Errorf("it has already ended as %s", job.State)
+		}
+		if job.UnfinishedChildren > 0 {
+			natsclient.Line(q.Stderr, "Warning: job %d leaves %s in the queue. To cancel them too: %s --children", job.Seq,
+				natsclient.Count(job.UnfinishedChildren, "unfinished child job"), q.jobCommand("cancel", job.Seq))
 		}
 		return job, nil
 	}
@@ -76,7 +88,7 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 		}
 		return text
 	}
-	return q.run(p, &c.Client, func(ctx context.Context) error { return q.changeEach(ctx, c.Jobs, &c.Lookup, cancel) })
+	return cancel
 }
 
 // Validate is called by the parser.
@@ -98,7 +110,7 @@ func (c *runCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	if c.Bulk.All {
 		return q.run(p, &c.Client, func(ctx context.Context) error {
-			return c.Bulk.changeAll(ctx, q, "run", c.Lookup.Tenant)
+			return c.Bulk.changeAll(ctx, q, jsapi.JobBulkRequest{Action: "run"}, c.Lookup.Tenant)
 		})
 	}
 	req := jsapi.JobRunRequest{At: c.At}

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -13,20 +14,26 @@ import (
 
 // Help returns the details for --help.
 func (*rerunCmd) Help() string {
-	return `A dead job whose letter still exists is redriven, with all its headers. Any other job is copied from its record,
-which holds up to 4 KiB of payload. The copy is due at once. It has the subject, tenant, key, priority, attempts, timeout and
-backoff of the original, but no ID, unique name, batch, checkpoint or other header.`
+	return `A dead job whose letter still exists is redriven, with all its headers and the relatives that it needs. A job
+that has come back as such a relative is left alone. Any other job is copied from its record, which holds up to 4 KiB of
+payload. The copy is due at once. It has the subject, tenant, key, priority, attempts, timeout and backoff of the original,
+but no ID, unique name, batch, checkpoint or other header.`
 }
 
 // Run stores a new job for each one that has ended.
 func (c *rerunCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit(), exact: true}
 	originals := make(map[*jsapi.JobInfo]uint64)
+	leftAlone := make(map[*jsapi.JobInfo]bool)
 	rerun := change{done: "rerun"}
 	rerun.apply = func(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
 		seq, err := q.rerun(ctx, job)
 		if err != nil {
 			return nil, err
+		}
+		if seq == 0 {
+			leftAlone[job] = true
+			return job, nil
 		}
 		next, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{Seq: seq})
 		if err != nil { // it is stored nonetheless, and may have ended without a record
@@ -36,12 +43,15 @@ func (c *rerunCmd) Run(p *natsclient.Process) error {
 		return next, nil
 	}
 	rerun.describe = func(job *jsapi.JobInfo) string {
+		if leftAlone[job] {
+			return fmt.Sprintf("Job %d was left alone.", job.Seq)
+		}
 		return fmt.Sprintf("Job %d runs again as job %d.", originals[job], job.Seq)
 	}
 	return q.run(p, &c.Client, func(ctx context.Context) error { return q.changeEach(ctx, c.Jobs, &c.Lookup, rerun) })
 }
 
-// rerun returns the sequence of the new job.
+// rerun returns the sequence of the new job. It returns 0 after a warning that explains why there is none.
 func (q *queue) rerun(ctx context.Context, job *jsapi.JobInfo) (uint64, error) {
 	if job.DeadSeq != 0 {
 		letter, err := q.Jobs.GetMessage(ctx, q.info.Config.JobQueue().DeadLetter, job.DeadSeq)
@@ -51,6 +61,13 @@ func (q *queue) rerun(ctx context.Context, job *jsapi.JobInfo) (uint64, error) {
 		if letter != nil && jobclient.DecodeDeadLetter(&q.info.Config, letter).Seq == job.Seq {
 			return q.redrive(ctx, job.DeadSeq)
 		}
+	}
+	// A copy would repeat the work of a job that a script has merely listed as dead, together with its parent.
+	latest := cmp.Or(q.Jobs.FindRedriven(ctx, q.name, job), job)
+	if latest.RedrivenWith != 0 && (latest != job || job.State != jsapi.JobCancelled) {
+		natsclient.Line(q.Stderr, "Warning: job %d has already come back with the redrive of job %d, and is %s.",
+			job.Seq, latest.RedrivenWith, latest.State)
+		return 0, nil
 	}
 	again, err := jobclient.NewRerun(&q.info.Config, job)
 	if err != nil {
@@ -70,13 +87,17 @@ func (q *queue) rerun(ctx context.Context, job *jsapi.JobInfo) (uint64, error) {
 	return outcomes[0].Seq, outcomes[0].rejection
 }
 
-// redrive returns the sequence of the job that a dead letter becomes.
+// redrive returns the sequence of the job that a dead letter becomes, or 0 as rerun does.
 func (q *queue) redrive(ctx context.Context, letter uint64) (uint64, error) {
-	var reply jsapi.RedriveResponse
-	err := q.Jobs.Call(ctx, q.Subject(jsapi.VerbStreamRedrive, q.name), jsapi.RedriveRequest{Seq: letter}, &reply)
+	reply, err := q.Jobs.Redrive(ctx, q.name, jobclient.RedriveRequest{RedriveRequest: jsapi.RedriveRequest{Seq: letter}})
+	for _, warning := range reply.Warnings {
+		natsclient.Line(q.Stderr, "Warning: %s.", warning.Text)
+	}
 	switch {
 	case err != nil:
 		return 0, err
+	case reply.SkippedFor.Children > 0: // release 0.6.0 has reported success here
+		return 0, nil
 	case reply.Redriven == 0:
 		return 0, fmt.Errorf("the queue did not take its dead letter back. This command says why: %s",
 			q.CommandLine("holdfast", "queue", "redrive", q.name, "--seq", strconv.FormatUint(letter, 10)))

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,11 +22,19 @@ import (
 // progressEvery is the pause between two lines of progress.
 const progressEvery = 500 * time.Millisecond
 
+// maxWarnings bounds the warnings of a redrive that sends one request for each letter.
+const maxWarnings = 32
+
 // redriven is the result of a redrive.
 type redriven struct {
 	Redriven   uint64             `json:"redriven"`
 	Skipped    uint64             `json:"skipped"`
 	SkippedFor jsapi.RedriveSkips `json:"skipped_for,omitzero"`
+	// These four are those of the server's reply.
+	Relatives uint64                 `json:"relatives,omitempty"`
+	Resumed   uint64                 `json:"resumed,omitempty"`
+	Already   bool                   `json:"already,omitempty"`
+	Warnings  []jsapi.RedriveWarning `json:"warnings,omitempty"`
 	// FirstSeq and LastSeq bound the sequences of the new jobs, if the server reported them.
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	LastSeq  uint64 `json:"last_seq,omitempty"`
@@ -40,6 +49,8 @@ type redrivenLetter struct {
 	Seq     uint64 `json:"seq"`
 	Job     uint64 `json:"job,omitempty"`
 	Skipped bool   `json:"skipped,omitempty"`
+	// Already is set if the letter had come back with a relative.
+	Already bool `json:"already,omitempty"`
 }
 
 // Run moves dead letters back. It sends one request, or selects all letters first, so that jobs which die again
@@ -65,8 +76,11 @@ func (r *redriveCmd) Run(p *natsclient.Process) error {
 		default:
 			result, err = r.send(ctx, c, letters, 0)
 		}
-		if err != nil && result.Redriven+result.Skipped == 0 {
+		if err != nil && result.Redriven+result.Skipped+result.Resumed == 0 {
 			return err
+		}
+		for _, warning := range result.Warnings {
+			line(c.Stderr, "Warning: %s.", warning.Text)
 		}
 		return errors.Join(err, result.stepErr, c.Print(result, func(w io.Writer) { result.describe(w, r.Name) }))
 	})
@@ -74,15 +88,24 @@ func (r *redriveCmd) Run(p *natsclient.Process) error {
 
 func (r *redriven) describe(w io.Writer, queue string) {
 	line(w, "Moved %s back to %s.", count(r.Redriven, "dead letter"), queue)
+	if r.Relatives > 0 {
+		line(w, "That includes %s that the selected jobs need.", count(r.Relatives, "dead relative"))
+	}
+	if r.Resumed > 0 {
+		line(w, "Resumed %s that their deaths had cancelled.", count(r.Resumed, "descendant"))
+	}
 	const maxListed = 20
 	listed := r.Letters
 	if len(listed) > maxListed {
 		listed = nil
 	}
 	for _, letter := range listed {
-		if letter.Skipped {
+		switch {
+		case letter.Skipped:
 			line(w, "Dead letter %d was skipped.", letter.Seq)
-		} else if letter.Job != 0 {
+		case letter.Already:
+			line(w, "Dead letter %d had already come back with a job that needs it.", letter.Seq)
+		case letter.Job != 0:
 			line(w, "Dead letter %d is now job %d.", letter.Seq, letter.Job)
 		}
 	}
@@ -115,6 +138,8 @@ func (r *redriven) describeSkipped(w io.Writer, queue string) {
 		"To run the job anyway, add --force")
 	explain(r.SkippedFor.FailureTask, "a failure task was enqueued, and may have undone the job's steps. "+
 		"Add --restart to run all steps again, or --force to continue after the saved ones")
+	explain(r.SkippedFor.Children, "the job's death cancelled children that cannot continue. "+
+		"Add --forget with the name of their map to start them again, --restart, or --force")
 	explain(r.WithoutStep, "the job lacks a step of --forget. Correct the name, or redrive it without that flag")
 	explain(rest, "the server did not report the cause. If the leader has changed, redrive again to see it")
 }
@@ -129,7 +154,24 @@ func (r *redriven) add(one *redriven) {
 	r.SkippedFor.BatchCancelled += one.SkippedFor.BatchCancelled
 	r.SkippedFor.Handled += one.SkippedFor.Handled
 	r.SkippedFor.FailureTask += one.SkippedFor.FailureTask
+	r.SkippedFor.Children += one.SkippedFor.Children
 	r.WithoutStep, r.stepErr = r.WithoutStep+one.WithoutStep, cmp.Or(r.stepErr, one.stepErr)
+	r.Relatives += one.Relatives
+	r.Resumed += one.Resumed
+	for _, warning := range one.Warnings {
+		if len(r.Warnings) < maxWarnings && !slices.Contains(r.Warnings, warning) {
+			r.Warnings = append(r.Warnings, warning)
+		}
+	}
+}
+
+// addLetter adds the result of the request for one letter.
+func (r *redriven) addLetter(seq uint64, one *redriven) {
+	// A warning that this letter stays dead is out of date, or the letter's own result says more.
+	r.Warnings = slices.DeleteFunc(r.Warnings, func(w jsapi.RedriveWarning) bool { return w.Letter == seq })
+	r.add(one)
+	letter := redrivenLetter{Seq: seq, Job: one.FirstSeq, Skipped: one.Skipped > 0, Already: one.Already}
+	r.Letters = append(r.Letters, letter)
 }
 
 // sendSequences redrives the letters of --seq. It moves those that exist, and returns an error for the others.
@@ -166,16 +208,24 @@ func (r *redriveCmd) sendEach(
 	ctx context.Context, c *client, letters *jsapi.StreamInfo, seqs []uint64,
 ) (sum redriven, missing []uint64, err error) {
 	reported := time.Now()
+	withoutStep := map[uint64]redriven{}
 	for _, seq := range seqs {
-		if r.Limit != nil && sum.Redriven == uint64(*r.Limit) {
+		if r.Limit != nil && sum.Redriven >= uint64(*r.Limit) {
 			break
 		}
 		one, err := r.sendChecked(ctx, c, letters, seq)
-		if one.Redriven+one.Skipped > 0 {
-			sum.add(&one)
-			sum.Letters = append(sum.Letters, redrivenLetter{Seq: seq, Job: one.FirstSeq, Skipped: one.Skipped > 0})
-		} else {
+		switch {
+		case one.WithoutStep > 0: // it may still come back with its parent
+			withoutStep[seq] = one
+		case one.Redriven+one.Skipped+one.Resumed > 0 || one.Already:
+			sum.addLetter(seq, &one)
+		default:
 			missing = append(missing, seq)
+		}
+		if one.Already && (r.Restart || len(r.Forget) > 0) {
+			sum.add(&redriven{Warnings: []jsapi.RedriveWarning{{
+				Text: fmt.Sprintf("dead letter %d has come back with all its saved steps", seq),
+			}}})
 		}
 		if err != nil {
 			return sum, missing, fmt.Errorf("stopped at dead letter %d: %w", seq, err)
@@ -185,6 +235,16 @@ func (r *redriveCmd) sendEach(
 			line(c.Stderr, "Moved %d of %d...", sum.Redriven, len(seqs))
 		}
 	}
+	for _, seq := range slices.Sorted(maps.Keys(withoutStep)) {
+		one := withoutStep[seq]
+		if sum.Relatives > 0 {
+			if letter, err := c.Jobs.Previews().GetMessage(ctx, letters.Config.Name, seq); letter == nil && err == nil {
+				one = redriven{Already: true}
+			}
+		}
+		sum.addLetter(seq, &one)
+	}
+	slices.SortFunc(sum.Letters, func(a, b redrivenLetter) int { return cmp.Compare(a.Seq, b.Seq) })
 	return sum, missing, nil
 }
 
@@ -197,11 +257,14 @@ func (r *redriveCmd) stepNames() (names []string) {
 
 // sendChecked redrives one letter, unless its job lacks a step of --forget.
 func (r *redriveCmd) sendChecked(ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64) (redriven, error) {
-	if len(r.Forget) > 0 {
-		letter, err := c.Jobs.Previews().GetMessage(ctx, letters.Config.Name, seq)
-		if letter == nil {
-			return redriven{}, err
-		}
+	if len(r.Forget) == 0 {
+		return r.send(ctx, c, letters, seq)
+	}
+	letter, err := c.Jobs.Previews().GetMessage(ctx, letters.Config.Name, seq)
+	if err != nil {
+		return redriven{}, err
+	}
+	if letter != nil { // otherwise the server says whether it has come back with a relative
 		switch err := c.Jobs.CheckSteps(ctx, r.Name, jobclient.DecodeDeadLetter(nil, letter).Seq, r.stepNames()...); {
 		case errors.Is(err, jobclient.ErrNoStep):
 			return redriven{Skipped: 1, WithoutStep: 1, stepErr: err}, nil
@@ -212,15 +275,23 @@ func (r *redriveCmd) sendChecked(ctx context.Context, c *client, letters *jsapi.
 	return r.send(ctx, c, letters, seq)
 }
 
-// send requests the redrive, and waits for its result for as long as letters leave the dead-letter stream. After a
+// send requests the redrive of one letter, or with 0 of all that match.
+func (r *redriveCmd) send(ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64) (redriven, error) {
+	req := jobclient.RedriveRequest{Forget: r.stepNames(), RedriveRequest: jsapi.RedriveRequest{
+		Filter: r.Filter, Seq: seq, Limit: uint64(orZero(r.Limit)), Restart: r.Restart, Force: r.Force,
+	}}
+	return jobclient.SendRedrive(req, func(req jobclient.RedriveRequest) (redriven, error) {
+		return r.await(ctx, c, letters, &req)
+	})
+}
+
+// await sends a request, and waits for its result for as long as letters leave the dead-letter stream. After a
 // leader change the server may first reply 10008, and then with the result if the new leader continues the work.
-func (r *redriveCmd) send(
-	ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64,
+func (r *redriveCmd) await(
+	ctx context.Context, c *client, letters *jsapi.StreamInfo, req *jobclient.RedriveRequest,
 ) (result redriven, err error) {
 	subject := c.Subject(jsapi.VerbStreamRedrive, r.Name)
-	body, err := json.Marshal(jobclient.RedriveRequest{Forget: r.stepNames(), RedriveRequest: jsapi.RedriveRequest{
-		Filter: r.Filter, Seq: seq, Limit: uint64(orZero(r.Limit)), Restart: r.Restart, Force: r.Force,
-	}})
+	body, err := json.Marshal(req)
 	if err != nil {
 		return result, err
 	}
@@ -236,7 +307,7 @@ func (r *redriveCmd) send(
 	for progress := newProgress(letters); ; progress.poll(ctx, c) {
 		result, err = nextResult(ctx, replies)
 		switch {
-		case errors.Is(context.Cause(ctx), shell.ErrInterrupted) && seq == 0:
+		case errors.Is(context.Cause(ctx), shell.ErrInterrupted) && req.Seq == 0:
 			return result, errors.New("interrupted; the server continues the redrive")
 		case jsapi.IsCode(err, jsapi.CodeClusterNotAvail):
 			silence = err
