@@ -202,11 +202,13 @@ func (q *Queue) list(ctx context.Context, f Filter, visit func(job *listedJob, t
 	return nil
 }
 
-// Redrive gives the dead jobs of a task new attempts, or those of all tasks if it is empty. It skips those whose failure was
-// handled, or whose ID or unique name another job has.
+// Redrive gives the dead jobs of a task new attempts, or those of all tasks if it is empty. They bring the
+// relatives that they need, as in [Ref.Redrive]. It skips those whose failure was handled, or whose ID or unique name
+// another job has.
 func (q *Queue) Redrive(ctx context.Context, task string) (redriven, skipped int, err error) {
 	var reply redriveReply
 	err = q.call(ctx, "REDRIVE", apiRequest{Task: task, extraTime: longRequest}, &reply)
+	q.logWarnings(&reply)
 	return reply.Redriven, reply.Skipped, err
 }
 
@@ -241,15 +243,24 @@ func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
 			}
 		}
 		for _, seqs := range slices.Backward(found) { // so that no job is released from behind its key
-			var reply struct{ Changed int }
+			var reply bulkReply
 			request := apiRequest{Action: "cancel", Seqs: seqs, State: f.State, View: search.View, extraTime: longRequest}
 			if err := q.call(ctx, "BULK", request, &reply); err != nil {
 				return purged, err
 			}
 			purged += reply.Changed
+			if reply.UnfinishedChildren > 0 {
+				q.client.log().Warn("holdfast: Purge has left the unfinished children of its jobs in the queue; Ref.Cancel "+
+					"includes them", "queue", q.name, "children", reply.UnfinishedChildren)
+			}
 		}
 	}
 	return purged, nil
+}
+
+type bulkReply struct {
+	Changed            int
+	UnfinishedChildren int `json:"unfinished_children"`
 }
 
 // warnOfEmptyFilter can only warn, because a field that was left out looks the same as an empty variable.

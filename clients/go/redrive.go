@@ -12,8 +12,13 @@ import (
 // Redrive gives a dead job new attempts. The job keeps its ID, and a workflow continues after its saved steps. It gets a new
 // sequence, but every Ref follows it, so [Ref.Result] then waits for the new outcome.
 //
-// The error is [ErrRejected] if the job is not dead, if its dead letter was deleted or has expired, or if [Queue.Redrive]
-// would skip it. The call needs Holdfast 0.5.0, and the permissions of [Queue.Jobs] and [Queue.Redrive].
+// The relatives that it needs come back too: its dead children and dependencies, and the children that its death has
+// cancelled. Redriving one of those afterwards does nothing. What stays undone, such as a dead parent, is logged as a
+// warning. The job itself stays dead, with a warning, if its cancelled children cannot continue.
+//
+// The error is [ErrRejected] if the job is not dead, if its dead letter was deleted or has expired, if its failure was
+// handled, or if another job has its ID or unique name. The call needs Holdfast 0.5.0, and the permissions of
+// [Queue.Jobs] and [Queue.Redrive].
 func (r *Ref[A, R]) Redrive(ctx context.Context) error {
 	var job jobInfo
 	if err := r.call(ctx, "INFO", apiRequest{}, &job); err != nil {
@@ -60,6 +65,8 @@ func (q *Queue) redriveJob(ctx context.Context, job *jobInfo) error {
 func (q *Queue) tryRedrive(ctx context.Context, job *jobInfo) (redriven bool, err error) {
 	name := fmt.Sprintf("job %d of queue %s", job.Seq, q.name)
 	switch {
+	case job.State != stateDead && job.RedrivenWith != 0:
+		return true, nil
 	case job.State != stateDead:
 		return false, rejectedf("%s is %s, not dead; only a dead job can be redriven", name, job.State)
 	case job.DeadSeq == 0 && job.Ended.IsZero(): // a job is dead shortly before its letter is stored
@@ -71,8 +78,15 @@ func (q *Queue) tryRedrive(ctx context.Context, job *jobInfo) (redriven bool, er
 		return false, err
 	}
 	var reply redriveReply
-	err = q.call(ctx, "REDRIVE", apiRequest{Seq: job.DeadSeq}, &reply)
+	err = q.call(ctx, "REDRIVE", apiRequest{Seq: job.DeadSeq, Relatives: true}, &reply)
+	unknownField := errors.Is(err, ErrRejected) && strings.Contains(err.Error(), `unknown field "relatives"`)
+	if unknownField || errors.Is(err, ErrTooOld) { // from releases 0.5.0 and 0.6.0
+		err = q.call(ctx, "REDRIVE", apiRequest{Seq: job.DeadSeq}, &reply)
+	}
+	q.logWarnings(&reply)
 	switch {
+	case reply.SkippedFor[skippedChildren] > 0: // release 0.6.0 has reported success here
+		return true, nil
 	case errors.Is(err, ErrRejected) && strings.Contains(err.Error(), "another redrive of"): // a queue runs one at a time
 		return false, redriveNotReadyError{err}
 	case err == nil && reply.Redriven == 0 && reply.Skipped > 0:
@@ -98,6 +112,7 @@ func (q *Queue) hasDeadLetter(ctx context.Context, job *jobInfo) (bool, error) {
 
 // The reasons for which a redrive skips a dead letter.
 const (
+	skippedChildren    = "children"
 	skippedDuplicate   = "duplicate"
 	skippedFailureTask = "failure_task"
 	skippedHandled     = "handled"
@@ -106,17 +121,30 @@ const (
 type redriveReply struct {
 	Redriven, Skipped int
 	SkippedFor        map[string]int `json:"skipped_for"`
+	Warnings          []redriveWarning
+}
+
+type redriveWarning struct{ Text string }
+
+func (q *Queue) logWarnings(reply *redriveReply) {
+	for _, warning := range reply.Warnings {
+		q.client.log().Warn("holdfast: "+warning.Text, "queue", q.name)
+	}
 }
 
 // skipCause explains why the only letter of a request was skipped.
 func (r *redriveReply) skipCause() string {
+	for reason := range r.SkippedFor {
+		return describeSkip(reason)
+	}
+	return "the queue did not accept it"
+}
+
+func describeSkip(reason string) string {
 	causes := map[string]string{
 		skippedDuplicate:   "another job has its ID or unique name",
 		skippedFailureTask: "its failure task may have undone its steps",
 		skippedHandled:     "its parent has handled the failure",
 	}
-	for reason := range r.SkippedFor {
-		return cmp.Or(causes[reason], reason)
-	}
-	return "the queue did not accept it"
+	return cmp.Or(causes[reason], reason)
 }

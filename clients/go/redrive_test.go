@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ func TestRedriveThroughRacesAndOldServers(t *testing.T) {
 		dead    = `INFO {"seq":7,"state":"dead","dead_seq":3}`
 		listed  = `LIST {"jobs":[{"seq":7,"dead_seq":3}]}`
 		busy    = `REDRIVE {"error":{"err_code":10003,"description":"another redrive of Q is running"}}`
+		tooOld  = `REDRIVE {"error":{"err_code":10025,"description":"unknown field \"relatives\""}}`
 		done    = `REDRIVE {"redriven":1}`
 	)
 	for name, test := range map[string]struct {
@@ -25,6 +27,11 @@ func TestRedriveThroughRacesAndOldServers(t *testing.T) {
 		"letter is stored late": {replies: []string{unmoved, unmoved, dead, listed, done}},
 		"another redrive runs":  {replies: []string{dead, listed, busy, dead, listed, done}},
 		"already redriven":      {replies: []string{dead, listed, `REDRIVE {}`, `INFO {"seq":9,"state":"ready"}`}},
+		"back with a relative":  {replies: []string{`INFO {"seq":9,"state":"done","redriven_with":2}`}},
+		"children cannot continue": {
+			replies: []string{dead, listed, `REDRIVE {"skipped":1,"skipped_for":{"children":1}}`},
+		},
+		"server without relatives": {replies: []string{dead, listed, tooOld, done}},
 		"letter is never stored": {
 			[]string{unmoved}, ErrRejected, "job 7 of queue Q has not reached the dead-letter stream",
 		},
@@ -42,8 +49,12 @@ func TestRedriveThroughRacesAndOldServers(t *testing.T) {
 				requests := 0
 				s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
 					verb, reply, _ := strings.Cut(test.replies[min(requests, len(test.replies)-1)], " ")
+					wantBody := `{"seq":3,"relatives":true}`
+					if requests > 0 && slices.Index(test.replies, tooOld) == requests-1 {
+						wantBody = `{"seq":3}`
+					}
 					requests++
-					wrongBody := verb == "REDRIVE" && string(m.Data) != `{"seq":3}`
+					wrongBody := verb == "REDRIVE" && string(m.Data) != wantBody
 					if !strings.HasSuffix(m.Subject, "."+verb+".Q") || wrongBody {
 						t.Errorf("request %d is %s %s, want %s", requests, m.Subject, m.Data, verb)
 					}

@@ -319,7 +319,9 @@ type jobInfo struct {
 	Unread  map[string]int
 	Journal journalPage
 	DeadSeq uint64 `json:"dead_seq"` // the sequence of its dead letter, or 0
-	For     uint64 // the sequence by which a shared request has named the job
+	// RedrivenWith is the job whose redrive has brought this one back, or 0.
+	RedrivenWith uint64 `json:"redriven_with"`
+	For          uint64 // the sequence by which a shared request has named the job
 }
 
 type journalPage struct {

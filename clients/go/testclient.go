@@ -134,6 +134,7 @@ type member struct {
 type memoryJob struct {
 	jobInfo // its State is empty while it waits
 	memoryWorkflow
+	memoryRelatives
 
 	queue, task        string
 	headers            headers
@@ -320,8 +321,10 @@ func (m *memory) endJob(job *memoryJob, state, reason string) {
 		job.Ended = m.now
 		job.HeldBy = ""
 		m.open = slices.DeleteFunc(slices.Clone(m.open), (*memoryJob).ended)
-		if job.cancelsChildren {
-			m.cancelDescendants(job)
+		if job.cancelsChildren && state == stateDead {
+			m.cancelDescendants(job, job)
+		} else if job.cancelsChildren {
+			m.cancelDescendants(job, nil)
 		}
 		m.wakeWorkflows()
 		if job.onFailure != nil && job.failureOf == nil && state != stateDone && reason != "replaced" {
@@ -433,7 +436,7 @@ func (m *memory) handleJobRequest(verb string, job *memoryJob, request *apiReque
 		job.addToInfo(info)
 		answer = info
 	case verb == "CANCEL":
-		m.cancelWithChildren(job, "")
+		m.cancelForGood(job, "")
 	case job.messageIDs[request.MessageID]:
 		answer = signalReply{Duplicate: true}
 	case job.ended():
@@ -472,13 +475,4 @@ func (m *memory) cancelOne(job *memoryJob, reason string) {
 		job.stop(ErrCancelled)
 	}
 	m.endJob(job, stateCancelled, reason)
-}
-
-func (m *memory) cancelWithChildren(job *memoryJob, reason string) {
-	m.cancelOne(job, reason)
-	for _, other := range m.open {
-		if other.headers.get(hdrParent) == strconv.FormatUint(job.Seq, 10) {
-			m.cancelWithChildren(other, "")
-		}
-	}
 }

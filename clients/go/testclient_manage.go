@@ -26,12 +26,7 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 	case verb == "REDRIVE":
 		return q.redrive(request), nil
 	case verb == "BULK":
-		for _, seq := range slices.Backward(request.Seqs) {
-			job := q.jobs[seq-1]
-			job.letterDeleted = job.State == stateDead
-			q.cancelOne(job, "")
-		}
-		return map[string]int{"changed": len(request.Seqs)}, nil
+		return q.cancelAll(request.Seqs), nil
 	case request.State == stateSchedule:
 		return q.listSchedules(), nil
 	}
@@ -48,6 +43,20 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 		return map[string]any{"counts": counts, "paused": q.paused[q.name]}, nil
 	}
 	return found, nil
+}
+
+// cancelAll cancels jobs without their children, or deletes their dead letters.
+func (q memoryQueue) cancelAll(seqs []uint64) bulkReply {
+	reply := bulkReply{Changed: len(seqs)}
+	for _, seq := range slices.Backward(seqs) {
+		job := q.jobs[seq-1]
+		job.letterDeleted = job.State == stateDead
+		q.cancelOne(job, "")
+		if !job.letterDeleted {
+			reply.UnfinishedChildren += len(slices.DeleteFunc(q.childrenOf(job), (*memoryJob).ended))
+		}
+	}
+	return reply
 }
 
 func (q memoryQueue) configure(request *apiRequest) error {
@@ -105,44 +114,4 @@ func (q memoryQueue) listSchedules() (found listPage) {
 		}
 	}
 	return found
-}
-
-func (q memoryQueue) redrive(request *apiRequest) redriveReply {
-	reply := redriveReply{SkippedFor: map[string]int{}}
-	for _, job := range q.deadLetters(request.Task) {
-		if request.Seq != 0 && request.Seq != job.Seq {
-			continue
-		}
-		if reason := q.reasonToSkip(job); reason != "" {
-			reply.Skipped++
-			reply.SkippedFor[reason]++
-			continue
-		}
-		reply.Redriven++
-		if q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil { // it runs beside its replacement
-			job.headers = slices.Clone(job.headers).without(hdrUnique)
-		}
-		job.State, job.Reason = "", ""
-		job.Ended, job.Due = time.Time{}, q.now
-		job.Attempts, job.attemptsAtProgress = 0, 0
-		q.open = append(q.open, job)
-		if len(job.lines) > 0 {
-			job.appendLine(q.now, (&journalEntry{Kind: kindRedrive}).formatLine())
-		}
-	}
-	return reply
-}
-
-// reasonToSkip returns why a dead job cannot be redriven, or "".
-func (q memoryQueue) reasonToSkip(job *memoryJob) string {
-	sameID := q.findJob(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
-	needsName := !job.finishes || job.headers.get(hdrReplace) == ""
-	nameIsTaken := needsName && q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil
-	switch {
-	case slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failureOf == job }):
-		return skippedFailureTask
-	case sameID != nil && !sameID.ended(), nameIsTaken:
-		return skippedDuplicate
-	}
-	return ""
 }

@@ -74,7 +74,7 @@ func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 		m.storeJob(m.schedules.fire(schedule, m.now))
 	case expired != nil:
 		m.now = laterOf(m.now, until)
-		m.cancelWithChildren(expired, "expired")
+		m.cancelForGood(expired, "expired")
 	default:
 		return false
 	}

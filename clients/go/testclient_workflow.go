@@ -150,16 +150,6 @@ func (m *memory) retryPutOff() {
 	}
 }
 
-// cancelDescendants cancels all descendants of a job, including those below a child that has ended.
-func (m *memory) cancelDescendants(parent *memoryJob) {
-	for _, job := range m.jobs[parent.Seq:] {
-		if job.headers.get(hdrParent) == strconv.FormatUint(parent.Seq, 10) {
-			m.cancelDescendants(job)
-			m.cancelOne(job, "")
-		}
-	}
-}
-
 func (m *memory) enqueueFailureTask(failed *memoryJob) {
 	failure := Failure{
 		Task: failed.task, Seq: failed.Seq, ID: failed.ID, State: failed.State, Reason: failed.Reason,
@@ -278,6 +268,9 @@ func (r *memoryRun) appendEntries(text string) string {
 	}
 	job.cancelsChildren = job.cancelsChildren || options.Children != ""
 	job.finishes = job.finishes || options.OnReplace != ""
+	for _, acted := range options.Acted {
+		job.actedBatches = append(job.actedBatches, acted.Batch)
+	}
 	job.ignoresMessages = job.ignoresMessages && len(options.Take) == 0
 	for range options.Count {
 		line, text, _ = strings.Cut(text, "\n")

@@ -247,6 +247,7 @@ type apiRequest struct {
 	Batch    string `json:"batch,omitempty"`
 	From     int    `json:"from,omitempty"`
 
+	Relatives   bool   `json:"relatives,omitempty"`
 	Topic       string `json:"topic,omitempty"`
 	MessageID   string `json:"message_id,omitempty"`
 	JournalFrom *int   `json:"journal_from,omitempty"`

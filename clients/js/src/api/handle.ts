@@ -214,6 +214,10 @@ export class JobHandle<Args = unknown, Result = unknown> {
    * Gives a dead job new attempts. It keeps its ID and its saved steps, and gets a new sequence number. This handle follows
    * it, so `result` then waits for the new outcome. It needs Holdfast 0.5.0.
    *
+   * The relatives that it needs come back too: its dead children and dependencies, and the children that its death has
+   * cancelled. Redriving one of those afterwards does nothing. What stays undone, such as a dead parent, is logged as a
+   * warning. The job itself stays dead, with a warning, if its cancelled children cannot continue.
+   *
    * @throws {HoldfastError} With the code `rejected` if the job is not dead, its dead letter is gone, its failure was
    * handled, or another job has its ID or unique name.
    */

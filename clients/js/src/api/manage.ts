@@ -8,6 +8,7 @@ import { performance } from "../runtime/globals.js";
 import type { RemoteQueue } from "../transport/queue.js";
 import type { CallOptions } from "../transport/requests.js";
 import { type JobInfo, toInfo } from "./handle.js";
+import { logWarnings, type RedriveReply } from "./redrive.js";
 
 /** The settings of `Queue.configure`. One that is left out keeps its value, and `null` removes a limit. */
 export interface QueueSettings {
@@ -116,7 +117,8 @@ export class Manager {
   async redrive(filter: Pick<JobFilter, "task">): Promise<{ redriven: number; skipped: number }> {
     checkOptions(filter, ["task"]);
     this.#checkDefined("redrive", filter, ["task"]);
-    const reply = await this.#call<{ redriven: number; skipped: number }>("REDRIVE", toConditions(filter), LONG);
+    const reply = await this.#call<RedriveReply>("REDRIVE", toConditions(filter), LONG);
+    logWarnings(this.queue, reply);
     return { redriven: reply.redriven, skipped: reply.skipped };
   }
 
@@ -132,7 +134,13 @@ export class Manager {
       }
       // The newest go first, so that no job is released from behind its key.
       for (const seqs of found.reverse()) {
-        purged += (await this.#call<{ changed: number }>("BULK", { action: "cancel", seqs, state, view }, LONG)).changed;
+        const request = { action: "cancel", seqs, state, view };
+        const reply = await this.#call<{ changed: number; unfinished_children?: number }>("BULK", request, LONG);
+        purged += reply.changed;
+        if (reply.unfinished_children) {
+          const left = `purge has left ${reply.unfinished_children} unfinished children of its jobs in the queue`;
+          this.queue.log.write("warn", `queue ${this.queue.name}: ${left}; a handle's cancel includes them`);
+        }
       }
     }
     return purged;

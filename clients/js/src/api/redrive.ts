@@ -1,19 +1,25 @@
 // Redrives one dead job. The server takes the sequence of a dead letter, so this finds the job's letter first.
 import type { WireInfo } from "../codec/info.js";
-import { HoldfastError } from "../errors.js";
+import { HoldfastError, messageOf } from "../errors.js";
 import type { RemoteQueue } from "../transport/queue.js";
 import { RedriveRunning, Retry } from "../transport/requests.js";
 
-const SKIP_CAUSES: Record<string, string> = {
+export const SKIP_CAUSES: Record<string, string> = {
   duplicate: "another job has its ID or unique name",
   failure_task: "its failure task may have undone its steps",
   handled: "its parent has handled the failure",
 };
 
-interface RedriveReply {
+export interface RedriveReply {
   redriven: number;
   skipped: number;
   skipped_for?: Record<string, number>;
+  warnings?: { text: string }[];
+}
+
+/** Logs what a redrive has left undone. */
+export function logWarnings(queue: RemoteQueue, reply: RedriveReply): void {
+  for (const { text } of reply.warnings ?? []) queue.log.write("warn", `queue ${queue.name}: ${text}`);
 }
 
 /** The last redrive that was requested in each queue. The server runs one at a time, so a client sends them in turn. */
@@ -35,10 +41,13 @@ export async function redriveJob(queue: RemoteQueue, job: WireInfo): Promise<voi
     job = await readLatest();
     if (job.seq !== seq) return;
   }
+  if (job.state !== "dead" && job.redriven_with) return;
   if (job.state !== "dead") throw rejected(queue, job, `is ${job.state}, not dead; only a dead job can be redriven`);
 
   const reply = (await hasLetter(queue, job)) ? await sendInTurn(queue, job) : undefined;
-  if (reply?.redriven) return;
+  if (reply) logWarnings(queue, reply);
+  // Release 0.6.0 has reported success for a job whose children cannot continue.
+  if (reply?.redriven || reply?.skipped_for?.children) return;
   if (reply?.skipped) {
     const [key = "the queue did not accept it"] = Object.keys(reply.skipped_for ?? {});
     const command = `holdfast queue redrive ${queue.name} --seq ${job.dead_seq}`;
@@ -60,8 +69,14 @@ async function hasLetter(queue: RemoteQueue, job: WireInfo): Promise<boolean> {
 /** Sends the request after the client's earlier ones. It waits while another client's redrive is running. */
 async function sendInTurn(queue: RemoteQueue, job: WireInfo): Promise<RedriveReply> {
   const retry = new Retry(queue.patience);
+  const call = (relatives?: true) =>
+    queue.call<RedriveReply>("REDRIVE", { seq: job.dead_seq, relatives }, { deadline: retry.deadline });
+  const send = () =>
+    call(true).catch((error: unknown) => {
+      if (!messageOf(error).includes('unknown field "relatives"')) throw error;
+      return call(); // Servers before 0.7.0 reject that field.
+    });
   for (;;) {
-    const send = () => queue.call<RedriveReply>("REDRIVE", { seq: job.dead_seq }, { deadline: retry.deadline });
     const sent = lastRequests.get(queue)?.then(send, send) ?? send();
     lastRequests.set(queue, sent);
     try {

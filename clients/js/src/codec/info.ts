@@ -13,6 +13,8 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   scheduled_at?: string;
   size?: number;
   dead_seq?: number;
+  /** The job whose redrive has brought this one back. */
+  redriven_with?: number | undefined;
   duplicate?: boolean;
   unread?: Record<string, number>;
   journal?: { lines?: string; next?: number };

@@ -2,6 +2,7 @@
 import type { WireInfo, WireSchedule } from "../codec/info.js";
 import { toMillis } from "../codec/options.js";
 import type { QueueState } from "../worker/queue.js";
+import { redrive, type Relatives } from "./redrive.js";
 import type { FakeSchedules } from "./schedules.js";
 import type { FakeJob } from "./server.js";
 
@@ -15,12 +16,10 @@ export interface ManageRequest extends Partial<Record<"state" | "view" | "task" 
   consumer?: Record<string, unknown>;
 }
 
-interface Store {
-  jobs: FakeJob[];
+interface Store extends Pick<Relatives, "jobs" | "dependencies" | "revive"> {
   schedules: FakeSchedules;
   info(job: FakeJob): WireInfo;
   cancel(job: FakeJob): void;
-  revive(job: FakeJob): void;
 }
 
 function checkRate(rate: string): void {
@@ -45,8 +44,10 @@ export class FakeManagement {
     if (verb === "REDRIVE") return this.#redrive(queue, request);
     if (verb !== "BULK") return undefined;
     const jobs = request.seqs!.map((seq) => this.store.jobs[seq - 1]!).reverse();
+    const stored = jobs.filter(({ end }) => !end);
     jobs.forEach((job) => (job.end ? this.#deletedLetters.add(job) : this.store.cancel(job)));
-    return { changed: jobs.length };
+    const left = stored.flatMap(({ children }) => children).filter(({ end }) => !end);
+    return { changed: jobs.length, unfinished_children: left.length };
   }
 
   /** Returns the job that holds a unique name. */
@@ -94,25 +95,27 @@ export class FakeManagement {
   }
 
   #redrive(queue: QueueState, { task, seq }: ManageRequest): object {
-    const reply = { redriven: 0, skipped: 0, skipped_for: {} as Record<string, number> };
-    for (const job of this.#select(queue, { state: "dead", view: "ended", task })) {
-      if (seq && seq !== job.seq) continue;
-      const { "Holdfast-Tenant": tenant, "Holdfast-Unique": unique, "Holdfast-Id": id } = job.headers;
-      const hasId = ({ headers }: FakeJob) => headers["Holdfast-Id"] === id && headers["Holdfast-Tenant"] === tenant;
-      const holder = this.holder(queue, { task: job.task, tenant, unique });
-      const runsBeside = holder && job.finishes && "Holdfast-Replace" in job.headers;
-      const taken = (holder && !runsBeside) || (id && this.#select(queue, {}).some(hasId));
-      const hasFailureJob = this.store.jobs.some(({ failed }) => failed === job);
-      if (hasFailureJob || taken) {
-        const cause = hasFailureJob ? "failure_task" : "duplicate";
-        reply.skipped_for[cause] = (reply.skipped_for[cause] ?? 0) + 1;
-        reply.skipped++;
-      } else {
-        if (runsBeside) delete job.headers["Holdfast-Unique"];
+    const letters = this.#select(queue, { state: "dead", view: "ended", task }).filter((job) => !seq || seq === job.seq);
+    return redrive(letters, {
+      ...this.store,
+      hasLetter: (job) => job.end?.state === "dead" && !this.#deletedLetters.has(job),
+      reasonToSkip: (job) => this.#reasonToSkip(job),
+      revive: (job) => {
+        if (this.#holderOfName(job)) delete job.headers["Holdfast-Unique"]; // It runs beside its replacement.
         this.store.revive(job);
-        reply.redriven++;
-      }
-    }
-    return reply;
+      },
+    });
+  }
+
+  #holderOfName({ queue, task, headers }: FakeJob): FakeJob | undefined {
+    return this.holder(queue, { task, tenant: headers["Holdfast-Tenant"], unique: headers["Holdfast-Unique"] });
+  }
+
+  #reasonToSkip(job: FakeJob): string | undefined {
+    const { "Holdfast-Tenant": tenant, "Holdfast-Id": id } = job.headers;
+    const hasId = ({ headers }: FakeJob) => headers["Holdfast-Id"] === id && headers["Holdfast-Tenant"] === tenant;
+    if (this.store.jobs.some(({ failed }) => failed === job)) return "failure_task";
+    const holder = job.finishes && "Holdfast-Replace" in job.headers ? undefined : this.#holderOfName(job);
+    return (holder ?? (id && this.#select(job.queue, {}).some(hasId))) ? "duplicate" : undefined;
   }
 }

@@ -56,12 +56,20 @@ export interface FakeJob {
   /** Why the code could not read it in its last run. */
   putOff?: string;
   children: FakeJob[];
-  /** Its end cancels its descendants, by its own option or that of an ancestor which has ended. */
+  parent?: FakeJob | undefined;
+  /** Its end cancels its descendants, by its own option. */
   cancelsChildren?: boolean;
   /** A replacement takes only its unique name. */
   finishes?: boolean;
   /** It has lost its unique name. Unless it `finishes`, its current run is its last. */
   replaced?: boolean;
+  /** An ancestor with that option has ended. */
+  cascaded?: boolean;
+  /** The dead ancestor whose redrive resumes this cancelled job, and the job whose redrive has brought it back. */
+  keptFor?: FakeJob | undefined;
+  redrivenWith?: number | undefined;
+  /** The batches on whose failures it has acted. */
+  acted?: (string | undefined)[];
   errors: string[];
   /** The fields of its last error. */
   errorFields?: Record<string, unknown>;
@@ -91,7 +99,8 @@ const ackOf = (job: FakeJob) =>
 const descendants = (job: FakeJob): FakeJob[] => job.children.flatMap((child) => [child, ...descendants(child)]);
 const isNewerThanCode = ({ queue, task, version = 0 }: FakeJob) =>
   version > (queue.tasks.get(task)?.workflowOptions.version ?? 0);
-const awaitsChildren = ({ failed }: FakeJob) => failed?.cancelsChildren && descendants(failed).some(({ run }) => run);
+const awaitsChildren = ({ failed }: FakeJob) =>
+  (failed?.cancelsChildren ?? failed?.cascaded) && descendants(failed).some(({ run }) => run);
 const nameOf = ({ seq, task, queue }: FakeJob) => describeJob(seq, task, queue.name);
 const refusal = (code: number, description: string) => ({ error: { err_code: code, description } });
 
@@ -127,13 +136,14 @@ export class FakeServer implements Transport, Leases {
     jobs: this.jobs,
     schedules: this.schedules,
     info: (job) => this.#info(job),
-    cancel: (job) => {
-      this.#end(job, { state: "cancelled" });
-      job.run?.stop("cancelled");
-    },
+    cancel: (job) => this.#cancelOne(job),
+    dependencies: (job) =>
+      list(job.headers["Holdfast-After"]).flatMap((batch) => this.#sharing(job, "Holdfast-Batch", batch)),
     revive: (job) => {
-      if (job.journal.lines.length > 0) job.journal.append(['{"kind":"redrive"}'], this.now);
-      this.#open.add(Object.assign(job, { end: undefined, endedAt: undefined, failures: 0, due: this.now }));
+      const isWorkflow = job.journal.lines.length > 0;
+      if (isWorkflow) job.journal.append(['{"kind":"redrive"}'], this.now);
+      if (isWorkflow || !job.keptFor) Object.assign(job, { due: this.now, waits: undefined });
+      this.#open.add(Object.assign(job, { end: undefined, endedAt: undefined, failures: 0, cascaded: false }));
     },
   });
   readonly #epoch = Date.now();
@@ -264,6 +274,7 @@ export class FakeServer implements Transport, Leases {
     if (!error && options.at === 0 && !job.headers["Holdfast-Checkpoint"]) job.version = options.version;
     if (!error && options.children) job.cancelsChildren = true;
     if (!error && options.on_replace) job.finishes = true;
+    if (!error && options.acted) job.acted = [...(job.acted ?? []), ...options.acted.map(({ batch }) => batch)];
     if (options.errors) job.errorFields = undefined;
     job.errors.push(...(options.errors ?? []));
     if (options.progress) job.failures = 0;
@@ -391,7 +402,8 @@ export class FakeServer implements Transport, Leases {
     if (unique) this.#replace(unique);
     for (const header of ["Holdfast-Id", "Holdfast-Unique", "Holdfast-Key"]) this.#sharing(job, header).push(job);
     this.#sharing(job, "place", place).push(job);
-    this.#parent(headers)?.children.push(job);
+    job.parent = this.#parent(headers);
+    job.parent?.children.push(job);
     this.jobs.push(job);
     this.#open.add(job);
     return { seq: job.seq, duplicate: false };
@@ -485,6 +497,7 @@ export class FakeServer implements Transport, Leases {
       result: end?.result,
       reason: end?.reason,
       dead_seq: end?.state === "dead" ? seq : undefined,
+      redriven_with: job.redrivenWith,
       errors: job.errors.slice(-10).map((text, i, all) => ({
         time: published,
         reason: text === end?.error ? end.reason! : "nak",
@@ -496,10 +509,16 @@ export class FakeServer implements Transport, Leases {
     };
   }
 
-  #cancel(job: FakeJob, reason?: string): void {
+  #cancelOne(job: FakeJob, reason?: string): void {
     this.#end(job, { state: "cancelled", reason });
     job.run?.stop("cancelled");
-    for (const child of job.children) if (!child.end) this.#cancel(child);
+  }
+
+  /** Cancels a job and its descendants, so that no redrive resumes them. */
+  #cancel(job: FakeJob, reason?: string): void {
+    if (!job.end) this.#cancelOne(job, reason);
+    Object.assign(job, { keptFor: undefined, cascaded: true });
+    for (const child of job.children) this.#cancel(child);
   }
 
   #end(job: FakeJob, end: NonNullable<FakeJob["end"]>): void {
@@ -509,10 +528,12 @@ export class FakeServer implements Transport, Leases {
     if (end.error) job.errors.push(end.error);
     if (end.state !== "done" && end.reason !== "replaced" && !job.failed) this.#enqueueFailureTask(job);
     if (!job.cancelsChildren) return;
-    for (const descendant of descendants(job)) {
-      descendant.cancelsChildren = true;
-      if (!descendant.end) this.#cancel(descendant);
+    const unfinished = descendants(job).filter((descendant) => !descendant.end);
+    for (const descendant of unfinished) {
+      descendant.cascaded = true;
+      if (end.state === "dead") descendant.keptFor = job;
     }
+    for (const descendant of unfinished) if (!descendant.end) this.#cancelOne(descendant);
   }
 
   #enqueueFailureTask(failed: FakeJob): void {

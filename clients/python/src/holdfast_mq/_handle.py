@@ -198,7 +198,12 @@ class Handle(Generic[R_co]):
     def redrive(self) -> None:
         """Give the dead job new attempts. It keeps its ID and its saved steps, and this handle follows it.
 
-        Raises RejectedError if the job is not dead, its dead letter is gone, or `Queue.redrive` would skip it.
+        The relatives that it needs come back too: its dead children and dependencies, and the children that its death has
+        cancelled. Redriving one of those afterwards does nothing. What stays undone, such as a dead parent, is logged as a
+        warning. The job itself stays dead, with a warning, if its cancelled children cannot continue.
+
+        Raises RejectedError if the job is not dead, its dead letter is gone, its failure was handled, or another job has
+        its ID or unique name.
         """
         _io.call(self._redrive())
 

@@ -13,6 +13,7 @@ from ._handle import Info, to_info
 from ._runtime import _io
 from ._task import Task
 from ._transport._endpoint import NO_MANAGEMENT, Endpoint
+from ._transport._redrive import log_warnings
 from ._transport._wire import Duration, seconds
 from .errors import InvalidError, NoQueueError, ServerTooOldError
 
@@ -261,6 +262,7 @@ async def _count(endpoint: Endpoint) -> Counts:
 
 async def _redrive(endpoint: Endpoint, conditions: Json) -> Redriven:
     reply = await _request(endpoint, "REDRIVE", conditions, LONG, "STREAM")
+    log_warnings(endpoint, reply)
     return Redriven(reply["redriven"], reply["skipped"])
 
 
@@ -274,7 +276,11 @@ async def _purge(endpoint: Endpoint, conditions: Json) -> int:
         for page in reversed(pages):  # so that no job is released from behind its key
             if page["seqs"]:
                 request = {"action": "cancel", "seqs": page["seqs"], "state": state, "view": view}
-                purged += (await _request(endpoint, "BULK", request, LONG))["changed"]
+                reply = await _request(endpoint, "BULK", request, LONG)
+                purged += reply["changed"]
+                if left := reply.get("unfinished_children"):
+                    problem = f"purge has left {left} unfinished children of its jobs in the queue"
+                    _io.log.warning("queue %s: %s; a handle's cancel includes them", endpoint.name, problem)
     return purged
 
 

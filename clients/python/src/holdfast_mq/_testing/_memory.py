@@ -26,6 +26,7 @@ from .._workflow._journal_link import FAILURE, JOURNAL, VERSION
 from ..errors import HoldfastError
 from ._memory_journal import MemoryJournal
 from ._memory_manage import VERBS, MemoryManagement
+from ._memory_redrive import MemoryRedrive
 from ._memory_rules import BatchRules, Rejection, check_job
 from ._memory_schedules import MemorySchedules
 
@@ -61,10 +62,17 @@ class Record:
     put_off: str = ""
     """Why the code could not read it in its last run."""
     children: list[Record] = field(default_factory=list)
+    parent: Record | None = None
     cancels_children: bool = False
     finishes: bool = False
     """Whether a replacement takes only its unique name."""
     replaced_in_run: bool = False
+    kept_for: Record | None = None
+    """The dead ancestor whose redrive resumes this cancelled job."""
+    redriven_with: int = 0
+    acted: set[str] = field(default_factory=set)
+    """The batches on whose failures it has acted."""
+    letter_deleted: bool = False
     error_fields: dict[str, Any] = field(default_factory=dict)
     """Those of its last error."""
 
@@ -76,6 +84,10 @@ class Record:
     def in_last_run(self) -> bool:
         """Whether it was replaced while it ran, and so neither runs again nor dies."""
         return self.replaced_in_run and not self.finishes
+
+    @property
+    def has_letter(self) -> bool:
+        return self.state == "dead" and not self.letter_deleted
 
     @property
     def priority(self) -> int:
@@ -120,7 +132,7 @@ class Memory(Connection):
         self.strict = strict
         self.schedules = MemorySchedules()
         self.jobs: list[Record] = []
-        self._management = MemoryManagement(self.jobs, self.schedules, self.info, self._cancel_one, self._revive)
+        self._management = MemoryManagement(self.jobs, self.schedules, self.info, self._cancel_one, self._redrive)
         self.queues: dict[Registry, None] = {}
         """The queues that have used it."""
         self.put_off: set[Record] = set()
@@ -327,6 +339,7 @@ class Memory(Connection):
             job.version = options.get("version", 0)
         job.cancels_children |= "children" in options
         job.finishes |= "on_replace" in options
+        job.acted.update(acted["batch"] for acted in options.get("acted", ()))
         if errors := options.get("errors"):
             job.errors, job.error_fields = job.errors + errors, {}
         job.failures = 0 if options["progress"] else job.failures
@@ -383,7 +396,10 @@ class Memory(Connection):
             headers = {k: v for k, v in job.headers.items() if k in kept or not k.startswith(("Holdfast-", "Nats-"))}
             headers |= declared.get("headers", {}) | {FAILURE: base64.b64encode(dump(failed)).decode()}
             self._store(f"{task.queue.name.lower()}.{declared['task']}", headers, job.payload)[0].failure_of = job
-        for descendant in job.descendants() if job.cancels_children else ():
+        unfinished = [other for other in job.descendants() if not other.ended] if job.cancels_children else []
+        for descendant in unfinished if state == "dead" else ():
+            descendant.kept_for = job
+        for descendant in unfinished:
             if not descendant.ended:
                 self._cancel_one(descendant)
 
@@ -417,6 +433,7 @@ class Memory(Connection):
             + [{"text": text, "fields": job.error_fields} for text in job.errors[-1:]],
             "reason": job.reason,
             "dead_seq": state == "dead" and job.seq,
+            "redriven_with": job.redriven_with,
             "waiting_for_signal": next((s for wait in journal.waits for s in wait.get("signals", ())), job.awaited_signal),
             "journal": journal.lines and {"lines": b"".join(journal.lines).decode()},
             "unread": journal.count_unread(),
@@ -480,7 +497,8 @@ class Memory(Connection):
         job.due = min(job.due, job.latest)
         self.jobs.append(job)
         if parent := job.headers.get("Holdfast-Parent"):
-            self.jobs[int(parent.split(".")[-4]) - 1].children.append(job)
+            job.parent = self.jobs[int(parent.split(".")[-4]) - 1]
+            job.parent.children.append(job)
         if key := job.scoped("Holdfast-Key"):
             self._keys[key].append(job)
 
@@ -530,22 +548,34 @@ class Memory(Connection):
             job.journal.run_now(self.now)
         job.due, job.awaited = self.now, []
 
-    def _revive(self, job: Record) -> str | None:
+    def _redrive(self, letters: list[Record]) -> dict[str, Any]:
+        def dependencies(job: Record) -> list[Record]:
+            return [member for batch in job.names("Holdfast-After") for member in self._batches[job.scope, batch]]
+
+        return MemoryRedrive(self.jobs, dependencies, self._reason_to_skip, self._revive).run(letters)
+
+    def _names_to_claim(self, job: Record) -> list[tuple[str, ...]]:
+        """Return the ID and the unique name that a job takes when it is redriven."""
         unique = job.scoped("Holdfast-Unique")
         if unique and job.finishes and "Holdfast-Replace" in job.headers and not self._named[(*unique, job.subject)].ended:
             unique = None  # it runs beside its replacement
-        names = [name for name in (job.scoped("Holdfast-Id"), unique and (*unique, job.subject)) if name]
+        return [name for name in (job.scoped("Holdfast-Id"), unique and (*unique, job.subject)) if name]
+
+    def _reason_to_skip(self, job: Record) -> str | None:
         if any(other.failure_of is job for other in self.jobs):
             return "failure_task"
-        if any(not self._named[name].ended for name in names):
-            return "duplicate"
-        job.state, job.reason, job.failures, job.due, job.end_time = "ready", "", 0, self.now, math.inf
-        self._named.update(dict.fromkeys(names, job))
+        return "duplicate" if any(not self._named[name].ended for name in self._names_to_claim(job)) else None
+
+    def _revive(self, job: Record) -> None:
+        """Make a job wait again. A kept job that is no workflow also keeps its delay."""
+        if job.journal.lines or not job.kept_for:
+            job.due = self.now
+        self._named.update(dict.fromkeys(self._names_to_claim(job), job))
+        job.state, job.reason, job.failures, job.end_time = "ready", "", 0, math.inf
         if key := job.scoped("Holdfast-Key"):
             self._keys[key].append(job)
         if job.journal.lines:
             job.journal.note(self.now, kind="redrive")
-        return None
 
     def _cancel_one(self, job: Record, reason: str = "") -> None:
         if self.strict and job.lease and job.state == "running":
@@ -553,7 +583,9 @@ class Memory(Connection):
         self._end(job, "cancelled", reason)
 
     def _cancel(self, job: Record, reason: str = "") -> None:
+        """Cancel a job and its descendants, so that no redrive resumes them."""
         if not job.ended:
             self._cancel_one(job, reason)
-            for child in job.children:
-                self._cancel(child)
+        job.kept_for = None
+        for child in job.children:
+            self._cancel(child)

@@ -26,10 +26,8 @@ class MemoryManagement:
     schedules: MemorySchedules
     info: Callable[[Record], Json]
     cancel: Callable[[Record], None]
-    revive: Callable[[Record], str | None]
-    """Makes a dead job ready, or returns the reason for which a redrive skips it."""
+    redrive: Callable[[list[Record]], Json]
     paused: dict[str, bool] = field(default_factory=dict)
-    _deleted_letters: set[Record] = field(default_factory=set)
 
     def answer(self, verb: str, queue: str, request: Json) -> Json:
         match verb:
@@ -42,14 +40,21 @@ class MemoryManagement:
             case "SEARCH":
                 return {"seqs": [job.seq for job in self._select(queue, request)]}
             case "BULK":
-                for job in [self.jobs[seq - 1] for seq in reversed(request["seqs"])]:
-                    (self._deleted_letters.add if job.ended else self.cancel)(job)
-                return {"changed": len(request["seqs"])}
+                return self._cancel_all([self.jobs[seq - 1] for seq in reversed(request["seqs"])])
             case "REDRIVE":
                 letters = [job for job in self._select(queue, request | _LETTERS) if request.get("seq", job.seq) == job.seq]
-                skipped = Counter(filter(None, map(self.revive, letters)))
-                return {"redriven": len(letters) - skipped.total(), "skipped": skipped.total(), "skipped_for": skipped}
+                return self.redrive(letters)
         return self._list(queue, request)
+
+    def _cancel_all(self, jobs: list[Record]) -> Json:
+        """Cancel jobs without their children, or delete their dead letters."""
+        left = 0
+        for job in jobs:
+            job.letter_deleted = job.state == "dead"
+            if not job.ended:
+                self.cancel(job)
+                left += sum(not child.ended for child in job.children)
+        return {"changed": len(jobs), "unfinished_children": left}
 
     def _list(self, queue: str, request: Json) -> Json:
         if request.get("state") == "schedule":
@@ -71,7 +76,7 @@ class MemoryManagement:
             return in_view and all(request.get(name, value) == value for name, value in has.items())
 
         jobs = [job for job in self.jobs if job.scope[0] == queue and job.ended == ended]
-        return [job for job in jobs if job not in self._deleted_letters and selects(job)]
+        return [job for job in jobs if not job.letter_deleted and selects(job)]
 
 
 def _describe(schedule: StoredSchedule) -> Json:

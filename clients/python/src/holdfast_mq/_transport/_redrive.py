@@ -7,15 +7,22 @@ import itertools
 from typing import Any
 
 from .._runtime import _clock as time
+from .._runtime._io import log
 from ..errors import RejectedError, ServerTooOldError
 from ._connection import backoff
 from ._endpoint import NO_MANAGEMENT, Endpoint
 
-_CAUSES = {
+SKIP_CAUSES = {
     "duplicate": "another job has its ID or unique name",
     "failure_task": "its failure task may have undone its steps",
     "handled": "its parent has handled the failure",
 }
+
+
+def log_warnings(endpoint: Endpoint, reply: dict[str, Any]) -> None:
+    """Log what a redrive has left undone."""
+    for warning in reply.get("warnings", ()):
+        log.warning("queue %s: %s", endpoint.name, warning["text"])
 
 
 async def redrive_job(endpoint: Endpoint, job: dict[str, Any]) -> None:
@@ -23,6 +30,8 @@ async def redrive_job(endpoint: Endpoint, job: dict[str, Any]) -> None:
     seq, name = job["seq"], f"job {job['seq']} of {endpoint.name}"
     deadline = time.monotonic() + endpoint.connection.settings.timeout
     for tries in itertools.count():
+        if job["state"] != "dead" and job.get("redriven_with"):
+            return
         if job["state"] != "dead":
             raise RejectedError(f"{name} is {job['state']}, not dead; only a dead job can be redriven")
         obstacle = None
@@ -58,9 +67,15 @@ async def _redrive_letter(endpoint: Endpoint, job: dict[str, Any], name: str) ->
     # A dead-letter stream that was deleted and created again may have given the sequence to another job's letter.
     if not any((found["seq"], found.get("dead_seq")) == (job["seq"], letter) for found in page["jobs"]):
         return False
-    reply = await endpoint.request("REDRIVE", {"seq": letter}, api="STREAM")
+    try:
+        reply = await endpoint.request("REDRIVE", {"seq": letter, "relatives": True}, api="STREAM")
+    except ServerTooOldError:  # servers before 0.7.0 reject that field
+        reply = await endpoint.request("REDRIVE", {"seq": letter}, api="STREAM")
+    log_warnings(endpoint, reply)
+    if "children" in reply.get("skipped_for", ()):  # release 0.6.0 has reported success here
+        return True
     if reply["skipped"] and not reply["redriven"]:
         reason = next(iter(reply.get("skipped_for") or ()), "the queue did not accept it")
         remedy = f"`holdfast queue redrive {endpoint.name} --seq {letter}` names the remedy"
-        raise RejectedError(f"{name} was not redriven: {_CAUSES.get(reason, reason)}; {remedy}")
+        raise RejectedError(f"{name} was not redriven: {SKIP_CAUSES.get(reason, reason)}; {remedy}")
     return bool(reply["redriven"])

@@ -1,0 +1,180 @@
+package holdfast
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// memoryRelatives is what a test client's redrive knows of a job's relatives.
+type memoryRelatives struct {
+	keptFor      *memoryJob // the dead ancestor whose redrive resumes this cancelled job
+	actedBatches []string   // the batches on whose failures the workflow has acted
+}
+
+func (m *memory) parentOf(job *memoryJob) *memoryJob {
+	if seq, _ := strconv.Atoi(job.headers.get(hdrParent)); seq > 0 {
+		return m.jobs[seq-1]
+	}
+	return nil
+}
+
+func (m *memory) childrenOf(parent *memoryJob) (children []*memoryJob) {
+	for _, job := range m.jobs[parent.Seq:] {
+		if m.parentOf(job) == parent {
+			children = append(children, job)
+		}
+	}
+	return children
+}
+
+// cancelDescendants cancels all descendants of a job, including those below a child that has ended. If keeper is not nil,
+// its redrive resumes them.
+func (m *memory) cancelDescendants(parent, keeper *memoryJob) {
+	for _, job := range m.childrenOf(parent) {
+		m.cancelDescendants(job, keeper)
+		if !job.ended() {
+			job.keptFor = keeper
+			m.cancelOne(job, "")
+		}
+	}
+}
+
+// cancelForGood cancels a job and its descendants, so that no redrive resumes them.
+func (m *memory) cancelForGood(job *memoryJob, reason string) {
+	m.cancelOne(job, reason)
+	job.keptFor = nil
+	for _, child := range m.childrenOf(job) {
+		m.cancelForGood(child, "")
+	}
+}
+
+func (q memoryQueue) redrive(request *apiRequest) redriveReply {
+	reply := redriveReply{SkippedFor: map[string]int{}}
+	var moved []*memoryJob
+	for _, job := range q.deadLetters(request.Task) {
+		if job.State != stateDead || (request.Seq != 0 && request.Seq != job.Seq) {
+			continue
+		}
+		if reason := q.redriveTree(job, &reply); reason != "" {
+			reply.Skipped++
+			reply.SkippedFor[reason]++
+		} else {
+			moved = append(moved, job)
+		}
+	}
+	for _, job := range moved {
+		var topmost *memoryJob
+		for parent := q.parentOf(job); parent != nil && parent.hasLetter(); parent = q.parentOf(parent) {
+			topmost = parent
+		}
+		if topmost != nil {
+			reply.addWarning("job %d, an ancestor of a redriven job, is still dead: redrive it to finish it", topmost.Seq)
+		}
+	}
+	return reply
+}
+
+func (j *memoryJob) hasLetter() bool { return j.State == stateDead && !j.letterDeleted }
+
+func (r *redriveReply) addWarning(format string, args ...any) {
+	if warning := (redriveWarning{fmt.Sprintf(format, args...)}); !slices.Contains(r.Warnings, warning) {
+		r.Warnings = append(r.Warnings, warning)
+	}
+}
+
+// redriveTree redrives a dead job with the relatives that it needs, or returns why it is skipped.
+func (q memoryQueue) redriveTree(root *memoryJob, reply *redriveReply) (reason string) {
+	if reason := q.reasonToSkip(root); reason != "" {
+		return reason
+	}
+	tree := []*memoryJob{root}
+	for i := 0; i < len(tree); i++ {
+		for _, job := range q.neededBy(tree[i]) {
+			switch reason := q.reasonToSkip(job); {
+			case slices.Contains(tree, job):
+			case job.keptFor != nil && reason != "":
+				reply.addWarning("job %d was not redriven: its death cancelled job %d, which cannot continue: %s",
+					root.Seq, job.Seq, describeSkip(reason))
+				return skippedChildren
+			case job.keptFor != nil, job.hasLetter() && reason == "":
+				tree = append(tree, job)
+			default:
+				reply.addWarning("job %d may fail again, because job %d did not come back", tree[i].Seq, job.Seq)
+			}
+		}
+	}
+	for _, job := range slices.Backward(tree) {
+		if job.State == stateDead {
+			reply.Redriven++
+		}
+		q.revive(job)
+		job.RedrivenWith = root.Seq
+	}
+	root.RedrivenWith = 0
+	return ""
+}
+
+// neededBy returns the failed jobs without which a job cannot succeed, and those that its death has cancelled.
+func (q memoryQueue) neededBy(job *memoryJob) (needed []*memoryJob) {
+	if job.headers.get(hdrOnFailure) != "run" {
+		for _, batch := range splitNames(job.headers.get(hdrAfter)) {
+			for _, member := range q.batches[batchName{job.queue, job.Tenant, batch}] {
+				needed = append(needed, member.memoryJob)
+			}
+		}
+	}
+	for _, child := range q.childrenOf(job) {
+		batch, _, _ := strings.Cut(child.headers.get(hdrBatch), ",")
+		inJournal := slices.ContainsFunc(job.lines, func(line string) bool { return strings.Contains(line, batch) })
+		awaited := inJournal || slices.Contains(job.awaitedBatches, batch)
+		switch {
+		case !awaited || slices.Contains(job.actedBatches, batch):
+		case child.ended():
+			needed = append(needed, child)
+		default:
+			needed = append(needed, q.neededBy(child)...)
+		}
+	}
+	for _, other := range q.jobs {
+		if other.keptFor == job {
+			needed = append(needed, other)
+		}
+	}
+	return slices.DeleteFunc(needed, func(other *memoryJob) bool { return !other.ended() || other.State == stateDone })
+}
+
+// revive makes a job wait again. A kept job that is no workflow also keeps its delay.
+func (q memoryQueue) revive(job *memoryJob) {
+	if job.keptFor == nil || len(job.lines) > 0 {
+		q.makeReady(job)
+	} else if job.Due.IsZero() && (job.awaitedSignal != "" || job.headers.get(hdrDelay) == "forever") {
+		q.setDelay(job, "forever")
+	}
+	if q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil { // it runs beside its replacement
+		job.headers = slices.Clone(job.headers).without(hdrUnique)
+	}
+	job.State, job.Reason = "", ""
+	job.Ended, job.keptFor = time.Time{}, nil
+	job.Attempts, job.attemptsAtProgress = 0, 0
+	q.open = append(q.open, job)
+	if len(job.lines) > 0 {
+		job.appendLine(q.now, (&journalEntry{Kind: kindRedrive}).formatLine())
+	}
+}
+
+// reasonToSkip returns why a job that has failed cannot be redriven, or "".
+func (q memoryQueue) reasonToSkip(job *memoryJob) string {
+	sameID := q.findJob(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
+	needsName := !job.finishes || job.headers.get(hdrReplace) == ""
+	nameTaken := needsName && q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil
+	switch {
+	case slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failureOf == job }):
+		return skippedFailureTask
+	case sameID != nil && !sameID.ended(), nameTaken:
+		return skippedDuplicate
+	}
+	return ""
+}

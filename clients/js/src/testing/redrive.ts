@@ -1,0 +1,71 @@
+// The test client's redrive, which brings a dead job back together with the relatives that it needs.
+import { SKIP_CAUSES } from "../api/redrive.js";
+import type { FakeJob } from "./server.js";
+
+export interface Relatives {
+  jobs: FakeJob[];
+  hasLetter(job: FakeJob): boolean;
+  /** Returns why a job that has failed cannot run again. */
+  reasonToSkip(job: FakeJob): string | undefined;
+  /** Returns the members of the batches in its header `Holdfast-After`. */
+  dependencies(job: FakeJob): FakeJob[];
+  revive(job: FakeJob): void;
+}
+
+const batchOf = ({ headers }: FakeJob) => headers["Holdfast-Batch"]?.split(",")[0] ?? "";
+
+/** Returns the failed jobs without which a job cannot succeed, and those that its death has cancelled. */
+function neededBy(job: FakeJob, relatives: Relatives): FakeJob[] {
+  const { children, journal, headers, acted } = job;
+  const isAwaited = (batch: string) =>
+    journal.lines.length > 0 ? journal.lines.some((line) => line.includes(batch)) : batch === batchOf(children.at(-1)!);
+  return [
+    ...(headers["Holdfast-On-Failure"] === "run" ? [] : relatives.dependencies(job)),
+    ...children
+      .filter((child) => isAwaited(batchOf(child)) && !acted?.includes(batchOf(child)))
+      .flatMap((child) => (child.end ? [child] : neededBy(child, relatives))),
+    ...relatives.jobs.filter(({ keptFor }) => keptFor === job),
+  ].filter(({ end }) => end && end.state !== "done");
+}
+
+/** Redrives these dead jobs, and returns the server's reply. */
+export function redrive(letters: FakeJob[], relatives: Relatives): object {
+  const reply = { redriven: 0, skipped: 0, skipped_for: {} as Record<string, number> };
+  const warnings = new Set<string>();
+
+  const redriveTree = (root: FakeJob): string | undefined => {
+    const tree = new Set([root]);
+    for (const job of tree) {
+      for (const other of neededBy(job, relatives)) {
+        const reason = relatives.reasonToSkip(other);
+        if (other.keptFor && reason) {
+          const cause = `its death cancelled job ${other.seq}, which cannot continue: ${SKIP_CAUSES[reason]}`;
+          warnings.add(`job ${root.seq} was not redriven: ${cause}`);
+          return "children";
+        }
+        if (other.keptFor ?? (relatives.hasLetter(other) && !reason)) tree.add(other);
+        else warnings.add(`job ${job.seq} may fail again, because job ${other.seq} did not come back`);
+      }
+    }
+    for (const job of [...tree].reverse()) {
+      if (!job.keptFor) reply.redriven++;
+      relatives.revive(job);
+      Object.assign(job, { keptFor: undefined, redrivenWith: job === root ? undefined : root.seq });
+    }
+    return undefined;
+  };
+
+  for (const job of letters) {
+    const reason = job.end && (relatives.reasonToSkip(job) ?? redriveTree(job));
+    if (!reason) continue;
+    reply.skipped_for[reason] = (reply.skipped_for[reason] ?? 0) + 1;
+    reply.skipped++;
+  }
+  for (const job of letters.filter(({ end }) => !end)) {
+    let topmost = job;
+    while (topmost.parent && relatives.hasLetter(topmost.parent)) topmost = topmost.parent;
+    if (topmost !== job)
+      warnings.add(`job ${topmost.seq}, an ancestor of a redriven job, is still dead: redrive it to finish it`);
+  }
+  return { ...reply, warnings: Array.from(warnings, (text) => ({ text })) };
+}

@@ -1,0 +1,76 @@
+"""The test client's redrive, which brings a dead job back together with the relatives that it needs."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from .._transport._redrive import SKIP_CAUSES
+
+if TYPE_CHECKING:
+    from ._memory import Record
+
+
+@dataclass
+class MemoryRedrive:
+    """One request."""
+
+    jobs: list[Record]
+    dependencies: Callable[[Record], list[Record]]
+    """Returns the members of the batches in a job's header `Holdfast-After`."""
+    reason_to_skip: Callable[[Record], str | None]
+    revive: Callable[[Record], None]
+    _redriven: int = 0
+    _warnings: dict[str, None] = field(default_factory=dict)
+
+    def run(self, letters: list[Record]) -> dict[str, Any]:
+        reasons = (self.reason_to_skip(job) or self._redrive_tree(job) for job in letters if job.ended)
+        skipped = Counter(filter(None, reasons))
+        for job in [job for job in letters if not job.ended]:
+            topmost = job
+            while topmost.parent and topmost.parent.has_letter:
+                topmost = topmost.parent
+            if topmost is not job:
+                self._warn(f"job {topmost.seq}, an ancestor of a redriven job, is still dead: redrive it to finish it")
+        warnings = [{"text": text} for text in self._warnings]
+        return {"redriven": self._redriven, "skipped": skipped.total(), "skipped_for": skipped, "warnings": warnings}
+
+    def _warn(self, text: str) -> None:
+        self._warnings[text] = None
+
+    def _redrive_tree(self, root: Record) -> str | None:
+        """Return the reason for which the job is skipped, if any."""
+        tree = [root]
+        for job in tree:
+            for other in self._needed_by(job):
+                reason = self.reason_to_skip(other)
+                if other.kept_for and reason:
+                    cause = f"its death cancelled job {other.seq}, which cannot continue: {SKIP_CAUSES[reason]}"
+                    self._warn(f"job {root.seq} was not redriven: {cause}")
+                    return "children"
+                if reason or not (other.kept_for or other.has_letter):
+                    self._warn(f"job {job.seq} may fail again, because job {other.seq} did not come back")
+                elif other not in tree:
+                    tree.append(other)
+        for job in reversed(tree):
+            self._redriven += job.has_letter
+            self.revive(job)
+            job.kept_for, job.redriven_with = None, 0 if job is root else root.seq
+        return None
+
+    def _needed_by(self, job: Record) -> list[Record]:
+        """Return the failed jobs without which a job cannot succeed, and those that its death has cancelled."""
+
+        def is_awaited(batch: str) -> bool:
+            if job.journal.lines:
+                return batch not in job.acted and any(batch.encode() in line for line in job.journal.lines)
+            return batch in job.children[-1].names("Holdfast-Batch")
+
+        needed = [] if job.headers.get("Holdfast-On-Failure") == "run" else self.dependencies(job)
+        for child in job.children:
+            if is_awaited(child.names("Holdfast-Batch")[0]):
+                needed += [child] if child.ended else self._needed_by(child)
+        needed += [other for other in self.jobs if other.kept_for is job]
+        return [other for other in needed if other.state in ("dead", "cancelled")]
