@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
 	"github.com/holdfast-mq/holdfast/testenv/internal/ledger"
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -76,24 +77,14 @@ func TestLoadOutlastsKilledAndFrozenProcesses(t *testing.T) {
 	for _, s := range theirs.Servers {
 		check(t, start(s))
 	}
-	ours, err := process.New(process.Config{Bin: holdfast, Dir: dir, Nodes: 3, Args: []string{
+	ours := processtest.NewWithDefaults(t, process.Config{Bin: holdfast, Dir: dir, Nodes: 3, Args: []string{
 		"--nats-leaf-url", theirs.LeafURL(theirs.Servers[0].Leaf) + "," + theirs.LeafURL(theirs.Servers[1].Leaf),
 		"--log-format", "json",
 	}})
-	check(t, err)
 	for _, n := range ours.Nodes {
 		n.Env = []string{"SSL_CERT_FILE=" + theirs.CAFile}
 	}
-	t.Cleanup(func() {
-		ours.Close()
-		for _, n := range ours.Nodes {
-			if t.Failed() {
-				t.Logf("log of %s:\n%s", n.ID, n.Log(6000))
-			}
-		}
-	})
-	check(t, ours.StartAll())
-	check(t, ours.WaitReady(bounded(t)))
+	check(t, processtest.Boot(t.Context(), ours))
 
 	nc, err := nats.Connect(theirs.ClientURL(theirs.Servers[2]))
 	check(t, err)

@@ -20,6 +20,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -52,7 +53,7 @@ func newHistoryRig(t *testing.T, flags []string, disks ...int) (context.Context,
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	t.Cleanup(cancel)
 	r := &historyRig{t: t, bin: binaryWith(ctx, t)}
-	r.Cluster = newClusterOf(t, process.Config{Bin: r.bin, Nodes: len(disks), Args: flags})
+	r.Cluster = processtest.NewWithDefaults(t, process.Config{Bin: r.bin, Nodes: len(disks), Args: flags})
 	for i, n := range r.Nodes {
 		dir := filepath.Join(r.Dir, n.ID)
 		must(t, "making a mount point", os.Mkdir(dir, 0o700))

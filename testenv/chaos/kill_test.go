@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -49,7 +50,7 @@ func newCluster(ctx context.Context, t *testing.T, tags ...string) *process.Clus
 // newClusterWith is newCluster with these flags for every node, and no others.
 func newClusterWith(ctx context.Context, t *testing.T, flags []string, tags ...string) *process.Cluster {
 	t.Helper()
-	return newClusterOf(t, process.Config{Bin: binaryWith(ctx, t, tags...), Nodes: 3, Args: flags})
+	return processtest.NewWithDefaults(t, process.Config{Bin: binaryWith(ctx, t, tags...), Nodes: 3, Args: flags})
 }
 
 // binaryWith builds the binary with build tags, or returns HOLDFAST_BIN if it needs none.
@@ -64,23 +65,6 @@ func binaryWith(ctx context.Context, t *testing.T, tags ...string) string {
 		t.Logf("built in %v", time.Since(begin).Round(time.Millisecond))
 	}
 	return bin
-}
-
-// newClusterOf returns stopped nodes in a temporary directory.
-func newClusterOf(t *testing.T, cfg process.Config) *process.Cluster {
-	t.Helper()
-	cfg.Dir = t.TempDir()
-	c, err := process.New(cfg)
-	must(t, "preparing the cluster", err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			for _, n := range c.Nodes {
-				t.Logf("log of %s ends:\n%s", n.ID, n.Events(40))
-			}
-		}
-		c.Close()
-	})
-	return c
 }
 
 // TestNothingAckedIsLostByKills kills the leader under load KILLS times, then all

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -16,15 +17,12 @@ func TestJobsThroughAnUplink(t *testing.T) {
 	theirs := external.Start(t, external.Config{Kind: external.JetStreamOn, Size: 1, Certificate: certificate})
 	bin, err := filepath.Abs(binDir)
 	check(t, err)
-	nodes, err := process.New(process.Config{
-		Bin: filepath.Join(bin, "holdfast"), Dir: t.TempDir(), Nodes: 1,
+	nodes := processtest.New(t, process.Config{
+		Bin: filepath.Join(bin, "holdfast"), Nodes: 1,
 		Args: []string{"--nats-leaf-url", theirs.LeafURL(theirs.Servers[0].Leaf)},
 	})
-	check(t, err)
-	t.Cleanup(nodes.Close)
 	nodes.Nodes[0].Env = []string{"SSL_CERT_FILE=" + theirs.CAFile}
-	check(t, nodes.StartAll())
-	check(t, nodes.WaitReady(bounded(t)))
+	check(t, processtest.Boot(t.Context(), nodes))
 	c := cluster{Cluster: nodes, bin: bin, url: theirs.ClientURL(theirs.Servers[0])}
 	t.Run("cli", func(t *testing.T) { c.run(t, "./cli.sh", "attached") })
 	t.Run("nats.js", func(t *testing.T) { c.run(t, "node", "attached.mjs") })

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -62,18 +63,7 @@ func startClusterIn(t *testing.T, dir string, size int, flags ...string) cluster
 	t.Helper()
 	bin, err := filepath.Abs(binDir)
 	check(t, err)
-	nodes, err := process.New(process.Config{Bin: filepath.Join(bin, "holdfast"), Dir: dir, Nodes: size, Args: flags})
-	check(t, err)
-	t.Cleanup(func() {
-		nodes.Close()
-		for _, n := range nodes.Nodes {
-			if t.Failed() {
-				t.Logf("log of %s:\n%s", n.ID, n.Events(10))
-			}
-		}
-	})
-	check(t, nodes.StartAll())
-	check(t, nodes.WaitReady(bounded(t)))
+	nodes := processtest.Start(t, process.Config{Bin: filepath.Join(bin, "holdfast"), Dir: dir, Nodes: size, Args: flags})
 	leader, err := nodes.Leader(bounded(t), streamGroup)
 	check(t, err)
 	next := nodes.Nodes[(slices.Index(nodes.Nodes, leader)+1)%size]

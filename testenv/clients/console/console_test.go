@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -45,16 +46,7 @@ func TestVendoredChartLibraryEqualsItsPackage(t *testing.T) {
 
 func start(t *testing.T, nodes int, args ...string) *process.Cluster {
 	t.Helper()
-	c, err := process.New(process.Config{Bin: filepath.Join(binDir, "holdfast"), Dir: t.TempDir(), Nodes: nodes, Args: args})
-	check(t, err)
-	t.Cleanup(func() {
-		c.Close()
-		for _, n := range c.Nodes {
-			if t.Failed() {
-				t.Logf("log of %s:\n%s", n.ID, n.Events(10))
-			}
-		}
-	})
+	c := processtest.New(t, process.Config{Bin: filepath.Join(binDir, "holdfast"), Nodes: nodes, Args: args})
 	check(t, c.StartAll())
 	return c
 }

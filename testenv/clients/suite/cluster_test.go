@@ -17,6 +17,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -59,7 +60,7 @@ func setUp(runTests func() int) error {
 		return err
 	}
 	defer shared.Close()
-	if err := boot(ctx, shared); err != nil {
+	if err := processtest.Boot(ctx, shared); err != nil {
 		return err
 	}
 	if runTests() != 0 {
@@ -68,29 +69,9 @@ func setUp(runTests func() int) error {
 	return nil
 }
 
-func boot(ctx context.Context, c *process.Cluster) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	if err := c.StartAll(); err != nil {
-		return err
-	}
-	return c.WaitReady(ctx)
-}
-
 func startCluster(t *testing.T, nodes int, flags ...string) *process.Cluster {
 	t.Helper()
-	c, err := process.New(process.Config{Bin: binary, Dir: t.TempDir(), Nodes: nodes, Args: flags})
-	check(t, err)
-	t.Cleanup(func() {
-		c.Close()
-		for _, n := range c.Nodes {
-			if t.Failed() {
-				t.Logf("log of %s:\n%s", n.ID, n.Events(10))
-			}
-		}
-	})
-	check(t, boot(t.Context(), c))
-	return c
+	return processtest.Start(t, process.Config{Bin: binary, Nodes: nodes, Args: flags})
 }
 
 // leaderOf returns the node that leads the queues.

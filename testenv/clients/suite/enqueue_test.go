@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 )
 
 const hourMS = 3_600_000
@@ -331,7 +333,7 @@ func TestEnqueueWithoutAnAnswer(t *testing.T) {
 
 	// The node has read none of that, so only a client's buffer could still store it.
 	check(t, c.Nodes[0].Kill())
-	check(t, boot(t.Context(), c))
+	check(t, processtest.Boot(t.Context(), c))
 	for _, p := range programs {
 		p.enqueue("echo", "after", nil)
 	}

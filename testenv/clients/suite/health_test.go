@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/proxy"
 )
 
@@ -95,7 +96,7 @@ func TestReadinessWithoutALeader(t *testing.T) {
 	for _, w := range workers {
 		w.keepsReporting(4 * time.Second)
 	}
-	check(t, boot(t.Context(), c))
+	check(t, processtest.Boot(t.Context(), c))
 	for _, w := range workers {
 		w.recovers()
 	}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -34,11 +35,7 @@ func startReleasedNode(t *testing.T) *process.Cluster {
 	if releasedTree == "" {
 		t.Fatal("RELEASED_TREE is not set; run `make released-programs`")
 	}
-	c, err := process.New(process.Config{Bin: releasedTree + "/bin/holdfast", Dir: t.TempDir(), Nodes: 1})
-	check(t, err)
-	t.Cleanup(c.Close)
-	check(t, boot(t.Context(), c))
-	return c
+	return processtest.Start(t, process.Config{Bin: releasedTree + "/bin/holdfast", Nodes: 1})
 }
 
 func TestReleasedServerRunsTasksButNoWorkflows(t *testing.T) {
@@ -106,7 +103,7 @@ func suspendOnRelease(t *testing.T, l language, settings ...object) suspendedJob
 
 	check(t, c.Nodes[0].Stop())
 	c.Nodes[0].SetBinary(binary)
-	check(t, boot(t.Context(), c))
+	check(t, processtest.Boot(t.Context(), c))
 	eventually(t, func() error {
 		return match("the declare", string(q.request("$JS.API.JOB.DECLARE."+q.name, "{}")), `"workflow_options":true`)
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/jepsen"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
@@ -61,16 +62,7 @@ var nodeArgs = []string{"--copies", "3", "--disk-ballast", "0", "--placement-tun
 
 func newCluster(t *testing.T, bin string) *cluster {
 	t.Helper()
-	nodes, err := process.New(process.Config{Bin: bin, Dir: t.TempDir(), Nodes: 3, Args: nodeArgs})
-	must(t, err)
-	t.Cleanup(func() {
-		nodes.Close()
-		for _, n := range nodes.Nodes {
-			if t.Failed() {
-				t.Logf("the log of %s ends:\n%s", n.ID, n.Events(30))
-			}
-		}
-	})
+	nodes := processtest.NewWithDefaults(t, process.Config{Bin: bin, Nodes: 3, Args: nodeArgs})
 	return &cluster{Cluster: nodes, t: t}
 }
 

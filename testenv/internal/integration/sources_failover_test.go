@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -40,11 +41,7 @@ func threeInProcess(t *testing.T, natsConfig string) (string, killer) {
 func threeProcesses(t *testing.T, natsConfig string) (string, killer) {
 	bin, err := process.Build(t.Context(), "../../..", t.TempDir())
 	noError(t, err)
-	c, err := process.New(process.Config{Bin: bin, Dir: t.TempDir(), Nodes: 3, Args: []string{"--nats-config", natsConfig, "--groups", "2"}})
-	noError(t, err)
-	t.Cleanup(c.Close)
-	noError(t, c.StartAll())
-	noError(t, c.WaitReady(bounded(t)))
+	c := processtest.Start(t, process.Config{Bin: bin, Nodes: 3, Args: []string{"--nats-config", natsConfig, "--groups", "2"}})
 	return c.URLs(), func(id string) func() {
 		n := c.Nodes[slices.IndexFunc(c.Nodes, func(n *process.Node) bool { return n.ID == id })]
 		noError(t, n.Kill())

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -30,6 +31,7 @@ const (
 	historyLevel = 10 // 0.3.0: histories, batches, mirrors, sources, stream archives, --copies and stream moves
 	stepsLevel   = 11 // 0.4.0: checkpoints, signals, children, services, named schedules and packed rows
 	journalLevel = 12 // 0.5.0: journals, mailboxes, failure tasks, Celery results and `cluster groups`
+	optionsLevel = 13 // 0.6.0: versions, cascades, jobs that are put off, unread messages and the fields of errors
 )
 
 // levelOf returns the feature level of a revision from git history.
@@ -77,19 +79,7 @@ var buildMu sync.Mutex
 // newCluster prepares stopped nodes of a binary and prints their logs if the test fails.
 func newCluster(t *testing.T, bin string, nodes int, args ...string) *process.Cluster {
 	t.Helper()
-	c, err := process.New(process.Config{
-		Bin: bin, Dir: t.TempDir(), Nodes: nodes, Args: append(args, "--disk-ballast", "0"),
-	})
-	must(t, err)
-	t.Cleanup(func() {
-		c.Close()
-		if t.Failed() {
-			for _, n := range c.Nodes {
-				t.Logf("log of %s ends:\n%s", n.ID, n.Events(40))
-			}
-		}
-	})
-	return c
+	return processtest.NewWithDefaults(t, process.Config{Bin: bin, Nodes: nodes, Args: append(args, "--disk-ballast", "0")})
 }
 
 func connect(t *testing.T, url string, options ...nats.Option) jetstream.JetStream {

@@ -126,7 +126,7 @@ type Config struct {
 	Retention replication.Retention `kong:"-"`
 	// ElectAfter is how long leaders and followers tolerate silence before an election; 0 = as Profile says. Tests raise it
 	// to keep their leaders on a busy machine.
-	ElectAfter time.Duration `kong:"-"`
+	ElectAfter time.Duration `name:"elect-after" env:"HOLDFAST_ELECT_AFTER" hidden:"" placeholder:"DURATION" help:"For tests on a busy machine: tolerate at least this much silence before an election." group:"Cluster"`
 
 	// Membership holds the rules that choose the voters, except MaxVoters. Zero fields mean their defaults. Tests
 	// shorten its timeouts.
