@@ -95,6 +95,9 @@ func checkDirectory(t *testing.T, want *manifest, dir string) {
 	for _, set := range want.Journals {
 		set.check(t, js)
 	}
+	for _, set := range want.Options {
+		set.check(t, js)
+	}
 	if want.RaisedGroups > 0 {
 		checkRaisedGroups(t, n, want.RaisedGroups)
 	}

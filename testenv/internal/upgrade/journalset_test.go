@@ -123,9 +123,15 @@ func (q queue) sendMessage(text string) bool {
 }
 
 // takeWorkflow pulls as a worker that supports workflows, and expects this payload.
-func (q queue) takeWorkflow(payload string) (job *nats.Msg) {
+func (q queue) takeWorkflow(payload string) *nats.Msg {
 	q.t.Helper()
-	pull := []byte(`{"batch":1,"expires":5000000000,"holdfast_workflows":true,"holdfast_worker":"worker"}`)
+	return q.takeWith(payload, "")
+}
+
+// takeWith is takeWorkflow with further members of the pull, each with a leading comma.
+func (q queue) takeWith(payload, members string) (job *nats.Msg) {
+	q.t.Helper()
+	pull := fmt.Appendf(nil, `{"batch":1,"expires":5000000000,"holdfast_workflows":true,"holdfast_worker":"worker"%s}`, members)
 	nc := q.js.Conn()
 	inbox, err := nc.SubscribeSync(nc.NewInbox()) // a request could not tell a delivery from other replies
 	must(q.t, err)

@@ -32,6 +32,8 @@ type manifest struct {
 	// These are set from 0.5.0 on. RaisedGroups is the number of groups after `cluster groups`.
 	Journals     []journalSet `json:",omitempty"`
 	RaisedGroups int          `json:",omitempty"`
+	// Options is set from 0.6.0 on.
+	Options []optionSet `json:",omitempty"`
 }
 
 // A stream is everything that a client can read about a stream without changing it.

@@ -69,6 +69,9 @@ func record(t *testing.T, release, base string) {
 		if level >= journalLevel {
 			m.Journals = append(m.Journals, writeJournals(t, w.js, fmt.Sprint("journals", round)))
 		}
+		if level >= optionsLevel {
+			m.Options = append(m.Options, writeOptions(t, w.js, fmt.Sprint("options", round)))
+		}
 		if level >= historyLevel {
 			m.Histories = append(m.Histories, writeHistory(t, w.js, fmt.Sprint("FLOW", round)))
 			w.writeMirrors(round)

@@ -46,6 +46,7 @@ type rollout struct {
 	histories []historySet
 	steps     []stepSet
 	journals  []journalSet
+	options   []optionSet
 }
 
 func (r *rollout) upgradeTo(current string) {
@@ -92,6 +93,9 @@ func (r *rollout) start() {
 	}
 	if r.level >= journalLevel {
 		r.journals = append(r.journals, writeJournals(t, r.clients[0].js, "oldjournals"))
+	}
+	if r.level >= optionsLevel {
+		r.options = append(r.options, writeOptions(t, r.clients[0].js, "oldoptions"))
 	}
 }
 
@@ -159,6 +163,9 @@ func (r *rollout) checkUpgraded() {
 		first.checkSteps(t, &set)
 	}
 	for _, set := range r.steps {
+		set.check(t, first.js)
+	}
+	for _, set := range r.options {
 		set.check(t, first.js)
 	}
 	for _, set := range r.journals {

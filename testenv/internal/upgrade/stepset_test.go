@@ -108,8 +108,9 @@ func (s *stepSet) check(t *testing.T, js jetstream.JetStream) {
 func (s *stepSet) checkSuspended(q queue) {
 	t := q.t
 	var info jsapi.JobInfo
+	q.control("INFO", `"id":"sleeper"`, &info)
 	wokeEarly := !info.Sleeping && time.Now().Before(s.Wakes)
-	if q.control("INFO", `"id":"sleeper"`, &info); info.Backoff != "2s,1m" || wokeEarly {
+	if info.Backoff != "2s,1m" || wokeEarly {
 		t.Errorf("the sleeper of %s is %s with the backoff %q", q.name, info.State, info.Backoff)
 	}
 	q.control("RUN", `"id":"sleeper"`, &info)
