@@ -197,6 +197,13 @@ formatters:
     gci:
       sections: [standard, default, prefix(github.com/holdfast-mq/holdfast)]
       custom-order: true
+    # Only .ci/fmt enables it, for the files that have a line that is too long.
+    golines:
+      max-len: 125
+      tab-len: 4
+      shorten-comments: true
+      reformat-tags: false
+      chain-split-dots: false
     gofumpt:
       extra:
         group-params: true

@@ -14,7 +14,7 @@ race: export CGO_ENABLED := 1
 BUILD_FLAGS := -gcflags=all=-dwarf=false -trimpath
 export GOFLAGS := $(strip $(BUILD_FLAGS) $(filter-out $(BUILD_FLAGS),$(shell go env GOFLAGS)))
 # Fewer garbage collections save compilers, linters and tests about a seventh of their time.
-vet lint test test-slow race install bin/holdfast: export GOGC ?= 300
+vet lint apidiff test test-slow race sim install bin/holdfast: export GOGC ?= 300
 
 # Tools are pinned in their own module, so that go.mod stays free of them.
 TOOL := go tool -modfile=.ci/tools/go.mod
@@ -49,9 +49,12 @@ SOAK_KILLS ?= 3
 QUEUE_SEEDS ?= 2000
 SOAK_ALL   ?= 2
 
-# The stages of `make ci`, `make release-check` and `make soak`, in order. STAGES="a b" runs only those.
-CI_STAGES := vet lint test test-slow ci-sim ci-race ci-kills ci-differential ci-conformance apidiff deploy-check
-CI_STAGES += check-libraries oldest-python oracle libraries clients console-test
+# The stages of `make check`, `make ci`, `make release-check` and `make soak`, in order. STAGES="a b" runs only those.
+CHECK_STAGES := vet lint arch check-libraries check-scripts apidiff deploy-check
+TEST_STAGES := test test-slow ci-race ci-kills ci-differential test-libraries oldest-python libraries clients console-test
+TEST_STAGES += ci-sim oracle ci-conformance
+# These depend on no timer, so they can run beside the others, at the lowest priority.
+BACKGROUND_STAGES := check-libraries check-scripts deploy-check ci-sim
 
 RELEASE_STAGES := docs first-job rehearsal chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts cut-off conformance planted
 
@@ -100,8 +103,11 @@ cluster: bin/holdfast ## three nodes that find each other by gossip, data in ./d
 demo: bin/holdfast ## three nodes under load, two leaders killed with SIGKILL; counts what was lost (about a minute)
 	exec bin/holdfast demo $(ARGS)
 
-fmt: ## format the tree (gofumpt, import order)
-	$(TOOL) golangci-lint fmt
+check: ## all static checks, but for those that no change since their last pass can affect (needs the tools of .ci/run)
+	@ONLY_AFFECTED=1 $(RUN_CI) check $(or $(STAGES),$(CHECK_STAGES))
+
+fmt: ## format the Go files (gofumpt, import order, long lines)
+	@.ci/fmt "$$($(TOOL) -n golangci-lint)"
 
 reference: ## rewrite the commands, metrics, headers and settings in docs/reference from the code
 	WRITE_REFERENCE=1 go test -vet=off -count=1 -run '^TestReference' ./cmd/holdfast
@@ -130,7 +136,17 @@ help: ## list the targets
 ## Before a merge or a release
 
 ci: ## everything a change must pass, with fixed seeds and no cached test result (STAGES="lint test")
-	@SHUFFLE=$(or $(SHUFFLE),1) BACKGROUND='lint apidiff' ALONE=ci-conformance $(RUN_STAGES) ci $(or $(STAGES),$(CI_STAGES))
+	@ONLY_AFFECTED= $(RUN_CI) ci $(or $(STAGES),$(CHECK_STAGES) $(TEST_STAGES))
+
+ci-again: ## after a correction, the stages of ci that have failed or that it can affect
+	@ONLY_AFFECTED=1 $(RUN_CI) ci $(or $(STAGES),$(CHECK_STAGES) $(TEST_STAGES))
+
+times: ## the duration of each stage, and the tests that have failed, over all runs on this machine
+	@.ci/times
+
+# For the jobs of the hosted workflow.
+list-test-stages:
+	@echo $(TEST_STAGES)
 
 release-check: ## what a release must pass besides ci; resumes (Linux, as root)
 	@$(KEEP_RESULTS) $(RUN_STAGES) release-check $(or $(STAGES),$(RELEASE_STAGES))
@@ -138,12 +154,13 @@ release-check: ## what a release must pass besides ci; resumes (Linux, as root)
 soak: ## the long and the random checks, for hours; resumes (STAGES="fuzz race"; sizes: docs/contributing/testing.md)
 	@$(KEEP_RESULTS) $(RUN_STAGES) soak $(or $(STAGES),$(SOAK_STAGES))
 
-RUN_STAGES = MAKE='$(MAKE)' .ci/stages
+RUN_STAGES = MAKE='$(MAKE)' SETTINGS='$(subst ',,$(given_settings))' .ci/stages
+RUN_CI = SHUFFLE=$(or $(SHUFFLE),1) GATE='$(CHECK_STAGES)' BACKGROUND='$(BACKGROUND_STAGES)' ALONE=ci-conformance $(RUN_STAGES)
 # A result counts only for the settings that it was obtained with.
 STAGE_SETTINGS := ARGS BACKLOG_MIB CORE FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS PROGRAMS RELEASE RUN SEED SHUFFLE SKIP
 STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS STEPS QUEUE_SEEDS
 given_settings = $(strip $(foreach name,$(STAGE_SETTINGS),$(if $(filter command environment,$(origin $(name))),$(name)=$($(name)))))
-KEEP_RESULTS = RESULTS=.cache/results SETTINGS='$(subst ',,$(given_settings))'
+KEEP_RESULTS = RESULTS=.cache/results
 
 dist: ## release archives, the packages of the server and the libraries, and checksums, into bin/dist (PLATFORMS=host)
 	@.ci/dist $(PLATFORMS)
@@ -157,17 +174,11 @@ INSTALLERS := $(CURDIR)/.cache/installers
 first-job rehearsal: export PATH := $(INSTALLERS)/bin:$(INSTALLERS)/node_modules/.bin:$(PATH)
 first-job: $(INSTALLERS)/installed ## a first job from the built packages, with pip, uv, npm and pnpm and without Go
 	.ci/dist host
-	cd clients/server && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
-	  $(VENV)/bin/mypy --cache-dir $(VENV)/mypy-server
-	cd clients/js && npx tsc --noEmit --strict --checkJs --module node16 --resolveJsonModule --types node --skipLibCheck ../server/npm/index.js
-	cd clients/js && npx eslint --stdin --stdin-filename server.cjs <../server/npm/index.js
 	cd clients/server && $(VENV)/bin/python -m pytest -q -s -p no:cacheprovider $(ARGS)
 
 # In a network namespace with only loopback, nothing can be published to a real registry or installed from one.
 REHEARSAL := $(CURDIR)/.cache/rehearsal
 rehearsal: $(JS_MODULES) $(INSTALLERS)/installed $(REHEARSAL)/installed clients-python ## publish to registries on loopback, install by name and run a first job (Linux)
-	cd .ci/release && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
-	  $(VENV)/bin/mypy --cache-dir $(VENV)/mypy-release
 	$(call in_modules,. clients/go clients/go/otel,go mod download)
 	cd .ci/release && unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' - \
 	  $(VENV)/bin/python -m pytest -q -p no:cacheprovider $(ARGS)
@@ -215,7 +226,7 @@ race: ## the tests under the race detector, but for those that only drive proces
 	SHUFFLE=$(SHUFFLE) $(IN_MEMORY) .ci/race $$(go list $(PKG) | grep -vE '$(NORACE)')
 
 arch: ## imports, package comments, README links
-	go test -count=1 -run '^TestArch' ./testenv
+	go test -vet=off -count=1 -run '^TestArch' ./testenv
 
 security: ## the tests of the cluster secret, rejected peers, reloads and the admin listener
 	$(IN_MEMORY) go test -count=1 -timeout 20m -parallel 6 -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
@@ -247,37 +258,50 @@ manifest: $(HELM) ## generate docs/deploy/kubernetes.yaml from the chart
 	@.ci/chart --write
 
 console-test: bin/holdfast testenv/clients/node_modules/.package-lock.json ## the web console in Chromium; screenshots in bin/console (needs Node)
-	rm -rf bin/console testenv/clients/console/_web && cp -R cmd/node/internal/console/web testenv/clients/console/_web
+	rm -rf bin/console
+	$(IN_MEMORY) go test -C testenv/clients -vet=off -count=1 $(ARGS) ./console
+
+check-scripts: testenv/clients/node_modules/.package-lock.json $(JS_MODULES) clients-python ## types and linters of the web console, the launchers and the scripts
+	rm -rf testenv/clients/console/_web && cp -R cmd/node/internal/console/web testenv/clients/console/_web
 	cp testenv/clients/node_modules/uplot/dist/uPlot.d.ts testenv/clients/console/_web/uplot/uPlot.esm.d.ts
-	cd testenv/clients && npm run --silent check-console
-	$(IN_MEMORY) go test -C testenv/clients -count=1 $(ARGS) ./console
+	cd testenv/clients && npm run --silent check-console && npm run --silent check
+	cd clients/js && npx tsc --noEmit --strict --checkJs --module node16 --resolveJsonModule --types node --skipLibCheck ../server/npm/index.js
+	cd clients/js && npx eslint --stdin --stdin-filename server.cjs <../server/npm/index.js
+	cd clients/server && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
+	  $(VENV)/bin/mypy --cache-dir $(VENV)/mypy-server
+	cd .ci/release && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
+	  $(VENV)/bin/mypy --cache-dir $(VENV)/mypy-release
 
 ## Client libraries
 
-check-libraries: export PATH := $(VENV)/bin:$(PATH)
-check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests of the TypeScript and Python libraries
-	cd clients/js && npm run --silent check && npm test --silent
-	cd clients/python && ruff check && ruff format --diff && mypy && PYTHONPATH=src lint-imports --no-cache && pytest -q
+check-libraries test-libraries: export PATH := $(VENV)/bin:$(PATH)
+check-libraries: $(JS_MODULES) clients-python ## types and linters of the TypeScript and Python libraries
+	cd clients/js && npm run --silent check
+	cd clients/python && ruff check && ruff format --diff && mypy && PYTHONPATH=src lint-imports --no-cache
 	cd docs/examples/python && ruff check --no-cache && ruff format --no-cache --diff && \
 	  MYPYPATH=../../../clients/python/src mypy --strict --cache-dir $(VENV)/mypy .
 	cd clients/python && ruff check ../../testenv/clients/{.,corpus/python}/*.py --config pyproject.toml
+
+test-libraries: $(JS_MODULES) clients-python ## unit tests of the TypeScript and Python libraries
+	cd clients/js && npm test --silent
+	cd clients/python && pytest -q
 
 oldest-python: $(OLDEST_VENV)/installed ## the Python library's unit tests on Python 3.10
 	cd clients/python && $(OLDEST_VENV)/bin/pytest -q -p no:cacheprovider
 
 oracle: $(JS_MODULES) clients-python ## generated workflows in every library, interrupted at each write (PROGRAMS=15 FIRST=1 LANGUAGES=go,js)
-	PYTHON=$(VENV)/bin/python go test -C testenv/clients -count=1 -timeout 30m $(ARGS) ./oracle
+	PYTHON=$(VENV)/bin/python go test -C testenv/clients -vet=off -count=1 -timeout 30m $(ARGS) ./oracle
 
 SUITE_VENV := $(VENV)
 libraries: bin/holdfast packages ## the shared suite with every client library, and the corpus of users' programs (LANGUAGES=go,js; ARGS="-run Map")
 	PYTHON=$(SUITE_VENV)/bin/python CORPUS_PYTHON=$(VENV)/bin/python \
-	  $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 12 -timeout 20m $(ARGS) ./suite
+	  $(IN_MEMORY) go test -C testenv/clients -vet=off -count=1 -parallel 12 -timeout 20m $(ARGS) ./suite
 
 clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON) $(if $(SOAK),$(NEWEST_PYTHON))) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
 	go build -C testenv/clients -o $(CURDIR)/bin/prometheus-nats-exporter github.com/nats-io/prometheus-nats-exporter
-	cd testenv/clients && npm run --silent check && PYTHON=$(VENV)/bin/python DJANGO_PYTHON=$(DJANGO_PYTHON) NEWEST_PYTHON=$(NEWEST_PYTHON) \
-	  go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
+	cd testenv/clients && PYTHON=$(VENV)/bin/python DJANGO_PYTHON=$(DJANGO_PYTHON) NEWEST_PYTHON=$(NEWEST_PYTHON) \
+	  go test -vet=off -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
 
 clients-python: $(VENV)/installed ## install the Python packages of the tests (needs Python 3.11 and PyPI)
 
@@ -429,9 +453,6 @@ ci-differential:
 # One core test publishes 100,000 messages in sequence, and takes a third of the time. The soak runs it.
 ci-conformance:
 	$(MAKE) conformance CORE=1 ARGS="-skip test.TestJetStreamStreamInfoWithSubjectDetails"
-# These two cover both systems and both architectures.
-ci-cross:
-	$(MAKE) cross PLATFORMS="linux/amd64 darwin/arm64"
 
 # Stages of `make release-check`.
 
@@ -453,9 +474,9 @@ soak-test:
 	$(MAKE) test-all SOAK=1 SHUFFLE=on PACKAGES_AT_ONCE=2
 soak-kills:
 	$(MAKE) kills KILLS=$(SOAK_KILLS) ALL=$(SOAK_ALL)
-soak-full-disks ci-full-disks: full-disks
+soak-full-disks: full-disks
 # Every fault but the three of chaos-scale. The seed rises with each commit, which rotates their order and their variants.
-soak-chaos ci-chaos:
+soak-chaos:
 	$(MAKE) chaos SEED=$(if $(filter file,$(origin SEED)),$(shell git rev-list --count HEAD),$(SEED)) MINUTES=60 ARGS="--once --must-run all $(ARGS)"
 soak-sim:
 	$(MAKE) sim SEEDS=$(SOAK_SEEDS)

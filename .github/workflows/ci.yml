@@ -8,10 +8,35 @@ permissions:
 concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+defaults:
+  run:
+    shell: bash
 jobs:
-  ci:
+  check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 30
+    container: node:20-bookworm
+    outputs:
+      stages: ${{ steps.list.outputs.stages }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the compatibility checks read earlier releases
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: make check
+      - id: list
+        run: echo "stages=[\"$(make list-test-stages | sed 's/ /","/g')\"]" >>"$GITHUB_OUTPUT"
+
+  test:
+    needs: check
+    name: ${{ matrix.stage }}
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: ${{ fromJSON(needs.check.outputs.stages) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
     container:
       image: node:20-bookworm
       # The tests make namespaces and mounts, and keep their nodes' data in memory.
@@ -19,7 +44,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the compatibility checks read earlier releases
+          fetch-depth: 0 # some tests compare with earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: make ci
+      - run: make ci STAGES=${{ matrix.stage }}

@@ -1,6 +1,7 @@
-// Command apidiff prints the incompatible API changes between two checkouts of a module, and exits with 1 if there are any.
+// Command apidiff prints the incompatible API changes from older checkouts of a module to a newer one, and exits with 1 if
+// there are any.
 //
-// It uses the library behind golang.org/x/exp/cmd/apidiff. That command compiles both checkouts, which takes minutes;
+// It uses the library behind golang.org/x/exp/cmd/apidiff. That command compiles the checkouts, which takes minutes;
 // this one only type-checks their declarations.
 package main
 
@@ -23,22 +24,27 @@ import (
 var expected = regexp.MustCompile(`^\./(cmd/node\.Version|replication\.FeatureLevel): value changed `)
 
 func main() {
-	if len(os.Args) != 3 {
-		fmt.Fprintln(os.Stderr, "usage: apidiff OLD_DIR NEW_DIR")
+	if len(os.Args) < 3 {
+		fmt.Fprintln(os.Stderr, "usage: apidiff NEW_DIR OLD_DIR...")
 		os.Exit(2)
 	}
-	released, errReleased := load(os.Args[1])
-	current, errCurrent := load(os.Args[2])
-	if err := errors.Join(errReleased, errCurrent); err != nil {
+	current, code := mustLoad(os.Args[1]), 0
+	for _, dir := range os.Args[2:] {
+		for _, message := range incompatible(mustLoad(dir), current) {
+			fmt.Printf("incompatible with %s: %s\n", dir, message)
+			code = 1
+		}
+	}
+	os.Exit(code)
+}
+
+func mustLoad(dir string) *apidiff.Module {
+	module, err := load(dir)
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "apidiff:", err)
 		os.Exit(2)
 	}
-	code := 0
-	for _, message := range incompatible(released, current) {
-		fmt.Println("incompatible:", message)
-		code = 1
-	}
-	os.Exit(code)
+	return module
 }
 
 func incompatible(released, current *apidiff.Module) (messages []string) {

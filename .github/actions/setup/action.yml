@@ -17,6 +17,5 @@ runs:
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         apt-get update -q
         apt-get install -qy --no-install-recommends buildah busybox-static e2fsprogs fuse3 iproute2
-    # The script installs the remaining tools before it runs a stage.
     - shell: bash
-      run: STAGES=vet .ci/run
+      run: .ci/run --install
