@@ -201,6 +201,7 @@ func (c *durableCall) tryStep(
 			return err
 		})
 	})
+	entry.Took = time.Since(started).Milliseconds()
 	skippedSavedStep := c.origin == fromHandler && c.unreachedOutcome != "" && !c.journal.edited
 	if entry.Tries == 1 && skippedSavedStep {
 		passed := passedStepAdvice(c.name, c.unreachedOutcome)
@@ -220,7 +221,6 @@ func (c *durableCall) tryStep(
 	case entry.Tries == 1:
 		entry.Tries = 0 // omits the field from the JSON in the usual case, a success at the first try
 	}
-	entry.Took = time.Since(started).Milliseconds()
 	return c.saveEntry(entry)
 }
 

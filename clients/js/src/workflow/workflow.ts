@@ -251,6 +251,7 @@ export class Workflow {
     const { name } = step;
     const scope: Try = { name, inner: [] };
     const started = clock.now();
+    const elapsed = () => Math.floor(clock.now() - started) || undefined;
     let result: unknown;
     step.tries++;
     this.#tries.add(scope);
@@ -258,19 +259,19 @@ export class Workflow {
       result = await stepScope().run(scope, step.work);
     } catch (error) {
       for (const inner of scope.inner) this.#used.delete(inner);
-      return this.#saveFailure(step, error);
+      return this.#saveFailure(step, error, elapsed());
     } finally {
       this.#tries.delete(scope);
       if (step.tries === 1) this.#warnOfPassedSteps(name);
     }
-    const took = Math.floor(clock.now() - started) || undefined;
+    const took = elapsed();
     this.#engine.save({
       head: { kind: "step", name, state: "done", tries: step.tries > 1 ? step.tries : undefined, took },
       value: orPermanent(() => this.definition.values.encodeOutput(result, `the value of step "${name}"`)),
     });
   }
 
-  async #saveFailure(step: StepCall, error: unknown): Promise<void> {
+  async #saveFailure(step: StepCall, error: unknown, took: number | undefined): Promise<void> {
     const { host } = this;
     const { name, tries } = step;
     if (this.#unreadable) return; // The error may be that of an inner step which this code cannot read.
@@ -281,7 +282,7 @@ export class Workflow {
     const ms = policy ? retryDelay(error, tries, step.policy, policy) : undefined;
     const text = `step "${name}" failed in try ${tries}: ${describe(error)}`.slice(0, 8192);
     host.reportTry(text, error);
-    const head: Head = { kind: "step", name, state: ms === undefined ? "failed" : "retrying", tries, ms };
+    const head: Head = { kind: "step", name, state: ms === undefined ? "failed" : "retrying", tries, ms, took };
     const backoff = ms === undefined ? undefined : this.#backoff(step);
     const settled = backoff && (() => this.#engine.wait(backoff));
     this.#engine.save({ head, value: encodeError(error, host.errorFields), effects: { errors: [text] }, settled });

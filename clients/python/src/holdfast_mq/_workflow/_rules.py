@@ -356,6 +356,8 @@ class Workflow:
                 entry = _failed_try(
                     call, result, tries, {**await self._link.policy(), **call.policy}, self._link.error_fields
                 )
+                if took:
+                    entry.head["took"] = took
                 if not isinstance(result, Snooze):
                     when = "for good" if entry.is_outcome else f"in try {tries}"
                     _sentry.capture(result)
