@@ -50,6 +50,12 @@ type Event struct {
 	OmittedBytes int `json:"omitted_bytes,omitempty"`
 	// Error is the latest failure, also of a step that has succeeded since.
 	Error string `json:"error,omitempty"`
+	// Child is the failed child of a map that Error names.
+	Child uint64 `json:"-"`
+	// Spans are its tries and waits within the page.
+	Spans []Span `json:"-"`
+
+	deadline int64 // of its open wait, in Unix milliseconds
 }
 
 // ReadTimeline returns limit entries of a job's journal from the entry first, or with 0 the newest. Its cost does not grow
@@ -81,6 +87,8 @@ func (t *Timeline) addEntry(e *entry, open map[string]*Event) {
 		return
 	case e.Kind == "forget":
 		delete(open, e.Name)
+	case e.Kind == "wake" && open[e.Name] != nil:
+		open[e.Name].deadline = e.Until
 	}
 	event := newEvent(e)
 	if earlier := open[e.Name]; earlier != nil && earlier.Kind == e.Kind {
@@ -88,6 +96,7 @@ func (t *Timeline) addEntry(e *entry, open map[string]*Event) {
 		if earlier.State == "waiting" && e.State != "waiting" {
 			event.Took = e.time.Sub(earlier.Time).Milliseconds()
 		}
+		event.Spans = appendSpans(earlier.Spans, e, earlier.deadline)
 		*earlier, event = *event, earlier
 		delete(open, e.Name)
 	} else {
@@ -101,7 +110,10 @@ func (t *Timeline) addEntry(e *entry, open map[string]*Event) {
 func newEvent(e *entry) *Event {
 	event := &Event{
 		Entry: e.index + 1, Time: e.time, Kind: e.Kind, Name: e.Name, State: e.State, Took: e.Took,
-		Signal: e.Signal, Topic: e.Topic, Batch: e.Batch, Error: e.Error,
+		Signal: e.Signal, Topic: e.Topic, Batch: e.Batch, Error: e.Error, Spans: appendSpans(nil, e, 0),
+	}
+	if e.State == "waiting" && e.MS > 0 {
+		event.deadline = e.time.UnixMilli() + e.MS
 	}
 	if e.Kind == "step" {
 		e.Tries = max(e.Tries, 1)
@@ -137,6 +149,7 @@ func (e *Event) decodeValue(value []byte) {
 	case e.Kind == "map" && json.Unmarshal(value, &children) == nil:
 		if len(children) > 0 {
 			child := children[0]
+			e.Child = child.Seq
 			withoutStack, _, _ := strings.Cut(cmp.Or(child.Error, child.Reason), "\n")
 			e.Error = strings.TrimSuffix(fmt.Sprintf("job %d is %s: %s", child.Seq, child.State, withoutStack), ": ")
 		}

@@ -80,6 +80,33 @@ func TestTimelineHasOneEventPerCall(t *testing.T) {
 	}
 }
 
+func TestSpansSeparateTriesWaitsAndLateWorkers(t *testing.T) {
+	t.Parallel()
+	journal := &pagedJournal{entries: []string{
+		`{"kind":"restart"}`,
+		`{"kind":"sleep","name":"nap","state":"waiting","ms":1500}`,
+		`{"kind":"step","name":"a","state":"retrying","tries":1,"took":300,"ms":100}`,
+		`{"kind":"signal","name":"go","state":"waiting"}`,
+		`{"kind":"step","name":"a","state":"done","tries":2,"took":900}`,
+		`{"kind":"sleep","name":"nap","state":"done"}`,
+	}}
+	page, err := Client{Transport: journal}.ReadTimeline(t.Context(), "Q", journal.info(), 2, TimelinePage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := make(map[string][]Span)
+	for _, e := range page.Events {
+		got[e.Name] = e.Spans
+	}
+	if diff := cmp.Diff(map[string][]Span{
+		"a":   {{"retrying", 1700, 2000}, {"backoff", 2000, 3100}, {"done", 3100, 4000}},
+		"go":  {{"waiting", 3000, 0}},
+		"nap": {{"waiting", 1000, 2500}, {"overdue", 2500, 5000}, {"done", 5000, 5000}},
+	}, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
 func journalOfSteps(n int) *pagedJournal {
 	journal := new(pagedJournal)
 	for i := range n {

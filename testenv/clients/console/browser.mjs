@@ -10,7 +10,7 @@ import { headers } from "@nats-io/transport-node";
 import { chromium } from "playwright-core";
 
 import { onCall } from "./oncall.mjs";
-import { confirm, env, inspect, inspectBoth, markup, open, press, sees } from "./page.mjs";
+import { confirm, env, inspect, inspectBoth, markup, open, options, press, sees } from "./page.mjs";
 import { statistics } from "./statistics.mjs";
 import { timeline } from "./timeline.mjs";
 import { workflows } from "./workflows.mjs";
@@ -203,7 +203,7 @@ test("the console", { concurrency: 2 }, async (t) => {
     await sees(page, "restart the node with --admin-token-file");
     assert.ok(await page.getByRole("button", { name: "Pause workers" }).isDisabled());
     assert.equal(await page.getByText("private").count(), 0);
-    for (const route of ["job", "jobs", "records", "letters", "reasons", "workflow", "tasks", "workers"]) {
+    for (const route of ["job", "jobs", "records", "letters", "reasons", "workflow", "tasks", "workers", "find", "children", "relatives", "cancel-effects"]) {
       const url = new URL(`console/api/${route}?account=SHOP&stream=ORDERS&seq=1`, page.url());
       assert.equal((await page.request.get(url.href)).status(), 403, route);
     }
@@ -224,6 +224,12 @@ test("the console", { concurrency: 2 }, async (t) => {
     await page.reload();
     await sees(page, "account SHOP");
     await sees(page, "private");
+    await js.publish("orders", "{}", options({ "Holdfast-Id": "order-7" }));
+    assert.equal((await page.request.get(new URL("console/api/find?id=order-7", page.url()).href)).status(), 401);
+    await page.getByLabel("Find a job by ID").fill("order-7");
+    await page.keyboard.press("Enter");
+    await page.waitForURL(/job\?account=SHOP&stream=ORDERS&seq=2/);
+    await page.goBack();
     await press(page, "Sign out");
     await page.reload();
     await page.getByLabel("Admin token").fill(env("READ_ONLY_TOKEN"));

@@ -16,9 +16,10 @@ async function fill({ nc, js, addQueue }) {
     '{"kind":"step","name":"book","state":"retrying"}\t{"message":"secret","fields":{"a":"secret"}}',
     `{"kind":"quarantined","name":"chat","error":"secret"}\t"${btoa("secret")}"`, "secret", "+WPI"].join("\n");
   const stack = " HTTP 404 secret\nTraceback (most recent call last):\n  File secret";
+  let count = 0;
   for (const workflow of [false, true]) {
     for (const end of ["+WPI", "+ACK secret", `+TERM${workflow ? stack.replace("404", "500") : stack}`]) {
-      const { seq } = await js.publish("private.a", "secret", options({ "X-Card": "secret", "Holdfast-Batch": "b" }));
+      const { seq } = await js.publish("private.a", "secret", options({ "X-Card": "secret", "Holdfast-Batch": "b", "Holdfast-Id": `private-${++count}` }));
       const job = await nc.request("$JS.API.CONSUMER.MSG.NEXT.PRIVATE.workers", '{"batch":1,"holdfast_workflows":true}', { noMux: true, timeout: 30_000 });
       for (const to of [{ name: "approve" }, { topic: "chat" }]) {
         await nc.request("$JS.API.JOB.SIGNAL.PRIVATE", JSON.stringify({ seq, ...to, value: btoa("secret") }), options({}));
@@ -45,7 +46,8 @@ export async function hiddenPayloads(admin, support) {
   const read = ({ page }, route) => page.request.get(`${home}console/api/${route}&account=$G&stream=PRIVATE`);
   const secret = /secret|c2VjcmV0/;
   const revealing = ["jobs?", "jobs?batch=b", "jobs?job=4", "records?", "records?job=5", "letters?", "letters?job=6", "reasons?", "messages?",
-    "messages?stream=PRIVATE_DEAD", "messages?stream=PRIVATE_HISTORY", ...[1, 2, 3, 4, 5, 6].map((seq) => `job?seq=${seq}`)];
+    "messages?stream=PRIVATE_DEAD", "messages?stream=PRIVATE_HISTORY", "children?batch=b", "relatives?parent=6&failure=3", "find?id=private-6",
+    ...[1, 2, 3, 4, 5, 6].map((seq) => `job?seq=${seq}`)];
   for (const route of revealing) assert.match(await (await read(admin, route)).text(), secret, route);
   for (const route of [...revealing, "cluster?", "queues?", "queue?", "series?", "tasks?", "workers?", "workflow?batch=b", "matches?", "job?seq=99"]) {
     const response = await read(support, route);

@@ -35,7 +35,7 @@ export async function statistics(t, browser) {
     await click(link("3 failed attempts"));
     await sees(task(bad), "75% of attempts fail");
     assert.equal(await task(good).locator("[data-label=Done]").textContent(), "3");
-    assert.match(await task(good).locator('[data-label="Run p95"]').textContent() ?? "", /\dm?s$/);
+    assert.match(await task(good).locator('[data-label="Last run p95"]').textContent() ?? "", /\dm?s$/);
     await click(link(bad));
     await sees(page.getByRole("figure").filter({ hasText: "Jobs, total" }), "1 done");
   });

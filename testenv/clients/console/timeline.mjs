@@ -34,7 +34,9 @@ export async function timeline(t, browser) {
 
   await t.test("the newest steps and all waits are shown, and earlier steps in pages", async () => {
     await page.goto(`${home}#/job?stream=TRIPS&seq=1`);
-    for (const text of ["Entries 5–54 of 54", "Done at try 51 · took 1.2s", `Error: ${markup}`]) await sees(events, text);
+    for (const text of ["Entries 5–54 of 54", "Done at try 51", "Earlier error: busy", `Error: ${markup}`]) await sees(events, text);
+    await press(events, "Unfold flight");
+    for (const text of ["took 1.2s", JSON.stringify({ seat: markup })]) await sees(events, text);
     for (const text of ["the signal approve or a message on chat", "the next try of hotel"]) await sees(pending, text);
     await sees(page.getByLabel("Details"), /^hotel: 3 failed$/);
     assert.equal(await page.getByLabel("Details").getByText("Attempts").count(), 0);
@@ -57,12 +59,12 @@ export async function timeline(t, browser) {
   });
 
   await t.test("only a step that the job has is forgotten", async () => {
-    await press(page, "Forget a step");
+    await press(page, "Repeat a step");
     await dialog.getByRole("textbox").fill("quota");
-    await press(dialog, "Forget");
+    await press(dialog, "Repeat");
     await sees(dialog, 'has no step "quota"');
     await dialog.getByRole("textbox").fill("quote");
-    await confirm(page, "Forget", "Forgot the step.");
+    await confirm(page, "Repeat", "The step runs again.");
     await sees(events, "Forget quote");
   });
 
@@ -80,12 +82,12 @@ export async function timeline(t, browser) {
     await page.reload();
     await sees(events, "Done at try 51");
     for (const text of ["Terminated by its worker: no rooms", "job 2"]) await sees(page, text);
-    await press(page, "Redrive");
+    await press(events, "Repeat flight");
+    await dialog.getByText("Options").click();
     await dialog.getByLabel("Force").check();
-    await dialog.getByLabel("Step to forget").fill("flight");
     await inspectBoth(page, "timeline-redrive");
     await confirm(page, "Redrive", "The new job is 3.");
-    await page.goto(`${home}#/job?stream=TRIPS&seq=3`);
+    await page.waitForURL(/seq=3/);
     await sees(events, "Forget flight");
   });
 

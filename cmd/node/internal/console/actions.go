@@ -41,7 +41,9 @@ type action struct {
 	// Batch, of Tenant, is cancelled.
 	Batch  string `json:"batch"`
 	Tenant string `json:"tenant"`
-	// Result is that of a finished job.
+	// Children makes the cancel of a job or a batch include the descendants.
+	Children bool `json:"children"`
+	// Result is that of a finished or skipped job.
 	Result string `json:"result"`
 	// Restart and Force are options of a redrive.
 	Restart bool `json:"restart"`
@@ -56,27 +58,13 @@ type action struct {
 	MessageID string `json:"message_id"`
 }
 
-// outcome has the counts of an action.
-type outcome struct {
-	Purged   uint64 `json:"purged"`
-	Redriven uint64 `json:"redriven"`
-	Skipped  uint64 `json:"skipped"`
-	// Changed counts the messages that were removed, and the jobs that were cancelled, finished or made due.
-	Changed uint64 `json:"changed"`
-	// FirstSeq and LastSeq are the first and the last job that a redrive stored, where known.
-	FirstSeq uint64 `json:"first_seq,string,omitempty"`
-	LastSeq  uint64 `json:"last_seq,string,omitempty"`
-	// Why is the server's reason for rejecting the first skipped message of a selection.
-	Why string `json:"why,omitempty"`
-}
-
-func (a *api) act(r *http.Request) (any, error) {
+func (a *api) handleAction(r *http.Request) (any, error) {
 	name := r.PathValue("action")
 	var act action
 	if err := readAction(r, maxActionBytes, &act); err != nil {
 		return nil, err
 	}
-	steps, err := act.steps(name)
+	calls, err := act.buildCalls(name)
 	if err != nil {
 		return nil, err
 	}
@@ -86,15 +74,17 @@ func (a *api) act(r *http.Request) (any, error) {
 		return nil, err
 	}
 	var done outcome
-	for i := 0; i < len(steps) && err == nil; i++ {
-		err = a.perform(ctx, act.Account, steps[i], &done)
+	for i := 0; i < len(calls) && err == nil; i++ {
+		err = a.performCall(ctx, act.target, calls[i], &done)
 		if len(act.Seqs) > 0 && concernsOneJob(name, err) {
-			done.Skipped, done.Why, err = done.Skipped+1, cmp.Or(done.Why, err.Error()), nil
+			done.addSkipped(err.Error())
+			err = nil
 		}
 	}
 	a.logAction(r, name, act.target, err, zap.String("consumer", act.Consumer), zap.Uint64("seq", act.Seq),
 		zap.Stringers("seqs", act.Seqs), zap.String("batch", act.Batch), zap.String("tenant", act.Tenant),
-		zap.String("name", act.Forget+act.Signal+act.Topic), zap.Bool("restart", act.Restart), zap.Bool("force", act.Force))
+		zap.String("name", act.Forget+act.Signal+act.Topic), zap.Bool("restart", act.Restart), zap.Bool("force", act.Force),
+		zap.Bool("children", act.Children))
 	switch {
 	case err == nil:
 		return done, nil
@@ -111,55 +101,43 @@ func (a *api) act(r *http.Request) (any, error) {
 // concernsOneJob reports whether an action on a selection can continue after err.
 func concernsOneJob(name string, err error) bool {
 	cancelFailed := name == "cancel" && jsapi.IsCode(err, jsapi.CodeStreamMsgDeleteFailed)
-	wrongState := (name == "run" || name == "finish") && jsapi.IsCode(err, jsapi.CodeBadRequest)
+	wrongState := (name == "run" || name == "finish" || name == "skip") && jsapi.IsCode(err, jsapi.CodeBadRequest)
 	return jsapi.IsCode(err, jsapi.CodeNoMessageFound) || jsapi.IsCode(err, jsapi.CodeSequenceNotFound) ||
-		cancelFailed ||
-		wrongState
+		cancelFailed || wrongState
 }
 
-// step is one call of the JetStream API.
-type step struct {
+// apiCall is one call of the JetStream API.
+type apiCall struct {
 	name, subject string
 	request       any
 }
 
-// perform makes a call, and adds its result to done.
-func (a *api) perform(ctx context.Context, account string, s step, done *outcome) error {
-	var reply struct {
-		jsapi.RedriveResponse
-		Purged    uint64         `json:"purged"`
-		State     jsapi.JobState `json:"state"`
-		Duplicate bool           `json:"duplicate"`
+// performCall makes a call, and adds its result to done.
+func (a *api) performCall(ctx context.Context, t target, c apiCall, done *outcome) error {
+	if request, ok := c.request.(jobclient.RedriveRequest); ok {
+		reply, err := a.client(t.Account).Redrive(ctx, t.Stream, request)
+		done.addRedrive(request.Seq, &reply)
+		return err
 	}
-	err := a.client(account).Call(ctx, s.subject, s.request, &reply)
-	done.Purged += reply.Purged
-	done.Redriven += reply.Redriven
-	done.Skipped += reply.Skipped
-	done.Why = cmp.Or(done.Why, whySkipped(reply.SkippedFor))
-	done.FirstSeq, done.LastSeq = cmp.Or(done.FirstSeq, reply.FirstSeq), cmp.Or(reply.LastSeq, done.LastSeq)
-	switch {
-	case err != nil:
-	case reply.Duplicate:
-		done.Skipped++
-	case s.name == "cancel-job" && reply.State != jsapi.JobCancelled, s.name == "run" && reply.State.Final():
-		done.Skipped, done.Why = done.Skipped+1, cmp.Or(done.Why, "the job is already "+string(reply.State))
-	case s.name == "cancel-job", s.name == "run", s.name == "cancel", s.name == "finish":
-		done.Changed++
+	var reply callReply
+	if err := a.client(t.Account).Call(ctx, c.subject, c.request, &reply); err != nil {
+		return err
 	}
-	return err
+	done.addReply(c, &reply)
+	return nil
 }
 
-// steps returns the calls of an action: one, or one for each message of its selection.
-func (act *action) steps(name string) ([]step, error) {
+// buildCalls returns the calls of an action: one, or one for each message of its selection.
+func (act *action) buildCalls(name string) ([]apiCall, error) {
 	if act.Seqs == nil {
-		subject, request, err := act.request(name)
-		return []step{{name, subject, request}}, err
+		subject, request, err := act.buildRequest(name)
+		return []apiCall{{name, subject, request}}, err
 	}
 	if act.Seq != 0 || len(act.Seqs) == 0 || len(act.Seqs) > maxSelection || name == "purge" || act.Consumer != "" {
 		return nil, fail(http.StatusBadRequest,
 			"seqs takes 1 to %d messages to redrive, cancel, run or finish, in place of seq", maxSelection)
 	}
-	steps := make([]step, len(act.Seqs))
+	calls := make([]apiCall, len(act.Seqs))
 	for i, text := range act.Seqs {
 		var err error
 		one := *act
@@ -167,13 +145,13 @@ func (act *action) steps(name string) ([]step, error) {
 		if err != nil || one.Seq == 0 {
 			return nil, fail(http.StatusBadRequest, "%.32q in seqs is not a sequence", text)
 		}
-		steps[i].name = name
-		steps[i].subject, steps[i].request, err = one.request(name)
+		calls[i].name = name
+		calls[i].subject, calls[i].request, err = one.buildRequest(name)
 		if err != nil {
 			return nil, err
 		}
 	}
-	return steps, nil
+	return calls, nil
 }
 
 // readAction decodes the body of a POST, which has at most limit bytes.
@@ -213,8 +191,8 @@ func (act *action) pauseRequest(name string) (request jsapi.PauseRequest) {
 	return request
 }
 
-// request translates an action into a call of the JetStream API.
-func (act *action) request(name string) (subject string, request any, err error) {
+// buildRequest translates an action into a call of the JetStream API.
+func (act *action) buildRequest(name string) (subject string, request any, err error) {
 	on := func(verb jsapi.Verb) string { return verb.String() + "." + act.Stream }
 	if (name == "cancel" || name == "purge") && (act.Seq == 0 || act.Seq+1 == 0) {
 		return "", nil, fail(http.StatusBadRequest, "%s needs the sequence of a message in seq", name)
@@ -222,25 +200,31 @@ func (act *action) request(name string) (subject string, request any, err error)
 	if name != "redrive" && act.Filter != "" {
 		return "", nil, fail(http.StatusBadRequest, "only a redrive takes a filter")
 	}
+	if act.Children && name != "cancel-job" && name != "cancel-batch" {
+		return "", nil, fail(http.StatusBadRequest, "only cancel-job and cancel-batch take children")
+	}
+	job := jsapi.JobRef{Seq: act.Seq}
 	switch name {
 	case "redrive":
 		return on(jsapi.VerbStreamRedrive), act.redriveRequest(), nil
 	case "forget":
-		return on(jsapi.VerbJobForget), jsapi.JobForgetRequest{JobRef: jsapi.JobRef{Seq: act.Seq}, Step: act.Forget}, nil
+		return on(jsapi.VerbJobForget), jsapi.JobForgetRequest{JobRef: job, Step: act.Forget}, nil
 	case "send":
 		request, err := act.signalRequest()
 		return on(jsapi.VerbJobSignal), request, err
 	case "cancel":
 		return on(jsapi.VerbStreamMsgDelete), jsapi.MsgDeleteRequest{Seq: act.Seq, NoErase: true}, nil
 	case "cancel-job":
-		return on(jsapi.VerbJobCancel), jsapi.JobRef{Seq: act.Seq}, nil
+		return on(jsapi.VerbJobCancel), jsapi.JobCancelRequest{JobRef: job, Children: act.Children}, nil
 	case "run":
-		return on(jsapi.VerbJobRun), jsapi.JobRef{Seq: act.Seq}, nil
+		return on(jsapi.VerbJobRun), job, nil
 	case "finish":
-		finish := jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: act.Seq}, Result: []byte(act.Result)}
-		return on(jsapi.VerbJobFinish), finish, nil
+		return on(jsapi.VerbJobFinish), jsapi.JobFinishRequest{JobRef: job, Result: []byte(act.Result)}, nil
+	case "skip":
+		return on(jsapi.VerbJobSkip), jsapi.JobFinishRequest{JobRef: job, Result: []byte(act.Result)}, nil
 	case "cancel-batch":
-		return on(jsapi.VerbJobCancel), jsapi.JobRef{Batch: act.Batch, Tenant: act.Tenant}, nil
+		batch := jsapi.JobRef{Batch: act.Batch, Tenant: act.Tenant}
+		return on(jsapi.VerbJobCancel), jsapi.JobCancelRequest{JobRef: batch, Children: act.Children}, nil
 	case "purge":
 		return on(jsapi.VerbStreamPurge), jsapi.PurgeRequest{Sequence: act.Seq + 1}, nil
 	case "pause", "resume":

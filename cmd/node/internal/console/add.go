@@ -42,12 +42,12 @@ type added struct {
 	Duplicate bool   `json:"duplicate"`
 }
 
-func (a *api) add(r *http.Request) (any, error) {
+func (a *api) addJob(r *http.Request) (any, error) {
 	var j newJob
 	if err := readAction(r, maxNewJobBytes, &j); err != nil {
 		return nil, err
 	}
-	return a.enqueue(r, "add", j.target, func(_ context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error) {
+	return a.enqueueJob(r, "add", j.target, func(_ context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error) {
 		subject, err := j.subject(queue)
 		if err != nil {
 			return nil, err
@@ -60,8 +60,8 @@ func (a *api) add(r *http.Request) (any, error) {
 	})
 }
 
-// rerun stores a new job that repeats one which has ended.
-func (a *api) rerun(r *http.Request) (any, error) {
+// rerunJob stores a new job that repeats one which has ended.
+func (a *api) rerunJob(r *http.Request) (any, error) {
 	var j struct {
 		target
 		Seq   uint64 `json:"seq,string"`
@@ -70,7 +70,7 @@ func (a *api) rerun(r *http.Request) (any, error) {
 	if err := readAction(r, maxActionBytes, &j); err != nil {
 		return nil, err
 	}
-	return a.enqueue(r, "rerun", j.target, func(ctx context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error) {
+	return a.enqueueJob(r, "rerun", j.target, func(ctx context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error) {
 		info, err := a.client(j.Account).RequestJob(ctx, jsapi.VerbJobInfo, j.Stream, jsapi.JobRef{Seq: j.Seq})
 		if err != nil {
 			return nil, err
@@ -87,8 +87,8 @@ func (a *api) rerun(r *http.Request) (any, error) {
 // jobBuilder returns the message of a new job for a queue.
 type jobBuilder func(ctx context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error)
 
-// enqueue publishes a job, and logs that as an action.
-func (a *api) enqueue(r *http.Request, action string, t target, build jobBuilder) (result added, err error) {
+// enqueueJob publishes a job, and logs that as an action.
+func (a *api) enqueueJob(r *http.Request, action string, t target, build jobBuilder) (result added, err error) {
 	defer func() { a.logAction(r, action, t, err, zap.Uint64("seq", result.Seq)) }()
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()

@@ -42,7 +42,7 @@ type API struct {
 }
 
 // RecordHistory samples the queues for the charts until ctx ends.
-func (a API) RecordHistory(ctx context.Context) { a.api.history.run(ctx, a.api.backend) }
+func (a API) RecordHistory(ctx context.Context) { a.api.history.sampleUntilDone(ctx, a.api.backend) }
 
 // An endpoint returns the body of a response: a download, or a value for JSON.
 type endpoint func(r *http.Request) (any, error)
@@ -50,27 +50,31 @@ type endpoint func(r *http.Request) (any, error)
 // endpoints returns the routes, by method and path below APIPrefix.
 func (a *api) endpoints() map[string]endpoint {
 	return map[string]endpoint{
-		"GET session":   a.session,
-		"GET cluster":   func(r *http.Request) (any, error) { return a.backend.Cluster(r.Context()), nil },
-		"GET queues":    a.reading(a.queues),
-		"GET queue":     a.reading(a.queue),
-		"GET series":    a.reading(a.series),
-		"GET tasks":     a.unlocked(a.reading(a.tasks)),
-		"GET workers":   a.unlocked(a.reading(a.workers)),
-		"GET messages":  a.unlocked(a.reading(a.messages)),
-		"GET job":       a.unlocked(a.reading(a.job)),
-		"GET jobs":      a.unlocked(a.reading(a.jobs)),
-		"GET workflow":  a.unlocked(a.reading(a.workflow)),
-		"GET records":   a.unlocked(a.reading(a.records)),
-		"GET letters":   a.unlocked(a.reading(a.letters)),
-		"GET reasons":   a.unlocked(a.reading(a.reasons)),
-		"GET payload":   a.unlocked(a.reading(a.payload)),
-		"GET matches":   a.unlocked(a.reading(a.matches)),
-		"POST matches":  a.unlocked(a.changeMatches),
-		"POST schedule": a.unlocked(a.changeSchedule),
-		"POST add":      a.unlocked(a.add),
-		"POST rerun":    a.unlocked(a.rerun),
-		"POST {action}": a.unlocked(a.act),
+		"GET session":        a.getSession,
+		"GET cluster":        func(r *http.Request) (any, error) { return a.backend.Cluster(r.Context()), nil },
+		"GET queues":         a.limitReaders(a.listQueues),
+		"GET queue":          a.limitReaders(a.getQueue),
+		"GET series":         a.limitReaders(a.getSeries),
+		"GET tasks":          a.requireUnlocked(a.limitReaders(a.listTasks)),
+		"GET workers":        a.requireUnlocked(a.limitReaders(a.listWorkers)),
+		"GET messages":       a.requireUnlocked(a.limitReaders(a.listMessages)),
+		"GET job":            a.requireUnlocked(a.limitReaders(a.getJob)),
+		"GET jobs":           a.requireUnlocked(a.limitReaders(a.listJobs)),
+		"GET workflow":       a.requireUnlocked(a.limitReaders(a.getWorkflow)),
+		"GET records":        a.requireUnlocked(a.limitReaders(a.listRecords)),
+		"GET letters":        a.requireUnlocked(a.limitReaders(a.listLetters)),
+		"GET reasons":        a.requireUnlocked(a.limitReaders(a.groupReasons)),
+		"GET payload":        a.requireUnlocked(a.limitReaders(a.getPayload)),
+		"GET matches":        a.requireUnlocked(a.limitReaders(a.listMatches)),
+		"GET find":           a.requireUnlocked(a.limitReaders(a.findID)),
+		"GET children":       a.requireUnlocked(a.limitReaders(a.listChildren)),
+		"GET relatives":      a.requireUnlocked(a.limitReaders(a.findRelatives)),
+		"GET cancel-effects": a.requireUnlocked(a.limitReaders(a.previewCancel)),
+		"POST matches":       a.requireUnlocked(a.changeMatches),
+		"POST schedule":      a.requireUnlocked(a.changeSchedule),
+		"POST add":           a.requireUnlocked(a.addJob),
+		"POST rerun":         a.requireUnlocked(a.rerunJob),
+		"POST {action}":      a.requireUnlocked(a.handleAction),
 	}
 }
 
@@ -82,19 +86,19 @@ func NewAPI(backend Backend, log *zap.Logger) API {
 		method, path, _ := strings.Cut(route, " ")
 		mux.HandleFunc(method+" "+APIPrefix+path, func(w http.ResponseWriter, r *http.Request) {
 			if method != http.MethodGet && isReadOnly(r.Context()) {
-				respond(w, nil, errReadOnly())
+				writeResponse(w, nil, errReadOnly())
 				return
 			}
 			body, err := callHidingPayloads(e, r)
-			respond(w, body, err)
+			writeResponse(w, body, err)
 		})
 	}
 	guarded := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		protect(w.Header())
+		setSecurityHeaders(w.Header())
 		// This also keeps other sites from timing reads. Browsers without the header cannot send an action's
 		// Content-Type to another origin.
 		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
-			respond(w, nil, fail(http.StatusForbidden, "requests from other sites are not allowed"))
+			writeResponse(w, nil, fail(http.StatusForbidden, "requests from other sites are not allowed"))
 			return
 		}
 		mux.ServeHTTP(w, r)
@@ -102,14 +106,14 @@ func NewAPI(backend Backend, log *zap.Logger) API {
 	return API{Handler: guarded, api: a}
 }
 
-func (a *api) session(r *http.Request) (any, error) {
+func (a *api) getSession(r *http.Request) (any, error) {
 	session := a.backend.Session()
 	session.ReadOnly = isReadOnly(r.Context())
 	session.HidesPayloads, session.User = hidesPayloads(r.Context()), userOf(r.Context())
 	return session, nil
 }
 
-func (a *api) unlocked(next endpoint) endpoint {
+func (a *api) requireUnlocked(next endpoint) endpoint {
 	return func(r *http.Request) (any, error) {
 		if why := a.backend.Session().Locked; why != "" {
 			return nil, fail(http.StatusForbidden, "%s", why)
@@ -118,7 +122,7 @@ func (a *api) unlocked(next endpoint) endpoint {
 	}
 }
 
-func (a *api) reading(next func(context.Context, url.Values) (any, error)) endpoint {
+func (a *api) limitReaders(next func(context.Context, url.Values) (any, error)) endpoint {
 	return func(r *http.Request) (any, error) {
 		ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 		defer cancel()
@@ -160,7 +164,7 @@ func statusOf(err error) int {
 // download is a response that a browser saves and never displays.
 type download []byte
 
-func respond(w http.ResponseWriter, body any, err error) {
+func writeResponse(w http.ResponseWriter, body any, err error) {
 	if b, ok := body.(download); ok {
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Disposition", "attachment")
@@ -201,8 +205,8 @@ func checkName(kind, name string) error {
 	return nil
 }
 
-// number returns a parameter, or 0 if it is absent.
-func number(q url.Values, name string) (uint64, error) {
+// parseNumber returns a parameter, or 0 if it is absent.
+func parseNumber(q url.Values, name string) (uint64, error) {
 	if q.Get(name) == "" {
 		return 0, nil
 	}

@@ -31,7 +31,7 @@ type archive struct {
 	groupFilter *jobclient.GroupFilter
 }
 
-func (a *api) archive(ctx context.Context, q url.Values, kind jobclient.Companion) (*archive, error) {
+func (a *api) openArchive(ctx context.Context, q url.Values, kind jobclient.Companion) (*archive, error) {
 	s, err := searchOf(q)
 	if err != nil {
 		return nil, err
@@ -62,9 +62,11 @@ func (a *api) archive(ctx context.Context, q url.Values, kind jobclient.Companio
 	return out, nil
 }
 
-// scan visits messages newest first, until visit rejects one or the search expires. It returns the sequence at which to
-// continue, or 0 at the end.
-func (r *archive) scan(ctx context.Context, filter string, visit func(*jsapi.StoredMsg) bool) (next uint64, err error) {
+// scanMessages visits messages newest first, until visit rejects one or the search expires. It returns the sequence
+// at which to continue, or 0 at the end.
+func (r *archive) scanMessages(
+	ctx context.Context, filter string, visit func(*jsapi.StoredMsg) bool,
+) (next uint64, err error) {
 	scan := jobclient.Scan{
 		Stream: &jsapi.StreamInfo{Config: *r.stream.Config, State: r.stream.State}, Filter: filter,
 		From: r.letterSeq, To: cmp.Or(r.letterSeq, r.from), NewestFirst: true, MaxReadAhead: maxReadAhead,
@@ -96,10 +98,10 @@ func (r *archive) scan(ctx context.Context, filter string, visit func(*jsapi.Sto
 // describer returns the preview of a message, or nil if it does not match.
 type describer func(*jsapi.StoredMsg) *preview
 
-// page lists the next messages that match.
-func (r *archive) page(ctx context.Context, filter string, describe describer) (messagePage, error) {
+// readPage lists the next messages that match.
+func (r *archive) readPage(ctx context.Context, filter string, describe describer) (messagePage, error) {
 	page := messagePage{Messages: []preview{}}
-	next, err := r.scan(ctx, filter, func(m *jsapi.StoredMsg) bool {
+	next, err := r.scanMessages(ctx, filter, func(m *jsapi.StoredMsg) bool {
 		p := describe(m)
 		if p != nil && len(page.Messages) == pageMessages {
 			return false
@@ -113,20 +115,20 @@ func (r *archive) page(ctx context.Context, filter string, describe describer) (
 	return page, err
 }
 
-// records returns a page of a queue's history, newest first.
-func (a *api) records(ctx context.Context, q url.Values) (any, error) {
-	r, err := a.archive(ctx, q, jobclient.History)
+// listRecords returns a page of a queue's history, newest first.
+func (a *api) listRecords(ctx context.Context, q url.Values) (any, error) {
+	r, err := a.openArchive(ctx, q, jobclient.History)
 	if err != nil {
 		return nil, err
 	}
 	if r.state != "" && !r.state.Final() {
 		return nil, fail(http.StatusBadRequest, "the state of a record is done, dead or cancelled, not %.32q", r.state)
 	}
-	indexed, err := a.lookUp(ctx, r.search)
+	indexed, err := a.lookUpIndexed(ctx, r.search)
 	if err != nil {
 		return nil, err
 	}
-	page, err := r.page(ctx, cmp.Or(string(r.state), "*")+"."+r.filter, func(m *jsapi.StoredMsg) *preview {
+	page, err := r.readPage(ctx, cmp.Or(string(r.state), "*")+"."+r.filter, func(m *jsapi.StoredMsg) *preview {
 		info, whole := jobclient.DecodeRecord(m)
 		if info == nil || !r.matches(info) {
 			return nil
@@ -161,8 +163,8 @@ func (r *archive) deadJob(m *jsapi.StoredMsg) *jsapi.JobInfo {
 	return nil
 }
 
-// letter returns the preview of a dead letter, or nil if it does not match.
-func (r *archive) letter(m *jsapi.StoredMsg) *preview {
+// describeLetter returns the preview of a dead letter, or nil if it does not match.
+func (r *archive) describeLetter(m *jsapi.StoredMsg) *preview {
 	info := r.deadJob(m)
 	if info == nil {
 		return nil
@@ -173,17 +175,17 @@ func (r *archive) letter(m *jsapi.StoredMsg) *preview {
 	return &p
 }
 
-// letters returns a page of a queue's dead letters, newest first.
-func (a *api) letters(ctx context.Context, q url.Values) (any, error) {
-	r, err := a.archive(ctx, q, jobclient.DeadLetters)
+// listLetters returns a page of a queue's dead letters, newest first.
+func (a *api) listLetters(ctx context.Context, q url.Values) (any, error) {
+	r, err := a.openArchive(ctx, q, jobclient.DeadLetters)
 	if err != nil {
 		return nil, err
 	}
-	indexed, err := a.lookUp(ctx, r.search)
+	indexed, err := a.lookUpIndexed(ctx, r.search)
 	if err != nil {
 		return nil, err
 	}
-	page, err := r.page(ctx, r.filter, r.letter)
+	page, err := r.readPage(ctx, r.filter, r.describeLetter)
 	page.addIndexed(indexed, func(j *jsapi.JobInfo) *preview {
 		if j.DeadSeq == 0 {
 			return nil
@@ -193,7 +195,7 @@ func (a *api) letters(ctx context.Context, q url.Values) (any, error) {
 		if m == nil {
 			return nil
 		}
-		return r.letter(m)
+		return r.describeLetter(m)
 	})
 	return page, err
 }
@@ -214,14 +216,14 @@ type reasonGroup struct {
 	Seqs   []string `json:"seqs"`
 }
 
-func (a *api) reasons(ctx context.Context, q url.Values) (any, error) {
-	r, err := a.archive(ctx, q, jobclient.DeadLetters)
+func (a *api) groupReasons(ctx context.Context, q url.Values) (any, error) {
+	r, err := a.openArchive(ctx, q, jobclient.DeadLetters)
 	if err != nil {
 		return nil, err
 	}
 	var groups jobclient.ErrorGroups
 	list, members := reasonList{Seqs: []string{}, Groups: []reasonGroup{}}, make(map[string][]string)
-	list.Next, err = r.scan(ctx, r.filter, func(m *jsapi.StoredMsg) bool {
+	list.Next, err = r.scanMessages(ctx, r.filter, func(m *jsapi.StoredMsg) bool {
 		if len(list.Seqs) == maxGrouped {
 			return false
 		}

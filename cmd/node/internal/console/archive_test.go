@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -147,7 +148,7 @@ func TestActionOnASelection(t *testing.T) {
 	}}
 	body := func(seqs string) string { return `{"account":"A","stream":"Q","seqs":[` + seqs + `]}` }
 	got := ask[outcome](t, f, http.MethodPost, "cancel-job", body(`"2","3","1"`))
-	if want := (outcome{Changed: 1, Skipped: 2, Why: "the job is already done"}); got != want {
+	if want := (outcome{Changed: 1, Skipped: 2, Why: "the job is already done"}); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	if got := ask[map[string]string](t, f, http.MethodPost, "cancel-job", body(`"1","4","1"`)); !strings.Contains(got["error"], "stopped after 1") {

@@ -19,7 +19,7 @@ func userOf(ctx context.Context) string {
 	return name
 }
 
-// logAction records who has tried an action, and its error.
+// logAction logs an action with its user and its error.
 func (a *api) logAction(r *http.Request, action string, t target, err error, details ...zap.Field) {
 	fields := []zap.Field{zap.String("action", action), zap.String("account", t.Account), zap.String("stream", t.Stream)}
 	if user := userOf(r.Context()); user != "" {

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Backend is what the console needs of a node.
+// Backend is the interface of the node that serves the console.
 type Backend interface {
 	Session() Session
 	Cluster(ctx context.Context) Cluster

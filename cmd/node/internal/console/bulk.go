@@ -20,9 +20,9 @@ type matchList struct {
 	To   uint64   `json:"to,string"`
 }
 
-func (a *api) matches(ctx context.Context, q url.Values) (any, error) {
+func (a *api) listMatches(ctx context.Context, q url.Values) (any, error) {
 	s, searchErr := searchOf(q)
-	to, toErr := number(q, "to")
+	to, toErr := parseNumber(q, "to")
 	if err := cmp.Or(searchErr, toErr); err != nil {
 		return nil, err
 	}
@@ -43,14 +43,15 @@ func (a *api) matches(ctx context.Context, q url.Values) (any, error) {
 func (a *api) changeMatches(r *http.Request) (any, error) {
 	var act struct {
 		target
-		Action string         `json:"action"`
-		State  jsapi.JobState `json:"state"`
-		Seqs   []json.Number  `json:"seqs"`
+		Action   string         `json:"action"`
+		State    jsapi.JobState `json:"state"`
+		Seqs     []json.Number  `json:"seqs"`
+		Children bool           `json:"children"`
 	}
 	if err := readAction(r, maxActionBytes, &act); err != nil {
 		return nil, err
 	}
-	request := jsapi.JobBulkRequest{Action: act.Action}
+	request := jsapi.JobBulkRequest{Action: act.Action, Children: act.Children}
 	request.State, request.View = stateOrView(act.State)
 	for _, text := range act.Seqs {
 		seq, err := strconv.ParseUint(text.String(), 10, 64)
@@ -62,7 +63,16 @@ func (a *api) changeMatches(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	reply, err := a.client(act.Account).ChangeJobs(ctx, act.Stream, request)
+	var warnings []warning
+	if request.Children && jsapi.IsCode(err, jsapi.CodeInvalidJSON) {
+		request.Children = false
+		warnings = []warning{{Text: "no children were cancelled, because the queue's leader runs a release before 0.7.0"}}
+		reply, err = a.client(act.Account).ChangeJobs(ctx, act.Stream, request)
+	}
 	a.logAction(r, clip(act.Action)+"-all", act.target, err, zap.String("state", clip(string(act.State))),
-		zap.Uint64("changed", reply.Changed), zap.Stringers("seqs", act.Seqs))
-	return outcome{Changed: reply.Changed, Skipped: reply.Skipped, Why: reply.Why}, err
+		zap.Uint64("changed", reply.Changed), zap.Stringers("seqs", act.Seqs), zap.Bool("children", request.Children))
+	return outcome{
+		Changed: reply.Changed, Skipped: reply.Skipped, Why: reply.Why, UnfinishedChildren: reply.UnfinishedChildren,
+		Warnings: warnings,
+	}, err
 }

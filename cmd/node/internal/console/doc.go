@@ -13,6 +13,10 @@
 //	GET  workers             its workers, with their running jobs: account, stream
 //	GET  messages            a page of previews: account, stream, from, filter
 //	GET  job                 one job with its info, or null: account, stream, seq
+//	GET  children            some members of a batch, the urgent ones first: account, stream, batch, tenant, limit
+//	GET  relatives           a job's ancestors and failure job: account, stream, parent, failure, failure_of
+//	GET  cancel-effects      the unfinished children and failure tasks of jobs: account, stream, seqs
+//	GET  find                the jobs with an ID in all queues, in parts: id, from
 //	GET  jobs                a page of a queue's jobs: account, stream, from, state, job, key, tenant, filter, batch,
 //	                         after, text, skip_schedules; the state may be "retrying"
 //	GET  matches             the sequences of all those jobs, in parts: the same, and to
@@ -21,10 +25,10 @@
 //	GET  reasons             the same dead letters, grouped by jobclient.ErrorGroups
 //	GET  workflow            a batch and the batches and jobs connected to it: account, stream, batch, tenant
 //	GET  payload             one whole payload, as a download: account, stream, seq
-//	POST matches             run or cancel such jobs: action, seqs, state
+//	POST matches             run or cancel such jobs: action, seqs, state, children
 //	POST schedule            run, pause or resume a schedule: action, name
 //	POST add, rerun          store a job: see newJob, or the seq of one that has ended
-//	POST redrive, cancel, cancel-job, cancel-batch, run, finish, purge, pause, resume    see action
+//	POST redrive, cancel, cancel-job, cancel-batch, run, finish, skip, send, forget, purge, pause, resume    see action
 //
 // Counts come from the groups' leaders. Messages and actions go through the JetStream API of the stream's account, so
 // they work from any node and obey the stream's settings. They are rejected while Session.Locked is set. A request whose

@@ -40,7 +40,21 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 		for i := range b.Messages {
 			b.Messages[i].hideContents()
 		}
-	case reasonList: // see archive.deadJob
+	case childPage:
+		for i := range b.Jobs {
+			b.Jobs[i].hideContents()
+		}
+	case idMatches:
+		for i := range b.Matches {
+			b.Matches[i].hideContents()
+		}
+	case relatives:
+		for _, p := range append([]*preview{b.Failure, b.FailureOf}, b.Ancestors...) {
+			if p != nil {
+				p.hideContents()
+			}
+		}
+	case cancelEffects, reasonList: // for the latter, see archive.deadJob
 	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, workflow, jsapi.JobStatsResponse:
 	default:
 		return nil, denied

@@ -16,13 +16,13 @@ const (
 	// historySpan is how far back the charts go, and sampleEvery the pause between two samples.
 	historySpan = 15 * time.Minute
 	sampleEvery = 10 * time.Second
-	// A cluster with more streams or consumers than these has no history, because nobody may ever look at the result of
-	// the reports. Its size is checked again after historySpan.
+	// A cluster with more streams or consumers than these has no history, because the reports would be
+	// expensive even with no console open. Its size is checked again after historySpan.
 	maxHistoryStreams   = 1000
 	maxHistoryConsumers = 5000
 )
 
-// sample is what the charts need of a row, or of the sum of several, at one time.
+// sample has the charted figures of a row, or of the sum of several, at one time.
 type sample struct {
 	Time      float64 `json:"time"` // Unix seconds
 	Messages  uint64  `json:"messages"`
@@ -42,8 +42,8 @@ type history struct {
 	series map[target][]sample
 }
 
-// run takes samples until ctx ends.
-func (h *history) run(ctx context.Context, backend Backend) {
+// sampleUntilDone takes samples until ctx ends.
+func (h *history) sampleUntilDone(ctx context.Context, backend Backend) {
 	for pause := sampleEvery; ; {
 		select {
 		case <-ctx.Done():
@@ -51,15 +51,15 @@ func (h *history) run(ctx context.Context, backend Backend) {
 		case <-time.After(pause):
 		}
 		pause = sampleEvery
-		if !h.sample(ctx, backend) {
+		if !h.takeSample(ctx, backend) {
 			h.record(&monitor.Report{})
 			pause = historySpan
 		}
 	}
 }
 
-// sample records a report if it is complete. It returns false if the cluster is too large.
-func (h *history) sample(ctx context.Context, backend Backend) bool {
+// takeSample records a report if it is complete. It returns false if the cluster is too large.
+func (h *history) takeSample(ctx context.Context, backend Backend) bool {
 	if backend.Streams() > maxHistoryStreams {
 		return false
 	}

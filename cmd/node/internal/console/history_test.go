@@ -43,7 +43,7 @@ func TestHistoryIsRecordedWithoutAViewer(t *testing.T) {
 		handler := NewAPI(growingBackend{began: time.Now(), crowdedAt: time.Now().Add(2 * time.Hour)}, zap.NewNop())
 		go handler.RecordHistory(t.Context())
 		list := func(query url.Values) queueList {
-			reply, err := handler.api.queues(t.Context(), query)
+			reply, err := handler.api.listQueues(t.Context(), query)
 			list, ok := reply.(queueList)
 			if !ok {
 				t.Fatal(err)

@@ -34,7 +34,11 @@ type job struct {
 	Parent     uint64 `json:"parent,string,omitempty"`
 	FailureSeq uint64 `json:"failure_seq,string,omitempty"`
 	FailureOf  uint64 `json:"failure_of,string,omitempty"`
-	// Awaited sums up the waits of a suspended workflow. Waits and Timeline are not set in a list.
+	// RedrivenWith is not set in a list.
+	RedrivenWith uint64 `json:"redriven_with,string,omitempty"`
+	// Retrying is the result of jsapi.JobInfo.Retrying.
+	Retrying bool `json:"retrying,omitempty"`
+	// Awaited sums up the waits of a suspended workflow. Timeline is not set in a list.
 	Awaited  string    `json:"awaited,omitempty"`
 	Waits    []wait    `json:"waits,omitempty"`
 	Timeline *timeline `json:"timeline,omitempty"`
@@ -55,6 +59,11 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	j := &job{JobInfo: *info, Seq: info.Seq, Holder: info.Holder, DeadSeq: info.DeadSeq}
 	j.PayloadCut = len(info.Data) < info.Size
 	j.Workflow = info.Journal != nil
+	j.RedrivenWith = info.RedrivenWith
+	j.Retrying = info.Retrying()
+	for _, w := range info.Waits {
+		j.Waits = append(j.Waits, wait{w, jobclient.DescribeWaits(w)})
+	}
 	j.Parent, j.FailureSeq, j.FailureOf = info.Parent, info.FailureSeq, info.FailureOf
 	if jobclient.IsSuspended(info) {
 		j.Awaited = clip(jobclient.DescribeWaits(info.Waits...))
@@ -98,24 +107,21 @@ func newListedJob(info *jsapi.JobInfo) *preview {
 	return &p
 }
 
-// info returns nil if the queue and its history do not know the job.
-func (a *api) info(ctx context.Context, t target, ref jsapi.JobRef) (*jsapi.JobInfo, error) {
+// findJob returns nil if the queue and its history do not know the job.
+func (a *api) findJob(ctx context.Context, t target, ref jsapi.JobRef) (*jsapi.JobInfo, error) {
 	info, err := a.client(t.Account).RequestJob(ctx, jsapi.VerbJobInfo, t.Stream, ref)
-	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
-		err = nil
-	}
-	return info, err
+	return info, ignoreNotFound(err)
 }
 
-// job returns the preview of one job, or null for an unknown one.
-func (a *api) job(ctx context.Context, q url.Values) (any, error) {
+// getJob returns the preview of one job, or null for an unknown one.
+func (a *api) getJob(ctx context.Context, q url.Values) (any, error) {
 	t, targetErr := targetOf(q)
-	seq, seqErr := number(q, "seq")
-	from, fromErr := number(q, "from")
+	seq, seqErr := parseNumber(q, "seq")
+	from, fromErr := parseNumber(q, "from")
 	if err := cmp.Or(targetErr, seqErr, fromErr); err != nil {
 		return nil, err
 	}
-	info, err := a.info(ctx, t, jsapi.JobRef{Seq: seq})
+	info, err := a.findJob(ctx, t, jsapi.JobRef{Seq: seq})
 	if err == nil && info == nil && q.Has("dead") { // on request, because the server searches the dead letters
 		info, err = a.client(t.Account).FindDeadWorkflow(ctx, t.Stream, seq)
 	}
@@ -134,16 +140,13 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 		p.Job.RedrivenAs = latest.Seq
 	}
 	p.Job.Saved = savedEntries(info)
-	for _, w := range info.Waits {
-		p.Job.Waits = append(p.Job.Waits, wait{w, jobclient.DescribeWaits(w)})
-	}
 	p.Job.Timeline, err = a.readTimeline(ctx, t, info, from)
 	return p, err
 }
 
-// lookUp returns the jobs that the server's indexes have for the first page of a search by sequence or ID. If there are
-// any, it shortens the search for other jobs with that ID.
-func (a *api) lookUp(ctx context.Context, s *search) (found []jsapi.JobInfo, err error) {
+// lookUpIndexed returns the jobs that the server's indexes have for the first page of a search by sequence or ID.
+// If there are any, it shortens the search for other jobs with that ID.
+func (a *api) lookUpIndexed(ctx context.Context, s *search) (found []jsapi.JobInfo, err error) {
 	if s.job == "" || s.from != 0 || s.letterSeq != 0 || s.text != "" {
 		return nil, nil
 	}
@@ -162,7 +165,7 @@ func (a *api) lookUp(ctx context.Context, s *search) (found []jsapi.JobInfo, err
 		refs = append(refs, jsapi.JobRef{Seq: seq})
 	}
 	for _, ref := range refs {
-		info, err := a.info(ctx, s.target, ref)
+		info, err := a.findJob(ctx, s.target, ref)
 		if err != nil && !jsapi.IsCode(err, jsapi.CodeBadRequest) { // a queue without history has no IDs
 			return nil, err
 		}
@@ -174,19 +177,19 @@ func (a *api) lookUp(ctx context.Context, s *search) (found []jsapi.JobInfo, err
 	return found, nil
 }
 
-// jobs returns a page of the jobs in a queue, by sequence. It reads no whole payloads, so the jobs have no headers.
-func (a *api) jobs(ctx context.Context, q url.Values) (any, error) {
+// listJobs returns a page of the jobs in a queue, by sequence. It reads no whole payloads, so the jobs have no headers.
+func (a *api) listJobs(ctx context.Context, q url.Values) (any, error) {
 	s, err := searchOf(q)
 	if err != nil {
 		return nil, err
 	}
-	indexed, err := a.lookUp(ctx, s)
+	indexed, err := a.lookUpIndexed(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	found, next, err := a.list(ctx, s)
+	found, next, err := a.readJobPage(ctx, s)
 	if jsapi.IsCode(err, jsapi.CodeBadRequest) && s.job+s.key+s.tenant+s.batch+s.after+s.text+string(s.state) == "" {
-		return a.messages(ctx, q) // during an upgrade, the cluster has no JOB requests yet
+		return a.listMessages(ctx, q) // during an upgrade, the cluster has no JOB requests yet
 	}
 	if err != nil {
 		return nil, err
@@ -204,7 +207,7 @@ func (a *api) jobs(ctx context.Context, q url.Values) (any, error) {
 	return page, nil
 }
 
-// addIndexed adds the results of lookUp that the page lacks. describe returns nil for a job that belongs in another list.
+// addIndexed adds the results of lookUpIndexed that the page lacks. describe returns nil for a job of another list.
 func (page *messagePage) addIndexed(indexed []jsapi.JobInfo, describe func(*jsapi.JobInfo) *preview) {
 	page.Indexed = len(indexed) > 0
 	for i := range indexed {
@@ -215,7 +218,7 @@ func (page *messagePage) addIndexed(indexed []jsapi.JobInfo, describe func(*jsap
 	}
 }
 
-func (a *api) list(ctx context.Context, s *search) (found []jsapi.JobInfo, next uint64, err error) {
+func (a *api) readJobPage(ctx context.Context, s *search) (found []jsapi.JobInfo, next uint64, err error) {
 	request := s.conditions()
 	request.Limit, request.Data = pageMessages+1, true
 	for {

@@ -24,7 +24,7 @@ const (
 	binaryBytes = 256
 	fieldBytes  = 1 << 10
 	maxHeaders  = 50
-	// utf8Slack is how much of its last character a cut payload may lack.
+	// utf8Slack is how much of its last character a truncated payload may lack.
 	utf8Slack = utf8.UTFMax - 1
 )
 
@@ -34,7 +34,7 @@ type messagePage struct {
 	Next uint64 `json:"next,string,omitempty"`
 	// Partial is true if the search stopped before the page was full.
 	Partial bool `json:"partial,omitempty"`
-	// Indexed is true if an index has answered a search by ID, in this list or another one of the queue. The search then
+	// Indexed is true if an index has served a search by ID, in this list or another one of the queue. The search then
 	// continues only on request.
 	Indexed bool `json:"indexed,omitempty"`
 }
@@ -65,7 +65,7 @@ type content struct {
 }
 
 func newContent(data []byte, limit int) content {
-	c := content{Text: prefix(string(data[:min(len(data), limit+1)]), limit), Size: len(data)}
+	c := content{Text: truncateUTF8(string(data[:min(len(data), limit+1)]), limit), Size: len(data)}
 	c.Shown = len(c.Text)
 	c.Binary = !isText(c.Text)
 	if c.Binary {
@@ -75,7 +75,7 @@ func newContent(data []byte, limit int) content {
 	return c
 }
 
-// death is what the headers of a dead letter say.
+// death has the values of the headers of a dead letter.
 type death struct {
 	Reason     string `json:"reason"`
 	Detail     string `json:"detail"`
@@ -90,9 +90,9 @@ type death struct {
 	Tenant string `json:"tenant,omitempty"`
 }
 
-func (a *api) messages(ctx context.Context, q url.Values) (any, error) {
+func (a *api) listMessages(ctx context.Context, q url.Values) (any, error) {
 	t, targetErr := targetOf(q)
-	from, fromErr := number(q, "from")
+	from, fromErr := parseNumber(q, "from")
 	filter, filterErr := filterOf(q)
 	if err := cmp.Or(targetErr, fromErr, filterErr); err != nil {
 		return nil, err
@@ -117,9 +117,9 @@ func (a *api) messages(ctx context.Context, q url.Values) (any, error) {
 	}
 }
 
-func (a *api) payload(ctx context.Context, q url.Values) (any, error) {
+func (a *api) getPayload(ctx context.Context, q url.Values) (any, error) {
 	t, targetErr := targetOf(q)
-	seq, seqErr := number(q, "seq")
+	seq, seqErr := parseNumber(q, "seq")
 	if err := cmp.Or(targetErr, seqErr); err != nil {
 		return nil, err
 	}
@@ -170,8 +170,8 @@ func isText(s string) bool {
 		!strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' })
 }
 
-// prefix returns at most n bytes of s, without splitting a character.
-func prefix(s string, n int) string {
+// truncateUTF8 returns at most n bytes of s, without splitting a character.
+func truncateUTF8(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
@@ -186,5 +186,5 @@ func clip(s string) string {
 	if len(s) <= fieldBytes {
 		return strings.Clone(s)
 	}
-	return prefix(s, fieldBytes) + "…"
+	return truncateUTF8(s, fieldBytes) + "…"
 }

@@ -27,7 +27,7 @@ func ServePage(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		name = "index.html"
 	}
-	protect(w.Header())
+	setSecurityHeaders(w.Header())
 	b, err := web.ReadFile("web/" + name)
 	if err != nil {
 		http.NotFound(w, r)
@@ -37,7 +37,7 @@ func ServePage(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(b) //nolint:gosec // an embedded file
 }
 
-// contentType does not ask package mime, whose answers depend on the host's configuration.
+// contentType does not ask package mime, whose results depend on the host's configuration.
 func contentType(name string) string {
 	switch path.Ext(name) {
 	case ".html":
@@ -52,8 +52,8 @@ func contentType(name string) string {
 	return "text/plain"
 }
 
-// protect sets the headers of every response.
-func protect(h http.Header) {
+// setSecurityHeaders sets the headers of every response.
+func setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", policy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")

@@ -24,12 +24,14 @@ type queueDetail struct {
 	Letters  *store     `json:"letters,omitempty"` // the dead-letter stream
 	Records  *store     `json:"records,omitempty"` // the history stream
 	Page     []consumer `json:"page"`
+	// TenantToken is the position of the tenant in the subjects of a job queue, or 0.
+	TenantToken int `json:"tenant_token,omitempty"`
 	// LastRejection is the latest of the publishes that Rejected counts.
 	LastRejection *jsapi.JobRejection `json:"last_rejection,omitempty"`
 	Quota         *jsapi.QuotaUsage   `json:"quota,omitempty"`
 }
 
-// store is what the page needs to list and remove the messages of a stream.
+// store has the state and the permissions with which the page lists and removes the messages of a stream.
 type store struct {
 	Stream    string `json:"stream"`
 	Messages  uint64 `json:"messages"`
@@ -76,9 +78,9 @@ func newConsumer(c *ingress.ConsumerReport, now time.Time) consumer {
 	return out
 }
 
-func (a *api) queue(ctx context.Context, q url.Values) (any, error) {
+func (a *api) getQueue(ctx context.Context, q url.Values) (any, error) {
 	t, targetErr := targetOf(q)
-	offset, offsetErr := number(q, "offset")
+	offset, offsetErr := parseNumber(q, "offset")
 	if err := cmp.Or(targetErr, offsetErr); err != nil {
 		return nil, err
 	}
@@ -90,6 +92,9 @@ func (a *api) queue(ctx context.Context, q url.Values) (any, error) {
 	d := queueDetail{
 		Now: report.Now, Subjects: s.Config.Subjects, Leader: report.Group(s.Group).Leader, Store: newStore(s),
 		Page: []consumer{},
+	}
+	if s.Config.IsJobQueue() {
+		d.TenantToken = s.Config.JobQueue().TenantToken
 	}
 	letters, lettersErr := a.companionOf(ctx, s, jobclient.DeadLetters)
 	records, recordsErr := a.companionOf(ctx, s, jobclient.History)

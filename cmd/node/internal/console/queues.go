@@ -102,19 +102,16 @@ type queueList struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-func (a *api) queues(ctx context.Context, q url.Values) (any, error) {
-	offset, offsetErr := number(q, "offset")
-	order, orderErr := ordering(q.Get("sort"))
+func (a *api) listQueues(ctx context.Context, q url.Values) (any, error) {
+	offset, offsetErr := parseNumber(q, "offset")
+	order, orderErr := parseOrdering(q.Get("sort"))
 	if err := cmp.Or(offsetErr, orderErr); err != nil {
 		return nil, err
 	}
 	report := a.backend.Report(ctx, ingress.ReportQuery{})
-	list := queueList{Now: report.Now}
+	list := queueList{Now: report.Now, Missing: countMissing(report)}
 	if err := report.Err(); err != nil {
 		list.Problem = err.Error()
-	}
-	for i := range report.Groups {
-		list.Missing += len(report.Groups[i].Missing)
 	}
 	rows := matchingRows(report.Streams, strings.ToLower(strings.TrimSpace(q.Get("search"))), report.Now)
 	var jobQueues []row
@@ -143,8 +140,16 @@ func (a *api) queues(ctx context.Context, q url.Values) (any, error) {
 	return list, nil
 }
 
-// ordering returns a comparison that puts the largest first. Ties go by name.
-func ordering(name string) (func(a, b *row) int, error) {
+// countMissing counts the streams whose leader did not report.
+func countMissing(report *monitor.Report) (streams int) {
+	for i := range report.Groups {
+		streams += len(report.Groups[i].Missing)
+	}
+	return streams
+}
+
+// parseOrdering returns a comparison that puts the largest first. Ties go by name.
+func parseOrdering(name string) (func(a, b *row) int, error) {
 	switch name {
 	case "", "name":
 		return func(_, _ *row) int { return 0 }, nil

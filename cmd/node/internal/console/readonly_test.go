@@ -59,7 +59,7 @@ func TestSecurityReadOnlyRequestsChangeNothingByAnyRoute(t *testing.T) {
 	for route := range new(api).endpoints() {
 		b := newRecordingBackend()
 		method, path, _ := strings.Cut(strings.Replace(route, "{action}", "purge", 1), " ")
-		w := serve(ctx, b, method, path+"?account=A&stream=Q&seq=1&batch=b", `{"account":"A","stream":"Q","seq":"1"}`)
+		w := serve(ctx, b, method, path+"?account=A&stream=Q&seq=1&batch=b&id=7&seqs=1", `{"account":"A","stream":"Q","seq":"1"}`)
 		switch {
 		case method != http.MethodGet && (w.Code != http.StatusForbidden || len(b.subjects) > 0):
 			t.Errorf("%s: %d %s after the calls %v", route, w.Code, w.Body, b.subjects)

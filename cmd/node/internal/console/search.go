@@ -40,9 +40,9 @@ type search struct {
 
 func searchOf(q url.Values) (*search, error) {
 	t, targetErr := targetOf(q)
-	from, fromErr := number(q, "from")
-	letter, letterErr := number(q, "letter")
-	within, withinErr := number(q, "within")
+	from, fromErr := parseNumber(q, "from")
+	letter, letterErr := parseNumber(q, "letter")
+	within, withinErr := parseNumber(q, "within")
 	filter, filterErr := filterOf(q)
 	if q.Get("job") != "" && q.Get("text") != "" {
 		return nil, fail(http.StatusBadRequest, "search either by sequence or ID, or by text; clear one of the two")

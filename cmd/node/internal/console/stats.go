@@ -23,8 +23,8 @@ const (
 	seriesReaders   = 4
 )
 
-// tasks returns the statistics of a queue's tasks.
-func (a *api) tasks(ctx context.Context, q url.Values) (any, error) {
+// listTasks returns the statistics of a queue's tasks.
+func (a *api) listTasks(ctx context.Context, q url.Values) (any, error) {
 	t, err := targetOf(q)
 	if err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ type lease struct {
 	Seq uint64 `json:"seq,string"`
 }
 
-func (a *api) workers(ctx context.Context, q url.Values) (any, error) {
+func (a *api) listWorkers(ctx context.Context, q url.Values) (any, error) {
 	t, err := targetOf(q)
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ type slot struct {
 	Run  float64 `json:"run"`
 }
 
-func (s slot) plus(p *jsapi.JobStatsPoint) slot {
+func (s slot) addPoint(p *jsapi.JobStatsPoint) slot {
 	d := &p.Depth
 	return slot{
 		Time: p.Time.Unix(), Messages: s.Messages + d.Ready + d.Running + d.Delayed + d.Blocked + d.Waiting + d.Dead,
@@ -96,8 +96,8 @@ func (s slot) plus(p *jsapi.JobStatsPoint) slot {
 	}
 }
 
-// series returns the series of one queue or, without a stream, the sum of the job queues that match a search.
-func (a *api) series(ctx context.Context, q url.Values) (any, error) {
+// getSeries returns the series of one queue or, without a stream, the sum of the job queues that match a search.
+func (a *api) getSeries(ctx context.Context, q url.Values) (any, error) {
 	queues, err := a.seriesQueues(ctx, q)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (a *api) series(ctx context.Context, q url.Values) (any, error) {
 		sum.Step = replies[i].Step.Seconds()
 		for k := range replies[i].Series {
 			p := &replies[i].Series[k]
-			slots[p.Time.Unix()] = slots[p.Time.Unix()].plus(p)
+			slots[p.Time.Unix()] = slots[p.Time.Unix()].addPoint(p)
 		}
 	}
 	sum.Slots = slices.AppendSeq(sum.Slots, maps.Values(slots))

@@ -18,7 +18,9 @@ type timeline struct {
 
 type event struct {
 	*jobclient.Event
-	Value *content `json:"value,omitempty"`
+	Value *content         `json:"value,omitempty"`
+	Spans []jobclient.Span `json:"spans"`
+	Child uint64           `json:"child,string,omitempty"`
 }
 
 // wait is an open wait with its description.
@@ -38,7 +40,7 @@ func (a *api) readTimeline(ctx context.Context, t target, info *jsapi.JobInfo, f
 	}
 	shown := &timeline{Timeline: page, Events: make([]event, len(page.Events)), Limit: jobclient.TimelinePage}
 	for i, e := range page.Events {
-		shown.Events[i].Event = e
+		shown.Events[i] = event{Event: e, Spans: e.Spans, Child: e.Child}
 		if len(e.Value) > 0 {
 			shown.Events[i].Value = new(newContent(e.Value, textBytes))
 		} else if len(e.Data) > 0 { // all of a quarantined value, so that it can be sent again

@@ -18,7 +18,7 @@ const (
 	maxFlowDeadPages = 10
 )
 
-// workflow is a batch and what is connected to it through members and waiters, nearest first.
+// workflow is a batch with the batches and jobs that are connected to it through members and waiters, nearest first.
 type workflow struct {
 	// Batches begins with the requested one. It is empty if that is unknown.
 	Batches []jsapi.BatchInfo `json:"batches"`
@@ -51,7 +51,7 @@ type flowWalk struct {
 	deadPages int
 }
 
-func (a *api) workflow(ctx context.Context, q url.Values) (any, error) {
+func (a *api) getWorkflow(ctx context.Context, q url.Values) (any, error) {
 	t, err := targetOf(q)
 	w := &flowWalk{target: t, tenant: q.Get("tenant"), names: []string{q.Get("batch")}, jobs: map[uint64]flowJob{}}
 	w.Batches = []jsapi.BatchInfo{}

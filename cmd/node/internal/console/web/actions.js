@@ -1,9 +1,11 @@
 // The actions on queues. Each asks first, and resolves when its dialog has closed.
 
 import { post } from "./api.js";
+import { cancelOptions, childrenLeft } from "./cancel.js";
+import { linkJobs } from "./describe.js";
 import { confirm } from "./dialog.js";
 import { h } from "./dom.js";
-import { integer, plural } from "./format.js";
+import { integer, plural, sentence } from "./format.js";
 import { name } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
@@ -14,6 +16,9 @@ const strong = (text) => h("strong", {}, name(text));
 
 /** The most messages in one request. */
 const chunk = 100;
+
+/** The most warnings that are shown for a selection. */
+const maxWarnings = 5;
 
 /**
  * Applies an action to a selection, and adds up the outcomes.
@@ -31,7 +36,11 @@ async function apply(verb, target, seqs, report) {
     const done = await post(verb, { ...target, seqs: sorted.slice(i, i + chunk) }).catch((error) => {
       throw i === 0 ? error : new Error(`${integer(i)} of ${integer(seqs.length)} were handled, then: ${error.message}`);
     });
-    for (const field of /** @type {const} */ (["redriven", "skipped", "changed"])) sum[field] += done[field];
+    for (const field of /** @type {const} */ (["redriven", "skipped", "changed", "relatives", "resumed", "already", "unfinished_children"])) {
+      sum[field] = (sum[field] ?? 0) + (done[field] ?? 0);
+    }
+    // A warning that a letter stays dead is out of date if that letter is selected too.
+    sum.warnings = [...(sum.warnings ?? []), ...(done.warnings ?? [])].filter(({ letter }) => !letter || !seqs.includes(letter));
     sum.first_seq ??= done.first_seq;
     sum.last_seq = done.last_seq ?? sum.last_seq;
     sum.why ??= done.why;
@@ -46,64 +55,117 @@ const subject = (seqs, noun) => (seqs.length === 1 ? `${noun} ${seqs[0]}` : plur
 const skips = ({ skipped, why }) => (skipped > 0 ? ` Skipped ${integer(skipped)}: ${why}.` : "");
 
 /**
+ * The job in the only letter of a redrive. step is one to repeat, and top names the furthest ancestor that is dead too.
+ * @typedef {{ seq: string, steps: boolean, step?: string, top?: { letter: string, link: Child } }} DeadJob
+ */
+
+/**
+ * @param {Outcome} outcome
+ * @param {number} [selected] how many letters the request has named
+ */
+function describeRedrive({ redriven, skipped, relatives = 0, resumed = 0, already = 0, first_seq: first, last_seq: last, why, warnings = [] }, selected) {
+  const gone = selected ? selected - (redriven - relatives) - skipped - already : 0;
+  return [
+    `Redrove ${plural(redriven, "dead letter")}${relatives > 0 ? `, including ${plural(relatives, "relative")}` : ""}.`,
+    first && (first === last ? `The new job is ${first}.` : `The new jobs are between job ${first} and job ${last}.`),
+    resumed > 0 && `Resumed ${plural(resumed, "cancelled descendant")}.`,
+    skipped > 0 && `Skipped ${integer(skipped)}: ${why ?? "redrive again to see the cause"}.`,
+    gone > 0 && `Already gone: ${integer(gone)}.`,
+    already > 0 && `Already back with a relative: ${integer(already)}.`,
+    ...warnings.slice(0, maxWarnings).map(({ text }) => sentence(text)),
+    warnings.length > maxWarnings && `${plural(warnings.length - maxWarnings, "more warning")} not shown.`,
+  ].filter(Boolean).join(" ");
+}
+
+/**
  * Moves the selected dead letters back to the queue, or all of them.
  * @param {Target} queue
  * @param {string[]} [seqs]
  * @param {Child} [note] what they have in common
- * @param {string} [workflow] the job in the only letter, if it has steps to forget
+ * @param {DeadJob} [job]
  */
-export function redrive(queue, seqs, note, workflow) {
+export function redrive(queue, seqs, note, job) {
   const [restart, force] = [h("input", { type: "checkbox" }), h("input", { type: "checkbox" })];
-  const step = h("input", { autocomplete: "off", spellcheck: "false", placeholder: "Optional" });
+  const withTop = h("input", { type: "checkbox", checked: true });
+  const step = h("input", { autocomplete: "off", spellcheck: "false", placeholder: "Optional", value: job?.step });
   /** @param {(text: string) => void} report */
   function request(report) {
     const action = { ...queue, restart: restart.checked, force: force.checked };
-    if (step.value) return post("redrive", { ...action, seq: seqs?.[0], job: workflow, forget: step.value });
+    if (step.value) return post("redrive", { ...action, seq: seqs?.[0], job: job?.seq, forget: step.value });
     return seqs ? apply("redrive", action, seqs, report) : post("redrive", action);
   }
   return confirm({
-    title: `Redrive ${seqs ? subject(seqs, "dead letter") : "all dead letters"}?`,
+    title: `Redrive ${job ? `job ${job.seq}` : seqs ? subject(seqs, "dead letter") : "all dead letters"}?`,
     body: [
       note,
+      job?.step && h("p", {}, "It forgets the step ", strong(job.step), " and runs it again, with its side effects."),
       seqs?.length === 1
-        ? h("p", {}, "It returns to ", strong(queue.stream), " as a new job.")
-        : h("p", {}, "They return to ", strong(queue.stream), " as new jobs, oldest first."),
-      h("details", { class: "options", open: Boolean(workflow) }, h("summary", {}, "Options"),
+        ? h("p", {}, "It returns to ", strong(queue.stream), " as a new job, with the dead children and dependencies that it needs.")
+        : h("p", {}, "They return to ", strong(queue.stream), " as new jobs, oldest first, with the dead children and dependencies that they need."),
+      job?.top && h("label", { class: "check" }, withTop, h("span", {}, "Also redrive its dead ancestor ", job.top.link)),
+      h("details", { class: "options" }, h("summary", {}, "Options"),
         h("label", { class: "check" }, restart, "Restart: run all steps again"),
         h("label", { class: "check" }, force, "Force: even if a parent or a failure task has handled the failure"),
-        workflow && h("label", {}, "Step to forget and run again", step)),
+        job?.steps && h("label", {}, "Step to forget and run again", step)),
     ],
     verb: "Redrive",
     async run(report) {
-      const { redriven, skipped, first_seq: first, last_seq: last, why = "redrive again to see the cause" } = await request(report);
-      const gone = seqs ? seqs.length - redriven - skipped : 0;
-      return `Redrove ${plural(redriven, "dead letter")}.` +
-        (first ? (first === last ? ` The new job is ${first}.` : ` The new jobs are between ${first} and ${last}.`) : "") +
-        (skipped > 0 ? ` Skipped ${integer(skipped)}: ${why}.` : "") + (gone > 0 ? ` Already gone: ${integer(gone)}.` : "");
+      const done = await request(report);
+      const top = withTop.checked && done.skipped === 0 && job?.top;
+      if (!top) return linkJobs(queue, describeRedrive(done, seqs?.length));
+      done.warnings = done.warnings?.filter(({ letter }) => letter !== top.letter);
+      // The options are for this job alone: forcing its ancestor could continue an order that has been refunded.
+      const above = await post("redrive", { ...queue, seq: top.letter });
+      return linkJobs(queue, `${describeRedrive(done, 1)} Its ancestor: ${describeRedrive(above, 1)}`);
     },
   });
 }
 
+/** What the request to run a job does, by the label of its button. */
+export const runEffects = {
+  "Run now": "This ends the delay, or the wait for a retry. Keys, pauses and limits still apply.",
+  "Run without waiting": "This ends the wait for batches, although their jobs have not finished.",
+  "Retry step now": "The step that failed is tried again at once. Other waits stay.",
+  "End sleep": "The sleep ends at once, and the job continues. Other waits stay.",
+  "Time out wait": "The wait for a signal or message ends as if its time had run out, and the job continues without one.",
+  "Wake": "The handler runs, repeats no saved step, and waits again. It then listens for any signal that a deploy has added.",
+};
+
 /**
- * Whether a job waits for a time or a batch.
+ * Returns the label of the button that runs a job, or undefined if the job waits for nothing that it could end.
  * @param {Job} [job]
+ * @returns {keyof typeof runEffects | undefined}
  */
-export const mayRun = (job) => job?.held_by !== "children" && job?.held_by !== "failed_job" &&
-  (job?.state === "delayed" || job?.state === "waiting" || (job?.state === "blocked" && Date.parse(job.due ?? "") > Date.now()));
+export function runLabel(job) {
+  if (!job || job.held_by === "children" || job.held_by === "failed_job") return undefined;
+  const delayedByKey = job.state === "blocked" && Date.parse(job.due ?? "") > Date.now();
+  if (job.state !== "delayed" && job.state !== "waiting" && !delayedByKey) return undefined;
+  if (job.waits) {
+    // Only the earliest deadline passes.
+    const earliest = job.waits.filter(({ until }) => until).sort((a, b) => (a.until ?? 0) - (b.until ?? 0)).at(0);
+    if (!earliest) return "Wake";
+    if (earliest.retry) return "Retry step now";
+    return earliest.signals || earliest.topics ? "Time out wait" : "End sleep";
+  }
+  if (job.waiting_for_signal) return "Time out wait";
+  if (job.sleeping) return "End sleep";
+  return job.state === "waiting" ? "Run without waiting" : "Run now";
+}
 
 /**
  * @param {Target} queue
  * @param {string[]} seqs
+ * @param {keyof typeof runEffects} label
  */
-export const runNow = (queue, seqs) =>
+export const runNow = (queue, seqs, label) =>
   confirm({
-    title: `Run ${subject(seqs, "job")} now?`,
-    body: [h("p", {}, "This ends a delay, or the wait for a retry or for batches. Keys, pauses and limits still apply."),
-      h("p", {}, "In a workflow, only the earliest deadline passes: a sleep ends, or a wait times out.")],
-    verb: "Run now",
+    title: `${label}: ${subject(seqs, "job")}?`,
+    body: [h("p", {}, runEffects[label])],
+    verb: label,
+    destructive: label === "Time out wait" || label === "Run without waiting",
     async run(report) {
       const done = await apply("run", queue, seqs, report);
-      return `Made ${plural(done.changed, "job")} due.${skips(done)}`;
+      return linkJobs(queue, `Made ${plural(done.changed, "job")} due.${skips(done)}`);
     },
   });
 
@@ -112,20 +174,25 @@ export const runNow = (queue, seqs) =>
  * @param {string[]} seqs
  * @param {string} noun
  */
-export const cancel = (queue, seqs, noun) =>
-  confirm({
+export function cancel(queue, seqs, noun) {
+  const verb = `Cancel ${noun}${seqs.length === 1 ? "" : "s"}`;
+  const options = noun === "job" ? cancelOptions(queue) : undefined;
+  return confirm({
     title: `Cancel ${subject(seqs, noun)}?`,
     body: [
-      h("p", {}, seqs.length === 1 ? "It is" : "They are", " permanently removed from ", strong(queue.stream), "."),
-      noun === "job" && h("p", {}, "The worker of a running job is told when it next reports progress."),
+      h("p", {}, seqs.length === 1 ? "It is" : "They are", " permanently removed from ", strong(queue.stream), ".",
+        noun === "job" && " The worker of a running job is notified when it next reports progress."),
+      ...(options?.elements ?? []),
     ],
-    verb: `Cancel ${noun}${seqs.length === 1 ? "" : "s"}`,
+    verb,
     destructive: true,
+    prepare: options && (() => options.count(seqs).then(() => verb)),
     async run(report) {
-      const done = await apply("cancel-job", queue, seqs, report);
-      return `Cancelled ${plural(done.changed, noun)}.${skips(done)}`;
+      const done = await apply("cancel-job", { ...queue, children: options?.children() }, seqs, report);
+      return linkJobs(queue, `Cancelled ${plural(done.changed, noun)}.${skips(done)}${childrenLeft(done)}`);
     },
   });
+}
 
 /** @param {Job} job */
 export const mayFinish = (job) => !job.ended && job.state !== "running" && job.state !== "schedule";
@@ -139,13 +206,36 @@ export function finish(queue, seqs) {
   return confirm({
     title: `Finish ${subject(seqs, "job")}?`,
     body: [
-      h("p", {}, seqs.length === 1 ? "It ends" : "They end", " as done without running, and dependent jobs continue."),
+      h("p", {}, seqs.length === 1 ? "It ends" : "They end", " as done without running, and dependent jobs continue. ",
+        "Unfinished children still run, unless their workflow has the option to cancel them."),
       h("label", {}, "Result", result),
     ],
     verb: "Finish",
     async run(report) {
       const done = await apply("finish", { ...queue, result: result.value }, seqs, report);
-      return `Finished ${plural(done.changed, "job")}.${skips(done)}`;
+      return linkJobs(queue, `Finished ${plural(done.changed, "job")}.${skips(done)}`);
+    },
+  });
+}
+
+/**
+ * Counts a dead job as done.
+ * @param {Target} queue
+ * @param {string} seq
+ */
+export function skip(queue, seq) {
+  const result = h("input", { autocomplete: "off", placeholder: "Optional; a parent expects JSON" });
+  return confirm({
+    title: `Skip job ${seq}?`,
+    body: [
+      h("p", {}, "It counts as done without running again, and its dead letter is removed. Jobs that died only because of it continue."),
+      h("label", {}, "Result", result),
+    ],
+    verb: "Skip",
+    destructive: true,
+    async run() {
+      const done = await post("skip", { ...queue, seq, result: result.value });
+      return linkJobs(queue, done.changed > 0 ? `Job ${seq} counts as done.` : skips(done));
     },
   });
 }
@@ -154,20 +244,23 @@ export function finish(queue, seqs) {
  * @param {Target} queue
  * @param {Batch} batch
  */
-export const cancelBatch = (queue, { batch, tenant, pending }) =>
-  confirm({
+export function cancelBatch(queue, { batch, tenant, pending }) {
+  const options = cancelOptions(queue);
+  return confirm({
     title: "Cancel the batch?",
     body: [
       h("p", {}, "This permanently removes the ", plural(pending, "pending job"), " of ", strong(batch), ", and closes the batch."),
-      h("p", {}, "Jobs that wait for it then die, unless they are set to run after a failure."),
+      h("p", {}, "Their failure tasks run. Jobs that wait for the batch then die, unless they are set to run after a failure."),
+      ...options.elements,
     ],
     verb: "Cancel batch",
     destructive: true,
     async run() {
-      await post("cancel-batch", { ...queue, batch, tenant });
-      return "Cancelled the batch.";
+      await post("cancel-batch", { ...queue, batch, tenant, children: options.children() });
+      return `Cancelled the batch.${options.children() ? "" : " Any children of its jobs will still run."}`;
     },
   });
+}
 
 /**
  * @param {Target} target
@@ -205,7 +298,7 @@ export function purge(account, { stream, messages, last_seq: seq }, noun, withSc
     title: `Purge ${amount(messages)}?`,
     body: [
       h("p", {}, "Everything in ", strong(stream), ` up to sequence ${seq} is permanently removed`,
-        noun === "job" ? ", including delayed jobs and schedules. No dead letters are made." : "."),
+        noun === "job" ? ", including delayed jobs and schedules. No dead letters are made, and no failure task runs." : "."),
       h("label", {}, "Type the name to confirm", typed),
     ],
     verb: "Purge",

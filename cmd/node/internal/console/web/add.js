@@ -1,6 +1,7 @@
 // The actions that store a job: adding one by hand, and running one again.
 
 import { enqueue } from "./api.js";
+import { linkJobs } from "./describe.js";
 import { confirm } from "./dialog.js";
 import { h } from "./dom.js";
 import { plural } from "./format.js";
@@ -54,7 +55,7 @@ export function addJob({ account, stream, subjects }) {
     async run() {
       const fields = Object.fromEntries([...new FormData(payload.form ?? undefined)].map(([field, value]) => [field, String(value).trim()]));
       const { seq, duplicate } = await enqueue("add", { ...fields, payload: payload.value, msg_id: id, account, stream });
-      return duplicate ? `Nothing was added, because job ${seq} has the same ID or unique name.` : `Added job ${seq}.`;
+      return linkJobs({ account, stream }, duplicate ? `Nothing was added, because job ${seq} has the same ID or unique name.` : `Added job ${seq}.`);
     },
   });
 }
@@ -77,7 +78,7 @@ export function runAgain({ account, stream }, seqs) {
       for (const seq of seqs.toSorted((a, b) => Number(a) - Number(b))) {
         added.push((await enqueue("rerun", { account, stream, seq, msg_id: `${id}-${seq}` })).seq);
       }
-      return `Added job${added.length === 1 ? "" : "s"} ${added.join(", ")}.`;
+      return linkJobs({ account, stream }, `Added ${added.map((seq) => `job ${seq}`).join(", ")}.`);
     },
   });
 }

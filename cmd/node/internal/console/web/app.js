@@ -5,6 +5,7 @@ import { batchView } from "./batch.js";
 import { clusterView, verdict } from "./cluster.js";
 import { closeDialog } from "./dialog.js";
 import { h, patch } from "./dom.js";
+import { findForm, findView } from "./find.js";
 import { sentence } from "./format.js";
 import { jobView } from "./job.js";
 import { poll } from "./poll.js";
@@ -16,7 +17,7 @@ import { badge, button, name, notice } from "./widgets.js";
 
 const header = /** @type {HTMLElement} */ (document.querySelector("header"));
 const main = /** @type {HTMLElement} */ (document.querySelector("main"));
-const views = new Map([["#/cluster", clusterView], ["#/queue", queueView], ["#/job", jobView], ["#/batch", batchView]]);
+const views = new Map([["#/cluster", clusterView], ["#/queue", queueView], ["#/job", jobView], ["#/batch", batchView], ["#/find", findView]]);
 
 /** Ends when the user is signed out. */
 let signedIn = new AbortController();
@@ -93,7 +94,7 @@ function enter(session) {
     token.clear();
     askForToken();
   }, { class: "link" });
-  header.append(nav, h("span", { class: "node muted", title: `Holdfast ${session.version}` },
+  header.append(nav, session.locked ? "" : findForm(), h("span", { class: "node muted", title: `Holdfast ${session.version}` },
     session.user && name(session.user), session.user && " on ", session.node), health);
   if (token.get() !== null) header.append(signOut);
   poll(signal, () => get("cluster").then(verdict), ({ label, tone }) => patch(health, badge(label, tone)),

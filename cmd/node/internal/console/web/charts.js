@@ -52,7 +52,7 @@ export const dayCharts = [
   },
   {
     title: "Time (p95)",
-    lines: [{ field: "wait", color: "warn", label: "wait" }, { field: "run", color: "second", label: "run" }],
+    lines: [{ field: "wait", color: "warn", label: "wait" }, { field: "run", color: "second", label: "last run" }],
     summary: "peak",
     value: elapsed,
     tick: elapsed,

@@ -7,7 +7,7 @@ import { bytes, integer, plural, sentence } from "./format.js";
 import { address, badge, button, moment, name, notice } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
-/** @import { Content, Job, Preview, Rejection, State, Target } from "./types.js" */
+/** @import { Content, Job, Preview, QueueDetail, Rejection, State, Target } from "./types.js" */
 
 /** @type {Record<State, import("./widgets.js").Tone>} */
 export const tones = {
@@ -26,17 +26,64 @@ const reasons = new Map([
 /**
  * Why an attempt failed.
  * @param {string} reason
- * @param {string} [text]
+ * @param {Child} [text]
  */
 export const failure = (reason, text) =>
-  h("span", { class: "failure" }, reasons.get(reason) ?? name(reason || "No reason"), text && ": ", text && name(text));
+  h("span", { class: "failure" }, reasons.get(reason) ?? name(reason || "No reason"), text && ": ", typeof text === "string" ? text && name(text) : text);
 
 /** @type {(queue: Target, seq: string, text?: Child) => HTMLElement} */
 export const jobLink = (queue, seq, text = `job ${seq}`) => h("a", { href: address("job", queue, { seq }) }, text);
 
-/** @type {(queue: Target, batch: string, tenant?: string) => HTMLElement} */
-export const batchLink = (queue, batch, tenant) =>
-  h("a", { href: address("batch", queue, { batch, ...(tenant && { tenant }) }) }, name(batch));
+/**
+ * Turns the jobs that a text names into links.
+ * @param {Target} queue
+ * @param {string} text
+ * @returns {Child[]}
+ */
+export const linkJobs = (queue, text) =>
+  text.split(/\b(job (?:is )?\d+)\b/i).map((part, i) => (i % 2 === 1 ? jobLink(queue, part.replace(/\D/g, ""), part) : part && name(part)));
+
+/**
+ * An error of a job. In that of a parent, its library names the children that have failed.
+ * @param {Target} queue
+ * @param {Job | undefined} job
+ * @param {string} [text]
+ */
+export const errorText = (queue, job, text) => text && (job?.steps ? h("span", {}, ...linkJobs(queue, text)) : name(text));
+
+/**
+ * A job's task: its subject without the queue's name and the tenant.
+ * @param {QueueDetail} queue
+ * @param {string} subject
+ */
+export function taskOf({ stream, tenant_token: tenantToken }, subject) {
+  const tokens = subject.split(".").filter((_, i) => i + 1 !== tenantToken);
+  return (tokens.length > 1 && tokens[0] === stream.toLowerCase() ? tokens.slice(1) : tokens).join(".") || subject;
+}
+
+/**
+ * A link that names a job by its task, and by its ID or else its sequence.
+ * @param {QueueDetail} queue
+ * @param {Preview} m
+ */
+export const namedJobLink = (queue, { seq, subject, job }) =>
+  jobLink(queue, seq, h("span", {}, name(taskOf(queue, subject)), " ", name(job?.id ?? `#${seq}`)));
+
+/**
+ * The last error of a job or dead letter in a list. It is red only if the job is dead or waits for a retry.
+ * @param {Target} queue
+ * @param {Preview} m
+ */
+export function errorLine(queue, { dead, job, error: text }) {
+  const error = dead ?? (job?.state !== "done" && job?.errors?.at(-1));
+  if (!error) return undefined;
+  if (dead || job?.state === "dead" || job?.retrying) return h("p", { class: "clamp" }, failure(error.reason, errorText(queue, job, text)));
+  return h("p", { class: "clamp" }, h("span", { class: "muted" }, "Earlier error: ", name(text || (reasons.get(error.reason) ?? error.reason))));
+}
+
+/** @type {(queue: Target, batch: string, tenant?: string, text?: string) => HTMLElement} */
+export const batchLink = (queue, batch, tenant, text = batch) =>
+  h("a", { href: address("batch", queue, { batch, ...(tenant && { tenant }) }) }, name(text));
 
 /** @type {(queue: Target, job: Job, batches?: string[]) => HTMLElement | undefined} */
 export const batchLinks = (queue, { tenant }, batches) =>
@@ -69,7 +116,8 @@ export function situation(queue, job) {
   if (job.ended) return ["Ended ", moment(job.ended), worker && " on ", worker];
   if (job.state === "dead") return ["Waits to move to the dead letters"];
   if (job.state === "running") {
-    return ["Started ", job.started && moment(job.started), " on ", worker ? h("strong", {}, worker) : "a worker without a name"];
+    return ["Started ", job.started && moment(job.started), " on ", worker ? h("strong", {}, worker) : "a worker without a name",
+      job.quota && ". Its save waits for a full quota: ", job.quota && name(job.quota)];
   }
   if (job.held_by === "key" && job.holder) return ["Waits for ", jobLink(queue, job.holder), ", which holds its key"];
   if (job.held_by === "failed_job" && job.holder) return ["Waits for the last lease of ", jobLink(queue, job.holder), " to end"];
@@ -78,11 +126,15 @@ export function situation(queue, job) {
   if (job.held_by === "unreadable") {
     return ["Put off until a rollback or a fix, because a worker's code cannot read it", job.put_off && ": ", job.put_off && name(job.put_off)];
   }
+  if (job.quota) return ["Waits for a full quota: ", name(job.quota)];
   if (job.paused) return ["Paused"];
   // The time has passed since the job was read.
   const timed = job.held_by === "time" || job.held_by === "signal" || job.awaited || job.sleeping || job.state === "schedule";
   if (timed && job.due && Date.parse(job.due) < Date.now()) return ["Became due ", moment(job.due)];
-  if (job.awaited) return ["Waits for ", name(job.awaited), job.due && ", and is due ", job.due && moment(job.due)];
+  if (job.awaited) {
+    const timesOut = job.waits?.every(({ until, signals, topics }) => !until || signals || topics);
+    return ["Waits for ", name(job.awaited), job.due && (timesOut ? ", and times out " : ", and is due "), job.due && moment(job.due)];
+  }
   if (job.waiting_for) return [`Waits for the batch${job.waiting_for.length > 1 ? "es" : ""} `, batchLinks(queue, job, job.waiting_for)];
   if (job.held_by === "signal") {
     return ["Waits for the signal ", h("strong", {}, name(job.waiting_for_signal ?? "")), job.due && ", and times out ", job.due && moment(job.due)];

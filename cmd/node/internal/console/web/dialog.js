@@ -6,19 +6,22 @@ import { button, notice } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
 
-/** Milliseconds for which a toast stays. */
-const toastTime = 8000;
+/** Milliseconds for which a toast stays: at least, and for each character. */
+const [toastTime, readingTime] = [8000, 100];
 
 const toasts = document.body.appendChild(h("div", { class: "toasts", role: "status" }));
 
-/** @param {string} text */
-export function toast(text) {
-  const element = h("p", {}, text);
+/** @param {string | Child[]} content */
+export function toast(content) {
+  const element = h("p", {}, ...[content].flat());
   toasts.replaceChildren(element);
-  setTimeout(() => element.remove(), toastTime);
+  setTimeout(() => element.remove(), Math.max(toastTime, readingTime * (element.textContent?.length ?? 0)));
 }
 
-/** @typedef {(report: (text: string, share?: number) => void, closed: AbortSignal) => Promise<string>} Work */
+/**
+ * @template [T=string]
+ * @typedef {(report: (text: string, share?: number) => void, closed: AbortSignal) => Promise<T>} Work
+ */
 
 /**
  * @typedef {object} Question
@@ -27,7 +30,7 @@ export function toast(text) {
  * @property {string} verb the text of the confirming button
  * @property {boolean} [destructive]
  * @property {Work} [prepare] must succeed before the user can confirm, and returns the new text of that button
- * @property {Work} run performs the action and describes the result
+ * @property {Work<string | Child[]>} run performs the action and describes the result
  */
 
 /**

@@ -1,18 +1,25 @@
 // One job: its state, timeline and payload.
 
-import { cancel, finish, mayFinish, mayRun, redrive, runNow } from "./actions.js";
+import { cancel, finish, mayFinish, redrive, runLabel, runNow, skip } from "./actions.js";
 import { runAgain } from "./add.js";
 import { access, get } from "./api.js";
-import { attempts, batchLinks, dump, extent, failure, headerList, jobLink, letterNote, payloadView, related, situation, tones } from "./describe.js";
+import { cancelChildren, children } from "./cancel.js";
+import {
+  attempts, batchLinks, dump, errorText, extent, failure, headerList, jobLink, letterNote, namedJobLink, payloadView, related, situation,
+  stateBadge, taskOf, tones,
+} from "./describe.js";
 import { h, patch } from "./dom.js";
-import { capital, plural, sentence } from "./format.js";
-import { forget, journalPager, journalSteps, pendingSteps } from "./journal.js";
+import { capital, integer, plural, sentence } from "./format.js";
+import { journalPager, mayRepeat, pendingSteps, repeatStep, sendButton } from "./journal.js";
 import { poll } from "./poll.js";
 import { skippedFirings } from "./schedules.js";
+import { deepestDead, hasBranch, jobTree } from "./tree.js";
+import { waterfall } from "./waterfall.js";
 import { actionButton, address, empty, moment, name, notice, setParams } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
-/** @import { Job, Preview, QueueDetail, Step, Target, Timeline, Visit } from "./types.js" */
+/** @import { Branch } from "./tree.js" */
+/** @import { Job, Preview, QueueDetail, Relatives, Step, Target, Visit } from "./types.js" */
 
 /** How often the page continues its search of the dead letters for a job without a record. */
 const maxLetterRequests = 5;
@@ -21,11 +28,12 @@ const maxLetterRequests = 5;
  * The first line of an error, and below it the others, such as a stack.
  * @param {string} reason
  * @param {string} [text]
+ * @param {(line: string) => Child} [summary] draws the first line
  * @returns {Child[]}
  */
-function errorBody(reason, text = "") {
+function errorBody(reason, text = "", summary = name) {
   const [first = "", ...rest] = text.split(/\r?\n/);
-  return [h("p", {}, reason === "nak" ? first && h("span", { class: "failure" }, name(first)) : failure(reason, first)),
+  return [h("p", {}, reason === "nak" ? first && h("span", { class: "failure" }, summary(first)) : failure(reason, first && summary(first))),
     rest.length > 0 && h("pre", { tabindex: "0" }, rest.join("\n"))];
 }
 
@@ -92,39 +100,40 @@ function dueTitle(job) {
 /**
  * A workflow's failures. They are apart from its timeline, since they belong to no page, and have no numbers, since progress
  * restarts its attempts.
+ * @param {Target} queue
  * @param {Job} job
  * @returns {Step[]}
  */
-const errorSteps = (job) => (job.errors ?? []).toReversed().map(({ time, reason, text }) =>
-  ({ time, tone: "bad", title: "Failed", body: errorBody(reason, text) }));
+const errorSteps = (queue, job) => (job.errors ?? []).toReversed().map(({ time, reason, text }, i) => {
+  const current = i === 0 && (job.state === "dead" || job.retrying);
+  const [summary, stack] = errorBody(reason, text, (line) => errorText(queue, job, line));
+  return current ? { time, tone: "bad", title: "Failed", body: [summary, stack] }
+    : { time, tone: "plain past", title: "An earlier try failed", body: [summary, stack && h("details", {}, h("summary", {}, "Stack"), stack)] };
+});
+
+/** @param {Job} job */
+const resultView = ({ result, result_truncated: truncated }) => (result ? [
+  dump(result), h("p", { class: "muted small" }, `Result: ${extent(result)}`),
+  truncated && h("p", { class: "failure" }, "The worker truncated the result. The rest was not kept."),
+] : []);
 
 /**
+ * The events of a job without a journal.
  * @param {Job} job
- * @param {Step[]} journal
  */
-function timeline(job, journal) {
-  const { result, progress } = job;
+function timeline(job) {
   const future = job.due !== undefined && Date.parse(job.due) > Date.now() && !job.ended && job.state !== "running";
-  /** @type {(Step | false | "" | undefined)[]} */
-  const steps = [
+  return stepList([
     { time: job.published, tone: "plain", title: "Published" },
     job.last_fired && { time: job.last_fired, tone: "good", title: "Last firing" },
-    ...(job.timeline ? [] : attemptSteps(job)),
-    ...savedSteps(job, "step", "checkpoint"),
-    ...(job.timeline ? [] : savedSteps(job, "signal")),
+    ...attemptSteps(job),
+    ...savedSteps(job, "step", "checkpoint", "signal"),
     job.checkpoint_truncated && { time: "", tone: "plain", title: "The record had no space for the whole checkpoint" },
-    job.timeline?.omitted !== undefined && { time: "", tone: "plain", title: `The record had no space for the entries up to ${job.timeline.omitted}` },
-    ...journal,
-    progress && { time: "", tone: "active", title: "Last progress", body: [h("p", {}, name(progress))] },
+    job.progress && { time: "", tone: "active", title: "Last progress", body: [h("p", {}, name(job.progress))] },
     job.lease_end && { time: job.lease_end, tone: "plain future", title: "The lease ends, unless the worker extends it" },
     future && !job.waits && { time: job.due ?? "", tone: "plain future", title: dueTitle(job) },
-    job.ended && {
-      time: job.ended, tone: tones[job.state], title: capital(job.state),
-      body: result && [dump(result), h("p", { class: "muted small" }, `Result: ${extent(result)}`),
-        job.result_truncated && h("p", { class: "failure" }, "The worker truncated the result. The rest was not kept.")],
-    },
-  ];
-  return stepList(steps);
+    job.ended && { time: job.ended, tone: tones[job.state], title: capital(job.state), body: resultView(job) },
+  ]);
 }
 
 /** @type {(title: string, steps: Step[]) => Child} */
@@ -162,13 +171,15 @@ function details(queue, subject, job) {
   const rows = Object.entries({
     Name: job.name, Subject: !job.name && subject, ID: job.id, "Message ID": job.msg_id, Tenant: related(queue, "tenant", job), Key: related(queue, "key", job),
     Batches: batchLinks(queue, job, job.batches), "Runs after": batchLinks(queue, job, job.after),
-    "On failure": job.after && (job.on_failure ?? "die"), "Latest wait": batchLinks(queue, job, job.steps),
-    Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target, "Skipped firings": schedule && skippedFirings(job),
+    "On failure": job.after && (job.on_failure ?? "die"), "Latest wait": !job.timeline && batchLinks(queue, job, job.steps),
+    Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target, "Skipped firings": schedule && skippedFirings(queue, job),
     Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && allAttempts(job), "Step tries": stepTries(job),
-    Consumer: job.consumer,
+    Consumer: job.consumer, "Scheduled for": job.scheduled_at && new Date(job.scheduled_at).toLocaleString(),
+    Progress: job.timeline && job.progress, "Lease ends": job.timeline && job.lease_end && moment(job.lease_end),
     Version: job.version !== undefined && String(job.version), "Error fields": job.error_fields,
     Backoff: job.backoff, Trace: job.traceparent, Parent: job.parent && jobLink(queue, job.parent),
-    "Failure task": job.failure_seq && jobLink(queue, job.failure_seq), "Failure of": job.failure_of && jobLink(queue, job.failure_of),
+    "Failure task": job.failure_seq ? jobLink(queue, job.failure_seq) : job.failure_task, "Failure of": job.failure_of && jobLink(queue, job.failure_of),
+    "Redriven with": job.redriven_with && jobLink(queue, job.redriven_with),
     "Redriven from": job.redriven_from && h("span", {}, ...job.redriven_from.flatMap((seq, i) => [i > 0 && ", ", jobLink(queue, seq)])),
   });
   return h("dl", { class: "details" }, ...rows.flatMap(([label, value]) =>
@@ -178,97 +189,205 @@ function details(queue, subject, job) {
 /**
  * What a dead letter says about its job, for a job without a record.
  * @param {Preview | undefined} letter
- * @param {Timeline} [journal]
+ * @param {Job} [info] what the server knows of it
  * @returns {Job | undefined}
  */
-function fromLetter(letter, journal) {
+function fromLetter(letter, info) {
   if (!letter?.dead) return undefined;
   const { job: seq, reason, detail: text, deliveries, id, key, tenant, consumer } = letter.dead;
   const published = letter.headers.find(([header]) => header === "Holdfast-Dead-Published")?.[1] ?? letter.time;
   return {
     seq, id, key, tenant, consumer, published, state: "dead", priority: -1, ended: letter.time, attempts: Number(deliveries),
-    errors: [{ time: letter.time, reason, text }], timeline: journal, workflow: letter.dead.workflow,
+    errors: [{ time: letter.time, reason, text }], timeline: info?.timeline, parent: info?.parent, workflow: letter.dead.workflow,
     failure_seq: letter.headers.find(([header]) => header === "Holdfast-Dead-Failure")?.[1],
   };
 }
+
+/**
+ * Names the dead descendant that is furthest from a job, which is usually the cause of the others' deaths.
+ * @param {QueueDetail} queue
+ * @param {ReturnType<typeof deepestDead>} found
+ */
+function deadDescendant(queue, found) {
+  const relation = ["child", "grandchild"][(found?.depth ?? 0) - 1] ?? "descendant";
+  return found && h("p", { class: "cause clamp" }, h("span", {}, `Its ${relation} `, namedJobLink(queue, found.m), " is dead",
+    found.m.error && ": ", found.m.error && h("span", { class: "failure" }, name(found.m.error))));
+}
+
+/** @param {Job} job */
+const hasOrphans = (job) => Boolean(job.ended && !job.redriven_as && job.unfinished_children);
+
+/**
+ * What the page shows. m is null if the job has no record.
+ * @typedef {{ queue: QueueDetail, m: Preview | null, letter?: Preview, root?: Branch, relatives?: Relatives }} Found
+ */
+
+/**
+ * @param {Found} found
+ * @param {Job} job
+ * @param {(action: Promise<unknown>) => unknown} after
+ */
+function jobButtons({ queue, letter, relatives }, job, after) {
+  const [target, { seq }] = [{ account: queue.account, stream: queue.stream }, job];
+  /** @type {(text: string, action: () => Promise<unknown>, attributes?: { class: string }) => HTMLElement} */
+  const action = (text, action, attributes) => actionButton(text, () => after(action()), attributes);
+  const noun = job.state === "schedule" ? "schedule" : "job";
+  const run = runLabel(job);
+  const mayRedrive = letter && queue.letters?.may_delete;
+  const dead = relatives?.ancestors.find((_, i, all) => all.slice(i).every((m) => m.job?.dead_seq));
+  const top = dead?.job?.dead_seq ? { letter: dead.job.dead_seq, link: namedJobLink(queue, dead) } : undefined;
+  const paged = job.timeline && job.timeline.entries > job.timeline.limit;
+  return h("div", { class: "buttons" },
+    job.name && h("a", { href: address("queue", target, { tab: "schedules" }) }, "Run, pause or resume it"),
+    job.waiting_for_signal && !job.waits && sendButton(target, seq, { signal: job.waiting_for_signal }, after),
+    run && action(run, () => runNow(target, [seq], run)),
+    queue.records && mayFinish(job) && action("Finish", () => finish(target, [seq])),
+    paged && !job.ended && mayRepeat(job) && action("Repeat a step", () => repeatStep(target, job)),
+    mayRedrive && action("Redrive", () => redrive(target, [letter.seq], letterNote(letter), { seq, steps: Boolean(job.timeline), top }), { class: "primary" }),
+    mayRedrive && queue.records && action("Skip", () => skip(target, seq)),
+    job.ended && !letter && !job.redriven_as && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
+    hasOrphans(job) && queue.store.may_delete && action("Cancel children", () => cancelChildren(target, job)),
+    !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => cancel(target, [seq], noun)));
+}
+
+/**
+ * @param {Found} found
+ * @param {Branch} root
+ * @param {(action: Promise<unknown>) => unknown} after
+ */
+function verdict(found, root, after) {
+  const { queue, m, letter } = found;
+  const { job } = root;
+  const last = job.state === "dead" && job.reason !== "dependency" && job.errors?.at(-1);
+  const onlyRecord = !letter && !job.redriven_as;
+  const cause = job.state !== "done" && deadDescendant(queue, deepestDead(root));
+  return h("div", { class: `card verdict line ${tones[job.state]}`, "data-key": "verdict" },
+    h("div", {}, h("h2", {}, capital(job.state)), cause,
+      last && h("p", { class: cause ? "clamp past" : "clamp" }, failure(last.reason, errorText(queue, job, (m ?? letter)?.error))),
+      h("p", {}, ...situation(queue, job), job.state === "dead" && m?.job?.dead_seq && onlyRecord && ". Its dead letter has been redriven or removed"),
+      hasOrphans(job) && h("p", { class: "cause" }, `It has left ${children(job.unfinished_children ?? 0)}, which will still run.`),
+      job.redriven_as && h("p", {}, "It was redriven as ", jobLink(queue, job.redriven_as), "."),
+      job.ended && onlyRecord && job.payload_cut && h("p", {}, "It cannot run again, because its record has only the start of the payload.")),
+    jobButtons(found, job, after));
+}
+
+/**
+ * The links to a job's queue and ancestors.
+ * @param {QueueDetail} queue
+ * @param {Relatives} [relatives]
+ */
+const trail = (queue, relatives) => [...(relatives?.ancestors ?? []), ...(relatives?.failure_of ? [relatives.failure_of] : [])]
+  .map((m) => h("span", { "data-key": m.seq }, namedJobLink(queue, m), " ", m.job && stateBadge(m.job.state)));
 
 /** @param {Visit} visit */
 export function jobView({ params, signal }) {
   const target = { account: params.get("account") ?? "$G", stream: params.get("stream") ?? "" };
   const seq = params.get("seq") ?? "";
-  const problem = h("div");
-  const content = h("div", { class: "stack" });
+  const [problem, ancestors, heading] = [h("div"), h("span", { class: "trail" }), h("h1", {}, "Job ", name(seq))];
+  const [number, content] = [h("span", { class: "muted" }), h("div", { class: "stack" }, empty("Loading…"))];
+  const tree = jobTree(target);
   /** The dead letters are searched once. Later refreshes ask for the letter that was found. */
   let searched = false;
   /** @type {string | undefined} */
   let letterSeq;
+  /** Set after an action, so that the page follows a job that the action has redriven. */
+  let follows = false;
+  let wasRedriven = false;
 
+  /** @type {(queue: QueueDetail, m: Preview | null) => Promise<Preview | undefined>} */
+  async function findLetter(queue, m) {
+    letterSeq ??= m?.job?.dead_seq;
+    if (!queue.letters || (!letterSeq && (m || searched))) return undefined;
+    /** @type {Preview | undefined} */
+    let letter;
+    let from = "";
+    for (let requests = 0; requests < maxLetterRequests && !letter && (requests === 0 || from); requests++) {
+      const page = await get("letters", { ...target, job: seq, letter: letterSeq ?? "", from });
+      letter = page.messages.find((l) => l.dead?.job === seq);
+      from = page.next ?? "";
+    }
+    letterSeq ??= letter?.seq;
+    searched = true;
+    return letter;
+  }
+
+  /** @returns {Promise<Found>} */
   async function load() {
     const query = { ...target, seq, from: params.get("from") ?? "" };
     const [queue, m] = await Promise.all([get("queue", target), get("job", query)]);
-    letterSeq ??= m?.job?.dead_seq;
-    /** @type {Preview | undefined} */
-    let letter;
-    if (queue.letters && (letterSeq || (!m && !searched))) {
-      let from = "";
-      for (let requests = 0; requests < maxLetterRequests && !letter && (requests === 0 || from); requests++) {
-        const page = await get("letters", { ...target, job: seq, letter: letterSeq ?? "", from });
-        letter = page.messages.find((l) => l.dead?.job === seq);
-        from = page.next ?? "";
-      }
-      letterSeq ??= letter?.seq;
-      searched = true;
-    }
-    const unrecorded = !m && letter?.headers.some(([header]) => header === "Holdfast-Dead-Journal");
-    const journal = unrecorded ? (await get("job", { ...query, dead: "1" }))?.job?.timeline : undefined;
-    return { queue, m, letter, journal };
+    const letter = await findLetter(queue, m);
+    const unrecorded = !m && letter ? (await get("job", { ...query, dead: "1" }))?.job : undefined;
+    const known = m?.job ?? fromLetter(letter, unrecorded);
+    if (!known) return { queue, m };
+    const job = { ...known, dead_seq: queue.letters?.may_delete ? letter?.seq : undefined };
+    const { parent = "", failure_seq: failure = "", failure_of: failureOf = "" } = job;
+    const [root, relatives] = await Promise.all([tree.load(job),
+      parent || failure || failureOf ? get("relatives", { ...target, parent, failure, failure_of: failureOf }) : undefined]);
+    return { queue, m, letter, root, relatives };
   }
 
-  /** @param {{ queue: QueueDetail, m: Preview | null, letter?: Preview, journal?: Timeline }} found */
-  function show({ queue, m, letter, journal }) {
+  /** @param {Promise<unknown>} action */
+  async function after(action) {
+    await action;
+    await followRedrive();
+  }
+
+  async function followRedrive() {
+    follows = true;
+    await refresh();
+    follows = false;
+  }
+
+  /** @type {(found: Found, root: Branch) => Child} */
+  function timelineCard(found, root) {
+    const page = root.job.timeline;
+    const redraw = () => (show(found), refresh());
+    const context = { queue: found.queue, tree, now: Date.parse(found.queue.now), refresh: followRedrive, redraw };
+    const title = page ? "Timeline" : "Children";
+    return hasBranch(root.job) && h("section", { class: "card", "aria-label": title, "data-key": "tree" }, h("h2", {}, title),
+      page && journalPager(page, (from) => (setParams(params, { from }), refresh())),
+      page?.omitted !== undefined && h("p", { class: "legend" }, `The record had no space for the entries up to ${integer(page.omitted)}.`),
+      ...waterfall(context, root, found.relatives?.failure));
+  }
+
+  /** @param {Found} found */
+  function show(found) {
+    const { queue, m, letter, root } = found;
     patch(problem);
-    const [job, message] = [m?.job ?? fromLetter(letter, journal), letter ?? m];
-    if (!job || !message) {
+    const message = letter ?? m;
+    if (!root || !message) {
       const why = BigInt(seq) > BigInt(queue.store.last_seq) ? `The queue's last sequence is ${queue.store.last_seq}.`
         : queue.records ? "It has left the queue, and the history has no record of it."
           : "It has left the queue, which keeps no history.";
       patch(content, h("div", { class: "card" }, empty(`There is no job ${seq}`, why)));
       return;
     }
-    /** @type {(text: string, action: () => Promise<unknown>) => HTMLElement} */
-    const action = (text, action) => actionButton(text, () => action().then(refresh));
-    const last = job.state === "dead" && job.reason !== "dependency" && job.errors?.at(-1);
-    const noun = job.state === "schedule" ? "schedule" : "job";
-    const onlyRecord = !letter && !job.redriven_as;
-    patch(content,
-      h("div", { class: `card verdict line ${tones[job.state]}` },
-        h("div", {}, h("h2", {}, capital(job.state)), last && h("p", { class: "clamp" }, failure(last.reason, (m ?? message).error)),
-          h("p", {}, ...situation(target, job), job.dead_seq && onlyRecord && ". Its dead letter has been redriven or removed"),
-          job.redriven_as && h("p", {}, "It was redriven as ", jobLink(target, job.redriven_as), "."),
-          job.ended && onlyRecord && job.payload_cut && h("p", {}, "It cannot run again, because its record has only the start of the payload.")),
-        h("div", { class: "buttons" },
-          job.name && h("a", { href: address("queue", target, { tab: "schedules" }) }, "Run, pause or resume it"),
-          mayRun(job) && action("Run now", () => runNow(target, [seq])),
-          queue.records && mayFinish(job) && action("Finish", () => finish(target, [seq])),
-          job.timeline && mayFinish(job) && action("Forget a step", () => forget(target, seq)),
-          letter && queue.letters?.may_delete && action("Redrive", () => redrive(target, [letter.seq], letterNote(letter), job.timeline && seq)),
-          job.ended && onlyRecord && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
-          !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => cancel(target, [seq], noun)))),
-      !access.hidesPayloads && message.size > 0 &&
-        textCard("Arguments", payloadView({ ...target, stream: (letter && queue.letters?.stream) ?? target.stream }, message)),
-      h("div", { class: "columns" },
-        h("section", { class: "card", "aria-label": "Timeline" }, h("h2", {}, "Timeline"),
-          job.timeline && journalPager(job.timeline, (from) => (setParams(params, { from }), refresh())),
-          timeline(job, journalSteps(target, job, refresh))),
-        h("div", { class: "stack" },
-          stepCard("Waits and messages", [...pendingSteps(target, job, refresh), ...(job.timeline ? savedSteps(job, "signal") : [])]),
-          h("section", { class: "card", "aria-label": "Details" }, h("h2", {}, "Details"), details(target, message.subject, job)),
-          job.timeline && stepCard("Latest errors", errorSteps(job)))),
-      !access.hidesPayloads && message.headers.length > 0 && textCard("Headers", headerList(message)));
+    const { job } = root;
+    if (follows && job.redriven_as && !wasRedriven) location.hash = address("job", target, { seq: job.redriven_as });
+    wasRedriven = Boolean(job.redriven_as);
+    patch(heading, name(job.name ?? taskOf(queue, message.subject)), " ", h("span", { class: "id" }, name(job.id ?? `#${seq}`)));
+    patch(number, job.id && `#${seq}`);
+    patch(ancestors, ...trail(queue, found.relatives));
+    document.title = `${heading.textContent} · Holdfast`;
+    const payload = !access.hidesPayloads && message.size > 0 &&
+      textCard("Arguments", payloadView({ ...target, stream: (letter && queue.letters?.stream) ?? target.stream }, message));
+    const pending = stepCard("Waits and messages", [...pendingSteps(target, job, after), ...(job.timeline ? savedSteps(job, "signal") : [])]);
+    const facts = h("section", { class: "card", "aria-label": "Details" }, h("h2", {}, "Details"), details(target, message.subject, job));
+    const headers = message.headers.filter(([header]) => header !== "Holdfast-Dead-Detail"); // it is shown as the error
+    const errorsTitle = job.state === "dead" || job.retrying ? "Latest errors" : "Earlier errors";
+    patch(content, verdict(found, root, after),
+      h("div", { class: "beside", "data-key": "first" }, payload, pending),
+      timelineCard(found, root),
+      job.timeline
+        ? h("div", { class: "beside" }, h("div", { class: "stack" }, job.result && textCard("Result", resultView(job)),
+          stepCard("Saved before it became a workflow", savedSteps(job, "step", "checkpoint")), stepCard(errorsTitle, errorSteps(target, job))), facts)
+        : h("div", { class: "beside" }, h("section", { class: "card", "aria-label": "Timeline" }, h("h2", {}, "Timeline"), timeline(job)), facts),
+      !access.hidesPayloads && headers.length > 0 && textCard("Headers", headerList({ ...message, headers })));
   }
   const refresh = poll(signal, load, show, (error) => patch(problem, notice("bad", sentence(error))));
   return [
-    h("div", {}, h("a", { href: address("queue", target), class: "back" }, name(target.stream)), h("h1", {}, "Job ", name(seq))),
+    h("div", {}, h("div", { class: "trail" }, h("a", { href: address("queue", target), class: "back" }, name(target.stream)), ancestors),
+      h("div", { class: "title" }, heading, number)),
     problem, content,
   ];
 }

@@ -1,11 +1,12 @@
-// A workflow's part of the page of a job: its saved steps, its waits, and the actions on them.
+// A workflow's part of the page of a job: its waits, and the actions on its steps and waits.
 
+import { redrive } from "./actions.js";
 import { post } from "./api.js";
-import { batchLink, dump, extent } from "./describe.js";
+import { dump } from "./describe.js";
 import { confirm } from "./dialog.js";
 import { h } from "./dom.js";
-import { capital, elapsed, integer, plural } from "./format.js";
-import { actionButton, name, steps } from "./widgets.js";
+import { integer, plural } from "./format.js";
+import { actionButton, button, name } from "./widgets.js";
 
 /** @import { Job, JournalEvent, Step, Target, Timeline } from "./types.js" */
 
@@ -16,7 +17,7 @@ import { actionButton, name, steps } from "./widgets.js";
  * @param {{ signal?: string, topic?: string }} source
  * @param {string} [text]
  */
-function send(queue, seq, { signal, topic }, text) {
+function send({ account, stream }, seq, { signal, topic }, text) {
   const value = h("textarea", { rows: "4", spellcheck: "false" }, text);
   const id = topic && crypto.getRandomValues(new Uint32Array(4)).join("-"); // a second try of this dialog is harmless
   return confirm({
@@ -24,74 +25,97 @@ function send(queue, seq, { signal, topic }, text) {
     body: [h("p", {}, topic ? "Topic " : "Signal ", h("strong", {}, name(topic ?? signal ?? ""))), h("label", {}, "Value, as JSON", value)],
     verb: "Send",
     async run() {
-      const { skipped } = await post("send", { ...queue, seq, signal, topic, message_id: id, value: value.value || "null" });
+      const { skipped } = await post("send", { account, stream, seq, signal, topic, message_id: id, value: value.value || "null" });
       return skipped > 0 ? "The job has it already, so this repeat was ignored." : "Sent it.";
     },
   });
 }
 
 /**
- * @param {Target} queue
- * @param {string} seq
+ * Whether a job can repeat a step now: it waits, or has a dead letter.
+ * @param {Job} job
  */
-export function forget(queue, seq) {
-  const step = h("input", { required: true, autocomplete: "off", spellcheck: "false" });
+export const mayRepeat = (job) => (job.ended ? Boolean(job.dead_seq) && !job.redriven_as : job.state !== "running" && job.state !== "dead");
+
+/**
+ * Makes a job forget a step, so that it runs again. A dead job is redriven for that.
+ * @param {Target} queue
+ * @param {Job} job
+ * @param {string} [step] without it, the dialog asks for the name
+ */
+export function repeatStep({ account, stream }, { seq, dead_seq: letter }, step) {
+  if (letter) return redrive({ account, stream }, [letter], undefined, { seq, step, steps: true });
+  const typed = h("input", { required: true, autocomplete: "off", spellcheck: "false", value: step });
   return confirm({
-    title: `Forget a step of job ${seq}?`,
-    body: [h("p", {}, "The step runs again now, with its side effects. Later steps keep their saved values."), h("label", {}, "Step", step)],
-    verb: "Forget",
+    title: `Repeat a step of job ${seq}?`,
+    body: [
+      h("p", {}, "The job forgets the step", step && " ", step && h("strong", {}, name(step)),
+        " and runs it again now, with its side effects. Later steps keep their saved values."),
+      !step && h("label", {}, "Step", typed),
+    ],
+    verb: "Repeat",
     destructive: true,
     async run() {
-      await post("forget", { ...queue, seq, forget: step.value });
-      return "Forgot the step.";
+      await post("forget", { account, stream, seq, forget: step ?? typed.value });
+      return "The step runs again.";
     },
   });
 }
 
-const tones = new Map([["done", "good"], ["failed", "bad"], ["retrying", "warn"], ["quarantined", "warn"], ["busy", "warn"]]);
-
-/** @param {JournalEvent} event */
-const title = ({ kind, name: label }) => h("span", {}, name(kind === "any" ? "Wait" : capital(kind)), label && " ", label && name(label));
-
 /**
- * The events of the current page of the journal.
+ * The button in an event's row of the timeline.
  * @param {Target} queue
  * @param {Job} job
+ * @param {JournalEvent} event
  * @param {() => unknown} refresh
- * @returns {Step[]}
  */
-export const journalSteps = (queue, job, refresh) => (job.timeline?.events ?? []).map((event) => {
-  const { time, kind, state, status, took_ms: took, batch, error, value } = event;
-  const resend = () => send(queue, job.seq, event, value?.binary ? "" : value?.text).then(refresh);
-  return {
-    time, tone: tones.get(state ?? kind) ?? "plain", title: title(event),
-    body: [
-      h("p", { class: "muted small" }, name(capital(status || "saved")), took !== undefined && ` · took ${elapsed(took / 1000)}`,
-        batch && " · ", batch && batchLink(queue, batch, job.tenant)),
-      error && (kind === "step" && state === "done"
-        ? h("p", { class: "muted small" }, "Earlier error: ", name(error)) : h("p", { class: "failure" }, name(error))),
-      value && dump(value),
-      value && value.shown < value.size && h("p", { class: "muted small" }, extent(value)),
-      kind === "quarantined" && !job.ended && actionButton("Send again", resend),
-    ],
-  };
-});
+export function eventButton(queue, job, event, refresh) {
+  const { kind, state, value, name: step = "" } = event;
+  if (kind === "quarantined" && !job.ended) {
+    return actionButton("Send again", () => send(queue, job.seq, event, value?.binary ? "" : value?.text).then(refresh));
+  }
+  const [source, ...others] = state === "waiting" ? awaitedSources({ waits: job.waits?.filter((wait) => wait.name === step) }) : [];
+  if (source && others.length === 0) return actionButton("Send", () => send(queue, job.seq, source).then(refresh), { "aria-label": `Send to the wait ${step}` });
+  if (kind !== "step" || state === "retrying" || (job.ended && !mayRepeat(job))) return undefined;
+  return actionButton("Repeat", mayRepeat(job) && (() => repeatStep(queue, job, step).then(refresh)),
+    { "aria-label": `Repeat ${step}`, title: mayRepeat(job) ? undefined : "A step can be repeated once the job waits" });
+}
+
+/**
+ * The signals and topics that a job waits for.
+ * @param {Pick<Job, "waits" | "waiting_for_signal">} [job]
+ * @returns {{ signal?: string, topic?: string }[]}
+ */
+export function awaitedSources({ waits = [], waiting_for_signal: awaited } = {}) {
+  const signals = new Set([awaited ?? [], ...waits.map((wait) => wait.signals ?? [])].flat());
+  const topics = new Set(waits.flatMap((wait) => wait.topics ?? []));
+  return [...[...signals].map((signal) => ({ signal })), ...[...topics].map((topic) => ({ topic }))];
+}
+
+/**
+ * @param {Target} queue
+ * @param {string} seq
+ * @param {{ signal?: string, topic?: string }} source
+ * @param {(action: Promise<unknown>) => unknown} after
+ */
+export const sendButton = (queue, seq, source, after) =>
+  actionButton(source.topic ? `Send to ${source.topic}` : `Signal ${source.signal}`, () => after(send(queue, seq, source)));
 
 /**
  * The job's open waits and unread messages.
  * @param {Target} queue
  * @param {Job} job
- * @param {() => unknown} refresh
+ * @param {(action: Promise<unknown>) => unknown} after
  * @returns {Step[]}
  */
-export const pendingSteps = (queue, job, refresh) => [
-  ...(job.waits ?? []).map(({ name: label, text, until, batch, retry, signals = [], topics = [] }) => ({
+export const pendingSteps = (queue, job, after) => [
+  // The timeline shows a wait for children.
+  ...(job.waits ?? []).filter(({ batch }) => !batch).map(({ name: label, text, until, retry, signals = [], topics = [] }) => ({
     time: until ? new Date(until).toISOString() : "", tone: `${retry ? "warn" : "active"} future`, title: name(label),
     body: [
-      h("p", { class: "muted small" }, "Waits for ", name(text), batch && " · ", batch && batchLink(queue, batch, job.tenant)),
-      h("div", { class: "buttons" },
-        ...signals.map((signal) => actionButton(`Signal ${signal}`, () => send(queue, job.seq, { signal }).then(refresh))),
-        ...topics.map((topic) => actionButton(`Send to ${topic}`, () => send(queue, job.seq, { topic }).then(refresh)))),
+      h("p", { class: "muted small" }, "Waits for ", name(text)),
+      h("div", { class: "buttons" }, ...signals.map((signal) => sendButton(queue, job.seq, { signal }, after)),
+        ...topics.map((topic) => sendButton(queue, job.seq, { topic }, after))),
     ],
   })),
   ...Object.entries(job.unread ?? {}).map(([topic, n]) => ({
@@ -104,7 +128,12 @@ export const pendingSteps = (queue, job, refresh) => [
  * @param {Timeline} page
  * @param {(from: string) => unknown} go gets the first entry, or "" for the newest page, which follows the job
  */
-export const journalPager = ({ first, last, entries, limit, omitted = 0 }, go) =>
-  steps(`Entries ${integer(first)}–${integer(last)} of ${integer(entries)}`,
-    first > omitted + 1 && (() => go(String(Math.max(first - limit, omitted + 1)))),
-    last > 0 && last < entries && (() => go(last + limit < entries ? String(last + 1) : "")));
+export function journalPager({ first, last, entries, limit, omitted = 0 }, go) {
+  const [earlier, later] = [first > omitted + 1, last > 0 && last < entries];
+  return (earlier || later) && h("div", { class: "pager", "data-key": "pager" },
+    h("span", {}, `Entries ${integer(first)}–${integer(last)} of ${integer(entries)}`),
+    button("First", earlier && (() => go(String(omitted + 1)))),
+    button("Previous", earlier && (() => go(String(Math.max(first - limit, omitted + 1))))),
+    button("Next", later && (() => go(last + limit < entries ? String(last + 1) : ""))),
+    button("Last", later && (() => go(""))));
+}

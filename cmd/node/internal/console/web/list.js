@@ -5,6 +5,7 @@ import { letterNote } from "./describe.js";
 import { toast } from "./dialog.js";
 import { h, patch } from "./dom.js";
 import { integer, sentence } from "./format.js";
+import { awaitedSources, sendButton } from "./journal.js";
 import { searched, searchProgress } from "./progress.js";
 import { scheduleButtons } from "./schedules.js";
 import { button, empty, notice, steps } from "./widgets.js";
@@ -37,6 +38,9 @@ import { button, empty, notice, steps } from "./widgets.js";
 
 /** The rows of a full page. */
 const pageLength = 20;
+
+/** A row offers this many signals and topics. The page of its job has all. */
+const maxSendButtons = 2;
 
 /**
  * @param {QueueDetail} queue
@@ -86,6 +90,7 @@ export function pagedList(queue, source, refreshQueue) {
       m,
       box: possible.length > 0 && checkbox(`Select ${what}`, [m]),
       buttons: [...scheduleButtons(queue, m.job, after),
+        ...awaitedSources(m.job).slice(0, maxSendButtons).map((source) => sendButton(queue, m.seq, source, after)),
         ...possible.map((o) => button(o.verb, () => after(o.run([m.seq], letterNote(m))), { "aria-label": `${o.verb} ${what}` }))],
     };
   }

@@ -1,7 +1,7 @@
 // The rows of the lists: messages, jobs, records and dead letters, and the table of schedules.
 
 import { access } from "./api.js";
-import { attempts, batchLinks, failure, headerList, jobLink, payloadView, related, situation, snippet, stateBadge } from "./describe.js";
+import { attempts, batchLinks, errorLine, headerList, jobLink, payloadView, related, situation, snippet, stateBadge } from "./describe.js";
 import { h } from "./dom.js";
 import { isJobQueue } from "./queues.js";
 import { skippedFirings } from "./schedules.js";
@@ -39,7 +39,8 @@ function facts(queue, { seq, job, dead, time }) {
     dead && !dead.workflow && fact("Attempts", name(dead.deliveries)), dead && fact("Consumer", name(dead.consumer)),
     fact("ID", id && name(id)), fact("Tenant", related(queue, "tenant", named)), fact("Key", related(queue, "key", named)),
     job?.abridged && jobLink(queue, job.seq, "Open this large record"),
-    job && fact("Batch", batchLinks(queue, job, job.batches)),
+    job && (job.parent ? fact("Child of", jobLink(queue, job.parent)) : fact("Batch", batchLinks(queue, job, job.batches))),
+    job?.failure_of && fact("Failure of", jobLink(queue, job.failure_of)),
     job && job.attempts > 0 && fact("Attempt", attempts(job)),
     job && !job.ended && fact("Progress", job.progress && name(short(job.progress))), fact(job?.result_truncated ? "Truncated result" : "Result", result && name(result)),
   ];
@@ -52,7 +53,6 @@ function facts(queue, { seq, job, dead, time }) {
  */
 function item(queue, target, { m, box, buttons }) {
   const ignored = isJobQueue(queue) || queue.kind === "dead letters" ? [] : jobHeaders(m);
-  const error = m.dead ?? (m.job?.state !== "done" && m.job?.errors?.at(-1));
   // A job has the same number in every list of its queue.
   const jobSeq = m.job ? m.seq : isJobQueue(queue) && m.dead?.job;
   return h("li", { "data-key": m.seq },
@@ -62,8 +62,7 @@ function item(queue, target, { m, box, buttons }) {
         m.job ? stateBadge(m.job.state) : m.schedule && stateBadge("schedule"),
         ignored.length > 0 && badge(`${ignored.join(", ")} ignored: not a job queue`, "warn")),
       h("div", { class: "buttons" }, ...buttons)),
-    error && h("p", { class: "clamp" },
-      h("span", { class: "muted" }, m.job?.started && m.job.state !== "dead" && "Earlier attempt · ", failure(error.reason, m.error))),
+    errorLine(queue, m),
     h("p", { class: "facts" }, ...facts(queue, m)),
     !access.hidesPayloads && (m.size > 0 || m.headers.length > 0) &&
       h("details", {}, h("summary", {}, name(m.size === 0 ? "No payload" : snippet(m))), ...payloadView(target, m), ...headerList(m)));
@@ -100,7 +99,7 @@ export const scheduleTable = (queue, _target, entries) =>
           cells: [
             h("div", { class: "inline" }, box, jobLink(queue, m.seq, name(m.job?.name ?? m.subject)), m.job?.paused && badge("paused", "warn")),
             h("code", {}, name(m.job?.pattern ?? "")),
-            name(zone), name(m.job?.target ?? ""), firing(m.job?.last_fired, zone), firing(m.job?.due, zone), skippedFirings(m.job),
+            name(zone), name(m.job?.target ?? ""), firing(m.job?.last_fired, zone), firing(m.job?.due, zone), skippedFirings(queue, m.job),
             h("div", { class: "buttons" }, ...buttons),
           ],
         };

@@ -1,4 +1,4 @@
-// One queue: its charts, its consumers, and the tabs with its messages.
+// One queue: the tabs with its jobs, then its charts, and last its stream and consumers.
 
 import { pause, resume } from "./actions.js";
 import { addJob } from "./add.js";
@@ -11,7 +11,7 @@ import { periodCharts } from "./periods.js";
 import { poll } from "./poll.js";
 import { byState, isJobQueue, tags } from "./queues.js";
 import { tabbedLists } from "./tabs.js";
-import { actionButton, badge, count, empty, name, notice, pager, table } from "./widgets.js";
+import { actionButton, badge, button, count, empty, name, notice, pager, table } from "./widgets.js";
 
 /** @import { Consumer, QueueDetail, Visit } from "./types.js" */
 
@@ -50,15 +50,15 @@ export function queueView({ session, params, signal }) {
   const target = { account: params.get("account") ?? "$G", stream: params.get("stream") ?? "" };
   let offset = 0;
   const labels = h("div", { class: "inline" });
-  const summary = h("p", { class: "facts" });
+  const [summary, headline] = [h("p", { class: "facts padded" }), h("p", { class: "facts" })];
   const problem = h("div", { class: "stack" });
   const figures = periodCharts(params, signal, () => target);
   const add = h("div");
   const consumers = h("div");
   const lists = tabbedLists({ session, params, signal }, () => refresh());
-  const body = h("div", { class: "stack", hidden: true }, figures.element,
-    h("section", { class: "card" }, h("h2", {}, "Consumers"), consumers),
-    lists.element);
+  const charts = h("div", { class: "stack" }, h("div", { class: "title" }, h("h2", {}, "Charts"), figures.chips), figures.element);
+  const body = h("div", { class: "stack", hidden: true }, lists.element, charts,
+    h("section", { class: "card", "aria-label": "Stream and consumers" }, h("h2", {}, "Stream and consumers"), summary, consumers));
 
   /** @param {Consumer} c */
   function toggle(c) {
@@ -68,10 +68,14 @@ export function queueView({ session, params, signal }) {
 
   /** @param {QueueDetail} queue */
   function show(queue) {
+    const linkedToCharts = body.hidden && params.has("task");
     body.hidden = false;
     patch(labels, ...tags(queue));
     patch(add, isJobQueue(queue) && actionButton("Add job", !session.locked && (() => lists.after(addJob(queue)))));
     patch(summary, ...facts(queue));
+    patch(headline, isJobQueue(queue) && h("span", {}, `${integer(queue.done)} done in the last hour`),
+      isJobQueue(queue) && byState(queue).ready > 0 && h("span", {}, `The oldest ready job has waited ${duration(queue.ready_age)}`),
+      button("Charts and consumers", () => charts.scrollIntoView(), { class: "link" }));
     patch(problem, session.locked && notice("warn", sentence(session.locked)),
       queue.rejected > 0 && rejections(queue.rejected, "the last hour", queue.last_rejection),
       ...(queue.warnings ?? []).map((warning) => notice("warn", warning)));
@@ -85,6 +89,7 @@ export function queueView({ session, params, signal }) {
         void refresh();
       }));
     lists.show(queue);
+    if (linkedToCharts) charts.scrollIntoView();
   }
   const load = withHistory(() => ({ ...target, offset: String(offset) }), (query) => get("queue", query));
   const refresh = poll(signal, load, show,
@@ -93,7 +98,7 @@ export function queueView({ session, params, signal }) {
     h("div", {},
       h("div", { class: "line" }, h("a", { href: "#/", class: "back" }, "All queues"), add),
       h("div", { class: "title" }, h("h1", {}, name(target.stream)), labels),
-      h("div", { class: "title" }, summary, figures.chips)),
+      headline),
     problem, body,
   ];
 }

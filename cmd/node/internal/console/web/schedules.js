@@ -1,6 +1,7 @@
 // The actions on a named schedule, and its skipped firings.
 
 import { post } from "./api.js";
+import { linkJobs } from "./describe.js";
 import { confirm } from "./dialog.js";
 import { h } from "./dom.js";
 import { actionButton, count, moment, name } from "./widgets.js";
@@ -25,14 +26,17 @@ export function scheduleButtons({ account, stream }, job, after) {
     const { verb, title, effect } = actions[action];
     async function run() {
       const { first_seq: seq } = await post("schedule", { account, stream, action, name: schedule });
-      return action === "run" ? `Job ${seq} is due.` : `${verb}d the schedule.`;
+      return action === "run" ? linkJobs({ account, stream }, `Job ${seq} is due.`) : `${verb}d the schedule.`;
     }
     const ask = () => confirm({ title, body: [h("p", {}, h("strong", {}, name(schedule)), effect)], verb, run });
     return actionButton(verb, () => after(ask()), { "aria-label": `${verb} ${schedule}` });
   });
 }
 
-/** @param {Job} [job] */
-export const skippedFirings = (job) =>
+/**
+ * @param {Target} queue
+ * @param {Job} [job]
+ */
+export const skippedFirings = (queue, job) =>
   h("div", {}, count(job?.skipped ?? 0, "warn"),
-    job?.last_skipped && h("div", { class: "muted small" }, "Last ", moment(job.last_skipped), ": ", name(job.skip_reason ?? "")));
+    job?.last_skipped && h("div", { class: "muted small" }, "Last ", moment(job.last_skipped), ": ", ...linkJobs(queue, job.skip_reason ?? "")));

@@ -1,6 +1,6 @@
 // The tabs and the search of a queue's page. The address holds both.
 
-import { cancel, finish, mayRun, purge, remove, runNow } from "./actions.js";
+import { cancel, finish, purge, remove, runEffects, runLabel, runNow } from "./actions.js";
 import { runAgain } from "./add.js";
 import { access } from "./api.js";
 import { changeAll } from "./bulk.js";
@@ -14,8 +14,8 @@ import { taskPanel } from "./tasks.js";
 import { actionButton, address, badge, button, choice, empty, name, setParams } from "./widgets.js";
 import { workerPanel } from "./workers.js";
 
-/** @import { Source } from "./list.js" */
-/** @import { QueueDetail, Store, Visit } from "./types.js" */
+/** @import { Operation, Source } from "./list.js" */
+/** @import { QueueDetail, Store, Target, Visit } from "./types.js" */
 /** @typedef {{ element: HTMLElement, update: (queue: QueueDetail) => void, load?: () => unknown }} Panel */
 /** @typedef {Record<string, string>} Query */
 
@@ -42,6 +42,14 @@ const parameters = {
 const version = (store) => `${store.messages} ${store.last_seq}`;
 
 /**
+ * One operation for each effect that running a job can have. A job's page also offers to wake it.
+ * @param {Target} queue
+ * @returns {Operation[]}
+ */
+const runOperations = (queue) => /** @type {(keyof typeof runEffects)[]} */ (Object.keys(runEffects)).filter((verb) => verb !== "Wake")
+  .map((verb) => ({ verb, applies: (m) => runLabel(m.job) === verb, run: (seqs) => runNow(queue, seqs, verb) }));
+
+/**
  * @param {QueueDetail} queue
  * @param {Query} query
  * @returns {Source}
@@ -60,7 +68,7 @@ export function storedSource(queue, query) {
       ? ["No schedules", "A job with the header Nats-Schedule repeats."]
       : [query.state ? `No ${query.state} jobs` : `No ${noun}s`],
     operations: [
-      { verb: "Run now", applies: (m) => mayRun(m.job), run: (seqs) => runNow(target, seqs) },
+      ...runOperations(target),
       { verb: "Finish", applies: (m) => Boolean(m.job?.forever && queue.records), run: (seqs) => finish(target, seqs) },
       { verb: "Cancel", applies: (m) => mayDelete && Boolean(m.job && !m.job.ended), run: (seqs) => cancel(target, seqs, noun) },
       { verb: "Delete", applies: (m) => mayDelete && !m.job, run: (seqs) => remove(target, seqs, noun) },
@@ -202,7 +210,6 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
 
   /** @param {QueueDetail} latest */
   function show(latest) {
-    const linkedTo = !queue && ["tab", ...parameters.stored].some((field) => params.has(field));
     queue = latest;
     showChoices();
     form.hidden = Boolean(session.locked) || ["tasks", "workers"].includes(currentTab());
@@ -215,9 +222,8 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
       panels = open();
       content.replaceChildren(...panels.map((panel) => panel.element));
     }
-    if (linkedTo) element.scrollIntoView();
   }
-  const element = h("div", { class: "lists" }, h("section", { class: "card", "aria-label": "Messages" }, tabs, form, chips, content));
+  const element = h("section", { class: "card", "aria-label": "Messages" }, tabs, form, chips, content);
   /** @param {Promise<unknown>} action */
   async function after(action) {
     await action;

@@ -10,7 +10,9 @@ import { address, badge, choice, count, empty, name, notice, table } from "./wid
 /** @import { Percentiles, QueueDetail, Stats, TaskStats } from "./types.js" */
 
 const windows = { "15 minutes": "15m", "1 hour": "1h", "6 hours": "6h", "24 hours": "24h" };
-const columns = ["Task", "Added", "Done", "Failed attempts", "Died", "Wait p50", "Wait p95", "Run p50", "Run p95", "Run p99"];
+const columns = ["Task", "Added", "Done", "Failed attempts", "Died", "Wait p50", "Wait p95", "Last run p50", "Last run p95", "Last run p99"];
+const legend = "Wait is the time from when a job is due until a worker gets it. Last run is the time from then until the worker reports " +
+  "success or failure. For a workflow that is only the part after its last suspension, not its earlier steps or its total time.";
 
 /** @type {(times: Percentiles | undefined, which: "p50" | "p95" | "p99") => HTMLElement | string} */
 const time = (times, which) => (times?.count ? elapsed(times[which] / 1e9) : h("span", { class: "muted" }, "–"));
@@ -57,7 +59,8 @@ export function taskPanel(queue, since, signal, go) {
     const rows = (tasks ?? []).toSorted(order).map((t) => row(title(t), t));
     if (rows.length > 1) rows.push(row(h("span", {}, "All tasks"), total));
     patch(content, rejected > 0 && rejections(rejected, "this period", last),
-      rows.length === 0 ? empty("No job was added or run in this period") : table("Tasks", columns, rows));
+      rows.length === 0 ? empty("No job was added or run in this period") : table("Tasks", columns, rows),
+      rows.length > 0 && h("p", { class: "legend" }, legend));
   }
   poll(signal, () => get("tasks", { account: queue.account, stream: queue.stream, since }), show,
     (error) => patch(content, notice("bad", sentence(error))));

@@ -34,7 +34,7 @@
  * @typedef {Counts & { name: string, filters?: string[], counting: boolean, redelivered: number, pulls: number,
  *   no_worker: boolean, paused_for: number, dead_waiting_for?: string }} Consumer
  * @typedef {Row & Paging & { now: string, subjects: string[] | null, leader: string, store: Store, letters?: Store,
- *   records?: Store, page: Consumer[], last_rejection?: Rejection,
+ *   records?: Store, tenant_token?: number, page: Consumer[], last_rejection?: Rejection,
  *   quota?: { setting: string, used: number, limit: number } }} QueueDetail
  */
 
@@ -68,11 +68,13 @@
  *   redriven_from?: string[], redriven_as?: string, payload_cut?: boolean, parent?: string, failure_seq?: string, failure_of?: string,
  *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
  *   version?: number, put_off?: string, error_fields?: string, unread_messages?: { topic: string, time: string, value: Content }[],
- *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean, workflow?: boolean }} Job
+ *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean, workflow?: boolean,
+ *   redriven_with?: string, unfinished_children?: number, failure_task?: string, retrying?: boolean, scheduled_at?: string, quota?: string }} Job
  * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
  *   retry?: boolean }} Wait
  * @typedef {{ time: string, kind: string, name?: string, state?: string, status: string, tries?: number, took_ms?: number, signal?: string,
- *   topic?: string, batch?: string, value?: Content, error?: string }} JournalEvent
+ *   topic?: string, batch?: string, value?: Content, error?: string, child?: string,
+ *   spans: { state: string, from: number, to?: number }[] }} JournalEvent
  * @typedef {{ first: number, last: number, entries: number, limit: number, omitted?: number, events: JournalEvent[] }} Timeline
  * @typedef {{ kind: "step" | "signal" | "checkpoint", name?: string, status?: string, open?: boolean, value?: Content }} Saved
  * @typedef {{ batch: string, tenant?: string, pending: number, done: number, failed: number, waiters: number, closed: boolean,
@@ -82,23 +84,31 @@
  * @typedef {{ batches: Batch[], jobs: FlowJob[], partial: boolean, more_dead: boolean }} Workflow
  * @typedef {Content & { seq: string, subject: string, time: string, headers: [string, string][], more_headers: number,
  *   schedule: boolean, dead?: Death, job?: Job, error?: string }} Preview
+ * @typedef {{ batch?: Batch, jobs: Preview[], more: boolean }} ChildPage
+ * @typedef {{ ancestors: Preview[], failure?: Preview, failure_of?: Preview }} Relatives
+ * @typedef {Target & Preview} Match
+ * @typedef {{ matches: Match[], queues: number, indexed: boolean, next?: string, missed: number, problem?: string }} Matches
  * @typedef {{ seqs: string[], next?: string, to: string }} MatchList
  * @typedef {{ messages: Preview[], next?: string, partial?: boolean, indexed?: boolean }} MessagePage
  * @typedef {{ id: string, reason: string, detail: string, seqs: string[] }} ReasonGroup
  * @typedef {{ seqs: string[], next?: string, groups: ReasonGroup[] }} ReasonList
  * @typedef {"redrive" | "cancel" | "cancel-job" | "cancel-batch" | "run" | "finish" | "purge" | "pause" | "resume" |
- *   "send" | "forget" | "matches" | "schedule"} Verb
+ *   "skip" | "send" | "forget" | "matches" | "schedule"} Verb
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
  *   tenant?: string, result?: string, restart?: boolean, force?: boolean, forget?: string, job?: string, value?: string,
- *   signal?: string, topic?: string, message_id?: string, action?: string, state?: string, name?: string }} Action
+ *   signal?: string, topic?: string, message_id?: string, action?: string, state?: string, name?: string,
+ *   children?: boolean }} Action
  * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,
- *   why?: string }} Outcome
+ *   why?: string, relatives?: number, resumed?: number, already?: number, unfinished_children?: number,
+ *   warnings?: { text: string, letter?: string }[] }} Outcome
+ * @typedef {{ children: number, bound: number, failure_tasks: string[] }} CancelEffects
  */
 
 /**
  * @typedef {{ session: Session, cluster: Cluster, queues: QueueList, queue: QueueDetail, messages: MessagePage,
  *   job: Preview | null, jobs: MessagePage, records: MessagePage, letters: MessagePage, reasons: ReasonList,
- *   workflow: Workflow, series: Series, tasks: Stats, workers: WorkerList, matches: MatchList }} Responses
+ *   workflow: Workflow, series: Series, tasks: Stats, workers: WorkerList, matches: MatchList, children: ChildPage,
+ *   relatives: Relatives, find: Matches, "cancel-effects": CancelEffects }} Responses
  */
 
 /**

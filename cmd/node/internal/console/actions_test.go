@@ -1,0 +1,52 @@
+package console
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+func TestCancelIncludesChildrenOnlyOnRequestAndCountsThoseItLeaves(t *testing.T) {
+	t.Parallel()
+	f := &fakeBackend{request: func(body []byte) (any, error) {
+		reply := jsapi.JobInfo{State: jsapi.JobCancelled, UnfinishedChildren: 3}
+		if strings.Contains(string(body), `"children":true`) {
+			reply.UnfinishedChildren = 0
+		}
+		return reply, nil
+	}}
+	for route, fields := range map[string]string{"cancel-job": `"seq":"1"`, "matches": `"action":"cancel","seqs":[1]`} {
+		for member, want := range map[string]uint64{"": 3, `,"children":false`: 3, `,"children":true`: 0} {
+			done := ask[outcome](t, f, http.MethodPost, route, `{"account":"A","stream":"Q",`+fields+member+"}")
+			if done.UnfinishedChildren != want {
+				t.Errorf("%s with %q: %+v, want %d unfinished children", route, member, done, want)
+			}
+		}
+	}
+	got := ask[map[string]string](t, f, http.MethodPost, "run", `{"account":"A","stream":"Q","seq":"1","children":true}`)
+	if !strings.Contains(got["error"], "take children") {
+		t.Errorf("run with children: %v", got)
+	}
+}
+
+func TestRedriveOfASelectionKeepsTheWarningsThatStillApply(t *testing.T) {
+	t.Parallel()
+	f := &fakeBackend{request: func(body []byte) (any, error) {
+		var request jobclient.RedriveRequest
+		err := json.Unmarshal(body, &request)
+		reply := jobclient.RedriveReply{RedriveResponse: jsapi.RedriveResponse{Already: request.Relatives}}
+		if request.Seq == 1 {
+			reply.Warnings = []jsapi.RedriveWarning{{Text: "parent", Letter: 2}, {Text: "grandparent", Letter: 3}}
+		}
+		return reply, err
+	}}
+	done := ask[outcome](t, f, http.MethodPost, "redrive", `{"account":"A","stream":"Q","seqs":[1,2]}`)
+	if done.Already != 2 || !slices.Equal(done.Warnings, []warning{{"grandparent", 3}}) {
+		t.Errorf("outcome: %+v", done)
+	}
+}
