@@ -244,6 +244,14 @@ func within(t *testing.T, since time.Time, limit time.Duration, condition func()
 	}
 }
 
+// beyond returns a period that outlasts a limit of the libraries. Without SOAK=1 it returns a few seconds.
+func beyond(limit time.Duration) time.Duration {
+	if soak {
+		return limit + 2*time.Second
+	}
+	return 4 * time.Second
+}
+
 // throughout requires that a condition holds for a period.
 func throughout(t *testing.T, period time.Duration, condition func() error) {
 	t.Helper()

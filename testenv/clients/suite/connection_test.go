@@ -60,7 +60,7 @@ func TestRenewedCredentialsFile(t *testing.T) {
 		w.reports(time.Now(), loginRefused)
 		<-time.After(2 * time.Second) // the server accepts a login during the second of its expiry
 		w.reports(time.Now(), loginRefused)
-		w.keepsReporting(16 * time.Second)
+		w.keepsReporting(beyond(15 * time.Second)) // the time limit of a request
 		issue(time.Hour)
 		w.recovers()
 	})

@@ -135,7 +135,6 @@ func TestReadinessWithoutAPermission(t *testing.T) {
 
 func TestBusyOrPausedWorkerStaysReady(t *testing.T) {
 	t.Parallel()
-	const period = readinessLimit + 2*time.Second
 	together(t, libraries(), func(t *testing.T, l language) {
 		busy := newQueue(t).launch(l).readyWork(object{"concurrency": 1})
 		busy.enqueue("remote", nil, nil)
@@ -144,7 +143,7 @@ func TestBusyOrPausedWorkerStaysReady(t *testing.T) {
 		q := newQueue(t)
 		paused := q.launch(l).readyWork()
 		q.holdfast("queue pause")
-		throughout(t, period, func() error { return errors.Join(busy.healthy(), paused.healthy()) })
+		throughout(t, beyond(readinessLimit), func() error { return errors.Join(busy.healthy(), paused.healthy()) })
 		r.finish(nil)
 		waiting.result().is(1)
 	})
