@@ -120,7 +120,7 @@ func (s emitterScope) Visit(n ast.Node) ast.Visitor {
 		}
 	case *ast.CallExpr:
 		name := unqualified(n.Fun)
-		if kind, ok := map[string]string{"gauge": "gauge", "counter": "counter", "count": "counter"}[name]; ok {
+		if kind, ok := map[string]string{"gauge": "gauge", "counter": "counter", "eventCounter": "counter"}[name]; ok {
 			s.rows.add("holdfast_"+s.source.text(n.Args[0]), kind, s.source.text(n.Args[1]), s.labels(n.Fun)...)
 		} else if f := s.source.functions[name]; f != nil {
 			for i, param := range f.Type.Params.List {
@@ -140,7 +140,7 @@ func (s emitterScope) labels(e ast.Expr) []string {
 	case *ast.SelectorExpr:
 		return s.labels(e.X)
 	case *ast.CallExpr:
-		if unqualified(e.Fun) == "of" {
+		if unqualified(e.Fun) == "withLabels" {
 			labels := s.labels(e.Fun)
 			for pair := range slices.Chunk(e.Args, 2) {
 				labels = append(labels, s.source.text(pair[0]))
