@@ -58,6 +58,9 @@ interface Command {
   text: string;
   invalid?: boolean;
   catch?: boolean;
+  recover?: boolean;
+  as?: string;
+  variants?: Command[];
   workflow?: boolean;
   on_failure?: boolean;
   version?: number;
@@ -161,30 +164,33 @@ function toOptions(options: Options = {}): EnqueueOptions {
 const runs = new Map<number, { commands: Command[]; wake?: () => void }>();
 let lastRun = 0;
 
+async function nextCommand(run: number): Promise<Command> {
+  const inbox = runs.get(run) ?? { commands: [] };
+  runs.set(run, inbox);
+  if (inbox.commands.length === 0) await new Promise<void>((resolve) => (inbox.wake = resolve));
+  return inbox.commands.shift()!;
+}
+
+async function remoteStep({ run }: Command, job: Job): Promise<unknown> {
+  print({ event: "step", run });
+  return end(await nextCommand(run!), job);
+}
+
 async function remote(queue: Queue, value: unknown, job: Job): Promise<unknown> {
   const run = ++lastRun;
-  const inbox: { commands: Command[]; wake?: () => void } = { commands: [] };
-  runs.set(run, inbox);
   const { seq, attempt, version } = job;
   print({ event: "run", run, seq, attempt, version, value: value ?? null, failure: job.failure });
-  const next = async () => {
-    if (inbox.commands.length === 0) await new Promise<void>((resolve) => (inbox.wake = resolve));
-    return inbox.commands.shift()!;
-  };
-  const remoteStep = async () => {
-    print({ event: "step", run });
-    return end(await next(), job);
-  };
   try {
     for (;;) {
-      const command = await next();
+      const command = await nextCommand(run);
       if (["return", "fail", "permanent", "snooze", "panic", "await_stop"].includes(command.do))
         return await end(command, job);
       try {
-        succeed(command, await act(queue, command, job, remoteStep));
+        succeed(command, await act(queue, command, job));
       } catch (error) {
         print({ id: command.id, ...failure(error) });
-        if (!command.catch) throw error;
+        const recovers = command.recover && error instanceof StepFailedError;
+        if (!command.catch && !recovers) throw error;
       }
     }
   } finally {
@@ -192,13 +198,13 @@ async function remote(queue: Queue, value: unknown, job: Job): Promise<unknown> 
   }
 }
 
-async function act(queue: Queue, command: Command, job: Job, remoteStep: () => unknown): Promise<unknown> {
+async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
   switch (command.do) {
     case "step": {
       let ran = false;
       const work = () => {
         ran = true;
-        return command.remote ? remoteStep() : command.invalid ? NOT_JSON : command.value;
+        return command.remote ? remoteStep(command, job) : command.invalid ? NOT_JSON : command.value;
       };
       const { attempts, backoff_ms: backoff } = command;
       const value = await job.step(command.name, work, (attempts ?? backoff) ? { attempts, backoff } : undefined);
@@ -220,7 +226,7 @@ async function act(queue: Queue, command: Command, job: Job, remoteStep: () => u
       return job.restart(command.args);
     case "all":
     case "race": {
-      const calls = command.calls.map((call) => act(queue, call, job, remoteStep));
+      const calls = command.calls.map((call) => act(queue, call, job));
       return command.do === "all" ? Promise.all(calls) : Promise.race(calls);
     }
     case "map":
@@ -286,9 +292,10 @@ async function define(queue: Queue, names: string[], command: Command): Promise<
   if (names.includes("join")) queue.task("join", (_: unknown, job) => job.results(echo));
   const kind = command.workflow ? "workflow" : "task";
   const handler = (args: { value?: unknown } | undefined, job: Job) => remote(queue, args?.value, job);
-  const onFailure = command.on_failure ? queue[kind]("undo", handler) : undefined;
-  const { version, children, on_unread: onUnread, on_replace: onReplace } = command;
-  if (names.includes("remote")) queue[kind]("remote", { onFailure, version, children, onUnread, onReplace }, handler);
+  const onFailure = command.on_failure ? queue[kind](command.as ? `undo-${command.as}` : "undo", handler) : undefined;
+  const { as = "remote", version, children, on_unread: onUnread, on_replace: onReplace } = command;
+  if (names.includes("remote")) queue[kind](as, { onFailure, version, children, onUnread, onReplace }, handler);
+  for (const variant of command.variants ?? []) await define(queue, ["remote"], variant);
   for (const [name, handler] of Object.entries(HANDLERS)) if (names.includes(name)) queue.task(name, handler);
   if (names.includes("double")) {
     const { z } = await import("zod");

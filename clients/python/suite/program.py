@@ -13,7 +13,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed
 from contextvars import ContextVar
 from datetime import datetime
 from typing import Any
@@ -113,7 +113,8 @@ def to_call(jobs: Queue, task: str, job: Command) -> Call[Any]:
 
 
 def children(job: Job, action: Command) -> list[Call[Any]]:
-    return [to_call(job.task.queue, action["task"], {"args": args}) for args in action.get("items") or ()]
+    jobs = [{"args": args, "options": action.get("options")} for args in action.get("items") or ()]
+    return [to_call(job.task.queue, action["task"], child) for child in jobs]
 
 
 def value_of(action: Command) -> Any:
@@ -171,6 +172,13 @@ def act(job: Job, action: Command) -> Any:
             return event and event._asdict()
         case "restart":
             job.restart(**action.get("args") or {})
+        case "all":
+            threads = ThreadPoolExecutor()
+            calls = [threads.submit(act, job, call) for call in action["calls"]]
+            threads.shutdown(wait=False)
+            for call in as_completed(calls):
+                call.result()
+            return [call.result() for call in calls]
         case "attempts":
             return {"max": job.max_attempts, "last": job.last_attempt, "enqueued": job.enqueued_at.isoformat()}
         case "scheduled_at":
@@ -248,7 +256,8 @@ def announce(job: Job, value: Any, deliver: Callable[[Command], object]) -> None
 def report(action: Command, error: BaseException) -> None:
     stopped = action["do"] == "await_stop"
     emit({"id": action["id"], **({"ok": None} if stopped else describe(error))})
-    if not action.get("catch"):
+    recovers = action.get("recover") and isinstance(error, errors.StepFailedError)
+    if not action.get("catch") and not recovers:
         raise error
 
 
@@ -358,10 +367,13 @@ def register(jobs: Queue, names: list[str], command: Command) -> None:
         handlers |= {"hang": ahang, "busy": abusy, "pause": apause, "steps": asteps, "context": acontext}
     for name in names:
         declare = jobs.workflow if name == "remote" and command.get("workflow") else jobs.task
-        undo = declare("undo")(handlers[name]) if name == "remote" and command.get("on_failure") else None
+        undo_name = f"undo-{command['as']}" if "as" in command else "undo"
+        undo = declare(undo_name)(handlers[name]) if name == "remote" and command.get("on_failure") else None
         of_workflows = ("version", "children", "on_unread", "on_replace")
         options = {key: command[key] for key in of_workflows if key in command and name == "remote"}
-        declare(name, on_failure=undo, **options)(handlers[name])
+        declare(command.get("as", name), on_failure=undo, **options)(handlers[name])
+    for variant in command.get("variants") or ():
+        register(jobs, ["remote"], variant)
 
 
 def stored(outcome: Handle[Any] | Exception) -> dict[str, Any]:

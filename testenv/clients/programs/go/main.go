@@ -71,6 +71,9 @@ type command struct {
 	BackoffMS        *millis `json:"backoff_ms"`
 	Topic            string
 	Of               holdfast.Sources
+	As               string
+	Variants, Calls  []*command
+	Recover          bool
 }
 
 type millis int64
@@ -86,6 +89,7 @@ type program struct {
 	clients map[string]*holdfast.Client
 	handles map[int]*rawRef
 	runs    map[int]chan *command
+	lastRun int
 }
 
 func main() {
@@ -106,10 +110,7 @@ func main() {
 		}
 		switch {
 		case c.Run != 0:
-			p.mu.Lock()
-			run := p.runs[c.Run]
-			p.mu.Unlock()
-			run <- c
+			p.inbox(c.Run) <- c
 		case c.Do == "work":
 			ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 			go func() {

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
 )
 
@@ -65,10 +67,10 @@ func (p *program) handlers(c *command, tasks []string) (handlers []holdfast.Hand
 		declare = holdfast.NewWorkflow[valueArgs, any]
 	}
 	options := c.workflowOptions()
-	if undo := declare(queue, "undo"); c.OnFailure {
+	if undo := declare(queue, strings.TrimSuffix("undo-"+c.As, "-")); c.OnFailure {
 		options, handlers = append(options, holdfast.OnFailure(undo)), append(handlers, undo.Handle(p.remote))
 	}
-	remote := declare(queue, "remote", options...)
+	remote := declare(queue, cmp.Or(c.As, "remote"), options...)
 	echo := holdfast.NewTask[valueArgs, json.RawMessage](queue, "echo")
 	all := map[string]holdfast.Handler{
 		"echo": echo.Handle(func(_ context.Context, _ *holdfast.Job, args valueArgs) (json.RawMessage, error) {
@@ -87,6 +89,10 @@ func (p *program) handlers(c *command, tasks []string) (handlers []holdfast.Hand
 	}
 	for _, task := range tasks {
 		handlers = append(handlers, all[task])
+	}
+	for _, variant := range c.Variants {
+		variant.Queue = queue
+		handlers = append(handlers, p.handlers(variant, []string{"remote"})...)
 	}
 	return handlers
 }
@@ -118,12 +124,21 @@ func (p *program) load(ctx context.Context, job *holdfast.Job, args loadArgs) (a
 	return nil, nil
 }
 
+// inbox returns the commands that a run, or one of its parallel steps, has yet to execute.
+func (p *program) inbox(run int) chan *command {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.runs[run] == nil {
+		p.runs[run] = make(chan *command, 100)
+	}
+	return p.runs[run]
+}
+
 // remote executes the suite's commands for one run.
 func (p *program) remote(ctx context.Context, job *holdfast.Job, args valueArgs) (any, error) {
-	commands := make(chan *command, 100)
 	p.mu.Lock()
-	run := len(p.runs) + 1
-	p.runs[run] = commands
+	p.lastRun++
+	run := p.lastRun
 	p.mu.Unlock()
 	event := object{"event": "run", "run": run, "seq": job.Seq, "attempt": job.Attempt, "value": args.Value}
 	event["version"] = job.Version
@@ -134,14 +149,14 @@ func (p *program) remote(ctx context.Context, job *holdfast.Job, args valueArgs)
 		}
 	}
 	p.print(event)
-	remoteStep := func() (any, error) {
+	remoteStep := func(run int) (any, error) {
 		p.print(object{"event": "step", "run": run})
-		c := <-commands
+		c := <-p.inbox(run)
 		p.reply(c, nil, nil)
 		return c.end(ctx)
 	}
 	for {
-		c := <-commands
+		c := <-p.inbox(run)
 		switch c.Do {
 		case "return", "fail", "permanent", "snooze", "panic", "await_stop":
 			if c.Do == "await_stop" {
@@ -151,7 +166,9 @@ func (p *program) remote(ctx context.Context, job *holdfast.Job, args valueArgs)
 			return c.end(ctx)
 		}
 		value, err := c.act(ctx, job, remoteStep)
-		if p.reply(c, value, err); err != nil && !c.Catch {
+		p.reply(c, value, err)
+		recovers := c.Recover && errors.As(err, new(*holdfast.StepFailedError))
+		if err != nil && !c.Catch && !recovers {
 			return nil, err
 		}
 	}
@@ -184,12 +201,15 @@ func (c *command) end(ctx context.Context) (any, error) {
 	}
 }
 
-func (c *command) runStep(ctx context.Context, job *holdfast.Job, remote func() (any, error)) (value any, err error) {
+// A remoteFunc is the function of a step that the suite ends with the next command for a run.
+type remoteFunc func(run int) (any, error)
+
+func (c *command) runStep(ctx context.Context, job *holdfast.Job, remote remoteFunc) (value any, err error) {
 	ran := false
 	run := func() (any, error) {
 		ran = true
 		if c.Remote {
-			return remote()
+			return remote(c.Run)
 		}
 		return c.value(), nil
 	}
@@ -204,8 +224,22 @@ func (c *command) runStep(ctx context.Context, job *holdfast.Job, remote func() 
 	return object{"ran": ran, "value": value}, err
 }
 
-func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep func() (any, error)) (any, error) {
+func (c *command) actInParallel(ctx context.Context, job *holdfast.Job, remoteStep remoteFunc) (any, error) {
+	group, ctx := errgroup.WithContext(ctx)
+	values := make([]any, len(c.Calls))
+	for i, call := range c.Calls {
+		group.Go(func() (err error) {
+			values[i], err = call.act(ctx, job, remoteStep)
+			return err
+		})
+	}
+	return values, group.Wait()
+}
+
+func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep remoteFunc) (any, error) {
 	switch c.Do {
+	case "all":
+		return c.actInParallel(ctx, job, remoteStep)
 	case "step":
 		return c.runStep(ctx, job, remoteStep)
 	case "receive":
@@ -225,6 +259,9 @@ func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep func() 
 		value, received, err := holdfast.WaitFor[json.RawMessage](ctx, job, c.Name, c.MS.duration())
 		return object{"received": received, "value": value}, err
 	case "map":
+		if unique := c.Options.Unique; unique != nil {
+			return holdfast.MapWith(ctx, job, c.Name, newRawTask(job.Queue, c.Task), c.Items, holdfast.Unique(*unique))
+		}
 		return holdfast.Map(ctx, job, c.Name, newRawTask(job.Queue, c.Task), c.Items)
 	case "attempts":
 		return object{"max": job.MaxAttempts(), "last": job.LastAttempt(), "enqueued": job.Enqueued}, nil
