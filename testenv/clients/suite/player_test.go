@@ -12,11 +12,14 @@ import (
 // A plot is the code of one workflow. Every plot starts with a step.
 type plot []scene
 
-// A scene is one operation: step, sleep, approval, chat, map or fail.
+// A scene is one operation: step, sleep, approval, chat, map or fail. The operator's trees have no chat, but these others:
+// bug, a step that fails; rescue, a map whose failure the handler catches and acts on; and all, for parallel calls.
 type scene struct {
 	do       string
 	ms       int // of the step, the sleep, or the chat's idle time
 	children []plot
+	task     string // of the children in an operator's tree
+	parallel plot
 }
 
 // A release is one deploy of all plots. From version 2 on, the steps of new jobs have other names. A bad release expects

@@ -1,0 +1,433 @@
+package suite
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/process"
+)
+
+// A site is the node and the binary that an operator uses.
+type site struct {
+	cluster        *process.Cluster
+	binary         string
+	lacksOnReplace bool // the release is older than that option
+}
+
+// A crew is the two programs of a language: one runs the jobs of all trees, and the other makes the operators' calls.
+type crew struct {
+	site
+	runner, caller *program
+	trees          sync.Map // by name, which is the first part of each job's name
+	steps          sync.Map // the function of the next step of each run
+	branches       atomic.Int64
+}
+
+func (s site) newCrew(q queue, l language) *crew {
+	var playing sync.WaitGroup
+	q.t.Cleanup(playing.Wait)
+	c := &crew{site: s, runner: q.launch(l), caller: q.launch(l)}
+	playing.Go(func() {
+		for {
+			select {
+			case started := <-c.runner.runs:
+				name := strings.Trim(string(started.Value), `"`)
+				treeName, _, _ := strings.Cut(name, "/")
+				owner, _ := c.trees.Load(treeName)
+				playing.Go(treeRun{owner.(*tree), started, name}.play) //nolint:errcheck // the map holds nothing else
+			case started := <-c.runner.tries:
+				step, _ := c.steps.Load(started.Run)
+				playing.Go(step.(func())) //nolint:errcheck // the map holds nothing else
+			case <-c.runner.exited:
+				return
+			}
+		}
+	})
+	return c
+}
+
+// serve starts a worker for a queue, and waits until it has declared its tasks.
+func (c *crew) serve(q queue) queue {
+	_, err := c.runner.trySend("work", object{
+		"queue": q.name, "tasks": list{"echo"}, "variants": c.taskVariants(), "concurrency": 30,
+	})
+	check(q.t, err)
+	q.state("")
+	_, ok := c.caller.try("enqueue", object{"queue": q.name, "task": "echo", "args": object{}, "options": object{}})
+	equal(q.t, "the first job is stored", ok, true)
+	q.await(1, "done")
+	return q
+}
+
+// A tree is the jobs of one generated program. A job's argument is its name: the name of its parent's map, a dot, and its
+// position. The name of a call is its job's name, a slash, and its place in the plot.
+type tree struct {
+	*crew
+	queue
+	prefix      string
+	firstSeq    uint64
+	deleted     []uint64           // the dead letters that the operator has deleted
+	replaceable bool               // the root has a unique name, and so has each only child
+	approving   bool               // waits for an approval get it
+	held        chan chan struct{} // a job has reached the awaited moment, and continues when the inner channel is closed
+
+	mu         sync.Mutex
+	plots      map[string]plot
+	uniques    map[string]string // by the name of the job
+	fixed      bool
+	countdown  int // the moments until the awaited one
+	busy       int // the steps that are running
+	executions map[string][]*execution
+	forgotten  []string        // the jobs and calls whose steps may run once more
+	rescued    map[string]bool // the maps whose failure a handler has seen and caught
+}
+
+// An execution is one call of a step's function that has succeeded.
+type execution struct {
+	seq   uint64
+	saved bool // the handler has got its value
+}
+
+func (c *crew) newTree(q queue, name string) *tree {
+	t := &tree{
+		crew: c, queue: q, prefix: name, firstSeq: q.state("").LastSeq + 1, held: make(chan chan struct{}, 1),
+		plots: map[string]plot{}, uniques: map[string]string{},
+		executions: map[string][]*execution{}, rescued: map[string]bool{},
+	}
+	c.trees.Store(name, t)
+	return t
+}
+
+func (t *tree) locked(change func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change()
+}
+
+func (t *tree) fix() { t.locked(func() { t.fixed = true }) }
+
+func (t *tree) isFixed() (fixed bool) {
+	t.locked(func() { fixed = t.fixed })
+	return fixed
+}
+
+// cast returns the arguments of a job. Its unique name may be empty.
+func (t *tree) cast(name string, code plot, unique string) object {
+	t.locked(func() { t.plots[name], t.uniques[name] = code, unique })
+	return object{"value": name}
+}
+
+// calls returns the durable calls of a plot by their places.
+func (p plot) calls() map[string]scene {
+	calls := map[string]scene{}
+	for i, s := range p {
+		for j, branch := range s.parallel {
+			calls[branchPlace(fmt.Sprint(i), j)] = branch
+		}
+		if s.do != "all" && s.do != "fail" {
+			calls[fmt.Sprint(i)] = s
+		}
+	}
+	return calls
+}
+
+func branchPlace(place string, branch int) string { return fmt.Sprintf("%s%c", place, 'a'+branch) }
+
+// stopAfter sets the moment that awaitMoment waits for, or with 0 none. A moment is the start of a run or of a step.
+func (t *tree) stopAfter(moments int) { t.locked(func() { t.countdown = moments }) }
+
+func (t *tree) passMoment() {
+	var resumed chan struct{}
+	t.locked(func() {
+		t.countdown--
+		if t.countdown == 0 {
+			resumed = make(chan struct{})
+			t.held <- resumed
+		}
+	})
+	if resumed != nil {
+		select {
+		case <-resumed:
+		case <-t.runner.exited:
+		}
+	}
+}
+
+// awaitMoment returns the function that lets the held job continue, or nil if the tree has come to rest first.
+func (t *tree) awaitMoment() (resume func(), err error) {
+	const poll = 15 * time.Millisecond
+	var previous string
+	for deadline := time.Now().Add(patience / 2); len(t.held) == 0; <-time.After(poll) {
+		state, resting := t.look()
+		if resting && state == previous {
+			break
+		}
+		previous = state
+		if time.Now().After(deadline) {
+			err = fmt.Errorf("its stored jobs are %s", state)
+			break
+		}
+	}
+	t.stopAfter(0)
+	if len(t.held) == 0 {
+		return nil, err
+	}
+	resumed := <-t.held
+	return sync.OnceFunc(func() { close(resumed) }), err
+}
+
+// look describes the stored jobs, and reports whether they all wait for an approval, directly or through a child.
+func (t *tree) look() (state string, resting bool) {
+	t.locked(func() { resting = t.busy == 0 })
+	stored := decode[struct{ Jobs []*jsapi.JobInfo }](t.t, t.request("$JS.API.JOB.LIST."+t.name, `{"limit":200}`)).Jobs
+	for _, j := range stored {
+		waits := j.Waits
+		if j.WaitingForSignal != "" && len(waits) == 0 {
+			waits = []jsapi.JobWait{{Signals: []string{j.WaitingForSignal}}}
+		}
+		state += fmt.Sprint(j.Seq, " ", j.State, " ", j.HeldBy, waits, j.Journal, "; ")
+		resting = resting && len(waits) > 0 && (j.State == jsapi.JobDelayed || j.State == jsapi.JobWaiting)
+		for _, wait := range waits {
+			isChild := func(other *jsapi.JobInfo) bool { return slices.Contains(other.Batches, wait.Batch) }
+			switch {
+			case len(wait.Signals) == 0:
+				resting = resting && slices.ContainsFunc(stored, isChild)
+			case t.approving:
+				resting = false
+				t.ask("SIGNAL", object{"seq": j.Seq, "name": wait.Signals[0], "value": []byte("true")})
+			}
+		}
+	}
+	return state, resting
+}
+
+// ask sends a request about a job. The reply has the sequence 0 if the server has rejected it.
+func (t *tree) ask(verb string, request object) *jsapi.JobInfo {
+	reply, err := t.nc.Request("$JS.API.JOB."+verb+"."+t.name, []byte(encode(t.t, request)), patience)
+	check(t.t, err)
+	return decode[*jsapi.JobInfo](t.t, reply.Data)
+}
+
+// clear leaves the queue empty for the next tree.
+func (t *tree) clear() {
+	t.request("$JS.API.STREAM.PURGE."+t.name, "")
+	t.request("$JS.API.STREAM.PURGE."+t.name+"_DEAD", "")
+}
+
+// A treeRun is one run of a job of a tree.
+type treeRun struct {
+	tree *tree
+	line line
+	job  string
+}
+
+func (r treeRun) play() {
+	t := r.tree
+	if r.line.Failure.State != "" {
+		r.send(object{"do": "return"})
+		return
+	}
+	t.passMoment()
+	var code plot
+	t.locked(func() { code = t.plots[r.job] })
+	for i, s := range code {
+		if !r.perform(s, fmt.Sprint(i)) {
+			return
+		}
+	}
+	r.send(object{"do": "return", "value": r.job})
+}
+
+// perform reports whether the run continues behind a scene.
+func (r treeRun) perform(s scene, place string) bool {
+	t := r.tree
+	if s.do == "fail" {
+		if t.isFixed() {
+			return true
+		}
+		r.send(object{"do": "permanent", "text": "injected failure"})
+		return false
+	}
+	var executions []*execution
+	reply := r.send(r.command(s, place, r.line.Run, &executions))
+	if s.do == "rescue" && reply != nil && reply.Kind == "step_failed" {
+		t.locked(func() { t.rescued[r.job+"/"+place] = true })
+		return r.perform(scene{do: "step"}, place+"-undo")
+	}
+	t.locked(func() {
+		for _, e := range executions {
+			e.saved = reply == nil
+		}
+	})
+	return reply == nil
+}
+
+// command returns the command for a scene. The executions of its steps are added to a list.
+func (r treeRun) command(s scene, place string, run int, executions *[]*execution) object {
+	t := r.tree
+	switch s.do {
+	case "sleep":
+		return object{"do": "sleep", "name": place, "ms": s.ms}
+	case "approval":
+		return object{"do": "wait_for", "name": place, "ms": time.Hour.Milliseconds()}
+	case "map", "rescue":
+		return r.mapCommand(s, place)
+	case "all":
+		const firstBranch = 1 << 30 // above the numbers of the runs
+		var calls list
+		for i, branch := range s.parallel {
+			calls = append(calls, r.command(branch, branchPlace(place, i), firstBranch+int(t.branches.Add(1)), executions))
+		}
+		return object{"do": "all", "calls": calls}
+	}
+	t.steps.Store(run, func() { r.runStep(s, r.job+"/"+place, run, executions) })
+	return object{"do": "step", "name": place, "remote": true, "run": run}
+}
+
+func (r treeRun) mapCommand(s scene, place string) object {
+	t := r.tree
+	command := object{"do": "map", "name": place, "task": s.task, "recover": s.do == "rescue"}
+	var unique string
+	if t.replaceable && len(s.children) == 1 && t.runner.name != "js" { // whose map takes no options
+		unique = r.job + "/" + place
+		command["options"] = object{"unique": unique}
+	}
+	var items list
+	for i, child := range s.children {
+		items = append(items, t.cast(fmt.Sprintf("%s/%s.%d", r.job, place, i), child, unique))
+	}
+	command["items"] = items
+	return command
+}
+
+func (r treeRun) runStep(s scene, name string, run int, executions *[]*execution) {
+	t := r.tree
+	t.locked(func() { t.busy++ })
+	defer t.locked(func() { t.busy-- })
+	t.passMoment()
+	if s.do == "bug" && t.isFixed() {
+		s = scene{do: "step"}
+	}
+	<-time.After(time.Duration(s.ms) * time.Millisecond)
+	if s.do == "bug" {
+		t.runner.try("permanent", object{"run": run, "text": "injected failure"})
+		return
+	}
+	t.locked(func() {
+		e := &execution{seq: r.line.Seq}
+		t.executions[name], *executions = append(t.executions[name], e), append(*executions, e)
+	})
+	t.runner.try("return", object{"run": run, "value": name})
+}
+
+// send returns the error of a command, or nil. After a suspension it may not return until the worker has exited.
+func (r treeRun) send(command object) *failure {
+	_, err := r.tree.runner.outcome(command, object{"run": r.line.Run})
+	return err
+}
+
+// outcome is like try, and returns the error. One of the fields is "do".
+func (p *program) outcome(fields ...object) (json.RawMessage, *failure) {
+	if c, err := p.trySend("", fields...); err == nil {
+		select {
+		case reply := <-c.reply:
+			return reply.OK, reply.Error
+		case <-p.exited:
+		}
+	}
+	return nil, &failure{Kind: "other", Message: "the program has exited"}
+}
+
+// A member is one job of a tree, through all its redrives, as the server has reported it at one time.
+type member struct {
+	*jsapi.JobInfo                  // the latest
+	lives          []*jsapi.JobInfo // one for each sequence, oldest first
+	name, task     string
+	unique         string
+	code           plot
+	parent         *member
+	children       family
+
+	step   string // the saved call that the operator would make it forget
+	answer answer // to the operator's action on it
+}
+
+type family []*member
+
+// snapshot returns the tree's jobs by name, without the failure jobs.
+func (t *tree) snapshot() (jobs family) {
+	bySeq := map[uint64]*member{}
+	for seq, last := t.firstSeq, t.state("").LastSeq; seq <= last; seq++ {
+		info := t.ask("INFO", object{"seq": seq})
+		if info.Seq != seq || info.FailureOf != 0 {
+			continue
+		}
+		if slices.Contains(t.deleted, info.DeadSeq) {
+			info.DeadSeq = 0
+		}
+		m := &member{name: decode[struct{ Value string }](t.t, info.Data).Value, parent: bySeq[info.Parent]}
+		t.locked(func() { m.code, m.unique = t.plots[m.name], t.uniques[m.name] })
+		_, m.task, _ = strings.Cut(info.Subject, ".")
+		if len(info.RedrivenFrom) > 0 && bySeq[info.RedrivenFrom[0]] != nil {
+			m = bySeq[info.RedrivenFrom[0]]
+		} else {
+			jobs = append(jobs, m)
+		}
+		m.JobInfo, m.lives, bySeq[seq] = info, append(m.lives, info), m
+	}
+	slices.SortStableFunc(jobs, func(a, b *member) int { return strings.Compare(a.name, b.name) })
+	for _, m := range jobs {
+		if m.parent != nil {
+			m.parent.children = append(m.parent.children, m)
+		}
+	}
+	return jobs
+}
+
+func (f family) filter(wanted func(*member) bool) family {
+	return slices.DeleteFunc(slices.Clone(f), func(m *member) bool { return !wanted(m) })
+}
+
+// find returns the member of this snapshot that is a member of an earlier one.
+func (f family) find(earlier *member) *member {
+	return f[slices.IndexFunc(f, func(m *member) bool { return m.id() == earlier.id() })]
+}
+
+func (m *member) id() uint64            { return m.lives[0].Seq }
+func (m *member) isLive() bool          { return !m.State.Final() }
+func (m *member) isCancelled() bool     { return m.State == jsapi.JobCancelled }
+func (m *member) hasLetter() bool       { return m.State == jsapi.JobDead && m.DeadSeq != 0 }
+func (m *member) isUnfinished() bool    { return m.isLive() || m.hasLetter() }
+func (m *member) cancelsChildren() bool { return strings.HasPrefix(m.task, cancelsTask) }
+
+// mapName returns the name of the call that has started a child.
+func (m *member) mapName() string { return m.name[:strings.LastIndex(m.name, ".")] }
+
+func (m *member) ancestors() family {
+	if m.parent == nil {
+		return nil
+	}
+	return append(m.parent.ancestors(), m.parent)
+}
+
+func (m *member) withDescendants() family {
+	jobs := family{m}
+	for _, child := range m.children {
+		jobs = append(jobs, child.withDescendants()...)
+	}
+	return jobs
+}
+
+func (m *member) String() string {
+	var states []string
+	for _, life := range m.lives {
+		states = append(states, fmt.Sprint("#", life.Seq, " ", life.State))
+	}
+	return fmt.Sprintf("%s (%s)", m.name, strings.Join(states, ", "))
+}
