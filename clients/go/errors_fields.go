@@ -114,20 +114,21 @@ func (r *redaction) findForeign(value reflect.Value, depth int) {
 		}
 		return
 	}
-	switch kind := value.Kind(); {
-	case kind == reflect.Pointer, kind == reflect.Interface:
+	switch value.Kind() {
+	case reflect.Pointer, reflect.Interface:
 		r.findForeign(value.Elem(), depth-1)
-	case kind == reflect.Struct:
+	case reflect.Struct:
 		for i := range value.NumField() {
 			field := value.Type().Field(i)
 			if field.Tag.Get("json") != "-" && (field.IsExported() || field.Anonymous) {
 				r.findForeign(value.Field(i), depth-1)
 			}
 		}
-	case kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
+	case reflect.Slice, reflect.Array, reflect.Map:
 		for _, item := range value.Seq2() {
 			r.findForeign(item, depth-1)
 		}
+	default: // a scalar holds no error
 	}
 }
 

@@ -90,8 +90,10 @@ func parseVersion(text string) []int {
 // compatSettings returns the values of HOLDFAST_COMPAT to run the program with.
 func (p *userProgram) compatSettings() []string {
 	switch {
-	case p.compat == "" || corpusRelease != "":
+	case p.compat == "" || slices.Contains(p.broken, corpusRelease):
 		return []string{""}
+	case corpusRelease != "": // it has the setting, or else ignores the variable
+		return []string{p.compat}
 	case wholeCorpus && slices.Contains(p.broken, "0.6.0"):
 		return []string{p.compat, "0.5"}
 	case wholeCorpus:
