@@ -12,7 +12,7 @@
 //	GET  tasks               the outcomes and times of a queue's tasks: account, stream, since
 //	GET  workers             its workers, with their running jobs: account, stream
 //	GET  messages            a page of previews: account, stream, from, filter
-//	GET  job                 one job with its info, or null: account, stream, seq
+//	GET  job                 one job with its info, or null: account, stream, seq, from, follow
 //	GET  children            some members of a batch, the urgent ones first: account, stream, batch, tenant, limit
 //	GET  relatives           a job's ancestors and failure job: account, stream, parent, failure, failure_of
 //	GET  cancel-effects      the unfinished children and failure tasks of jobs: account, stream, seqs

@@ -121,7 +121,7 @@ func (a *api) getJob(ctx context.Context, q url.Values) (any, error) {
 	if err := cmp.Or(targetErr, seqErr, fromErr); err != nil {
 		return nil, err
 	}
-	info, err := a.findJob(ctx, t, jsapi.JobRef{Seq: seq})
+	info, err := a.findJob(ctx, t, jsapi.JobRef{Seq: seq, Follow: q.Has("follow")})
 	if err == nil && info == nil && q.Has("dead") { // on request, because the server searches the dead letters
 		info, err = a.client(t.Account).FindDeadWorkflow(ctx, t.Stream, seq)
 	}

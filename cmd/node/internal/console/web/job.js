@@ -292,7 +292,8 @@ export function jobView({ params, signal }) {
   let letterSeq;
   /** Set after an action, so that the page follows a job that the action has redriven. */
   let follows = false;
-  let wasRedriven = false;
+  /** @type {boolean | undefined} when the page was opened */
+  let wasRedriven;
 
   /** @type {(queue: QueueDetail, m: Preview | null) => Promise<Preview | undefined>} */
   async function findLetter(queue, m) {
@@ -318,7 +319,12 @@ export function jobView({ params, signal }) {
     const letter = await findLetter(queue, m);
     const unrecorded = !m && letter ? (await get("job", { ...query, dead: "1" }))?.job : undefined;
     const known = m?.job ?? fromLetter(letter, unrecorded);
-    if (!known) return { queue, m };
+    if (!known) {
+      // A job without a record vanishes with its letter. An older cluster cannot follow redrives.
+      const latest = await get("job", { ...target, seq, follow: "1" }).catch(() => null);
+      if (latest && latest.seq !== seq && !signal.aborted) location.replace(address("job", target, { seq: latest.seq }));
+      return { queue, m };
+    }
     const job = { ...known, dead_seq: queue.letters?.may_delete ? letter?.seq : undefined };
     const { parent = "", failure_seq: failure = "", failure_of: failureOf = "" } = job;
     const [root, relatives] = await Promise.all([tree.load(job),
@@ -363,8 +369,8 @@ export function jobView({ params, signal }) {
       return;
     }
     const { job } = root;
+    wasRedriven ??= Boolean(job.redriven_as);
     if (follows && job.redriven_as && !wasRedriven) location.hash = address("job", target, { seq: job.redriven_as });
-    wasRedriven = Boolean(job.redriven_as);
     patch(heading, name(job.name ?? taskOf(queue, message.subject)), " ", h("span", { class: "id" }, name(job.id ?? `#${seq}`)));
     patch(number, job.id && `#${seq}`);
     patch(ancestors, ...trail(queue, found.relatives));
