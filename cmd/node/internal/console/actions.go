@@ -191,17 +191,25 @@ func (act *action) pauseRequest(name string) (request jsapi.PauseRequest) {
 	return request
 }
 
+// checkFields rejects a field that an action needs and lacks, or does not take.
+func (act *action) checkFields(name string) error {
+	if (name == "cancel" || name == "purge") && (act.Seq == 0 || act.Seq+1 == 0) {
+		return fail(http.StatusBadRequest, "%s needs the sequence of a message in seq", name)
+	}
+	if name != "redrive" && act.Filter != "" {
+		return fail(http.StatusBadRequest, "only a redrive takes a filter")
+	}
+	if act.Children && name != "cancel-job" && name != "cancel-batch" {
+		return fail(http.StatusBadRequest, "only cancel-job and cancel-batch take children")
+	}
+	return nil
+}
+
 // buildRequest translates an action into a call of the JetStream API.
 func (act *action) buildRequest(name string) (subject string, request any, err error) {
 	on := func(verb jsapi.Verb) string { return verb.String() + "." + act.Stream }
-	if (name == "cancel" || name == "purge") && (act.Seq == 0 || act.Seq+1 == 0) {
-		return "", nil, fail(http.StatusBadRequest, "%s needs the sequence of a message in seq", name)
-	}
-	if name != "redrive" && act.Filter != "" {
-		return "", nil, fail(http.StatusBadRequest, "only a redrive takes a filter")
-	}
-	if act.Children && name != "cancel-job" && name != "cancel-batch" {
-		return "", nil, fail(http.StatusBadRequest, "only cancel-job and cancel-batch take children")
+	if err := act.checkFields(name); err != nil {
+		return "", nil, err
 	}
 	job := jsapi.JobRef{Seq: act.Seq}
 	switch name {

@@ -49,17 +49,21 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 			b.Matches[i].hideContents()
 		}
 	case relatives:
-		for _, p := range append([]*preview{b.Failure, b.FailureOf}, b.Ancestors...) {
-			if p != nil {
-				p.hideContents()
-			}
-		}
+		b.hideContents()
 	case cancelEffects, reasonList: // for the latter, see archive.deadJob
 	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, workflow, jsapi.JobStatsResponse:
 	default:
 		return nil, denied
 	}
 	return body, nil
+}
+
+func (r *relatives) hideContents() {
+	for _, p := range append([]*preview{r.Failure, r.FailureOf}, r.Ancestors...) {
+		if p != nil {
+			p.hideContents()
+		}
+	}
 }
 
 func (p *preview) hideContents() {
