@@ -248,6 +248,13 @@ def test_worker_processes_get_the_variables_of_the_application(tmp_path: Path, m
     assert passed == {"PYTHONPATH": "agent:app", "FLAGS": "-a", "POPPED": "x", "SECRET": "s", "KEY": "k"}
 
 
+def test_worker_processes_repeat_the_setup_that_they_can(tmp_path: Path) -> None:
+    (secret := tmp_path / "secret").write_text("s")
+    start = {"CODED": "aGk=", "KEY_FILE": str(secret)}
+    with patch.dict("os.environ", {"CODED": "hi", "KEY": "s", "STARTED": "True"}, clear=True):
+        assert _with_changes_of_application(start, []) == start
+
+
 def test_the_exit_names_the_threads_that_it_waits_for(caplog: pytest.LogCaptureFixture) -> None:
     joined = threading.Event()
 

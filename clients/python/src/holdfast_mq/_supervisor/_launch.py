@@ -73,20 +73,28 @@ def start_environment() -> dict[str, str]:
 def _with_changes_of_application(start: dict[str, str], directories: Sequence[str]) -> dict[str, str]:
     """Add the variables that the application has set, because it may be unable to read a secret again.
 
-    Leave out the changes that each worker process repeats: those of a wrapper, of a .env file, and extensions of a value.
+    Leave out the changes that each worker process repeats: those of a wrapper or a .env file, those that replace a value or
+    read a file which is still there, and flags such as STARTED=1, with which the process would skip its own setup.
     """
     wrappers = [getattr(sys.modules.get(name), "__file__", None) for name in ("sitecustomize", "usercustomize")]
     of_wrappers = {"PYTHONPATH", *re.findall(r"""["'](\w+)["']""", _read_files([Path(path) for path in wrappers if path]))}
     dotenv = _read_files([Path(directory, ".env") for directory in directories])
+    in_files = {name.rpartition("_")[0] for name, value in start.items() if _names_a_file(value)}  # SECRET_FILE
+    flags = {"0", "1", "true", "false", "yes", "no", "on", "off", str(os.getpid())}
     added: dict[str, str] = {}
     for name, value in os.environ.items():
-        extends_old_value = bool(start.get(name)) and start[name] in value
+        is_repeated = start.get(name) or name in of_wrappers or name in in_files or value.lower() in flags
         is_in_dotenv = re.search(rf"""^(export )?{re.escape(name)} *= *["']?{re.escape(value)}""", dotenv, re.MULTILINE)
-        if name not in of_wrappers and not extends_old_value and not is_in_dotenv:
+        if not is_repeated and not is_in_dotenv:
             added[name] = value
     # The application has removed SECRET_FILE or SECRET_FD, after it has read SECRET from there.
     consumed = {name for name in start.keys() - os.environ.keys() if name.rpartition("_")[0] in added}
     return {name: value for name, value in start.items() if name not in consumed} | added
+
+
+def _names_a_file(value: str) -> bool:
+    """Report whether a value is the path of a file that another process can read too."""
+    return os.path.isfile(value) and not value.startswith(("/dev/fd/", "/dev/stdin", "/proc/"))
 
 
 def _read_files(paths: Sequence[Path]) -> str:
