@@ -1,4 +1,5 @@
 import type { EnqueueOptions, TaskOptions } from "../codec/options.js";
+import type { JobFailure } from "../codec/results.js";
 import { encodeHeaders, NO_TENANT, toBase64 } from "../codec/wire.js";
 import { HoldfastError, messageOf } from "../errors.js";
 import { randomUUID } from "../runtime/globals.js";
@@ -8,7 +9,12 @@ import type { Enqueuer } from "./enqueuer.js";
 import { type EnqueuedJob, JobHandle, type JobRef } from "./handle.js";
 import type { Job } from "./job.js";
 
-export type Handler<Args, Result> = (args: Args, job: Job) => Result | Promise<Result>;
+/** A job that a worker runs. Unlike one that a test builds, its failure has all fields. */
+interface RunningJob extends Job {
+  readonly failure: JobFailure | undefined;
+}
+
+export type Handler<Args, Result> = (args: Args, job: RunningJob) => Result | Promise<Result>;
 
 type ScheduleOptions = Omit<TaskOptions, "delay" | "debounce"> & {
   /** An IANA name such as `Europe/Berlin`. The default is UTC. */

@@ -1,0 +1,21 @@
+// A failure task in TypeScript passes its failure to a function with the application's own type, and copies it.
+// Since: 0.6.0
+// Output:
+// compiles
+import { execFileSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+
+const source = `
+import { Holdfast } from "@holdfast-mq/client";
+declare function undo(failure: { succeeded: boolean; children: Record<string, Record<number, unknown>> }): void;
+export const task = new Holdfast().queue("ORDERS").task("undo", (order: number, job) => {
+  if (job.failure) undo(job.failure);
+  return { ...job.failure!, order }.succeeded;
+});
+`;
+writeFileSync("test.mts", source);
+const compilerOptions = { strict: true, noEmit: true, skipLibCheck: true, module: "node16", lib: ["es2022"], types: [] };
+writeFileSync("tsconfig.json", JSON.stringify({ compilerOptions, files: ["test.mts"] }));
+execFileSync("node", [createRequire(import.meta.url).resolve("typescript/bin/tsc")], { stdio: "inherit" });
+console.log("compiles");
