@@ -141,7 +141,7 @@ func isForeignError(t reflect.Type) bool {
 	return t.PkgPath() != reflect.TypeFor[Client]().PkgPath() && !isApplication(t.PkgPath(), build)
 }
 
-// isApplication reports whether a package is in the program's main module, or in another module of its workspace.
+// isApplication reports whether a package is in the program's main module, or in another module of its repository.
 func isApplication(pkg string, build *debug.BuildInfo) bool {
 	pkg = strings.TrimSuffix(pkg, "_test")
 	if pkg == "main" || pkg == "command-line-arguments" {
@@ -155,7 +155,9 @@ func isApplication(pkg string, build *debug.BuildInfo) bool {
 			owner = module
 		}
 	}
-	return owner == &build.Main || owner.Version == "(devel)"
+	// A module that only a replace directive supplies has a placeholder as its version. The fork of a dependency has not.
+	isUnpublished := owner.Version == "v0.0.0" || owner.Version == "v0.0.0-00010101000000-000000000000"
+	return owner == &build.Main || owner.Version == "(devel)" || (owner.Replace != nil && isUnpublished)
 }
 
 // mergeFields returns a JSON object with the members of both objects. If a name is in both, the second takes precedence.

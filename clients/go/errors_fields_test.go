@@ -64,10 +64,13 @@ func TestErrorOfADependencyInsideOwnError(t *testing.T) {
 func TestPackagesOfTheApplication(t *testing.T) {
 	build := &debug.BuildInfo{Main: debug.Module{Path: "example.com/shop"}, Deps: []*debug.Module{
 		{Path: "example.com/shop/sdk", Version: "v1.0.0"}, {Path: "example.com/shared", Version: "(devel)"},
+		{Path: "example.com/billing", Version: "v0.0.0", Replace: &debug.Module{Path: "../billing"}},
+		{Path: "example.com/fork", Version: "v1.2.0", Replace: &debug.Module{Path: "../fork"}},
 	}}
 	for pkg, want := range map[string]bool{
 		"main": true, "example.com/shop_test": true, "example.com/shop/orders": true, "example.com/shared/errs": true,
 		"net/url": false, "example.com/shop/sdk/api": false, "example.com/shopping": false,
+		"example.com/billing": true, "example.com/fork": false,
 	} {
 		equal(t, []any{pkg, isApplication(pkg, build)}, []any{pkg, want})
 	}
