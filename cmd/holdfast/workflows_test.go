@@ -174,6 +174,18 @@ func (j jobTest) killFamily(options string) {
 	j.await("Q", "2 in Q_DEAD")
 }
 
+func TestCommandsSayThatARedriveContinuesACancelledChild(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	j.killFamily(`,"children":"cancel"`)
+	j.job(6, "wait Q 3")
+	j.job(shell.ExitOK, "info Q 3", "The death of job 1 has cancelled it")
+	j.job(shell.ExitFailed, "forget Q 3 charge", "Redrive job 1 first")
+	j.job(shell.ExitOK, "rerun Q 3", "a redrive of job 1 would continue job 3 as well", "runs again as job 4")
+	j.job(shell.ExitOK, "cancel Q 3")
+	j.want(shell.ExitOK, "redrive Q", "job 3 was cancelled")
+}
+
 func TestEachCommandRedrivesAJobWithItsRelatives(t *testing.T) {
 	t.Parallel()
 	for name, redrive := range map[string]func(jobTest){

@@ -133,6 +133,9 @@ func TestAChildThatSomebodyHasCancelledStaysCancelled(t *testing.T) {
 			t.Parallel()
 			withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 				n.killOrder("s.a")
+				if got := n.jobCall("INFO", m{"seq": 3}); got.KeptFor != 1 {
+					n.T.Fatalf("the child is %+v", got)
+				}
 				must[jsapi.Response](n, "JOB.CANCEL.S", req)
 				n.wantTree(m{}, "1 0 0", "cancelled")
 			})

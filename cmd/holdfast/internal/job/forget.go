@@ -20,6 +20,9 @@ func (c *forgetCmd) Run(p *natsclient.Process) error {
 		case job.DeadSeq != 0:
 			return fmt.Errorf("job %d is dead. To redrive it without the step: %s", job.Seq,
 				q.CommandLine("holdfast", "queue", "redrive", q.name, "--seq", fmt.Sprint(job.DeadSeq), "--forget", step))
+		case job.KeptFor != 0:
+			return fmt.Errorf("the death of job %d has cancelled job %d. Redrive job %[1]d first, which continues it",
+				job.KeptFor, job.Seq)
 		case !job.Ended.IsZero():
 			return fmt.Errorf("job %d has ended as %s. To run all its steps again: %s", job.Seq, job.State,
 				q.jobCommand("rerun", job.Seq))

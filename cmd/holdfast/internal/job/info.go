@@ -291,6 +291,9 @@ func (q *queue) membersCommand(batch, tenant string) string {
 }
 
 func explainEnd(job *jsapi.JobInfo) string {
+	if job.KeptFor != 0 {
+		return fmt.Sprintf("The death of job %d has cancelled it. A redrive of that job continues it.", job.KeptFor)
+	}
 	text := map[string]string{
 		jsapi.JobReasonNak:        "Its last attempt failed.",
 		jsapi.JobReasonTerm:       "A worker terminated it.",

@@ -73,6 +73,10 @@ func (q *queue) rerun(ctx context.Context, job *jsapi.JobInfo) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+	if job.KeptFor != 0 {
+		natsclient.Line(q.Stderr, "Warning: a redrive of job %d would continue job %d as well. To prevent that: %s",
+			job.KeptFor, job.Seq, q.jobCommand("cancel", job.Seq))
+	}
 	var headers strings.Builder
 	for name, value := range again.Headers {
 		headers.WriteString(name + ": " + value + "\r\n")

@@ -91,9 +91,6 @@ func (r *redriven) describe(w io.Writer, queue string) {
 	if r.Relatives > 0 {
 		line(w, "That includes %s that the selected jobs need.", count(r.Relatives, "dead relative"))
 	}
-	if r.Resumed > 0 {
-		line(w, "Resumed %s that their deaths had cancelled.", count(r.Resumed, "descendant"))
-	}
 	const maxListed = 20
 	listed := r.Letters
 	if len(listed) > maxListed {
@@ -115,6 +112,9 @@ func (r *redriven) describe(w io.Writer, queue string) {
 		line(w, "It is now job %d.", r.FirstSeq)
 	default:
 		line(w, "The first is now job %d, and the last job %d.", r.FirstSeq, r.LastSeq)
+	}
+	if r.Resumed > 0 {
+		line(w, "Resumed %s that their deaths had cancelled.", count(r.Resumed, "descendant"))
 	}
 	r.describeSkipped(w, queue)
 }

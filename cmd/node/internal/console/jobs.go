@@ -34,8 +34,9 @@ type job struct {
 	Parent     uint64 `json:"parent,string,omitempty"`
 	FailureSeq uint64 `json:"failure_seq,string,omitempty"`
 	FailureOf  uint64 `json:"failure_of,string,omitempty"`
-	// RedrivenWith is not set in a list.
+	// RedrivenWith and KeptFor are not set in a list.
 	RedrivenWith uint64 `json:"redriven_with,string,omitempty"`
+	KeptFor      uint64 `json:"kept_for,string,omitempty"`
 	// Retrying is the result of jsapi.JobInfo.Retrying.
 	Retrying bool `json:"retrying,omitempty"`
 	// Awaited sums up the waits of a suspended workflow. Timeline is not set in a list.
@@ -59,7 +60,7 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	j := &job{JobInfo: *info, Seq: info.Seq, Holder: info.Holder, DeadSeq: info.DeadSeq}
 	j.PayloadCut = len(info.Data) < info.Size
 	j.Workflow = info.Journal != nil
-	j.RedrivenWith = info.RedrivenWith
+	j.RedrivenWith, j.KeptFor = info.RedrivenWith, info.KeptFor
 	j.Retrying = info.Retrying()
 	for _, w := range info.Waits {
 		j.Waits = append(j.Waits, wait{w, jobclient.DescribeWaits(w)})

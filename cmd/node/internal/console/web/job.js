@@ -245,7 +245,7 @@ function jobButtons({ queue, letter, relatives }, job, after) {
     paged && !job.ended && mayRepeat(job) && action("Repeat a step", () => repeatStep(target, job)),
     mayRedrive && action("Redrive", () => redrive(target, [letter.seq], letterNote(letter), { seq, steps: Boolean(job.timeline), top }), { class: "primary" }),
     mayRedrive && queue.records && action("Skip", () => skip(target, seq)),
-    job.ended && !letter && !job.redriven_as && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
+    job.ended && !letter && !job.redriven_as && !job.kept_for && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
     hasOrphans(job) && queue.store.may_delete && action("Cancel children", () => cancelChildren(target, job)),
     !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => cancel(target, [seq], noun)));
 }
@@ -266,6 +266,7 @@ function verdict(found, root, after) {
       last && h("p", { class: cause ? "clamp past" : "clamp" }, failure(last.reason, errorText(queue, job, (m ?? letter)?.error))),
       h("p", {}, ...situation(queue, job), job.state === "dead" && m?.job?.dead_seq && onlyRecord && ". Its dead letter has been redriven or removed"),
       hasOrphans(job) && h("p", { class: "cause" }, `It has left ${children(job.unfinished_children ?? 0)}, which will still run.`),
+      job.kept_for && h("p", {}, "The death of ", jobLink(queue, job.kept_for), " has cancelled it. A redrive of that job continues it."),
       job.redriven_as && h("p", {}, "It was redriven as ", jobLink(queue, job.redriven_as), "."),
       job.ended && onlyRecord && job.payload_cut && h("p", {}, "It cannot run again, because its record has only the start of the payload.")),
     jobButtons(found, job, after));

@@ -69,7 +69,7 @@
  *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
  *   version?: number, put_off?: string, error_fields?: string, unread_messages?: { topic: string, time: string, value: Content }[],
  *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean, workflow?: boolean,
- *   redriven_with?: string, unfinished_children?: number, failure_task?: string, retrying?: boolean, scheduled_at?: string, quota?: string }} Job
+ *   redriven_with?: string, kept_for?: string, unfinished_children?: number, failure_task?: string, retrying?: boolean, scheduled_at?: string, quota?: string }} Job
  * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
  *   retry?: boolean }} Wait
  * @typedef {{ time: string, kind: string, name?: string, state?: string, status: string, tries?: number, took_ms?: number, signal?: string,
