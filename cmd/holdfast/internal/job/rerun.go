@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,25 +16,29 @@ import (
 // Help returns the details for --help.
 func (*rerunCmd) Help() string {
 	return `A dead job whose letter still exists is redriven, with all its headers and the relatives that it needs. A job
-that has come back as such a relative is left alone. Any other job is copied from its record, which holds up to 4 KiB of
-payload. The copy is due at once. It has the subject, tenant, key, priority, attempts, timeout and backoff of the original,
-but no ID, unique name, batch, checkpoint or other header.`
+that has come back as such a relative is left alone, unless you give its new sequence. Any other job is copied from its
+record, which holds up to 4 KiB of payload. The copy is due at once. It has the subject, tenant, key, priority, attempts,
+timeout and backoff of the original, but no ID, unique name, batch, checkpoint or other header.`
 }
 
 // Run stores a new job for each one that has ended.
 func (c *rerunCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit(), exact: true}
 	originals := make(map[*jsapi.JobInfo]uint64)
-	leftAlone := make(map[*jsapi.JobInfo]bool)
+	leftAlone := make(map[*jsapi.JobInfo]uint64)
 	rerun := change{done: "rerun"}
 	rerun.apply = func(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
+		if job.State == jsapi.JobDone && c.namesBySequence(job) { // the caller means this job, not the dead one before it
+			job.RedrivenWith = 0
+		}
 		seq, err := q.rerun(ctx, job)
 		if err != nil {
 			return nil, err
 		}
-		if seq == 0 {
-			leftAlone[job] = true
-			return job, nil
+		if seq == 0 { // a script may wait for the job in the result
+			latest := cmp.Or(q.Jobs.FindRedriven(ctx, q.name, job), job)
+			leftAlone[latest] = job.Seq
+			return latest, nil
 		}
 		next, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{Seq: seq})
 		if err != nil { // it is stored nonetheless, and may have ended without a record
@@ -43,12 +48,18 @@ func (c *rerunCmd) Run(p *natsclient.Process) error {
 		return next, nil
 	}
 	rerun.describe = func(job *jsapi.JobInfo) string {
-		if leftAlone[job] {
-			return fmt.Sprintf("Job %d was left alone.", job.Seq)
+		if seq := leftAlone[job]; seq != 0 {
+			return fmt.Sprintf("Job %d was left alone.", seq)
 		}
 		return fmt.Sprintf("Job %d runs again as job %d.", originals[job], job.Seq)
 	}
 	return q.run(p, &c.Client, func(ctx context.Context) error { return q.changeEach(ctx, c.Jobs, &c.Lookup, rerun) })
+}
+
+// namesBySequence reports whether an argument is the sequence of a job.
+func (c *rerunCmd) namesBySequence(job *jsapi.JobInfo) bool {
+	arguments := strings.Split(strings.Join(c.Jobs, ","), ",")
+	return !c.Lookup.ByID && slices.Contains(arguments, strconv.FormatUint(job.Seq, 10))
 }
 
 // rerun returns the sequence of the new job. It returns 0 after a warning that explains why there is none.
