@@ -206,9 +206,7 @@ func (q *Queue) list(ctx context.Context, f Filter, visit func(job *listedJob, t
 // relatives that they need, as in [Ref.Redrive]. It skips those whose failure was handled, or whose ID or unique name
 // another job has.
 func (q *Queue) Redrive(ctx context.Context, task string) (redriven, skipped int, err error) {
-	var reply redriveReply
-	err = q.call(ctx, "REDRIVE", apiRequest{Task: task, extraTime: longRequest}, &reply)
-	q.logWarnings(&reply)
+	reply, err := q.sendRedrive(ctx, &apiRequest{Task: task, Relatives: task != "", extraTime: longRequest})
 	return reply.Redriven, reply.Skipped, err
 }
 

@@ -77,13 +77,7 @@ func (q *Queue) tryRedrive(ctx context.Context, job *jobInfo) (redriven bool, er
 	if exists, err := q.hasDeadLetter(ctx, job); !exists {
 		return false, err
 	}
-	var reply redriveReply
-	err = q.call(ctx, "REDRIVE", apiRequest{Seq: job.DeadSeq, Relatives: true}, &reply)
-	unknownField := errors.Is(err, ErrRejected) && strings.Contains(err.Error(), `unknown field "relatives"`)
-	if unknownField || errors.Is(err, ErrTooOld) { // from releases 0.5.0 and 0.6.0
-		err = q.call(ctx, "REDRIVE", apiRequest{Seq: job.DeadSeq}, &reply)
-	}
-	q.logWarnings(&reply)
+	reply, err := q.sendRedrive(ctx, &apiRequest{Seq: job.DeadSeq, Relatives: true})
 	switch {
 	case reply.SkippedFor[skippedChildren] > 0: // release 0.6.0 has reported success here
 		return true, nil
@@ -94,6 +88,20 @@ func (q *Queue) tryRedrive(ctx context.Context, job *jobInfo) (redriven bool, er
 			name, reply.skipCause(), q.name, job.DeadSeq)
 	}
 	return reply.Redriven > 0, err
+}
+
+// sendRedrive sends a request, repeats it without Relatives for a server before 0.7.0, and logs the reply's warnings.
+func (q *Queue) sendRedrive(ctx context.Context, request *apiRequest) (reply redriveReply, err error) {
+	err = q.call(ctx, "REDRIVE", *request, &reply)
+	unknownField := errors.Is(err, ErrRejected) && strings.Contains(err.Error(), `unknown field "relatives"`)
+	if request.Relatives && (unknownField || errors.Is(err, ErrTooOld)) { // from releases 0.5.0 and 0.6.0
+		request.Relatives = false
+		err = q.call(ctx, "REDRIVE", *request, &reply)
+	}
+	for _, warning := range reply.Warnings {
+		q.client.log().Warn("holdfast: "+warning.Text, "queue", q.name)
+	}
+	return reply, err
 }
 
 // hasDeadLetter reports whether the letter at the job's DeadSeq exists and belongs to the job. A dead-letter stream that was
@@ -125,12 +133,6 @@ type redriveReply struct {
 }
 
 type redriveWarning struct{ Text string }
-
-func (q *Queue) logWarnings(reply *redriveReply) {
-	for _, warning := range reply.Warnings {
-		q.client.log().Warn("holdfast: "+warning.Text, "queue", q.name)
-	}
-}
 
 // skipCause explains why the only letter of a request was skipped.
 func (r *redriveReply) skipCause() string {

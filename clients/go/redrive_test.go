@@ -73,3 +73,22 @@ func TestRedriveThroughRacesAndOldServers(t *testing.T) {
 		})
 	}
 }
+
+func TestRedriveOfATaskAsksForRelativesWhereTheServerKnowsThem(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, client *Client) {
+		var bodies []string
+		s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
+			bodies = append(bodies, string(m.Data))
+			if strings.Contains(string(m.Data), `"relatives":true`) {
+				return text(`{"error":{"err_code":10025,"description":"unknown field \"relatives\""}}`), nil
+			}
+			return text(`{"redriven":1}`), nil
+		}
+		for _, task := range []string{"order", ""} {
+			redriven, _, err := client.Queue("Q").Redrive(t.Context(), task)
+			equal(t, err, nil)
+			equal(t, redriven, 1)
+		}
+		equal(t, strings.Join(bodies, " "), `{"relatives":true,"task":"order"} {"task":"order"} {}`)
+	})
+}

@@ -10,7 +10,7 @@ import (
 type RedriveRequest struct {
 	jsapi.RedriveRequest
 	Forget []string `json:"forget,omitempty"`
-	// Relatives makes a request with Seq act like any other. SendRedrive sets it.
+	// Relatives makes a selective request bring back dead relatives, as any other does. SendRedrive sets it.
 	Relatives bool `json:"relatives,omitempty"`
 }
 
@@ -34,7 +34,7 @@ func (c Client) Redrive(ctx context.Context, queue string, req RedriveRequest) (
 // SendRedrive passes a request with its relatives to send, and repeats it without them for a leader of release 0.6.0 or
 // earlier.
 func SendRedrive[Reply any](req RedriveRequest, send func(RedriveRequest) (Reply, error)) (Reply, error) {
-	req.Relatives = req.Seq != 0
+	req.Relatives = req.Seq != 0 || req.Filter != "" || req.Limit != 0
 	reply, err := send(req)
 	if req.Relatives && jsapi.IsCode(err, jsapi.CodeInvalidJSON) {
 		req.Relatives = false

@@ -224,7 +224,7 @@ func TestARedriveReachesTheDeadChildrenOfAnUnfinishedChild(t *testing.T) {
 		n.PublishJob("s.a", child(n.wantWorkflows(2)[0], "lower", 0)...)
 		n.confirm(n.wantWorkflows(3)[0], "+TERM", "")
 		n.confirm(order, "+TERM", "")
-		n.wantTree(m{"task": "order"}, "2 0 0")
+		n.wantTree(m{"task": "order", "relatives": true}, "2 0 0")
 		n.wantBatch("lower", 1, 0, 0)
 	})
 }
@@ -237,7 +237,9 @@ func TestARedriveSaysWhatItLeavesDead(t *testing.T) {
 	}{
 		"the request of 0.6.0": {m{"seq": 3}, "1 0 0", "must be redriven too"},
 		"a grandchild":         {m{"seq": 1, "relatives": true}, "1 0 0", "job 1, an ancestor of a redriven job"},
-		"a task":               {m{"task": "a"}, "2 0 0", "redrive its dead letter 3"},
+		"a task of 0.6.0":      {m{"task": "order"}, "1 0 0", "must be redriven too"},
+		"a filter of 0.6.0":    {m{"filter": "s.order"}, "1 0 0", "must be redriven too"},
+		"a task":               {m{"task": "a", "relatives": true}, "2 0 0", "redrive its dead letter 3"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -245,6 +247,23 @@ func TestARedriveSaysWhatItLeavesDead(t *testing.T) {
 				n.killThreeGenerations()
 				n.wantTree(c.req, c.counts, c.warning)
 			})
+		})
+	}
+}
+
+func TestARedriveWithALimitExceedsItOnlyWithRelatives(t *testing.T) {
+	t.Parallel()
+	for want, req := range map[uint64]m{1: {"limit": 1}, 2: {"limit": 1, "relatives": true}} {
+		withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+			n.PublishJob("s.order")
+			order := n.wantWorkflows(1)[0]
+			n.PublishJob("s.a", child(order, "b", 0)...)
+			running := n.wantWorkflows(2)[0]
+			n.confirm(order, "+TERM", "")
+			n.confirm(running, "+TERM", "")
+			if got := must[redriveReply](n, "STREAM.REDRIVE.S", req); got.Redriven != want {
+				t.Fatalf("redrive %v: %+v, want %d letters", req, got, want)
+			}
 		})
 	}
 }
@@ -266,10 +285,10 @@ func TestARedriveLeavesTheChildrenOfASettledMap(t *testing.T) {
 			t.Parallel()
 			withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 				n.killThreeGenerations()
-				req["task"] = "order"
+				req["task"], req["relatives"] = "order", true
 				n.wantTree(req, "1 0 0")
 				n.confirm(n.wantWorkflows(4)[0], "+TERM", "")
-				n.wantTree(m{"task": "order"}, "1 0 0")
+				n.wantTree(m{"task": "order", "relatives": true}, "1 0 0")
 			})
 		})
 	}
@@ -282,7 +301,7 @@ func TestTheRedriveOfAWaiterBringsBackItsDependencies(t *testing.T) {
 		n.PublishJob("s.a", hdrAfter, "first", hdrBatch, "second")
 		n.PublishJob("s.join", hdrAfter, "second")
 		n.confirm(n.WantJobs(1)[0], "+TERM", "")
-		n.wantTree(m{"task": "join"}, "3 0 0")
+		n.wantTree(m{"task": "join", "relatives": true}, "3 0 0")
 		for seq := range uint64(3) {
 			n.confirm(n.WantJobs(4 + seq)[0], "+ACK", "")
 		}

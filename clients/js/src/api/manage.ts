@@ -8,7 +8,7 @@ import { performance } from "../runtime/globals.js";
 import type { RemoteQueue } from "../transport/queue.js";
 import type { CallOptions } from "../transport/requests.js";
 import { type JobInfo, toInfo } from "./handle.js";
-import { logWarnings, type RedriveReply } from "./redrive.js";
+import { logWarnings, type RedriveReply, withRelatives } from "./redrive.js";
 
 /** The settings of `Queue.configure`. One that is left out keeps its value, and `null` removes a limit. */
 export interface QueueSettings {
@@ -117,7 +117,9 @@ export class Manager {
   async redrive(filter: Pick<JobFilter, "task">): Promise<{ redriven: number; skipped: number }> {
     checkOptions(filter, ["task"]);
     this.#checkDefined("redrive", filter, ["task"]);
-    const reply = await this.#call<RedriveReply>("REDRIVE", toConditions(filter), LONG);
+    const conditions = toConditions(filter);
+    const call = (relatives?: true) => this.#call<RedriveReply>("REDRIVE", { ...conditions, relatives }, LONG);
+    const reply = await (conditions.task ? withRelatives(call) : call());
     logWarnings(this.queue, reply);
     return { redriven: reply.redriven, skipped: reply.skipped };
   }

@@ -22,6 +22,14 @@ export function logWarnings(queue: RemoteQueue, reply: RedriveReply): void {
   for (const { text } of reply.warnings ?? []) queue.log.write("warn", `queue ${queue.name}: ${text}`);
 }
 
+/** Sends a request with `relatives`, and repeats it without for a server before 0.7.0, which rejects that field. */
+export function withRelatives(call: (relatives?: true) => Promise<RedriveReply>): Promise<RedriveReply> {
+  return call(true).catch((error: unknown) => {
+    if (!messageOf(error).includes('unknown field "relatives"')) throw error;
+    return call();
+  });
+}
+
 /** The last redrive that was requested in each queue. The server runs one at a time, so a client sends them in turn. */
 const lastRequests = new WeakMap<RemoteQueue, Promise<unknown>>();
 
@@ -71,11 +79,7 @@ async function sendInTurn(queue: RemoteQueue, job: WireInfo): Promise<RedriveRep
   const retry = new Retry(queue.patience);
   const call = (relatives?: true) =>
     queue.call<RedriveReply>("REDRIVE", { seq: job.dead_seq, relatives }, { deadline: retry.deadline });
-  const send = () =>
-    call(true).catch((error: unknown) => {
-      if (!messageOf(error).includes('unknown field "relatives"')) throw error;
-      return call(); // Servers before 0.7.0 reject that field.
-    });
+  const send = () => withRelatives(call);
   for (;;) {
     const sent = lastRequests.get(queue)?.then(send, send) ?? send();
     lastRequests.set(queue, sent);

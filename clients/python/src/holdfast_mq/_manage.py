@@ -261,7 +261,13 @@ async def _count(endpoint: Endpoint) -> Counts:
 
 
 async def _redrive(endpoint: Endpoint, conditions: Json) -> Redriven:
-    reply = await _request(endpoint, "REDRIVE", conditions, LONG, "STREAM")
+    relatives = {"relatives": True} if conditions else {}
+    try:
+        reply = await _request(endpoint, "REDRIVE", conditions | relatives, LONG, "STREAM")
+    except ServerTooOldError:  # servers before 0.7.0 reject that field
+        if not relatives:
+            raise
+        reply = await _request(endpoint, "REDRIVE", conditions, LONG, "STREAM")
     log_warnings(endpoint, reply)
     return Redriven(reply["redriven"], reply["skipped"])
 

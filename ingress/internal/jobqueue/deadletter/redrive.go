@@ -29,8 +29,8 @@ type request struct {
 	jsapi.RedriveRequest
 	Forget []string `json:"forget"`
 	Task   string   `json:"task"`
-	// Relatives is true by default, except with Seq. The clients of release 0.6.0 redrive the jobs of a tree one by one, and
-	// fail if one of them is back already.
+	// Relatives is true by default, except in a selective request. Programs of release 0.6.0 redrive a tree in parts, and
+	// fail if a job is back already.
 	Relatives *bool `json:"relatives"`
 }
 
@@ -53,7 +53,7 @@ func (r *request) parseOptions(features leader.Features) (options, *jsapi.Error)
 	}
 	// Below its feature level a flag would have no effect, and an older leader could not read it from the cursor.
 	restart := r.Restart && features.Require(feature.Checkpoints, "") == nil
-	alone := r.Seq != 0
+	alone := r.Seq != 0 || r.Filter != "" || r.Task != "" || r.Limit != 0
 	if r.Relatives != nil {
 		alone = !*r.Relatives
 	}
