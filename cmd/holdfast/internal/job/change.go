@@ -44,6 +44,9 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 			if err != nil {
 				return q.explainBatchError(req.Batch, err)
 			}
+			if !c.Children {
+				q.warnOfBatchChildren(ctx, batch)
+			}
 			return q.printBatch(batch)
 		})
 	}
