@@ -114,17 +114,17 @@ reference: ## rewrite the commands, metrics, headers and settings in docs/refere
 
 # The other Go modules that are vetted and linted.
 MODULES := clients/go clients/go/otel docs/examples/go testenv/clients testenv/lazyfs testenv/bench/peerbench
-in_modules = for module in $(1); do (cd $$module && $(2)) || exit; done
+OTHER_MODULES = $(if $(filter ./...,$(PKG)),$(MODULES))
+# A failure in one module does not hide those of the next.
+in_modules = { status=0; for module in $(1); do (cd $$module && $(2)) || status=1; done; [ $$status = 0 ]; }
 
 vet: ## go vet
-	go vet $(PKG)
-	$(if $(filter ./...,$(PKG)),$(call in_modules,$(MODULES),go vet ./...))
+	$(call in_modules,. $(OTHER_MODULES),go vet $(PKG))
 
 lint: ## golangci-lint, as .golangci.yml says
 	$(TOOL) golangci-lint config verify
-	$(TOOL) golangci-lint run --allow-parallel-runners $(PKG)
-	$(if $(filter ./...,$(PKG)),lint=$$($(TOOL) -n golangci-lint) && \
-	  $(call in_modules,$(filter-out testenv/lazyfs,$(MODULES)),"$$lint" run --allow-parallel-runners))
+	lint=$$($(TOOL) -n golangci-lint) && \
+	  $(call in_modules,. $(filter-out testenv/lazyfs,$(OTHER_MODULES)),"$$lint" run --allow-parallel-runners $(PKG))
 
 clean: ## remove what the targets above made
 	rm -rf bin data .cache .ci/site/node_modules testenv/clients/node_modules clients/js/node_modules clients/js/build clients/js/dist testenv/clients/console/_web

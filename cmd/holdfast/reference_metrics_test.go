@@ -89,7 +89,7 @@ func streamMetricRows(t *testing.T) metricRows {
 		add(description, "gauge")
 	}
 	eachSyntaxNode(s, func(call *ast.CallExpr) {
-		if method, ok := call.Fun.(*ast.SelectorExpr); ok && method.Sel.Name == "family" && unqualified(method.X) != "" {
+		if method, ok := call.Fun.(*ast.SelectorExpr); ok && method.Sel.Name == "newFamily" && unqualified(method.X) != "" {
 			add(s.values[unqualified(method.X)], strings.ToLower(strings.TrimPrefix(unqualified(call.Args[0]), "MetricType_")))
 		}
 	})

@@ -121,7 +121,7 @@ func (n *Node) askLeader(_ context.Context, group uint32, query []byte) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	return leader.ServeQuery(group, query) //nolint:contextcheck // the call has the context of the other node
+	return leader.ServeQuery(group, query)
 }
 
 func (n *Node) askReceived(_ context.Context, group uint32, page []byte) (replies [][]byte) {

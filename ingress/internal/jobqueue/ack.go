@@ -140,6 +140,14 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		j.queue.kept.handleLateReply(o.seq, o.lateReply())
 	}
 	o.countFailure()
+	o.applyOutcome()
+	j.recordAndRequestDispatch()
+	return j.queue.stream.DependsOn()
+}
+
+// applyOutcome removes a job that has finished, or marks one as dead.
+func (o *ackOp) applyOutcome() {
+	j := o.consumer
 	switch o.result.Outcome {
 	case jobs.Finished:
 		j.queue.endJob(o.seq, o.endCause())
@@ -153,8 +161,6 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		o.resolveUnknownJob()
 	default:
 	}
-	j.recordAndRequestDispatch()
-	return j.queue.stream.DependsOn()
 }
 
 // resolveUnknownJob handles an ack for a job that this consumer does not have. It is confirmed only if the job has left the

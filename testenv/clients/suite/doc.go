@@ -6,7 +6,7 @@
 //	LANGUAGES  the rows to use, separated by commas; by default all
 //	HOLDFAST   the binary; by default bin/holdfast
 //	PYTHON     an interpreter that has the Python library's requirements
-//	SOAK       1 uses the default lease, the full waits and numbers of jobs and attempts, and all languages in each scenario
+//	SOAK       1 uses the default lease, the full waits and numbers of jobs and attempts, and all languages throughout
 //
 // It also runs the corpus of users' programs, which ../corpus/README.md describes with its own variables.
 package suite

@@ -4,6 +4,6 @@
 // has failed, it prints the end of each node's log.
 //
 // A busy machine can stall a node for longer than the default Raft timeouts. So the nodes of a cluster tolerate two seconds
-// of silence, as those of package testcluster do in a test of failovers. [NewWithDefaults] is for a test whose subject is the
-// default timeouts, or the binary of a release.
+// of silence, as those of package testcluster do in a test of failovers. [NewWithDefaults] is for a test whose subject is
+// the default timeouts, or the binary of a release.
 package processtest

@@ -85,8 +85,15 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 			return err
 		}
 	}
+	return q.changeSelected(ctx, req, seqs, result, &transport.repeated)
+}
+
+// changeSelected sends the request for each page of seqs, and prints the result.
+func (q *queue) changeSelected(
+	ctx context.Context, req jsapi.JobBulkRequest, seqs []uint64, result *bulkResult, repeated *atomic.Bool,
+) (err error) {
 	done := "Rescheduled"
-	if action == "cancel" { // so that no selected job is released by the end of an earlier one
+	if req.Action == "cancel" { // so that no selected job is released by the end of an earlier one
 		done = "Cancelled"
 		slices.Reverse(seqs)
 	}
@@ -112,7 +119,7 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 	if result.Skipped > 0 {
 		err = fmt.Errorf("skipped %s; the first because %s", natsclient.Count(result.Skipped, "job"), result.Why)
 	}
-	result.repeated = transport.repeated.Load()
+	result.repeated = repeated.Load()
 	return cmp.Or(q.Print(result, func(w io.Writer) { result.describe(w, done) }), err)
 }
 

@@ -50,8 +50,8 @@ const (
 // task is the value of a task row. The task works on the links of the batch id, starting at the sequence from. Only the
 // tasks of a cascade have a root.
 type task struct {
-	kind, id, from uint64
 	cascade
+	kind, id, from uint64
 }
 
 func (t *task) role() Role {

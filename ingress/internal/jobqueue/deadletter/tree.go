@@ -338,9 +338,18 @@ func (t *tree) enterBranch(f *frame) {
 	t.walk.entered[b.name] = t.moving
 	f.entered, f.reason = true, ""
 	f.nextLetter, f.nextMember = 0, 0
-	switch needed := f.needs(b, set); {
-	case !needed || failures.Count == 0:
-	case failures.Lost && b.children && !f.stored:
+	if f.needs(b, set) && failures.Count > 0 {
+		t.examineFailures(f, failures)
+	}
+	if hasStored || (b.children && t.resumesKept()) {
+		f.nextMember = 1
+	}
+}
+
+// examineFailures starts the search for the letters of the frame's first open batch, or notes why they cannot come back.
+func (t *tree) examineFailures(f *frame, failures batches.Failures) {
+	switch {
+	case failures.Lost && f.open[0].children && !f.stored:
 		t.noteObstacle("the children of job %d were cancelled and not kept, as before feature level 14", f.seq)
 	case failures.Cancelled:
 		f.reason = "their batch was cancelled"
@@ -348,9 +357,6 @@ func (t *tree) enterBranch(f *frame) {
 		f.reason = `the dead ones must be redriven too, which the request's "relatives" does from feature level 14`
 	default:
 		f.nextLetter = 1
-	}
-	if hasStored || (b.children && t.resumesKept()) {
-		f.nextMember = 1
 	}
 }
 
