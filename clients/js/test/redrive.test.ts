@@ -14,7 +14,7 @@ async function killOrder(withFailureTask: boolean) {
   const queue = holdfast.queue("Q");
   const labels: number[] = [];
   let fixed = false;
-  const options = withFailureTask ? { onFailure: queue.task("undo", (_: number) => {}) } : {};
+  const options = withFailureTask ? { onFailure: queue.task("undo", (n: number) => n) } : {};
   const ship = queue.workflow("ship", options, async (n: number, job) => {
     await job.step("label", () => labels.push(n));
     if (n === 1) await job.sleep("pickup", "1h");

@@ -1,14 +1,8 @@
 // Redrives one dead job. The server takes the sequence of a dead letter, so this finds the job's letter first.
-import type { WireInfo } from "../codec/info.js";
+import { SKIP_CAUSES, type WireInfo } from "../codec/info.js";
 import { HoldfastError, messageOf } from "../errors.js";
 import type { RemoteQueue } from "../transport/queue.js";
 import { RedriveRunning, Retry } from "../transport/requests.js";
-
-export const SKIP_CAUSES: Record<string, string> = {
-  duplicate: "another job has its ID or unique name",
-  failure_task: "its failure task may have undone its steps",
-  handled: "its parent has handled the failure",
-};
 
 export interface RedriveReply {
   redriven: number;

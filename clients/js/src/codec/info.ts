@@ -29,3 +29,10 @@ export interface WireSchedule {
   paused?: boolean;
   next?: string[];
 }
+
+/** Explains the causes in the `skipped_for` of a redrive. */
+export const SKIP_CAUSES: Record<string, string> = {
+  duplicate: "another job has its ID or unique name",
+  failure_task: "its failure task may have undone its steps",
+  handled: "its parent has handled the failure",
+};

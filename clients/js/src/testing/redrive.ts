@@ -1,5 +1,5 @@
 // The test client's redrive, which brings a dead job back together with the relatives that it needs.
-import { SKIP_CAUSES } from "../api/redrive.js";
+import { SKIP_CAUSES } from "../codec/info.js";
 import type { FakeJob } from "./server.js";
 
 export interface Relatives {
