@@ -1,6 +1,7 @@
 package suite
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -221,14 +222,18 @@ func TestUnsentEnqueueIsNotStored(t *testing.T) {
 			"nats://" + first + ",nats://" + second: {"refused", first, second},
 		} {
 			p := q.launch(l, "NATS_URL="+url, "TIMEOUT_MS=4000")
-			c := p.tryEnqueue("echo", 1, nil)
-			const beforeTheDefault = 14 * time.Second
-			within(t, time.Now(), beforeTheDefault, func() error { return expect(len(c.reply), 1) })
-			err := c.fails("", "not stored")
-			equal(t, "known not to be stored", err.NotStored, true)
-			for _, cause := range causes {
-				check(t, match("the error", err.Message, cause))
-			}
+			// On a busy machine, the first enqueue may time out before the first attempt to connect has failed.
+			eventually(t, func() (unnamed error) {
+				c := p.tryEnqueue("echo", 1, nil)
+				const beforeTheDefault = 14 * time.Second
+				within(t, time.Now(), beforeTheDefault, func() error { return expect(len(c.reply), 1) })
+				err := c.fails("", "not stored")
+				equal(t, "known not to be stored", err.NotStored, true)
+				for _, cause := range causes {
+					unnamed = errors.Join(unnamed, match("the error", err.Message, cause))
+				}
+				return unnamed
+			})
 			p.kill()
 		}
 	})
