@@ -74,11 +74,12 @@ func (e *encoder) writeFields(info *jsapi.JobInfo) {
 func isOrdinary(r *jsapi.JobInfo) bool {
 	required := r.Subject != "" && r.State != "" && !r.Published.IsZero() && min(r.Priority, r.MaxAttempts, r.Size) >= 0
 	texts := len(r.HeldBy) + len(r.OnFailure) + len(r.WaitingForSignal) + len(r.Reason) + len(r.Progress) + len(r.PutOff) +
-		len(r.Quota)
+		len(r.Quota) + len(r.FailureTask)
 	lists := len(r.After) + len(r.Steps) + len(r.WaitingFor) + len(r.Errors) + len(r.RedrivenFrom) + len(r.Checkpoint) +
 		len(r.Signals) + len(r.Waits) + len(r.Unread) + len(r.UnreadMessages)
-	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated
-	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf | uint64(r.Version)
+	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated || r.CancelsChildren
+	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf | uint64(r.Version) |
+		r.RedrivenWith | r.KeptFor | r.UnfinishedChildren
 	return required && texts+lists == 0 && !flags && !describesSchedule(r) && seqs == 0 && r.Position == nil &&
 		r.Due.IsZero() && r.LeaseEnd.IsZero() && r.Journal == nil && r.ClockOffset == 0
 }
