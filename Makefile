@@ -16,6 +16,9 @@ export GOFLAGS := $(strip $(BUILD_FLAGS) $(filter-out $(BUILD_FLAGS),$(shell go 
 # Fewer garbage collections save compilers, linters and tests about a seventh of their time.
 vet lint apidiff test test-slow race sim install bin/holdfast: export GOGC ?= 300
 
+# The tests start Python a thousand times. Without cached bytecode, each start compiles the library again.
+unexport PYTHONDONTWRITEBYTECODE
+
 # Tools are pinned in their own module, so that go.mod stays free of them.
 TOOL := go tool -modfile=.ci/tools/go.mod
 
