@@ -43,7 +43,8 @@ func TestEachFiringIsAJobWithTheHeadersOfItsSchedule(t *testing.T) {
 			t.Errorf("%d jobs are pending, want 4", pending)
 		}
 		job := n.takeFired(4, 5, 3, 2)[0]
-		want := header("A", "b", "holdfast-priority", "9", jsapi.HdrScheduler, "s.plan", jsapi.HdrScheduleNext, "2000-01-01T00:00:20Z")
+		want := header("A", "b", "holdfast-priority", "9", jsapi.HdrScheduler, "s.plan", jsapi.HdrScheduleNext, "2000-01-01T00:00:20Z",
+			"X-Holdfast-Scheduled-At", "2000-01-01T00:00:10Z")
 		if job.Subject != "s.out" || job.Header != want || job.Body != "sample" {
 			t.Errorf("delivered %+v", job)
 		}
