@@ -63,7 +63,8 @@ func TestErrorOfADependencyInsideOwnError(t *testing.T) {
 
 func TestPackagesOfTheApplication(t *testing.T) {
 	build := &debug.BuildInfo{Main: debug.Module{Path: "example.com/shop"}, Deps: []*debug.Module{
-		{Path: "example.com/shop/sdk", Version: "v1.0.0"}, {Path: "example.com/shared", Version: "(devel)"},
+		{Path: "example.com/shop/sdk", Version: "v1.0.0"},
+		{Path: "example.com/shared", Version: "(devel)"},
 		{Path: "example.com/billing", Version: "v0.0.0", Replace: &debug.Module{Path: "../billing"}},
 		{Path: "example.com/fork", Version: "v1.2.0", Replace: &debug.Module{Path: "../fork"}},
 	}}

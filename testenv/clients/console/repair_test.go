@@ -47,7 +47,7 @@ func (s *shop) runOrder(ctx context.Context, job *holdfast.Job, items []string) 
 	for i, name := range []string{"reserve", "screen"} {
 		parallel.Go(func() {
 			_, errs[i] = holdfast.Step(ctx, job, name, func() (int, error) {
-				time.Sleep(600 * time.Millisecond) // the length of its bar
+				<-time.After(600 * time.Millisecond) // the length of its bar
 				return s.countRun(job.ID + " " + name), nil
 			})
 		})
@@ -58,7 +58,7 @@ func (s *shop) runOrder(ctx context.Context, job *holdfast.Job, items []string) 
 	}
 	_, err := holdfast.StepWith(ctx, job, "charge", func() (string, error) {
 		if s.countRun(job.ID+" charge") == 1 {
-			time.Sleep(100 * time.Millisecond)
+			<-time.After(100 * time.Millisecond) // likewise
 			return "", errors.New("the bank is busy")
 		}
 		return "paid", nil
