@@ -22,11 +22,6 @@ from versions import ROOT, ReleaseError, is_final
 
 # The server's module is at the root, so the release's own tag publishes it.
 GO_MODULES = ("clients/go", "clients/go/otel")
-# Other Python registries have their index below the address for uploads.
-PYPI_INDEXES = {
-    "https://upload.pypi.org/legacy/": "https://pypi.org/simple/",
-    "https://test.pypi.org/legacy/": "https://test.pypi.org/simple/",
-}
 # The public registry caches the list of a package's versions for five minutes.
 NPM_VISIBILITY_SECONDS = 900
 # Some container registries deny access to a repository that does not exist yet. If access is really denied, the push fails.
@@ -50,10 +45,17 @@ def is_newest(version: str, latest: str | None) -> bool:
     return [int(part) for part in version.split(".")] >= [int(part) for part in latest.split(".")]
 
 
+def index_of(upload_url: str) -> str:
+    """PyPI takes uploads at legacy/, on a host of their own. Other registries have their index below that address."""
+    if upload_url.endswith("/legacy/"):
+        upload_url = upload_url.removesuffix("legacy/").replace("://upload.", "://")
+    return f"{upload_url}simple/"
+
+
 def upload_wheels(wheels: list[Path], upload_url: str) -> None:
     """uv skips a file that the index has, and fails if the two differ. Without credentials, it uses trusted publishing."""
     upload_url = upload_url.rstrip("/") + "/"
-    index_url = PYPI_INDEXES.get(upload_url, f"{upload_url}simple/")
+    index_url = index_of(upload_url)
     run("uv", "publish", "--no-config", "--no-cache", "--publish-url", upload_url, "--check-url", index_url, *wheels)
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from built import CHECKSUMS, Release
-from targets import choose_npm_tag, publish_chart, publish_github_release, publish_image
+from targets import choose_npm_tag, index_of, publish_chart, publish_github_release, publish_image
 from versions import ReleaseError
 
 
@@ -94,3 +94,15 @@ def test_an_outage_does_not_overwrite_a_chart(programs: Programs) -> None:
 )
 def test_only_the_newest_final_version_becomes_the_default(version: str, latest: str | None, tag: str) -> None:
     assert choose_npm_tag(version, latest) == tag
+
+
+@pytest.mark.parametrize(
+    ("upload_url", "index_url"),
+    [
+        ("https://upload.example.org/legacy/", "https://example.org/simple/"),
+        ("https://test.example.org/legacy/", "https://test.example.org/simple/"),
+        ("https://upload.example.org/team/", "https://upload.example.org/team/simple/"),
+    ],
+)
+def test_the_index_follows_from_the_address_for_uploads(upload_url: str, index_url: str) -> None:
+    assert index_of(upload_url) == index_url
