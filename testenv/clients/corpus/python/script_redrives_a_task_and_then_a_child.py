@@ -5,7 +5,8 @@
 import contextlib
 import os
 
-from holdfast_mq import Holdfast, Job, JobDeadError, PermanentError
+from holdfast_mq import Holdfast, Job, PermanentError
+from holdfast_mq.errors import JobDeadError
 
 queue = Holdfast().queue(os.environ["QUEUE"])
 runs: list[int] = []
