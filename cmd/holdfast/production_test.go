@@ -26,10 +26,13 @@ type recipe struct {
 	dir, page string
 }
 
-// block returns the code block that begins with the comment.
+// block returns the code block that begins with the comment, or the commands that follow the words and a colon.
 func (r recipe) block(comment string) string {
 	r.t.Helper()
 	_, rest, found := strings.Cut(r.page, "\n# "+comment+"\n")
+	if !found {
+		_, rest, found = strings.Cut(r.page, comment+":\n\n```sh\n")
+	}
 	block, _, _ := strings.Cut(rest, "```")
 	if !found || strings.Contains(block, "example.com") || strings.Contains(block, "0.0.0.0") {
 		r.t.Fatalf("the block %q is missing, or has an address that the test does not replace:\n%s", comment, block)
@@ -92,7 +95,7 @@ func startRecipe(t *testing.T) recipe {
 	r.must(os.Link(cert, filepath.Join(r.dir, "ca.pem")))
 	r.must(os.Rename(cert, filepath.Join(r.dir, "server.pem")))
 	r.must(os.Rename(key, filepath.Join(r.dir, "server-key.pem")))
-	r.shell(t.Context(), r.block("Once, on your own machine"))
+	r.shell(t.Context(), r.block("once, on your own machine"))
 	writeSettings(t, r.dir, "nats.conf", r.block("nats.conf"))
 
 	var flags []string
@@ -132,7 +135,7 @@ func (r recipe) runWorkflow(ctx context.Context) {
 		_, err = parent.Conn().RequestWithContext(ctx, job.Reply(), []byte(reply))
 		r.must(err)
 	}
-	asCaller := r.block("As the caller")
+	asCaller := r.block("give their inbox prefix")
 	asParent := strings.NewReplacer("caller", "parent", "CALLER", "PARENT", "order-17", "child").Replace(asCaller)
 	step("+WAIT children", func() { enqueue(parent, "Holdfast-Id:child", "Holdfast-Batch:children") })
 	step("+ACK rendered", func() {})
@@ -147,7 +150,7 @@ func TestProductionRecipe(t *testing.T) {
 	r := startRecipe(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	operator := r.block("As the operator")
+	operator := r.block("backups and the console")
 	r.shell(ctx, operator, "EMAILS_DEAD", "serves", "retries last about 3d")
 
 	producer, producerErrors := r.connect("producer")
