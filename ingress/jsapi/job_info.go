@@ -225,6 +225,9 @@ type JobInfo struct {
 	// Name and Paused describe a schedule that JOB.SCHEDULE has created.
 	Name   string `json:"name,omitempty"`
 	Paused bool   `json:"paused,omitempty"`
+
+	// HasOutput is set if the job has emitted values or log lines.
+	HasOutput bool `json:"has_output,omitempty"`
 }
 
 // Retrying reports whether a job is delayed after a failed attempt or step. Due is then the time of its next run.

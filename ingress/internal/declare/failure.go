@@ -34,6 +34,8 @@ type Response struct {
 	WorkflowOptions bool `json:"workflow_options,omitempty"`
 	// OnReplace is true if the cluster supports the option on_replace of workflows.
 	OnReplace bool `json:"on_replace,omitempty"`
+	// Output is true if the queue keeps the lines that its jobs emit.
+	Output bool `json:"output,omitempty"`
 	// Warnings describe the schedules and tasks that the request's Code lacks.
 	Warnings []string `json:"warnings,omitempty"`
 }

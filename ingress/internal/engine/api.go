@@ -116,7 +116,7 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 func readsDeadLetters(ac *api.Call) bool {
 	switch ac.Req.Verb {
 	case jsapi.VerbJobInfo:
-		return bytes.Contains(ac.Body, []byte(`"journal_from"`))
+		return bytes.Contains(ac.Body, []byte(`"journal_from"`)) || bytes.Contains(ac.Body, []byte(`"output_after"`))
 	case jsapi.VerbJobList, jsapi.VerbJobSearch, jsapi.VerbJobBulk:
 		return bytes.Contains(ac.Body, []byte(`"ended"`)) || bytes.Contains(ac.Body, []byte(`"summary"`))
 	default:

@@ -64,4 +64,5 @@ const (
 	ScheduledAt = 14 // the time of its firing in the job of a schedule
 	Receipts    = 14 // the IDs of requests in a mailbox, and all of its IDs in a record
 	Relatives   = 14 // kept jobs, and the marks of the relatives that a redrive brings back
+	Output      = 14 // the lines that jobs emit
 )

@@ -87,6 +87,7 @@ type ackOp struct {
 	timedOut    bool         // the attempt had exceeded its timeout
 	cancelled   bool         // the job has left the queue, so the answer tells the worker to stop
 	diesUnread  bool         // the reply would finish the job, which dies instead because of its unread messages
+	restarted   bool         // the reply has restarted its workflow
 	attempt     jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
 }
 
@@ -98,6 +99,7 @@ func (o *ackOp) resetResult() {
 	o.timedOut = false
 	o.cancelled = false
 	o.diesUnread = false
+	o.restarted = false
 }
 
 // holdsLease reports whether the reply belongs to the job's current attempt.
@@ -128,6 +130,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		j.scheduler.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
 	}
 	wasKept := j.queue.kept.has(o.seq) && o.holdsLease(j.scheduler.Attempt(o.seq))
+	emitting := j.queue.outputs.attemptBefore(o)
 	switch {
 	case o.journal != nil:
 		o.result = o.planJournal(p.Now())
@@ -136,6 +139,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	default:
 		o.result = o.planOrdinary(p.Now())
 	}
+	j.queue.outputs.handleReply(o, emitting)
 	if wasKept && o.rejection == "" {
 		j.queue.kept.handleLateReply(o.seq, o.lateReply())
 	}

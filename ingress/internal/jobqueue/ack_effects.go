@@ -80,6 +80,7 @@ func (o *ackOp) lateReply() lateReply {
 func (o *ackOp) finishRecord(letter *record.Message) {
 	q := o.consumer.queue
 	q.history.Finish(o.seq, &o.report)
+	q.outputs.noteRecalled(o)
 	q.batches.correctToDone(o.seq, q.batches.linksOf(letter), &o.report)
 }
 

@@ -300,6 +300,7 @@ func (a *journalAck) restartJob() jobs.Result {
 	if result.Outcome != jobs.Retrying {
 		return result
 	}
+	a.restarted = true
 	round := &a.journal.Round
 	if a.journal.Verb == journal.VerbDone {
 		q.journals.RestartForUnread(a.seq, round.Version, a.now)

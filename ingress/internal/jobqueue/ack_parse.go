@@ -73,6 +73,7 @@ type workerReply struct {
 	report  history.Reply  // the job's progress, result or error
 	steps   *steps.Reply   // nil without a checkpoint or a signal
 	journal *journal.Reply // nil unless it is the reply of a workflow
+	output  []byte         // the encoded lines, or nil; package output parses them, because they never cause a rejection
 }
 
 // parse reads a reply to a job of q, and changes only r. Like all parse and check methods of a reply, it returns the answer
@@ -98,6 +99,7 @@ func (r *workerReply) parse(q *Queue, header, body []byte) (rejection string) {
 		return jsapi.ReplyErrUnknown
 	}
 	r.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
+	r.output = q.outputs.headerOf(header)
 	return ""
 }
 

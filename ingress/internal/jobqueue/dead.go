@@ -58,6 +58,7 @@ func (d deadJobs) Redriven(seq uint64, job *record.Message) {
 func (j *jobConsumer) noteDeath(seq uint64) {
 	j.queue.withDead[j] = struct{}{}
 	j.queue.stats.countJob(seq, stats.Dead, 0)
+	j.queue.outputs.store.NoteDeath(seq, j.queue.now())
 	j.queue.control.Changed(seq)
 }
 

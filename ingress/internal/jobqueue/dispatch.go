@@ -232,5 +232,6 @@ func (q *Queue) forWorker(m *record.Message) *record.Message {
 	m = q.history.WithProgress(m)
 	m = q.steps.Deliver(m)
 	m = q.failures.links.Deliver(m, q.sender.MaxPayload)
-	return q.journals.Deliver(m, q.sender.MaxPayload)
+	m = q.journals.Deliver(m, q.sender.MaxPayload)
+	return q.outputs.store.Deliver(m, q.sender.MaxPayload)
 }

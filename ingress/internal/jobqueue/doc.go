@@ -33,6 +33,7 @@
 //	batches.go                  batches and their waiters; also batches_members.go, batches_skip.go and children.go
 //	kept.go, relatives.go       the descendants that a death cancels, and the relatives that a redrive brings back
 //	failures.go                 failure jobs
+//	outputs.go                  the lines that jobs emit; outputs_sweep.go removes them
 //	requests.go                 the JOB requests; also views.go, workers.go, stats.go and release.go
 //	services.go                 several consumers on one queue; also keys.go and handover.go
 //	backlog.go, repair.go       building an index, and rebuilding an inconsistent one
@@ -69,6 +70,7 @@
 //	saved       the size of all saved state, and which jobs may save more at a full quota
 //	journal     the entries, waits and restarts of workflows; no I/O
 //	mailbox     the messages of one job; no I/O
+//	output      the lines that jobs emit, and the pages that followers read; no I/O
 //	history     records of ended jobs, and the errors and progress of stored ones
 //	stats       outcomes and durations by task, for 24 hours; no I/O
 //	deadletter  dead letters and redrive

@@ -137,6 +137,7 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 	if q.history.On() || q.control.Watches(m.Seq) {
 		q.reportFinalInfo(m, &job, j, why)
 	}
+	q.outputs.end(m.Seq, why.letterSeq)
 	if why.keptFor != 0 {
 		q.journals.Keep(m.Seq)
 	} else {
@@ -164,7 +165,7 @@ func (q *Queue) releaseUnblocked() {
 func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer, why *endCause) {
 	info := jsapi.JobInfo{
 		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letterSeq,
-		FailureSeq: why.failureSeq,
+		FailureSeq: why.failureSeq, HasOutput: q.outputs.store.Has(m.Seq),
 	}
 	if r := q.failures.links.RecordOf(m); r != nil {
 		info.FailureOf = r.Seq

@@ -15,6 +15,8 @@ type Config struct {
 	History history.Env
 	Streams deadletter.Streams
 	Peers   Peers
+	// DiskSpare is ports.Config.DiskSpare.
+	DiskSpare func() int64
 }
 
 // Group holds what the job queues of one Raft group share for one leadership term.

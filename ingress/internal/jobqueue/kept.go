@@ -102,6 +102,7 @@ func (d deadJobs) Resume(seq uint64, next *record.Message) (size uint64) {
 	saved := q.steps.Export(seq)
 	q.steps.End(seq)
 	q.steps.Import(next.Seq, steps.Origin{Seq: seq, Saved: saved})
+	q.outputs.redrive(next.Seq, steps.Origin{Seq: seq}, q.history.RecordIf(seq, ""))
 	size = uint64(len(saved)) + q.journals.CopyTo(q.journals, seq, next.Seq)
 
 	if entry.Stopping {

@@ -39,6 +39,7 @@ type Queue struct {
 	batches     *batchCoordinator
 	failures    *failures
 	kept        *keptJobs
+	outputs     *outputs
 	enqueues    Enqueues
 	stats       recorder
 
@@ -85,9 +86,10 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	stores := deadletter.Stores{Journals: q.journals, Failures: q.failures.links, Kept: q.kept.store}
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, stores, out.MaxPayload)
 	q.batches = newBatchCoordinator(q)
+	q.outputs = newOutputs(q)
 	q.control = control.New(control.Env{
 		Stream: st, Rules: q.rules, Index: controlIndex{q}, History: q.history, Waits: g.waits, Batches: q.batches.set,
-		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters,
+		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters, Output: q.outputs.store,
 	})
 	st.ExpireJob, consumers.DeclareFailureTasks = q.expireJob, q.failures.declareTasks
 	consumers.NewJobs = func(c consumer.Handle) consumer.Jobs { return newJobConsumer(q, c) }
@@ -130,6 +132,7 @@ func (q *Queue) SetUnloaded(consumers int) {
 	verifyCounts(q)
 	q.batches.scheduleNextStep()
 	q.kept.schedulePoll(0)
+	q.outputs.sweeper.schedulePoll(0)
 	q.enqueues.updateTimer()
 	q.stats.depth = q.sumJobCounts()
 	q.group.Post(q.startMovingDead)
@@ -146,6 +149,7 @@ func (q *Queue) Reload() {
 	q.history.Reload()
 	q.failures.reload()
 	q.kept.reload()
+	q.outputs.reload()
 	q.deadLetters.Reload()
 	q.control.Rebuilt()
 	q.batches.reload()
@@ -180,6 +184,7 @@ func (q *Queue) Detach() {
 		q.group.Timers.Set(q.batches, noTimer)
 		q.group.Timers.Set(&q.enqueues, noTimer)
 		q.group.Timers.Set(q.kept, noTimer)
+		q.group.Timers.Set(&q.outputs.sweeper, noTimer)
 		q.stats.cancelSave()
 		for j := range q.allConsumers {
 			j.repair.close()

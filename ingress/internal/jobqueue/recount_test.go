@@ -190,11 +190,12 @@ func (s *sortedRows) byKind() map[byte][]row {
 
 // recount is a queue as its stored rows describe it.
 type recount struct {
-	kept      int // the jobs that are kept for a redrive
-	jobs      map[uint64]*storedJob
-	schedules uint64
-	indexes   map[string]*storedIndex // by consumer
-	problems  []string
+	outputBytes uint64
+	kept        int // the jobs that are kept for a redrive
+	jobs        map[uint64]*storedJob
+	schedules   uint64
+	indexes     map[string]*storedIndex // by consumer
+	problems    []string
 }
 
 type storedJob struct {
@@ -285,6 +286,7 @@ func (n *node) recount() *recount {
 	r.checkQueueRows(queueRows, r.checkKept(queueRows))
 	r.checkHolders()
 	r.checkCascades(queueRows)
+	r.checkOutput(queueRows)
 	return r
 }
 

@@ -43,6 +43,7 @@ func (x controlIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	now := x.queue.now()
 	defer x.queue.failures.describeJob(info)
 	x.queue.steps.Describe(info, now)
+	info.HasOutput = x.queue.outputs.store.Has(job.Seq)
 	j := x.queue.consumerWithJob(info.Subject, job)
 	if j == nil {
 		delayEnd := job.CorrectedDue(x.queue.group.Clock.Timeline())

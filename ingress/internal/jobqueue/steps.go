@@ -59,4 +59,5 @@ func (d deadJobs) Import(seq, letter uint64, from steps.Origin) {
 		from.Seq = 0
 	}
 	q.steps.Import(seq, from)
+	q.outputs.redrive(seq, from, old)
 }

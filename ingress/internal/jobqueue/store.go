@@ -54,6 +54,7 @@ func (q *Queue) Purged() {
 	q.failures.links.Purge()
 	q.journals.Purge()
 	q.kept.store.Purge()
+	q.outputs.store.Purge()
 	q.scheduleRows().Purge()
 	q.debounceRows().Purge()
 	q.batches.set.Purge()

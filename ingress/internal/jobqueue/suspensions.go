@@ -121,4 +121,5 @@ func (x controlIndex) Send(m *record.Message, topic, id string, value []byte) er
 // Forget implements control.Index. It tells a workflow to run a step again.
 func (x controlIndex) Forget(m *record.Message, step string) {
 	x.queue.suspensions.wakeWithNote(m, journal.Note{Kind: "forget", Name: step})
+	x.queue.outputs.store.Forget(m.Seq, step, x.queue.now())
 }

@@ -26,6 +26,9 @@ func (r *queueTrial) killParent() {
 		r.send("s."+pick(r, trialTasks[:3]...), child(job, batch, position, jsapi.HdrJobDelay, pick(r, "0s", "0s", "1m")), "x")
 	}
 	r.pull()
+	r.observe()
+	newest := r.running[len(r.running)-1]
+	r.send(newest.Reply, r.withOutput(newest.Reply, nil), "+WPI")
 	r.send(job.Reply, nil, "+TERM")
 	if r.oneIn(2) {
 		r.check()

@@ -39,6 +39,8 @@ type queueTrial struct {
 
 	running, ended []sent         // deliveries
 	entries        map[string]int // the length of the journal, by ack subject
+	emitted        map[string]int // the number of the next line, by ack subject
+	followers      map[uint64]*follower
 	versions       map[string]int // that a pull has named for all tasks, by inbox
 	batch          int            // the number of the newest one
 	// The jobs whose times the unfinished requests may change, and those whose events may at any time.
@@ -68,6 +70,7 @@ var trialActions = []struct {
 	{3, (*queueTrial).killParent},
 	{10, (*queueTrial).changeJob},
 	{3, (*queueTrial).inspect},
+	{5, (*queueTrial).followAny},
 	{2, (*queueTrial).changeSchedule},
 	{6, (*queueTrial).declare},
 	{6, (*queueTrial).configure},
@@ -269,6 +272,7 @@ func (r *queueTrial) replyTo(job sent) (keeps bool) {
 			r.entries[job.Reply]++
 		}
 	}
+	headers = r.withOutput(job.Reply, headers)
 	if ack, _ := jsapi.ParseAckReply(job.Reply); r.oneIn(6) {
 		coalesced := ingresstest.Fields(job.Reply, ingresstest.Lines(headers...), body)
 		r.send("$JS.ACK.S."+ack.Consumer+".many", []string{"Holdfast-Jobs", "1"}, coalesced)
@@ -741,6 +745,7 @@ func runTrials(t *testing.T, quick uint64, extra func(*queueTrial)) {
 				r := &queueTrial{
 					node: n, rng: rand.New(rand.NewPCG(seed, 4)), injects: extra != nil,
 					entries: map[string]int{}, versions: map[string]int{}, moved: map[uint64]bool{}, suspended: map[uint64]bool{},
+					emitted: map[string]int{}, followers: map[uint64]*follower{},
 				}
 				r.begin()
 				for step := range trialSteps {
@@ -760,6 +765,7 @@ func runTrials(t *testing.T, quick uint64, extra func(*queueTrial)) {
 				}
 				r.drain()
 				r.checkNothingKept()
+				r.checkNoOutputLeft()
 			})
 		})
 	}

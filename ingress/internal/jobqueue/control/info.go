@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/output"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -17,10 +18,15 @@ type infoRequest struct {
 	jsapi.JobInfoRequest
 	// Seqs asks for the outcomes of many jobs, in place of the info of one.
 	Seqs []uint64 `json:"seqs"`
+	// OutputAfter asks for the job's output after a position, in place of its info.
+	OutputAfter  *uint64  `json:"output_after"`
+	OutputTopics []string `json:"output_topics"`
 }
 
 func (q *Queue) checkInfo(req *infoRequest) *jsapi.Error {
 	switch page := req.JournalFrom; {
+	case req.OutputAfter != nil || req.OutputTopics != nil:
+		return q.checkFollow(req)
 	case page != nil && (*page < 0 || req.Batch != "" || req.Seqs != nil):
 		return badRequest(`"journal_from" takes an index from 0, and needs a job`)
 	case req.Seqs == nil:
@@ -40,6 +46,11 @@ func (q *Queue) getInfo(call *api.Call, age time.Duration) *jsapi.Error {
 	if req.Seqs != nil {
 		o.search = &outcomeSearch{queue: q, asked: req.Seqs, limit: replySpace(call), watch: o.addWatch}
 	}
+	if req.OutputAfter != nil {
+		query := output.Query{After: *req.OutputAfter, Topics: req.OutputTopics, Space: replySpace(call)}
+		o.follower = &follower{query: query, asked: req.Seq}
+		o.ref.Follow = true
+	}
 	if req.Wait != "" {
 		wait, err := jsapi.ParseDuration(req.Wait)
 		if err != nil || wait < 0 || wait > jsapi.MaxJobWait {
@@ -53,8 +64,9 @@ func (q *Queue) getInfo(call *api.Call, age time.Duration) *jsapi.Error {
 
 // watched identifies the job or the batch that a request waits for.
 type watched struct {
-	seq   uint64
-	batch jobs.Name
+	seq    uint64
+	batch  jobs.Name
+	output bool // it waits for the job's lines
 }
 
 // infoOp is JOB.INFO. A request that waits is planned again whenever its job may have become final, and when its wait
@@ -65,6 +77,7 @@ type infoOp struct {
 	cancels         bool           // the request is the CANCEL of a batch, and that is not yet applied
 	withDescendants bool           // that CANCEL includes the descendants
 	search          *outcomeSearch // for a request with "seqs"
+	follower        *follower      // for a request with "output_after"
 
 	watched   []watched      // its keys in Queue.waits
 	idle      bool           // it waits for a wake, and is neither in the planner nor in Queue.woken
@@ -79,6 +92,9 @@ func (o *infoOp) Plan(p *plan.Planner) uint64 {
 	q := o.queue
 	if o.search != nil {
 		return o.planOutcomes(p)
+	}
+	if o.follower != nil {
+		return o.planOutput(p)
 	}
 	pending := o.lookupTarget()
 	o.outdated = false
@@ -214,8 +230,16 @@ func (o *infoOp) close() {
 
 // Done implements plan.Op.
 func (o *infoOp) Done(p *plan.Planner) {
+	var page *outputResponse
+	if o.follower != nil && !o.closed && o.err == nil {
+		page = o.readOutput()
+		o.planAgain = page == nil
+	}
 	switch {
 	case o.closed:
+	case page != nil:
+		o.close()
+		o.call.Answer(page)
 	case !o.planAgain && o.search != nil && o.err == nil:
 		o.close()
 		o.call.Answer(outcomesResponse{jsapi.NewResponse(jsapi.VerbJobInfo), o.search.outcomes})

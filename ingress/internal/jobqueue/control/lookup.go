@@ -94,6 +94,7 @@ func (o *jobOp) lookupJob() *record.Message {
 		o.err = jsapi.WithText(jsapi.CodeNoMessageFound, o.whyUnknown(s))
 	} else {
 		q.env.Index.DescribeRelatives(o.info, nil)
+		o.info.HasOutput = o.info.HasOutput || q.env.Output.Has(seq) // a cancelled run may emit after its record
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/output"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -89,9 +90,10 @@ type Env struct {
 	Letters *deadletter.Queue
 	// Batches is only read.
 	Batches *batches.Set
-	// Steps and Journals are only read.
+	// Steps, Journals and Output are only read.
 	Steps    *steps.Store
 	Journals *journal.Store
+	Output   *output.Store
 	// MaxPayload returns the account's largest message in bytes.
 	MaxPayload func() int
 	Waits      *Waits
@@ -109,16 +111,23 @@ type Queue struct {
 	ending    *jobOp    // the operation that is removing its job right now; Ended gives it the final info
 	schedules unlistedSchedules
 	rebuilds  int // counts the calls of Rebuilt
+
+	outputChanges map[uint64]uint64 // by job: the envelope that last changed its output, unless that is long applied
+	outputPruned  uint64            // the applied envelope when that map was last pruned
 }
 
 // New returns the Queue of a stream.
 func New(env Env) *Queue {
-	return &Queue{env: env, stream: env.Stream, waits: make(map[watched]map[*infoOp]struct{}), epoch: env.Waits.newEpoch()}
+	return &Queue{
+		env: env, stream: env.Stream, waits: make(map[watched]map[*infoOp]struct{}), epoch: env.Waits.newEpoch(),
+		outputChanges: make(map[uint64]uint64),
+	}
 }
 
 // Rebuilt is called when the planned state has been discarded.
 func (q *Queue) Rebuilt() {
 	q.rebuilds++
+	clear(q.outputChanges)
 	q.epoch = q.env.Waits.newEpoch()
 }
 

@@ -80,6 +80,7 @@ func (o *jobOp) lookupUnrecorded() (l *deadletter.Letter, complete bool) {
 		o.info, o.err = &jsapi.JobInfo{Seq: job, Subject: l.Subject, Size: len(l.Payload)}, nil
 		q.env.Rules.DescribeHeaders(o.info, l.Message)
 		o.info.State = jsapi.JobDead
+		o.info.HasOutput = q.env.Output.Has(job)
 		o.info.Reason, o.info.DeadSeq = l.Reason, l.Seq
 	}
 	return l, true

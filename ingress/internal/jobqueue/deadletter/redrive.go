@@ -296,7 +296,7 @@ func (o *redriveOp) selects(letter *record.Message) bool {
 
 // moveLetter stores the job that a letter becomes, sets its sequence, and removes the letter.
 func (q *Queue) moveLetter(s *step, letter, job *record.Message, how options) *jsapi.Error {
-	from := steps.Origin{Seq: headerNumber(letter.Header, jsapi.HdrDeadSequence), Restart: how.restart}
+	from := steps.Origin{Seq: headerNumber(letter.Header, jsapi.HdrDeadSequence), Restart: how.restart, Forget: how.forget}
 	if err := checkQueueLimits(s.to, letter, job.Header); err != nil {
 		return err
 	}

@@ -66,6 +66,9 @@ func (e *encoder) writeFields(info *jsapi.JobInfo) {
 	e.writeBytes(`,"result":"`, info.Result)
 	e.writeBytes(`,"data":"`, info.Data)
 	e.writeNumber(`,"size":`, uint64(info.Size))
+	if info.HasOutput {
+		e.Literal(`,"has_output":true`)
+	}
 	e.Literal("}")
 }
 

@@ -276,6 +276,17 @@ func (q *Queue) Record(seq uint64) *jsapi.JobInfo {
 	return decodeRecord(recordOf(s, q.stream.Row.ID, seq))
 }
 
+// HasRecord reports whether a job has a planned record. It reads that only if the history has holes.
+func (q *Queue) HasRecord(seq uint64) bool {
+	_, s := q.historyStream()
+	if s == nil {
+		return false
+	}
+	at, state := findRecord(s, q.stream.Row.ID, seq), s.State()
+	dense := state.Messages == state.LastSeq+1-state.FirstSeq
+	return at != 0 && at >= state.FirstSeq && (dense || s.Planned(at) != nil)
+}
+
 // RecordIf is Record for a list of jobs. It returns nil, without decoding the record, if state is set and the job ended
 // in another state. It reads ahead, because neighbouring jobs mostly have neighbouring records, and a single read
 // expands a whole pack.

@@ -24,6 +24,8 @@ type Origin struct {
 	Saved []byte
 	// Restart drops its checkpoint and its signals.
 	Restart bool
+	// Forget names the steps of a workflow that run again.
+	Forget []string
 }
 
 // Import gives a job that has just been stored the state of its origin.

@@ -1,0 +1,113 @@
+package output
+
+import "encoding/binary"
+
+const (
+	maxJobBytes   = 4 << 20
+	maxQueueBytes = 256 << 20
+	// share is the part of a quota, or of the free disk space, that the output of one queue may take.
+	share = 16
+
+	// About the bytes that a head with its row of kindEnded, a scope and a line take beside their texts.
+	headBytes  = 96
+	scopeBytes = 10
+	lineBytes  = 32
+)
+
+// Limit returns the most bytes of output for a queue that has a quota, or free disk space, of that size.
+func Limit(space int64) uint64 { return uint64(min(max(space, 0)/share, maxQueueBytes)) }
+
+// Bytes returns the size of the queue's output.
+func (s *Store) Bytes() uint64 { return s.bytes }
+
+func (h *head) size() uint64 {
+	return headBytes + h.chunkBytes + h.keyBytes + uint64(len(h.tail)+h.openBytes())
+}
+
+func (h *head) openBytes() (size int) {
+	for _, open := range h.open {
+		size += scopeBytes + len(open.step)
+	}
+	return size
+}
+
+// makeSpace reports whether size more bytes may be stored. For that it removes the output of ended jobs, and then the job's
+// own oldest lines. It frees little more than size, even if the limit has dropped, so that its work is bounded by its reply.
+func (e *editor) makeSpace(size, limit uint64) bool {
+	s := e.store
+	wanted := s.bytes - e.counted + e.size() + size
+	if wanted <= limit || size > limit {
+		return wanted <= limit
+	}
+	missing := min(wanted-limit, size)
+	for missing > 0 {
+		oldest, ok := s.NextEnded(0)
+		if !ok || oldest.Seq == e.seq {
+			break
+		}
+		missing -= min(missing, s.Remove(oldest, missing))
+	}
+	if missing > e.chunkBytes {
+		return false
+	}
+	e.trim(missing)
+	return true
+}
+
+// trim removes the oldest chunks until it has freed size bytes, or none is left.
+func (e *editor) trim(size uint64) (freed uint64) {
+	for ; freed < size && e.firstChunk < e.nextChunk; e.firstChunk++ {
+		chunk := e.store.chunkOf(e.head, e.firstChunk)
+		freed += uint64(len(chunk.Get()))
+		chunk.Put(nil)
+	}
+	e.chunkBytes -= freed
+	return freed
+}
+
+// Ended is a job that has left the queue, and still has output.
+type Ended struct {
+	// Number orders the jobs by their ends.
+	Number uint64
+	// Letter is the sequence of the job's dead letter, or 0.
+	Seq, Letter uint64
+}
+
+// NextEnded returns the first job whose Number is at least from.
+func (s *Store) NextEnded(from uint64) (job Ended, ok bool) {
+	key, value, ok := s.rows.Seek(rowKey(kindEnded, max(from, s.firstEnded)), rowKey(kindEnded, s.lastEnded+1))
+	job.Number = s.lastEnded + 1
+	if ok {
+		job.Number = binary.BigEndian.Uint64(key[1:])
+		r := reader(value)
+		r.readNumbers(&job.Seq, &job.Letter)
+	}
+	if from <= s.firstEnded { // later seeks then skip the deleted rows
+		s.firstEnded = job.Number
+	}
+	return job, ok
+}
+
+// Remove frees about size bytes of an ended job's oldest output, or all of it if it has less.
+func (s *Store) Remove(job Ended, size uint64) (freed uint64) {
+	e := s.edit(job.Seq, 0)
+	freed = e.trim(size)
+	if freed >= size {
+		e.save()
+		return freed
+	}
+	e.deleteKeys()
+	s.rows.Delete(rowKey(kindHead, job.Seq))
+	s.rows.Delete(rowKey(kindEnded, job.Number))
+	s.bytes -= e.counted
+	s.saveState()
+	return e.counted
+}
+
+// Purge removes all output.
+func (s *Store) Purge() {
+	if s.bytes > 0 {
+		s.rows.DeleteRange(rowKey(kindState), rowKey(kindEnded+1))
+		s.Reload()
+	}
+}
