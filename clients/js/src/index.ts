@@ -4,7 +4,7 @@ export { Holdfast } from "./api/holdfast.js";
 export { HoldfastError, JobFailedError, PermanentError, RetryError, StepFailedError } from "./errors.js";
 export type { EnqueuedJob, JobHandle, JobInfo } from "./api/handle.js";
 export type { HoldfastOptions, Middleware } from "./api/options.js";
-export type { Job } from "./api/job.js";
+export type { Job, TypeCompat } from "./api/job.js";
 export type { JobFilter, QueueCounts, QueueSettings, ScheduleInfo } from "./api/manage.js";
 export type { EnqueueOptions, TaskOptions } from "./codec/options.js";
 export type { Duration } from "./runtime/duration.js";

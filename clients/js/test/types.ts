@@ -95,8 +95,9 @@ export async function workflows(job: Job): Promise<void> {
 export function failures(job: Job): Job["failure"][] {
   typeOf(job.failure!.succeeded).is<boolean>();
   typeOf(job.failure!.children).is<Record<string, Record<number, unknown>>>();
+  typeOf({ ...job.failure! }.succeeded).is<boolean>();
   const of05 = { task: "order", seq: 1, state: "dead", steps: {} } as const;
   // @ts-expect-error: it is a boolean
-  const wrong: Job["failure"] = { ...of05, succeeded: "yes" };
-  return [of05, { ...of05, succeeded: true }, { ...of05, succeeded: false, children: {} }, wrong];
+  const wrong: Job["failure"] = { ...of05, succeeded: "yes", children: {} };
+  return [{ ...of05, succeeded: false, children: {} }, wrong];
 }

@@ -10,6 +10,15 @@ import type { Task } from "./task.js";
 type Settled<Value> = { status: "fulfilled"; value: Value } | { status: "rejected"; reason: StepFailedError };
 
 /**
+ * Restores the types of an earlier release, for a program that adds a member to this interface.
+ * With `builtFailure`, a test may build a `Job["failure"]` without `succeeded` and `children`, as in release 0.5.0.
+ */
+// eslint-disable-next-line @typescript-eslint/no-empty-object-type -- applications add the members
+export interface TypeCompat {}
+
+type Failure = TypeCompat extends { builtFailure: true } ? JobFailure | BuiltFailure : JobFailure;
+
+/**
  * The running job, which a handler gets as its second argument.
  *
  * A handler starts from the top in every run. Steps, waits and maps are saved under their names, which must be unique in
@@ -93,7 +102,7 @@ export class Job {
   }
 
   /** In a task that runs as another's `onFailure`, the job that has failed. */
-  get failure(): JobFailure | BuiltFailure | undefined {
+  get failure(): Failure | undefined {
     return this.#run.failure;
   }
 

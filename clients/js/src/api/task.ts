@@ -1,5 +1,4 @@
 import type { EnqueueOptions, TaskOptions } from "../codec/options.js";
-import type { JobFailure } from "../codec/results.js";
 import { encodeHeaders, NO_TENANT, toBase64 } from "../codec/wire.js";
 import { HoldfastError, messageOf } from "../errors.js";
 import { randomUUID } from "../runtime/globals.js";
@@ -9,12 +8,7 @@ import type { Enqueuer } from "./enqueuer.js";
 import { type EnqueuedJob, JobHandle, type JobRef } from "./handle.js";
 import type { Job } from "./job.js";
 
-/** A job that a worker runs. Unlike one that a test builds, its failure has all fields. */
-interface RunningJob extends Job {
-  readonly failure: JobFailure | undefined;
-}
-
-export type Handler<Args, Result> = (args: Args, job: RunningJob) => Result | Promise<Result>;
+export type Handler<Args, Result> = (args: Args, job: Job) => Result | Promise<Result>;
 
 type ScheduleOptions = Omit<TaskOptions, "delay" | "debounce"> & {
   /** An IANA name such as `Europe/Berlin`. The default is UTC. */

@@ -7,12 +7,16 @@ import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 
 const source = `
-import { Holdfast } from "@holdfast-mq/client";
+import { Holdfast, type Job } from "@holdfast-mq/client";
 declare function undo(failure: { succeeded: boolean; children: Record<string, Record<number, unknown>> }): void;
 export const task = new Holdfast().queue("ORDERS").task("undo", (order: number, job) => {
   if (job.failure) undo(job.failure);
   return { ...job.failure!, order }.succeeded;
 });
+export function annotated(order: number, job: Job) {
+  if (job.failure) undo(job.failure);
+  return { ...job.failure!, order }.succeeded;
+}
 `;
 writeFileSync("test.mts", source);
 const compilerOptions = { strict: true, noEmit: true, skipLibCheck: true, module: "node16", lib: ["es2022"], types: [] };
