@@ -1,6 +1,7 @@
 import { threads } from "./api/client.js";
 
 export { Holdfast } from "./api/holdfast.js";
+export { Transcript } from "./api/transcript.js";
 export { HoldfastError, JobFailedError, PermanentError, RetryError, StepFailedError } from "./errors.js";
 export type { EnqueuedJob, JobHandle, JobInfo } from "./api/handle.js";
 export type { HoldfastOptions, Middleware } from "./api/options.js";
@@ -10,6 +11,7 @@ export type { EnqueueOptions, TaskOptions } from "./codec/options.js";
 export type { Duration } from "./runtime/duration.js";
 export type { Queue, WorkOptions } from "./api/queue.js";
 export type { Task } from "./api/task.js";
+export type { OutputEvent, OutputLine } from "./api/transcript.js";
 export type { RunningWorker } from "./worker/options.js";
 
 // With jsdom, Jest resolves packages as a browser would, although it runs in Node. It gives each module this variable.

@@ -1,7 +1,7 @@
 // The driver of testenv/clients/oracle. It runs each case on the engine and the test client's server, in virtual time.
 import { createInterface } from "node:readline";
 import "../src/runtime/context.js";
-import { Holdfast, type Job, PermanentError, StepFailedError } from "../src/index.js";
+import { Holdfast, type Job, PermanentError, StepFailedError, Transcript } from "../src/index.js";
 import { FakeServer } from "../src/testing/server.js";
 import { type Leases, Run } from "../src/worker/run.js";
 import type { Clock } from "../src/workflow/host.js";
@@ -26,6 +26,7 @@ interface Case {
   inputs?: { at?: number; signal?: string; topic: string; value: string }[];
   faults?: { write: number; when: "before" | "after"; kind: "crash" | "stop"; down?: number }[];
   task?: boolean;
+  emit?: boolean;
 }
 
 class Failure extends Error {
@@ -48,6 +49,7 @@ class Interpreter {
     private readonly job: Job,
     private readonly task: boolean,
     private readonly record: (e: string, fields: object) => void,
+    private readonly emit: (topic: string, value: string) => void,
     private readonly work: (name: string, node: Node) => Promise<string>,
   ) {}
 
@@ -100,6 +102,7 @@ class Interpreter {
   async #observe(node: Node, name: string, seen: string): Promise<string> {
     const see = (text = "timeout") => {
       this.record("see", { name, text });
+      this.emit("see", text);
       return `${seen}${name}=${text};`;
     };
     this.record("call", { name, seen });
@@ -176,7 +179,10 @@ class Simulation implements Clock {
       }
       await new Promise(setImmediate);
     }
-    return this.#trace;
+    if (!this.input.emit || this.#trace.state === "hung") return this.#trace;
+    const transcript = new Transcript();
+    for await (const event of handle.follow()) transcript.add(event);
+    return { ...this.#trace, output: transcript.lines.map(({ topic, value }) => ({ topic, value })) };
   }
 
   #record(e: string, fields?: object): void {
@@ -185,26 +191,31 @@ class Simulation implements Clock {
 
   #handle(job: Job): Promise<string> {
     const record = (e: string, fields: object) => this.#run?.job === job && this.#record(e, fields);
+    const emit = (topic: string, value: string) => this.input.emit && job.emit(topic, value);
     const work = async (name: string, { ms, fails = 0, permanent }: Node) => {
       if (this.#run?.job !== job) return "";
       const count = (this.#executions.get(name) ?? 0) + 1;
       this.#executions.set(name, count);
       record("start", { name });
+      emit("try", `${name}=v${count}`);
       if (ms) await new Promise<void>((resolve) => this.after(ms, resolve));
       if (count <= fails) throw new (permanent ? PermanentError : Error)(`e${count}`);
       return `v${count}`;
     };
-    return new Interpreter(job, this.input.task ?? false, record, work).run(this.input.program);
+    return new Interpreter(job, this.input.task ?? false, record, emit, work).run(this.input.program);
   }
 
   async #execute(run: Run): Promise<void> {
     [this.#run, this.#running] = [run, true];
     this.#record("run");
-    const { body } = await run.execute();
+    const outcome = await run.execute();
+    const { headers, body } = outcome;
     const end = () => {
       if (body.startsWith("+ACK")) this.#trace.state = "done";
       else this.#trace.error = body;
       if (body.startsWith("+TERM")) this.#trace.state = "dead";
+      if (this.#trace.state === "hung") void this.#server.ask(run.delivery.lease, headers, "+WPI");
+      else if (this.input.emit) this.#server.finish(this.#server.jobs[0]!, outcome);
     };
     if (body) await this.#write(run, body, end);
     if (this.#run === run) this.#running = false;

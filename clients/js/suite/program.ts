@@ -8,6 +8,7 @@ import { Holdfast, HoldfastError, PermanentError, RetryError, StepFailedError } 
 import type { EnqueuedJob, EnqueueOptions, Job, JobHandle, Middleware, Queue, Task } from "@holdfast-mq/client";
 import { TestClient } from "@holdfast-mq/client/testing";
 import { manage, workers } from "./manage.js";
+import { follow, type FollowCommand, stream } from "./output.js";
 
 interface Options extends Pick<EnqueueOptions, "id" | "priority" | "key" | "unique" | "tenant" | "batches" | "after"> {
   at?: string;
@@ -22,7 +23,7 @@ interface Options extends Pick<EnqueueOptions, "id" | "priority" | "key" | "uniq
 }
 
 /** The fields of all commands. Each command has only some of them. */
-interface Command {
+interface Command extends FollowCommand {
   id: number;
   do: string;
   queue: string;
@@ -171,30 +172,31 @@ async function nextCommand(run: number): Promise<Command> {
   return inbox.commands.shift()!;
 }
 
-async function remoteStep({ run }: Command, job: Job): Promise<unknown> {
+async function remoteStep(queue: Queue, { run }: Command, job: Job): Promise<unknown> {
   print({ event: "step", run });
-  return end(await nextCommand(run!), job);
+  return obey(queue, run!, job);
 }
 
 async function remote(queue: Queue, value: unknown, job: Job): Promise<unknown> {
   const run = ++lastRun;
   const { seq, attempt, version } = job;
   print({ event: "run", run, seq, attempt, version, value: value ?? null, failure: job.failure });
-  try {
-    for (;;) {
-      const command = await nextCommand(run);
-      if (["return", "fail", "permanent", "snooze", "panic", "await_stop"].includes(command.do))
-        return await end(command, job);
-      try {
-        succeed(command, await act(queue, command, job));
-      } catch (error) {
-        print({ id: command.id, ...failure(error) });
-        const recovers = command.recover && error instanceof StepFailedError;
-        if (!command.catch && !recovers) throw error;
-      }
+  return obey(queue, run, job).finally(() => runs.delete(run));
+}
+
+/** Executes the commands of a run until one ends its handler, or the function of its step. */
+async function obey(queue: Queue, run: number, job: Job): Promise<unknown> {
+  for (;;) {
+    const command = await nextCommand(run);
+    if (["return", "fail", "permanent", "snooze", "panic", "await_stop"].includes(command.do))
+      return await end(command, job);
+    try {
+      succeed(command, await act(queue, command, job));
+    } catch (error) {
+      print({ id: command.id, ...failure(error) });
+      const recovers = command.recover && error instanceof StepFailedError;
+      if (!command.catch && !recovers) throw error;
     }
-  } finally {
-    runs.delete(run);
   }
 }
 
@@ -204,7 +206,7 @@ async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
       let ran = false;
       const work = () => {
         ran = true;
-        return command.remote ? remoteStep(command, job) : command.invalid ? NOT_JSON : command.value;
+        return command.remote ? remoteStep(queue, command, job) : command.invalid ? NOT_JSON : command.value;
       };
       const { attempts, backoff_ms: backoff } = command;
       const value = await job.step(command.name, work, (attempts ?? backoff) ? { attempts, backoff } : undefined);
@@ -237,6 +239,10 @@ async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
       return job.scheduledAt?.getTime() ?? 0;
     case "progress":
       return job.progress(command.text);
+    case "emit":
+      return job.emit(command.topic, command.invalid ? NOT_JSON : command.value);
+    case "log":
+      return job.log(command.text);
     case "block":
       return block(command.ms);
     default:
@@ -295,6 +301,7 @@ async function define(queue: Queue, names: string[], command: Command): Promise<
   const onFailure = command.on_failure ? queue[kind](command.as ? `undo-${command.as}` : "undo", handler) : undefined;
   const { as = "remote", version, children, on_unread: onUnread, on_replace: onReplace } = command;
   if (names.includes("remote")) queue[kind](as, { onFailure, version, children, onUnread, onReplace }, handler);
+  if (names.includes("stream")) queue[kind]("stream", stream);
   for (const variant of command.variants ?? []) await define(queue, ["remote"], variant);
   for (const [name, handler] of Object.entries(HANDLERS)) if (names.includes(name)) queue.task(name, handler);
   if (names.includes("double")) {
@@ -357,6 +364,8 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
     }
     case "result":
       return job().result();
+    case "follow":
+      return follow(job(), command);
     case "cancel":
       return job().cancel();
     case "redrive":

@@ -1,5 +1,5 @@
 // Type tests. `npm run check` compiles this file, and fails if an expected error is missing. It never runs.
-import { Holdfast, type Job, type JobFailedError } from "@holdfast-mq/client";
+import { Holdfast, type Job, type JobFailedError, type JobHandle } from "@holdfast-mq/client";
 import { TestClient } from "@holdfast-mq/client/testing";
 import { z } from "zod";
 
@@ -100,4 +100,9 @@ export function failures(job: Job): Job["failure"][] {
   // @ts-expect-error: it is a boolean
   const wrong: Job["failure"] = { ...of05, succeeded: "yes", children: {} };
   return [{ ...of05, succeeded: false, children: {} }, wrong];
+}
+
+export function fakes(): [Job, Partial<Job>, JobHandle] {
+  const part: Pick<Job, "attempt" | "progress"> = { attempt: 1, progress() {} };
+  return [part as Job, { attempt: 1, log() {} }, { cancel: () => Promise.resolve() } as JobHandle];
 }

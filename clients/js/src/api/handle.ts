@@ -2,6 +2,7 @@ import { decodeCheckpoint } from "../codec/checkpoint.js";
 import type { WireInfo } from "../codec/info.js";
 import { fromJson, type Json, type Stored } from "../codec/json.js";
 import { checkOptions, toMillis } from "../codec/options.js";
+import type { OutputPage } from "../codec/output.js";
 import { decodeResult } from "../codec/results.js";
 import { fromBase64, taskOf, toBase64 } from "../codec/wire.js";
 import { hasCode, HoldfastError, invalid, JobFailedError } from "../errors.js";
@@ -13,7 +14,9 @@ import type { RemoteQueue } from "../transport/queue.js";
 import type { CallOptions } from "../transport/requests.js";
 import { type Ending, WAIT } from "../transport/waits.js";
 import { History } from "../workflow/history.js";
+import { follow, type FollowOptions } from "./follow.js";
 import { redriveJob } from "./redrive.js";
+import type { OutputEvent } from "./transcript.js";
 
 /** How long a wait that has timed out asks for the job's state, to explain the timeout. */
 const EXPLAIN_TIME = 250;
@@ -200,6 +203,20 @@ export class JobHandle<Args = unknown, Result = unknown> {
     }
   }
 
+  /**
+   * Iterates over the job's output and log, stored and live, through retries and outages. The last event is `end`, also
+   * for a job that has failed. Pass the events to a `Transcript`, which drops the lines of failed tries.
+   * It needs Holdfast 0.7.0.
+   */
+  follow(options: FollowOptions = {}): AsyncIterableIterator<OutputEvent> {
+    return follow(
+      this.#queue,
+      (fields, call) => this.#call<OutputPage>("INFO", fields, call),
+      this instanceof EnqueuedJob,
+      options,
+    );
+  }
+
   /** Cancels the job and its children, to any depth. A running handler is told through `job.abortSignal`. */
   async cancel(): Promise<void> {
     await this.#call("CANCEL", { children: true });
@@ -318,7 +335,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
     this.#doubtful = byId !== undefined && !bySeq;
   }
 
-  async #call(verb: string, fields?: object, options?: CallOptions): Promise<WireInfo> {
+  async #call<Body = WireInfo>(verb: string, fields?: object, options?: CallOptions): Promise<NoInfer<Body>> {
     if (this.#doubtful) await this.#checkNumber(options?.signal);
     if (this.#uniqueIn) {
       const name = { unique: this.#id, task: this.#uniqueIn, tenant: this.#tenant };

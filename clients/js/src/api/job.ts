@@ -1,5 +1,6 @@
 import type { Json, Stored } from "../codec/json.js";
 import type { StepOptions, WaitOptions } from "../codec/options.js";
+import type { LogLevel } from "../codec/output.js";
 import type { BuiltFailure, JobFailure } from "../codec/results.js";
 import { encodeHeaders, parseAck, toBytes } from "../codec/wire.js";
 import { invalid, type StepFailedError } from "../errors.js";
@@ -140,6 +141,22 @@ export class Job {
     const text = typeof value === "object" ? this.#run.values.encodeOutput(value, "progress") : String(value);
     if (toBytes(text).length > 512) throw invalid("progress must not be longer than 512 bytes");
     this.#run.leases.progress(this.#run.delivery.lease, encodeHeaders({ "Holdfast-Progress": text.trim() }));
+  }
+
+  /**
+   * Streams a value to the callers of `JobHandle.follow`, without waiting. If the step or the task's attempt that emits it
+   * fails, the value is withdrawn. Outside its steps, a workflow emits each value once, however often it replays.
+   * It needs Holdfast 0.7.0.
+   *
+   * @param value Up to 64 KiB of JSON. Any other value is dropped with a warning, and followers get a gap.
+   */
+  emit(topic: string, value: unknown): void {
+    this.#run.output.emit(topic, value);
+  }
+
+  /** Adds a line to the job's log, without waiting. The lines of failed tries stay. It needs Holdfast 0.7.0. */
+  log(text: string, level: LogLevel = "info"): void {
+    this.#run.output.log(text, level);
   }
 
   /**

@@ -36,6 +36,8 @@ export const cut = (text: string, bytes: number) => text.slice(0, encoder.encode
 /** Its conversions are several times faster than the portable ones. Edge runtimes lack it. */
 const nodeBuffer = (globalThis as { Buffer?: typeof Buffer }).Buffer;
 
+export const byteLength = (text: string) => nodeBuffer?.byteLength(text) ?? toBytes(text).length;
+
 export function toBase64(text: string): string {
   if (nodeBuffer) return nodeBuffer.from(text).toString("base64");
   const bytes = toBytes(text);

@@ -26,3 +26,11 @@ function install(hooks: NonNullable<typeof platform.asyncHooks>): void {
 const hooks = process.getBuiltinModule?.("node:async_hooks");
 if (hooks) install(hooks);
 else void import("node:async_hooks").then(install);
+
+function installHash({ createHash }: typeof import("node:crypto")): void {
+  platform.sha256 = (text) => createHash("sha256").update(text).digest("base64");
+}
+
+const hashes = process.getBuiltinModule?.("node:crypto");
+if (hashes) installHash(hashes);
+else void import("node:crypto").then(installHash);

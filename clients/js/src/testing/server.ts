@@ -1,6 +1,8 @@
 // The server of the test client. It speaks the wire protocol, so that tests run the same code as a worker.
 import type { WireInfo } from "../codec/info.js";
+import { stringify } from "../codec/json.js";
 import { toMillis } from "../codec/options.js";
+import { OUTPUT } from "../codec/output.js";
 import type { ResultPage } from "../codec/results.js";
 import * as wire from "../codec/wire.js";
 import { describe, hasCode, invalid, messageOf } from "../errors.js";
@@ -16,6 +18,7 @@ import type { Effects, Wait } from "../workflow/journal.js";
 import { idleThread } from "./idle.js";
 import { FakeJournal } from "./journal.js";
 import { FakeManagement } from "./manage.js";
+import { FakeOutput, type OutputRequest } from "./output.js";
 import { BatchRules, checkJob } from "./rules.js";
 import { FakeSchedules, type ScheduleRequest } from "./schedules.js";
 
@@ -50,6 +53,7 @@ export interface FakeJob {
   /** The open waits of a suspended workflow. */
   waits?: Wait[];
   journal: FakeJournal;
+  output: FakeOutput;
   /** The job whose failure it handles. */
   failed?: FakeJob;
   version?: number;
@@ -88,7 +92,7 @@ interface NextRound {
 
 type Body = Partial<Record<"id" | "tenant" | "batch" | "name" | "topic" | "message_id" | "value" | "wait", string>> & {
   seq?: number;
-};
+} & OutputRequest;
 
 type Admission = Partial<Receipt> & { problem?: string };
 
@@ -160,7 +164,7 @@ export class FakeServer implements Transport, Leases {
     const answer = headers?.["Holdfast-Jobs"]
       ? this.#enqueue(subject, wire.decodeFields(data))
       : await this.#answer(verb, this.client.queues.get(name)!, JSON.parse(wire.toText(data)) as Body);
-    return { data: wire.toBytes(JSON.stringify(answer)), coalesced: false };
+    return { data: wire.toBytes("lines" in answer ? stringify(answer) : JSON.stringify(answer)), coalesced: false };
   }
 
   problem = () => Promise.resolve(undefined);
@@ -208,6 +212,7 @@ export class FakeServer implements Transport, Leases {
       waits: undefined,
       putOff: undefined,
     });
+    job.output.beginRun(job.failures + 1);
     const count = journal.lines.length > 0 ? `Holdfast-Journal: ${journal.lines.length}\r\n` : "";
     const version = job.version ? `Holdfast-Journal-Version: ${job.version}\r\n` : "";
     return { lease: seq, ack: ackOf(job), headers: wire.encodeHeaders(headers) + count + version, payload };
@@ -228,7 +233,11 @@ export class FakeServer implements Transport, Leases {
   }
 
   ask(lease: number, headers: string, body: string): Promise<string> {
-    return Promise.resolve(this.#reply(this.jobs[lease - 1]!, wire.decodeHeaders(headers), body));
+    const job = this.jobs[lease - 1]!;
+    const { [OUTPUT]: output, ...others } = wire.decodeHeaders(headers);
+    const answer = this.#reply(job, others, body);
+    if (!answer.startsWith("-ERR") || answer === "-ERR no signal") job.output.apply(output);
+    return Promise.resolve(answer);
   }
 
   #reply(job: FakeJob, headers: wire.Headers, body: string): string {
@@ -307,6 +316,7 @@ export class FakeServer implements Transport, Leases {
 
   #restart(job: FakeJob, { signals = [], version = 0 }: NextRound, payload: string): void {
     job.journal.restart(signals, this.now);
+    job.output.restarted = true;
     Object.assign(job, { payload, failures: 0, version: Math.max(job.version ?? 0, version) });
     delete job.headers["Holdfast-Checkpoint"];
   }
@@ -375,6 +385,7 @@ export class FakeServer implements Transport, Leases {
       published: new Date().toISOString(),
       after: list(headers["Holdfast-After"]),
       journal: new FakeJournal(),
+      output: new FakeOutput(),
     };
   }
 
@@ -434,13 +445,15 @@ export class FakeServer implements Transport, Leases {
       return refused ? refusal(10003, refused) : { duplicate };
     }
     if (body.wait) this.retryPutOff();
-    while (body.wait && !job.end) {
+    const follows = body.output_after !== undefined;
+    const hasLines = () => follows && job.output.page(body).lines.length > 0;
+    while (body.wait && !job.end && !hasLines()) {
       const next = this.#next();
       if (next) await this.#run(next);
       else if (this.#active.size > 0) await Promise.race(this.#active);
       else throw invalid(`job ${job.seq} cannot end in this test: ${this.#obstacle(job)}`);
     }
-    return this.#info(job);
+    return follows ? { seq: job.seq, ...job.output.page(body), end: job.end } : this.#info(job);
   }
 
   #obstacle(job: FakeJob): string {
@@ -524,6 +537,7 @@ export class FakeServer implements Transport, Leases {
   #end(job: FakeJob, end: NonNullable<FakeJob["end"]>): void {
     if (!this.#open.delete(job)) return;
     job.end = end;
+    if (end.state !== "cancelled") job.output.endRun(end.state === "done");
     job.endedAt = this.now;
     if (end.error) job.errors.push(end.error);
     if (end.state !== "done" && end.reason !== "replaced" && !job.failed) this.#enqueueFailureTask(job);
@@ -630,6 +644,8 @@ export class FakeServer implements Transport, Leases {
   /** Applies the outcome of a run, and returns its failure if that has killed the job. */
   finish(job: FakeJob, outcome: Outcome, timedOut = false): Outcome["failure"] {
     const { failure, unreadable } = outcome;
+    const headers = wire.decodeHeaders(outcome.headers);
+    job.output.apply(headers[OUTPUT]);
     const success = splitSuccess(outcome.body);
     if (success) return this.#succeed(job, ...success);
     if (job.replaced && !job.finishes) return void this.#end(job, { state: "cancelled", reason: "replaced" });
@@ -639,7 +655,7 @@ export class FakeServer implements Transport, Leases {
       job.queue.log.once(describePutOff(nameOf(job), unreadable));
     }
     if (!failure) return undefined;
-    const headers = wire.decodeHeaders(outcome.headers);
+    job.output.endRun(false);
     job.errorFields = JSON.parse(wire.fromBase64(headers["X-Holdfast-Error-Fields"]) || "{}") as Record<string, unknown>;
     const reason = outcome.body.startsWith("+TERM") ? "term" : timedOut ? "timeout" : "nak";
     const { attempts, base, max } = policy(job);

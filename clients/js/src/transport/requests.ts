@@ -45,6 +45,7 @@ export interface Declared {
   workflows?: boolean;
   workflow_options?: boolean;
   on_replace?: boolean;
+  output?: boolean;
   failure_tasks?: Record<string, FailureTask>;
 }
 
@@ -84,9 +85,13 @@ export function toError(error: ApiError, queue: string): HoldfastError {
   return new (reason === "lease_lost" ? ParentLost : HoldfastError)("rejected", `queue ${queue}: ${description}`);
 }
 
-export function parseReply<Body>(data: Uint8Array, subject: string): Body & { error?: ApiError } {
+export function parseReply<Body>(
+  data: Uint8Array,
+  subject: string,
+  parse: (text: string) => unknown = JSON.parse,
+): Body & { error?: ApiError } {
   try {
-    return { ...(JSON.parse(toText(data)) as Body & { error?: ApiError }) };
+    return { ...(parse(toText(data)) as Body & { error?: ApiError }) };
   } catch {
     throw new HoldfastError("no_queue", `${subject} was answered by a subscriber that is not Holdfast`);
   }
@@ -134,6 +139,8 @@ export interface CallOptions {
   signal?: AbortSignal | undefined;
   patience?: number;
   deadline?: number;
+  /** Replaces `JSON.parse`, for a reply that has users' values. */
+  parse?: (text: string) => unknown;
 }
 
 /** Sends `$JS.API.JOB.<verb>.<queue>` until it is answered. */
@@ -142,7 +149,7 @@ export async function call<Body>(
   verb: string,
   queue: string,
   body: object,
-  { wait = 0, signal, patience = RETRY_TIME, deadline }: CallOptions = {},
+  { wait = 0, signal, patience = RETRY_TIME, deadline, parse }: CallOptions = {},
 ): Promise<Body> {
   const subject = `$JS.API.${verb === "REDRIVE" ? "STREAM" : "JOB"}.${verb}.${queue}`;
   const data = toBytes(JSON.stringify(body));
@@ -161,7 +168,7 @@ export async function call<Body>(
       detail = reply.detail;
       continue;
     }
-    const answer = parseReply<Body>(reply.data, subject);
+    const answer = parseReply<Body>(reply.data, subject, parse);
     if (!answer.error) return answer;
     if (!isTransient(answer.error)) throw toError(answer.error, queue);
     detail = answer.error.description;

@@ -27,6 +27,7 @@ import { Unreadable } from "../workflow/unreadable.js";
 import { outsideHandler, Workflow } from "../workflow/workflow.js";
 import { Batches } from "./batches.js";
 import type { Definition } from "./definition.js";
+import { Output } from "./output.js";
 import type { QueueState } from "./queue.js";
 import { Steps } from "./steps.js";
 import type { StopCause } from "./thread/protocol.js";
@@ -62,6 +63,9 @@ export interface Leases {
   readonly hasWorkflowOptions?: boolean | undefined;
   /** The server is too old for the option `onReplace`. */
   readonly lacksOnReplace?: boolean | undefined;
+  /** The server or the queue stores no output. */
+  readonly lacksOutput?: boolean | undefined;
+  readonly maxPayload?: number | undefined;
   /** Sends a reply until the server answers it. If it `suspends`, an empty answer ends the lease. */
   ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string>;
   /** Sends a reply for a lease that has ended. */
@@ -135,12 +139,15 @@ export class Run implements Host {
   #unreadable: string | undefined;
   /** The name of a map whose results are in the steps of `failure`. */
   #mapInSteps: string | undefined;
+  /** The job is suspended, or its outcome is decided. */
+  #over = false;
   // Most handlers use none of these, so they are created on demand.
   #headers: Headers | undefined;
   #controller: AbortController | undefined;
   #batches: Batches | undefined;
   #steps: Steps | undefined;
   #workflow: Workflow | undefined;
+  #output: Output | undefined;
 
   constructor(
     private readonly definition: Definition,
@@ -176,6 +183,17 @@ export class Run implements Host {
 
   get batches(): Batches {
     return (this.#batches ??= new Batches(this));
+  }
+
+  get output(): Output {
+    if (this.#output) return this.#output;
+    this.#output = new Output(this, this.definition.isWorkflow);
+    if (this.#over) this.#output.buffer.close();
+    return this.#output;
+  }
+
+  get replaying(): boolean {
+    return this.#workflow?.replaying ?? false;
   }
 
   get errorFields(): ErrorFields {
@@ -231,9 +249,14 @@ export class Run implements Host {
     this.#workflow?.notify();
   }
 
-  async ask(body: string, suspends = false, headers = ""): Promise<string> {
+  async ask(body: string, suspends = false, headers = "", keep?: readonly string[]): Promise<string> {
+    const send = (output: string) => this.leases.ask(this.delivery.lease, headers + output, body, suspends);
     for (;;) {
-      const answer = await this.leases.ask(this.delivery.lease, headers, body, suspends);
+      const answer = await (keep && this.#output ? this.#output.buffer.carry(headers + body, keep, send) : send(""));
+      if (suspends && answer === "") {
+        this.#over = true;
+        this.#output?.buffer.close();
+      }
       if (answer === LEASE_LOST || answer === CANCELLED) this.stop(answer === CANCELLED ? "cancelled" : "lost");
       if (!answer.startsWith(OVER_QUOTA) || this.#stopped) return answer;
       this.warn(`a step cannot be saved yet, so its job waits: ${answer.slice("-ERR ".length)}`);
@@ -273,6 +296,13 @@ export class Run implements Host {
 
   /** Runs the handler. It never rejects. */
   async execute(): Promise<Outcome> {
+    const outcome = await this.#runHandler();
+    this.#over = true;
+    if (!this.#output) return outcome;
+    return { ...outcome, headers: outcome.headers + (await this.#output.buffer.finish(outcome.headers + outcome.body)) };
+  }
+
+  async #runHandler(): Promise<Outcome> {
     const { schema, what, handler, isWorkflow, workflowOptions } = this.definition;
     const mismatch = isWorkflow && this.#mismatch();
     if (mismatch) return putOff(mismatch);

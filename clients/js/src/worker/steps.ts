@@ -8,7 +8,7 @@ import type { Duration } from "../runtime/duration.js";
 import { randomUUID } from "../runtime/globals.js";
 import { abortable } from "../transport/transport.js";
 import type { ChildTask } from "../workflow/host.js";
-import { stepScope } from "../workflow/scope.js";
+import { stepScope, StepTry } from "../workflow/scope.js";
 import type { Run } from "./run.js";
 
 const ignore = () => {};
@@ -154,14 +154,16 @@ export class Steps {
   }
 
   async #enter(name: string, work: () => unknown): Promise<unknown> {
-    const scope = {};
+    const scope = new StepTry(this.run, name);
     this.#entered.set(scope, name);
     try {
       return await stepScope().run(scope, work);
     } catch (error) {
       this.#failed = true;
+      scope.withdraw?.();
       throw error;
     } finally {
+      scope.ended = true;
       this.#entered.delete(scope);
     }
   }
@@ -202,7 +204,7 @@ export class Steps {
       const next = step && new Map(this.#checkpoint()).set(step.name, stringify(step));
       const header = next ? `Holdfast-Checkpoint: ${toBase64(`{"steps":[${[...next.values()].join(",")}]}`)}\r\n` : "";
       const suspends = body !== "+WPI" && !/^\+SIGNAL \S+ 0s$/.test(body);
-      const answer = await this.run.ask(body, suspends, header);
+      const answer = await this.run.ask(body, suspends, header, step?.kind === "step" ? [step.name] : []);
       if (answer.startsWith("-ERR") && answer !== "-ERR no signal")
         this.#refused(answer, step ? `step "${step.name}"` : body);
       if (next) this.#saved = next;

@@ -67,6 +67,8 @@ export class Worker implements Leases {
   maxAttempts: number | undefined;
   hasWorkflowOptions: boolean | undefined;
   lacksOnReplace = false;
+  lacksOutput = true;
+  maxPayload: number | undefined;
   #stopReport: (() => void) | undefined;
   readonly #id = ++ids.last;
   readonly #thread: WorkerThread;
@@ -245,6 +247,8 @@ export class Worker implements Leases {
       this.maxAttempts = event.maxAttempts;
       this.hasWorkflowOptions = event.hasWorkflowOptions;
       this.lacksOnReplace = !event.hasOnReplace;
+      this.lacksOutput = !event.hasOutput;
+      this.maxPayload = event.maxPayload;
       return void (this.#stopReport ??= reportLeftovers(this.queue, this.#config.service));
     }
     if (event.op === "draining")
@@ -298,7 +302,7 @@ export class Worker implements Leases {
     this.#runs.set(delivery.lease, run);
     void run.execute().then((outcome) => {
       this.#runs.delete(delivery.lease);
-      if (outcome.unreadable !== undefined) return this.#putOffUnreadable(delivery, task, outcome.unreadable);
+      if (outcome.unreadable !== undefined) return this.#putOffUnreadable(delivery, task, outcome.unreadable, outcome);
       if (outcome.undeclared) return this.#putOff(delivery.lease, task, outcome.undeclared);
       this.#finish(delivery.lease, outcome);
       if (!outcome.failure) return;
@@ -330,8 +334,8 @@ export class Worker implements Leases {
   }
 
   /** Leaves a workflow's job to other code, however long that takes. */
-  #putOffUnreadable({ lease, ack }: Delivery, task: string, why: string): void {
-    this.#finish(lease, putOff(why));
+  #putOffUnreadable({ lease, ack }: Delivery, task: string, why: string, outcome: Outcome = putOff(why)): void {
+    this.#finish(lease, outcome);
     const now = performance.now();
     if (now - (this.#unreadable.get(task) ?? -Infinity) < 60_000) return;
     if (this.#unreadable.size === MAX_UNKNOWN_TASKS) this.#unreadable.clear();

@@ -60,8 +60,11 @@ export interface Host {
   readonly stopped: Error | undefined;
   /** The worker is shutting down, and lets running steps finish. */
   readonly draining: boolean;
-  /** Sends a reply, and returns its answer. After a cancel or a lost lease, `stopped` is set. */
-  ask(body: string, suspends?: boolean): Promise<string>;
+  /**
+   * Sends a reply, and returns its answer. After a cancel or a lost lease, `stopped` is set.
+   * With `keep`, which names the steps that it saves as done, the reply carries the run's output.
+   */
+  ask(body: string, suspends?: boolean, headers?: string, keep?: readonly string[]): Promise<string>;
   /** Makes the job ready that this run has suspended. */
   wake(busy: number): void;
   reportTry(text: string, error: unknown): void;

@@ -156,7 +156,8 @@ export class Journal {
     };
     const options = { at: this.length, count: entries.length, progress: progress || undefined, ...lists, ...declared };
     const body = lines ? `+JOURNAL ${JSON.stringify(options)}\n${lines}${reply}` : reply;
-    const answer = await this.host.ask(body, suspends);
+    const keep = entries.filter(({ head }) => head.kind === "step" && head.state === "done").map(({ head }) => head.name!);
+    const answer = await this.host.ask(body, suspends, "", keep);
     if (progress && !answer.startsWith("-ERR")) this.#progressed = true;
     return answer;
   }

@@ -18,3 +18,25 @@ const untilFirstAwait = {
 };
 
 export const stepScope = () => platform.stepScope ?? untilFirstAwait;
+
+/** One call of a step's function. */
+export class StepTry {
+  /** In a workflow, the names of the steps inside it. */
+  readonly inner: string[] = [];
+  ended = false;
+  /** Withdraws the values that it has emitted, if there are any. */
+  withdraw: (() => void) | undefined;
+
+  constructor(
+    private readonly run: object,
+    readonly name: string,
+    /** In a workflow, the outermost try around it. */
+    readonly outer?: StepTry,
+  ) {}
+
+  /** Returns the innermost try of this run from which the caller descends. */
+  static current(run: object): StepTry | undefined {
+    const scope = stepScope().getStore();
+    return scope instanceof StepTry && scope.run === run ? scope : undefined;
+  }
+}

@@ -11,7 +11,7 @@ import { type Head, isOutcome, type Kind, type Saved } from "./history.js";
 import type { ChildTask, Host, TaskDefinition } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
 import { MapCall } from "./map.js";
-import { stepScope } from "./scope.js";
+import { stepScope, StepTry } from "./scope.js";
 import { orUnreadable, Unreadable, unreadable } from "./unreadable.js";
 
 interface StepCall {
@@ -19,12 +19,6 @@ interface StepCall {
   work: () => unknown;
   policy: Partial<Policy>;
   tries: number;
-}
-
-/** One call of a step's function, with the names of the steps inside it. */
-interface Try {
-  name: string;
-  inner: string[];
 }
 
 const ignore = () => {};
@@ -49,7 +43,7 @@ function checkNames(what: string, names: readonly string[] = []): void {
 export class Workflow {
   readonly #engine: Engine;
   readonly #used = new Set<string>();
-  readonly #tries = new Set<object | undefined>();
+  readonly #initialLength: number;
   readonly #warn = (message: string) => this.host.warn(message);
   #policy: Promise<string> | undefined;
   #unreadable = false;
@@ -60,6 +54,7 @@ export class Workflow {
     private readonly definition: TaskDefinition,
   ) {
     this.#engine = new Engine(host, journal);
+    this.#initialLength = journal.length;
   }
 
   /** Runs the handler until it ends or the job suspends. */
@@ -81,6 +76,11 @@ export class Workflow {
   /** Whether the handler is running, and waits for no durable call. */
   get outsideCalls(): boolean {
     return this.#engine.outsideCalls;
+  }
+
+  /** Whether the handler repeats an earlier run. Changed code may never catch up, so a new entry ends that too. */
+  get replaying(): boolean {
+    return this.journal.replaying && this.journal.length === this.#initialLength && !this.#engine.ended;
   }
 
   /** Returns the options of the `+DONE` that follows the handler's success. */
@@ -167,9 +167,10 @@ export class Workflow {
     );
   }
 
-  #currentTry(): Try | undefined {
-    const scope = stepScope().getStore();
-    return this.#tries.has(scope) ? (scope as Try) : undefined;
+  #currentTry(): StepTry | undefined {
+    const innermost = StepTry.current(this.host);
+    const scope = innermost?.outer ?? innermost;
+    return scope?.ended ? undefined : scope;
   }
 
   /** Kills the job for a mistake in a call, or puts it off if the call does not match what is saved. */
@@ -249,19 +250,19 @@ export class Workflow {
   async #try(step: StepCall): Promise<void> {
     const { clock } = this.host;
     const { name } = step;
-    const scope: Try = { name, inner: [] };
+    const scope = new StepTry(this.host, name);
     const started = clock.now();
     const elapsed = () => Math.floor(clock.now() - started) || undefined;
     let result: unknown;
     step.tries++;
-    this.#tries.add(scope);
     try {
       result = await stepScope().run(scope, step.work);
     } catch (error) {
+      scope.withdraw?.();
       for (const inner of scope.inner) this.#used.delete(inner);
       return this.#saveFailure(step, error, elapsed());
     } finally {
-      this.#tries.delete(scope);
+      scope.ended = true;
       if (step.tries === 1) this.#warnOfPassedSteps(name);
     }
     const took = elapsed();
@@ -299,7 +300,7 @@ export class Workflow {
   }
 
   /** Runs a step inside another one. Its value is saved, but its error belongs to the outer step's try. */
-  async #innerStep(outer: Try, name: string, work: () => unknown): Promise<unknown> {
+  async #innerStep(outer: StepTry, name: string, work: () => unknown): Promise<unknown> {
     const orAbort = <T>(check: () => T): T => {
       try {
         return check();
@@ -311,7 +312,16 @@ export class Workflow {
     const saved = orAbort(() => this.#claim("step", name));
     outer.inner.push(name);
     if (saved?.state === "done") return orAbort(() => orUnreadable(() => readStep(saved)));
-    const result = await work();
+    const scope = new StepTry(this.host, name, outer);
+    let result: unknown;
+    try {
+      result = await stepScope().run(scope, work);
+    } catch (error) {
+      scope.withdraw?.();
+      throw error;
+    } finally {
+      scope.ended = true;
+    }
     const value = orAbort(() => this.definition.values.encodeOutput(result, `the value of step "${name}"`, "its value"));
     await this.#engine.saveAndWait({ kind: "step", name, state: "done" }, value);
     return fromJson(value, name);

@@ -219,7 +219,8 @@ export class Consumer {
     }
     this.#declared = declared;
     const { max_attempts: maxAttempts, workflow_options: hasWorkflowOptions, on_replace: hasOnReplace } = declared;
-    if (maxAttempts) this.emit({ op: "declared", maxAttempts, hasWorkflowOptions, hasOnReplace });
+    const output = { hasOutput: declared.output, maxPayload: this.link.maxPayload };
+    if (maxAttempts) this.emit({ op: "declared", maxAttempts, hasWorkflowOptions, hasOnReplace, ...output });
     this.leases.ackWait = declared.ack_wait / 1e6;
     this.leases.tenantToken = actual;
     this.#declareProblem = undefined;

@@ -1,5 +1,6 @@
 // Holds the leases of a worker: renews them, enforces their timeouts, and reports their outcomes.
 import { toMillis } from "../../codec/options.js";
+import { withoutOutput } from "../../codec/output.js";
 import {
   CANCELLED,
   decodeHeaders,
@@ -151,10 +152,10 @@ export class Leases {
   ask(id: number, headers: string, body: string, suspends: boolean): Promise<string> | string {
     const lease = this.#running.get(id);
     if (!lease || lease.ended) return LEASE_LOST;
-    lease.suspending = suspends;
+    lease.suspending ||= suspends;
     return new Promise((resolve) => {
       const answered = (answer: string, reply: Pending) => {
-        lease.suspending = false;
+        if (suspends) lease.suspending = false;
         // An earlier try has suspended the job, which ended the lease.
         if (suspends && reply.repeated && answer === LEASE_LOST) answer = "";
         if (suspends && answer === "") lease.ended = true;
@@ -175,7 +176,7 @@ export class Leases {
       const lease = this.#running.get(id);
       this.#running.delete(id);
       if (lease) this.#end(lease, headers[i]!, bodies[i]!);
-      else this.#finishLate(id, bodies[i]!);
+      else this.#finishLate(id, headers[i]!, bodies[i]!);
     });
     // The outcomes go out before the next pull, so that the server can commit both at once.
     queueMicrotask(() => this.listener.changed());
@@ -267,11 +268,11 @@ export class Leases {
   }
 
   /** Handles the return of an abandoned handler. */
-  #finishLate(id: number, body: string): void {
+  #finishLate(id: number, headers: string, body: string): void {
     const { ack, subject } = this.hangs.abandoned.get(id) ?? {};
     this.hangs.abandoned.delete(id);
     if (!ack || !splitSuccess(body)) return;
-    this.replies.add({ lease: { ack, subject, progress: "" }, headers: "", body, answered: this.#confirmed });
+    this.replies.add({ lease: { ack, subject, progress: "" }, headers, body, answered: this.#confirmed });
   }
 
   #timeout({ headers, subject }: Lease): number {
@@ -352,6 +353,8 @@ export class Leases {
       if (!this.#warnedOfHistory) this.#problem(lease, `is done, but the queue has no history for its result; ${remedy}`);
       this.#warnedOfHistory = true;
       instead(bare);
+    } else if (answer === TOO_LARGE && headers !== withoutOutput(headers)) {
+      instead(body, withoutOutput(headers)); // A large outcome has no lines, but even their empty header takes space.
     } else if (answer.startsWith(TOO_LARGE) && result) {
       const text = `the handler succeeded, but its result of ${Buffer.byteLength(result)} bytes is too large`;
       this.#problem(lease, `is dead: ${text}`);

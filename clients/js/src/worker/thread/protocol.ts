@@ -58,7 +58,14 @@ export type ConsumerEvent =
   | { op: "jobs"; firstLease: number; fields: string[]; tenantToken: number }
   | { op: "stop"; lease: number; cause: StopCause }
   | { op: "pulse" }
-  | { op: "declared"; maxAttempts: number; hasWorkflowOptions: boolean | undefined; hasOnReplace?: boolean | undefined }
+  | {
+      op: "declared";
+      maxAttempts: number;
+      hasWorkflowOptions: boolean | undefined;
+      hasOnReplace?: boolean | undefined;
+      hasOutput?: boolean | undefined;
+      maxPayload?: number | undefined;
+    }
   | { op: "unread"; subject: string; ack: string; unread: Unread }
   /** The shutdown has begun; it has taken long enough to be logged. */
   | { op: "stopping" }
