@@ -18,7 +18,7 @@ from concurrent.futures import Future
 from typing import Any
 from unittest.mock import patch
 
-from holdfast_mq import Holdfast, Job, PermanentError, StepFailedError
+from holdfast_mq import Holdfast, Job, PermanentError, StepFailedError, Transcript
 from holdfast_mq._runtime import _io
 from holdfast_mq._testing._memory import Memory
 from holdfast_mq._transport._lease import LEASE_LOST, Cause, Lease
@@ -116,17 +116,22 @@ class Failed(Exception):
 class Run:
     """One run of the handler, and its channel to the server."""
 
-    workflow_options = True
+    workflow_options = stores_output = True
 
     def __init__(self, case: "Case") -> None:
         self.case, self.stopping, self.crashed = case, False, False
         self.lease = case.memory.lease(case.memory.jobs[0])
+        self.connection = case.memory
         self.job = Job(case.task, self.lease, self)
         self.release, self.max_attempts = case.memory.release, case.memory.max_attempts
 
     def record(self, event: str, **fields: str) -> None:
         if self.case.run is self and not self.crashed:
             self.case.events.append({"e": event, "t": clock.ms, **fields})
+
+    def emit(self, topic: str, value: str) -> None:
+        if self.case.spec.get("emit"):
+            self.job.emit(topic, value)
 
     async def execute(self) -> None:
         self.record("run")
@@ -217,8 +222,10 @@ class Run:
             text = await self.call(node, name) or "timeout"
         except (StepFailedError, PermanentError, OSError) as error:
             self.record("see", name=name, text=(text := getattr(error, "message", str(error))))
+            self.emit("see", text)
             raise Failed(f"{seen}{name}={text};") from error
         self.record("see", name=name, text=text)
+        self.emit("see", text)
         return f"{seen}{name}={text};"
 
     async def call(self, node: Node, name: str) -> Any:
@@ -246,6 +253,7 @@ class Run:
         self.case.executions[name] += not self.crashed
         count = self.case.executions[name]
         self.record("start", name=name)
+        self.emit("try", f"{name}=v{count}")
         if node.get("ms"):
             await asyncio.sleep(node["ms"] / 1000)
         if count <= node.get("fails", 0):
@@ -293,7 +301,14 @@ class Case:
             run.crashed = True
             run.lease.stop(Cause.LOST)
             await task
+        output = {}
+        if self.spec.get("emit") and stored.ended:
+            transcript = Transcript()
+            async for event in handle.afollow():
+                transcript.add(event)
+            output["output"] = [{"topic": line.topic, "value": line.value} for line in transcript.lines]
         return {
+            **output,
             "state": stored.state if stored.ended else "hung",
             "events": self.events,
             "error": "".join(stored.errors[-1:]),

@@ -8,12 +8,14 @@ import logging
 import math
 import os
 import queue
+import random
+import secrets
 import signal
 import sys
 import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor, as_completed
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextvars import ContextVar
 from datetime import datetime
 from typing import Any
@@ -25,17 +27,20 @@ from holdfast_mq import (
     Holdfast,
     Job,
     Middleware,
+    OutputEvent,
     PermanentError,
     Queue,
     RetryAfter,
     Snooze,
     Task,
+    Transcript,
     Worker,
     errors,
 )
 from holdfast_mq.testing import TestClient
 
 Command = dict[str, Any]
+Deliver = Callable[[Command], object]
 
 KINDS: dict[type, str] = {
     errors.StepFailedError: "step_failed",
@@ -57,7 +62,7 @@ variable: ContextVar[Any] = ContextVar("variable", default=None)
 output = threading.Lock()
 run_numbers = itertools.count(1)
 runs: dict[int, Callable[[Command], object]] = {}
-step_endings: dict[int, Future[Command]] = {}
+open_steps: dict[int, list[Deliver]] = {}
 handles: dict[int, Handle[Any]] = {}
 test_clients: dict[str, tuple[Holdfast, TestClient]] = {}
 workers: dict[str, Worker] = {}
@@ -157,7 +162,7 @@ def act(job: Job, action: Command) -> Any:
     match action["do"]:
         case "step":
             ran: list[object] = []
-            value = retrying(job, action).step(action["name"], record, ran, action)
+            value = retrying(job, action).step(action["name"], record, job, ran, action)
             return {"ran": bool(ran), "value": value}
         case "sleep":
             job.sleep(action["name"], action["ms"] / 1000)
@@ -185,6 +190,10 @@ def act(job: Job, action: Command) -> Any:
             return round(job.scheduled_at.timestamp() * 1000) if job.scheduled_at else 0
         case "progress":
             job.set_progress(action["text"])
+        case "emit":
+            job.emit(action["topic"], value_of(action))
+        case "log":
+            job.log(action["text"])
         case "block":
             time.sleep(action["ms"] / 1000)
         case "await_stop":
@@ -197,7 +206,7 @@ async def aact(job: Job, action: Command) -> Any:
     match action["do"]:
         case "step":
             ran: list[object] = []
-            value = await retrying(job, action).astep(action["name"], arecord, ran, action)
+            value = await retrying(job, action).astep(action["name"], arecord, job, ran, action)
             return {"ran": bool(ran), "value": value}
         case "sleep":
             await job.asleep(action["name"], action["ms"] / 1000)
@@ -223,27 +232,23 @@ async def aact(job: Job, action: Command) -> Any:
             return act(job, action)
 
 
-def record(ran: list[object], action: Command) -> Any:
+def record(job: Job, ran: list[object], action: Command) -> Any:
     ran.append(True)
     if not action.get("remote"):
         return value_of(action)
-    return end(announce_step(action).result())
+    return obey(job, lambda deliver: announce_step(action, deliver))
 
 
-async def arecord(ran: list[object], action: Command) -> Any:
+async def arecord(job: Job, ran: list[object], action: Command) -> Any:
     if not action.get("remote"):
-        return record(ran, action)
+        return record(job, ran, action)
     ran.append(True)
-    ending = asyncio.wrap_future(announce_step(action))
-    while True:
-        with contextlib.suppress(asyncio.CancelledError):
-            return end(await asyncio.shield(ending))
+    return await aobey(job, lambda deliver: announce_step(action, deliver))
 
 
-def announce_step(action: Command) -> Future[Command]:
-    ending = step_endings[action["run"]] = Future()
+def announce_step(action: Command, deliver: Deliver) -> None:
+    open_steps.setdefault(action["run"], []).append(deliver)
     emit({"event": "step", "run": action["run"]})
-    return ending
 
 
 def announce(job: Job, value: Any, deliver: Callable[[Command], object]) -> None:
@@ -262,8 +267,13 @@ def report(action: Command, error: BaseException) -> None:
 
 
 def remote(job: Job, value: Any = None) -> Any:
+    return obey(job, lambda deliver: announce(job, value, deliver))
+
+
+def obey(job: Job, listen: Callable[[Deliver], None]) -> Any:
+    """Execute the commands of a run until one ends its handler, or the function of its step."""
     actions: queue.SimpleQueue[Command] = queue.SimpleQueue()
-    announce(job, value, actions.put)
+    listen(actions.put)
     while (action := actions.get())["do"] not in ENDINGS:
         try:
             emit({"id": action["id"], "ok": act(job, action)})
@@ -273,9 +283,13 @@ def remote(job: Job, value: Any = None) -> Any:
 
 
 async def aremote(job: Job, value: Any = None) -> Any:
+    return await aobey(job, lambda deliver: announce(job, value, deliver))
+
+
+async def aobey(job: Job, listen: Callable[[Deliver], None]) -> Any:
     actions: asyncio.Queue[Command] = asyncio.Queue()
     loop = asyncio.get_running_loop()
-    announce(job, value, lambda action: loop.call_soon_threadsafe(actions.put_nowait, action))
+    listen(lambda action: loop.call_soon_threadsafe(actions.put_nowait, action))
     while True:
         try:
             action = await actions.get()
@@ -332,6 +346,75 @@ async def asteps(job: Job, count: int, bytes: int) -> int:
     return count
 
 
+def stream(job: Job, steps: int, count: int, bytes: int, ms: int, fail: float) -> list[str]:
+    def attempt() -> str:
+        tag = secrets.token_hex(4)
+        for i in range(count):
+            job.emit("token", f"{tag}:{i}:" + "x" * bytes)
+            if ms:
+                time.sleep(ms / 1000)
+        return or_fail(tag, fail)
+
+    tags = [] if steps else [attempt()]
+    for step in range(steps):
+        tags.append(job.step(f"step-{step}", attempt))
+        job.emit("saved", tags[-1])
+    return tags
+
+
+async def astream(job: Job, steps: int, count: int, bytes: int, ms: int, fail: float) -> list[str]:
+    async def attempt() -> str:
+        tag = secrets.token_hex(4)
+        for i in range(count):
+            job.emit("token", f"{tag}:{i}:" + "x" * bytes)
+            if ms:
+                with contextlib.suppress(asyncio.CancelledError):
+                    await asyncio.sleep(ms / 1000)
+        return or_fail(tag, fail)
+
+    tags = [] if steps else [await attempt()]
+    for step in range(steps):
+        tags.append(await job.astep(f"step-{step}", attempt))
+        job.emit("saved", tags[-1])
+    return tags
+
+
+def or_fail(tag: str, probability: float) -> str:
+    if random.random() < probability:
+        raise RuntimeError("the stream broke")
+    return tag
+
+
+def follow(handle: Handle[Any], command: Command) -> dict[str, Any]:
+    transcript, topics = Transcript(), command.get("topics")
+    facts: dict[str, Any] = {"gap": False, "state": ""}
+    left, counter = command.get("until") or math.inf, itertools.count(1)
+
+    def take(event: OutputEvent) -> bool:
+        """Report whether to drop the iterator."""
+        nonlocal left
+        transcript.add(event)
+        facts.update(gap=facts["gap"] or event.kind == "gap", state=event.state or "")
+        left -= event.kind == "line"
+        return not left or (not event.reset and next(counter) % (command.get("reconnect") or math.inf) == 0)
+
+    async def afollow() -> None:
+        async for event in handle.afollow(topics=topics, after=transcript.position):
+            if take(event):
+                break
+
+    while left and not transcript.ended:
+        if ASYNC:
+            asyncio.run(afollow())
+        else:
+            any(map(take, handle.follow(topics=topics, after=transcript.position)))
+    lines = [
+        {"topic": line.topic, "value": line.value} | ({"level": line.level, "attempt": line.attempt} if line.level else {})
+        for line in transcript.lines
+    ]
+    return facts | {"lines": lines, "incomplete": transcript.incomplete}
+
+
 def context(value: Any = None) -> Any:
     found = variable.get()
     variable.set(value)
@@ -360,13 +443,13 @@ def register(jobs: Queue, names: list[str], command: Command) -> None:
     async def ajoin(job: Job) -> list[Any]:
         return await job.aresults(member)
 
-    handlers: dict[str, Any] = {"echo": echo, "double": double, "join": join, "remote": remote}
+    handlers: dict[str, Any] = {"echo": echo, "double": double, "join": join, "remote": remote, "stream": stream}
     handlers |= {"crash": crash, "hang": hang, "busy": busy, "pause": pause, "steps": steps, "context": context}
     if ASYNC:
-        handlers |= {"echo": aecho, "join": ajoin, "remote": aremote}
+        handlers |= {"echo": aecho, "join": ajoin, "remote": aremote, "stream": astream}
         handlers |= {"hang": ahang, "busy": abusy, "pause": apause, "steps": asteps, "context": acontext}
     for name in names:
-        declare = jobs.workflow if name == "remote" and command.get("workflow") else jobs.task
+        declare = jobs.workflow if name in ("remote", "stream") and command.get("workflow") else jobs.task
         undo_name = f"undo-{command['as']}" if "as" in command else "undo"
         undo = declare(undo_name)(handlers[name]) if name == "remote" and command.get("on_failure") else None
         of_workflows = ("version", "children", "on_unread", "on_replace")
@@ -502,6 +585,8 @@ def execute(command: Command) -> Any:
         handle = jobs.handle(id=command["job_id"], tenant=command.get("tenant"))
     else:
         handle = jobs.handle(seq=command["seq"])
+    if command["do"] == "follow":
+        return follow(handle, command)
     if command["do"] == "info":
         info = invoke(handle, "info")
         return {"seq": info.seq, "state": info.state, "attempts": info.attempts, "steps": list(info.steps)}
@@ -524,8 +609,9 @@ def read_commands() -> None:
     with open(sys.stdin.fileno(), "rb", closefd=False) as lines:
         for line in lines:
             command = json.loads(line)
-            if ending := step_endings.pop(command.get("run"), None):
-                ending.set_result(command)
+            if nested := open_steps.get(command.get("run")):
+                deliver = nested.pop() if command["do"] in ENDINGS else nested[-1]
+                deliver(command)
             elif "run" in command:
                 runs[command["run"]](command)
             elif command["do"] == "work" and not working:  # only the main thread can handle signals

@@ -16,12 +16,14 @@ A method that waits for the server has a twin for asyncio whose name starts with
 
 from ._calls import Received
 from ._client import Holdfast, Middleware, Queue
+from ._current import JobLogHandler, current_job
 from ._handle import Handle, Info
 from ._job import Job
 from ._journal_link import Failure
 from ._manage import Counts, ScheduleInfo
 from ._options import Debounce, Options
 from ._task import Call, Task
+from ._transcript import OutputEvent, Transcript
 from ._worker import Worker
 from .errors import HoldfastError, PermanentError, RetryAfter, Snooze, StepFailedError
 
@@ -35,8 +37,10 @@ __all__ = [
     "HoldfastError",
     "Info",
     "Job",
+    "JobLogHandler",
     "Middleware",
     "Options",
+    "OutputEvent",
     "PermanentError",
     "Queue",
     "Received",
@@ -45,5 +49,7 @@ __all__ = [
     "Snooze",
     "StepFailedError",
     "Task",
+    "Transcript",
     "Worker",
+    "current_job",
 ]

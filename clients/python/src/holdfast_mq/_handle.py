@@ -7,6 +7,7 @@ import base64
 import contextlib
 import math
 import secrets
+from collections.abc import AsyncGenerator, Generator, Iterable
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
@@ -14,8 +15,10 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 from . import _codec
 from ._codec import Reader
 from ._codec._changes import Guard
+from ._follow import Follower
 from ._runtime import _clock as time
 from ._runtime import _compat, _io
+from ._transcript import OutputEvent
 from ._transport._endpoint import NO_WORKFLOWS, Endpoint
 from ._transport._redrive import redrive_job
 from ._transport._results import failure, result_of
@@ -170,6 +173,24 @@ class Handle(Generic[R_co]):
     async def aresult(self, timeout: Duration | None = None) -> R_co:
         """Like `result`, for asyncio."""
         return cast(R_co, result_of(await _io.acall(self._ended(timeout)), self._read))
+
+    def follow(
+        self, *, topics: Iterable[str] | None = None, after: int = 0, timeout: Duration | None = None
+    ) -> Generator[OutputEvent, None, None]:
+        """Iterate over the job's output and log, stored and live, through retries and outages.
+
+        The last event is the end, also for a job that has failed. Pass the events to a `Transcript`, which drops the lines
+        of failed tries. `after` is the position of the last event that you have. It needs Holdfast 0.7.0.
+
+        Raises UnknownJobError, or TimeoutError if the job has not ended within `timeout`.
+        """
+        return Follower(self._queue._endpoint, self._request, topics, after, timeout).events()
+
+    def afollow(
+        self, *, topics: Iterable[str] | None = None, after: int = 0, timeout: Duration | None = None
+    ) -> AsyncGenerator[OutputEvent, None]:
+        """Like `follow`, for `async for`."""
+        return Follower(self._queue._endpoint, self._request, topics, after, timeout).aevents()
 
     def info(self) -> Info:
         """Return the job's current state."""

@@ -15,6 +15,7 @@ from ._calls import Received
 from ._codec import parse_time
 from ._codec._changes import Guard
 from ._runtime import _io, _threads
+from ._runtime._additions import replaceable
 from ._transport._results import result_of
 from ._transport._wire import Duration, check_text, milliseconds, or_now, seconds
 from ._worker._handler import Run
@@ -91,6 +92,21 @@ class Job(Run):
         if len(check_text("progress", text).encode()) > MAX_PROGRESS:
             raise InvalidError(f"progress may have at most {MAX_PROGRESS} bytes")
         self._lease.progress = text
+
+    @replaceable
+    def emit(self, topic: str, value: object) -> None:
+        """Stream a value to the callers of `Handle.follow`. It never waits, so `async def` handlers call it too.
+
+        If the step or the task's attempt that emits it fails, the value is withdrawn. Outside its steps, a workflow emits
+        each value once, however often it replays. A value that is not JSON or exceeds 64 KiB is dropped with a warning,
+        and followers get a gap. It needs Holdfast 0.7.0.
+        """
+        self._open_output().emit(topic, value, in_workflow=self.task._is_workflow)
+
+    @replaceable
+    def log(self, text: str, level: Literal["debug", "info", "warn", "error"] = "info") -> None:
+        """Add a line to the job's log, without waiting. The lines of failed tries stay. See also `JobLogHandler`."""
+        self._add_log_line(text, level)
 
     def check(self, wait: Duration = 0) -> None:
         """Raise `Interrupted` if the handler should stop, now or within `wait`, for which it blocks the thread."""

@@ -17,7 +17,8 @@ from .. import _codec
 from .._transport import _wire
 from .._transport._connection import Connection
 from .._transport._endings import UNREAD, UNREADABLE, describe_job, describe_put_off, split_success
-from .._transport._lease import CANCELLED, Cause, Lease
+from .._transport._lease import CANCELLED, LEASE_LOST, Cause, Lease
+from .._transport._output_buffer import OUTPUT, is_accepted
 from .._transport._replies import TOO_LARGE
 from .._transport._settings import Settings
 from .._worker._handler import Handler, Registry, declare_failure_task
@@ -26,6 +27,7 @@ from .._workflow._journal_link import FAILURE, JOURNAL, VERSION
 from ..errors import HoldfastError
 from ._memory_journal import MemoryJournal
 from ._memory_manage import VERBS, MemoryManagement
+from ._memory_output import MemoryOutput
 from ._memory_redrive import MemoryRedrive
 from ._memory_rules import BatchRules, Rejection, check_job
 from ._memory_schedules import MemorySchedules
@@ -51,6 +53,7 @@ class Record:
     awaited_signal: str = ""
     errors: list[str] = field(default_factory=list)
     journal: MemoryJournal = field(default_factory=MemoryJournal)
+    output: MemoryOutput = field(default_factory=MemoryOutput)
     end_time: float = math.inf
     failure_of: Record | None = None
     published: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
@@ -125,11 +128,11 @@ class Record:
 class Memory(Connection):
     stopping = False
     max_attempts = 30
-    workflow_options = True
+    workflow_options = stores_output = True
 
     def __init__(self, strict: bool = False) -> None:
         super().__init__(Settings())
-        self.strict = strict
+        self.strict, self.connection = strict, self
         self.schedules = MemorySchedules()
         self.jobs: list[Record] = []
         self._management = MemoryManagement(self.jobs, self.schedules, self.info, self._cancel_one, self._redrive)
@@ -245,6 +248,7 @@ class Memory(Connection):
     def lease(self, job: Record) -> Lease:
         job.state, job.awaited, job.awaited_signal, job.journal.waits = "running", [], "", []
         job.runs, job.put_off = job.runs + 1, ""
+        job.output.begin_run(job.failures + 1)
         ack = f"$JS.ACK.queue.workers.{job.failures + 1}.{job.seq}.{job.runs}.{job.published.timestamp() * 1e9:.0f}.0"
         journal = {JOURNAL: job.journal.header()} if job.journal.lines else {}
         journal |= {VERSION: str(job.version)} if job.version else {}
@@ -255,7 +259,14 @@ class Memory(Connection):
         lease.outcome = b""
 
     async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes:
-        answer, job = self._answer(lease, body, headers), self.jobs[lease.seq - 1]
+        job, output = self.jobs[lease.seq - 1], _wire.decode_headers(headers).get(OUTPUT)
+        if output and lease is not job.lease:
+            return LEASE_LOST
+        answer, has_failed = self._answer(lease, body, headers), body.startswith((b"-NAK", b"+TERM"))
+        if output and (is_accepted(answer) or has_failed):
+            job.output.apply(output)
+        if is_accepted(answer) and (job.ended or has_failed):
+            job.output.end_run(succeeded=job.state == "done")
         if job.state == "ready" and job.in_last_run:
             self._end(job, "cancelled", "replaced")
         return answer
@@ -318,6 +329,7 @@ class Memory(Connection):
 
     def _restart(self, job: Record, options: dict[str, Any], payload: bytes) -> None:
         job.journal.restart(options["signals"], self.now)
+        job.output.restarted = True
         job.state, job.failures, job.payload = "ready", 0, payload
         job.version = max(job.version, options.get("version", 0))
         job.headers.pop("Holdfast-Checkpoint", None)
@@ -521,6 +533,10 @@ class Memory(Connection):
             job = self.jobs[request["seq"] - 1]
         if job is None or not job.subject.startswith(f"{queue}."):
             return {"error": {"err_code": 10037, "description": "job not found"}}
+        if "output_after" in request:
+            page = job.output.page(request["output_after"], request.get("output_topics")) | {"seq": job.seq}
+            if job.ended or page["lines"]:
+                return page | {"end": {"state": job.state}} if job.ended else page
         if "wait" in request and not job.ended:
             raise HoldfastError(f"job {job.seq} has not ended; {self._obstacle(job)}")
         if verb in ("SIGNAL", "RUN") and job.ended and not job.journal.has_had_message(request.get("message_id")):

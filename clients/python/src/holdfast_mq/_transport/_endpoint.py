@@ -63,6 +63,7 @@ class Layout:
     history: bool = False
     workflow_options: bool = False
     """Whether the server has the workflow features of release 0.6.0."""
+    output: bool = False
 
 
 @dataclass(frozen=True)
@@ -193,6 +194,7 @@ class Endpoint:
             max_attempts=reply.get("max_attempts", 0) if handlers else 0,
             history=bool(reply.get("history")),
             workflow_options=bool(reply.get("workflow_options")),
+            output=bool(reply.get("output")),
         )
 
     async def find_leftovers(self, service: str | None, tasks: list[str], schedules: list[str]) -> list[str]:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 from .._runtime import _clock as time
 from . import _wire
+from ._output_buffer import OutputBuffer
 
 TRANSIT_TIME = 0.5  # how much earlier than the server's deadline a reply is sent
 
@@ -51,6 +52,8 @@ class Lease:
     """Called on the connection's loop when `cause` is set."""
     progress: str | None = None
     progress_sent: str | None = None
+    output: OutputBuffer | None = None
+    """It is set at the first line."""
     outcome: bytes | None = None
     """The final reply, once it is decided. It is empty if an earlier reply has suspended the job."""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
+from contextvars import ContextVar
 from typing import Any, ClassVar, Protocol
 
 from .._codec._redaction import FieldOptions
@@ -23,8 +24,11 @@ from .._workflow._workflow_options import WorkflowOptions
 from .._workflow._workflow_run import WorkflowRun
 from ._health import KeptProbes
 from ._hooks import Hooks
+from ._output import Output
 
 FAILURE_HEADERS = {"Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"}
+
+current_run: ContextVar[Run | None] = ContextVar("holdfast_job", default=None)
 
 
 class RunMiddleware(Protocol):
@@ -114,6 +118,8 @@ class Run:
     _succeeded = False  # the handler has returned a result that cannot be saved
     _steps: Steps | None = None
     _stop_event: threading.Event | None = None
+    _output: Output | None = None
+    _over = False  # the handler and the middleware have returned
 
     def __init__(self, task: Handler, lease: Lease, channel: Channel) -> None:
         self.task = task
@@ -164,6 +170,20 @@ class Run:
             if self._steps is None:
                 self._steps = Steps(self._lease, self._channel, self.task.queue._endpoint)
             return self._steps
+
+    def _open_output(self) -> Output:
+        if self._output:
+            return self._output
+        with _io.lock():
+            if self._output is None:
+                self._output = Output(self._lease, self._channel, self.task._warn_once)
+                self._lease.output = self._output.buffer
+                if self._over:
+                    self._output.buffer.closed = True
+            return self._output
+
+    def _add_log_line(self, text: object, level: str) -> None:
+        self._open_output().log(text, level, replaying=isinstance(self._calls, WorkflowRun) and self._calls.replaying)
 
     def _durable(self) -> WorkflowRun | TaskSteps:
         with _io.lock():

@@ -12,6 +12,7 @@ from .._runtime import _clock as time
 from .._runtime import _compat, _io
 from .._runtime._io import log
 from .._transport import _wire
+from .._transport._connection import Connection
 from .._transport._endings import SUCCEEDED, UNREAD, describe_job, log_unread, split_success
 from .._transport._endpoint import Endpoint, Handlers, Layout
 from .._transport._lease import CANCELLED, LEASE_LOST, NO_HISTORY, RETURN, Cause, Delivery, Lease
@@ -216,6 +217,14 @@ class LeaseLoop:
         """As in `Layout`."""
         return layout.workflow_options if (layout := self._pulls.layout) else False
 
+    @property
+    def stores_output(self) -> bool:
+        return layout.output if (layout := self._pulls.layout) else False
+
+    @property
+    def connection(self) -> Connection:
+        return self._connection
+
     def _free_slots(self) -> int:
         if self._stopping.is_set() or self._stuck.cause or self._unanswered > max(4 * self.concurrency, 256):
             return 0
@@ -283,6 +292,9 @@ class LeaseLoop:
                     "the result of %s is dropped: its queue has no history; see `holdfast queue edit --history`", job
                 )
             return bare, b""
+        if answer == TOO_LARGE and result and lease.output:
+            lease.output = None
+            return outcome, b""  # a large outcome has no lines, but even their empty header takes space
         if answer.startswith(TOO_LARGE) and result:
             text = f"the handler succeeded, but its result of {len(result)} bytes is too large; return a reference to it"
             self._report(PermanentError(f"{job}: {text}"))

@@ -14,6 +14,7 @@ from .._journal_link import Released
 from .._runtime import _compat, _io
 from .._transport._endings import SUCCEEDED, Unreadable
 from .._transport._lease import RETURN, Cause
+from .._transport._output_buffer import OutputBuffer
 from .._transport._wire import duration, or_now
 from .._workflow._calls import fields_header
 from .._workflow._children import Children
@@ -22,7 +23,7 @@ from .._workflow._journal_link import FAILURE, JOURNAL, JournalLink
 from .._workflow._workflow_run import WorkflowRun
 from ..errors import Interrupted, InvalidError, PermanentError, RetryAfter, Snooze
 from . import _loop
-from ._handler import Run
+from ._handler import Run, current_run
 
 
 class Ending(NamedTuple):
@@ -30,6 +31,10 @@ class Ending(NamedTuple):
     headers: bytes = b""
     error: BaseException | None = None
     """Set if the attempt has failed, or the job is `Unreadable`."""
+
+    @property
+    def size(self) -> int:
+        return len(self.body) + len(self.headers)
 
 
 class Ended(Exception):
@@ -54,6 +59,42 @@ _RETURNED = Ending(RETURN)
 
 def run(job: Run) -> Ending:
     """Run a `def` handler in this thread."""
+    outer = current_run.set(job)
+    ending = _run_handler(job)
+    current_run.reset(outer)
+    if buffer := _excess_output(job, ending):
+        _io.call(buffer.make_room(ending.size))
+    return _with_output(job, ending)
+
+
+async def arun(job: Run) -> Ending:
+    """Run an `async def` handler in this task."""
+    outer = current_run.get()
+    current_run.set(job)
+    ending = await _arun_handler(job)
+    if current_run.get() is job:  # the garbage collector closes an abandoned coroutine in any context
+        current_run.set(outer)
+    if buffer := _excess_output(job, ending):
+        with contextlib.suppress(asyncio.CancelledError):  # the outcome stands, and the lines become a gap
+            await _io.acall(buffer.make_room(ending.size))
+    return _with_output(job, ending)
+
+
+def _excess_output(job: Run, ending: Ending) -> OutputBuffer | None:
+    """Take no more lines, and return their buffer if the outcome cannot carry them."""
+    job._over = True
+    if not (buffer := job._lease.output):
+        return None
+    buffer.closed = True
+    return None if buffer.fits(ending.size) else buffer
+
+
+def _with_output(job: Run, ending: Ending) -> Ending:
+    buffer = job._lease.output
+    return ending._replace(headers=ending.headers + buffer.finish(ending.size)) if buffer else ending
+
+
+def _run_handler(job: Run) -> Ending:
     try:
         try:
             if job.task.queue._middleware:
@@ -70,8 +111,7 @@ def run(job: Run) -> Ending:
     return _succeeded(job, result)
 
 
-async def arun(job: Run) -> Ending:
-    """Run an `async def` handler in this task."""
+async def _arun_handler(job: Run) -> Ending:
     try:
         try:
             result = b""

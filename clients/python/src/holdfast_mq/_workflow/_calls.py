@@ -13,11 +13,13 @@ from .. import _codec
 from .._calls import ChildFailedError, Received
 from .._codec._changes import Guard
 from .._codec._shapes import is_record, shape_of
+from .._transport._lease import Lease
 from .._transport._results import failure, result_of
 from .._transport._sequences import Sequences
 from ..errors import HoldfastError, JobFailedError, PermanentError, RetryAfter, StepFailedError
 from ._fields import ErrorFields
 from ._journal import Entry, dump
+from ._scope import StepTry
 
 MAX_ERROR = 8 << 10
 
@@ -35,9 +37,14 @@ class Step:
         self._type = _codec.return_type(self.function)
         self._what = f"the value of the step {self.name!r}"
 
-    async def await_function(self) -> Any:
-        value = self.function()
-        return await value if inspect.isawaitable(value) else value
+    def call_function(self, lease: Lease) -> Any:
+        with StepTry(lease, self.name):
+            return self.function()
+
+    async def await_function(self, lease: Lease) -> Any:
+        with StepTry(lease, self.name):
+            value = self.function()
+            return await value if inspect.isawaitable(value) else value
 
     def encode(self, value: object, *, subclasses: bool = False) -> bytes:
         try:

@@ -7,7 +7,7 @@ import base64
 import contextlib
 import json
 import math
-from collections.abc import Coroutine, Mapping
+from collections.abc import Coroutine, Mapping, Sequence
 from typing import Any, Protocol, TypeVar
 
 from .._codec._json import loads
@@ -64,6 +64,10 @@ class JournalLink:
 
     def __str__(self) -> str:
         return str(self._lease)
+
+    @property
+    def lease(self) -> Lease:
+        return self._lease
 
     @property
     def cause(self) -> str | None:
@@ -167,8 +171,10 @@ class JournalLink:
                 for name, items in entry.options.items():
                     options.setdefault(name, []).extend(items)
             body = b"+JOURNAL %b\n%b%b" % (dump(options), b"".join([entry.encode() for entry in entries]), body)
+        keep = [entry.name for entry in entries if entry.kind == "step" and entry.is_value]
+        failure = f"{entries[-1].name!r} was not saved" if entries else "a wait failed"
         try:
-            answer = await self._ask(body, f"{entries[-1].name!r} was not saved" if entries else "a wait failed", suspend)
+            answer = await self._ask(body, failure, suspend, keep)
         except Interrupted:
             self.journal.length += len(entries)  # the server keeps them for a failure task
             raise
@@ -189,7 +195,7 @@ class JournalLink:
 
     async def restart(self, payload: bytes) -> None:
         self.warn_of_open_map()
-        await self._ask(b"+RESTART %b\n%b" % (dump(self._next_round()), payload), "the job was not restarted", True)
+        await self._ask(b"+RESTART %b\n%b" % (dump(self._next_round()), payload), "the job was not restarted", True, ())
 
     def done(self, result: bytes) -> bytes:
         """Return the reply that finishes the job, for a server with `workflow_options`."""
@@ -208,8 +214,8 @@ class JournalLink:
     async def _read(self, body: bytes) -> bytes:
         return (await self._ask(body, "the journal was not read")).partition(b"\n")[2]
 
-    async def _ask(self, body: bytes, failure: str, releases: bool = False) -> bytes:
-        answer = await _on_io_loop(self._send(body, releases))
+    async def _ask(self, body: bytes, failure: str, releases: bool = False, keep: Sequence[str] | None = None) -> bytes:
+        answer = await _on_io_loop(self._send(body, releases, keep))
         if answer.startswith(b"+"):
             return answer
         if answer == b"-ERR batch changed":
@@ -220,9 +226,9 @@ class JournalLink:
         }.get(answer, answer.decode(errors="replace").removeprefix("-ERR "))
         raise PermanentError(f"{failure}: {problem}")
 
-    async def _send(self, body: bytes, releases: bool) -> bytes:
+    async def _send(self, body: bytes, releases: bool, keep: Sequence[str] | None = None) -> bytes:
         lease = self._lease
-        answer = await ask_within_quota(self._channel, lease, body)
+        answer = await ask_within_quota(self._channel, lease, body, keep=keep)
         # The repeat of a suspension finds its lease lost.
         if releases and (not answer or (answer == LEASE_LOST and lease.cause is not Cause.TIMEOUT)):
             self._channel.release(lease)

@@ -78,6 +78,7 @@ class Workflow:
         self._newest = next((entry.name for entry in reversed(self._unreached) if entry.is_value), None)
         self._last_outcome = self._unreached[-1].name if self._unreached else None
         self._last_call = next(reversed(journal.calls), None)
+        self._initial_length = journal.length
         self._seen_failures: list[Entry] = []
 
         # An open call moves through these, in the order that its latest entry determines.
@@ -99,6 +100,11 @@ class Workflow:
         self._steps_deadline = math.inf
         self._restart: Restart | None = None
         self._error: BaseException | None = None
+
+    @property
+    def replaying(self) -> bool:
+        """Whether the handler repeats an earlier run. Changed code may never catch up, so a new entry ends that too."""
+        return self._is_behind(self._last_call) and self._journal.length == self._initial_length and not self._ended
 
     async def run(self) -> BaseException | None:
         """Serve calls until the run is over. Return the exception that replaces the handler's own ending, if any."""

@@ -6,10 +6,12 @@ import asyncio
 import base64
 import json
 import secrets
+from collections.abc import Sequence
 from typing import Any, Protocol
 
 from .. import _codec
 from .._runtime._io import log
+from .._transport._connection import Connection
 from .._transport._endpoint import Endpoint
 from .._transport._lease import CANCELLED, LEASE_LOST, NO_HISTORY, Cause, Lease
 from .._transport._replies import AGAIN, TOO_LARGE
@@ -24,7 +26,7 @@ QUOTA_PAUSE = 0.5
 
 
 class Channel(Protocol):
-    """The part of `LeaseLoop` that steps use."""
+    """The part of `LeaseLoop` that steps and output use."""
 
     @property
     def stopping(self) -> bool: ...
@@ -32,14 +34,29 @@ class Channel(Protocol):
     def max_attempts(self) -> int: ...
     @property
     def workflow_options(self) -> bool: ...
+    @property
+    def stores_output(self) -> bool: ...
+    @property
+    def connection(self) -> Connection: ...
     async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes: ...
     def release(self, lease: Lease) -> None: ...
 
 
-async def ask_within_quota(channel: Channel, lease: Lease, body: bytes, headers: bytes = b"") -> bytes:
+async def ask_with_output(channel: Channel, lease: Lease, body: bytes, headers: bytes, keep: Sequence[str] | None) -> bytes:
+    """Send a reply. With `keep`, which names the steps that it saves as done, it carries the run's output."""
+    if keep is None or lease.output is None:
+        return await channel.ask(lease, body, headers)
+    return await lease.output.carry(
+        len(body) + len(headers), keep, lambda output: channel.ask(lease, body, headers + output)
+    )
+
+
+async def ask_within_quota(
+    channel: Channel, lease: Lease, body: bytes, headers: bytes = b"", keep: Sequence[str] | None = None
+) -> bytes:
     """Send a reply, and repeat it until the quota has space for it or the handler must stop."""
     warned = False
-    while (answer := await channel.ask(lease, body, headers)).startswith(b"-ERR quota"):
+    while (answer := await ask_with_output(channel, lease, body, headers, keep)).startswith(b"-ERR quota"):
         if lease.cause:
             return AGAIN
         if not warned:
@@ -66,6 +83,10 @@ class Steps:
             raise PermanentError(
                 f"the job's checkpoint is not a list of steps; redrive it with a restart: {error!r}"
             ) from None
+
+    @property
+    def lease(self) -> Lease:
+        return self._lease
 
     async def begin(self, name: str, kind: str, token: object, *, nested: bool) -> Entry | None:
         """Return the saved step, if any. Suspensions wait until `end` gets the token."""
@@ -178,7 +199,8 @@ class Steps:
         async with self._writing:
             saved = self._saved | {name: dump(entry)}
             checkpoint = base64.b64encode(b'{"steps":[%b]}' % b",".join(saved.values()))
-            answer = await ask_within_quota(self._channel, self._lease, body, b"Holdfast-Checkpoint: %b\r\n" % checkpoint)
+            header, keep = b"Holdfast-Checkpoint: %b\r\n" % checkpoint, [name] if entry["kind"] == "step" else []
+            answer = await ask_within_quota(self._channel, self._lease, body, header, keep)
             if not answer or answer.startswith(b"+VALUE") or answer == b"-ERR no signal":
                 self._saved = saved
                 return answer

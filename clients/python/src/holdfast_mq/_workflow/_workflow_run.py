@@ -92,6 +92,10 @@ class WorkflowRun:
         self._unwinding = self._unwound = False
         self._interrupted: set[object] = set()  # threads and tasks
 
+    @property
+    def replaying(self) -> bool:
+        return self._workflow.replaying
+
     def run(self, handler: Callable[[], Any]) -> Any:
         """Run a `def` handler."""
         self._root_thread, succeeded = threading.current_thread(), False
@@ -123,7 +127,8 @@ class WorkflowRun:
     def call(self, call: Durable) -> Any:
         if outer := self._outer_step(call):
             assert isinstance(call, Step)
-            return self._decode(call, self._saved_inner(call, outer) or self._save_inner(call, call.function()))
+            saved = self._saved_inner(call, outer)
+            return self._decode(call, saved or self._save_inner(call, call.call_function(self._link.lease)))
         caller = _Thread(call)
         self._post(self._open_blocking, caller, self._may_be_busy())
         while (message := caller.inbox.get()) is True:
@@ -138,7 +143,8 @@ class WorkflowRun:
     async def acall(self, call: Durable) -> Any:
         if outer := self._outer_step(call):
             assert isinstance(call, Step)
-            return self._decode(call, self._saved_inner(call, outer) or self._save_inner(call, await call.await_function()))
+            saved = self._saved_inner(call, outer)
+            return self._decode(call, saved or self._save_inner(call, await call.await_function(self._link.lease)))
         task = asyncio.current_task()
         if task is None or task.get_loop() is not self._loop:
             raise self.abort(PermanentError(f"{call.name!r} is awaited on another event loop; use an `async def` handler"))
@@ -239,7 +245,7 @@ class WorkflowRun:
         scope = _scope.set(_InStep(self, call.name, object()))
         try:
             if isinstance(call, Step):
-                return self._encode(call, call.function())
+                return self._encode(call, call.call_function(self._link.lease))
             self._children.enqueue(call, self._link.journal.calls[call.name].head)
             return b""
         except BaseException as error:
@@ -250,7 +256,7 @@ class WorkflowRun:
     async def _atry(self, call: Step | Map) -> bytes | BaseException | None:
         try:
             if isinstance(call, Step):
-                return self._encode(call, await call.await_function())
+                return self._encode(call, await call.await_function(self._link.lease))
             await self._children.aenqueue(call, self._link.journal.calls[call.name].head)
             return b""
         except BaseException as error:

@@ -26,6 +26,7 @@ from .._worker._engine import Engine, WorkerOptions
 from .._worker._hooks import Hook, Hooks, check_hook
 from .._worker._run import Ended, Ending, NotDeployed
 from .._workflow._failures import describe
+from .._workflow._steps import ask_with_output
 from ..errors import InvalidError, JobCancelledError, PermanentError
 from ._backend import HoldfastBackend, _error
 
@@ -97,7 +98,7 @@ class Runner:
         except ValueError as error:
             raise PermanentError(f"the task succeeded, but its return value is not JSON: {error}") from None
         safe = min(_SAFE_RESULT, self.engine.endpoint.connection.max_payload - 2 * MESSAGE_OVERHEAD)
-        if len(data) > safe and _io.call(self.engine.leases.ask(lease, b"+ACK " + data)) == TOO_LARGE:
+        if len(data) > safe and _io.call(ask_with_output(self.engine.leases, lease, b"+ACK " + data, b"", ())) == TOO_LARGE:
             raise PermanentError(f"the task succeeded, but its result of {len(data)} bytes is too large; return a reference")
         return value
 
