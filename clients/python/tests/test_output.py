@@ -81,6 +81,13 @@ def test_an_inner_step_keeps_its_values(queue: Queue, memory: TestClient) -> Non
     assert read(flow.run(handler)).text("token") == "inner outer"
 
 
+def test_a_value_without_the_context_gets_a_warning(flow: Harness, caplog: pytest.LogCaptureFixture) -> None:
+    async def handler(job: Job) -> None:
+        await job.astep("answer", contextvars.Context().run, job.emit, "token", "text")
+
+    assert read(flow.run(handler)).text("token") == "text" and "copy_context" in caplog.text
+
+
 def test_a_large_backlog_precedes_the_save_and_the_outcome(flow: Harness) -> None:
     async def handler(job: Job) -> str:
         def export() -> None:

@@ -101,7 +101,7 @@ class Job(Run):
         each value once, however often it replays. A value that is not JSON or exceeds 64 KiB is dropped with a warning,
         and followers get a gap. It needs Holdfast 0.7.0.
         """
-        self._open_output().emit(topic, value, in_workflow=self.task._is_workflow)
+        self._add_value(topic, value)
 
     @replaceable
     def log(self, text: str, level: Literal["debug", "info", "warn", "error"] = "info") -> None:

@@ -18,6 +18,7 @@ from .._transport._sequences import Sequences
 from .._workflow._children import Children, Enqueuer
 from .._workflow._fields import ErrorFields
 from .._workflow._journal_link import JOURNAL, VERSION, JournalLink
+from .._workflow._scope import current_try
 from .._workflow._steps import Channel, Steps
 from .._workflow._task_steps import TaskSteps
 from .._workflow._workflow_options import WorkflowOptions
@@ -181,6 +182,12 @@ class Run:
                 if self._over:
                     self._output.buffer.closed = True
             return self._output
+
+    def _add_value(self, topic: str, value: object) -> None:
+        if self._calls and not self._over and current_run.get() is not self and not current_try(self._lease):
+            problem = "job.emit was called without the handler's context, so a failed step cannot withdraw the value"
+            self.task._warn_once("output context", f"{problem}; start the thread with contextvars.copy_context().run")
+        self._open_output().emit(topic, value, in_workflow=self.task._is_workflow)
 
     def _add_log_line(self, text: object, level: str) -> None:
         self._open_output().log(text, level, replaying=isinstance(self._calls, WorkflowRun) and self._calls.replaying)
