@@ -123,7 +123,7 @@ func (c *batchCoordinator) addJob(m *record.Message, job *jobs.Job, j *jobConsum
 		j.scheduler.Move(job, jobs.WaitingDueTime, c.now())
 	}
 	if p.Parent != nil && c.queue.leaseIsValid(p.Parent) { // a redriven child names a lease that has ended
-		c.set.Adopt(p.Links)
+		c.adoptChild(p.Links)
 	}
 	c.scheduleNextStep()
 }

@@ -52,7 +52,7 @@ func (c members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Err
 	if err := c.set.Join(p, original, c.now()); err != nil {
 		return 0, err
 	}
-	c.set.Adopt(p.Links)
+	c.adoptChild(p.Links)
 	return duplicateOf, nil
 }
 

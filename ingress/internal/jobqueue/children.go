@@ -79,6 +79,22 @@ func (x controlIndex) CancelTree(name jobs.Name) {
 	x.queue.batches.scheduleNextStep()
 }
 
+// adoptChild is called for a job that has joined its batches. If it has a parent, that is running.
+func (c *batchCoordinator) adoptChild(links jobs.Links) {
+	if links.Parent == nil {
+		return
+	}
+	c.set.Adopt(links)
+	c.set.InheritHandled(links, func() jobs.Links {
+		parent := c.queue.plannedMessage(links.Parent.Seq)
+		if parent == nil {
+			return jobs.Links{}
+		}
+		reader := jobs.LinkReader{Rules: c.queue.rules} // the queue's reader still caches the child's headers
+		return reader.Read(parent.Subject, parent.Header)
+	})
+}
+
 // batchOf returns the name of a batch in the tenant of a stored job.
 func (c *batchCoordinator) batchOf(seq uint64, text string) jobs.Name {
 	job := c.queue.readJob(seq)

@@ -424,6 +424,38 @@ func TestRedrivesSkipTheChildrenThatAParentHasHandled(t *testing.T) {
 	}
 }
 
+func TestRedrivesSkipEveryDescendantOfAJobWithAFailureJob(t *testing.T) {
+	t.Parallel()
+	for name, scenario := range map[string]func(n *node, root, middle sent) (grandchild sent){
+		"published later": func(n *node, root, middle sent) sent {
+			n.confirm(root, "+TERM", "")
+			n.wantSupported(3) // the failure job
+			n.PublishJob("s.ship", child(middle, "grandchildren", 0)...)
+			return n.wantSupported(4)[0]
+		},
+		"below a cancelled child": func(n *node, root, middle sent) sent {
+			n.PublishJob("s.ship", child(middle, "grandchildren", 0)...)
+			grandchild := n.wantSupported(3)[0]
+			n.jobCall("CANCEL", m{"seq": 2})
+			n.confirm(root, "+TERM", "")
+			return grandchild
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+				n.declareUndo(nil)
+				n.PublishJob("s.trip")
+				root := n.wantSupported(1)[0]
+				n.saveEntry(root, 0, "map")
+				n.PublishJob("s.ship", child(root, "children", 0)...)
+				n.confirm(scenario(n, root, n.wantSupported(2)[0]), "+TERM", "")
+				n.wantRedrive(nil, 0, jsapi.RedriveSkips{Handled: 1, FailureTask: 1})
+			})
+		})
+	}
+}
+
 func TestAParentActsOnAChildWithTwoPositions(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {

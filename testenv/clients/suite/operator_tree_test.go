@@ -427,7 +427,13 @@ func (m *member) withDescendants() family {
 func (m *member) String() string {
 	var states []string
 	for _, life := range m.lives {
-		states = append(states, fmt.Sprint("#", life.Seq, " ", life.State))
+		state := fmt.Sprint("#", life.Seq, " ", life.State)
+		for _, failed := range life.Errors {
+			if !strings.HasSuffix(failed.Text, "injected failure") {
+				state += fmt.Sprintf(" %.200q", failed.Text)
+			}
+		}
+		states = append(states, state)
 	}
 	return fmt.Sprintf("%s (%s)", m.name, strings.Join(states, ", "))
 }

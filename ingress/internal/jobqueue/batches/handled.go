@@ -46,6 +46,28 @@ func (s *Set) MarkChildrenHandled(seq uint64) (batches int) {
 	return batches
 }
 
+// markBelowMember is MarkChildrenHandled for a member of a handled batch. One that was cancelled or skipped no longer reads
+// its children's results, but they may still run.
+func (s *Set) markBelowMember(seq uint64) (batches int) {
+	for _, t := range s.readTies(seq) {
+		if b, ok := s.batchOf(t); ok && t.flags&tieChildren != 0 && b.flags&flagResults != 0 {
+			s.MarkHandled(t.name)
+			batches++
+		}
+	}
+	return batches + s.MarkChildrenHandled(seq)
+}
+
+// InheritHandled is called after Adopt. It marks the batches of a child whose parent was handled before it published them.
+// It calls parentLinks only for the first unfinished member of a batch.
+func (s *Set) InheritHandled(child jobs.Links, parentLinks func() jobs.Links) {
+	for _, named := range s.childBatches(child) {
+		if b, _ := s.readBatch(named.Name); b.pending+b.failed == 1 && s.Handled(child.Parent.Seq, parentLinks()) {
+			s.MarkHandled(named.Name)
+		}
+	}
+}
+
 // Handled reports whether the job seq is a member of a handled batch.
 func (s *Set) Handled(seq uint64, links jobs.Links) bool {
 	for _, named := range s.memberships(seq, links) {

@@ -157,7 +157,7 @@ func (s *Set) advanceTask(t *task, budget int, now int64, apply Apply) (left int
 				more = apply(seq, Cancel)
 			}
 		case t.kind == taskMarkHandled:
-			left -= s.MarkChildrenHandled(seq)
+			left -= s.markBelowMember(seq)
 		case t.kind == taskDecide:
 			more = s.decideWait(seq, now, apply)
 		case t.kind == taskCancel:
