@@ -19,6 +19,7 @@
 // listed before it:
 //
 //   - ports: the configuration and the interfaces to the hub and the replicas, exported here as aliases
+//   - trail: the log of destructive actions
 //   - accounts: the two connections of each account
 //   - request: an API call, and holding it for a leader
 //   - republish: copies of stored messages

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/internal/trail"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -21,6 +22,9 @@ func (s *Server) onAPI(a *accounts.Account, prefix string, m *Msg, at time.Time)
 	}
 	if !ok {
 		req = jsapi.Request{Rest: strings.TrimPrefix(m.Subject, prefix+".")} // for the error
+	}
+	if s.cfg.Origins != nil && trail.Covers(req.Verb, m.Data) {
+		s.cfg.Origins.Note(a.Name, m.Reply)
 	}
 	s.held.VoidSpares(a, &req)
 	s.dispatch(&request.Call{Account: a, Req: req, Msg: m, At: at})

@@ -110,6 +110,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/ports", may: []string{
 		"ingress/internal/leader", "ingress/internal/quota", "ingress/jsapi", "ingress/plan", "storage/record",
 	}},
+	{pkg: "ingress/internal/trail", may: []string{"ingress/internal/ports", "ingress/internal/scope", "ingress/jsapi"}},
 	{pkg: "ingress/internal/accounts", may: serverShared},
 	{pkg: "ingress/internal/source", may: serverShared},
 	{pkg: "ingress/internal/request", may: append([]string{
@@ -158,7 +159,8 @@ var ourImports = []importRow{
 	nodePart("controller", "cluster config task", "discovery", "replication/...", "storage/..."),
 	nodePart("backup", "cluster config datadir task", "cmd/internal/archive", "ingress/...", "replication/...", "storage/..."),
 	nodePart("cutoff", "config task", "ingress/..."),
-	nodePart("frontend", "cluster config cutoff monitor peerauth task", "discovery", "ingress/...", "replication/...", "storage/..."),
+	nodePart("origins", "cluster", "ingress/..."),
+	nodePart("frontend", "cluster config cutoff monitor origins peerauth task", "discovery", "ingress/...", "replication/...", "storage/..."),
 	nodePart("metrics", "cluster config secret", "ingress/...", "replication/...", "storage/..."),
 	nodePart("recovery", "cluster", "ingress/...", "replication/...", "storage/..."),
 	nodePart("admin", "backup cluster config console frontend monitor recovery task", "ingress/...", "replication/...", "storage/..."),
@@ -169,7 +171,7 @@ var ourImports = []importRow{
 		pkg: "cmd/holdfast/internal/operate",
 		may: []string{"cmd/holdfast/internal/natsclient", "cmd/node", "replication", "storage/record"},
 	},
-	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "storage", "storage/pack"}},
+	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "storage", "storage/pack", "replication/clock", timelinePkg}},
 	{pkg: "cmd/holdfast/internal/offline", may: []string{"cmd/node", "replication/...", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/demo", may: []string{"cmd/node", "replication"}},
 	{pkg: "cmd/holdfast/internal/dev", may: []string{"cmd/node", "replication"}},
@@ -217,7 +219,7 @@ var engineShared = []string{
 // serverShared is what all parts of ingress.Server may import. Among themselves they form layers, in the order of their rows.
 var serverShared = append([]string{
 	"ingress/internal/ports", "ingress/internal/scope", "ingress/internal/leader", "ingress/internal/directory",
-	"ingress/internal/pace", "ingress/link", "ingress/conn",
+	"ingress/internal/pace", "ingress/internal/trail", "ingress/link", "ingress/conn",
 }, engineShared...)
 
 // ingressPart is what publish, deliver and api may import: never each other, they meet in ingress.

@@ -1,8 +1,11 @@
 package hub
 
 import (
+	"cmp"
 	"fmt"
+	"net"
 	"reflect"
+	"strconv"
 	"strings"
 	"sync"
 	"unsafe"
@@ -18,7 +21,7 @@ import (
 type Receivers struct {
 	hub *Hub
 	// Offsets within an account, a match result, a subscription, a connection and a route.
-	sublist, plain, queues, client, count, lock, kind, route, remote, options uintptr
+	sublist, plain, queues, client, count, lock, kind, route, remote, options, subject, host, port uintptr
 }
 
 // NewReceivers returns an error if this release of nats-server lacks one of the fields.
@@ -49,6 +52,9 @@ func (h *Hub) NewReceivers() (*Receivers, error) {
 	r.lock, _ = offset(client, "mu", "sync.RWMutex")
 	r.kind, _ = offset(client, "kind", "int")
 	r.options, _ = offset(client, "opts", "server.ClientOpts")
+	r.subject, _ = offset(subscription, "subject", "[]uint8")
+	r.host, _ = offset(client, "host", "string")
+	r.port, _ = offset(client, "port", "uint16")
 	r.route, route = offset(client, "route", "*server.route")
 	r.remote, _ = offset(route, "remoteID", "string")
 	return r, err
@@ -97,6 +103,30 @@ func (r *Receivers) Name(subscription any) string { return r.clientOptions(subsc
 
 // Language is Name for the language of the client's library.
 func (r *Receivers) Language(subscription any) string { return r.clientOptions(subscription).Lang }
+
+// Client describes the client of this server that subscribes to an inbox. It ignores wider wildcards, which belong to
+// monitors. All results are empty if there is none, and the address for a connection within this process.
+//
+//nolint:gosec // the offsets were checked by NewReceivers
+func (r *Receivers) Client(account, inbox string) (address, user, name string) {
+	a, err := r.hub.srv.LookupAccount(account)
+	if err != nil || inbox == "" {
+		return "", "", ""
+	}
+	result := unsafe.Pointer((*at[*server.Sublist](unsafe.Pointer(a), r.sublist)).Match(inbox))
+	for _, sub := range *at[[]unsafe.Pointer](result, r.plain) {
+		client, subject := *at[unsafe.Pointer](sub, r.client), string(*at[[]byte](sub, r.subject))
+		if *at[int](client, r.kind) != server.CLIENT || !strings.HasPrefix(inbox, strings.TrimSuffix(subject, "*")) {
+			continue
+		}
+		options := r.clientOptions(sub) // its lock also orders the reads of the address, which does not change
+		if host := *at[string](client, r.host); host != "" {
+			address = net.JoinHostPort(host, strconv.Itoa(int(*at[uint16](client, r.port))))
+		}
+		return address, cmp.Or(options.Username, options.Nkey), options.Name
+	}
+	return "", "", ""
+}
 
 func (r *Receivers) clientOptions(subscription any) server.ClientOpts {
 	sub, _ := subscription.(unsafe.Pointer)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/trail"
 )
 
 // Account is one account of the hub with its two connections on this node.
@@ -15,6 +16,8 @@ type Account struct {
 	// Conn and Link are set by Open.
 	Conn ports.Conn
 	Link ports.Link
+	// Trail is shared by all accounts.
+	Trail *trail.Trail
 
 	set *Set
 	// delivered is set if the link has taken a delivery since MeasureBacklog flushed it.

@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
+	"github.com/holdfast-mq/holdfast/ingress/internal/trail"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 )
@@ -32,8 +33,9 @@ func NewSet(cfg *ports.Config, tasks *scope.Scope, list []ports.Account, streams
 	if cfg.Domain != "" {
 		s.prefixes = append(s.prefixes, jsapi.DomainPrefix(cfg.Domain))
 	}
+	actions := trail.New(cfg.Logger, tasks, cfg.Origins)
 	for _, a := range list {
-		s.byName[a.Name] = &Account{Account: a, set: s, longAcks: newAckScope(cfg.Domain, a.Name)}
+		s.byName[a.Name] = &Account{Account: a, Trail: actions, set: s, longAcks: newAckScope(cfg.Domain, a.Name)}
 	}
 	return s
 }

@@ -87,6 +87,14 @@ func (st *Set) Has(name string) bool {
 	return c != nil && c.appliedCfg != nil
 }
 
+// ConfigOf returns the planned configuration of a consumer, or nil.
+func (st *Set) ConfigOf(name string) *jsapi.ConsumerConfig {
+	if c := st.consumers[name]; c != nil {
+		return c.cfg
+	}
+	return nil
+}
+
 // InactiveRowDue is called when the due row of a consumer has come due.
 func (st *Set) InactiveRowDue(r *leader.DueRow) {
 	c := st.byID[record.ConsumerID(r.Ticket)]

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/internal/trail"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -71,6 +72,9 @@ func (e *Engine) handleJSONCall(c *request.Call) {
 func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 	if st.queue != nil && readsDeadLetters(ac) && e.deferForDeadLetters(st, c) {
 		return
+	}
+	if trail.Covers(c.Req.Verb, ac.Body) {
+		c.Target = trailTarget(st, c.Req.Consumer)
 	}
 	switch c.Req.Verb {
 	case jsapi.VerbStreamCreate:

@@ -77,8 +77,9 @@ func (e *Engine) finishUpdate(st *stream) {
 		return
 	}
 	e.loadHistory(st, &cfg)
-	ac := e.mgr.Clock.RowCall(st.account, &st.Row, jsapi.VerbStreamUpdate)
-	st.Submit(&updateOp{st: st, cfg: &cfg, ac: ac, reserved: true})
+	call := e.mgr.Clock.StoredCall(st.account, st.Row.Name, jsapi.VerbStreamUpdate, st.Row.Request)
+	call.Target = trailTarget(st, "")
+	st.Submit(&updateOp{st: st, cfg: &cfg, ac: call.API(), reserved: true})
 }
 
 // updateOp stores a new configuration and starts to enforce its lowered limits.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -43,6 +45,7 @@ func (n *Node) Defaults() ingress.Config {
 		// Its hub.
 		Subscribed:   n.isSubscribed,
 		Receivers:    receivers{n},
+		Origins:      noOrigins{},
 		CheckSubject: func(string) error { return nil },
 		Imported:     func(_, _ string) bool { return false },
 		BehindUplink: func(_, _ string) bool { return false },
@@ -227,3 +230,12 @@ func (r receivers) Received(subscription any) uint64 {
 }
 
 func (r receivers) Server(any) (id string, routed bool) { return r.node.Name, false }
+
+// noOrigins implements ingress.Config.Origins for a hub without connections.
+type noOrigins struct{}
+
+// Note does nothing.
+func (noOrigins) Note(_, _ string) {}
+
+// Describe names nobody.
+func (noOrigins) Describe(context.Context, string, string) []zap.Field { return nil }

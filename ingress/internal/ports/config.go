@@ -98,6 +98,8 @@ type Config struct {
 	// AskReceived calls CountReceived on the other nodes, and returns the replies that it got. nil = a delivery
 	// that reaches nobody on another node waits for its ack.
 	AskReceived func(ctx context.Context, group uint32, page []byte) [][]byte
+	// Origins names the clients of destructive actions in the log. nil = those lines have no origin.
+	Origins Origins
 	// BehindUplink reports whether a reply subject belongs to a client of the servers that an account is attached to.
 	// nil = never.
 	BehindUplink func(account, subject string) bool

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -162,4 +164,12 @@ type Successors interface {
 	Announce(ctx context.Context, group uint32, page []byte)
 	// Pass sends a page to the leader of a group.
 	Pass(ctx context.Context, group uint32, page []byte) error
+}
+
+// Origins finds the client of a request by its reply subject.
+type Origins interface {
+	// Note is called on every node when the request arrives. It must not block.
+	Note(account, inbox string)
+	// Describe is called on the node that has replied. It returns fields for the log, and may ask the other nodes.
+	Describe(ctx context.Context, account, inbox string) []zap.Field
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/trail"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -26,4 +27,13 @@ func (c *Call) audit(response []byte) {
 		Event: leader.Event(jsapi.AdvisoryAPIAudit), Server: a.Node(), Client: &jsapi.ClientInfo{Account: a.Name},
 		Subject: c.Msg.Subject, Request: clip(c.Msg.Data), Response: clip(response),
 	})
+}
+
+// recordInTrail logs an answered request if it was destructive.
+func (c *Call) recordInTrail(response []byte) {
+	if trail.Covers(c.Req.Verb, c.Msg.Data) {
+		c.Account.Trail.Record(&trail.Request{
+			Request: c.Req, Account: c.Account.Name, Inbox: c.Msg.Reply, Body: c.Msg.Data, Reply: response, Target: c.Target,
+		})
+	}
 }

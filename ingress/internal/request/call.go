@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/trail"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -41,6 +42,8 @@ type Call struct {
 	ForOrigin bool
 	// Creating is the stream whose creation this copy of the request waits for.
 	Creating record.StreamID
+	// Target is set by the engine for a request that the trail covers.
+	Target *trail.Target
 	// holder is set by Holder.DirectClient.
 	holder *Holder
 }
@@ -63,6 +66,7 @@ func (c *Call) API() *api.Call {
 	ac.Reply = func(body []byte) {
 		c.Account.Reply(ac, c.Msg.Reply, body)
 		c.audit(body)
+		c.recordInTrail(body)
 	}
 	ac.Failed = c.Account.CountError
 	return ac

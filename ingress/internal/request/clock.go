@@ -34,6 +34,11 @@ func (k Clock) RowCall(a *accounts.Account, row *record.StreamRow, verb jsapi.Ve
 
 // LateCall returns a call that replies to a request which another leader or term received.
 func (k Clock) LateCall(a *accounts.Account, stream string, verb jsapi.Verb, r *record.Request) *api.Call {
+	return k.StoredCall(a, stream, verb, r).API()
+}
+
+// StoredCall is LateCall for a caller that sets further fields of the Call.
+func (k Clock) StoredCall(a *accounts.Account, stream string, verb jsapi.Verb, r *record.Request) *Call {
 	m := new(ports.Msg)
 	if r != nil {
 		m.Subject, m.Data = r.Subject, r.Body
@@ -41,5 +46,5 @@ func (k Clock) LateCall(a *accounts.Account, stream string, verb jsapi.Verb, r *
 			m.Reply = r.Reply
 		}
 	}
-	return (&Call{Account: a, Req: jsapi.Request{Verb: verb, Stream: stream}, Msg: m}).API()
+	return &Call{Account: a, Req: jsapi.Request{Verb: verb, Stream: stream}, Msg: m}
 }

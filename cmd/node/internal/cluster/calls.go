@@ -54,6 +54,8 @@ const (
 	CallSendCommit = replication.FirstFreeKind + 45
 	// CallClusterInfo asks the leader of a group how it sees the replicas.
 	CallClusterInfo = replication.FirstFreeKind + 46
+	// CallOrigin asks a node which of its clients has sent a request. See package origins.
+	CallOrigin = replication.FirstFreeKind + 47
 	// CallBacklog asks a node for the backlog of its clients. The reply is a hub.Backlog.
 	CallBacklog = replication.FirstFreeKind + 60
 	// CallPauseClient carries a hub.ClientPause. The reply is empty.

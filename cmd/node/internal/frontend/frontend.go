@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cutoff"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/origins"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/peerauth"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/ingress"
@@ -127,7 +128,8 @@ func (f *Frontend) StartIngress(context.Context) error {
 		AskReceived: calls.askReceived, PeerAPIStats: calls.peerAPIStats, PauseClient: calls.pauseClient,
 		CheckSubject: f.Hub.CheckSubscription, Subscribed: f.Hub.Subscribed, Imported: f.Hub.Imported,
 		BehindUplink: f.Hub.BehindUplink, Detached: f.isDetached, Receivers: receivers,
-		Quotas: f.Quotas(), Backlog: backlog.measureBacklog, Open: f.node.Open, GroupFull: announcer.GroupFull,
+		Origins: origins.Start(f.cfg.NodeID, f.view, f.Hub, receivers),
+		Quotas:  f.Quotas(), Backlog: backlog.measureBacklog, Open: f.node.Open, GroupFull: announcer.GroupFull,
 		AgesTrusted: f.node.Clocks.AgesTrusted, Now: f.node.Clocks.Now, DiskSpare: f.node.DiskSpare,
 		ForTerm: f.configureTerm, ObservePublish: f.node.ObservePublish, Logger: f.log.Named("ingress"),
 	}, f.Hub.MaxPayload(), 0), natsHub{f.Hub, f.cfg.NodeID, f.log}, f.view.Meta, f.readReplica)

@@ -1,0 +1,6 @@
+// Package origins finds the client of a request, for the trail of destructive actions.
+//
+// NATS does not say who has sent a message. But every node receives every API request, and the client's node can see which
+// connection subscribes to the reply subject. It remembers that connection, because a command exits right after the reply.
+// The node that has replied then asks all nodes. A client chooses its reply subject, so the result is only its claim.
+package origins

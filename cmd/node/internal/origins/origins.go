@@ -1,0 +1,128 @@
+package origins
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"hash/maphash"
+	"strings"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
+	"github.com/holdfast-mq/holdfast/ingress/hub"
+)
+
+// remembered is the least number of requests whose origins a node keeps.
+const remembered = 2048
+
+// consoleInboxes begins the reply subjects of a node's own requests; see ingress.Server.Request.
+const consoleInboxes = "$JSC.HOLDFAST."
+
+type origin struct {
+	Address string `json:"address,omitempty"`
+	User    string `json:"user,omitempty"`
+	Name    string `json:"name,omitempty"`
+	Node    string `json:"node"`
+}
+
+// Finder implements ingress.Config.Origins.
+type Finder struct {
+	node      string
+	view      *cluster.View
+	hub       *hub.Hub
+	receivers *hub.Receivers
+	seed      maphash.Seed
+
+	mu            sync.Mutex
+	recent, older map[uint64]*origin // by the hash of requestKey
+}
+
+// Start returns the Finder of a node, which also replies to the other nodes.
+func Start(node string, view *cluster.View, h *hub.Hub, receivers *hub.Receivers) *Finder {
+	f := &Finder{node: node, view: view, hub: h, receivers: receivers, seed: maphash.MakeSeed()}
+	view.Host.Transport().Handle(cluster.CallOrigin, func(_ context.Context, _ string, _ uint32, key []byte) ([]byte, error) {
+		return json.Marshal(f.findLocally(string(key)))
+	})
+	return f
+}
+
+func requestKey(account, inbox string) string { return account + " " + inbox }
+
+func clip(text string) string { return fmt.Sprintf("%.128s", text) }
+
+// Note remembers the connection that waits for a reply, if that belongs to this node.
+func (f *Finder) Note(account, inbox string) {
+	address, user, name := f.receivers.Client(account, inbox)
+	if address == "" && name == "" {
+		return
+	}
+	o := &origin{Address: address, User: clip(user), Name: clip(name), Node: f.node}
+	if address == "" && strings.HasPrefix(inbox, consoleInboxes) {
+		o = &origin{Name: "admin listener", Node: f.node}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.recent == nil || len(f.recent) >= remembered {
+		f.older = f.recent
+		f.recent = map[uint64]*origin{}
+	}
+	f.recent[maphash.String(f.seed, requestKey(account, inbox))] = o
+}
+
+func (f *Finder) findLocally(key string) *origin {
+	hash := maphash.String(f.seed, key)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if o := f.recent[hash]; o != nil {
+		return o
+	}
+	return f.older[hash]
+}
+
+// Describe returns the log fields of a request's origin.
+func (f *Finder) Describe(ctx context.Context, account, inbox string) (fields []zap.Field) {
+	key := requestKey(account, inbox)
+	o := f.findLocally(key)
+	if o == nil {
+		o = f.askPeers(ctx, key)
+	}
+	if o == nil {
+		prefix, _, _ := strings.Cut(inbox, ".")
+		return []zap.Field{zap.String("client", "unknown"), zap.String("claimed_inbox", clip(prefix))}
+	}
+	for _, field := range [][2]string{
+		{"client", o.Address}, {"client_node", o.Node}, {"claimed_user", o.User}, {"claimed_name", o.Name},
+	} {
+		if field[1] != "" {
+			fields = append(fields, zap.String(field[0], field[1]))
+		}
+	}
+	return fields
+}
+
+// askPeers returns the first origin that another node reports, or nil.
+func (f *Finder) askPeers(ctx context.Context, key string) *origin {
+	peers, _ := f.hub.RouteNames() // without routes, no other node has had the client
+	replies := make(chan *origin, len(peers))
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, peer := range peers {
+		calls.Go(func() {
+			var o *origin
+			if reply, err := f.view.Ask(ctx, peer, cluster.CallOrigin, []byte(key)); err == nil {
+				_ = json.Unmarshal(reply, &o) // an unreadable reply names nobody
+			}
+			replies <- o
+		})
+	}
+	for range peers {
+		if o := <-replies; o != nil {
+			return o
+		}
+	}
+	return nil
+}
