@@ -207,6 +207,7 @@ func (n *Node) startAdmin(ctx context.Context) (err error) {
 		Settings: n.cfg, Started: n.state.Started(), Ready: n.isReady, View: n.view, Hub: n.front.Hub,
 		Server: n.front.Server, Disk: n.disk, Caches: n.shared, CacheSizes: n.caches, Rejections: n.auth.Rejections,
 		ReloadFailed: n.files.Failed, AdminCertificate: n.credentials.Certificate, RejectedConns: n.descriptors.Rejected,
+		LastBackup: n.backups.LastSuccess,
 	}, n.latencies)
 	n.admin, err = admin.Start(ctx, n.cfg, n.credentials, n.tasks, &admin.Node{
 		View: n.view, Surveyor: n.surveyor, Clocks: n.clocks, Frontend: n.front, Backups: n.backups, Metrics: registry,

@@ -71,6 +71,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has rebuilt an inconsistent job index. /healthz names the queue, and the log has the cause."
+      - alert: HoldfastBackupOverdue
+        expr: max without (instance, pod) (holdfast_backup_overdue) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "No backup was completed within --backup-interval. See the log of the job that runs holdfast backup."
       - alert: HoldfastDiskLow
         expr: holdfast_disk_free_bytes < 4 * holdfast_disk_min_free_bytes or predict_linear(holdfast_disk_free_bytes[1h], 4 * 3600) < 0
         for: 15m

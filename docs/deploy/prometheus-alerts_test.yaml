@@ -284,3 +284,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, group: "1"}
             exp_annotations: {summary: "Group 1 uses 90% of its core. Add groups with holdfast cluster groups N."}
+
+  - name: a backup that takes a little longer is not overdue
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_backup_overdue{instance="n1"}', values: 1x20 0x10 1x70}
+      - {series: 'holdfast_backup_overdue{instance="n2"}', values: 1x20 0x10 1x70}
+    alert_rule_test:
+      - {eval_time: 65m, alertname: HoldfastBackupOverdue, exp_alerts: []}
+      - eval_time: 100m
+        alertname: HoldfastBackupOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "No backup was completed within --backup-interval. See the log of the job that runs holdfast backup."}

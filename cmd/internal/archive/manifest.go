@@ -13,6 +13,8 @@ type Manifest struct {
 	Cluster string `json:"cluster"`
 	Node    string `json:"node"`
 	Version string `json:"version"`
+	// RestoredFrom has the clusters that the source descends from through restores.
+	RestoredFrom []string `json:"restored_from,omitempty"`
 	// FeatureLevel is the cluster's, and RowFormat is storage.FormatVersion.
 	FeatureLevel int `json:"feature_level"`
 	RowFormat    int `json:"row_format"`

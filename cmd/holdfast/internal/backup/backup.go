@@ -62,6 +62,7 @@ func (c *Cmd) Run(env *shell.Env) error {
 		}
 		return errors.Join(fmt.Errorf("no backup was written: %w", err), os.RemoveAll(partial.Name()))
 	}
+	c.confirmStored(ctx, env)
 	if printed, err := c.Client.Print(env, result); printed {
 		return err
 	}
@@ -94,9 +95,30 @@ func (c *Cmd) backUpToStdout(env *shell.Env) error {
 		}
 		return fmt.Errorf("the backup failed; discard its output: %w", err)
 	}
+	c.confirmStored(ctx, env)
 	_, _ = fmt.Fprintf(env.Stderr, "Wrote %s to standard output: %s.\n", // the reader may be gone
 		byteCount(result.Bytes), describeBackup(&result.Manifest))
 	return nil
+}
+
+// confirmStored notifies the cluster of a complete backup, for its metrics. Nodes before release 0.7.0 lack the route.
+func (c *Cmd) confirmStored(ctx context.Context, env *shell.Env) {
+	ctx, cancel := context.WithTimeout(ctx, c.Client.Timeout)
+	defer cancel()
+	resp, err := c.Client.Send(ctx, http.MethodPost, c.Client.Admin, "/backup/stored")
+	if err == nil {
+		if resp.StatusCode != http.StatusOK && !lacksRoute(resp) {
+			err = operate.ReplyError(resp)
+		}
+		_ = resp.Body.Close() // the status is all that counts
+	}
+	if err != nil {
+		warn(env, "the backup is complete, but the cluster has not recorded it, and may report it as overdue: %v", err)
+	}
+}
+
+func lacksRoute(resp *http.Response) bool {
+	return resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusMethodNotAllowed
 }
 
 // syncEvery bounds the unsynced part of a backup. One large fsync could stall the log of a node on the same disk for long
@@ -127,7 +149,7 @@ func (c *Cmd) downloadArchive(ctx context.Context, env *shell.Env, w io.Writer) 
 		cancel(fmt.Errorf("the node at %s sent nothing for %v (--timeout)", c.Client.Admin, c.Client.Timeout))
 	})
 	defer idle.Stop()
-	resp, err := c.Client.Send(ctx, http.MethodPost, c.Client.Admin, "/backup")
+	resp, err := c.Client.Send(ctx, http.MethodPost, c.Client.Admin, "/backup?confirm")
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +197,7 @@ func messagesIn(row []byte) (n uint64) {
 }
 
 func backupRejected(resp *http.Response) error {
-	if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusMethodNotAllowed {
+	if lacksRoute(resp) {
 		return fmt.Errorf("%s does not offer backups; check --admin, or upgrade that node", resp.Request.URL.Host)
 	}
 	return operate.ReplyError(resp)

@@ -9,7 +9,7 @@ import (
 type Cmd struct {
 	Client operate.Flags `embed:""`
 	File   string        `arg:"" placeholder:"FILE" help:"File to create, or - for standard output. A file appears only when the backup is complete."`
-	Keep   *int          `placeholder:"N" help:"FILE is a directory: add a backup that is named by its time, and then keep only the newest N."`
+	Keep   *int          `placeholder:"N" help:"FILE is a directory: add a backup that is named by its time, and then keep only the newest N, and the newest of each of the last N other clusters."`
 }
 
 // RestoreCmd is "holdfast restore".

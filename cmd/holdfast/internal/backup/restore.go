@@ -29,9 +29,7 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 	if c.File == standardStream {
 		return c.restoreFromStdin(env)
 	}
-	if series, _, _ := listSeries(c.File); len(series) > 0 { // any other path is checked below
-		c.File = series[len(series)-1]
-	}
+	c.File = newestOfSeries(env, c.File)
 	info, err := os.Stat(c.File)
 	if err == nil && !info.Mode().IsRegular() {
 		err = fmt.Errorf("%s is not a regular file", c.File)
@@ -51,6 +49,9 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 		return fmt.Errorf("%s: %w", c.File, archiveError(err))
 	}
 	r, err := archive.NewReader(whole())
+	if err == nil {
+		err = warnOfClock(env, r)
+	}
 	if err != nil {
 		return err
 	}
@@ -102,8 +103,11 @@ func (c *RestoreCmd) restoreFromStdin(env *shell.Env) error {
 		report.update(0, 0, in.bytes)
 		return nil
 	}
-	var head bytes.Buffer // the blocks that hold the manifest
+	var head bytes.Buffer // the blocks that hold the manifest and the metadata group
 	r, err := archive.NewReader(io.TeeReader(in, &head))
+	if err == nil {
+		err = warnOfClock(env, r)
+	}
 	if err == nil {
 		err = read(io.MultiReader(&head, in))
 	}

@@ -16,7 +16,8 @@ import (
 const seriesLayout = "holdfast-20060102T150405.000Z.backup"
 
 // addToSeries writes a backup into the directory c.File. Only if that succeeds, it deletes the oldest ones beyond c.Keep,
-// and the remains of killed runs.
+// and the remains of killed runs. It spares the newest backup of each of the last c.Keep other clusters: a cluster that has
+// lost its volumes starts empty with a new ID, and its backups must not replace the good ones.
 func (c *Cmd) addToSeries(env *shell.Env) error {
 	if *c.Keep < 1 {
 		return shell.Usage(fmt.Errorf("--keep: is %d; give 1 or more", *c.Keep))
@@ -35,7 +36,16 @@ func (c *Cmd) addToSeries(env *shell.Env) error {
 			env.Line("Kept %s.", path)
 		}
 	}
-	for _, path := range slices.Concat(partial, complete[:surplus]) {
+	outdated := slices.Concat(partial, complete[:surplus])
+	for i, other := range newestPerCluster(append(complete, next.File)) {
+		if i == 0 || i > *c.Keep {
+			continue
+		}
+		outdated = slices.DeleteFunc(outdated, func(path string) bool { return path == other.path })
+		warn(env, "kept the newest backup of another cluster, %s. If this cluster has lost its data, restore that file. "+
+			"Otherwise move or delete that cluster's backups.", other.describe())
+	}
+	for _, path := range outdated {
 		err = errors.Join(err, os.RemoveAll(path))
 	}
 	return err

@@ -44,6 +44,24 @@ func (s *Server) backupHandler() http.HandlerFunc {
 			return
 		}
 		s.log.Info("backup sent", zap.String("client", r.RemoteAddr), zap.Duration("took", time.Since(began)))
+		if !r.URL.Query().Has("confirm") {
+			s.tasks.Go(s.recordBackup) // the client may disconnect now
+		}
+	}
+}
+
+// onBackupStored serves POST /backup/stored. A backup that was sent may still fail to reach the client's disk.
+func (s *Server) onBackupStored(w http.ResponseWriter, r *http.Request) {
+	if err := s.node.Backups.RecordSuccess(r.Context()); err != nil {
+		replyJSON(w, http.StatusServiceUnavailable, Problem{Error: err.Error()})
+		return
+	}
+	replyJSON(w, http.StatusOK, struct{}{})
+}
+
+func (s *Server) recordBackup(ctx context.Context) {
+	if err := s.node.Backups.RecordSuccess(ctx); err != nil && ctx.Err() == nil {
+		s.log.Warn("cannot store the time of a backup; other nodes may report it as overdue", zap.Error(err))
 	}
 }
 

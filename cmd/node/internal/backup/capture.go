@@ -176,6 +176,7 @@ func (c *Capture) completeManifest(chosen map[record.StreamID]*streamCopy, now *
 		c.manifest.MinGroups, c.manifest.Copies = now.cluster.Groups, now.cluster.Copies
 	}
 	c.metadata = now.rows
+	c.manifest.RestoredFrom = now.ancestors()
 	for _, row := range rows {
 		value, err := json.Marshal(row)
 		if err != nil {

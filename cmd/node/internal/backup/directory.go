@@ -14,6 +14,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// ancestorPrefix and an ID are the key of a row for each cluster that this one descends from through restores.
+const ancestorPrefix = "restored-from/"
+
 // A directory is group 0 at one instant.
 type directory struct {
 	position archive.Position
@@ -77,6 +80,15 @@ func (d *directory) addRow(row record.MetaRow) (err error) {
 	return nil
 }
 
+func (d *directory) ancestors() (clusters []string) {
+	for _, row := range d.rows {
+		if id, ok := strings.CutPrefix(row.Key, ancestorPrefix); ok {
+			clusters = append(clusters, id)
+		}
+	}
+	return clusters
+}
+
 func (d *directory) isPlaced() bool { return d.cluster.LastGroup != 0 }
 
 // groupsInUse returns the groups that a backup needs. Placed groups come and go, so it does not wait for an empty one.
@@ -92,6 +104,7 @@ func (d *directory) groupsInUse() []uint32 {
 func describesCluster(key string) bool {
 	keys := []string{
 		cluster.MembershipKey, cluster.InitialVotersKey, cluster.RestoredKey, cluster.PartsKey, cluster.PlacementNotesKey,
+		lastBackupKey,
 	}
 	prefixes := []string{
 		replication.NodePrefix, replication.GroupPrefix, replication.DroppedPrefix, cluster.LeavePrefix, record.MovePrefix,

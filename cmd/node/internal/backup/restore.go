@@ -158,7 +158,8 @@ func seedGroups(r *archive.Reader, nodeID string, opts RestoreOptions) []replica
 		groups[i] = replication.SeedGroup{Index: at.Index, Term: at.Term, Time: at.Time, Rows: rows}
 	}
 	groups[replication.Metadata].Rows = func(put func(key, value []byte) error) error {
-		err := errors.Join(r.ReadGroup(put), put([]byte(cluster.RestoredKey), []byte(r.Manifest.Cluster)))
+		err := errors.Join(r.ReadGroup(put), put([]byte(cluster.RestoredKey), []byte(r.Manifest.Cluster)),
+			put([]byte(ancestorPrefix+r.Manifest.Cluster), []byte(r.Manifest.Created.Format(time.RFC3339))))
 		if err != nil || part.Of <= 1 {
 			return err
 		}

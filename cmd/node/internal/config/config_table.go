@@ -117,6 +117,8 @@ type Config struct {
 	MonitoringAuth string `name:"monitoring-auth" env:"HOLDFAST_MONITORING_AUTH" default:"token" help:"Whether /metrics, /jsz and /varz require the admin token: token or none. KEDA and prometheus-nats-exporter need none." group:"Admin"`
 	// MetricsLimit bounds the series of streams and consumers in /metrics. 0 means DefaultMetricsLimit, and -1 none.
 	MetricsLimit int `name:"metrics-limit" env:"HOLDFAST_METRICS_LIMIT" default:"200000" placeholder:"N" help:"Maximum number of stream and consumer series in /metrics (default 200000, also for 0); -1 exports none." group:"Admin"`
+	// BackupInterval is the expected time between backups. With 0, no backup is ever overdue.
+	BackupInterval time.Duration `name:"backup-interval" env:"HOLDFAST_BACKUP_INTERVAL" placeholder:"DURATION" help:"Expected time between backups, such as 24h. Turns on the metric and the alert for an overdue backup; it takes no backups." group:"Admin"`
 
 	// SegmentSize is the size of the stream groups' log files, in bytes; 0 = seglog.DefaultSegmentSize. The first start
 	// writes a whole segment, so tests that start many nodes make it small. A larger entry raises it to the default.

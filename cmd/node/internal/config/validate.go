@@ -200,6 +200,9 @@ func (c *Config) checkDisk(v *problems) {
 }
 
 func (c *Config) checkMonitoring(v *problems) {
+	if c.BackupInterval < 0 {
+		v.add("--backup-interval", fmt.Sprintf("is %v", c.BackupInterval), "give a duration such as 24h, or 0 for no alert")
+	}
 	if c.MetricsLimit < -1 {
 		v.add("--metrics-limit", fmt.Sprintf("is %d", c.MetricsLimit), "use a positive number of series, or -1 for none")
 	}

@@ -33,6 +33,7 @@ type Sources struct {
 	ReloadFailed     func() bool
 	AdminCertificate func() *x509.Certificate
 	RejectedConns    func() uint64
+	LastBackup       func() int64
 }
 
 // NewRegistry returns the registry of a node's own metrics. monitor.MetricsHandler adds those of the streams.
@@ -81,8 +82,16 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.collectRejections(e)
 	c.collectConnections(e)
 	c.collectCredentials(e)
+	c.collectBackups(e)
 	e.counter("connections_rejected_total", "Connections rejected because few file descriptors were left.",
 		float64(c.RejectedConns()))
+}
+
+func (c collector) collectBackups(e emitter) {
+	last, interval := c.LastBackup(), c.Settings.BackupInterval
+	e.gauge("backup_last_success_timestamp_seconds", "When any node last completed a backup; 0 if none has.", float64(last))
+	e.gauge("backup_overdue", "Whether no backup was completed within --backup-interval; 0 without that flag.",
+		boolValue(interval > 0 && time.Since(time.Unix(last, 0)) > interval))
 }
 
 func collectDisk(e emitter, s disk.Status) {
