@@ -41,6 +41,24 @@ def test_a_redrive_ships_only_an_order_that_was_not_refunded(h: Harness, refunds
     assert handle.info().state == ("dead" if refunds else "done")
 
 
+def test_a_late_branch_that_replays_its_call_does_not_act_on_a_failure(h: Harness) -> None:
+    runs = itertools.count()
+
+    async def order(job: Job) -> None:
+        if next(runs) == 0:
+            await job.asleep("branch", 1)
+        try:
+            await job.astep("ship", h.do, "ship", 1)
+        finally:
+            await job.asleep("branch", 1)  # as a thread that is scheduled late
+
+    handle = h.deploy(order).enqueue()
+    h.drain_through(StepFailedError)
+    h.redrive()
+    h.drain_through(StepFailedError)
+    assert (h.effects, handle.info().state) == (["ship", "ship"], "done")
+
+
 def test_a_final_failure_is_the_same_in_every_run(h: Harness, caplog: pytest.LogCaptureFixture) -> None:
     declined = OSError("é\n\ud800")
     vars(declined).update(code=402, day=date(2030, 1, 2), socket=object(), page="x" * 9000, _secret=1)

@@ -149,7 +149,8 @@ class Workflow:
         except (PermanentError, Unreadable) as error:
             self.fail(error)
             return
-        self._save_acted()
+        if not saved:  # in a replay, a parallel branch may reach its saved call only after a failure
+            self._save_acted()
         self._open[call.name] = call, caller
         if saved:
             self._place(saved)
