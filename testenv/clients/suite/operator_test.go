@@ -11,7 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 )
 
 // TestOracleWithOperator is the part of the workflow oracle in which an operator interferes; see ../oracle/README.md.
@@ -284,20 +283,6 @@ func (o *operator) settle() {
 	o.awaitMoment()
 }
 
-// confirmRest waits for the effects of a late wake. A handler with threads or goroutines may be suspended just before one of
-// them fails or makes a call, and its library then makes the job ready again.
-func (o *operator) confirmRest() {
-	const wakeTime = 250 * time.Millisecond
-	for len(o.violations) == 0 {
-		before, _ := o.look()
-		<-time.After(wakeTime)
-		if after, resting := o.look(); resting && after == before {
-			return
-		}
-		o.settle()
-	}
-}
-
 // act applies a verb in one of its ways to one of the jobs. The job is nil if the verb applies to none.
 func (o *operator) act(next intervention) (way, *member) {
 	jobs, ways := o.snapshot(), waysTo(next.verb)
@@ -335,7 +320,6 @@ func (o *operator) repair() {
 	o.approving = approvesFirst
 	o.settle()
 	o.fix()
-	o.confirmRest()
 	before := o.snapshot()
 	o.note("the bug is fixed, and %s dead jobs are redriven: %v", scope, before)
 	targets := before.filter((*member).hasLetter)

@@ -193,6 +193,7 @@ func (t *tree) look() (state string, resting bool) {
 		}
 		state += fmt.Sprint(j.Seq, " ", j.State, " ", j.HeldBy, waits, j.Journal, "; ")
 		resting = resting && len(waits) > 0 && (j.State == jsapi.JobDelayed || j.State == jsapi.JobWaiting)
+		resting = resting && !t.awaitsWake(j)
 		for _, wait := range waits {
 			isChild := func(other *jsapi.JobInfo) bool { return slices.Contains(other.Batches, wait.Batch) }
 			switch {
@@ -205,6 +206,32 @@ func (t *tree) look() (state string, resting bool) {
 		}
 	}
 	return state, resting
+}
+
+// awaitsWake reports whether a suspended job has a parallel branch that is neither waiting nor done. A handler with threads or
+// goroutines may be suspended just before one of them fails or makes its call. Its library must then make the job ready again.
+func (t *tree) awaitsWake(j *jsapi.JobInfo) bool {
+	if len(j.Waits) != 1 {
+		return false
+	}
+	awaited := j.Waits[0].Name
+	place := strings.TrimRight(awaited, "ab")
+	if place == awaited {
+		return false
+	}
+	sibling := branchPlace(place, 0)
+	if sibling == awaited {
+		sibling = branchPlace(place, 1)
+	}
+	var state string
+	if journal := t.ask("INFO", object{"seq": j.Seq, "journal_from": 0}).Journal; journal != nil {
+		for line := range strings.Lines(journal.Lines) {
+			if head := decode[struct{ Name, State string }](t.t, []byte(strings.Split(line, "\t")[1])); head.Name == sibling {
+				state = head.State
+			}
+		}
+	}
+	return state != "done"
 }
 
 // ask sends a request about a job. The reply has the sequence 0 if the server has rejected it.
@@ -429,7 +456,7 @@ func (m *member) String() string {
 	for _, life := range m.lives {
 		state := fmt.Sprint("#", life.Seq, " ", life.State)
 		for _, failed := range life.Errors {
-			if !strings.HasSuffix(failed.Text, "injected failure") {
+			if !strings.Contains(failed.Text, "injected failure") {
 				state += fmt.Sprintf(" %.200q", failed.Text)
 			}
 		}
