@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -37,6 +38,8 @@ type Client struct {
 	noWorker       sync.Map // the queues whose lack of a worker was logged, as keys
 	warnedOnce     sync.Map // a key for each warning that is logged only once
 	strict         bool     // true in a strict test client
+
+	outputBytes atomic.Int64 // in the output buffers of the running jobs
 }
 
 func (c *Client) isTestClient() bool { return c.conn.transport == nil }

@@ -25,6 +25,11 @@
 // error. Steps are found by name, so a deploy may add, remove and reorder them. [OnFailure] names a task that cleans up
 // after a job that dies or is cancelled.
 //
+// # Output
+//
+// [Job.Emit] streams values, such as a model's tokens, and [Job.Log] and [Job.LogHandler] write the job's log. [Ref.Follow]
+// reads both while the job runs, or afterwards. The values of a failed try are withdrawn, and a [Transcript] drops them.
+//
 // # Tests
 //
 // [NewTestClient] returns a client that needs no server. It records jobs, and runs them on request.
@@ -33,7 +38,7 @@
 //
 // For contributors: a file's prefix names its part. Each part builds on those after it.
 //
-//   - No prefix: the public API for clients, tasks, enqueues, refs and queues.
+//   - No prefix: the public API for clients, tasks, enqueues, refs, output and queues.
 //   - testclient: a server in memory.
 //   - worker: pulls jobs, renews their leases, runs handlers and sends their outcomes.
 //   - workflow: durable calls, with the engine that replays a journal, and the steps of plain tasks.

@@ -170,3 +170,36 @@ func ExampleMiddleware() {
 	check(c.Drain(ctx, Square.Handle(square)))
 	// Output: running square for r-42
 }
+
+func ExampleRef_Follow() {
+	ctx := context.Background()
+	c := holdfast.NewTestClient()
+	answer := holdfast.NewWorkflow[string, any]("AGENTS", "answer")
+	tries := 0
+	handler := answer.Handle(func(ctx context.Context, job *holdfast.Job, name string) (any, error) {
+		return holdfast.Step(ctx, job, "model", func() (any, error) {
+			tries++
+			check(job.Emit("token", "Hello, "))
+			if tries == 1 {
+				return nil, errors.New("the model is overloaded")
+			}
+			return nil, job.Emit("token", name)
+		})
+	})
+
+	job, err := answer.Enqueue(ctx, c.Client, "Ada")
+	check(err)
+	check(c.Drain(ctx, handler))
+	var transcript holdfast.Transcript
+	for event, err := range job.Follow(ctx, holdfast.FollowOptions{}) {
+		check(err)
+		transcript.Add(event)
+		fmt.Printf("%s %q\n", event.Kind, transcript.Text("token"))
+	}
+	// Output:
+	// line "Hello, "
+	// void ""
+	// line "Hello, "
+	// line "Hello, Ada"
+	// end "Hello, Ada"
+}

@@ -24,7 +24,7 @@ func TestOracleDriver(t *testing.T) {
 		equal(t, input.Decode(o), nil)
 		synctest.Test(t, func(t *testing.T) {
 			state := o.runJob(t.Context())
-			equal(t, json.NewEncoder(os.Stdout).Encode(traceFields{"state": state, "events": o.events}), nil)
+			equal(t, json.NewEncoder(os.Stdout).Encode(traceFields{"state": state, "events": o.events, "output": o.readOutput(t.Context())}), nil)
 			pass(time.Hour) // for the steps of crashed runs
 		})
 	}
@@ -44,6 +44,7 @@ type oracleNode struct {
 type oracleCase struct {
 	Program *oracleNode
 	Task    bool
+	Emit    bool
 	Inputs  []struct {
 		At                   int64
 		Signal, Topic, Value string
@@ -117,6 +118,14 @@ func (o *oracleCase) runJob(ctx context.Context) string {
 	return cmp.Or(job.State, "hung")
 }
 
+func (o *oracleCase) readOutput(ctx context.Context) []OutputEvent {
+	var transcript Transcript
+	for event := range NewTask[any, any]("Q", "program").BySeq(o.client.Client, 1).Follow(ctx, FollowOptions{}) {
+		transcript.Add(event)
+	}
+	return transcript.Lines()
+}
+
 // An oracleRun injects the faults between a job and the test client.
 type oracleRun struct {
 	*memoryRun
@@ -136,6 +145,12 @@ func (r *oracleRun) recordLocked(event string, fields traceFields) {
 	if o := r.oracle; !r.crashed && o.current == r {
 		fields["e"], fields["t"] = event, time.Since(o.began).Milliseconds()
 		o.events = append(o.events, fields)
+	}
+}
+
+func (r *oracleRun) emit(topic, text string) {
+	if r.oracle.Emit {
+		must(0, r.job.Emit(topic, text))
 	}
 }
 
@@ -231,6 +246,7 @@ func (r *oracleRun) evaluate(ctx context.Context, n *oracleNode, seen, suffix st
 		if err == nil || isOracleFailure(err) {
 			text = cmp.Or(text, "timeout")
 			r.record("see", traceFields{"name": name, "text": text})
+			r.emit("see", text)
 			seen += name + "=" + text + ";"
 		}
 	}
@@ -271,6 +287,7 @@ func (r *oracleRun) executeStep(n *oracleNode, name string) (string, error) {
 	}
 	count := o.executions[name]
 	o.mu.Unlock()
+	r.emit("try", fmt.Sprint(name, "=v", count))
 	<-time.After(fromMillis(n.MS))
 	switch err := (oracleFailureError{fmt.Errorf("e%d", count)}); {
 	case count > n.Fails:

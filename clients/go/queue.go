@@ -23,6 +23,7 @@ type queueInfo struct {
 	Workflows       bool                   `json:"workflows"`
 	WorkflowOptions bool                   `json:"workflow_options"`
 	OnReplace       bool                   `json:"on_replace"`
+	Output          bool                   `json:"output"`
 	FailureTasks    map[string]failureTask `json:"failure_tasks"`
 
 	assumed bool // because the user may not declare the queue

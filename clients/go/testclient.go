@@ -149,6 +149,7 @@ type memoryJob struct {
 	onFailure          *Request
 	failureOf          *memoryJob // whose failure task this is
 
+	output        memoryOutput
 	letterDeleted bool
 	replaced      bool // it has lost its unique name
 }
@@ -319,6 +320,7 @@ func (m *memory) endJob(job *memoryJob, state, reason string) {
 		job.State = state
 		job.Reason = reason
 		job.Ended = m.now
+		job.output.end(state)
 		job.HeldBy = ""
 		m.open = slices.DeleteFunc(slices.Clone(m.open), (*memoryJob).ended)
 		if job.cancelsChildren && state == stateDead {
@@ -427,6 +429,8 @@ func (m *memory) batchResults(batch batchName) resultsPage {
 // handleJobRequest serves the requests about one job: INFO, CANCEL, RUN and SIGNAL.
 func (m *memory) handleJobRequest(verb string, job *memoryJob, request *apiRequest) (answer any, err error) {
 	switch {
+	case request.OutputAfter != nil:
+		return job.readOutput(*request.OutputAfter, request.OutputTopics)
 	case verb == "INFO" && request.Wait != "" && !job.ended() && job.putOff != "":
 		err = errors.New("holdfast: the job is put off, because the handler cannot read it: " + job.putOff)
 	case verb == "INFO" && request.Wait != "" && !job.ended():

@@ -172,6 +172,13 @@ func (r *memoryRun) send(sent *reply) {
 	sent.done(sent)
 }
 
+// applyOutput stores the lines of a reply, unless it is a flush that arrives after the end of its run.
+func (r *memoryRun) applyOutput(sent *reply) {
+	if job := r.stored; job.runs == r.number && (job.State == "running" || job.State == stateCancelled) {
+		job.output.apply(sent, r.number)
+	}
+}
+
 // applyReply changes the job as the server would for a worker's reply, and returns the server's answer.
 func (r *memoryRun) applyReply(sent *reply) string {
 	job := r.stored
@@ -222,6 +229,7 @@ func (r *memoryRun) failAttempt(failure attemptError, delay string) {
 	}
 	job.State = ""
 	job.Errors = append(job.Errors, failure)
+	job.output.voidOpenScopes()
 	policy, failures := job.policy(), job.Attempts-job.attemptsAtProgress
 	if delay == "" && r.strict {
 		delay = fmt.Sprint(min(policy.Base<<min(failures-1, 27), policy.Max), "ms") // more doublings could overflow

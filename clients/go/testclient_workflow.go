@@ -177,6 +177,7 @@ func (m *memory) enqueueFailureTask(failed *memoryJob) {
 // applyToWorkflow answers the replies that only workflows and failure tasks send, and passes on the others.
 func (r *memoryRun) applyToWorkflow(sent *reply) string {
 	job, body := r.stored, sent.body
+	r.applyOutput(sent)
 	if text, ok := strings.CutPrefix(body, "+JOURNAL "); ok {
 		body = r.appendEntries(text)
 	}
@@ -226,6 +227,7 @@ func (r *memoryRun) restart(round roundOptions) {
 	job := r.stored
 	job.removeInputs(round.Signals, nil)
 	job.lines, job.Checkpoint = nil, nil
+	clear(job.output.keys)
 	job.appendLine(r.now, (&journalEntry{Kind: kindRestart}).formatLine())
 	job.State = ""
 	job.Attempts = 0

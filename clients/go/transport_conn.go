@@ -252,6 +252,9 @@ type apiRequest struct {
 	MessageID   string `json:"message_id,omitempty"`
 	JournalFrom *int   `json:"journal_from,omitempty"`
 
+	OutputAfter  *uint64  `json:"output_after,omitempty"`
+	OutputTopics []string `json:"output_topics,omitempty"`
+
 	FailureTasks map[string]*failureTask `json:"failure_tasks,omitempty"`
 
 	TenantToken int      `json:"tenant_token,omitempty"`

@@ -56,10 +56,14 @@ type Job struct {
 	steps    taskSteps
 	engine   *engine // nil unless the task is a workflow
 	lease    lease
+	tries    runningTries
+	output   atomic.Pointer[runOutput] // nil until the run emits or logs
 
 	queueAttempts int // see [Job.MaxAttempts]
 	// hasWorkflowOptions is true if the server supports the replies +DONE and +RESULTS.
 	hasWorkflowOptions bool
+	// lacksOutput is true if the server ignored output when the worker last declared the queue.
+	lacksOutput bool
 	// failedOptions are those of the workflow whose failure this job handles.
 	failedOptions workflowOptions
 	// mapInSteps is the name of a map whose results are in the Steps of Failure.
@@ -83,6 +87,7 @@ type reply struct {
 	job     *Job
 	headers headers
 	body    string
+	keep    []string // the steps that it saves as done
 	done    func(*reply)
 
 	answer string
@@ -202,6 +207,9 @@ func (j *Job) run() {
 		}
 		j.sendOutcome(result, err)
 		j.stop(errReturned)
+		if output := j.output.Load(); output != nil {
+			output.close()
+		}
 	}()
 	if len(j.client.middleware) == 0 {
 		result, err = j.callHandler(&j.ctx)
@@ -364,19 +372,24 @@ func (j *Job) checkOutcome(r *reply) {
 	}
 }
 
-func (j *Job) sendReply(body string, h headers, done func(*reply)) {
+func (j *Job) sendReply(body string, h headers, done func(*reply), keep ...string) {
 	if text := j.progress.Load(); text != nil {
 		h = append(h, header{hdrProgress, *text})
 	}
-	j.owner.send(&reply{job: j, headers: h, body: body, done: done})
+	r := &reply{job: j, headers: h, body: body, keep: keep, done: done}
+	if output := j.output.Load(); output != nil && r.carriesOutput() {
+		output.send(r)
+	} else {
+		j.owner.send(r)
+	}
 }
 
 // awaitAnswer sends a reply for which the handler waits.
-func (j *Job) awaitAnswer(body string, h headers) *reply {
+func (j *Job) awaitAnswer(body string, h headers, keep ...string) *reply {
 	j.lease.saving.Store(true)
 	defer j.lease.saving.Store(false)
 	answered := make(chan *reply, 1)
-	j.sendReply(body, h, func(r *reply) { answered <- r })
+	j.sendReply(body, h, func(r *reply) { answered <- r }, keep...)
 	return <-answered
 }
 

@@ -30,7 +30,9 @@ func (r *reply) measure() (count, bytes int) {
 	return 1, 3*fieldPrefix + len(r.job.ackSubject) + r.headers.size() + len(r.body)
 }
 
-func (r *reply) isRenewal() bool { return r.body == "+WPI" && r.headers.get(hdrCheckpoint) == "" }
+func (r *reply) isRenewal() bool {
+	return r.body == "+WPI" && r.headers.get(hdrCheckpoint) == "" && r.headers.get(hdrOutput) == ""
+}
 
 // replyLane returns the lane for an ack prefix, which changes only with the configuration of the NATS account.
 func (w *worker) replyLane(prefix string) *replyLane {

@@ -103,7 +103,7 @@ func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, 
 		replayed := c.saved().isOutcome()
 		for err == nil && !c.saved().isOutcome() {
 			err = c.tryStep(policy, job.encodeStep, func() (any, error) {
-				value, err := run()
+				value, err := callInScope(job, name, run)
 				return &value, err
 			})
 		}

@@ -31,9 +31,10 @@ var (
 // An engineHost connects an engine to its job, on a server or in a test client.
 type engineHost interface {
 	// request sends a reply that keeps the lease. If the answer shows that the run is over, the error is the cause.
-	request(body string) (answer string, err error)
+	// keep names the steps that the reply saves as done.
+	request(body string, keep ...string) (answer string, err error)
 	// release is like request, for a reply that may end the run. The answer is empty if the run has ended.
-	release(body string) (answer string, err error)
+	release(body string, keep ...string) (answer string, err error)
 	// wake makes the job ready again after a suspension.
 	wake(body string)
 	// appendLimit returns the maximum size of an append with several entries.

@@ -148,7 +148,7 @@ func (e *engine) sendAppend(await *awaitRequest) {
 			send = e.host.release
 		}
 	}
-	answer, err := e.sendWithinQuota(send, body)
+	answer, err := e.sendWithinQuota(send, body, doneSteps(e.pending[:options.Count])...)
 	e.suspended = e.suspending && answer == ""
 	e.suspending = false
 	verb, text, _ := strings.Cut(answer, " ")
@@ -182,11 +182,11 @@ func (e *engine) describeWait(w *openWait) waitSpec {
 }
 
 // sendWithinQuota releases the lock, and repeats a reply for as long as a quota is full and the run lasts.
-func (e *engine) sendWithinQuota(send func(string) (string, error), body string) (string, error) {
+func (e *engine) sendWithinQuota(send func(string, ...string) (string, error), body string, keep ...string) (string, error) {
 	e.mu.Unlock()
 	defer e.mu.Lock()
 	for try := 0; ; try++ {
-		answer, err := send(body)
+		answer, err := send(body, keep...)
 		if !strings.HasPrefix(answer, answerQuota) {
 			return answer, err
 		} else if try == 0 {

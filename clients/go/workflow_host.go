@@ -60,20 +60,20 @@ func (h jobHost) readPage(saved *journal, suffix string) (bool, error) {
 	return lines != "", nil
 }
 
-func (h jobHost) request(body string) (string, error) {
+func (h jobHost) request(body string, keep ...string) (string, error) {
 	if h.ended.Load() {
 		return answerAbandoned, cmp.Or(context.Cause(&h.ctx), errReturned)
 	}
-	return h.checkAnswer(h.awaitAnswer(body, nil).answer)
+	return h.checkAnswer(h.awaitAnswer(body, nil, keep...).answer)
 }
 
-func (h jobHost) release(body string) (string, error) {
+func (h jobHost) release(body string, keep ...string) (string, error) {
 	if h.ended.Load() {
 		return h.request(body) // which fails
 	}
 	h.lease.suspending.Store(true)
 	defer h.lease.suspending.Store(false)
-	if r := h.awaitAnswer(body, nil); !h.endIfSuspended(r) {
+	if r := h.awaitAnswer(body, nil, keep...); !h.endIfSuspended(r) {
 		return h.checkAnswer(r.answer)
 	}
 	return "", nil

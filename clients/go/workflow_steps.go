@@ -38,7 +38,7 @@ func Step[T any](ctx context.Context, job *Job, name string, run func() (T, erro
 			if err := checkExported[T](); err != nil {
 				return permanentf("step %q: %w", name, err)
 			}
-			value, err := run()
+			value, err := callInScope(job, name, run)
 			if err != nil {
 				job.steps.failed.Store(true)
 				return err
@@ -355,7 +355,7 @@ func (j *Job) writeCheckpoint(step savedStep, body string) (*reply, error) {
 	if err != nil {
 		return nil, permanentf("step %q: %w", step.Name, err)
 	}
-	r := j.awaitAnswer(body, headers{{hdrCheckpoint, base64.StdEncoding.EncodeToString(data)}})
+	r := j.awaitAnswer(body, headers{{hdrCheckpoint, base64.StdEncoding.EncodeToString(data)}}, step.Name)
 	if checkpointAccepted(r.answer) {
 		j.steps.saved = next
 	}
