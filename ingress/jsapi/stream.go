@@ -208,6 +208,8 @@ type StreamNotes struct {
 	LastRejection     *JobRejection `json:"last_rejection,omitempty"`
 	// Quota is the byte limit that leaves a job queue the least space, or nil if none applies.
 	Quota *QuotaUsage `json:"quota,omitempty"`
+	// OutputBytes is the size of the values and log lines that a job queue keeps for its jobs.
+	OutputBytes uint64 `json:"output_bytes,omitempty"`
 }
 
 // QuotaUsage is a byte limit and its usage.

@@ -88,9 +88,10 @@ func (st *stream) notes() *jsapi.StreamNotes {
 			return &jsapi.StreamNotes{IgnoredHeaders: []string{}, Warnings: []string{warning}}
 		}
 	}
-	if s := st.queue.Summary(); s.Rejected > 0 {
+	if s := st.queue.Summary(); s.Rejected > 0 || st.queue.OutputBytes() > 0 {
 		return &jsapi.StreamNotes{
 			IgnoredHeaders: []string{}, Warnings: []string{}, RejectedPublishes: s.Rejected, LastRejection: s.LastRejection,
+			OutputBytes: st.queue.OutputBytes(),
 		}
 	}
 	return st.ignored.notes()

@@ -45,6 +45,14 @@ func (q *Queue) Summary() *stats.Summary {
 	return stats.ReadSummary(q.rows, q.stats.peekUnsaved())
 }
 
+// OutputBytes returns the size of the output of the queue's jobs, or 0 for a nil Queue.
+func (q *Queue) OutputBytes() uint64 {
+	if q == nil {
+		return 0
+	}
+	return q.outputs.store.Bytes()
+}
+
 // Totals returns what the queue has counted since this leader loaded it, or nil for a nil Queue.
 func (q *Queue) Totals() *stats.Totals {
 	if q == nil {

@@ -37,6 +37,8 @@ type summary struct {
 	// RejectedPublishes and LastRejection are those of jsapi.StreamNotes. Only info has them.
 	RejectedPublishes uint64              `json:"rejected_publishes,omitempty"`
 	LastRejection     *jsapi.JobRejection `json:"last_rejection,omitempty"`
+	// OutputBytes is that of jsapi.StreamNotes. Only info has it.
+	OutputBytes uint64 `json:"output_bytes,omitempty"`
 	// Quota is that of jsapi.StreamNotes. Only info has it.
 	Quota *jsapi.QuotaUsage `json:"quota,omitempty"`
 	// Warnings are those of the history and of all consumers, and in info also those of the queue.
@@ -200,10 +202,13 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 		}
 		notes := orZero(queue.Holdfast)
 		s.RejectedPublishes, s.LastRejection = notes.RejectedPublishes, notes.LastRejection
-		s.Quota = notes.Quota
+		s.Quota, s.OutputBytes = notes.Quota, notes.OutputBytes
 		s.Warnings = append(s.Warnings, notes.Warnings...)
 		return c.Print(s, func(w io.Writer) {
 			s.describe(w)
+			if s.OutputBytes > 0 {
+				line(w, "Output of jobs\t%s", natsclient.Size(s.OutputBytes))
+			}
 			describeQuota(w, &notes)
 			if last := s.LastRejection; last != nil {
 				line(w, "Rejected publishes\t%d; the last %s", s.RejectedPublishes, describeRejection(last, queue.TimeStamp))
