@@ -182,7 +182,7 @@ var ourImports = []importRow{
 		may: []string{"cmd/internal/compat", "ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"},
 	},
 	{pkg: "cmd/holdfast/internal/supervisor"},
-	{pkg: "cmd/holdfast/internal/work", may: []string{"ingress/jsapi", "ingress/worker", "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/internal/work", may: []string{"ingress/jsapi", "ingress/worker", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/outbox", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/migrate", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/internal/...", "cmd/internal/compat", "cmd/node", "ingress/jsapi", "storage"}},

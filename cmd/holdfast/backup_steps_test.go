@@ -101,7 +101,7 @@ func (c shopClient) start() {
 			jsapi.HdrJobParent, parent, jsapi.HdrJobBatch, "labels", jsapi.HdrJobPosition, fmt.Sprint(i))
 	}
 	c.send(parent, "+WAIT labels", "", jsapi.HdrJobCheckpoint, "b3JkZXI=")
-	c.send(c.take("labels", "label", ""), "+ACK one", "")
+	c.send(c.take("labels", "label", ""), "+ACK one", "", outputHeader(`{"lines":[{"topic":"log","value":"printed"}]}`)...)
 	c.send(c.take("labels", "label", ""), "+SIGNAL printed forever", "", jsapi.HdrJobCheckpoint, "dHdv")
 	c.send(c.take("labels", "label", ""), "+TERM", "", jsapi.HdrJobCheckpoint, "dGhyZWU=")
 	poll.For(c.t, "the dead letter", func() bool { return c.stream("SHOP_DEAD").CachedInfo().State.Msgs == 1 })
@@ -109,7 +109,7 @@ func (c shopClient) start() {
 
 	c.send("shop.chat", "", `"seq":`, jsapi.HdrJobID, "chat")
 	c.call("SIGNAL", chatMessage, `"unread":{"turns":1}`)
-	c.send(c.take("workers", "chat", ""), "+RESTART {}\ntwo", "")
+	c.send(c.take("workers", "chat", ""), "+RESTART {}\ntwo", "", outputHeader(`{"lines":[{"topic":"log","value":"hello"}]}`)...)
 	c.send(c.take("workers", "chat", ""), `+JOURNAL {"at":1,"count":1}`+"\ngreeted\n"+
 		`+AWAIT {"suspend":true,"waits":[{"name":"pause","signals":["go"]}]}`, "")
 
@@ -126,6 +126,8 @@ func (c shopClient) start() {
 func (c shopClient) finish() {
 	c.t.Helper()
 	c.call("INFO", `{"seq":1}`, `"waiting_for":["labels"]`)
+	c.call("INFO", `{"seq":2,"output_after":0}`, `"value":"printed"`)
+	c.call("INFO", `{"id":"chat","output_after":0}`, `"value":"hello"`)
 	c.call("INFO", `{"seq":3}`, `"waiting_for_signal":"printed"`)
 	c.call("DECLARE", `{"service":"other","tasks":["label"]}`, `belongs to \"labels\"`)
 	c.send("$JS.API.STREAM.REDRIVE.SHOP", `{"seq":1}`, `"redriven":1`)

@@ -26,6 +26,7 @@
 //	job add          enqueue a job, or one for each line of standard input
 //	job info         show a job and why it waits or failed, or a batch
 //	job ls           list or count jobs
+//	job logs         print or follow a job's log and output
 //	job wait         wait until a job or a batch ends
 //	job cancel       cancel jobs or a batch
 //	job run          run waiting jobs now, or at another time

@@ -32,6 +32,7 @@ type lease struct {
 	lost     atomic.Bool
 	renewed  atomic.Pointer[time.Time] // when the last confirmed renewal was sent, or else the job arrived
 	err      error                     // the handler's, once the run is done
+	log      runLog
 }
 
 func (w *worker) newLease(m *nats.Msg, delivery *jsapi.AckReply) *lease {
@@ -54,6 +55,8 @@ func (l *lease) run(jobs context.Context, done func(error)) {
 	var renewing sync.WaitGroup
 	held, release := context.WithCancel(context.WithoutCancel(jobs))
 	renewing.Go(func() { l.renew(held, cancel) })
+	l.log.lease = l
+	l.log.start = func() { renewing.Go(func() { l.log.send(held) }) }
 	finish := func(err error) {
 		release()
 		renewing.Wait()
@@ -68,6 +71,7 @@ func (l *lease) run(jobs context.Context, done func(error)) {
 	var decided atomic.Bool
 	unwatch := context.AfterFunc(ctx, func() {
 		if cause := l.awaitOverdue(held, context.Cause(ctx)); cause != nil && !decided.Swap(true) {
+			l.log.finish()
 			finish(l.abandon(jobs, cause))
 		}
 	})
@@ -77,7 +81,9 @@ func (l *lease) run(jobs context.Context, done func(error)) {
 			return
 		}
 		l.err = err
-		finish(l.report(jobs, result, context.Cause(ctx)))
+		cause := context.Cause(ctx)
+		l.log.finish()
+		finish(l.report(jobs, result, cause))
 	})
 }
 
@@ -190,6 +196,7 @@ func (l *lease) message(body string) *nats.Msg {
 	m := &nats.Msg{Subject: l.subject, Header: nats.Header{}, Data: []byte(body)}
 	m.Header.Set(jsapi.HdrJobWorker, l.w.name)
 	l.job.addProgress(m.Header)
+	l.log.addEnd(m.Header)
 	return m
 }
 

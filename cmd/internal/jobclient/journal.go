@@ -73,13 +73,15 @@ func (c Client) scanJournal(
 	}
 }
 
-// FindDeadWorkflow returns a job without a record whose dead letter has a journal, or nil. The server looks for such a job
-// only in a request for its journal, which a release without journals rejects.
+// FindDeadWorkflow returns a job without a record that has a dead letter, and a journal or output, or else nil. The server
+// looks for such a job only in a request for its journal, which a release without journals rejects.
 func (c Client) FindDeadWorkflow(ctx context.Context, queue string, seq uint64) (*jsapi.JobInfo, error) {
 	job, err := c.scanJournal(ctx, queue, seq, 0, func(*entry) bool { return false })
 	switch {
 	case jsapi.IsCode(err, jsapi.CodeNoMessageFound), jsapi.IsCode(err, jsapi.CodeInvalidJSON):
 		return nil, nil
+	case err == nil && job.Journal == nil && job.HasOutput:
+		return job, nil
 	case err != nil || job.Journal == nil:
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 type Command struct {
 	Add    addCmd    `cmd:"" help:"Enqueue a job, or one for each line of standard input."`
 	Info   infoCmd   `cmd:"" help:"Show a job: its state, why it waits, its worker, errors, progress and result, and a workflow's timeline. Or show a batch."`
+	Logs   logsCmd   `cmd:"" help:"Print a job's log and the values that it has emitted. The values of failed tries are left out."`
 	Ls     lsCmd     `cmd:"" aliases:"list" help:"List or count jobs by state, batch, tenant, key, ID, subject, arguments, error or time."`
 	Wait   waitCmd   `cmd:"" help:"Wait until a job or a batch ends. Exits with 0 if it is done, 5 if dead, 6 if cancelled, 7 after --timeout, 8 if the outcome is unknown."`
 	Cancel cancelCmd `cmd:"" help:"Cancel jobs, schedules or a batch without asking, or with --all every job that matches. The worker of a running job is told to stop."`
@@ -88,6 +89,18 @@ type waitCmd struct {
 	Lookup  lookupFlags      `embed:""`
 	JSON    bool             `name:"json" xor:"form" help:"Print the result as JSON."`
 	Result  bool             `xor:"form" help:"Print only the job's result, byte for byte. Exits with 9 if its worker truncated it."`
+
+	Server string           `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)." group:"Connection"`
+	Access natsclient.Flags `embed:"" group:"Connection"`
+}
+
+type logsCmd struct {
+	Queue  string           `arg:"" help:"Name of the queue."`
+	Job    natsclient.Value `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job."`
+	Follow bool             `short:"f" help:"Keep printing until the job ends, also through retries and outages."`
+	Topic  []string         `placeholder:"TOPIC" help:"Only these topics; the log has the topic log (default: all)."`
+	Lookup lookupFlags      `embed:""`
+	JSON   bool             `name:"json" help:"Print each line as a JSON object."`
 
 	Server string           `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)." group:"Connection"`
 	Access natsclient.Flags `embed:"" group:"Connection"`

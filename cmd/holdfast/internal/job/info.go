@@ -109,6 +109,9 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	q.describeWorkflow(job, row)
 	describeErrors(job, now, row)
 	row("Progress", job.Progress)
+	if job.HasOutput {
+		row("Output", q.jobCommand("logs", job.Seq))
+	}
 	row("Result", string(job.Result))
 	if job.ResultTruncated {
 		row("Result truncated", fmt.Sprintf("yes; its worker kept only the first %d bytes", len(job.Result)))

@@ -35,7 +35,7 @@ func (q *queue) readTimeline(ctx context.Context, job *jsapi.JobInfo, f timeline
 			return nil, err
 		}
 		if dead != nil && dead.DeadSeq == job.DeadSeq {
-			job.Journal = dead.Journal
+			job.Journal, job.HasOutput = dead.Journal, job.HasOutput || dead.HasOutput
 		}
 	}
 	first := 0

@@ -19,6 +19,8 @@ type Command struct {
 
 	HealthListen string `env:"HOLDFAST_HEALTH_LISTEN" placeholder:"HOST:PORT" help:"Serve the probes /readyz and /livez on this address, without authentication."`
 
+	LogStderr bool `help:"Also keep the program's standard error as the job's log, which holdfast job logs and the console show."`
+
 	OutlastOutages bool `help:"Let jobs continue while their leases cannot be renewed. They survive any outage of the cluster, but run beside their retries if only this worker is cut off."`
 
 	URL            natsclient.Value `name:"url" once:"" placeholder:"URL" help:"POST each job to this URL instead of running a program." group:"HTTP"`

@@ -30,6 +30,7 @@ type runner struct {
 	supervisors supervisor.Pool
 	resources   resources
 	stderr      io.Writer
+	logsStderr  bool
 	fail        context.CancelCauseFunc // takes a fatalError
 	abort       chan struct{}           // closed when the grace period is interrupted
 }
@@ -77,9 +78,13 @@ func (r *runner) handle(ctx context.Context, job *worker.Job) ([]byte, error) {
 func (r *runner) run(ctx context.Context, job *worker.Job, out *output) (summary string, err error) {
 	asking, stopAsking := context.WithCancel(ctx)
 	defer stopAsking()
+	readError := out.readError
+	if r.logsStderr {
+		readError = out.logError
+	}
 	readers := []func(io.Reader){
 		out.readResult,
-		func(stderr io.Reader) { out.readError(io.TeeReader(stderr, r.stderr)) },
+		func(stderr io.Reader) { readError(io.TeeReader(stderr, r.stderr)) },
 		func(control io.Reader) { out.readControl(asking, control) },
 	}
 	p, err := startProcess(&r.supervisors, r.argv, environment(job), descriptors{job.Data, readers, &out.answers})

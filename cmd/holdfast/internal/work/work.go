@@ -37,6 +37,8 @@ func (c *Command) checkHandler() error {
 	switch {
 	case c.URL != "" && len(c.Command) > 0:
 		return errors.New("give either a program or --url, not both")
+	case c.URL != "" && c.LogStderr:
+		return errors.New("--log-stderr needs a program, so it cannot be combined with --url")
 	case c.URL != "":
 		return checkURL(string(c.URL))
 	case c.RequestTimeout != nil || c.SecretFile != "":
@@ -58,7 +60,7 @@ func (c *Command) Run(p *natsclient.Process) error {
 		go supervisor.ReapOrphans()
 	}
 	log := &logWriter{w: p.Stderr, closed: make(chan struct{})}
-	r := &runner{argv: c.Command, stderr: log, abort: make(chan struct{})}
+	r := &runner{argv: c.Command, stderr: log, logsStderr: c.LogStderr, abort: make(chan struct{})}
 	defer r.supervisors.Close()
 	r.attempt = r.run
 	limit, probe := r.resources.limit, newProbe(r.log)
@@ -86,6 +88,9 @@ func (c *Command) Run(p *natsclient.Process) error {
 		ctx, fail := context.WithCancelCause(untilSignal)
 		defer fail(nil)
 		r.fail = fail
+		if c.LogStderr {
+			r.warnIfNoLogs(ctx, client, c.Queue)
+		}
 		client.Watch(r.log, func(denied error) { fail(fatalError{denied}) })
 		probe.require(client.Outage)
 
