@@ -24,7 +24,8 @@ async function fill({ nc, js, addQueue }) {
       for (const to of [{ name: "approve" }, { topic: "chat" }]) {
         await nc.request("$JS.API.JOB.SIGNAL.PRIVATE", JSON.stringify({ seq, ...to, value: btoa("secret") }), options({}));
       }
-      const saved = options({ "Holdfast-Progress": "secret", ...(!workflow && { "Holdfast-Checkpoint": btoa("secret") }) });
+      const lines = btoa('{"lines":[{"topic":"log","value":"secret"}]}');
+      const saved = options({ "X-Holdfast-Output": lines, "Holdfast-Progress": "secret", ...(!workflow && { "Holdfast-Checkpoint": btoa("secret") }) });
       assert.doesNotMatch((await nc.request(job.reply ?? "", workflow ? journal : "+WPI", saved)).string(), /^-ERR/);
       assert.equal((await nc.request(job.reply ?? "", end, options({}))).string(), "");
     }
@@ -48,13 +49,13 @@ export async function hiddenPayloads(admin, support) {
   const revealing = ["jobs?", "jobs?batch=b", "jobs?job=4", "records?", "records?job=5", "letters?", "letters?job=6", "reasons?", "messages?",
     "messages?stream=PRIVATE_DEAD", "messages?stream=PRIVATE_HISTORY", "children?batch=b", "relatives?parent=6&failure=3", "find?id=private-6",
     ...[1, 2, 3, 4, 5, 6].map((seq) => `job?seq=${seq}`)];
-  for (const route of revealing) assert.match(await (await read(admin, route)).text(), secret, route);
+  for (const route of [...revealing, "output?seq=3"]) assert.match(await (await read(admin, route)).text(), secret, route);
   for (const route of [...revealing, "cluster?", "queues?", "queue?", "series?", "tasks?", "workers?", "workflow?batch=b", "matches?", "job?seq=99"]) {
     const response = await read(support, route);
     assert.equal(response.status(), 200, route);
     assert.doesNotMatch(await response.text(), secret, route);
   }
-  for (const route of ["payload?seq=1", "letters?error=s", ...["jobs", "matches", "records", "letters", "reasons"].map((list) => `${list}?text=s`)]) {
+  for (const route of ["payload?seq=1", "output?seq=3", "letters?error=s", ...["jobs", "matches", "records", "letters", "reasons"].map((list) => `${list}?text=s`)]) {
     assert.equal((await read(support, route)).status(), 403, route);
   }
   const [{ id }] = (await (await read(admin, "reasons?")).json()).groups;

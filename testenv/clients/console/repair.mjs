@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { chromium } from "playwright-core";
 
+import { liveOutput } from "./output.mjs";
 import { confirm, env, inspect, inspectBoth, open, options, press, sees } from "./page.mjs";
 
 const id = "order:1042 <i>&#";
@@ -119,5 +120,7 @@ test("the repair of an order", async (t) => {
     await find("order-3");
     await sees(page, "All 2 job queues were searched");
   });
+
+  await t.test("a job's page follows its output, and drops that of a failed try", () => liveOutput({ page, nc, js, addQueue }));
   await close();
 });

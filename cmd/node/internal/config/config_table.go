@@ -105,7 +105,7 @@ type Config struct {
 	// AdminReadOnlyTokenFile holds a second token, whose requests change nothing. It needs AdminTokenFile.
 	AdminReadOnlyTokenFile string `name:"admin-read-only-token-file" env:"HOLDFAST_ADMIN_READ_ONLY_TOKEN_FILE" placeholder:"FILE" help:"File with a second bearer token, which can read status, metrics and jobs, but change nothing. Needs --admin-token-file." group:"Admin"`
 	// AdminHidePayloads keeps the contents of messages and jobs from the read-only token.
-	AdminHidePayloads bool `name:"admin-hide-payloads" env:"HOLDFAST_ADMIN_HIDE_PAYLOADS" help:"Hide payloads, headers, results, errors and saved state from the read-only token, which then cannot search them either." group:"Admin"`
+	AdminHidePayloads bool `name:"admin-hide-payloads" env:"HOLDFAST_ADMIN_HIDE_PAYLOADS" help:"Hide payloads, headers, results, errors, output and saved state from the read-only token, which then cannot search them either." group:"Admin"`
 	// AdminProxy has the addresses and CIDR ranges whose requests may name their user.
 	AdminProxy []string `name:"admin-proxy" env:"HOLDFAST_ADMIN_PROXY" sep:"," placeholder:"IP[/BITS]" help:"Addresses of a sign-on proxy that sends a token and names its user, for the log of actions. Needs --admin-token-file." group:"Admin"`
 	// AdminUserHeader has that user; empty means X-Forwarded-User.

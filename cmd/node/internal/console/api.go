@@ -59,6 +59,7 @@ func (a *api) endpoints() map[string]endpoint {
 		"GET workers":        a.requireUnlocked(a.limitReaders(a.listWorkers)),
 		"GET messages":       a.requireUnlocked(a.limitReaders(a.listMessages)),
 		"GET job":            a.requireUnlocked(a.limitReaders(a.getJob)),
+		"GET output":         a.requireUnlocked(a.limitReaders(a.getOutput)),
 		"GET jobs":           a.requireUnlocked(a.limitReaders(a.listJobs)),
 		"GET workflow":       a.requireUnlocked(a.limitReaders(a.getWorkflow)),
 		"GET records":        a.requireUnlocked(a.limitReaders(a.listRecords)),

@@ -13,6 +13,7 @@
 //	GET  workers             its workers, with their running jobs: account, stream
 //	GET  messages            a page of previews: account, stream, from, filter
 //	GET  job                 one job with its info, or null: account, stream, seq, from, follow
+//	GET  output              a page of its values and log lines: account, stream, seq, after
 //	GET  children            some members of a batch, the urgent ones first: account, stream, batch, tenant, limit
 //	GET  relatives           a job's ancestors and failure job: account, stream, parent, failure, failure_of
 //	GET  cancel-effects      the unfinished children and failure tasks of jobs: account, stream, seqs

@@ -10,8 +10,8 @@ import (
 
 type hiddenKey struct{}
 
-// WithHiddenPayloads returns the context of a request that must not learn the payloads, headers, results, errors, progress
-// or saved state of any message.
+// WithHiddenPayloads returns the context of a request that must not learn the payloads, headers, results, errors, progress,
+// output or saved state of any message.
 func WithHiddenPayloads(ctx context.Context) context.Context {
 	return context.WithValue(ctx, hiddenKey{}, true)
 }

@@ -69,7 +69,7 @@ function route(session, nav) {
   const view = views.get(path) ?? queuesView;
   main.replaceChildren(...view({ session, params: new URLSearchParams(location.hash.slice(path.length)), signal: visit.signal }));
   if (access.readOnly) {
-    main.prepend(notice("plain", "This token is read-only.", access.hidesPayloads && " Payloads, results, errors and saved state are hidden.",
+    main.prepend(notice("plain", "This token is read-only.", access.hidesPayloads && " Payloads, results, errors, output and saved state are hidden.",
       !session.user && " To change anything, sign in with the admin token."));
   }
   patch(nav,

@@ -11,6 +11,7 @@ import {
 import { h, patch } from "./dom.js";
 import { capital, integer, plural, sentence } from "./format.js";
 import { journalPager, mayRepeat, pendingSteps, repeatStep, sendButton } from "./journal.js";
+import { jobOutput } from "./output.js";
 import { poll } from "./poll.js";
 import { skippedFirings } from "./schedules.js";
 import { deepestDead, hasBranch, jobTree } from "./tree.js";
@@ -199,7 +200,7 @@ function fromLetter(letter, info) {
   return {
     seq, id, key, tenant, consumer, published, state: "dead", priority: -1, ended: letter.time, attempts: Number(deliveries),
     errors: [{ time: letter.time, reason, text }], timeline: info?.timeline, parent: info?.parent, workflow: letter.dead.workflow,
-    failure_seq: letter.headers.find(([header]) => header === "Holdfast-Dead-Failure")?.[1],
+    failure_seq: letter.headers.find(([header]) => header === "Holdfast-Dead-Failure")?.[1], has_output: info?.has_output,
   };
 }
 
@@ -287,6 +288,9 @@ export function jobView({ params, signal }) {
   const [problem, ancestors, heading] = [h("div"), h("span", { class: "trail" }), h("h1", {}, "Job ", name(seq))];
   const [number, content] = [h("span", { class: "muted" }), h("div", { class: "stack" }, empty("Loading…"))];
   const tree = jobTree(target);
+  /** @type {Found | undefined} */
+  let shown;
+  const outputCards = jobOutput(target, seq, signal, () => shown && show(shown));
   /** The dead letters are searched once. Later refreshes ask for the letter that was found. */
   let searched = false;
   /** @type {string | undefined} */
@@ -360,7 +364,8 @@ export function jobView({ params, signal }) {
   /** @param {Found} found */
   function show(found) {
     const { queue, m, letter, root } = found;
-    patch(problem);
+    if (found !== shown) patch(problem);
+    shown = found;
     const message = letter ?? m;
     if (!root || !message) {
       const why = BigInt(seq) > BigInt(queue.store.last_seq) ? `The queue's last sequence is ${queue.store.last_seq}.`
@@ -385,6 +390,7 @@ export function jobView({ params, signal }) {
     patch(content, verdict(found, root, after),
       h("div", { class: "beside", "data-key": "first" }, payload, pending),
       timelineCard(found, root),
+      ...(job.has_output && !access.hidesPayloads ? outputCards() : []),
       job.timeline
         ? h("div", { class: "beside" }, h("div", { class: "stack" }, job.result && textCard("Result", resultView(job)),
           stepCard("Saved before it became a workflow", savedSteps(job, "step", "checkpoint")), stepCard(errorsTitle, errorSteps(target, job))), facts)

@@ -69,7 +69,8 @@
  *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
  *   version?: number, put_off?: string, error_fields?: string, unread_messages?: { topic: string, time: string, value: Content }[],
  *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean, workflow?: boolean,
- *   redriven_with?: string, kept_for?: string, unfinished_children?: number, failure_task?: string, retrying?: boolean, scheduled_at?: string, quota?: string }} Job
+ *   redriven_with?: string, kept_for?: string, unfinished_children?: number, failure_task?: string, retrying?: boolean, scheduled_at?: string, quota?: string,
+ *   has_output?: boolean }} Job
  * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
  *   retry?: boolean }} Wait
  * @typedef {{ time: string, kind: string, name?: string, state?: string, status: string, tries?: number, took_ms?: number, signal?: string,
@@ -102,13 +103,16 @@
  *   why?: string, relatives?: number, resumed?: number, already?: number, unfinished_children?: number,
  *   warnings?: { text: string, letter?: string }[] }} Outcome
  * @typedef {{ children: number, bound: number, failure_tasks: string[] }} CancelEffects
+ * @typedef {{ position: number, type?: string, topic?: string, step?: string, text: string, is_string?: boolean, level?: string,
+ *   time?: number, attempt?: number, from?: number, all?: boolean, reason?: string }} OutputLine
+ * @typedef {{ lines: OutputLine[], next: number, more: boolean, gap: boolean, ended: boolean, incomplete: boolean }} OutputPage
  */
 
 /**
  * @typedef {{ session: Session, cluster: Cluster, queues: QueueList, queue: QueueDetail, messages: MessagePage,
  *   job: Preview | null, jobs: MessagePage, records: MessagePage, letters: MessagePage, reasons: ReasonList,
  *   workflow: Workflow, series: Series, tasks: Stats, workers: WorkerList, matches: MatchList, children: ChildPage,
- *   relatives: Relatives, find: Matches, "cancel-effects": CancelEffects }} Responses
+ *   relatives: Relatives, find: Matches, "cancel-effects": CancelEffects, output: OutputPage }} Responses
  */
 
 /**
