@@ -20,6 +20,7 @@ const pythonExamples = "../../docs/examples/python"
 
 func TestPythonTutorialQuotesItsExamples(t *testing.T) {
 	page := firstJob.ReplaceAllString(readPage(t, "docs/guide/python.md"), "") + readPage(t, "docs/guide/python-reference.md")
+	page += readPage(t, "docs/guide/output.md")
 	paths, err := filepath.Glob(filepath.Join(pythonExamples, "*.py"))
 	check(t, err)
 	var sources []string
@@ -92,6 +93,7 @@ func TestPythonTutorial(t *testing.T) {
 	if out, err := workflows.Output(); err != nil || string(out) != pythonWorkflowsOutput {
 		t.Errorf("workflows.py: %v\n%s\n%s", err, out, &log)
 	}
+	streamsAnswer(t, p.tool(t, "python", "agent.py"))
 
 	stop := p.background(t, p.tool(t, "holdfast-mq", "mail", "crashing", "--processes", "2", "--concurrency", "8"))
 	p.prints(t, "sent welcome to ada@example.com\n2\n", "python", "mail.py")

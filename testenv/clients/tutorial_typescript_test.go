@@ -20,6 +20,7 @@ const typeScriptExamples = "../../docs/examples/typescript"
 
 func TestTypeScriptTutorialQuotesItsExamples(t *testing.T) {
 	quotesExamples(t, "typescript.md", typeScriptExamples)
+	quotesExamples(t, "output.md", typeScriptExamples)
 	quotesExamples(t, "testing.md", typeScriptExamples)
 }
 
@@ -97,7 +98,7 @@ func TestTypeScriptTutorial(t *testing.T) {
 	t.Parallel()
 	p := newNodeProject(t, typeScriptExamples)
 	p.succeeds(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022",
-		"--types", "node", "mail.test.ts", "worker.ts", "main.ts", "workflows.test.ts", "node.test.ts", "edge.ts")
+		"--types", "node", "mail.test.ts", "worker.ts", "main.ts", "workflows.test.ts", "node.test.ts", "edge.ts", "agent.ts")
 
 	t.Run("tests", func(t *testing.T) {
 		for file, want := range map[string]string{
@@ -120,6 +121,7 @@ func TestTypeScriptTutorial(t *testing.T) {
 			t.Errorf("the example ended with %v and printed:\n%swant:\n%slog:\n%s", err, out, typeScriptWorkflowsOutput, &log)
 		}
 	})
+	t.Run("agent", func(t *testing.T) { streamsAnswer(t, p.command(t, "node", "agent.js")) })
 	t.Run("a script that requires the library and only enqueues", func(t *testing.T) {
 		p.prints(t, "1\n", p.write(t, "enqueue.cjs", enqueueOnlyScript))
 	})
@@ -142,6 +144,16 @@ func TestTypeScriptTutorial(t *testing.T) {
 		p.prints(t, "202 sent welcome to eve@example.com\n", "--experimental-websocket", "--no-warnings",
 			p.write(t, "runtime.js", edgeRuntimeScript), "ws://"+p.webSocket)
 	})
+}
+
+// streamsAnswer runs the agent of the guide to output, whose first try fails.
+func streamsAnswer(t *testing.T, agent *exec.Cmd) {
+	t.Helper()
+	var log bytes.Buffer
+	agent.Stderr = &log
+	if out, err := agent.Output(); err != nil || string(out) != "Let me\nYou asked: why?\n" {
+		t.Errorf("the agent ended with %v and printed:\n%slog:\n%s", err, out, &log)
+	}
 }
 
 // A nodeProject is a directory with the files of an example and the installed tarball, and a server for it.
