@@ -9,6 +9,7 @@ import pytest
 from workflow_harness import Harness
 
 from holdfast_mq import Handle, HoldfastError, Job, JobLogHandler, Queue, Transcript, current_job
+from holdfast_mq._supervisor._supervisor import configure_logging
 from holdfast_mq._transport import _output_buffer
 from holdfast_mq._transport._output_buffer import OutputBuffer
 from holdfast_mq._worker._output import _key
@@ -157,6 +158,18 @@ def test_the_logging_handler_finds_its_job(flow: Harness) -> None:
     logger.info("outside a job")
     assert [(it.level, it.value) for it in read(handle).lines] == [("debug", "row 1"), ("error", "broken\nOSError: disk")]
     assert flow.effects[0].seq == handle.seq and current_job() is None
+
+
+def test_the_logging_handler_does_not_silence_the_worker(capsys: pytest.CaptureFixture[str]) -> None:
+    level = logging.root.level
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(logging.root, "handlers", [JobLogHandler()])
+        logging.getLogger("app").error("in a script")
+        configure_logging()
+        logging.getLogger("app").error("in the command")
+    logging.root.setLevel(level)
+    first, second = capsys.readouterr().err.splitlines()
+    assert first == "in a script" and second.endswith("app: in the command")
 
 
 def test_a_full_buffer_keeps_voids_sent_lines_and_the_newest() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 
 from ._job import Job
+from ._runtime._handlers import CopyingHandler, has_destination
 from ._worker._handler import current_run
 
 _LEVELS = ((logging.ERROR, "error"), (logging.WARNING, "warn"), (logging.INFO, "info"))
@@ -16,7 +17,7 @@ def current_job() -> Job | None:
     return run if isinstance(run, Job) else None
 
 
-class JobLogHandler(logging.Handler):
+class JobLogHandler(CopyingHandler):
     """Copies each record to the log of the job that has written it: `logging.getLogger().addHandler(JobLogHandler())`.
 
     It ignores records from outside a job, and those of this library and its connection. A thread that a handler starts
@@ -24,6 +25,9 @@ class JobLogHandler(logging.Handler):
     """
 
     def handle(self, record: logging.LogRecord) -> bool:
+        fallback = logging.lastResort
+        if fallback and record.levelno >= fallback.level and not has_destination(logging.getLogger(record.name)):
+            fallback.handle(record)
         run = current_run.get()
         if run is None or record.name.partition(".")[0] in ("holdfast_mq", "nats"):
             return False

@@ -13,6 +13,7 @@ import time
 from collections.abc import Mapping, Sequence
 
 from .._runtime import _compat
+from .._runtime._handlers import has_destination
 from .._runtime._io import log
 from .._worker import _health, _subprocesses
 from .._worker._exit import EXIT_TIME
@@ -37,7 +38,12 @@ RETRY_TIME = 5.0  # how long --burst waits for the retries of a dead process's j
 
 def configure_logging() -> None:
     """Log to standard error, unless the application has chosen otherwise."""
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s [%(process)d] %(name)s: %(message)s")
+    if not has_destination(logging.root):
+        handler = logging.StreamHandler()
+        handler.setFormatter(logging.Formatter("%(asctime)s %(levelname)s [%(process)d] %(name)s: %(message)s"))
+        if not logging.root.handlers or logging.root.level == logging.WARNING:
+            logging.root.setLevel(logging.INFO)
+        logging.root.addHandler(handler)
 
 
 def supervise(flags: Flags, command: Sequence[str], environment: Mapping[str, str], sources: Sequence[str]) -> int:

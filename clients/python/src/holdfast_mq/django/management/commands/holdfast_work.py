@@ -10,6 +10,7 @@ from django.core.management.base import BaseCommand, CommandError
 from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, task_backends
 
 from ...._runtime import _compat
+from ...._runtime._handlers import has_destination
 from ...._runtime._io import log
 from ...._supervisor._flags import Flags, add_flags
 from ...._supervisor._launch import become_supervisor, needs_supervisor, wants_supervisor
@@ -71,7 +72,7 @@ class Command(BaseCommand):  # type: ignore[misc]
 
 
 def _configure_logging() -> None:
-    if not log.hasHandlers():
+    if not has_destination(log):
         log.addHandler(logging.StreamHandler())
         log.setLevel(log.level or logging.INFO)
     for escaping in log.filters:  # Django logs a task's exception too
