@@ -21,6 +21,9 @@ func checkTrace(c testCase, d dialect, t trace) error {
 	if len(c.Faults) > 0 && t.count("write") >= c.Faults[0].Write && t.count(c.Faults[0].Kind) == 0 {
 		return errors.New("the driver did not inject the fault")
 	}
+	if err := checkOutput(t); c.Emit && err != nil {
+		return err
+	}
 	waits := waitChecker{dialect: d, calls: r.calls, inputs: slices.Clone(c.Inputs), began: map[string]float64{}}
 	return cmp.Or(checkSaved(t), checkSteps(r.calls, t), waits.check(t))
 }

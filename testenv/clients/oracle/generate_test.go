@@ -41,6 +41,7 @@ type testCase struct {
 	Inputs  []input `json:"inputs,omitempty"`
 	Faults  []fault `json:"faults,omitempty"`
 	Task    bool    `json:"task,omitempty"`
+	Emit    bool    `json:"emit,omitempty"`
 }
 
 // A dialect is the kind of handler that a program is generated for.

@@ -12,6 +12,7 @@ import (
 func checkProgram(t *testing.T, d *driver, handler dialect, seed int) int {
 	g := newGenerator(handler, seed)
 	c := g.newCase()
+	c.Emit = seed%3 == 0
 	runWith := func(faults []fault) trace {
 		c.Faults = faults
 		got := d.runCase(c)

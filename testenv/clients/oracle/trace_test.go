@@ -10,6 +10,7 @@ import (
 type trace struct {
 	State, Error string
 	Events       []event
+	Output       []struct{ Topic, Value string }
 }
 
 type event struct {

@@ -70,11 +70,13 @@ func replacedWhileItRuns(state, do string, fields object, settings ...object) fu
 	}
 }
 
-// Each case must leave no job that runs later.
-var parityCases = []struct {
+type parityCase struct {
 	name string
 	play func(c *trial)
-}{
+}
+
+// Each case must leave no job that runs later.
+var parityCases = []parityCase{
 	{"priority 10", func(c *trial) { c.tryEnqueue("remote", nil, object{"priority": 10}).fails(refused, "9") }},
 	{"a delay beyond the TTL", rejectsJob(object{"delay_ms": hourMS, "ttl_ms": 60_000}, "expire first")},
 	{"a time beyond the TTL", rejectsJob(object{"at": time.Now().Add(48 * time.Hour).Truncate(time.Second), "ttl_ms": 60_000}, "expire first")},

@@ -2,6 +2,7 @@ package suite
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 )
 
@@ -21,14 +22,18 @@ func TestTestClientsAgreeWithTheServer(t *testing.T) {
 		if b.inMemory {
 			env = []string{"TEST_CLIENT=1", "NATS_URL=not a URL"}
 		}
-		p, prefix := q.start(b.library, env...), q.name
-		for i, c := range parityCases {
-			q.name = fmt.Sprint(prefix, "_", i)
-			p.queue = q.name
-			t.Log(c.name)
-			c.play(&trial{program: p, server: q, inMemory: b.inMemory})
-		}
+		playCases(q, q.start(b.library, env...), b.inMemory, slices.Concat(parityCases, outputCases))
 	})
+}
+
+func playCases(q queue, p *program, inMemory bool, cases []parityCase) {
+	prefix := q.name
+	for i, c := range cases {
+		q.name = fmt.Sprint(prefix, "_", i)
+		p.queue = q.name
+		q.t.Log(c.name)
+		c.play(&trial{program: p, server: q, inMemory: inMemory})
+	}
 }
 
 type backend struct {

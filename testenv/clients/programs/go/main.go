@@ -74,6 +74,9 @@ type command struct {
 	As               string
 	Variants, Calls  []*command
 	Recover          bool
+
+	Topics           []string
+	Reconnect, Until int
 }
 
 type millis int64

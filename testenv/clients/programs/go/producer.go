@@ -176,6 +176,8 @@ func control(ctx context.Context, job *rawRef, c *command) (any, error) {
 		return object{"seq": info.Seq, "state": info.State, "attempts": info.Attempts, "steps": steps}, nil
 	case "result":
 		return job.Result(ctx)
+	case "follow":
+		return follow(ctx, job, c)
 	case "cancel":
 		return nil, job.Cancel(ctx)
 	case "run_now":

@@ -63,7 +63,9 @@ func (c *command) workflowOptions() (options []holdfast.Option) {
 
 func (p *program) handlers(c *command, tasks []string) (handlers []holdfast.Handler) {
 	queue, declare := c.Queue, holdfast.NewTask[valueArgs, any]
+	declareStream := holdfast.NewTask[streamArgs, []string]
 	if c.Workflow {
+		declareStream = holdfast.NewWorkflow[streamArgs, []string]
 		declare = holdfast.NewWorkflow[valueArgs, any]
 	}
 	options := c.workflowOptions()
@@ -83,6 +85,7 @@ func (p *program) handlers(c *command, tasks []string) (handlers []holdfast.Hand
 				return echo.Results(ctx, job)
 			}),
 		"remote": remote.Handle(p.remote),
+		"stream": declareStream(queue, "stream").Handle(stream),
 	}
 	for _, name := range []string{"crash", "hang", "busy", "pause", "steps"} {
 		all[name] = holdfast.NewTask[loadArgs, any](queue, name).Handle(p.load)
@@ -149,11 +152,14 @@ func (p *program) remote(ctx context.Context, job *holdfast.Job, args valueArgs)
 		}
 	}
 	p.print(event)
+	return p.obey(ctx, job, run)
+}
+
+// obey executes commands in a handler or in the function of a step, until one ends it.
+func (p *program) obey(ctx context.Context, job *holdfast.Job, run int) (any, error) {
 	remoteStep := func(run int) (any, error) {
 		p.print(object{"event": "step", "run": run})
-		c := <-p.inbox(run)
-		p.reply(c, nil, nil)
-		return c.end(ctx)
+		return p.obey(ctx, job, run)
 	}
 	for {
 		c := <-p.inbox(run)
@@ -201,7 +207,7 @@ func (c *command) end(ctx context.Context) (any, error) {
 	}
 }
 
-// A remoteFunc is the function of a step that the suite ends with the next command for a run.
+// A remoteFunc is the function of a step that the suite controls with the next commands for a run.
 type remoteFunc func(run int) (any, error)
 
 func (c *command) runStep(ctx context.Context, job *holdfast.Job, remote remoteFunc) (value any, err error) {
@@ -263,6 +269,17 @@ func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep remoteF
 			return holdfast.MapWith(ctx, job, c.Name, newRawTask(job.Queue, c.Task), c.Items, holdfast.Unique(*unique))
 		}
 		return holdfast.Map(ctx, job, c.Name, newRawTask(job.Queue, c.Task), c.Items)
+	}
+	return c.callJobMethod(job)
+}
+
+func (c *command) callJobMethod(job *holdfast.Job) (any, error) {
+	switch c.Do {
+	case "emit":
+		return nil, job.Emit(c.Topic, c.value())
+	case "log":
+		job.Log(c.Text)
+		return nil, nil
 	case "attempts":
 		return object{"max": job.MaxAttempts(), "last": job.LastAttempt(), "enqueued": job.Enqueued}, nil
 	case "scheduled_at":
