@@ -77,6 +77,9 @@ type Result struct {
 	// Messages counts its confirmed messages, and FailureJobs the failure jobs of its sagas.
 	Messages    int `json:"messages,omitempty"`
 	FailureJobs int `json:"failure_jobs,omitempty"`
+	// Followed counts the agents whose follower got their whole output, and Incomplete those whose follower was warned.
+	Followed   int `json:"followed,omitempty"`
+	Incomplete int `json:"incomplete,omitempty"`
 	// Findings counts the violations by kind, and Examples describes the first of each kind.
 	Findings map[string]int      `json:"findings,omitempty"`
 	Examples map[string][]string `json:"examples,omitempty"`
@@ -93,6 +96,7 @@ func (r *Result) String() string {
 	if r.LibraryJobs > 0 {
 		text += fmt.Sprintf("; library: %d enqueued, %d steps saved, %d signals, %d messages, %d failure jobs",
 			r.LibraryJobs, r.Steps, r.Signals, r.Messages, r.FailureJobs)
+		text += fmt.Sprintf(", %d complete and %d incomplete outputs", r.Followed, r.Incomplete)
 	}
 	return text
 }

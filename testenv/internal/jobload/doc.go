@@ -41,8 +41,9 @@
 // With Config.Library, two processes use clients/go on a queue that it declares. Concurrent enqueues of plain jobs share
 // messages. Orders save four steps, and between them sleep, wait for a signal and fan out. Sagas retry a step, compensate
 // and die, or are cancelled. Races wait for the first of a signal, a message and a timeout. Chats receive six messages, some
-// of which are sent twice, and restart halfway. The check compares the events that the processes print with the queue and
-// its history stream. Its findings start with "library":
+// of which are sent twice, and restart halfway. Agents stream steps that often fail to a follower that reconnects.
+// The check compares the events that the processes print with the queue and its history stream. Its findings start with
+// "library":
 //
 //	lost              a job that was confirmed or has started is neither stored, nor finished with a record
 //	duplicated        a job, or a child of a fan-out, has two sequences or two records
@@ -52,6 +53,7 @@
 //	message lost      a job did not receive a confirmed message, or not in its order
 //	message repeated  a job received a message twice, or had one left at its end
 //	failure task      a dead or cancelled job has not exactly one failure job that saw its steps, or another job has one
+//	output            a follower neither got exactly the output of the saved tries, nor learned that it is incomplete
 //	stuck             a job never ended, or no enqueue was confirmed
 //	failed            a job is dead or cancelled without a cause
 //	rejected          an enqueue failed for another reason than a missing answer

@@ -154,10 +154,24 @@ func (j *libraryJob) apply(r *Result, event, step, value string) {
 		j.doomed = append(j.doomed, step)
 	case "undone":
 		j.undone = append(j.undone, undoRun{step, value})
+	case "followed":
+		j.checkOutput(r, step, value)
 	case "sent":
 		j.sent[step] = value
 	default:
 		j.applyStep(r, event, step, value)
+	}
+}
+
+// checkOutput takes the text with which an agent's follower has ended. The agent has reported its saved steps before.
+func (j *libraryJob) checkOutput(r *Result, status, text string) {
+	switch want := j.saved["draft"] + "." + j.saved["answer"] + "."; {
+	case status == "incomplete=true":
+		r.Incomplete++
+	case text == want:
+		r.Followed++
+	default:
+		r.add("library output", "the follower of job %s got %q, want %q", j.name, text, want)
 	}
 }
 

@@ -35,6 +35,9 @@ event read chat turn0 hello
 event read chat turn1 bye
 event sent chat turn1 bye
 event finished chat - 13
+event saved agent draft a
+event saved agent answer b
+event followed agent incomplete=false a.b.
 `
 
 func TestLibraryCheck(t *testing.T) {
@@ -72,6 +75,8 @@ func TestLibraryCheck(t *testing.T) {
 		{"messages arrive out of order", "message lost", add("sent chat turn0 bye")},
 		{"message arrives twice", "message repeated", add("read chat turn2 bye")},
 		{"message is stored twice", "message repeated", func(h *libraryHistory) { h.records[3].Unread = map[string]int{"chat": 1} }},
+		{"failed try stays in the output", "output", add("followed agent incomplete=false xa.b.")},
+		{"output is marked incomplete", "", add("followed agent incomplete=true a.")},
 		{"no failure job", "failure task", func(h *libraryHistory) { h.records = h.records[:4] }},
 		{"two failure jobs", "failure task", func(h *libraryHistory) { h.records[1].FailureOf = 11 }},
 		{"failure job of a success", "failure task", func(h *libraryHistory) { h.records[1].FailureOf = 1 }},

@@ -68,11 +68,13 @@ func produce(ctx context.Context, c *holdfast.Client, every time.Duration) error
 			}
 		})
 		tick.Go(func() { start(order, approve) })
-		switch mathrand.N(3) {
+		switch mathrand.N(4) {
 		case 0:
 			start(saga, cancelSome)
 		case 1:
 			start(race, compete)
+		case 2:
+			start(agent, followAgent)
 		default:
 			start(chat, converse)
 		}
@@ -111,7 +113,7 @@ func approve(ctx context.Context, job *holdfast.Ref[string, string], name string
 
 func work(ctx context.Context, c *holdfast.Client) error {
 	return c.Work(ctx, holdfast.Worker{}, handle(plain, runPlain), handle(order, runOrder),
-		handle(saga, runSaga), undo.Handle(runUndo), handle(race, runRace), handle(chat, runChat))
+		handle(saga, runSaga), undo.Handle(runUndo), handle(race, runRace), handle(chat, runChat), handle(agent, runAgent))
 }
 
 func jobName(args string) string {
