@@ -407,6 +407,9 @@ bench-workflows: bin/bench-compare packages testenv/clients/node_modules/.packag
 	PATH=$$(echo $(CURDIR)/.cache/restate/node_modules/@restatedev/restate-server-*/bin):$$PATH \
 	  unshare --net sh -c 'ip link set lo up && exec "$$@"' - bin/bench-compare workflows $(ARGS)
 
+bench-output: bin/bench-compare packages testenv/clients/node_modules/.package-lock.json ## the delay of streamed tokens beside an ordinary stream and DBOS; needs PostgreSQL (ARGS="--jobs=10")
+	bin/bench-compare output $(ARGS)
+
 bench-compare: bin/bench-compare ## Holdfast against JetStream on this machine, interleaved (ROUNDS= SCALE= OUT= ARGS="--work=ids --systems=holdfast")
 	bin/bench-compare --rounds $(ROUNDS) --scale $(SCALE) --out $(OUT) $(ARGS)
 

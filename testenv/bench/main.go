@@ -21,6 +21,7 @@ func main() {
 		Growth   growthConfig   `cmd:"" help:"Measure how much of its rate each work keeps at ten times its size."`
 
 		Workflows workflowsConfig `cmd:"" help:"Measure durable workflows beside Restate and DBOS."`
+		Output    outputConfig    `cmd:"" help:"Measure the delay of streamed tokens beside an ordinary stream and DBOS."`
 		Cluster   clusterConfig   `cmd:"" help:"Measure replicated systems on a slow disk, and Holdfast against a baseline."`
 		ScaleOut  scaleOutConfig  `cmd:"" help:"Measure the busiest node's cost with three and nine nodes, and moves."`
 	}
@@ -34,6 +35,8 @@ func main() {
 		err = measureJobs(ctx, &cli.Jobs, os.Stdout, os.Stderr)
 	case "workflows":
 		err = measureWorkflows(ctx, &cli.Workflows, os.Stdout, os.Stderr)
+	case "output":
+		err = measureOutput(ctx, &cli.Output, os.Stdout, os.Stderr)
 	case "failover":
 		err = failover(ctx, &cli.Failover, os.Stdout, os.Stderr)
 	case "routine":
