@@ -171,7 +171,6 @@ func TestOutput(t *testing.T) {
 		r.emit("one", "two")
 		j.send("follow", object{"until": 2}).shows("one two ()")
 		j.send("cancel").ok()
-		r.send("fail", object{"text": "stopped"}).ok()
 		equal(t, "the follower's end", follower.transcript().State, "cancelled")
 
 		// A burst that needs several messages and pages arrives whole.
