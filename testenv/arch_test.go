@@ -171,7 +171,7 @@ var ourImports = []importRow{
 		pkg: "cmd/holdfast/internal/operate",
 		may: []string{"cmd/holdfast/internal/natsclient", "cmd/node", "replication", "storage/record"},
 	},
-	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "storage", "storage/pack", "replication/clock", timelinePkg}},
+	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "ingress", "ingress/plan", "replication", "replication/clock", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/offline", may: []string{"cmd/node", "replication/...", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/demo", may: []string{"cmd/node", "replication"}},
 	{pkg: "cmd/holdfast/internal/dev", may: []string{"cmd/node", "replication"}},

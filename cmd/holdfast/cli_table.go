@@ -16,7 +16,7 @@ import (
 type cli struct {
 	Serve    serveCmd              `cmd:"" help:"Run a node."`
 	Dev      devCmd                `cmd:"" help:"Run a throwaway node on loopback, for development and tests. Its data is deleted when it exits."`
-	Queue    queue.Command         `cmd:"" help:"Create, inspect, change and delete job queues, and redrive their dead letters."`
+	Queue    queueCmd              `cmd:"" help:"Create, inspect, change and delete job queues, and redrive their dead letters."`
 	Work     work.Command          `cmd:"" help:"Run a program, or call a URL, for each job of a queue."`
 	Job      job.Command           `cmd:"" help:"Add, find, inspect, wait for, cancel, finish and reschedule jobs and batches."`
 	Schedule queue.ScheduleCommand `cmd:"" help:"Create, list, run, pause and delete recurring jobs."`
@@ -55,6 +55,11 @@ type serveCmd struct {
 	nodeIDGiven bool
 	warnings    []string // about the settings; logged at the start
 	variables   []string // the names of all known environment variables
+}
+
+type queueCmd struct {
+	Commands queue.Command   `embed:""`
+	Restore  backup.QueueCmd `cmd:"" help:"Restore one queue from a backup into a running cluster, with its dead letters and history. It arrives paused. Needs the admin token."`
 }
 
 type clusterCmd struct {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // StreamDescription is what PutStream stores of a stream, as JSON: opaque to
@@ -21,6 +22,22 @@ type StreamDescription struct {
 	Import *jsapi.ImportState `json:"import,omitempty"`
 	// Skipped is set by the restore of a backup. Releases that do not know the field ignore it.
 	Skipped SkippedSeqs `json:"skipped,omitzero"`
+	// FirstID is the ID that the stream had before the restore of its queue gave it another. It needs feature level 14.
+	FirstID record.StreamID `json:"first_id,omitempty"`
+}
+
+// minSkipped covers wrong clocks, and a source cluster that runs on after the restore.
+const minSkipped = 1_000_000_000
+
+// SkipAfterBackup makes a restored stream skip every sequence that it can have assigned since a backup of the given age. No
+// stream stores a message per microsecond. A later restore of the same backup skips more, so it also avoids the sequences
+// of an earlier one.
+func (d *StreamDescription) SkipAfterBackup(lastSeq uint64, age time.Duration) {
+	if d.Config.Mirror != nil || d.Import.Open() { // these take their sequences from another stream
+		return
+	}
+	count := minSkipped + uint64(max(age.Microseconds(), 0))
+	d.Skipped = SkippedSeqs{First: lastSeq + 1, Last: max(lastSeq, d.Skipped.Last) + count}
 }
 
 // SkippedSeqs are the sequences that a stream may have assigned after its backup was taken. Clients may remember them, so

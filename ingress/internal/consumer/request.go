@@ -89,7 +89,8 @@ func (st *Set) isStale(c *consumer, tok *jsapi.AckReply) bool {
 	}
 	s, created := st.Plan(), st.Created.UnixNano()
 	if m := s.Get(tok.StreamSeq); m != nil {
-		return tok.Timestamp != 0 && tok.Timestamp != m.Time && tok.Timestamp < max(m.Time, created)
+		isRestored := st.FirstID != 0 // it may have replaced a younger queue
+		return tok.Timestamp != 0 && tok.Timestamp != m.Time && (isRestored || tok.Timestamp < max(m.Time, created))
 	}
 	// The message has left. If it was imported or mirrored, it may be older than its stream; a repeated ack is confirmed.
 	inImport := st.Target.Import != nil && tok.StreamSeq <= st.Target.Import.LastSeq

@@ -29,6 +29,16 @@ type arrival struct {
 
 // Expect implements move.Engine.
 func (t *transit) Expect(ctx context.Context, s *move.Streams) error {
+	return t.prepareFor(ctx, s, &t.expected)
+}
+
+// Withhold implements move.Engine.
+func (t *transit) Withhold(ctx context.Context, s *move.Streams) error {
+	return t.prepareFor(ctx, s, &t.withheld)
+}
+
+// prepareFor marks the streams whose rows this group is about to receive, and sets one of the transit's flags.
+func (t *transit) prepareFor(ctx context.Context, s *move.Streams, flag *bool) error {
 	return t.runOnEngine(ctx, func() error { //nolint:contextcheck // streams run under the term's context
 		e := t.e
 		if a := e.mgr.Accounts.Get(s.Account); a == nil || !a.JetStream {
@@ -36,7 +46,7 @@ func (t *transit) Expect(ctx context.Context, s *move.Streams) error {
 		}
 		e.syncDirectory()
 		t.markMoving(s)
-		t.expected = true
+		*flag = true
 		return nil
 	})
 }

@@ -73,9 +73,12 @@ func (d *departure) pause(s *move.Streams) error {
 			d.account = st.account
 		}
 	}
-	d.transit.markMoving(s)
+	if !d.transit.withheld { // otherwise a restore has marked the streams that will take these names
+		d.transit.markMoving(s)
+	}
 	d.transit.departure = d
 	for _, st := range d.streams {
+		d.transit.moving[st.Row.ID] = true
 		st.Paused = true
 		e.mgr.leaving.Store(st.key(), e.group)
 	}
@@ -239,9 +242,15 @@ func (d *departure) unpause() {
 	}
 }
 
-// replay handles the requests of an aborted move. No other group has served the streams.
+// replay handles the requests of an aborted move, or those of streams that a restore has replaced. No other group has served
+// the streams.
 func (d *departure) replay() {
 	e := d.transit.e
+	for _, st := range d.streams {
+		if next := e.byName[st.key()]; next != nil && next != st && slices.Equal(next.Row.Subjects, st.Row.Subjects) {
+			st.replacement, st.Paused = next, true // so that its events pass through divert
+		}
+	}
 	var events []event
 	for i := range d.staged {
 		p := &d.staged[i]

@@ -65,6 +65,7 @@ func (o *importOp) Plan(p *plan.Planner) uint64 {
 	o.state = next
 	o.d = &plan.StreamDescription{
 		Account: st.Row.Account, Config: st.Config(), Created: st.Created, IDsExpired: st.Target.IDsExpired, Import: next,
+		FirstID: st.FirstID,
 	}
 	st.useDescription(o.d)
 	s.Describe(o.d.Encode())

@@ -77,6 +77,7 @@ type stream struct {
 // useDescription makes later operations follow a description.
 func (st *stream) useDescription(d *plan.StreamDescription) {
 	st.Created, st.publishErr = d.Created, rejectPublishes(d.Config)
+	st.FirstID = d.FirstID
 	levels, _ := jsapi.StreamAckLevels(d.Config) // validated when the stream was created
 	*st.Target = publish.Target{
 		ID: st.Row.ID, Config: d.Config, Levels: levels, IDsExpired: d.IDsExpired, Import: d.Import,

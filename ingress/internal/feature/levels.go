@@ -60,6 +60,8 @@ const (
 
 // Level 14 is not released yet.
 const (
+	QueueRestore = 14 // the restore of one queue, and the first ID in the description of a stream
+
 	OnReplace   = 14 // the option of a workflow to finish although it is replaced
 	ScheduledAt = 14 // the time of its firing in the job of a schedule
 	Receipts    = 14 // the IDs of requests in a mailbox, and all of its IDs in a record

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
@@ -18,6 +19,8 @@ type Stream struct {
 	// Target holds the planned configuration that publishes are checked against. It is nil unless the stream is loaded.
 	Target  *publish.Target
 	Created time.Time
+	// FirstID is a copy of plan.StreamDescription.FirstID.
+	FirstID record.StreamID
 	// ChangedAt is the number of the last envelope that changes the description of the stream or of a consumer.
 	ChangedAt uint64
 	// ExpireJob is set for a loaded job queue. It removes a planned message whose time has passed, and returns the bytes
@@ -36,6 +39,9 @@ type Stream struct {
 	postponed  []plan.Op // see Postpone
 	background int       // open operations; see SubmitBackground
 }
+
+// LastingID returns the ID by which the rows of other streams name this one. Unlike Row.ID, it survives a restore.
+func (st *Stream) LastingID() record.StreamID { return cmp.Or(st.FirstID, st.Row.ID) }
 
 // Config returns the configuration as planned.
 func (st *Stream) Config() *jsapi.StreamConfig { return st.Target.Config }

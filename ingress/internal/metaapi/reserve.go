@@ -21,7 +21,7 @@ import (
 // createStream reserves the name and subjects. The group's leader then stores the stream and replies.
 func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Call) {
 	s.awaitOpeningGroups(ctx)
-	groups := s.candidateGroups()
+	groups := s.CandidateGroups()
 	if len(groups) == 0 {
 		ac.Error(jsapi.WithText(jsapi.CodeClusterNotAvail, "no group takes new streams now; retry"))
 		return
@@ -86,8 +86,8 @@ func (s *Service) awaitOpeningGroups(ctx context.Context) {
 	}
 }
 
-// candidateGroups returns the open groups. It avoids those that are full or have no leader.
-func (s *Service) candidateGroups() []uint32 {
+// CandidateGroups returns the open groups. It avoids those that are full or have no leader.
+func (s *Service) CandidateGroups() []uint32 {
 	l := s.cfg.Layout()
 	groups := l.Open
 	avoid := func(unfit func(uint32) bool) {

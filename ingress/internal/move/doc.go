@@ -18,6 +18,13 @@
 // conditional on that row. A leader that finds a marker does so, confirms with group 0 that its directory is current,
 // and then keeps the streams that its group owns and deletes the others. Until then it serves none of them.
 //
+// # Restoring a queue
+//
+// The restore of one queue is a move from a group to itself, whose rows come from a backup (restore.go). The command line
+// sends them in RestoreSteps, through any node. The streams get new IDs, and no directory row names them until step 5, so
+// the rule above deletes them after any failure. To replace an empty queue, the leader parks its requests as in step 4
+// and adds it to the marker. Step 5 gives its names to the new IDs, and the same rule then deletes it.
+//
 // # Rows
 //
 // Both are sweep rows of stream 0, so a group has at most one of each:

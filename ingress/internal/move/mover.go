@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -56,11 +57,13 @@ var ErrBusy = errors.New("is busy")
 type Engine interface {
 	// Expect prepares the target for streams that it will serve as soon as the directory says so.
 	Expect(ctx context.Context, s *Streams) error
+	// Withhold prepares for restored streams, which the engine must not serve before Resume.
+	Withhold(ctx context.Context, s *Streams) error
 	// Freeze parks the requests of the source's streams. It returns once their rows are applied and cannot change any more.
 	Freeze(ctx context.Context, s *Streams) error
 	// Leave ends the subscriptions of the frozen streams, and gives their parked requests to pass.
 	Leave(pass func(*Handover) error)
-	// Resume ends Expect, Freeze and the wait for Mover.Unresolved. The engine follows the directory again.
+	// Resume ends Expect, Withhold, Freeze and the wait for Mover.Unresolved. The engine follows the directory again.
 	Resume()
 	// Serving returns once the hub has the subscriptions of streams that have arrived, or an error if they have not.
 	Serving(ctx context.Context, s *Streams) error
@@ -85,6 +88,7 @@ type Config struct {
 // store is a ports.Store that can take part in a move, as storage.Store can.
 type store interface {
 	CopyRows(streams []record.StreamID, maxUnsent int) record.RowCopy
+	RenumberRow(key []byte, ids map[record.StreamID]record.StreamID) bool
 	SweepCursor(stream record.StreamID, kind uint8) (cursor []byte, ok bool, err error)
 }
 
@@ -99,6 +103,7 @@ type Mover struct {
 	mu       sync.Mutex
 	statuses []record.MoveStatus // of the last moves from this group, oldest first
 	incoming *incoming
+	restore  *restore
 }
 
 // New reads the marker of a term that ends when ended is closed. The caller must call Run.
@@ -277,6 +282,33 @@ func (m *Mover) catchUp(ctx context.Context) error {
 		return nil
 	}
 	return m.cfg.ReadIndex(ctx, 0)
+}
+
+// writeRow records a move, and returns the condition that it has not been aborted.
+func (m *Mover) writeRow(ctx context.Context, move *record.MoveRow) (record.MetaCond, error) {
+	key := record.MovePrefix + move.ID
+	value, err := json.Marshal(move)
+	if err == nil {
+		err = m.writeMeta(ctx, []record.MetaCond{{Key: key}}, []record.MetaWrite{{Key: key, Value: value}})
+	}
+	if err != nil {
+		return record.MetaCond{}, fmt.Errorf("recording the move in the metadata group: %w", err)
+	}
+	row, exists := m.cfg.Meta.Get(key)
+	if !exists {
+		return record.MetaCond{}, errAborted
+	}
+	return record.MetaCond{Key: key, Version: row.Version}, nil
+}
+
+// commitMove proposes a change of the directory together with the end of the move whose row exists.
+func (m *Mover) commitMove(
+	ctx context.Context, exists record.MetaCond, conds []record.MetaCond, writes []record.MetaWrite,
+) error {
+	count, counted := moveCount(m.cfg.Meta)
+	return m.writeMeta(ctx, append(conds, exists, counted), append(writes,
+		record.MetaWrite{Key: exists.Key},
+		record.MetaWrite{Key: record.MoveCountKey, Value: strconv.AppendUint(nil, count+1, 10)}))
 }
 
 // deleteRow aborts a move unless it has committed. IDs are never reused, so it needs no condition.

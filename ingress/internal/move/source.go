@@ -3,7 +3,6 @@ package move
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -163,19 +162,11 @@ func (o *outgoing) run(ctx context.Context, begun chan<- error) {
 
 // begin records the move, and has the target prepare for it.
 func (o *outgoing) begin(ctx context.Context) error {
-	key := record.MovePrefix + o.Move
-	value, err := json.Marshal(o.status.MoveRow)
-	if err == nil {
-		err = o.m.writeMeta(ctx, []record.MetaCond{{Key: key}}, []record.MetaWrite{{Key: key, Value: value}})
-	}
+	exists, err := o.m.writeRow(ctx, &o.status.MoveRow)
 	if err != nil {
-		return fmt.Errorf("recording the move in the metadata group: %w", err)
+		return err
 	}
-	row, exists := o.m.cfg.Meta.Get(key)
-	if !exists {
-		return errAborted
-	}
-	o.exists = record.MetaCond{Key: key, Version: row.Version}
+	o.exists = exists
 	return o.m.call(ctx, o.status.To, &step{Kind: stepBegin, Streams: o.Streams})
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"go.uber.org/zap"
@@ -131,11 +130,8 @@ func (o *outgoing) commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	count, counted := moveCount(m.cfg.Meta)
 	o.proposed = true
-	return m.writeMeta(ctx, slices.Concat(conds, open, []record.MetaCond{o.exists, counted}), append(writes,
-		record.MetaWrite{Key: o.exists.Key},
-		record.MetaWrite{Key: record.MoveCountKey, Value: strconv.AppendUint(nil, count+1, 10)}))
+	return m.commitMove(ctx, o.exists, slices.Concat(conds, open), writes)
 }
 
 // checkPartners returns an error if a stream has joined one of the moving units.

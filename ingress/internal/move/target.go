@@ -40,6 +40,8 @@ func (m *Mover) Serve(ctx context.Context, payload []byte) ([]byte, error) {
 		if err == nil {
 			err = m.cfg.Engine.Serving(ctx, &s.Streams)
 		}
+	case s.Kind == stepRestore:
+		return m.serveRestore(ctx, &s.Restore)
 	case s.Kind == stepHandover:
 		err = m.cfg.Engine.Accept(ctx, s.Streams.Move, &s.Handover)
 	default:

@@ -20,6 +20,7 @@ const (
 	stepComplete                 // commit the last rows and the complete marker
 	stepServe                    // reply once the streams are served
 	stepHandover                 // take parked requests
+	stepRestore                  // from any node; see CallRestore
 )
 
 // step is a call from the source to the target's leader, in gob. The reply is the target's cluster time.
@@ -34,6 +35,7 @@ type step struct {
 	// Offset is that of the source's timeline.
 	Offset   int64
 	Handover Handover
+	Restore  RestoreStep
 }
 
 const (

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
 func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
@@ -28,17 +29,20 @@ func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
 	if len(manifests) == 0 {
 		t.Fatal("testdata holds no fixture")
 	}
+	bin, err := process.Build(t.Context(), moduleRoot, t.TempDir())
+	must(t, err)
 	for _, path := range manifests {
 		base := strings.TrimSuffix(path, ".json")
 		t.Run(filepath.Base(base), func(t *testing.T) {
 			t.Parallel()
-			checkFixture(t, base)
+			checkFixture(t, base, bin)
 		})
 	}
 }
 
-// checkFixture checks the data directory of a fixture, one that is restored from its backup, and its stream archive.
-func checkFixture(t *testing.T, base string) {
+// checkFixture checks the data directory of a fixture, one that is restored from its backup, and its stream archive. With bin,
+// it also restores the queues of the backup one by one.
+func checkFixture(t *testing.T, base, bin string) {
 	text, err := os.ReadFile(base + ".json")
 	must(t, err)
 	var want manifest
@@ -46,7 +50,7 @@ func checkFixture(t *testing.T, base string) {
 
 	t.Run("directory", func(t *testing.T) {
 		t.Parallel()
-		checkDirectory(t, &want, unpack(t, base+".tar.gz"))
+		checkNode(t, &want, startNode(t, &want, unpack(t, base+".tar.gz")))
 	})
 	if want.Archived != "" {
 		t.Run("stream archive", func(t *testing.T) {
@@ -59,21 +63,33 @@ func checkFixture(t *testing.T, base string) {
 	if !want.Backup {
 		return
 	}
-	t.Run("backup", func(t *testing.T) {
-		t.Parallel()
+	restore := func(t *testing.T) *testenv.Node {
 		backup, err := os.Open(base + ".backup")
 		must(t, err)
 		defer backup.Close()
 		dir := t.TempDir()
 		_, err = node.Restore(bounded(t), backup, dir, want.NodeID)
 		must(t, err)
-		checkDirectory(t, &want, dir)
+		return startNode(t, &want, dir)
+	}
+	t.Run("backup", func(t *testing.T) {
+		t.Parallel()
+		checkNode(t, &want, restore(t))
+	})
+	if bin == "" {
+		return
+	}
+	t.Run("queues", func(t *testing.T) {
+		t.Parallel()
+		n, want := restore(t), want
+		want.RaisedGroups = 0 // a restored queue may be in any group
+		restoreQueues(t, n, &want, bin, base+".backup")
+		checkNode(t, &want, n)
 	})
 }
 
-// checkDirectory opens a data directory with the current build, compares it with a manifest, uses it, and restarts.
-func checkDirectory(t *testing.T, want *manifest, dir string) {
-	n := startNode(t, want, dir)
+// checkNode compares a node of the current build with a manifest, uses it, and restarts it.
+func checkNode(t *testing.T, want *manifest, n *testenv.Node) {
 	js := connect(t, n.URL(), nats.NoReconnect())
 	compareStreams(t, "after opening", want.Streams, readStreams(t, js))
 	checkDuplicates(t, js, want.Streams)

@@ -38,7 +38,7 @@ func TestFreshDirectoryOfReleaseOpens(t *testing.T) {
 			}
 		}
 		record(t, release, base)
-		checkFixture(t, base)
+		checkFixture(t, base, "")
 	})
 }
 

@@ -67,11 +67,16 @@ func (f *Flags) callAdmin(ctx context.Context, method, admin, path string, out a
 
 // Send sends one request to an admin listener. The caller closes the body of the response.
 func (f *Flags) Send(ctx context.Context, method, admin, path string) (*http.Response, error) {
+	return f.SendBody(ctx, method, admin, path, http.NoBody)
+}
+
+// SendBody is Send for a request with a body.
+func (f *Flags) SendBody(ctx context.Context, method, admin, path string, body io.Reader) (*http.Response, error) {
 	base, err := f.baseURL(admin)
 	if err != nil {
 		return nil, shell.Usage(err)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, base+path, http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, method, base+path, body)
 	if err != nil {
 		return nil, shell.Usage(fmt.Errorf("--admin: %w", err))
 	}

@@ -160,6 +160,10 @@ func describeStreamMove(m *record.MoveStatus) string {
 	if more := len(m.Streams) - len(names); more > 0 {
 		streams += fmt.Sprintf(" and %d more", more)
 	}
+	if m.From == m.To {
+		return fmt.Sprintf("Restoring %s of account %q into group %d: %s, %d%% of %s",
+			streams, m.Account, m.To, m.Phase, m.Percent, natsclient.Size(m.Load.Bytes))
+	}
 	return fmt.Sprintf("Moving %s of account %q from group %d to group %d: %s, %d%% of %s",
 		streams, m.Account, m.From, m.To, m.Phase, m.Percent, natsclient.Size(m.Load.Bytes))
 }

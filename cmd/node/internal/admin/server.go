@@ -146,6 +146,7 @@ func (s *Server) newRoutes() *router {
 	routes.handle("GET /hash", s.onHash) // it reads the whole disk
 	routes.handle("POST /backup", s.backupHandler())
 	routes.handle("POST /backup/stored", s.onBackupStored)
+	routes.handle("POST /restore-queue", s.onRestoreQueue)
 	routes.handle("POST /transfer", s.onTransfer)
 	groupRoutes{s.node.View}.register(routes)
 	moveRoutes{s.node.View}.register(routes)

@@ -100,15 +100,15 @@ func checkPartners(chosen map[record.StreamID]*streamCopy, now *directory) error
 }
 
 // checkClaims returns an error if two streams have the same name or overlapping subjects, which happens if one took them
-// over from the other between the checkpoints of their groups. The directory has no such pair, so at least one of the two
-// differs from it.
+// over from the other between the checkpoints of their groups, or if a restored queue was about to replace another. The
+// directory has no such pair, so at least one of the two differs from it.
 func checkClaims(streams []record.StreamRow, listed map[record.StreamID]directoryEntry) error {
 	for _, a := range streams {
 		if entry, ok := listed[a.ID]; ok && slices.Equal(entry.subjects, a.Subjects) {
 			continue
 		}
 		for _, b := range streams {
-			if a.Group != b.Group && a.Account == b.Account && (a.Name == b.Name || anyOverlap(a.Subjects, b.Subjects)) {
+			if a.ID != b.ID && a.Account == b.Account && (a.Name == b.Name || anyOverlap(a.Subjects, b.Subjects)) {
 				return fmt.Errorf("streams %s and %s changed while the groups were captured", a.Name, b.Name)
 			}
 		}

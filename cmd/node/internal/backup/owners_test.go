@@ -26,6 +26,11 @@ func TestBackupDetectsAClaimThatMovedBetweenGroups(t *testing.T) {
 			}
 		}
 	}
+	restored := old
+	restored.ID = 2
+	if checkClaims([]record.StreamRow{old, restored}, map[record.StreamID]directoryEntry{2: {subjects: old.Subjects}}) == nil {
+		t.Error("a backup may have both a queue and the restored one that has replaced it")
+	}
 }
 
 // listing returns a directory that gives stream 1 to a group, or does not list it if group is 0.

@@ -117,7 +117,7 @@ func (q *Queue) Finish(seq uint64, ack *Reply) {
 	if history == nil {
 		return
 	}
-	old := recordOf(s, q.stream.Row.ID, seq)
+	old := recordOf(s, q.stream.LastingID(), seq)
 	info := decodeRecord(old)
 	if info == nil {
 		return
@@ -154,7 +154,7 @@ func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name, receipts mailbox
 		abridgeRecord(info)
 		receipts = receipts.Few()
 	}
-	ref := reference{queue: q.stream.Row.ID, seq: info.Seq, id: id, earlier: info.RedrivenFrom, receipts: receipts}
+	ref := reference{queue: q.stream.LastingID(), seq: info.Seq, id: id, earlier: info.RedrivenFrom, receipts: receipts}
 	r, err := q.encodeToFit(history, subject, ref, info)
 	if err != nil {
 		return q.dropRecord(err.Error())
@@ -273,7 +273,7 @@ func (q *Queue) Record(seq uint64) *jsapi.JobInfo {
 	if s == nil {
 		return nil
 	}
-	return decodeRecord(recordOf(s, q.stream.Row.ID, seq))
+	return decodeRecord(recordOf(s, q.stream.LastingID(), seq))
 }
 
 // HasRecord reports whether a job has a planned record. It reads that only if the history has holes.
@@ -282,7 +282,7 @@ func (q *Queue) HasRecord(seq uint64) bool {
 	if s == nil {
 		return false
 	}
-	at, state := findRecord(s, q.stream.Row.ID, seq), s.State()
+	at, state := findRecord(s, q.stream.LastingID(), seq), s.State()
 	dense := state.Messages == state.LastSeq+1-state.FirstSeq
 	return at != 0 && at >= state.FirstSeq && (dense || s.Planned(at) != nil)
 }
@@ -295,7 +295,7 @@ func (q *Queue) RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo {
 	if s == nil {
 		return nil
 	}
-	at := findRecord(s, q.stream.Row.ID, seq)
+	at := findRecord(s, q.stream.LastingID(), seq)
 	if at >= s.State().FirstSeq {
 		s.Search(at, nil, jsapi.MaxJobListLimit) // only to read ahead
 	}
@@ -319,7 +319,7 @@ func (q *Queue) Receipts(seq uint64) mailbox.Receipts {
 	if s == nil {
 		return nil
 	}
-	return decodeReceipts(recordOf(s, q.stream.Row.ID, seq))
+	return decodeReceipts(recordOf(s, q.stream.LastingID(), seq))
 }
 
 func decodeReceipts(m *record.Message) mailbox.Receipts {
@@ -340,7 +340,7 @@ func (q *Queue) SeqOfID(id jobs.Name) uint64 {
 	if s == nil {
 		return 0
 	}
-	return getNumber(s.JobRows(0), reference{queue: q.stream.Row.ID, id: id}.idKey())
+	return getNumber(s.JobRows(0), reference{queue: q.stream.LastingID(), id: id}.idKey())
 }
 
 // Latest follows the redrives of the job seq, and returns the sequence of its last recorded successor, or 0.
@@ -349,7 +349,7 @@ func (q *Queue) Latest(seq uint64) uint64 {
 	if s == nil {
 		return 0
 	}
-	return getNumber(s.JobRows(0), reference{queue: q.stream.Row.ID}.latestKey(seq))
+	return getNumber(s.JobRows(0), reference{queue: q.stream.LastingID()}.latestKey(seq))
 }
 
 // DependsOn returns the envelope that must be applied before a reply shows the result of Record or SeqOfID.

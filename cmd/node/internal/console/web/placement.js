@@ -80,7 +80,7 @@ function streamRow({ id, from, to, account, streams, load, began, phase, percent
     cells: [
       h("div", { class: "inline" }, name(streams.slice(0, namedStreams).join(", ")),
         more > 0 && `and ${plural(more, "more stream")}`, account !== "$G" && h("span", { class: "muted" }, name(account))),
-      `Group ${from}`, `Group ${to}`, moment(new Date(began / 1e6).toISOString()),
+      from === to ? "A backup" : `Group ${from}`, `Group ${to}`, moment(new Date(began / 1e6).toISOString()),
       phase === "copying" ? progress(percent, `${percent}% of ${bytes(load.bytes)}`) : capital(phase),
     ],
   };

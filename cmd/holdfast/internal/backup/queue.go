@@ -1,0 +1,108 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+)
+
+// Run restores one queue into a running cluster. It verifies the whole backup before it sends anything.
+func (c *QueueCmd) Run(env *shell.Env) error {
+	ctx, cancel := env.UntilSignal()
+	defer cancel(nil)
+	f, err := c.openBackup(ctx, env)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // nothing in it needs to last
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	whole := func() *io.SectionReader { return io.NewSectionReader(f, 0, size) }
+	finder := newQueueFinder(c.Name)
+	if err := readWithProgress(ctx, newProgress(env.Stderr, "Verifying"), whole(), finder.readBackup); err != nil {
+		return fmt.Errorf("nothing was restored: %s: %w", c.File, archiveError(err))
+	}
+	found, err := finder.choose(c.Account)
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.File, err)
+	}
+	found.saved.ReplaceEmpty, found.saved.KeepSequences = c.ReplaceEmpty, c.KeepSequences
+	if !c.DryRun {
+		upload := queueUpload{env: env, client: &c.Client, queue: &found.saved, backup: whole}
+		if err := upload.run(ctx); err != nil {
+			return err
+		}
+	}
+	return c.printResult(env, found)
+}
+
+// openBackup returns a file that can be read more than once.
+func (c *QueueCmd) openBackup(ctx context.Context, env *shell.Env) (*os.File, error) {
+	if c.File == standardStream {
+		c.File = "standard input"
+		return spoolStdin(ctx, env)
+	}
+	c.File = newestOfSeries(env, c.File)
+	info, err := os.Stat(c.File)
+	if err == nil && !info.Mode().IsRegular() {
+		err = fmt.Errorf("%s is not a regular file", c.File)
+	}
+	if err != nil {
+		return nil, shell.Usage(fmt.Errorf(`%w; give the queue, and then a file that "holdfast backup" wrote`, err))
+	}
+	return os.Open(c.File)
+}
+
+// spoolStdin copies standard input to a temporary file without a name.
+func spoolStdin(ctx context.Context, env *shell.Env) (*os.File, error) {
+	if isTerminal(env.Stdin) {
+		return nil, shell.Usage(errors.New("standard input is a terminal; pipe a backup to this command, or give a file"))
+	}
+	const failure = "cannot keep a copy of standard input: %w; set TMPDIR to a directory with space for the backup"
+	f, err := os.CreateTemp("", "holdfast-backup-*")
+	if err != nil {
+		return nil, fmt.Errorf(failure, err)
+	}
+	err = os.Remove(f.Name())
+	if err == nil {
+		_, err = io.Copy(f, interruptibleReader(ctx, env.Stdin))
+	}
+	switch {
+	case err == nil:
+		return f, nil
+	case ctx.Err() == nil:
+		err = fmt.Errorf(failure, err)
+	}
+	return nil, errors.Join(err, f.Close())
+}
+
+func (c *QueueCmd) printResult(env *shell.Env, q *foundQueue) error {
+	q.File, q.Restored = c.File, !c.DryRun
+	if printed, err := c.Client.Print(env, q); printed {
+		return err
+	}
+	verb := "Restored"
+	if c.DryRun {
+		verb = "Would restore"
+	}
+	env.Line("%s queue %q of account %q as of %s, from %s.",
+		verb, q.Queue, q.Account, q.Created.Format(time.RFC3339), c.File)
+	env.Line("  Jobs and schedules  %d\n  Dead letters        %d\n  History records     %d",
+		q.Jobs, q.DeadLetters, q.Records)
+	switch {
+	case c.DryRun:
+	case q.Consumers == 0:
+		env.Line("It has no consumer to pause, so the first worker that declares it starts its jobs.")
+	default:
+		env.Line("The queue is paused. Jobs that have ended since the backup will run again; cancel those that must not.")
+		env.Line("Then start it:\n\n  holdfast queue resume %s", shell.Quote(q.Queue))
+	}
+	return nil
+}

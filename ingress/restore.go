@@ -1,0 +1,52 @@
+package ingress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
+	"github.com/holdfast-mq/holdfast/ingress/internal/move"
+)
+
+// The messages between "holdfast queue restore" and a node.
+type (
+	// RestoreStep is one request.
+	RestoreStep = move.RestoreStep
+	// RestoreReply is its result.
+	RestoreReply = move.RestoreReply
+	// SavedQueue is the queue in the first request.
+	SavedQueue = move.SavedQueue
+	// SavedStream is one of its streams.
+	SavedStream = move.SavedStream
+)
+
+// RestoreQueue passes a step of the restore of a queue to the leader of its group, which the first step chooses.
+func (s *Server) RestoreQueue(ctx context.Context, step *RestoreStep) (RestoreReply, error) {
+	groups := s.metaAPI.CandidateGroups()
+	if s.cfg.CallMover == nil || !s.cfg.Open() || len(groups) == 0 {
+		return RestoreReply{}, errors.New("no group takes new streams now")
+	}
+	queue := step.Queue
+	if queue == nil {
+		return move.CallRestore(ctx, &s.cfg, step)
+	}
+	if bad := s.rules.Features.Require(max(feature.QueueRestore, queue.FeatureLevel), "restoring this queue"); bad != nil {
+		return RestoreReply{Rejected: bad.Description}, nil
+	}
+	if account := s.accounts.Get(queue.Account); account == nil || !account.JetStream {
+		return RestoreReply{Rejected: fmt.Sprintf(
+			"this cluster has no account %.64q with JetStream; add it to the --nats-config of every node", queue.Account,
+		)}, nil
+	}
+	var names []string // a stream that has one of them decides the group
+	for _, stream := range slices.Backward(queue.Streams) {
+		names = append(names, stream.Name)
+	}
+	group, release := s.dir.Claim(directory.Key{Account: queue.Account, Name: queue.Name}, names, groups)
+	defer release(false)
+	step.Attempt.Group = group
+	return move.CallRestore(ctx, &s.cfg, step)
+}
