@@ -1,12 +1,20 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/logbuffer"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 // newLogger creates the only logger of the process.
@@ -15,9 +23,14 @@ func newLogger(level, format string, out io.Writer) (*zap.Logger, error) {
 	if err != nil || l > zapcore.ErrorLevel {
 		return nil, fmt.Errorf("--log-level: %q is not a level; give debug, info, warn or error", level)
 	}
+	target := out
+	buffer, buffered := out.(*logbuffer.Buffer)
+	if buffered {
+		target = buffer.Unwrap()
+	}
 	var enc zapcore.Encoder
 	switch {
-	case format == "console", format == "auto" && isTerminal(out):
+	case format == "console", format == "auto" && isTerminal(target):
 		c := zap.NewDevelopmentEncoderConfig()
 		c.EncodeTime = zapcore.TimeEncoderOfLayout("15:04:05.000")
 		c.EncodeLevel = zapcore.CapitalLevelEncoder
@@ -29,7 +42,63 @@ func newLogger(level, format string, out io.Writer) (*zap.Logger, error) {
 	default:
 		return nil, fmt.Errorf("--log-format: %q is unknown; give auto, console or json", format)
 	}
-	return zap.New(zapcore.NewCore(enc, zapcore.Lock(zapcore.AddSync(out)), l)), nil
+	if _, ok := target.(journalWriter); ok {
+		enc = journalEncoder{enc}
+	}
+	if buffered {
+		buffer.SetNotice(func(lines uint64) []byte { return droppedNotice(enc, lines) })
+	}
+	// By default zap reports a failed write directly on standard error, which may block.
+	quiet := zap.ErrorOutput(zapcore.AddSync(io.Discard))
+	return zap.New(zapcore.NewCore(enc, zapcore.Lock(zapcore.AddSync(out)), l), quiet), nil
+}
+
+// droppedNotice returns the line that takes the place of dropped ones, at every log level.
+func droppedNotice(enc zapcore.Encoder, lines uint64) []byte {
+	var text bytes.Buffer
+	log := zap.New(zapcore.NewCore(enc, zapcore.AddSync(&text), zapcore.WarnLevel))
+	log.Warn("dropped log lines, because the log was stalled, closed or full", zap.Uint64("lines", lines))
+	return text.Bytes()
+}
+
+const (
+	// nodePatience is how long a node waits for its log. It logs on the goroutines that serve requests.
+	nodePatience = 10 * time.Millisecond
+	// workerPatience is longer, so that a job with much output is slowed to the pace of a working reader, and loses none.
+	workerPatience = 500 * time.Millisecond
+	// flushTimeout is how long an exit waits for each stream, and hurriedFlushTimeout how long after a second signal.
+	flushTimeout, hurriedFlushTimeout = 2 * time.Second, 200 * time.Millisecond
+)
+
+// bufferLogs makes a command that runs until a signal independent of the reader of its log. The process must call flush
+// before it exits.
+func bufferLogs(env *shell.Env, command string) (flush func(exitCode int)) {
+	var buffers []*logbuffer.Buffer
+	wrap := func(stream *io.Writer, patience time.Duration) {
+		buffer := logbuffer.New(*stream, patience)
+		buffers = append(buffers, buffer)
+		*stream = buffer
+		// Writing to a closed log then returns an error. Ignoring the signal would be inherited by jobs.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	}
+	switch command {
+	case "serve", "dev":
+		wrap(&env.Stderr, nodePatience)
+		if !slices.Contains(env.Args, "--help") && !slices.Contains(env.Args, "-h") { // help needs the terminal's width
+			wrap(&env.Stdout, nodePatience)
+		}
+	case "work", "outbox":
+		wrap(&env.Stderr, workerPatience)
+	}
+	return func(exitCode int) {
+		limit := flushTimeout
+		if exitCode > shell.ExitSignal {
+			limit = hurriedFlushTimeout
+		}
+		for _, buffer := range buffers {
+			buffer.Flush(limit)
+		}
+	}
 }
 
 // isTerminal reports whether out is a character device, such as a terminal.

@@ -5,37 +5,52 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
+// A signal that follows another within these times is its copy. That of a node is short, because scripts signal it twice to
+// end it at once.
+const nodeCopyWindow, copyWindow = 50 * time.Millisecond, time.Second
+
 func main() {
+	env := &shell.Env{
+		Context: context.Background(), Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Args: os.Args[1:],
+	}
+	command := ""
+	if len(env.Args) > 0 {
+		command = env.Args[0]
+	}
+	env.Signals, env.Reloads = watchSignals(command)
+	if isJournal(os.Stderr) {
+		env.Stderr = journalWriter{os.Stderr}
+	}
+	flush := bufferLogs(env, command)
+	code := run(env)
+	flush(code)
+	os.Exit(code)
+}
+
+// watchSignals returns the requests to stop and to reload a command.
+func watchSignals(command string) (stops, reloads <-chan os.Signal) {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	var stops <-chan os.Signal = signals
 	// SIGHUP has its own channel, so that it never counts as a second request to stop. It still ends other commands.
-	reloads := make(chan os.Signal, 1)
-	if len(os.Args) > 1 && os.Args[1] == "serve" {
-		signal.Notify(reloads, syscall.SIGHUP)
-	}
-	if len(os.Args) > 1 && os.Args[1] == "work" {
+	hangups := make(chan os.Signal, 1)
+	switch command {
+	case "serve":
+		signal.Notify(hangups, syscall.SIGHUP)
+		return shell.WithoutCopies(signals, nodeCopyWindow), hangups
+	case "work":
 		signal.Notify(signals, syscall.SIGQUIT) // the runtime would exit at once, which kills the running jobs
-		stops = shell.WithoutCopies(signals)
-		if !signal.Ignored(syscall.SIGHUP) { // as under nohup
-			signal.Notify(reloads, syscall.SIGHUP)
+		if !signal.Ignored(syscall.SIGHUP) {    // as under nohup
+			signal.Notify(hangups, syscall.SIGHUP)
 		}
-		// Writing to a closed log then returns an error. Ignoring the signal would be inherited by the jobs.
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	}
-	if len(os.Args) > 1 && os.Args[1] == "dev" {
-		stops = shell.WithoutCopies(signals)
+	case "dev":
 		if !signal.Ignored(syscall.SIGHUP) {
 			signal.Notify(signals, syscall.SIGHUP)
 		}
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a test runner may close the output
 	}
-	os.Exit(run(&shell.Env{
-		Context: context.Background(), Signals: stops, Reloads: reloads,
-		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Args: os.Args[1:],
-	}))
+	return shell.WithoutCopies(signals, copyWindow), hangups
 }

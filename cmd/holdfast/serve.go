@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/logbuffer"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
@@ -67,6 +68,9 @@ func (c *serveCmd) Run(env *shell.Env) error {
 		return shell.Usage(err)
 	}
 	cfg := c.nodeConfig(log)
+	if buffer, ok := env.Stderr.(*logbuffer.Buffer); ok {
+		cfg.DroppedLogLines = buffer.Dropped
+	}
 	if c.Check {
 		return c.checkConfig(env, cfg)
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
@@ -34,4 +36,20 @@ func TestASignalIsLoggedAsAGracefulShutdown(t *testing.T) {
 		strings.Contains(text, "fatal") || strings.Contains(text, `"level":"error"`) {
 		t.Errorf("code %d, log:\n%s", code, text)
 	}
+}
+
+func TestANodeIgnoresOnlyTheCopyOfASignal(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		signals := make(chan os.Signal, 3)
+		defer close(signals)
+		stops := shell.WithoutCopies(signals, nodeCopyWindow)
+		for i, want := range []int{1, 1, 2} {
+			signals <- syscall.SIGTERM
+			<-time.After(30 * time.Millisecond)
+			if len(stops) != want {
+				t.Errorf("%d of %d signals count, want %d", len(stops), i+1, want)
+			}
+		}
+	})
 }

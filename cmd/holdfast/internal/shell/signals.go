@@ -5,17 +5,14 @@ import (
 	"time"
 )
 
-// repeatWindow is how long after a signal another one counts as its copy.
-const repeatWindow = time.Second
-
 // WithoutCopies forwards signals until their channel is closed, but drops those that closely follow another. A signal to a
 // process group arrives twice if a parent such as npm or timeout forwards its own.
-func WithoutCopies(signals <-chan os.Signal) <-chan os.Signal {
+func WithoutCopies(signals <-chan os.Signal, window time.Duration) <-chan os.Signal {
 	distinct := make(chan os.Signal, cap(signals))
 	go func() {
 		var last time.Time
 		for signal := range signals {
-			if time.Since(last) >= repeatWindow {
+			if time.Since(last) >= window {
 				last = time.Now()
 				distinct <- signal
 			}

@@ -12,7 +12,7 @@ func TestASignalWithinASecondOfTheLastIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		signals := make(chan os.Signal, 4)
 		defer close(signals)
-		distinct := WithoutCopies(signals)
+		distinct := WithoutCopies(signals, time.Second)
 		for i, want := range []int{1, 1, 2, 2} {
 			signals <- syscall.SIGTERM
 			<-time.After(600 * time.Millisecond)

@@ -145,4 +145,7 @@ type Config struct {
 
 	// Logger receives the log lines of the node and its libraries. It is required.
 	Logger *zap.Logger `kong:"-"`
+
+	// DroppedLogLines, if set, returns how many lines Logger has lost. The node reports that as a metric.
+	DroppedLogLines func() uint64 `kong:"-"`
 }

@@ -85,6 +85,11 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.collectBackups(e)
 	e.counter("connections_rejected_total", "Connections rejected because few file descriptors were left.",
 		float64(c.RejectedConns()))
+	var dropped uint64
+	if count := c.Settings.DroppedLogLines; count != nil {
+		dropped = count()
+	}
+	e.counter("log_lines_dropped_total", "Log lines lost because the log was stalled, closed or full.", float64(dropped))
 }
 
 func (c collector) collectBackups(e emitter) {
