@@ -85,6 +85,8 @@ func (s *Server) QuotaUsage() []jsapi.QuotaUsage { return s.quota.Report() }
 
 // JobIndexFaults describes each consumer of a job queue led by this node whose index is inconsistent, and each whose index
 // was rebuilt in the last 15 minutes.
+//
+// The inconsistent ones include each stream that is quarantined because of an invalid row.
 func (s *Server) JobIndexFaults() (inconsistent, rebuilt []string) { return s.engines.IndexFaults() }
 
 // UnservedSubjects describes each stream led by this node that has a subject which cannot be subscribed.

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
@@ -63,7 +62,7 @@ func (s *Stream) idGenerations() *generations {
 		if row, err := store.IDIndex(s.ID); !s.fatalIf(err) && row != nil {
 			s.generations.idIndex, err = parseIDIndex(row)
 			if err != nil {
-				s.planner.Fatal(fmt.Errorf("stream %d: %w", s.ID, err))
+				s.planner.Fatal(&RowError{Stream: s.ID, Err: err})
 			}
 		}
 	}

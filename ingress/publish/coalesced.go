@@ -194,7 +194,7 @@ func (c *Coalesced) replayOutcomes(p *plan.Planner, stored []byte) {
 	var err error
 	c.outcomes, err = coalesce.Decode(stored, c.count)
 	if err != nil {
-		p.Fatal(fmt.Errorf("job queue %s: %w", c.message.target.Config.Name, err))
+		p.Fatal(&plan.RowError{Stream: c.message.target.ID, Err: err})
 		return
 	}
 	batches := c.message.target.batchMembers()

@@ -37,7 +37,9 @@ func ReadRows(store leader.Store, stream record.StreamID, budget int) ([]Row, er
 		budget -= descriptionCost
 		return bad == nil && budget >= 0
 	})
-	err = cmp.Or(err, bad)
+	if err == nil && bad != nil {
+		err = &plan.RowError{Stream: stream, Err: bad}
+	}
 	for i := 0; i < len(rows) && err == nil && budget >= 0; i++ {
 		r := &rows[i]
 		err = store.Pendings(stream, r.id, func(p record.Pending) bool {

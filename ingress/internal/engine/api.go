@@ -53,6 +53,8 @@ func (e *Engine) handleJSONCall(c *request.Call) {
 	}
 	st := e.liveStream(c)
 	switch {
+	case st != nil && st.quarantined != "":
+		st.handleQuarantinedCall(c, ac)
 	case st != nil:
 		if !e.deferUntilLoaded(st, &event{kind: evAPI, call: c}) && !e.deferForInterest(st, c) {
 			e.handleStreamCall(st, c, ac)
@@ -148,12 +150,13 @@ func (st *stream) handlePurge(c *request.Call, ac *api.Call) {
 	}
 }
 
-// liveStream returns the stream that a call names, loaded or loading, or nil if it is not live. It syncs the directory
-// before it returns nil, because the stream may be new.
+// liveStream returns the stream that a call names, loaded, loading or quarantined, or nil if it is not live. It syncs the
+// directory before it returns nil, because the stream may be new.
 func (e *Engine) liveStream(c *request.Call) *stream {
 	for range 2 {
 		st := e.byName[directory.Key{Account: c.Account.Name, Name: c.Req.Stream}]
-		if st != nil && !st.Gone && st.Row.Phase == record.StreamLive && (e.loadStream(st) || st.loading != nil) {
+		live := st != nil && !st.Gone && st.Row.Phase == record.StreamLive
+		if live && (e.loadStream(st) || st.loading != nil || st.quarantined != "") {
 			return st
 		}
 		e.syncDirectory()

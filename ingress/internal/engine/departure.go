@@ -66,6 +66,8 @@ func (d *departure) pause(s *move.Streams) error {
 		switch st := e.streams[id]; {
 		case st == nil || st.Gone || st.Row.Phase != record.StreamLive:
 			return errors.New("a stream has been deleted, or the group's leader lacks its account")
+		case st.quarantined != "":
+			return errors.New(st.quarantined)
 		case !e.loadStream(st) || st.hasOpenRequest():
 			return fmt.Errorf("stream %q %w with a load, an update or a purge", st.name, move.ErrBusy)
 		default:

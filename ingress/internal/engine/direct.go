@@ -16,6 +16,8 @@ func (e *Engine) handleDirectGet(c *request.Call) {
 	}
 	st := e.liveStream(c)
 	switch {
+	case st != nil && st.quarantined != "":
+		c.API().Error(st.quarantineError())
 	case st != nil && e.deferUntilLoaded(st, &event{kind: evAPI, call: c}):
 	case st != nil && (st.applied.Config.AllowDirect || c.ForOrigin):
 		r := direct.Request{Client: e.mgr.Held.DirectClient(c), Header: c.Msg.Header, Body: c.Msg.Data, LastFor: c.Req.Rest}

@@ -74,7 +74,7 @@ func (e *Engine) applyRow(key directory.Key, row *record.StreamRow, exists bool)
 func (e *Engine) addStream(row *record.StreamRow, arrived *arrival) *stream {
 	st := &stream{
 		Stream: leader.Stream{Group: e.Group, Row: *row}, e: e, name: row.Name, account: e.mgr.Accounts.Get(row.Account),
-		gate: e.handover, arrival: arrived,
+		gate: e.handover, arrival: arrived, quarantined: e.quarantine.reason(row.ID),
 	}
 	if arrived != nil {
 		st.gate = arrived.gate
@@ -98,6 +98,7 @@ func (e *Engine) dropStream(st *stream) {
 	st.queue.Delete()
 	st.consumers.End()
 	delete(e.streams, st.Row.ID)
+	e.quarantine.reasons.Delete(st.Row.ID)
 	if key := (directory.Key{Account: st.Row.Account, Name: st.Row.Name}); e.byName[key] == st {
 		e.byNameMu.Lock()
 		delete(e.byName, key)

@@ -33,7 +33,8 @@
 //
 // A stream's directory row says whether it is being created, live or being deleted, and carries the request in progress.
 // Whichever engine leads the group finishes that request and replies (directory.go, lifecycle.go, update.go). A stream is
-// loaded at its first use, or at the start of the term if it has push consumers or is a job queue (load.go).
+// loaded at its first use, or at the start of the term if it has push consumers or is a job queue (load.go). One with an
+// invalid row stays unloaded for the rest of the term (quarantine.go).
 //
 // Expiry, partial purges, lowered limits and other background tasks run in bounded steps. Each step stores a row that
 // describes the rest, so the next leader continues from there.

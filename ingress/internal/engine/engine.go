@@ -66,6 +66,7 @@ type Engine struct {
 	sources       *source.Scheduler
 	reads         readQueue
 	loader        loader
+	quarantine    *quarantine // shared by the engines of the term
 	unloader      *unload.Policy
 	uploads       uploads
 	reporter      reporter

@@ -23,7 +23,7 @@ func (e *Engine) loadHistory(st *stream, cfg *jsapi.StreamConfig) {
 		}
 	}
 	h := e.findSibling(&st.Stream, key.Name)
-	if h == nil || h.applied != nil || h.frozen {
+	if h == nil || h.applied != nil || h.frozen || h.quarantined != "" {
 		return
 	}
 	if h.loading == nil {

@@ -37,7 +37,7 @@ type loader struct {
 // the load continues in a later turn, st.loading is set, and continueLoads then reconciles the stream and resumes its
 // tasks.
 func (e *Engine) loadStream(st *stream) bool {
-	if st.loaded || st.loading != nil || st.restoring || st.frozen {
+	if st.loaded || st.loading != nil || st.restoring || st.frozen || st.quarantined != "" {
 		e.unloader.Touch(&st.usage)
 		return st.loaded
 	}
@@ -94,12 +94,13 @@ func (e *Engine) loadDescription(st *stream) bool {
 	if errors.Is(err, record.ErrNotFound) {
 		return false
 	}
-	var d *plan.StreamDescription
-	if err == nil {
-		d, err = plan.ParseStreamDescription(b)
-	}
 	if err != nil {
 		e.Planner.Fatal(err)
+		return false
+	}
+	d, err := plan.ParseStreamDescription(b)
+	if err != nil {
+		e.Planner.Fatal(&plan.RowError{Stream: st.Row.ID, Err: err})
 		return false
 	}
 	if st.Plan() == nil {
@@ -230,7 +231,7 @@ func (e *Engine) handleDueRow(r *leader.DueRow) bool {
 		return !e.dirMayLag
 	}
 	if !e.loadStream(st) {
-		return st.loading == nil
+		return st.loading == nil && st.quarantined == ""
 	}
 	switch r.Kind {
 	case leader.DueAge:

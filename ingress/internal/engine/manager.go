@@ -100,9 +100,11 @@ func (mgr *Manager) Lead(ctx context.Context, group uint32, term ports.Term, sto
 	if !move.AwaitDirectory(ctx, mgr.cfg, mgr.Meta, store) {
 		return
 	}
+	quarantined := new(quarantine)
 	for again := true; again; {
 		mgr.Quota.BeginTerm(group)
 		e := newEngine(ctx, mgr, group, term, store)
+		e.quarantine = quarantined
 		mgr.mu.Lock()
 		mgr.mu.engines[group] = e
 		mgr.mu.Unlock()
@@ -114,7 +116,7 @@ func (mgr *Manager) Lead(ctx context.Context, group uint32, term ports.Term, sto
 			delete(mgr.mu.engines, group)
 		}
 		mgr.mu.Unlock()
-		replace := errors.Is(err, errSecondGroup) && term.Barrier(ctx) == nil
+		replace := (errors.Is(err, errSecondGroup) || quarantined.addCause(e, err)) && term.Barrier(ctx) == nil
 		again = replace || (err != nil && mgr.resignAfterFailure(ctx, e, err))
 	}
 }
@@ -211,6 +213,7 @@ func (mgr *Manager) IndexFaults() (inconsistent, rebuilt []string) {
 	for _, e := range mgr.mu.engines {
 		open, ended := e.jobQueues.Faults.Describe()
 		inconsistent, rebuilt = append(inconsistent, open...), append(rebuilt, ended...)
+		inconsistent = append(inconsistent, e.quarantine.allReasons()...)
 	}
 	slices.Sort(inconsistent)
 	slices.Sort(rebuilt)

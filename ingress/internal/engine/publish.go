@@ -112,6 +112,8 @@ func (st *stream) rejectUnavailable(reply string) {
 	err := jsapi.NewError(jsapi.CodeStreamNotFound)
 	if st.e.Planner.Err() != nil {
 		err = jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextNotStored)
+	} else if st.quarantined != "" {
+		err = jsapi.WithText(jsapi.CodeClusterNotAvail, publish.TextNotStored+": "+st.quarantined)
 	}
 	st.account.Send(reply, nil, jsapi.AppendPubError(nil, st.Row.Name, err))
 }

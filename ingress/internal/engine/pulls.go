@@ -35,6 +35,10 @@ func (e *Engine) handlePull(ev *event) {
 			return
 		}
 	}
+	if st.quarantined != "" {
+		st.account.NoResponders(m.Subject, m.Reply) // as without a leader
+		return
+	}
 	// A pull needs no lease: it waits in its consumer, which ends it if the term ends.
 	if e.deferUntilLoaded(st, ev) || st.Gone || !e.loadStream(st) {
 		return

@@ -324,6 +324,9 @@ func (c *collection) readStream(i int, now int64) {
 	switch {
 	case st == nil || st.Gone:
 		return
+	case st.quarantined != "":
+		*out = st.quarantineReport()
+		return
 	case st.loaded:
 		s := st.Plan()
 		if s == nil {

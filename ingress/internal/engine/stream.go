@@ -52,6 +52,7 @@ type stream struct {
 	// frozen prevents a load while the stream moves away. replacement is the stream that took its place; see departure.
 	frozen      bool
 	replacement *stream
+	quarantined string // why it must not be loaded in this term, or ""
 
 	batches *staging.Stream // see openBatches
 	ignored *ignoredHeaders // nil until a publish has one

@@ -66,7 +66,7 @@ func (c *batchCoordinator) reload() {
 func (c *batchCoordinator) scheduleNextStep() {
 	q := c.queue
 	if err := c.set.Err(); err != nil {
-		q.group.Planner.Fatal(fmt.Errorf("job queue %s: %w", q.stream.Row.Name, err))
+		q.group.Planner.Fatal(&plan.RowError{Stream: q.stream.Row.ID, Err: err})
 	}
 	c.continueRedrives()
 	at := c.set.Deadline()

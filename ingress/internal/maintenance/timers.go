@@ -136,7 +136,7 @@ func (o *timerOp) Plan(p *plan.Planner) uint64 {
 		case publish.TimerSchedule:
 			o.fire(s, m, timer.At, step)
 		default:
-			p.Fatal(fmt.Errorf("%w: timer of kind %d", record.ErrFormat, timer.Kind))
+			p.Fatal(&plan.RowError{Stream: s.ID, Err: fmt.Errorf("%w: timer of kind %d", record.ErrFormat, timer.Kind)})
 		}
 	})
 	o.moved = step.messages > 0 || s.NextTimer() != before

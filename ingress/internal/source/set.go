@@ -2,7 +2,6 @@ package source
 
 import (
 	"context"
-	"fmt"
 	"reflect"
 	"slices"
 	"sync"
@@ -38,7 +37,7 @@ func (s *Scheduler) NewSet(st *leader.Stream, conn ports.Conn) *Set {
 	var err error
 	set.retired, err = parseEntries(st.Plan().SweepCursor(plan.SweepSources))
 	if err != nil {
-		s.group.Planner.Fatal(fmt.Errorf("stream %q: %w", st.Row.Name, err))
+		s.group.Planner.Fatal(&plan.RowError{Stream: st.Row.ID, Err: err})
 	}
 	return set
 }

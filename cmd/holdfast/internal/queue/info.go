@@ -34,6 +34,8 @@ type summary struct {
 	Paused []string `json:"paused,omitempty"`
 	// NoWorker names the consumers that have ready jobs and no worker.
 	NoWorker []string `json:"no_worker,omitempty"`
+	// Quarantined is true if the queue has an invalid row. Its consumers and their counts are then unknown.
+	Quarantined bool `json:"quarantined,omitempty"`
 	// RejectedPublishes and LastRejection are those of jsapi.StreamNotes. Only info has them.
 	RejectedPublishes uint64              `json:"rejected_publishes,omitempty"`
 	LastRejection     *jsapi.JobRejection `json:"last_rejection,omitempty"`
@@ -81,6 +83,10 @@ func (c *client) summarize(ctx context.Context, queue, letters, history *jsapi.S
 			Running: s.Jobs.Running + n.Running, Dead: s.Jobs.Dead + n.Dead, Waiting: s.Jobs.Waiting + n.Waiting,
 			DeadWaitingFor: cmp.Or(s.Jobs.DeadWaitingFor, n.DeadWaitingFor),
 		}
+	}
+	if jsapi.IsCode(err, jsapi.CodeClusterNotAvail) && strings.Contains(err.Error(), " is quarantined ") {
+		s.Quarantined = true
+		return s, nil // so that a list still shows the other queues
 	}
 	return s, err
 }
@@ -139,6 +145,9 @@ func (c *client) describeList(w io.Writer, queues []*summary) {
 		}
 		if len(q.NoWorker) > 0 {
 			subjects += "  (no worker: " + strings.Join(q.NoWorker, ", ") + ")"
+		}
+		if q.Quarantined {
+			subjects += "  (quarantined)"
 		}
 		waited, history := "-", "-"
 		if q.OldestReadyWait > 0 {
@@ -222,7 +231,7 @@ func (c *client) describeConsumers(w io.Writer, s *summary) {
 	for _, consumer := range s.Consumers {
 		describeConsumer(w, consumer)
 	}
-	if len(s.Consumers) == 0 {
+	if len(s.Consumers) == 0 && !s.Quarantined {
 		line(w, "\nThe queue has no consumer. Create one with: %s", c.CommandLine("holdfast", "queue", "add", s.Name))
 	}
 }

@@ -60,7 +60,8 @@ func (c collector) collectConnections(e emitter) {
 		"Records that were removed from a history early, to leave the space of a disk or a quota to jobs.",
 		float64(c.Server.JobRecordsEvicted()))
 	inconsistent, rebuilt := c.Server.JobIndexFaults()
-	e.gauge("job_indexes_inconsistent", "Consumers of job queues led here whose index is inconsistent and not rebuilt yet.",
+	e.gauge("job_indexes_inconsistent",
+		"Consumers of job queues led here whose index is inconsistent and not rebuilt yet, and quarantined streams.",
 		float64(len(inconsistent)))
 	e.gauge("job_indexes_rebuilt", "Consumers of job queues led here whose index was rebuilt in the last 15 minutes.",
 		float64(len(rebuilt)))
