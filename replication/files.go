@@ -61,6 +61,9 @@ func replaceFile(fsys storage.FS, path string, data []byte) error {
 	return syncDir(fsys, fsys.PathDir(path))
 }
 
+// maxReadBytes is far above the size of a valid file. A larger one is read in part, and so found to be corrupt.
+const maxReadBytes = 16 << 20
+
 // readFile returns a file's content. ok is false if the file does not exist.
 func readFile(fsys storage.FS, path string) (data []byte, ok bool, err error) {
 	f, err := fsys.Open(path)
@@ -70,7 +73,7 @@ func readFile(fsys storage.FS, path string) (data []byte, ok bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	data, err = io.ReadAll(f)
+	data, err = io.ReadAll(io.LimitReader(f, maxReadBytes))
 	return data, true, errors.Join(err, f.Close())
 }
 

@@ -69,12 +69,15 @@ func replaceFile(fsys FS, dir, name string, data []byte) error {
 
 const tmpSuffix = ".tmp"
 
+// maxReadBytes is far above the size of a valid file. A larger one is read in part, and so found to be corrupt.
+const maxReadBytes = 16 << 20
+
 func readFile(fsys FS, name string) ([]byte, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	b, err := io.ReadAll(f)
+	b, err := io.ReadAll(io.LimitReader(f, maxReadBytes))
 	return b, errors.Join(err, f.Close())
 }
 

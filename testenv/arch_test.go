@@ -137,6 +137,7 @@ var ourImports = []importRow{
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/internal/archive"},
 	{pkg: "cmd/internal/compat"},
+	{pkg: smallFile},
 	{pkg: jobClient, may: []string{"ingress/jsapi"}},
 	{pkg: "cmd/node/internal/secret"},
 	{
@@ -146,7 +147,7 @@ var ourImports = []importRow{
 	{pkg: "cmd/node/internal/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
 	nodePart("sysreport", "monitor", "ingress", "ingress/jsapi", "replication"),
 	nodePart("task", ""),
-	nodePart("reload", ""),
+	nodePart("reload", "", smallFile),
 	nodePart("descriptors", ""),
 	nodePart("idle", "task"),
 	nodePart("outage", "task"),
@@ -163,19 +164,20 @@ var ourImports = []importRow{
 	nodePart("frontend", "cluster config cutoff monitor origins peerauth task", "discovery", "ingress/...", "replication/...", "storage/..."),
 	nodePart("metrics", "cluster config secret", "ingress/...", "replication/...", "storage/..."),
 	nodePart("recovery", "cluster", "ingress/...", "replication/...", "storage/..."),
-	nodePart("admin", "backup cluster config console frontend monitor recovery task", "ingress/...", "replication/...", "storage/..."),
+	nodePart("admin", "backup cluster config console frontend monitor recovery task", smallFile, "ingress/...", "replication/...", "storage/..."),
 	nodePart("nodetest", "config task", "replication/...", "storage/..."),
 	{pkg: "cmd/node", may: []string{"cmd/node/internal/...", "ingress/...", "replication/...", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/shell"},
+	{pkg: "cmd/holdfast/internal/logbuffer"},
 	{
 		pkg: "cmd/holdfast/internal/operate",
-		may: []string{"cmd/holdfast/internal/natsclient", "cmd/node", "replication", "storage/record"},
+		may: []string{"cmd/holdfast/internal/natsclient", smallFile, "cmd/node", "replication", "storage/record"},
 	},
 	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "ingress", "ingress/plan", "replication", "replication/clock", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/offline", may: []string{"cmd/node", "replication/...", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/demo", may: []string{"cmd/node", "replication"}},
 	{pkg: "cmd/holdfast/internal/dev", may: []string{"cmd/node", "replication"}},
-	{pkg: "cmd/holdfast/internal/natsclient", may: []string{"cmd/internal/compat", "ingress/jsapi", jobClient}},
+	{pkg: "cmd/holdfast/internal/natsclient", may: []string{smallFile, "cmd/internal/compat", "ingress/jsapi", jobClient}},
 	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{
 		pkg: "cmd/holdfast/internal/job",
@@ -183,7 +185,7 @@ var ourImports = []importRow{
 	},
 	{pkg: "cmd/holdfast/internal/supervisor"},
 	{pkg: "cmd/holdfast/internal/work", may: []string{"ingress/jsapi", "ingress/worker", jobClient, "cmd/holdfast/internal/natsclient"}},
-	{pkg: "cmd/holdfast/internal/outbox", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/internal/outbox", may: []string{smallFile, "ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/migrate", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/internal/...", "cmd/internal/compat", "cmd/node", "ingress/jsapi", "storage"}},
 	{pkg: "cmd/jsbench"},
@@ -194,6 +196,7 @@ var ourImports = []importRow{
 const (
 	jobQueue    = "ingress/internal/jobqueue"
 	timelinePkg = "storage/timeline"
+	smallFile   = "cmd/internal/smallfile"
 	jobClient   = "cmd/internal/jobclient"
 	ingressTest = "ingress/internal/ingresstest"
 )

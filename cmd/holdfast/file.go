@@ -20,7 +20,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
-const maxSettingsFile = 1 << 20
+const maxSettingsFile, maxListItems = 1 << 20, 10000
 
 // layoutBlanks matches the blanks at either end of a line and after a key. YAML rejects some tabs there, and the
 // non-breaking spaces of text copied from a web page, but in a file this flat they are never ambiguous.
@@ -128,6 +128,11 @@ func settingText(key string, value *yaml.Node) (string, error) {
 	switch {
 	case value.Kind == yaml.ScalarNode:
 		return value.Value, nil
+	case expandedSize(value) > maxSettingsFile:
+		return "", fmt.Errorf("line %d: with its aliases, %q is larger than %d bytes; give each value once",
+			value.Line, key, maxSettingsFile)
+	case len(value.Content) > maxListItems:
+		return "", fmt.Errorf("line %d: %q has more than %d items; give each value once", value.Line, key, maxListItems)
 	case value.Kind == yaml.SequenceNode && len(value.Content) > 1 && !takesList(key):
 		return "", fmt.Errorf("line %d: %q is a list; give one value", value.Line, key)
 	case value.Kind == yaml.SequenceNode:
@@ -151,6 +156,14 @@ func settingText(key string, value *yaml.Node) (string, error) {
 		return strings.Join(parts, ","), nil
 	}
 	return "", fmt.Errorf("line %d: %q is neither a value nor a list of values", value.Line, key)
+}
+
+// expandedSize returns the bytes of the items of a list or mapping, with each alias replaced by its value.
+func expandedSize(value *yaml.Node) (size int64) {
+	for _, item := range value.Content {
+		size += int64(len(cmp.Or(item.Alias, item).Value))
+	}
+	return size
 }
 
 // useFile makes the parser take settings from a file, unless a flag or a variable sets them.

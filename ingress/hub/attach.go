@@ -35,7 +35,7 @@ func CheckCredentials(path string) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a regular file, but it is read at every connect", path)
 	}
-	contents, err := os.ReadFile(path)
+	contents, err := readBounded(path)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -17,10 +16,7 @@ import (
 // Fingerprint identifies the settings of a configuration file, with the files that it includes and the certificates and
 // keys that it names. For a file that cannot be parsed, it identifies the error.
 func Fingerprint(path string) string {
-	if err := checkReadable(path); err != nil {
-		return err.Error()
-	}
-	raw, err := conf.ParseFile(path)
+	raw, err := parseBounded(path, conf.ParseFile)
 	if err != nil {
 		return err.Error()
 	}
@@ -40,7 +36,7 @@ func readCertificates(text string, raw map[string]any) (digest [sha256.Size]byte
 	sum, found := sha256.New(), certificates{}
 	_, _ = sum.Write([]byte(text))
 	eachTLSFile("", raw, func(key, path string) {
-		content, _ := os.ReadFile(path) // nats-server reports read errors
+		content, _ := readBounded(path) // nats-server reports read errors
 		_, _ = sum.Write(content)
 		switch byExpiry := parseCertificates(content); {
 		case len(byExpiry) == 0:

@@ -71,13 +71,10 @@ func readFile(path, domain string) (*file, error) {
 	if path == "" {
 		return f, nil
 	}
-	if err := checkReadable(path); err != nil {
-		return nil, err
-	}
 	var err error
-	f.raw, err = conf.ParseFileWithChecks(path)
+	f.raw, err = parseBounded(path, conf.ParseFileWithChecks)
 	if err != nil {
-		return nil, fileError(path, err)
+		return nil, err
 	}
 	if err := cmp.Or(f.rejectJWT(), f.checkJetStreamKeys()); err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ func checkReadable(path string) error {
 	case !info.Mode().IsRegular() && path != os.DevNull:
 		return problem("is not a regular file; give the path of a nats-server configuration file")
 	}
-	text, err := os.ReadFile(path)
+	text, err := readBounded(path)
 	switch {
 	case err != nil:
 		return fileError(path, err)
@@ -36,6 +36,9 @@ func checkReadable(path string) error {
 		return problem("starts with a byte order mark, which nats-server does not accept; save it as UTF-8 without one")
 	case bytes.IndexByte(text, 0) >= 0:
 		return problem("is UTF-16 or binary, which nats-server does not accept; save it as UTF-8 without a byte order mark")
+	}
+	if err := new(configSize).addIncludes([]string{filepath.Clean(path)}, text); err != nil {
+		return fileError(path, err)
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/internal/smallfile"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
 )
@@ -141,7 +142,7 @@ func (f *Flags) readToken() (string, error) {
 	if err == nil {
 		return token, nil
 	}
-	b, _ := os.ReadFile(f.TokenFile) // err says why it is unreadable
+	b, _ := smallfile.Read(f.TokenFile) // err says why it is unreadable
 	if words := strings.Fields(string(b)); len(words) == 1 && len(words[0]) < node.MinAdminToken {
 		return words[0], nil
 	}

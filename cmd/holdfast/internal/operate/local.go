@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"os"
 	"strings"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/smallfile"
 )
 
 // localCertificate returns the certificate of the node whose environment this command shares, as under kubectl exec. It
@@ -21,7 +23,7 @@ func localCertificate(admin string) *x509.Certificate {
 	if u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback() {
 		return nil
 	}
-	text, _ := os.ReadFile(os.Getenv("HOLDFAST_ADMIN_TLS_CERT")) //nolint:gosec // the node's setting; it may be unreadable
+	text, _ := smallfile.Read(os.Getenv("HOLDFAST_ADMIN_TLS_CERT")) // the node's setting; it may be unreadable
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
 			return cert

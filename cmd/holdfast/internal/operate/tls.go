@@ -6,8 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/smallfile"
 )
 
 // httpClient returns the client for admin listeners. It trusts --admin-tls-ca if that is set, else the system's roots.
@@ -18,7 +19,7 @@ func (f *Flags) httpClient(local *x509.Certificate, host string) (*http.Client, 
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if f.TLSCA != "" {
-		pem, err := os.ReadFile(f.TLSCA)
+		pem, err := smallfile.Read(f.TLSCA)
 		if err != nil {
 			return nil, fmt.Errorf("--admin-tls-ca: %w", err)
 		}

@@ -8,12 +8,17 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/url"
+	"os"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/smallfile"
 )
 
 const connectTimeout = 10 * time.Second
@@ -26,7 +31,7 @@ func parseURL(url string) (*pgx.ConnConfig, error) {
 	malformed := errors.New("--postgres is not valid; write it as " +
 		"postgres://USER:PASSWORD@HOST:PORT/DATABASE?sslmode=MODE, " +
 		"and percent-encode characters such as @ / % in the password")
-	config, err := pgx.ParseConfig(url)
+	config, err := parseWithSmallFiles(url)
 	if file, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, fmt.Errorf("--postgres names a certificate, key or service file that cannot be read: %w", file.Err)
 	}
@@ -45,6 +50,25 @@ func parseURL(url string) (*pgx.ConnConfig, error) {
 		config.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	}
 	return config, nil
+}
+
+// fileSetting matches a setting that names a file, in a URL or a list of keywords.
+var fileSetting = regexp.MustCompile(`\b(?:sslrootcert|sslcert|sslkey|passfile|servicefile)\s*=\s*(?:'([^']*)'|([^&\s]+))`)
+
+// parseWithSmallFiles checks the files of a connection first, because pgx reads a file of any size.
+func parseWithSmallFiles(settings string) (*pgx.ConnConfig, error) {
+	var err error
+	for _, name := range []string{"PGSSLROOTCERT", "PGSSLCERT", "PGSSLKEY", "PGPASSFILE", "PGSERVICEFILE"} {
+		err = cmp.Or(err, smallfile.Check(os.Getenv(name)))
+	}
+	for _, match := range fileSetting.FindAllStringSubmatch(settings, -1) {
+		decoded, _ := url.QueryUnescape(match[2]) // a list of keywords is not encoded
+		err = cmp.Or(err, smallfile.Check(cmp.Or(match[1], decoded, match[2])))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return pgx.ParseConfig(settings)
 }
 
 // connectDatabase opens a connection. Its errors quote no part of the URL.

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/smallfile"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 )
 
@@ -135,7 +136,7 @@ func readPEM(flag, path string) ([]byte, error) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil, config.NewError(flag, "does not name a regular file", remedy)
 	}
-	b, err := os.ReadFile(path)
+	b, err := smallfile.Read(path)
 	if err != nil {
 		return nil, config.NewError(flag, err.Error(), remedy)
 	}

@@ -48,12 +48,15 @@ func openAddressBook(fsys storage.FS, dir, self string, log *zap.Logger) *addres
 	return b
 }
 
+// maxReadBytes is far above the size of a valid file. A larger one is read in part, and so found to be corrupt.
+const maxReadBytes = 16 << 20
+
 func (b *addressBook) read() error {
 	f, err := b.fs.Open(filepath.Join(b.dir, addressBookFile))
 	if err != nil {
 		return err
 	}
-	text, err := io.ReadAll(f)
+	text, err := io.ReadAll(io.LimitReader(f, maxReadBytes))
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/smallfile"
 )
 
 const (
@@ -83,7 +85,7 @@ func Fingerprint(paths ...string) string {
 	for _, path := range paths {
 		var content []byte
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-			content, _ = os.ReadFile(path) // the load reports the error
+			content, _ = smallfile.Read(path) // the load reports the error
 		}
 		sum := sha256.Sum256(content)
 		sums = append(sums, sum[:]...)
