@@ -14,6 +14,8 @@ type ClientActivity struct {
 	// ID identifies the connection. A later connection has a higher one.
 	ID      uint64
 	Account string
+	// Name is what the client calls itself.
+	Name string
 	// Identity is equal for the connections of one client, and for clients that differ in nothing that they have sent.
 	Identity string
 	// Published has some of the latest subjects, including those without a subscriber.
@@ -48,7 +50,7 @@ func (h *Hub) ObserveClients() ([]ClientActivity, error) {
 			account = globalAccount
 		}
 		clients = append(clients, ClientActivity{
-			ID: c.Cid, Account: account, Published: published, Subscribed: c.Subs,
+			ID: c.Cid, Account: account, Name: c.Name, Published: published, Subscribed: c.Subs,
 			Identity: fmt.Sprintf("%q", []string{c.IP, account, c.AuthorizedUser, c.Name, c.Lang, c.Version}),
 		})
 	}

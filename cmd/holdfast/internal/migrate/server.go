@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -43,7 +44,7 @@ func (s *server) exchangeRequest(ctx context.Context, subject string, body any) 
 	}
 	bounded, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	m, err := s.nc.RequestWithContext(bounded, subject, data)
+	m, err := natsclient.RequestAcrossServers(bounded, s.nc, s.domain, subject, data)
 	switch {
 	case err == nil:
 		return m.Data, nil

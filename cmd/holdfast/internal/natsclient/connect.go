@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/smallfile"
 )
 
 // Check rejects flags that contradict each other. prefix is how their names begin, such as "--" or "--from-".
@@ -44,10 +46,14 @@ type Dial struct {
 
 // Connect opens a connection. Its errors hold no password, and wrap nats.ErrNoServers if nothing listens.
 func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
+	if err := f.checkFileSizes(d.Prefix); err != nil {
+		return nil, err
+	}
 	dialer := newDialer(d, f.readNKey)
 	options := []nats.Option{
 		nats.SetCustomDialer(dialer), nats.SkipHostLookup(), nats.ReconnectToServer(dialer.nextServer), f.readNKey,
 		nats.Name(d.Name), nats.Timeout(d.Timeout), nats.UserInfo(f.User, f.Password), nats.Token(f.Token),
+		nats.LameDuckModeHandler(dialer.leaveServer), nats.DiscoveredServersHandler(dialer.rememberServers),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { d.OnError(err) }),
 	}
 	if f.InboxPrefix != "" {
@@ -74,6 +80,17 @@ func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
 	}
 	dialer.setConnection(nc)
 	return nc, nil
+}
+
+// checkFileSizes precedes nats.go, which reads a file of any size.
+func (f *Flags) checkFileSizes(prefix string) error {
+	files := map[string]string{"creds": f.Creds, "nkey": f.NKey, "tlsca": f.TLSCA, "tlscert": f.TLSCert, "tlskey": f.TLSKey}
+	for flag, path := range files {
+		if err := smallfile.Check(path); err != nil {
+			return fmt.Errorf("%s%s: %w", prefix, flag, err)
+		}
+	}
+	return nil
 }
 
 // readNKey is a nats.Option. nats.go reads the other files at each connect, but would keep the public key of this one.

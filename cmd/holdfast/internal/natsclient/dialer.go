@@ -1,6 +1,7 @@
 package natsclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -30,7 +31,8 @@ type dialer struct {
 
 	mu         sync.Mutex
 	nc         *nats.Conn // nil during the first connect
-	socket     net.Conn
+	socket     *socket
+	departures departures
 	order      serverOrder
 	tryTimeout time.Duration
 	failures   map[string]string // of this outage, by address
@@ -42,10 +44,12 @@ func newDialer(config *Dial, refresh nats.Option) *dialer {
 
 // setConnection takes the connection once it is open.
 func (d *dialer) setConnection(nc *nats.Conn) {
+	d.rememberServers(nc)
 	all, announced := nc.Servers(), nc.DiscoveredServers()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.nc = nc
+	d.departures.usualTLS = nc.Opts.TLSConfig
 	for _, url := range all {
 		if _, host, _ := strings.Cut(url, "://"); !slices.Contains(announced, url) {
 			d.order.configured = append(d.order.configured, host)
@@ -60,7 +64,9 @@ func (d *dialer) nextServer(pool []nats.Server, _ nats.ServerInfo) (*nats.Server
 	if d.nc == nil {
 		return nil, 0
 	}
-	if last := findServer(pool, d.order.last); last != nil && last.Reconnects == 0 { // it was connected
+	last := findServer(pool, d.order.last)
+	wasConnected := last != nil && last.Reconnects == 0
+	if wasConnected {
 		d.order.restart()
 		clear(d.failures)
 	} else {
@@ -72,6 +78,12 @@ func (d *dialer) nextServer(pool []nats.Server, _ nats.ServerInfo) (*nats.Server
 		go d.noteFailure(d.config.Prefix+"nkey", err)
 	}
 	pause := tryPause + rand.N(tryPause) //nolint:gosec // jitter
+	d.nc.Opts.TLSConfig = d.departures.usualTLS
+	sentAway := wasConnected && errors.Is(d.socket.closeCause(), errSentAway)
+	if sentAway && d.departures.planDetour(pool, d.order.configured[0], &d.nc.Opts) {
+		d.tryTimeout = min(d.config.Timeout, firstTimeout)
+		return last, pause
+	}
 	server, round, first := d.order.nextServer(pool)
 	if first && round > 0 {
 		pause += d.nc.Opts.ReconnectWait
@@ -88,6 +100,8 @@ func (d *dialer) Dial(network, address string) (net.Conn, error) {
 	d.mu.Lock()
 	timeout, previous := d.tryTimeout, d.socket
 	d.order.last = address
+	address = cmp.Or(d.departures.detour, address)
+	d.departures.detour = ""
 	d.mu.Unlock()
 	if previous != nil {
 		_ = previous.Close() // nats.go leaves it open after a failed handshake

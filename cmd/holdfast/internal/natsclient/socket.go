@@ -1,6 +1,7 @@
 package natsclient
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"sync"
@@ -25,7 +26,7 @@ type socket struct {
 	handshakeTimeout time.Duration
 
 	lastRead atomic.Pointer[time.Time] // nil until the server's greeting
-	silent   atomic.Bool
+	cause    atomic.Pointer[error]
 	closed   chan struct{}
 	closing  sync.Once
 }
@@ -50,10 +51,22 @@ func (s *socket) closeWhenSilent(uploading func() bool) {
 			continue
 		}
 		if s.staysOpenFor(lastChance) && !uploading() && s.lastRead.Load() == last {
-			s.silent.Store(true)
-			_ = s.Close() // nothing else can be done with it
+			s.closeWithCause(errSilent)
 		}
 	}
+}
+
+// closeWithCause makes nats.go reconnect, and report the cause.
+func (s *socket) closeWithCause(cause error) {
+	s.cause.Store(&cause)
+	_ = s.Close() // nothing else can be done with it
+}
+
+func (s *socket) closeCause() error {
+	if cause := s.cause.Load(); cause != nil {
+		return *cause
+	}
+	return nil
 }
 
 func (s *socket) staysOpenFor(d time.Duration) bool {
@@ -68,8 +81,8 @@ func (s *socket) staysOpenFor(d time.Duration) bool {
 func (s *socket) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
 	s.lastRead.Store(new(time.Now()))
-	if err != nil && s.silent.Load() {
-		err = errSilent
+	if err != nil {
+		err = cmp.Or(s.closeCause(), err)
 	}
 	return n, err
 }

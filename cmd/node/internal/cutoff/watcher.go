@@ -2,6 +2,8 @@ package cutoff
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -146,7 +148,8 @@ func (o *outage) sendAway(now time.Duration) {
 
 // adviseToLeave reports whether it has sent the notice.
 func (o *outage) adviseToLeave(connection *hub.ClientActivity, now time.Duration) bool {
-	if !o.usesJetStream(connection.Account, connection.Published, connection.Subscribed) {
+	command := isCommand(connection.Name)
+	if !command && !o.usesJetStream(connection.Account, connection.Published, connection.Subscribed) {
 		return false
 	}
 	c := o.clients[connection.Identity]
@@ -158,7 +161,7 @@ func (o *outage) adviseToLeave(connection *hub.ClientActivity, now time.Duration
 	case quiet == 0: // its other connections were advised in this tick
 	case quiet > slowAdvice+leaveTime: // it had found another node
 		c.notices = 1
-	case c.notices < quickAdvice || quiet >= slowAdvice:
+	case command || c.notices < quickAdvice || quiet >= slowAdvice:
 		c.notices++
 	default:
 		return false
@@ -166,6 +169,13 @@ func (o *outage) adviseToLeave(connection *hub.ClientActivity, now time.Duration
 	c.advised = now
 	o.hub.AdviseClientToLeave(connection.ID)
 	return true
+}
+
+// isCommand recognizes the commands that must be advised at once. Their first request precedes the recording of their
+// publishes, and all runs on a host share an identity. They slow their own reconnects down.
+func isCommand(name string) bool {
+	return slices.Contains([]string{"holdfast job", "holdfast queue", "holdfast import", "holdfast outbox"}, name) ||
+		strings.HasPrefix(name, "holdfast work ")
 }
 
 func (o *outage) disconnectClient(connection *hub.ClientActivity, lastID uint64) {

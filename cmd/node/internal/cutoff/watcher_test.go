@@ -152,3 +152,17 @@ func TestNobodyIsDisconnectedUnlessTheOperatorAsks(t *testing.T) {
 		})
 	}
 }
+
+func TestEveryRunOfACommandIsAdvisedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, config.CutOffNotify)
+		n.run(noLeader, electionTime)
+		for id := range uint64(2 * quickAdvice) {
+			n.mu.Lock()
+			n.open = []hub.ClientActivity{{ID: id + 1, Name: "holdfast job", Identity: "script", Published: []string{"core"}}}
+			n.mu.Unlock()
+			n.run(noLeader, tick)
+		}
+		n.want(t, "script", 2*quickAdvice, 0)
+	})
+}
