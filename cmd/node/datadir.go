@@ -17,8 +17,9 @@ var ErrInUse = datadir.ErrInUse
 // DirLock is the exclusive use of a data directory. The operating system releases it when the process exits.
 type DirLock = datadir.Lock
 
-// LockDir takes the lock of an existing data directory, or returns ErrInUse at once.
-func LockDir(dir string) (*DirLock, error) { return datadir.TryLock(dir) }
+// LockDir takes the lock of an existing data directory, or returns ErrInUse at once. If root holds it, Release gives the
+// files that root has created there to the directory's user.
+func LockDir(dir string) (*DirLock, error) { return datadir.LockOffline(dir) }
 
 // CheckWritable returns an error unless dir is a writable directory or can be created. It writes nothing.
 func CheckWritable(dir string) error { return datadir.CheckWritable(dir) }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,7 +33,7 @@ func (n *Node) Health() Health {
 	if text := n.boot.Disagreement(); text != "" {
 		h.Notes = append(h.Notes, text)
 	}
-	if err := n.host.Failed(); err != nil {
+	if err := cmp.Or(n.host.Failed(), n.state.Failure()); err != nil {
 		h.Status = "failed"
 		h.Reasons = append(h.Reasons, err.Error())
 	}

@@ -64,6 +64,12 @@ func (n *Node) claimDataDir(ctx context.Context) (err error) {
 	return datadir.Adopt(n.cfg)
 }
 
+func (n *Node) watchDataDir(ctx context.Context) {
+	if err := datadir.Watch(ctx, n.cfg, n.lock, n.host); err != nil {
+		n.state.Fail(err)
+	}
+}
+
 // watchDisk starts the guard through which all writes to the data directory go. It precedes opening the files, which
 // may need the ballast too.
 func (n *Node) watchDisk(context.Context) error {
@@ -108,6 +114,7 @@ func (n *Node) startGroups(context.Context) error {
 		return fmt.Errorf("data directory %s: %w", n.cfg.DataDir, err)
 	}
 	n.host = host
+	n.tasks.Go(n.watchDataDir)
 	n.view = cluster.NewView(n.cfg, host, n.peers, n.tasks)
 	n.tasks.Go(func(ctx context.Context) { n.outages.Run(ctx, n.view.Connected) })
 	n.tasks.Go(func(ctx context.Context) { idle.ReleaseMemory(ctx, n.view.Applied, n.shared.EvictBlocks) })
@@ -159,6 +166,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 	n.member.Start(n.tasks)
 	n.tasks.Go(control.Run)
 	n.tasks.Go(n.front.Transfers.WatchLink)
+	n.tasks.Go(n.front.Transfers.WatchRoutes)
 	return nil
 }
 

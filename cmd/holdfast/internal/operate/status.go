@@ -177,6 +177,9 @@ func (s *clusterStatus) printAvailability(env *shell.Env) {
 	}
 	env.Line("%s.", reachable)
 	env.Line("%s", faultTolerance(a))
+	if a.Remedy != "" {
+		env.Line("%s", a.Remedy)
+	}
 }
 
 // faultTolerance states how many more nodes may fail, and names the group that sets that limit if it has lost a voter.

@@ -99,7 +99,7 @@ func Restore(ctx context.Context, backup io.Reader, dir, nodeID string, opts Res
 	if err := datadir.Make(dir); err != nil {
 		return "", err
 	}
-	lock, err := datadir.TryLock(dir)
+	lock, err := datadir.LockOffline(dir)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", dir, err)
 	}

@@ -29,6 +29,8 @@ type Availability struct {
 	Notes []string `json:"notes,omitempty"`
 	// Clocks report the nodes and groups whose clocks are wrong.
 	Clocks []string `json:"clocks,omitempty"`
+	// Remedy says how to proceed if the data of a group's majority is lost.
+	Remedy string `json:"remedy,omitempty"`
 }
 
 // Reachability is the state of one node, as seen from the node that was asked.
@@ -140,24 +142,53 @@ func (sv *Surveyor) Availability(ctx context.Context) Availability {
 	}
 	var spare []int
 	for _, group := range c.layout.AllGroups() {
-		m := sv.countHealthyVoters(c, group)
+		m := c.countHealthyVoters(group)
 		a.Groups = append(a.Groups, GroupAvailability{group, m.Healthy, m.Needed, m.Problems, c.describePlacement(group)})
 		if c.layout.Placement(group).State != replication.GroupNew {
 			spare = append(spare, m.Healthy-m.Needed)
 		}
 	}
+	a.Remedy = c.lostMajorityRemedy()
 	least := slices.Min(spare)
 	a.Majority, a.MayFail = least >= 0, max(least, 0)
 	return a
 }
 
 // countHealthyVoters compares the healthy voters of a group with the majority that it needs.
-func (sv *Surveyor) countHealthyVoters(c *Census, group uint32) membership.Margin {
+func (c *Census) countHealthyVoters(group uint32) membership.Margin {
 	unavailable := maps.Clone(c.unavailable)
-	if g := sv.host.Group(group); g != nil && g.Damage() != nil { // without a leader nobody else reports this
-		unavailable[sv.cfg.NodeID] = "its replica is corrupt"
-	}
+	maps.Copy(unavailable, c.lostReplicas(group))
 	return membership.Without(c.rules, c.members[group], "", unavailable)
+}
+
+// lostReplicas returns, by node ID, why voters that reply cannot vote in a group. Without a leader nobody else reports this.
+func (c *Census) lostReplicas(group uint32) map[string]string {
+	lost := make(map[string]string)
+	for id, replicas := range c.survey.replicas {
+		votes := func(m membership.Member) bool { return m.Voter && m.Server == replicas[group].Server }
+		switch {
+		case replicas == nil, !c.isVoter(id, group):
+		case replicas[group].Corrupt:
+			lost[id] = "its replica is corrupt"
+		case !slices.ContainsFunc(c.members[group], votes):
+			lost[id] = "it has returned without its data"
+		}
+	}
+	return lost
+}
+
+// lostMajorityRemedy returns the remedy if so many voters of a group lack their data that waiting does not help, or "".
+func (c *Census) lostMajorityRemedy() string {
+	for _, group := range c.servingGroups() {
+		lost := c.lostReplicas(group)
+		margin := membership.Without(c.rules, c.members[group], "", lost)
+		if len(lost) > 0 && c.survey.Leader(group) == "" && margin.Healthy < margin.Needed {
+			return fmt.Sprintf("Group %d cannot elect a leader without the data of %s. Start them with their original "+
+				"data directories. If those are lost, use \"holdfast cluster recover\" on a node that has its data, "+
+				"or restore a backup.", group, strings.Join(slices.Sorted(maps.Keys(lost)), ", "))
+		}
+	}
+	return ""
 }
 
 func (c *Census) describePlacement(group uint32) *GroupPlacement {

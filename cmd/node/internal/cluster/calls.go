@@ -62,6 +62,8 @@ const (
 	CallPauseClient = replication.FirstFreeKind + 61
 	// CallAttached asks a node whether its uplinks are up. The reply is "true" or "false".
 	CallAttached = replication.FirstFreeKind + 70
+	// CallRoutes asks a node to which nodes it has a route. The reply is a JSON list of their IDs.
+	CallRoutes = replication.FirstFreeKind + 71
 	// CallStreams asks the leader of a group for a page of its streams. See monitor.Source.Serve.
 	CallStreams = replication.FirstFreeKind + 80
 	// CallBarrier asks a group's leader to reply once it has applied every entry that it has proposed so far.

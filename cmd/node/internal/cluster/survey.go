@@ -59,6 +59,14 @@ type report struct {
 	Disk membership.Disk `json:"disk,omitzero"`
 	// Groups are the groups that the node leads with a valid lease.
 	Groups map[uint32]groupReport `json:"groups,omitempty"`
+	// Replicas are those that the node holds. Releases up to 0.6.0 do not report them.
+	Replicas map[uint32]replicaReport `json:"replicas,omitempty"`
+}
+
+// A replicaReport is a replica as its own node sees it.
+type replicaReport struct {
+	Server  string `json:"server"`
+	Corrupt bool   `json:"corrupt,omitempty"`
 }
 
 // A groupReport is a group as its leader sees it.
@@ -78,6 +86,7 @@ type Survey struct {
 	held        map[string]bool
 	lowDisk     map[string]bool
 	disks       map[string]membership.Disk
+	replicas    map[string]map[uint32]replicaReport
 	Unreachable map[string]bool
 	// outdated are the nodes that run a version without CallReport.
 	outdated map[string]bool
@@ -87,11 +96,12 @@ type Survey struct {
 func (sv *Surveyor) onReport(context.Context, string, uint32, []byte) ([]byte, error) {
 	r := report{
 		Stopping: sv.isStopping(), Held: sv.held.Load(), LowDisk: sv.isLowOnDisk(), Groups: make(map[uint32]groupReport),
-		Clocks: sv.view.ClockWarnings(),
+		Clocks: sv.view.ClockWarnings(), Replicas: make(map[uint32]replicaReport),
 	}
 	for _, g := range sv.host.Groups() {
+		st := g.Status()
+		r.Replicas[g.ID()] = replicaReport{Server: st.Server, Corrupt: st.Damage != nil}
 		if t := g.Term(); t != nil && t.Check() == nil {
-			st := g.Status()
 			r.Groups[g.ID()] = groupReport{
 				Leader: sv.cfg.NodeID, Term: t.Number(), Members: ReplicaStates(g, st.Members, st.LastLog),
 			}
@@ -143,12 +153,13 @@ func (sv *Surveyor) Survey(ctx context.Context, ids []string) *Survey {
 	s := &Survey{
 		groups: make(map[uint32]groupReport), Stopping: make(map[string]bool), lowDisk: make(map[string]bool),
 		Unreachable: make(map[string]bool), outdated: make(map[string]bool), disks: make(map[string]membership.Disk),
-		held: make(map[string]bool),
+		held: make(map[string]bool), replicas: make(map[string]map[uint32]replicaReport),
 	}
 	for i, id := range ids {
 		s.Stopping[id] = reports[i].Stopping
 		s.lowDisk[id] = reports[i].LowDisk
 		s.disks[id] = reports[i].Disk
+		s.replicas[id] = reports[i].Replicas
 		s.held[id] = reports[i].Held
 		s.clocks = append(s.clocks, reports[i].Clocks...)
 		s.outdated[id] = errors.Is(errs[i], transport.ErrRefused)

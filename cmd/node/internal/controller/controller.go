@@ -22,6 +22,7 @@ type Transfers interface {
 	Transfer(ctx context.Context, g *replication.Group, to string) error
 	TryTransfer(ctx context.Context, g *replication.Group, to string)
 	PreferredSuccessors(g *replication.Group) []string
+	HasRoute(node string) bool
 	AttachedAmong(ctx context.Context, ids []string) []string
 	LowDisk(node string) (low, known bool)
 }

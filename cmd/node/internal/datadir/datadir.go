@@ -31,7 +31,8 @@ func Check(c *config.Settings) error {
 	case errors.Is(err, record.ErrFormat):
 		return config.NewError("--data-dir", err.Error(), "start the version that wrote it, or a newer one")
 	case errors.Is(err, fs.ErrPermission):
-		return config.NewError("--data-dir", err.Error(), "start the node as the user who owns the files")
+		return config.NewError("--data-dir", err.Error(),
+			"start the node as its usual user; if that is this one, give it the files with chown -R")
 	case err != nil:
 		return fmt.Errorf("data directory %s: %w", c.DataDir, err)
 	case stored.Node != "" && stored.Node != c.NodeID && !replication.NeverJoined(c.FileSystem(), c.DataDir):

@@ -31,7 +31,10 @@ const (
 var ErrInUse = errors.New("in use")
 
 // Lock is the exclusive use of a data directory. The operating system releases it when the process exits.
-type Lock struct{ file *os.File }
+type Lock struct {
+	file      *os.File
+	ownership *ownership // see LockOffline
+}
 
 // TryLock locks an existing data directory. It returns ErrInUse at once if another process holds the lock.
 func TryLock(dir string) (*Lock, error) {
@@ -49,7 +52,7 @@ func TryLock(dir string) (*Lock, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return &Lock{file}, nil
+	return &Lock{file: file}, nil
 }
 
 func writePID(file *os.File) error {
@@ -71,7 +74,7 @@ func (l *Lock) Release() error {
 	if l == nil {
 		return nil
 	}
-	return l.file.Close()
+	return errors.Join(l.ownership.restoreOwner(), l.file.Close())
 }
 
 // Claim takes the lock of the data directory and waits until every address can be listened on. Both may still be

@@ -33,9 +33,10 @@ type Transfers struct {
 	hub   *hub.Hub // nil until it has started
 }
 
-// HandleCalls serves cluster.CallTransfer.
+// HandleCalls serves cluster.CallTransfer and cluster.CallRoutes.
 func (t *Transfers) HandleCalls() {
 	t.host.Transport().Handle(cluster.CallTransfer, t.onForwardedTransfer)
+	t.host.Transport().Handle(cluster.CallRoutes, t.onRoutes)
 }
 
 const (
@@ -133,6 +134,11 @@ func (t *Transfers) PreferredSuccessors(g *replication.Group) []string {
 	if err != nil {
 		return nil
 	}
+	return t.successorsAmong(g, func(id string) bool { return slices.Contains(routed, id) })
+}
+
+// successorsAmong lists the eligible voters that are staying, in the order of PreferredSuccessors.
+func (t *Transfers) successorsAmong(g *replication.Group, eligible func(node string) bool) []string {
 	desired, _ := t.view.Desired()
 	if layout := t.view.Layout(); g.ID() != replication.Metadata && layout.Placed {
 		desired = layout.Desired(g.ID())
@@ -145,7 +151,7 @@ func (t *Transfers) PreferredSuccessors(g *replication.Group) []string {
 		draining := slices.ContainsFunc(t.view.Peers.Members(), func(p discovery.Member) bool {
 			return p.NodeID == m.Node && p.Tags.Draining
 		})
-		return !m.Voter || draining || !slices.Contains(routed, m.Node) || !slices.Contains(desired.Voters, m.Node)
+		return !m.Voter || draining || !eligible(m.Node) || !slices.Contains(desired.Voters, m.Node)
 	})
 	slices.SortStableFunc(members, func(a, b replication.Member) int {
 		return cmp.Compare(match[b.Server], match[a.Server])

@@ -27,7 +27,7 @@ const (
 // Evacuate follows State.BeginStop. It transfers the node's leaderships, and waits up to replaceTimeout for its vote and
 // copies to be replaced. After that it waits only while a group needs the node; see cluster.Census.Needs.
 func (m *Member) Evacuate(ctx context.Context) {
-	if m.peers.Gossip() == nil || m.state.fatal.Load() || m.evacuated.Swap(true) {
+	if m.peers.Gossip() == nil || m.state.Failure() != nil || m.evacuated.Swap(true) {
 		return
 	}
 	announced := m.announceStop()

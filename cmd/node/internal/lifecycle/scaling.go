@@ -82,7 +82,7 @@ func (m *Member) catchUp(ctx context.Context, group uint32) bool {
 // Retire follows State.BeginStop in a graceful shutdown. It announces the stop and waits until another node has this
 // node's vote, if one can take it, and its copies. The node keeps serving clients meanwhile.
 func (m *Member) Retire(ctx context.Context) {
-	if m.peers.Gossip() == nil || ctx.Err() != nil || m.state.fatal.Load() || m.evacuated.Load() {
+	if m.peers.Gossip() == nil || ctx.Err() != nil || m.state.Failure() != nil || m.evacuated.Load() {
 		return
 	}
 	if m.view.Layout().Limited() {

@@ -24,7 +24,7 @@ type State struct {
 	// staying is the reason why a stopping node has not exited yet, if it waits for copies.
 	staying atomic.Pointer[string]
 	// fatal is set when the node cannot continue. It may be a duplicate, which must not move the real node's vote.
-	fatal    atomic.Bool
+	fatal    atomic.Pointer[error]
 	errs     chan error
 	restarts restarts
 }
@@ -46,11 +46,19 @@ func (s *State) Failed() <-chan error { return s.errs }
 
 // Fail reports that the node cannot continue.
 func (s *State) Fail(err error) {
-	s.fatal.Store(true)
+	s.fatal.CompareAndSwap(nil, &err)
 	select {
 	case s.errs <- err:
 	default:
 	}
+}
+
+// Failure returns the first error that was passed to Fail, or nil.
+func (s *State) Failure() error {
+	if err := s.fatal.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // Transition returns why a node that is starting or stopping is not ready, or "".
@@ -172,7 +180,7 @@ func (m *Member) onPhase(_ context.Context, from string, _ uint32, phase []byte)
 // AnnouncePhase sends this node's phase to the other nodes, and records theirs. A node that has failed, or that
 // stops before it was ready, sends nothing: otherwise a crash loop would keep the others from warning.
 func (m *Member) AnnouncePhase(ctx context.Context) {
-	if joining := m.state.joining.Load(); joining == nil || *joining != "" || m.state.fatal.Load() || ctx.Err() != nil {
+	if joining := m.state.joining.Load(); joining == nil || *joining != "" || m.state.Failure() != nil || ctx.Err() != nil {
 		return
 	}
 	r := &m.state.restarts
