@@ -85,7 +85,7 @@ func TestJobsRunWhateverHappensToTheLog(t *testing.T) {
 			server, address := serveLogging(t, t.TempDir(), log)
 			url := "--server=" + address("clients")
 			wantRun(t, shell.ExitOK, []string{"queue", "add", "Q", url})
-			processes, add := []*exec.Cmd{server}, []string{"job", "add", "Q", "x", url}
+			processes, add := []*exec.Cmd{server}, []string{"job", "add", "Q", "task", "{}", url}
 			if fault != "closed" { // which stops a worker, like a closed terminal
 				processes = append(processes, startLogging(t, log, log, "work", "Q", url, "--", "sh", "-c", "seq 300000 >&2"))
 				add = append(add, "--wait", "--wait-timeout=2m")
@@ -193,9 +193,9 @@ func TestOnlyTheJournalGetsPriorities(t *testing.T) {
 func TestFilesThatWouldExhaustTheMemoryAreRejected(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	variables := "v0: [1, 1]\n"
+	variables := "v0: x\n"
 	for i := range 60 {
-		variables += fmt.Sprintf("v%d: [$v%d, $v%[2]d]\n", i+1, i)
+		variables += fmt.Sprintf("v%d: [ $v%d, $v%[2]d ]\n", i+1, i)
 	}
 	for name, text := range map[string]string{
 		"huge": "", "self": "include self", "a": `accounts { INCLUDE "./b" }`, "b": "include 'a';", "outer": "include huge",

@@ -35,7 +35,7 @@ func TestStatusMarksNodesAndCountsThoseThatMayFail(t *testing.T) {
 			Nodes:  []node.Reachability{up("n1"), {ID: "n2", Reachable: true, Stopping: true}, {ID: "n3"}, up("n4")},
 			Groups: []node.GroupAvailability{{Healthy: 2, Needed: 2}, {Group: 1, Healthy: 1, Needed: 2, Problems: down}},
 		},
-		"Group 0 has no voters yet.\n": {
+		"Group 0 has no voters yet. If this node has lost its data, ask a node that has not.\n": {
 			Nodes: []node.Reachability{up("n1")}, Groups: []node.GroupAvailability{{Needed: 1}},
 		},
 	} {

@@ -15,7 +15,7 @@ func TestALeaderWithoutRoutesTransfersItsGroups(t *testing.T) {
 	nodes := startSecured(t, oldSecret)
 	alone := nodes[2].restart(t, func(c *Config) {
 		c.NATSConfig = filepath.Join(t.TempDir(), "nats.conf")
-		writeLines(t, c.NATSConfig, "cluster { authorization { user: other, password: other } }")
+		writeLines(t, c.NATSConfig, "cluster { name: other }") // so its routes are rejected
 	})
 	poll.Until(t, func() bool {
 		for _, n := range nodes[:2] {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/internal/trail"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -58,6 +59,7 @@ func (st *stream) quarantineError() *jsapi.Error {
 func (st *stream) handleQuarantinedCall(c *request.Call, ac *api.Call) {
 	switch verb := c.Req.Verb; {
 	case verb == jsapi.VerbStreamDelete:
+		c.Target = &trail.Target{Messages: st.quarantineReport().State.Msgs}
 		st.e.deleteStream(st, c, ac)
 	case verb == jsapi.VerbStreamMsgGet && st.Plan() != nil:
 		api.Get(ac, st.Plan())

@@ -196,7 +196,8 @@ func faultTolerance(a *node.Availability) string {
 	var text string
 	switch {
 	case !a.Majority && weakest.Healthy+len(weakest.Problems) == 0:
-		return fmt.Sprintf("Group %d has no voters yet.", weakest.Group)
+		return fmt.Sprintf("Group %d has no voters yet. If this node has lost its data, ask a node that has not.",
+			weakest.Group)
 	case !a.Majority && everyGroupIsLed(a):
 		text = "Some groups serve only with nodes that are stopping or behind; do not kill those."
 	case !a.Majority:

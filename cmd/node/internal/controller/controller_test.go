@@ -37,6 +37,18 @@ type withSpace struct{ Transfers }
 
 func (withSpace) LowDisk(string) (low, known bool) { return false, true }
 
+func (withSpace) HasRoute(node string) bool { return node != "unrouted" }
+
+func TestANodeWithoutARouteGetsNoGroupForBalance(t *testing.T) {
+	t.Parallel()
+	cfg := nodetest.Settings(t)
+	host, tasks := nodetest.Host(t, cfg)
+	c := New(cfg, cluster.NewView(cfg, host, cluster.NewPeers(cfg), tasks), nil, withSpace{}, running{})
+	if got := c.eligibleLeaders([]string{"n1", "unrouted", "n3"}, time.Now()); fmt.Sprint(got) != "[n1 n3]" {
+		t.Errorf("eligible: %v", got)
+	}
+}
+
 func TestNodesThatAreGoneLeaveNothingBehind(t *testing.T) {
 	t.Parallel()
 	cfg := nodetest.Settings(t)

@@ -28,8 +28,13 @@ func Watch(ctx context.Context, c *config.Settings, lock *Lock, host *replicatio
 	var cause error
 	var missing string
 	checks := 0
+	// A relative path would follow the working directory into a detached volume.
+	path, err := filepath.Abs(lock.file.Name())
+	if err != nil || lock.checkAt(path) != nil { // this user may be unable to search the parents
+		path = lock.file.Name()
+	}
 	task.Every(ctx, watchInterval, func() bool {
-		cause = lock.checkInPlace()
+		cause = lock.checkAt(path)
 		if dir := findMissingReplica(c, host); dir != missing {
 			missing, checks = dir, 0
 		}
@@ -47,15 +52,15 @@ func Watch(ctx context.Context, c *config.Settings, lock *Lock, host *replicatio
 		c.DataDir, cause)
 }
 
-// checkInPlace returns an error unless the path of the lock still leads to the locked file.
-func (l *Lock) checkInPlace() error {
+// checkAt returns an error unless a path still leads to the locked file.
+func (l *Lock) checkAt(path string) error {
 	held, heldErr := l.file.Stat()
-	found, err := os.Stat(l.file.Name())
+	found, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.ENOTDIR):
 		return err
 	case err == nil && heldErr == nil && !os.SameFile(held, found):
-		return fmt.Errorf("%s is another file now", l.file.Name())
+		return fmt.Errorf("%s is another file now", path)
 	}
 	return nil // a disk that fails also fails the writes
 }
