@@ -1,7 +1,6 @@
 package jobqueue
 
 import (
-	"cmp"
 	"math"
 	"time"
 
@@ -80,14 +79,25 @@ func (u *outputs) handleReply(o *ackOp, attempt jobs.Attempt) {
 		}
 	case !attempt.Gone:
 		u.appendLines(o.seq, o, attempt, o.effectOnOutput())
-	default: // the job was cancelled, and a redrive may have resumed it already
-		seq := cmp.Or(q.steps.Latest(o.seq), o.seq)
-		if u.store.Has(seq) || seq != o.seq || q.history.HasRecord(seq) {
-			u.appendLines(seq, o, attempt, output.Continued)
-		}
-		if q.plannedMessage(seq) == nil {
-			u.end(seq, 0)
-		}
+	default:
+		u.handleCancelledRun(o, attempt)
+	}
+}
+
+// handleCancelledRun takes the last lines of a job that has left the queue. Those of a kept job go where its steps go.
+func (u *outputs) handleCancelledRun(o *ackOp, attempt jobs.Attempt) {
+	q, seq := u.queue, o.seq
+	if entry, kept := q.kept.store.Get(seq); kept {
+		seq = q.kept.successorOf(seq, &entry)
+	} else if !q.history.HasRecord(seq) {
+		return
+	}
+	if seq == 0 {
+		return
+	}
+	u.appendLines(seq, o, attempt, output.Continued)
+	if q.plannedMessage(seq) == nil {
+		u.end(seq, 0)
 	}
 }
 

@@ -267,6 +267,22 @@ func TestAResumedChildKeepsWhatItsCancelledRunSaves(t *testing.T) {
 	})
 }
 
+func TestACancelledRunCannotOverwriteTheOutputOfItsSuccessor(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		parent := n.startJob()
+		n.wantAnswer(parent, appending(0, cancelsChildren, mapEntry("b", "waiting")), "+SAVED")
+		job := n.startJob(child(parent, "b", 0)...)
+		n.emit(job, 0, logLine(tenKB))
+		n.confirm(parent, "+TERM", "")
+		n.Call("STREAM.REDRIVE.S", "{}")
+		n.jobCall("CANCEL", m{"seq": 2, "follow": true})
+		n.Send(job.Reply, header(emitting(1, "", logLine("late"+tenKB))...), "-NAK")
+		n.follow(2).want(n, "vvvvvvvv cancelled")
+		n.wantOutputBytes(10_000, 11_000)
+	})
+}
+
 func TestAFollowerWaitsOnlyForTheCommitOfItsLines(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
