@@ -23,7 +23,7 @@ type outputs struct {
 }
 
 func newOutputs(q *Queue) *outputs {
-	store := output.Load(q.rows, func(seq uint64) { q.control.OutputChanged(seq) })
+	store := output.Load(q.rows, func(seq, previous uint64) { q.control.OutputChanged(seq, previous) })
 	return &outputs{queue: q, store: store, sweeper: outputSweeper{queue: q}}
 }
 

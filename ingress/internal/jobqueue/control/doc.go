@@ -7,7 +7,7 @@
 //
 //	lookup.go           jobOp, the base of the requests about one job
 //	info.go, waits.go   INFO, which may wait; outcomes.go has its form for many jobs
-//	follow.go           the form of INFO that returns a job's output
+//	follow.go           the form of INFO that returns a job's output; also follow_changes.go
 //	change.go           CANCEL and RUN
 //	finish.go, skip.go  FINISH and SKIP, which make a waiting or a dead job done
 //	signal.go           SIGNAL

@@ -2,7 +2,6 @@ package control
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
@@ -65,13 +64,14 @@ func (o *infoOp) planOutput(p *plan.Planner) (dependsOn uint64) {
 	}
 	o.err = nil
 	*f = follower{query: f.query, asked: f.asked, seq: o.ref.Seq, status: q.env.Output.Status(o.ref.Seq)}
-	// In a busy queue, waiting for the changes of other jobs would delay each page by another commit.
-	dependsOn = q.outputChanges[f.seq]
-	if !f.status.Pending {
+	if f.status.Pending {
+		q.outputChanges.removeApplied(p.AppliedEnvelope())
+		f.query.UpTo, dependsOn = q.outputChanges.firstPage(f.seq, f.query.After, f.status.Last)
+		o.outdated = f.query.UpTo < f.status.Last // in case the page has none of its topics
+	} else {
 		o.lookupFollowed()
-		dependsOn = max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
+		f.query.UpTo, dependsOn = f.status.Last, max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
 	}
-	f.query.UpTo = f.status.Last
 	f.mayWait = o.err == nil && f.end == nil && p.Now() < o.until
 	if w := (watched{seq: f.seq}); f.mayWait && !slices.Contains(o.watched, w) {
 		o.addWatch(w)
@@ -131,16 +131,4 @@ func (f *follower) addEnd(reply *outputResponse) {
 	reply.End.For = cmp.Or(f.asked, f.seq)
 	doneWithoutLease := f.end.State == jsapi.JobDone && f.status.Exists && !f.status.Finished
 	reply.Incomplete = doneWithoutLease || f.status.Dropped || f.removed
-}
-
-// OutputChanged is called when a change of a job's output has been planned. It wakes the job's followers, but not the
-// requests that wait for its outcome.
-func (q *Queue) OutputChanged(seq uint64) {
-	p := q.stream.Group.Planner
-	if applied := p.AppliedEnvelope(); applied != q.outputPruned {
-		q.outputPruned = applied
-		maps.DeleteFunc(q.outputChanges, func(_, envelope uint64) bool { return envelope <= applied })
-	}
-	q.outputChanges[seq] = p.OpenEnvelope()
-	q.wakeWaiters(watched{seq: seq, output: true})
 }

@@ -112,22 +112,18 @@ type Queue struct {
 	schedules unlistedSchedules
 	rebuilds  int // counts the calls of Rebuilt
 
-	outputChanges map[uint64]uint64 // by job: the envelope that last changed its output, unless that is long applied
-	outputPruned  uint64            // the applied envelope when that map was last pruned
+	outputChanges outputChanges
 }
 
 // New returns the Queue of a stream.
 func New(env Env) *Queue {
-	return &Queue{
-		env: env, stream: env.Stream, waits: make(map[watched]map[*infoOp]struct{}), epoch: env.Waits.newEpoch(),
-		outputChanges: make(map[uint64]uint64),
-	}
+	return &Queue{env: env, stream: env.Stream, waits: make(map[watched]map[*infoOp]struct{}), epoch: env.Waits.newEpoch()}
 }
 
 // Rebuilt is called when the planned state has been discarded.
 func (q *Queue) Rebuilt() {
 	q.rebuilds++
-	clear(q.outputChanges)
+	q.outputChanges = outputChanges{}
 	q.epoch = q.env.Waits.newEpoch()
 }
 

@@ -15,10 +15,11 @@ const (
 // editor changes the output of one job. Its user ends with save.
 type editor struct {
 	*head
-	store   *Store
-	seq     uint64
-	now     time.Duration // since the Unix epoch
-	counted uint64        // the job's share of Store.bytes
+	store    *Store
+	seq      uint64
+	now      time.Duration // since the Unix epoch
+	counted  uint64        // the job's share of Store.bytes
+	previous uint64        // its last position before this change
 }
 
 // edit begins a change of a job's output, and creates that if there is none.
@@ -27,7 +28,7 @@ func (s *Store) edit(seq uint64, now int64) *editor {
 	if e.head == nil {
 		e.head = &head{origin: seq}
 	} else {
-		e.counted = e.size()
+		e.counted, e.previous = e.size(), e.last
 	}
 	return e
 }
@@ -50,7 +51,7 @@ func (e *editor) save() {
 	s.bytes = s.bytes - e.counted + e.size()
 	s.highest = max(s.highest, e.seq)
 	s.saveState()
-	s.changed(e.seq)
+	s.changed(e.seq, e.previous)
 }
 
 // nextPosition is derived from the time, so that a restored or recreated queue does not give the position that a follower

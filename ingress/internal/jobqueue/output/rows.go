@@ -28,7 +28,7 @@ func rowKey(kind byte, numbers ...uint64) []byte {
 // Store holds the output of the jobs of one queue.
 type Store struct {
 	rows    jobs.Rows
-	changed func(seq uint64)
+	changed func(seq, previous uint64)
 
 	// The state row.
 	bytes      uint64 // the sum of the heads' sizes
@@ -37,8 +37,9 @@ type Store struct {
 	lastEnded  uint64
 }
 
-// Load returns the Store of a queue's rows. It calls changed whenever it has changed the output of a job.
-func Load(rows jobs.Rows, changed func(seq uint64)) *Store {
+// Load returns the Store of a queue's rows. It calls changed whenever it has changed the output of a job, with that
+// job's previous last position.
+func Load(rows jobs.Rows, changed func(seq, previous uint64)) *Store {
 	s := &Store{rows: rows, changed: changed}
 	s.Reload()
 	return s
