@@ -105,8 +105,12 @@ var outputCases = []parityCase{
 		r.log("declined")
 		r.send("permanent", object{"text": "declined"}).ok()
 		outer.fails("step_failed")
+		r.emit("next")
+		if !c.inMemory { // the failure withdraws the lines, and not only the run's end
+			j.send("follow", object{"until": 5}).shows("inner info#1:declined next ()")
+		}
 		r.finish(nil)
-		c.endsWithOutput(j, "done", "inner info#1:declined")
+		c.endsWithOutput(j, "done", "inner info#1:declined next")
 	}},
 	{"a replay repeats no output, and a restart continues it", func(c *trial) {
 		j := c.add(nil)
@@ -167,9 +171,13 @@ func TestOutput(t *testing.T) {
 		// Lines arrive while their step runs, and a cancel ends the followers.
 		j := p.enqueue("remote", nil, nil)
 		follower, r := j.send("follow"), p.nextRun()
+		failed := r.enterStep("draft", object{"catch": true})
+		r.emit("withdrawn")
+		r.send("fail", object{"text": "timeout"}).ok()
+		failed.fails("other")
 		r.enterStep("answer")
 		r.emit("one", "two")
-		j.send("follow", object{"until": 2}).shows("one two ()")
+		j.send("follow", object{"until": 3}).shows("one two ()")
 		j.send("cancel").ok()
 		equal(t, "the follower's end", follower.transcript().State, "cancelled")
 
