@@ -32,7 +32,7 @@ func (s *Settings) MemoryBudget() int64 {
 	if s.Memory > 0 {
 		return int64(s.Memory)
 	}
-	return defaultBudget(systemMemory(memlimit.FromCgroup), systemMemory(memlimit.FromSystem), goMemoryLimit())
+	return defaultBudget(cgroupMemory(), systemMemory(memlimit.FromSystem), goMemoryLimit())
 }
 
 // defaultBudget leaves a tenth of a container to the kernel's buffers, and half of a machine to other programs.
@@ -42,7 +42,7 @@ func defaultBudget(container, machine, goLimit int64) int64 {
 
 // physicalMemory returns the lower of the container's limit and the machine's memory.
 func physicalMemory() int64 {
-	return min(systemMemory(memlimit.FromCgroup), systemMemory(memlimit.FromSystem))
+	return min(cgroupMemory(), systemMemory(memlimit.FromSystem))
 }
 
 // systemMemory returns a limit in bytes, or math.MaxInt64 if there is none.
