@@ -166,3 +166,28 @@ func TestCheckConfigWarnsOfAFileWithoutSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestOverriddenSettingsGetAWarning(t *testing.T) {
+	dir, token := t.TempDir(), node.NewClusterSecret()
+	for name, value := range map[string]string{
+		"DATA_DIR": dir + "/ignored", "BOOTSTRAP_EXPECT": "5", "JOIN": "127.0.0.1:1", "ZONE": "a", "ADMIN_TOKEN": token,
+		"MEMORY": "1024MiB", "MIN_ACK": " Quorum", "NODE_ID": "",
+	} {
+		t.Setenv("HOLDFAST_"+name, value)
+	}
+	code, stdout, stderr := try(t, "serve", "--check-config", "--data-dir", dir, "--bootstrap-expect=3", "--join=127.0.0.1:2",
+		"--memory=1GiB", "--min-ack=quorum", "--node-id=n1", "--admin-token-file", writeSettings(t, dir, "token", token+"2"),
+		"--config", writeSettings(t, dir, "file", "zone: b\nnode-id: n2\nbootstrap-expect: 3\ngroups: 2"))
+	if code != shell.ExitOK || !strings.Contains(stdout, "data-dir: "+dir+"\n") || strings.Contains(stderr, token) {
+		t.Fatalf("code %d, %q, %q", code, stdout, stderr)
+	}
+	wants := []string{
+		"HOLDFAST_DATA_DIR, because the flag --data-dir", "HOLDFAST_BOOTSTRAP_EXPECT", "HOLDFAST_JOIN", "HOLDFAST_ADMIN_TOKEN",
+		"zone in the configuration file, because HOLDFAST_ZONE", "node-id in the configuration file, because the flag",
+	}
+	for _, want := range wants {
+		if !strings.Contains(stderr, "ignoring "+want) || strings.Count(stderr, "overrides it") != len(wants) {
+			t.Fatalf("want %d warnings, one of them about %s:\n%s", len(wants), want, stderr)
+		}
+	}
+}

@@ -51,6 +51,8 @@ type serveCmd struct {
 	LogLevel  string `name:"log-level" env:"HOLDFAST_LOG_LEVEL" default:"info" help:"Minimum log level: debug, info, warn or error." group:"Log"`
 	LogFormat string `name:"log-format" env:"HOLDFAST_LOG_FORMAT" default:"auto" help:"console, json, or auto: console on a terminal, else json." group:"Log"`
 
+	fileSettings map[string]string // those of --config
+
 	// Set by AfterApply.
 	nodeIDGiven bool
 	warnings    []string // about the settings; logged at the start

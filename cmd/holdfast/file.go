@@ -179,6 +179,7 @@ func (c *serveCmd) useFile(ctx *kong.Context, path string) error {
 	if err != nil {
 		return err
 	}
+	c.fileSettings = settings
 	if len(settings) == 0 {
 		c.warnings = append(c.warnings, "--config: "+path+" has no settings, so only flags, variables and defaults apply")
 	}

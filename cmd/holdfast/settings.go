@@ -41,7 +41,7 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 	}
 	known := knownVariables(ctx.Model.Node)
 	if command.Name == "serve" { // it logs the warnings once it has a logger
-		c.Serve.warnings = append(c.Serve.warnings, warnings...)
+		c.Serve.warnings = slices.Concat(c.Serve.warnings, warnings, c.Serve.overrideWarnings(ctx))
 		c.Serve.variables = known
 		return nil
 	}
