@@ -56,6 +56,9 @@ func (c *devCmd) Run(env *shell.Env) (err error) {
 	}
 	defer func() { err = errors.Join(err, folder.Remove()) }()
 	cfg.Logger, cfg.DataDir = log, filepath.Join(folder.Path, "data")
+	if err := os.Mkdir(cfg.DataDir, 0o700); err != nil { // the node would sync a directory that it creates
+		return err
+	}
 	n, err := startNode(env, cfg)
 	if err != nil || n == nil {
 		return err
@@ -101,6 +104,11 @@ func (c *devCmd) announceNode(env *shell.Env, n *node.Node, dir string) {
 	}
 	env.Line("Holdfast %s is ready for development.\n", report.Version)
 	env.Line("  clients  %s", report.URL)
+	if l := n.ClientListener(); l.Open {
+		env.Line("           Warning: anybody who can reach %s may connect.", l.Addr)
+	} else if os.Getenv("HOLDFAST_CONTAINER") == "true" {
+		env.Line("           A published port does not reach the container's loopback; add --bind 0.0.0.0.")
+	}
 	env.Line("  console  %s\n", report.Console)
 	env.Line("Next, in another terminal:\n")
 	for _, line := range demo.FirstSteps(report.URL) {

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -15,6 +16,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/dev"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
@@ -150,9 +154,10 @@ func TestDevRejectsUnusablePorts(t *testing.T) {
 	defer listener.Close()
 	_, taken, _ := net.SplitHostPort(listener.Addr().String())
 	for flags, want := range map[string]string{
-		"--port " + taken:         fmt.Sprintf("--port: 127.0.0.1:%s is in use", taken),
-		"--console-port " + taken: fmt.Sprintf("--console-port: 127.0.0.1:%s is in use", taken),
-		"--port 70000":            "not a port",
+		"--port " + taken:                              fmt.Sprintf("--port: 127.0.0.1:%s is in use", taken),
+		"--console-port " + taken:                      fmt.Sprintf("--console-port: 127.0.0.1:%s is in use", taken),
+		"--bind 127.0.0.1:4222":                        "is not an IP address",
+		"--port 70000":                                 "not a port",
 		"--port " + taken + " --console-port " + taken: "also the port for clients",
 	} {
 		code, _, stderr := try(t, strings.Fields("dev --free-ports "+flags)...)
@@ -160,4 +165,37 @@ func TestDevRejectsUnusablePorts(t *testing.T) {
 			t.Errorf("%s: code %d, %s", flags, code, stderr)
 		}
 	}
+}
+
+func TestDevLeavesLoopbackOnlyByItsFlag(t *testing.T) {
+	t.Setenv("HOLDFAST_CONTAINER", "true")
+	for bind, want := range map[string]string{"": "127.0.0.1:0", "0.0.0.0": "0.0.0.0:0"} {
+		cfg, err := (&dev.Options{FreePorts: true, Bind: bind}).Config(t.Context())
+		if err != nil || cfg.Listen != want || cfg.AdminListen != "127.0.0.1:0" {
+			t.Errorf("--bind %q: clients on %s, console on %s: %v", bind, cfg.Listen, cfg.AdminListen, err)
+		}
+	}
+}
+
+// A sync of a closed file fails if it reaches the operating system.
+func TestDevDoesNotSync(t *testing.T) {
+	t.Parallel()
+	cfg, err := (&dev.Options{FreePorts: true}).Config(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	check := func(file vfs.File, err error) {
+		t.Helper()
+		if err == nil {
+			err = errors.Join(file.Close(), file.Sync(), file.SyncData())
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	}
+	dir := t.TempDir()
+	check(cfg.FS.OpenDir(dir))
+	check(cfg.FS.Create(dir+"/a", ""))
+	check(cfg.FS.OpenReadWrite(dir+"/a", ""))
+	check(cfg.FS.ReuseForWrite(dir+"/a", dir+"/b", ""))
 }

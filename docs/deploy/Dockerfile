@@ -1,5 +1,6 @@
 # Build from the root of a checkout: docker build -f docs/deploy/Dockerfile -t holdfast .
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+# Only BuildKit sets BUILDPLATFORM.
+FROM --platform=${BUILDPLATFORM:-linux} golang:1.26 AS build
 # With the checkout's own path and no flags, a build can reuse a mounted Go build cache.
 ARG SOURCE_DIR=/src
 ARG BUILD_FLAGS=-trimpath
@@ -9,7 +10,7 @@ RUN go mod download
 COPY . .
 ARG TARGETOS TARGETARCH
 RUN CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build $BUILD_FLAGS -ldflags='-s -w' -o /out/holdfast ./cmd/holdfast \
-    && mkdir -p /out/root/data
+    && mkdir -p /out/root/data && mkdir -m 1777 /out/root/tmp
 
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/

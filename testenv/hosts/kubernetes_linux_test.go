@@ -125,6 +125,11 @@ func (s *site) runImageAlone() {
 		s.t.Errorf("without the token, the console's page has status %d and its data %d", page, data)
 	}
 	must(s.t, c.Kill())
+
+	c.start(filepath.Join(s.logs, "dev.log"), slices.Concat(s.image.Entrypoint, []string{"dev", "--bind", "0.0.0.0"}))
+	poll.For(s.t, "the health check of dev", func() bool { return c.succeeds(healthcheck...) })
+	outside.holdfast("queue", "add", "THROWAWAY")
+	must(s.t, c.Kill())
 }
 
 // installDefaults follows the manual to a first job, which outlives the release.
