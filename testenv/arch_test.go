@@ -148,6 +148,7 @@ var ourImports = []importRow{
 	nodePart("sysreport", "monitor", "ingress", "ingress/jsapi", "replication"),
 	nodePart("task", ""),
 	nodePart("reload", "", smallFile),
+	nodePart("systemd", ""),
 	nodePart("descriptors", ""),
 	nodePart("idle", "task"),
 	nodePart("outage", "task"),
@@ -252,7 +253,7 @@ var thirdParty = []thirdPartyRow{
 	},
 	{
 		library: "github.com/cockroachdb/pebble/v2/vfs",
-		only:    []string{"storage", "storage/disk", "storage/seglog", ingressTest, "testenv/..."},
+		only:    []string{"storage", "storage/disk", "storage/seglog", ingressTest, "cmd/holdfast/internal/dev", "testenv/..."},
 	},
 	{
 		library: "github.com/hashicorp/raft",

@@ -104,6 +104,9 @@ func TestSystemdUnitStartsANode(t *testing.T) {
 	if want := "/var/lib/" + lineValue(t, unit, "StateDirectory="); cfg.DataDir != want {
 		t.Errorf("the data directory is %s, but only %s is writable", cfg.DataDir, want)
 	}
+	if lineValue(t, unit, "Type=") != "notify" || lineValue(t, unit, "TimeoutStartSec=") != "infinity" {
+		t.Error("a start does not wait until the node has caught up")
+	}
 	if cfg.Bind == "" || len(cfg.Join) == 0 {
 		t.Errorf("bind %q, join %q: the environment file has no effect", cfg.Bind, cfg.Join)
 	}
@@ -111,6 +114,9 @@ func TestSystemdUnitStartsANode(t *testing.T) {
 
 func TestDockerfileStartsANode(t *testing.T) {
 	text := deployFile(t, "Dockerfile")
+	if from := lineValue(t, text, "FROM "); !strings.Contains(from, "${BUILDPLATFORM:-linux}") {
+		t.Errorf("FROM %s has no platform without BuildKit", from)
+	}
 	d := deployment{env: variables(text)}
 	if err := json.Unmarshal([]byte(lineValue(t, text, "CMD ")), &d.args); err != nil {
 		t.Fatal(err)

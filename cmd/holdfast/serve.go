@@ -58,6 +58,7 @@ func (c *serveCmd) givenConfig() node.Config {
 		cfg.ClusterSecret = secret
 	}
 	cfg.AdminToken = trimValue(os.Getenv(operate.TokenVariable))
+	cfg.NotifySocket = os.Getenv("NOTIFY_SOCKET")
 	return cfg
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/recovery"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/reload"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/sysreport"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/systemd"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/transport"
@@ -53,7 +54,19 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		}
 	}
 	n.tasks.Go(func(ctx context.Context) { n.files.Run(ctx, n.log) })
+	if cfg.NotifySocket != "" {
+		n.tasks.Go(n.reportToSystemd)
+	}
 	return n, nil
+}
+
+func (n *Node) reportToSystemd(ctx context.Context) {
+	systemd.Report(ctx, n.cfg.NotifySocket, systemd.Node{
+		Readiness: n.Readiness, Stopping: n.state.Stopping,
+		LacksPeers: func(ctx context.Context) bool { // peers that reject this node's settings are not missing
+			return n.auth.Mismatch() == "" && n.boot.Disagreement() == "" && n.surveyor.LacksPeers(ctx)
+		},
+	}, n.log)
 }
 
 func (n *Node) claimDataDir(ctx context.Context) (err error) {

@@ -4,7 +4,10 @@ import (
 	"context"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/replication/membership"
 )
 
 // quorumTick is the shortest pause between two censuses of AwaitQuorum.
@@ -51,4 +54,18 @@ func (c *Census) quorumNeeds(id string) string {
 		}
 	}
 	return ""
+}
+
+// LacksPeers reports whether the cluster cannot serve until more nodes start. It is false while this node only catches up,
+// or waits for an election among voters that all reply.
+func (sv *Surveyor) LacksPeers(ctx context.Context) bool {
+	if sv.view.Restoring() || len(sv.view.MissingInitialVoters()) > 0 {
+		return true
+	}
+	c := sv.Census(ctx)
+	absent := func(m membership.Member) bool { return m.Voter && c.survey.Unreachable[m.Node] }
+	return slices.ContainsFunc(c.servingGroups(), func(group uint32) bool {
+		members := c.members[group]
+		return c.survey.Leader(group) == "" && (len(members) == 0 || slices.ContainsFunc(members, absent))
+	})
 }

@@ -143,6 +143,9 @@ type Config struct {
 	// FS is the file system of DataDir; nil = the operating system's. For tests.
 	FS storage.FS `kong:"-"`
 
+	// NotifySocket is where the node reports its state to systemd. "holdfast serve" takes it from NOTIFY_SOCKET.
+	NotifySocket string `kong:"-"`
+
 	// Logger receives the log lines of the node and its libraries. It is required.
 	Logger *zap.Logger `kong:"-"`
 

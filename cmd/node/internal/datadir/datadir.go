@@ -19,7 +19,11 @@ import (
 // Check rejects a data directory that cannot be written, or whose contents contradict the settings.
 func Check(c *config.Settings) error {
 	if err := CheckWritable(c.DataDir); err != nil {
-		return config.NewError("--data-dir", err.Error(), "give a directory that this user can create and write")
+		remedy := "give a directory that this user can create and write"
+		if errors.Is(err, unix.EROFS) {
+			remedy += "; under systemd, add it to the unit's ReadWritePaths"
+		}
+		return config.NewError("--data-dir", err.Error(), remedy)
 	}
 	if err := CheckNotRestoring(c.DataDir); err != nil {
 		return err
