@@ -9,6 +9,7 @@ from unittest.mock import Mock, patch
 import pytest
 
 from holdfast_mq._supervisor._flags import Flags
+from holdfast_mq._supervisor._launch import become_supervisor
 from holdfast_mq._supervisor._link import FATAL, PAUSE, STOP_WHEN_IDLE, Status
 from holdfast_mq._supervisor._supervisor import MAX_SUCCESSOR_WAIT, Child, Supervisor
 
@@ -161,3 +162,16 @@ def test_the_settings_keep_a_frozen_process_and_end_the_command_in_an_outage(
     supervisor.exit(supervisor.newest, FATAL)
     assert supervisor._code == int(restored)
     assert all((f"HOLDFAST_COMPAT={name}" in caplog.text) != restored for name in ("abandon", "outages"))
+
+
+@pytest.mark.parametrize("processes", [1, 4])
+def test_type_notify_keeps_the_supervisor(processes: int, caplog: pytest.LogCaptureFixture) -> None:
+    with (
+        patch.dict("os.environ", NOTIFY_SOCKET="@unused"),
+        patch.multiple("holdfast_mq._supervisor._launch", supervise=Mock(), configure_logging=Mock()),
+        patch("holdfast_mq._supervisor._launch._is_wrapped", return_value=False),
+        pytest.raises(SystemExit),
+    ):
+        become_supervisor(Flags(processes=processes), [], has_loaded_application=False)
+    assert "NotifyAccess=all" in caplog.text
+    assert "HOLDFAST_COMPAT" not in caplog.text

@@ -28,13 +28,7 @@ def wants_supervisor(flags: Flags) -> bool:
 
 def become_supervisor(flags: Flags, sources: Sequence[str], *, has_loaded_application: bool) -> NoReturn:
     """Supervise this process's command. First replace the process, if that frees memory, threads or ports."""
-    if (variables := {"NOTIFY_SOCKET", "LISTEN_PID"} & os.environ.keys()) and not needs_supervisor(flags):
-        configure_logging()
-        log.warning(
-            "%s is set, but the application runs in a child process; if it notifies systemd or takes its sockets, "
-            "set HOLDFAST_COMPAT=supervisor",
-            min(variables),
-        )
+    _advise_on_systemd(flags)
     environment = start_environment()
     if has_loaded_application:
         environment = _with_changes_of_application(environment, sources)
@@ -52,6 +46,16 @@ def become_supervisor(flags: Flags, sources: Sequence[str], *, has_loaded_applic
     # -S leaves out sitecustomize, and the import hook of an editable installation.
     plan = json.dumps([[*sys.path, str(Path(__file__).parents[2])], vars(flags), _own_command(), sources], default=str)
     os.execve(sys.executable, [sys.executable, "-S", "-c", code, plan, *sys.argv], environment)  # ps shows the command
+
+
+def _advise_on_systemd(flags: Flags) -> None:
+    remedies = {"NOTIFY_SOCKET": "if it notifies systemd, the unit needs NotifyAccess=all"}
+    if not needs_supervisor(flags):
+        remedies["LISTEN_PID"] = "if it takes sockets from systemd, set HOLDFAST_COMPAT=supervisor"
+    for variable, remedy in remedies.items():
+        if variable in os.environ:
+            configure_logging()
+            log.warning("%s is set, but the application runs in a child process; %s", variable, remedy)
 
 
 def start_environment() -> dict[str, str]:
