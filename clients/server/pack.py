@@ -126,6 +126,7 @@ def write_npm_binary(out: Path, version: str, platform: Platform, build: Path) -
     main = npm_manifest(version)
     manifest = {key: main[key] for key in ("name", "version", "description", "license", "repository")}
     manifest |= {"name": platform.npm_name, "os": [platform.node_os], "cpu": [platform.node_cpu]}
+    manifest["preferUnplugged"] = True  # Yarn cannot execute a file in its zip cache
     manifest["preferUnplugged"] = True  # Yarn would otherwise keep the binary in a zip file
     return write_tarball(out, manifest, [build / name for name in ("holdfast", *LICENSES)])
 
@@ -134,7 +135,7 @@ def write_npm_launcher(out: Path, version: str, platforms: list[Platform]) -> Pa
     manifest = npm_manifest(version)
     # Only packages that exist are named: `npm ci` rejects a lock file that lacks an optional dependency.
     manifest["optionalDependencies"] = {platform.npm_name: manifest["version"] for platform in platforms}
-    sources = [SOURCES / "npm" / name for name in ("holdfast", "index.js", "index.d.ts")]
+    sources = [SOURCES / "npm" / name for name in ("holdfast", "launch.js", "index.js", "index.d.ts")]
     return write_tarball(out, manifest, [*sources, SOURCES / "../../LICENSE"])
 
 

@@ -19,9 +19,10 @@ import pytest
 
 import pack
 
-DIST = Path(__file__).parents[2] / "bin/dist"
+CHECKOUT = Path(__file__).parents[2]
+DIST = CHECKOUT / "bin/dist"
 # The only programs on PATH: the installers, and the tools that their scripts need.
-TOOLS = ("node", "npm", "npx", "pnpm", "uv", "sh", "basename", "dirname", "readlink", "sed", "uname")
+TOOLS = ("node", "npm", "npx", "pnpm", "yarn", "uv", "git", "sh", "basename", "dirname", "readlink", "sed", "uname")
 
 HELLO_PYTHON = """
 from holdfast_mq import Holdfast
@@ -207,6 +208,56 @@ def test_pnpm_needs_only_the_tarball_of_its_platform(project: Project, stand_ins
     assert project.run("pnpm", "exec", "holdfast") in pack.PLATFORMS
 
 
+def manual_commands(heading: str) -> str:
+    page = (CHECKOUT / "docs/operations/install.md").read_text()
+    return page.split(f"# {heading}\n")[1].split("```sh\n")[1].split("```")[0]
+
+
+@pytest.mark.parametrize("linker", ["pnp", "node-modules"])
+def test_yarn_runs_the_server_and_passes_on_a_signal(project: Project, empty_registry: str, linker: str) -> None:
+    shutil.copytree(DIST, project.dir / "dist")
+    registry = project.run("npm", "config", "get", "registry")
+    settings = {
+        "nodeLinker": linker,
+        "enableTelemetry": False,
+        "npmRegistryServer": registry,
+        "npmScopes": {"holdfast-mq": {"npmRegistryServer": empty_registry}},
+    }
+    (project.dir / ".yarnrc.yml").write_text(json.dumps(settings))
+    (project.dir / "package.json").write_text('{"type": "module"}')
+    project.run("sh", "-ec", manual_commands("With Yarn"))
+    assert "two words" in project.run("yarn", "holdfast", "two words", code=2)
+    arguments = ["yarn", "holdfast", "dev", "--free-ports", "--json"]
+    with subprocess.Popen(arguments, cwd=project.dir, env=project.env, stdout=subprocess.PIPE) as yarn:
+        try:
+            assert yarn.stdout
+            report = json.loads(yarn.stdout.readline())
+            project.env["NATS_URL"] = report["url"]
+            (project.dir / "hello.mjs").write_text(HELLO_NODE)
+            assert project.run("yarn", "node", "hello.mjs") == "Hello, Ada"
+        finally:
+            yarn.send_signal(signal.SIGTERM)
+    assert yarn.returncode == 0
+    assert not Path(report["dir"]).exists()
+
+
+def test_pnpm_installs_the_library_from_git(project: Project) -> None:
+    commit = project.run("git", "-C", CHECKOUT, "rev-parse", "HEAD")
+    _pip, _, commands = manual_commands("From source").partition("\n")
+    project.env["npm_config_ignore_scripts"] = "false"
+    project.run("sh", "-ec", commands.replace("REPOSITORY", CHECKOUT.as_uri()).replace("COMMIT", commit))
+    assert project.run("node", "-p", 'typeof require("@holdfast-mq/client").Holdfast') == "function"
+
+
+def test_the_libraries_install_alone_for_windows(project: Project) -> None:
+    (project.dir / "dist").symlink_to(DIST)
+    pip, npm = manual_commands("On Windows").replace("VERSION", "*").splitlines()
+    project.run("sh", "-c", f'"$0" -m {pip} --platform=win_amd64 --only-binary=:all: --target=lib', sys.executable)
+    project.run("sh", "-c", f"{npm} --os=win32")
+    assert (project.dir / "lib/holdfast_mq").is_dir()
+    assert os.listdir(project.dir / "node_modules/@holdfast-mq") == ["client"]
+
+
 def test_one_lock_file_of_npm_serves_every_platform(project: Project, stand_ins: Path) -> None:
     project.run("npm", "install", "--save-optional", *stand_ins.glob("*.tgz"))
     assert project.run("node_modules/.bin/holdfast") in pack.PLATFORMS
@@ -219,6 +270,7 @@ def test_one_lock_file_of_npm_serves_every_platform(project: Project, stand_ins:
 def test_a_missing_or_outdated_binary_is_explained(project: Project, stand_ins: Path, tmp_path: Path) -> None:
     project.run("npm", "install", stand_ins / "holdfast-mq-server-1.2.3.tgz")
     assert "is not installed; install its version 1.2.3" in project.run("node_modules/.bin/holdfast", code=1)
+    assert "is not installed" in project.run("node", "node_modules/.bin/holdfast", code=1)
     older = pack_stand_ins(tmp_path / "older", "1.2.2")
     project.run("npm", "install", "--force", *older.glob("holdfast-mq-server-[a-z]*.tgz"))
     assert "is 1.2.2; install the same version" in project.run("node_modules/.bin/holdfast", code=1)
