@@ -49,7 +49,7 @@ func (c cluster) runScript(t *testing.T, script string, env ...string) string {
 	t.Helper()
 	cmd := c.command(t, "bash", "-ec", "PATH=$PATH${MORE_PATH:+:$MORE_PATH}\n"+script)
 	cmd.Dir, cmd.Env = t.TempDir(), append(cmd.Env, env...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // an interactive shell must not find the terminal
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		if cmd.Process != nil {

@@ -75,6 +75,14 @@ func middlewareBlock(t *testing.T, language string) string {
 // The README's cluster starts, takes a publish at each ack level, grows by a node, and survives the death of its leader.
 func TestReadmeCluster(t *testing.T) {
 	t.Parallel()
+	t.Run("bash", func(t *testing.T) { runReadmeCluster(t, "%s") })
+	// Only an interactive zsh reads the commands as it reads pasted ones.
+	t.Run("zsh", func(t *testing.T) {
+		runReadmeCluster(t, "PS1= PS2= zsh -f -i -e -s +m +Z +o bgnice <<'PASTE'\n{\n%s} </dev/null\nPASTE")
+	})
+}
+
+func runReadmeCluster(t *testing.T, shellFormat string) {
 	start, rest, found := strings.Cut(commandsOf(t, "README.md", "A cluster"), "start 4\n")
 	if !found {
 		t.Fatal("the README starts no fourth node")
@@ -96,7 +104,8 @@ func TestReadmeCluster(t *testing.T) {
 
 	bin, err := filepath.Abs(binDir)
 	check(t, err)
-	out := cluster{Cluster: &process.Cluster{}, bin: bin}.runScript(t, assignments.String()+script, "NATS_TIMEOUT=20s")
+	script = fmt.Sprintf(shellFormat, assignments.String()+script)
+	out := cluster{Cluster: &process.Cluster{}, bin: bin}.runScript(t, script, "NATS_TIMEOUT=20s")
 	checkOrder(t, out, `{"stream":"EVENTS","seq":1}`, `{"stream":"EVENTS","seq":2}`, `{"stream":"EVENTS","seq":0}`, "\n120\n",
 		"Stored in Stream: EVENTS", "EVENTS#1", "\n120\n")
 }
