@@ -63,7 +63,7 @@ RELEASE_STAGES := docs first-job rehearsal chaos-jobs release-oracle release-upg
 
 SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-queue soak-kills soak-full-disks soak-chaos chaos-scale
 SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts kubernetes
-SOAK_STAGES += routine routine-short-leases routine-workers floods bench-smoke chaos-clocks
+SOAK_STAGES += routine routine-short-leases routine-workers floods bench-smoke chaos-clocks guest
 
 # Dozens of test nodes share one disk, and would elect new leaders whenever it stalls. They use memory if there is enough.
 IN_MEMORY := .ci/in-memory
@@ -160,7 +160,7 @@ soak: ## the long and the random checks, for hours; resumes (STAGES="fuzz race";
 RUN_STAGES = MAKE='$(MAKE)' SETTINGS='$(subst ',,$(given_settings))' .ci/stages
 RUN_CI = SHUFFLE=$(or $(SHUFFLE),1) GATE='$(CHECK_STAGES)' BACKGROUND='$(BACKGROUND_STAGES)' ALONE=ci-conformance $(RUN_STAGES)
 # A result counts only for the settings that it was obtained with.
-STAGE_SETTINGS := ARGS BACKLOG_MIB CORE FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS PROGRAMS RELEASE RUN SEED SHUFFLE SKIP
+STAGE_SETTINGS := ARGS BACKLOG_MIB CORE CUTS FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS PROGRAMS RELEASE RUN SEED SHUFFLE SKIP
 STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS STEPS QUEUE_SEEDS
 given_settings = $(strip $(foreach name,$(STAGE_SETTINGS),$(if $(filter command environment,$(origin $(name))),$(name)=$($(name)))))
 KEEP_RESULTS = RESULTS=.cache/results
@@ -175,7 +175,7 @@ packages: $(JS_MODULES) clients-python ## the libraries' npm tarball and wheel, 
 
 INSTALLERS := $(CURDIR)/.cache/installers
 first-job rehearsal: export PATH := $(INSTALLERS)/bin:$(INSTALLERS)/node_modules/.bin:$(PATH)
-first-job: $(INSTALLERS)/installed ## a first job from the built packages, with pip, uv, npm and pnpm and without Go
+first-job: $(INSTALLERS)/installed ## a first job from the built packages, with pip, uv, npm, pnpm and Yarn and without Go
 	.ci/dist host
 	cd clients/server && $(VENV)/bin/python -m pytest -q -s -p no:cacheprovider $(ARGS)
 
@@ -268,8 +268,8 @@ check-scripts: testenv/clients/node_modules/.package-lock.json $(JS_MODULES) cli
 	rm -rf testenv/clients/console/_web && cp -R cmd/node/internal/console/web testenv/clients/console/_web
 	cp testenv/clients/node_modules/uplot/dist/uPlot.d.ts testenv/clients/console/_web/uplot/uPlot.esm.d.ts
 	cd testenv/clients && npm run --silent check-console && npm run --silent check
-	cd clients/js && npx tsc --noEmit --strict --checkJs --module node16 --resolveJsonModule --types node --skipLibCheck ../server/npm/index.js
-	cd clients/js && npx eslint --stdin --stdin-filename server.cjs <../server/npm/index.js
+	cd clients/js && npx tsc --noEmit --strict --checkJs --module node16 --resolveJsonModule --types node --skipLibCheck ../server/npm/*.js
+	cd clients/js && for file in ../server/npm/*.js; do npx eslint --stdin --stdin-filename server.cjs <$$file; done
 	cd clients/server && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
 	  $(VENV)/bin/mypy --cache-dir $(VENV)/mypy-server
 	cd .ci/release && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
@@ -370,6 +370,12 @@ hosts: ## nodes in network namespaces: scaled, replaced, cut off and killed unde
 	@test "$$(go env GOOS)" = linux || { echo "make hosts: network namespaces need Linux; run it in a Linux VM" >&2; exit 2; }
 	@mkdir -p bin
 	HOSTS=1 go test -count=1 -v -timeout 60m -artifacts -outputdir $(CURDIR)/bin $(ARGS) ./testenv/hosts
+
+guest: ## the unit under systemd with power cuts, and a first job on arm64, in qemu (Debian, as root; logs in bin/_artifacts; CUTS=5)
+	@hash qemu-system-x86_64 qemu-img qemu-aarch64 mmdebstrap ssh systemctl && test "$$(id -u)" = 0 || \
+	  { echo "make guest: run as root, with qemu-system-x86, qemu-utils, qemu-user, mmdebstrap, openssh-client and systemd" >&2; exit 2; }
+	@mkdir -p bin
+	GUEST=1 go test -count=1 -v -timeout 120m -artifacts -outputdir $(CURDIR)/bin $(ARGS) ./testenv/internal/guest
 
 cut-off: packages ## nats.go and the libraries leave a node that is cut off from its peers (Linux; logs in bin/_artifacts)
 	go build -C testenv/clients -o $(CURDIR)/bin/suite-program ./programs/go
@@ -517,9 +523,9 @@ $(VENV)/installed: testenv/clients/requirements.txt
 	$(VENV)/bin/pip install --quiet -r $<
 	touch $@
 
-$(INSTALLERS)/installed: | $(VENV)/installed
+$(INSTALLERS)/installed: Makefile | $(VENV)/installed
 	$(VENV)/bin/python -m pip install --quiet --upgrade --target $(@D) uv==0.9.9
-	npm install --silent --ignore-scripts --no-audit --prefix $(@D) pnpm@10.22.0
+	npm install --silent --ignore-scripts --no-audit --prefix $(@D) pnpm@10.34.11 @yarnpkg/cli-dist@4.19.0
 	touch $@
 
 .cache/site/venv/installed: .ci/site/requirements.txt

@@ -16,6 +16,7 @@ runs:
       run: |
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         apt-get update -q
-        apt-get install -qy --no-install-recommends buildah busybox-static e2fsprogs fuse3 iproute2
+        apt-get install -qy --no-install-recommends buildah busybox-static e2fsprogs fuse3 iproute2 \
+          mmdebstrap openssh-client qemu-system-x86 qemu-user qemu-utils
     - shell: bash
       run: .ci/run --install
