@@ -210,7 +210,9 @@ push-chart: chart ## push that chart to REGISTRY/charts
 	$(HELM) push bin/chart/holdfast-$(VERSION).tgz oci://$(REGISTRY)/charts
 
 push-image: ## build the image for amd64 and arm64, and push it to REGISTRY (needs Docker with buildx)
-	docker buildx build --pull --file docs/deploy/Dockerfile --platform linux/amd64,linux/arm64 --tag $(IMAGE) --push .
+	mkdir -p bin && cp docs/deploy/Dockerfile.dockerignore bin/
+	sed 's/^FROM golang/FROM --platform=$$BUILDPLATFORM golang/' docs/deploy/Dockerfile >bin/Dockerfile
+	docker buildx build --pull --file bin/Dockerfile --platform linux/amd64,linux/arm64 --tag $(IMAGE) --push .
 
 cross: ## compile for every release platform
 	@.ci/dist --check $(PLATFORMS)

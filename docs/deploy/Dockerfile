@@ -1,6 +1,6 @@
 # Build from the root of a checkout: docker build -f docs/deploy/Dockerfile -t holdfast .
-# Only BuildKit sets BUILDPLATFORM.
-FROM --platform=${BUILDPLATFORM:-linux} golang:1.26 AS build
+# Not every builder sets BUILDPLATFORM. `make push-image` adds it here, to compile for other platforms without emulation.
+FROM golang:1.26 AS build
 # With the checkout's own path and no flags, a build can reuse a mounted Go build cache.
 ARG SOURCE_DIR=/src
 ARG BUILD_FLAGS=-trimpath
