@@ -120,7 +120,10 @@ func (o *oracleCase) runJob(ctx context.Context) string {
 
 func (o *oracleCase) readOutput(ctx context.Context) []OutputEvent {
 	var transcript Transcript
-	for event := range NewTask[any, any]("Q", "program").BySeq(o.client.Client, 1).Follow(ctx, FollowOptions{}) {
+	for event, err := range NewTask[any, any]("Q", "program").BySeq(o.client.Client, 1).Follow(ctx, FollowOptions{}) {
+		if err != nil { // the job has not ended, which the trace reports
+			break
+		}
 		transcript.Add(event)
 	}
 	return transcript.Lines()

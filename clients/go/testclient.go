@@ -429,16 +429,8 @@ func (m *memory) batchResults(batch batchName) resultsPage {
 // handleJobRequest serves the requests about one job: INFO, CANCEL, RUN and SIGNAL.
 func (m *memory) handleJobRequest(verb string, job *memoryJob, request *apiRequest) (answer any, err error) {
 	switch {
-	case request.OutputAfter != nil:
-		return job.readOutput(*request.OutputAfter, request.OutputTopics)
-	case verb == "INFO" && request.Wait != "" && !job.ended() && job.putOff != "":
-		err = errors.New("holdfast: the job is put off, because the handler cannot read it: " + job.putOff)
-	case verb == "INFO" && request.Wait != "" && !job.ended():
-		err = errors.New("holdfast: the job has not ended; call Drain with its handler before Result")
 	case verb == "INFO":
-		info := m.describeJob(job)
-		job.addToInfo(info)
-		answer = info
+		return m.handleInfo(job, request)
 	case verb == "CANCEL":
 		m.cancelForGood(job, "")
 	case job.messageIDs[request.MessageID]:
@@ -457,6 +449,21 @@ func (m *memory) handleJobRequest(verb string, job *memoryJob, request *apiReque
 		return m.deliverSignal(job, request)
 	}
 	return answer, err
+}
+
+func (m *memory) handleInfo(job *memoryJob, request *apiRequest) (answer any, err error) {
+	wouldWait := request.Wait != "" && !job.ended()
+	switch {
+	case request.OutputAfter != nil:
+		return job.readOutput(*request.OutputAfter, request.OutputTopics)
+	case wouldWait && job.putOff != "":
+		return nil, errors.New("holdfast: the job is put off, because the handler cannot read it: " + job.putOff)
+	case wouldWait:
+		return nil, errors.New("holdfast: the job has not ended; call Drain with its handler before Result")
+	}
+	info := m.describeJob(job)
+	job.addToInfo(info)
+	return info, nil
 }
 
 func (m *memory) deliverSignal(job *memoryJob, request *apiRequest) (answer signalReply, err error) {

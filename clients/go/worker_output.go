@@ -206,8 +206,7 @@ func (o *runOutput) withLines(r *reply, space int) *reply {
 
 // spaceForLines returns how many bytes of lines a reply can carry in a message of a limited size.
 func spaceForLines(r *reply, limit int) int {
-	_, size := r.measure()
-	return min(maxOutputHeader, base64.StdEncoding.DecodedLen(limit-size-outputOverhead)-len(toJSON(r.keep)))
+	return min(maxOutputHeader, base64.StdEncoding.DecodedLen(limit-r.size()-outputOverhead)-len(toJSON(r.keep)))
 }
 
 // bodyLimit returns the limit that the connection had at its last message, because asking the connection may block.

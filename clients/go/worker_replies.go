@@ -26,8 +26,10 @@ type replyLane struct {
 	renewals, others coalescer[*reply]
 }
 
-func (r *reply) measure() (count, bytes int) {
-	return 1, 3*fieldPrefix + len(r.job.ackSubject) + r.headers.size() + len(r.body)
+func (r *reply) measure() (count, bytes int) { return 1, r.size() }
+
+func (r *reply) size() int {
+	return 3*fieldPrefix + len(r.job.ackSubject) + r.headers.size() + len(r.body)
 }
 
 func (r *reply) isRenewal() bool {
@@ -136,8 +138,7 @@ func (w *worker) completeReply(r *reply, answer string) {
 func (w *worker) sendRepliesOnce(subject string, replies []*reply) ([][]byte, error) {
 	size := 0
 	for _, r := range replies {
-		_, bytes := r.measure()
-		size += bytes
+		size += r.size()
 	}
 	if size > w.conn.bodyLimit() {
 		if len(replies) > 1 {
