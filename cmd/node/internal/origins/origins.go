@@ -42,9 +42,12 @@ type Finder struct {
 // Start returns the Finder of a node, which also replies to the other nodes.
 func Start(node string, view *cluster.View, h *hub.Hub, receivers *hub.Receivers) *Finder {
 	f := &Finder{node: node, view: view, hub: h, receivers: receivers, seed: maphash.MakeSeed()}
-	view.Host.Transport().Handle(cluster.CallOrigin, func(_ context.Context, _ string, _ uint32, key []byte) ([]byte, error) {
-		return json.Marshal(f.findLocally(string(key)))
-	})
+	view.Host.Transport().Handle(
+		cluster.CallOrigin,
+		func(_ context.Context, _ string, _ uint32, key []byte) ([]byte, error) {
+			return json.Marshal(f.findLocally(string(key)))
+		},
+	)
 	return f
 }
 
