@@ -86,7 +86,7 @@ func TestJobsRunWhateverHappensToTheLog(t *testing.T) {
 			url := "--server=" + address("clients")
 			wantRun(t, shell.ExitOK, []string{"queue", "add", "Q", url})
 			processes, add := []*exec.Cmd{server}, []string{"job", "add", "Q", "task", "{}", url}
-			if fault != "closed" { // which stops a worker, like a closed terminal
+			if fault == "full" { // a worker waits for a stalled log, and stops if it is closed
 				processes = append(processes, startLogging(t, log, log, "work", "Q", url, "--", "sh", "-c", "seq 300000 >&2"))
 				add = append(add, "--wait", "--wait-timeout=2m")
 			}

@@ -64,8 +64,6 @@ func droppedNotice(enc zapcore.Encoder, lines uint64) []byte {
 const (
 	// nodePatience is how long a node waits for its log. It logs on the goroutines that serve requests.
 	nodePatience = 10 * time.Millisecond
-	// workerPatience is longer, so that a job with much output is slowed to the pace of a working reader, and loses none.
-	workerPatience = 500 * time.Millisecond
 	// flushTimeout is how long an exit waits for each stream, and hurriedFlushTimeout how long after a second signal.
 	flushTimeout, hurriedFlushTimeout = 2 * time.Second, 200 * time.Millisecond
 )
@@ -74,21 +72,22 @@ const (
 // before it exits.
 func bufferLogs(env *shell.Env, command string) (flush func(exitCode int)) {
 	var buffers []*logbuffer.Buffer
-	wrap := func(stream *io.Writer, patience time.Duration) {
-		buffer := logbuffer.New(*stream, patience)
+	wrap := func(stream *io.Writer) {
+		buffer := logbuffer.New(*stream, nodePatience)
 		buffers = append(buffers, buffer)
 		*stream = buffer
-		// Writing to a closed log then returns an error. Ignoring the signal would be inherited by jobs.
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+		surviveClosedLog()
 	}
 	switch command {
 	case "serve", "dev":
-		wrap(&env.Stderr, nodePatience)
+		wrap(&env.Stderr)
 		if !slices.Contains(env.Args, "--help") && !slices.Contains(env.Args, "-h") { // help needs the terminal's width
-			wrap(&env.Stdout, nodePatience)
+			wrap(&env.Stdout)
 		}
-	case "work", "outbox":
-		wrap(&env.Stderr, workerPatience)
+	case "outbox":
+		wrap(&env.Stderr)
+	case "work": // its log has the jobs' standard error, which must not be dropped
+		surviveClosedLog()
 	}
 	return func(exitCode int) {
 		limit := flushTimeout
@@ -100,6 +99,9 @@ func bufferLogs(env *shell.Env, command string) (flush func(exitCode int)) {
 		}
 	}
 }
+
+// surviveClosedLog makes a write to a closed pipe return an error. Ignoring the signal would be inherited by jobs.
+func surviveClosedLog() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
 
 // isTerminal reports whether out is a character device, such as a terminal.
 func isTerminal(out io.Writer) bool {
