@@ -43,9 +43,10 @@ func TestANodeIgnoresOnlyTheCopyOfASignal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		signals := make(chan os.Signal, 3)
 		defer close(signals)
-		stops := shell.WithoutCopies(signals, nodeCopyWindow)
-		for i, want := range []int{1, 1, 2} {
-			signals <- syscall.SIGTERM
+		stops := shell.WithoutRepeats(signals, nodeCopyWindow)
+		sent := []os.Signal{syscall.SIGTERM, syscall.SIGTERM, syscall.SIGTERM, syscall.SIGINT}
+		for i, want := range []int{1, 1, 2, 3} {
+			signals <- sent[i]
 			<-time.After(30 * time.Millisecond)
 			if len(stops) != want {
 				t.Errorf("%d of %d signals count, want %d", len(stops), i+1, want)
