@@ -126,7 +126,6 @@ def write_npm_binary(out: Path, version: str, platform: Platform, build: Path) -
     main = npm_manifest(version)
     manifest = {key: main[key] for key in ("name", "version", "description", "license", "repository")}
     manifest |= {"name": platform.npm_name, "os": [platform.node_os], "cpu": [platform.node_cpu]}
-    manifest["preferUnplugged"] = True  # Yarn cannot execute a file in its zip cache
     manifest["preferUnplugged"] = True  # Yarn would otherwise keep the binary in a zip file
     return write_tarball(out, manifest, [build / name for name in ("holdfast", *LICENSES)])
 

@@ -76,7 +76,7 @@ func (r *reporter) describeState(ctx context.Context) string {
 	}
 	status := "STATUS=Waiting: " + toOneLine(strings.Join(reasons, "; "))
 	if r.node.Stopping() {
-		return "STOPPING=1\n" + status
+		return status // STOPPING=1 would stop the unit of an application that runs a node as its child
 	}
 	if !r.started && !r.node.LacksPeers(ctx) {
 		r.hadPeers = time.Now()

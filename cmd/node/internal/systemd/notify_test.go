@@ -28,7 +28,7 @@ func TestAStartCompletesWhenReadyOrAfterLackingPeers(t *testing.T) {
 			{peerWait, "alone", "READY=1\nSTATUS=Waiting: alone"},
 			{time.Second, "behind", "READY=1\nSTATUS=Waiting: behind"},
 		},
-		"stop during the start": {{time.Hour, "stopping", "STOPPING=1\nSTATUS=Waiting: stopping"}},
+		"stop during the start": {{time.Hour, "stopping", "STATUS=Waiting: stopping"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var current step
