@@ -19,6 +19,36 @@ export interface TypeCompat {}
 
 type Failure = TypeCompat extends { builtFailure: true } ? JobFailure | BuiltFailure : JobFailure;
 
+/** `Job` inherits these members, so that an application may still declare its own `log` or `emit` on that class. */
+class JobOutput {
+  readonly #run: Run;
+
+  /** @internal */
+  constructor(run: Run) {
+    this.#run = run;
+  }
+
+  /**
+   * Streams a value to the callers of `JobHandle.follow`, without waiting. If the step or the task's attempt that emits it
+   * fails, the value is withdrawn. Outside its steps, a workflow emits each value once, however often it replays.
+   * It needs Holdfast 0.7.0.
+   *
+   * @param value Up to 64 KiB of JSON. Any other value is dropped with a warning, and followers get a gap.
+   */
+  emit(topic: string, value: unknown): void {
+    this.#run.output.emit(topic, value);
+  }
+
+  /** Adds a line to the job's log, without waiting. The lines of failed tries stay. It needs Holdfast 0.7.0. */
+  log(text: string, level: LogLevel = "info"): void {
+    this.#run.output.log(text, level);
+  }
+}
+
+// TypeScript reports such a conflict at the first interface of that name, where skipLibCheck hides it.
+// eslint-disable-next-line @typescript-eslint/no-empty-object-type, @typescript-eslint/no-unsafe-declaration-merging -- see above
+export interface Job {}
+
 /**
  * The running job, which a handler gets as its second argument.
  *
@@ -26,11 +56,13 @@ type Failure = TypeCompat extends { builtFailure: true } ? JobFailure | BuiltFai
  * a run, and later runs pass through them. Waits and maps may suspend the job, which frees the worker and uses no attempt,
  * so do not call them inside a step's function. In a workflow their promises then stay pending; in a plain task they throw.
  */
-export class Job {
+// eslint-disable-next-line @typescript-eslint/no-unsafe-declaration-merging -- the interface is empty
+export class Job extends JobOutput {
   readonly #run: Run;
 
   /** @internal */
   constructor(run: Run) {
+    super(run);
     this.#run = run;
   }
 
@@ -141,22 +173,6 @@ export class Job {
     const text = typeof value === "object" ? this.#run.values.encodeOutput(value, "progress") : String(value);
     if (toBytes(text).length > 512) throw invalid("progress must not be longer than 512 bytes");
     this.#run.leases.progress(this.#run.delivery.lease, encodeHeaders({ "Holdfast-Progress": text.trim() }));
-  }
-
-  /**
-   * Streams a value to the callers of `JobHandle.follow`, without waiting. If the step or the task's attempt that emits it
-   * fails, the value is withdrawn. Outside its steps, a workflow emits each value once, however often it replays.
-   * It needs Holdfast 0.7.0.
-   *
-   * @param value Up to 64 KiB of JSON. Any other value is dropped with a warning, and followers get a gap.
-   */
-  emit(topic: string, value: unknown): void {
-    this.#run.output.emit(topic, value);
-  }
-
-  /** Adds a line to the job's log, without waiting. The lines of failed tries stay. It needs Holdfast 0.7.0. */
-  log(text: string, level: LogLevel = "info"): void {
-    this.#run.output.log(text, level);
   }
 
   /**

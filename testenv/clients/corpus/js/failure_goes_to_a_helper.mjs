@@ -1,4 +1,5 @@
 // A failure task in TypeScript passes its failure to a function with the application's own type, and copies it.
+// The application also declares the logger that its middleware attaches to each job.
 // Since: 0.6.0
 // Output:
 // compiles
@@ -13,7 +14,9 @@ export const task = new Holdfast().queue("ORDERS").task("undo", (order: number, 
   if (job.failure) undo(job.failure);
   return { ...job.failure!, order }.succeeded;
 });
+declare module "@holdfast-mq/client" { interface Job { log: { info(text: string): void } } }
 export function annotated(order: number, job: Job) {
+  job.log.info("undoing");
   if (job.failure) undo(job.failure);
   return { ...job.failure!, order }.succeeded;
 }
