@@ -34,6 +34,7 @@ func startLogging(t *testing.T, stdout, stderr *os.File, args ...string) *exec.C
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	cmd := exec.CommandContext(ctx, os.Args[0], args...)
 	cmd.Stdout, cmd.Stderr, cmd.Env = stdout, stderr, []string{"PATH=" + os.Getenv("PATH")}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // a panic skips the cleanup
 	mustOnHost(t, cmd.Start())
 	t.Cleanup(func() { cancel(); _ = cmd.Wait() })
 	return cmd
