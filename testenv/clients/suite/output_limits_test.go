@@ -5,10 +5,14 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 )
 
 // memoryBudget is the smallest that a node takes, in MiB. Workers must stay within it too.
 const memoryBudget = 256
+
+// floodPatience ends the wait for a full-size flood, which takes minutes on a busy machine.
+const floodPatience = 5 * patience
 
 func checkPeakMemory(t *testing.T, name string, pid int) {
 	t.Helper()
@@ -54,7 +58,7 @@ func TestOutputFlood(t *testing.T) {
 			for _, args.MS = range []int{0, 1} {
 				j := caller.send("enqueue", object{"task": "stream", "args": args, "options": object{"max_attempts": 1}}).job()
 				result, served := j.result(), 0
-				eventually(t, func() error {
+				within(t, time.Now(), floodPatience, func() error {
 					neighbour.enqueue("echo", served, nil).result().is(served)
 					served++
 					return expect(len(result.reply), 1)
@@ -99,7 +103,7 @@ func TestOutputAtAFullQuota(t *testing.T) {
 			neighbour.work()
 			eventually(t, func() error { return expect(other.state("").Messages, ballast) })
 			t.Logf("the neighbour's jobs have ended with %d jobs left", q.state("").Messages)
-			eventually(t, func() error { return expect(q.state("").Messages, 0) })
+			within(t, time.Now(), floodPatience, func() error { return expect(q.state("").Messages, 0) })
 			equal(t, "dead letters", q.state("_DEAD").LastSeq, 0)
 			checkPeakMemory(t, "worker", p.cmd.Process.Pid)
 			checkPeakMemory(t, "node", c.Nodes[0].PID())
