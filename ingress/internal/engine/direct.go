@@ -24,6 +24,14 @@ func (e *Engine) handleDirectGet(c *request.Call) {
 		if !e.gets.Serve(&st.Stream, &r) {
 			c.RejectOverloaded()
 		}
+	default:
+		e.handleUnservedGet(st, c)
+	}
+}
+
+// handleUnservedGet handles a direct get whose stream is absent, in which case st is nil, or does not allow it.
+func (e *Engine) handleUnservedGet(st *stream, c *request.Call) {
+	switch {
 	case e.Term.Check() != nil || e.Planner.Err() != nil || (st == nil && e.transit.isElsewhere(c)):
 		e.mgr.Held.Hold(c)
 	case st == nil && !c.Confirmed && ports.RoutesGets(e.mgr.cfg) && e.mgr.cfg.ReadIndex != nil:

@@ -94,13 +94,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Target", job.Target)
 	row("Consumer", job.Consumer)
 	row("Worker", job.Worker)
-	row("Scheduled for", natsclient.When(job.ScheduledAt, now.Add(-job.ClockOffset)))
-	row("Published", natsclient.When(job.Published, now))
-	row("Last fired", natsclient.When(job.LastFired, now))
-	row("Due", natsclient.When(job.Due, now.Add(-job.ClockOffset)))
-	row("Started", natsclient.When(job.Started, now))
-	row("Lease ends", natsclient.When(job.LeaseEnd, now))
-	row("Ended", natsclient.When(job.Ended, now))
+	describeTimes(job, now, row)
 	describeAttempts(job, row)
 	row("Backoff", job.Backoff)
 	row("Timeout", job.Timeout)
@@ -119,6 +113,16 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Trace", job.TraceParent)
 	row("Payload", describePayload(job))
 	row("Dead letter", q.describeLetter(ctx, job))
+}
+
+func describeTimes(job *jsapi.JobInfo, now time.Time, row func(name, value string)) {
+	row("Scheduled for", natsclient.When(job.ScheduledAt, now.Add(-job.ClockOffset)))
+	row("Published", natsclient.When(job.Published, now))
+	row("Last fired", natsclient.When(job.LastFired, now))
+	row("Due", natsclient.When(job.Due, now.Add(-job.ClockOffset)))
+	row("Started", natsclient.When(job.Started, now))
+	row("Lease ends", natsclient.When(job.LeaseEnd, now))
+	row("Ended", natsclient.When(job.Ended, now))
 }
 
 func describePayload(job *jsapi.JobInfo) string {
