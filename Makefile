@@ -210,9 +210,7 @@ push-chart: chart ## push that chart to REGISTRY/charts
 	$(HELM) push bin/chart/holdfast-$(VERSION).tgz oci://$(REGISTRY)/charts
 
 push-image: ## build the image for amd64 and arm64, and push it to REGISTRY (needs Docker with buildx)
-	mkdir -p bin && cp docs/deploy/Dockerfile.dockerignore bin/
-	sed 's/^FROM golang/FROM --platform=$$BUILDPLATFORM golang/' docs/deploy/Dockerfile >bin/Dockerfile
-	docker buildx build --pull --file bin/Dockerfile --platform linux/amd64,linux/arm64 --tag $(IMAGE) --push .
+	docker buildx build --pull --file docs/deploy/Dockerfile --platform linux/amd64,linux/arm64 --tag $(IMAGE) --push .
 
 cross: ## compile for every release platform
 	@.ci/dist --check $(PLATFORMS)
@@ -300,7 +298,7 @@ oracle: $(JS_MODULES) clients-python ## generated workflows in every library, in
 SUITE_VENV := $(VENV)
 libraries: bin/holdfast packages ## the shared suite with every client library, and the corpus of users' programs (LANGUAGES=go,js; ARGS="-run Map")
 	PYTHON=$(SUITE_VENV)/bin/python CORPUS_PYTHON=$(VENV)/bin/python \
-	  $(IN_MEMORY) go test -C testenv/clients -vet=off -count=1 -parallel 12 -timeout 20m $(ARGS) ./suite
+	  $(IN_MEMORY) go test -C testenv/clients -vet=off -count=1 -parallel 12 -timeout $(if $(SOAK),60m,20m) $(ARGS) ./suite
 
 clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON) $(if $(SOAK),$(NEWEST_PYTHON))) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats

@@ -114,8 +114,8 @@ func TestSystemdUnitStartsANode(t *testing.T) {
 
 func TestDockerfileStartsANode(t *testing.T) {
 	text := deployFile(t, "Dockerfile")
-	if from := lineValue(t, text, "FROM "); !strings.HasPrefix(from, "golang:") {
-		t.Errorf("FROM %s: builders without BuildKit, and make push-image, need a plain golang image", from)
+	if !strings.Contains(text, "DOCKER_BUILDKIT=1\"\nFROM --platform=$BUILDPLATFORM ") {
+		t.Error("the image must cross-compile without emulation, and name the remedy for a builder that cannot")
 	}
 	d := deployment{env: variables(text)}
 	if err := json.Unmarshal([]byte(lineValue(t, text, "CMD ")), &d.args); err != nil {
