@@ -23,6 +23,7 @@
 //	queue purge      remove all jobs, dead letters or records
 //	queue release    free the keys that removed jobs still hold
 //	queue rm         delete a queue, its dead-letter stream and its history
+//	queue restore    restore one queue from a backup into a running cluster
 //	job add          enqueue a job, or one for each line of standard input
 //	job info         show a job and why it waits or failed, or a batch
 //	job ls           list or count jobs

@@ -196,10 +196,10 @@ func settingsOf(config []byte) map[string]string {
 	for name, value := range decode[object](config) {
 		nested := decode[object](value)
 		if nested == nil {
-			settings[name] = string(value)
+			settings[name] = readable(value)
 		}
 		for key, inner := range nested {
-			settings[name+"."+key] = string(inner)
+			settings[name+"."+key] = readable(inner)
 		}
 	}
 	maps.DeleteFunc(settings, func(name, value string) bool {
@@ -207,6 +207,9 @@ func settingsOf(config []byte) map[string]string {
 	})
 	return settings
 }
+
+// readable returns a JSON value with the wildcard of its subjects unescaped.
+func readable(value []byte) string { return strings.ReplaceAll(string(value), `\u003e`, ">") }
 
 func differences(before, after map[string]string) map[string]string {
 	changes := map[string]string{}
