@@ -198,7 +198,7 @@ func (t *tree) look() (state string, resting bool) {
 			isChild := func(other *jsapi.JobInfo) bool { return slices.Contains(other.Batches, wait.Batch) }
 			switch {
 			case len(wait.Signals) == 0:
-				resting = resting && slices.ContainsFunc(stored, isChild)
+				resting = resting && (slices.ContainsFunc(stored, isChild) || t.hasPendingMember(wait.Batch))
 			case t.approving:
 				resting = false
 				t.ask("SIGNAL", object{"seq": j.Seq, "name": wait.Signals[0], "value": []byte("true")})
@@ -206,6 +206,13 @@ func (t *tree) look() (state string, resting bool) {
 		}
 	}
 	return state, resting
+}
+
+// hasPendingMember also sees a job that stands in for a duplicate, whose own info does not name the batch.
+func (t *tree) hasPendingMember(batch string) bool {
+	reply, err := t.nc.Request("$JS.API.JOB.INFO."+t.name, []byte(encode(t.t, object{"batch": batch})), patience)
+	check(t.t, err)
+	return decode[struct{ Pending uint64 }](t.t, reply.Data).Pending > 0
 }
 
 // awaitsWake reports whether a suspended job has a parallel branch that is neither waiting nor done. A handler with threads or
