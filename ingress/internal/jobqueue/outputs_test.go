@@ -362,7 +362,8 @@ func TestInvalidOutputBecomesAGapAndItsReplyCounts(t *testing.T) {
 			n.replyWith(job, "+ACK", "", headers...)
 			f := n.follow(n.Seqs([]sent{job})[0])
 			f.lines = slices.DeleteFunc(f.lines, func(l output.Line) bool { return l.Topic == "t" })
-			if f.want(n, "gap done incomplete"); !strings.Contains(f.lines[0].Reason, reason) {
+			f.want(n, "gap done incomplete")
+			if !strings.Contains(f.lines[0].Reason, reason) {
 				t.Errorf("the reason is %q, want %q", f.lines[0].Reason, reason)
 			}
 		}

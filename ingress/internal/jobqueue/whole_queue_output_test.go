@@ -72,7 +72,8 @@ func (r *queueTrial) checkNoOutputLeft() {
 	}
 	r.request("STREAM.PURGE.H", nil)
 	pass(11 * time.Second)
-	if r.check(); r.last.outputBytes > 0 {
+	r.check()
+	if r.last.outputBytes > 0 {
 		r.fail("%d bytes of output are left", r.last.outputBytes)
 	}
 }
