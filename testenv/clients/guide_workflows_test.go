@@ -11,8 +11,10 @@ import (
 // The tutorials' tests run these examples.
 func TestWorkflowGuideQuotesItsExamples(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/guide/workflows.md")
-	check(t, err)
+	var page []byte
+	for _, name := range []string{"workflows.md", "workflow-recipes.md", "workflow-deploys.md"} {
+		page = append(page, readPage(t, "docs/guide/"+name)...)
+	}
 	for language, pattern := range map[string]string{
 		"ts": typeScriptExamples + "/workflows*.ts", "python": pythonExamples + "/*workflows.py", "go": goExample + "/workflows/*.go",
 	} {
