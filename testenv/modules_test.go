@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -20,6 +21,19 @@ func TestArchModuleVersions(t *testing.T) {
 					module, path, version, want)
 			}
 		}
+	}
+}
+
+// TestArchClientTestsUseTheBinary keeps make check from compiling, vetting and linting the server a second time.
+func TestArchClientTestsUseTheBinary(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(moduleRoot(t), "testenv", "clients")
+	imported, err := exec.CommandContext(t.Context(), "go", "list", "-C", dir, "-test", "-deps", "./...").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(string(imported), "/holdfast/ingress/plan\n") {
+		t.Error("testenv/clients imports the server; start the built binary, and take ports from testenv/internal/freeport")
 	}
 }
 

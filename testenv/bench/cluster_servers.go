@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/internal/postgres"
 	"github.com/holdfast-mq/holdfast/testenv/netcut"
 	"github.com/holdfast-mq/holdfast/testenv/process"
@@ -130,7 +130,7 @@ func checkFollows(ctx context.Context, n *process.Node) error {
 // delayedLinks are proxies that delay the Raft connections between nodes. Without a round trip there are none.
 type delayedLinks struct {
 	network   *netcut.Net
-	ports     testenv.Ports
+	ports     freeport.Ports
 	roundTrip time.Duration
 }
 
@@ -165,7 +165,7 @@ func (l *delayedLinks) close() error { return l.network.Close() }
 
 // startReplicatedPostgres starts a primary and two standbys, one of which must confirm each commit.
 func startReplicatedPostgres(ctx context.Context, dir string, wrapper []string) (*system, error) {
-	var reserved testenv.Ports
+	var reserved freeport.Ports
 	defer runtime.KeepAlive(&reserved)
 	var ports []int
 	for range clusterNodes {

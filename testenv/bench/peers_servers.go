@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/internal/postgres"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -37,7 +37,7 @@ func startPeerServer(ctx context.Context, k kind, dir string) (*system, error) {
 
 // startRedis starts a server that fsyncs before each reply. It takes no snapshots and does not rewrite its log.
 func startRedis(ctx context.Context, dir string) (*system, error) {
-	var ports testenv.Ports
+	var ports freeport.Ports
 	port, err := ports.Reserve()
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func awaitListener(ctx context.Context, child *process.Child, addr string) error
 
 // startPostgres starts a server with the default durability, whose buffers and log hold a whole round.
 func startPostgres(ctx context.Context, dir string) (*system, error) {
-	var ports testenv.Ports
+	var ports freeport.Ports
 	port, err := ports.Reserve()
 	if err != nil {
 		return nil, err

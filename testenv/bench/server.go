@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/internal/loopdisk"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -228,7 +228,7 @@ func startNodes(c *process.Cluster) (*system, error) {
 
 // startStreams starts nats-server processes with JetStream. It returns what was started with an error, too.
 func startStreams(bin string, k kind, nodes int, dir, routeTLS string) (*system, error) {
-	var ports testenv.Ports
+	var ports freeport.Ports
 	var clients, routes []string
 	for range nodes {
 		client, err := ports.Address()

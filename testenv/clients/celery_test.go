@@ -26,7 +26,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nkeys"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 	"github.com/holdfast-mq/holdfast/testenv/proxy"
 )
@@ -308,7 +308,7 @@ func (x celeryTest) network() {
 	x.cluster = startClusterIn(t, t.TempDir(), 1, "--nats-config", config, "--js-domain", "jobs")
 	x.write(t, "user.nk", string(user.seed))
 	link := proxy.Start(t, x.Nodes[0].Client)
-	probe, err := testenv.NewPorts(t).Address()
+	probe, err := freeport.New(t).Address()
 	check(t, err)
 	x = x.with("CELERY_BROKER_URL=holdfast://"+link.Addr(), "NATS_CA=cert.pem", "HOLDFAST_HEALTH_LISTEN="+probe,
 		`SETTINGS={"broker_transport_options": {"nkey": "user.nk", "tls_first": true, "js_domain": "jobs", "inbox_prefix": "_OWN"}}`)

@@ -2,7 +2,7 @@
 // on one node and on three. Run it with `make clients`.
 //
 // It is a separate module. That keeps the nats command, prometheus-nats-exporter (tools in go.mod) and Watermill out of
-// the product's dependencies, and it uses [testenv.Start] as a user's module does.
+// the product's dependencies. It does not import the server, which Go would compile a second time for another module.
 //
 //	cli.sh        commands of the nats CLI
 //	natsjs.mjs    nats.js; package-lock.json pins its version

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -31,7 +31,7 @@ func TestExporterReportsThePendingCountFromEveryNode(t *testing.T) {
 			check(t, err)
 			check(t, m.DoubleAck(bounded(t)))
 		}
-		ports := testenv.NewPorts(t)
+		ports := freeport.New(t)
 		for _, n := range c.Nodes {
 			port, err := ports.Reserve()
 			check(t, err)

@@ -16,14 +16,14 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/internal/postgres"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
 func reservePort(t *testing.T) int {
 	t.Helper()
-	ports := &testenv.Ports{}
+	ports := &freeport.Ports{}
 	port, err := ports.Reserve()
 	check(t, err)
 	t.Cleanup(func() { ports.Release(port) })

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
@@ -93,7 +93,7 @@ func runReadmeCluster(t *testing.T, shellFormat string) {
 	prefixes := []string{"423", "623", "723", "733", "823"}
 	script = regexp.MustCompile(`\b(`+strings.Join(prefixes, "|")+`)(\d|\$1)`).ReplaceAllString(script, "$${port[$0]}")
 	var assignments strings.Builder
-	ports := testenv.NewPorts(t)
+	ports := freeport.New(t)
 	for _, prefix := range prefixes {
 		for node := 1; node <= 4; node++ {
 			port, err := ports.Reserve()

@@ -6,14 +6,12 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
 	"github.com/ThreeDotsLabs/watermill/message"
-
-	"github.com/holdfast-mq/holdfast/testenv"
 )
 
-// Watermill subscribes through push consumers. The node comes from testenv.Start, as in a user's own module.
+// Watermill subscribes through push consumers.
 func TestWatermillRetriesARejectedMessage(t *testing.T) {
 	t.Parallel()
-	url := testenv.Start(t).URL()
+	url := startCluster(t, 1).url
 	js := nats.JetStreamConfig{AutoProvision: true, DurablePrefix: "workers", TrackMsgId: true}
 	sub, err := nats.NewSubscriber(nats.SubscriberConfig{URL: url, QueueGroupPrefix: "workers", JetStream: js}, nil)
 	check(t, err)

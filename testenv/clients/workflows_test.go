@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 )
 
 // The commands of the outbox guide work from top to bottom.
@@ -93,7 +93,7 @@ func TestWebhookGuide(t *testing.T) {
 	check(t, err)
 	_, verify, _ := strings.Cut(string(page), "```js\n")
 	verify, _, _ = strings.Cut(verify, "```")
-	ports := &testenv.Ports{}
+	ports := &freeport.Ports{}
 	port, err := ports.Reserve()
 	check(t, err)
 	t.Cleanup(func() { ports.Release(port) })

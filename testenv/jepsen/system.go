@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 	"github.com/holdfast-mq/holdfast/testenv/netcut"
 	"github.com/holdfast-mq/holdfast/testenv/process"
@@ -80,7 +80,7 @@ type Cluster struct {
 	begins []*Node  // of which a process was ever started, also those beside Nodes
 	// removed are ids of nodes that were removed by command and still have files.
 	removed []string
-	ports   testenv.Ports
+	ports   freeport.Ports
 	flavor  flavor
 }
 

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
@@ -54,7 +54,7 @@ type Cluster struct {
 	Dir   string
 	Nodes []*Node
 	bin   string
-	ports testenv.Ports
+	ports freeport.Ports
 }
 
 // Config says what a cluster is like.

@@ -19,7 +19,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/internal/postgres"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -27,7 +27,7 @@ import (
 // closedAddress returns a loopback address that is reserved for the test, and has no listener.
 func closedAddress(t *testing.T) string {
 	t.Helper()
-	address, err := testenv.NewPorts(t).Address()
+	address, err := freeport.New(t).Address()
 	check(t, err)
 	return address
 }
@@ -132,7 +132,7 @@ func TestOneTraceSpansEnqueueAndRun(t *testing.T) {
 
 func TestOutboxRowRuns(t *testing.T) {
 	t.Parallel()
-	port, err := testenv.NewPorts(t).Reserve()
+	port, err := freeport.New(t).Reserve()
 	check(t, err)
 	db, err := postgres.New(bounded(t), port, "fsync=off", "shared_buffers=16MB")
 	check(t, err)

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 )
 
 // Kind is one of the guide's cases.
@@ -45,7 +45,7 @@ type Cluster struct {
 	IssueCreds func(validFor time.Duration) string
 
 	dir   string
-	ports testenv.Ports
+	ports freeport.Ports
 }
 
 // Server is one server of a Cluster.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -37,7 +37,7 @@ type machine struct {
 
 func startMachine(t *testing.T, addresses []string) *machine {
 	m := &machine{t: t, image: buildImage(t), dir: t.TempDir(), forwards: make(map[string]string)}
-	ports := testenv.NewPorts(t)
+	ports := freeport.New(t)
 	for _, address := range append(addresses, sshAddress) {
 		local, err := ports.Address()
 		must(t, err)

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -240,7 +240,7 @@ func TestAcknowledgedMessagesAreDeliveredAndRead(t *testing.T) {
 func TestRepliesFollowTheLimitInForce(t *testing.T) {
 	t.Parallel()
 	ctx := bounded(t)
-	uplink, err := testenv.NewPorts(t).Address()
+	uplink, err := freeport.New(t).Address()
 	noError(t, err)
 	startJetStream(t, fmt.Sprintf("leafnodes { listen: %q }", uplink))
 	c := startWithFile(t, 1, fmt.Sprintf("max_payload: 2048\nleafnodes { remotes: [{ url: \"nats://%s\" }] }", uplink))

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
-	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/freeport"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -67,7 +67,7 @@ func TestAcksDoNotCrossALeafnodeLink(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			ctx := bounded(t)
-			addr, err := testenv.NewPorts(t).Address()
+			addr, err := freeport.New(t).Address()
 			noError(t, err)
 			theirs := startJetStream(t, fmt.Sprintf(c.theirs, addr))
 			ours := startWithFile(t, 1, fmt.Sprintf(c.ours, addr)).Nodes[0]
