@@ -87,10 +87,20 @@ func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
 	if s := tryConfigured(true); s != nil {
 		return s, nil
 	}
-	if slices.ContainsFunc(failures, isLoginFailure) {
-		return nil, loginError{joinFailures(failures)}
+	return nil, d.explainFailures(failures)
+}
+
+// explainFailures returns the error of a round of tries. Only a client that has never connected suggests starting a node,
+// because that is no remedy for an outage.
+func (d *dialer) explainFailures(failures []error) error {
+	err := joinFailures(failures)
+	switch {
+	case slices.ContainsFunc(failures, isLoginFailure):
+		return loginError{err}
+	case d.origin == nil && strings.Contains(err.Error(), "refused"):
+		return fmt.Errorf("%w; check NATS_URL, or start a node with `holdfast dev` (throwaway) or `holdfast serve`", err)
 	}
-	return nil, joinFailures(failures)
+	return err
 }
 
 // A loginError means that no server has accepted the client, and that at least one has rejected its credentials.

@@ -189,7 +189,7 @@ func TestBadQueueFlagsAreRejectedBeforeConnecting(t *testing.T) {
 	} {
 		q.want(shell.ExitUsage, command, text)
 	}
-	q.want(shell.ExitFailed, "ls", "cannot connect to "+address, "--bind", "holdfast serve")
+	q.want(shell.ExitFailed, "ls", "cannot connect to "+address, "--bind", "holdfast dev", "holdfast serve")
 	q.want(shell.ExitFailed, "ls --timeout 5s --timeout 6s", "warning: --timeout is repeated")
 	if _, _, stderr := try(t, "queue", "ls", "-s", "nats://user:two words@"+address); strings.Contains(stderr, "two") {
 		t.Errorf("the password is printed: %s", stderr)

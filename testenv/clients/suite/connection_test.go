@@ -219,7 +219,7 @@ func TestUnsentEnqueueIsNotStored(t *testing.T) {
 		for url, causes := range map[string][]string{
 			"nats://" + full:                        {"maximum connections"},
 			"tls://" + untrusted:                    {"certificate"},
-			"nats://" + first + ",nats://" + second: {"refused", first, second},
+			"nats://" + first + ",nats://" + second: {"refused", first, second, "holdfast dev"},
 		} {
 			p := q.launch(l, "NATS_URL="+url, "TIMEOUT_MS=4000")
 			// On a busy machine, the first enqueue may time out before the first attempt to connect has failed.

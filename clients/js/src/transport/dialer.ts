@@ -10,6 +10,7 @@ const FIRST_TIMEOUT = 2000;
 const TIMEOUT = 5000;
 /** How long a round tries announced addresses, which may be unreachable, before it returns to the configured ones. */
 const ANNOUNCED_TIME = 1000;
+const START_HINT = "; check NATS_URL, or start a node with `holdfast dev` (throwaway) or `holdfast serve`";
 
 const hostOf = (url: URL) => url.hostname.replace(/^\[|\]$/g, "");
 
@@ -19,11 +20,15 @@ export class Dialer {
   readonly #failedAt = new Map<string, number>();
   #announced: string[] = [];
   #rounds = 0;
+  #hasConnected = false;
 
   /** Each address with its error, if any has failed. */
   get problem(): string | undefined {
     const errors = [...this.#errors].map(([address, error]) => `${address}: ${error}`).sort();
-    return errors.length > 0 ? `cannot connect to ${errors.join("; ")}` : undefined;
+    if (errors.length === 0) return undefined;
+    const causes = errors.join("; ");
+    const mayLackServer = !this.#hasConnected && !this.refused && /refused/i.test(causes);
+    return `cannot connect to ${causes}${mayLackServer ? START_HINT : ""}`;
   }
 
   /** Whether a server has rejected the credentials. */
@@ -77,6 +82,7 @@ export class Dialer {
         const connection = await open(target, settings.nats, timeout);
         this.#errors.clear();
         this.#rounds = 0;
+        this.#hasConnected = true;
         return connection;
       } catch (error) {
         const [name = ""] = target.names;

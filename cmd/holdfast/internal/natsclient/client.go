@@ -65,7 +65,7 @@ func (c *Client) connect(ctx context.Context, onError func(error)) error {
 	d := &Dial{
 		Name: c.name, Timeout: c.Flags.Timeout, Prefix: "--", OnError: onError, Options: c.Flags.Options,
 		IfDown: "give the node's address, as in its --bind or --listen, with --server or NATS_URL. " +
-			`If no node is running, start one with "holdfast serve"`,
+			`If no node is running, start one with "holdfast dev" (throwaway) or "holdfast serve"`,
 	}
 	if c.Flags.Persistent {
 		d.OnFailure, d.Uploading = c.outage.noteFailures, c.Uploader.Busy

@@ -175,8 +175,8 @@ class Connection:
                 refusal = refusal or kind
             servers.failures[server] = "; ".join(causes)
             self._problem = "; ".join(servers.failures.values())
-        if not self.has_connected and "connection refused" in self._problem:
-            self._problem += "; start a server with `holdfast serve`, or check NATS_URL"
+        if not self.has_connected and not refusal and "connection refused" in self._problem:
+            self._problem += "; check NATS_URL, or start a node with `holdfast dev` (throwaway) or `holdfast serve`"
         self._refusal, self.unreachable = refusal, servers.all_failed
         if refusal and not self.has_connected:
             self._decided.set()
