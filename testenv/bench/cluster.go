@@ -85,8 +85,8 @@ func (c *clusterConfig) conditions() (selected []condition, _ error) {
 	switch {
 	case c.Rounds < 1 || c.Duration <= 0:
 		return nil, errors.New("--rounds and --duration must be positive")
-	case c.Baseline == "" && (c.Update || slices.Contains(c.Systems, string(baseline))):
-		return nil, errors.New("--update and --systems=baseline need --baseline, the binary of an earlier release")
+	case c.Baseline == "" && slices.Contains(c.Systems, string(baseline)):
+		return nil, errors.New("--systems=baseline needs --baseline, the binary of an earlier release")
 	case c.Update && len(c.Conditions)+len(c.Rows)+len(c.Systems) > 0:
 		return nil, errors.New("--update replaces whole tables: leave out --conditions, --rows and --systems")
 	case len(selected) == 0:

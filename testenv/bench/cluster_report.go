@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"path/filepath"
 )
@@ -35,16 +34,17 @@ func (f clusterFigures) lead(row *clusterRow, other kind) spread {
 }
 
 // publish writes the tables that have results to out. With --update, a complete run also replaces both pages' reports.
+// The comparison with a baseline goes only to out, because the pages describe the present.
 func (r clusterResults) publish(c *clusterConfig, heading string, out io.Writer) error {
 	users := joinTables(r.publishTable(), r.ackTable(), r.jobTable())
-	methods := joinTables(r.targetTable(), r.pairedTable())
-	_, err := io.WriteString(out, heading+"\n"+users+methods)
-	if !c.Update || len(r) < len(conditions()) {
+	methods := joinTables(r.targetTable())
+	_, err := io.WriteString(out, heading+"\n"+users+methods+joinTables(r.pairedTable()))
+	if !c.Update || len(r) < len(publishedConditions()) {
 		return err
 	}
 	return errors.Join(err,
 		clusterSection("peers").update(filepath.Join(c.Root, usersPage), []byte(heading+"\n"+users)),
-		clusterSection("baseline").update(filepath.Join(c.Root, methodsPage), []byte(heading+"\n"+methods)))
+		clusterSection("targets").update(filepath.Join(c.Root, methodsPage), []byte(heading+"\n"+methods)))
 }
 
 func joinTables(tables ...*table) (text string) {
@@ -98,31 +98,13 @@ func (r clusterResults) jobTable() *table {
 // targetTable has the ratios that the project requires on the slow disk.
 func (r clusterResults) targetTable() *table {
 	t := &table{head: []string{"Target", "Ratio", "Required", "Met", "Goal"}}
-	slow, jobs := r["slow"], r["jobs"]
+	slow := r["slow"]
 	if s := slow["pausing"][holdfast].ratioTo(slow["one"][holdfast]); s.n > 0 {
 		t.add("The pausing publishers' median, × one publisher's", value(s), "≤ 2", metCell()[s.median <= 2], "1.5")
 	}
 	pausing := &clusterRow{name: "pausing", latency: true}
-	for _, target := range []struct {
-		title          string
-		lead           spread
-		required, goal float64
-	}{
-		{"The same median, times faster than JetStream always", slow.lead(pausing, streamAlways), 2, 3},
-		{"64 publishers without pauses, × the baseline", slow.lead(&clusterRow{name: "sync-64"}, baseline), 1.5, 2.5},
-		{"Enqueues from 64 clients, × the baseline", jobs.lead(&clusterRow{name: "clients"}, baseline), 1.4, 2.5},
-		{"Jobs on 32 workers, × the baseline", jobs.lead(&clusterRow{name: "workers"}, baseline), 0, 2},
-		{"Workflows on 32 workers, × the baseline", jobs.lead(&clusterRow{name: "workflows"}, baseline), 0, 2},
-	} {
-		if target.lead.n == 0 {
-			continue
-		}
-		required, met := none, none
-		if target.required > 0 {
-			required = fmt.Sprintf("≥ %g", target.required)
-			met = metCell()[target.lead.median >= target.required]
-		}
-		t.add(target.title, value(target.lead), required, met, fmt.Sprint(target.goal))
+	if s := slow.lead(pausing, streamAlways); s.n > 0 {
+		t.add("The same median, times faster than JetStream always", value(s), "≥ 2", metCell()[s.median >= 2], "3")
 	}
 	return t
 }

@@ -13,7 +13,7 @@ import (
 func TestDocumentsHaveClusterMarkers(t *testing.T) {
 	t.Parallel()
 	users, methods := filepath.Join("..", "..", usersPage), filepath.Join("..", "..", methodsPage)
-	if err := errors.Join(clusterSection("peers").update(users, nil), clusterSection("baseline").update(methods, nil),
+	if err := errors.Join(clusterSection("peers").update(users, nil), clusterSection("targets").update(methods, nil),
 		scaleOutSection().update(methods, nil)); err != nil {
 		t.Error(err)
 	}
@@ -37,7 +37,7 @@ func TestClusterReportJudgesRatiosWithinRounds(t *testing.T) {
 	for _, want := range []string{
 		"× one publisher's | 1.50 [1.50–2.50] | ≤ 2 | yes |",
 		"JetStream always | 1.50 [1.00–3.00] | ≥ 2 | **no** |",
-		"× the baseline | 2.00 | ≥ 1.5 | yes |",
+		"| 800 | 400 | 2.00 | yes |",
 		"| 100 | 50.0 | 200 | **0.50** |",
 		"| 4.00 | 3.00 | 0.75 [0.75–1.00] | in some rounds |",
 		"| 85.0 | 100 | 0.85 [0.80–0.90] | **no** |",
