@@ -1,5 +1,6 @@
 """MkDocs hooks that make a self-contained site from Markdown that is written to be read in the repository."""
 
+import ast
 import os
 import re
 import subprocess
@@ -30,7 +31,7 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
         if site_path(path) not in pages:
             pages[site_path(path)] = rewrite_links(path, pending)
     pages |= {str(path.relative_to(GENERATED)): path.read_text() for path in GENERATED.glob("api/**/*.md")}
-    pages |= {"api/python.md": (HERE / "python.md").read_text(), "site.css": (HERE / "site.css").read_text()}
+    pages |= {"api/python.md": python_reference(), "site.css": (HERE / "site.css").read_text()}
     pages |= {"api/go.md": go_reference("Go", "clients/go"), "api/go-otel.md": go_reference("Go tracing", "clients/go/otel")}
     for name, text in pages.items():
         if original := files.get_file_from_path(name):
@@ -43,6 +44,36 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
         {"Contributing": section_pages("contributing")},
     ]
     return files
+
+
+def python_reference() -> str:
+    """Returns python.md with the public names that its modules leave out of `__all__`, which mkdocstrings would hide."""
+
+    def add_names(match: re.Match[str]) -> str:
+        return match[0] + "".join(
+            f"\n\n::: {match[1]}.{name}\n    options: {{heading_level: 3, show_root_full_path: false}}"
+            for name in unlisted_names(match[1])
+        )
+
+    return re.sub(r"(?m)^::: (\S+)$", add_names, (HERE / "python.md").read_text())
+
+
+def unlisted_names(module: str) -> list[str]:
+    """Returns the public definitions and the re-exports (`import X as X`) that a module's `__all__` lacks, if it has one."""
+    path = ROOT / "clients/python/src" / module.replace(".", "/")
+    source = path / "__init__.py" if path.is_dir() else path.with_suffix(".py")
+    names: set[str] = set()
+    listed: list[str] | None = None
+    for node in ast.parse(source.read_text()).body:
+        if isinstance(node, ast.ImportFrom):
+            names |= {alias.name for alias in node.names if alias.asname == alias.name}
+        elif isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
+            names.add(node.name)
+        elif isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__":
+            listed = ast.literal_eval(node.value)
+    if listed is None:
+        return []
+    return sorted(name for name in names.difference(listed) if not name.startswith("_"))
 
 
 def go_reference(title: str, package: str) -> str:
