@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"path/filepath"
+	"slices"
 )
 
 const (
@@ -39,7 +40,8 @@ func (r clusterResults) publish(c *clusterConfig, heading string, out io.Writer)
 	users := joinTables(r.publishTable(), r.ackTable(), r.jobTable())
 	methods := joinTables(r.targetTable())
 	_, err := io.WriteString(out, heading+"\n"+users+methods+joinTables(r.pairedTable()))
-	if !c.Update || len(r) < len(publishedConditions()) {
+	isMissing := func(condition string) bool { return r[condition] == nil }
+	if !c.Update || slices.ContainsFunc(publishedConditions(), isMissing) {
 		return err
 	}
 	return errors.Join(err,
