@@ -129,6 +129,8 @@ type ConsumerInfo struct {
 	ReadySince time.Time `json:"holdfast_ready_since,omitzero"`
 	// Runnable counts the jobs of a job queue's consumer that run, or that free workers could start within a second.
 	Runnable *uint64 `json:"holdfast_runnable,omitempty"`
+	// Holds is set while workers have a hold on a job queue's consumer, or on one of its tenants.
+	Holds *Holds `json:"holdfast_holds,omitempty"`
 }
 
 // CreateConsumerRequest is the body of the consumer create calls. Clients see the name of this type in decoding errors.

@@ -44,6 +44,7 @@ const (
 	HeldByChildren         JobHold = "children"
 	HeldByTime             JobHold = "time"
 	HeldByPaused           JobHold = "paused"
+	HeldByHold             JobHold = "hold" // see Holds
 	HeldByMaxAckPending    JobHold = "max_ack_pending"
 	HeldByTenantMaxRunning JobHold = "tenant_max_running"
 	HeldByTenantRate       JobHold = "tenant_rate"
@@ -115,6 +116,8 @@ type JobInfo struct {
 	// has the key. That job may have been removed while its lease lasts.
 	HeldBy JobHold `json:"held_by,omitempty"`
 	Holder uint64  `json:"holder,omitempty"`
+	// HeldUntil is the end of the hold, with HeldByHold.
+	HeldUntil time.Time `json:"held_until,omitzero"`
 
 	// Batches, After and OnFailure are the values of HdrJobBatch, HdrJobAfter and HdrJobOnFailure.
 	Batches   []string `json:"batches,omitempty"`

@@ -30,6 +30,8 @@ const (
 	MetaTenantMaxRunning = "holdfast.tenant_max_running"
 	MetaRate             = "holdfast.rate"
 	MetaTenantRate       = "holdfast.tenant_rate"   // MetaRate for each tenant
+	MetaBurst            = "holdfast.burst"         // the most jobs that start at once under MetaRate
+	MetaTenantBurst      = "holdfast.tenant_burst"  // the same under MetaTenantRate
 	MetaService          = "holdfast.service"       // see ConsumerConfig.IsService
 	MetaASCIIHeaders     = "holdfast.ascii_headers" // "true" encodes the header values of deliveries that are not ASCII
 )
@@ -54,6 +56,8 @@ var jobSettings = []jobSetting{
 	{MetaTenantRate, onConsumer, WorkflowLevel, "", countPerPeriod(compactSyntax), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
 	{MetaService, onConsumer | fixed, 11, "", oneOf("true"), `"true"`},
 	{MetaASCIIHeaders, onConsumer | anyCase, 12, "", oneOf("true", "false"), `"true" or "false"`},
+	{MetaBurst, onConsumer, 14, "", numberBetween(1, 10_000), "a number from 1 to 10000"},
+	{MetaTenantBurst, onConsumer, 14, "", numberBetween(1, 10_000), "a number from 1 to 10000"},
 }
 
 // jobSetting is one row of jobSettings.

@@ -98,6 +98,11 @@ func (c *ConsumerConfig) JobConsumer() JobConsumer {
 	return j
 }
 
+// JobBursts returns how many jobs of a validated consumer may start at once under its rate, and under its tenant rate.
+func (c *ConsumerConfig) JobBursts() (burst, tenantBurst int) {
+	return max(readSetting(c.Metadata, MetaBurst).count, 1), max(readSetting(c.Metadata, MetaTenantBurst).count, 1)
+}
+
 // JobCounts are the jobs of one consumer by state.
 type JobCounts struct {
 	Blocked uint64 `json:"blocked"`

@@ -18,19 +18,20 @@ const pauseYears = 100
 type Edit struct {
 	c        *consumer
 	cfg      *jsapi.ConsumerConfig
+	changes  *declare.Changes
 	moveJobs func() // those of the released tasks, or nil
 }
 
 // PrepareEdits merges changes into the planned configurations of a job queue's consumers. It plans nothing.
 func (st *Set) PrepareEdits(changes *declare.Changes) (edits []Edit, bad *jsapi.Error) {
-	if len(changes.Consumer)+len(changes.Release) == 0 && changes.Paused == nil {
+	if len(changes.Consumer)+len(changes.Release) == 0 && changes.Paused == nil && changes.LiftHold == nil {
 		return nil, nil
 	}
 	for name, c := range st.consumers {
 		if c.gone || name != cmp.Or(changes.Service, name) {
 			continue
 		}
-		edit := Edit{c: c, cfg: c.cfg.Clone()}
+		edit := Edit{c: c, cfg: c.cfg.Clone(), changes: changes}
 		if bad := edit.merge(st, changes); bad != nil {
 			return nil, bad
 		}
@@ -70,16 +71,24 @@ func (e *Edit) merge(st *Set, changes *declare.Changes) (bad *jsapi.Error) {
 	e.cfg, bad = jsapi.CheckConsumerConfig(e.cfg, env)
 	if bad == nil {
 		e.cfg = e.cfg.WithStaticMetadata()
+		bad = st.checkLevel(e.cfg)
 	}
 	return bad
 }
 
-// Plan plans the change, in the same Op.Plan as PrepareEdits.
-func (e *Edit) Plan(p *plan.Planner) {
+// Plan plans the change, in the same Op.Plan as PrepareEdits. It reports whether Changes.LiftHold has ended a hold.
+func (e *Edit) Plan(p *plan.Planner) (lifted bool) {
 	e.c.describe(p, &plan.ConsumerDescription{Config: e.cfg, Created: e.c.created, Nameless: e.c.nameless})
 	if e.moveJobs != nil {
 		e.moveJobs()
 	}
+	if tenant := e.changes.LiftHold; tenant != nil {
+		lifted = e.c.jobs.LiftHold(*tenant)
+	}
+	if paused := e.changes.Paused; paused != nil && !*paused {
+		e.c.jobs.LiftHolds()
+	}
+	return lifted
 }
 
 // WhenMoved calls reply once the jobs of the tasks that the edits release have moved, or that wait has timed out.
@@ -104,4 +113,20 @@ func (e *Edit) Done() {
 }
 
 // Warnings describes the likely mistakes in the changed configuration.
-func (e *Edit) Warnings() []string { return UnitWarnings(e.cfg) }
+func (e *Edit) Warnings() []string { return SettingWarnings(e.cfg) }
+
+// SettingWarnings describes the likely mistakes in the configuration of a job queue's consumer. A burst without its rate is
+// no error, because a program that does not know of bursts must still be able to remove a rate.
+func SettingWarnings(cfg *jsapi.ConsumerConfig) []string {
+	warnings := UnitWarnings(cfg)
+	check := func(burst int, burstKey, rateKey string) {
+		if burst > 1 && cfg.Metadata[rateKey] == "" {
+			warnings = append(warnings,
+				fmt.Sprintf("%s has no effect without %s. Set that rate, or a burst of 1.", burstKey, rateKey))
+		}
+	}
+	burst, tenantBurst := cfg.JobBursts()
+	check(burst, jsapi.MetaBurst, jsapi.MetaRate)
+	check(tenantBurst, jsapi.MetaTenantBurst, jsapi.MetaTenantRate)
+	return warnings
+}

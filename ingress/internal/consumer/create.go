@@ -87,7 +87,7 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	}
 	cfg, bad := jsapi.CheckConsumerConfig(&o.req.Config, env)
 	if bad == nil {
-		bad = o.checkLevel(cfg)
+		bad = st.checkLevel(cfg)
 	}
 	if bad != nil {
 		o.err = bad
@@ -114,8 +114,8 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 }
 
 // checkLevel rejects the settings that an older node of the cluster would not honor.
-func (o *createConsumerOp) checkLevel(cfg *jsapi.ConsumerConfig) (bad *jsapi.Error) {
-	features := o.set.scheduler.Features
+func (st *Set) checkLevel(cfg *jsapi.ConsumerConfig) (bad *jsapi.Error) {
+	features := st.scheduler.Features
 	if servesCopy(cfg) {
 		bad = features.Require(feature.StreamFeatures, "the consumer of a mirror or source")
 	}

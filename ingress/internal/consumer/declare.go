@@ -152,6 +152,7 @@ func (o *declareOp) Done(*plan.Planner) {
 	reply.WorkflowOptions = o.set.Group.Features.Require(feature.WorkflowOptions, "") == nil
 	reply.OnReplace = o.set.Group.Features.Require(feature.OnReplace, "") == nil
 	reply.Output = reply.History && o.set.Group.Features.Require(feature.Output, "") == nil
+	reply.Holds = o.set.Group.Features.Require(feature.Holds, "") == nil
 	o.ac.Answer(reply)
 }
 

@@ -23,6 +23,9 @@ type Jobs interface {
 	PrepareRelease(filters []string) (move func(), err *jsapi.Error)
 	// FindLeftovers returns a warning for each schedule and task that a worker's code no longer has. It may plan a row.
 	FindLeftovers(code *declare.Code) []string
+	// LiftHolds plans the end of all holds. LiftHold plans that of one tenant's, and reports whether it had one.
+	LiftHolds()
+	LiftHold(tenant string) bool
 	// Drop plans the removal of the consumer's state.
 	Drop()
 	// Close releases the memory and the timer of a consumer that has ended.

@@ -113,6 +113,9 @@ func (o *pauseOp) Plan(p *plan.Planner) uint64 {
 		until := o.until.UTC()
 		cfg.PauseUntil = &until
 	}
+	if o.until.IsZero() && o.c.jobs != nil {
+		o.c.jobs.LiftHolds()
+	}
 	o.cfg = cfg.WithStaticMetadata()
 	return o.c.describe(p, &plan.ConsumerDescription{
 		Config: o.cfg, Created: o.c.created, Nameless: o.c.nameless,

@@ -17,7 +17,9 @@ type Changes struct {
 	History  Patch `json:"history"`
 	Consumer Patch `json:"consumer"`
 	Paused   *bool `json:"paused"`
-	// Service confines Consumer and Paused to one consumer, which also gives up the tasks in Release.
+	// LiftHold is a tenant whose hold ends. It is empty for the jobs without a tenant.
+	LiftHold *string `json:"lift_hold"`
+	// Service confines Consumer, Paused and LiftHold to one consumer, which also gives up the tasks in Release.
 	Service string   `json:"service"`
 	Release []string `json:"release"`
 }
@@ -40,7 +42,8 @@ func DecodeChanges(body []byte) (*Changes, *jsapi.Error) {
 			jsapi.MetaBatchKeep, jsapi.MetaMaxBatches),
 		c.History.checkKeys("max_age", "max_msgs", "max_bytes"),
 		c.Consumer.checkKeys("max_deliver", "ack_wait", "max_ack_pending", "max_waiting", jsapi.MetaRetryBase,
-			jsapi.MetaRetryMax, jsapi.MetaRate, jsapi.MetaTenantRate, jsapi.MetaTenantMaxRunning, jsapi.MetaASCIIHeaders))
+			jsapi.MetaRetryMax, jsapi.MetaRate, jsapi.MetaTenantRate, jsapi.MetaTenantMaxRunning, jsapi.MetaASCIIHeaders,
+			jsapi.MetaBurst, jsapi.MetaTenantBurst))
 }
 
 func (p Patch) checkKeys(known ...string) *jsapi.Error {

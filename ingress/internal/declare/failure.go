@@ -36,6 +36,8 @@ type Response struct {
 	OnReplace bool `json:"on_replace,omitempty"`
 	// Output is true if the queue keeps the lines that its jobs emit.
 	Output bool `json:"output,omitempty"`
+	// Holds is true if the cluster supports holds and bursts.
+	Holds bool `json:"holds,omitempty"`
 	// Warnings describe the schedules and tasks that the request's Code lacks.
 	Warnings []string `json:"warnings,omitempty"`
 }

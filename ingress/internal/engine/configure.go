@@ -38,12 +38,13 @@ type configureOp struct {
 	// The results of Plan.
 	streams   []*updateOp
 	consumers []consumer.Edit
+	lifted    bool
 	err       *jsapi.Error
 }
 
 // Plan implements plan.Op.
 func (o *configureOp) Plan(p *plan.Planner) (dependsOn uint64) {
-	o.streams = nil
+	o.streams, o.lifted = nil, false
 	o.err = o.prepare()
 	if o.err != nil {
 		return o.st.DependsOn()
@@ -52,7 +53,9 @@ func (o *configureOp) Plan(p *plan.Planner) (dependsOn uint64) {
 		dependsOn = update.Plan(p)
 	}
 	for _, edit := range o.consumers {
-		edit.Plan(p)
+		if edit.Plan(p) {
+			o.lifted = true
+		}
 	}
 	return max(dependsOn, o.st.DependsOn())
 }
@@ -111,7 +114,9 @@ func (o *configureOp) Done(p *plan.Planner) {
 	var reply struct {
 		jsapi.SuccessResponse
 		Warnings []string `json:"warnings,omitempty"`
+		Lifted   bool     `json:"lifted,omitempty"`
 	}
+	reply.Lifted = o.lifted
 	reply.Response, reply.Success = jsapi.NewResponse(o.ac.Req.Verb), true
 	for _, edit := range o.consumers {
 		edit.Done()

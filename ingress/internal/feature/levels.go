@@ -67,4 +67,5 @@ const (
 	Receipts    = 14 // the IDs of requests in a mailbox, and all of its IDs in a record
 	Relatives   = 14 // kept jobs, and the marks of the relatives that a redrive brings back
 	Output      = 14 // the lines that jobs emit
+	Holds       = 14 // the holds of consumers and tenants
 )

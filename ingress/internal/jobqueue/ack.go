@@ -131,6 +131,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	}
 	wasKept := j.queue.kept.has(o.seq) && o.holdsLease(j.scheduler.Attempt(o.seq))
 	emitting := j.queue.outputs.attemptBefore(o)
+	tenant, holds := o.tenantToHold()
 	switch {
 	case o.journal != nil:
 		o.result = o.planJournal(p.Now())
@@ -142,6 +143,9 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	j.queue.outputs.handleReply(o, emitting)
 	if wasKept && o.rejection == "" {
 		j.queue.kept.handleLateReply(o.seq, o.lateReply())
+	}
+	if holds && o.rejection == "" {
+		o.planHold(tenant, p.Now())
 	}
 	o.countFailure()
 	o.applyOutcome()

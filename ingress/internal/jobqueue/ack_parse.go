@@ -73,7 +73,8 @@ type workerReply struct {
 	report  history.Reply  // the job's progress, result or error
 	steps   *steps.Reply   // nil without a checkpoint or a signal
 	journal *journal.Reply // nil unless it is the reply of a workflow
-	output  []byte         // the encoded lines, or nil; package output parses them, because they never cause a rejection
+	hold    holdRequest
+	output  []byte // the encoded lines, or nil; package output parses them, because they never cause a rejection
 }
 
 // parse reads a reply to a job of q, and changes only r. Like all parse and check methods of a reply, it returns the answer
@@ -100,7 +101,7 @@ func (r *workerReply) parse(q *Queue, header, body []byte) (rejection string) {
 	}
 	r.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
 	r.output = q.outputs.headerOf(header)
-	return ""
+	return r.parseHold(header)
 }
 
 // parseKind sets the kind and its arguments, from a body without its workflow part. It returns the text of the body: the

@@ -47,6 +47,7 @@ type jobConsumer struct {
 
 	asciiHeaders  bool // the setting, as of the last dispatch
 	warnedOfReply bool // see ackOp.rejectReply
+	warnedOfHold  bool // see warnOfIgnoredHold
 }
 
 func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {
@@ -70,6 +71,7 @@ func (j *jobConsumer) schedulerEnv() jobs.Env {
 func (j *jobConsumer) schedulerConfig() jobs.Config {
 	cfg := j.delivery.Config()
 	settings := j.handle.Config().JobConsumer()
+	burst, tenantBurst := j.handle.Config().JobBursts()
 	window := cfg.MaxAckPending
 	if window < 1 {
 		window = deliver.DefaultMaxUnacked
@@ -80,6 +82,7 @@ func (j *jobConsumer) schedulerConfig() jobs.Config {
 		RateCount: settings.RateCount, RatePeriod: settings.RatePeriod, DeadLetter: j.queue.hasDeadLetterStream,
 		KeyPriority:     j.queue.keyPriority,
 		TenantRateCount: settings.TenantRateCount, TenantRatePeriod: settings.TenantRatePeriod,
+		Burst: burst, TenantBurst: tenantBurst,
 		SkipConsumerSeqs: max(j.queue.planned.Skipped.Last, j.queue.steps.ConsumerSeqFloor()),
 	}
 }

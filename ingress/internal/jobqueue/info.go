@@ -54,6 +54,7 @@ func (j *jobConsumer) Describe(out *jsapi.ConsumerInfo) {
 	census := j.scheduler.Census()
 	now := j.queue.now()
 	j.continueCensus()
+	out.Holds = j.scheduler.DescribeHolds(now)
 	out.Runnable = new(in.Running)
 	wallTime := jobs.Timestamp(now - j.queue.group.Clock.Timeline().Ahead())
 	if until := j.handle.Config().PauseUntil; until == nil || !until.After(wallTime) {

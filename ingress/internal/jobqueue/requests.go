@@ -72,6 +72,9 @@ func (x controlIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 		}
 	case jsapi.JobReady:
 		info.HeldBy = j.heldBy(job, now)
+		if info.HeldBy == jsapi.HeldByHold {
+			info.HeldUntil = jobs.Timestamp(j.scheduler.HeldUntil(job.Tenant))
+		}
 	default:
 	}
 	x.queue.suspensions.describeWaits(info, now)

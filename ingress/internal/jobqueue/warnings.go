@@ -44,7 +44,7 @@ func (j *jobConsumer) lateRemedy() string {
 }
 
 func (j *jobConsumer) collectWarnings() jsapi.Warnings {
-	all := append(consumer.UnitWarnings(j.handle.Config()), j.nonASCIIWarning(), j.lateWarning())
+	all := append(consumer.SettingWarnings(j.handle.Config()), j.nonASCIIWarning(), j.lateWarning(), j.holdLimitWarning())
 	return jsapi.Warnings(strings.Join(slices.DeleteFunc(all, func(text string) bool { return text == "" }), "\n"))
 }
 

@@ -272,6 +272,9 @@ func (r *queueTrial) replyTo(job sent) (keeps bool) {
 			r.entries[job.Reply]++
 		}
 	}
+	if r.oneIn(6) {
+		headers = append(headers, hdrHold, pick(r, "tenant ", "tenant ", "queue ")+pick(r, "300ms", "2s", "10s", "1h"))
+	}
 	headers = r.withOutput(job.Reply, headers)
 	if ack, _ := jsapi.ParseAckReply(job.Reply); r.oneIn(6) {
 		coalesced := ingresstest.Fields(job.Reply, ingresstest.Lines(headers...), body)
@@ -366,7 +369,11 @@ func (r *queueTrial) configure() {
 		body["consumer"] = pick(r, m{"max_deliver": pick(r, 1, 2, 30)}, m{"max_ack_pending": pick(r, 2, 100)},
 			m{"ack_wait": pick(r, time.Second, 20*time.Second)}, m{jsapi.MetaRetryMax: pick(r, "0s", "1s", "1m")},
 			m{jsapi.MetaTenantMaxRunning: pick[any](r, "1", nil)}, m{jsapi.MetaRate: pick[any](r, "2/s", nil)},
-			m{jsapi.MetaTenantRate: pick[any](r, "1/s", nil)})
+			m{jsapi.MetaTenantRate: pick[any](r, "1/s", nil)}, m{jsapi.MetaRate: "1/s", jsapi.MetaBurst: pick[any](r, "3", nil)},
+			m{jsapi.MetaTenantRate: "1/2s", jsapi.MetaTenantBurst: pick[any](r, "3", nil)})
+	}
+	if r.oneIn(3) {
+		body["lift_hold"] = pick(r, "", "", "t", "u")
 	}
 	if r.oneIn(5) {
 		body["paused"] = r.oneIn(3)
@@ -515,6 +522,7 @@ func (r *queueTrial) check() {
 		r.applied, r.last = applied, r.recount()
 		if before != nil && !r.deletes {
 			r.compareJobs(before)
+			r.compareHolds(before)
 		}
 		if len(r.last.problems) > 0 {
 			r.fail("%s", strings.Join(r.last.problems, "\n"))
@@ -591,6 +599,7 @@ func (r *queueTrial) checkCounts() {
 	indexed := 0
 	for i := range consumers {
 		info, x := &consumers[i], r.last.indexes[consumers[i].Name]
+		r.checkHolds(x, info.Holds)
 		got := *info.Holdfast
 		got.DeadWaitingFor, got.Warnings = "", ""
 		wrongPending := info.NumPending != got.Ready+got.Blocked && x.backlog == 0

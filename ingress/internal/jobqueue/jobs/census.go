@@ -17,8 +17,10 @@ type Census struct{ index *jobIndex }
 // laneCensus holds the summaries of the lanes for Census, sorted in two ways.
 type laneCensus struct {
 	firsts *btree.BTreeG[pos]      // by the time of the first job
-	turns  *btree.BTreeG[laneTurn] // by turn; nil without a limit per tenant
-	unread []byte                  // the key at which Step continues, or nil
+	turns  *btree.BTreeG[laneTurn] // by turn; nil unless tenants have a limit, or one has been held
+	// packed counts the packed jobs of each tenant, which are all ready. It is nil until a tenant has been held.
+	packed map[Name]int64
+	unread []byte // the key at which Step continues, or nil
 }
 
 // censusEntry is the summary of a lane. It is zero for an empty lane.
@@ -27,11 +29,11 @@ type censusEntry struct {
 	turn  laneTurn
 }
 
-// laneTurn holds the time from which a lane may deliver, and the number of its jobs.
+// laneTurn holds the time from which a lane may deliver, and the numbers of all its jobs and of the packed ones.
 type laneTurn struct {
-	at   int64
-	id   laneID
-	jobs uint32
+	at           int64
+	id           laneID
+	jobs, packed uint32
 }
 
 func (t laneTurn) before(u laneTurn) bool {
@@ -46,7 +48,7 @@ func (l *lane) censusEntry() censusEntry {
 	first := l.firstPos()
 	jobs := min(l.jobCount(), math.MaxUint32)
 	first.id = first.id*classes + uint64(l.id.class()) // a job can move between the lanes of its tenant
-	return censusEntry{first, laneTurn{l.turn.at, l.id, uint32(jobs)}}
+	return censusEntry{first, laneTurn{l.turn.at, l.id, uint32(jobs), uint32(min(l.packed.count, jobs))}}
 }
 
 func (c *Config) limitsTenants() bool { return c.TenantMaxRunning > 0 || c.TenantRateCount > 0 }
@@ -65,8 +67,11 @@ func (ls *laneSet) resetCensus() {
 // restartCensusTurns discards the turns, and makes Step read all lanes again.
 func (ls *laneSet) restartCensusTurns() {
 	ls.census.turns = nil
-	if ls.policy.cfg.limitsTenants() {
+	if ls.policy.cfg.limitsTenants() || ls.holds.byTenant != nil {
 		ls.census.turns = btree.NewG(treeDegree, laneTurn.before)
+	}
+	if ls.holds.byTenant != nil {
+		ls.census.packed = map[Name]int64{}
 	}
 	if ls.entries > 0 {
 		ls.census.unread = []byte{kindLane}
@@ -78,15 +83,27 @@ func (c *laneCensus) recordLane(l *lane) {
 	if old := l.inCensus; old.turn.jobs > 0 {
 		c.firsts.Delete(old.first)
 		if c.turns != nil {
-			c.turns.Delete(old.turn)
+			removed, _ := c.turns.Delete(old.turn)
+			c.countPacked(l.id.tenant, -int64(removed.packed))
 		}
 	}
 	l.inCensus = l.censusEntry()
 	if !l.empty() {
 		c.firsts.ReplaceOrInsert(l.inCensus.first)
 		if c.turns != nil {
-			c.turns.ReplaceOrInsert(l.inCensus.turn)
+			replaced, _ := c.turns.ReplaceOrInsert(l.inCensus.turn)
+			c.countPacked(l.id.tenant, int64(l.inCensus.turn.packed)-int64(replaced.packed))
 		}
+	}
+}
+
+func (c *laneCensus) countPacked(tenant Name, change int64) {
+	if c.packed == nil || change == 0 {
+		return
+	}
+	c.packed[tenant] += change
+	if c.packed[tenant] == 0 {
+		delete(c.packed, tenant)
 	}
 }
 
@@ -127,7 +144,7 @@ func (c *Census) ReadySince(now int64) int64 {
 	return 0
 }
 
-// startHorizon is how far Startable looks ahead. At any one instant, a rate allows at most one job.
+// startHorizon is how far Startable looks ahead. At any one instant, a rate allows at most its burst.
 const startHorizon = int64(time.Second)
 
 // Startable returns how many ready jobs the limits would let free workers start within startHorizon.
@@ -135,7 +152,10 @@ func (c *Census) Startable(now int64) uint64 {
 	c.Step()
 	ix := c.index
 	now = max(now, ix.policy.clock)
-	most := min(int64(ix.lanes.readyCount()), freeSlots(ix.policy.cfg.MaxAckPending, len(ix.leases.bySeq)),
+	if ix.lanes.holds.until > now {
+		return 0
+	}
+	most := min(ix.lanes.mostReadyWithoutHold(now), freeSlots(ix.policy.cfg.MaxAckPending, len(ix.leases.bySeq)),
 		ix.policy.cfg.consumerRate().startsInHorizon(ix.rates.consumerAllowedAt(), now))
 	if ix.lanes.census.turns != nil {
 		most = c.startableByTenants(most, now)
@@ -143,9 +163,21 @@ func (c *Census) Startable(now int64) uint64 {
 	return uint64(most)
 }
 
+// mostReadyWithoutHold returns the ready jobs, less the packed jobs of held tenants. It keeps startableByTenants from
+// counting the delayed jobs of other tenants in their place.
+func (ls *laneSet) mostReadyWithoutHold(now int64) int64 {
+	ready := int64(ls.readyCount())
+	for _, h := range ls.holds.byEnd.items {
+		if h.until > now {
+			ready -= ls.census.packed[h.tenant]
+		}
+	}
+	return max(ready, 0)
+}
+
 // startableByTenants adds up the jobs that each tenant may start, and stops when the sum reaches most. Every tenant that it
-// visits adds a job or holds a lease, so Config.MaxAckPending bounds the work. If a lane has a ready job, its delayed jobs
-// are counted too.
+// visits adds a job or holds a lease, or was held since its last turn, so Config.MaxAckPending and MaxHeldTenants bound the
+// work. If a lane has a ready job, its delayed jobs are counted too.
 func (c *Census) startableByTenants(most, now int64) (sum int64) {
 	ix, counted := c.index, map[Name]int64{}
 	tenantRate, until := ix.policy.cfg.tenantRate(), now
@@ -154,10 +186,17 @@ func (c *Census) startableByTenants(most, now int64) (sum int64) {
 	}
 	ix.lanes.census.turns.AscendLessThan(laneTurn{at: until + 1}, func(turn laneTurn) bool {
 		name, running := turn.id.tenant, 0
+		if ix.lanes.holds.tenantUntil(name) > now {
+			return true
+		}
+		next := max(turn.at, now)
+		if tenantRate.credit > 0 && turn.at <= now && len(counted) < MaxStep { // the rest of a burst is in a row
+			next = ix.rates.tenantAllowedAt(name)
+		}
 		if t := ix.lanes.tenants[name]; t != nil {
 			running = t.running
 		}
-		allowed := min(freeSlots(ix.policy.cfg.TenantMaxRunning, running), tenantRate.startsInHorizon(turn.at, now))
+		allowed := min(freeSlots(ix.policy.cfg.TenantMaxRunning, running), tenantRate.startsInHorizon(next, now))
 		if n := min(int64(turn.jobs), allowed-counted[name]); n > 0 {
 			counted[name] += n
 			sum += n
@@ -179,5 +218,5 @@ func (r rate) startsInHorizon(next, now int64) int64 {
 	if r.count == 0 {
 		return math.MaxInt64
 	}
-	return (max(now+startHorizon-max(next, now), 0) + r.interval - 1) / r.interval
+	return (max(now+startHorizon-max(next, now-r.credit), 0) + r.interval - 1) / r.interval
 }

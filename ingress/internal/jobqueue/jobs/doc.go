@@ -28,6 +28,7 @@
 //	backlog      the stored jobs that are not indexed yet              backlog.go
 //	roster       the workers that hold leases, and trials              roster.go, lost.go
 //	rateLimiter  the consumer's rate and the rate per tenant           rate.go, pace.go
+//	holdTable    the holds on the consumer and on its tenants          holds.go
 //	delayCounts  the number of delayed jobs                            delays.go
 //	laneSet      the lanes, and the order in which they deliver        lane.go, laneset.go, turns.go
 //	leaseTable   the leases                                            lease.go, leasetable.go
@@ -60,6 +61,7 @@
 //     delayed jobs of one second (delays.go).
 //   - A lane is listed while its turn is stored in a row, and resident while it is kept in memory instead (laneset.go).
 //   - A slot is the earliest time of a delivery under a rate, and a pace is a tenant's state under its rate (rate.go).
+//   - A hold stops the deliveries of a consumer or a tenant for a time, at a worker's request (holds.go).
 //   - A kept row saves a job's entry while a Rebuild replaces the index (kept.go).
 //   - A grace prolongs a lease whose worker could not renew it during an outage (grace.go).
 //
@@ -80,8 +82,8 @@
 //
 // A call does a constant number of row operations, with these exceptions: Peek, ProcessDue, Review and Dead do up to MaxStep
 // steps, Find reads up to maxFind rows, Rebuild.Collect up to collectStep, Flush writes the lanes that changed, and Load
-// reads the leases and the lanes of their tenants. A job with a key also costs a few reads in each other consumer that has
-// jobs.
+// reads the holds, the leases and the lanes of their tenants. A job with a key also costs a few reads in each other consumer
+// that has jobs.
 //
-// Memory grows with the leases and not with the waiting jobs, except for a few dozen bytes per lane in the Census.
+// Memory grows with the leases and holds, not with the waiting jobs, except for a few dozen bytes per lane in the Census.
 package jobs

@@ -53,10 +53,15 @@ func BareMsgID(scoped string) string {
 
 // Tenant returns the Job.Tenant of a publish.
 func (r Rules) Tenant(subject string, header []byte) Name {
+	return TenantName(r.TenantText(subject, header))
+}
+
+// TenantText returns the tenant of a publish, or "".
+func (r Rules) TenantText(subject string, header []byte) string {
 	if tenant, _ := r.fromSubject(subject); tenant != "" {
-		return TenantName(tenant)
+		return tenant
 	}
-	return TenantName(string(HeaderValue(header, jsapi.HdrJobTenant)))
+	return string(HeaderValue(header, jsapi.HdrJobTenant))
 }
 
 // DescribeHeaders fills in the fields of info that come from a job's headers and subject. For a schedule, it describes the
@@ -137,6 +142,8 @@ type Attempt struct {
 	Gone bool
 	// Worker is the value that SetWorker attached to the lease.
 	Worker any
+	// Tenant is set if the job has a lease.
+	Tenant Name
 }
 
 // HasLease reports whether the attempt was running when it was described.
@@ -147,7 +154,7 @@ func (s *Scheduler) Attempt(seq uint64) Attempt {
 	if l := s.leases.bySeq[seq]; l != nil {
 		return Attempt{
 			Number: l.deliveries, Limit: s.policy.maxAttempts(l.limits),
-			ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone, Worker: l.worker,
+			ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone, Worker: l.worker, Tenant: l.lane.tenant,
 		}
 	}
 	e, _ := s.rows.jobRow(seq)

@@ -17,6 +17,7 @@ type laneSet struct {
 	policy *policy
 	rows   *rowStore
 	rates  *rateLimiter
+	holds  *holdTable
 	delays *delayCounts
 
 	entries uint64 // the jobs in all lanes, whether ready or delayed

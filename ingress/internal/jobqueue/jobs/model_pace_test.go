@@ -6,7 +6,7 @@ import (
 )
 
 // modelPace is when a tenant may have its next delivery. A lane that the rate held back waits from no later than latest.
-type modelPace struct{ next, latest int64 }
+type modelPace struct{ next, latest, heldUntil int64 }
 
 func tenantStep(cfg Config) int64 { return cfg.tenantRate().interval }
 
@@ -14,20 +14,25 @@ func (m *model) setPace(tenant Name, next int64) {
 	if m.paces == nil {
 		m.paces = map[Name]modelPace{}
 	}
-	m.paces[tenant] = modelPace{next, max(next, m.paces[tenant].latest)}
+	m.paces[tenant] = modelPace{next, max(next, m.paces[tenant].latest), m.paces[tenant].heldUntil}
 }
 
 func (m *model) chargeTenant(tenant Name, now int64) {
 	if step := tenantStep(m.cfg); step > 0 {
-		m.setPace(tenant, max(m.cfg.tenantRate().slotFor(m.paces[tenant].next, now), m.resumeAt)+step)
+		m.setPace(tenant, m.cfg.tenantRate().slotFor(m.paces[tenant].next, m.resumeAt, now)+step)
 	}
 }
 
 func (m *model) refund(l *modelLease) {
-	if m.paced == l.start {
+	refilled := m.lastDelivery - l.start
+	if m.cfg.consumerRate().isBucket() {
+		m.paced -= max(m.interval()-refilled, 0)
+	} else if m.paced == l.start {
 		m.paced -= m.interval()
 	}
-	if m.paces[l.Tenant].next == l.start+tenantStep(m.cfg) {
+	if m.cfg.tenantRate().isBucket() {
+		m.setPace(l.Tenant, m.paces[l.Tenant].next-max(tenantStep(m.cfg)-refilled, 0))
+	} else if m.paces[l.Tenant].next == l.start+tenantStep(m.cfg) {
 		m.setPace(l.Tenant, l.start)
 	}
 }
@@ -37,11 +42,20 @@ func (m *model) convertPaces(cfg Config, now int64) {
 	old, step := tenantStep(m.cfg), tenantStep(cfg)
 	for tenant, p := range m.paces {
 		_, leases := m.running(laneID{tenant: tenant})
-		idle := p.next+rateBurst <= now && leases == 0
+		idle := p.next+cfg.tenantRate().credit+rateBurst <= now && leases == 0
 		if step == 0 || idle {
 			m.setPace(tenant, 0)
 		} else {
 			m.setPace(tenant, p.next-old+step)
+		}
+	}
+}
+
+// forgetSweptPaces lets the model forget the tenants that a sweep has found idle, which matters under a larger burst.
+func (r *trial) forgetSweptPaces() {
+	for tenant, p := range r.m.paces {
+		if p.next+r.m.cfg.tenantRate().credit <= r.now && r.rates.paceOf(tenant) == (pace{}) {
+			r.m.setPace(tenant, 0)
 		}
 	}
 }

@@ -77,6 +77,7 @@ type model struct {
 	last                           uint64
 	deliveredConsumer, deliveredTo uint64
 	resumeAt                       int64
+	heldUntil, lastDelivery        int64
 	paced, singleAt                int64
 	paces                          map[Name]modelPace
 }
@@ -325,7 +326,7 @@ func (m *model) candidates(now int64) ([]uint64, Status) {
 	var ready []laneID
 	for id := range m.lanes {
 		unsupported := id.reserved && !m.supported
-		if m.paces[id.tenant].next > now || unsupported {
+		if max(m.paces[id.tenant].next, m.paces[id.tenant].heldUntil) > now || unsupported {
 			continue
 		}
 		if _, n := m.running(id); m.head(id, now) != nil && (m.cfg.TenantMaxRunning == 0 || n < m.cfg.TenantMaxRunning) {
@@ -351,7 +352,7 @@ func (m *model) candidates(now int64) ([]uint64, Status) {
 	switch {
 	case len(ready) == 0:
 		return nil, Empty
-	case now < m.resumeAt, m.interval() > 0 && now < m.paced+m.interval():
+	case now < m.resumeAt, now < m.heldUntil, m.interval() > 0 && now < m.paced+m.interval():
 		return nil, RateLimited
 	}
 	return seqs, Found
@@ -377,9 +378,10 @@ func (m *model) take(j *modelJob, now int64) {
 		end: now + int64(m.cfg.AckWait), start: now, heard: now, deadline: deadline, reserved: j.reserved,
 	})
 	m.lanes[j.lane()] = modelLane{resumedNext: !j.resumed}
+	m.lastDelivery = now
 	m.chargeTenant(j.Tenant, now)
 	if step := m.interval(); step > 0 {
-		m.paced = max(m.cfg.consumerRate().slotFor(m.paced+step, now), m.resumeAt)
+		m.paced = m.cfg.consumerRate().slotFor(m.paced+step, m.resumeAt, now)
 	}
 }
 

@@ -65,7 +65,7 @@ func (rl *rateLimiter) chargeTenant(tenant Name, consumerSeq uint64) {
 	if r.count == 0 {
 		return
 	}
-	slot := max(r.slotFor(rl.paceOf(tenant).next, rl.policy.clock), rl.resumeAt)
+	slot := r.slotFor(rl.paceOf(tenant).next, rl.resumeAt, rl.policy.clock)
 	rl.putPace(tenant, pace{slot + r.interval, r.interval})
 	if rl.tenantCounters[tenant] == nil {
 		rl.tenantCounters[tenant] = new(rateCounter)
@@ -73,9 +73,14 @@ func (rl *rateLimiter) chargeTenant(tenant Name, consumerSeq uint64) {
 	rl.addToCounter(rl.tenantCounters[tenant], r, slot, tenant, consumerSeq)
 }
 
-// refundTenant reverses chargeTenant for a delivery whose slot is still the last one, and reports whether it did.
-func (rl *rateLimiter) refundTenant(l *lease) bool {
+// refundTenant is refundConsumer for the rate of the job's tenant. It reports whether the pace has changed.
+func (rl *rateLimiter) refundTenant(l *lease, lastDelivery int64) bool {
 	p := rl.paceOf(l.lane.tenant)
+	if r := rl.policy.cfg.tenantRate(); r.isBucket() && p.next != 0 {
+		refund := r.refundInBucket(rl.tenantCounters[l.lane.tenant], l, lastDelivery)
+		rl.putPace(l.lane.tenant, pace{max(p.next-refund, 0), p.interval})
+		return refund > 0
+	}
 	if p.next != l.start+p.interval {
 		return false
 	}
@@ -86,7 +91,8 @@ func (rl *rateLimiter) refundTenant(l *lease) bool {
 
 // nextSweep returns the time of the next pass. It is late enough that passes visit a row only about twice per write.
 func (rl *rateLimiter) nextSweep() int64 {
-	return jsapi.After(rl.policy.clock, max(rl.policy.tenantInterval(), minSweepPause))
+	r := rl.policy.cfg.tenantRate()
+	return jsapi.After(rl.policy.clock, max(r.interval+r.credit, minSweepPause))
 }
 
 // restartSweep makes a pass due at once, if there are pace rows.
@@ -141,7 +147,8 @@ func (rl *rateLimiter) nextInSweep() (tenant Name, p pace, ok bool) {
 // if the tenant holds no lease. It reports whether the tenant's lanes may now deliver at another time.
 func (rl *rateLimiter) revisePace(name Name, p pace, busy *busyTenant) (changed bool) {
 	held := p.next > rl.policy.clock || !rl.tenantCounters[name].expireLate(rl.policy.clock)
-	idle := !held && p.next+rateBurst <= rl.policy.clock && busy == nil
+	refilled := p.next+rl.policy.cfg.tenantRate().credit+rateBurst <= rl.policy.clock
+	idle := !held && refilled && busy == nil
 	switch interval := rl.policy.tenantInterval(); {
 	case interval == 0 || idle:
 		delete(rl.tenantCounters, name)

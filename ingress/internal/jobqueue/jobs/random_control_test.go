@@ -97,6 +97,7 @@ func (r *trial) inspect() {
 			r.t.Fatalf("Orphaned = %t, %t for %+v", gone, cancelled, l)
 		}
 	}
+	r.inspectHolds()
 	if r.Dirty() != dirty {
 		r.t.Fatal("inspecting made the scheduler dirty")
 	}

@@ -66,7 +66,7 @@ func TestRandomOperationsMatchTheModel(t *testing.T) {
 
 func (r *trial) step() {
 	r.jitter = r.rng.Int64N(5)
-	n := r.rng.IntN(1000)
+	n := r.rng.IntN(1025)
 	for _, op := range []struct {
 		weight int
 		run    func()
@@ -74,6 +74,7 @@ func (r *trial) step() {
 		{200, r.publishJob},
 		{210, r.deliver},
 		{30, r.moveJob},
+		{25, r.changeHolds},
 		{20, r.inspect},
 		{185, r.reply},
 		{15, r.makeProgress},
@@ -105,11 +106,13 @@ func (r *trial) configure() {
 		RetryBase: pick(r.rng, 0, 300*time.Millisecond), RetryMax: pick(r.rng, time.Second, time.Hour),
 		RateCount: pick(r.rng, 0, 0, 0, 5, 50), RatePeriod: time.Second, DeadLetter: pick(r.rng, false, true),
 		TenantRateCount: pick(r.rng, 0, 0, 0, 1, 4, 100), TenantRatePeriod: 2 * time.Second, KeyPriority: r.settings.KeyPriority,
+		Burst: pick(r.rng, 0, 1, 3, 10), TenantBurst: pick(r.rng, 0, 1, 3, 10),
 	}
 	r.settings.shareBlocksFrom = pick[uint64](r.rng, 0, 1, 1, 5)
 	if r.settings.RetryMax == time.Hour && r.rng.IntN(2) == 0 {
 		r.settings.RetryBase = 20 * time.Second
 	}
+	r.forgetSweptPaces()
 	r.m.configure(r.settings, r.jitter, r.now)
 	r.Configure(r.settings)
 	r.finishReview()

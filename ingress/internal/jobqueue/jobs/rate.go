@@ -10,25 +10,36 @@ const rateBurst = int64(100 * time.Millisecond)
 // Each delivery has a slot, which is its earliest time, at least one interval after the previous slot. Only the last slot
 // is stored. A delivery that is sent much later than its slot could put too many deliveries into the next period, so a
 // rateCounter in memory delays the delivery that comes count deliveries after it.
+//
+// A burst lets deliveries use the slots that have passed unused, which makes the rate a token bucket. No slot is ever in the
+// future, so a change of the rate or the burst leaves no debt.
 type rate struct {
-	count  uint64
+	count  uint64 // the setting, plus the jobs of a burst after its first
 	period int64
-	// interval is the time between two slots. count intervals are longer than a period by margin. Half of the margin allows
+	// interval is the time between two slots. Those of one period exceed it by margin in total. Half of the margin allows
 	// for the time until a delivery is sent, and half for the time until it reaches its worker.
 	interval, margin int64
+	// credit is how far in the past the slots of a burst begin. It is 0 without a burst.
+	credit int64
 }
 
-func rateOf(count int, period time.Duration) rate {
+func rateOf(count int, period time.Duration, burst int) rate {
 	if count <= 0 {
 		return rate{}
 	}
 	r := rate{count: uint64(count), period: int64(period), margin: int64(min(period/64, time.Second))}
 	r.interval = (r.period + r.margin + int64(count) - 1) / int64(count)
+	if burst > 1 {
+		r.count += uint64(burst - 1)
+		r.credit = int64(burst-1) * r.interval
+	}
 	return r
 }
 
-func (c *Config) consumerRate() rate { return rateOf(c.RateCount, c.RatePeriod) }
-func (c *Config) tenantRate() rate   { return rateOf(c.TenantRateCount, c.TenantRatePeriod) }
+func (c *Config) consumerRate() rate { return rateOf(c.RateCount, c.RatePeriod, c.Burst) }
+func (c *Config) tenantRate() rate {
+	return rateOf(c.TenantRateCount, c.TenantRatePeriod, c.TenantBurst)
+}
 
 // maxCatchUp returns how far in the past the slot of a delivery may be.
 func (r rate) maxCatchUp() int64 {
@@ -38,13 +49,31 @@ func (r rate) maxCatchUp() int64 {
 	return max(rateBurst-r.interval, 0)
 }
 
-// slotFor returns the slot of a delivery that is made now, given the earliest free slot. After a pause, deliveries start
-// again almost without a burst.
-func (r rate) slotFor(earliest, now int64) int64 {
-	if now-earliest <= r.maxCatchUp() {
-		return earliest
+// isBucket reports whether the burst exceeds what the rate may catch up anyway. The burst then replaces the catching up,
+// so the stored slot alone keeps a new leader within the limit.
+func (r rate) isBucket() bool { return r.credit > r.maxCatchUp() }
+
+// slotFor returns the slot of a delivery that is made now, given the earliest free slot and rateLimiter.resumeAt. After a
+// pause, deliveries start again with hardly more than their burst.
+func (r rate) slotFor(earliest, resumeAt, now int64) int64 {
+	switch {
+	case r.isBucket():
+		return max(earliest, now-r.credit)
+	case now-earliest <= r.maxCatchUp():
+		return max(earliest, resumeAt)
 	}
-	return now - min(r.maxCatchUp(), r.margin)
+	return max(now-max(min(r.maxCatchUp(), r.margin), r.credit), resumeAt)
+}
+
+// refundInBucket uncounts the delivery of a lease, and returns how far the last slot moves back. Without that delivery, the
+// bucket may have been full until lastDelivery, so the time until then is not refunded. c may be nil.
+func (r rate) refundInBucket(c *rateCounter, l *lease, lastDelivery int64) int64 {
+	refund := max(r.interval-max(lastDelivery-l.start, 0), 0)
+	sentLateSince := c != nil && len(c.late) > 0 && c.late[len(c.late)-1].until >= l.start+r.period+r.margin/2
+	if refund > 0 && !sentLateSince {
+		c.uncountLast()
+	}
+	return refund
 }
 
 // rateCounter counts the deliveries under a rate, and remembers for one period those that were sent late.
@@ -130,7 +159,7 @@ func (rl *rateLimiter) markSent(consumerSeq uint64, now int64) {
 		rl.unsent = rl.unsent[1:]
 		c := u.counter
 		until := now + u.rate.period + u.rate.margin/2
-		sentLate := now-u.slot > u.rate.margin/2
+		sentLate := now-u.slot-u.rate.credit > u.rate.margin/2
 		if n := len(c.late); sentLate && (n == 0 || c.late[n-1].until < until) {
 			c.late = append(c.late, lateSend{u.number, until})
 		}
@@ -144,15 +173,18 @@ func (rl *rateLimiter) markSent(consumerSeq uint64, now int64) {
 // chargeConsumer counts a delivery against the consumer's rate.
 func (rl *rateLimiter) chargeConsumer(consumerSeq uint64) {
 	if r := rl.policy.cfg.consumerRate(); r.count > 0 {
-		rl.lastSlot = max(r.slotFor(rl.lastSlot+r.interval, rl.policy.clock), rl.resumeAt)
+		rl.lastSlot = r.slotFor(rl.lastSlot+r.interval, rl.resumeAt, rl.policy.clock)
 		rl.addToCounter(&rl.counter, r, rl.lastSlot, Name{}, consumerSeq)
 	}
 }
 
-// refundConsumer reverses chargeConsumer for a delivery whose slot is still the last one.
-func (rl *rateLimiter) refundConsumer(l *lease) {
-	if rl.lastSlot == l.start {
-		rl.lastSlot = max(rl.lastSlot-rl.policy.cfg.consumerRate().interval, 0)
+// refundConsumer reverses chargeConsumer for a delivery whose slot is still the last one, or that was part of a burst.
+func (rl *rateLimiter) refundConsumer(l *lease, lastDelivery int64) {
+	switch r := rl.policy.cfg.consumerRate(); {
+	case r.isBucket():
+		rl.lastSlot = max(rl.lastSlot-r.refundInBucket(&rl.counter, l, lastDelivery), 0)
+	case rl.lastSlot == l.start:
+		rl.lastSlot = max(rl.lastSlot-r.interval, 0)
 		rl.counter.uncountLast()
 	}
 }
@@ -177,8 +209,8 @@ func (rl *rateLimiter) skipBurst(lastDelivery int64) {
 func (s *Scheduler) MarkSent(consumerSeq uint64, now int64) { s.rates.markSent(consumerSeq, now) }
 
 // RefundRate frees the slots that a running job has used under the consumer's rate and its tenant's rate. The caller must
-// end the lease next. A slot stays used if a later slot has been used, because two jobs would otherwise start too close
-// together.
+// end the lease next. Without a burst, a slot stays used if a later slot has been used, because two jobs would otherwise
+// start too close together.
 func (s *Scheduler) RefundRate(seq, consumerSeq uint64, now int64) {
 	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
 		s.refundRates(l)
@@ -186,8 +218,8 @@ func (s *Scheduler) RefundRate(seq, consumerSeq uint64, now int64) {
 }
 
 func (s *Scheduler) refundRates(l *lease) {
-	s.rates.refundConsumer(l)
-	if s.rates.refundTenant(l) {
+	s.rates.refundConsumer(l, s.leases.deliveredTime)
+	if s.rates.refundTenant(l, s.leases.deliveredTime) {
 		s.lanes.wakeTenant(l.lane.tenant)
 	}
 }

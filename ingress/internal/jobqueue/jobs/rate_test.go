@@ -43,11 +43,18 @@ func eachRate(f func(cfg Config, count int, period time.Duration)) {
 	}
 }
 
-func TestNoPeriodHasMoreDeliveriesThanItsRate(t *testing.T) {
+func TestNoPeriodHasMoreDeliveriesThanItsRateAndBurst(t *testing.T) {
 	t.Parallel()
+	for _, burst := range []int{1, 5, 80} {
+		checkPeriods(t, burst)
+	}
+}
+
+func checkPeriods(t *testing.T, burst int) {
 	rng := rand.New(rand.NewPCG(testseed.Pick(t), 1))
 	eachRate(func(cfg Config, count int, period time.Duration) {
-		cfg.AckWait = time.Hour
+		cfg.AckWait, cfg.Burst, cfg.TenantBurst = time.Hour, burst, burst
+		count += burst - 1
 		q := newQueue(t, cfg)
 		sometimes := func() bool { return rng.IntN(count+3) == 0 }
 		var stalled int64
@@ -72,7 +79,7 @@ func TestNoPeriodHasMoreDeliveriesThanItsRate(t *testing.T) {
 				t.Fatalf("%+v: %d deliveries within %v", cfg, count+1, gap)
 			}
 		}
-		q.wait(3 * time.Minute)
+		q.wait(time.Hour)
 		if len(q.rates.tenantCounters) > 0 {
 			t.Errorf("%+v: an idle tenant has a window", cfg)
 		}
@@ -117,5 +124,29 @@ func TestRefundRateFreesOnlyTheLatestSlot(t *testing.T) {
 		if d := q.take(); d.Seq != 3 {
 			t.Errorf("%+v: after the refund of the latest slot, got job %d, want 3", cfg, d.Seq)
 		}
+	}
+}
+
+func TestRefundsNeverLetMoreThanTheBurstStartAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, cfg := range []Config{{RateCount: 100, RatePeriod: time.Hour}, {TenantRateCount: 100, TenantRatePeriod: time.Hour}} {
+		cfg.AckWait, cfg.Burst, cfg.TenantBurst = 24*time.Hour, 3, 3
+		q := newQueue(t, cfg)
+		for range 20 {
+			q.publish(Job{Tenant: name(1)}, 0)
+		}
+		giveBack := func(deliveries ...Delivery) {
+			for _, d := range deliveries {
+				q.Return(d.Seq, d.ConsumerSeq, q.now)
+			}
+		}
+		giveBack(q.fetch(), q.fetch(), q.fetch())
+		q.runAll(3)
+		q.wait(time.Hour)
+		old := []Delivery{q.fetch(), q.fetch(), q.fetch()}
+		q.wait(time.Hour)
+		q.runAll(3)
+		giveBack(old...)
+		q.runAll(0)
 	}
 }

@@ -30,6 +30,8 @@ type Config struct {
 	RatePeriod          time.Duration
 	TenantRateCount     int
 	TenantRatePeriod    time.Duration
+	// Burst and TenantBurst are how many jobs may start at once under the two rates. 0 means 1.
+	Burst, TenantBurst int
 	// DeadLetter makes a term leave the job dead instead of removing it.
 	DeadLetter bool
 	// KeyPriority lets the jobs that wait for a key raise the priority of the key's owner. It applies to the jobs that are
@@ -106,6 +108,7 @@ type Scheduler struct {
 	backlog backlog
 	roster  roster
 	rates   rateLimiter
+	holds   holdTable
 	delays  delayCounts
 	lanes   laneSet
 	leases  leaseTable
@@ -137,9 +140,10 @@ func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 		s.roster.processes = &Processes{}
 	}
 	s.rates = rateLimiter{policy: &s.policy, rows: &s.rows, tenantCounters: map[Name]*rateCounter{}, sweep: sweep{at: Never}}
+	s.holds = holdTable{policy: &s.policy, rows: &s.rows}
 	s.delays = delayCounts{policy: &s.policy, rows: &s.rows, buckets: list{prefix: []byte{kindBucket}}}
 	s.lanes = laneSet{
-		policy: &s.policy, rows: &s.rows, rates: &s.rates, delays: &s.delays,
+		policy: &s.policy, rows: &s.rows, rates: &s.rates, holds: &s.holds, delays: &s.delays,
 		byID: map[laneID]*lane{}, tenants: map[Name]*busyTenant{},
 	}
 	for class := range s.lanes.turns {
@@ -191,6 +195,7 @@ func Load(env Env, cfg Config) (*Scheduler, error) {
 		s.rebuild.lostRedoLog = true
 	}
 	s.rows.checkDecoded(&d, "state")
+	s.holds.load()
 	s.lanes.resetCensus()
 	s.loadLeases(leases, floor)
 	s.review.load()
@@ -244,7 +249,7 @@ func (s *Scheduler) Configure(cfg Config) {
 	if cfg.RetryMax < s.policy.cfg.RetryMax && s.delays.jobs > 0 {
 		s.review.start()
 	}
-	if cfg.tenantRate().interval != s.policy.tenantInterval() {
+	if cfg.tenantRate().interval != s.policy.tenantInterval() || cfg.TenantBurst != s.policy.cfg.TenantBurst {
 		s.rates.restartSweep()
 	}
 	s.roster.trialWindow = int64(min(cfg.AckWait, maxTrialWindow))
@@ -279,7 +284,7 @@ func (s *Scheduler) Flush() {
 
 // Deadline returns when ProcessDue has work to do, or Never.
 func (s *Scheduler) Deadline() int64 {
-	at := min(s.delays.buckets.firstDue(), s.rates.sweep.at)
+	at := min(s.delays.buckets.firstDue(), s.rates.sweep.at, s.holds.nextSweep())
 	if l := s.leases.expiries.first(); l != nil {
 		at = min(at, l.end)
 	}
@@ -289,8 +294,8 @@ func (s *Scheduler) Deadline() int64 {
 	return at
 }
 
-// ProcessDue ends or prolongs expired leases, counts the delayed jobs that fell due and sweeps the pace rows, up to MaxStep
-// of each. It appends the jobs that died to died.
+// ProcessDue ends or prolongs expired leases, counts the delayed jobs that fell due and sweeps the paces and holds, up to
+// MaxStep of each. It appends the jobs that died to died.
 func (s *Scheduler) ProcessDue(died []DeadJob, now int64) []DeadJob {
 	s.index.advanceClock(now)
 	for range MaxStep {
@@ -313,6 +318,7 @@ func (s *Scheduler) ProcessDue(died []DeadJob, now int64) []DeadJob {
 	s.delays.removeDueBuckets()
 	s.index.advanceClock(s.policy.clock) // countedUntil can now pass the removed buckets
 	s.lanes.sweepPaces()
+	s.lanes.sweepHolds()
 	if s.rows.buffer.Deadline() <= s.policy.clock {
 		s.rows.dirty = true // so that a Flush follows, which shortens the redo log
 	}

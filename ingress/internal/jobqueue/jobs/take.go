@@ -7,11 +7,11 @@ type Status uint8
 const (
 	// Found means that there is a job to deliver.
 	Found Status = iota
-	// Empty means that no job is ready, or that only tenants at their cap or rate have one.
+	// Empty means that no job is ready, or that only held tenants and those at their cap or rate have one.
 	Empty
 	// AtLeaseLimit means that the consumer holds max_ack_pending leases.
 	AtLeaseLimit
-	// RateLimited means that a job is ready, but the rate delays it until ReadyAt.
+	// RateLimited means that a job is ready, but the consumer's rate or hold delays it until ReadyAt.
 	RateLimited
 	// Indexing means that the backlog is not indexed yet, or that the index must be rebuilt.
 	Indexing
@@ -50,6 +50,9 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 	if status != Found {
 		return Delivery{}, status
 	}
+	if s.HeldUntil(suspect.lane.tenant) > s.policy.clock { // draining a worker would only delay the other tenants
+		return s.peekLanes(nil)
+	}
 	// A trial is due. It starts if the limits allow it and a worker is idle. Otherwise a worker is drained for it.
 	if s.BlockingLimit(&Job{Tenant: suspect.lane.tenant}, now) == "" && s.roster.chooseIdle(s.roster.pulls, s.policy.clock) {
 		return s.nextDelivery(&suspect), Found
@@ -64,7 +67,7 @@ func (s *Scheduler) peekLanes(draining *workerProcess) (Delivery, Status) {
 	if status != Found {
 		return Delivery{}, status
 	}
-	if s.rates.consumerAllowedAt() > s.policy.clock {
+	if max(s.rates.consumerAllowedAt(), s.holds.until) > s.policy.clock {
 		return Delivery{}, RateLimited
 	}
 	from := l.nextList(s.policy.clock)
@@ -108,7 +111,7 @@ func (s *Scheduler) pickLane() (*lane, Status) {
 		}
 		t := s.lanes.tenants[l.id.tenant]
 		capped := t != nil && s.policy.atTenantCap(t)
-		if !capped && !s.lanes.rateLimited(l) {
+		if !capped && s.lanes.tenantAllowedAt(l.id.tenant) <= s.policy.clock {
 			return l, Found
 		}
 		skipped++
@@ -212,7 +215,7 @@ func (s *Scheduler) ReadyAt() int64 {
 	if l := s.lanes.sleeping.first(); l != nil {
 		at = min(at, l.turn.at)
 	}
-	at = max(at, s.rates.consumerAllowedAt())
+	at = max(at, s.rates.consumerAllowedAt(), s.holds.until)
 	if at <= s.policy.clock {
 		return longAgo
 	}

@@ -5,14 +5,14 @@ package jobs
 // instead, so a lane that returns to that turn repeatedly reuses one row key.
 const ordinalTurn = 1 << 63
 
-// nextTurn returns the turn that a lane should have. If its first job or its tenant's rate is not due, the turn is at that
+// nextTurn returns the turn that a lane should have. If its first job or its tenant is not due, the turn is at that
 // future time. Otherwise the lane keeps a turn that has already come, or joins the end of the line.
 func (ls *laneSet) nextTurn(l *lane) pos {
 	if l.empty() {
 		return pos{}
 	}
 	first := l.firstPos()
-	first.at = max(first.at, ls.rates.tenantAllowedAt(l.id.tenant))
+	first.at = max(first.at, ls.tenantAllowedAt(l.id.tenant))
 	switch {
 	case first.at > ls.policy.clock:
 		return first
@@ -98,9 +98,9 @@ func (ls *laneSet) wakeTenant(tenant Name) {
 	}
 }
 
-// rateLimited reports whether the tenant rate holds back a lane.
-func (ls *laneSet) rateLimited(l *lane) bool {
-	return ls.rates.tenantAllowedAt(l.id.tenant) > ls.policy.clock
+// tenantAllowedAt returns when a tenant's rate and its hold allow its next delivery.
+func (ls *laneSet) tenantAllowedAt(tenant Name) int64 {
+	return max(ls.rates.tenantAllowedAt(tenant), ls.holds.tenantUntil(tenant))
 }
 
 // firstOfClass returns the lane of a class that delivers next, or nil if no turn has come. It compares the first resident
