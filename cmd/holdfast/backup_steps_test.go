@@ -27,6 +27,7 @@ func TestStepsServicesAndSchedulesSurviveAMoveAndARestore(t *testing.T) {
 	q.must(source.Start(ctx))
 	admin, shop := source.Nodes[0].Config().AdminListen, shopClient{newBackupClient(ctx, t, source.Nodes[0].URL())}
 	shop.start()
+	shop.holdTenant()
 
 	var moves string
 	for _, group := range []string{"1", "2"} { // the queue is in one of them
@@ -36,13 +37,16 @@ func TestStepsServicesAndSchedulesSurviveAMoveAndARestore(t *testing.T) {
 		t.Fatalf("the queue has not moved: %s", moves)
 	}
 	wantRun(t, shell.ExitOK, []string{"backup", file, "--admin", admin})
+	shop.wantHold()
 	shop.finish()
 	q.must(source.Stop(ctx))
 
 	wantRun(t, shell.ExitOK, []string{"restore", file, "--data-dir", filepath.Join(dir, "a"), "--node-id", "a"})
 	restored := backupCluster(t, testcluster.Options{Dir: dir}, "a")
 	q.must(restored.Start(ctx))
-	shopClient{newBackupClient(ctx, t, restored.Nodes[0].URL())}.finish()
+	shop = shopClient{newBackupClient(ctx, t, restored.Nodes[0].URL())}
+	shop.wantHold()
+	shop.finish()
 }
 
 // shopClient uses the declared queue SHOP.
@@ -83,6 +87,17 @@ func (c shopClient) take(consumer, task, checkpoint string) string {
 func (c shopClient) enqueueOrder() {
 	c.t.Helper()
 	c.send("shop.order", strings.Repeat("\x00", 8), `"seqs":[1]`, "Holdfast-Jobs", "1", jsapi.HdrMsgID, "order")
+}
+
+func (c shopClient) holdTenant() {
+	c.t.Helper()
+	c.send("shop.call", "", `"seq":`, jsapi.HdrJobTenant, "acme")
+	c.send(c.take("workers", "call", ""), "+ACK", "", "X-Holdfast-Hold", "tenant 1h")
+}
+
+func (c shopClient) wantHold() {
+	c.t.Helper()
+	c.send("$JS.API.CONSUMER.INFO.SHOP.workers", "", `"tenants":[{"tenant":"acme"`)
 }
 
 const chatMessage = `{"id":"chat","topic":"turns","message_id":"first","value":"b25l"}`

@@ -101,6 +101,7 @@ func TestQueueRestoreKeepsAllStateInAClusterThatUsesTheSameIDs(t *testing.T) {
 	t.Parallel()
 	source, r := startRestoreTest(t, ""), startRestoreTest(t, "")
 	source.shop.start()
+	source.shop.holdTenant()
 	source.shop.send("shop.talk", "", `"seq":`, jsapi.HdrJobID, "talk")
 	lines := base64.StdEncoding.EncodeToString([]byte(`{"lines":[{"topic":"token","value":"Hello"}]}`))
 	source.shop.send(source.shop.take("workers", "talk", ""), "+ACK", "", "X-Holdfast-Output", lines)
@@ -124,6 +125,7 @@ func TestQueueRestoreKeepsAllStateInAClusterThatUsesTheSameIDs(t *testing.T) {
 	}
 	r.shop.call("INFO", `{"seq":2}`, `"state":"done"`)
 	r.shop.call("INFO", `{"id":"leg"}`, `"state":"cancelled"`)
+	r.shop.wantHold()
 	r.want(shell.ExitOK, "resume SHOP")
 	r.shop.finish()
 	r.shop.call("INFO", `{"id":"talk","output_after":0}`, `"Hello"`)

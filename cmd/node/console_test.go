@@ -142,7 +142,7 @@ func TestSecurityConsoleNeedsATokenWhereClientsAuthenticate(t *testing.T) {
 			for _, path := range []string{"messages", "payload"} {
 				consoleCall{path: path + "?account=$G&stream=Q&seq=1", status: 403, contains: config.TokenFlag}.check(t, n, "")
 			}
-			for _, path := range []string{"redrive", "cancel", "purge", "pause", "resume"} {
+			for _, path := range []string{"redrive", "cancel", "purge", "pause", "resume", "lift"} {
 				consoleCall{path: path, post: `{"account":"$G","stream":"Q","seq":"1"}`, status: 403, contains: config.TokenFlag}.check(t, n, "")
 			}
 			consoleCall{path: "queues", status: 200, contains: `"messages":1,`}.check(t, n, "")

@@ -1,6 +1,7 @@
 // The questions of an on-call engineer.
 import assert from "node:assert/strict";
 
+import { liftHolds } from "./holds.mjs";
 import { confirm, inspectBoth, markup, open, options, questions, sees, times } from "./page.mjs";
 
 /** @import { JsMsg } from "@nats-io/jetstream" */
@@ -265,5 +266,7 @@ export async function onCall(t, browser) {
     assert.ok(n >= size.dead / 3 - 2 && n <= size.dead / 3);
     assert.equal(await stored("EMAILS_DEAD"), (size.dead * 2) / 3 - 2 - n);
   });
+
+  await t.test("see and lift holds", () => liftHolds(session));
   await session.close();
 }

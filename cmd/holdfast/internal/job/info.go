@@ -116,6 +116,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 }
 
 func describeTimes(job *jsapi.JobInfo, now time.Time, row func(name, value string)) {
+	row("Held until", natsclient.When(job.HeldUntil, now))
 	row("Scheduled for", natsclient.When(job.ScheduledAt, now.Add(-job.ClockOffset)))
 	row("Published", natsclient.When(job.Published, now))
 	row("Last fired", natsclient.When(job.LastFired, now))
@@ -224,6 +225,9 @@ func (q *queue) explainHold(ctx context.Context, job *jsapi.JobInfo) string {
 		return q.describeDelay(job)
 	case jsapi.HeldByPaused:
 		return "Its consumer is paused. To resume it: " + queueCommand("resume", "--consumer", job.Consumer)
+	case jsapi.HeldByHold:
+		return "A worker has put its tenant or its consumer on hold, as for an upstream's limit. See: " +
+			queueCommand("info")
 	default:
 		return explainOtherHold(job)
 	}

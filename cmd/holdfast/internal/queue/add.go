@@ -159,7 +159,7 @@ func (a *addCmd) compare(c *client, have *parts) error {
 		changes = append(changes, historyChanges(have.History, a.History.apply(have.History))...)
 	}
 	if have.Consumer != nil {
-		if err := a.Workers.checkRetryFor(a.Workers.apply(have.Consumer)); err != nil {
+		if err := a.Workers.checkApplied(a.Workers.apply(have.Consumer)); err != nil {
 			return err
 		}
 		more := consumerChanges(have.Consumer, a.Workers.apply(have.Consumer))

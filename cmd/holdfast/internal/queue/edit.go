@@ -106,7 +106,7 @@ func (e *editCmd) planConsumer(ctx context.Context, c *client, plan *edit, queue
 	have := found[0].Config
 	want, err := checkConfigs(queue, e.Workers.apply(have))
 	if err == nil {
-		err = e.Workers.checkRetryFor(want)
+		err = e.Workers.checkApplied(want)
 	}
 	if err != nil {
 		return err

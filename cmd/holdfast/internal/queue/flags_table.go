@@ -22,7 +22,7 @@ type Command struct {
 	Service   serviceCmd   `cmd:"" help:"Give some tasks of a queue to a service, which has a consumer of its own."`
 	Redrive   redriveCmd   `cmd:"" help:"Move dead letters back into their queue."`
 	Pause     pauseCmd     `cmd:"" help:"Stop delivering jobs. Running jobs and publishing continue."`
-	Resume    resumeCmd    `cmd:"" help:"Deliver jobs again after a pause."`
+	Resume    resumeCmd    `cmd:"" help:"Deliver jobs again after a pause, and lift the holds that workers have asked for."`
 	Cancel    cancelCmd    `cmd:"" help:"Remove jobs or schedules by sequence or subject. The worker of a running job learns of it only if the queue has a history."`
 	Purge     purgeCmd     `cmd:"" help:"Remove all jobs and schedules of a queue, or its dead letters, or its history."`
 	Release   releaseCmd   `cmd:"" help:"Free the keys that cancelled or purged jobs still hold, once their workers are dead."`
@@ -63,6 +63,8 @@ type consumerSettings struct {
 	TenantMaxRunning *int           `type:"limit" placeholder:"N" help:"Most jobs of one tenant that run at once. A new queue is unlimited."`
 	Rate             string         `placeholder:"COUNT/PERIOD" help:"Most deliveries per period, such as 100/s or 5/10m. A new queue is unlimited."`
 	TenantRate       string         `placeholder:"COUNT/PERIOD" help:"Most deliveries to one tenant per period. A new queue is unlimited."`
+	Burst            *int           `placeholder:"N" help:"Most jobs that start at once under --rate after a quiet time, up to 10000. A new queue has 1."`
+	TenantBurst      *int           `placeholder:"N" help:"Most jobs of one tenant that start at once under --tenant-rate. A new queue has 1."`
 	ASCIIHeaders     *bool          `name:"ascii-headers" negatable:"" help:"Encode the header values of deliveries that are not ASCII, for clients such as Java's jnats. Off for a new queue."`
 }
 
@@ -193,6 +195,7 @@ type pauseCmd struct {
 
 type resumeCmd struct {
 	Name     string                 `arg:"" help:"Name of the queue."`
+	Tenant   *string                `once:"" placeholder:"NAME" help:"Only lift the hold of this tenant. An empty name stands for the jobs without one."`
 	Consumer []string               `placeholder:"NAME" help:"Only these consumers (default: all)."`
 	Client   natsclient.ClientFlags `embed:""`
 }

@@ -32,6 +32,8 @@ type summary struct {
 	OldestReadyWait time.Duration `json:"oldest_ready_wait"`
 	// Paused names the consumers that are paused.
 	Paused []string `json:"paused,omitempty"`
+	// Held names the consumers that have a hold, on all jobs or on those of a tenant.
+	Held []string `json:"held,omitempty"`
 	// NoWorker names the consumers that have ready jobs and no worker.
 	NoWorker []string `json:"no_worker,omitempty"`
 	// Quarantined is true if the queue has an invalid row. Its consumers and their counts are then unknown.
@@ -72,6 +74,9 @@ func (c *client) summarize(ctx context.Context, queue, letters, history *jsapi.S
 		s.OldestReadyWait = max(s.OldestReadyWait, readyWait(consumer))
 		if consumer.Paused {
 			s.Paused = append(s.Paused, consumer.Name)
+		}
+		if consumer.Holds != nil {
+			s.Held = append(s.Held, consumer.Name)
 		}
 		if consumer.NoWorker() {
 			s.NoWorker = append(s.NoWorker, consumer.Name)
@@ -142,6 +147,9 @@ func (c *client) describeList(w io.Writer, queues []*summary) {
 		subjects := strings.Join(q.Subjects, ", ")
 		if len(q.Paused) > 0 {
 			subjects += "  (paused: " + strings.Join(q.Paused, ", ") + ")"
+		}
+		if len(q.Held) > 0 {
+			subjects += "  (holds: " + strings.Join(q.Held, ", ") + ")"
 		}
 		if len(q.NoWorker) > 0 {
 			subjects += "  (no worker: " + strings.Join(q.NoWorker, ", ") + ")"
@@ -324,6 +332,7 @@ func describeConsumer(w io.Writer, info *jsapi.ConsumerInfo) {
 	if info.Paused {
 		line(w, "Paused\t%s", pauseLength(info.PauseRemaining))
 	}
+	describeHolds(w, info)
 	if info.NoWorker() {
 		line(w, "No worker\tjobs are ready, but no worker is running one or asking for one")
 	}
@@ -336,6 +345,13 @@ func describeConsumer(w io.Writer, info *jsapi.ConsumerInfo) {
 		limit(cfg.MaxAckPending), limit(settings.TenantMaxRunning), rate(settings.RateCount, settings.RatePeriod))
 	if settings.TenantRateCount > 0 {
 		line(w, "Tenant rate\t%s", rate(settings.TenantRateCount, settings.TenantRatePeriod))
+	}
+	burst, tenantBurst := cfg.JobBursts()
+	if burst > 1 {
+		line(w, "Burst\t%d", burst)
+	}
+	if tenantBurst > 1 {
+		line(w, "Tenant burst\t%d", tenantBurst)
 	}
 	if hasASCIIHeaders(&cfg) {
 		line(w, "Headers\tdelivered as ASCII")

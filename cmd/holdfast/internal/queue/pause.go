@@ -32,9 +32,14 @@ func (k *pauseCmd) Run(p *natsclient.Process) error {
 	})
 }
 
-// Run resumes the consumers of a queue.
+// Run resumes the consumers of a queue, which also lifts their holds, or lifts the hold of one tenant.
 func (r *resumeCmd) Run(p *natsclient.Process) error {
-	return run(p, &r.Client, func(ctx context.Context, c *client) error { return c.pause(ctx, r.Name, r.Consumer, 0) })
+	return run(p, &r.Client, func(ctx context.Context, c *client) error {
+		if r.Tenant != nil {
+			return c.liftHold(ctx, r.Name, r.Consumer, *r.Tenant)
+		}
+		return c.pause(ctx, r.Name, r.Consumer, 0)
+	})
 }
 
 // pause pauses the named consumers, or all, for a time. With 0 it resumes them.

@@ -81,6 +81,8 @@ func (s *consumerSettings) apply(old *jsapi.ConsumerConfig) *jsapi.ConsumerConfi
 			cfg.Metadata[key] = value
 		}
 	}
+	setBurst(cfg.Metadata, jsapi.MetaBurst, s.Burst)
+	setBurst(cfg.Metadata, jsapi.MetaTenantBurst, s.TenantBurst)
 	if orZero(s.ASCIIHeaders) {
 		cfg.Metadata[jsapi.MetaASCIIHeaders] = "true"
 	} else if s.ASCIIHeaders != nil {
@@ -101,6 +103,25 @@ func setNumber(metadata map[string]string, key string, n *int) {
 	if n != nil {
 		metadata[key] = strconv.Itoa(*n)
 	}
+}
+
+// setBurst leaves the default out, so that every release accepts it.
+func setBurst(metadata map[string]string, key string, burst *int) {
+	setNumber(metadata, key, burst)
+	if orZero(burst) == 1 {
+		delete(metadata, key)
+	}
+}
+
+// checkApplied rejects the flags that have no effect on a consumer to which they have been applied.
+func (s *consumerSettings) checkApplied(cfg *jsapi.ConsumerConfig) error {
+	switch {
+	case orZero(s.Burst) > 1 && cfg.Metadata[jsapi.MetaRate] == "":
+		return errors.New("--burst needs a rate; also give --rate, such as 100/1h")
+	case orZero(s.TenantBurst) > 1 && cfg.Metadata[jsapi.MetaTenantRate] == "":
+		return errors.New("--tenant-burst needs a rate per tenant; also give --tenant-rate, such as 100/1h")
+	}
+	return s.checkRetryFor(cfg)
 }
 
 // change is a setting that differs between two configurations. Its values are as the flag takes them.
@@ -136,6 +157,8 @@ func queueChanges(from, to *jsapi.StreamConfig) []change {
 
 func consumerChanges(from, to *jsapi.ConsumerConfig) []change {
 	a, b := from.JobConsumer(), to.JobConsumer()
+	oldBurst, oldTenantBurst := from.JobBursts()
+	newBurst, newTenantBurst := to.JobBursts()
 	return differences([]change{
 		{"--max-deliver", limit(from.MaxDeliver), limit(to.MaxDeliver)},
 		{"--ack-wait", natsclient.Duration(from.AckWait), natsclient.Duration(to.AckWait)},
@@ -146,6 +169,8 @@ func consumerChanges(from, to *jsapi.ConsumerConfig) []change {
 		{"--tenant-max-running", limit(a.TenantMaxRunning), limit(b.TenantMaxRunning)},
 		{"--rate", rate(a.RateCount, a.RatePeriod), rate(b.RateCount, b.RatePeriod)},
 		{"--tenant-rate", rate(a.TenantRateCount, a.TenantRatePeriod), rate(b.TenantRateCount, b.TenantRatePeriod)},
+		{"--burst", strconv.Itoa(oldBurst), strconv.Itoa(newBurst)},
+		{"--tenant-burst", strconv.Itoa(oldTenantBurst), strconv.Itoa(newTenantBurst)},
 		{"--ascii-headers", strconv.FormatBool(hasASCIIHeaders(from)), strconv.FormatBool(hasASCIIHeaders(to))},
 	})
 }

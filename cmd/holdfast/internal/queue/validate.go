@@ -25,7 +25,7 @@ func (a *addCmd) Validate() error {
 	if err == nil && a.Name != "" {
 		_, err = checkConfigs(a.queueConfig(), a.consumerConfig())
 	}
-	return cmp.Or(err, a.Workers.checkRetryFor(a.consumerConfig()))
+	return cmp.Or(err, a.Workers.checkApplied(a.consumerConfig()))
 }
 
 // Validate rejects an edit that changes nothing.

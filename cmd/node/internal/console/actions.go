@@ -38,7 +38,7 @@ type action struct {
 	// Consumer is paused for Seconds, or with 0 until it is resumed.
 	Consumer string `json:"consumer"`
 	Seconds  uint32 `json:"seconds"`
-	// Batch, of Tenant, is cancelled.
+	// Batch, of Tenant, is cancelled. A lift ends the hold of Tenant in Consumer.
 	Batch  string `json:"batch"`
 	Tenant string `json:"tenant"`
 	// Children makes the cancel of a job or a batch include the descendants.
@@ -235,6 +235,9 @@ func (act *action) buildRequest(name string) (subject string, request any, err e
 		return on(jsapi.VerbJobCancel), jsapi.JobCancelRequest{JobRef: batch, Children: act.Children}, nil
 	case "purge":
 		return on(jsapi.VerbStreamPurge), jsapi.PurgeRequest{Sequence: act.Seq + 1}, nil
+	case "lift":
+		changes := map[string]string{"service": act.Consumer, "lift_hold": act.Tenant}
+		return on(jsapi.VerbJobConfigure), changes, checkName("consumer", act.Consumer)
 	case "pause", "resume":
 		return on(jsapi.VerbConsumerPause) + "." + act.Consumer, act.pauseRequest(name), checkName("consumer", act.Consumer)
 	}

@@ -59,7 +59,8 @@ type consumer struct {
 	Pulls       int  `json:"pulls"`
 	NoWorker    bool `json:"no_worker"`
 	// PausedFor is the rest of a pause, in seconds.
-	PausedFor float64 `json:"paused_for"`
+	PausedFor float64      `json:"paused_for"`
+	Holds     *jsapi.Holds `json:"holds,omitempty"`
 	// DeadWaitingFor says why dead jobs are still in the queue.
 	DeadWaitingFor string `json:"dead_waiting_for,omitempty"`
 }
@@ -67,7 +68,7 @@ type consumer struct {
 func newConsumer(c *ingress.ConsumerReport, now time.Time) consumer {
 	out := consumer{
 		counts: consumerCounts(c, now), Name: c.Name, Counting: c.Counting, Redelivered: c.NumRedelivered,
-		Pulls: c.NumWaiting, PausedFor: c.PauseRemaining.Seconds(), NoWorker: c.NoWorker(),
+		Pulls: c.NumWaiting, PausedFor: c.PauseRemaining.Seconds(), NoWorker: c.NoWorker(), Holds: c.Holds,
 	}
 	if c.Config != nil {
 		out.Filters = c.Config.Filters()

@@ -61,6 +61,8 @@ type row struct {
 	Kind      string `json:"kind"`
 	Consumers int    `json:"consumers"`
 	Paused    int    `json:"paused"` // of the consumers
+	// Held is set if a consumer has a hold.
+	Held bool `json:"held,omitempty"`
 	// NoWorker is set if a consumer has ready jobs and no worker.
 	NoWorker bool `json:"no_worker"`
 	// Done, Failed and Rejected count the jobs, attempts and publishes of about the last hour.
@@ -214,6 +216,7 @@ func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 		c := &s.Consumers[i]
 		r.add(new(consumerCounts(c, now)))
 		r.NoWorker = r.NoWorker || c.NoWorker()
+		r.Held = r.Held || c.Holds != nil
 		if c.Paused {
 			r.Paused++
 		}

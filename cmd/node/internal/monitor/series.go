@@ -30,6 +30,7 @@ const (
 	consumerDead
 	consumerReadyAge
 	consumerRunnable
+	consumerHolds
 	jobsByState
 	seriesOmitted
 	groupsOmitted
@@ -99,6 +100,13 @@ func appendConsumer(samples []sample, c *ingress.ConsumerReport, now time.Time) 
 		sample{gauge: consumerWaiting, value: float64(c.NumWaiting)})
 	if c.Runnable != nil {
 		samples = append(samples, sample{gauge: consumerRunnable, value: float64(*c.Runnable)})
+	}
+	if c.Holds != nil {
+		holds := c.Holds.TenantCount
+		if !c.Holds.Until.IsZero() {
+			holds++
+		}
+		samples = append(samples, sample{gauge: consumerHolds, value: float64(holds)})
 	}
 	j := c.Holdfast
 	if j == nil {

@@ -7,6 +7,7 @@ import { rejections } from "./describe.js";
 import { h, patch } from "./dom.js";
 import { bytes, duration, integer, sentence } from "./format.js";
 import { record, withHistory } from "./history.js";
+import { holdsOf } from "./holds.js";
 import { periodCharts } from "./periods.js";
 import { poll } from "./poll.js";
 import { byState, isJobQueue, tags } from "./queues.js";
@@ -66,6 +67,9 @@ export function queueView({ session, params, signal }) {
     return actionButton(text, !session.locked && (() => action(target, c.name).then(refresh)), { "aria-label": `${text} ${c.name}` });
   }
 
+  /** @type {import("./holds.js").Control} */
+  const control = (text, label, act) => actionButton(text, !session.locked && (() => lists.after(act())), { "aria-label": label });
+
   /** @param {QueueDetail} queue */
   function show(queue) {
     const linkedToCharts = body.hidden && params.has("task");
@@ -78,6 +82,7 @@ export function queueView({ session, params, signal }) {
       button("Charts and consumers", () => charts.scrollIntoView(), { class: "link" }));
     patch(problem, session.locked && notice("warn", sentence(session.locked)),
       queue.rejected > 0 && rejections(queue.rejected, "the last hour", queue.last_rejection),
+      ...queue.page.flatMap((c) => holdsOf(target, c, control)),
       ...(queue.warnings ?? []).map((warning) => notice("warn", warning)));
     figures.show(record([queue.account, queue.stream], queue.now, queue, queue.consumers), isJobQueue(queue));
     patch(consumers,

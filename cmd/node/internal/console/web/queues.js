@@ -48,6 +48,7 @@ export const tags = (queue) => [
   badge(queue.kind),
   queue.account !== "$G" && badge(`account ${queue.account}`),
   queue.paused > 0 && badge(queue.paused === queue.consumers ? "paused" : "partly paused", "warn"),
+  queue.held && badge("on hold", "warn"),
   queue.warnings && badge(plural(queue.warnings.length, "warning"), "warn"),
   queue.no_worker && mark(queue, "no worker", "bad", "workers", "Jobs are ready, and no worker asks for them"),
   queue.failed > 0 && mark(queue, `${compact(queue.failed)} failed attempt${queue.failed === 1 ? "" : "s"}`, "warn", "tasks",

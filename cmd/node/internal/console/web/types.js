@@ -26,13 +26,14 @@
  * @typedef {{ time: number, scope: number, messages: number, jobs: number, age: number, ready_age: number, dead: number,
  *   published: number, delivered: number }} Point a sample
  * @typedef {Target & Counts & { kind: string, consumers: number, paused: number, no_worker: boolean, done: number,
- *   failed: number, rejected: number, warnings?: string[], history?: Point[] }} Row
+ *   failed: number, rejected: number, held?: boolean, warnings?: string[], history?: Point[] }} Row
  * @typedef {Paging & { now: string, queues: Row[], sum: Counts, history?: Point[], missing: number,
  *   job_queues: number, job_sum: Counts, job_history?: Point[], problem?: string }} QueueList
  * @typedef {{ stream: string, messages: number, bytes: number, first_seq: string, last_seq: string,
  *   may_delete: boolean, may_purge: boolean }} Store
  * @typedef {Counts & { name: string, filters?: string[], counting: boolean, redelivered: number, pulls: number,
- *   no_worker: boolean, paused_for: number, dead_waiting_for?: string }} Consumer
+ *   no_worker: boolean, paused_for: number, dead_waiting_for?: string, holds?: Holds }} Consumer
+ * @typedef {{ until?: string, tenant_count: number, tenants?: { tenant: string, until: string }[] }} Holds
  * @typedef {Row & Paging & { now: string, subjects: string[] | null, leader: string, store: Store, letters?: Store,
  *   records?: Store, tenant_token?: number, page: Consumer[], last_rejection?: Rejection,
  *   quota?: { setting: string, used: number, limit: number } }} QueueDetail
@@ -59,7 +60,7 @@
  * @typedef {"ready" | "running" | "delayed" | "blocked" | "waiting" | "schedule" | "done" | "dead" | "cancelled"} State
  * @typedef {{ time: string, reason: string, text?: string }} Failure
  * @typedef {{ seq: string, id?: string, msg_id?: string, tenant?: string, key?: string, priority: number, state: State,
- *   consumer?: string, held_by?: string, holder?: string, published: string, due?: string, started?: string,
+ *   consumer?: string, held_by?: string, held_until?: string, holder?: string, published: string, due?: string, started?: string,
  *   lease_end?: string, ended?: string, worker?: string, attempts: number, max_attempts?: number, errors?: Failure[],
  *   reason?: string, dead_seq?: string, progress?: string, traceparent?: string, result?: Content, pattern?: string,
  *   time_zone?: string, target?: string, last_fired?: string, batches?: string[], after?: string[], steps?: string[],
@@ -94,7 +95,7 @@
  * @typedef {{ id: string, reason: string, detail: string, seqs: string[] }} ReasonGroup
  * @typedef {{ seqs: string[], next?: string, groups: ReasonGroup[] }} ReasonList
  * @typedef {"redrive" | "cancel" | "cancel-job" | "cancel-batch" | "run" | "finish" | "purge" | "pause" | "resume" |
- *   "skip" | "send" | "forget" | "matches" | "schedule"} Verb
+ *   "lift" | "skip" | "send" | "forget" | "matches" | "schedule"} Verb
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
  *   tenant?: string, result?: string, restart?: boolean, force?: boolean, forget?: string, job?: string, value?: string,
  *   signal?: string, topic?: string, message_id?: string, action?: string, state?: string, name?: string,
