@@ -92,8 +92,8 @@ type reportConfig struct {
 type jobsConfig struct {
 	reportConfig
 
-	Only    string   `placeholder:"REGEXP" help:"Only the matching tables: peers, memory, timing, cliffs."`
-	Backlog int      `default:"1000000" help:"Jobs in a backlog of timing and cliffs."`
+	Only    string   `placeholder:"REGEXP" help:"Only the matching tables: peers, memory, timing, cliffs, holds."`
+	Backlog int      `default:"1000000" help:"Jobs in a backlog of timing and cliffs. A hundredth as many tenants are held."`
 	Rounds  int      `default:"3" help:"Rounds; every rate is a median over them."`
 	Budgets []string `default:"256MiB,512MiB,1GiB,default" help:"Values of --memory in the memory table."`
 	Scale   float64  `default:"1" help:"Factor on the length of the timing measurements."`

@@ -40,6 +40,7 @@ func jobsParts(c *jobsConfig) []jobsPart {
 		{"memory", (*jobsRun).memory},
 		{"timing", oneTable((*jobsRun).timing, fmt.Sprintf("Backlog: %d jobs, scale: %v.", c.Backlog, c.Scale))},
 		{"cliffs", oneTable((*jobsRun).cliffs, "One node.")},
+		{"holds", oneTable((*jobsRun).holds, fmt.Sprintf("Three nodes, %d jobs, medians of %d runs.", c.Size, c.Rounds))},
 	}
 }
 
@@ -65,7 +66,7 @@ func (c *jobsConfig) parts() ([]jobsPart, error) {
 	}
 	parts := slices.DeleteFunc(jobsParts(c), func(p jobsPart) bool { return !only.MatchString(p.name) })
 	if len(parts) == 0 {
-		return nil, fmt.Errorf("--only: %q matches none of peers, memory, timing and cliffs", c.Only)
+		return nil, fmt.Errorf("--only: %q matches none of peers, memory, timing, cliffs and holds", c.Only)
 	}
 	if c.Update != "" {
 		for _, p := range parts {
