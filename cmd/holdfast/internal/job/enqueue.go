@@ -2,12 +2,9 @@ package job
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -19,7 +16,6 @@ import (
 )
 
 const (
-	coalescedHeader = "Holdfast-Jobs"
 	maxCoalesced    = 1000
 	maxCoalescedLen = 32 << 20
 	// targetBody is the size up to which jobs share a message. It passes a slow link in seconds.
@@ -48,16 +44,6 @@ type enqueued struct {
 	Seq       uint64 `json:"seq"`
 	Duplicate bool   `json:"duplicate,omitempty"`
 	rejection error
-}
-
-type coalescedReply struct {
-	Seqs       []uint64 `json:"seqs"`
-	Duplicates []int    `json:"duplicates"`
-	Errors     []struct {
-		Index       int           `json:"index"`
-		ErrCode     jsapi.ErrCode `json:"err_code"`
-		Description string        `json:"description"`
-	} `json:"errors"`
 }
 
 func (e *enqueuer) maxBody() int { return min(int(e.Conn.MaxPayload())-envelopeSize, maxCoalescedLen) }
@@ -127,16 +113,11 @@ func (e *enqueuer) enqueueMessage(ctx context.Context, payloads [][]byte) ([]enq
 
 // send repeats one message, with the payloads at the indexes, until it gets a reply.
 func (e *enqueuer) send(ctx context.Context, payloads [][]byte, indexes []int) ([]enqueued, error) {
-	m := &nats.Msg{Subject: e.subject, Header: nats.Header{
-		coalescedHeader: {strconv.Itoa(len(indexes))}, jsapi.HdrMsgID: {rand.Text()},
-	}}
+	m := natsclient.NewCoalesced(e.subject, len(indexes))
 	for _, i := range indexes {
-		for _, field := range [][]byte{[]byte(e.headers), payloads[i]} {
-			m.Data = binary.BigEndian.AppendUint32(m.Data, uint32(len(field)))
-			m.Data = append(m.Data, field...)
-		}
+		m.Data = natsclient.AppendJob(m.Data, e.headers, payloads[i])
 	}
-	var reply coalescedReply
+	var reply natsclient.CoalescedReply
 	sent, err := e.repeat(ctx, m, &reply)
 	tooLargeToSend := errors.Is(err, nats.ErrMaxPayload) && !sent
 	tooLarge := jsapi.IsCode(err, jsapi.CodeStreamMessageExceedsMaximum) || tooLargeToSend
@@ -150,19 +131,19 @@ func (e *enqueuer) send(ctx context.Context, payloads [][]byte, indexes []int) (
 	case isTemporary(err):
 		return nil, fmt.Errorf(`the cluster did not confirm within %s, so the jobs may or `+
 			`may not be stored; check "holdfast cluster status" and "holdfast job ls"`, e.timeout)
-	case jsapi.IsCode(err, jsapi.CodeBadRequest) && strings.Contains(err.Error(), coalescedHeader):
+	case jsapi.IsCode(err, jsapi.CodeBadRequest) && strings.Contains(err.Error(), natsclient.CoalescedHeader):
 		return nil, fmt.Errorf("this command needs Holdfast 0.4.0 or later on every node: %w", err)
 	case err != nil:
 		return nil, err
 	}
-	return reply.outcomes(len(indexes))
+	return readOutcomes(&reply, len(indexes))
 }
 
 var errNotSent = errors.New("not stored, because the queue was not reached")
 
 // repeat sends a message until it has a final reply or the time is up. It also reports whether a try may have reached the
 // queue.
-func (e *enqueuer) repeat(ctx context.Context, m *nats.Msg, reply *coalescedReply) (sent bool, err error) {
+func (e *enqueuer) repeat(ctx context.Context, m *nats.Msg, reply *natsclient.CoalescedReply) (sent bool, err error) {
 	err = retry(ctx, e.timeout, func() error {
 		bounded, cancel := context.WithTimeout(ctx, e.timeout+natsclient.TransferTime(len(m.Data)))
 		defer cancel()
@@ -180,19 +161,11 @@ func (e *enqueuer) repeat(ctx context.Context, m *nats.Msg, reply *coalescedRepl
 	return sent, err
 }
 
-func (r *coalescedReply) outcomes(count int) ([]enqueued, error) {
-	if len(r.Seqs) != count {
-		return nil, fmt.Errorf("the reply has %d sequences for %d jobs; check that --server is a Holdfast node",
-			len(r.Seqs), count)
+func readOutcomes(reply *natsclient.CoalescedReply, count int) ([]enqueued, error) {
+	stored, err := reply.Outcomes(count)
+	outcomes := make([]enqueued, len(stored))
+	for i, job := range stored {
+		outcomes[i] = enqueued{Seq: job.Seq, Duplicate: job.Duplicate, rejection: job.Err}
 	}
-	outcomes := make([]enqueued, count)
-	for i, seq := range r.Seqs {
-		outcomes[i] = enqueued{Seq: seq, Duplicate: slices.Contains(r.Duplicates, i)}
-		for _, e := range r.Errors {
-			if e.Index == i {
-				outcomes[i].rejection = &jsapi.Error{ErrCode: e.ErrCode, Description: e.Description}
-			}
-		}
-	}
-	return outcomes, nil
+	return outcomes, err
 }

@@ -69,7 +69,7 @@ func (c *Client) connect(ctx context.Context, onError func(error)) error {
 	}
 	if c.Flags.Persistent {
 		d.OnFailure, d.Uploading = c.outage.noteFailures, c.Uploader.Busy
-		d.Options = append(append(persistentOptions(), d.Options...),
+		d.Options = append(append(PersistentOptions(), d.Options...),
 			nats.DisconnectErrHandler(c.outage.noteDisconnect), nats.ReconnectHandler(c.outage.noteReconnect))
 		d.OnError = func(err error) {
 			if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, nats.ErrMaxSubscriptionsExceeded) ||

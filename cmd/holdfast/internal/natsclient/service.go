@@ -21,8 +21,8 @@ func (f *ServiceFlags) Client() *ClientFlags {
 	return &ClientFlags{Server: f.Server, Access: f.Access, Timeout: f.Timeout, Persistent: true}
 }
 
-// persistentOptions leave it to the socket to decide when pings have gone unanswered, or a write has blocked, for too long.
-func persistentOptions() []nats.Option {
+// PersistentOptions leave it to the socket to decide when pings have gone unanswered, or a write has blocked, for too long.
+func PersistentOptions() []nats.Option {
 	options := []nats.Option{
 		nats.MaxReconnects(-1), nats.ReconnectWait(reconnectWait),
 		nats.PingInterval(pingEvery), nats.MaxPingsOutstanding(math.MaxInt), nats.FlusherTimeout(maxTransfer),
