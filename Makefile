@@ -59,7 +59,7 @@ TEST_STAGES += ci-sim oracle ci-conformance
 # These depend on no timer, so they can run beside the others, at the lowest priority.
 BACKGROUND_STAGES := check-libraries check-scripts deploy-check ci-sim
 
-RELEASE_STAGES := docs first-job rehearsal chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts cut-off conformance planted
+RELEASE_STAGES := docs first-job rehearsal openapi chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts cut-off conformance planted
 
 SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-queue soak-kills soak-full-disks soak-chaos chaos-scale
 SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts kubernetes
@@ -233,6 +233,10 @@ arch: ## imports, package comments, README links
 
 security: ## the tests of the cluster secret, rejected peers, reloads and the admin listener
 	$(IN_MEMORY) go test -count=1 -timeout 20m -parallel 6 -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
+
+OPENAPI_VENV := $(CURDIR)/.cache/venv-openapi
+openapi: $(OPENAPI_VENV)/installed ## the HTTP gateway against its OpenAPI file, with schemathesis and a generated client (needs Python)
+	OPENAPI_TOOLS=$(OPENAPI_VENV)/bin go test -vet=off -count=1 -run '^TestHTTPOpenAPI$$' $(ARGS) ./cmd/holdfast
 
 fuzz: ## every fuzz target for FUZZTIME (ONLY=regexp)
 	@FUZZTIME=$(FUZZTIME) .ci/fuzz
@@ -526,6 +530,11 @@ $(VENV)/installed: testenv/clients/requirements.txt
 $(INSTALLERS)/installed: Makefile | $(VENV)/installed
 	$(VENV)/bin/python -m pip install --quiet --upgrade --target $(@D) uv==0.9.9
 	npm install --silent --ignore-scripts --no-audit --prefix $(@D) pnpm@10.34.11 @yarnpkg/cli-dist@4.19.0
+	touch $@
+
+$(OPENAPI_VENV)/installed: cmd/holdfast/testdata/openapi/requirements.txt
+	python3 -m venv --clear $(@D)
+	$(@D)/bin/pip install --quiet -r $<
 	touch $@
 
 .cache/site/venv/installed: .ci/site/requirements.txt

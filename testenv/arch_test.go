@@ -187,6 +187,12 @@ var ourImports = []importRow{
 	{pkg: "cmd/holdfast/internal/supervisor"},
 	{pkg: "cmd/holdfast/internal/work", may: []string{"ingress/jsapi", "ingress/worker", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/outbox", may: []string{smallFile, "ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/internal/signedlink", may: []string{smallFile}},
+	{pkg: "cmd/holdfast/internal/natspool", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/internal/gateway", may: []string{
+		smallFile, "ingress/jsapi", jobClient,
+		"cmd/holdfast/internal/natsclient", "cmd/holdfast/internal/natspool", "cmd/holdfast/internal/signedlink",
+	}},
 	{pkg: "cmd/holdfast/internal/migrate", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/internal/...", "cmd/internal/compat", "cmd/node", "ingress/jsapi", "storage"}},
 	{pkg: "cmd/jsbench"},
@@ -262,7 +268,7 @@ var thirdParty = []thirdPartyRow{
 	{library: "github.com/hashicorp/serf", only: []string{"discovery"}},
 	{library: "github.com/hashicorp/memberlist", only: []string{"discovery"}},
 	{library: "github.com/jackc", only: []string{"cmd/holdfast/internal/outbox", "testenv/..."}},
-	{library: "github.com/prometheus", only: []string{"cmd/node", "cmd/holdfast/internal/outbox", "testenv/..."}},
+	{library: "github.com/prometheus", only: []string{"cmd/node", "cmd/holdfast/internal/gateway", "cmd/holdfast/internal/outbox", "testenv/..."}},
 	{library: "github.com/alecthomas/kong", only: []string{"cmd/...", "testenv/..."}},
 }
 

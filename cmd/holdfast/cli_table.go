@@ -3,11 +3,13 @@ package main
 import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/backup"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/gateway"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/job"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/offline"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/outbox"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/queue"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/signedlink"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
@@ -21,6 +23,8 @@ type cli struct {
 	Job      job.Command           `cmd:"" help:"Add, find, inspect, wait for, cancel, finish and reschedule jobs and batches."`
 	Schedule queue.ScheduleCommand `cmd:"" help:"Create, list, run, pause and delete recurring jobs."`
 	Outbox   outbox.Command        `cmd:"" help:"Publish the jobs that applications insert into a PostgreSQL table."`
+	HTTP     gateway.Command       `cmd:"" name:"http" help:"Serve the HTTP API, with which any program can enqueue, await, signal and follow jobs."`
+	Link     signedlink.Command    `cmd:"" help:"Print a signed link, which permits one kind of request to the HTTP API without a login."`
 	Import   importCmd             `cmd:"" help:"Copy streams and their consumers from a JetStream server. Safe to repeat."`
 	Demo     demo.Cmd              `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
 	Cluster  clusterCmd            `cmd:"" help:"Inspect and manage a cluster."`

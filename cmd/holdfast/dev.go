@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/dev"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/gateway"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
@@ -50,6 +51,11 @@ func (c *devCmd) Run(env *shell.Env) (err error) {
 	if err != nil {
 		return err
 	}
+	api, err := gateway.NewEmbedded(c.LinkSecretFile)
+	if err != nil {
+		return shell.Usage(err)
+	}
+	cfg.AdminMiddleware = api.Wrap
 	folder, err := dev.NewFolder(env.Context)
 	if err != nil {
 		return err
@@ -63,7 +69,10 @@ func (c *devCmd) Run(env *shell.Env) (err error) {
 	if err != nil || n == nil {
 		return err
 	}
-	if err := c.awaitExit(env, n, folder.Path, parentExited); err != nil {
+	stopAPI := api.Start(env, n.ClientURL())
+	err = c.awaitExit(env, n, folder.Path, parentExited)
+	stopAPI()
+	if err != nil {
 		return stopFailedNode(env, n, log, err)
 	}
 	return stopNode(env, n, stopTimeout)
@@ -109,7 +118,8 @@ func (c *devCmd) announceNode(env *shell.Env, n *node.Node, dir string) {
 	} else if os.Getenv("HOLDFAST_CONTAINER") == "true" {
 		env.Line("           A published port does not reach the container's loopback; add --bind 0.0.0.0.")
 	}
-	env.Line("  console  %s\n", report.Console)
+	env.Line("  console  %s", report.Console)
+	env.Line("  HTTP API %sv1/openapi.json\n", report.Console)
 	env.Line("Next, in another terminal:\n")
 	for _, line := range demo.FirstSteps(report.URL) {
 		env.Line("  %s", line)

@@ -45,6 +45,8 @@
 //	schedule rm      delete a schedule
 //	work             run a program, or call a URL, for each job of a queue
 //	outbox           publish the rows of a PostgreSQL table as jobs
+//	http             serve the HTTP API for jobs
+//	link             print a signed link to that API
 //	import           copy streams and their consumers from a JetStream server
 //	demo             run three nodes under load, kill leaders, and count lost messages
 //	cluster local    run three or more nodes on this machine until a signal stops them

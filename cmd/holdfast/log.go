@@ -84,7 +84,7 @@ func bufferLogs(env *shell.Env, command string) (flush func(exitCode int)) {
 		if !slices.Contains(env.Args, "--help") && !slices.Contains(env.Args, "-h") { // help needs the terminal's width
 			wrap(&env.Stdout)
 		}
-	case "outbox":
+	case "outbox", "http":
 		wrap(&env.Stderr)
 	case "work": // its log has the jobs' standard error, which must not be dropped
 		surviveClosedLog()

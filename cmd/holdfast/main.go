@@ -47,6 +47,8 @@ func watchSignals(command string) (stops, reloads <-chan os.Signal) {
 			signal.Notify(hangups, syscall.SIGHUP)
 		}
 		return shell.WithoutCopies(signals, copyWindow), hangups
+	case "http":
+		return shell.WithoutCopies(signals, copyWindow), hangups
 	case "dev":
 		if !signal.Ignored(syscall.SIGHUP) {
 			signal.Notify(signals, syscall.SIGHUP)

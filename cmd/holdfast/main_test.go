@@ -12,7 +12,7 @@ import (
 
 // TestMain makes the test binary a node when it is started like one. It also runs the client commands of the production recipe.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && slices.Contains([]string{"serve", "dev", "queue", "job", "cluster", "secret", "work"}, os.Args[1]) {
+	if len(os.Args) > 1 && slices.Contains([]string{"serve", "dev", "queue", "job", "cluster", "secret", "work", "http"}, os.Args[1]) {
 		main()
 	}
 	// Under nohup, the programs that tests start would inherit that SIGHUP is ignored. A handler is not inherited.

@@ -13,7 +13,10 @@ import (
 func TestReferenceMetrics(t *testing.T) {
 	t.Parallel()
 	page := openReference(t, "metrics.md")
-	for part, rows := range map[string]metricRows{"node": nodeMetricRows(t), "streams": streamMetricRows(t), "outbox": outboxMetricRows(t)} {
+	for part, rows := range map[string]metricRows{
+		"node": nodeMetricRows(t), "streams": streamMetricRows(t), "outbox": outboxMetricRows(t),
+		"http": registeredMetricRows(parseGoSource(t, "cmd/holdfast/internal/gateway")),
+	} {
 		table := strings.Join(slices.Sorted(maps.Values(rows)), "")
 		if table == "" || strings.Contains(table, "?") {
 			t.Errorf("cannot read all metrics of the part %q from the source:\n%s", part, table)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/signedlink"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work"
 	"github.com/holdfast-mq/holdfast/cmd/internal/compat"
 )
@@ -43,7 +44,10 @@ func setByVariable(flag *kong.Flag) bool {
 
 // knownVariables lists the variables of all commands.
 func knownVariables(command *kong.Node) []string {
-	known := []string{secretVariable, operate.TokenVariable, work.SecretVariable, compat.Variable, binaryVariable}
+	known := []string{
+		secretVariable, operate.TokenVariable, work.SecretVariable, signedlink.SecretVariable,
+		compat.Variable, binaryVariable,
+	}
 	for _, flag := range command.Flags {
 		known = append(known, flag.Envs...)
 	}

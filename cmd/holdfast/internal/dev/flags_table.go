@@ -8,5 +8,6 @@ type Options struct {
 	FreePorts      bool   `xor:"port,console" help:"Choose free ports instead of the default ones."`
 	JSON           bool   `name:"json" help:"When the node is ready, print only one line of JSON, with url, console, dir, pid and version."`
 	ExitWithParent bool   `help:"Exit when the parent process ends or standard input is closed. For test runners."`
+	LinkSecretFile string `placeholder:"FILE" help:"File with the secret of signed links, for the HTTP API on the console's port. The variable HOLDFAST_LINK_SECRET may hold it instead."`
 	LogLevel       string `name:"log-level" default:"error" help:"Minimum level of the log on standard error: debug, info, warn or error."`
 }

@@ -86,6 +86,9 @@ func Start(ctx context.Context, cfg *config.Settings, c *Credentials, tasks *tas
 		IdleTimeout:       idleTimeout,
 		ErrorLog:          log.New(errorLog{s.log.Named("admin")}, "", 0),
 	}
+	if cfg.AdminMiddleware != nil {
+		s.srv.Handler = cfg.AdminMiddleware(s.srv.Handler)
+	}
 	go func() {
 		defer close(s.stopped)
 		if err := s.srv.Serve(c.wrapTLS(node.Limit(l))); !errors.Is(err, http.ErrServerClosed) {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"context"
+	"net/http"
 	"net/netip"
 	"time"
 
@@ -151,4 +152,7 @@ type Config struct {
 
 	// DroppedLogLines, if set, returns how many lines Logger has lost. The node reports that as a metric.
 	DroppedLogLines func() uint64 `kong:"-"`
+
+	// AdminMiddleware, if set, wraps the handler of AdminListen, outside its checks of tokens and origins.
+	AdminMiddleware func(http.Handler) http.Handler `kong:"-"`
 }

@@ -1,0 +1,256 @@
+openapi: 3.0.3
+info:
+  title: Holdfast
+  version: "1"
+  description: >-
+    Enqueue, await, signal and follow jobs. A request runs as the NATS user in its Authorization header.
+    Each operation on a queue also works as a signed link, which adds the parameters issued, expires and signature.
+    Later releases may add fields, events and reasons.
+security: [{}, {user: []}, {token: []}]
+
+paths:
+  /v1/queues/{queue}/tasks/{task}:
+    post:
+      operationId: enqueue
+      tags: [jobs]
+      summary: Enqueue a job, and optionally wait for its end.
+      parameters:
+        - $ref: "#/components/parameters/queue"
+        - $ref: "#/components/parameters/task"
+        - $ref: "#/components/parameters/tenant"
+        - $ref: "#/components/parameters/wait"
+        - $ref: "#/components/parameters/idempotencyKey"
+        - $ref: "#/components/parameters/idHeader"
+        - $ref: "#/components/parameters/idField"
+        - $ref: "#/components/parameters/idPrefix"
+        - $ref: "#/components/parameters/inboxPrefix"
+        - {name: headers, in: query, schema: {type: string}, description: "Request headers to store with the job, separated by commas."}
+        - {name: body_field, in: query, schema: {type: string}, description: "Stores the body as a string in this field of an object."}
+        - {name: Holdfast-Delay, in: header, schema: {type: string}, description: "A duration such as 10m, or forever."}
+        - {name: Holdfast-Deliver-At, in: header, schema: {type: string}, description: "The earliest start, as an RFC 3339 time."}
+        - {name: Holdfast-Priority, in: header, schema: {type: integer, minimum: 0, maximum: 9}, description: "Higher priorities run first."}
+        - {name: Holdfast-Key, in: header, schema: {type: string}, description: "Jobs that share a key run one at a time, in order."}
+        - {name: Holdfast-Tenant, in: header, schema: {type: string}, description: "The same as the parameter tenant."}
+        - {name: Holdfast-Tenant-Token, in: header, schema: {type: integer, minimum: 2, maximum: 16}, description: "The queue's tenant token, for a user who may not read it."}
+        - {name: Holdfast-Id, in: header, schema: {type: string}, description: "The same as Idempotency-Key."}
+        - {name: Holdfast-Reuse-Id, in: header, schema: {type: string, enum: ["true"]}, description: "Takes the ID of a dead or cancelled job."}
+        - {name: Holdfast-Unique, in: header, schema: {type: string}, description: "The job is a duplicate while one with this name is stored."}
+        - {name: Holdfast-Replace, in: header, schema: {type: string, enum: ["true"]}, description: "Replaces the job that has the unique name."}
+        - {name: Holdfast-Max-Delay, in: header, schema: {type: string}, description: "The longest total delay of a chain of replacements."}
+        - {name: Holdfast-Max-Attempts, in: header, schema: {type: integer, minimum: 1, maximum: 10000}, description: "The number of attempts."}
+        - {name: Holdfast-Backoff, in: header, schema: {type: string}, description: "The first and optionally the longest retry wait, as in 1s,1h."}
+        - {name: Holdfast-Timeout, in: header, schema: {type: string}, description: "The longest duration of an attempt."}
+        - {name: Holdfast-TTL, in: header, schema: {type: string}, description: "The duration after which the job expires."}
+        - {name: Holdfast-Batch, in: header, schema: {type: string}, description: "The batches to join, separated by commas."}
+        - {name: Holdfast-Position, in: header, schema: {type: integer, minimum: 0, maximum: 999999}, description: "The job's place in its first batch."}
+        - {name: Holdfast-After, in: header, schema: {type: string}, description: "The batches to wait for."}
+        - {name: Holdfast-Empty, in: header, schema: {type: string}, description: "The awaited batches that have no members."}
+        - {name: Holdfast-On-Failure, in: header, schema: {type: string, enum: [die, run]}, description: "What happens if an awaited job fails."}
+        - {name: traceparent, in: header, schema: {type: string}}
+        - {name: tracestate, in: header, schema: {type: string}}
+      requestBody:
+        description: The task's arguments. A body of another media type is also stored as it is.
+        content: {application/json: {schema: {}}}
+      responses:
+        "200":
+          description: The job has ended within the wait, as done, dead or cancelled.
+          content: &job {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
+        "202":
+          description: The job is stored.
+          headers:
+            Location: {schema: {type: string}, description: The job's path. A link does not get it.}
+          content: *job
+        <<: &problems
+          "400": {$ref: "#/components/responses/Problem"}
+          "401": {$ref: "#/components/responses/Problem"}
+          "403": {$ref: "#/components/responses/Problem"}
+          "404": {$ref: "#/components/responses/Problem"}
+          "408": {$ref: "#/components/responses/Problem"}
+          "410": {$ref: "#/components/responses/Problem"}
+          "413": {$ref: "#/components/responses/Problem"}
+          "429": {$ref: "#/components/responses/Problem"}
+          "503": {$ref: "#/components/responses/Problem"}
+          "504": {$ref: "#/components/responses/Problem"}
+          "431": {description: The path and headers are too large.}
+
+  /v1/queues/{queue}/jobs/{seq}:
+    parameters: &bySeq
+      - $ref: "#/components/parameters/queue"
+      - $ref: "#/components/parameters/seq"
+      - $ref: "#/components/parameters/inboxPrefix"
+    get: &getJob
+      operationId: getJob
+      tags: [jobs]
+      summary: Read a job, and optionally wait for its end.
+      parameters:
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200": {description: The job., content: *job}
+        <<: *problems
+    delete: &cancelJob
+      operationId: cancelJob
+      tags: [jobs]
+      summary: Cancel a job and its descendants.
+      responses:
+        "200": {description: The job., content: *job}
+        <<: *problems
+
+  /v1/queues/{queue}/jobs/{seq}/signals/{name}:
+    parameters: *bySeq
+    post: &sendSignal
+      operationId: sendSignal
+      tags: [jobs]
+      summary: Store a signal. The first value of a name wins.
+      parameters:
+        - $ref: "#/components/parameters/name"
+        - $ref: "#/components/parameters/value"
+      requestBody: {description: The value., content: {application/json: {schema: {}}}}
+      responses:
+        "200": {description: The job., content: *job}
+        <<: *problems
+
+  /v1/queues/{queue}/jobs/{seq}/messages/{topic}:
+    parameters: *bySeq
+    post: &sendMessage
+      operationId: sendMessage
+      tags: [jobs]
+      summary: Add a message to a workflow's mailbox.
+      parameters:
+        - $ref: "#/components/parameters/topic"
+        - $ref: "#/components/parameters/value"
+        - $ref: "#/components/parameters/idempotencyKey"
+        - $ref: "#/components/parameters/idHeader"
+        - $ref: "#/components/parameters/idField"
+        - $ref: "#/components/parameters/idPrefix"
+      requestBody: {description: The value., content: {application/json: {schema: {}}}}
+      responses:
+        "200": {description: The job., content: *job}
+        <<: *problems
+
+  /v1/queues/{queue}/jobs/{seq}/events:
+    parameters: *bySeq
+    get: &followJob
+      operationId: followJob
+      tags: [jobs]
+      summary: Follow a job's output until its end.
+      parameters:
+        - $ref: "#/components/parameters/topics"
+        - $ref: "#/components/parameters/after"
+        - $ref: "#/components/parameters/lastEventId"
+      responses:
+        "200":
+          description: >-
+            Server-sent events with JSON data. Lines have no event name; the others are void, gap, reset, end and problem.
+          content: {text/event-stream: {schema: {type: string}}}
+        "204": {description: The caller has had the event end already.}
+        <<: *problems
+
+  /v1/queues/{queue}/ids/{id}:
+    parameters: &byId
+      - $ref: "#/components/parameters/queue"
+      - $ref: "#/components/parameters/id"
+      - $ref: "#/components/parameters/tenant"
+      - $ref: "#/components/parameters/inboxPrefix"
+    get: {<<: *getJob, operationId: getJobById}
+    delete: {<<: *cancelJob, operationId: cancelJobById}
+
+  /v1/queues/{queue}/ids/{id}/signals/{name}:
+    parameters: *byId
+    post: {<<: *sendSignal, operationId: sendSignalById}
+
+  /v1/queues/{queue}/ids/{id}/messages/{topic}:
+    parameters: *byId
+    post: {<<: *sendMessage, operationId: sendMessageById}
+
+  /v1/queues/{queue}/ids/{id}/events:
+    parameters: *byId
+    get: {<<: *followJob, operationId: followJobById}
+
+  /healthz:
+    get:
+      operationId: checkHealth
+      tags: [gateway]
+      security: []
+      responses:
+        "200": {description: The gateway is running., content: {application/json: {schema: {type: object}}}}
+  /readyz:
+    get:
+      operationId: checkReadiness
+      tags: [gateway]
+      security: []
+      responses:
+        "200": {description: NATS is reachable., content: {application/json: {schema: {type: object}}}}
+        "503": {$ref: "#/components/responses/Problem"}
+  /v1/openapi.json:
+    get:
+      operationId: getOpenapi
+      tags: [gateway]
+      security: []
+      responses:
+        "200": {description: This document., content: {application/json: {schema: {type: object}}}}
+
+components:
+  securitySchemes:
+    user: {type: http, scheme: basic, description: A NATS user and its password.}
+    token: {type: http, scheme: bearer, description: A NATS token or bearer JWT.}
+
+  parameters:
+    queue: {name: queue, in: path, required: true, schema: &name {type: string, minLength: 1, maxLength: 255}, example: EMAILS}
+    task: {name: task, in: path, required: true, schema: *name, example: send}
+    seq: {name: seq, in: path, required: true, schema: {type: integer, format: int64, minimum: 1}, example: 1}
+    id: {name: id, in: path, required: true, schema: *name, example: order-17}
+    name: {name: name, in: path, required: true, schema: *name, example: approval}
+    topic: {name: topic, in: path, required: true, schema: *name, example: chat}
+    tenant: {name: tenant, in: query, schema: {type: string}, description: "The job's tenant."}
+    wait: {name: wait, in: query, schema: {type: string}, description: "How long to wait for the job's end, such as 30s, and at most 5m."}
+    value: {name: value, in: query, schema: {type: string}, description: "JSON that is used in place of the body."}
+    topics: {name: topics, in: query, schema: {type: string}, description: "Topics, separated by commas. By default a login gets all, and a link none."}
+    after: {name: after, in: query, schema: {type: string}, description: "The ID of the last event that the caller has."}
+    lastEventId: {name: Last-Event-ID, in: header, schema: {type: string}, description: "Overrides the parameter after."}
+    idempotencyKey: {name: Idempotency-Key, in: header, schema: {type: string}, description: "The ID of the job or message. A repeat stores nothing."}
+    idHeader: {name: id_header, in: query, schema: {type: string}, description: "The request header that has the ID."}
+    idField: {name: id_field, in: query, schema: {type: string}, description: "The body's field that has the ID, such as data.id."}
+    idPrefix: {name: id_prefix, in: query, schema: {type: string}, description: "A text to put before the ID."}
+    inboxPrefix: {name: Holdfast-Inbox-Prefix, in: header, schema: {type: string}, description: "The NATS user's inbox prefix, which begins with _INBOX."}
+
+  responses:
+    Problem:
+      description: The request has changed no job, except that the outcome is unknown after 504.
+      content:
+        application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}
+
+  schemas:
+    Job:
+      type: object
+      description: "Empty fields are left out. A link gets no error, name, count or time."
+      required: [seq]
+      properties:
+        seq: {type: integer, format: int64}
+        duplicate: {type: boolean, description: "The job, signal or message existed already."}
+        state: {type: string, enum: [blocked, waiting, delayed, ready, running, schedule, done, dead, cancelled]}
+        result: {description: "The result, if it is JSON."}
+        result_base64: {type: string, format: byte, description: Any other result.}
+        result_truncated: {type: boolean}
+        incomplete: {type: boolean, description: "In the event end: lines are missing, so use the result."}
+        warning: {type: string, description: Why an enqueue could not wait.}
+        error: {type: string, description: The last error of a job that is not done.}
+        reason: {type: string, description: Why the job has died or was cancelled.}
+        id: {type: string}
+        tenant: {type: string}
+        key: {type: string}
+        held_by: {type: string, description: Why the job is not running.}
+        attempts: {type: integer}
+        progress: {type: string}
+        published: {type: string, format: date-time}
+        due: {type: string, format: date-time}
+        started: {type: string, format: date-time}
+        ended: {type: string, format: date-time}
+    Problem:
+      type: object
+      required: [title, status, detail, reason]
+      properties:
+        title: {type: string}
+        status: {type: integer}
+        detail: {type: string, description: "The cause and the remedy, for people."}
+        reason: {type: string, description: "The cause, for programs."}
+        err_code: {type: integer, description: The error code of the job protocol.}
