@@ -1,6 +1,7 @@
 import { threads } from "./api/client.js";
 
 export { Holdfast } from "./api/holdfast.js";
+export { type LinkPath, LinkSigner } from "./api/links.js";
 export { Transcript } from "./api/transcript.js";
 export { HoldfastError, JobFailedError, PermanentError, RetryError, StepFailedError } from "./errors.js";
 export type { EnqueuedJob, JobHandle, JobInfo } from "./api/handle.js";

@@ -21,6 +21,7 @@ from ._current import current_job as current_job
 from ._handle import Handle, Info
 from ._job import Job
 from ._journal_link import Failure
+from ._links import LinkSigner as LinkSigner
 from ._manage import Counts, ScheduleInfo
 from ._options import Debounce, Options
 from ._task import Call, Task

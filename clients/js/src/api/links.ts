@@ -1,0 +1,98 @@
+import { toMillis } from "../codec/options.js";
+import { toBytes } from "../codec/wire.js";
+import { invalid } from "../errors.js";
+import type { Duration } from "../runtime/duration.js";
+
+/** The unescaped segments of a route below `/v1/queues`. */
+export type LinkPath =
+  | readonly [queue: string, kind: "tasks", task: string]
+  | readonly [queue: string, kind: "jobs" | "ids", job: string | number]
+  | readonly [queue: string, kind: "jobs" | "ids", job: string | number, part: "events"]
+  | readonly [queue: string, kind: "jobs" | "ids", job: string | number, part: "signals" | "messages", name: string];
+
+/** A longer lifetime is most likely a point in time, and would make a link that never expires. */
+const MAX_SECONDS = 20 * 366 * 86_400;
+
+/** Makes signed links for `holdfast http`, without a connection. Anyone who has a link can make its request until it expires. */
+export class LinkSigner {
+  readonly #base: string;
+  readonly #secret: string;
+
+  /**
+   * @param gateway The gateway's public URL, such as `https://jobs.example.com`.
+   * @param secret Its link secret. Of two that are separated by white space, the first signs. A missing one is an error.
+   */
+  constructor(gateway: string, secret: string | undefined) {
+    if (typeof gateway !== "string" || !/^https?:\/\/(?!\/)[^\s?#@]+$/.test(gateway)) {
+      throw invalid("the gateway's URL must look like https://jobs.example.com, without a login or a query");
+    }
+    this.#base = gateway.replace(/\/+$/, "");
+    this.#secret = /\S+/.exec(secret ?? "")?.[0] ?? "";
+    if (this.#secret.length < 32)
+      throw invalid("the link secret needs at least 32 characters; `holdfast secret new` makes one");
+  }
+
+  /**
+   * Returns a link for one request. Sign a job's links after enqueueing it, because a link does not reach a later job.
+   *
+   * @param query The route's parameters. `topics` and `headers` are lists, and a signal's `value` is JSON text.
+   * @example await links.sign("GET", ["AGENTS", "jobs", job.seq, "events"], "1h", { topics: ["token"] })
+   */
+  async sign(
+    method: "GET" | "POST" | "DELETE",
+    path: LinkPath,
+    lifetime: Duration,
+    query: Readonly<Record<string, string | readonly string[]>> = {},
+  ): Promise<string> {
+    if (!["GET", "POST", "DELETE"].includes(method))
+      throw invalid(`a link's method must be GET, POST or DELETE, not ${method}`);
+    if (path.length < 3 || !["tasks", "jobs", "ids"].includes(path[1])) {
+      throw invalid(
+        `a link's path must be a list that begins with a queue, then "tasks", "jobs" or "ids", and a name or number`,
+      );
+    }
+    const seconds = Math.floor(toMillis(lifetime, "a link's lifetime") / 1000);
+    if (seconds < 1 || seconds > MAX_SECONDS) {
+      throw invalid(`a link's lifetime must be from a second to 20 years, such as "1h", not ${lifetime}`);
+    }
+    // A Map or URLSearchParams has no keys, so the link would lack its restrictions.
+    if (Symbol.iterator in Object(query)) throw invalid("a link's query must be a plain object");
+    const names = Object.keys(query).sort();
+    const parameters = names.map((name) => encodeParameter(name, query[name])).join("");
+    const now = Math.floor(Date.now() / 1000);
+    const target = `/v1/queues/${path.map(encodeSegment).join("/")}?${parameters}issued=${now}&expires=${now + seconds}`;
+
+    const key = await crypto.subtle.importKey("raw", toBytes(this.#secret), { name: "HMAC", hash: "SHA-256" }, false, [
+      "sign",
+    ]);
+    const mac = new Uint8Array(await crypto.subtle.sign("HMAC", key, toBytes(`${method} ${target}`)));
+    return `${this.#base}${target}&signature=${Array.from(mac, toHex).join("")}`;
+  }
+}
+
+function encodeSegment(segment: unknown): string {
+  if (Number.isSafeInteger(segment)) return String(segment);
+  if (typeof segment === "string" && !["", ".", ".."].includes(segment)) return encode(segment);
+  throw invalid(`a link's path cannot have the segment "${String(segment)}"`);
+}
+
+function encodeParameter(name: string, value: unknown): string {
+  if (["issued", "expires", "signature"].includes(name))
+    throw invalid(`the signer sets the parameter ${name}; leave it out`);
+  const isList = name === "topics" || name === "headers";
+  const values: unknown[] = isList ? [value].flat() : [value];
+  if (values.length === 0 || values.some((text) => typeof text !== "string" || text === "")) {
+    throw invalid(`the link's parameter ${name} is empty or no string; give it as text, or leave it out`);
+  }
+  if (isList && values.join("").includes(","))
+    throw invalid(`a name in the link's ${name} has a comma; give a list of names`);
+  return `${encode(name)}=${encode(values.join(","))}&`;
+}
+
+/** Leaves only the characters that no browser or proxy encodes. */
+function encode(text: string): string {
+  if (/\p{Surrogate}/u.test(text)) throw invalid("a link's path and query must be valid Unicode");
+  return encodeURIComponent(text).replace(/[!'()*]/g, (mark) => `%${toHex(mark.charCodeAt(0)).toUpperCase()}`);
+}
+
+const toHex = (byte: number) => byte.toString(16).padStart(2, "0");

@@ -1,0 +1,58 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { type LinkPath, LinkSigner } from "../src/index.js";
+
+interface Case {
+  secret: string;
+  method: "GET";
+  segments: LinkPath;
+  parameters: Record<string, string>;
+  issued: number;
+  expires: number;
+  link: string;
+}
+
+test("links equal the shared vectors", async (t) => {
+  const cases = JSON.parse(readFileSync("../../testenv/cases/links.json", "utf8")) as Case[];
+  assert.ok(cases.length > 0);
+  const now = t.mock.method(Date, "now");
+  for (const { secret, method, segments, parameters, issued, expires, link } of cases) {
+    now.mock.mockImplementation(() => issued * 1000 + 900);
+    const query: Record<string, string | string[]> = {};
+    for (const [name, value] of Object.entries(parameters).reverse()) {
+      query[name] = name === "topics" || name === "headers" ? value.split(",") : value;
+    }
+    const signer = new LinkSigner("https://example.com/jobs/", `${secret}\nthe-older-secret\n`);
+    assert.equal(await signer.sign(method, segments, `${expires - issued}s`, query), `https://example.com/jobs${link}`);
+  }
+});
+
+test("a signer rejects mistakes", async () => {
+  const about = (text: string) => ({ code: "invalid", message: new RegExp(text) });
+  const secret = "s".repeat(32);
+  for (const gateway of ["", "example.com", "https://", "https://u:p@example.com", "https://example.com?a"]) {
+    assert.throws(() => new LinkSigner(gateway, secret), about("URL"));
+  }
+  for (const short of [undefined, "", `${secret.slice(1)}\n`]) {
+    assert.throws(() => new LinkSigner("https://example.com", short), about("secret new"));
+  }
+
+  const signer = new LinkSigner("https://example.com", secret);
+  const job = ["Q", "jobs", 1] as const;
+  await assert.rejects(signer.sign("get" as never, job, "1h"), about("method"));
+  for (const lifetime of [0, 60, Date.now()]) await assert.rejects(signer.sign("GET", job, lifetime), about("lifetime"));
+  for (const path of ["Q/jobs/1", ...["", "..", undefined, NaN, "\ud800"].map((id) => ["Q", "ids", id])]) {
+    await assert.rejects(signer.sign("GET", path as never, "1h"), about("path"));
+  }
+  await assert.rejects(signer.sign("GET", job, "1h", new URLSearchParams("tenant=a") as never), about("plain object"));
+  for (const [name, value] of Object.entries({
+    expires: "1",
+    tenant: undefined,
+    headers: [],
+    topics: ["a,log"],
+    value: true,
+  })) {
+    await assert.rejects(signer.sign("GET", job, "1h", { [name]: value as never }), about(name));
+  }
+});

@@ -1,0 +1,93 @@
+"""Signed links for the HTTP gateway."""
+
+import hmac
+import re
+import time
+from collections.abc import Sequence
+from typing import Literal
+from urllib.parse import quote
+
+from ._transport._wire import Duration, seconds
+from .errors import InvalidError
+
+# A longer lifetime is most likely a point in time, and would make a link that never expires.
+_MAX_SECONDS = 20 * 366 * 86400
+
+
+class LinkSigner:
+    """Makes signed links for `holdfast http`, without a connection.
+
+    It takes the gateway's public URL, such as https://jobs.example.com, and its link secret. Of two secrets that are
+    separated by white space, the first signs. Anyone who has a link can make its request until it expires.
+    """
+
+    def __init__(self, gateway: str, secret: str) -> None:
+        if not isinstance(gateway, str) or not re.fullmatch(r"https?://(?!/)[^\s?#@]+", gateway):
+            raise InvalidError("the gateway's URL must look like https://jobs.example.com, without a login or a query")
+        secrets = secret.split() if isinstance(secret, str) else []
+        if not secrets or len(secrets[0]) < 32:
+            raise InvalidError("the link secret must be a str of at least 32 characters; `holdfast secret new` makes one")
+        self._base = gateway.rstrip("/")
+        self._secret = secrets[0].encode()
+
+    def sign(
+        self,
+        method: Literal["GET", "POST", "DELETE"],
+        path: Sequence[str | int | None],  # None is rejected, but the type of Handle.seq includes it
+        lifetime: Duration,
+        **query: str | Sequence[str],
+    ) -> str:
+        """Return a link for one request.
+
+            links.sign("GET", ["AGENTS", "jobs", handle.seq, "events"], "1h", topics=["token"])
+
+        The path has the unescaped segments below /v1/queues. The keywords are the route's parameters: `topics` and `headers`
+        are lists, and a signal's `value` is JSON text. Sign a job's links after enqueueing it, because a link does not
+        reach a later job.
+        """
+        if method not in ("GET", "POST", "DELETE"):
+            raise InvalidError(f"a link's method must be GET, POST or DELETE, not {method!r}")
+        if len(path) < 3 or path[1] not in ("tasks", "jobs", "ids"):
+            raise InvalidError(
+                "a link's path must be a list that begins with a queue, then 'tasks', 'jobs' or 'ids', and a name or number"
+            )
+        span = int(seconds(lifetime))
+        if not 1 <= span <= _MAX_SECONDS:
+            raise InvalidError(f"a link's lifetime must be from a second to 20 years, such as '1h', not {lifetime!r}")
+        parameters = "".join(_encode_parameter(name, query[name]) for name in sorted(query))
+        now = int(time.time())
+        target = f"/v1/queues/{'/'.join(map(_encode_segment, path))}?{parameters}issued={now}&expires={now + span}"
+        signature = hmac.digest(self._secret, f"{method} {target}".encode(), "sha256")
+        return f"{self._base}{target}&signature={signature.hex()}"
+
+
+def _encode_segment(segment: object) -> str:
+    if isinstance(segment, int) and not isinstance(segment, bool):
+        return str(int(segment))
+    if isinstance(segment, str) and segment not in ("", ".", ".."):
+        return _encode(segment)
+    raise InvalidError(f"a link's path cannot have the segment {segment!r}; give a name as str, or a number as int")
+
+
+def _encode_parameter(name: str, value: str | Sequence[str]) -> str:
+    if name in ("issued", "expires", "signature"):
+        raise InvalidError(f"the signer sets the parameter {name}; leave it out")
+    is_list = name in ("topics", "headers")
+    values: Sequence[str] = []
+    if isinstance(value, str):
+        values = [value]
+    elif is_list and isinstance(value, Sequence):
+        values = value
+    if not values or not all(isinstance(text, str) and text for text in values):
+        raise InvalidError(f"the link's parameter {name} is empty or no str; give it as text, or leave it out")
+    if is_list and "," in "".join(values):
+        raise InvalidError(f"a name in the link's {name} has a comma; give a list of names")
+    return f"{_encode(name)}={_encode(','.join(values))}&"
+
+
+def _encode(text: str) -> str:
+    """Leave only the characters that no browser or proxy encodes."""
+    try:
+        return quote(text, safe="")
+    except UnicodeEncodeError:
+        raise InvalidError("a link's path and query must be valid Unicode") from None
