@@ -56,6 +56,22 @@ console:
   enabled: false
   type: ClusterIP
 
+# The HTTP gateway, as the Deployment and the Service RELEASE-http.
+http:
+  enabled: false
+  # Set one of these: a Secret with tls.crt and tls.key, or plain HTTP behind an ingress that terminates TLS.
+  tlsSecret: ""
+  allowPlaintext: false
+  # Serves signed links. The release's Secret gets the key link-secret, with which applications sign them.
+  links: false
+  type: ClusterIP
+  replicas: 2
+  cpu: 250m
+  memory: 1Gi
+  podAnnotations: {}
+  # Further flags of `holdfast http`, such as --max-followers=5000.
+  extraArgs: []
+
 # Objects of the Prometheus Operator.
 prometheus:
   podMonitor: false

@@ -30,6 +30,11 @@ worker: {{ toJson $work }}
 parent: {{ concat $work $enqueue $read $signal $results | toJson }}
 scheduler: {{ concat $work $enqueue $read $signal $results $schedule | toJson }}
 operator: ["$JS.API.>"]
+{{- if (.Values.http).links }}
+{{- $cancel := list }}
+{{- range $auth.queues }}{{ $cancel = append $cancel (print "$JS.API.JOB.CANCEL." .name) }}{{ end }}
+links: {{ concat $enqueue $read $signal $cancel | toJson }}
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -12,6 +12,9 @@ data:
   {{- range list "cluster-secret" "admin-token" "read-only-token" }}
   {{ . }}: {{ get $stored . | default (randAlphaNum 43 | b64enc) }}
   {{- end }}
+  {{- if (.Values.http).links }}
+  link-secret: {{ get $stored "link-secret" | default (randAlphaNum 43 | b64enc) }}
+  {{- end }}
   {{- $passwords := "" }}
   {{- range $user, $_ := include "holdfast.users" . | fromYaml }}
   {{- $password := get $stored (print $user "-password") | b64dec | default (randAlphaNum 43) }}
