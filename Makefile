@@ -410,12 +410,15 @@ benchcmp: ## compare two runs: make benchcmp OLD=a.txt NEW=b.txt
 bench-jobs: bin/bench-compare ## job queues: speed beside other job systems, memory, timing and large loads (ARGS="--only=peers")
 	bin/bench-compare jobs $(ARGS)
 
-# Restate looks for new releases even with its telemetry off, so this runs in a network namespace with only loopback.
+# Restate looks for new releases even with its telemetry off, so these run in a network namespace with only loopback.
 RESTATE := 1.7.12
 bench-workflows: bin/bench-compare packages testenv/clients/node_modules/.package-lock.json ## workflows beside Restate and DBOS; needs root and PostgreSQL (ARGS="--only=Map")
+bench-http: bin/bench-compare testenv/clients/node_modules/.package-lock.json ## the HTTP gateway beside Restate's ingress, and 5,000 followers; needs root (ARGS="--only=gateway")
+bench-workflows bench-http:
+	$(call in_modules,. testenv/bench/peerbench,go mod download)
 	npm install --silent --ignore-scripts --no-audit --prefix .cache/restate @restatedev/restate-server@$(RESTATE)
 	PATH=$$(echo $(CURDIR)/.cache/restate/node_modules/@restatedev/restate-server-*/bin):$$PATH \
-	  unshare --net sh -c 'ip link set lo up && exec "$$@"' - bin/bench-compare workflows $(ARGS)
+	  unshare --net sh -c 'ip link set lo up && exec "$$@"' - bin/bench-compare $(@:bench-%=%) $(ARGS)
 
 bench-output: bin/bench-compare packages testenv/clients/node_modules/.package-lock.json ## the delay of streamed tokens beside an ordinary stream and DBOS; needs PostgreSQL (ARGS="--jobs=10")
 	bin/bench-compare output $(ARGS)

@@ -3,6 +3,7 @@
 // `bench jobs` measures job queues instead: speed beside other job systems, memory, timing and large loads.
 // `bench workflows` measures durable workflows beside Restate and DBOS.
 // `bench output` measures the delay of streamed tokens beside an ordinary stream and DBOS.
+// `bench http` measures the HTTP gateway beside Restate's ingress and the Go library, and its memory with many followers.
 // `bench cluster` measures replicated systems on a simulated slow disk (./slowdisk), and compares releases.
 //
 // # Systems

@@ -22,6 +22,7 @@ func main() {
 
 		Workflows workflowsConfig `cmd:"" help:"Measure durable workflows beside Restate and DBOS."`
 		Output    outputConfig    `cmd:"" help:"Measure the delay of streamed tokens beside an ordinary stream and DBOS."`
+		HTTP      httpConfig      `cmd:"" help:"Measure the HTTP gateway beside Restate's ingress and the Go library."`
 		Cluster   clusterConfig   `cmd:"" help:"Measure replicated systems on a slow disk, and Holdfast against a baseline."`
 		ScaleOut  scaleOutConfig  `cmd:"" help:"Measure the busiest node's cost with three and nine nodes, and moves."`
 	}
@@ -37,6 +38,8 @@ func main() {
 		err = measureWorkflows(ctx, &cli.Workflows, os.Stdout, os.Stderr)
 	case "output":
 		err = measureOutput(ctx, &cli.Output, os.Stdout, os.Stderr)
+	case "http":
+		err = measureHTTP(ctx, &cli.HTTP, os.Stdout, os.Stderr)
 	case "failover":
 		err = failover(ctx, &cli.Failover, os.Stdout, os.Stderr)
 	case "routine":
