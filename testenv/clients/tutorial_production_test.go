@@ -17,7 +17,7 @@ type production struct {
 }
 
 // startProduction follows the recipe for the queue of a tutorial, and for FLOWS, which its workflows use.
-func startProduction(t *testing.T, queue string) production {
+func startProduction(t *testing.T, queue string, moreUsers ...string) production {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/operations/production.md")
 	check(t, err)
@@ -27,6 +27,7 @@ func startProduction(t *testing.T, queue string) production {
 	}
 	_, config, _ := strings.Cut(string(page), "\n# nats.conf\n")
 	config, _, _ = strings.Cut(config, "```")
+	config = strings.Replace(config, "users: [", "users: ["+strings.Join(moreUsers, ""), 1)
 	config = regexp.MustCompile(`(?i)"[^" ]*emails[^" ]*"`).ReplaceAllStringFunc(config, forBothQueues)
 	var passwords []byte
 	for _, user := range regexp.MustCompile(`user: (\w+), password: \$(\w+)`).FindAllStringSubmatch(config, -1) {

@@ -97,7 +97,7 @@ charged O1
 func TestTypeScriptTutorial(t *testing.T) {
 	t.Parallel()
 	p := newNodeProject(t, typeScriptExamples)
-	p.succeeds(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022",
+	p.succeeds(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "web/page.ts",
 		"--types", "node", "mail.test.ts", "worker.ts", "main.ts", "workflows.test.ts", "node.test.ts", "edge.ts", "agent.ts")
 
 	t.Run("tests", func(t *testing.T) {
@@ -136,6 +136,7 @@ func TestTypeScriptTutorial(t *testing.T) {
 	t.Run("process", p.testProcess)
 	t.Run("test node", p.testTestNode)
 	t.Run("production", p.testInProduction)
+	t.Run("web page", p.testWebPage)
 	t.Run("WebSocket", func(t *testing.T) {
 		// For this platform, esbuild rejects any import of a Node module.
 		p.succeeds(t, "node_modules/.bin/esbuild", "edge.ts", "--bundle", "--platform=browser", "--format=esm",

@@ -1,0 +1,81 @@
+// The page needs no library: EventSource reconnects, and continues after the last event that it has received.
+import type { Links } from "./server.js";
+
+type Line = { position: number; topic: string; step?: string; value: string };
+
+const form = document.querySelector("form")!;
+const draft = document.querySelector("blockquote")!;
+const decision = document.querySelector("fieldset")!;
+const status = document.querySelector("output")!;
+let source: EventSource | undefined;
+let retry: number | undefined;
+
+function follow(links: Links, failures = 0): void {
+  source?.close();
+  clearTimeout(retry);
+  const events = new EventSource(links.events);
+  source = events;
+  let lines: Line[] = [];
+
+  function show(current: Line[]): void {
+    lines = current;
+    // The review has the whole draft, so nobody approves a text that lacks a token.
+    const review = lines.find((line) => line.topic === "review");
+    draft.textContent = review?.value ?? lines.map((line) => line.value).join("");
+    decision.disabled = !review;
+    status.value = review ? "Waiting for your decision." : "Writing…";
+  }
+
+  events.onopen = () => {
+    failures = 0;
+    show(lines);
+  };
+  events.onmessage = ({ data }) => show([...lines, JSON.parse(data) as Line]);
+  events.addEventListener("reset", () => show([]));
+  events.addEventListener("void", ({ data }) => {
+    const { from, step, all } = JSON.parse(data) as { from: number; step?: string; all?: boolean };
+    show(lines.filter((line) => line.position < from || (!all && line.step !== step)));
+  });
+  events.addEventListener("end", ({ data }) => {
+    const { state, result } = JSON.parse(data) as { state: string; result?: string };
+    events.close();
+    decision.disabled = true;
+    status.value = result ?? `The job is ${state}.`;
+  });
+  events.onerror = () => {
+    status.value = "Reconnecting…";
+    if (events.readyState !== EventSource.CLOSED) return;
+    // EventSource gives up after an error status, such as a proxy's 502.
+    if (failures < 5) retry = window.setTimeout(() => follow(links, failures + 1), 1000 * 2 ** failures);
+    else status.value = "The link has expired, or the gateway is down.";
+  };
+
+  decision.disabled = true;
+  for (const choice of ["approve", "discard"] as const) {
+    document.getElementById(choice)!.onclick = () => post(links[choice]).catch(report);
+  }
+}
+
+async function post(url: string, body?: string): Promise<string> {
+  const response = await fetch(url, { method: "POST", body });
+  if (!response.ok) throw new Error(await response.text());
+  return response.text();
+}
+
+function report(error: Error): void {
+  status.value = `Please try again. ${error.message}`;
+}
+
+async function start(): Promise<void> {
+  const links = await post("/posts", form.querySelector("input")!.value);
+  sessionStorage.setItem("links", links);
+  follow(JSON.parse(links) as Links);
+}
+
+form.onsubmit = (event) => {
+  event.preventDefault();
+  start().catch(report);
+};
+
+const saved = sessionStorage.getItem("links");
+if (saved) follow(JSON.parse(saved) as Links);
