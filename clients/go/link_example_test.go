@@ -14,7 +14,8 @@ func ExampleLinkSigner() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	link, err := links.Sign("GET", []string{"TEXT", "ids", "greeting-1", "events"}, time.Hour, url.Values{"topics": {"token"}})
+	query := url.Values{"topics": {"token"}}
+	link, err := links.Sign("GET", []string{"TEXT", "ids", "greeting-1", "events"}, time.Hour, query)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -272,7 +272,8 @@ func (row *httpRow) post(conn io.Writer, replies *bufio.Reader, host string) err
 		key = "Idempotency-Key: " + rand.Text() + "\r\n"
 	}
 	const format = "POST %s HTTP/1.1\r\nHost: %s\r\n%sContent-Type: application/json\r\nContent-Length: %d\r\n\r\n\"%0*d\""
-	if _, err := fmt.Fprintf(conn, format, row.target, host, key, payloadSize+2, payloadSize, time.Now().UnixNano()); err != nil {
+	_, err := fmt.Fprintf(conn, format, row.target, host, key, payloadSize+2, payloadSize, time.Now().UnixNano())
+	if err != nil {
 		return err
 	}
 	reply, err := http.ReadResponse(replies, nil)

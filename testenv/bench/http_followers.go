@@ -65,7 +65,9 @@ func (r *httpRun) measureFollowers(ctx context.Context) (_ string, err error) {
 		return "", err
 	}
 	const toMiB = megabyte / (1 << 20)
-	t := &table{head: []string{"Followers", "Gateway's RSS while they wait, MiB", "Its peak, MiB", "Servers' CPU while they wait, %"}}
+	t := &table{head: []string{
+		"Followers", "Gateway's RSS while they wait, MiB", "Its peak, MiB", "Servers' CPU while they wait, % of a core",
+	}}
 	t.add(number(float64(r.c.Followers)), number(idle*toMiB), number(peak*toMiB),
 		number(100*(after-before).Seconds()/followerIdleTime.Seconds()))
 	return t.String(), nil
