@@ -59,6 +59,23 @@ function setUp(middleware?: Middleware[]) {
   return { jobs, server, queue, state, logged, ran, sent, wire, deploy, start, runOnce, append, effect };
 }
 
+test("a late branch that replays its call does not act on a failure", async () => {
+  const { jobs, start, ran } = setUp();
+  let runs = 0;
+  const handle = await start(async (job) => {
+    if (runs++ === 0) await job.sleep("branch", "1s");
+    try {
+      await job.step("ship", () => ran.push("ship") === 1 && fail());
+    } finally {
+      await job.sleep("branch", "1s"); // As a parallel branch that was busy until now.
+    }
+  });
+  await assert.rejects(jobs.drain(), StepFailedError);
+  await handle.redrive();
+  await jobs.drain();
+  assert.deepEqual([ran, (await handle.info()).state], [["ship", "ship"], "done"]);
+});
+
 test("a refunded order never ships, also after a redrive, unless its step is forgotten", async () => {
   const { server, start, ran, effect, runOnce, append } = setUp();
   let tries = 0;

@@ -43,7 +43,7 @@ export class Engine {
   #nextPoll = Infinity;
   /** The waits were polled after the first pending entry was added. */
   #polled = false;
-  /** The failures that the handler has seen, and those of them after which it has begun a call. */
+  /** The failures that the handler has seen, and those of them after which it has begun a new call. */
   readonly #seen: Saved[] = [];
   readonly #acted: Saved[] = [];
   /** The handler may have promise callbacks to run. */
@@ -96,7 +96,8 @@ export class Engine {
   open(name: string, deliver: Deliver): boolean {
     this.#open.set(name, deliver);
     this.#recent.add(name);
-    this.#acted.push(...this.#seen.splice(0));
+    // In a replay, a parallel branch may reach its saved call only after a failure.
+    if (!this.journal.history.calls.has(name)) this.#acted.push(...this.#seen.splice(0));
     return this.#offer(name);
   }
 
