@@ -8,6 +8,7 @@ import (
 	"iter"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -69,7 +70,49 @@ func (q *Queue) Configure(ctx context.Context, s QueueSettings) error {
 	if s.History != 0 {
 		request.History = map[string]any{"max_age": s.History}
 	}
-	return q.call(ctx, "CONFIGURE", request, nil)
+	return q.configure(ctx, request)
+}
+
+// BurstSettings are the changes of [Queue.ConfigureBursts]. A field with its zero value leaves the setting as it is.
+type BurstSettings struct {
+	_ struct{}
+
+	// Burst is how many jobs may start at once under the Rate of [QueueSettings], and TenantBurst under its TenantRate.
+	// -1 restores the default, which is 1.
+	Burst, TenantBurst int
+	// With Service, only the bursts of that service change.
+	Service string
+}
+
+// ConfigureBursts is like [Queue.Configure], for the bursts of the rates. It needs Holdfast 0.7.0.
+func (q *Queue) ConfigureBursts(ctx context.Context, s BurstSettings) error {
+	request := apiRequest{Service: s.Service, Consumer: map[string]any{}}
+	for key, jobs := range map[string]int{"holdfast.burst": s.Burst, "holdfast.tenant_burst": s.TenantBurst} {
+		switch {
+		case jobs < -1 || jobs > 10_000:
+			return invalidf("a burst must be from 1 to 10,000, or -1 for none, not %d", jobs)
+		case jobs == -1:
+			request.Consumer[key] = nil
+		case jobs > 0:
+			request.Consumer[key] = strconv.Itoa(jobs)
+		}
+	}
+	err := q.configure(ctx, request)
+	unknownSetting := errors.Is(err, ErrRejected) && strings.Contains(err.Error(), `cannot change "holdfast.`)
+	if unknownSetting || errors.Is(err, ErrTooOld) {
+		return fmt.Errorf("%w: bursts need Holdfast 0.7.0 or later on every node", ErrTooOld)
+	}
+	return err
+}
+
+// configure changes settings, and logs the server's warnings about them.
+func (q *Queue) configure(ctx context.Context, request apiRequest) error {
+	var reply struct{ Warnings []string }
+	err := q.call(ctx, "CONFIGURE", request, &reply)
+	for _, warning := range reply.Warnings {
+		q.client.log().WarnContext(ctx, "holdfast: check the queue's settings", "queue", q.name, "warning", warning)
+	}
+	return err
 }
 
 // Pause stops the delivery of jobs to all workers until [Queue.Resume]. Running jobs finish, and enqueues continue.
@@ -78,7 +121,7 @@ func (q *Queue) Pause(ctx context.Context) error {
 	return q.call(ctx, "CONFIGURE", apiRequest{Paused: &paused}, nil)
 }
 
-// Resume ends a pause.
+// Resume ends a pause, and lifts all holds.
 func (q *Queue) Resume(ctx context.Context) error {
 	return q.call(ctx, "CONFIGURE", apiRequest{Paused: new(bool)}, nil)
 }

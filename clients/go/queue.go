@@ -24,6 +24,7 @@ type queueInfo struct {
 	WorkflowOptions bool                   `json:"workflow_options"`
 	OnReplace       bool                   `json:"on_replace"`
 	Output          bool                   `json:"output"`
+	Holds           bool                   `json:"holds"`
 	FailureTasks    map[string]failureTask `json:"failure_tasks"`
 
 	assumed bool // because the user may not declare the queue

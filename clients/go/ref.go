@@ -245,11 +245,11 @@ type Info[A, R any] struct {
 	// State is "blocked" (by its key), "waiting" (for other jobs), "delayed", "ready", "running", "done", "dead" or
 	// "cancelled".
 	State string
-	// HeldBy is the reason why the job is not running, such as "time", "key", "signal" or "no_worker".
+	// HeldBy is the reason why the job is not running, such as "time", "key", "signal", "hold" or "no_worker".
 	HeldBy string
 	// Attempts includes a running attempt, but no run that was suspended or snoozed.
 	Attempts, MaxAttempts int
-	// Due is when a delayed job may run.
+	// Due is when a delayed or held job may run.
 	Enqueued, Due, Started, Ended time.Time
 	Worker, Progress              string
 	// Errors has the errors of the last ten failed attempts, oldest first.
@@ -314,6 +314,7 @@ type jobInfo struct {
 	ResultTruncated                bool `json:"result_truncated"`
 
 	ScheduledAt time.Time `json:"scheduled_at"`
+	HeldUntil   time.Time `json:"held_until"`
 	Quota       string
 
 	Unread  map[string]int
@@ -368,6 +369,9 @@ func typedInfo[A, R any](job *jobInfo) *Info[A, R] {
 		HeldBy: job.HeldBy, Attempts: job.Attempts, MaxAttempts: job.MaxAttempts, Enqueued: job.Published, Due: job.Due,
 		Started: job.Started, Ended: job.Ended, Worker: job.Worker, Progress: job.Progress, Unread: job.Unread,
 		ScheduledAt: job.ScheduledAt,
+	}
+	if !job.HeldUntil.IsZero() {
+		info.Due = job.HeldUntil
 	}
 	for _, failure := range job.Errors {
 		info.Errors = append(info.Errors, failure.String())

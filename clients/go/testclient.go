@@ -33,6 +33,7 @@ func NewTestClient(options ...ClientOption) *TestClient {
 	c := newClient(options)
 	m := &memory{
 		client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{},
+		holds: memoryHolds{},
 	}
 	c.backend, c.conn.optionsErr = m, checkCompat()
 	return &TestClient{Client: c, memory: m}
@@ -117,6 +118,7 @@ type memory struct {
 	batches map[batchName][]member
 
 	paused     map[string]bool
+	holds      memoryHolds
 	batchRules batchRules
 	schedules  memorySchedules
 }
@@ -365,6 +367,9 @@ func (m *memory) describeJob(job *memoryJob) *jobInfo {
 		info.State = "delayed"
 	case job.HeldBy != "" || job.Due.After(m.now):
 		info.State, info.HeldBy = "delayed", "time"
+	case m.holds.until(job).After(m.now):
+		info.State, info.HeldBy = "ready", "hold"
+		info.HeldUntil = m.holds.until(job)
 	default:
 		info.State = "ready"
 	}

@@ -72,6 +72,9 @@ func (q memoryQueue) configure(request *apiRequest) error {
 	}
 	if request.Paused != nil {
 		q.paused[q.name] = *request.Paused
+		if !*request.Paused {
+			delete(q.holds, q.name)
+		}
 	}
 	return nil
 }

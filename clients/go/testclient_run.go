@@ -19,7 +19,7 @@ func (m *memory) nextJob(handlers map[string]map[string]*Handler) *memoryJob {
 	rank := m.effectivePriorities()
 	for _, job := range m.open {
 		better := best == nil ||
-			cmp.Or(laterOf(job.Due, m.now).Compare(laterOf(best.Due, m.now)), cmp.Compare(rank(best), rank(job))) < 0
+			cmp.Or(m.startTime(job).Compare(m.startTime(best)), cmp.Compare(rank(best), rank(job))) < 0
 		if !better || job.HeldBy != "" || m.paused[job.queue] || !job.runsWith(handlers[job.queue][job.task]) {
 			continue
 		}
@@ -41,6 +41,11 @@ func (m *memory) nextJob(handlers map[string]map[string]*Handler) *memoryJob {
 	return best
 }
 
+// startTime returns the earliest time at which a job is due and not held.
+func (m *memory) startTime(job *memoryJob) time.Time {
+	return laterOf(m.now, laterOf(job.Due, m.holds.until(job)))
+}
+
 // effectivePriorities returns a function that gives the priority at which a job runs. In a strict test client, a job with a
 // key inherits the highest priority of the jobs that have the same key.
 func (m *memory) effectivePriorities() func(*memoryJob) Priority {
@@ -59,8 +64,8 @@ func (m *memory) effectivePriorities() func(*memoryJob) Priority {
 // events up to the time end, and up to when the job next is due. next may be nil. If end is zero, schedules do not fire.
 func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 	until := end
-	if next != nil && (end.IsZero() || next.Due.Before(end)) {
-		until = laterOf(m.now, next.Due)
+	if next != nil && (end.IsZero() || m.startTime(next).Before(end)) {
+		until = m.startTime(next)
 	}
 	var expired *memoryJob
 	for _, job := range m.open {
@@ -90,11 +95,11 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 	for m.strict && m.fireTimer(stored, end) {
 		stored = m.nextJob(handlers)
 	}
-	if stored == nil || (!end.IsZero() && stored.Due.After(end)) {
+	if stored == nil || (!end.IsZero() && laterOf(stored.Due, m.holds.until(stored)).After(end)) {
 		m.now = laterOf(m.now, end)
 		return nil
 	}
-	m.now = laterOf(m.now, stored.Due)
+	m.now = m.startTime(stored)
 	stored.State = "running"
 	stored.Started = m.now
 	stored.Due = time.Time{}
@@ -159,6 +164,9 @@ func (r *memoryRun) report(job *Job, err error) {
 func (r *memoryRun) send(sent *reply) {
 	r.mu.Lock()
 	sent.answer = ""
+	if hold := sent.headers.get(hdrHold); hold != "" {
+		r.holds.add(r.stored, hold, r.now)
+	}
 	if r.strict {
 		sent.answer = r.stored.checkReplySize(sent)
 	}

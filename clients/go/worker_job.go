@@ -62,8 +62,8 @@ type Job struct {
 	queueAttempts int // see [Job.MaxAttempts]
 	// hasWorkflowOptions is true if the server supports the replies +DONE and +RESULTS.
 	hasWorkflowOptions bool
-	// lacksOutput is true if the server ignored output when the worker last declared the queue.
-	lacksOutput bool
+	// These are true if the server ignored output or holds when the worker last declared the queue.
+	lacksOutput, lacksHolds bool
 	// failedOptions are those of the workflow whose failure this job handles.
 	failedOptions workflowOptions
 	// mapInSteps is the name of a map whose results are in the Steps of Failure.
@@ -205,6 +205,7 @@ func (j *Job) run() {
 		if value := recover(); value != nil { // in middleware
 			err = panicError{value, debug.Stack()}
 		}
+		j.sendHold(err)
 		j.sendOutcome(result, err)
 		j.stop(errReturned)
 		if output := j.output.Load(); output != nil {

@@ -260,7 +260,7 @@ func (w *worker) newJob(subject, ackSubject, headers string, payload []byte) *Jo
 		Queue: w.queue, Task: taskOf(subject, info.TenantToken), Attempt: int(numbers[0]), Seq: numbers[1],
 		Enqueued: time.Unix(0, int64(numbers[3])), Args: payload, queueAttempts: info.MaxAttempts,
 		hasWorkflowOptions: info.WorkflowOptions, client: w.client, owner: w, ackSubject: ackSubject, headers: headers,
-		lacksOutput: !info.Output,
+		lacksOutput: !info.Output, lacksHolds: !info.Holds,
 	}
 	job.lease.replies = w.replyLane(prefix)
 	return job

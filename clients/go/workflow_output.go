@@ -72,6 +72,7 @@ func goroutineID() string {
 }
 
 // callInScope calls the function of a step. If that fails or panics, the values that it has emitted are withdrawn.
+// The hold of its error is stored first.
 func callInScope[T any](job *Job, name string, run func() (T, error)) (T, error) {
 	try, failed := job.tries.begin(name), true
 	defer func() {
@@ -82,6 +83,7 @@ func callInScope[T any](job *Job, name string, run func() (T, error)) (T, error)
 	}()
 	value, err := run()
 	failed = err != nil
+	job.sendHold(err)
 	return value, err
 }
 

@@ -85,15 +85,28 @@ export class PermanentError extends Error {
   override name = "PermanentError";
 }
 
+/** The key of a `RetryError`'s hold. A name could collide with a member of a subclass. */
+const HOLD = Symbol.for("holdfast.hold");
+
 /** Throw this from a handler to fail the attempt and choose the time of the next one. */
 export class RetryError extends Error {
   override name = "RetryError";
   readonly after: Duration;
 
-  constructor(message: string, options: { after: Duration; cause?: unknown }) {
+  /** With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour. It needs Holdfast 0.7.0. */
+  constructor(message: string, options: { after: Duration; cause?: unknown; hold?: "tenant" | "queue" | undefined }) {
     super(message, options);
     this.after = options.after;
+    const { hold } = options;
+    if (hold === undefined) return;
+    if (hold !== "tenant" && hold !== "queue") throw invalid(`hold must be "tenant" or "queue", not ${String(hold)}`, this);
+    Object.defineProperty(this, HOLD, { value: hold });
   }
+}
+
+/** Returns the hold that an error asks for, if any. */
+export function holdOf(error: unknown): { scope: string; after: Duration } | undefined {
+  return error instanceof RetryError && HOLD in error ? { scope: error[HOLD] as string, after: error.after } : undefined;
 }
 
 /** A workflow's step, or a child of its map, has failed for good. Every run gets the same error. Unless caught, it kills the job. */

@@ -14,6 +14,8 @@ export async function manage(queue: Queue, call: string, fields: Record<string, 
     case "configure":
       return queue.configure({
         rate: fields.rate,
+        burst: fields.burst,
+        tenantBurst: fields.tenant_burst,
         maxRunning: fields.max_running,
         tenantRate: fields.tenant_rate,
         tenantMaxRunning: fields.tenant_max_running,

@@ -56,6 +56,7 @@ interface Command extends FollowCommand {
   run?: number;
   ms: number;
   retry_ms?: number;
+  hold?: "tenant" | "queue";
   text: string;
   invalid?: boolean;
   catch?: boolean;
@@ -261,7 +262,7 @@ async function end(command: Command, job: Job): Promise<unknown> {
     case "fail":
       throw command.retry_ms === undefined
         ? new Error(command.text)
-        : new RetryError(command.text, { after: command.retry_ms });
+        : new RetryError(command.text, { after: command.retry_ms, hold: command.hold });
     case "permanent":
       throw new PermanentError(command.text);
     case "snooze":
@@ -359,8 +360,9 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
     case "fan_out":
       return keep(await task("echo").fanOut(command.items ?? [], task("join"), {}));
     case "info": {
-      const { seq, state, attempts, steps } = await job().info();
-      return { seq, state, attempts, steps: steps.map((step) => step.name) };
+      const { seq, state, attempts, steps, heldBy, dueAt } = await job().info();
+      const hold = heldBy === "hold" && { held_by: heldBy, due: dueAt };
+      return { seq, state, attempts, steps: steps.map((step) => step.name), ...hold };
     }
     case "result":
       return job().result();

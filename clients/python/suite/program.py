@@ -138,7 +138,7 @@ def end(action: Command) -> Any:
     emit({"id": action["id"], "ok": None})
     match action["do"]:
         case "fail" if action.get("retry_ms"):
-            raise RetryAfter(action["retry_ms"] / 1000, action["text"])
+            raise RetryAfter(action["retry_ms"] / 1000, action["text"], hold=action.get("hold"))
         case "fail":
             raise RuntimeError(action["text"])
         case "permanent":
@@ -589,7 +589,8 @@ def execute(command: Command) -> Any:
         return follow(handle, command)
     if command["do"] == "info":
         info = invoke(handle, "info")
-        return {"seq": info.seq, "state": info.state, "attempts": info.attempts, "steps": list(info.steps)}
+        hold = {"held_by": "hold", "due": info.due.isoformat()} if info.held_by == "hold" else {}
+        return {"seq": info.seq, "state": info.state, "attempts": info.attempts, "steps": list(info.steps)} | hold
     if command["do"] in ("signal", "send"):
         options = {"id": command["message_id"]} if command.get("message_id") else {}
         return {"duplicate": not invoke(handle, command["do"], command["name"], command.get("value"), **options)}

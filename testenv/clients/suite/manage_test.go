@@ -58,7 +58,7 @@ func TestManagement(t *testing.T) {
 			env = []string{"TEST_CLIENT=1", "NATS_URL=not a URL"}
 		}
 		p, prefix := q.start(b.library, env...), q.name
-		cases := []func(*trial){configuresAQueue, listsAndPurges, findsAUniqueJob, pausesAndRedrives}
+		cases := []func(*trial){configuresAQueue, configuresBursts, listsAndPurges, findsAUniqueJob, pausesAndRedrives}
 		cases = append(cases, redrivesOneJob, redrivesAWorkflow)
 		if !b.inMemory {
 			cases = append(cases, pagesThroughTenantsInSubjects, resizesAWorker, redrivesNoOtherJob)

@@ -76,3 +76,19 @@ func TestBeforeOutputClusterRunsJobsThatEmitThroughItsUpgrade(t *testing.T) {
 		old[i].enqueue("echo", 1, nil).result().is(1)
 	}
 }
+
+func TestBeforeOutputServerHasNoHoldsOrBursts(t *testing.T) {
+	t.Parallel()
+	c := processtest.NewWithDefaults(t, process.Config{Bin: releasedTree + "/bin/holdfast", Nodes: 1})
+	check(t, processtest.Boot(t.Context(), c))
+	inEachLanguage(t, func(t *testing.T, l language) {
+		p := newQueueOn(t, c).worker(l)
+		j := p.enqueue("remote", nil, nil)
+		p.attempt(1).send("fail", holding("queue", 1)).ok()
+		p.attempt(2).send("fail", holding("tenant", 1)).ok()
+		p.attempt(3).finish(1)
+		j.result().is(1)
+		equal(t, "warnings", strings.Count(p.logged(), "holds need Holdfast 0.7.0"), 1)
+		p.manage("configure", object{"tenant_burst": 5}).fails("too_old", "0.7.0")
+	})
+}

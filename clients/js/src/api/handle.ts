@@ -43,7 +43,7 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   task: string;
   /** `blocked` is behind another job of its key, `waiting` for other jobs, and `delayed` for a time. */
   state: "blocked" | "waiting" | "delayed" | "ready" | "running" | "done" | "dead" | "cancelled";
-  /** Why it is not running, such as `time`, `key`, `signal`, `no_worker` or `unreadable`. */
+  /** Why it is not running, such as `time`, `key`, `signal`, `hold`, `no_worker` or `unreadable`. */
   heldBy: string | undefined;
   /** Missing if they are longer than 4 KiB, or not JSON. */
   args: Json<Args> | undefined;
@@ -67,6 +67,7 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   enqueuedAt: Date;
   /** The time of the schedule's firing that has enqueued it. */
   scheduledAt?: Date | undefined;
+  /** When a delayed or held job may run. */
   dueAt: Date | undefined;
   startedAt: Date | undefined;
   endedAt: Date | undefined;
@@ -113,7 +114,7 @@ export function toInfo<Args, Result>(queue: RemoteQueue, job: WireInfo, tenantTo
     worker: job.worker,
     enqueuedAt: new Date(job.published),
     ...(job.scheduled_at !== undefined && { scheduledAt: new Date(job.scheduled_at) }),
-    dueAt: toDate(job.due),
+    dueAt: toDate(job.held_until ?? job.due),
     startedAt: toDate(job.started),
     endedAt: toDate(job.ended),
   };

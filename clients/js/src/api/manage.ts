@@ -2,7 +2,7 @@
 import type { WireInfo, WireSchedule } from "../codec/info.js";
 import { checkOptions, toMillis } from "../codec/options.js";
 import { taskOf } from "../codec/wire.js";
-import { hasCode, HoldfastError, invalid } from "../errors.js";
+import { hasCode, HoldfastError, invalid, messageOf } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { performance } from "../runtime/globals.js";
 import type { RemoteQueue } from "../transport/queue.js";
@@ -19,6 +19,9 @@ export interface QueueSettings {
   /** The same two limits for each tenant. */
   tenantRate?: string | null | undefined;
   tenantMaxRunning?: number | null | undefined;
+  /** How many jobs may start at once under `rate`, and under `tenantRate`. The default is 1. They need Holdfast 0.7.0. */
+  burst?: number | null | undefined;
+  tenantBurst?: number | null | undefined;
   /** How long the records and results of ended jobs are kept. */
   history?: Duration | undefined;
   /** Each service counts towards the limits separately. With this, only those of one service change. */
@@ -52,6 +55,14 @@ export interface ScheduleInfo {
 /** How long a request may take that changes many jobs. */
 const LONG = { wait: 60_000 };
 const PAGE = 256;
+/** How a server before 0.7.0 rejects a burst. */
+const UNKNOWN_BURST = /cannot change "holdfast\.(tenant_)?burst"/;
+
+function toBurst(name: string, jobs: number | null | undefined): string | null | undefined {
+  if (jobs === null || jobs === undefined) return jobs;
+  if (Number.isInteger(jobs) && jobs >= 1 && jobs <= 10_000) return String(jobs);
+  throw invalid(`${name} must be from 1 to 10,000, or null for none`);
+}
 
 function toConditions({ state, task, tenant }: JobFilter) {
   const conditions = { state, task: (task as { name?: string } | undefined)?.name ?? task, tenant };
@@ -67,8 +78,17 @@ export class Manager {
   constructor(private readonly queue: RemoteQueue) {}
 
   async configure(settings: QueueSettings): Promise<void> {
-    checkOptions(settings, ["rate", "maxRunning", "tenantRate", "tenantMaxRunning", "history", "service"]);
-    const { rate, maxRunning, tenantRate, tenantMaxRunning, history, service } = settings;
+    checkOptions(settings, [
+      "rate",
+      "maxRunning",
+      "tenantRate",
+      "tenantMaxRunning",
+      "burst",
+      "tenantBurst",
+      "history",
+      "service",
+    ]);
+    const { rate, maxRunning, tenantRate, tenantMaxRunning, burst, tenantBurst, history, service } = settings;
     for (const [name, limit] of Object.entries({ maxRunning, tenantMaxRunning })) {
       if (!Number.isInteger(limit ?? 1) || (limit ?? 1) < 1)
         throw invalid(`${name} must be 1 or more, or null for no limit`);
@@ -80,8 +100,17 @@ export class Manager {
       "holdfast.rate": rate,
       "holdfast.tenant_rate": tenantRate,
       "holdfast.tenant_max_running": tenantMaxRunning && String(tenantMaxRunning),
+      "holdfast.burst": toBurst("burst", burst),
+      "holdfast.tenant_burst": toBurst("tenantBurst", tenantBurst),
     };
-    await this.#call("CONFIGURE", { service, consumer, history: { max_age: age && age * 1e6 } });
+    const request = { service, consumer, history: { max_age: age && age * 1e6 } };
+    const reply = await this.#call<{ warnings?: string[] }>("CONFIGURE", request).catch((error: unknown) => {
+      const hasBurst = burst !== undefined || tenantBurst !== undefined;
+      const tooOld = hasCode(error, "too_old") || UNKNOWN_BURST.test(messageOf(error));
+      if (!hasBurst || !tooOld) throw error;
+      throw new HoldfastError("too_old", "bursts need Holdfast 0.7.0 or later on every node", { cause: error });
+    });
+    for (const text of reply.warnings ?? []) this.queue.log.write("warn", `queue ${this.queue.name}: ${text}`);
   }
 
   async setPaused(paused: boolean): Promise<void> {

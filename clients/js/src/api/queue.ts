@@ -131,7 +131,7 @@ export class Queue {
     return this.#manager.setPaused(true);
   }
 
-  /** Ends a pause. */
+  /** Ends a pause, and lifts all holds. */
   resume(): Promise<void> {
     return this.#manager.setPaused(false);
   }

@@ -11,6 +11,7 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   max_attempts?: number;
   published: string;
   scheduled_at?: string;
+  held_until?: string;
   size?: number;
   dead_seq?: number;
   /** The job whose redrive has brought this one back. */

@@ -2,6 +2,7 @@
 import type { WireInfo, WireSchedule } from "../codec/info.js";
 import { toMillis } from "../codec/options.js";
 import type { QueueState } from "../worker/queue.js";
+import { FakeHolds } from "./holds.js";
 import { redrive, type Relatives } from "./redrive.js";
 import type { FakeSchedules } from "./schedules.js";
 import type { FakeJob } from "./server.js";
@@ -32,6 +33,7 @@ function checkRate(rate: string): void {
 
 export class FakeManagement {
   readonly paused = new Set<QueueState>();
+  readonly holds = new FakeHolds();
   readonly #deletedLetters = new Set<FakeJob>();
 
   constructor(private readonly store: Store) {}
@@ -60,6 +62,7 @@ export class FakeManagement {
     for (const [key, value] of Object.entries(consumer))
       if (key.endsWith("rate") && value !== null) checkRate(value as string);
     if (paused !== undefined) this.paused[paused ? "add" : "delete"](queue);
+    if (paused === false) this.holds.lift(queue);
     return {};
   }
 

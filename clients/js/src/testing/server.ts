@@ -234,7 +234,8 @@ export class FakeServer implements Transport, Leases {
 
   ask(lease: number, headers: string, body: string): Promise<string> {
     const job = this.jobs[lease - 1]!;
-    const { [OUTPUT]: output, ...others } = wire.decodeHeaders(headers);
+    const { [OUTPUT]: output, [wire.HOLD]: hold, ...others } = wire.decodeHeaders(headers);
+    if (hold) this.#management.holds.add(job, hold, this.now);
     const answer = this.#reply(job, others, body);
     if (!answer.startsWith("-ERR") || answer === "-ERR no signal") job.output.apply(output);
     return Promise.resolve(answer);
@@ -472,7 +473,7 @@ export class FakeServer implements Transport, Leases {
     }
   }
 
-  #state(job: FakeJob): Pick<WireInfo, "state" | "held_by" | "due" | "put_off"> {
+  #state(job: FakeJob): Pick<WireInfo, "state" | "held_by" | "held_until" | "due" | "put_off"> {
     if (job.end ?? job.run) return { state: job.end?.state ?? "running" };
     if (!this.#hasKey(job)) return { state: "blocked", held_by: "key" };
     if (job.putOff !== undefined) {
@@ -483,6 +484,10 @@ export class FakeServer implements Transport, Leases {
     const [due, waits = []] = [this.dueAt(job), job.waits];
     if (this.#members(job).some((member) => !member.end) || (due > this.now && waits.some(({ batch }) => batch))) {
       return { state: "waiting", held_by: "batch" };
+    }
+    const heldUntil = this.#management.holds.until(job);
+    if (due <= this.now && heldUntil > this.now) {
+      return { state: "ready", held_by: "hold", held_until: new Date(this.#epoch + heldUntil).toISOString() };
     }
     if (due <= this.now) return { state: "ready" };
     const held_by = (job.signal ?? waits.some(({ signals, topics }) => signals ?? topics)) ? "signal" : "time";
@@ -575,7 +580,8 @@ export class FakeServer implements Transport, Leases {
   #startAt(job: FakeJob): number {
     if (job.failed?.run || !job.queue.tasks.has(job.task) || this.#management.paused.has(job.queue)) return Infinity;
     if (this.#putOff.has(job) || awaitsChildren(job) || (job.failed && isNewerThanCode(job.failed))) return Infinity;
-    return this.#hasKey(job) && this.#members(job).every((member) => member.end) ? this.dueAt(job) : Infinity;
+    if (!this.#hasKey(job) || this.#members(job).some((member) => !member.end)) return Infinity;
+    return Math.max(this.dueAt(job), this.#management.holds.until(job));
   }
 
   /** Returns the job that expires next, or that a single worker would run next. */

@@ -46,6 +46,7 @@ export interface Declared {
   workflow_options?: boolean;
   on_replace?: boolean;
   output?: boolean;
+  holds?: boolean;
   failure_tasks?: Record<string, FailureTask>;
 }
 

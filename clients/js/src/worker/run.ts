@@ -3,12 +3,13 @@ import { fromJson, hasBigInts, UndeclaredKeys, validate } from "../codec/json.js
 import { orNow, toSpan } from "../codec/options.js";
 import type { JobFailure } from "../codec/results.js";
 import type { Values } from "../codec/values.js";
-import { CANCELLED, decodeHeaders, fromBase64, type Headers, LEASE_LOST, OVER_QUOTA, RETURN } from "../codec/wire.js";
+import { CANCELLED, decodeHeaders, fromBase64, type Headers, HOLD, LEASE_LOST, OVER_QUOTA, RETURN } from "../codec/wire.js";
 import {
   describe,
   type ErrorCode,
   hasFailedStep,
   HoldfastError,
+  holdOf,
   messageOf,
   PermanentError,
   RetryError,
@@ -33,6 +34,7 @@ import { Steps } from "./steps.js";
 import type { StopCause } from "./thread/protocol.js";
 
 const QUOTA_PAUSE = 1000;
+const NO_HOLDS = "its hold is ignored, so other jobs keep starting; holds need Holdfast 0.7.0 on every node";
 const OUTSIDE_CALLS =
   "the job exceeded its timeout outside any durable call; the handler waits for something else, such as a lock or a " +
   "concurrency limiter that a suspended run still holds; use those inside a step";
@@ -65,6 +67,8 @@ export interface Leases {
   readonly lacksOnReplace?: boolean | undefined;
   /** The server or the queue stores no output. */
   readonly lacksOutput?: boolean | undefined;
+  /** The server ignores holds. */
+  readonly lacksHolds?: boolean | undefined;
   readonly maxPayload?: number | undefined;
   /** Sends a reply until the server answers it. If it `suspends`, an empty answer ends the lease. */
   ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string>;
@@ -264,6 +268,20 @@ export class Run implements Host {
     }
   }
 
+  /** A hold has a reply of its own, because the pull for the job's slot could overtake the outcome. */
+  async hold(error: unknown): Promise<void> {
+    const hold = holdOf(error);
+    if (!hold || this.#over) return;
+    if (this.leases.lacksHolds) this.warn(NO_HOLDS);
+    try {
+      const span = toSpan(orNow(hold.after), "RetryError.after", this.queue.log.once);
+      const answer = await this.leases.ask(this.delivery.lease, `${HOLD}: ${hold.scope} ${span}\r\n`, "+WPI", false);
+      if (!["", LEASE_LOST, CANCELLED].includes(answer)) throw new Error(answer);
+    } catch (cause) {
+      this.warn(`its hold was not stored: ${messageOf(cause)}`, "hold");
+    }
+  }
+
   wake(busy: number): void {
     this.warn("its handler was busy outside a step when its job suspended, so it runs again; move that work into a step");
     this.leases.replyLate(this.delivery.ack, `+WAKE ${busy}`);
@@ -331,6 +349,7 @@ export class Run implements Host {
       failure = { error };
       if (error instanceof Unreadable) this.#unreadable = error.message;
       if (blamesBigInt(error)) this.#warnOfBigInts();
+      if (holdOf(error)) await this.hold(error);
     }
     if (this.#steps) await this.#steps.settled(!failure);
     if (this.#unreadable !== undefined) return this.#stopped ? this.#fail(this.#stopped.error) : putOff(this.#unreadable);

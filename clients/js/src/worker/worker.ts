@@ -68,6 +68,7 @@ export class Worker implements Leases {
   hasWorkflowOptions: boolean | undefined;
   lacksOnReplace = false;
   lacksOutput = true;
+  lacksHolds = true;
   maxPayload: number | undefined;
   #stopReport: (() => void) | undefined;
   readonly #id = ++ids.last;
@@ -248,6 +249,7 @@ export class Worker implements Leases {
       this.hasWorkflowOptions = event.hasWorkflowOptions;
       this.lacksOnReplace = !event.hasOnReplace;
       this.lacksOutput = !event.hasOutput;
+      this.lacksHolds = !event.hasHolds;
       this.maxPayload = event.maxPayload;
       return void (this.#stopReport ??= reportLeftovers(this.queue, this.#config.service));
     }

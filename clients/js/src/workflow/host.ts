@@ -65,6 +65,8 @@ export interface Host {
    * With `keep`, which names the steps that it saves as done, the reply carries the run's output.
    */
   ask(body: string, suspends?: boolean, headers?: string, keep?: readonly string[]): Promise<string>;
+  /** Stores the hold that an error asks for, if any. It never rejects. */
+  hold(error: unknown): Promise<void>;
   /** Makes the job ready that this run has suspended. */
   wake(busy: number): void;
   reportTry(text: string, error: unknown): void;

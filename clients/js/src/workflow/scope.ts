@@ -34,6 +34,11 @@ export class StepTry {
     readonly outer?: StepTry,
   ) {}
 
+  fail(): void {
+    this.ended = true;
+    this.withdraw?.();
+  }
+
   /** Returns the innermost try of this run from which the caller descends. */
   static current(run: object): StepTry | undefined {
     const scope = stepScope().getStore();

@@ -2,7 +2,7 @@
 import { fromJson } from "../codec/json.js";
 import { checkOptions, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../codec/options.js";
 import { fromBase64, toBase64 } from "../codec/wire.js";
-import { describe, messageOf, orPermanent, PermanentError, StepFailedError } from "../errors.js";
+import { describe, holdOf, messageOf, orPermanent, PermanentError, StepFailedError } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { describeOpenMap } from "./ending.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
@@ -258,7 +258,8 @@ export class Workflow {
     try {
       result = await stepScope().run(scope, step.work);
     } catch (error) {
-      scope.withdraw?.();
+      scope.fail();
+      if (holdOf(error)) await this.host.hold(error);
       for (const inner of scope.inner) this.#used.delete(inner);
       return this.#saveFailure(step, error, elapsed());
     } finally {
@@ -317,7 +318,8 @@ export class Workflow {
     try {
       result = await stepScope().run(scope, work);
     } catch (error) {
-      scope.withdraw?.();
+      scope.fail();
+      if (holdOf(error)) await this.host.hold(error);
       throw error;
     } finally {
       scope.ended = true;

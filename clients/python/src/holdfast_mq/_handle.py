@@ -67,11 +67,12 @@ class Info:
     reason: str | None
     """Why the job died or was cancelled."""
     held_by: str | None
-    """Why the job is not running, such as time, key, signal or no_worker."""
+    """Why the job is not running, such as time, key, signal, hold or no_worker."""
     waiting_for_signal: str | None
     worker: str | None
     published: datetime | None
     due: datetime | None
+    """When a delayed or held job may run."""
     started: datetime | None
     ended: datetime | None
     unread: dict[str, int] = field(default_factory=dict)
@@ -104,6 +105,8 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
     optional: dict[str, Any] = {name: reply.get(name) for name in plain}
     for name in ("published", "due", "started", "ended", "scheduled_at"):
         optional[name] = _codec.parse_time(reply[name]) if name in reply else None
+    if "held_until" in reply:
+        optional["due"] = _codec.parse_time(reply["held_until"])
     return Info(
         seq=endpoint.sequences.add(reply["seq"]) if endpoint else reply["seq"],
         subject=reply["subject"],

@@ -15,7 +15,7 @@ from ._task import Task
 from ._transport._endpoint import NO_MANAGEMENT, Endpoint
 from ._transport._redrive import log_warnings
 from ._transport._wire import Duration, seconds
-from .errors import InvalidError, NoQueueError, ServerTooOldError
+from .errors import InvalidError, NoQueueError, RejectedError, ServerTooOldError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -42,6 +42,9 @@ class QueueSettings(TypedDict, total=False):
     """How many jobs may run at once, on all workers together."""
     tenant_rate: str | None
     tenant_max_running: int | None
+    burst: int | None
+    """How many jobs may start at once under `rate`. The default is 1. It needs Holdfast 0.7.0."""
+    tenant_burst: int | None
     history: Duration
     """How long the records and results of ended jobs are kept."""
     service: str
@@ -92,13 +95,14 @@ class Management(abc.ABC):
     def configure(self, **settings: Unpack[QueueSettings]) -> None:
         """Change some settings at once, and keep the others, also if another process changes those meanwhile.
 
-        They are `rate`, `max_running`, `tenant_rate`, `tenant_max_running`, `history` and `service`. None removes a limit.
+        They are `rate`, `burst`, `max_running`, `tenant_rate`, `tenant_burst`, `tenant_max_running`, `history` and
+        `service`. None removes a limit.
         """
-        _io.call(_request(self._endpoint, "CONFIGURE", _to_changes(settings)))
+        _io.call(_configure(self._endpoint, _to_changes(settings)))
 
     async def aconfigure(self, **settings: Unpack[QueueSettings]) -> None:
         """Like `configure`, for asyncio."""
-        await _io.acall(_request(self._endpoint, "CONFIGURE", _to_changes(settings)))
+        await _io.acall(_configure(self._endpoint, _to_changes(settings)))
 
     def pause(self) -> None:
         """Keep all workers from getting jobs until `resume`. Running jobs finish, and enqueues continue."""
@@ -109,7 +113,7 @@ class Management(abc.ABC):
         await _io.acall(_request(self._endpoint, "CONFIGURE", {"paused": True}))
 
     def resume(self) -> None:
-        """End a pause."""
+        """End a pause, and lift all holds."""
         _io.call(_request(self._endpoint, "CONFIGURE", {"paused": False}))
 
     async def aresume(self) -> None:
@@ -243,6 +247,8 @@ def _to_changes(settings: QueueSettings) -> Json:
             raise InvalidError(f"{name} is not a setting of a queue; those are {', '.join(QueueSettings.__annotations__)}")
         if name.endswith("running") and value is not None and (type(value) is not int or value < 1):
             raise InvalidError(f"{name} must be 1 or more, or None for no limit, not {value!r}")
+        if name.endswith("burst") and value is not None and (type(value) is not int or not 1 <= value <= 10_000):
+            raise InvalidError(f"{name} must be from 1 to 10,000, or None for none, not {value!r}")
         if name == "history":
             if (age := seconds(settings["history"] or 0)) < 1:
                 raise InvalidError("history must be a second or more")
@@ -252,6 +258,18 @@ def _to_changes(settings: QueueSettings) -> Json:
         elif name != "service":
             changes["consumer"][f"holdfast.{name}"] = None if value is None else str(value)
     return changes
+
+
+async def _configure(endpoint: Endpoint, changes: Json) -> None:
+    try:
+        reply = await _request(endpoint, "CONFIGURE", changes)
+    except (RejectedError, ServerTooOldError) as error:
+        bursts = [key for key in changes["consumer"] if key.endswith("burst")]
+        if any(isinstance(error, ServerTooOldError) or f'cannot change "{key}"' in str(error) for key in bursts):
+            raise ServerTooOldError("bursts need Holdfast 0.7.0 or later on every node") from None
+        raise
+    for warning in reply.get("warnings", ()):
+        _io.log.warning("queue %s: %s", endpoint.name, warning)
 
 
 async def _count(endpoint: Endpoint) -> Counts:

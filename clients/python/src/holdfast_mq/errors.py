@@ -93,11 +93,26 @@ class PermanentError(Exception):
 
 
 class RetryAfter(Exception):
-    """Raise it in a handler to fail the attempt, and retry after `delay` instead of the usual backoff."""
+    """Raise it in a handler to fail the attempt, and retry after `delay` instead of the usual backoff.
 
-    def __init__(self, delay: float | str | _datetime.timedelta, message: str = "") -> None:
+    With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour. It needs Holdfast 0.7.0.
+    """
+
+    _holdfast_hold = ""  # a plainer name could collide with an attribute of a subclass
+
+    def __init__(
+        self,
+        delay: float | str | _datetime.timedelta,
+        message: str = "",
+        *,
+        hold: _typing.Literal["tenant", "queue"] | None = None,
+    ) -> None:
+        if hold not in (None, "tenant", "queue"):
+            raise InvalidError(f'hold must be "tenant" or "queue", not {hold!r}')
         super().__init__(message or f"retry after {delay}")
         self.delay = delay
+        if hold:
+            self._holdfast_hold = hold
 
 
 class Snooze(Exception):

@@ -153,7 +153,7 @@ class TestClient:
                 if record.runs >= _MAX_RUNS:
                     problem = f"has run {_MAX_RUNS} times without ending; test an endless one with advance()"
                     raise HoldfastError(f"job {record.seq} ({record.subject}) {problem}")
-                if not record.ended and (task := memory.handler(record)):
+                if not record.ended and memory.start_time(record) <= memory.now and (task := memory.handler(record)):
                     yield task._job_class(task, memory.lease(record), memory)
 
     def _end(self, job: Run, ending: _run.Ending) -> None:

@@ -58,7 +58,7 @@ type command struct {
 	Catch, Invalid bool
 	MS             millis
 	RetryMS        *millis `json:"retry_ms"`
-	Text           string
+	Text, Hold     string
 
 	Workflow, Remote bool
 	OnFailure        bool `json:"on_failure"`

@@ -33,6 +33,10 @@ func manage(ctx context.Context, client *holdfast.Client, c *command) (any, erro
 	filter := holdfast.Filter{State: with.text("state"), Task: with.text("task"), Tenant: with.text("tenant")}
 	switch c.Call {
 	case "configure":
+		bursts := holdfast.BurstSettings{Burst: with.number("burst"), TenantBurst: with.number("tenant_burst")}
+		if bursts != (holdfast.BurstSettings{}) {
+			return nil, queue.ConfigureBursts(ctx, bursts)
+		}
 		return nil, queue.Configure(ctx, holdfast.QueueSettings{
 			Rate: with.text("rate"), TenantRate: with.text("tenant_rate"), MaxRunning: with.number("max_running"),
 			TenantMaxRunning: with.number("tenant_max_running"), History: millis(with.number("history_ms")).duration(),

@@ -173,7 +173,11 @@ func control(ctx context.Context, job *rawRef, c *command) (any, error) {
 		for _, step := range info.Steps {
 			steps = append(steps, step.Name)
 		}
-		return object{"seq": info.Seq, "state": info.State, "attempts": info.Attempts, "steps": steps}, nil
+		value := object{"seq": info.Seq, "state": info.State, "attempts": info.Attempts, "steps": steps}
+		if info.HeldBy == "hold" {
+			value["held_by"], value["due"] = info.HeldBy, info.Due
+		}
+		return value, nil
 	case "result":
 		return job.Result(ctx)
 	case "follow":

@@ -200,6 +200,10 @@ func (c *command) end(ctx context.Context) (any, error) {
 		panic(c.Text)
 	case c.Do == "permanent":
 		return nil, holdfast.Permanent(err)
+	case c.Hold == "tenant":
+		return nil, holdfast.HoldTenant(err, c.RetryMS.duration())
+	case c.Hold == "queue":
+		return nil, holdfast.HoldQueue(err, c.RetryMS.duration())
 	case c.RetryMS != nil:
 		return nil, holdfast.RetryAfter(err, c.RetryMS.duration())
 	default:

@@ -64,6 +64,7 @@ export type ConsumerEvent =
       hasWorkflowOptions: boolean | undefined;
       hasOnReplace?: boolean | undefined;
       hasOutput?: boolean | undefined;
+      hasHolds?: boolean | undefined;
       maxPayload?: number | undefined;
     }
   | { op: "unread"; subject: string; ack: string; unread: Unread }

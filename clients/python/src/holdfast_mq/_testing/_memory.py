@@ -22,6 +22,7 @@ from .._transport._output_buffer import OUTPUT, is_accepted
 from .._transport._replies import TOO_LARGE
 from .._transport._settings import Settings
 from .._worker._handler import Handler, Registry, declare_failure_task
+from .._workflow._holds import HOLD
 from .._workflow._journal import dump
 from .._workflow._journal_link import FAILURE, JOURNAL, VERSION
 from ..errors import HoldfastError
@@ -128,7 +129,7 @@ class Record:
 class Memory(Connection):
     stopping = False
     max_attempts = 30
-    workflow_options = stores_output = True
+    workflow_options = stores_output = stores_holds = True
 
     def __init__(self, strict: bool = False) -> None:
         super().__init__(Settings())
@@ -197,6 +198,9 @@ class Memory(Connection):
             return job.due
         return float(self._events(job)[0]["time"])
 
+    def start_time(self, job: Record) -> float:
+        return max(job.due, self._management.holds.until(*job.scope))
+
     async def runnable(self, until: float) -> list[Record]:
         """Return the jobs that can run next, in order, and advance the clock to their time, but not past `until`."""
         fires = self.strict and until < math.inf
@@ -204,10 +208,10 @@ class Memory(Connection):
             for firing in self.schedules.fire(self._date(self.now)) if fires else ():
                 self._store(*firing)
             jobs = self._unblocked()
-            if ready := sorted((job for job in jobs if job.due <= self.now), key=self._rank, reverse=True):
+            if ready := sorted((job for job in jobs if self.start_time(job) <= self.now), key=self._rank, reverse=True):
                 # The end of a job with others behind its key changes the order.
                 return ready[: next((i + 1 for i, job in enumerate(ready) if len(self._key_line(job)) > 1), None)]
-            times = [job.due for job in jobs] + [job.expires for job in self.jobs if not job.ended]
+            times = [self.start_time(job) for job in jobs] + [job.expires for job in self.jobs if not job.ended]
             times += map(self._millis, self.schedules.firings() if fires else ())
             if not self.now < (time := min([until, *times])) < math.inf:
                 return []
@@ -277,6 +281,8 @@ class Memory(Connection):
         if verb == b"+JOURNAL":
             return self._append(job, lease, rest)
         text = rest.decode()
+        if HOLD in given:
+            self._management.holds.add(*job.scope, given[HOLD], self.now)
         if job.ended:
             return CANCELLED
         checkpoint = base64.b64decode(given.get("Holdfast-Checkpoint", ""))
@@ -427,7 +433,9 @@ class Memory(Connection):
         if any(not m.ended for m in self._members(job)) or (delayed and any("batch" in wait for wait in waits)):
             return "waiting", "batch"
         signalled = job.awaited_signal or any(wait.get("signals") or wait.get("topics") for wait in waits)
-        return ("delayed", "signal" if signalled else "time") if delayed else ("ready", "")
+        if delayed:
+            return "delayed", "signal" if signalled else "time"
+        return "ready", "hold" if self._management.holds.until(*job.scope) > self.now else ""
 
     def info(self, job: Record) -> dict[str, Any]:
         (state, held_by), due, journal = self._state(job), self.due(job), job.journal
@@ -436,6 +444,7 @@ class Memory(Connection):
             "subject": job.subject,
             "state": state,
             "held_by": held_by,
+            "held_until": held_by == "hold" and self._date(self._management.holds.until(*job.scope)).isoformat(),
             "published": job.published.isoformat(),
             "scheduled_at": job.headers.get("X-Holdfast-Scheduled-At"),
             "priority": job.priority,

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from ._memory_holds import MemoryHolds
 from ._memory_rules import Rejection, span
 from ._memory_schedules import MemorySchedules, StoredSchedule
 
@@ -28,6 +29,7 @@ class MemoryManagement:
     cancel: Callable[[Record], None]
     redrive: Callable[[list[Record]], Json]
     paused: dict[str, bool] = field(default_factory=dict)
+    holds: MemoryHolds = field(default_factory=MemoryHolds)
 
     def answer(self, verb: str, queue: str, request: Json) -> Json:
         match verb:
@@ -36,6 +38,8 @@ class MemoryManagement:
                     if key.endswith("rate") and value is not None:
                         _check_rate(value)
                 self.paused[queue] = request.get("paused", self.paused.get(queue, False))
+                if request.get("paused") is False:
+                    self.holds.lift(queue)
                 return {}
             case "SEARCH":
                 return {"seqs": [job.seq for job in self._select(queue, request)]}

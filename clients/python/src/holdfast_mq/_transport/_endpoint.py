@@ -64,6 +64,7 @@ class Layout:
     workflow_options: bool = False
     """Whether the server has the workflow features of release 0.6.0."""
     output: bool = False
+    holds: bool = False
 
 
 @dataclass(frozen=True)
@@ -195,6 +196,7 @@ class Endpoint:
             history=bool(reply.get("history")),
             workflow_options=bool(reply.get("workflow_options")),
             output=bool(reply.get("output")),
+            holds=bool(reply.get("holds")),
         )
 
     async def find_leftovers(self, service: str | None, tasks: list[str], schedules: list[str]) -> list[str]:

@@ -222,6 +222,10 @@ class LeaseLoop:
         return layout.output if (layout := self._pulls.layout) else False
 
     @property
+    def stores_holds(self) -> bool:
+        return layout.holds if (layout := self._pulls.layout) else False
+
+    @property
     def connection(self) -> Connection:
         return self._connection
 

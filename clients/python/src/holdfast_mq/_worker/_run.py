@@ -19,6 +19,7 @@ from .._transport._wire import duration, or_now
 from .._workflow._calls import fields_header
 from .._workflow._children import Children
 from .._workflow._failures import describe, follows_failed_step, is_permanent, message_of
+from .._workflow._holds import ahold, hold
 from .._workflow._journal_link import FAILURE, JOURNAL, JournalLink
 from .._workflow._workflow_run import WorkflowRun
 from ..errors import Interrupted, InvalidError, PermanentError, RetryAfter, Snooze
@@ -62,6 +63,8 @@ def run(job: Run) -> Ending:
     outer = current_run.set(job)
     ending = _run_handler(job)
     current_run.reset(outer)
+    if ending.error:
+        hold(job._channel, job._lease, ending.error)
     if buffer := _excess_output(job, ending):
         _io.call(buffer.make_room(ending.size))
     return _with_output(job, ending)
@@ -74,6 +77,9 @@ async def arun(job: Run) -> Ending:
     ending = await _arun_handler(job)
     if current_run.get() is job:  # the garbage collector closes an abandoned coroutine in any context
         current_run.set(outer)
+    if ending.error:
+        with contextlib.suppress(asyncio.CancelledError):  # the outcome stands
+            await ahold(job._channel, job._lease, ending.error)
     if buffer := _excess_output(job, ending):
         with contextlib.suppress(asyncio.CancelledError):  # the outcome stands, and the lines become a gap
             await _io.acall(buffer.make_room(ending.size))

@@ -18,10 +18,21 @@ from .._transport._results import failure, result_of
 from .._transport._sequences import Sequences
 from ..errors import HoldfastError, JobFailedError, PermanentError, RetryAfter, StepFailedError
 from ._fields import ErrorFields
+from ._holds import ahold, hold
 from ._journal import Entry, dump
 from ._scope import StepTry
+from ._steps import Channel
 
 MAX_ERROR = 8 << 10
+
+
+class Leased(Protocol):
+    """The run in which a step's function is called."""
+
+    @property
+    def lease(self) -> Lease: ...
+    @property
+    def channel(self) -> Channel: ...
 
 
 @dataclass
@@ -37,14 +48,22 @@ class Step:
         self._type = _codec.return_type(self.function)
         self._what = f"the value of the step {self.name!r}"
 
-    def call_function(self, lease: Lease) -> Any:
-        with StepTry(lease, self.name):
-            return self.function()
+    def call_function(self, run: Leased) -> Any:
+        try:
+            with StepTry(run.lease, self.name):
+                return self.function()
+        except Exception as error:
+            hold(run.channel, run.lease, error)
+            raise
 
-    async def await_function(self, lease: Lease) -> Any:
-        with StepTry(lease, self.name):
-            value = self.function()
-            return await value if inspect.isawaitable(value) else value
+    async def await_function(self, run: Leased) -> Any:
+        try:
+            with StepTry(run.lease, self.name):
+                value = self.function()
+                return await value if inspect.isawaitable(value) else value
+        except Exception as error:
+            await ahold(run.channel, run.lease, error)
+            raise
 
     def encode(self, value: object, *, subclasses: bool = False) -> bytes:
         try:

@@ -70,6 +70,10 @@ class JournalLink:
         return self._lease
 
     @property
+    def channel(self) -> Channel:
+        return self._channel
+
+    @property
     def cause(self) -> str | None:
         """Why the handler must stop now."""
         return self._lease.cause.value if self._lease.cause else None

@@ -37,6 +37,8 @@ class Channel(Protocol):
     @property
     def stores_output(self) -> bool: ...
     @property
+    def stores_holds(self) -> bool: ...
+    @property
     def connection(self) -> Connection: ...
     async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes: ...
     def release(self, lease: Lease) -> None: ...
@@ -87,6 +89,10 @@ class Steps:
     @property
     def lease(self) -> Lease:
         return self._lease
+
+    @property
+    def channel(self) -> Channel:
+        return self._channel
 
     async def begin(self, name: str, kind: str, token: object, *, nested: bool) -> Entry | None:
         """Return the saved step, if any. Suspensions wait until `end` gets the token."""

@@ -41,7 +41,7 @@ class TaskSteps:
                     entry = saved
                 else:
                     with self._inside_step():
-                        entry = _step_entry(call, call.call_function(self._steps.lease))
+                        entry = _step_entry(call, call.call_function(self._steps))
                     _io.call(self._steps.save(entry))
             if isinstance(call, Map) and entry["count"]:
                 call.members = _io.call(self._steps.join(entry))
@@ -60,7 +60,7 @@ class TaskSteps:
                     entry = saved
                 else:
                     with self._inside_step():
-                        entry = _step_entry(call, await call.await_function(self._steps.lease))
+                        entry = _step_entry(call, await call.await_function(self._steps))
                     await _uninterrupted(self._steps.save(entry))
             if isinstance(call, Map) and entry["count"]:
                 call.members = await _uninterrupted(self._steps.join(entry))

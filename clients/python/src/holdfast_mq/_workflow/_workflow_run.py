@@ -128,7 +128,7 @@ class WorkflowRun:
         if outer := self._outer_step(call):
             assert isinstance(call, Step)
             saved = self._saved_inner(call, outer)
-            return self._decode(call, saved or self._save_inner(call, call.call_function(self._link.lease)))
+            return self._decode(call, saved or self._save_inner(call, call.call_function(self._link)))
         caller = _Thread(call)
         self._post(self._open_blocking, caller, self._may_be_busy())
         while (message := caller.inbox.get()) is True:
@@ -144,7 +144,7 @@ class WorkflowRun:
         if outer := self._outer_step(call):
             assert isinstance(call, Step)
             saved = self._saved_inner(call, outer)
-            return self._decode(call, saved or self._save_inner(call, await call.await_function(self._link.lease)))
+            return self._decode(call, saved or self._save_inner(call, await call.await_function(self._link)))
         task = asyncio.current_task()
         if task is None or task.get_loop() is not self._loop:
             raise self.abort(PermanentError(f"{call.name!r} is awaited on another event loop; use an `async def` handler"))
@@ -245,7 +245,7 @@ class WorkflowRun:
         scope = _scope.set(_InStep(self, call.name, object()))
         try:
             if isinstance(call, Step):
-                return self._encode(call, call.call_function(self._link.lease))
+                return self._encode(call, call.call_function(self._link))
             self._children.enqueue(call, self._link.journal.calls[call.name].head)
             return b""
         except BaseException as error:
@@ -256,7 +256,7 @@ class WorkflowRun:
     async def _atry(self, call: Step | Map) -> bytes | BaseException | None:
         try:
             if isinstance(call, Step):
-                return self._encode(call, await call.await_function(self._link.lease))
+                return self._encode(call, await call.await_function(self._link))
             await self._children.aenqueue(call, self._link.journal.calls[call.name].head)
             return b""
         except BaseException as error:

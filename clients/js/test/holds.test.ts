@@ -1,0 +1,26 @@
+// The shared suite has the effects of holds. These are the cases that only this library has.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import "../src/runtime/context.js";
+import { Holdfast, RetryError } from "../src/index.js";
+import { TestClient } from "../src/testing.js";
+
+test("a hold has a valid scope, and is no field of its error", () => {
+  assert.throws(() => new RetryError("busy", { after: 1, hold: "all" as never }), /"tenant" or "queue", not all/);
+  assert.deepEqual(Object.keys(new RetryError("busy", { after: 1, hold: "queue" })).sort(), ["after", "name"]);
+});
+
+test("an inner step holds, although the outer one catches its error", async () => {
+  const holdfast = new Holdfast();
+  const jobs = new TestClient(holdfast);
+  let calls = 0;
+  const call = () => Promise.reject(new RetryError(`call ${++calls}`, { after: "1m", hold: "queue" }));
+  const sync = holdfast
+    .queue("Q")
+    .workflow("sync", (_: number, job) => job.step("outer", () => job.step("inner", call).catch(() => "cached")));
+  await Promise.all([sync.enqueue(1), sync.enqueue(2)]);
+  await jobs.advance("59s");
+  assert.equal(calls, 1);
+  await jobs.advance("1s");
+  assert.equal(calls, 2);
+});

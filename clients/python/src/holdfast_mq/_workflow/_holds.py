@@ -1,0 +1,45 @@
+"""Stores the hold that an error asks for, while the job still has its slot.
+
+A hold has a reply of its own, because the pull for that slot could overtake the job's outcome.
+"""
+
+from __future__ import annotations
+
+from .._runtime import _io
+from .._transport._lease import Lease
+from .._transport._wire import duration, or_now
+from ..errors import InvalidError, RetryAfter
+from ._steps import STOPS, Channel
+
+HOLD = "X-Holdfast-Hold"
+
+
+def hold(channel: Channel, lease: Lease, error: BaseException) -> None:
+    if header := _header(error):
+        _io.call(_send(channel, lease, header))
+
+
+async def ahold(channel: Channel, lease: Lease, error: BaseException) -> None:
+    if header := _header(error):
+        await _io.acall(_send(channel, lease, header))
+
+
+def _header(error: BaseException) -> bytes:
+    if type(error).__name__ == "ExceptionGroup":  # from asyncio.TaskGroup
+        return next(filter(None, map(_header, getattr(error, "exceptions", ()))), b"")
+    if not isinstance(error, RetryAfter) or not error._holdfast_hold:
+        return b""
+    try:
+        return f"{HOLD}: {error._holdfast_hold} {duration(or_now(error.delay))}\r\n".encode()
+    except InvalidError:
+        return b""  # the retry reports the delay
+
+
+async def _send(channel: Channel, lease: Lease, header: bytes) -> None:
+    if lease.outcome is not None:
+        return
+    if not channel.stores_holds:
+        _io.warn_once("a hold is ignored, so other jobs keep starting; holds need Holdfast 0.7.0 on every node")
+    answer = await channel.ask(lease, b"+WPI", header)
+    if answer and answer not in STOPS:
+        _io.log.warning("the hold of %s was not stored: %s", lease, answer.decode(errors="replace"))
