@@ -108,6 +108,44 @@ func TestWorkURLTurnsStatusesIntoOutcomes(t *testing.T) {
 	}
 }
 
+func TestWorkURLTurnsA429IntoAHold(t *testing.T) {
+	t.Parallel()
+	w := startWorkTest(t, "--max-deliver 1")
+	var rejected atomic.Int64
+	endpoint := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Holdfast-Tenant") != "" {
+			rejected.Add(1)
+			out.Header().Set("Retry-After", "3600")
+			out.WriteHeader(http.StatusTooManyRequests)
+		}
+	}))
+	t.Cleanup(endpoint.Close)
+	w.wantOf("work", shell.ExitUsage, "Q true --hold-on-429 tenant", "needs --url")
+	w.wantOf("work", shell.ExitUsage, "Q --hold-on-429 all --url "+endpoint.URL, "give tenant or queue")
+
+	for _, tenant := range []string{"a", "b", "a", "b"} {
+		w.publish("", nats.Header{"Holdfast-Tenant": {tenant}})
+	}
+	p := w.start("--hold-on-429 tenant --url " + endpoint.URL)
+	p.awaitLog("with a hold", 2) // without the flag, these two would pause the worker
+	w.publish("", nil)
+	w.awaitStored("Q_HISTORY", 1)
+	p.stop()
+	w.wantOf("job", shell.ExitOK, "info Q 1", "State delayed", "Attempts 0/1")
+	if rejected.Load() != 2 || strings.Contains(p.log(), "ignored") {
+		t.Errorf("%d requests were rejected, want 2 and no warning:\n%s", rejected.Load(), p.log())
+	}
+
+	w.publish("", nats.Header{"Holdfast-Tenant": {"c"}})
+	p = w.start("--hold-on-429 queue --url " + endpoint.URL)
+	p.awaitLog("with a hold", 1)
+	p.stop()
+	w.publish("", nil)
+	if job := w.job(jsapi.VerbJobInfo, 7); job.HeldBy != "hold" {
+		t.Errorf("after a hold of the queue, another tenant's job waits for %q", job.HeldBy)
+	}
+}
+
 func TestWorkURLEndsRequestsThatHang(t *testing.T) {
 	t.Parallel()
 	w := startWorkTest(t, "--max-deliver 1")

@@ -82,6 +82,7 @@ func (l *lease) run(jobs context.Context, done func(error)) {
 		}
 		l.err = err
 		cause := context.Cause(ctx)
+		l.sendHold(jobs)
 		l.log.finish()
 		finish(l.report(jobs, result, cause))
 	})

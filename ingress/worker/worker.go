@@ -148,6 +148,7 @@ type worker struct {
 	neverAbandon bool
 	sender       *sender
 	readiness    *readiness
+	checkedHolds atomic.Bool // see sendHold
 
 	freed    chan struct{}                        // a slot may have become free
 	consumer atomic.Pointer[jsapi.ConsumerConfig] // as last read

@@ -38,11 +38,23 @@ type webhook struct {
 	endpoint   endpoint
 	signer     signer
 	abort      <-chan struct{}
+	hold       func(error, time.Duration) error // nil without --hold-on-429
 }
 
 func checkURL(text string) error {
 	if u, err := url.Parse(text); err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return errors.New("--url is not valid; give one such as https://app.internal/jobs")
+	}
+	return nil
+}
+
+// holdFunc returns the function for the scope of --hold-on-429, or nil.
+func (c *Command) holdFunc() func(error, time.Duration) error {
+	switch c.HoldOn429 {
+	case "tenant":
+		return worker.HoldTenant
+	case "queue":
+		return worker.HoldQueue
 	}
 	return nil
 }
@@ -60,6 +72,7 @@ func (c *Command) newWebhook(r *runner) (*webhook, error) {
 		h.timeout = *c.RequestTimeout
 	}
 	h.endpoint.log = r.log
+	h.hold = c.holdFunc()
 	h.transport.Store(&http.Transport{
 		Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: c.Concurrency, MaxResponseHeaderBytes: maxReplyHeader,
 		DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: connectTimeout,
@@ -88,6 +101,11 @@ func (h *webhook) post(ctx context.Context, job *worker.Job, out *output) (summa
 		}
 	}()
 	reply := h.exchange(ctx, job)
+	if reply.status == http.StatusTooManyRequests && h.hold != nil {
+		h.endpoint.end(request, job.Seq, up, 0) // a pause of this worker would stop the other tenants too
+		snoozed := worker.Snooze(reply.retryAfter)
+		return snoozed.Error() + ", with a hold", h.hold(snoozed, reply.retryAfter)
+	}
 	own := h.endpoint.end(request, job.Seq, reply.health, reply.retryAfter)
 	summary, err = reply.failure()
 	switch {

@@ -39,8 +39,12 @@ func (c *Command) checkHandler() error {
 		return errors.New("give either a program or --url, not both")
 	case c.URL != "" && c.LogStderr:
 		return errors.New("--log-stderr needs a program, so it cannot be combined with --url")
+	case c.HoldOn429 != "" && c.holdFunc() == nil:
+		return fmt.Errorf("--hold-on-429 is %q; give tenant or queue", c.HoldOn429)
 	case c.URL != "":
 		return checkURL(string(c.URL))
+	case c.HoldOn429 != "":
+		return errors.New("--hold-on-429 needs --url")
 	case c.RequestTimeout != nil || c.SecretFile != "":
 		return errors.New("--request-timeout and --secret-file need --url")
 	case len(c.Command) == 0:

@@ -1,0 +1,60 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const hdrHold = "X-Holdfast-Hold"
+
+// HoldTenant is like [RetryAfter], and also keeps the other jobs of this job's tenant from starting for delay, but for at
+// most an hour. Jobs without a tenant count as one tenant. If err is a [Snooze], the run uses no attempt. It needs
+// Holdfast 0.7.0.
+func HoldTenant(err error, delay time.Duration) error { return withHold(err, "tenant", delay) }
+
+// HoldQueue is like [HoldTenant], for all jobs of the worker's consumer.
+func HoldQueue(err error, delay time.Duration) error { return withHold(err, "queue", delay) }
+
+func withHold(err error, scope string, delay time.Duration) error {
+	if err == nil {
+		return nil
+	}
+	return holdError{RetryAfter(err, delay), scope + " " + min(max(delay, 0), jsapi.MaxJobDelay).String()}
+}
+
+type holdError struct {
+	error
+
+	header string
+}
+
+func (e holdError) Unwrap() error { return e.error }
+
+// sendHold stores the hold that the handler's error asks for, if any.
+func (l *lease) sendHold(jobs context.Context) {
+	hold, ok := errors.AsType[holdError](l.err)
+	if !ok {
+		return
+	}
+	send := func(header string) (string, error) {
+		m := l.message(jsapi.ReplyProgress)
+		m.Header.Set(hdrHold, header)
+		return l.repeat(jobs, m, l.lost.Load)
+	}
+	switch reply, err := send(hold.header); {
+	case err != nil, reply == jsapi.ReplyErrCancelled, reply == jsapi.ReplyErrLeaseLost: // the outcome meets the same cause
+	case reply != "":
+		l.w.OnError(fmt.Errorf("job %d: its hold was not stored: %s", l.job.Seq, reply))
+	case !l.w.checkedHolds.Swap(true):
+		// This worker may lack the permission to ask for features. Only a server that ignores holds accepts an invalid one.
+		if reply, err := send("probe"); err == nil && reply == "" {
+			l.w.OnError(errNoHolds)
+		}
+	}
+}
+
+var errNoHolds = errors.New("a hold is ignored, so other jobs keep starting; holds need Holdfast 0.7.0 on every node")
