@@ -20,7 +20,7 @@ const pythonExamples = "../../docs/examples/python"
 
 func TestPythonTutorialQuotesItsExamples(t *testing.T) {
 	page := firstJob.ReplaceAllString(readPage(t, "docs/guide/python.md"), "") + readPage(t, "docs/guide/python-reference.md")
-	page += readPage(t, "docs/guide/output.md")
+	page += readPage(t, "docs/guide/output.md") + readPage(t, "docs/guide/rates.md")
 	paths, err := filepath.Glob(filepath.Join(pythonExamples, "*.py"))
 	check(t, err)
 	var sources []string
@@ -104,7 +104,7 @@ func TestPythonTutorial(t *testing.T) {
 	}
 
 	p.install(t, "pytest", "gunicorn", "fastapi", "uvicorn")
-	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "16 passed") {
+	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "22 passed") {
 		t.Errorf("pytest: %v\n%s", err, out)
 	}
 	p.serves(t, "sent a test to a child", "gunicorn", "--preload", "--workers=2", "--bind=fd://3", "preloaded:app")
