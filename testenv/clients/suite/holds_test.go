@@ -53,7 +53,7 @@ var holdCases = []parityCase{
 		c.runOf(first, 1).send("fail", holding("queue", hourMS)).ok()
 		c.becomes(first, "delayed")
 		held := c.add(object{"tenant": "other", "priority": "urgent", "delay_ms": 1})
-		c.ends(c.add(object{"ttl_ms": 1000}), "cancelled", "expired")
+		c.ends(c.add(object{"ttl_ms": 1000}), "cancelled")
 		c.isHeld(held)
 	}},
 	{"a hold ends with its time", func(c *trial) {
