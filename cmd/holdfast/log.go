@@ -68,8 +68,7 @@ const (
 	flushTimeout, hurriedFlushTimeout = 2 * time.Second, 200 * time.Millisecond
 )
 
-// bufferLogs makes a command that runs until a signal independent of the reader of its log. The process must call flush
-// before it exits.
+// bufferLogs makes a server independent of the reader of its log. The process must call flush before it exits.
 func bufferLogs(env *shell.Env, command string) (flush func(exitCode int)) {
 	var buffers []*logbuffer.Buffer
 	wrap := func(stream *io.Writer) {
@@ -84,7 +83,7 @@ func bufferLogs(env *shell.Env, command string) (flush func(exitCode int)) {
 		if !slices.Contains(env.Args, "--help") && !slices.Contains(env.Args, "-h") { // help needs the terminal's width
 			wrap(&env.Stdout)
 		}
-	case "outbox", "http":
+	case "http":
 		wrap(&env.Stderr)
 	case "work": // its log has the jobs' standard error, which must not be dropped
 		surviveClosedLog()

@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
-// A signal that follows another within these times is its copy. The short one is for nodes and most other commands,
-// because scripts signal them twice to end them at once.
+// A signal that follows another within these times is its copy. The short one is for nodes, because scripts signal them
+// twice to end them at once.
 const nodeCopyWindow, copyWindow = 50 * time.Millisecond, time.Second
 
 func main() {
@@ -41,6 +41,7 @@ func watchSignals(command string) (stops, reloads <-chan os.Signal) {
 	switch command {
 	case "serve":
 		signal.Notify(hangups, syscall.SIGHUP)
+		return shell.WithoutRepeats(signals, nodeCopyWindow), hangups
 	case "work":
 		signal.Notify(signals, syscall.SIGQUIT) // the runtime would exit at once, which kills the running jobs
 		if !signal.Ignored(syscall.SIGHUP) {    // as under nohup
@@ -55,5 +56,5 @@ func watchSignals(command string) (stops, reloads <-chan os.Signal) {
 		}
 		return shell.WithoutCopies(signals, copyWindow), hangups
 	}
-	return shell.WithoutRepeats(signals, nodeCopyWindow), hangups
+	return signals, hangups
 }
