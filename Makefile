@@ -432,6 +432,9 @@ bench-cluster: bin/bench-compare ## three nodes on a slow disk, beside JetStream
 bench-failover: bin/bench-compare ## how long clients pause during transfers, restarts, kills and disk stalls, beside JetStream (ARGS="--events=kill")
 	bin/bench-compare failover $(ARGS)
 
+bench-steady: bin/bench-compare ## the delay and the cost of jobs at a steady rate (ARGS="--nodes=1 --rate=500 --systems=holdfast,river")
+	bin/bench-compare steady $(ARGS)
+
 bench-growth: bin/bench-compare ## the rate of each workload at ten times its size (ARGS="--work=ids --rounds=1")
 	bin/bench-compare growth $(ARGS)
 

@@ -43,6 +43,7 @@
 // leader kills and disk stalls. `bench noisy` measures how operations on a large stream delay a publisher on another.
 // `bench routine` checks that running jobs survive deploys, kills, restarts and disk stalls.
 // `bench scale` measures memory, disk use and outages with many queues or messages.
+// `bench steady` measures the delay and the cost of jobs that arrive at a steady rate.
 // `bench growth` measures how much of its rate each work keeps at ten times its size.
 // `bench scale-out` reports the measurements in testenv/hosts.
 // The methods are in docs/contributing/benchmarks.md.

@@ -18,6 +18,7 @@ func main() {
 		Routine  routineConfig  `cmd:"" help:"Check that running jobs survive deploys, kills, restarts and disk stalls."`
 		Noisy    noisyConfig    `cmd:"" help:"Measure how operations on a large stream delay a publisher on another."`
 		Scale    scaleConfig    `cmd:"" help:"Measure memory, disk use and outages with many queues or messages."`
+		Steady   steadyConfig   `cmd:"" help:"Measure the delay and the cost of jobs that arrive at a steady rate."`
 		Growth   growthConfig   `cmd:"" help:"Measure how much of its rate each work keeps at ten times its size."`
 
 		Workflows workflowsConfig `cmd:"" help:"Measure durable workflows beside Restate and DBOS."`
@@ -48,6 +49,8 @@ func main() {
 		err = measureNoisy(ctx, &cli.Noisy, os.Stdout, os.Stderr)
 	case "scale":
 		err = measureScale(ctx, &cli.Scale, os.Stdout, os.Stderr)
+	case "steady":
+		err = measureSteady(ctx, &cli.Steady, os.Stdout, os.Stderr)
 	case "growth":
 		err = measureGrowth(ctx, &cli.Growth, os.Stdout, os.Stderr)
 	case "scale-out":

@@ -27,6 +27,7 @@ const (
 	opRun     op = "run"
 	opLatency op = "latency"
 	opFlow    op = "flow"
+	opSteady  op = "steady"
 	opCount   op = "count"
 	opClose   op = "close"
 )
@@ -35,11 +36,12 @@ const (
 type step struct {
 	Op       op      `json:"op"`
 	Jobs     int     `json:"jobs"`
-	Millis   float64 `json:"ms"` // for opLatency, the interval between jobs
+	Millis   float64 `json:"ms"` // for opLatency and opSteady, the interval between jobs
 	Parallel int     `json:"parallel"`
 	Workers  int     `json:"workers"`
 	Callers  int     `json:"callers"` // of opFlow
 	Payload  int     `json:"payload"`
+	Random   bool    `json:"random"`
 	Mixed    bool    `json:"mixed"`
 	Steps    int     `json:"steps"`   // if above 0, the jobs are workflows
 	Clients  int     `json:"clients"` // the connections of opEnqueue, if more than one
@@ -48,9 +50,10 @@ type step struct {
 
 // A stepResult is the reply to a step.
 type stepResult struct {
-	Jobs     int     `json:"jobs"`
-	Median   float64 `json:"median_ms"`
-	Versions string  `json:"versions"`
+	Jobs     int       `json:"jobs"`
+	Median   float64   `json:"median_ms"`
+	Delays   []float64 `json:"delays_ms"`
+	Versions string    `json:"versions"`
 }
 
 // A jobClient loads one job system.

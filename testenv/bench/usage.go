@@ -6,8 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 const megabyte = 1e6
@@ -55,4 +58,21 @@ func diskUse(dir string) (float64, error) {
 		total += n
 	}
 	return float64(total) * 512 / megabyte, err
+}
+
+// deviceBytesWritten returns the bytes that all processes have written to the device of dir. The counters of a process
+// would be wrong, because they count a whole large folio for each small write.
+func deviceBytesWritten(dir string) (uint64, error) {
+	const sectorsWrittenField, sectorBytes = 6, 512
+	var stat unix.Stat_t
+	if err := unix.Stat(dir, &stat); err != nil {
+		return 0, err
+	}
+	device := uint64(stat.Dev) //nolint:unconvert // it has another type on macOS
+	counters, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device)))
+	if err != nil {
+		return 0, fmt.Errorf("%s is not directly on a block device; give another --dir: %w", dir, err)
+	}
+	sectors, err := strconv.ParseUint(strings.Fields(string(counters))[sectorsWrittenField], 10, 64)
+	return sectors * sectorBytes, err
 }

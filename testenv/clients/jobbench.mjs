@@ -1,13 +1,14 @@
 // Loads a Node library for the job benchmark: node jobbench.mjs holdfast|bullmq|graphile ADDRESS [CONNECTIONS].
 // ../bench/peerbench/doc.go describes the protocol. It is in this directory to share its packages, tsc and ESLint.
+import { randomBytes } from "node:crypto";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 
 /**
  * @typedef {{op: string, jobs: number, ms: number, parallel: number, workers: number, callers: number, payload: number,
- *   url: string}} Request
- * @typedef {{jobs?: number, median_ms?: number, versions?: string}} Reply
+ *   mixed: boolean, url: string}} Request
+ * @typedef {{jobs?: number, median_ms?: number, delays_ms?: number[], versions?: string}} Reply
  * @typedef {object} System A job library with its server.
  * @property {(request: Request) => Promise<string>} reset Removes all jobs, and returns the versions.
  * @property {(payload: string) => Promise<unknown>} enqueue
@@ -226,6 +227,28 @@ async function latency(request) {
 }
 
 /**
+ * Enqueues each job at its planned moment, and measures the time from that moment to the start of its handler.
+ * @param {Request} request
+ * @returns {Promise<Reply>}
+ */
+async function steady(request) {
+  await stopHandlers?.();
+  const began = performance.now() + 1000;
+  /** @type {number[]} */
+  const delays = [];
+  const { ran } = await work(request, (text) => {
+    const job = parseInt(text, 10);
+    delays[job] = performance.now() - began - job * request.ms;
+  });
+  for (let job = 0; job < request.jobs; job++) {
+    const planned = began + job * request.ms;
+    while (performance.now() < planned) await sleep(Math.ceil(planned - performance.now()));
+    system.enqueue(`${job} ${randomBytes(request.payload).toString("base64url")}`.slice(0, request.payload)).catch(fail);
+  }
+  return { ...(await ran), delays_ms: delays };
+}
+
+/**
  * @param {Request} request
  * @returns {Promise<Reply>}
  */
@@ -246,6 +269,8 @@ async function serve(request) {
       return flow(request);
     case "latency":
       return latency(request);
+    case "steady":
+      return steady(request);
     case "count":
       return { jobs: await system.unfinished() };
     default:

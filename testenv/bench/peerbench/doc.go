@@ -14,6 +14,7 @@
 //	run      run "jobs" stored jobs on "workers" workers of "parallel" handlers, and reply when the last handler was called
 //	flow     enqueue from "callers" callers while "parallel" handlers work, and reply when the last handler was called
 //	latency  add "jobs" jobs, one every "ms", and reply with the "median_ms" until a handler starts
+//	steady   the same with new handlers and random text; reply with all "delays_ms" from the jobs' planned moments
 //	count    count the unfinished jobs on the server
 //	close    stop the handlers, and empty the queue
 //
@@ -21,6 +22,7 @@
 //
 // The benchmark itself creates, counts and deletes Holdfast's queue. Its "open" has the "url" of the queue's leader, and
 // "mixed" if jobs in bulk get random priorities, tenants and keys. With "steps", the jobs are workflows of that many steps.
+// With "random", this program fills payloads with random text instead of zeros.
 // With "clients", single jobs are enqueued through that many connections, each by one caller at a time.
 //
 // It is a module of its own, so that the libraries are no dependencies of Holdfast.

@@ -20,6 +20,7 @@ type request struct {
 	Workers  int     `json:"workers"`
 	Callers  int     `json:"callers"`
 	Payload  int     `json:"payload"`
+	Random   bool    `json:"random"`
 	Mixed    bool    `json:"mixed"`
 	Steps    int     `json:"steps"`
 	Clients  int     `json:"clients"`
@@ -30,13 +31,19 @@ func (r *request) duration() time.Duration {
 	return time.Duration(r.Millis * float64(time.Millisecond))
 }
 
-// payload returns the current time, padded to the requested size.
-func (r *request) payload() string { return fmt.Sprintf("%0*d", r.Payload, time.Now().UnixNano()) }
+// payload returns the current time, padded to the requested size, or random text.
+func (r *request) payload() string {
+	if r.Random {
+		return randomText(r.Payload)
+	}
+	return fmt.Sprintf("%0*d", r.Payload, time.Now().UnixNano())
+}
 
 type reply struct {
-	Jobs     int     `json:"jobs"`
-	Median   float64 `json:"median_ms"`
-	Versions string  `json:"versions"`
+	Jobs     int       `json:"jobs"`
+	Median   float64   `json:"median_ms"`
+	Delays   []float64 `json:"delays_ms"`
+	Versions string    `json:"versions"`
 }
 
 // A load runs requests on one system.
@@ -48,12 +55,7 @@ type load struct {
 func (l *load) do(ctx context.Context, req *request) (res reply, err error) {
 	switch req.Op {
 	case "open", "close":
-		var g errgroup.Group
-		for _, stop := range l.stops {
-			g.Go(stop)
-		}
-		err, l.stops = g.Wait(), nil
-		if err != nil {
+		if err := l.stopWorkers(); err != nil {
 			return res, err
 		}
 		res.Versions, err = l.reset(ctx, req)
@@ -69,6 +71,9 @@ func (l *load) do(ctx context.Context, req *request) (res reply, err error) {
 	case "latency":
 		res.Jobs = req.Jobs
 		res.Median, err = l.latency(ctx, req)
+	case "steady":
+		res.Jobs = req.Jobs
+		res.Delays, err = l.steady(ctx, req)
 	case "count":
 		res.Jobs, err = l.unfinished(ctx)
 	default:
@@ -109,6 +114,15 @@ func (l *load) startWorkers(ctx context.Context, req *request, handle func(paylo
 		l.stops = append(l.stops, stop)
 	}
 	return nil
+}
+
+func (l *load) stopWorkers() error {
+	var g errgroup.Group
+	for _, stop := range l.stops {
+		g.Go(stop)
+	}
+	l.stops = nil
+	return g.Wait()
 }
 
 func (l *load) flow(ctx context.Context, req *request) (int, error) {
