@@ -105,7 +105,7 @@ func (p *peerResults) ratioTable() *table {
 // peerTable has every measurement of the peers.
 func (p *peerResults) peerTable() *table {
 	t := &table{head: []string{"Jobs per second (server + client CPU, µs per job)"}}
-	works := slices.DeleteFunc(jobWorks(), func(w jobWork) bool { return w.mixed })
+	works := jobWorks()
 	for _, w := range works {
 		t.head = append(t.head, w.title)
 	}

@@ -33,7 +33,7 @@ func TestRatiosAreToTheBestPeer(t *testing.T) {
 	p := &peerResults{rows: jobRows(), contenders: contenders(), rounds: map[cell][]jobMeasurement{}}
 	for at, figure := range map[cell]float64{
 		{"backlog", "go"}: 300, {"backlog", "river"}: 50, {"backlog", "asynq"}: 100, {"mixed", "go"}: 50,
-		{"latency", "go"}: 1, {"latency", "river"}: 4, {"latency", "asynq"}: 8,
+		{"mixed", "graphile"}: 100, {"latency", "go"}: 1, {"latency", "river"}: 4, {"latency", "asynq"}: 8,
 		{"backlog", "typescript"}: 160, {"backlog", "graphile"}: 80, {"backlog", "bullmq"}: 20,
 	} {
 		p.rounds[at] = []jobMeasurement{{figure: figure, serverCPU: 1000 / figure, clientCPU: 2, peakMiB: 70}}
@@ -41,7 +41,7 @@ func TestRatiosAreToTheBestPeer(t *testing.T) {
 	text := p.ratioTable().String()
 	for _, want := range []string{
 		"| 300 | asynq 100 | **3.00** | 3.33 + 2.00 | 10.0 + 2.00 | 70.0 |",
-		"| 50.0 | asynq 100 | **0.50** |",
+		"| 50.0 | Graphile Worker 100 | **0.50** |",
 		"| 1.00 | River 4.00 | **4.00** |",
 		"| 160 | Graphile Worker 80.0 | **2.00** |",
 		"Python | – | – | – |",

@@ -101,9 +101,10 @@ func jobRows() []jobRow {
 	}
 	all := func(work string) []cell { return on(work, "river", "asynq", "graphile", "bullmq") }
 	node := on("backlog", "graphile", "bullmq")
+	keyed := on("mixed", "graphile") // no other peer runs the jobs of a key one at a time
 	return []jobRow{
 		{"backlog", "Run a backlog, 100 handlers", cell{"backlog", "go"}, all("backlog"), true},
-		{"mixed", "The same with random priorities, tenants and keys", cell{"mixed", "go"}, all("backlog"), true},
+		{"mixed", "The same with priorities and keys (Holdfast: also tenants)", cell{"mixed", "go"}, keyed, true},
 		{"enqueue", "Enqueue singly, 64 callers", cell{"enqueue", "go"}, all("enqueue"), true},
 		{"bulk", "Enqueue in bulk", cell{"bulk", "go"}, all("bulk"), true},
 		{"three", "Run a backlog on three nodes (peers: one)", cell{"backlog", "three"}, all("backlog"), true},

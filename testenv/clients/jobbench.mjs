@@ -95,6 +95,7 @@ async function bullmq() {
 
 /** @returns {Promise<System>} */
 async function graphile() {
+  if (parseInt(process.versions.node, 10) < 22) fail(`Graphile Worker needs Node 22.18 or later on PATH, not ${node}`);
   const { Logger, makeWorkerUtils, run } = await import("graphile-worker");
   const logger = new Logger(() => (level, message) => {
     if (level === "error") console.error(message);
@@ -112,17 +113,31 @@ async function graphile() {
   const table = "graphile_worker._private_jobs";
   /** @param {string} sql */
   const query = async (sql) => (await pgPool.query(sql)).rows[0];
+  const tables = `${table}, graphile_worker._private_job_queues`;
   let analyzed = false;
+  let mixed = false;
+  let seed = 1;
+  /** @param {number} below */
+  const draw = (below) => {
+    seed = (seed * 48271) % 2147483647;
+    return seed % below;
+  };
+  // A named queue runs one job at a time, as a key does.
+  const labels = () => (mixed ? { priority: draw(10), queueName: String(draw(10_000)) } : {});
   return {
-    async reset() {
+    async reset(request) {
       analyzed = false;
-      await query(`TRUNCATE ${table}`);
+      mixed = request.mixed;
+      await query(`TRUNCATE ${tables}`);
       const { server } = await query("SELECT split_part(current_setting('server_version'), ' ', 1) AS server");
-      return `Graphile Worker ${load("graphile-worker/package.json").version} on PostgreSQL ${server} and ${node}`;
+      const { version } = load("./node_modules/graphile-worker/package.json");
+      return `Graphile Worker ${version} on PostgreSQL ${server} and ${node}`;
     },
     enqueue: (payload) => utils.addJob("bench", payload),
-    enqueueMany: (payload, n) => utils.addJobs(Array(n).fill({ identifier: "bench", payload })),
-    bulk: { jobsPerCall: 2000, callers: 4 },
+    enqueueMany: (payload, n) => utils.addJobs(Array.from({ length: n }, () => ({ identifier: "bench", payload, ...labels() }))),
+    get bulk() {
+      return { jobsPerCall: 2000, callers: mixed ? 1 : 4 }; // Calls that create the same named queues can deadlock.
+    },
     async work(slots, handle, workers) {
       // Small workers are compared without prefetching. Each slot of a runner then fetches its own jobs.
       const worker = slots < 100 ? { ...batching, localQueue: { size: -1 } } : batching;
@@ -134,7 +149,7 @@ async function graphile() {
     },
     async unfinished() {
       // The first count follows the fill. Autovacuum would have refreshed the statistics of a long-lived database.
-      if (!analyzed) await query(`VACUUM ANALYZE ${table}`);
+      if (!analyzed) await query(`VACUUM ANALYZE ${tables}`);
       analyzed = true;
       return Number((await query(`SELECT count(*) FROM ${table}`)).count);
     },
