@@ -112,7 +112,7 @@
 // The next segment is prepared when the active one is half full, on the log's goroutine or, with Config.SyncPrepare, in
 // the call that needs it:
 //
-//   - A new file is filled with zeros under a temporary name. Then: header, sync, rename, sync of the directory.
+//   - A new file is filled with zeros (zero.go) under a temporary name. Then: header, sync, rename, sync of the directory.
 //   - A spare keeps its old bytes, which the new use id invalidates: rename, header, data sync, sync of the directory.
 //     A crash may leave both names. The number in the header identifies the right one; the other is removed, never
 //     written.

@@ -129,7 +129,7 @@ func (l *Log) recoverFromDisk() (err error) {
 	if err != nil {
 		return fmt.Errorf("seglog: open %s: %w", l.cfg.Dir, err)
 	}
-	l.pool, err = newPool(&l.cfg)
+	l.pool, err = newPool(&l.cfg, &l.counters.bytes)
 	if err != nil {
 		return err
 	}

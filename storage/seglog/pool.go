@@ -5,19 +5,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-const (
-	// zeroChunk is how many bytes of a new segment are zeroed between two syncs, so that the log's own syncs do not
-	// queue behind a large write.
-	zeroChunk = 4 << 20
-	// prepareRetry is how long prepareAhead does nothing after a failure.
-	prepareRetry = time.Second
-)
+// prepareRetry is how long prepareAhead does nothing after a failure.
+const prepareRetry = time.Second
 
 // pool prepares segments for use, from a spare file if it has one, and otherwise from a new file. A ready segment has its
 // full size, a header with a new use ID and a durable name, and holds no batch of that use.
@@ -27,6 +22,8 @@ type pool struct {
 	maxSpares int
 	// dirFile is separate from the writer's, because a vfs.File allows only one sync at a time.
 	dirFile vfs.File
+	// appended counts the bytes that the log has written.
+	appended *atomic.Uint64
 
 	mu sync.Mutex // guards the fields below
 	// size is that of the spares, and of the segments that are ready or being prepared.
@@ -43,12 +40,12 @@ type pool struct {
 	failedAt time.Time
 }
 
-func newPool(cfg *Config) (*pool, error) {
+func newPool(cfg *Config, appended *atomic.Uint64) (*pool, error) {
 	d, err := cfg.FS.OpenDir(cfg.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("seglog: open %s: %w", cfg.Dir, err)
 	}
-	p := &pool{fs: cfg.FS, dir: cfg.Dir, maxSpares: cfg.Recycle, dirFile: d}
+	p := &pool{fs: cfg.FS, dir: cfg.Dir, maxSpares: cfg.Recycle, dirFile: d, appended: appended}
 	p.size = cfg.SmallSegments
 	return p, nil
 }
@@ -302,48 +299,4 @@ func writeHeader(f vfs.File, h segmentHeader) error {
 		return err
 	}
 	return f.SyncData()
-}
-
-// createZeroedFile creates a file of the segment's size. It writes all blocks, because the first sync of a block that is
-// only reserved costs a commit of the file system's journal.
-func (p *pool) createZeroedFile(name string, h segmentHeader) error {
-	f, err := p.fs.Create(name, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	if err := fillZero(f, h); err != nil {
-		_ = f.Close()
-		return err
-	}
-	return f.Close()
-}
-
-func fillZero(f vfs.File, h segmentHeader) error {
-	if err := f.Preallocate(0, h.size); err != nil && !isUnsupported(err) {
-		return err
-	}
-	b := make([]byte, min(h.size, zeroChunk))
-	for off := int64(0); off < h.size; off += int64(len(b)) {
-		b = b[:min(int64(len(b)), h.size-off)]
-		clear(b) // vfs.File.Write may modify its argument
-		if off == 0 {
-			copy(b, h.encode())
-		} else if err := f.SyncData(); err != nil {
-			return err
-		}
-		if _, err := f.Write(b); err != nil {
-			return err
-		}
-	}
-	return f.Sync()
-}
-
-// isUnsupported reports whether Preallocate failed because the file system does not support it.
-func isUnsupported(err error) bool {
-	for _, e := range []error{syscall.EOPNOTSUPP, syscall.ENOSYS, syscall.EINVAL} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
 }

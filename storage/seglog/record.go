@@ -134,7 +134,7 @@ type batch struct {
 }
 
 func (b *batch) reset(size int64) {
-	b.buf = slices.Grow(b.buf[:0], int(batchHeaderSize+size+batchAlign))[:batchHeaderSize]
+	b.buf = slices.Grow(b.buf[:0], int(batchHeaderSize+size+batchAlign+pageSize))[:batchHeaderSize]
 	clear(b.buf)
 	b.count = 0
 }

@@ -14,6 +14,8 @@ const (
 	payloadEvery = 50 * time.Millisecond
 	// maxKeptBuffer is the largest encoding buffer kept between two batches.
 	maxKeptBuffer = 8 << 20
+	// pageSize is the usual block size of a file system.
+	pageSize = 4 << 10
 )
 
 // Append writes entries after the last one (the first one may have any index if the log is empty) and
@@ -257,7 +259,7 @@ func (l *Log) openBatch(size int64, withPayload bool) {
 func (l *Log) writeBatch(seg *segment, apply func(*state)) error {
 	b := &l.writer.batch
 	buf, chain := b.finish(batchRecords, seg.useID, seg.end, seg.chain)
-	if _, err := seg.file.WriteAt(buf, seg.end); err != nil {
+	if _, err := seg.file.WriteAt(padToPage(buf, seg), seg.end); err != nil {
 		return l.handleWriteError(seg, err)
 	}
 	if syncBatches {
@@ -281,6 +283,17 @@ func (l *Log) writeBatch(seg *segment, apply func(*state)) error {
 	default:
 	}
 	return nil
+}
+
+// padToPage fills the last page of a batch with zeros, unless an earlier batch has begun that page. The kernel reads a page
+// before it changes a part of it, and the pages of a reused segment have often left the cache.
+func padToPage(batch []byte, seg *segment) []byte {
+	end := seg.end + int64(len(batch))
+	lastPage := (end - 1) / pageSize * pageSize
+	if lastPage < seg.end {
+		return batch
+	}
+	return append(batch, make([]byte, min(lastPage+pageSize, seg.size)-end)...)
 }
 
 // handleWriteError handles a failed write, which may have left any part of the batch on disk. After a full disk the log
