@@ -12,6 +12,10 @@ import (
 // more than a few point tombstones do.
 const shortRange = 8
 
+// shortMessageRange is shortRange for messages. A queue under a steady load deletes that many in every envelope, and the
+// first read after each range tombstone sorts all those of the memtable. Readers start above these rows.
+const shortMessageRange = 32
+
 // maxBatch limits the bytes in a batch's arena, because offsets into it have 32 bits.
 const maxBatch = math.MaxUint32
 
@@ -115,12 +119,13 @@ func (b *Batch) deletePrefix(start int) {
 }
 
 // deleteSequences deletes the rows whose keys are arena[start:] followed by a sequence from first to last, inclusive.
-func (b *Batch) deleteSequences(start int, first, last uint64) {
+// Up to short rows are deleted one by one.
+func (b *Batch) deleteSequences(start int, first, last, short uint64) {
 	prefix := len(b.arena) - start
 	switch {
 	case first > last:
 		b.setError(fmt.Errorf("storage: range from %d to %d", first, last))
-	case last-first < shortRange:
+	case last-first < short:
 		for seq := first; ; seq++ {
 			at := len(b.arena)
 			b.arena = append(b.arena, b.arena[start:start+prefix]...)

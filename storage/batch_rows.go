@@ -41,7 +41,7 @@ func (b *Batch) DeleteMessage(stream record.StreamID, seq uint64) {
 func (b *Batch) DeleteMessages(stream record.StreamID, first, last uint64) {
 	at := len(b.arena)
 	b.arena = appendStream(b.arena, prefixMessage, stream)
-	b.deleteSequences(at, first, last)
+	b.deleteSequences(at, first, last, shortMessageRange)
 }
 
 // DeleteSubject removes the subject row of a message.
@@ -185,7 +185,7 @@ func (b *Batch) DeletePending(stream record.StreamID, consumer record.ConsumerID
 func (b *Batch) DeletePendings(stream record.StreamID, consumer record.ConsumerID, first, last uint64) {
 	at := len(b.arena)
 	b.arena = pendingPrefix(b.arena, stream, consumer)
-	b.deleteSequences(at, first, last)
+	b.deleteSequences(at, first, last, shortRange)
 }
 
 // PutSweep stores the cursor of an unfinished background task of a stream.

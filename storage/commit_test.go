@@ -32,7 +32,7 @@ func queueEntry(tb testing.TB, b *Batch, seed, index uint64) {
 			b.DeleteMessage(1, seq)
 			b.DeleteSubject(1, subject(seq), seq)
 		case 2:
-			b.DeleteMessages(1, seq-min(seq, r.Uint64N(2*shortRange)), seq)
+			b.DeleteMessages(1, seq-min(seq, r.Uint64N(2*shortMessageRange)), seq)
 		case 3:
 			b.PutJobRow(1, key, fmt.Append(nil, index))
 		case 4:
