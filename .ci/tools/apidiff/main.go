@@ -2,7 +2,7 @@
 // there are any.
 //
 // It uses the library behind golang.org/x/exp/cmd/apidiff. That command compiles the checkouts, which takes minutes;
-// this one only type-checks their declarations.
+// this one only type-checks their declarations. It saves the API of an older checkout as OLD_DIR.api, which then replaces it.
 package main
 
 import (
@@ -13,6 +13,7 @@ import (
 	"go/types"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
@@ -27,9 +28,9 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: apidiff NEW_DIR OLD_DIR...")
 		os.Exit(2)
 	}
-	current, code := mustLoad(os.Args[1]), 0
+	current, code := must(load(os.Args[1])), 0
 	for _, dir := range os.Args[2:] {
-		for _, message := range incompatible(mustLoad(dir), current) {
+		for _, message := range incompatible(must(loadRelease(dir)), current) {
 			fmt.Printf("incompatible with %s: %s\n", dir, message)
 			code = 1
 		}
@@ -37,8 +38,7 @@ func main() {
 	os.Exit(code)
 }
 
-func mustLoad(dir string) *apidiff.Module {
-	module, err := load(dir)
+func must(module *apidiff.Module, err error) *apidiff.Module {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "apidiff:", err)
 		os.Exit(2)
@@ -47,6 +47,9 @@ func mustLoad(dir string) *apidiff.Module {
 }
 
 func incompatible(released, current *apidiff.Module) (messages []string) {
+	for _, pkg := range slices.Concat(released.Packages, current.Packages) {
+		adoptAliased(pkg)
+	}
 	for _, change := range apidiff.ModuleChanges(released, current).Changes {
 		if !change.Compatible && !expected.MatchString(change.Message) && !movedInternally(change.Message) {
 			messages = append(messages, change.Message)
@@ -95,7 +98,6 @@ func load(dir string) (*apidiff.Module, error) {
 			}
 		}
 		if pkg.Name != "main" && !strings.Contains(pkg.PkgPath+"/", "/internal/") {
-			adoptAliased(pkg.Types)
 			module.Path, module.Packages = pkg.Module.Path, append(module.Packages, pkg.Types)
 		}
 	}

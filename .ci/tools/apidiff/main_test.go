@@ -9,7 +9,7 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-func module(t *testing.T, public, internal string) *apidiff.Module {
+func module(t *testing.T, load func(string) (*apidiff.Module, error), public, internal string) *apidiff.Module {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, fstest.MapFS{
@@ -31,7 +31,7 @@ func TestMovedTypesKeepTheirMembers(t *testing.T) {
 		types   = "type T struct{ A int }\nfunc (T) M(x int) *T { return nil }\ntype I interface{ N() T }\n"
 		aliases = "import \"example.com/m/internal/q\"\ntype T = q.T\ntype I = q.I\nfunc F(T) {}\n"
 	)
-	released := module(t, types+"func F(T) {}\n", "")
+	released := module(t, loadRelease, types+"func F(T) {}\n", "")
 	for _, c := range []struct{ from, to, want string }{
 		{"x int", "y int", ""},
 		{"A int", "A, B int", ""},
@@ -40,7 +40,7 @@ func TestMovedTypesKeepTheirMembers(t *testing.T) {
 		{"x int", "x string", "T.M: changed"},
 		{"N() T", "N() T; O()", "I.O: added"},
 	} {
-		changes := incompatible(released, module(t, aliases, strings.Replace(types, c.from, c.to, 1)))
+		changes := incompatible(released, module(t, load, aliases, strings.Replace(types, c.from, c.to, 1)))
 		if len(changes) != min(len(c.want), 1) || !strings.Contains(strings.Join(changes, ""), c.want) {
 			t.Errorf("%q became %q: reported %q, want %q", c.from, c.to, changes, c.want)
 		}
