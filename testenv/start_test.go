@@ -40,9 +40,6 @@ func TestStartServesUntilTheTestEnds(t *testing.T) {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("after the test, the data directory: %v, want it removed", err)
 	}
-	if len(n.ports.blocks) != 0 {
-		t.Error("after the test, its ports are still reserved")
-	}
 }
 
 func TestClusterStartFailsWhole(t *testing.T) {

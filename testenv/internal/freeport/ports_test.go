@@ -58,3 +58,17 @@ func TestPortsOfOthers(t *testing.T) {
 		t.Errorf("%d ports are of %d blocks, %d are held", 2*portBlock, len(of), len(a.blocks))
 	}
 }
+
+func TestReservationsEndWithTheTest(t *testing.T) {
+	t.Parallel()
+	var p *Ports
+	t.Run("user", func(t *testing.T) {
+		p = New(t)
+		if _, err := p.Reserve(); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if len(p.blocks) != 0 {
+		t.Error("after the test, its ports are still reserved")
+	}
+}
