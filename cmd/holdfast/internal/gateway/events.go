@@ -20,13 +20,15 @@ const (
 	endID = "end"
 	// heartbeatTime keeps proxies from closing a silent stream.
 	heartbeatTime = 10 * time.Second
+	// Silent streams together send about idlePollsPerSecond requests, but each at least one in maxPollTime.
+	idlePollsPerSecond, maxPollTime = 200, 25 * time.Second
 )
 
 // A follower sends a job's output as server-sent events.
 type follower struct {
 	*exchange
 	next     jobclient.OutputRequest
-	caughtUp bool
+	wait     time.Duration // of the next request
 	lastSent time.Time
 }
 
@@ -85,7 +87,7 @@ func (f *follower) sendPage(ctx context.Context) (ended bool, err error) {
 		return false, err
 	}
 	events := f.encodePage(page)
-	f.next.Seq, f.next.After, f.caughtUp = page.Seq, page.Next, !page.More
+	f.next.Seq, f.next.After, f.wait = page.Seq, page.Next, f.waitAfter(page)
 	if len(events) == 0 {
 		if time.Since(f.lastSent) < heartbeatTime {
 			return false, nil
@@ -97,13 +99,21 @@ func (f *follower) sendPage(ctx context.Context) (ended bool, err error) {
 	return !f.sendEvents(events) || ended, nil
 }
 
-func (f *follower) readPage(ctx context.Context) (*jobclient.OutputPage, error) {
-	var wait time.Duration
-	if f.caughtUp {
-		wait = pollTime
+// waitAfter lets silent streams poll less often the more followers there are.
+func (f *follower) waitAfter(page *jobclient.OutputPage) time.Duration {
+	switch {
+	case page.More:
+		return 0
+	case len(page.Lines) > 0:
+		return pollTime
 	}
+	spread := time.Duration(f.followers.used.Load()) * time.Second / idlePollsPerSecond
+	return min(max(spread, pollTime), maxPollTime)
+}
+
+func (f *follower) readPage(ctx context.Context) (*jobclient.OutputPage, error) {
 	page := new(jobclient.OutputPage)
-	err := f.readInfo(ctx, wait, func(wait string) any {
+	err := f.readInfo(ctx, f.wait, func(wait string) any {
 		f.next.Wait = wait
 		return f.next
 	}, page)
