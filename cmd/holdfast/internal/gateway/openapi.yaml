@@ -14,6 +14,8 @@ paths:
       operationId: enqueue
       tags: [jobs]
       summary: Enqueue a job, and optionally wait for its end.
+      # A listed parameter of that name would collide with a variable in generated Python clients.
+      description: A webhook's link may also have the parameter headers, which lists request headers to store with the job.
       parameters:
         - $ref: "#/components/parameters/queue"
         - $ref: "#/components/parameters/task"
@@ -24,7 +26,6 @@ paths:
         - $ref: "#/components/parameters/idField"
         - $ref: "#/components/parameters/idPrefix"
         - $ref: "#/components/parameters/inboxPrefix"
-        - {name: headers, in: query, schema: {type: string}, description: "Request headers to store with the job, separated by commas."}
         - {name: body_field, in: query, schema: {type: string}, description: "Stores the body as a string in this field of an object."}
         - {name: Holdfast-Delay, in: header, schema: {type: string}, description: "A duration such as 10m, or forever."}
         - {name: Holdfast-Deliver-At, in: header, schema: {type: string}, description: "The earliest start, as an RFC 3339 time."}
@@ -141,7 +142,8 @@ paths:
         "200":
           description: >-
             Server-sent events with JSON data. Lines have no event name; the others are void, gap, reset, end and problem.
-          content: {text/event-stream: {schema: {type: string}}}
+          # Tools disagree on whether a schema here describes the whole stream or one event.
+          content: {text/event-stream: {schema: {}}}
         "204": {description: The caller has had the event end already.}
         <<: *problems
 
