@@ -40,7 +40,7 @@ func jobsParts(c *jobsConfig) []jobsPart {
 		{"memory", (*jobsRun).memory},
 		{"timing", oneTable((*jobsRun).timing, fmt.Sprintf("Backlog: %d jobs, scale: %v.", c.Backlog, c.Scale))},
 		{"cliffs", oneTable((*jobsRun).cliffs, "One node.")},
-		{"holds", oneTable((*jobsRun).holds, fmt.Sprintf("Three nodes, %d jobs, medians of %d runs.", c.Size, c.Rounds))},
+		{"holds", oneTable((*jobsRun).holds, fmt.Sprintf("Three nodes, medians of %d runs.", runsPerRound*c.Rounds))},
 	}
 }
 

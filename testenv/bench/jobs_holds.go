@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -18,37 +19,55 @@ import (
 const (
 	jobsPerHeldTenant = 5
 	freeTenants       = 100
+	runsPerRound      = 5
 )
 
-// holds measures how fast the jobs of some tenants are stored and run, alone and beside held tenants, in alternating runs.
-func (r *jobsRun) holds(ctx context.Context) (*table, error) {
+// holds measures how fast the jobs of some tenants are stored and run, in one cluster alone and in another beside held
+// tenants. The clusters alternate in short runs, so that a change of the machine's speed affects both.
+func (r *jobsRun) holds(ctx context.Context) (results *table, err error) {
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
+	defer cancel()
+	second := *r
+	second.dir, err = os.MkdirTemp(r.dir, "held")
+	if err != nil {
+		return nil, err
+	}
+	err = r.with(ctx, func(alone *queue) error {
+		return second.with(ctx, func(beside *queue) (err error) {
+			results, err = r.compareHolds(ctx, []*queue{alone, beside})
+			return err
+		})
+	})
+	return results, err
+}
+
+func (r *jobsRun) compareHolds(ctx context.Context, queues []*queue) (*table, error) {
 	held := []int{0, max(r.c.Backlog/100, 1)}
+	for side, q := range queues {
+		if err := q.declare(ctx); err != nil {
+			return nil, err
+		}
+		if err := q.holdTenants(ctx, held[side]); err != nil {
+			return nil, err
+		}
+	}
 	var rates, costs [2][]float64
-	for run := range 2 * r.c.Rounds {
-		side := run % 2
-		err := r.with(ctx, func(q *queue) error {
-			ctx, cancel := context.WithTimeout(ctx, operationTimeout)
-			defer cancel()
-			if err := q.declare(ctx); err != nil {
-				return err
+	jobs := max(r.c.Size/runsPerRound, 1)
+	for range runsPerRound * r.c.Rounds {
+		for side, q := range queues {
+			rate, cpu, err := q.cost(jobs, func() error { return q.runFreeTenants(ctx, jobs, held[side]) })
+			if err := errors.Join(err, q.checkOnlyHeldJobs(ctx, held[side])); err != nil {
+				return nil, err
 			}
-			if err := q.holdTenants(ctx, held[side]); err != nil {
-				return err
-			}
-			rate, cpu, err := q.cost(r.c.Size, func() error { return q.runFreeTenants(ctx, r.c.Size, held[side]) })
 			r.say("beside %d held tenants: %.0f jobs/s, %.1f µs", held[side], rate, cpu)
 			rates[side], costs[side] = append(rates[side], rate), append(costs[side], cpu)
-			return errors.Join(err, q.checkOnlyHeldJobs(ctx, held[side]))
-		})
-		if err != nil {
-			return nil, err
 		}
 	}
 	results := &table{head: []string{"Held tenants", "Other jobs per second", "Server CPU per job"}}
 	for side, tenants := range held {
 		slices.Sort(rates[side])
 		slices.Sort(costs[side])
-		middle := r.c.Rounds / 2
+		middle := len(rates[side]) / 2
 		results.add(strconv.Itoa(tenants), fmt.Sprintf("%.0f", rates[side][middle]),
 			fmt.Sprintf("%.1f µs", costs[side][middle]))
 	}
