@@ -2,33 +2,49 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"go/token"
 	"go/types"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/gcexportdata"
 )
 
+// savedAPI has the export data of a module's packages, by their import paths.
+type savedAPI struct {
+	Module   string
+	Packages map[string][]byte
+}
+
 // loadRelease returns the API in the file dir+".api". If that is missing, it first writes it from the checkout in dir.
 func loadRelease(dir string) (*apidiff.Module, error) {
-	saved, err := os.ReadFile(dir + ".api")
+	text, err := os.ReadFile(dir + ".api")
 	if errors.Is(err, fs.ErrNotExist) {
-		saved, err = saveRelease(dir)
+		text, err = saveRelease(dir)
 	}
 	if err != nil {
 		return nil, err
 	}
-	path, bundle, _ := bytes.Cut(saved, []byte("\n"))
-	packages, err := gcexportdata.ReadBundle(bytes.NewReader(bundle), token.NewFileSet(), map[string]*types.Package{})
-	if err != nil {
-		return nil, fmt.Errorf("%s.api is corrupt; remove it: %w", dir, err)
+	var saved savedAPI
+	if err := json.Unmarshal(text, &saved); err != nil {
+		return nil, fmt.Errorf("%s.api is corrupt; remove it from the cache: %w", filepath.Base(dir), err)
 	}
-	return &apidiff.Module{Path: string(path), Packages: packages}, nil
+	module, imports := &apidiff.Module{Path: saved.Module}, map[string]*types.Package{}
+	for _, path := range slices.Sorted(maps.Keys(saved.Packages)) {
+		pkg, err := gcexportdata.Read(bytes.NewReader(saved.Packages[path]), token.NewFileSet(), imports, path)
+		if err != nil {
+			return nil, err
+		}
+		module.Packages = append(module.Packages, pkg)
+	}
+	return module, nil
 }
 
 func saveRelease(dir string) ([]byte, error) {
@@ -40,9 +56,17 @@ func saveRelease(dir string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	saved := bytes.NewBufferString(module.Path + "\n")
-	if err := gcexportdata.WriteBundle(saved, token.NewFileSet(), module.Packages); err != nil {
+	saved := savedAPI{Module: module.Path, Packages: map[string][]byte{}}
+	for _, pkg := range module.Packages {
+		var exported bytes.Buffer
+		if err := gcexportdata.Write(&exported, token.NewFileSet(), pkg); err != nil {
+			return nil, err
+		}
+		saved.Packages[pkg.Path()] = exported.Bytes()
+	}
+	text, err := json.Marshal(saved)
+	if err != nil {
 		return nil, err
 	}
-	return saved.Bytes(), os.WriteFile(dir+".api", saved.Bytes(), 0o600)
+	return text, os.WriteFile(dir+".api", text, 0o600)
 }
