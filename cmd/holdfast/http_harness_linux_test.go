@@ -127,7 +127,7 @@ func (g gatewayTest) expect(request, body, pattern string, headers ...string) {
 // follow opens a stream. The function reads it up to the next line that has a text, and returns all that it has read.
 func (g gatewayTest) follow(request string, headers ...string) func(until string) string {
 	g.t.Helper()
-	reply, err := g.open(request, "", headers...) //nolint:bodyclose // by the cleanup
+	reply, err := g.open(request, "", headers...) // the cleanup closes its body
 	g.must(err)
 	g.t.Cleanup(func() { reply.Body.Close() })
 	return g.readUntil(reply.Body)

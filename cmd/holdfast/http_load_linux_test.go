@@ -31,6 +31,7 @@ func TestHTTPStoresEachJobOnceThroughKills(t *testing.T) {
 	replies, work := make([][3]string, keys), make(chan int)
 	var callers sync.WaitGroup
 	for range 64 {
+		//nolint:contextcheck // a call uses the context of its test
 		callers.Go(func() {
 			for i := range work {
 				key, turn := i/3, i%3

@@ -15,7 +15,7 @@ import (
 func TestZeroingPausesOnlyUnderALightLoad(t *testing.T) {
 	t.Parallel()
 	const pieces = 8
-	for appendedPerPiece, pauses := range map[uint64]time.Duration{0: 0, 100: pieces - 1, zeroPiece / zeroLead: 0} {
+	for appendedPerPiece, want := range map[uint64]time.Duration{0: 0, 100: (pieces - 1) * zeroPause, zeroPiece / zeroLead: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			p := &pool{appended: new(atomic.Uint64)}
 			p.fs = errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -26,8 +26,8 @@ func TestZeroingPausesOnlyUnderALightLoad(t *testing.T) {
 			}))
 			began := time.Now()
 			must(t, p.createZeroedFile("new", segmentHeader{number: 1, useID: 1, size: pieces * zeroPiece}))
-			if took := time.Since(began); took != pauses*zeroPause {
-				t.Errorf("with %d bytes appended per piece, zeroing took %v, want %v", appendedPerPiece, took, pauses*zeroPause)
+			if took := time.Since(began); took != want {
+				t.Errorf("with %d bytes appended per piece, zeroing took %v, want %v", appendedPerPiece, took, want)
 			}
 			if !bytes.Equal(readFile(t, p.fs, "new")[segmentHeaderSize:], make([]byte, pieces*zeroPiece-segmentHeaderSize)) {
 				t.Error("the segment is not filled with zeros")

@@ -175,6 +175,6 @@ func (x *exchange) sendEvents(events []byte) bool {
 	}
 	control := http.NewResponseController(x.writer)
 	deadlineErr := control.SetWriteDeadline(time.Now().Add(transferTimeout))
-	_, err := x.writer.Write(events) //nolint:gosec // never HTML
+	_, err := x.writer.Write(events)
 	return cmp.Or(deadlineErr, err, control.Flush()) == nil && control.SetWriteDeadline(time.Time{}) == nil
 }

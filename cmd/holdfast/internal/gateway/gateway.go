@@ -132,7 +132,7 @@ func (x *exchange) replyJSON(status int, value any) {
 func (x *exchange) reply(status int, contentType string, body []byte) {
 	x.writer.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	x.writeHeader(status, contentType)
-	_, _ = x.writer.Write(body) //nolint:gosec // never HTML; the caller may be gone
+	_, _ = x.writer.Write(body) // the caller may be gone
 }
 
 func (x *exchange) writeHeader(status int, contentType string) {

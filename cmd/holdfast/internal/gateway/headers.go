@@ -16,7 +16,7 @@ import (
 const (
 	headerIdempotencyKey = "Idempotency-Key"
 	headerInboxPrefix    = "Holdfast-Inbox-Prefix"
-	headerTenantToken    = "Holdfast-Tenant-Token" //nolint:gosec // a position in a subject
+	headerTenantToken    = "Holdfast-Tenant-Token"
 	headerTTL            = "Holdfast-Ttl"
 )
 

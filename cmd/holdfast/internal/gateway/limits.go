@@ -69,7 +69,7 @@ func (x *exchange) waitContext(parent context.Context) (ctx context.Context, rel
 	} else {
 		ctx, cancel = context.WithCancel(parent)
 	}
-	stop := context.AfterFunc(x.draining, cancel) //nolint:contextcheck // it joins two contexts
+	stop := context.AfterFunc(x.draining, cancel)
 	return ctx, func() {
 		stop()
 		cancel()

@@ -125,7 +125,7 @@ func (s *Session) repeat(ctx context.Context, deadline time.Time, try func(time.
 			return data, err
 		}
 		if s.ctx.Err() != nil {
-			return nil, context.Cause(s.ctx)
+			return nil, context.Cause(s.ctx) //nolint:contextcheck // why the session has ended
 		}
 	}
 }
@@ -133,7 +133,7 @@ func (s *Session) repeat(ctx context.Context, deadline time.Time, try func(time.
 // try sends a request once. It returns the error in a reply as a *jsapi.Error.
 func (s *Session) try(ctx context.Context, m *nats.Msg, timeout time.Duration) ([]byte, error) {
 	if s.ctx.Err() != nil || s.disconnected.Load() {
-		return nil, cmp.Or(context.Cause(s.ctx), errNotConnected)
+		return nil, cmp.Or(context.Cause(s.ctx), errNotConnected) //nolint:contextcheck // why the session has ended
 	}
 	call := openCall{subject: m.Subject, result: make(chan callResult, 1)}
 	s.mu.Lock()

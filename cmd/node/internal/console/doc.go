@@ -29,7 +29,7 @@
 //	POST matches             run or cancel such jobs: action, seqs, state, children
 //	POST schedule            run, pause or resume a schedule: action, name
 //	POST add, rerun          store a job: see newJob, or the seq of one that has ended
-//	POST redrive, cancel, cancel-job, cancel-batch, run, finish, skip, send, forget, purge, pause, resume, lift    see action
+//	POST redrive, cancel, cancel-job, cancel-batch, run, finish, skip, send, forget, purge, pause, resume, lift: see action
 //
 // Counts come from the groups' leaders. Messages and actions go through the JetStream API of the stream's account, so
 // they work from any node and obey the stream's settings. They are rejected while Session.Locked is set. A request whose

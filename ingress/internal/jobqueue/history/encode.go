@@ -84,7 +84,11 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf | uint64(r.Version) |
 		r.RedrivenWith | r.KeptFor | r.UnfinishedChildren
 	return required && texts+lists == 0 && !flags && !describesSchedule(r) && seqs == 0 && r.Position == nil &&
-		r.Due.IsZero() && r.LeaseEnd.IsZero() && r.HeldUntil.IsZero() && r.Journal == nil && r.ClockOffset == 0
+		!hasDeadline(r) && r.Journal == nil && r.ClockOffset == 0
+}
+
+func hasDeadline(r *jsapi.JobInfo) bool {
+	return !r.Due.IsZero() || !r.LeaseEnd.IsZero() || !r.HeldUntil.IsZero()
 }
 
 func describesSchedule(r *jsapi.JobInfo) bool {
