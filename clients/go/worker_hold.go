@@ -43,8 +43,8 @@ func (j *Job) sendHold(err error) {
 	if err == nil || j.ended.Load() {
 		return
 	}
-	var hold holdError
-	if !errors.As(err, &hold) {
+	hold, found := findHold(err)
+	if !found {
 		return
 	}
 	if j.lacksHolds {
@@ -55,4 +55,13 @@ func (j *Job) sendHold(err error) {
 	if answer := <-answered; answer != "" && answer != answerLeaseLost && answer != answerCancelled {
 		j.owner.warn(j, errors.New("a hold was not stored: "+answer))
 	}
+}
+
+// findHold survives an error that is a nil pointer, whose Unwrap may panic. A handler may ignore such an error of a step.
+func findHold(err error) (hold holdError, found bool) {
+	_ = catchPanic(func() error {
+		found = errors.As(err, &hold)
+		return nil
+	})
+	return hold, found
 }

@@ -94,19 +94,19 @@ export class RetryError extends Error {
   readonly after: Duration;
 
   /** With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour. It needs Holdfast 0.7.0. */
-  constructor(message: string, options: { after: Duration; cause?: unknown; hold?: "tenant" | "queue" | undefined }) {
+  constructor(message: string, options: { after: Duration; cause?: unknown; hold?: "tenant" | "queue" | undefined });
+  // A subclass may pass on its own options, in which `hold` means something else.
+  constructor(message: string, options: { after: Duration; cause?: unknown });
+  constructor(message: string, options: { after: Duration; cause?: unknown; hold?: unknown }) {
     super(message, options);
     this.after = options.after;
-    const { hold } = options;
-    if (hold === undefined) return;
-    if (hold !== "tenant" && hold !== "queue") throw invalid(`hold must be "tenant" or "queue", not ${String(hold)}`, this);
-    Object.defineProperty(this, HOLD, { value: hold });
+    if (options.hold !== undefined) Object.defineProperty(this, HOLD, { value: options.hold });
   }
 }
 
 /** Returns the hold that an error asks for, if any. */
-export function holdOf(error: unknown): { scope: string; after: Duration } | undefined {
-  return error instanceof RetryError && HOLD in error ? { scope: error[HOLD] as string, after: error.after } : undefined;
+export function holdOf(error: unknown): { scope: unknown; after: Duration } | undefined {
+  return error instanceof RetryError && HOLD in error ? { scope: error[HOLD], after: error.after } : undefined;
 }
 
 /** A workflow's step, or a child of its map, has failed for good. Every run gets the same error. Unless caught, it kills the job. */

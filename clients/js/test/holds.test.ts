@@ -5,8 +5,7 @@ import "../src/runtime/context.js";
 import { Holdfast, RetryError } from "../src/index.js";
 import { TestClient } from "../src/testing.js";
 
-test("a hold has a valid scope, and is no field of its error", () => {
-  assert.throws(() => new RetryError("busy", { after: 1, hold: "all" as never }), /"tenant" or "queue", not all/);
+test("a hold is no field of its error", () => {
   assert.deepEqual(Object.keys(new RetryError("busy", { after: 1, hold: "queue" })).sort(), ["after", "name"]);
 });
 
@@ -23,4 +22,18 @@ test("an inner step holds, although the outer one catches its error", async () =
   assert.equal(calls, 1);
   await jobs.advance("1s");
   assert.equal(calls, 2);
+});
+
+test("a program's own option named hold gets a warning, and changes no retry", async () => {
+  const warnings: string[] = [];
+  const logger = { debug() {}, info() {}, error() {}, warn: (text: string) => void warnings.push(text) };
+  const holdfast = new Holdfast({ logger });
+  const jobs = new TestClient(holdfast);
+  const options = { after: 3_600_000, hold: "auth_17" };
+  let calls = 0;
+  const pay = holdfast.queue("Q").task("pay", () => Promise.reject(new RetryError(`call ${++calls}`, options)));
+  await Promise.all([pay.enqueue(), pay.enqueue()]);
+  await jobs.advance("10m");
+  assert.equal(calls, 2);
+  assert.match(warnings.join(), /hold must be "tenant" or "queue"/);
 });

@@ -19,13 +19,17 @@ export interface QueueSettings {
   /** The same two limits for each tenant. */
   tenantRate?: string | null | undefined;
   tenantMaxRunning?: number | null | undefined;
-  /** How many jobs may start at once under `rate`, and under `tenantRate`. The default is 1. They need Holdfast 0.7.0. */
-  burst?: number | null | undefined;
-  tenantBurst?: number | null | undefined;
   /** How long the records and results of ended jobs are kept. */
   history?: Duration | undefined;
   /** Each service counts towards the limits separately. With this, only those of one service change. */
   service?: string | undefined;
+}
+
+/** Further settings of `configure`. */
+export interface BurstSettings {
+  /** How many jobs may start at once under `rate`, and under `tenantRate`. The default is 1. They need Holdfast 0.7.0. */
+  burst?: number | null | undefined;
+  tenantBurst?: number | null | undefined;
 }
 
 /** Selects the jobs that meet every condition. An undefined one is none, so check a value that may be missing. */
@@ -77,7 +81,7 @@ function toConditions({ state, task, tenant }: JobFilter) {
 export class Manager {
   constructor(private readonly queue: RemoteQueue) {}
 
-  async configure(settings: QueueSettings): Promise<void> {
+  async configure(settings: QueueSettings & BurstSettings): Promise<void> {
     checkOptions(settings, [
       "rate",
       "maxRunning",

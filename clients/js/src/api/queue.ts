@@ -11,6 +11,7 @@ import { type AroundEnqueue, Enqueuer } from "./enqueuer.js";
 import { JobHandle, type JobInfo, type JobRef } from "./handle.js";
 import type { Job } from "./job.js";
 import {
+  type BurstSettings,
   type JobFilter,
   Manager,
   type QueueCounts,
@@ -122,7 +123,7 @@ export class Queue {
   }
 
   /** Changes some settings at once, and keeps the others, also if another process changes those meanwhile. */
-  configure(settings: QueueSettings): Promise<void> {
+  configure(settings: QueueSettings & BurstSettings): Promise<void> {
     return this.#manager.configure(settings);
   }
 

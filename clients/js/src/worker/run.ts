@@ -35,6 +35,7 @@ import type { StopCause } from "./thread/protocol.js";
 
 const QUOTA_PAUSE = 1000;
 const NO_HOLDS = "its hold is ignored, so other jobs keep starting; holds need Holdfast 0.7.0 on every node";
+const INVALID_HOLD = 'its hold is ignored, so other jobs keep starting; hold must be "tenant" or "queue"';
 const OUTSIDE_CALLS =
   "the job exceeded its timeout outside any durable call; the handler waits for something else, such as a lock or a " +
   "concurrency limiter that a suspended run still holds; use those inside a step";
@@ -272,6 +273,7 @@ export class Run implements Host {
   async hold(error: unknown): Promise<void> {
     const hold = holdOf(error);
     if (!hold || this.#over) return;
+    if (hold.scope !== "tenant" && hold.scope !== "queue") return this.warn(INVALID_HOLD);
     if (this.leases.lacksHolds) this.warn(NO_HOLDS);
     try {
       const span = toSpan(orNow(hold.after), "RetryError.after", this.queue.log.once);
