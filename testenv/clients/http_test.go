@@ -83,7 +83,7 @@ func TestHTTPGuide(t *testing.T) {
 	out := c.runScript(t, strings.NewReplacer(":8222", ":"+console, "link.secret", secret).Replace(script),
 		"PYTHON="+os.Getenv("PYTHON"), "PYTHONPATH="+filepath.Join(bin, "..", "clients", "python", "src"))
 	const stored, repeated = `{"seq":1,"duplicate":false}`, `{"seq":1,"duplicate":true}`
-	checkOrder(t, out, stored, `"result":"HELLO"`, `"result":"AT ONCE"`, `"seq":3`, `"state":"cancelled"`,
+	checkOrder(t, out, stored, `"result":"HELLO"`, `"result":"AT ONCE"`, `"seq":3`, `"state":"cancelled"`, "event: end",
 		repeated, `{"seq":1,"state":"done","result":"HELLO"}`, stored, repeated, "event: end", `"result":"HELLO"`)
 }
 

@@ -51,6 +51,9 @@ func (x *exchange) viewOf(job *jsapi.JobInfo) *jobView {
 		Reason: job.Reason, ID: job.ID, Tenant: job.Tenant, Key: job.Key, HeldBy: job.HeldBy, Attempts: job.Attempts,
 		Progress: job.Progress, Published: job.Published, Due: job.Due, Started: job.Started, Ended: job.Ended,
 	}
+	if !job.HeldUntil.IsZero() {
+		view.Due = job.HeldUntil
+	}
 	if job.State != jsapi.JobDone {
 		view.Error = natsclient.LastError(job).Text
 	}
