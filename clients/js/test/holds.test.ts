@@ -28,7 +28,7 @@ test("a program's own option named hold gets a warning, and changes no retry", a
   const warnings: string[] = [];
   const logger = { debug() {}, info() {}, error() {}, warn: (text: string) => void warnings.push(text) };
   const holdfast = new Holdfast({ logger });
-  const jobs = new TestClient(holdfast);
+  const jobs = new TestClient(holdfast, { strict: true });
   const options = { after: 3_600_000, hold: "auth_17" };
   let calls = 0;
   const pay = holdfast.queue("Q").task("pay", () => Promise.reject(new RetryError(`call ${++calls}`, options)));
