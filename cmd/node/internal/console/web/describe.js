@@ -127,7 +127,7 @@ export function situation(queue, job) {
     return ["Put off until a rollback or a fix, because a worker's code cannot read it", job.put_off && ": ", job.put_off && name(job.put_off),
       ". If its data is bad, cancel it, which runs its failure task. On workers with HOLDFAST_COMPAT=bad-data, such jobs die instead"];
   }
-  if (job.held_until) return ["Held back at a worker's request, and continues ", moment(job.held_until)];
+  if (job.held_by === "hold" && job.held_until) return ["Held back at a worker's request, and continues ", moment(job.held_until)];
   if (job.quota) return ["Waits for a full quota: ", name(job.quota)];
   if (job.paused) return ["Paused"];
   // The time has passed since the job was read.
