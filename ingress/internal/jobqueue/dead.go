@@ -36,7 +36,16 @@ func (d deadJobs) End(job *deadletter.Job, letter uint64) {
 	d.queue.endJob(job.Seq, endCause{state: jsapi.JobDead, reason: job.Reason, letterSeq: letter, countedAsDead: true})
 }
 
-func (d deadJobs) SetWaiting(reason string) { d.queue.deadWaitingFor = reason }
+func (d deadJobs) SetWaiting(reason string) {
+	if reason != "" && (controlIndex{d.queue}).MovesDead() {
+		d.queue.control.WakeAll() // some may wait for a letter
+	}
+	d.queue.deadWaitingFor = reason
+}
+
+func (x controlIndex) MovesDead() bool {
+	return x.queue.deadWaitingFor == "" && x.queue.deadLetters.TargetName() != ""
+}
 
 func (d deadJobs) CanRedrive(seq uint64, job *record.Message) batches.Revival {
 	c := d.queue.batches

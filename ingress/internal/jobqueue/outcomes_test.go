@@ -162,3 +162,29 @@ func TestAWaitCountsFromItsArrival(t *testing.T) {
 		n.wantOutcomes(long)
 	})
 }
+
+func TestWaitForADeadJobLastsUntilItsLetterIsStored(t *testing.T) {
+	t.Parallel()
+	withDeadPair(t, Config{}, func(t *testing.T, n deadPair) {
+		n.setTarget("CREATE", m{"max_msgs": 1})
+		running := n.take("s.a", "", "first")
+		one, many := n.sendJobCall("INFO", `{"seq":1,"wait":"30s"}`), n.awaitOutcomes(1)
+		n.Term.Hold()
+		n.Ack(running, "+TERM")
+		n.Term.Commit()
+		n.WantNoReply(one, "the letter is not committed")
+		n.WantNoReply(many, "the letter is not committed")
+		n.Term.Release()
+		if got := n.wantReplyState(one, jsapi.JobDead); got.DeadSeq != 1 || got.Ended.IsZero() {
+			t.Errorf("the reply does not name the letter: %+v", got)
+		}
+		n.wantOutcomes(many, "1 dead")
+
+		running = n.take("s.a", "", "finds no space")
+		one, many = n.sendJobCall("INFO", `{"seq":2,"wait":"30s"}`), n.awaitOutcomes(2)
+		n.Ack(running, "+TERM")
+		n.wantReplyState(one, jsapi.JobDead)
+		n.wantOutcomes(many, "2 dead")
+		n.wantPayloads("D", "first")
+	})
+}

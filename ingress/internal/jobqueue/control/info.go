@@ -84,6 +84,7 @@ type infoOp struct {
 	outdated  bool           // it was woken after its last Plan, or has more to read
 	closed    bool           // it has had its reply, or was left to the next leader
 	final     *jsapi.JobInfo // from Queue.Ended, for a job that leaves no record
+	death     *jsapi.JobInfo // the job as it died, with the saved state that its record lacks
 	planAgain bool           // the last Plan did not produce the reply
 }
 
@@ -136,6 +137,7 @@ func (o *infoOp) planOutcomes(p *plan.Planner) uint64 {
 			return 0
 		}
 	}
+	o.search.waits = p.Now() < o.until
 	o.outdated = !o.search.step(s)
 	keepsWaiting := len(o.search.outcomes) == 0 && p.Now() < o.until
 	o.planAgain = o.outdated || keepsWaiting
@@ -170,11 +172,26 @@ func (o *infoOp) lookupTarget() (pending bool) {
 		return o.lookupBatch()
 	}
 	if m := o.lookupJob(); m != nil {
-		o.final = nil // a rebuild may have undone the end
-	} else if o.info == nil && o.final != nil {
+		o.final, o.death = nil, nil // a rebuild may have undone the end
+		if o.queue.awaitsLetter(o.info) {
+			o.death = o.info
+		}
+		return o.death != nil || !o.info.State.Final()
+	}
+	if o.info == nil && o.final != nil {
 		o.info, o.err = o.final, nil
 	}
+	if o.err == nil && o.death != nil && o.info.State == jsapi.JobDead {
+		o.death.Ended, o.death.DeadSeq = o.info.Ended, o.info.DeadSeq
+		o.info = o.death
+	}
 	return o.err == nil && !o.info.State.Final()
+}
+
+// awaitsLetter reports whether a job in the queue is about to become a dead letter. A wait lasts until then, so that its
+// caller can list or redrive that letter.
+func (q *Queue) awaitsLetter(info *jsapi.JobInfo) bool {
+	return info.State == jsapi.JobDead && q.env.Index.MovesDead()
 }
 
 // addWatch registers the operation to be woken by a change of a job or batch, and when its wait expires.
@@ -335,6 +352,11 @@ func (q *Queue) wakeWaiters(w watched) {
 // Purged is called when the removal of all jobs has been planned.
 func (q *Queue) Purged() {
 	q.epoch = q.env.Waits.newEpoch()
+	q.WakeAll()
+}
+
+// WakeAll plans all waiting requests again.
+func (q *Queue) WakeAll() {
 	for w := range q.waits {
 		q.wakeWaiters(w)
 	}

@@ -29,6 +29,8 @@ type Index interface {
 	Counts() (counts map[jsapi.JobState]uint64, ok bool)
 	// Paused reports whether the queue has consumers, and all are paused.
 	Paused() bool
+	// MovesDead reports whether a job that has died is about to move to the dead-letter stream.
+	MovesDead() bool
 	// Upcoming returns up to limit ready jobs in their probable order: those of a tenant, or of all if it is empty.
 	Upcoming(tenant string, limit int) []uint64
 	// NextRetry, NextTenant and ActiveTenants combine the methods of jobs.Scheduler for all consumers.
