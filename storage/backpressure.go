@@ -46,10 +46,12 @@ func (s *Store) interrupted() <-chan struct{} {
 
 // waitForCapacity blocks a commit of size bytes while the database is backlogged. The caller holds commitMu.
 func (s *Store) waitForCapacity(h *handle, size int) {
+	h.pacer.commits.Add(1)
 	h.uncheckedBytes += size
 	if h.uncheckedBytes < s.cfg.MemTableSize/backlogCheckShare {
 		return
 	}
+	h.pacer.observeLoad(h.uncheckedBytes, s.hasPiledUp(h))
 	h.uncheckedBytes = 0
 	for s.isBacklogged(h) {
 		select {
@@ -72,4 +74,10 @@ func (s *Store) isBacklogged(h *handle) bool {
 	compacting := level0.FillFactor >= 1 || m.Compact.NumInProgress > 0
 	level0Full := level0.Sublevels >= l0StopWrites && compacting
 	return memTablesFull || level0Full
+}
+
+// hasPiledUp reports whether flushes or compactions are falling behind. That is long before isBacklogged.
+func (s *Store) hasPiledUp(h *handle) bool {
+	m := h.db.Metrics()
+	return m.MemTable.Size > 2*uint64(s.cfg.MemTableSize) || m.Levels[0].Sublevels > l0CompactionThreshold
 }

@@ -35,6 +35,7 @@ type handle struct {
 
 	deferred deferredBatch
 	busy     busyStreams
+	pacer    tablePacer
 
 	uncheckedBytes int           // committed since waitForCapacity last checked; guarded by Store.commitMu
 	progress       chan struct{} // signals the end of a flush or a compaction; capacity 1
@@ -207,7 +208,8 @@ func (h *handle) inspectFiles(fsys FS) error {
 }
 
 func (s *Store) pebbleOptions(h *handle, mode openMode) *pebble.Options {
-	stop := stopFS{FS: markerFS{s.fs}, stopped: s.checkFailed, fatal: s.reportFatal, unsyncedMarkers: &sync.Map{}}
+	paced := pacedFS{FS: s.fs, pacer: &h.pacer}
+	stop := stopFS{FS: markerFS{paced}, stopped: s.checkFailed, fatal: s.reportFatal, unsyncedMarkers: &sync.Map{}}
 	o := &pebble.Options{
 		FS:                          &manifestFS{stopFS: stop, handle: h},
 		DisableWAL:                  true,

@@ -47,6 +47,8 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	defer s.release(h)
 	unblock := h.compactions.pause.block()
 	defer unblock()
+	h.pacer.reclaims.Add(1)
+	defer h.pacer.reclaims.Add(-1)
 	memTable := uint64(s.cfg.MemTableSize)
 	r := reclaimer{db: h.db, minFreed: memTable / reclaimMinShare, maxLive: memTable * reclaimMaxMemTables}
 	return h.wrapCorruption(errors.Join(r.compactBetween(ctx, messages), r.compactBetween(ctx, jobs)))
