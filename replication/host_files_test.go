@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
 func TestConfigRefuses(t *testing.T) {
@@ -83,21 +84,25 @@ func TestConfigRefuses(t *testing.T) {
 func TestTrailing(t *testing.T) {
 	t.Parallel()
 	r := DefaultRetention()
-	for _, tc := range []struct {
-		entries uint64
-		bytes   int64
-		want    uint64
-	}{
-		{0, 0, MaxTrailing},
-		{1000, 1000, MaxTrailing},                     // bytes each
-		{1000, 1000 * (32 << 10), 8192},               // 32 KiB each
-		{1000, 1000 * (256 << 10), MinTrailing},       // 256 KiB each
-		{1000, 1000 * (1 << 20), MinTrailing},         // 1 MiB each
-		{1000, 1000*(4<<10) + 1, MaxTrailing},         // at the upper bound
-		{1000, 1000 * (8 << 10), TrailingBytes >> 13}, // between
-	} {
-		if got := r.trailingEntries(tc.entries, tc.bytes); got != tc.want {
-			t.Errorf("%d entries of %d bytes: %d stay, want %d", tc.entries, tc.bytes, got, tc.want)
+	log, err := seglog.Open(seglog.Config{FS: vfs.NewMem(), Dir: "log", SegmentSize: 64 << 10, SyncPrepare: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	const overhead = 72 // of an entry in a batch of its own
+	for i := range uint64(200) {
+		size := 1000 // the load changes after 50 large entries
+		if i < 50 {
+			size = 20_000
+		}
+		if err := log.Append([]seglog.Entry{{Index: i + 1, Term: 1, Data: make([]byte, size-overhead)}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for bytes, want := range map[int64]uint64{0: 4, 10_500: 10, 100_500: 100, 200_000: 152, 1_000_000: 180, 1 << 30: 180} {
+		keep := Retention{MinTrailing: 4, MaxTrailing: 180, TrailingBytes: bytes}
+		if got := (&replica{log: log}).trailingEntries(keep); got != want {
+			t.Errorf("%d entries stay within %d bytes, want %d", got, bytes, want)
 		}
 	}
 	if got := r.maxInFlight(); got != MaxInFlight {

@@ -82,15 +82,6 @@ func (r Retention) forSmallLog() Retention {
 	return r
 }
 
-// trailingEntries returns how many entries stay after a snapshot, for a log with this many entries and bytes.
-func (r Retention) trailingEntries(entries uint64, bytes int64) uint64 {
-	if entries == 0 || bytes <= 0 {
-		return r.MaxTrailing
-	}
-	mean := max(1, bytes/int64(entries))
-	return min(max(uint64(r.TrailingBytes/mean), r.MinTrailing), r.MaxTrailing)
-}
-
 // keepLogShort takes a snapshot whenever the log is too large or the last snapshot too old, which bounds the replay at
 // a restart. It also persists changed high-water marks, and frees log that is no longer needed.
 func (g *Group) keepLogShort(ctx context.Context) {
@@ -135,13 +126,13 @@ func (g *Group) keepLogShort(ctx context.Context) {
 	}
 }
 
-// trailingEntries returns how many entries of the replica's log stay after a snapshot.
+// trailingEntries returns how many entries of the replica's log stay after a snapshot. It does not use their mean size,
+// which after a change of the load would free more segments than the log can reuse.
 func (r *replica) trailingEntries(keep Retention) uint64 {
-	entries := uint64(0)
-	if last := r.log.LastIndex(); last > 0 {
-		entries = last - r.log.FirstIndex() + 1
+	if r.log.Bytes() <= keep.TrailingBytes {
+		return keep.MaxTrailing
 	}
-	return keep.trailingEntries(entries, r.log.Bytes())
+	return min(max(r.log.EntriesWithin(keep.TrailingBytes), keep.MinTrailing), keep.MaxTrailing)
 }
 
 // releaseRetainedLog frees the checkpoints and entries that were retained for followers which no longer need them.

@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -147,4 +148,19 @@ func (l *Log) Bytes() int64 {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
 	return l.view.state.liveBytes()
+}
+
+// EntriesWithin returns how many of the newest entries take at most the given number of bytes in the log's files.
+func (l *Log) EntriesWithin(bytes int64) (entries uint64) {
+	l.view.mu.RLock()
+	defer l.view.mu.RUnlock()
+	for _, seg := range slices.Backward(l.view.state.segments) {
+		if seg.liveBytes() > bytes {
+			older, _ := slices.BinarySearch(seg.offsets, uint32(seg.end-bytes))
+			return entries + uint64(len(seg.offsets)-older)
+		}
+		entries += uint64(len(seg.offsets))
+		bytes -= seg.liveBytes()
+	}
+	return entries
 }
