@@ -92,7 +92,7 @@ var ourImports = []importRow{
 		jobQueue + "/steps", jobQueue + "/jobs", "ingress/jsapi", "storage/record",
 	}},
 	{pkg: "ingress/internal/directory", may: []string{"ingress/internal/subjecttree", "ingress/jsapi", "storage/record"}},
-	{pkg: "ingress/internal/leader", listsSiblings: true, may: engineShared},
+	{pkg: "ingress/internal/leader", listsSiblings: true, may: append([]string{"ingress/internal/groupcommit"}, engineShared...)},
 	{pkg: "ingress/internal/maintenance", listsSiblings: true, may: append([]string{"ingress/internal/leader"}, engineShared...)},
 	{pkg: jobQueue + "/...", listsSiblings: true, may: append([]string{
 		jobQueue + "/...", "ingress/internal/schedule", "ingress/internal/leader", "ingress/internal/consumer", "ingress/deliver",

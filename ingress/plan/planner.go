@@ -317,7 +317,7 @@ func (p *Planner) sealAndPropose() bool {
 	entry := p.builder.Finish(&command.Header{Fence: e.fence, Base: e.base, Proposal: e.id, Time: p.term.Now()})
 	entry = bytes.Clone(entry) // the log keeps it
 	if p.commitPolicy != nil {
-		e.proposedAt = p.commitPolicy.Now()
+		e.proposedAt = p.commitPolicy.Proposed()
 	}
 	p.inflight = append(p.inflight, e)
 	p.openEnvelope()

@@ -154,6 +154,7 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	e.Planner.SetTimeLimit(e.Overtime)
 	started := time.Now()
 	e.commits = groupcommit.New(func() time.Duration { return time.Since(started) })
+	e.Acks = &e.commits.Acks
 	if cfg.Plan.InFlight == 0 {
 		e.Planner.SetCommitPolicy(e.commits)
 	}

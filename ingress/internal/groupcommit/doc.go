@@ -2,7 +2,7 @@
 //
 // The leader writes one batch of entries at a time, and each follower receives one append at a time. Small envelopes
 // that are proposed one after another therefore queue for an fsync each, on the leader and again on the followers, and a
-// request waits for all of them. A Policy avoids that with three rules, which need no setting because they follow the
+// request waits for all of them. A Policy avoids that with four rules, which need no setting because they follow the
 // measured duration of a commit.
 //
 // # One partial envelope at a time
@@ -23,4 +23,9 @@
 // The requests of workflows do not follow the number of replies, so the second rule does not apply to them. If a commit
 // takes so long that a millisecond costs little, the leader instead waits for a pause in the requests that follow it
 // (burst.go). The ack of a short child and its parent's wait then share a commit.
+//
+// # Acks among steady enqueues
+//
+// An envelope that only finishes jobs would make the next enqueue wait for its commit. While most envelopes store a job, it
+// therefore waits briefly for that enqueue (acks.go). An envelope that leases a job never does.
 package groupcommit

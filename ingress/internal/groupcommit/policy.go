@@ -34,6 +34,9 @@ type Pipeline struct {
 
 // Policy belongs to one planner, and is not safe for concurrent use.
 type Policy struct {
+	// Acks is told what the open envelope does to jobs.
+	Acks Acks
+
 	now func() time.Duration
 
 	commits    [8]time.Duration // the durations of the latest commits, as a ring
@@ -50,8 +53,11 @@ type Policy struct {
 // New returns a Policy that reads a monotonic clock.
 func New(now func() time.Duration) *Policy { return &Policy{now: now} }
 
-// Now reads the clock, for the time at which an envelope is proposed.
-func (p *Policy) Now() time.Duration { return p.now() }
+// Proposed records that the open envelope is proposed, and returns the time for Applied.
+func (p *Policy) Proposed() time.Duration {
+	p.Acks.proposed()
+	return p.now()
+}
 
 // Applied records the commit of an envelope, the time at which it was proposed, and the number of its operations.
 func (p *Policy) Applied(proposed time.Duration, operations int) {
@@ -84,6 +90,7 @@ func (p *Policy) Hold(pipeline Pipeline) bool {
 	now := p.now()
 	p.watchCallers(now)
 	p.burst.advance(now)
+	p.Acks.advance(now)
 	if pipeline.Bytes >= largeBytes {
 		return false
 	}
@@ -105,6 +112,8 @@ func (p *Policy) Remaining() (remaining time.Duration, waiting bool) {
 // waitsUntil returns the end of the wait for callers, or 0 if the leader does not wait.
 func (p *Policy) waitsUntil() time.Duration {
 	switch {
+	case p.Acks.waitsUntil() != 0:
+		return p.Acks.waitsUntil()
 	case p.score < waitScore:
 		return p.burst.quietAt
 	case p.expected > 0:
@@ -125,6 +134,7 @@ func (p *Policy) watchCallers(now time.Duration) {
 	}
 	commit := p.typicalCommit()
 	p.burst.start(now, commit, p.replied)
+	p.Acks.start(now, commit)
 	wait := p.allowedWait(commit)
 	if wait >= minWait {
 		p.expected = p.replied

@@ -165,6 +165,7 @@ func (j *jobConsumer) readMessage(seq uint64) *record.Message {
 
 // Take implements deliver.JobSource. It leases the job that Peek has just returned.
 func (j *jobConsumer) Take(a *deliver.Action, now int64) {
+	j.queue.group.Acks.JobLeased()
 	a.Pending = j.scheduler.Take(&j.peeked, now).Pending
 	j.queue.suspensions.endSuspension(&j.peeked)
 	j.queue.stats.countEvent(a.Message.Subject, stats.Started, j.scheduler.WaitOfLastTake())

@@ -21,6 +21,7 @@ func (q *Queue) Stored(m *record.Message) {
 		return
 	}
 	q.stats.countEvent(m.Subject, stats.Enqueued, 0)
+	q.group.Acks.JobStored()
 	j := q.consumerOf(m.Subject)
 	if j != nil && job.Replaces {
 		q.replaceRunning(m.Subject, job.Unique)

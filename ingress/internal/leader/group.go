@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nuid"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/groupcommit"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -21,6 +22,7 @@ type Group struct {
 	Clock    *Clock // Term with a cached time, for use within a turn
 	Store    Store
 	Planner  *plan.Planner
+	Acks     *groupcommit.Acks
 	Timers   *Timers
 	Quota    *quota.Ledger
 	Features Features
@@ -35,7 +37,7 @@ type Group struct {
 	sliceBegan time.Time
 }
 
-// NewGroup returns a group whose term begins now. The caller sets Planner and Post.
+// NewGroup returns a group whose term begins now. The caller sets Planner, Acks and Post.
 func NewGroup(log *zap.Logger, term Term, store Store) *Group {
 	return &Group{
 		Log: log, Term: term, Clock: newClock(term), Store: store,
