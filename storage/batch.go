@@ -34,7 +34,8 @@ type Batch struct {
 	externalBytes int                       // total size of the values outside the arena
 	sortBuffer    []sortEntry               // reused by sortedByKey
 	metaRows      map[string]record.MetaRow // the changed meta rows, for Meta
-	err           error                     // the first invalid call; Commit returns it
+	puts          messagePuts
+	err           error // the first invalid call; Commit returns it
 
 	newMessages bool // every put of a message row creates that row; see CommitDeferred
 	rewrites    bool // a put may overwrite a message row: from ApplyRow, or with the remainder of a pack

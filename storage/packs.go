@@ -16,8 +16,12 @@ import (
 // putPack stores a pack under key, its highest sequence. For each subject in the pack it adds one subject row, whose value
 // has one byte per message: the distance of its sequence below key.
 func (b *Batch) putPack(stream record.StreamID, key uint64, row []byte) error {
+	row, err := pack.Resolve(key, row, b.payloadOf)
+	if err != nil {
+		return fmt.Errorf("pack %d of stream %d: %w", key, stream, err)
+	}
 	lists := make(map[string][]byte)
-	err := pack.Each(key, row, func(r pack.Record) bool {
+	err = pack.Each(key, row, func(r pack.Record) bool {
 		lists[r.Subject] = append(lists[r.Subject], byte(key-r.Seq))
 		return true
 	})

@@ -18,6 +18,9 @@ const (
 	// packReadSeqs and packReadBytes bound what the removal of a stream's first message reads ahead.
 	packReadSeqs  = 4 * pack.MaxRecords
 	packReadBytes = 4 * packBytes
+	// maxLinkingEnvelope is the size from which an envelope's packs repeat their payloads. That bounds the reads and the
+	// memory that applying it takes.
+	maxLinkingEnvelope = 64 << 10
 	// maxPackReaders is how many streams of a group keep the packs that they have read ahead.
 	maxPackReaders = 16
 )
@@ -112,7 +115,11 @@ func (s *Stream) withoutPayload(r *pack.Record) *record.Message {
 // closePack adds the open pack to the open envelope.
 func (s *Stream) closePack() {
 	if k := s.packs.open; k != nil {
-		s.planner.packBuffer = pack.Append(s.planner.packBuffer[:0], k.records)
+		encode := pack.Append
+		if s.planner.builder.Size() < maxLinkingEnvelope {
+			encode = pack.AppendLinked
+		}
+		s.planner.packBuffer = encode(s.planner.packBuffer[:0], k.records)
 		s.planner.builder.StorePack(s.ID, k.key, s.planner.packBuffer)
 		s.packs.open = nil
 	}

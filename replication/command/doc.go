@@ -17,7 +17,8 @@
 //	76      4     number of commands
 //	80      …     commands: type byte, u32 length of the body, body
 //
-// Commands are plain puts and deletes with all their values. Applying one needs no read, clock or policy.
+// Commands are plain puts and deletes with all their values. Applying one needs no clock or policy, and no read except
+// for the payloads that a pack links to (storage/pack; feature level 14).
 //
 //	type  name           body
 //	0     StoreBatch     stream u32, count u32, items

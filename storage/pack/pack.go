@@ -13,8 +13,9 @@ const (
 	headerLengthAt = 10
 	fixedSize      = headerLengthAt + 4
 
-	markNew  = math.MaxUint32
-	markRest = math.MaxUint32 - 1
+	markNew    = math.MaxUint32
+	markRest   = math.MaxUint32 - 1
+	markLinked = math.MaxUint32 - 2
 )
 
 func readMark(row []byte) uint32 {
@@ -25,7 +26,7 @@ func readMark(row []byte) uint32 {
 }
 
 // Is reports whether the value of a message row is a pack.
-func Is(row []byte) bool { return readMark(row) >= markRest }
+func Is(row []byte) bool { return readMark(row) >= markLinked }
 
 // IsRest reports whether the value of a message row was made by AppendRest.
 func IsRest(row []byte) bool { return readMark(row) == markRest }
@@ -49,7 +50,12 @@ func appendPack(dst []byte, mark uint32, key uint64, records []Record) []byte {
 		r := &records[i]
 		dst = binary.AppendVarint(append(dst, byte(key-r.Seq)), r.Time-at)
 		dst = appendShared(appendShared(dst, subjects, r.Subject), templates, r.Template)
-		dst = appendBytes(binary.AppendUvarint(dst, uint64(r.Size)), r.Values)
+		dst = binary.AppendUvarint(dst, uint64(r.Size))
+		if mark == markLinked {
+			dst = appendLinkedValues(dst, r)
+		} else {
+			dst = appendBytes(dst, r.Values)
+		}
 		at = r.Time
 	}
 	return dst
@@ -83,6 +89,11 @@ func readShared[T string | []byte](r *reader, known []T) (s T, all []T) {
 // Each calls f for the records of the pack with this key, in order, until f returns false. Their templates and values
 // alias row. Errors wrap record.ErrFormat.
 func Each(key uint64, row []byte, f func(Record) bool) error {
+	return eachWithHead(key, row, func(r Record, _ []byte) bool { return f(r) })
+}
+
+// eachWithHead is Each, and also passes the encoded fields that precede each record's values.
+func eachWithHead(key uint64, row []byte, f func(r Record, head []byte) bool) error {
 	if !Is(row) || len(row) == fixedSize {
 		return (&reader{malformed: true}).err()
 	}
@@ -91,6 +102,7 @@ func Each(key uint64, row []byte, f func(Record) bool) error {
 	var subjects []string
 	var templates [][]byte
 	for len(r.data) > 0 {
+		start := r.data
 		distance := uint64(r.data[0])
 		r.data = r.data[1:]
 		if distance >= key || key-distance <= rec.Seq {
@@ -101,8 +113,12 @@ func Each(key uint64, row []byte, f func(Record) bool) error {
 		rec.Subject, subjects = readShared(&r, subjects)
 		rec.Template, templates = readShared(&r, templates)
 		rec.Size = int(r.readUvarint())
+		head := start[:len(start)-len(r.data)]
 		rec.Values = r.readBytes()
-		if r.malformed || !f(rec) {
+		if readMark(row) == markLinked {
+			rec.link = r.readLink(rec.Values)
+		}
+		if r.malformed || !f(rec, head) {
 			break
 		}
 	}

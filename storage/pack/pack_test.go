@@ -92,3 +92,25 @@ func FuzzEach(f *testing.F) {
 		}
 	})
 }
+
+func FuzzResolve(f *testing.F) {
+	var w Writer
+	w.Base64Of([]byte("abc"), 1, 7)
+	linked := w.Record("s")
+	linked.Seq = 2
+	row := AppendLinked(nil, []Record{sampleRecords()[0], linked})
+	for n := range len(row) + 1 {
+		f.Add(row[:n])
+	}
+	f.Fuzz(func(t *testing.T, row []byte) {
+		whole, err := Resolve(2, row, func(record.StreamID, uint64) ([]byte, error) { return []byte("abcd"), nil })
+		if err != nil && !errors.Is(err, record.ErrFormat) {
+			t.Error(err)
+		}
+		if err == nil && readMark(row) == markLinked {
+			if err := Each(2, whole, func(Record) bool { return true }); err != nil || readMark(whole) != markNew {
+				t.Errorf("resolved to %x: %v", whole, err)
+			}
+		}
+	})
+}

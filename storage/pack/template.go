@@ -30,6 +30,8 @@ type Record struct {
 	Template, Values []byte
 	// Size is the length of the rendered header and payload together.
 	Size int
+
+	link link
 }
 
 // Writer composes the header and then the payload of a Record. The zero value is ready.
@@ -38,6 +40,7 @@ type Writer struct {
 	size             int
 	time             int64  // the last time written; times are stored as differences
 	shared           []byte // the template of the previous Record
+	link             link
 }
 
 // Literal appends text that many records have in common. It must not contain the bytes 0 to 4.
@@ -88,7 +91,7 @@ func (w *Writer) Record(subject string) Record {
 	if !bytes.Equal(w.shared, w.template) {
 		w.shared = bytes.Clone(w.template)
 	}
-	r := Record{Subject: subject, Template: w.shared, Values: bytes.Clone(w.values), Size: w.size}
+	r := Record{Subject: subject, Template: w.shared, Values: bytes.Clone(w.values), Size: w.size, link: w.link}
 	*w = Writer{template: w.template[:0], values: w.values[:0], shared: w.shared}
 	return r
 }

@@ -68,4 +68,5 @@ const (
 	Relatives   = 14 // kept jobs, and the marks of the relatives that a redrive brings back
 	Output      = 14 // the lines that jobs emit
 	Holds       = 14 // the holds of consumers and tenants
+	LinkedPacks = 14 // records in the log that link to the payloads of their jobs
 )

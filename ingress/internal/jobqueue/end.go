@@ -41,6 +41,7 @@ type endCause struct {
 	keptFor         uint64 // that ancestor, if it is dead and the job is kept for its redrive; see keptJobs
 	diesInQueue     bool   // it has just died, and stays in the queue until it is moved to the dead letters
 	handlerReturned bool   // only for a dead job: it has died although its handler had returned a result
+	restarted       bool   // its arguments are not the payload of its message; Queue.planEffectsOfRemoval sets it
 	failureSeq      uint64 // its failure job, or 0; Queue.planEffectsOfRemoval sets it
 }
 
@@ -119,7 +120,9 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 		q.control.Changed(m.Seq)
 		return
 	}
-	m = q.journals.WithArguments(m)
+	stored := m
+	m = q.journals.WithArguments(stored)
+	why.restarted = m != stored
 	q.stats.countEnd(m.Subject, why)
 	q.freeNames(&job)
 	if job.Aliased {
@@ -131,7 +134,9 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 		q.kept.keep(m, &job, j, why.keptFor)
 	}
 	failureJob := q.prepareFailureAndCascade(m, why)
-	if !why.doneByWorker() { // even a done job may have a failure job, if JOB.FINISH ends it after its death
+	if why.doneByWorker() {
+		q.group.Acks.JobFinished()
+	} else { // even a done job may have a failure job, if JOB.FINISH ends it after its death
 		why.failureSeq = q.failures.links.FailureSeq(m.Seq)
 	}
 	if q.history.On() || q.control.Watches(m.Seq) {
@@ -190,7 +195,8 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 		}
 	}
 	if q.history.On() {
-		q.history.End(&info, m, job.ID, q.receiptsOf(m.Seq))
+		mayLink := why.doneByWorker() && !why.restarted && q.group.hasLevel(feature.LinkedPacks)
+		q.history.End(&info, m, job.ID, q.receiptsOf(m.Seq), mayLink)
 	} else {
 		q.history.Describe(&info, m)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // This file translates each command of an envelope (replication/command) into changes of the rows that package storage
-// describes. The leader has made every decision already, so nothing here reads the state.
+// describes. The leader has made every decision already, so the state is read only to resolve a linked pack.
 
 // DueMessage is the kind of a due row, an entry in the store's index by time, that stands for the expiry of a message.
 const DueMessage = 0
@@ -19,7 +19,7 @@ func Write(b *storage.Batch, e *command.Envelope) error {
 	return e.Each(func(t command.Type, body []byte) error { return writeCommand(b, t, body) })
 }
 
-// writeCommand adds the row changes of one command to b, without reading the state. An unknown command is an error.
+// writeCommand adds the row changes of one command to b. An unknown command is an error.
 func writeCommand(b *storage.Batch, t command.Type, body []byte) error {
 	switch t {
 	case command.StoreBatch:

@@ -194,6 +194,7 @@ type salvager struct {
 	source       *salvageSource
 	rebuilt      *storage.Store // the state if it was rebuilt from tables
 	fence        record.Fence
+	links        linkedPayloads
 	descriptions map[record.StreamID][]byte
 	deleted      map[record.StreamID]*deletion
 	files        map[record.StreamID]*streamFile
@@ -221,6 +222,7 @@ func (w *salvager) copyReplica() error {
 			w.rebuilt = store
 		}
 	}
+	w.links = linkedPayloads{state: store, report: w.addProblem, wanted: make(map[messageID][]byte)}
 	w.source.Log = w.recordStatus(w.scanLog()) // first, so that deleted messages are not copied
 	err = nil
 	if store != nil {

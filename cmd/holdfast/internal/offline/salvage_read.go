@@ -233,6 +233,9 @@ func (w *salvager) scanLog() error {
 		switch t {
 		case command.Rows:
 			return record.EachRowChange(body, w.noteRow)
+		case command.StoreBatch:
+			_ = command.EachItem(body, w.links.noteLinks) // copyLog reports a malformed command
+			return nil
 		case command.DeleteBatch:
 			return w.noteDeletes(body)
 		case command.PutStream, command.DeleteStream:
@@ -299,7 +302,8 @@ func (w *salvager) copyLog() error {
 			if it.Absent || pack.IsRest(it.Body) { // an earlier entry has stored the messages of a rest
 				return nil
 			}
-			return w.copyMessageRow(id, it.Seq, it.Body, at, func(seq uint64) bool { return !w.inRebuiltState(id, seq) })
+			row := w.links.resolveRow(id, it)
+			return w.copyMessageRow(id, it.Seq, row, at, func(seq uint64) bool { return !w.inRebuiltState(id, seq) })
 		})
 	})
 	return failed

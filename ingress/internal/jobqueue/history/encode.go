@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/pack"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // encoder composes records. The zero value is ready.
@@ -24,7 +25,7 @@ func (e *encoder) encode(subject string, ref reference, info *jsapi.JobInfo) (pa
 	ref.writeHeader(&e.Writer)
 	e.BeginPayload()
 	if isOrdinary(info) && len(ref.receipts) == 0 {
-		e.writeFields(info)
+		e.writeFields(info, ref.payloadIn)
 		return e.Record(subject), nil
 	}
 	text, err := json.Marshal(body{*info, ref.receipts}) // a copy, so that info stays on its caller's stack
@@ -34,7 +35,7 @@ func (e *encoder) encode(subject string, ref reference, info *jsapi.JobInfo) (pa
 	return r, err
 }
 
-func (e *encoder) writeFields(info *jsapi.JobInfo) {
+func (e *encoder) writeFields(info *jsapi.JobInfo, payloadIn record.StreamID) {
 	e.writeNumber(`{"seq":`, info.Seq)
 	e.writeText(`,"id":`, info.ID)
 	e.writeText(`,"msg_id":`, info.MsgID)
@@ -64,7 +65,13 @@ func (e *encoder) writeFields(info *jsapi.JobInfo) {
 	e.writeText(`,"timeout":`, info.Timeout)
 	e.writeText(`,"traceparent":`, info.TraceParent)
 	e.writeBytes(`,"result":"`, info.Result)
-	e.writeBytes(`,"data":"`, info.Data)
+	if payloadIn != 0 && len(info.Data) > 0 {
+		e.Literal(`,"data":"`)
+		e.Base64Of(info.Data, payloadIn, info.Seq)
+		e.Literal(`"`)
+	} else {
+		e.writeBytes(`,"data":"`, info.Data)
+	}
 	e.writeNumber(`,"size":`, uint64(info.Size))
 	if info.HasOutput {
 		e.Literal(`,"has_output":true`)

@@ -39,6 +39,8 @@ type reference struct {
 	earlier []uint64
 	// receipts identify the job's messages and requests. Unlike the other fields, they are in the record's payload.
 	receipts mailbox.Receipts
+	// payloadIn is the stream of the message that the record links to, or 0. It is not stored.
+	payloadIn record.StreamID
 }
 
 // writeHeader writes the header block of the record.

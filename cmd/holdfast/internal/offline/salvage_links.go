@@ -1,0 +1,59 @@
+package offline
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/pack"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+type messageID struct {
+	stream record.StreamID
+	seq    uint64
+}
+
+// linkedPayloads finds the payloads that the history records in the log leave out (pack.Resolve).
+type linkedPayloads struct {
+	state  *storage.Store // nil if it is unreadable
+	report func(error)
+	// wanted has the messages that a later record links to. A value is nil until the message is read from the log.
+	wanted map[messageID][]byte
+}
+
+// noteLinks is called for each item in the first pass over the log.
+func (l *linkedPayloads) noteLinks(_ record.StreamID, it *command.Item) error {
+	// The second pass reports a malformed pack.
+	_, _ = pack.Resolve(it.Seq, it.Body, func(stream record.StreamID, seq uint64) ([]byte, error) {
+		l.wanted[messageID{stream, seq}] = nil
+		return nil, nil
+	})
+	return nil
+}
+
+// resolveRow is called for each item in the second pass, and returns its row with all payloads that can be found.
+func (l *linkedPayloads) resolveRow(stream record.StreamID, it *command.Item) []byte {
+	if _, ok := l.wanted[messageID{stream, it.Seq}]; ok {
+		m, _ := record.ParseMessage(it.Seq, it.Body) // takePayload reports a missing payload
+		l.wanted[messageID{stream, it.Seq}] = bytes.Clone(m.Payload)
+	}
+	if row, err := pack.Resolve(it.Seq, it.Body, l.takePayload); err == nil {
+		return row
+	}
+	return it.Body
+}
+
+func (l *linkedPayloads) takePayload(stream record.StreamID, seq uint64) ([]byte, error) {
+	payload := l.wanted[messageID{stream, seq}]
+	delete(l.wanted, messageID{stream, seq})
+	if payload == nil && l.state != nil {
+		m, _ := l.state.Message(stream, seq) // reported below
+		payload = m.Payload
+	}
+	if payload == nil {
+		l.report(fmt.Errorf("the history record of the finished job %d of stream %d lacks the job's payload", seq, stream))
+	}
+	return payload, nil
+}
