@@ -37,7 +37,7 @@ func (d deadJobs) End(job *deadletter.Job, letter uint64) {
 }
 
 func (d deadJobs) SetWaiting(reason string) {
-	if reason != "" && (controlIndex{d.queue}).MovesDead() {
+	if reason != "" && controlIndex(d).MovesDead() {
 		d.queue.control.WakeAll() // some may wait for a letter
 	}
 	d.queue.deadWaitingFor = reason

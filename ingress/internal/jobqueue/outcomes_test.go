@@ -170,15 +170,16 @@ func TestWaitForADeadJobLastsUntilItsLetterIsStored(t *testing.T) {
 		running := n.take("s.a", "", "first")
 		one, many := n.sendJobCall("INFO", `{"seq":1,"wait":"30s"}`), n.awaitOutcomes(1)
 		n.Term.Hold()
-		n.Ack(running, "+TERM")
+		n.Ack(running, "+TERM boom")
 		n.Term.Commit()
 		n.WantNoReply(one, "the letter is not committed")
-		n.WantNoReply(many, "the letter is not committed")
 		n.Term.Release()
-		if got := n.wantReplyState(one, jsapi.JobDead); got.DeadSeq != 1 || got.Ended.IsZero() {
-			t.Errorf("the reply does not name the letter: %+v", got)
+		if got := n.wantReplyState(one, jsapi.JobDead); got.DeadSeq != 1 || got.Ended.IsZero() || len(got.Errors) != 1 {
+			t.Errorf("the reply lacks the letter or the error: %+v", got)
 		}
-		n.wantOutcomes(many, "1 dead")
+		if got := n.Reply(many).Body; !strings.Contains(got, "boom") {
+			t.Errorf("the outcome lacks the error: %s", got)
+		}
 
 		running = n.take("s.a", "", "finds no space")
 		one, many = n.sendJobCall("INFO", `{"seq":2,"wait":"30s"}`), n.awaitOutcomes(2)

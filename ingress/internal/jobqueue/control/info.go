@@ -137,7 +137,6 @@ func (o *infoOp) planOutcomes(p *plan.Planner) uint64 {
 			return 0
 		}
 	}
-	o.search.waits = p.Now() < o.until
 	o.outdated = !o.search.step(s)
 	keepsWaiting := len(o.search.outcomes) == 0 && p.Now() < o.until
 	o.planAgain = o.outdated || keepsWaiting
@@ -189,7 +188,7 @@ func (o *infoOp) lookupTarget() (pending bool) {
 }
 
 // awaitsLetter reports whether a job in the queue is about to become a dead letter. A wait lasts until then, so that its
-// caller can list or redrive that letter.
+// caller can list or redrive that letter. A wait for many jobs does not, because a record may lack their errors.
 func (q *Queue) awaitsLetter(info *jsapi.JobInfo) bool {
 	return info.State == jsapi.JobDead && q.env.Index.MovesDead()
 }

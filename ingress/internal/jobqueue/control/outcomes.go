@@ -61,7 +61,6 @@ type outcomeSearch struct {
 	asked []uint64
 	limit int // of the size of all outcomes
 	watch func(watched)
-	waits bool // the request has time left
 
 	epoch    int      // Queue.epoch when the fields below were reset
 	latest   []uint64 // the sequences in asked, after their redrives
@@ -128,11 +127,7 @@ func (x *outcomeSearch) findOutcome(s *plan.Stream, seq *uint64) (ended *outcome
 	}
 	if m := s.Planned(*seq); m != nil {
 		work += len(m.Payload)
-		info := q.describeJob(s, m)
-		if x.waits && q.awaitsLetter(info) {
-			return nil, work
-		}
-		if info.State.Final() {
+		if info := q.describeJob(s, m); info.State.Final() {
 			return outcomeOf(info), work
 		}
 		waits.remember(q.keyOf(*seq), nil)
