@@ -33,16 +33,16 @@ func (l *linkedPayloads) noteLinks(_ record.StreamID, it *command.Item) error {
 	return nil
 }
 
-// resolveRow is called for each item in the second pass, and returns its row with all payloads that can be found.
-func (l *linkedPayloads) resolveRow(stream record.StreamID, it *command.Item) []byte {
-	if _, ok := l.wanted[messageID{stream, it.Seq}]; ok {
-		m, _ := record.ParseMessage(it.Seq, it.Body) // takePayload reports a missing payload
-		l.wanted[messageID{stream, it.Seq}] = bytes.Clone(m.Payload)
+// resolveRow is called for each message row in the second pass, and returns it with all payloads that can be found.
+func (l *linkedPayloads) resolveRow(stream record.StreamID, key uint64, row []byte) []byte {
+	if _, ok := l.wanted[messageID{stream, key}]; ok {
+		m, _ := record.ParseMessage(key, row) // takePayload reports a missing payload
+		l.wanted[messageID{stream, key}] = bytes.Clone(m.Payload)
 	}
-	if row, err := pack.Resolve(it.Seq, it.Body, l.takePayload); err == nil {
-		return row
+	if whole, err := pack.Resolve(key, row, l.takePayload); err == nil {
+		return whole
 	}
-	return it.Body
+	return row
 }
 
 func (l *linkedPayloads) takePayload(stream record.StreamID, seq uint64) ([]byte, error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// Job 1 is in the state, job 2 is in the log, and job 3 is lost.
+// Job 1 is in the state, job 2 is in the log, job 3 is lost, and job 4 has moved here with its queue.
 func TestSalvageFindsThePayloadsOfLinkedRecords(t *testing.T) {
 	t.Parallel()
 	const queue, history = 3, 4
@@ -31,8 +31,12 @@ func TestSalvageFindsThePayloadsOfLinkedRecords(t *testing.T) {
 	state.SetApplied(1, 2, record.Fence{Term: 2, Epoch: 1, Ordinal: 1}, 1)
 	b := command.NewBuilder(0)
 	b.Store(queue, &command.Item{Seq: 2}, job)
-	b.Delete(&command.Deletes{Ranges: []command.Range{{Stream: queue, First: 1, Last: 3}}})
-	for seq := uint64(1); seq <= 3; seq++ {
+	b.Rows(record.AppendRowChange(nil, record.RowChange{
+		Op: record.RowPut, Key: []byte{'M', 0, 0, 0, queue, 0, 0, 0, 0, 0, 0, 0, 4}, Value: record.AppendMessage(nil, job),
+	}))
+	b.Rows(record.AppendRowChange(nil, record.RowChange{Op: record.RowPut, Key: []byte{'S', 0, 0, 0, queue, 0}, Value: []byte("{}")}))
+	b.Delete(&command.Deletes{Ranges: []command.Range{{Stream: queue, First: 1, Last: 4}}})
+	for seq := uint64(1); seq <= 4; seq++ {
 		var w pack.Writer
 		w.BeginPayload()
 		w.Base64Of(job.Payload, queue, seq)
@@ -48,12 +52,13 @@ func TestSalvageFindsThePayloadsOfLinkedRecords(t *testing.T) {
 
 	try(t, &SalvageCmd{Dir: dir, Out: out})
 	report := reported(t, out)
-	_, lines := salvaged(t, report.Sources[0].Streams[0].File)
+	streams := report.Sources[0].Streams
+	_, lines := salvaged(t, streams[len(streams)-1].File)
 	var got []string
 	for _, line := range lines {
 		got = append(got, string(line.Payload))
 	}
-	if strings.Join(got, ",") != "YWJj,YWJj," || !strings.Contains(fmt.Sprint(report.Problems), "job 3 of stream 3 lacks") {
+	if strings.Join(got, ",") != "YWJj,YWJj,,YWJj" || !strings.Contains(fmt.Sprint(report.Problems), "job 3 of stream 3 lacks") {
 		t.Errorf("records %q, problems %q", got, report.Problems)
 	}
 }

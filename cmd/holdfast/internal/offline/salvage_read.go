@@ -302,8 +302,7 @@ func (w *salvager) copyLog() error {
 			if it.Absent || pack.IsRest(it.Body) { // an earlier entry has stored the messages of a rest
 				return nil
 			}
-			row := w.links.resolveRow(id, it)
-			return w.copyMessageRow(id, it.Seq, row, at, func(seq uint64) bool { return !w.inRebuiltState(id, seq) })
+			return w.copyMessageRow(id, it.Seq, it.Body, at, func(seq uint64) bool { return !w.inRebuiltState(id, seq) })
 		})
 	})
 	return failed
@@ -311,6 +310,7 @@ func (w *salvager) copyLog() error {
 
 // copyMessageRow copies the messages of a row in the log that are not deleted and that isNew accepts.
 func (w *salvager) copyMessageRow(id record.StreamID, key uint64, row []byte, at origin, isNew func(seq uint64) bool) error {
+	row = w.links.resolveRow(id, key, row)
 	var failed, malformed error
 	copyOne := func(seq uint64, serialized []byte) bool {
 		if !w.deleted[id].has(seq, at) && isNew(seq) {
