@@ -20,7 +20,7 @@ const (
 // A tablePacer spreads flushes and compactions over time. At full speed they take a core and the disk's queue from the
 // commits, and all replicas flush at the same moment.
 //
-// There is at most one pause for each commit, so nothing is delayed in a store that is idle, closing or waiting for capacity.
+// A table pauses at most once per commit, so never in a store that is idle, closing or waiting for capacity.
 type tablePacer struct {
 	commits  atomic.Uint64
 	behind   atomic.Bool  // the load is too high for pauses
@@ -42,8 +42,6 @@ type pacedFS struct {
 }
 
 // Create implements vfs.FS.
-//
-//nolint:ireturn // Pebble's interface
 func (p pacedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := p.FS.Create(name, category)
 	if err != nil || !strings.HasSuffix(name, ".sst") {

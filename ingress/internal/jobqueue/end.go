@@ -195,8 +195,7 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 		}
 	}
 	if q.history.On() {
-		mayLink := why.doneByWorker() && !why.restarted && q.group.hasLevel(feature.LinkedPacks)
-		q.history.End(&info, m, job.ID, q.receiptsOf(m.Seq), mayLink)
+		q.history.End(&info, m, job.ID, q.receiptsOf(m.Seq), q.linkSource(why))
 	} else {
 		q.history.Describe(&info, m)
 	}
@@ -205,4 +204,12 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 		final.Ended = cmp.Or(info.Ended, jobs.Timestamp(q.now()))
 		q.control.Ended(&final)
 	}
+}
+
+// linkSource returns the stream whose message a job's record may link to, or 0.
+func (q *Queue) linkSource(why *endCause) record.StreamID {
+	if why.doneByWorker() && !why.restarted && q.group.hasLevel(feature.LinkedPacks) {
+		return q.planned.ID
+	}
+	return 0
 }

@@ -65,7 +65,7 @@ func (e *encoder) writeFields(info *jsapi.JobInfo, payloadIn record.StreamID) {
 	e.writeText(`,"timeout":`, info.Timeout)
 	e.writeText(`,"traceparent":`, info.TraceParent)
 	e.writeBytes(`,"result":"`, info.Result)
-	if payloadIn != 0 && len(info.Data) > 0 {
+	if payloadIn != 0 && worthLinking(info) {
 		e.Literal(`,"data":"`)
 		e.Base64Of(info.Data, payloadIn, info.Seq)
 		e.Literal(`"`)
@@ -77,6 +77,16 @@ func (e *encoder) writeFields(info *jsapi.JobInfo, payloadIn record.StreamID) {
 		e.Literal(`,"has_output":true`)
 	}
 	e.Literal("}")
+}
+
+// Every replica reads a linked message. That pays only if the record has much of it, and if it is probably still in memory.
+const (
+	minLinkedData = 256
+	maxLinkedAge  = 10 * time.Second
+)
+
+func worthLinking(info *jsapi.JobInfo) bool {
+	return len(info.Data) >= minLinkedData && info.Size <= jsapi.MaxJobData && info.Ended.Sub(info.Published) <= maxLinkedAge
 }
 
 // isOrdinary reports whether encoder.writeFields can write a record. A test fails if this function misses a field of

@@ -39,7 +39,7 @@ type reference struct {
 	earlier []uint64
 	// receipts identify the job's messages and requests. Unlike the other fields, they are in the record's payload.
 	receipts mailbox.Receipts
-	// payloadIn is the stream of the message that the record links to, or 0. It is not stored.
+	// payloadIn is the stream of the message that the record may link to, or 0. It is not stored.
 	payloadIn record.StreamID
 }
 

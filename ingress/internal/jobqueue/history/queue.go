@@ -106,11 +106,13 @@ func (q *Queue) Describe(info *jsapi.JobInfo, m *record.Message) {
 // End appends the record of a job that has just been removed from the planned state. The caller has set the outcome and
 // the details of the last attempt in info, and End completes it. id is the job's jobs.Job.ID.
 //
-// With mayLink, m is the stored message, and the record in the Raft log may link to its payload.
-func (q *Queue) End(info *jsapi.JobInfo, m *record.Message, id jobs.Name, receipts mailbox.Receipts, mayLink bool) {
+// Unless source is 0, that stream stores m, and the record in the Raft log may link to its payload.
+func (q *Queue) End(
+	info *jsapi.JobInfo, m *record.Message, id jobs.Name, receipts mailbox.Receipts, source record.StreamID,
+) {
 	q.Describe(info, m)
 	q.deleteNotes(info)
-	q.appendRecord(info, id, receipts, mayLink)
+	q.appendRecord(info, id, receipts, source)
 }
 
 // Finish replaces the record of a dead job with one that says done, after a late ack has removed its dead letter.
@@ -128,13 +130,13 @@ func (q *Queue) Finish(seq uint64, ack *Reply) {
 	info.Reason, info.DeadSeq = "", 0
 	info.ResultTruncated = ack.Truncated
 	id := jobs.IDName(info.Tenant, info.ID)
-	if q.appendRecord(info, id, decodeReceipts(old), false) && !history.Config().DenyDelete {
+	if q.appendRecord(info, id, decodeReceipts(old), 0) && !history.Config().DenyDelete {
 		s.Remove(old.Seq)
 	}
 }
 
 // appendRecord plans a record, and reports whether it was stored.
-func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name, receipts mailbox.Receipts, mayLink bool) bool {
+func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name, receipts mailbox.Receipts, source record.StreamID) bool {
 	history, s := q.historyStream()
 	subject := string(info.State) + "." + info.Subject
 	switch {
@@ -157,9 +159,7 @@ func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name, receipts mailbox
 		receipts = receipts.Few()
 	}
 	ref := reference{queue: q.stream.LastingID(), seq: info.Seq, id: id, earlier: info.RedrivenFrom, receipts: receipts}
-	if mayLink && worthLinking(info) {
-		ref.payloadIn = q.stream.Row.ID
-	}
+	ref.payloadIn = source
 	r, err := q.encodeToFit(history, subject, ref, info)
 	if err != nil {
 		return q.dropRecord(err.Error())
@@ -178,16 +178,6 @@ func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name, receipts mailbox
 		q.noteTenant(s, info.Tenant)
 	}
 	return true
-}
-
-// Every replica reads a linked message. That pays only if the record has much of it, and if it is probably still in memory.
-const (
-	minLinkedData = 256
-	maxLinkedAge  = 10 * time.Second
-)
-
-func worthLinking(info *jsapi.JobInfo) bool {
-	return len(info.Data) >= minLinkedData && info.Size <= jsapi.MaxJobData && info.Ended.Sub(info.Published) <= maxLinkedAge
 }
 
 // canPack reports whether every node can read packed records and the rows of their tenants.
