@@ -33,6 +33,7 @@
 //	premature    a job was delivered, or ended, before a member of a batch that it waits for had ended
 //	repeated     a job was released twice: it has two sequences, records or leases, repeats an attempt or ran after its end
 //	lost         an acknowledged job has no record, or is done without a worker's ack
+//	corrupt      the record of a done job does not have that job's payload
 //	misjudged    a job ran despite a failed dependency, or died without one
 //	rejected     a valid publish got error 10003, for example because its batch was forgotten
 //

@@ -1,6 +1,7 @@
 package jobload
 
 import (
+	"bytes"
 	"cmp"
 	"maps"
 	"math"
@@ -38,6 +39,7 @@ type flowRecord struct {
 	ID, State, Reason string
 	Seq               uint64
 	FailureOf         uint64 `json:"failure_of"`
+	Data              []byte
 	Unread            map[string]int
 }
 
@@ -167,6 +169,8 @@ func (r *Result) checkOutcome(j *flowJob, f *flowFacts, records []flowRecord) {
 		r.FailedDependency++
 	case f.endsFrom == never:
 		r.add("lost", "%s ended as %s without a worker's reply", j.id, got)
+	case got == outcomeDone && !bytes.Equal(record.Data, flowPayload(j.id)):
+		r.add("corrupt", "the record of %s has %d bytes of data: %.20q", j.id, len(record.Data), record.Data)
 	case len(j.needs) > 0:
 		r.Released++
 	}

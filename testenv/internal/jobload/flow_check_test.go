@@ -23,12 +23,12 @@ func goodFlows() *flowHistory {
 			{"f", 6, 7, 1, replyAck, 8 * s, 9 * s, 10 * s, 10 * s},
 		},
 		records: []flowRecord{
-			{ID: "a", State: "done", Seq: 1},
-			{ID: "b", State: "done", Seq: 2},
-			{ID: "c", State: "done", Seq: 3},
+			{ID: "a", State: "done", Seq: 1, Data: flowPayload("a")},
+			{ID: "b", State: "done", Seq: 2, Data: flowPayload("b")},
+			{ID: "c", State: "done", Seq: 3, Data: flowPayload("c")},
 			{ID: "d", State: "dead", Reason: "term", Seq: 4},
 			{ID: "e", State: "dead", Reason: "dependency", Seq: 5},
-			{ID: "f", State: "done", Seq: 6},
+			{ID: "f", State: "done", Seq: 6, Data: flowPayload("f")},
 		},
 	}
 }
@@ -65,6 +65,8 @@ func TestWorkflowCheckFindsEachViolation(t *testing.T) {
 		{"misjudged", func(h *flowHistory) { h.records[2] = flowRecord{ID: "c", State: "dead", Reason: "dependency", Seq: 3} }},
 		{"misjudged", func(h *flowHistory) { h.jobs[5].tolerant = false }},
 		{"misjudged", func(h *flowHistory) { h.jobs[5].tolerant, h.records[5].Reason = false, "dependency" }},
+		{"corrupt", func(h *flowHistory) { h.records[0].Data = nil }},
+		{"corrupt", func(h *flowHistory) { h.records[0].Data = h.records[1].Data }},
 		{"rejected", func(h *flowHistory) { h.jobs[6].rejected = "unknown batch" }},
 		{"invented", deliver(delivery{id: "z"})},
 		{"stuck", func(h *flowHistory) { *h = flowHistory{} }},

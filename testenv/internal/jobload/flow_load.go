@@ -22,7 +22,11 @@ const (
 	flowWorkers = 12
 	// flowShare is how many jobs of the other queue are published for each job of a workflow.
 	flowShare = 4
+	// flowJobSize is large enough that a record in the log links to its job's payload instead of repeating it.
+	flowJobSize = 512
 )
+
+func flowPayload(id string) []byte { return fmt.Appendf(nil, "%-*s", flowJobSize, id) }
 
 // startWorkflows creates the queue of the workflows, and starts their publishers and workers.
 func (l *Load) startWorkflows(setup, publishCtx, workCtx context.Context, clients []*client, cfg Config) error {
@@ -80,7 +84,7 @@ func newWorkflow(name string, rng *rand.Rand) (jobs []*flowJob, messages []*nats
 		for n := range size {
 			j := &flowJob{id: fmt.Sprintf("%s.%d", batchName(b), n), doomed: rng.IntN(50) == 0}
 			m := nats.NewMsg(flowSubject)
-			m.Data = fmt.Appendf(nil, "%-*s", jobSize, j.id)
+			m.Data = flowPayload(j.id)
 			m.Header.Set("Holdfast-Id", j.id)
 			m.Header.Set("Holdfast-Batch", batchName(b))
 			var after []string
