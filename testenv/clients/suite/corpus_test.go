@@ -87,12 +87,17 @@ func parseVersion(text string) []int {
 	return numbers
 }
 
+// testsUpTo reports whether the code under test is that release or an earlier one.
+func testsUpTo(release string) bool {
+	return corpusRelease != "" && slices.Compare(parseVersion(corpusRelease), parseVersion(release)) <= 0
+}
+
 // compatSettings returns the values of HOLDFAST_COMPAT to run the program with.
 func (p *userProgram) compatSettings() []string {
 	switch {
-	case p.compat == "" || slices.Contains(p.broken, corpusRelease):
+	case p.compat == "" || slices.ContainsFunc(p.broken, testsUpTo): // a setting is newer than the break
 		return []string{""}
-	case corpusRelease != "": // it has the setting, or else ignores the variable
+	case corpusRelease != "":
 		return []string{p.compat}
 	case wholeCorpus && slices.Contains(p.broken, "0.6.0"):
 		return []string{p.compat, "0.5"}
