@@ -329,9 +329,10 @@ func (x celeryTest) network() {
 
 	succeed(t, x.python(`hold.delay("running")`))
 	x.await("runs", "start running")
+	// The key changes first, because the worker reads it as soon as it has lost its connection.
+	x.write(t, "user.nk", string(newKey(t, nkeys.CreateUser).seed))
 	link.Freeze()
 	x.awaitProbe(probe+"/readyz", http.StatusServiceUnavailable, "no connection")
-	x.write(t, "user.nk", string(newKey(t, nkeys.CreateUser).seed))
 	link.Drop()
 	link.Thaw()
 	x.awaitProbe(probe+"/readyz", http.StatusServiceUnavailable, "check the credentials")
