@@ -299,7 +299,7 @@ func (o *batchStepOp) handleJob(seq uint64, v batches.Verdict) (more bool) {
 	switch j := q.consumerWithJob(m.Subject, &job); {
 	case v == batches.Cancel || v == batches.CancelDescendant || c.set.Cancelled(c.linksOf(m)):
 		why := endCause{cascaded: v == batches.CancelDescendant}
-		if keeper := c.set.Keeper(); q.kept.store.HasRoot(keeper) {
+		if keeper := c.set.Keeper(); q.kept.canKeep(seq, keeper) {
 			why.keptFor = keeper
 		}
 		q.cancelJob(m.Subject, seq, why)

@@ -129,9 +129,10 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 		q.passOnAlias(&job, why)
 	}
 	j := q.consumerWithJob(m.Subject, &job)
-	q.kept.endRoot(m.Seq, why.letterSeq)
 	if why.keptFor != 0 {
 		q.kept.keep(m, &job, j, why.keptFor)
+	} else {
+		q.kept.endRoot(m.Seq, why.letterSeq)
 	}
 	failureJob := q.prepareFailureAndCascade(m, why)
 	if why.doneByWorker() {

@@ -1,6 +1,7 @@
 package jobqueue
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
@@ -31,6 +32,9 @@ const (
 //
 // A job that was running may still save steps or finish until its lease ends. If it is resumed before that, the new job is
 // held until then, and gets what the old run has saved.
+//
+// A root is kept itself if an ancestor dies before the root has a dead letter. It then stays a root until it is resumed or
+// dropped, so that the ancestor's redrive resumes its jobs too.
 type keptJobs struct {
 	queue *Queue
 	store *kept.Store
@@ -59,7 +63,7 @@ func (k *keptJobs) addRoot(seq uint64) {
 	}
 }
 
-// endRoot is called for every job that leaves the queue. letter is the sequence of its dead letter, or 0.
+// endRoot is called once a job is neither in the queue nor kept. letter is the sequence of its dead letter, or 0.
 func (k *keptJobs) endRoot(seq, letter uint64) {
 	if !k.store.HasRoot(seq) {
 		return
@@ -68,6 +72,12 @@ func (k *keptJobs) endRoot(seq, letter uint64) {
 		letter, k.upToDate = kept.NoLetter, false
 	}
 	k.store.PutRoot(seq, letter)
+}
+
+// canKeep reports whether the stored job seq can be kept for a root. Jobs may wait for each other's batches in a cycle, but
+// none is kept for itself, even through other roots.
+func (k *keptJobs) canKeep(seq, root uint64) bool {
+	return k.store.HasRoot(root) && seq != root && seq != k.topRoot(root)
 }
 
 // keep stores a job that is leaving the queue for a root. Its consumer j, which may be nil, still knows the job.
@@ -90,6 +100,15 @@ func (k *keptJobs) has(seq uint64) bool {
 	return ok
 }
 
+// topRoot returns the dead job whose redrive would resume the job seq, or 0.
+func (k *keptJobs) topRoot(seq uint64) uint64 {
+	entry, ok := k.store.Get(seq)
+	if !ok || entry.Resumed {
+		return 0
+	}
+	return cmp.Or(k.topRoot(entry.Root), entry.Root)
+}
+
 // Resume implements deadletter.Jobs. It gives the state of the kept job seq to the job next, which has just been stored.
 func (d deadJobs) Resume(seq uint64, next *record.Message) (size uint64) {
 	q, k, now := d.queue, d.queue.kept, d.queue.now()
@@ -97,6 +116,7 @@ func (d deadJobs) Resume(seq uint64, next *record.Message) (size uint64) {
 	q.batches.set.ReleaseKept(seq, now)
 	d.Redriven(seq, next)
 	k.store.Detach(seq, entry.Root)
+	k.endRoot(seq, 0)
 
 	awaited, due := q.steps.Suspension(seq)
 	saved := q.steps.Export(seq)
@@ -171,6 +191,7 @@ func (k *keptJobs) drop(seq uint64) {
 	q.batches.scheduleNextStep()
 	q.steps.End(seq)
 	k.store.Detach(seq, entry.Root)
+	k.endRoot(seq, 0)
 	k.forget(seq)
 }
 

@@ -61,9 +61,7 @@ func (x controlIndex) DescribeRelatives(info *jsapi.JobInfo, m *record.Message) 
 	if n := len(info.RedrivenFrom); n > 0 {
 		info.RedrivenWith = set.RedrivenWith(info.RedrivenFrom[n-1], jobs.RecordLinks(info))
 	}
-	if entry, ok := q.kept.store.Get(info.Seq); ok && !entry.Resumed {
-		info.KeptFor = entry.Root
-	}
+	info.KeptFor = q.kept.topRoot(info.Seq)
 	if m != nil {
 		info.CancelsChildren = q.journals.CancelsChildren(m.Seq)
 		info.FailureTask = q.failures.failureTaskOf(m)

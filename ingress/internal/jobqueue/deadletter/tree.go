@@ -224,6 +224,9 @@ func (t *tree) enterKept(s *step, seq uint64, parent *frame) {
 		return
 	}
 	f.open = t.branchesOf(s, &f, job, q.stores.Journals)
+	if q.stores.Kept.HasRoot(seq) {
+		f.nextOwn = 1
+	}
 	t.stack = append(t.stack, f)
 }
 

@@ -24,7 +24,7 @@ const chunkSize = 2 << 20
 
 // The values that stand in place of a root's dead letter.
 const (
-	// Unmoved means that the dead root is still in the queue.
+	// Unmoved means that the dead root is still in the queue, or is kept for another root.
 	Unmoved = 0
 	// NoLetter means that the root has left the queue in another way.
 	NoLetter = math.MaxUint64
