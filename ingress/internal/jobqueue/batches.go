@@ -287,7 +287,7 @@ func (o *batchStepOp) Plan(p *plan.Planner) uint64 {
 func (o *batchStepOp) handleJob(seq uint64, v batches.Verdict) (more bool) {
 	c, q := o.coordinator, o.coordinator.queue
 	m := q.plannedMessage(seq)
-	if m == nil {
+	if m == nil || q.kept.leadsTo(c.set.Keeper(), seq) {
 		return true
 	}
 	job, _ := q.rules.Read(m)
@@ -299,7 +299,7 @@ func (o *batchStepOp) handleJob(seq uint64, v batches.Verdict) (more bool) {
 	switch j := q.consumerWithJob(m.Subject, &job); {
 	case v == batches.Cancel || v == batches.CancelDescendant || c.set.Cancelled(c.linksOf(m)):
 		why := endCause{cascaded: v == batches.CancelDescendant}
-		if keeper := c.set.Keeper(); q.kept.canKeep(seq, keeper) {
+		if keeper := c.set.Keeper(); q.kept.store.HasRoot(keeper) {
 			why.keptFor = keeper
 		}
 		q.cancelJob(m.Subject, seq, why)

@@ -74,10 +74,10 @@ func (k *keptJobs) endRoot(seq, letter uint64) {
 	k.store.PutRoot(seq, letter)
 }
 
-// canKeep reports whether the stored job seq can be kept for a root. Jobs may wait for each other's batches in a cycle, but
-// none is kept for itself, even through other roots.
-func (k *keptJobs) canKeep(seq, root uint64) bool {
-	return k.store.HasRoot(root) && seq != root && seq != k.topRoot(root)
+// leadsTo reports whether a root is the stored job seq, or is kept for it. If jobs wait for each other's batches in a cycle,
+// the root's cascade reaches that dead job. Cancelling it would lose its dead letter, and keep it for itself.
+func (k *keptJobs) leadsTo(root, seq uint64) bool {
+	return root != 0 && (seq == root || seq == k.topRoot(root))
 }
 
 // keep stores a job that is leaving the queue for a root. Its consumer j, which may be nil, still knows the job.

@@ -23,12 +23,28 @@ func (n *node) killParentAndChild(order [2]int) {
 	n.PublishJob("s.a", child(middle, "lower", 0, jsapi.HdrJobDelay, "1h")...)
 
 	running := map[int]sent{1: parent, 2: middle}
-	n.Term.Hold()
-	for _, seq := range order {
-		n.Ack(running[seq].Reply, "+TERM")
-	}
-	n.Term.Release()
+	n.killTogether(running[order[0]], running[order[1]])
 	n.wantHeld(2, jsapi.JobCancelled, "")
+}
+
+// killTogether lets both jobs die before either cascade starts. The cascades end before a dead letter is stored.
+func (n *node) killTogether(first, second sent) {
+	n.PublishJob("s.a", hdrBatch, "other", jsapi.HdrJobDelay, "1h")
+	deadPair{n}.setTarget("UPDATE", m{"max_bytes": 1})
+	n.Term.Hold()
+	n.Send("$JS.API.JOB.CANCEL.S", "", `{"batch":"other"}`) // its step delays the cascades
+	n.Ack(first.Reply, "+TERM")
+	n.Ack(second.Reply, "+TERM")
+	n.Term.Release()
+	deadPair{n}.setTarget("UPDATE", m{"max_bytes": -1})
+	pass(10 * time.Second)
+}
+
+func (n *node) wantKeptCount(t *testing.T, want int) {
+	t.Helper()
+	if r := n.recount(); r.kept != want || r.problems != nil {
+		t.Fatalf("%d jobs are kept, want %d; %q", r.kept, want, r.problems)
+	}
 }
 
 func TestARedriveContinuesTheChildrenOfAChildThatDiedWithItsParent(t *testing.T) {
@@ -66,20 +82,16 @@ func TestTheChildrenOfAKeptJobAreDroppedWithIt(t *testing.T) {
 			withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 				n.killParentAndChild([2]int{2, 1})
 				pass(time.Minute)
-				if kept := n.recount().kept; kept != 3 {
-					t.Fatalf("%d jobs are kept", kept)
-				}
+				n.wantKeptCount(t, 3)
 				end(n)
 				pass(10 * time.Second)
-				if r := n.recount(); r.kept != 0 || r.problems != nil {
-					t.Fatalf("%d jobs are kept; %q", r.kept, r.problems)
-				}
+				n.wantKeptCount(t, 0)
 			})
 		})
 	}
 }
 
-func TestAJobIsNotKeptForItself(t *testing.T) {
+func TestADeadJobIsNotCancelledByItsOwnCascade(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.PublishJob("s.order", hdrBatch, "orders")
@@ -88,13 +100,54 @@ func TestAJobIsNotKeptForItself(t *testing.T) {
 		n.PublishJob("s.a", child(parent, "parcels", 0)...)
 		n.confirm(n.wantWorkflows(2)[0], "+WAIT orders", "") // so the parent's cascade reaches the parent
 		n.confirm(parent, "+TERM", "")
-		if got := n.jobCall("INFO", m{"seq": 1}); got.KeptFor != 0 {
-			t.Fatalf("the parent is %+v", got)
-		}
+		n.wantHeld(1, jsapi.JobDead, "")
+		n.wantKeptCount(t, 1)
+		n.wantTree(m{}, "1 1 0", "job 2 may fail again") // it still waits for its parent
+	})
+}
+
+func TestADeadJobIsNotCancelledByTheCascadeOfItsChild(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.PublishJob("s.order", hdrBatch, "orders")
+		parent := n.wantWorkflows(1)[0]
+		n.wantAnswer(parent, appending(0, cancelsChildren, "step"), "+SAVED")
+		n.PublishJob("s.a", child(parent, "upper", 0)...)
+		middle := n.wantWorkflows(2)[0]
+		n.wantAnswer(middle, appending(0, cancelsChildren, "step"), "+SAVED")
+		n.PublishJob("s.a", child(middle, "lower", 0)...)
+		n.confirm(n.wantWorkflows(3)[0], "+WAIT orders", "")
+		n.killTogether(parent, middle)
+		n.wantHeld(1, jsapi.JobDead, "")
+		n.wantKeptCount(t, 2)
 		n.Call("STREAM.PURGE.D", "")
 		pass(10 * time.Second)
-		if r := n.recount(); r.kept != 0 || r.problems != nil {
-			t.Fatalf("%d jobs are kept; %q", r.kept, r.problems)
+		n.wantKeptCount(t, 0)
+	})
+}
+
+func TestAKeptRootRunsItsFailureTaskOnce(t *testing.T) {
+	t.Parallel()
+	disturbed(t, func(t *testing.T, n *node, disturb func()) {
+		n.declareUndo(nil)
+		n.PublishJob("s.order")
+		parent := n.wantWorkflows(1)[0]
+		n.wantAnswer(parent, appending(0, cancelsChildren, mapEntry("upper", "waiting")), "+SAVED")
+		n.PublishJob("s.trip", child(parent, "upper", 0)...)
+		middle := n.wantWorkflows(2)[0]
+		n.wantAnswer(middle, appending(0, cancelsChildren, "step"), "+SAVED")
+		n.PublishJob("s.a", child(middle, "lower", 0, jsapi.HdrJobDelay, "1h")...)
+		n.killTogether(middle, parent)
+		disturb()
+
+		if got := n.wantHeld(2, jsapi.JobCancelled, ""); got.KeptFor != 1 || got.FailureSeq != 5 {
+			t.Fatalf("the child is %+v", got)
 		}
+		n.confirm(n.wantWorkflows(5)[0], "+ACK", "")
+		n.wantKeptCount(t, 2)
+		n.wantTree(m{}, "0 0 1", "job 2, whose failure task")
+		n.wantTree(m{"force": true}, "1 2 0")
+		n.wantBatch("lower", 1, 0, 0)
+		n.wantWorkflows(7, 8) // job 6 has the delay of job 3
 	})
 }

@@ -72,8 +72,9 @@ func (r *recount) checkKept(rows []row) map[uint64]bool {
 		case rowKeeping:
 			stated[numberAt(0)] = value.number()
 		case rowKeptRoot:
-			roots[numberAt(0)] = true
-			r.expect(value.number() != 0 || r.jobs[numberAt(0)] != nil, "the root %d has left unnoticed", numberAt(0))
+			seq := numberAt(0)
+			roots[seq] = true
+			r.expect(value.number() != 0 || r.jobs[seq] != nil || messages[seq], "the root %d has left unnoticed", seq)
 		case rowKeptMember:
 			members[numberAt(1)] = true
 			r.expect(roots[numberAt(0)], "the kept job %d has no root", numberAt(1))
