@@ -1,6 +1,7 @@
 """Workflows that use the standard library's tools for tasks and threads."""
 
 import asyncio
+import contextlib
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -171,6 +172,42 @@ def test_a_busy_thread_wakes_its_job(h: Harness, caplog: pytest.LogCaptureFixtur
 
     assert (h.run(flow).result(), h.effects) == (None, ["ask"])
     assert "busy outside a step" in caplog.text
+
+
+def test_a_late_task_wakes_its_job_from_the_thread_of_an_interrupted_one(h: Harness) -> None:
+    suspended = threading.Event()
+
+    def flow(job: Job) -> None:
+        asked = threading.Event()
+        with ThreadPoolExecutor(2) as pool:
+            if not suspended.is_set():
+                pool.submit(asked.wait)  # leaves one thread for both calls
+                pool.submit(job.wait_for, "ok").add_done_callback(lambda _: suspended.set())
+            suspended.wait()
+            ask = pool.submit(job.step, "ask", h.do, "ask")
+            ask.add_done_callback(lambda _: asked.set())
+            ask.result()
+
+    assert (h.run(flow).info().state, h.effects) == ("done", ["ask"])
+
+
+@pytest.mark.parametrize("threads", [1, 2])
+def test_a_pool_that_reacts_to_a_suspension_does_not_wake_its_job(h: Harness, threads: int) -> None:
+    def branch(job: Job) -> None:
+        with contextlib.suppress(BaseException):
+            job.wait_for("ok")
+        job.step("next", h.do, "next")
+
+    def flow(job: Job) -> None:
+        h.do("run")
+        with ThreadPoolExecutor(threads) as pool:
+            first = pool.submit(branch, job)
+            if threads == 1:
+                pool.submit(job.step, "queued", h.do, "queued")
+            first.result()
+
+    h.run(flow)
+    assert h.effects == ["run"]
 
 
 def test_a_branch_behind_the_lock_of_another_job_wakes_its_job(h: Harness) -> None:

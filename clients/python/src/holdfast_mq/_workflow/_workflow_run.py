@@ -21,6 +21,7 @@ from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit
 from ._children import Children
 from ._journal import Entry
 from ._journal_link import JournalLink
+from ._pools import current_branch, pool_has_room
 from ._rules import LINGER_TIME, Workflow
 
 OVER = "the job is suspended, or its run is over"
@@ -90,7 +91,8 @@ class WorkflowRun:
         self._futures: set[asyncio.Future[Entry]] = set()
         self._threads: dict[threading.Thread, _Thread] = {}  # with the latest call of each
         self._unwinding = self._unwound = False
-        self._interrupted: set[object] = set()  # threads and tasks
+        self._interrupted: set[object] = set()  # threads, and the tasks of asyncio and of pools
+        self._blocked: list[threading.Thread] = []  # in a call when the unwinding began
 
     @property
     def replaying(self) -> bool:
@@ -137,7 +139,8 @@ class WorkflowRun:
         if message:
             with contextlib.suppress(Interrupted):
                 return self._decode(call, message)
-        self._interrupted.add(caller.thread)
+        # The next task of a full pool starts because of this interruption. That of another pool may just be late.
+        self._interrupted.add(current_branch() if pool_has_room(self._blocked) else caller.thread)
         raise Interrupted(self._link.cause or OVER)
 
     async def acall(self, call: Durable) -> Any:
@@ -198,9 +201,9 @@ class WorkflowRun:
             return
         self._unwinding = True
         self._interrupted.update(self._tasks)
-        for caller in self._threads.values():
-            if not caller.resolved:
-                caller.put(False)
+        self._blocked = [thread for thread, caller in self._threads.items() if not caller.resolved]
+        for thread in self._blocked:
+            self._threads[thread].put(False)
         # From the top down, so that neither `wait` nor `gather(return_exceptions=True)` takes it for a result.
         activity = Activity([self._root] if self._root else [], self._futures)
         if self._root:
@@ -224,7 +227,9 @@ class WorkflowRun:
     def _may_be_busy(self, task: object = None) -> bool:
         """Report whether the caller can have come here without noticing a suspension."""
         noticed = isinstance(sys.exc_info()[1], Interrupted | asyncio.CancelledError)
-        return not noticed and (task or threading.current_thread()) not in self._interrupted
+        if noticed or not self._interrupted:
+            return not noticed
+        return self._interrupted.isdisjoint([task] if task else [threading.current_thread(), current_branch()])
 
     def _open_blocking(self, caller: _Thread, may_be_busy: bool) -> None:
         if not self._unwinding:
