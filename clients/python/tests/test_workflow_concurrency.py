@@ -5,6 +5,7 @@ import contextlib
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from queue import SimpleQueue
 from typing import Any
 
 import pytest
@@ -175,15 +176,23 @@ def test_a_busy_thread_wakes_its_job(h: Harness, caplog: pytest.LogCaptureFixtur
 
 
 def test_a_late_task_wakes_its_job_from_the_thread_of_an_interrupted_one(h: Harness) -> None:
-    suspended = threading.Event()
+    waited = threading.Event()
+
+    def wait(job: Job, suspended: SimpleQueue[None]) -> None:
+        waited.set()
+        try:
+            job.wait_for("ok")
+        finally:
+            suspended.put(None)
 
     def flow(job: Job) -> None:
         asked = threading.Event()
+        suspended: SimpleQueue[None] = SimpleQueue()
         with ThreadPoolExecutor(2) as pool:
-            if not suspended.is_set():
+            if not waited.is_set():
                 pool.submit(asked.wait)  # leaves one thread for both calls
-                pool.submit(job.wait_for, "ok").add_done_callback(lambda _: suspended.set())
-            suspended.wait()
+                pool.submit(wait, job, suspended)
+                suspended.get()  # blocks in C, like a request
             ask = pool.submit(job.step, "ask", h.do, "ask")
             ask.add_done_callback(lambda _: asked.set())
             ask.result()
@@ -191,20 +200,29 @@ def test_a_late_task_wakes_its_job_from_the_thread_of_an_interrupted_one(h: Harn
     assert (h.run(flow).info().state, h.effects) == ("done", ["ask"])
 
 
-@pytest.mark.parametrize("threads", [1, 2])
+@pytest.mark.parametrize("threads", [1, 4])
 def test_a_pool_that_reacts_to_a_suspension_does_not_wake_its_job(h: Harness, threads: int) -> None:
+    interrupted = threading.Condition()
+
     def branch(job: Job) -> None:
-        with contextlib.suppress(BaseException):
-            job.wait_for("ok")
+        with interrupted:  # is free once the handler waits
+            with contextlib.suppress(BaseException):
+                job.wait_for("ok")
+            interrupted.notify()
         job.step("next", h.do, "next")
 
     def flow(job: Job) -> None:
         h.do("run")
+        undone = threading.Event()
         with ThreadPoolExecutor(threads) as pool:
-            first = pool.submit(branch, job)
-            if threads == 1:
-                pool.submit(job.step, "queued", h.do, "queued")
-            first.result()
+            for _ in range(threads - 1):
+                pool.submit(undone.wait)  # leaves one thread for all calls
+            with interrupted:
+                pool.submit(branch, job)
+                interrupted.wait()
+            undo = pool.submit(job.step, "undo", h.do, "undo")
+            undo.add_done_callback(lambda _: undone.set())
+            undo.result()
 
     h.run(flow)
     assert h.effects == ["run"]

@@ -21,7 +21,7 @@ from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit
 from ._children import Children
 from ._journal import Entry
 from ._journal_link import JournalLink
-from ._pools import current_branch, pool_has_room
+from ._pools import current_branch, expecting_tasks
 from ._rules import LINGER_TIME, Workflow
 
 OVER = "the job is suspended, or its run is over"
@@ -92,7 +92,7 @@ class WorkflowRun:
         self._threads: dict[threading.Thread, _Thread] = {}  # with the latest call of each
         self._unwinding = self._unwound = False
         self._interrupted: set[object] = set()  # threads, and the tasks of asyncio and of pools
-        self._blocked: list[threading.Thread] = []  # in a call when the unwinding began
+        self._reused: set[threading.Thread] = set()  # whose next task is not a reaction to the unwinding
 
     @property
     def replaying(self) -> bool:
@@ -139,8 +139,7 @@ class WorkflowRun:
         if message:
             with contextlib.suppress(Interrupted):
                 return self._decode(call, message)
-        # The next task of a full pool starts because of this interruption. That of another pool may just be late.
-        self._interrupted.add(current_branch() if pool_has_room(self._blocked) else caller.thread)
+        self._interrupted.add(current_branch() if caller.thread in self._reused else caller.thread)
         raise Interrupted(self._link.cause or OVER)
 
     async def acall(self, call: Durable) -> Any:
@@ -201,8 +200,9 @@ class WorkflowRun:
             return
         self._unwinding = True
         self._interrupted.update(self._tasks)
-        self._blocked = [thread for thread, caller in self._threads.items() if not caller.resolved]
-        for thread in self._blocked:
+        blocked = [thread for thread, caller in self._threads.items() if not caller.resolved]
+        self._reused = expecting_tasks(set(blocked), self._root_thread)
+        for thread in blocked:
             self._threads[thread].put(False)
         # From the top down, so that neither `wait` nor `gather(return_exceptions=True)` takes it for a result.
         activity = Activity([self._root] if self._root else [], self._futures)
