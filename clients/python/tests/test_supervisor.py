@@ -11,7 +11,7 @@ import pytest
 from holdfast_mq._supervisor._flags import Flags
 from holdfast_mq._supervisor._launch import become_supervisor
 from holdfast_mq._supervisor._link import FATAL, PAUSE, STOP_WHEN_IDLE, Status
-from holdfast_mq._supervisor._supervisor import MAX_SUCCESSOR_WAIT, Child, Supervisor
+from holdfast_mq._supervisor._supervisor import MAX_SUCCESSOR_WAIT, RETRY_TIME, Child, Supervisor
 
 LIMIT = "has reached --max-jobs 20"
 
@@ -117,6 +117,24 @@ def test_a_process_past_its_limit_is_merely_busy_only_if_all_of_its_queues_are()
     supervisor.report(supervisor.first, limit=LIMIT, full=True)
     supervisor.advance(5)
     assert "the others get no jobs" in supervisor._unready
+
+
+@pytest.mark.parametrize("starting", [False, True])
+@pytest.mark.parametrize(("unseen", "wait"), [(30, RETRY_TIME), (60, 0)])
+def test_burst_awaits_the_retry_of_a_lease_that_no_process_has_seen(starting: bool, unseen: int, wait: float) -> None:
+    """A process reads the queue's counts only when it is idle, so a lease can expire during its start or its jobs."""
+    supervisor = Scripted(burst=True)
+    supervisor.exit(supervisor.first, -signal.SIGKILL)
+    supervisor.advance(1)
+    if not starting:
+        supervisor.report(supervisor.newest)
+    supervisor.advance(unseen - 1)
+    supervisor.report(supervisor.newest, idle=(0, 1))
+    waited = 0
+    while supervisor._grace is None and waited < 60:
+        supervisor.advance(1)
+        waited += 1
+    assert waited == wait
 
 
 def test_a_signal_stops_the_command_only_if_the_command_got_it() -> None:

@@ -144,6 +144,7 @@ class Supervisor:
         self._blockage: str | None = None  # why no successor may start, once that has lasted
         self._last_exit: str | None = None
         self._worked = self._crashed = False
+        self._last_crash = -math.inf
         self._forwarded: set[int] = set()
         self._unready: str | None = "the worker is starting"
         self._grace: float | None = None  # set during the shutdown
@@ -353,6 +354,8 @@ class Supervisor:
     def _handle_exit(self, child: Child, code: int) -> None:
         event = f"{child} ended with code {code}" + (f" ({signal.strsignal(-code)})" if code < 0 else "")
         self._crashed = self._crashed or code != 0
+        if code != 0 and child.started:
+            self._last_crash = self._now
         stopped_itself = code == 0 and child.status.drained and not child.status.signal
         if self._grace is not None or child.replaced:
             if code and child.started:
@@ -405,10 +408,14 @@ class Supervisor:
 
     def _end_burst(self) -> None:
         children = [child for child in self._children if not child.is_frozen(self._now)]
-        if self._crashed and any(child.status.running_elsewhere for child in children):
+        if self._crashed and any(self._may_have_lost_leases(child.status) for child in children):
             self._retries_end = self._now + RETRY_TIME
         if self._now < self._retries_end:
             return
         if is_over(overlap(child.status.idle if child.grace is None else None for child in children)):
             log.info("no job is ready; shutting down")
             self._stop()
+
+    def _may_have_lost_leases(self, status: Status) -> bool:
+        """A process reads the counts only when it is idle. Otherwise, a dead one's leases are assumed to last their time."""
+        return status.running_elsewhere or (status.idle is None and self._now - self._last_crash <= status.ack_wait)
