@@ -19,7 +19,7 @@ func (s *Server) WakeWorkers(group uint32, page []byte) error {
 }
 
 // Workers returns the next page of this node's workers in a group, or nil after the last. A new round starts
-// again with the first page.
+// again with the first page. If a worker may be missing, an error follows the last page, so that the leader asks again.
 func (s *Server) Workers(group uint32, round uint64) ([]byte, error) {
 	return s.watcher.Workers(group, round)
 }

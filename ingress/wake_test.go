@@ -2,6 +2,7 @@ package ingress_test
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -121,6 +122,78 @@ func TestNewLeaderWaitsForTheRouteToAWorker(t *testing.T) {
 		routed.Store(true)
 		pass(wakeEvery)
 		n2.wantStatuses("idle", leadershipChange("10"), "408 Request Timeout")
+	})
+}
+
+// A restarted node accepts clients before it has replayed the directory, which names the group of each stream.
+func TestNewLeaderWakesTheWorkersOfANodeWhoseDirectoryLags(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.CreateStream(nil)
+		n1.CreateConsumer("C", nil)
+		n2, home := n1.addNode("n2", Config{}), n1.addNode("n3", Config{})
+		home.DirectoryLags.Store(true)
+		var idle []string
+		for i := range 100 {
+			idle = append(idle, "idle-"+strconv.Itoa(i))
+			pullThrough(idle[i], consumePull, n1, home)
+		}
+		pullThrough(idle[0], `{"batch":5,"expires":30000000000,"idle_heartbeat":15000000000}`, n1, home)
+		pullThrough("expired", `{"batch":1,"expires":1000000000}`, n1, home)
+		pullThrough("refilled", consumePull, n1, home)
+		n1.Crash()
+		n2.TakeOver(n1.Node)
+		pullThrough("refilled", consumePull, n2, home)
+		pass(10 * time.Second)
+		home.DirectoryLags.Store(false)
+		for range 2 { // and no second time
+			pass(time.Second)
+			for _, inbox := range idle {
+				n2.wantStatuses(inbox, leadershipChange("10"), "408 Request Timeout")
+			}
+			n2.wantStatuses("refilled")
+			n2.wantStatuses("expired")
+		}
+	})
+}
+
+func TestNodeWhoseDirectoryLagsWakesTheWorkersThatItRejected(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.CreateStream(nil)
+		n1.CreateConsumer("C", nil)
+		n2, home := n1.addNode("n2", Config{}), n1.addNode("n3", Config{})
+		home.DirectoryLags.Store(true)
+		n1.Crash()
+		pullThrough("rejected", consumePull, home)
+		pullThrough("repeated", consumePull, home)
+		n2.TakeOver(n1.Node)
+		pass(10 * time.Second)
+		home.DirectoryLags.Store(false)
+		pullThrough("repeated", consumePull, n2, home)
+		pass(2 * time.Second)
+		const noResponders = "503 Nats-Subject: " + nextSubject
+		home.wantStatuses("rejected", noResponders, leadershipChange("10"), "408 Request Timeout")
+		home.wantStatuses("repeated", noResponders)
+		n2.wantStatuses("repeated")
+	})
+}
+
+func TestPullsFromAMissingStreamDoNotProlongTheCollection(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		const roundTrip = 5 * time.Millisecond
+		home := n1.addNode("n2", Config{ReadIndex: func(context.Context, uint32) error {
+			<-time.After(roundTrip)
+			return nil
+		}})
+		for range 200 {
+			home.Pull("C", consumePull)
+			pass(roundTrip / 5)
+			if page, err := home.Server.Workers(1, 1); page != nil || err != nil {
+				t.Fatalf("got the page %q and the error %v, want neither", page, err)
+			}
+		}
 	})
 }
 

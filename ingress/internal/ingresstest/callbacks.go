@@ -37,7 +37,7 @@ func (n *Node) Defaults() ingress.Config {
 		Voters:               func(uint32) int { return 1 },
 		Cluster:              func(uint32) *jsapi.ClusterInfo { return &jsapi.ClusterInfo{Leader: n.Name} },
 		LeaderCluster:        n.describeGroup,
-		ReadIndex:            func(context.Context, uint32) error { return nil }, // all nodes share one store
+		ReadIndex:            n.readIndex,
 		RepliesWithoutLeader: n.isFirstReachable,
 		Resign:               func(uint32) {},
 		StepDown:             func(context.Context, uint32, string) error { return record.ErrRefused },
@@ -103,8 +103,16 @@ func (n *Node) serverNamed(name string) (*ingress.Server, error) {
 }
 
 func (n *Node) leaderName(group uint32) string {
-	name, _ := metaView{n.Meta, n.Name}.GroupLeader(group)
+	name, _ := n.metaView().GroupLeader(group)
 	return name
+}
+
+// readIndex need not wait, because all nodes share one store.
+func (n *Node) readIndex(context.Context, uint32) error {
+	if n.DirectoryLags.Load() {
+		return record.ErrNotLeader
+	}
+	return nil
 }
 
 func (n *Node) describeGroup(_ context.Context, group uint32) *jsapi.ClusterInfo {
@@ -160,12 +168,22 @@ func (n *Node) callMover(ctx context.Context, group uint32, step []byte) ([]byte
 	return mover.Serve(ctx, step)
 }
 
-func (n *Node) collectWorkers(_ context.Context, group uint32, each func([]byte)) {
-	round := n.workerRounds.Add(1)
-	for _, other := range n.reachable() {
-		for page, _ := other.Server.Workers(group, round); page != nil; page, _ = other.Server.Workers(group, round) {
+func (n *Node) collectWorkers(ctx context.Context, group uint32, each func([]byte)) {
+	const retryEvery = 250 * time.Millisecond
+	collect := func(other *Node) (finished bool) {
+		round := n.workerRounds.Add(1)
+		for !other.crashed.Load() {
+			page, err := other.Server.Workers(group, round)
+			if page == nil {
+				return err == nil
+			}
 			each(page)
 		}
+		return true
+	}
+	remaining := slices.DeleteFunc(n.reachable(), collect)
+	for len(remaining) > 0 && scope.Sleep(ctx, retryEvery) {
+		remaining = slices.DeleteFunc(remaining, collect)
 	}
 }
 

@@ -40,6 +40,8 @@ type Node struct {
 	Server *ingress.Server
 	Hub    *Hub
 	Term   *Term // nil while it does not lead
+	// DirectoryLags makes the node find no stream by its name, and makes its ReadIndex fail, as just after a restart.
+	DirectoryLags atomic.Bool
 
 	Cancel  context.CancelFunc
 	done    chan struct{}
@@ -70,6 +72,8 @@ func (w *Cluster) run(t *testing.T, cfg ingress.Config, f func(t *testing.T, n *
 	})
 }
 
+func (n *Node) metaView() metaView { return metaView{n.Meta, n.Name, &n.DirectoryLags} }
+
 // AddNode starts a server; it is closed with the test.
 func (w *Cluster) AddNode(name string, cfg ingress.Config) *Node {
 	w.T.Helper()
@@ -78,7 +82,7 @@ func (w *Cluster) AddNode(name string, cfg ingress.Config) *Node {
 	if !w.bare {
 		cfg = n.withDefaults(cfg)
 	}
-	srv, err := ingress.New(cfg, n.Hub, metaView{w.Meta, name}, func(uint32) ingress.Store { return Store{w.Group.Store} })
+	srv, err := ingress.New(cfg, n.Hub, n.metaView(), func(uint32) ingress.Store { return Store{w.Group.Store} })
 	if err != nil {
 		w.T.Fatal(err)
 	}

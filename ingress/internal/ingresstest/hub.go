@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/metatest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Sent is a message that left over a link.
@@ -295,6 +297,14 @@ func newFakeMeta() *Meta {
 type metaView struct {
 	*Meta
 	node string
+	lags *atomic.Bool
+}
+
+func (v metaView) Get(key string) (record.MetaRow, bool) {
+	if v.lags.Load() {
+		return record.MetaRow{}, false
+	}
+	return v.Meta.Get(key)
 }
 
 func (m *Meta) Block(gate chan struct{}) { m.Set(func() { m.Gate = gate }) }

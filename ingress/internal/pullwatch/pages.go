@@ -10,16 +10,21 @@ import (
 )
 
 // Workers returns the next page of this node's workers in a group, or nil after the last. A new round starts
-// again with the first page.
+// again with the first page. If a worker may be missing, an error follows the last page, so that the leader asks again.
 func (w *Watcher) Workers(group uint32, round uint64) ([]byte, error) {
 	if !w.mayExist(group) || !w.enabled() {
 		return nil, record.ErrNotFound
 	}
+	lagging := w.deferred.lagging() // first, so that a pull which is noted meanwhile is not missed
 	workers := w.Registry(group).Report(round, PageSize, time.Now(), w.Subscribed)
-	if len(workers) == 0 {
+	switch {
+	case len(workers) > 0:
+		return encodeWorkers(workers)
+	case lagging:
+		return nil, errDirectoryLags
+	default:
 		return nil, nil
 	}
-	return encodeWorkers(workers)
 }
 
 func encodeWorkers(workers []inboxes.Worker) ([]byte, error) {

@@ -1,7 +1,6 @@
 package pullwatch
 
 import (
-	"context"
 	"strings"
 	"sync"
 	"time"
@@ -24,8 +23,6 @@ const (
 	KeepInbox = time.Hour
 	// PageSize keeps the reply of Workers well below the size of a frame between nodes.
 	PageSize = 2048
-	// maxLookups bounds the pulls that wait for this node's directory to catch up.
-	maxLookups = 64
 )
 
 // Config holds the settings of a Watcher and the parts that it uses.
@@ -40,10 +37,10 @@ type Config struct {
 // Watcher sees the pull requests of this node's clients, whichever node leads; see package inboxes. The hub
 // keeps its wildcard subscription off the routes, so other nodes' pulls arrive only while this node leads.
 type Watcher struct {
-	cfg     Config
-	watched watchedGroups
-	warn    sync.Once
-	lookups chan struct{} // one slot per pull that waits for the directory
+	cfg      Config
+	watched  watchedGroups
+	warn     sync.Once
+	deferred *deferredPulls
 
 	mu      sync.Mutex
 	groups  map[directory.Key]uint32 // valid until changed is closed
@@ -54,7 +51,7 @@ type Watcher struct {
 func New(cfg Config) *Watcher {
 	return &Watcher{
 		cfg: cfg, groups: make(map[directory.Key]uint32), changed: cfg.Meta.Changed(),
-		lookups: make(chan struct{}, maxLookups),
+		deferred: newDeferredPulls(),
 	}
 }
 
@@ -66,6 +63,7 @@ func (w *Watcher) Start() {
 	if w.enabled() {
 		w.cfg.Scope.Go(w.sweepInboxes)
 		w.cfg.Scope.Go(w.watchLeaders)
+		w.cfg.Scope.Go(w.noteDeferredPulls)
 	}
 }
 
@@ -80,63 +78,43 @@ func (w *Watcher) WatchPull(a *accounts.Account, prefix string, m *ports.Msg) {
 	}
 	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix+NextPrefix), ".")
 	valid := consumer != "" && !strings.Contains(consumer, ".")
-	p := inboxes.Pull{Shared: a.BehindUplink(m.Reply)}
+	in := inboxes.Inbox{Account: a.Name, Subject: m.Reply}
+	q, _ := jsapi.ParseNextRequest(m.Data) // the leader reports a bad request
+	p := w.deferred.supersede(in, DescribeSent(&q, m.Subject))
+	p.Stream, p.Shared = stream, a.BehindUplink(m.Reply)
 	p.Lost = valid && !p.Shared && !w.leaderSubscribes(directory.Key{Account: a.Name, Name: stream})
-	known := valid && w.notePull(a, stream, m, p)
+	known := valid && w.notePull(a, in, p)
 	// A pull from an uplink reaches the leader without this node's routes, so they say nothing about it. Of all the nodes
 	// that see it, the metadata leader reports a stream that does not exist.
 	missingStream := p.Shared && !known && w.cfg.Meta.Leading()
 	unroutable := !p.Shared && (p.Lost || !valid)
 	if missingStream || unroutable {
 		a.NoResponders(m.Subject, m.Reply)
-		return
 	}
-	if valid && !known && w.cfg.ReadIndex != nil {
-		w.notePullLater(a, stream, m, p)
+	if valid && !known && !missingStream && w.cfg.ReadIndex != nil {
+		w.deferred.add(deferredPull{account: a, inbox: in, pull: p, seen: time.Now()})
 	}
 }
 
-// notePullLater notes a pull whose stream is newer than this node's replica of the directory.
-func (w *Watcher) notePullLater(a *accounts.Account, stream string, m *ports.Msg, origin inboxes.Pull) {
-	select {
-	case w.lookups <- struct{}{}:
-	default:
-		return // its worker is noted at its next pull
-	}
-	w.cfg.Scope.Go(func() {
-		defer func() { <-w.lookups }()
-		ctx, cancel := context.WithTimeout(w.cfg.Scope.Ctx, w.cfg.HoldFor)
-		defer cancel()
-		if w.cfg.ReadIndex(ctx, 0) == nil {
-			w.notePull(a, stream, m, origin)
-		}
-	})
-}
-
-// notePull remembers the inbox of a pull, with Lost and Shared as in origin. It returns false if the stream does not
-// exist.
-func (w *Watcher) notePull(a *accounts.Account, stream string, m *ports.Msg, origin inboxes.Pull) bool {
-	key := directory.Key{Account: a.Name, Name: stream}
+// notePull remembers the inbox of a pull. It returns false if this node does not know the stream.
+func (w *Watcher) notePull(a *accounts.Account, in inboxes.Inbox, p inboxes.Pull) bool {
+	key := directory.Key{Account: a.Name, Name: p.Stream}
 	group, ok := w.groupOf(key)
 	if !ok {
 		return false
 	}
-	q, _ := jsapi.ParseNextRequest(m.Data) // the leader reports a bad request
-	p := DescribeSent(&q, m.Subject)
-	p.Lost, p.Shared, p.Stream = origin.Lost, origin.Shared, stream
 	g := w.watched.get(group)
 	g.probe.offer(key)
 	if p.Lost {
 		w.probeLeader(group) // an outage may be shorter than ProbeEvery
 	}
-	in := inboxes.Inbox{Account: a.Name, Subject: m.Reply}
 	if !g.workers.Note(in, p, time.Now()) {
 		w.warn.Do(func() {
 			w.cfg.Logger.Warn("too many workers, or a reply subject is too long; some will resume late after a leader crash",
 				zap.Int("max_workers", inboxes.Max), zap.Int("max_subject_bytes", inboxes.MaxSubject))
 		})
 	}
-	if subscription, reachable := a.FindReceiver(m.Reply); reachable {
+	if subscription, reachable := a.FindReceiver(in.Subject); reachable {
 		g.workers.Track(in, subscription, a.Routed)
 	}
 	if p.Lost && w.leaderSubscribes(key) { // the probe may have woken the other workers already
