@@ -175,7 +175,23 @@ func TestNodeWhoseDirectoryLagsWakesTheWorkersThatItRejected(t *testing.T) {
 		const noResponders = "503 Nats-Subject: " + nextSubject
 		home.wantStatuses("rejected", noResponders, leadershipChange("10"), "408 Request Timeout")
 		home.wantStatuses("repeated", noResponders)
+		n2.wantStatuses("rejected")
 		n2.wantStatuses("repeated")
+	})
+}
+
+func TestLaggingDirectoryProlongsTheCollectionForALimitedTime(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		home := n1.addNode("n2", Config{})
+		home.DirectoryLags.Store(true)
+		home.Pull("C", consumePull)
+		for _, wantError := range []bool{true, false} {
+			pass(20 * time.Second)
+			if _, err := home.Server.Workers(1, 1); (err != nil) != wantError {
+				t.Errorf("got the error %v, want an error: %t", err, wantError)
+			}
+		}
 	})
 }
 

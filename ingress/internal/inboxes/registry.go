@@ -270,6 +270,15 @@ func (r *Registry) TakeStale(now time.Time) []Worker {
 	return out
 }
 
+// Take notes that this node wakes a worker itself, so that Report leaves it out as after TakeStale.
+func (r *Registry) Take(in Inbox, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e := r.entries[in]; e != nil {
+		e.taken = now
+	}
+}
+
 // Sweep forgets the inboxes that have been out of use for Grace.
 func (r *Registry) Sweep(now time.Time, subscribed func(Inbox) bool) {
 	r.mu.Lock()

@@ -20,6 +20,8 @@ const (
 	// lagAfter is how long pulls wait before the directory counts as lagging. A pull that was lost with a leader is older
 	// when the next one collects the workers. A client that keeps pulling from a missing stream does not reach it.
 	lagAfter = 50 * time.Millisecond
+	// maxLag is how long leaders are made to repeat their collection. By then, workers pull again at their own timeout.
+	maxLag = 30 * time.Second
 )
 
 var errDirectoryLags = errors.New("the directory is not current, so the groups of some workers are unknown")
@@ -78,7 +80,8 @@ func (d *deferredPulls) supersede(in inboxes.Inbox, next inboxes.Pull) inboxes.P
 func (d *deferredPulls) lagging() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.pulls) > 0 && time.Since(d.since) >= lagAfter
+	waited := time.Since(d.since)
+	return len(d.pulls) > 0 && waited >= lagAfter && waited < maxLag
 }
 
 // resolve offers the pulls to note, oldest first. It drops those that note accepts, those that have expired, and those that

@@ -118,6 +118,7 @@ func (w *Watcher) notePull(a *accounts.Account, in inboxes.Inbox, p inboxes.Pull
 		g.workers.Track(in, subscription, a.Routed)
 	}
 	if p.Lost && w.leaderSubscribes(key) { // the probe may have woken the other workers already
+		g.workers.Take(in, time.Now())
 		w.wakeLocalWorkers(group, []inboxes.Worker{{Inbox: in, Pull: p}})
 	}
 	return true
