@@ -120,21 +120,37 @@ def test_a_process_past_its_limit_is_merely_busy_only_if_all_of_its_queues_are()
 
 
 @pytest.mark.parametrize("starting", [False, True])
-@pytest.mark.parametrize(("unseen", "wait"), [(30, RETRY_TIME), (60, 0)])
-def test_burst_awaits_the_retry_of_a_lease_that_no_process_has_seen(starting: bool, unseen: int, wait: float) -> None:
+@pytest.mark.parametrize(
+    ("last_status", "unseen", "delayed", "wait"),
+    [
+        ({}, 30, True, RETRY_TIME),
+        ({}, 30, False, 0),
+        ({}, 60, True, 0),
+        ({"ack_wait": 60}, 60, True, RETRY_TIME),
+        ({"idle": (0, 0)}, 30, True, 0),
+    ],
+)
+def test_burst_awaits_the_retry_of_a_lease_that_no_process_has_seen(
+    starting: bool, last_status: dict[str, Any], unseen: int, delayed: bool, wait: float
+) -> None:
     """A process reads the queue's counts only when it is idle, so a lease can expire during its start or its jobs."""
     supervisor = Scripted(burst=True)
+    supervisor.report(supervisor.first, **last_status)
     supervisor.exit(supervisor.first, -signal.SIGKILL)
     supervisor.advance(1)
     if not starting:
         supervisor.report(supervisor.newest)
     supervisor.advance(unseen - 1)
-    supervisor.report(supervisor.newest, idle=(0, 1))
+    supervisor.report(supervisor.newest, idle=(0, 1), has_delayed_jobs=delayed)
     waited = 0
     while supervisor._grace is None and waited < 60:
         supervisor.advance(1)
         waited += 1
     assert waited == wait
+
+
+def test_a_status_names_only_the_fields_in_use() -> None:
+    assert Status(unready="no connection", mark=0).to_message() == {"unready": "no connection", "mark": 0}
 
 
 def test_a_signal_stops_the_command_only_if_the_command_got_it() -> None:

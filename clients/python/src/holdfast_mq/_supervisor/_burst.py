@@ -24,6 +24,7 @@ class IdleWatch:
         self.idle: Span | None = None
         """The first and the last time at which the worker had no job, and none was ready for it."""
         self.running_elsewhere = False
+        self.has_delayed_jobs = False
         self._engine = engine
 
     async def run(self) -> None:
@@ -52,6 +53,7 @@ class IdleWatch:
         if "error" in info:
             raise Unavailable(info["error"].get("description"))
         self.running_elsewhere = bool(info["holdfast"]["running"])
+        self.has_delayed_jobs = bool(info["holdfast"]["delayed"])
         return bool(info["holdfast"]["ready"]) and not info.get("paused")
 
 

@@ -39,6 +39,11 @@ class Status:
     idle: tuple[float, float] | None = None
     """With --burst, the first and the last monotonic time at which it had no work."""
     running_elsewhere: bool = False
+    has_delayed_jobs: bool = False
+
+    def to_message(self) -> dict[str, Any]:
+        """Leave out defaults. After an upgrade in place, the running supervisor is older and rejects unknown fields."""
+        return {name: value for name, value in vars(self).items() if value != getattr(Status, name)}
 
 
 class Link:

@@ -133,7 +133,8 @@ class WorkerProcess:
             ack_wait=max(loop.layout.ack_wait if loop.layout else 30 for loop in loops),
             idle=overlap(watch.idle for watch in self._watches),
             running_elsewhere=any(watch.running_elsewhere for watch in self._watches),
+            has_delayed_jobs=any(watch.has_delayed_jobs for watch in self._watches),
         )
         if status != self._status or time.monotonic() - self._sent > 1:
             self._status, self._sent = status, time.monotonic()
-            self._link.send(vars(status))
+            self._link.send(status.to_message())

@@ -138,13 +138,13 @@ class Supervisor:
         self._children: list[Child] = []
         self._selector = selectors.DefaultSelector()
         self._now, self._ticked = 0.0, time.monotonic()
-        self._next_start = self._handover_end = self._retries_end = 0.0
+        self._next_start = self._handover_end = self._retries_end = self._unseen_retries_end = 0.0
         self._failed_starts = 0
         self._blocked_since = math.inf
         self._blockage: str | None = None  # why no successor may start, once that has lasted
         self._last_exit: str | None = None
         self._worked = self._crashed = False
-        self._last_crash = -math.inf
+        self._leases_end = -math.inf  # of the processes that have crashed at work
         self._forwarded: set[int] = set()
         self._unready: str | None = "the worker is starting"
         self._grace: float | None = None  # set during the shutdown
@@ -354,8 +354,8 @@ class Supervisor:
     def _handle_exit(self, child: Child, code: int) -> None:
         event = f"{child} ended with code {code}" + (f" ({signal.strsignal(-code)})" if code < 0 else "")
         self._crashed = self._crashed or code != 0
-        if code != 0 and child.started:
-            self._last_crash = self._now
+        if code != 0 and child.started and child.status.idle is None:
+            self._leases_end = max(self._leases_end, self._now + child.status.ack_wait)
         stopped_itself = code == 0 and child.status.drained and not child.status.signal
         if self._grace is not None or child.replaced:
             if code and child.started:
@@ -408,14 +408,15 @@ class Supervisor:
 
     def _end_burst(self) -> None:
         children = [child for child in self._children if not child.is_frozen(self._now)]
-        if self._crashed and any(self._may_have_lost_leases(child.status) for child in children):
+        if self._crashed and any(child.status.running_elsewhere for child in children):
             self._retries_end = self._now + RETRY_TIME
+        # A process reads the counts only when it is idle. A lease that expires at another time shows only as a delayed job.
+        if self._now <= self._leases_end and any(child.status.idle is None for child in children):
+            self._unseen_retries_end = self._now + RETRY_TIME
         if self._now < self._retries_end:
+            return
+        if self._now < self._unseen_retries_end and any(child.status.has_delayed_jobs for child in children):
             return
         if is_over(overlap(child.status.idle if child.grace is None else None for child in children)):
             log.info("no job is ready; shutting down")
             self._stop()
-
-    def _may_have_lost_leases(self, status: Status) -> bool:
-        """A process reads the counts only when it is idle. Otherwise, a dead one's leases are assumed to last their time."""
-        return status.running_elsewhere or (status.idle is None and self._now - self._last_crash <= status.ack_wait)
