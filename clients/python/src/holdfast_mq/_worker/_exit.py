@@ -13,6 +13,7 @@ from types import FrameType
 
 from .._runtime import _clock as time
 from .._runtime import _compat
+from .._runtime._frames import current_frames
 from .._runtime._io import log
 
 EXIT_TIME = 5.0  # how long any thread may delay the exit
@@ -112,7 +113,7 @@ def _awaited_threads() -> list[threading.Thread]:
 
 def _has_pending_work() -> bool:
     try:
-        frames = sys._current_frames()
+        frames = current_frames()
         wanted = [thread for thread in _awaited_threads() if not unwanted.get(thread, bool)()]
         return not all(is_idle(frames.get(thread.ident or 0)) for thread in wanted)
     except Exception:  # a running thread has changed what was being read

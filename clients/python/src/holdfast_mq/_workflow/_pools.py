@@ -6,11 +6,12 @@ The executor has no API for that. If its internals change, a thread counts as on
 from __future__ import annotations
 
 import inspect
-import sys
 import threading
 import traceback
 from types import FrameType
 from typing import Any
+
+from .._runtime._frames import current_frames
 
 EXECUTOR = "concurrent.futures.thread"
 
@@ -43,7 +44,7 @@ def _expects_task(thread: Any, blocked: set[threading.Thread], root_is_busy: boo
 
 def _is_busy(thread: threading.Thread) -> bool:
     """Report whether a thread does something other than wait for a future, an event or another thread."""
-    frame = sys._current_frames().get(thread.ident or 0)
+    frame = current_frames().get(thread.ident or 0)
     if frame is None:
         return False
     return frame.f_globals.get("__name__") != "threading" or _executor_frame(frame, "submit") is not None
