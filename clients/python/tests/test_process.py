@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 import time
+import weakref
 from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
@@ -73,6 +74,15 @@ assert _is_busy(threading.current_thread()) and not gc.isenabled()
 def test_reading_stacks_does_not_deadlock_with_a_starting_thread() -> None:
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     subprocess.run([sys.executable, "-c", READ_STACKS_DURING_COLLECTIONS], env=environment, check=True)
+
+
+def test_reading_stacks_keeps_no_variable_alive() -> None:
+    def read_stacks() -> weakref.ref[threading.Event]:
+        variable = threading.Event()
+        current_frames()
+        return weakref.ref(variable)
+
+    assert read_stacks()() is None
 
 
 def test_a_timer_is_pending_work() -> None:

@@ -6,6 +6,9 @@ import gc
 import operator
 import sys
 from types import FrameType
+from typing import cast
+
+_call = operator.methodcaller("__call__")
 
 
 def current_frames() -> dict[int, FrameType]:
@@ -17,9 +20,9 @@ def current_frames() -> dict[int, FrameType]:
     if sys.version_info[:2] != (3, 11) or not gc.isenabled():
         return sys._current_frames()
     try:
-        # No bytecode runs between these calls, so no other thread finds the collector disabled.
-        _, frames, _ = map(operator.methodcaller("__call__"), (gc.disable, sys._current_frames, gc.enable))
+        # In one call of `list`, threads do not switch, so no other finds the collector disabled. A variable for the result
+        # would form a cycle with this frame, and keep the variables of all threads alive.
+        return cast("dict[int, FrameType]", list(map(_call, (gc.disable, sys._current_frames, gc.enable)))[1])
     except BaseException:  # an audit hook may reject the call
         gc.enable()
         raise
-    return dict(frames)

@@ -24,7 +24,7 @@ from .._worker._signals import APPLICATION_SIGNALS, StopSignals
 from ..errors import HoldfastError
 from ._burst import is_over, overlap
 from ._flags import Flags
-from ._link import FATAL, LINK_VARIABLE, PAUSE, STOP_WHEN_IDLE, Link, Status
+from ._link import FATAL, FIELDS_VARIABLE, LATER_FIELDS, LINK_VARIABLE, PAUSE, STOP_WHEN_IDLE, Link, Status
 from ._reload import Sources
 
 SILENCE_TIME = 20.0  # a process that sends no status for this long is not ready
@@ -63,9 +63,8 @@ class Child:
         ours, theirs = socket.socketpair()
         with theirs:
             theirs.set_inheritable(True)
-            self.process = subprocess.Popen(
-                command, env={**environment, LINK_VARIABLE: str(theirs.fileno())}, close_fds=False
-            )
+            variables = {LINK_VARIABLE: str(theirs.fileno()), FIELDS_VARIABLE: " ".join(LATER_FIELDS)}
+            self.process = subprocess.Popen(command, env={**environment, **variables}, close_fds=False)
         self.link = Link(ours)
         self.status = Status(unready="the worker is starting")
         self.created, self.heard = now, math.inf
