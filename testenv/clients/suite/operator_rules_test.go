@@ -83,6 +83,10 @@ func (o *operator) causesAbove(m *member, all family) (causes []cause) {
 func (o *operator) checkRepair(w way, targets, before family) {
 	after := o.snapshot()
 	o.note("at the end: %v", after)
+	if slices.ContainsFunc(after, o.hasLateBranch) {
+		o.facts = append(o.facts, lateBranchFact)
+		return
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, m := range targets {
@@ -117,6 +121,35 @@ func (o *operator) checkRepair(w way, targets, before family) {
 			o.violate("a repairable tree does not finish", "%v", end)
 		}
 	}
+}
+
+const lateBranchFact = "outcome: a late branch has acted on a failure"
+
+// hasLateBranch reports whether an unfinished job has begun a new call in one parallel branch after the other had failed. A
+// library cannot tell that from a reaction, so every redrive replays the failure.
+func (o *operator) hasLateBranch(m *member) bool {
+	if m.State == jsapi.JobDone {
+		return false
+	}
+	saved := map[string]journalHead{}
+	for _, head := range o.journalHeads(m.Seq) {
+		switch head.Kind {
+		case "forget":
+			delete(saved, head.Name)
+		case "redrive":
+			maps.DeleteFunc(saved, func(_ string, call journalHead) bool { return call.Kind == "step" && call.State != "done" })
+		case "acted":
+			for _, name := range head.Names {
+				if sibling := siblingBranch(name); sibling != "" && saved[sibling].State == "" {
+					return true
+				}
+			}
+		}
+		if head.State != "" {
+			saved[head.Name] = head
+		}
+	}
+	return false
 }
 
 // markCancelled records the jobs that a cancel has reached.

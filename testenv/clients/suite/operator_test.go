@@ -65,6 +65,9 @@ func (s site) operateGenerated(t *testing.T, l language, first, programs int) (r
 			mu.Unlock()
 		}
 	})
+	if late := counts[lateBranchFact]; late > 2+programs/100 { // only a busy machine delays a branch that much
+		reports = append(reports, fmt.Sprintf("in %d of %d programs, a parallel call has acted on a failure", late, programs))
+	}
 	var lines []string
 	for fact, count := range counts {
 		lines = append(lines, fmt.Sprintf("%s: %d", fact, count))

@@ -221,24 +221,44 @@ func (t *tree) awaitsWake(j *jsapi.JobInfo) bool {
 	if len(j.Waits) != 1 {
 		return false
 	}
-	awaited := j.Waits[0].Name
-	place := strings.TrimRight(awaited, "ab")
-	if place == awaited {
+	sibling := siblingBranch(j.Waits[0].Name)
+	if sibling == "" {
 		return false
 	}
-	sibling := branchPlace(place, 0)
-	if sibling == awaited {
-		sibling = branchPlace(place, 1)
-	}
 	var state string
-	if journal := t.ask("INFO", object{"seq": j.Seq, "journal_from": 0}).Journal; journal != nil {
-		for line := range strings.Lines(journal.Lines) {
-			if head := decode[struct{ Name, State string }](t.t, []byte(strings.Split(line, "\t")[1])); head.Name == sibling {
-				state = head.State
-			}
+	for _, head := range t.journalHeads(j.Seq) {
+		if head.Name == sibling {
+			state = head.State
 		}
 	}
 	return state != "done"
+}
+
+// siblingBranch returns the place of the call that runs in parallel with another, or "" if there is none.
+func siblingBranch(name string) string {
+	switch place := strings.TrimRight(name, "ab"); name {
+	case place:
+		return ""
+	case branchPlace(place, 0):
+		return branchPlace(place, 1)
+	default:
+		return branchPlace(place, 0)
+	}
+}
+
+// A journalHead is an entry of a journal, without its value.
+type journalHead struct {
+	Kind, Name, State string
+	Names             []string
+}
+
+func (t *tree) journalHeads(seq uint64) (heads []journalHead) {
+	if journal := t.ask("INFO", object{"seq": seq, "journal_from": 0}).Journal; journal != nil {
+		for line := range strings.Lines(journal.Lines) {
+			heads = append(heads, decode[journalHead](t.t, []byte(strings.Split(line, "\t")[1])))
+		}
+	}
+	return heads
 }
 
 // ask sends a request about a job. The reply has the sequence 0 if the server has rejected it.
