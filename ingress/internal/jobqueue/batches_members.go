@@ -61,11 +61,8 @@ func (c members) FreesID(header []byte, seq uint64) bool {
 	if !jobs.ReusesID(header) {
 		return false
 	}
-	if m := c.queue.plannedMessage(seq); m != nil {
-		job, _ := c.queue.rules.Read(m)
-		info := jsapi.JobInfo{Seq: seq, Subject: m.Subject}
-		controlIndex{c.queue}.Describe(&info, &job)
-		return info.State == jsapi.JobDead
+	if state := c.queue.storedState(seq); state != "" {
+		return state == jsapi.JobDead
 	}
 	info := c.queue.history.Record(seq)
 	return info != nil && info.State != jsapi.JobDone

@@ -38,6 +38,8 @@ func (d deadJobs) LatestWait(seq uint64) (names []jobs.Name) {
 	return names
 }
 
+func (d deadJobs) State(seq uint64) jsapi.JobState { return d.queue.storedState(seq) }
+
 func (d deadJobs) DeadAncestor(parent uint64) (seq, letter uint64) {
 	const maxDepth = 64
 	q := d.queue

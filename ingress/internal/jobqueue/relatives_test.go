@@ -217,16 +217,34 @@ func TestARedriveBringsBackTheDeadRelativesThatAJobNeeds(t *testing.T) {
 
 func TestARedriveReachesTheDeadChildrenOfAnUnfinishedChild(t *testing.T) {
 	t.Parallel()
-	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-		n.PublishJob("s.order")
-		order := n.wantWorkflows(1)[0]
-		n.PublishJob("s.a", child(order, "upper", 0)...)
-		n.PublishJob("s.a", child(n.wantWorkflows(2)[0], "lower", 0)...)
-		n.confirm(n.wantWorkflows(3)[0], "+TERM", "")
-		n.confirm(order, "+TERM", "")
-		n.wantTree(m{"task": "order", "relatives": true}, "2 0 0")
-		n.wantBatch("lower", 1, 0, 0)
-	})
+	tooLate := []string{"job 2 may fail, because it started before its failed children came back"}
+	for name, c := range map[string]struct {
+		reply    string // of the child's worker
+		warnings []string
+	}{
+		"running":               {"", tooLate},
+		"dead without a letter": {"+TERM", tooLate},
+		"delayed":               {`-NAK {"delay":3600000000000}`, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+				n.PublishJob("s.order")
+				order := n.wantWorkflows(1)[0]
+				n.PublishJob("s.a", child(order, "upper", 0)...)
+				middle := n.wantWorkflows(2)[0]
+				n.PublishJob("s.a", child(middle, "lower", 0)...)
+				n.confirm(n.wantWorkflows(3)[0], "+TERM", "")
+				n.confirm(order, "+TERM", "")
+				deadPair{n}.setTarget("UPDATE", m{"max_msgs": 2, "discard": "new"}) // no room for a third letter
+				if c.reply != "" {
+					n.confirm(middle, c.reply, "")
+				}
+				n.wantTree(m{"task": "order", "relatives": true}, "2 0 0", c.warnings...)
+				n.wantBatch("lower", 1, 0, 0)
+			})
+		})
+	}
 }
 
 func TestARedriveSaysWhatItLeavesDead(t *testing.T) {

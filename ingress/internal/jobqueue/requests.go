@@ -35,6 +35,18 @@ func Search(st *leader.Stream, q *Queue, ac *api.Call) {
 	q.Call(ac, 0)
 }
 
+// storedState returns the state of the job seq, or "" if it is not in the queue.
+func (q *Queue) storedState(seq uint64) jsapi.JobState {
+	m := q.plannedMessage(seq)
+	if m == nil {
+		return ""
+	}
+	job, _ := q.rules.Read(m)
+	info := jsapi.JobInfo{Seq: seq, Subject: m.Subject}
+	controlIndex{q}.Describe(&info, &job)
+	return info.State
+}
+
 // controlIndex implements control.Index, through which the JOB requests read and change the queue's schedulers. That
 // interface documents the methods. Those for a particular feature are in the feature's file.
 type controlIndex struct{ queue *Queue }

@@ -43,6 +43,8 @@ type Jobs interface {
 	BatchName(job *record.Message, text string) jobs.Name
 	// LatestWait returns the batches of the latest step of a job, or nil if they are unknown.
 	LatestWait(seq uint64) []jobs.Name
+	// State returns the state of a job, or "" if it is not in the queue.
+	State(seq uint64) jsapi.JobState
 	// DeadAncestor follows the parents that have dead letters upwards, beginning with the given one. It returns the last
 	// of them and its letter, or zeros.
 	DeadAncestor(parent uint64) (seq, letter uint64)

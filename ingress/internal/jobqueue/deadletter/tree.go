@@ -69,6 +69,7 @@ type frame struct {
 
 	// The position in open[0].
 	entered                bool
+	hadFailures            bool   // the job needs members that had failed when the batch was entered
 	nextLetter, nextMember uint64 // 0 if there are no more
 	reason                 string // why a member stays failed
 }
@@ -312,10 +313,24 @@ func (t *tree) visitBranch(s *step, f *frame, p progress) {
 			t.enterKept(s, seq, f)
 		}
 	default:
-		if failed := set.Failures(b.name).Count; t.moving && failed > 0 && t.obstacle == "" && f.needs(b, set) {
-			p.warn(t.describeFailed(f, b, failed))
+		if t.moving && t.obstacle == "" && f.needs(b, set) {
+			t.warnOfFailures(f, b, p)
 		}
 		f.open, f.entered = f.open[1:], false
+	}
+}
+
+// warnOfFailures warns if the job of a frame may still fail of a batch whose members have been visited.
+func (t *tree) warnOfFailures(f *frame, b branch, p progress) {
+	if failed := t.queue.jobs.Batches().Failures(b.name).Count; failed > 0 {
+		p.warn(t.describeFailed(f, b, failed))
+		return
+	}
+	if !f.stored || !f.hadFailures {
+		return
+	}
+	if state := t.queue.jobs.State(f.seq); state == jsapi.JobRunning || state == jsapi.JobDead {
+		p.warn(fmt.Sprintf("job %d may fail, because it started before its failed children came back: if it does, repeat the redrive", f.seq))
 	}
 }
 
@@ -341,7 +356,8 @@ func (t *tree) enterBranch(f *frame) {
 	t.walk.entered[b.name] = t.moving
 	f.entered, f.reason = true, ""
 	f.nextLetter, f.nextMember = 0, 0
-	if f.needs(b, set) && failures.Count > 0 {
+	f.hadFailures = f.needs(b, set) && failures.Count > 0
+	if f.hadFailures {
 		t.examineFailures(f, failures)
 	}
 	if hasStored || (b.children && t.resumesKept()) {
