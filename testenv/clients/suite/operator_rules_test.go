@@ -200,7 +200,7 @@ func (o *operator) checkHistory(all family) {
 	o.checkSteps(all)
 	for _, m := range all {
 		if m.State == jsapi.JobDone && !o.skipped[m.id()] {
-			o.checkComplete(m)
+			o.checkComplete(m, all)
 		}
 		if o.overridden {
 			continue
@@ -250,11 +250,15 @@ func (o *operator) checkSteps(all family) {
 }
 
 // checkComplete requires that a job which is done has run its steps, and that the children which it needs are done.
-func (o *operator) checkComplete(m *member) {
+func (o *operator) checkComplete(m *member, all family) {
 	for place, s := range m.code.calls() {
 		name, ran := m.name+"/"+place, false
 		o.locked(func() { ran = len(o.executions[name]) > 0 })
-		done := m.children.filter(func(c *member) bool { return c.mapName() == name && c.State == jsapi.JobDone })
+		children := m.children.filter(func(c *member) bool { return c.mapName() == name })
+		if len(children) == 0 { // the only child was a duplicate, so the job with its unique name stands in for it
+			children = all.filter(func(other *member) bool { return other.unique == name })
+		}
+		done := children.filter(func(c *member) bool { return c.State == jsapi.JobDone })
 		isStep := s.do == "step" || s.do == "bug"
 		if (isStep && !ran) || (s.do == "map" && len(done) < len(s.children)) {
 			o.violate("a job is done without its work", "%v lacks %s", m, name)
