@@ -16,7 +16,7 @@ const (
 	wasHandled    cause = "handled"
 	wasCancelled  cause = "(was |were |batch_)cancelled"
 	wasDeleted    cause = "deleted|removed|expired"
-	// A unique name can become free between two redrives. The second then finds a descendant that the first has started too early.
+	// If a unique name becomes free between two redrives, the second finds a descendant that has started too early.
 	isDuplicate cause = "unique|started before its failed children"
 	// unnamedCause matches the answers that only count the skipped jobs, or name the command that explains them.
 	unnamedCause cause = `^{"redriven": ?\d+, ?"skipped": ?[1-9]\d*}|says why`

@@ -330,7 +330,8 @@ func (t *tree) warnOfFailures(f *frame, b branch, p progress) {
 		return
 	}
 	if state := t.queue.jobs.State(f.seq); state == jsapi.JobRunning || state == jsapi.JobDead {
-		p.warn(fmt.Sprintf("job %d may fail, because it started before its failed children came back: if it does, repeat the redrive", f.seq))
+		const remedy = "if it does, repeat the redrive"
+		p.warn(fmt.Sprintf("job %d may fail, because it started before its failed children came back: %s", f.seq, remedy))
 	}
 }
 
