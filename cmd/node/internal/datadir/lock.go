@@ -74,7 +74,10 @@ func (l *Lock) Release() error {
 	if l == nil {
 		return nil
 	}
-	return errors.Join(l.ownership.restoreOwner(), l.file.Close())
+	ownerErr := l.ownership.restoreOwner()
+	// Closing alone leaves the directory locked while a child process, between its fork and its exec, has the file open.
+	unlockErr := unix.Flock(int(l.file.Fd()), unix.LOCK_UN)
+	return errors.Join(ownerErr, unlockErr, l.file.Close())
 }
 
 // Claim takes the lock of the data directory and waits until every address can be listened on. Both may still be

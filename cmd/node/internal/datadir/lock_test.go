@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -41,6 +42,32 @@ func TestClaimDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	again, err := Claim(shortDeadline(t), c)
+	if err != nil {
+		t.Fatalf("after the release: %v", err)
+	}
+	if err := again.Release(); err != nil {
+		t.Error(err)
+	}
+}
+
+// Every child process has a copy of the lock's descriptor from its fork until its exec. This child keeps its copy.
+func TestReleaseUnlocksWhileAChildProcessHasTheFile(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	lock, err := TryLock(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	child := exec.CommandContext(t.Context(), "sleep", "600")
+	child.ExtraFiles = []*os.File{lock.file}
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = child.Wait() }) // the end of the test's context has killed it
+	if err := lock.Release(); err != nil {
+		t.Fatal(err)
+	}
+	again, err := TryLock(dir)
 	if err != nil {
 		t.Fatalf("after the release: %v", err)
 	}
