@@ -5,7 +5,8 @@
 // flight. This package commits nothing itself, and it runs on the goroutine of the group's engine.
 //
 // Envelopes are numbered in order, and a reply waits until the envelope that it depends on is applied. In package plan,
-// Planner.Tick returns the number of the open envelope, and Stream.Rests that of the last one that changes a stream.
+// Planner.OpenEnvelope returns the number of the open envelope, and Stream.Rests returns the number of the last envelope
+// that changes a stream.
 //
 // # The path of a publish
 //

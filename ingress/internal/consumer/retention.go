@@ -6,8 +6,19 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// settles reports whether the state machines must report settled messages. Once true it stays so for the term: an
-// update to limits retention may be taken back, and the acks in between must still be known then.
+// This file removes the messages that consumers have settled, which means that a consumer is finished with the message, as
+// after an ack. The stream's retention policy decides what happens:
+//
+//   - Limits retention keeps the message.
+//   - Work-queue retention removes the message at once.
+//   - Interest retention removes the message once no consumer with a matching filter needs it.
+//
+// For example, the consumers billing and shipping read an interest stream. Message 7 stays when billing acks it, and is
+// removed when shipping acks it too.
+
+// settles reports whether the consumers' state machines must report settled messages. Once true, the result stays true for
+// the leader's term. A planned update to limits retention may be rolled back, and the messages that were acked in the
+// meantime must then still be removed.
 func (st *Set) settles() bool {
 	st.settled = st.settled || st.Config().Retention != jsapi.LimitsPolicy
 	return st.settled
@@ -29,8 +40,9 @@ func (st *Set) removeSettled(seqs []uint64) {
 	}
 }
 
-// Needed reports whether any consumer needs a message in the planned state. A removal that follows from it is safe: it
-// is applied only if the earlier envelopes are, which create, change, reset and delete those consumers.
+// Needed reports whether any consumer needs a message in the planned state, which includes uncommitted changes of consumers.
+// It is safe to plan a removal from this result, because the removal is applied only if the earlier envelopes with those
+// changes are applied. For example, if the deletion of a consumer is never committed, its messages are not removed either.
 func (st *Set) Needed(seq uint64, subject string) bool {
 	return st.match.any(subject, func(c *consumer) bool { return c.needs(seq, subject) })
 }
@@ -59,7 +71,8 @@ func (c *consumer) lowestNeeded() uint64 {
 	return c.machine.LowestNeeded()
 }
 
-// RetentionChanged is called when an update has planned another retention.
+// RetentionChanged is called when an update has planned another retention policy. If the new policy is interest retention,
+// it plans the removal of the messages that no consumer needs.
 func (st *Set) RetentionChanged() { st.removeUnneededFrom(1) }
 
 // purgeUnwatched plans the removal of all messages if the stream has no consumer, and reports whether it did.

@@ -10,17 +10,27 @@ import (
 )
 
 const (
-	// HoldFor is how long a successor that serves waits for the last page.
+	// HoldFor is how long a new leader that is ready to serve waits for the last page of the old leader's publishes.
 	HoldFor = time.Second
-	// CopyWindow is how long the copy of a passed publish is expected. NATS closes a route that is blocked for 10 s.
+	// CopyWindow is how long the new leader drops duplicates of the publishes that the old leader has passed on. It exceeds
+	// the longest delay of a duplicate, because NATS closes a route that is blocked for 10 s.
 	CopyWindow = 30 * time.Second
 )
 
 // ErrTooLate means that the successor already stores its own publishes.
 var ErrTooLate = errors.New("the new leader is not waiting for publishes")
 
-// Gate orders the publishes of a new leader behind those of its predecessor, and drops the copies. It is safe for
-// concurrent use. A nil Gate intercepts nothing and accepts no page.
+// Gate keeps publishes in order, and stores each once, during a leadership transfer. The new leader holds back the publishes
+// that it receives from clients until the old leader has passed on its own, in pages. Both leaders are subscribed for a
+// moment, so a publish can reach both. The gate drops the second copy of such a publish.
+//
+// For example, a client publishes A, B and C. A reaches only the old leader, B reaches both, and C reaches only the new
+// leader. The gate holds B and C. When the last page arrives with A and B, the gate submits A and B, drops the held copy of
+// B, and submits C.
+//
+// The gate stops holding early after HoldFor, or when the held publishes exceed its limit. Later pages get ErrTooLate.
+//
+// A Gate is safe for concurrent use. A nil Gate intercepts nothing and accepts no page.
 type Gate struct {
 	limit    int
 	submit   func(Publish)
@@ -42,8 +52,9 @@ func NewGate(limit int, submit func(Publish)) *Gate {
 	}
 }
 
-// Run ends the hold HoldFor after serving is closed, or when ctx ends. It forgets the expected copies after CopyWindow,
-// but not when ctx ends: a leader that passes its publishes on in turn must still recognize them.
+// Run releases the held publishes HoldFor after serving is closed, or when ctx ends. It forgets the expected copies after
+// CopyWindow. It keeps them when ctx ends, because this leader may be transferring its leadership too, and must still drop
+// the copies then.
 func (g *Gate) Run(ctx context.Context, serving <-chan struct{}) {
 	select {
 	case <-serving:

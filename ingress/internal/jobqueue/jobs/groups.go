@@ -6,10 +6,16 @@ import (
 	"time"
 )
 
-// A worker process may serve the queues of several Raft groups, whose leaders share no memory. While a group has suspects,
-// it exchanges reports with the other groups, so that the rules of lost.go cover the whole process. Reports arrive late, so
-// a trial first claims its process, which stops all groups from giving it jobs. The trial starts once the reports show that
-// the process is idle.
+// This file finds a job that crashes its worker when the worker process serves the queues of several Raft groups. As in
+// lost.go, a suspect is a job whose worker was lost, and a trial runs a suspect alone on an idle process.
+//
+// The leaders of the groups share no memory, so no leader knows by itself whether a process is idle. While a group has
+// suspects, the group therefore exchanges reports of running jobs with the other groups. Reports arrive late, so a trial
+// first claims its process. A claim stops all groups from giving new jobs to the process.
+//
+// For example, a process serves EMAILS in group 1 and VIDEOS in group 2, and an email is due for a trial. Group 1 claims the
+// process. Group 2 sees the claim in the next report, and starts no more videos there. The email starts once the claim is
+// 1.25 s old (claimDelay) and group 2 reports no running video. If both groups claim the process, group 1 goes first.
 
 const (
 	// ReportEvery is the pause between two exchanges of reports.
@@ -34,7 +40,7 @@ type Activity struct {
 	// Trial is set during the window of a trial, and Long if the process runs a long job.
 	Trial bool `json:"trial,omitempty"`
 	Long  bool `json:"long,omitempty"`
-	// ClaimedBy is the lowest group that wants the process for a trial, or 0. That group goes first.
+	// ClaimedBy is the lowest group that wants the process for a trial, or 0. The lowest group runs its trial first.
 	ClaimedBy uint32 `json:"claimed_by,omitempty"`
 }
 
@@ -111,7 +117,7 @@ func (o *otherGroups) activity(id uint64, now int64) (sum Activity) {
 	return sum
 }
 
-// anyRestriction reports whether a claim or a report may keep jobs from some process. It drops the expired claims and
+// anyRestriction reports whether a claim or a report may prevent deliveries to some process. It drops the expired claims and
 // reports.
 func (o *otherGroups) anyRestriction(now int64) bool {
 	if len(o.reports)+len(o.claims) == 0 {
@@ -134,7 +140,7 @@ func (o *otherGroups) hasEarlierClaim(a Activity) bool {
 
 func (o *otherGroups) hasClaimed(id uint64, now int64) bool { return o.claims[id].until > now }
 
-// claimProcess claims a process for a trial, or renews the claim, until that trial has had time to poll again.
+// claimProcess claims a process for a trial, or renews the claim, until the trial has had time to poll again.
 func (o *otherGroups) claimProcess(id uint64, now int64) {
 	c := o.claims[id]
 	if c.until <= now {

@@ -1,5 +1,15 @@
 package jobs
 
+// This file shares a consumer's workers fairly between tenants. A lane holds the jobs of one tenant at one priority, and its
+// turn is its place in the line of lanes. Within a priority, the lane with the fewest running jobs per unit of weight
+// delivers next, and the earlier turn breaks a tie. After a delivery, the lane goes to the back of the line. A lane with
+// weight N keeps its turn for N deliveries.
+//
+// For example, tenant A enqueues 1,000 jobs, and tenant B then enqueues two. A worker that runs one job at a time gets
+// A, B, A, B and then the rest of A, so B does not wait for A's backlog.
+//
+// laneSet explains the two ways in which a lane waits: listed in a stored row, or resident in memory.
+
 // ordinalTurn is set in the ID of a turn that was due when it was made. The rest of the ID is a counter, which orders the
 // turns that were made at the same instant. A turn in the future has the sequence of the lane's first job as its ID
 // instead, so a lane that returns to that turn repeatedly reuses one row key.

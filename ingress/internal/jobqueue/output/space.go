@@ -5,13 +5,21 @@ import (
 	"math"
 )
 
+// This file limits the space that the output of jobs takes. A job keeps its newest 4 MiB. A queue keeps 256 MiB, but at most
+// a sixteenth of its quota and of the spare disk space. When the queue is at its limit, a new line displaces the output of
+// ended jobs, oldest first, and then the oldest lines of its own job. If the line still does not fit, readers see a gap.
+// A job never displaces the output of another unfinished job.
+//
+// For example, a queue with a quota of 160 MiB keeps 10 MiB of output. If unfinished jobs hold all 10 MiB, the first line of
+// a new job becomes a gap. Once one of those jobs has ended, new lines displace the ended job's output.
+
 const (
 	maxJobBytes   = 4 << 20
 	maxQueueBytes = 256 << 20
 	// share is the part of a quota, or of the free disk space, that the output of one queue may take.
 	share = 16
 
-	// About the bytes that a head with its row of kindEnded, a scope and a line take beside their texts.
+	// The approximate overhead in bytes, without the texts: of a job's head and kindEnded rows, of a scope and of a line.
 	headBytes  = 96
 	scopeBytes = 10
 	lineBytes  = 32
@@ -34,8 +42,9 @@ func (h *head) openBytes() (size int) {
 	return size
 }
 
-// makeSpace reports whether size more bytes may be stored. For that it removes the output of ended jobs, and then the job's
-// own oldest lines. It frees little more than size, even if the limit has dropped, so that its work is bounded by its reply.
+// makeSpace reports whether size more bytes may be stored. To free space, it removes the output of ended jobs, and then the
+// job's own oldest lines. It frees only about size bytes, even if the limit has dropped far below the stored output.
+// The work for a worker's reply is thus proportional to the size of that reply.
 func (e *editor) makeSpace(size, limit uint64) bool {
 	s := e.store
 	wanted := s.bytes - e.counted + e.size() + size

@@ -28,13 +28,19 @@ type loan struct {
 	firstRun uint64 // the consumer sequence of the run that has used forFirstRuns
 }
 
-// overdraft bounds how far the jobs of a queue exceed a quota. A write that fits takes a loan from a reserve. For larger
-// saves, one job at a time has the permit, which admits all its saves. A job returns its loan and the permit when it is
-// done.
+// overdraft lets the jobs of a queue save state above a full quota, and bounds the excess. Jobs free their space only by
+// finishing, so a quota that rejected every save would stay full for ever.
 //
-// But a job may instead sleep, die, or wait for a job that is held up by the quota. A new round, with full reserves and a
-// free permit, therefore begins once the growth of the current round is repaid: by freed space, or by time at overdraftRate.
-// Nothing is stored, so a new leader begins a new round.
+// A small write borrows its bytes from a reserve; the borrowed bytes are the job's loan. If a save is too large for its
+// reserve, the job needs the permit, which admits all its saves. Only one job has the permit at a time, and the manual calls
+// it the turn. A job returns its loan and the permit when it is done.
+//
+// A job may instead sleep, die, or wait for a job that the quota blocks, and then returns nothing. The overdraft therefore
+// works in rounds. A new round, with full reserves and a free permit, begins once the growth of the current round is repaid:
+// by freed space, or by time at overdraftRate. Nothing is stored, so a new leader begins a new round.
+//
+// For example, job A saves 400 KiB, which is more than half of a reserve, so A gets the permit. Job B can still save 1 KiB
+// from the reserve, but job C must wait to save 400 KiB. C gets the permit when A is done, or after about 100 s if A sleeps.
 type overdraft struct {
 	since  int64  // when the round began, or 0 if there is none
 	before uint64 // the saved bytes under the quota at that time
@@ -52,7 +58,7 @@ func (o *overdraft) renewIfRepaid(saved uint64, now int64) {
 	}
 }
 
-// fitsReserve reports whether a write takes at most half of the rest of a reserve, so that it leaves space for small ones.
+// fitsReserve reports whether a write takes at most half of what is left in a reserve. The rest stays for smaller writes.
 func (o *overdraft) fitsReserve(from reserve, size int) bool {
 	return size+rowOverhead <= (reserveBytes-o.lent[from])/2
 }

@@ -36,7 +36,7 @@ class Waits:
         return self.alone >= MAX_ALONE and time.monotonic() > self._too_old_at + RETRY_SHARING
 
     async def share(self, seq: int, timeout: float, queue_id: str = "") -> dict[str, Any]:
-        """Return how a job has ended. That has no state after the timeout, or if the caller has to ask by itself."""
+        """Return how a job has ended. Return `{}` after the timeout, or if the caller must send its own request."""
         loop = asyncio.get_running_loop()
         future: asyncio.Future[dict[str, Any]] = loop.create_future()
         timer = loop.call_later(timeout, _settle, future, {}) if timeout < math.inf else None
