@@ -19,9 +19,8 @@ const (
 
 // A bar is one workload's ratio to another system.
 type bar struct {
-	title    string
-	ratio    spread
-	required float64 // 0 for none
+	title string
+	ratio spread
 }
 
 // bars returns the three-node ratios, whether Holdfast wins them or not.
@@ -30,18 +29,15 @@ func bars(ws []work, done []measurement) []bar {
 	for i := range ws {
 		w := &ws[i]
 		if r := (row{w, clusterNodes, done}).ratioTo(streamAlways); r.n > 0 {
-			out = append(out, bar{title: w.title, ratio: r, required: w.required})
+			out = append(out, bar{title: w.title, ratio: r})
 		}
 	}
 	return out
 }
 
 func (b *bar) colour() string {
-	switch {
-	case b.ratio.median < 1:
+	if b.ratio.median < 1 {
 		return "#cc3311"
-	case b.ratio.median < b.required:
-		return "#ee9933"
 	}
 	return "#0077bb"
 }
@@ -49,7 +45,7 @@ func (b *bar) colour() string {
 // chart draws the ratios to JetStream always.
 func chart(all []bar) string {
 	return drawBars("Holdfast's speed relative to JetStream with sync_interval always, three nodes",
-		"Blue: meets the required ratio (black mark). Orange: below it. Red: slower than JetStream.", all)
+		"Blue: faster than JetStream. Red: slower.", all)
 }
 
 // drawBars returns SVG. The bars start at 1 on a logarithmic axis, so half as fast is as long as twice as fast.
@@ -57,7 +53,7 @@ func drawBars(title, legend string, all []bar) string {
 	low, high := -1.0, 1.0 // powers of two
 	for _, b := range all {
 		low = min(low, math.Floor(math.Log2(b.ratio.min)))
-		high = max(high, math.Ceil(math.Log2(max(b.ratio.max, b.required))))
+		high = max(high, math.Ceil(math.Log2(b.ratio.max)))
 	}
 	x := func(ratio float64) float64 {
 		return chartLeft + (math.Log2(ratio)-low)/(high-low)*(chartRight-chartLeft)
@@ -80,9 +76,6 @@ func drawBars(title, legend string, all []bar) string {
 		put(`<text x="%d" y="%d" text-anchor="end">%s</text>`, chartLeft-10, y+4, html.EscapeString(b.title))
 		put(`<rect x="%.1f" y="%d" width="%.1f" height="16" fill="%s"/>`, min(from, to), y-8, math.Abs(to-from), b.colour())
 		put(`<path d="M%.1f %dH%.1f" stroke="#333"/>`, x(b.ratio.min), y, x(b.ratio.max))
-		if b.required > 0 {
-			put(`<path d="M%.1f %dv22" stroke="#000" stroke-width="2"/>`, x(b.required), y-11)
-		}
 		put(`<text x="%d" y="%d" text-anchor="end">%s</text>`, chartWidth-12, y+4, number(b.ratio.median))
 	}
 	put(`</svg>`)

@@ -11,9 +11,9 @@ import (
 func TestChartShowsLossesLeftOfOne(t *testing.T) {
 	t.Parallel()
 	text := chart([]bar{
-		{"met", spread{3, 2, 1.5, 2}, 2},
-		{"missed", spread{1, 1.5, 1.5, 1.5}, 2},
-		{"<lost>", spread{1, 0.5, 0.5, 0.5}, 1},
+		{"won", spread{3, 2, 1.5, 2}},
+		{"close", spread{1, 1.5, 1.5, 1.5}},
+		{"<lost>", spread{1, 0.5, 0.5, 0.5}},
 	})
 	var svg struct {
 		Rects []struct {
@@ -25,11 +25,11 @@ func TestChartShowsLossesLeftOfOne(t *testing.T) {
 	if err := xml.Unmarshal([]byte(text), &svg); err != nil || len(svg.Rects) != 4 {
 		t.Fatalf("%v\n%s", err, text)
 	}
-	won, missed, lost := svg.Rects[1], svg.Rects[2], svg.Rects[3]
-	if lost.X >= won.X || lost.Width != won.Width || missed.X != won.X {
+	won, near, lost := svg.Rects[1], svg.Rects[2], svg.Rects[3]
+	if lost.X >= won.X || lost.Width != won.Width || near.X != won.X {
 		t.Errorf("bars %+v", svg.Rects[1:])
 	}
-	if won.Fill == missed.Fill || missed.Fill == lost.Fill || lost.Fill == won.Fill {
+	if won.Fill != near.Fill || lost.Fill == won.Fill {
 		t.Errorf("colours %+v", svg.Rects[1:])
 	}
 }

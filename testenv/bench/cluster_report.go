@@ -8,9 +8,8 @@ import (
 )
 
 const (
-	// The documents with reports, relative to the module.
-	usersPage   = "docs/reference/benchmarks.md"
-	methodsPage = "docs/contributing/benchmarks.md"
+	// usersPage has the report. Its path is relative to the module.
+	usersPage = "docs/reference/benchmarks.md"
 	// allowedRatio is the share of the baseline's speed that Holdfast must keep.
 	allowedRatio = 0.95
 )
@@ -34,19 +33,16 @@ func (f clusterFigures) lead(row *clusterRow, other kind) spread {
 	return f[row.name][holdfast].ratioTo(f[row.name][other])
 }
 
-// publish writes the tables that have results to out. With --update, a complete run also replaces both pages' reports.
+// publish writes the tables that have results to out. With --update, a complete run also replaces the users' report.
 // The comparison with a baseline goes only to out, because the pages describe the present.
 func (r clusterResults) publish(c *clusterConfig, heading string, out io.Writer) error {
 	users := joinTables(r.publishTable(), r.ackTable(), r.jobTable())
-	methods := joinTables(r.targetTable())
-	_, err := io.WriteString(out, heading+"\n"+users+methods+joinTables(r.pairedTable()))
+	_, err := io.WriteString(out, heading+"\n"+users+joinTables(r.pairedTable()))
 	isMissing := func(condition string) bool { return r[condition] == nil }
 	if !c.Update || slices.ContainsFunc(publishedConditions(), isMissing) {
 		return err
 	}
-	return errors.Join(err,
-		clusterSection("peers").update(filepath.Join(c.Root, usersPage), []byte(heading+"\n"+users)),
-		clusterSection("targets").update(filepath.Join(c.Root, methodsPage), []byte(heading+"\n"+methods)))
+	return errors.Join(err, clusterSection("peers").update(filepath.Join(c.Root, usersPage), []byte(heading+"\n"+users)))
 }
 
 func joinTables(tables ...*table) (text string) {
@@ -97,20 +93,6 @@ func (r clusterResults) jobTable() *table {
 	return t
 }
 
-// targetTable has the ratios that the project requires on the slow disk.
-func (r clusterResults) targetTable() *table {
-	t := &table{head: []string{"Target", "Ratio", "Required", "Met", "Goal"}}
-	slow := r["slow"]
-	if s := slow["pausing"][holdfast].ratioTo(slow["one"][holdfast]); s.n > 0 {
-		t.add("The pausing publishers' median, × one publisher's", value(s), "≤ 2", metCell()[s.median <= 2], "1.5")
-	}
-	pausing := &clusterRow{name: "pausing", latency: true}
-	if s := slow.lead(pausing, streamAlways); s.n > 0 {
-		t.add("The same median, times faster than JetStream always", value(s), "≥ 2", metCell()[s.median >= 2], "3")
-	}
-	return t
-}
-
 // pairedTable compares Holdfast with the baseline in every row of every condition.
 func (r clusterResults) pairedTable() *table {
 	t := &table{head: []string{"Condition", "Workload", "Holdfast", "Baseline", "Times faster", "At most 5% slower"}}
@@ -130,8 +112,10 @@ func verdict(lead spread) string {
 	switch {
 	case lead.n == 0:
 		return none
-	case lead.median < allowedRatio && lead.max >= allowedRatio:
+	case lead.median >= allowedRatio:
+		return "yes"
+	case lead.max >= allowedRatio:
 		return "in some rounds"
 	}
-	return metCell()[lead.median >= allowedRatio]
+	return "**no**"
 }

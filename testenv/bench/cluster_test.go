@@ -12,9 +12,8 @@ import (
 
 func TestDocumentsHaveClusterMarkers(t *testing.T) {
 	t.Parallel()
-	users, methods := filepath.Join("..", "..", usersPage), filepath.Join("..", "..", methodsPage)
-	if err := errors.Join(clusterSection("peers").update(users, nil), clusterSection("targets").update(methods, nil),
-		scaleOutSection().update(methods, nil)); err != nil {
+	users, methods := filepath.Join("..", "..", usersPage), filepath.Join("..", "..", "docs", "contributing", "benchmarks.md")
+	if err := errors.Join(clusterSection("peers").update(users, nil), scaleOutSection().update(methods, nil)); err != nil {
 		t.Error(err)
 	}
 }
@@ -35,8 +34,7 @@ func TestClusterReportJudgesRatiosWithinRounds(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"× one publisher's | 1.50 [1.50–2.50] | ≤ 2 | yes |",
-		"JetStream always | 1.50 [1.00–3.00] | ≥ 2 | **no** |",
+		"| 6.00 [5.00–6.00] | 9.00 | **1.50** [1.00–3.00]",
 		"| 800 | 400 | 2.00 | yes |",
 		"| 100 | 50.0 | 200 | **0.50** |",
 		"| 4.00 | 3.00 | 0.75 [0.75–1.00] | in some rounds |",

@@ -54,7 +54,7 @@ func (c *Config) kindsFor(ws []work, nodes int) []kind {
 	})
 }
 
-// clusterNodes is the size of the systems that the required ratios are for.
+// clusterNodes is the size of the systems that the chart shows.
 const clusterNodes = 3
 
 // sizes are the sizes of systems that can be compared, in nodes.

@@ -11,8 +11,6 @@ import (
 const (
 	// growthFactor is how many times larger the large run of a work is.
 	growthFactor = 10
-	// growthKept is the share of its rate that a work must keep in the large run.
-	growthKept = 0.75
 )
 
 func growthSection() section {
@@ -132,14 +130,10 @@ func (g *growthRun) bracket(ctx context.Context, f *fleet, small, large *work) (
 }
 
 func (g *growthRun) table() *table {
-	out := &table{head: []string{"messages/s", "at its size", "at ten times", "ratio", fmt.Sprintf("≥ %g", growthKept)}}
+	out := &table{head: []string{"messages/s", "at its size", "at ten times", "ratio"}}
 	for _, w := range slices.DeleteFunc(g.small.works(), func(w work) bool { return g.rows[w.name] == nil }) {
 		row := g.rows[w.name]
-		kept, met := row.large.ratioTo(row.small), none
-		if kept.n > 0 {
-			met = metCell()[kept.median >= growthKept]
-		}
-		out.add("`"+w.name+"`", medianCell(row.small), medianCell(row.large), value(kept), met)
+		out.add("`"+w.name+"`", medianCell(row.small), medianCell(row.large), value(row.large.ratioTo(row.small)))
 	}
 	return out
 }

@@ -46,9 +46,9 @@ func TestGrowthComparesTheLargeRunWithTheMeanOfTwoSmallOnes(t *testing.T) {
 		t.Errorf("clusters (-want +got):\n%s", diff)
 	}
 	rows := [][]string{
-		{"`sync-1`", "150", "120", "0.80", "yes"},
-		{"`ids`", none, none, none, none},
-		{"`stuck`", "300", "150", "0.50", "**no**"},
+		{"`sync-1`", "150", "120", "0.80"},
+		{"`ids`", none, none, none},
+		{"`stuck`", "300", "150", "0.50"},
 	}
 	if diff := cmp.Diff(rows, g.table().rows); diff != "" {
 		t.Errorf("table (-want +got):\n%s", diff)

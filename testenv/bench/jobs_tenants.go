@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -82,6 +84,12 @@ func (r *jobsRun) withSides(ctx context.Context, sides []*tenantSide, f func() e
 
 func (r *jobsRun) compareSides(ctx context.Context, sides []*tenantSide) error {
 	jobs := max(r.c.Size/runsPerRound, 1)
+	var profiles errgroup.Group
+	for i, side := range sides {
+		if r.c.Profiles != "" {
+			profiles.Go(side.queue.profile(ctx, filepath.Join(r.c.Profiles, "tenants-"+strconv.Itoa(i)), r.c.Duration))
+		}
+	}
 	for range runsPerRound * r.c.Rounds {
 		for _, side := range sides {
 			_, cpu, err := side.queue.cost(jobs, func() error { return side.queue.runLimitedTenants(ctx, jobs) })
@@ -92,7 +100,7 @@ func (r *jobsRun) compareSides(ctx context.Context, sides []*tenantSide) error {
 			side.costs = append(side.costs, cpu)
 		}
 	}
-	return nil
+	return profiles.Wait()
 }
 
 func (q *queue) configureTenants(ctx context.Context, settings map[string]any) error {

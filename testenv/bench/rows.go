@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -48,21 +47,6 @@ func (r row) speed(k kind) string {
 	return value(r.rate(k).spread())
 }
 
-// against returns the cells that compare Holdfast with another system: the ratio, the one wanted, and whether it is met.
-func (r row) against(k kind, want float64) []string {
-	got := r.ratioTo(k)
-	cells := []string{ratio(got, noiseLow, noiseHigh), none, none}
-	if r.nodes == clusterNodes {
-		cells[1] = fmt.Sprintf("≥ %g", want)
-		if got.n > 0 {
-			cells[2] = metCell()[got.median >= want]
-		}
-	}
-	return cells
-}
-
-func metCell() map[bool]string { return map[bool]string{true: "yes", false: "**no**"} }
-
 // cost returns the cells of another system's CPU per message and of Holdfast's ratio to it.
 func (r row) cost(k kind) []string {
 	return []string{medianCell(r.cpu(k)), ratio(r.cpu(holdfast).ratioTo(r.cpu(k)), cpuNoiseLow, cpuNoiseHigh)}
@@ -77,12 +61,12 @@ func medianCell(s series) string {
 
 func alwaysTable(rows []row) *table {
 	t := &table{head: []string{
-		"messages/s", "Holdfast", "JetStream always", "ratio", "required", "met",
+		"messages/s", "Holdfast", "JetStream always", "ratio",
 		"CPU µs per message: Holdfast", "always", "ratio",
 	}}
 	for _, r := range rows {
 		t.add(slices.Concat([]string{r.w.title, r.speed(holdfast), r.speed(streamAlways)},
-			r.against(streamAlways, r.w.required), []string{medianCell(r.cpu(holdfast))}, r.cost(streamAlways))...)
+			[]string{ratio(r.ratioTo(streamAlways), noiseLow, noiseHigh), medianCell(r.cpu(holdfast))}, r.cost(streamAlways))...)
 	}
 	return t
 }

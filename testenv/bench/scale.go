@@ -26,18 +26,17 @@ type scaleWork struct {
 func scaleWorks() []scaleWork {
 	return []scaleWork{
 		{"queues", "Queues with a consumer each", 100_000, "queues", (*scaleTrial).queues},
-		{"budget", "The same with `" + queuesBudget() + "`", 100_000, "queues", (*scaleTrial).queuesInBudget},
+		{"budget", "The same with `" + queuesBudget + "`", 100_000, "queues", (*scaleTrial).queuesInBudget},
 		{"backlog", "Queued messages of 128 B", 10_000_000, "messages", (*scaleTrial).backlog},
 		{"drained", "A drained queue", 900, "MB", (*scaleTrial).drained},
 		{"ephemeral", "Rounds of ephemeral consumers", 12_000, "per round", (*scaleTrial).ephemeral},
 	}
 }
 
-// A reading is one figure of a trial, with the bounds that it must keep at full size; 0 is no bound.
+// A reading is one figure of a trial.
 type reading struct {
-	title           string
-	value           float64
-	atLeast, atMost float64
+	title string
+	value float64
 }
 
 // A scaleTrial is one work at one size.
@@ -112,33 +111,18 @@ func scaleTable(w *scaleWork, trials []*scaleTrial) *table {
 			longest = t.readings
 		}
 	}
-	out.head = append(out.head, "required", "met at full size")
 	for i, r := range longest {
-		cells, required, met := []string{r.title}, r.required(), none
+		cells := []string{r.title}
 		for _, t := range trials {
 			if i >= len(t.readings) {
 				cells = append(cells, "failed")
 				continue
 			}
-			got := t.readings[i].value
-			cells = append(cells, number(got))
-			if t.size == w.full && required != none {
-				met = metCell()[got >= r.atLeast && (r.atMost == 0 || got <= r.atMost)]
-			}
+			cells = append(cells, number(t.readings[i].value))
 		}
-		out.add(append(cells, required, met)...)
+		out.add(cells...)
 	}
 	return out
-}
-
-func (r *reading) required() string {
-	switch {
-	case r.atLeast > 0:
-		return fmt.Sprintf("≥ %g", r.atLeast)
-	case r.atMost > 0:
-		return fmt.Sprintf("≤ %g", r.atMost)
-	}
-	return none
 }
 
 // on runs f on a new cluster, and removes the cluster afterwards.

@@ -19,10 +19,8 @@ const (
 	sampledQueues = 21
 	// outageTimeout bounds a failover or a restart.
 	outageTimeout = 10 * time.Minute
-
-	requiredCreates   = 1000 // per second
-	requiredOutage    = 10   // seconds
-	requiredQueuesRSS = 600  // megabytes
+	// queuesBudget is the memory of the nodes in queuesInBudget.
+	queuesBudget = "--memory=600MB"
 )
 
 func scaleQueueName(i int) string { return "Q" + strconv.Itoa(i) }
@@ -33,7 +31,7 @@ func (t *scaleTrial) queues(ctx context.Context) error {
 		if err := t.createQueues(ctx, c); err != nil {
 			return err
 		}
-		if err := t.recordRSS(c, currentRSS, reading{title: "RSS, MB", atMost: requiredQueuesRSS}); err != nil {
+		if err := t.recordRSS(c, currentRSS, reading{title: "RSS, MB"}); err != nil {
 			return err
 		}
 		if err := t.killLeader(ctx, c); err != nil {
@@ -45,16 +43,14 @@ func (t *scaleTrial) queues(ctx context.Context) error {
 		if err := t.checkCounts(ctx, c); err != nil {
 			return err
 		}
-		return t.recordRSS(c, currentRSS, reading{title: "RSS after the restart, MB", atMost: requiredQueuesRSS})
+		return t.recordRSS(c, currentRSS, reading{title: "RSS after the restart, MB"})
 	})
 }
 
-func queuesBudget() string { return fmt.Sprintf("--memory=%dMB", requiredQueuesRSS) }
-
-// queuesInBudget is queues on nodes whose memory budget is the required RSS.
+// queuesInBudget is queues on nodes with a small memory budget.
 func (t *scaleTrial) queuesInBudget(ctx context.Context) error {
 	l := *t.launcher
-	l.holdfastArgs = append([]string{queuesBudget()}, l.holdfastArgs...)
+	l.holdfastArgs = append([]string{queuesBudget}, l.holdfastArgs...)
 	t.launcher = &l
 	return t.queues(ctx)
 }
@@ -69,18 +65,17 @@ func (t *scaleTrial) recordRSS(c *scaleCluster, field string, r reading) (err er
 
 func (t *scaleTrial) createQueues(ctx context.Context, c *scaleCluster) error {
 	for _, step := range []struct {
-		title    string
-		required float64
-		call     func(context.Context, int) error
+		title string
+		call  func(context.Context, int) error
 	}{
-		{"queues created per second", requiredCreates, func(ctx context.Context, i int) error {
+		{"queues created per second", func(ctx context.Context, i int) error {
 			return c.createQueue(ctx, scaleQueueName(i))
 		}},
-		{"consumers created per second", requiredCreates, func(ctx context.Context, i int) error {
+		{"consumers created per second", func(ctx context.Context, i int) error {
 			_, err := c.js.CreateConsumer(ctx, scaleQueueName(i), jetstream.ConsumerConfig{Durable: scaleConsumer})
 			return err
 		}},
-		{"first publishes per second", 0, func(ctx context.Context, i int) error {
+		{"first publishes per second", func(ctx context.Context, i int) error {
 			_, err := c.js.Publish(ctx, scaleQueueName(i), []byte("job"))
 			return err
 		}},
@@ -89,7 +84,7 @@ func (t *scaleTrial) createQueues(ctx context.Context, c *scaleCluster) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", step.title, err)
 		}
-		t.record(reading{title: step.title, value: float64(t.size) / took, atLeast: step.required})
+		t.record(reading{title: step.title, value: float64(t.size) / took})
 	}
 	return nil
 }
@@ -112,7 +107,7 @@ func (t *scaleTrial) killLeader(ctx context.Context, c *scaleCluster) error {
 	if err := t.awaitJobs(ctx, c); err != nil {
 		return err
 	}
-	t.record(reading{title: "failover, s", value: time.Since(began).Seconds(), atMost: requiredOutage})
+	t.record(reading{title: "failover, s", value: time.Since(began).Seconds()})
 	if err := leader.start(); err != nil {
 		return err
 	}
@@ -151,7 +146,7 @@ func (t *scaleTrial) restartAll(ctx context.Context, c *scaleCluster) error {
 	if err := t.awaitJobs(ctx, c); err != nil {
 		return err
 	}
-	t.record(reading{title: "restart of all nodes, s", value: time.Since(began).Seconds(), atMost: requiredOutage})
+	t.record(reading{title: "restart of all nodes, s", value: time.Since(began).Seconds()})
 	return nil
 }
 

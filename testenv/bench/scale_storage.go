@@ -8,13 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-const (
-	requiredDiskRatio   = 1.5
-	requiredDrainedDisk = 256 // megabytes
-	requiredSlowdown    = 1.5
-
-	ephemeralRounds = 8
-)
+const ephemeralRounds = 8
 
 // backlog fills a work queue and measures memory and disk use, then the same on JetStream.
 func (t *scaleTrial) backlog(ctx context.Context) error {
@@ -25,7 +19,7 @@ func (t *scaleTrial) backlog(ctx context.Context) error {
 	// JetStream writes the same files with either sync_interval, and does not rewrite them in the background.
 	theirs, err := t.queueUp(ctx, streamDefault, t.c.Settle/4)
 	if err == nil {
-		t.record(reading{title: "settled disk, Holdfast / JetStream", value: ours / theirs, atMost: requiredDiskRatio})
+		t.record(reading{title: "settled disk, Holdfast / JetStream", value: ours / theirs})
 	}
 	return err
 }
@@ -73,11 +67,7 @@ func (t *scaleTrial) drained(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			r := reading{title: fmt.Sprintf("disk after %g s, MB", after.Seconds()), value: disk}
-			if after == t.c.Settle {
-				r.atMost = requiredDrainedDisk
-			}
-			t.record(r)
+			t.record(reading{title: fmt.Sprintf("disk after %g s, MB", after.Seconds()), value: disk})
 		}
 		return nil
 	})
@@ -101,7 +91,7 @@ func (t *scaleTrial) ephemeral(ctx context.Context) error {
 			}
 			t.record(reading{title: fmt.Sprintf("round %d, s", round+1), value: took[round]})
 		}
-		t.record(reading{title: "last round / first", value: took[ephemeralRounds-1] / took[0], atMost: requiredSlowdown})
+		t.record(reading{title: "last round / first", value: took[ephemeralRounds-1] / took[0]})
 		return nil
 	})
 }

@@ -19,19 +19,19 @@ func TestDocumentHasScaleMarkers(t *testing.T) {
 	}
 }
 
-func TestScaleTableJudgesOnlyTheFullSize(t *testing.T) {
+func TestScaleTableShowsWhereATrialFailed(t *testing.T) {
 	t.Parallel()
 	readings := func(rate, rss float64) []reading {
-		return []reading{{"rate", rate, 1000, 0}, {"RSS", rss, 0, 600}, {"other", 1, 0, 0}, {"restart", 1, 0, 10}}
+		return []reading{{"rate", rate}, {"RSS", rss}, {"other", 1}, {"restart", 1}}
 	}
 	got := scaleTable(&scaleWork{full: 100}, []*scaleTrial{
 		{size: 10, readings: readings(999, 600)}, {size: 100, readings: readings(1000, 601)[:3]},
 	})
 	want := [][]string{
-		{"rate", "999", "1,000", "≥ 1000", "yes"},
-		{"RSS", "600", "601", "≤ 600", "**no**"},
-		{"other", "1.00", "1.00", none, none},
-		{"restart", "1.00", "failed", "≤ 10", none},
+		{"rate", "999", "1,000"},
+		{"RSS", "600", "601"},
+		{"other", "1.00", "1.00"},
+		{"restart", "1.00", "failed"},
 	}
 	if diff := cmp.Diff(want, got.rows); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

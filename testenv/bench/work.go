@@ -26,8 +26,6 @@ type work struct {
 	length float64 // as a share of --duration
 	msgs   int     // the title may show it with %s
 
-	required float64 // ratio to JetStream always on three nodes
-
 	latency   bool // the median latency is compared instead of the rate
 	clustered bool // not on a single node
 	secure    bool // on clusters that encrypt the traffic between nodes
