@@ -212,5 +212,10 @@ func (r *steadyRun) measureLoad(ctx context.Context, s *jobSystem) (result stead
 	result.Kilobytes = float64(writtenAfter-written) / 1e3 / jobs
 	result.ServerCPU = (serverAfter - server).Seconds() * 1e6 / jobs
 	result.ClientCPU = (clientAfter - client).Seconds() * 1e6 / jobs
-	return result, nil
+	if s.queue == nil {
+		return result, nil
+	}
+	peak, err := largestRSS(s.pids, peakRSS)
+	result.PeakMiB = peak * megabyte / (1 << 20)
+	return result, err
 }

@@ -20,6 +20,7 @@ type steadyResult struct {
 	Drift                float64 // the median of the last part, divided by that of the first
 	Kilobytes            float64 // written to the device per job, by all servers
 	ServerCPU, ClientCPU float64 // µs per job
+	PeakMiB              float64 // the RSS of Holdfast's largest node, and 0 for a peer
 }
 
 // summarizeDelays takes the delays in the order of the jobs' planned moments.
@@ -64,7 +65,9 @@ func (c *steadyConfig) report(results map[kind][]steadyResult) string {
 		for _, k := range c.Systems {
 			rounds[k] = series{}
 			for round, result := range results[k] {
-				rounds[k][round] = figure(result)
+				if x := figure(result); x > 0 {
+					rounds[k][round] = x
+				}
 			}
 			cells = append(cells, value(rounds[k].spread()))
 		}
@@ -80,5 +83,6 @@ func (c *steadyConfig) report(results map[kind][]steadyResult) string {
 	addRow("Written by all servers, kB per job", func(r steadyResult) float64 { return r.Kilobytes })
 	addRow("CPU of all servers, µs per job", func(r steadyResult) float64 { return r.ServerCPU })
 	addRow("CPU of the client, µs per job", func(r steadyResult) float64 { return r.ClientCPU })
+	addRow("Peak RSS of a node, MiB", func(r steadyResult) float64 { return r.PeakMiB })
 	return fmt.Sprintf("Rounds: %d of %s\n\n%s", c.Rounds, c.describeLoad(), t)
 }

@@ -14,22 +14,30 @@ import (
 // count is the value of a count row.
 type count struct {
 	jobs, from uint64 // from is the sequence of the first job that was counted
-	text       []byte // the tenant
+	text       string // the tenant
 }
 
-func (s *Store) countOf(tenant jobs.Name) (c count) {
-	if s.mayCount && tenant != (jobs.Name{}) {
+func (s *Store) countOf(tenant jobs.Name) count {
+	if !s.mayCount || tenant == (jobs.Name{}) {
+		return count{}
+	}
+	c, cached := s.counts[tenant]
+	if !cached {
 		value, _ := s.rows.Get(s.rowKey(kindCount, tenant))
-		c.text = readNumbers(value, &c.jobs, &c.from)
+		c.text = string(readNumbers(value, &c.jobs, &c.from))
+		addToCache(s.counts, tenant, c)
 	}
 	return c
 }
 
 func (s *Store) putCount(tenant jobs.Name, c count) {
 	if c.jobs == 0 {
+		addToCache(s.counts, tenant, count{})
 		s.rows.Delete(s.rowKey(kindCount, tenant))
 		return
 	}
+	s.mayCount = true
+	addToCache(s.counts, tenant, c)
 	s.rows.Put(s.rowKey(kindCount, tenant), append(appendNumbers(c.jobs, c.from), c.text...))
 }
 
@@ -69,7 +77,7 @@ func (s *Store) Stored(job *jobs.Job, text func() string) {
 		if s.maxJobs(job.Tenant) == 0 {
 			return
 		}
-		c = count{from: job.Seq, text: []byte(text())}
+		c = count{from: job.Seq, text: text()}
 	}
 	c.jobs++
 	s.putCount(job.Tenant, c)
@@ -87,6 +95,7 @@ func (s *Store) Removed(job *jobs.Job) {
 func (s *Store) Purge() {
 	if s.mayCount {
 		s.rows.DeleteRange([]byte{kindCount}, []byte{kindCount + 1})
+		clear(s.counts)
 	}
 }
 
@@ -96,9 +105,8 @@ func (s *Store) NextCounted(after jobs.Name) (jobs.Name, bool) { return s.next(k
 // Describe returns the settings and the count of a tenant. The field Tenant is empty if it has neither.
 func (s *Store) Describe(tenant jobs.Name) jsapi.TenantInfo {
 	c := s.countOf(tenant)
-	text := string(c.text) // the next read may overwrite it
 	info := jsapi.TenantInfo{TenantSettings: s.Settings(tenant)}
-	info.Tenant = cmp.Or(info.Tenant, text)
+	info.Tenant = cmp.Or(info.Tenant, c.text)
 	if s.maxJobs(tenant) > 0 {
 		info.Jobs = new(c.jobs)
 	}

@@ -15,7 +15,7 @@ const (
 	kindCount                // by tenant
 )
 
-// maxCached bounds the settings in memory.
+// maxCached bounds the settings in memory, and also the counts.
 const maxCached = 1 << 15
 
 // Store holds the settings and counts of one queue.
@@ -27,6 +27,7 @@ type Store struct {
 
 	mayCount bool                 // there may be count rows
 	cache    map[jobs.Name]*entry // nil for a tenant without settings
+	counts   map[jobs.Name]count  // a copy of count rows; each job reads its tenant's row three times
 	key      [1 + len(jobs.Name{})]byte
 }
 
@@ -46,12 +47,15 @@ func Load(rows jobs.Rows) *Store {
 
 // Reload discards what is in memory.
 func (s *Store) Reload() {
-	*s = Store{rows: s.rows, cache: map[jobs.Name]*entry{}}
+	*s = Store{rows: s.rows, cache: map[jobs.Name]*entry{}, counts: map[jobs.Name]count{}}
 	key, value, found := s.rows.Seek([]byte{kindState}, []byte{kindCount + 1})
-	s.mayCount = found
-	if found && key[0] == kindState {
+	if !found {
+		return
+	}
+	if key[0] == kindState {
 		readNumbers(value, &s.defaultMaxJobs, &s.configured)
 	}
+	_, _, s.mayCount = s.rows.Seek([]byte{kindCount}, []byte{kindCount + 1})
 }
 
 func (s *Store) saveState() {
@@ -59,7 +63,6 @@ func (s *Store) saveState() {
 		s.rows.Delete([]byte{kindState})
 		return
 	}
-	s.mayCount = true
 	s.rows.Put([]byte{kindState}, appendNumbers(s.defaultMaxJobs, s.configured))
 }
 
@@ -93,14 +96,19 @@ func (s *Store) entryOf(tenant jobs.Name) *entry {
 	if value, ok := s.rows.Get(s.rowKey(kindSettings, tenant)); ok {
 		e = decodeEntry(value)
 	}
-	if len(s.cache) >= maxCached {
-		for arbitrary := range s.cache {
-			delete(s.cache, arbitrary)
+	addToCache(s.cache, tenant, e)
+	return e
+}
+
+// addToCache evicts an arbitrary tenant if the cache is full.
+func addToCache[V any](cache map[jobs.Name]V, tenant jobs.Name, value V) {
+	if len(cache) >= maxCached {
+		for arbitrary := range cache {
+			delete(cache, arbitrary)
 			break
 		}
 	}
-	s.cache[tenant] = e
-	return e
+	cache[tenant] = value
 }
 
 func decodeEntry(value []byte) *entry {
