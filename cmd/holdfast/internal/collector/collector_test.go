@@ -5,7 +5,6 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"testing"
-	"time"
 )
 
 func TestHeadroomFollowsTheCollectorsWork(t *testing.T) {
@@ -13,16 +12,21 @@ func TestHeadroomFollowsTheCollectorsWork(t *testing.T) {
 	const mib = 1 << 20
 	for name, c := range map[string]struct {
 		live, scanned, perSecond float64 // MiB
+		milliseconds             float64 // per collection
 		want                     int
 	}{
-		"a small heap":           {20, 5, 10, 100},
-		"buffers":                {200, 10, 10, 20},
-		"many pointers":          {400, 300, 10, 75},
-		"quick allocation":       {200, 10, 250, 50},
-		"very quick allocation":  {256, 10, 5000, 50},
-		"gigabytes of memtables": {4000, 10, 10, 10},
+		"a small heap":           {20, 5, 10, 16, 100},
+		"buffers":                {200, 10, 10, 16, 20},
+		"many pointers":          {400, 300, 10, 16, 75},
+		"quick allocation":       {200, 10, 256, 16, 51},
+		"slow collections":       {200, 10, 86, 48, 51},
+		"very quick allocation":  {256, 10, 5000, 16, 50},
+		"gigabytes of memtables": {4000, 10, 10, 16, 10},
 	} {
-		now := sample{live: c.live * mib, scanned: c.scanned * mib, allocated: c.perSecond * mib, cpu: time.Second}
+		now := sample{
+			live: c.live * mib, scanned: c.scanned * mib, allocated: c.perSecond * mib,
+			cpuSeconds: 1, collections: 2, collectorSeconds: 2 * c.milliseconds / 1000,
+		}
 		if got := choosePercent(sample{}, now); got != c.want {
 			t.Errorf("%s: got %d%%, want %d%%", name, got, c.want)
 		}
