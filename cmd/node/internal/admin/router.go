@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
@@ -29,6 +30,16 @@ func (t *router) handleRead(path string, h http.HandlerFunc) {
 	t.readable["GET "+path] = true
 }
 
+// serve serves a request that may use its route.
+func (t *router) serve(w http.ResponseWriter, r *http.Request) {
+	if strings.HasPrefix(r.URL.Path, "/v1/") { // holdfast dev serves these routes on the same port
+		http.Error(w, "404 page not found: this is a node's admin port; for the HTTP API, run holdfast http "+
+			"and use its port, which is 8080 by default", http.StatusNotFound)
+		return
+	}
+	t.mux.ServeHTTP(w, r)
+}
+
 // serveReadOnly serves a request that has the read-only token.
 func (t *router) serveReadOnly(w http.ResponseWriter, r *http.Request) {
 	// Without a pattern, the mux replies that there is no such route.
@@ -38,5 +49,5 @@ func (t *router) serveReadOnly(w http.ResponseWriter, r *http.Request) {
 			r.Method, r.URL.EscapedPath(), config.TokenFlag)})
 		return
 	}
-	t.mux.ServeHTTP(w, r.WithContext(console.WithReadOnly(r.Context())))
+	t.serve(w, r.WithContext(console.WithReadOnly(r.Context())))
 }

@@ -81,6 +81,17 @@ func TestSecurityReadOnlyTokenReachesOnlyTheListedRoutes(t *testing.T) {
 	}
 }
 
+func TestRouteOfTheHTTPAPINamesItsCommand(t *testing.T) {
+	t.Parallel()
+	handler := serverWithTokens(t).newHandler()
+	for _, token := range []string{adminToken, readOnlyToken} {
+		w := send(handler, http.MethodPost, "/v1/queues/HELLO/tasks/greet", token)
+		if w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "run holdfast http") {
+			t.Errorf("%d %s", w.Code, w.Body)
+		}
+	}
+}
+
 func TestSecurityReadOnlyTokenIsReloadedAndNeverEqualsTheAdminToken(t *testing.T) {
 	t.Parallel()
 	const next = "the-next-token-of-support"

@@ -138,7 +138,8 @@ func TestErasingAJobReachesItsLetterAndItsEarlierRecords(t *testing.T) {
 		n.confirm(n.Fetch(1)[0], "+TERM", "")
 		n.Call("STREAM.PURGE.H", "")
 		n.FailOver()
-		if n.jobCall("ERASE", m{"seq": 4}); n.countStored(secret) > 0 {
+		n.jobCall("ERASE", m{"seq": 4})
+		if n.countStored(secret) > 0 {
 			t.Error("a dead letter that has outlived its record is left")
 		}
 	})

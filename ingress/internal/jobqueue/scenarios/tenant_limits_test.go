@@ -66,7 +66,8 @@ func TestTenantSettingsAreMergedAndSurvive(t *testing.T) {
 			t.Fatalf("the list is %+v with the defaults %+v", page.Tenants, page.TenantDefaults)
 		}
 		applied := n.Group.Applied()
-		if n.setTenant("acme", m{"weight": 5}); n.Group.Applied() != applied {
+		n.setTenant("acme", m{"weight": 5})
+		if n.Group.Applied() != applied {
 			t.Error("a change of nothing was written")
 		}
 		n.configureQueue(m{"tenant_max_jobs": nil, "tenants": m{"acme": nil}})
@@ -245,7 +246,8 @@ func TestTenantListHasEveryTenantOnce(t *testing.T) {
 			from = page.Next
 		}
 		slices.Sort(got)
-		if slices.Sort(want); !slices.Equal(got, want) {
+		slices.Sort(want)
+		if !slices.Equal(got, want) {
 			t.Errorf("the pages have %q", got)
 		}
 	})
