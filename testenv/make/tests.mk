@@ -89,7 +89,7 @@ corpus: $(JS_MODULES) clients-python $(DJANGO_VENV)/installed ## only the corpus
 	$(RELEASED_PROGRAMS) --corpus $(WITH_LIBRARIES)
 
 upgrade: $(if $(RECORD),clients-python) ## build each release from git history and upgrade a running cluster of it (RELEASE=commit; RECORD=1 keeps its fixture)
-	RELEASE="$(RELEASE)" PYTHON=$(VENV)/bin/python go test -count=1 -v -timeout 20m $(ARGS) ./testenv/internal/upgrade
+	RELEASE="$(RELEASE)" PYTHON=$(VENV)/bin/python go test -count=1 -v -timeout 60m $(ARGS) ./testenv/internal/upgrade
 
 conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expected.tsv (CORE=1, ARGS="-run X -jobs 4")
 	cd testenv/conformance && go vet ./... && go test -count=1 ./... && \

@@ -186,8 +186,12 @@ func (r *readers) finish(i int) {
 
 var anyTime = regexp.MustCompile(`\d{4}-\d\d-\d\d[T ][\d:.]+(Z| \+0000 UTC)`)
 
+// addedKeys matches the JSON keys that replies have gained since a release.
+var addedKeys = regexp.MustCompile(`,"queue_id":"\w+"`)
+
 func (r *readers) note(format string, args ...any) {
-	r.seen = append(r.seen, anyTime.ReplaceAllString(fmt.Sprintf(format, args...), "TIME"))
+	text := addedKeys.ReplaceAllString(fmt.Sprintf(format, args...), "")
+	r.seen = append(r.seen, anyTime.ReplaceAllString(text, "TIME"))
 }
 
 // call notes the reply to a request. Of an error it notes only the codes.
