@@ -210,6 +210,11 @@ func TestAnExportOfACorruptArchiveFailsAndNamesTheObject(t *testing.T) {
 	wantExport(t, shell.ExitUsage, samples[0], "--at=", "not a time")
 	wantExport(t, shell.ExitFailed, t.TempDir(), "", "no archive")
 	wantExport(t, shell.ExitUsage, filepath.Join(place, "typo"), "", "create or mount")
+
+	place, bases, _ = copySample()
+	queueTest{t: t}.must(os.RemoveAll(filepath.Dir(bases[0])))
+	wantRun(t, shell.ExitFailed, []string{"archive", "status", place}, "no restorable moment")
+	wantRun(t, shell.ExitUsage, []string{"archive", "run", place, "--keep", "7"}, "has no unit")
 }
 
 func TestARolledBackDiskBreaksTheArchivedLog(t *testing.T) {

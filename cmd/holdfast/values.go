@@ -72,6 +72,14 @@ func parseTimeout(text string) (time.Duration, error) {
 	return d, err
 }
 
+// parsePeriod reads a duration that needs a unit, because a bare number could be meant as hours, days or copies.
+func parsePeriod(text string) (time.Duration, error) {
+	if _, err := strconv.ParseFloat(text, 64); err == nil {
+		return 0, fmt.Errorf("%q has no unit; give a period such as 6h or 7d", text)
+	}
+	return parseTimeout(text)
+}
+
 // parseWait reads a duration for a field whose zero value means its default. An explicit 0 means no wait, and becomes
 // the shortest duration.
 func parseWait(text string) (time.Duration, error) {

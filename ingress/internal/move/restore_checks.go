@@ -113,7 +113,7 @@ func (r *restore) readEmpty(row *record.StreamRow) (existingStream, error) {
 	case state.Messages == 0 || d.Config.HistoryFor() != "":
 	case isQueue:
 		err = waitError(fmt.Sprintf("the existing queue %q has jobs or schedules; stop its producers and let its workers "+
-			`finish, or run "holdfast queue purge"`, row.Name))
+			"finish, or restore into a temporary node with --into", row.Name))
 	default:
 		err = waitError(fmt.Sprintf(`the existing stream %q has dead letters; run "holdfast queue redrive" or `+
 			`"holdfast queue purge --dead"`, row.Name))

@@ -365,6 +365,26 @@ func TestAMissingObjectBeginsANewChain(t *testing.T) {
 	w.wantExact(w.now)
 }
 
+func TestAnEmptiedArchiveGetsNewBasesWithinAMinute(t *testing.T) {
+	w := newWorld(t)
+	w.work(3, time.Second)
+	for _, key := range slices.Concat(w.keys("base"), w.keys("log")) {
+		w.must(w.store.Delete(t.Context(), key))
+	}
+	w.upkeep.baseCheckDue = time.Time{}
+	w.work(5, time.Second)
+	w.wantExact(w.now)
+}
+
+func TestAMomentAfterTheEndFailsUntilItIsStored(t *testing.T) {
+	w := newWorld(t)
+	w.work(3, time.Second)
+	moment := w.now.Add(700 * time.Millisecond)
+	w.wantFailure(moment, "after the end of the archive")
+	w.work(1, time.Second)
+	w.wantExact(moment)
+}
+
 func TestTwoArchiversForkTheChain(t *testing.T) {
 	w := newWorld(t)
 	first := w.archiver

@@ -7,13 +7,18 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/chain"
 )
 
-// upkeepRetry is the longest pause after a listing or a deletion has failed.
-const upkeepRetry = 10 * time.Minute
+const (
+	// upkeepRetry is the longest pause after a listing or a deletion has failed.
+	upkeepRetry = 10 * time.Minute
+	// baseCheckEvery is how soon the archiver notices that somebody has emptied the archive.
+	baseCheckEvery = time.Minute
+)
 
-// upkeep is the state of the task that lists the archive once per base period, checks it, and prunes it.
+// upkeep is the state of the task that lists the archive once per base period, checks it, and prunes it. In between,
+// the task checks only that the current bases exist.
 type upkeep struct {
-	result chan error // nil unless the task runs
-	due    time.Time
+	result            chan error // nil unless the task runs
+	due, baseCheckDue time.Time
 }
 
 func (a *archiver) tendUpkeep(ctx context.Context) {
@@ -28,15 +33,21 @@ func (a *archiver) tendUpkeep(ctx context.Context) {
 		}
 		if err != nil {
 			a.monitor.warn("cannot check and prune the archive: " + err.Error())
-			u.due = time.Now().Add(min(a.BaseEvery, upkeepRetry))
+			u.due = time.Now().Add(min(time.Until(u.due), upkeepRetry))
 		}
 	default:
 	}
-	if u.result != nil || time.Now().Before(u.due) {
+	now := time.Now()
+	if u.result != nil || (now.Before(u.due) && now.Before(u.baseCheckDue)) {
 		return
 	}
 	result, tip, tipID := make(chan error, 1), a.tip, a.tipID
-	*u = upkeep{result: result, due: time.Now().Add(a.BaseEvery)}
+	u.result, u.baseCheckDue = result, now.Add(baseCheckEvery)
+	if now.Before(u.due) {
+		a.background.Go(func() { result <- a.archive.CheckBases(ctx, tip) })
+		return
+	}
+	u.due = now.Add(a.BaseEvery)
 	a.background.Go(func() { result <- a.checkAndPrune(ctx, tip, tipID) })
 }
 

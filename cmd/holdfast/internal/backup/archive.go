@@ -3,6 +3,7 @@ package backup
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/archiver"
@@ -25,10 +26,6 @@ func (c *archiveRunCmd) Run(env *shell.Env) error {
 		return shell.Usage(fmt.Errorf("--interval: is %v; give %v to %v", c.Interval, minInterval, maxInterval))
 	case c.BaseEvery < c.Interval:
 		return shell.Usage(fmt.Errorf("--base-every: is %v; give at least --interval, such as 6h", c.BaseEvery))
-	case c.Keep <= 0:
-		return shell.Usage(fmt.Errorf("--keep: is %v; give a period, such as 72h", c.Keep))
-	case c.Timeout <= 0:
-		return shell.Usage(fmt.Errorf("--timeout: is %v; give a period, such as 60s", c.Timeout))
 	}
 	store, err := objectstore.Open(c.Place)
 	if err != nil {
@@ -87,13 +84,16 @@ func (c *archiveStatusCmd) Run(env *shell.Env) error {
 		}
 		clusters = append(clusters, statusOf(catalog, ranges))
 	}
-	if printed, err := (&operate.Flags{JSON: c.JSON}).Print(env, map[string]any{"clusters": clusters}); printed {
-		return err
+	printed, err := (&operate.Flags{JSON: c.JSON}).Print(env, map[string]any{"clusters": clusters})
+	if !printed {
+		for i := range clusters {
+			clusters[i].print(env)
+		}
 	}
-	for i := range clusters {
-		clusters[i].print(env)
+	if err == nil && !slices.ContainsFunc(clusters, func(s clusterStatus) bool { return len(s.Restorable) > 0 }) {
+		return errors.New(`the archive has no restorable moment; see the log of "holdfast archive run"`)
 	}
-	return nil
+	return err
 }
 
 func statusOf(catalog *chain.Catalog, ranges []chain.Range) clusterStatus {

@@ -56,6 +56,10 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 		}
 		return fmt.Errorf("no backup was written: %w", placeError(err))
 	}
+	if at.After(result.Created) {
+		warn(env, "the backup ends %v before --at, so it lacks the jobs of that period",
+			at.Sub(result.Created).Round(time.Microsecond))
+	}
 	for _, group := range slices.Sorted(maps.Keys(result.Stale)) {
 		asOf := result.Stale[group]
 		warn(env, "group %d had no leader, so its streams are as of %s, which is %v earlier",

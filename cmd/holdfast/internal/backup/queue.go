@@ -12,6 +12,9 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
+// dryRunTimeout bounds each request of a plain --dry-run, which scripts also use while the cluster is down.
+const dryRunTimeout = 2 * time.Second
+
 // Run restores one queue into a running cluster. It verifies the whole backup before it sends anything.
 func (c *QueueCmd) Run(env *shell.Env) error {
 	ctx, cancel := env.UntilSignal()
@@ -37,6 +40,9 @@ func (c *QueueCmd) Run(env *shell.Env) error {
 	}
 	found.saved.ReplaceEmpty, found.saved.KeepSequences = c.ReplaceEmpty, c.KeepSequences
 	if c.DryRun {
+		if !c.SkipEnded {
+			c.Client.Timeout = min(c.Client.Timeout, dryRunTimeout)
+		}
 		err = c.findEnded(ctx, env, found, ctx.Err)
 	} else {
 		err = c.restore(ctx, env, found, whole)
@@ -50,7 +56,10 @@ func (c *QueueCmd) Run(env *shell.Env) error {
 func (c *QueueCmd) restore(ctx context.Context, env *shell.Env, q *foundQueue, backup func() *io.SectionReader) error {
 	target := &c.Client
 	if c.Into != 0 {
-		target = &operate.Flags{Admin: fmt.Sprint("http://127.0.0.1:", c.Into), Timeout: c.Client.Timeout}
+		// A node that was started in this shell has the token of HOLDFAST_ADMIN_TOKEN_FILE. A node without one ignores it.
+		target = &operate.Flags{
+			Admin: fmt.Sprint("http://127.0.0.1:", c.Into), TokenFile: c.Client.TokenFile, Timeout: c.Client.Timeout,
+		}
 	}
 	upload := queueUpload{env: env, client: target, queue: &q.saved, backup: backup}
 	upload.onBegun = func() error {
@@ -74,7 +83,8 @@ func (c *QueueCmd) openBackup(ctx context.Context, env *shell.Env) (*os.File, er
 		err = fmt.Errorf("%s is not a regular file", c.File)
 	}
 	if err != nil {
-		return nil, shell.Usage(fmt.Errorf(`%w; give the queue, and then a file that "holdfast backup" wrote`, err))
+		return nil, shell.Usage(fmt.Errorf(`%w; give the queue, and then a file that "holdfast backup" or `+
+			`"holdfast archive export" wrote`, err))
 	}
 	return os.Open(c.File)
 }
@@ -119,6 +129,8 @@ func (c *QueueCmd) printResult(env *shell.Env, q *foundQueue) error {
 		env.Line("  Past a deadline     %d (their TTLs or waits have timed out since the backup)", q.PassedDeadlines)
 	}
 	c.printEnded(env, q)
+	env.Line("The queue's settings and history are those of the backup, so the IDs of later jobs can be used again.\n" +
+		"If you have paused, limited or erased tenants since the backup, repeat that before the queue resumes.")
 	switch {
 	case c.DryRun:
 	case q.Consumers == 0:

@@ -35,7 +35,8 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 		err = fmt.Errorf("%s is not a regular file", c.File)
 	}
 	if err != nil {
-		return shell.Usage(fmt.Errorf("%w; give a file that \"holdfast backup\" wrote, or - for standard input", err))
+		return shell.Usage(fmt.Errorf(`%w; give a file that "holdfast backup" wrote, or - for standard input; `+
+			`for an archive, first run "holdfast archive export"`, err))
 	}
 	f, err := os.Open(c.File)
 	if err != nil {

@@ -30,7 +30,11 @@ type Plan struct {
 }
 
 // PlanAt returns a plan that ends at most MaxShortfall before a moment. Otherwise the error names the nearest moments.
+// A moment after the end of the archive always fails, because the archiver may be about to store it.
 func (c *Catalog) PlanAt(ctx context.Context, moment time.Time) (*Plan, error) {
+	if !c.reaches(moment) {
+		return nil, c.explainUnreachable(ctx, moment, nil)
+	}
 	var failure error
 	for chain := range c.chains() {
 		floor := chain.lastRestorableAt(moment)
@@ -48,6 +52,16 @@ func (c *Catalog) PlanAt(ctx context.Context, moment time.Time) (*Plan, error) {
 		}
 	}
 	return nil, c.explainUnreachable(ctx, moment, failure)
+}
+
+// reaches reports whether a restorable segment ends at a moment or later.
+func (c *Catalog) reaches(moment time.Time) bool {
+	for _, link := range c.links {
+		if link.restorable && !link.Time.Before(moment) {
+			return true
+		}
+	}
+	return false
 }
 
 // PlanLatest returns the plan for the newest restorable moment.
@@ -191,7 +205,8 @@ func (c *Catalog) explainUnreachable(ctx context.Context, moment time.Time, loss
 	case before == "":
 		cause = "is before the start of the archive"
 	case after == "":
-		cause = "is after the end of the archive, which an idle cluster extends once a minute"
+		cause = "is after the end of the archive; a running archiver stores it within --interval, " +
+			"or a minute if the cluster is idle"
 	}
 	return fmt.Errorf("%s %s; %s", moment.UTC().Format(TimeLayout), cause, nearest)
 }
