@@ -78,16 +78,19 @@ func (r *redaction) filter(at fieldPlace, value json.RawMessage) json.RawMessage
 		return r.filterObject(at, value)
 	case value[0] == '[':
 		return r.filterList(at, value)
-	case at.allowsScalar(value) && !r.hasSecret(value):
-		return value
+	case at.allowsScalar(value):
+		return r.maskSecrets(value)
 	}
 	r.omitted = append(r.omitted, at.path)
 	return nil
 }
 
-func (r *redaction) hasSecret(value json.RawMessage) bool {
+func (r *redaction) maskSecrets(value json.RawMessage) json.RawMessage {
 	text, _ := decode[string](value) // empty for other types
-	return r.secrets.mask(text) != text
+	if masked := r.secrets.mask(text); masked != text {
+		return json.RawMessage(toJSON(masked))
+	}
+	return value
 }
 
 func (r *redaction) filterObject(at fieldPlace, object json.RawMessage) json.RawMessage {

@@ -80,9 +80,19 @@ func (j *Job) postpone(err error) {
 	j.sendReply("+SNOOZE "+formatDelay(delay), nil, j.checkOutcome)
 }
 
-// withHoldAdvice adds a line to the stored error of a last attempt or try, if that error has a hold.
+const holdAdvice = "This hold has used the last attempt. With holdfast.UseNoAttempt, a hold uses none."
+
+// warnOfLastHold logs holdAdvice if the error of a last attempt has a hold. Programs compare the stored error, so that
+// stays as it is.
+func (j *Job) warnOfLastHold(err error) {
+	if _, found := findHold(err); found {
+		jobHost{j}.warn(adviceError{fmt.Errorf("a job is dead. %s", holdAdvice), "last hold"})
+	}
+}
+
+// withHoldAdvice adds a line to the report of a step's last try, if its error has a hold.
 func withHoldAdvice(text string, err error) string {
-	const advice = "\nThis hold has used the last attempt. With holdfast.UseNoAttempt, a hold uses none."
+	const advice = "\n" + holdAdvice
 	if _, found := findHold(err); !found {
 		return text
 	}

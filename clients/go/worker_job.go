@@ -361,7 +361,7 @@ func (j *Job) sendFailure(err error) {
 	text := errorText(err, j.secrets())
 	permanent := errors.As(err, new(permanentError))
 	if j.LastAttempt() && !permanent {
-		text = withHoldAdvice(text, err)
+		j.warnOfLastHold(err)
 	}
 	var retry retryError
 	switch {

@@ -102,5 +102,8 @@ test("the test client stores a masked error, and throws the original", async () 
   const memory = new TestClient(client);
   const job = await task.enqueue();
   await assert.rejects(memory.drain(), { message: "sk_1 sk_2" });
-  await assert.rejects(job.result(), { lastError: /^PermanentError: \*{3} \*{3}\n.*sig=\*{3}\n/s, fields: {} });
+  await assert.rejects(job.result(), {
+    lastError: /^PermanentError: \*{3} \*{3}\n.*sig=\*{3}\n/s,
+    fields: { account: "***" },
+  });
 });

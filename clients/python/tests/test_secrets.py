@@ -63,4 +63,4 @@ def test_only_the_stored_copies_are_masked() -> None:
         assert handle.info().errors[0].count(masked) == 2
         with pytest.raises(errors.JobDeadError) as raised:
             handle.result()
-        assert raised.value.fields == {"order": 17}
+        assert raised.value.fields == {"order": 17, "detail": "*** /?sig=***"}

@@ -88,7 +88,9 @@ var holdCases = []parityCase{
 		c.start()
 		c.runOf(first, 1).send("fail", holding("tenant", 5*hourMS)).ok()
 		c.ends(first, "dead", "HTTP 429")
-		c.namesTheOption(first)
+		if !c.inMemory {
+			c.awaitLog("This hold has used the last attempt. With ")
+		}
 		c.finishInOrder(c.add(ofOther))
 		c.finishInOrder(c.add(nil))
 		c.isHeld(held)

@@ -7,7 +7,7 @@ export type Trust = "application" | "dependency" | "body" | "input";
 export interface FieldOptions {
   keep: readonly string[];
   omit: readonly string[];
-  /** Masks the secrets in a message. A field that it would change is left out. */
+  /** Masks the secrets in a message, and in the fields that are stored. */
   mask: (text: string) => string;
 }
 
@@ -99,8 +99,10 @@ export class Redaction {
 
   #value(trust: Trust, key: string, value: unknown, path: string): unknown {
     if (Array.isArray(value)) return this.#list(trust, key, value, path);
-    if (typeof value === "string" && this.options.mask(value) !== value) return this.#omit(path);
-    if (!isObject(value)) return allowsScalar(trust, key, value) ? value : this.#omit(path);
+    if (!isObject(value)) {
+      if (!allowsScalar(trust, key, value)) return this.#omit(path);
+      return typeof value === "string" ? this.options.mask(value) : value;
+    }
     const members = Object.entries(value).map(([name, item]) => [name, this.field(trust, name, item, `${path}.${name}`)]);
     const kept = members.filter(([, item]) => item !== undefined);
     return kept.length === 0 && members.length > 0 ? undefined : Object.fromEntries(kept);

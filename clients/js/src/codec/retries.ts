@@ -24,7 +24,7 @@ function parseRetryAfter(text: string, warn?: Warn): number {
   return millis;
 }
 
-/** Returns the last line for the stored error of a last attempt or try. It is empty unless the error has a hold. */
+/** Returns the line that follows the report of a last attempt or try. It is empty unless the error has a hold. */
 export function holdAdvice(error: unknown): string {
   if (!isHoldScope(holdOf(error))) return "";
   return "\nThis hold has used the last attempt. With usesAttempt: false, a hold uses none.";

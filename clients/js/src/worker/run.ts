@@ -434,7 +434,8 @@ export class Run implements Host {
       error instanceof PermanentError || this.#batches?.failures.has(error) || hasFailedStep(error) ? "+TERM" : "-NAK";
     headers += fieldsHeader(error, this.errorFields);
     const advice = this.job.lastAttempt ? holdAdvice(error) : "";
-    const text = describe(error, this.errorFields.mask).slice(0, 8192 - advice.length) + advice;
+    if (advice) this.warn(`a job is dead. ${advice.trim()}`, "last hold");
+    const text = describe(error, this.errorFields.mask).slice(0, 8192);
     return { headers, body: `${verb} ${text}`, failure: { error } };
   }
 

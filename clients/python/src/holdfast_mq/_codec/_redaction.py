@@ -42,7 +42,7 @@ class FieldOptions(NamedTuple):
     keep: tuple[str, ...] = ()
     omit: tuple[str, ...] = ()
     mask: Mask = Mask()
-    """Masks the secrets in a message. A field that it would change is left out."""
+    """Masks the secrets in a message, and in the fields that are stored."""
 
     def kept_below(self, prefix: str) -> list[str]:
         """Return the next name of each kept path that has this prefix."""
@@ -72,10 +72,10 @@ class Redaction:
     def _value(self, trust: Trust, key: str, value: Any, path: str) -> Any:
         if isinstance(value, list):
             return self._list(trust, key, value, path)
-        if isinstance(value, str) and self._options.mask(value) != value:
-            return self._omit(path)
         if not isinstance(value, dict):
-            return value if _allows_scalar(trust, key, value) else self._omit(path)
+            if not _allows_scalar(trust, key, value):
+                return self._omit(path)
+            return self._options.mask(value) if isinstance(value, str) else value
         members = {name: self.field(trust, name, item, path + ".") for name, item in value.items()}
         kept = {name: item for name, item in members.items() if item is not OMITTED}
         return OMITTED if value and not kept else kept

@@ -269,5 +269,5 @@ def _failed(job: Run, error: BaseException) -> Ending:
     marks = fields_header(error, job.task._error_fields) + (SUCCEEDED if permanent and job._succeeded else b"")
     text = describe(error, mask)
     if (advice := hold_advice(error)) and job.attempt == job._attempt_limit:
-        text += advice
+        job.task._warn_once("last hold", f"a job is dead. {advice.decode().strip()}")
     return Ending((b"+TERM " if permanent else b"-NAK ") + text, headers.encode() + marks, error)

@@ -41,7 +41,7 @@ def delay_of(error: BaseException) -> float | None:
 
 
 def hold_advice(error: BaseException) -> bytes:
-    """Return the last line for the stored error of a last attempt or try. It is empty unless the error has a hold."""
+    """Return the line that follows the report of a last attempt or try. It is empty unless the error has a hold."""
     if find_hold(error) is None:
         return b""
     return b"\nThis hold has used the last attempt. With uses_attempt=False, a hold uses none."
