@@ -97,6 +97,15 @@ func checkJobSize(job *Request) error {
 // batchRules has an entry for each batch that exists. It is true once a job waits for the batch, which closes it.
 type batchRules map[batchName]bool
 
+// isContinuedBy reports whether a job joins or awaits a batch that has begun.
+func (closed batchRules) isContinuedBy(job *memoryJob) bool {
+	batches := slices.Concat(splitNames(job.headers.get(hdrBatch)), job.awaitedBatches)
+	return slices.ContainsFunc(batches, func(batch string) bool {
+		_, known := closed[batchName{job.queue, job.Tenant, batch}]
+		return known
+	})
+}
+
 // admit records the batches of a job, or rejects it.
 func (closed batchRules) admit(job *memoryJob) error {
 	key := func(batch string) batchName { return batchName{job.queue, job.Tenant, batch} }

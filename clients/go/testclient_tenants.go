@@ -66,14 +66,18 @@ func (m *memory) countedJobs(name tenantName) (count int) {
 
 // countJob is called before a job is added to the open ones.
 func (m *memory) countJob(job *memoryJob) {
-	job.counted = len(m.tenants) > 0 && (m.tenants.maxJobs(job.tenantName()) > 0 || m.countedJobs(job.tenantName()) > 0)
+	if name := job.tenantName(); len(m.tenants) > 0 {
+		hasDefault := m.tenants[tenantName{queue: name.queue}].MaxJobs > 0
+		job.counted = hasDefault || m.tenants.maxJobs(name) > 0 || m.countedJobs(name) > 0
+	}
 }
 
-// checkTenantLimit rejects a new job of a full tenant, unless it is a child or takes the place of the job replaced.
+// checkTenantLimit rejects a new job of a full tenant, unless it continues work or takes the place of the job replaced.
 func (m *memory) checkTenantLimit(job, replaced *memoryJob) error {
 	limit := m.tenants.maxJobs(job.tenantName())
 	takesPlace := replaced != nil && replaced.State == "" && !replaced.finishes
-	if limit < 1 || takesPlace || job.headers.get(hdrParent) != "" || m.countedJobs(job.tenantName()) < limit {
+	continuesWork := job.headers.get(hdrParent) != "" || m.batchRules.isContinuedBy(job)
+	if limit < 1 || takesPlace || continuesWork || m.countedJobs(job.tenantName()) < limit {
 		return nil
 	}
 	description := fmt.Sprintf("tenant %q has reached its limit of %d stored jobs", job.Tenant, limit)

@@ -21,9 +21,15 @@ func TestTenantCommandsChangeAndShowLimits(t *testing.T) {
 		j.wantOf("tenant", code, command, texts...)
 	}
 	tenant(shell.ExitOK, "ls Q", "No tenant")
-	j.want(shell.ExitOK, "edit Q --tenant-max-jobs 2 --tenant-max-running 5", "--tenant-max-jobs unlimited -> 2")
+	j.want(shell.ExitOK, "edit Q --tenant-max-jobs 2", "--tenant-max-jobs unlimited -> 2")
+	j.want(shell.ExitOK, "edit Q --tenant-max-running 5")
 	j.want(shell.ExitOK, "info Q", "Tenant max jobs 2")
 	j.want(shell.ExitOK, "service add Q gpu render")
+	for range 2 {
+		j.want(shell.ExitOK, "add PLANS --tenant-max-jobs 7")
+	}
+	j.want(shell.ExitOK, "info PLANS", "Tenant max jobs 7")
+	j.want(shell.ExitFailed, "add PLANS --tenant-max-jobs 8", "exists with --tenant-max-jobs 7", "queue edit PLANS --tenant-max-jobs 8")
 
 	tenant(shell.ExitUsage, "edit Q acme", "--reset")
 	tenant(shell.ExitUsage, "edit Q acme --max-jobs 0", "above 0")
@@ -42,6 +48,9 @@ func TestTenantCommandsChangeAndShowLimits(t *testing.T) {
 	j.job(shell.ExitOK, "info Q 3", "holdfast tenant resume Q free")
 	tenant(shell.ExitOK, "ls Q", "acme 1 1 1 unlimited 3 5 2 full, limits for gpu free 0 1 5 unlimited 1 1 2 paused")
 	tenant(shell.ExitOK, "ls Q --limit 1 --json", `"partial": true`, "1 of 2 tenants")
+	tenant(shell.ExitOK, "edit Q free --max-running 9", `does not apply to the service "gpu"`)
+	tenant(shell.ExitOK, "edit Q free --service gpu --max-running 9")
+	tenant(shell.ExitOK, "edit Q free --reset", "Paused", "Burst 1 (default) Service gpu Max running 5 (default)")
 	tenant(shell.ExitOK, "resume Q free", "is not paused")
 	tenant(shell.ExitOK, "edit Q acme --max-running default --max-jobs unlimited", "Max jobs unlimited Max running 5 (default)")
 	tenant(shell.ExitOK, "edit Q acme --reset", "Weight 1 (default)")

@@ -1,5 +1,7 @@
 package jsapi
 
+import "time"
+
 // JobViewTenants fills JobListResponse.Tenants with the tenants that have settings, a count or jobs, in a stable but
 // arbitrary order. It accepts From and Limit, or Tenant for just that one. It needs feature level 15.
 const JobViewTenants JobView = "tenants"
@@ -35,4 +37,6 @@ type TenantInfo struct {
 	Queued uint64 `json:"queued"`
 	// Jobs is the number that is compared with the limit on stored jobs. It is nil if the tenant has no such limit.
 	Jobs *uint64 `json:"jobs,omitempty"`
+	// HeldUntil is the end of the tenant's longest hold, or zero; see Holds.
+	HeldUntil time.Time `json:"held_until,omitzero"`
 }

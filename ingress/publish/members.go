@@ -14,6 +14,12 @@ type childAdapter interface {
 	AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error)
 }
 
+// batchFinder is another optional extension of members.
+type batchFinder interface {
+	// ContinuesBatch reports whether a job joins or awaits a job batch that has begun.
+	ContinuesBatch(m record.Message) bool
+}
+
 // members notifies the job batches of a queue of the publishes that are not stored: duplicates and rejected jobs. A batch
 // needs them to know whether all its members have arrived.
 type members interface {

@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // hdrNoTenant states that a publisher has put no tenant into the subject. It lacks the prefix of the other job headers,
@@ -55,20 +56,27 @@ func (o *Op) addsJobUnderLimit() bool {
 		len(o.parsed.Schedule) == 0
 }
 
-// checkTenantLimit rejects a new job whose tenant is full. A child passes, because its parent could otherwise never finish.
+// checkTenantLimit rejects a new job whose tenant is full, unless it continues work in progress.
 // earlier counts the previous jobs of an atomic batch by tenant, and is nil outside of one.
 func (o *Op) checkTenantLimit(earlier map[string]uint64) *jsapi.Error {
 	if !o.addsJobUnderLimit() {
 		return nil
 	}
 	tenant := o.target.jobs.rules.TenantText(o.subject, o.header)
-	if err := o.target.jobs.tenants.Admit(tenant, earlier[tenant]); err != nil && !isChild(o.header) {
+	if err := o.target.jobs.tenants.Admit(tenant, earlier[tenant]); err != nil && !o.continuesWork() {
 		return err
 	}
 	if earlier != nil {
 		earlier[tenant]++
 	}
 	return nil
+}
+
+// continuesWork reports whether a job is a child, whose parent could otherwise never finish, or the rest of a fan-out. If
+// a fan-out failed halfway, each retry of its publisher would run the first half again.
+func (o *Op) continuesWork() bool {
+	finder, ok := o.target.batchMembers().(batchFinder)
+	return isChild(o.header) || (ok && finder.ContinuesBatch(record.Message{Subject: o.subject, Header: o.header}))
 }
 
 // idScope returns the tenant within which a message's ID must be unique, or the zero Name if that is the whole stream.

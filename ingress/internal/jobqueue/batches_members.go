@@ -56,6 +56,12 @@ func (c members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Err
 	return duplicateOf, nil
 }
 
+// ContinuesBatch reports whether a job joins or awaits a batch that has begun.
+func (c members) ContinuesBatch(m record.Message) bool {
+	links := c.linksOf(&m)
+	return c.set.HasAny(links.Batches) || c.set.HasAny(links.After)
+}
+
 // FreesID reports whether a publish may take the ID of the job seq: it asks for that, and the job is dead or cancelled.
 func (c members) FreesID(header []byte, seq uint64) bool {
 	if !jobs.ReusesID(header) {

@@ -60,12 +60,7 @@ func (e *TenantEdit) Plan() {
 		return
 	}
 	q := e.queue
-	defaults := q.tenantDefaults()
-	hasDefaultRate := defaults.Rate != ""
-	if e.service != "" {
-		hasDefaultRate = defaults.Services[e.service].Rate != ""
-	}
-	e.warnings = e.change.Warnings(e.service, hasDefaultRate)
+	e.warnings = e.change.Warnings(e.service, q.tenantDefaults())
 	changed := q.tenants.Apply(e.change)
 	if len(changed) == 0 {
 		return

@@ -93,11 +93,16 @@ func (x controlIndex) DescribeTenant(tenant string) jsapi.TenantInfo {
 // describeTenant also returns one of the tenant's queued jobs, or 0.
 func (x controlIndex) describeTenant(tenant jobs.Name) (info jsapi.TenantInfo, sample uint64) {
 	info = x.queue.tenants.Describe(tenant)
+	latest := x.queue.now()
 	for s := range x.allSchedulers {
 		load := s.TenantLoad(tenant)
 		info.Running += load.Running
 		info.Queued += load.Queued
 		sample = cmp.Or(sample, load.Sample)
+		if load.HeldUntil > latest {
+			latest = load.HeldUntil
+			info.HeldUntil = jobs.Timestamp(latest)
+		}
 	}
 	return info, sample
 }

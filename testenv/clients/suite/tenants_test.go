@@ -25,6 +25,8 @@ func TestTenants(t *testing.T) {
 			{"a paused tenant waits", pausesATenant},
 			{"a full tenant takes no new work", fillsATenant},
 			{"the workflow of a full tenant finishes", finishesTheWorkflowOfAFullTenant},
+			{"a fan-out that has begun passes the limit", finishesAFanOutAboveTheLimit},
+			{"the backlog counts after a downgrade", countsTheBacklogOfAnExemptTenant},
 			{"a redrive reaches one tenant", redrivesATenant},
 			{"an erase spares the neighbour", erasesATenant},
 			{"one job is erased", erasesAJob},
@@ -128,6 +130,30 @@ func finishesTheWorkflowOfAFullTenant(c *trial) {
 	r.finish(nil)
 	c.becomes(parent, "done")
 	c.acmeHas(object{"max_jobs": 1, "jobs": 0})
+}
+
+func finishesAFanOutAboveTheLimit(c *trial) {
+	c.acme("configure", object{"max_jobs": 1}).ok()
+	for range 3 {
+		c.add(object{"tenant": "acme", "batches": list{"b"}})
+	}
+	c.add(object{"tenant": "acme", "after": list{"b"}})
+	c.acmeIsFull()
+	next := object{"tenant": "acme", "batches": list{"next"}}
+	for range 2 { // a rejected member does not begin its batch
+		c.send("enqueue", object{"task": "remote", "args": object{}, "options": next}).fails("rejected", "stored jobs")
+	}
+}
+
+func countsTheBacklogOfAnExemptTenant(c *trial) {
+	c.manage("configure", object{"tenant_max_jobs": 2}).ok()
+	c.acme("configure", object{"max_jobs": "unlimited"}).ok()
+	for range 3 {
+		c.add(ofAcme)
+	}
+	c.acme("configure", object{"max_jobs": nil}).ok()
+	c.acmeHas(object{"queued": 3, "jobs": 3})
+	c.acmeIsFull()
 }
 
 func redrivesATenant(c *trial) {

@@ -59,13 +59,22 @@ export function checkJob(headers: Headers, payload: string): string | undefined 
   return `the job is too large: max_payload allows ${MAX_JOB} bytes, ${MAX_HEADERS} of them in headers; send a reference`;
 }
 
+const batchKey = (queue: string, headers: Headers, batch: string) =>
+  JSON.stringify([queue, headers["Holdfast-Tenant"], batch]);
+
 /** Knows which batches exist, and which of them a waiter has closed. */
 export class BatchRules {
   readonly #closed = new Map<string, boolean>();
 
+  /** Reports whether a job joins or awaits a batch that has begun. */
+  isContinuedBy(queue: string, headers: Headers): boolean {
+    const batches = ["Holdfast-Batch", "Holdfast-After"].flatMap((name) => headers[name]?.split(",") ?? []);
+    return batches.some((batch) => this.#closed.has(batchKey(queue, headers, batch)));
+  }
+
   /** Records the batches of a job, or returns why the server would reject it. */
   admit(queue: string, headers: Headers): string | undefined {
-    const key = (batch: string) => JSON.stringify([queue, headers["Holdfast-Tenant"], batch]);
+    const key = (batch: string) => batchKey(queue, headers, batch);
     const [joins = [], awaits = [], empty = []] = ["Batch", "After", "Empty"].map((name) =>
       headers[`Holdfast-${name}`]?.split(","),
     );

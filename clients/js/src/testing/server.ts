@@ -2,7 +2,6 @@
 import type { WireInfo } from "../codec/info.js";
 import { stringify } from "../codec/json.js";
 import { toMillis } from "../codec/options.js";
-import { holdAdvice } from "../codec/retries.js";
 import { OUTPUT } from "../codec/output.js";
 import type { ResultPage } from "../codec/results.js";
 import * as wire from "../codec/wire.js";
@@ -409,7 +408,7 @@ export class FakeServer implements Transport, Leases {
     const earlier = this.#sharing(job, "place", place)[0] ?? named ?? (headers["Holdfast-Replace"] ? undefined : unique);
     const takesPlace = unique && !unique.finishes && !unique.run;
     const passes = earlier ?? job.failed ?? headers["Holdfast-Parent"] ?? takesPlace;
-    const full = !passes && this.#management.tenants.check(job);
+    const full = !passes && !this.#batches.isContinuedBy(job.queue.name, headers) && this.#management.tenants.check(job);
     if (full) return { problem: full, reason: "tenant_full" };
     const problem = this.#batches.admit(job.queue.name, headers);
     if (problem) return earlier ? { seq: earlier.seq, duplicate: true } : { problem };
@@ -678,8 +677,8 @@ export class FakeServer implements Transport, Leases {
     job.errorFields = JSON.parse(wire.fromBase64(headers["X-Holdfast-Error-Fields"]) || "{}") as Record<string, unknown>;
     const reason = outcome.body.startsWith("+TERM") ? "term" : timedOut ? "timeout" : "nak";
     const { attempts, base, max } = policy(job);
-    const advice = ++job.failures < attempts ? "" : holdAdvice(failure.error);
-    const error = describe(failure.error, job.queue.client.fieldOptions.mask) + advice;
+    job.failures++;
+    const error = describe(failure.error, job.queue.client.fieldOptions.mask);
     if (job.failures < attempts && reason !== "term" && this.strict) {
       const delay = headers["Holdfast-Retry-After"];
       job.due = delay ? this.#after(delay) : this.now + Math.min(base * 2 ** Math.min(job.failures - 1, 60), max);

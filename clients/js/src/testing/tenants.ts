@@ -53,7 +53,8 @@ export class FakeTenants {
   /** Counts a job that is stored or redriven. */
   add(job: FakeJob): void {
     const name = job.headers["Holdfast-Tenant"];
-    if (this.#maxJobs(job.queue, name) > 0 || this.#count(job.queue, name) > 0) this.#get(job.queue, name).counted.add(job);
+    const limit = Math.max(this.#maxJobs(job.queue, name), Number(this.#get(job.queue).own.max_jobs ?? 0));
+    if (limit > 0 || this.#count(job.queue, name) > 0) this.#get(job.queue, name).counted.add(job);
   }
 
   describe(queue: QueueState, name: string | undefined): object {

@@ -247,11 +247,8 @@ func (q *queue) explainHold(ctx context.Context, job *jsapi.JobInfo) string {
 // explainTenantLimit explains a job that is held by its tenant's own limit, or by the default for all tenants.
 func explainTenantLimit(job *jsapi.JobInfo, cause, flag string) string {
 	if job.TenantLimit == "" {
-		return fmt.Sprintf(
-			`%s; "holdfast queue edit --tenant-%s" raises the limit, or "holdfast tenant edit" for this tenant.`,
-			cause,
-			flag,
-		)
+		return fmt.Sprintf(`%s; "holdfast queue edit --tenant-%s" raises the limit, or "holdfast tenant edit" for this `+
+			"tenant, with --service if a service runs the job.", cause, flag)
 	}
 	return fmt.Sprintf(`%s: its own limit is %s; "holdfast tenant edit --%s" raises it.`, cause, job.TenantLimit, flag)
 }

@@ -65,13 +65,19 @@ func (a *addCmd) ensure(ctx context.Context, c *client) (*parts, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(a.compareFixed(have.Queue), a.compareHistory(c, have.Queue), a.compare(c, have)); err != nil {
+	if err := cmp.Or(a.compareFixed(have.Queue), a.compareHistory(c, have.Queue), a.compare(ctx, c, have)); err != nil {
 		return nil, err
 	}
 	if err := a.create(ctx, c, have); err != nil {
 		return nil, err
 	}
-	return have, a.createHistory(ctx, c, have)
+	if err := a.createHistory(ctx, c, have); err != nil || a.TenantMaxJobs == nil {
+		return have, err
+	}
+	if err := c.setTenantMaxJobs(ctx, a.Name, *a.TenantMaxJobs); err != nil {
+		return nil, fmt.Errorf(`the queue exists, but without --tenant-max-jobs: %w; "holdfast queue edit" sets it`, err)
+	}
+	return have, nil
 }
 
 func (a *addCmd) find(ctx context.Context, c *client) (*parts, error) {
@@ -149,11 +155,18 @@ func (a *addCmd) compareFixed(have *jsapi.StreamConfig) error {
 }
 
 // compare rejects the other flags that differ from the existing settings, and explains how to apply them.
-func (a *addCmd) compare(c *client, have *parts) error {
+func (a *addCmd) compare(ctx context.Context, c *client, have *parts) error {
 	var changes []change
 	what, edit := "queue "+a.Name, []string{"holdfast", "queue", "edit", a.Name}
 	if have.Queue != nil {
 		changes = queueChanges(have.Queue, a.Queue.apply(have.Queue))
+	}
+	if have.Queue != nil && a.TenantMaxJobs != nil {
+		more, err := c.tenantMaxJobsChanges(ctx, a.Name, *a.TenantMaxJobs)
+		if err != nil {
+			return err
+		}
+		changes = append(changes, more...)
 	}
 	if have.History != nil {
 		changes = append(changes, historyChanges(have.History, a.History.apply(have.History))...)

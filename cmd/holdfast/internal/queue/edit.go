@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -130,19 +129,22 @@ func (e *editCmd) planTenants(ctx context.Context, c *client, plan *edit) error 
 	if e.TenantMaxJobs == nil {
 		return nil
 	}
-	if *e.TenantMaxJobs == 0 {
-		return errors.New("--tenant-max-jobs needs a number above 0, or unlimited")
-	}
-	have, err := c.Jobs.ListTenants(ctx, e.Name, "", 1)
+	changes, err := c.tenantMaxJobsChanges(ctx, e.Name, *e.TenantMaxJobs)
+	plan.add(e.Name, changes, func(ctx context.Context) error { return c.setTenantMaxJobs(ctx, e.Name, *e.TenantMaxJobs) })
+	return err
+}
+
+func (c *client) tenantMaxJobsChanges(ctx context.Context, queue string, want int) ([]change, error) {
+	have, err := c.Jobs.ListTenants(ctx, queue, "", 1)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	changes := differences([]change{{"--tenant-max-jobs", limit(have.Defaults.MaxJobs), limit(*e.TenantMaxJobs)}})
-	plan.add(e.Name, changes, func(ctx context.Context) error {
-		_, err := c.configure(ctx, e.Name, map[string]any{"tenant_max_jobs": *e.TenantMaxJobs})
-		return err
-	})
-	return nil
+	return differences([]change{{"--tenant-max-jobs", limit(have.Defaults.MaxJobs), limit(want)}}), nil
+}
+
+func (c *client) setTenantMaxJobs(ctx context.Context, queue string, maxJobs int) error {
+	_, err := c.configure(ctx, queue, map[string]any{"tenant_max_jobs": maxJobs})
+	return err
 }
 
 func (p *edit) add(name string, changes []change, send func(context.Context) error) {

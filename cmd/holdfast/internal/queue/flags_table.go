@@ -76,6 +76,7 @@ type addCmd struct {
 	Queue          queueSettings `embed:"" group:"Queue"`
 	KeyFromSubject bool          `help:"Run the jobs of one subject one at a time, in order. Fixed at creation." group:"Queue"`
 	TenantToken    *int          `placeholder:"N" help:"Take the tenant from this subject token, counted from 1, instead of the header Holdfast-Tenant. Fixed at creation." group:"Queue"`
+	TenantMaxJobs  *int          `type:"limit" placeholder:"N" help:"Reject a tenant's publishes while this many of its jobs are stored. A new queue is unlimited." group:"Queue"`
 
 	NoHistory bool            `help:"Keep no record of the jobs that have ended. Job IDs, results, errors and progress need one." group:"History"`
 	History   historySettings `embed:"" group:"History"`

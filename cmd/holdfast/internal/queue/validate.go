@@ -18,7 +18,7 @@ import (
 // Validate checks everything that does not depend on the server, so that a bad flag leaves nothing half created.
 func (a *addCmd) Validate() error {
 	err := cmp.Or(natsclient.CheckName("queue name", a.Name), natsclient.CheckName("--consumer", a.Consumer),
-		a.Queue.check(), a.History.check(), a.Workers.check())
+		a.Queue.check(), a.History.check(), a.Workers.check(), checkTenantMaxJobs(a.TenantMaxJobs))
 	if a.NoHistory && a.History.given() {
 		return errors.New("--no-history cannot be combined with the other history flags")
 	}
@@ -31,10 +31,18 @@ func (a *addCmd) Validate() error {
 // Validate rejects an edit that changes nothing.
 func (e *editCmd) Validate() error {
 	if e.Name != "" && reflect.ValueOf(e.Queue).IsZero() && e.Workers == (consumerSettings{}) &&
-		!e.AddHistory && !e.History.given() {
+		e.TenantMaxJobs == nil && !e.AddHistory && !e.History.given() {
 		return errors.New(`give a setting to change, such as --max-deliver 5; "holdfast queue edit --help" lists them`)
 	}
-	return cmp.Or(natsclient.CheckName("--consumer", e.Consumer), e.Queue.check(), e.History.check(), e.Workers.check())
+	return cmp.Or(natsclient.CheckName("--consumer", e.Consumer), e.Queue.check(), e.History.check(), e.Workers.check(),
+		checkTenantMaxJobs(e.TenantMaxJobs))
+}
+
+func checkTenantMaxJobs(maxJobs *int) error {
+	if maxJobs != nil && *maxJobs == 0 {
+		return errors.New("--tenant-max-jobs needs a number above 0, or unlimited")
+	}
+	return nil
 }
 
 func (s *queueSettings) check() error { return natsclient.CheckName("--dead-letter", s.DeadLetter) }

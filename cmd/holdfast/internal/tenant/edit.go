@@ -105,11 +105,34 @@ func (e *editCmd) Validate() error {
 // Run changes the settings that the flags name, and shows the tenant.
 func (e *editCmd) Run(p *natsclient.Process) error {
 	return e.Ref.run(p, func(ctx context.Context, c *natsclient.Client) error {
-		if err := e.Ref.configure(ctx, c, string(e.Service), e.patch()); err != nil {
+		var err error
+		if e.Reset && e.Service == "" {
+			err = e.Ref.resetLimits(ctx, c)
+		} else {
+			err = e.Ref.configure(ctx, c, string(e.Service), e.patch())
+		}
+		if err != nil {
 			return err
 		}
 		return e.Ref.show(ctx, c)
 	})
+}
+
+// resetLimits keeps a pause, because a customer who has not paid must not start running when the subscription ends.
+func (r *ref) resetLimits(ctx context.Context, c *natsclient.Client) error {
+	info, defaults, err := r.read(ctx, c)
+	if err != nil {
+		return err
+	}
+	if !info.Paused {
+		return r.configure(ctx, c, "", nil)
+	}
+	for service := range defaults.Services {
+		if err := r.configure(ctx, c, service, nil); err != nil {
+			return err
+		}
+	}
+	return r.configure(ctx, c, "", map[string]any{"max_running": 0, "rate": "", "burst": 0, "weight": 0, "max_jobs": 0})
 }
 
 // Run pauses a tenant.
@@ -134,6 +157,9 @@ func (r *ref) setPause(p *natsclient.Process, patch map[string]any, state string
 		}
 		return c.Print(info, func(w io.Writer) {
 			natsclient.Line(w, "Tenant %q of %s %s. It has %s.", info.Tenant, r.Queue, state, describeLoad(info))
+			if !info.HeldUntil.IsZero() {
+				natsclient.Line(w, "A worker has put the tenant on hold %s", r.describeHold(c, info))
+			}
 		})
 	})
 }

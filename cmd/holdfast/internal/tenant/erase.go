@@ -53,6 +53,11 @@ func (e *eraseCmd) Run(p *natsclient.Process) error {
 			return fmt.Errorf("%w; the tenant stays paused, and it is safe to repeat the command", err)
 		}
 		return c.Print(total, func(w io.Writer) {
+			if *total == (erased{Tenant: total.Tenant}) {
+				natsclient.Line(w, "Found no schedule, job, dead letter or record of tenant %q in %s. "+
+					"Check the tenant's name, unless it was erased before.", total.Tenant, r.Queue)
+				return
+			}
 			natsclient.Line(w, "Erased tenant %q from %s: %s, %s, %s and %s.", total.Tenant, r.Queue,
 				natsclient.Count(total.Schedules, "schedule"), natsclient.Count(total.Jobs, "job"),
 				natsclient.Count(total.DeadLetters, "dead letter"), natsclient.Count(total.Records, "record"))

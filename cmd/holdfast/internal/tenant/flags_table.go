@@ -38,7 +38,7 @@ type editCmd struct {
 	Weight     number           `once:"" placeholder:"N" help:"Share of the workers beside other busy tenants, 1 to 100. The default is 1."`
 	MaxJobs    number           `once:"" placeholder:"N" help:"Reject publishes while this many jobs are stored, or unlimited, or default for the queue's --tenant-max-jobs."`
 	Service    natsclient.Value `once:"" placeholder:"NAME" help:"Apply --max-running, --rate and --burst to this service instead of the default workers."`
-	Reset      bool             `help:"Remove all settings, including a pause. With --service, remove only the limits for that service."`
+	Reset      bool             `help:"Remove all limits and the weight. A pause stays. With --service, remove only the limits for that service."`
 }
 
 type pauseCmd struct {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -46,6 +47,9 @@ func describeRow(w io.Writer, t *jsapi.TenantInfo, defaults *jsapi.TenantSetting
 	var notes []string
 	if t.Paused {
 		notes = append(notes, "paused")
+	}
+	if !t.HeldUntil.IsZero() {
+		notes = append(notes, "on hold")
 	}
 	maxJobs := cmp.Or(t.MaxJobs, defaults.MaxJobs)
 	if t.Jobs != nil && *t.Jobs >= uint64(maxJobs) {
@@ -91,6 +95,9 @@ func (r *ref) show(ctx context.Context, c *natsclient.Client) error {
 		if info.Paused {
 			natsclient.Line(w, "Paused\tuntil: %s", c.CommandLine("holdfast", "tenant", "resume", r.Queue, info.Tenant))
 		}
+		if !info.HeldUntil.IsZero() {
+			natsclient.Line(w, "On hold\t%s", r.describeHold(c, info))
+		}
 		natsclient.Line(w, "Load\t%s", describeLoad(info))
 		natsclient.Line(w, "Weight\t%s", setting(info.Weight, 1, strconv.Itoa))
 		maxJobs := setting(info.MaxJobs, defaults.MaxJobs, limitText)
@@ -104,6 +111,11 @@ func (r *ref) show(ctx context.Context, c *natsclient.Client) error {
 			describeLimits(w, info.Services[service], defaults.Services[service])
 		}
 	})
+}
+
+func (r *ref) describeHold(c *natsclient.Client, info *jsapi.TenantInfo) string {
+	return fmt.Sprintf("for %v, or until: %s", time.Until(info.HeldUntil).Round(time.Second),
+		c.CommandLine("holdfast", "queue", "resume", r.Queue, "--tenant", info.Tenant))
 }
 
 func describeLimits(w io.Writer, own, defaults jsapi.TenantLimits) {

@@ -2,6 +2,7 @@ package batches
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -28,6 +29,14 @@ func (s *Set) Preview() *Preview {
 
 // Admit returns an error if the batches of a new job do not allow it to be stored.
 func (s *Set) Admit(links jobs.Links) *jsapi.Error { return (&Preview{set: s}).checkLinks(links) }
+
+// HasAny reports whether any of the batches exists.
+func (s *Set) HasAny(batches []jobs.Batch) bool {
+	return slices.ContainsFunc(batches, func(named jobs.Batch) bool {
+		_, exists := s.readBatch(named.Name)
+		return exists
+	})
+}
 
 // Admit is Set.Admit for the job that follows those admitted so far.
 func (p *Preview) Admit(links jobs.Links) *jsapi.Error {

@@ -118,7 +118,8 @@ func TestBadTenantSettingsChangeNothing(t *testing.T) {
 		if warnings := n.configureQueue(m{"tenants": m{"a": m{"burst": 5}}}); len(warnings) != 1 {
 			t.Errorf("a burst without a rate got the warnings %q", warnings)
 		}
-		if warnings := n.configureQueue(m{"consumer": m{jsapi.MetaTenantRate: "1/s"}, "tenants": m{"a": m{"burst": 6}}}); len(warnings) > 0 {
+		warnings := n.configureQueue(m{"consumer": m{jsapi.MetaTenantRate: "1/s"}, "tenants": m{"a": m{"burst": 6}}})
+		if len(warnings) != 1 || !strings.Contains(warnings[0], `does not apply to the service "gpu"`) {
 			t.Errorf("a burst under the default rate got the warnings %q", warnings)
 		}
 	})

@@ -35,6 +35,8 @@ type Change struct {
 	// Settings has the new settings of each tenant that the request names.
 	Settings       []jsapi.TenantSettings
 	defaultMaxJobs uint64
+	// newLimits has the positions in Settings whose limits for the default consumer have changed.
+	newLimits []int
 }
 
 // Prepare merges a request into the planned settings. It changes nothing.
@@ -66,6 +68,9 @@ func (s *Store) Prepare(req *declare.Changes) (*Change, *jsapi.Error) {
 		}
 		if isEmpty(&old) && !isEmpty(&settings) {
 			configured++
+		}
+		if settings.TenantLimits != old.TenantLimits {
+			c.newLimits = append(c.newLimits, len(c.Settings))
 		}
 		settings.Tenant = tenant
 		c.Settings = append(c.Settings, settings)
@@ -202,9 +207,13 @@ func parseRate(text string) (count int, period time.Duration) {
 }
 
 // Warnings describes the likely mistakes in a change of the limits for a service, or for the default consumer.
-// hasDefaultRate
-// is whether that consumer has a rate for all tenants.
-func (c *Change) Warnings(service string, hasDefaultRate bool) (warnings []string) {
+// defaults has the limits of a tenant without settings.
+func (c *Change) Warnings(service string, defaults *jsapi.TenantSettings) []string {
+	warnings := c.describeUncoveredServices(defaults)
+	hasDefaultRate := defaults.Rate != ""
+	if service != "" {
+		hasDefaultRate = defaults.Services[service].Rate != ""
+	}
 	for i := range c.Settings {
 		limits := c.Settings[i].TenantLimits
 		if service != "" {
@@ -216,6 +225,22 @@ func (c *Change) Warnings(service string, hasDefaultRate bool) (warnings []strin
 				"The burst of tenant %.64q has no effect without a rate. Set a rate, or clear the burst.",
 				c.Settings[i].Tenant,
 			))
+		}
+	}
+	return warnings
+}
+
+// describeUncoveredServices finds the services in which a tenant with new limits is still under the limits of all tenants.
+func (c *Change) describeUncoveredServices(defaults *jsapi.TenantSettings) (warnings []string) {
+	var none jsapi.TenantLimits
+	for _, service := range slices.Sorted(maps.Keys(defaults.Services)) {
+		i := slices.IndexFunc(c.newLimits, func(i int) bool {
+			return c.Settings[i].TenantLimits != none && c.Settings[i].Services[service] == none
+		})
+		if i >= 0 && defaults.Services[service] != none {
+			warnings = append(warnings, fmt.Sprintf("The new limit of tenant %.64q does not apply to the service %q, "+
+				"which has limits for all tenants. To change the limit there too, repeat the change with that service.",
+				c.Settings[c.newLimits[i]].Tenant, service))
 		}
 	}
 	return warnings

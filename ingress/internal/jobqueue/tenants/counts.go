@@ -56,6 +56,11 @@ func (s *Store) maxJobs(tenant jobs.Name) uint64 {
 	return uint64(max(cmp.Or(own, s.DefaultMaxJobs()), 0))
 }
 
+// isCounted is also true for a tenant that is exempt from the queue's default, so that its backlog counts after a downgrade.
+func (s *Store) isCounted(tenant jobs.Name) bool {
+	return s.maxJobs(tenant) > 0 || (s.defaultMaxJobs > 0 && tenant != jobs.Name{})
+}
+
 // MayLimit reports whether any tenant may have a limit on its stored jobs.
 func (s *Store) MayLimit() bool { return s.defaultMaxJobs > 0 || s.configured > 0 }
 
@@ -74,7 +79,7 @@ func (s *Store) Admit(tenant string, others uint64) *jsapi.Error {
 func (s *Store) Stored(job *jobs.Job, text func() string) {
 	c := s.countOf(job.Tenant)
 	if c.jobs == 0 {
-		if s.maxJobs(job.Tenant) == 0 {
+		if !s.isCounted(job.Tenant) {
 			return
 		}
 		c = count{from: job.Seq, text: text()}

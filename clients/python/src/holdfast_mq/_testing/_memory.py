@@ -503,7 +503,8 @@ class Memory(Connection):
         if same and not same.ended and "Holdfast-Replace" not in headers:
             old = same
         takes_place = same and same.state == "ready" and not same.finishes
-        if not (old or takes_place or "Holdfast-Parent" in headers or FAILURE in headers):
+        continues_work = "Holdfast-Parent" in headers or self._batch_rules[job.scope].is_continued_by(headers)
+        if not (old or takes_place or continues_work or FAILURE in headers):
             self._management.tenants.admit(job.scope)
         try:
             self._batch_rules[job.scope].admit(headers)

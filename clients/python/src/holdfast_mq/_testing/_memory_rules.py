@@ -90,6 +90,11 @@ class BatchRules:
         self._joined: set[str] = set()
         self._closed: set[str] = set()
 
+    def is_continued_by(self, headers: dict[str, str]) -> bool:
+        """Report whether a job joins or awaits a batch that has begun."""
+        batches = {batch for name in ("Batch", "After") for batch in headers.get(f"Holdfast-{name}", "").split(",")}
+        return not batches.isdisjoint(self._joined | self._closed)
+
     def admit(self, headers: dict[str, str]) -> None:
         """Record the batches of a job, or reject it."""
         joins, awaits, empty = ({*headers.get(f"Holdfast-{n}", "").split(",")} - {""} for n in ("Batch", "After", "Empty"))

@@ -57,7 +57,8 @@ class MemoryTenants:
 
     def add(self, job: Record) -> None:
         """Count a job that is stored or redriven."""
-        if self._max_jobs(job.scope) > 0 or self._count(job.scope):
+        default = self._tenants[job.scope[0], ""].own.get("max_jobs") or 0
+        if max(self._max_jobs(job.scope), default) > 0 or self._count(job.scope):
             self._tenants[job.scope].counted.add(job)
 
     def describe(self, scope: Scope) -> Json:
