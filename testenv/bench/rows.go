@@ -65,8 +65,9 @@ func alwaysTable(rows []row) *table {
 		"CPU µs per message: Holdfast", "always", "ratio",
 	}}
 	for _, r := range rows {
-		t.add(slices.Concat([]string{r.w.title, r.speed(holdfast), r.speed(streamAlways)},
-			[]string{ratio(r.ratioTo(streamAlways), noiseLow, noiseHigh), medianCell(r.cpu(holdfast))}, r.cost(streamAlways))...)
+		speed := []string{r.w.title, r.speed(holdfast), r.speed(streamAlways)}
+		speed = append(speed, ratio(r.ratioTo(streamAlways), noiseLow, noiseHigh))
+		t.add(slices.Concat(speed, []string{medianCell(r.cpu(holdfast))}, r.cost(streamAlways))...)
 	}
 	return t
 }
