@@ -99,8 +99,8 @@ func (x controlIndex) describeTenant(tenant jobs.Name) (info jsapi.TenantInfo, s
 		info.Running += load.Running
 		info.Queued += load.Queued
 		sample = cmp.Or(sample, load.Sample)
-		if load.HeldUntil > latest {
-			latest = load.HeldUntil
+		if until := s.TenantHeldUntil(tenant); until > latest {
+			latest = until
 			info.HeldUntil = jobs.Timestamp(latest)
 		}
 	}

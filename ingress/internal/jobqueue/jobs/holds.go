@@ -204,6 +204,9 @@ func (s *Scheduler) HeldUntil(tenant Name) int64 {
 	return max(s.holds.until, s.holds.tenantUntil(tenant), s.policy.pausedUntil(tenant))
 }
 
+// TenantHeldUntil returns the end of a tenant's own hold, which may have passed, or 0.
+func (s *Scheduler) TenantHeldUntil(tenant Name) int64 { return s.holds.tenantUntil(tenant) }
+
 // AtHoldLimit reports whether MaxHeldTenants are held.
 func (s *Scheduler) AtHoldLimit() bool { return s.holds.byEnd.Len() >= MaxHeldTenants }
 

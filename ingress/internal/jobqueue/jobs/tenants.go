@@ -114,13 +114,10 @@ type TenantLoad struct {
 	Running, Queued uint64
 	// Sample is the sequence of one of the queued jobs, or 0.
 	Sample uint64
-	// HeldUntil is the end of the tenant's own hold, which may have passed, or 0.
-	HeldUntil int64
 }
 
 // TenantLoad counts the leases of a tenant, and the jobs in its lanes. It changes nothing.
 func (s *Scheduler) TenantLoad(tenant Name) (load TenantLoad) {
-	load.HeldUntil = s.holds.tenantUntil(tenant)
 	if t := s.lanes.tenants[tenant]; t != nil {
 		load.Running = uint64(t.running)
 	}
