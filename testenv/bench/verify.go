@@ -32,7 +32,7 @@ type verifyConfig struct {
 	Gigabytes float64       `default:"5" help:"Random data that each replica stores and verifies."`
 	Rate      int           `default:"2000" help:"Jobs per second."`
 	Rounds    int           `default:"3" help:"Rounds; every value is a median over them."`
-	Duration  time.Duration `default:"2m" help:"Length of each load. It must outlast a verification."`
+	Duration  time.Duration `default:"6m" help:"Length of a load that must outlast a verification. The load alone runs a third as long."`
 }
 
 // A verifyRun alternates a steady load alone and the same load beside a verification, on one cluster.
@@ -116,7 +116,7 @@ func (r *verifyRun) fill(ctx context.Context) error {
 func (r *verifyRun) runRounds(ctx context.Context) (string, error) {
 	medians, p99s, seconds := [2]series{{}, {}}, [2]series{{}, {}}, series{}
 	for round := range r.Rounds {
-		alone, err := r.runLoad(ctx)
+		alone, err := r.runLoad(ctx, r.Duration/3)
 		if err != nil {
 			return "", err
 		}
@@ -140,8 +140,8 @@ func (r *verifyRun) runRounds(ctx context.Context) (string, error) {
 }
 
 // runLoad returns the delays in the order of the jobs' planned moments.
-func (r *verifyRun) runLoad(ctx context.Context) ([]float64, error) {
-	jobs := int(float64(r.Rate) * r.Duration.Seconds())
+func (r *verifyRun) runLoad(ctx context.Context, length time.Duration) ([]float64, error) {
+	jobs := int(float64(r.Rate) * length.Seconds())
 	reply, err := r.system.do(ctx, step{
 		Op: opSteady, Jobs: jobs, Millis: 1e3 / float64(r.Rate), Payload: steadyPayload, Parallel: jobHandlers, Workers: 1,
 	})
@@ -161,7 +161,7 @@ func (r *verifyRun) runLoadWhileVerifying(ctx context.Context) (delays []float64
 		took = time.Since(began)
 		done <- err
 	})
-	delays, err = r.runLoad(ctx)
+	delays, err = r.runLoad(ctx, r.Duration)
 	switch err := errors.Join(err, <-done); {
 	case err != nil:
 		return nil, 0, err

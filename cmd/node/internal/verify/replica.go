@@ -25,7 +25,7 @@ const (
 	jobExpiry = time.Minute
 	// After each step of stepBytes, a replica pauses for at least pauseFactor times as long as the step took.
 	stepBytes   = 128 << 10
-	pauseFactor = 4
+	pauseFactor = 9
 	// maxSleep bounds how long the close of a replica waits for its hasher.
 	maxSleep = 50 * time.Millisecond
 )
