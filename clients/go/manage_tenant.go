@@ -217,7 +217,7 @@ func (t *TenantHandle) Erase(ctx context.Context) error {
 	if err := t.Pause(ctx); err != nil {
 		return err
 	}
-	for range maxErasePasses {
+	for pass := range maxErasePasses {
 		found, err := t.erasePass(ctx)
 		if err == nil {
 			err = t.awaitWorkers(ctx)
@@ -225,9 +225,15 @@ func (t *TenantHandle) Erase(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !found {
-			return t.configure(ctx, "", nil)
+		if found {
+			continue
 		}
+		if pass == 0 {
+			t.queue.client.log().WarnContext(ctx,
+				"holdfast: Erase found no data of the tenant; check both names, unless the tenant was erased before",
+				"queue", t.queue.name, "tenant", t.name)
+		}
+		return t.configure(ctx, "", nil)
 	}
 	return rejectedf("tenant %q still gets new jobs, and stays paused: stop its producers, and erase it again", t.name)
 }

@@ -25,6 +25,8 @@ type jobTarget struct {
 
 	rejections rejections   // see UseRejections
 	tenants    tenantLimits // see UseTenants
+
+	rejectedFanOuts rejectedFanOuts
 }
 
 // UseJobs prepares the checks of a job queue, if t.Config describes one. Its plan.Stream must have an Indexer.

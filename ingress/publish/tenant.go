@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
@@ -62,14 +63,23 @@ func (o *Op) checkTenantLimit(earlier map[string]uint64) *jsapi.Error {
 	if !o.addsJobUnderLimit() {
 		return nil
 	}
-	tenant := o.target.jobs.rules.TenantText(o.subject, o.header)
-	if err := o.target.jobs.tenants.Admit(tenant, earlier[tenant]); err != nil && !o.continuesWork() {
-		return err
+	t := o.target.jobs
+	tenant := t.rules.TenantText(o.subject, o.header)
+	isAtomic := earlier != nil
+	err := t.tenants.Admit(tenant, earlier[tenant])
+	if !isAtomic {
+		err = cmp.Or(err, t.rejectedFanOuts.take(tenant, o.header))
 	}
-	if earlier != nil {
-		earlier[tenant]++
+	if err == nil || o.continuesWork() {
+		if isAtomic {
+			earlier[tenant]++
+		}
+		return nil
 	}
-	return nil
+	if !isAtomic {
+		t.rejectedFanOuts.add(tenant, o.header, err)
+	}
+	return err
 }
 
 // continuesWork reports whether a job is a child, whose parent could otherwise never finish, or the rest of a fan-out. If

@@ -2,6 +2,7 @@ package suite
 
 import (
 	"maps"
+	"strings"
 	"testing"
 )
 
@@ -201,6 +202,11 @@ func erasesATenant(c *trial) {
 		equal(c.t, "the neighbour's jobs that are "+state, len(decode[list](c.t, c.manage("jobs", object{"state": state}).ok())), count)
 	}
 	equal(c.t, "the ID is taken", c.add(named).Duplicate, false)
+
+	const warning = "found no data of the tenant"
+	equal(c.t, "the erase has warned", strings.Contains(c.logged(), warning), false)
+	c.manage("erase", object{"of_tenant": "acne"}).ok()
+	c.awaitLog(warning, "acne")
 }
 
 func erasesAJob(c *trial) {

@@ -151,7 +151,12 @@ export class TenantHandle {
         }
       }
       await this.#awaitWorkers();
-      if (!found) return this.#change(null);
+      if (found) continue;
+      if (pass === 0) {
+        const text = `erase found no data of the tenant "${this.name}"; check both names, unless it was erased before`;
+        this.#queue.log.write("warn", `queue ${this.#queue.name}: ${text}`);
+      }
+      return this.#change(null);
     }
     const remedy = "stop its producers, and erase it again";
     throw new HoldfastError("rejected", `tenant "${this.name}" still gets new jobs, and stays paused: ${remedy}`);

@@ -152,15 +152,19 @@ class TenantHandle:
     async def _erase(self) -> None:
         endpoint = self._queue._endpoint
         await self._change({"paused": True})
-        for _ in range(_MAX_PASSES):
+        for passes in range(_MAX_PASSES):
             found = False
             for selection in (part | {"tenant": self.name} for part in _PARTS):
                 for seqs in reversed(await _search(endpoint, selection)):
                     await _request(endpoint, "BULK", selection | {"action": "cancel", "erase": True, "seqs": seqs}, LONG)
                     found = True
             await self._await_workers()
-            if not found:
-                return await self._change(None)
+            if found:
+                continue
+            if passes == 0:
+                text = "queue %s: erase found no data of the tenant %r; check both names, unless it was erased before"
+                _io.log.warning(text, endpoint.name, self.name)
+            return await self._change(None)
         raise RejectedError(
             f"tenant {self.name!r} still gets new jobs, and stays paused: stop its producers, and erase it again"
         )

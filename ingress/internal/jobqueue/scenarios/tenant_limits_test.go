@@ -254,6 +254,38 @@ func TestTenantListHasEveryTenantOnce(t *testing.T) {
 	})
 }
 
+func TestRejectedFanOutStaysRejectedWhenSpaceIsFreed(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		member := func(batch, position string) []string {
+			return []string{jsapi.HdrJobTenant, "acme", jsapi.HdrJobBatch, batch, jsapi.HdrJobPosition, position}
+		}
+		wantRejected := func(batch, position string) {
+			t.Helper()
+			n.WantError(n.Send("s.a", header(member(batch, position)...), "x"), jsapi.CodeStreamStoreFailed, tenantIsFull)
+		}
+		n.setTenant("acme", m{"max_jobs": 1})
+		n.publishFor("acme")
+		wantRejected("whole", "0")
+		wantRejected("single", "0")
+		for i := range 1500 { // more than a generation of the server's memory
+			wantRejected(fmt.Sprint("other", i), "0")
+		}
+		n.setTenant("acme", m{"max_jobs": 2})
+		wantRejected("whole", "1")
+		wantRejected("whole", "2")
+		wantRejected("single", "1")
+		n.wantCounted("acme", 1)
+
+		n.PublishJob("s.a", member("single", "1")...) // a job that is repeated alone gets a new decision
+		n.setTenant("acme", m{"max_jobs": 3})
+		for _, position := range []string{"0", "1", "2", "3"} {
+			n.PublishJob("s.a", member("whole", position)...)
+		}
+		n.wantCounted("acme", 6)
+	})
+}
+
 func TestRedriveOfAFullTenantContinuesWithTheNextLeader(t *testing.T) {
 	t.Parallel()
 	var cfg Config
