@@ -19,7 +19,7 @@ const (
 )
 
 // verifyPeriodically verifies the groups that are due while this node leads the metadata group. It takes one group at a
-// time, so that no node reads faster than periodicRate. It skips groups with one replica.
+// time, so that no node reads faster than DefaultRate. It skips groups with one replica.
 func (v *Verifier) verifyPeriodically(ctx context.Context, interval time.Duration) {
 	started := time.Now()
 	task.Every(ctx, min(interval, periodicCheck), func() bool {
@@ -29,7 +29,7 @@ func (v *Verifier) verifyPeriodically(ctx context.Context, interval time.Duratio
 		for _, group := range v.view.Layout().AllGroups() {
 			due := ReadOutcomes(v.view)[group].isDue(time.Now(), interval)
 			if due && v.view.Meta.Leading() && len(v.view.Members(group)) > 1 {
-				_, _ = v.Verify(ctx, group, periodicRate, func(*Report) {}) // it logs and stores the result
+				_, _ = v.Verify(ctx, group, DefaultRate, func(*Report) {}) // it logs and stores the result
 			}
 		}
 		return true

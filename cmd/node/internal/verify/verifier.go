@@ -23,11 +23,10 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
-// The bytes per second that each replica reads.
+// The bytes per second that each replica reads. Three times the default more than doubles the p99 of "make bench-verify".
 const (
-	DefaultRate  = 64 << 20
-	MinRate      = 1 << 20
-	periodicRate = 16 << 20
+	DefaultRate = 8 << 20
+	MinRate     = 1 << 20
 )
 
 const (
