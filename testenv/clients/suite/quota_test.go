@@ -82,11 +82,22 @@ func playApprovalWorkflows(p *program) *atomic.Int64 {
 			do(r, "return", object{"value": approval})
 		}
 	}
+	// A queue at its quota delays new jobs, so only a job that has already started can be made to wait. Twenty drafts fit.
+	// The next ten runs therefore occupy all slots before any of them saves.
+	const fitting, slots = 20, 10
 	playing.Go(func() {
-		for {
+		var held []run
+		for count := 1; ; count++ {
 			select {
 			case started := <-p.runs:
-				playing.Go(func() { play(run{started, p}) })
+				held = append(held, run{started, p})
+				if count > fitting && count < fitting+slots {
+					continue
+				}
+				for _, r := range held {
+					playing.Go(func() { play(r) })
+				}
+				held = nil
 			case <-ctx.Done():
 				return
 			}
