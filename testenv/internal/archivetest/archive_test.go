@@ -168,13 +168,19 @@ func TestTheGuideUndoesThePurgeOfABusyQueue(t *testing.T) {
 	workers.stop()
 	rescuers.stop()
 
+	// The server also confirms the ack of a purged job. Only the history tells whether that ack came too late.
+	observer := newClients(t, c.URLs(), jobs)
+	wasRunning := func(id string, job *ledgerJob) bool {
+		ackedEarlier := slices.ContainsFunc(job.acked, restoreAt.After)
+		return job.started[0].Before(purged) && !ackedEarlier && observer.isUnknown("EMAILS", id)
+	}
 	var inFlight, running int
 	for id, job := range jobs.jobs {
 		switch {
 		case job.confirmed.IsZero():
 		case len(job.started) == 0 && job.sent.Before(purged) && job.confirmed.After(restoreAt):
 			inFlight++
-		case len(job.started) == 2 && job.started[0].Before(purged) && job.finished == 1:
+		case len(job.started) == 2 && wasRunning(id, job):
 			running++
 		case len(job.started) != 1:
 			t.Errorf("the job %s has run %d times: %+v", id, len(job.started), job)

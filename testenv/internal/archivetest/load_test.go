@@ -25,9 +25,8 @@ type ledger struct {
 type ledgerJob struct {
 	queue           string
 	sent, confirmed time.Time
-	// started has the start of each run that ends the job, and finished counts those whose ack was confirmed.
-	started  []time.Time
-	finished int
+	// started has the start of each run that ends the job, and acked the time of each reply to an ack.
+	started, acked []time.Time
 }
 
 func (l *ledger) update(id string, f func(*ledgerJob)) {
@@ -167,7 +166,7 @@ func (c *clients) runJob(job *nats.Msg, each time.Duration) {
 		c.update(id, func(j *ledgerJob) { j.started = append(j.started, time.Now()) })
 		c.pause(each)
 		if _, err := c.send(job.Reply, "+ACK"); err == nil {
-			c.update(id, func(j *ledgerJob) { j.finished++ })
+			c.update(id, func(j *ledgerJob) { j.acked = append(j.acked, time.Now()) })
 			c.ended.Add(1)
 		}
 	}
@@ -184,6 +183,12 @@ func (c *clients) stored(tb testing.TB, queue string) uint64 {
 		return json.Unmarshal(reply.Data, &info)
 	})
 	return info.State.Msgs
+}
+
+// isUnknown reports whether neither the queue nor its history has a job.
+func (c *clients) isUnknown(queue, id string) bool {
+	_, err := c.send("$JS.API.JOB.INFO."+queue, fmt.Sprintf(`{"id":%q}`, id))
+	return err != nil && strings.Contains(err.Error(), fmt.Sprintf(`"err_code":%d`, jsapi.CodeNoMessageFound))
 }
 
 func (c *clients) awaitDrained(tb testing.TB, queue string) {
