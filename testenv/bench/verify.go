@@ -32,7 +32,7 @@ type verifyConfig struct {
 	Gigabytes float64       `default:"5" help:"Random data that each replica stores and verifies."`
 	Rate      int           `default:"2000" help:"Jobs per second."`
 	Rounds    int           `default:"3" help:"Rounds; every value is a median over them."`
-	Duration  time.Duration `default:"11m" help:"Length of the load beside a verification, which it must outlast."`
+	Duration  time.Duration `default:"13m" help:"Length of the load beside a verification, which it must outlast."`
 }
 
 // A verifyRun alternates a steady load alone and the same load beside a verification, on one cluster.
