@@ -3,7 +3,10 @@
 # Output:
 # shipped
 import contextlib
+import json
 import os
+import subprocess
+import time
 
 from holdfast_mq import Holdfast, Job, PermanentError
 from holdfast_mq.errors import JobDeadError
@@ -25,10 +28,19 @@ def order(job: Job) -> str:
     return str(job.map("children", [child.call()])[0])
 
 
+def await_letters() -> None:
+    """Wait for the two dead letters. In 0.6.0, a result can report a death before its letter is stored."""
+    words = ["holdfast", "queue", "dead", queue.name, "--count", "--json"]
+    deadline = time.monotonic() + 20
+    while json.loads(subprocess.check_output(words))["total"] < 2 and time.monotonic() < deadline:
+        time.sleep(0.01)
+
+
 with queue.worker():
     parent = order.enqueue()
     with contextlib.suppress(JobDeadError):
         parent.result(timeout=20)
+await_letters()
 queue.redrive(task=order)
 queue.handle(seq=runs[0]).redrive()
 with queue.worker():

@@ -5,7 +5,10 @@
 # Output:
 # invoiced after 3 charges
 import contextlib
+import json
 import os
+import subprocess
+import time
 
 from holdfast_mq import Holdfast, Job, PermanentError
 from holdfast_mq.errors import JobDeadError, StepFailedError
@@ -32,10 +35,19 @@ def order(job: Job) -> str:
     return "paid"
 
 
+def await_letters() -> None:
+    """Wait for the four dead letters. In 0.6.0, a result can report a death before its letter is stored."""
+    words = ["holdfast", "queue", "dead", queue.name, "--count", "--json"]
+    deadline = time.monotonic() + 20
+    while json.loads(subprocess.check_output(words))["total"] < 4 and time.monotonic() < deadline:
+        time.sleep(0.01)
+
+
 with queue.worker():
     handle = order.enqueue()
     with contextlib.suppress(JobDeadError):
         handle.result(timeout=20)
+    await_letters()
     sends_invoices = True
     queue.redrive(task="order")
     print(handle.result(timeout=20), "after", len(charges), "charges")
