@@ -205,7 +205,7 @@ func (k corpusKind) run(t *testing.T, installed string, p *userProgram, compat s
 	cmd := exec.CommandContext(bounded(t), "nice", slices.Concat([]string{"-n", "4"}, command)...)
 	cmd.Env = []string{
 		"PATH=" + strings.Join(path, ":"), "HOME=" + dir, "PYTHONPATH=" + dir + ":" + installed,
-		"NATS_URL=" + node.URLs(), fmt.Sprintf("QUEUE=Q%dX", queues.Add(1)),
+		"NATS_URL=" + node.URLs(), fmt.Sprintf("QUEUE=Q%dX", queues.Add(1)), "CORPUS_RELEASE=" + corpusRelease,
 	}
 	if compat != "" {
 		cmd.Env = append(cmd.Env, "HOLDFAST_COMPAT="+compat)

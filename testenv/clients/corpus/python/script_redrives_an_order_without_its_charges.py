@@ -36,10 +36,14 @@ def order(job: Job) -> str:
 
 
 def await_letters() -> None:
-    """Wait for the four dead letters. In 0.6.0, a result can report a death before its letter is stored."""
+    """Wait for the four dead letters on 0.6.0, where a result can report a death before its letter is stored."""
+    if os.environ.get("CORPUS_RELEASE") != "0.6.0":
+        return
     words = ["holdfast", "queue", "dead", queue.name, "--count", "--json"]
     deadline = time.monotonic() + 20
-    while json.loads(subprocess.check_output(words))["total"] < 4 and time.monotonic() < deadline:
+    while json.loads(subprocess.check_output(words))["total"] < 4:
+        if time.monotonic() > deadline:
+            raise TimeoutError("the dead letters were not stored")
         time.sleep(0.01)
 
 
