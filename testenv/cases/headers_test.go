@@ -144,7 +144,7 @@ func exactNamesOnly(t *testing.T, e *testcluster.Cluster) {
 
 // What a client puts into a header, an id or a reason cannot become a line of the protocol, nor break an answer.
 func headersCannotInject(t *testing.T, e *testcluster.Cluster) {
-	c, wire := connect(t, e, 0), connectRaw(t, e, 0)
+	c := connect(t, e, 0)
 	s := c.stream(&jetstream.StreamConfig{
 		Name: "INJECT", Subjects: []string{"inject"}, Retention: jetstream.WorkQueuePolicy,
 	})
@@ -160,6 +160,7 @@ func headersCannotInject(t *testing.T, e *testcluster.Cluster) {
 	if err := c.nc.FlushWithContext(bounded(t)); err != nil {
 		t.Fatal(err)
 	}
+	wire := connectRaw(t, e, 0) // a reply to this later inbox proves that the node knows the subscriptions above
 	const line = "\r\nPUB evil.x 0\r\n\r\n"
 	id := `a"b\` + "\x01" + line
 	first := wire.request("inject", block(`Nats-Msg-Id: a"b\`+"\x01", "Key: "+id), "")

@@ -74,16 +74,18 @@ func (c *client) begin(ctx context.Context, n int) error {
 	c.mu.names = make(map[string]string)
 	c.mu.Unlock()
 	c.prefix = "_INBOX.diff" + strconv.Itoa(n) + "."
-	at := len(c.prefix)
-	if err := c.subscribe(c.prefix+"one.*", func(subject string) string { return subject[at:] }); err != nil {
-		return err
-	}
 	for _, s := range []string{"$JS.EVENT.ADVISORY.STREAM.>", "$JS.EVENT.ADVISORY.CONSUMER.>", "$JS.EVENT.METRIC.>"} {
 		if err := c.subscribe(s, func(subject string) string { return subject }); err != nil {
 			return err
 		}
 	}
-	return c.c.Flush(ctx)
+	at := len(c.prefix)
+	if err := c.subscribe(c.prefix+"one.*", func(subject string) string { return subject[at:] }); err != nil {
+		return err
+	}
+	// A node receives subscriptions in order. A reply to the last one therefore proves that it will send the advisories.
+	_, err := c.request(ctx, apiPrefix+"STREAM.NAMES", "", "")
+	return err
 }
 
 // end drops the subscriptions of a script.

@@ -34,6 +34,21 @@ func nextAdvisory(t *testing.T, sub *nats.Subscription, wanted func(*advisory) b
 	return a
 }
 
+// awaitSubscribed waits until the leader of the streams knows the subscription to API advisories, and so all earlier
+// subscriptions. A flush is not enough, because a node receives subscriptions and requests on different connections.
+func awaitSubscribed(t *testing.T, js jetstream.JetStream, audits *nats.Subscription) {
+	t.Helper()
+	newStream(t, js, jetstream.StreamConfig{Name: "PROBE", Replicas: 3})
+	poll.For(t, "the first advisory", func(ctx context.Context) error {
+		if _, err := js.Stream(ctx, "PROBE"); err != nil {
+			return err
+		}
+		_, err := audits.NextMsg(0)
+		return err
+	})
+	noError(t, js.DeleteStream(bounded(t), "PROBE"))
+}
+
 func TestRequestsAndElectionsAreReported(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, 3, testcluster.Options{})
@@ -43,8 +58,8 @@ func TestRequestsAndElectionsAreReported(t *testing.T) {
 		noError(t, err)
 		return sub
 	}
-	audits, streams, consumers := subscribe("API"), subscribe("*.LEADER_ELECTED.*"), subscribe("CONSUMER.LEADER_ELECTED.Q.c")
-	noError(t, js.Conn().Flush())
+	streams, consumers, audits := subscribe("*.LEADER_ELECTED.*"), subscribe("CONSUMER.LEADER_ELECTED.Q.c"), subscribe("API")
+	awaitSubscribed(t, js, audits)
 	queue(t, c.Nodes[0], 3)
 	a := nextAdvisory(t, audits, func(a *advisory) bool { return a.Subject == "$JS.API.STREAM.CREATE.Q" })
 	if a.Type != "io.nats.jetstream.advisory.v1.api_audit" || a.Server == "" || a.Client.Acc != "$G" ||
