@@ -1,10 +1,12 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -53,6 +55,39 @@ func TestDestructiveActionsLeaveATrailFromEveryNode(t *testing.T) {
 			if len(lines) != 1 || !strings.Contains(got, want) || strings.Contains(got, "secret") {
 				t.Errorf("%s: %d lines, want one with %s: %s", step.command, len(lines), want, got)
 			}
+		}
+	}
+}
+
+// A client that leaves without its reply has usually gone before its node handles the request.
+func TestTheTrailNamesAClientThatHasLeft(t *testing.T) {
+	t.Parallel()
+	core, logs := observer.New(zap.InfoLevel)
+	users := writeSettings(t, t.TempDir(), "nats.conf", "authorization { user: ada, password: secret }")
+	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(cfg *node.Config) {
+		cfg.Logger, cfg.NATSConfig = zap.New(core), users
+	}})
+	wantRun(t, shell.ExitOK, strings.Fields("queue add Q --user ada --password secret --server "+c.Nodes[0].URL()))
+	for i := range 6 {
+		via, name := c.Nodes[i%len(c.Nodes)], fmt.Sprint("script", i)
+		client, err := nats.Connect(via.URL(), nats.UserInfo("ada", "secret"), nats.Name(name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		address, inbox := client.LocalAddr(), client.NewInbox()
+		_, subscribeErr := client.SubscribeSync(inbox)
+		publishErr := client.PublishRequest("$JS.API.STREAM.PURGE.Q", inbox, nil)
+		client.Close()
+		if err := errors.Join(subscribeErr, publishErr); err != nil {
+			t.Fatal(err)
+		}
+		purges := func() []observer.LoggedEntry {
+			return logs.FilterMessage("destructive action").FilterField(zap.String("action", "purge")).All()
+		}
+		poll.For(t, "the line of "+name, func() bool { return len(purges()) > i })
+		got := purges()[i].ContextMap()
+		if got["client"] != address || got["client_node"] != via.ID() || got["claimed_user"] != "ada" || got["claimed_name"] != name {
+			t.Errorf("%s of ada connected from %s to %s, but the line is %v", name, address, via.ID(), got)
 		}
 	}
 }

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -116,7 +118,7 @@ func (r *Receivers) Client(account, inbox string) (address, user, name string) {
 	result := unsafe.Pointer((*at[*server.Sublist](unsafe.Pointer(a), r.sublist)).Match(inbox))
 	for _, sub := range *at[[]unsafe.Pointer](result, r.plain) {
 		client, subject := *at[unsafe.Pointer](sub, r.client), string(*at[[]byte](sub, r.subject))
-		if *at[int](client, r.kind) != server.CLIENT || !strings.HasPrefix(inbox, strings.TrimSuffix(subject, "*")) {
+		if *at[int](client, r.kind) != server.CLIENT || !isInboxOf(subject, inbox) {
 			continue
 		}
 		options := r.clientOptions(sub) // its lock also orders the reads of the address, which does not change
@@ -126,6 +128,40 @@ func (r *Receivers) Client(account, inbox string) (address, user, name string) {
 		return address, cmp.Or(options.Username, options.Nkey), options.Name
 	}
 	return "", "", ""
+}
+
+// ClosedClient is Client for the connections that have closed in the last minute. An older one may have used the same inbox
+// for another request. It is slow, because it copies the server's whole list of closed connections.
+func (r *Receivers) ClosedClient(account, inbox string) (address, user, name string) {
+	// The server's own filters do not help: the subject's skips closed connections, and the account's misses the global one.
+	closed, err := r.hub.srv.Connz(&server.ConnzOptions{
+		State: server.ConnClosed, Sort: server.ByStop, Subscriptions: true, Username: true,
+	})
+	if err != nil || inbox == "" {
+		return "", "", ""
+	}
+	awaited := func(subject string) bool { return isInboxOf(subject, inbox) && server.SubjectsCollide(subject, inbox) }
+	for _, c := range closed.Conns {
+		if time.Since(*c.Stop) > time.Minute {
+			break
+		}
+		if c.Kind != "Client" || cmp.Or(c.Account, globalAccount) != account || !slices.ContainsFunc(c.Subs, awaited) {
+			continue
+		}
+		if c.IP != "" {
+			address = net.JoinHostPort(c.IP, strconv.Itoa(c.Port))
+		}
+		if c.AuthorizedUser != "[REDACTED]" { // the server's placeholder for a token
+			user = c.AuthorizedUser
+		}
+		return address, user, c.Name
+	}
+	return "", "", ""
+}
+
+// isInboxOf reports whether a subscription that matches an inbox is narrow enough to belong to the request's client.
+func isInboxOf(subject, inbox string) bool {
+	return strings.HasPrefix(inbox, strings.TrimSuffix(subject, "*"))
 }
 
 func (r *Receivers) clientOptions(subscription any) server.ClientOpts {

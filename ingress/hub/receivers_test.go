@@ -1,8 +1,10 @@
 package hub
 
 import (
+	"slices"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/testenv/poll"
@@ -52,6 +54,40 @@ func TestReceiversCountTheMessagesOfASubscription(t *testing.T) {
 		send()
 		if got := r.Received(subscription); got != 2 {
 			t.Errorf("%s received %d messages, want 2", tc.inbox, got)
+		}
+	}
+}
+
+func TestReceiversFindTheClosedClientOfAnInbox(t *testing.T) {
+	t.Parallel()
+	h := routed(t, "a", Config{})
+	r, err := h.NewReceivers()
+	if err != nil {
+		t.Fatal(err)
+	}
+	addresses := map[string]string{}
+	// The later connections come first in the server's list, so a wrong match would hide the script.
+	for _, c := range []struct{ name, subject string }{
+		{"script", "_INBOX.abc.*"}, {"monitor", "_INBOX.>"}, {"shorter", "_INBOX.ab"}, {"other", "_INBOX.xyz.*"},
+	} {
+		client := connect(t, h.ClientURL(), nats.Name(c.name), nats.Token("secret"))
+		addresses[c.name] = client.LocalAddr()
+		if _, err := client.SubscribeSync(c.subject); err != nil || client.Flush() != nil {
+			t.Fatal("cannot subscribe", err)
+		}
+		client.Close()
+		poll.Within(t, testTimeout, "the end of "+c.name, func() bool {
+			closed, err := h.srv.Connz(&server.ConnzOptions{State: server.ConnClosed})
+			return err == nil && slices.ContainsFunc(closed.Conns, func(i *server.ConnInfo) bool { return i.Name == c.name })
+		})
+	}
+	for _, tc := range []struct{ account, inbox, name string }{
+		{"$G", "_INBOX.abc.1", "script"}, {"$G", "_INBOX.ab", "shorter"},
+		{"$G", "_INBOX.new.1", ""}, {"$G", "", ""}, {"OTHER", "_INBOX.abc.1", ""},
+	} {
+		address, user, name := r.ClosedClient(tc.account, tc.inbox)
+		if address != addresses[tc.name] || user != "" || name != tc.name {
+			t.Errorf("inbox %q of %s belongs to %q, user %q, at %q; want %q", tc.inbox, tc.account, name, user, address, tc.name)
 		}
 	}
 }

@@ -58,6 +58,8 @@ const (
 	CallClusterInfo = replication.FirstFreeKind + 46
 	// CallOrigin asks a node which of its clients has sent a request. See package origins.
 	CallOrigin = replication.FirstFreeKind + 47
+	// CallOriginSearch is CallOrigin for a request that no node has noted. The node searches its connections.
+	CallOriginSearch = replication.FirstFreeKind + 48
 	// CallBacklog asks a node for the backlog of its clients. The reply is a hub.Backlog.
 	CallBacklog = replication.FirstFreeKind + 60
 	// CallPauseClient carries a hub.ClientPause. The reply is empty.

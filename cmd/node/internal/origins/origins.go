@@ -7,6 +7,7 @@ import (
 	"hash/maphash"
 	"strings"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -16,6 +17,9 @@ import (
 
 // remembered is the least number of requests whose origins a node keeps.
 const remembered = 2048
+
+// searchDelay lets a node finish closing a connection. Until then, the connection is listed as neither open nor closed.
+const searchDelay = 250 * time.Millisecond
 
 // consoleInboxes begins the reply subjects of a node's own requests; see ingress.Server.Request.
 const consoleInboxes = "$JSC.HOLDFAST."
@@ -42,28 +46,38 @@ type Finder struct {
 // Start returns the Finder of a node, which also replies to the other nodes.
 func Start(node string, view *cluster.View, h *hub.Hub, receivers *hub.Receivers) *Finder {
 	f := &Finder{node: node, view: view, hub: h, receivers: receivers, seed: maphash.MakeSeed()}
-	view.Host.Transport().Handle(
-		cluster.CallOrigin,
-		func(_ context.Context, _ string, _ uint32, key []byte) ([]byte, error) {
-			return json.Marshal(f.findLocally(string(key)))
-		},
-	)
+	f.serve(cluster.CallOrigin, f.findNoted)
+	f.serve(cluster.CallOriginSearch, f.search)
 	return f
+}
+
+func (f *Finder) serve(kind uint8, find func(key string) *origin) {
+	f.view.Host.Transport().Handle(kind, func(_ context.Context, _ string, _ uint32, key []byte) ([]byte, error) {
+		return json.Marshal(find(string(key)))
+	})
 }
 
 func requestKey(account, inbox string) string { return account + " " + inbox }
 
 func clip(text string) string { return fmt.Sprintf("%.128s", text) }
 
+// lookUp returns the origin that a method of hub.Receivers finds, or nil.
+func (f *Finder) lookUp(client func(account, inbox string) (address, user, name string), account, inbox string) *origin {
+	address, user, name := client(account, inbox)
+	if address == "" && name == "" {
+		return nil
+	}
+	if address == "" && strings.HasPrefix(inbox, consoleInboxes) {
+		return &origin{Name: "admin listener", Node: f.node}
+	}
+	return &origin{Address: address, User: clip(user), Name: clip(name), Node: f.node}
+}
+
 // Note remembers the connection that waits for a reply, if that belongs to this node.
 func (f *Finder) Note(account, inbox string) {
-	address, user, name := f.receivers.Client(account, inbox)
-	if address == "" && name == "" {
+	o := f.lookUp(f.receivers.Client, account, inbox)
+	if o == nil {
 		return
-	}
-	o := &origin{Address: address, User: clip(user), Name: clip(name), Node: f.node}
-	if address == "" && strings.HasPrefix(inbox, consoleInboxes) {
-		o = &origin{Name: "admin listener", Node: f.node}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,7 +88,7 @@ func (f *Finder) Note(account, inbox string) {
 	f.recent[maphash.String(f.seed, requestKey(account, inbox))] = o
 }
 
-func (f *Finder) findLocally(key string) *origin {
+func (f *Finder) findNoted(key string) *origin {
 	hash := maphash.String(f.seed, key)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -84,12 +98,28 @@ func (f *Finder) findLocally(key string) *origin {
 	return f.older[hash]
 }
 
+// search finds a client whose request this node has noted late, or not before the client left.
+func (f *Finder) search(key string) *origin {
+	if o := f.findNoted(key); o != nil {
+		return o
+	}
+	account, inbox, _ := strings.Cut(key, " ")
+	if o := f.lookUp(f.receivers.Client, account, inbox); o != nil {
+		return o
+	}
+	return f.lookUp(f.receivers.ClosedClient, account, inbox)
+}
+
 // Describe returns the log fields of a request's origin.
 func (f *Finder) Describe(ctx context.Context, account, inbox string) (fields []zap.Field) {
 	key := requestKey(account, inbox)
-	o := f.findLocally(key)
+	o := f.ask(ctx, cluster.CallOrigin, f.findNoted, key)
 	if o == nil {
-		o = f.askPeers(ctx, key)
+		select {
+		case <-time.After(searchDelay):
+		case <-ctx.Done():
+		}
+		o = f.ask(ctx, cluster.CallOriginSearch, f.search, key)
 	}
 	if o == nil {
 		prefix, _, _ := strings.Cut(inbox, ".")
@@ -105,8 +135,11 @@ func (f *Finder) Describe(ctx context.Context, account, inbox string) (fields []
 	return fields
 }
 
-// askPeers returns the first origin that another node reports, or nil.
-func (f *Finder) askPeers(ctx context.Context, key string) *origin {
+// ask returns the origin that this node finds, or else the first that another node reports, or nil.
+func (f *Finder) ask(ctx context.Context, kind uint8, findLocally func(key string) *origin, key string) *origin {
+	if o := findLocally(key); o != nil {
+		return o
+	}
 	peers, _ := f.hub.RouteNames() // without routes, no other node has had the client
 	replies := make(chan *origin, len(peers))
 	var calls sync.WaitGroup
@@ -116,7 +149,7 @@ func (f *Finder) askPeers(ctx context.Context, key string) *origin {
 	for _, peer := range peers {
 		calls.Go(func() {
 			var o *origin
-			if reply, err := f.view.Ask(ctx, peer, cluster.CallOrigin, []byte(key)); err == nil {
+			if reply, err := f.view.Ask(ctx, peer, kind, []byte(key)); err == nil {
 				_ = json.Unmarshal(reply, &o) // an unreadable reply names nobody
 			}
 			replies <- o
