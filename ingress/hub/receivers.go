@@ -130,8 +130,12 @@ func (r *Receivers) Client(account, inbox string) (address, user, name string) {
 	return "", "", ""
 }
 
-// ClosedClient is Client for the connections that have closed in the last minute. An older one may have used the same inbox
-// for another request. It is slow, because it copies the server's whole list of closed connections.
+// recentlyClosed is the age up to which ClosedClient considers a connection. An older one may have used the same inbox for
+// another request.
+const recentlyClosed = 10 * time.Second
+
+// ClosedClient is Client for the connections that have just closed. It is slow, because it copies the server's whole list of
+// closed connections.
 func (r *Receivers) ClosedClient(account, inbox string) (address, user, name string) {
 	// The server's own filters do not help: the subject's skips closed connections, and the account's misses the global one.
 	closed, err := r.hub.srv.Connz(&server.ConnzOptions{
@@ -142,7 +146,7 @@ func (r *Receivers) ClosedClient(account, inbox string) (address, user, name str
 	}
 	awaited := func(subject string) bool { return isInboxOf(subject, inbox) && server.SubjectsCollide(subject, inbox) }
 	for _, c := range closed.Conns {
-		if time.Since(*c.Stop) > time.Minute {
+		if time.Since(*c.Stop) > recentlyClosed {
 			break
 		}
 		if c.Kind != "Client" || cmp.Or(c.Account, globalAccount) != account || !slices.ContainsFunc(c.Subs, awaited) {

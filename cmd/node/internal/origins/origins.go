@@ -21,6 +21,10 @@ const remembered = 2048
 // searchDelay lets a node finish closing a connection. Until then, the connection is listed as neither open nor closed.
 const searchDelay = 250 * time.Millisecond
 
+// maxSearches bounds the searches that a node has under way, because every request from another NATS server causes one.
+// Beyond it, an origin stays unknown.
+const maxSearches = 8
+
 // consoleInboxes begins the reply subjects of a node's own requests; see ingress.Server.Request.
 const consoleInboxes = "$JSC.HOLDFAST."
 
@@ -38,6 +42,7 @@ type Finder struct {
 	hub       *hub.Hub
 	receivers *hub.Receivers
 	seed      maphash.Seed
+	searches  chan struct{} // has one element per search
 
 	mu            sync.Mutex
 	recent, older map[uint64]*origin // by the hash of requestKey
@@ -45,7 +50,10 @@ type Finder struct {
 
 // Start returns the Finder of a node, which also replies to the other nodes.
 func Start(node string, view *cluster.View, h *hub.Hub, receivers *hub.Receivers) *Finder {
-	f := &Finder{node: node, view: view, hub: h, receivers: receivers, seed: maphash.MakeSeed()}
+	f := &Finder{
+		node: node, view: view, hub: h, receivers: receivers,
+		seed: maphash.MakeSeed(), searches: make(chan struct{}, maxSearches),
+	}
 	f.serve(cluster.CallOrigin, f.findNoted)
 	f.serve(cluster.CallOriginSearch, f.search)
 	return f
@@ -114,12 +122,8 @@ func (f *Finder) search(key string) *origin {
 func (f *Finder) Describe(ctx context.Context, account, inbox string) (fields []zap.Field) {
 	key := requestKey(account, inbox)
 	o := f.ask(ctx, cluster.CallOrigin, f.findNoted, key)
-	if o == nil {
-		select {
-		case <-time.After(searchDelay):
-		case <-ctx.Done():
-		}
-		o = f.ask(ctx, cluster.CallOriginSearch, f.search, key)
+	if o == nil && inbox != "" {
+		o = f.searchAllNodes(ctx, key)
 	}
 	if o == nil {
 		prefix, _, _ := strings.Cut(inbox, ".")
@@ -133,6 +137,21 @@ func (f *Finder) Describe(ctx context.Context, account, inbox string) (fields []
 		}
 	}
 	return fields
+}
+
+// searchAllNodes returns the origin that any node's search finds, or nil.
+func (f *Finder) searchAllNodes(ctx context.Context, key string) *origin {
+	select {
+	case f.searches <- struct{}{}:
+		defer func() { <-f.searches }()
+	default:
+		return nil
+	}
+	select {
+	case <-time.After(searchDelay):
+	case <-ctx.Done():
+	}
+	return f.ask(ctx, cluster.CallOriginSearch, f.search, key)
 }
 
 // ask returns the origin that this node finds, or else the first that another node reports, or nil.
