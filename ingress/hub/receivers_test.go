@@ -82,8 +82,11 @@ func TestReceiversFindTheClosedClientOfAnInbox(t *testing.T) {
 		})
 	}
 	for _, tc := range []struct{ account, inbox, name string }{
-		{"$G", "_INBOX.abc.1", "script"}, {"$G", "_INBOX.ab", "shorter"},
-		{"$G", "_INBOX.new.1", ""}, {"$G", "", ""}, {"OTHER", "_INBOX.abc.1", ""},
+		{"$G", "_INBOX.abc.1", "script"},
+		{"$G", "_INBOX.ab", "shorter"},
+		{"$G", "_INBOX.new.1", ""},
+		{"$G", "", ""},
+		{"OTHER", "_INBOX.abc.1", ""},
 	} {
 		address, user, name := r.ClosedClient(tc.account, tc.inbox)
 		if address != addresses[tc.name] || user != "" || name != tc.name {
