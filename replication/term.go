@@ -89,6 +89,9 @@ func (t *Term) Propose(p *record.Proposal) {
 	t.instance.propose(p)
 }
 
+// Busy reports whether any proposal waits for its Done. Without one, every durable proposal has been applied or has failed.
+func (t *Term) Busy() bool { return t.instance.inFlight.Load() > 0 }
+
 // Barrier returns nil when every entry dispatched before the call has been applied on this node or can never be. It
 // retries while a leadership transfer or a full queue rejects it, until ctx or the term ends. Errors wrap
 // record.ErrNotLeader, or are those of ctx.

@@ -18,6 +18,10 @@ import (
 // archiveLevel is the feature level from which every node serves the calls of an archiver.
 const archiveLevel = 15
 
+// applyTimeout bounds a leader's wait for its proposals. After it, the leader reports what it has applied, so that a slow
+// group is still archived. Its other entries come with the next cut.
+const applyTimeout = cluster.CallTimeout / 2
+
 // CheckArchive returns an error unless an archiver may read from this node. clusterID is the one that it expects, if any.
 func (s *Source) CheckArchive(clusterID string) error {
 	switch own := s.host.ClusterID(); {
@@ -93,10 +97,16 @@ func (s *Source) leaderPosition(ctx context.Context, group uint32) (position shi
 }
 
 // replyPosition returns the position of a group that this node leads.
-func replyPosition(g *replication.Group) ([]byte, error) {
+func replyPosition(ctx context.Context, g *replication.Group) ([]byte, error) {
 	term := g.Term()
 	if term == nil {
 		return nil, record.ErrNotLeader
+	}
+	// The ack level "leader" confirms a message before it is applied. An idle group gets no barrier, which would be a write.
+	if term.Busy() {
+		ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+		defer cancel()
+		_ = term.Barrier(ctx) // Check reports the end of the term
 	}
 	applied := g.Reader().Applied()
 	if err := term.Check(); err != nil { // after the read, so that no other leader has confirmed anything before it

@@ -55,13 +55,13 @@ func (s *Source) ReadLog(ctx context.Context, r *shipping.Request) ([]byte, erro
 }
 
 // onArchiveCall serves cluster.CallArchive.
-func (h *holder) onArchiveCall(_ context.Context, _ string, group uint32, payload []byte) ([]byte, error) {
+func (h *holder) onArchiveCall(ctx context.Context, _ string, group uint32, payload []byte) ([]byte, error) {
 	g := h.view.Host.Group(group)
 	if g == nil {
 		return nil, record.ErrNotFound
 	}
 	if len(payload) == 0 {
-		return replyPosition(g)
+		return replyPosition(ctx, g)
 	}
 	var r shipping.Request
 	if err := json.Unmarshal(payload, &r); err != nil {
