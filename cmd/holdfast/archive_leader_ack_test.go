@@ -15,29 +15,62 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
+// A slowArchive is the archive of a cluster whose leader has confirmed one message while its followers' disks had a fault.
+type slowArchive struct {
+	place, admin string
+	sequence     uint64
+	archiver     *testArchiver // has stopped during the fault
+}
+
+// archiveWithSlowFollowers takes a fault of faultfs.Switch. The disks work again when it returns.
+func archiveWithSlowFollowers(t *testing.T, fault string) slowArchive {
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	disks := filepath.Join(t.TempDir(), "disks")
+	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(c *node.Config) {
+		c.Groups = 1
+		c.FS = faultfs.NewSwitch(vfs.Default, filepath.Join(disks, c.NodeID))
+	}})
+	client := newBackupClient(t.Context(), t, c.Get("n1").URL())
+	stream, err := client.js.CreateStream(t.Context(),
+		jetstream.StreamConfig{Name: "EVENTS", Metadata: map[string]string{"holdfast.ack": "leader"}})
+	client.must(err)
+	a := slowArchive{place: t.TempDir(), admin: c.Running("n1").AdminURL()}
+	a.archiver = startArchiver(t, a.place, a.admin)
+	a.archiver.await("up to date")
+	client.must(os.Mkdir(disks, 0o700))
+	defer func() { client.must(os.RemoveAll(disks)) }()
+	leader := value(stream.Info(t.Context()))(t).Cluster.Leader
+	for _, id := range []string{"n1", "n2", "n3"} {
+		if id != leader {
+			client.must(os.WriteFile(filepath.Join(disks, id), []byte(fault), 0o600))
+		}
+	}
+	a.sequence = testcluster.Publish(t, client.js, "EVENTS", "last")
+	a.archiver.stop()
+	return a
+}
+
+func (a slowArchive) wantMessage(t *testing.T) {
+	t.Helper()
+	restored := restoreShop(t, wantExport(t, shell.ExitOK, a.place, "", "confirmed before"), 1)
+	if state := restored.stream("EVENTS").CachedInfo().State; state.Msgs == 0 || state.LastSeq != a.sequence {
+		t.Errorf("message %d was confirmed before the archiver stopped, but the restored stream is %+v", a.sequence, state)
+	}
+}
+
 // With slow followers, the leader confirms a message well before it applies the message.
 func TestAnArchiveEndsWithWhatOnlyTheLeaderHasConfirmed(t *testing.T) {
 	t.Parallel()
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	place, followersDisk := t.TempDir(), filepath.Join(t.TempDir(), "disk")
-	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(c *node.Config) {
-		c.Groups = 1
-		if c.NodeID != "n1" {
-			c.FS = faultfs.NewSwitch(vfs.Default, followersDisk)
-		}
-	}})
-	client := newBackupClient(t.Context(), t, c.Get("n1").URL())
-	_, err := client.js.CreateStream(t.Context(),
-		jetstream.StreamConfig{Name: "EVENTS", Metadata: map[string]string{"holdfast.ack": "leader"}})
-	client.must(err)
-	archiver := startArchiver(t, place, c.Running("n1").AdminURL())
-	archiver.await("up to date")
-	client.must(os.WriteFile(followersDisk, []byte(faultfs.Slow+"40ms"), 0o600))
-	sequence := testcluster.Publish(t, client.js, "EVENTS", "last")
-	archiver.stop()
-	client.must(os.Remove(followersDisk))
-	restored := restoreShop(t, wantExport(t, shell.ExitOK, place, ""), 1)
-	if state := restored.stream("EVENTS").CachedInfo().State; state.Msgs == 0 || state.LastSeq != sequence {
-		t.Errorf("message %d was confirmed before the archiver stopped, but the restored stream is %+v", sequence, state)
-	}
+	archiveWithSlowFollowers(t, faultfs.Slow+"40ms").wantMessage(t)
+}
+
+func TestAnArchiveWarnsIfALeaderCannotApplyWhatItHasConfirmed(t *testing.T) {
+	t.Parallel()
+	a := archiveWithSlowFollowers(t, faultfs.Hang)
+	a.archiver.await("Warning: group 1 was slow, so the archive can lack")
+	wantExport(t, shell.ExitOK, a.place, "", "group 1 was slow, so the backup can lack", "confirmed by a quorum before")
+	again := startArchiver(t, a.place, a.admin)
+	again.await("up to date")
+	again.stop()
+	a.wantMessage(t)
 }

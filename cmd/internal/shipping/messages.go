@@ -18,7 +18,7 @@ type Request struct {
 }
 
 // A Cut is a consistent position of all groups. It includes everything that was confirmed before Began, and nothing that was
-// proposed after Ended. No stream has moved in between.
+// proposed after Ended. No stream has moved in between. A group that is lagging or has no leader can lack more.
 type Cut struct {
 	Cluster      string    `json:"cluster"`
 	Began        time.Time `json:"began"`
@@ -36,6 +36,8 @@ type Position struct {
 	Fence Fence  `json:"fence"`
 	// Directory is the version of the newest directory row of the group's live streams. It rises when a stream arrives.
 	Directory uint64 `json:"directory,omitempty"`
+	// Lagging is set if the leader has given up waiting for its proposals. It may have confirmed entries after Index.
+	Lagging bool `json:"lagging,omitempty"`
 }
 
 // A Fence is the term, the epoch and the ordinal of a record.Fence.

@@ -126,6 +126,10 @@ func (a *archiver) shipLast(ctx context.Context) (err error) {
 		a.monitor.line("Warning: stopped, and the archive lacks the latest changes: %v", err)
 		return nil
 	}
+	for _, group := range a.tip.LaggingAt(a.tip.Cut.Began) {
+		a.monitor.line("Warning: group %d was slow, so the archive can lack its latest messages with the ack level leader; "+
+			"run the archiver again to store them", group)
+	}
 	a.monitor.line("Stopped. The archive ends at %s.", a.tip.Cut.Began.Format(chain.TimeLayout))
 	return nil
 }

@@ -39,6 +39,7 @@ type world struct {
 	log        []seglog.Entry // of both groups
 	first      uint64         // the oldest entry that the cluster has
 	leaderless bool           // group 1
+	lagging    bool           // group 1
 	cut        shipping.Cut   // has the fields that the test may change
 	directory  uint64         // of group 1
 	fence      shipping.Fence
@@ -129,7 +130,10 @@ func (w *world) ServeHTTP(out http.ResponseWriter, request *http.Request) {
 	case "cut":
 		cut := w.cut
 		cut.Began, cut.Ended = w.now, w.now
-		cut.Groups = map[uint32]shipping.Position{0: {Index: last}, 1: {Index: last, Directory: w.directory, Fence: w.fence}}
+		cut.Groups = map[uint32]shipping.Position{
+			0: {Index: last},
+			1: {Index: last, Directory: w.directory, Fence: w.fence, Lagging: w.lagging},
+		}
 		if w.leaderless {
 			cut.Groups[1] = shipping.Position{Directory: w.directory}
 		}
@@ -305,6 +309,20 @@ func TestALeaderlessGroupIsCarriedUntilAStreamArrives(t *testing.T) {
 	w.change(func() { w.leaderless = false })
 	w.work(1, time.Second)
 	w.wantExact(heard.Add(time.Second))
+}
+
+func TestAPlanNamesALaggingGroupUntilItsEntriesPassTheMoment(t *testing.T) {
+	w := newWorld(t)
+	w.change(func() { w.lagging = true })
+	w.work(1, time.Second)
+	moment := w.now
+	if _, plan, err := w.replay(moment); err != nil || !slices.Equal(plan.Lagging, []uint32{1}) {
+		t.Errorf("at the end of the archive: %+v, %v", plan, err)
+	}
+	w.work(1, time.Second)
+	if _, plan, err := w.replay(moment); err != nil || len(plan.Lagging) != 0 {
+		t.Errorf("before the group's last entry: %+v, %v", plan, err)
+	}
 }
 
 func TestAReplayChecksTheFenceAndTheFeatureLevel(t *testing.T) {

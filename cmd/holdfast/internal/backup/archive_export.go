@@ -27,6 +27,8 @@ type exportResult struct {
 	backupResult
 	// Stale has the groups that had no leader, and the earlier moments that they reach.
 	Stale map[uint32]time.Time `json:"stale_groups,omitempty"`
+	// Lagging has the groups that can lack messages which only their leader had confirmed.
+	Lagging []uint32 `json:"lagging_groups,omitempty"`
 }
 
 // Run writes a backup from an archive. The file gets its name only once it is complete and fsynced.
@@ -65,12 +67,19 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 		warn(env, "group %d had no leader, so its streams are as of %s, which is %v earlier",
 			group, asOf.Format(chain.TimeLayout), result.Created.Sub(asOf).Round(time.Second))
 	}
+	for _, group := range result.Lagging {
+		warn(env, "group %d was slow, so the backup can lack its latest messages with the ack level leader", group)
+	}
 	if printed, err := (&operate.Flags{JSON: c.JSON}).Print(env, result); printed {
 		return err
 	}
 	env.Line("Wrote %s (%s): %s.", c.File, byteCount(result.Bytes), describeBackup(&result.Manifest))
-	env.Line("It has everything that was confirmed before %s, which was %v ago.",
-		result.Created.Format(chain.TimeLayout), time.Since(result.Created).Round(time.Second))
+	confirmed := "confirmed"
+	if len(result.Lagging) > 0 {
+		confirmed = "confirmed by a quorum"
+	}
+	env.Line("It has everything that was %s before %s, which was %v ago.",
+		confirmed, result.Created.Format(chain.TimeLayout), time.Since(result.Created).Round(time.Second))
 	return nil
 }
 
@@ -88,7 +97,7 @@ func (c *archiveExportCmd) export(ctx context.Context, env *shell.Env, at time.T
 	if err != nil {
 		return nil, err
 	}
-	result := &exportResult{backupResult: backupResult{File: c.File}, Stale: plan.Stale}
+	result := &exportResult{backupResult: backupResult{File: c.File}, Stale: plan.Stale, Lagging: plan.Lagging}
 	result.Bytes, err = replayInto(ctx, env, plan, scratch, f)
 	if err == nil {
 		var r *archive.Reader

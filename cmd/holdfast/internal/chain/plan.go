@@ -22,6 +22,8 @@ type Plan struct {
 	Moment time.Time
 	// Stale has the groups without a leader, and the earlier moments that they reach.
 	Stale map[uint32]time.Time
+	// Lagging has the groups that can lack messages which only their leader had confirmed.
+	Lagging []uint32
 
 	catalog  *Catalog
 	floor    *Segment
@@ -167,6 +169,7 @@ func (c *Catalog) planBetween(ctx context.Context, chain Chain, floor, last int,
 	if end.Cut.Began.Before(moment) {
 		p.Moment = end.Cut.Began
 	}
+	p.Lagging = end.LaggingAt(p.Moment)
 	for group, track := range end.Tracks {
 		if track.AsOf.Before(p.Moment) {
 			p.Stale[group] = track.AsOf

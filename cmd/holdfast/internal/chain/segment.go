@@ -79,6 +79,14 @@ func (s *Segment) Leaderless() []uint32 {
 	return slices.DeleteFunc(s.groups(), func(group uint32) bool { return s.Cut.Groups[group].Index != 0 })
 }
 
+// LaggingAt returns, in order, the groups that can lack messages which only their leader had confirmed before a moment.
+func (s *Segment) LaggingAt(moment time.Time) []uint32 {
+	return slices.DeleteFunc(s.groups(), func(group uint32) bool {
+		track := s.Tracks[group]
+		return !track.Position.Lagging || time.Unix(0, track.Last.AppendedAt).After(moment)
+	})
+}
+
 func (s *Segment) groups() []uint32 { return slices.Sorted(maps.Keys(s.Tracks)) }
 
 // hasEntryAfter reports whether a leader has appended an entry of this segment, or of an earlier one, after a moment.

@@ -103,14 +103,15 @@ func replyPosition(ctx context.Context, g *replication.Group) ([]byte, error) {
 		return nil, record.ErrNotLeader
 	}
 	// The ack level "leader" confirms a message before it is applied. An idle group gets no barrier, which would be a write.
+	lagging := false
 	if term.Busy() {
 		ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 		defer cancel()
-		_ = term.Barrier(ctx) // Check reports the end of the term
+		lagging = term.Barrier(ctx) != nil // Check reports the end of the term
 	}
 	applied := g.Reader().Applied()
 	if err := term.Check(); err != nil { // after the read, so that no other leader has confirmed anything before it
 		return nil, err
 	}
-	return json.Marshal(shipping.Position{Index: applied.Index, Fence: shipping.FenceOf(applied.Fence)})
+	return json.Marshal(shipping.Position{Index: applied.Index, Fence: shipping.FenceOf(applied.Fence), Lagging: lagging})
 }
