@@ -52,7 +52,7 @@ func archiveWithSlowFollowers(t *testing.T, fault string) slowArchive {
 
 func (a slowArchive) wantMessage(t *testing.T) {
 	t.Helper()
-	restored := restoreShop(t, wantExport(t, shell.ExitOK, a.place, "", "confirmed before"), 1)
+	restored := restoreShop(t, wantExport(t, shell.ExitOK, a.place, "", "It has everything"), 1)
 	if state := restored.stream("EVENTS").CachedInfo().State; state.Msgs == 0 || state.LastSeq != a.sequence {
 		t.Errorf("message %d was confirmed before the archiver stopped, but the restored stream is %+v", a.sequence, state)
 	}
@@ -68,7 +68,8 @@ func TestAnArchiveWarnsIfALeaderCannotApplyWhatItHasConfirmed(t *testing.T) {
 	t.Parallel()
 	a := archiveWithSlowFollowers(t, faultfs.Hang)
 	a.archiver.await("Warning: group 1 was slow, so the archive can lack")
-	wantExport(t, shell.ExitOK, a.place, "", "group 1 was slow, so the backup can lack", "confirmed by a quorum before")
+	wantExport(t, shell.ExitOK, a.place, "", "group 1 was slow, so the backup can lack", "Except for the groups in the warnings")
+	wantExport(t, shell.ExitOK, a.place, "--json", `"lagging_groups"`)
 	again := startArchiver(t, a.place, a.admin)
 	again.await("up to date")
 	again.stop()

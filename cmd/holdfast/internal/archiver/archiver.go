@@ -128,7 +128,7 @@ func (a *archiver) shipLast(ctx context.Context) (err error) {
 	}
 	for _, group := range a.tip.LaggingAt(a.tip.Cut.Began) {
 		a.monitor.line("Warning: group %d was slow, so the archive can lack its latest messages with the ack level leader; "+
-			"run the archiver again to store them", group)
+			"run the archiver again when the group has recovered", group)
 	}
 	a.monitor.line("Stopped. The archive ends at %s.", a.tip.Cut.Began.Format(chain.TimeLayout))
 	return nil

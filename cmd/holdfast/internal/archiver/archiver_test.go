@@ -39,7 +39,7 @@ type world struct {
 	log        []seglog.Entry // of both groups
 	first      uint64         // the oldest entry that the cluster has
 	leaderless bool           // group 1
-	lagging    bool           // group 1
+	lagging    bool           // both groups
 	cut        shipping.Cut   // has the fields that the test may change
 	directory  uint64         // of group 1
 	fence      shipping.Fence
@@ -131,7 +131,7 @@ func (w *world) ServeHTTP(out http.ResponseWriter, request *http.Request) {
 		cut := w.cut
 		cut.Began, cut.Ended = w.now, w.now
 		cut.Groups = map[uint32]shipping.Position{
-			0: {Index: last},
+			0: {Index: last, Lagging: w.lagging},
 			1: {Index: last, Directory: w.directory, Fence: w.fence, Lagging: w.lagging},
 		}
 		if w.leaderless {
@@ -322,6 +322,12 @@ func TestAPlanNamesALaggingGroupUntilItsEntriesPassTheMoment(t *testing.T) {
 	w.work(1, time.Second)
 	if _, plan, err := w.replay(moment); err != nil || len(plan.Lagging) != 0 {
 		t.Errorf("before the group's last entry: %+v, %v", plan, err)
+	}
+	w.change(func() { w.now = w.now.Add(2 * time.Second) })
+	w.appendEntry(1)
+	w.must(w.pass(-time.Second))
+	if plan, err := w.catalog().PlanLatest(t.Context()); err != nil || !slices.Equal(plan.Lagging, []uint32{1}) {
+		t.Errorf("with a leader whose clock is ahead: %+v, %v", plan, err)
 	}
 }
 

@@ -68,18 +68,19 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 			group, asOf.Format(chain.TimeLayout), result.Created.Sub(asOf).Round(time.Second))
 	}
 	for _, group := range result.Lagging {
-		warn(env, "group %d was slow, so the backup can lack its latest messages with the ack level leader", group)
+		warn(env, "group %d was slow, so the backup can lack its latest messages with the ack level leader; "+
+			"if the cluster still runs, let the archiver catch up, and export again", group)
 	}
 	if printed, err := (&operate.Flags{JSON: c.JSON}).Print(env, result); printed {
 		return err
 	}
 	env.Line("Wrote %s (%s): %s.", c.File, byteCount(result.Bytes), describeBackup(&result.Manifest))
-	confirmed := "confirmed"
-	if len(result.Lagging) > 0 {
-		confirmed = "confirmed by a quorum"
+	subject := "It"
+	if len(result.Stale) > 0 || len(result.Lagging) > 0 {
+		subject = "Except for the groups in the warnings, it"
 	}
-	env.Line("It has everything that was %s before %s, which was %v ago.",
-		confirmed, result.Created.Format(chain.TimeLayout), time.Since(result.Created).Round(time.Second))
+	env.Line("%s has everything that was confirmed before %s, which was %v ago.",
+		subject, result.Created.Format(chain.TimeLayout), time.Since(result.Created).Round(time.Second))
 	return nil
 }
 

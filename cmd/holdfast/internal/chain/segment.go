@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/shipping"
+	"github.com/holdfast-mq/holdfast/replication"
 )
 
 const (
@@ -83,7 +84,9 @@ func (s *Segment) Leaderless() []uint32 {
 func (s *Segment) LaggingAt(moment time.Time) []uint32 {
 	return slices.DeleteFunc(s.groups(), func(group uint32) bool {
 		track := s.Tracks[group]
-		return !track.Position.Lagging || time.Unix(0, track.Last.AppendedAt).After(moment)
+		// If the moment is that of the cut, a later entry may only mean that the leader's clock is ahead.
+		passed := moment.Before(s.Cut.Began) && time.Unix(0, track.Last.AppendedAt).After(moment)
+		return group == replication.Metadata || !track.Position.Lagging || passed
 	})
 }
 
