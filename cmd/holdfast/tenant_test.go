@@ -82,3 +82,15 @@ func TestTenantEraseAsksAndLeavesATrail(t *testing.T) {
 		return logs.FilterField(zap.String("action", "erase jobs")).FilterField(zap.String("tenant", "acme")).Len() == 3
 	})
 }
+
+func TestTenantResetClearsTheLimitsForARemovedService(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	j.want(shell.ExitOK, "service add Q gpu render")
+	j.wantOf("tenant", shell.ExitOK, "edit Q acme --service gpu --max-running 9")
+	j.wantOf("tenant", shell.ExitOK, "pause Q acme")
+	j.want(shell.ExitOK, "service rm Q gpu")
+	j.wantOf("tenant", shell.ExitOK, "edit Q acme --reset", "Paused")
+	j.wantOf("tenant", shell.ExitOK, "resume Q acme")
+	j.wantOf("tenant", shell.ExitOK, "ls Q", "No tenant")
+}

@@ -120,19 +120,8 @@ func (e *editCmd) Run(p *natsclient.Process) error {
 
 // resetLimits keeps a pause, because a customer who has not paid must not start running when the subscription ends.
 func (r *ref) resetLimits(ctx context.Context, c *natsclient.Client) error {
-	info, defaults, err := r.read(ctx, c)
-	if err != nil {
-		return err
-	}
-	if !info.Paused {
-		return r.configure(ctx, c, "", nil)
-	}
-	for service := range defaults.Services {
-		if err := r.configure(ctx, c, service, nil); err != nil {
-			return err
-		}
-	}
-	return r.configure(ctx, c, "", map[string]any{"max_running": 0, "rate": "", "burst": 0, "weight": 0, "max_jobs": 0})
+	return r.configure(ctx, c, "",
+		map[string]any{"max_running": nil, "rate": nil, "burst": nil, "weight": nil, "max_jobs": nil, "services": nil})
 }
 
 // Run pauses a tenant.

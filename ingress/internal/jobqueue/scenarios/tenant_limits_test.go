@@ -105,6 +105,7 @@ func TestBadTenantSettingsChangeNothing(t *testing.T) {
 			`"b":{"burst":10001}`:                   "invalid burst",
 			`"b":{"rate":"5"}`:                      "invalid rate",
 			`"b":{"paused":1}`:                      "invalid paused",
+			`"b":{"services":{"gpu":{}}}`:           "invalid services",
 			`"b":{"concurrency":1}`:                 "unknown setting",
 			strings.Join(many[1:], ","):             "at most 256",
 		} {

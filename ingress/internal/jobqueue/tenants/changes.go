@@ -129,7 +129,7 @@ func merge(s jsapi.TenantSettings, patch declare.Patch, service string) (_ jsapi
 		*limits = jsapi.TenantLimits{}
 	}
 	for _, key := range slices.Sorted(maps.Keys(patch)) {
-		coversQueue := key == "weight" || key == "max_jobs" || key == "paused"
+		coversQueue := key == "weight" || key == "max_jobs" || key == "paused" || key == "services"
 		if coversQueue && service != "" {
 			return s, key + ` covers the whole queue: set it without a "service"`
 		}
@@ -179,6 +179,10 @@ func setField(s *jsapi.TenantSettings, limits *jsapi.TenantLimits, key string, v
 		s.Paused = false
 		valid = json.Unmarshal(value, &s.Paused) == nil
 		remedy = "true, false"
+	case "services":
+		s.Services = nil
+		valid = string(value) == "null"
+		remedy = `a request with "service" to set a service's limits`
 	default:
 		return fmt.Sprintf("unknown setting %.64q: use max_running, rate, burst, weight, max_jobs or paused", key)
 	}
