@@ -149,7 +149,7 @@ func merge(s jsapi.TenantSettings, patch declare.Patch, service string) (_ jsapi
 	return s, problem
 }
 
-// setField sets one field, or returns a problem. The values null, 0 and "" clear the field.
+// setField sets one field, or returns a problem. The value null clears any field, 0 a number, and "" the rate.
 func setField(s *jsapi.TenantSettings, limits *jsapi.TenantLimits, key string, value json.RawMessage) (problem string) {
 	var valid bool
 	var remedy string
@@ -180,11 +180,12 @@ func setField(s *jsapi.TenantSettings, limits *jsapi.TenantLimits, key string, v
 		valid = json.Unmarshal(value, &s.Paused) == nil
 		remedy = "true, false"
 	case "services":
-		s.Services = nil
-		valid = string(value) == "null"
-		remedy = `a request with "service" to set a service's limits`
+		if string(value) != "null" {
+			return `invalid services: use null to remove the limits for all services, or name one in "service"`
+		}
+		s.Services, valid = nil, true
 	default:
-		return fmt.Sprintf("unknown setting %.64q: use max_running, rate, burst, weight, max_jobs or paused", key)
+		return fmt.Sprintf("unknown setting %.64q: use max_running, rate, burst, weight, max_jobs, paused or services", key)
 	}
 	if valid {
 		return ""
