@@ -67,6 +67,32 @@ func (o *operator) followRemedies(w way, targets, before family) (way, family, f
 	}
 }
 
+// repeatIfAdvised redrives once more if a repairable job has died, and an answer has advised a repeat for that very job.
+// A child can die again between two requests. The second request then brings it back, but its parent has seen the failure.
+// It takes and returns the arguments of checkRepair.
+func (o *operator) repeatIfAdvised(w way, targets, before family) (way, family, family) {
+	now := o.snapshot()
+	isAdvised := func(m *member) (repairable bool) {
+		advice := cause(fmt.Sprintf("job %d may fail, because it started before [a-z :,]* repeat the redrive", m.Seq))
+		if slices.ContainsFunc(targets, func(target *member) bool { return target.answer.names(advice) }) {
+			o.locked(func() { repairable = len(o.causesBelow(before.find(m), before)) == 0 })
+		}
+		return repairable
+	}
+	if !slices.ContainsFunc(now.filter((*member).hasLetter), isAdvised) {
+		return w, targets, before
+	}
+	o.facts = append(o.facts, "outcome: a tree needs a repeated redrive")
+	o.note("a job has started before its children came back: %v", now)
+	w = pick(o.fork(), singleRedrives()...)
+	targets = now.filter(func(m *member) bool { return m.isTopmostLetter() && !o.abandoned[m.id()] })
+	for _, top := range targets {
+		o.use("repeat", w, top)
+	}
+	o.settle()
+	return o.followRemedies(w, targets, now)
+}
+
 // checkWarned requires a warning from the redrive after which a job has died of a failure that its dead letter had saved.
 func (o *operator) checkWarned(m *member, targets, before family) {
 	for _, was := range before.filter((*member).hasLetter) {

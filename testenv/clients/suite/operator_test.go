@@ -368,7 +368,7 @@ func (o *operator) repair() {
 	}
 	o.approving = true
 	o.settle()
-	o.checkRepair(o.followRemedies(w, targets, before))
+	o.checkRepair(o.repeatIfAdvised(o.followRemedies(w, targets, before)))
 }
 
 func (o *operator) note(format string, args ...any) {
