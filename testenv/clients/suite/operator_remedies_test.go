@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 var (
@@ -67,30 +69,34 @@ func (o *operator) followRemedies(w way, targets, before family) (way, family, f
 	}
 }
 
-// repeatIfAdvised redrives once more if a repairable job has died, and an answer has advised a repeat for that very job.
-// A child can die again between two requests. The second request then brings it back, but its parent has seen the failure.
-// It takes and returns the arguments of checkRepair.
-func (o *operator) repeatIfAdvised(w way, targets, before family) (way, family, family) {
+// repeatIfAdvised follows the advice to repeat a redrive. A child can die again between two requests. The second request
+// brings it back, but its parent has seen the failure, and cancels it by dying. The checks of the repair apply as before.
+func (o *operator) repeatIfAdvised(targets, before family) {
 	now := o.snapshot()
-	isAdvised := func(m *member) (repairable bool) {
-		advice := cause(fmt.Sprintf("job %d may fail, because it started before [a-z :,]* repeat the redrive", m.Seq))
-		if slices.ContainsFunc(targets, func(target *member) bool { return target.answer.names(advice) }) {
-			o.locked(func() { repairable = len(o.causesBelow(before.find(m), before)) == 0 })
-		}
-		return repairable
+	cameBackTwice := func(was *member) bool {
+		m, lives := now.find(was), len(was.lives)
+		return m.isCancelled() && len(m.lives) >= lives+2 && m.lives[lives].State == jsapi.JobDead
 	}
-	if !slices.ContainsFunc(now.filter((*member).hasLetter), isAdvised) {
-		return w, targets, before
+	isAdvised := func(was *member) bool {
+		m := now.find(was)
+		advice := cause(fmt.Sprintf("job %d may fail, because it started before [a-z :,]* repeat the redrive", m.Seq))
+		return m.hasLetter() && slices.ContainsFunc(was.children, cameBackTwice) &&
+			slices.ContainsFunc(targets, func(target *member) bool { return target.answer.names(advice) })
+	}
+	advised := before.filter(isAdvised)
+	if len(advised) == 0 {
+		return
 	}
 	o.facts = append(o.facts, "outcome: a tree needs a repeated redrive")
 	o.note("a job has started before its children came back: %v", now)
-	w = pick(o.fork(), singleRedrives()...)
-	targets = now.filter(func(m *member) bool { return m.isTopmostLetter() && !o.abandoned[m.id()] })
-	for _, top := range targets {
-		o.use("repeat", w, top)
+	w := pick(o.fork(), singleRedrives()...)
+	for _, top := range now.filter((*member).isTopmostLetter) {
+		isBelow := func(was *member) bool { return slices.Contains(top.withDescendants(), now.find(was)) }
+		if slices.ContainsFunc(advised, isBelow) {
+			o.use("repeat", w, top)
+		}
 	}
 	o.settle()
-	return o.followRemedies(w, targets, now)
 }
 
 // checkWarned requires a warning from the redrive after which a job has died of a failure that its dead letter had saved.

@@ -368,7 +368,10 @@ func (o *operator) repair() {
 	}
 	o.approving = true
 	o.settle()
-	o.checkRepair(o.repeatIfAdvised(o.followRemedies(w, targets, before)))
+	if len(targets) > 1 && (scope != "all" || w.name == bySelection) { // the repair has taken several requests
+		o.repeatIfAdvised(targets, before)
+	}
+	o.checkRepair(o.followRemedies(w, targets, before))
 }
 
 func (o *operator) note(format string, args ...any) {

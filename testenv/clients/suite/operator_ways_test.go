@@ -125,7 +125,10 @@ func forLetters(ways ...way) []way {
 	return ways
 }
 
-const byHandle = "a handle"
+const (
+	byHandle    = "a handle"
+	bySelection = "the console's selection"
+)
 
 func singleRedrives() []way {
 	return forLetters(
@@ -150,7 +153,7 @@ func bulkRedrives() []way {
 		way{name: "queue redrive", use: func(o *operator, _ *member) answer { return o.command("queue redrive") }},
 		way{name: "a library's queue", use: func(o *operator, _ *member) answer { return o.manage("redrive", object{}) }},
 		way{name: "the console, for all", use: func(o *operator, _ *member) answer { return o.post("redrive", nil) }},
-		way{name: "the console's selection", use: func(o *operator, _ *member) answer {
+		way{name: bySelection, use: func(o *operator, _ *member) answer {
 			var letters []uint64
 			for _, m := range o.snapshot().filter((*member).hasLetter) {
 				letters = append(letters, m.DeadSeq)
