@@ -17,8 +17,16 @@ var (
 
 // fatalCall returns the place of the call that a dead job's error names, or "".
 func (m *member) fatalCall() string {
-	if m.hasLetter() && len(m.Errors) > 0 {
-		if found := failedCall.FindStringSubmatch(m.Errors[len(m.Errors)-1].Text); found != nil {
+	if !m.hasLetter() {
+		return ""
+	}
+	return fatalCallOf(m.JobInfo)
+}
+
+// fatalCallOf is fatalCall for any life of a job, also one that a redrive has followed.
+func fatalCallOf(life *jsapi.JobInfo) string {
+	if life.State == jsapi.JobDead && len(life.Errors) > 0 {
+		if found := failedCall.FindStringSubmatch(life.Errors[len(life.Errors)-1].Text); found != nil {
 			return found[1]
 		}
 	}
@@ -67,36 +75,6 @@ func (o *operator) followRemedies(w way, targets, before family) (way, family, f
 		}
 		o.settle()
 	}
-}
-
-// repeatIfAdvised follows the advice to repeat a redrive. A child can die again between two requests. The second request
-// brings it back, but its parent has seen the failure, and cancels it by dying. The checks of the repair apply as before.
-func (o *operator) repeatIfAdvised(targets, before family) {
-	now := o.snapshot()
-	cameBackTwice := func(was *member) bool {
-		m, lives := now.find(was), len(was.lives)
-		return m.isCancelled() && len(m.lives) >= lives+2 && m.lives[lives].State == jsapi.JobDead
-	}
-	isAdvised := func(was *member) bool {
-		m := now.find(was)
-		advice := cause(fmt.Sprintf("job %d may fail, because it started before [a-z :,]* repeat the redrive", m.Seq))
-		return m.hasLetter() && slices.ContainsFunc(was.children, cameBackTwice) &&
-			slices.ContainsFunc(targets, func(target *member) bool { return target.answer.names(advice) })
-	}
-	advised := before.filter(isAdvised)
-	if len(advised) == 0 {
-		return
-	}
-	o.facts = append(o.facts, "outcome: a tree needs a repeated redrive")
-	o.note("a job has started before its children came back: %v", now)
-	w := pick(o.fork(), singleRedrives()...)
-	for _, top := range now.filter((*member).isTopmostLetter) {
-		isBelow := func(was *member) bool { return slices.Contains(top.withDescendants(), now.find(was)) }
-		if slices.ContainsFunc(advised, isBelow) {
-			o.use("repeat", w, top)
-		}
-	}
-	o.settle()
 }
 
 // checkWarned requires a warning from the redrive after which a job has died of a failure that its dead letter had saved.
