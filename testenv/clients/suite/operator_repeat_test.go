@@ -9,7 +9,7 @@ import (
 )
 
 // repeatIfAdvised follows the advice to repeat a redrive, but only if the repair has left no other fault that a repeat
-// would hide. The checks of the repair then apply as before.
+// would hide. The remedies follow it as they follow any repair.
 func (o *operator) repeatIfAdvised(w way, targets, before family) {
 	now := o.snapshot()
 	advised := o.findAdvised(targets, before, now)
@@ -55,8 +55,8 @@ func (o *operator) findAdvised(targets, before, now family) family {
 	})
 }
 
-// hasUnexplainedJob reports whether a repairable job has not come back, or has died of anything but the race, a replayed
-// failure or a dead child.
+// hasUnexplainedJob reports whether a repairable job has not come back, was cancelled by anything but an ancestor's death,
+// or has died of anything but the race, a replayed failure or a dead child.
 func (o *operator) hasUnexplainedJob(advised, before, now family) bool {
 	isRepairable := func(m *member) (repairable bool) {
 		o.locked(func() { repairable = len(o.causesBelow(m, now))+len(o.causesAbove(m, now)) == 0 })
@@ -65,6 +65,10 @@ func (o *operator) hasUnexplainedJob(advised, before, now family) bool {
 	wasLeftBehind := func(was *member) bool {
 		m := now.find(was)
 		return (was.hasLetter() || was.isCancelled()) && m.Seq == was.Seq && m.State == was.State && isRepairable(m)
+	}
+	wasCancelledWrongly := func(m *member) bool {
+		return m.isCancelled() && isRepairable(m) &&
+			!slices.ContainsFunc(m.ancestors().filter((*member).cancelsChildren), (*member).hasLetter)
 	}
 	diedOfAnotherFault := func(m *member) bool {
 		if !m.hasLetter() || !isRepairable(m) {
@@ -75,5 +79,6 @@ func (o *operator) hasUnexplainedJob(advised, before, now family) bool {
 		isExplained := slices.Contains(advised, m) || isReplayed || slices.ContainsFunc(m.children, (*member).hasLetter)
 		return !isInjected || !isExplained
 	}
-	return slices.ContainsFunc(before, wasLeftBehind) || slices.ContainsFunc(now, diedOfAnotherFault)
+	return slices.ContainsFunc(before, wasLeftBehind) || slices.ContainsFunc(now, wasCancelledWrongly) ||
+		slices.ContainsFunc(now, diedOfAnotherFault)
 }
