@@ -318,7 +318,7 @@ var bans = []banRow{
 	{in: []string{"discovery/..."}, paths: []string{"ingress", "replication", "storage", "testenv"}},
 	{in: []string{"replication/..."}, paths: []string{"ingress", "discovery"}},
 	{except: []string{"cmd/...", "testenv/...", "ingress/worker"}, paths: []string{"cmd"}},
-	{except: []string{"cmd/...", "testenv/..."}, paths: []string{"github.com/alecthomas/kong", "gopkg.in/yaml.v3"}},
+	{except: []string{"cmd/...", "testenv/..."}, paths: []string{"github.com/alecthomas/kong", "go.yaml.in/yaml/v3"}},
 	{except: []string{"replication/...", "testenv/..."}, paths: []string{"github.com/hashicorp/raft"}},
 	{except: []string{"discovery/..."}, paths: []string{"github.com/hashicorp/serf", "github.com/hashicorp/memberlist"}},
 }

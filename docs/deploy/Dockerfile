@@ -1,7 +1,7 @@
 # Build from the root of a checkout: docker build -f docs/deploy/Dockerfile -t holdfast .
 # Docker's legacy builder does not set BUILDPLATFORM. It prints this line just before it fails.
 ARG HINT="if the next step fails to parse its platform, install docker-buildx and set DOCKER_BUILDKIT=1"
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 # With the checkout's own path and no flags, a build can reuse a mounted Go build cache.
 ARG SOURCE_DIR=/src
 ARG BUILD_FLAGS=-trimpath

@@ -1,6 +1,8 @@
 module github.com/holdfast-mq/holdfast/testenv/lazyfs
 
-go 1.26.0
+go 1.27.0
+
+toolchain go1.27.3
 
 require github.com/hanwen/go-fuse/v2 v2.12.1
 

@@ -5,6 +5,9 @@ SHELL := bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
+# An older Go fetches the toolchain that go.mod names, also where the environment says GOTOOLCHAIN=local.
+export GOTOOLCHAIN := auto
+
 # All targets compile with the same flags, and so share one build.
 # Releases are built without cgo, and so are the tests. Only the race detector needs it.
 export CGO_ENABLED := 0

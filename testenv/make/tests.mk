@@ -53,8 +53,9 @@ test-libraries: $(JS_MODULES) clients-python ## unit tests of the TypeScript and
 	cd clients/js && npm test --silent
 	cd clients/python && pytest -q
 
+# The library needs an older Go than the server, so its other tests may run with that. These run with the server's.
 race-library: ## the Go library under the race detector
-	go test -C clients/go -race -vet=off -count=1 .
+	GOTOOLCHAIN=$$(go env GOVERSION) go test -C clients/go -race -vet=off -count=1 .
 
 oldest-python: $(OLDEST_VENV)/installed ## the Python library's unit tests on Python 3.10
 	cd clients/python && $(OLDEST_VENV)/bin/pytest -q -p no:cacheprovider

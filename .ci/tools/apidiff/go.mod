@@ -1,7 +1,9 @@
 // A module of its own, because apidiff needs a newer golang.org/x/tools than golangci-lint is pinned with.
 module github.com/holdfast-mq/holdfast/tools/apidiff
 
-go 1.26.0
+go 1.27.0
+
+toolchain go1.27.3
 
 require (
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f

@@ -6,7 +6,7 @@ runs:
     - uses: actions/setup-go@v6
       with:
         # The newest patch release, for its security fixes. go.mod names the oldest one that works.
-        go-version: "1.26"
+        go-version: "1.27"
         check-latest: true
         cache-dependency-path: "**/go.sum"
     - uses: mamba-org/setup-micromamba@v2

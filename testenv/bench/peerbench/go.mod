@@ -1,6 +1,8 @@
 module github.com/holdfast-mq/holdfast/testenv/bench/peerbench
 
-go 1.26.0
+go 1.27.0
+
+toolchain go1.27.3
 
 require (
 	github.com/hibiken/asynq v0.26.0
