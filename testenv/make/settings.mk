@@ -22,8 +22,8 @@ vet lint apidiff test test-slow test-harnesses race sim install bin/holdfast: ex
 # The tests start Python a thousand times. Without cached bytecode, each start compiles the library again.
 unexport PYTHONDONTWRITEBYTECODE
 
-# The commits of all releases, oldest first: 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0, 0.6.0, 0.7.0.
-RELEASES := 712a4be 1cea2d1 014a114 57e384f0 c63cfddc 744c599d 10605ea2
+# The commits of all releases, oldest first: 0.1.0 to 0.8.0.
+RELEASES := 712a4be 1cea2d1 014a114 57e384f0 c63cfddc 744c599d 10605ea2 67732b96
 releases_from = $(wordlist $(1),$(words $(RELEASES)),$(RELEASES))
 
 # Settings, all of which can be given on the command line.
