@@ -35,9 +35,8 @@ check-scripts: testenv/clients/node_modules/.package-lock.json $(JS_MODULES) cli
 	cd .ci/release && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
 	  $(VENV)/bin/mypy --cache-dir $(VENV)/mypy-release
 
-# 0.1.0 is left out: 0.2.0 changed four of its constants, and made two structs incomparable.
-apidiff: ## the exported API of the server and the Go library is compatible with every release from 0.2.0 on
-	@.ci/apidiff $(call releases_from,2)
+apidiff: ## the Go API that the manual shows is compatible with the previous release
+	@.ci/apidiff $(lastword $(RELEASES))
 
 deploy-check manifest kubernetes: export PATH := $(dir $(CONTROL_PLANE)):$(PATH):$(dir $(HELM))
 

@@ -1,8 +1,8 @@
-// Command apidiff prints the incompatible API changes from older checkouts of a module to a newer one, and exits with 1 if
-// there are any.
+// Command apidiff prints the incompatible changes of the Go API that the manual shows, from a checkout of a release to a
+// newer one. It exits with 1 if there are any.
 //
 // It uses the library behind golang.org/x/exp/cmd/apidiff. That command compiles the checkouts, which takes minutes;
-// this one only type-checks their declarations. It saves the API of an older checkout as OLD_DIR.api, which then replaces it.
+// this one only type-checks their declarations.
 package main
 
 import (
@@ -11,100 +11,76 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"log"
 	"os"
+	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
 )
 
-// expected matches changes of the constants that are meant to differ between releases.
-var expected = regexp.MustCompile(`^\./(cmd/node\.Version|replication\.FeatureLevel): value changed `)
+// promised has the packages that the manual shows, each with a pattern for the changes that concern its users.
+var promised = []struct{ dir, changes string }{
+	{"clients/go", ``},
+	{"clients/go/otel", ``},
+	{"ingress/worker", ``},
+	{"testenv", `^(Start|Node|\(\*Node\)\.URL):`},
+	{"cmd/node", `^Config:`},
+	{"cmd/node/internal/config", `^Config\.\w+:`}, // the fields behind that alias
+}
 
 func main() {
-	if len(os.Args) < 3 {
-		fmt.Fprintln(os.Stderr, "usage: apidiff NEW_DIR OLD_DIR...")
-		os.Exit(2)
+	log.SetFlags(0)
+	if len(os.Args) != 3 {
+		log.Fatal("usage: apidiff RELEASED_DIR CURRENT_DIR")
 	}
-	current, code := must(load(os.Args[1])), 0
-	for _, dir := range os.Args[2:] {
-		for _, message := range incompatible(must(loadRelease(dir)), current) {
-			fmt.Printf("incompatible with %s: %s\n", dir, message)
+	code := 0
+	for _, p := range promised {
+		messages, err := incompatible(filepath.Join(os.Args[1], p.dir), filepath.Join(os.Args[2], p.dir), p.changes)
+		if err != nil {
+			log.Fatalf("apidiff: %s: %v", p.dir, err)
+		}
+		for _, message := range messages {
+			fmt.Printf("incompatible change in %s: %s\n", p.dir, message)
 			code = 1
 		}
 	}
 	os.Exit(code)
 }
 
-func must(module *apidiff.Module, err error) *apidiff.Module {
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "apidiff:", err)
-		os.Exit(2)
-	}
-	return module
-}
-
-func incompatible(released, current *apidiff.Module) (messages []string) {
-	for _, pkg := range slices.Concat(released.Packages, current.Packages) {
-		adoptAliased(pkg)
-	}
-	for _, change := range apidiff.ModuleChanges(released, current).Changes {
-		if !change.Compatible && !expected.MatchString(change.Message) && !movedInternally(change.Message) {
-			messages = append(messages, change.Message)
-		}
-	}
-	return messages
-}
-
-// movedInternally reports whether a signature differs only in the folders of internal packages, which no program can name.
-func movedInternally(message string) bool {
-	message = regexp.MustCompile(`/internal/(\w+/)*`).ReplaceAllString(message, "/internal/")
-	_, signatures, _ := strings.Cut(message, ": changed from ")
-	before, after, changed := strings.Cut(signatures, " to ")
-	return changed && before == after && strings.Contains(before, "/internal/")
-}
-
-// adoptAliased makes pkg the declaring package of each internal type that it exports through an alias. The library would
-// otherwise reject a type that moved behind an alias, and compare none of its fields and methods.
-func adoptAliased(pkg *types.Package) {
-	for _, name := range pkg.Scope().Names() {
-		alias, ok := pkg.Scope().Lookup(name).(*types.TypeName)
-		if !ok || !alias.Exported() {
-			continue
-		}
-		named, ok := types.Unalias(alias.Type()).(*types.Named)
-		if ok && named.Obj().Pkg() != nil && strings.Contains(named.Obj().Pkg().Path(), "/internal/") {
-			*named.Obj() = *types.NewTypeName(alias.Pos(), pkg, name, named)
-		}
-	}
-}
-
-// load returns the importable packages of the module in dir.
-func load(dir string) (*apidiff.Module, error) {
-	loaded, err := packages.Load(&packages.Config{
-		Mode: packages.NeedName | packages.NeedTypes | packages.NeedImports | packages.NeedDeps | packages.NeedModule,
-		Dir:  dir, Env: append(os.Environ(), "CGO_ENABLED=0"), ParseFile: parseDeclarations,
-	}, "./...")
+// incompatible returns the incompatible changes between the packages in two directories that match the pattern.
+func incompatible(releasedDir, currentDir, pattern string) (messages []string, err error) {
+	released, err := load(releasedDir)
 	if err != nil {
 		return nil, err
 	}
-	module := &apidiff.Module{}
-	for _, pkg := range loaded {
-		for _, e := range pkg.Errors {
-			if !strings.HasSuffix(e.Msg, " and not used") { // an import that only function bodies need
-				return nil, e
-			}
-		}
-		if pkg.Name != "main" && !strings.Contains(pkg.PkgPath+"/", "/internal/") {
-			module.Path, module.Packages = pkg.Module.Path, append(module.Packages, pkg.Types)
+	current, err := load(currentDir)
+	if err != nil {
+		return nil, err
+	}
+	matches := regexp.MustCompile(pattern).MatchString
+	for _, change := range apidiff.Changes(released, current).Changes {
+		if !change.Compatible && matches(change.Message) {
+			messages = append(messages, change.Message)
 		}
 	}
-	if len(module.Packages) == 0 {
-		return nil, fmt.Errorf("%s has no importable packages", dir)
+	return messages, nil
+}
+
+func load(dir string) (*types.Package, error) {
+	const mode = packages.NeedName | packages.NeedTypes | packages.NeedImports | packages.NeedDeps
+	loaded, err := packages.Load(&packages.Config{Mode: mode, Dir: dir, ParseFile: parseDeclarations}, ".")
+	if err != nil {
+		return nil, err
 	}
-	return module, nil
+	for _, e := range loaded[0].Errors {
+		if !strings.HasSuffix(e.Msg, " and not used") { // an import that only function bodies need
+			return nil, e
+		}
+	}
+	return loaded[0].Types, nil
 }
 
 // parseDeclarations parses a file and replaces each function's body with an endless loop, which fits any signature.

@@ -5,55 +5,47 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
-
-	"golang.org/x/exp/apidiff"
 )
 
-func module(t *testing.T, load func(string) (*apidiff.Module, error), public, internal string) *apidiff.Module {
+func writePackage(t *testing.T, source string) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, fstest.MapFS{
-		"go.mod":          {Data: []byte("module example.com/m\n\ngo 1.21\n")},
-		"p.go":            {Data: []byte("package p\n" + public)},
-		"internal/q/q.go": {Data: []byte("package q\n" + internal)},
+		"go.mod": {Data: []byte("module example.com/m\n\ngo 1.21\n")},
+		"p.go":   {Data: []byte("package p\n" + source)},
 	}); err != nil {
 		t.Fatal(err)
 	}
-	m, err := load(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m
+	return dir
 }
 
-func TestMovedTypesKeepTheirMembers(t *testing.T) {
-	const (
-		types   = "type T struct{ A int }\nfunc (T) M(x int) *T { return nil }\ntype I interface{ N() T }\n"
-		aliases = "import \"example.com/m/internal/q\"\ntype T = q.T\ntype I = q.I\nfunc F(T) {}\n"
-	)
-	released := module(t, loadRelease, types+"func F(T) {}\n", "")
-	for _, c := range []struct{ from, to, want string }{
-		{"x int", "y int", ""},
-		{"A int", "A, B int", ""},
-		{"A int", "B int", "T.A: removed"},
-		{"A int", "A int; b []int", "comparable"},
-		{"x int", "x string", "T.M: changed"},
-		{"N() T", "N() T; O()", "I.O: added"},
+func TestOnlyPromisedNamesAreCompared(t *testing.T) {
+	const source = `type Config struct{ DataDir string }
+type Node struct{}
+func (*Node) URL() string { return "" }
+func (*Node) Kill() {}
+func Start(...func(*Config)) *Node { return nil }
+`
+	patterns := map[string]string{}
+	for _, p := range promised {
+		patterns[p.dir] = p.changes
+	}
+	released := writePackage(t, source)
+	for _, c := range []struct{ dir, from, to, want string }{
+		{"ingress/worker", "Kill", "Stop", "(*Node).Kill: removed"},
+		{"testenv", "Kill", "Stop", ""},
+		{"testenv", "URL", "Address", "(*Node).URL: removed"},
+		{"testenv", "Start(...", "Start(", "Start: changed"},
+		{"cmd/node", "Config", "Settings", "Config: removed"},
+		{"cmd/node/internal/config", "DataDir", "DataDir, NodeID", ""},
+		{"cmd/node/internal/config", "DataDir", "Dir", "Config.DataDir: removed"},
 	} {
-		changes := incompatible(released, module(t, load, aliases, strings.Replace(types, c.from, c.to, 1)))
-		if len(changes) != min(len(c.want), 1) || !strings.Contains(strings.Join(changes, ""), c.want) {
-			t.Errorf("%q became %q: reported %q, want %q", c.from, c.to, changes, c.want)
+		changes, err := incompatible(released, writePackage(t, strings.ReplaceAll(source, c.from, c.to)), patterns[c.dir])
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-}
-
-func TestInternalPackagesMayMove(t *testing.T) {
-	const from = "./p.F: changed from func(m/internal/q.T) to "
-	for to, want := range map[string]bool{
-		"func(m/internal/r/q.T)": true, "func(m/internal/r/q.U)": false, "func(m/internal/q.T) error": false, "func(m/q.T)": false,
-	} {
-		if got := movedInternally(from + to); got != want {
-			t.Errorf("%s: %v, want %v", to, got, want)
+		if len(changes) != min(len(c.want), 1) || !strings.Contains(strings.Join(changes, ""), c.want) {
+			t.Errorf("in %s, %q became %q: reported %q, want %q", c.dir, c.from, c.to, changes, c.want)
 		}
 	}
 }
