@@ -516,7 +516,8 @@ def register(jobs: Queue, names: list[str], command: Command) -> None:
         handlers |= {"echo": aecho, "join": ajoin, "remote": aremote, "stream": astream}
         handlers |= {"hang": ahang, "busy": abusy, "pause": apause, "steps": asteps, "context": acontext}
     for name in names:
-        declare = jobs.workflow if name in ("remote", "stream") and command.get("workflow") else jobs.task
+        is_workflow = name == "steps" or (name in ("remote", "stream") and command.get("workflow"))
+        declare = jobs.workflow if is_workflow else jobs.task
         undo_name = f"undo-{command['as']}" if "as" in command else "undo"
         undo = declare(undo_name)(handlers[name]) if name == "remote" and command.get("on_failure") else None
         of_workflows = ("version", "children", "on_unread", "on_replace")

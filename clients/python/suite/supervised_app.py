@@ -52,7 +52,7 @@ def note() -> None:
     record("note")
 
 
-@first.task("parent")
+@first.workflow("parent")
 def parent(job: Job) -> None:
     job.map("children", [note.call() for _ in range(4)])
     pooled[1].enqueue()

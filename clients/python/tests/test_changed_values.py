@@ -36,13 +36,13 @@ from test_values import (
     generate,
 )
 
-from holdfast_mq import Holdfast, Job, PermanentError, Queue
+from holdfast_mq import Job, PermanentError, Queue
 from holdfast_mq._codec import encode
 from holdfast_mq.errors import InvalidError
 from holdfast_mq.testing import TestClient
 
 SIGNAL_ROUTES = ["signal", "message"]
-WORK_ROUTES = ["result", "step", "workflow step"]
+WORK_ROUTES = ["result", "step"]
 LOGIN = Login(password=pydantic.SecretStr("s3cret"))
 REPLY = {"order": 7, "cents": 500}
 
@@ -138,10 +138,10 @@ def test_a_changed_signal_travels(route: str, kind: Any, sent: Any, got: Any, ca
 @pytest.mark.parametrize(
     ("routes", "kind", "sent", "got"),
     [
-        ([*CHECKED_ROUTES, "signal"], Charge | Void, Void(7), Charge(7)),
+        (CHECKED_ROUTES, Charge | Void, Void(7), Charge(7)),
         (CHECKED_ROUTES, Color | Shade, Shade.RED, Color.RED),
         (CHECKED_ROUTES, Envelope, Envelope(REPLY, Void(7)), Envelope({"order": 7}, Charge(7))),
-        (["argument", "workflow step"], Charge | Void, LateVoid(7), Charge(7)),
+        (["argument", "step"], Charge | Void, LateVoid(7), Charge(7)),
         (["argument"], Charge, Refund(7, 500), Charge(7)),
         (["argument", *SIGNAL_ROUTES], Order, Order(order=7, hidden=1, renamed=1), Order(order=7)),
         (["argument", *SIGNAL_ROUTES], Any, [LOGIN], [{"password": "*" * 10}]),
@@ -190,6 +190,17 @@ def test_a_workflow_still_quarantines_a_signal_that_does_not_fit(memory: TestCli
     assert handle.result() == b"\xff"
 
 
+@pytest.mark.parametrize("strict", [False, True])
+def test_a_workflow_quarantines_a_signal_of_an_ambiguous_union(strict: bool, caplog: pytest.LogCaptureFixture) -> None:
+    pay = Holdfast().queue("Q").workflow("pay")(lambda job: job.wait_for("paid", type=Charge | Void))
+    with TestClient(strict=strict) as client:
+        handle = pay.enqueue()
+        handle.signal("paid", Void(7))
+        client.drain()
+        assert handle.info().waiting_for_signal == "paid"
+    assert "Charge and Void have the same JSON" in caplog.text
+
+
 def test_each_task_warns_once(memory: TestClient, queue: Queue, caplog: pytest.LogCaptureFixture) -> None:
     for name in "ab":
         task = queue.task(name)(annotated(lambda rows: REPLY, {"rows": list[Row], "return": Row}))
@@ -197,21 +208,6 @@ def test_each_task_warns_once(memory: TestClient, queue: Queue, caplog: pytest.L
             task.using(priority=count).enqueue([REPLY] * count)
     memory.drain()
     assert [message.partition(":")[0] for message in caplog.messages] == ["the task a of Q", "the task b of Q"]
-
-
-def test_a_step_stays_loose_when_its_task_becomes_a_workflow() -> None:
-    def download(job: Job) -> str:
-        text = job.step("fetch", annotated(lambda: "text", {"return": bytes}))
-        job.sleep("pause", "1h")
-        return repr(text)
-
-    queue = Holdfast().queue("Q")
-    with TestClient() as client:
-        handle = queue.task("download")(download).enqueue()
-        client.advance("1m")
-        queue.workflow("download")(download)
-        client.drain()
-        assert handle.result() == "'text'"
 
 
 CHANGING: dict[Any, list[Any]] = {
@@ -281,7 +277,7 @@ def loses_content(value: Any) -> bool:
 @pytest.mark.parametrize("route", [*CHECKED_ROUTES, *SIGNAL_ROUTES])
 def test_random_values_arrive_as_in_a_release(route: str, releases: list[Any], monkeypatch: pytest.MonkeyPatch) -> None:
     old, new = releases
-    old_route = {"workflow step": "step", "message": "signal"}.get(route, route)
+    old_route = "signal" if route == "message" else route
     restored = 0
     for seed in SEEDS:
         rng = random.Random(f"{route} {seed}")
@@ -297,7 +293,7 @@ def test_random_values_arrive_as_in_a_release(route: str, releases: list[Any], m
             # Where the releases read the same JSON differently, as for `Charge | Refund`, either reading is allowed.
             allowed = [in_old, new_reading(old, new, kind, value)]
             if today is FAILED:
-                if route == "message" and allowed[1] is FAILED:  # 0.4.0 had no workflows, which quarantine such a value
+                if route in SIGNAL_ROUTES and allowed[1] is FAILED:  # 0.4.0 had no workflows, which quarantine such a value
                     continue
                 assert is_stated_rejection(route, kind, value, allowed), case
                 with monkeypatch.context() as patch:

@@ -30,8 +30,7 @@ def read(handle: Handle[Any], **options: Any) -> Transcript:
     return transcript
 
 
-@pytest.mark.parametrize("as_task", [False, True])
-def test_failed_tries_and_replays_repeat_no_value(flow: Harness, as_task: bool) -> None:
+def test_failed_tries_and_replays_repeat_no_value(flow: Harness) -> None:
     async def handler(job: Job) -> None:
         def answer() -> None:
             job.emit("token", len(flow.effects))
@@ -44,7 +43,7 @@ def test_failed_tries_and_replays_repeat_no_value(flow: Harness, as_task: bool) 
         await job.asleep("nap", "1h")
         job.emit("status", "busy")
 
-    handle = flow.deploy(handler, as_task=as_task).enqueue()
+    handle = flow.deploy(handler).enqueue()
     flow.drain_through(OSError)
     transcript = read(handle)
     assert (transcript.values("token"), transcript.values("status")) == ([2], ["busy"] * 3)
@@ -159,8 +158,7 @@ def test_the_logging_handler_finds_its_job(flow: Harness) -> None:
     assert flow.effects[0].seq == handle.seq and current_job() is None
 
 
-@pytest.mark.parametrize("kind", ["task", "workflow"])
-def test_the_logging_handler_follows_a_step_into_a_pool(queue: Queue, memory: TestClient, kind: str) -> None:
+def test_the_logging_handler_follows_a_step_into_a_pool(queue: Queue, memory: TestClient) -> None:
     logger = logging.Logger("app")
     logger.addHandler(JobLogHandler())
 
@@ -168,7 +166,7 @@ def test_the_logging_handler_follows_a_step_into_a_pool(queue: Queue, memory: Te
         pool.submit(job.step, "work", lambda: logger.info(text)).result()
         pool.submit(logger.info, "of no job").result()
 
-    task = getattr(queue, kind)("t")(handler)
+    task = queue.workflow("t")(handler)
     with ThreadPoolExecutor(1) as pool:
         for text in ("first", "second"):
             handle = task.enqueue(text)

@@ -74,6 +74,7 @@ def test_order_and_duplicates(queue: Queue, memory: TestClient) -> None:
 
 def test_a_workflow_repeats_no_step(queue: Queue, memory: TestClient) -> None:
     charges: list[int] = []
+    faults = [KeyError("to")]
 
     def charge(number: int) -> Payment:
         charges.append(number)
@@ -83,11 +84,11 @@ def test_a_workflow_repeats_no_step(queue: Queue, memory: TestClient) -> None:
     async def double(number: int) -> int:
         return 2 * number
 
-    @queue.task("ship")
+    @queue.workflow("ship")
     def ship(job: Job) -> list[Any]:
         payment = job.step("charge", charge, 17)
-        if job.attempt == 1:
-            raise KeyError("to")
+        if faults:
+            raise faults.pop()
         with suppress(BaseException):
             job.sleep("rest", "2h")
         signals = job.wait_for("paid", type=Payment), job.wait_for("never", "1h")
@@ -107,8 +108,9 @@ def test_a_workflow_repeats_no_step(queue: Queue, memory: TestClient) -> None:
 @pytest.mark.parametrize("ending", ["sleep", "failure"])
 def test_concurrent_steps_are_saved_before_the_run_ends(queue: Queue, memory: TestClient, ending: str) -> None:
     ran: list[int] = []
+    faults = [KeyError()] if ending == "failure" else []
 
-    @queue.task("many")
+    @queue.workflow("many")
     async def many(job: Job) -> None:
         started, ending_began = asyncio.Event(), asyncio.Event()
 
@@ -122,8 +124,8 @@ def test_concurrent_steps_are_saved_before_the_run_ends(queue: Queue, memory: Te
             if len(ran) < 3:
                 await started.wait()
             asyncio.get_running_loop().call_soon(ending_began.set)
-            if ending == "failure" and job.attempt == 1:
-                raise KeyError
+            if faults:
+                raise faults.pop()
             await job.asleep("rest", 1)
 
         await asyncio.gather(*(job.astep(f"step {i}", slow, i) for i in range(3)), end())
@@ -135,18 +137,9 @@ def test_concurrent_steps_are_saved_before_the_run_ends(queue: Queue, memory: Te
     assert (handle.info().state, sorted(ran)) == ("done", [0, 1, 2])
 
 
-def wrong_type() -> int:
-    return "text"
-
-
 @pytest.mark.parametrize(
     ("handler", "message"),
     [
-        (lambda job: [job.step("a", int), job.step("a", int)], "'a' is used twice"),
-        (lambda job: job.step("a", object), "'a' ran, but its value is not JSON"),
-        (lambda job: job.step("a", lambda: "x" * 300_000), "'a' was not saved.*too large"),
-        (lambda job: job.step("a", wrong_type), "'a' does not fit its type"),
-        (lambda job: job.step("a", job.sleep, "b", 1), "inside a step"),
         (lambda job: object(), "succeeded, but its result is not JSON"),
         (lambda job: "x" * 70_000, "succeeded, but its result .* too large"),
     ],
@@ -160,7 +153,7 @@ def test_permanent_errors(queue: Queue, memory: TestClient, handler: Any, messag
 
 
 def test_a_lambda_step_warns_that_its_class_is_lost(queue: Queue, memory: TestClient) -> None:
-    handle = queue.task("pay")(lambda job: job.step("a", lambda: Payment("p"))["id"]).enqueue()
+    handle = queue.workflow("pay")(lambda job: job.step("a", lambda: Payment("p"))["id"]).enqueue()
     with pytest.warns(UserWarning, match="return annotation"):
         memory.drain()
     assert handle.result() == "p"
@@ -168,11 +161,11 @@ def test_a_lambda_step_warns_that_its_class_is_lost(queue: Queue, memory: TestCl
 
 def test_a_failed_child_ends_its_parent_and_a_join(queue: Queue, memory: TestClient) -> None:
     child = queue.task("child", max_attempts=1)(lambda: 1 / 0)
-    parent = queue.task("parent")(lambda job: job.map("children", [child.call()]))
+    parent = queue.workflow("parent")(lambda job: job.map("children", [child.call()]))
     join = queue.task("join")(lambda job: job.results(child))
     handles = parent.enqueue(), queue.fan_out([child.call()], then=join.call())
     empty = queue.fan_out([], then=join.call())
-    for expected in (ZeroDivisionError, ZeroDivisionError, errors.JobDeadError):
+    for expected in (ZeroDivisionError, ZeroDivisionError, errors.JobFailedError):
         with pytest.raises(expected):
             memory.drain()
     assert [(h.info().state, h.info().reason) for h in handles] == [("dead", "term"), ("dead", "dependency")]

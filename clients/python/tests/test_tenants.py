@@ -16,7 +16,7 @@ class TenantOfChildren(Middleware):
         return contextlib.nullcontext()
 
 
-def declare_parent(queue: Queue, kind: str, tenant_of_children: str | None) -> Any:
+def declare_parent(queue: Queue, tenant_of_children: str | None) -> Any:
     @queue.task("child", tenant=tenant_of_children)
     def child(job: Job) -> str | None:
         return job.tenant
@@ -24,21 +24,20 @@ def declare_parent(queue: Queue, kind: str, tenant_of_children: str | None) -> A
     def parent(job: Job) -> list[str | None]:
         return job.map("children", [child.call(), child.call()])
 
-    return getattr(queue, kind)("parent")(parent)
+    return queue.workflow("parent")(parent)
 
 
-@pytest.mark.parametrize("kind", ["task", "workflow"])
 @pytest.mark.parametrize("by_middleware", [False, True])
-def test_a_parent_without_its_childrens_tenant_dies_at_once(memory: TestClient, kind: str, by_middleware: bool) -> None:
+def test_a_parent_without_its_childrens_tenant_dies_at_once(memory: TestClient, by_middleware: bool) -> None:
     queue = Holdfast(middleware=[TenantOfChildren()] * by_middleware).queue("Q")
-    handle = declare_parent(queue, kind, None if by_middleware else "acme").enqueue()
+    handle = declare_parent(queue, None if by_middleware else "acme").enqueue()
     with pytest.raises(errors.PermanentError, match="tenant 'acme'"):
         memory.drain()
     assert handle.info().state == "dead"
 
 
 def test_a_map_warns_of_the_tenant_it_replaces(queue: Queue, memory: TestClient, caplog: pytest.LogCaptureFixture) -> None:
-    handle = declare_parent(queue, "workflow", "acme").using(tenant="globex").enqueue()
+    handle = declare_parent(queue, "acme").using(tenant="globex").enqueue()
     memory.drain()
     assert handle.result() == ["globex", "globex"] and caplog.text.count("ignores the tenant 'acme'") == 1
 

@@ -126,14 +126,14 @@ def carry(route: str, kind: Any, sent: Any, *, strict: bool = True, library: Any
             value = job.receive("value", "topic", type=kind)
         else:
             value = job.wait_for("value", type=kind) if route == "signal" else job.step("value", produce)
-        job.sleep("so that the value is read from the checkpoint", 1)
+        job.sleep("so that the value is read from the journal", 1)
         got.append(value)
 
     with library.testing.TestClient(**{"strict": True} if strict else {}) as client:
         if route == "argument":
             handle = queue.task("t")(annotated(lambda value: got.append(value), {"value": kind})).enqueue(sent)
         else:
-            declare = queue.workflow if route in ("workflow step", "message") else queue.task
+            declare = queue.task if route == "result" else getattr(queue, "workflow", queue.task)
             handle = declare("t")(produce if route == "result" else workflow).enqueue()
         if route == "signal":
             handle.signal("value", sent)
@@ -154,7 +154,7 @@ def exact(value: Any) -> Any:
     return type(value), value.isoformat() if isinstance(value, datetime) else value
 
 
-CHECKED_ROUTES = ["argument", "result", "step", "workflow step"]  # their sender knows the annotation
+CHECKED_ROUTES = ["argument", "result", "step"]  # their sender knows the annotation
 
 
 @pytest.mark.parametrize("route", [*CHECKED_ROUTES, "signal", "message"])
@@ -185,7 +185,6 @@ def test_a_value_arrives(route: str, kind: Any, value: Any) -> None:
 @pytest.mark.parametrize(
     ("kind", "value", "message"),
     [
-        (Charge | Void, Void(7), "Literal"),
         (Login, Login(password=pydantic.SecretStr("s3cret")), "password: a SecretStr would arrive as asterisks"),
         (Any, [Login(password=pydantic.SecretStr("s3cret"))], "asterisks"),
         (pydantic.SecretStr, pydantic.SecretStr("s3cret"), "pass a reference"),
@@ -207,6 +206,7 @@ def test_a_value_that_would_change_fails(route: str, kind: Any, value: Any, mess
 @pytest.mark.parametrize(
     ("kind", "value", "message"),
     [
+        (Charge | Void, Void(7), "Literal"),
         (Charge, Refund(7, 500), "would lose cents"),
         (Row, {"order": 7, "cents": 500}, "would lose cents"),
         (str | UUID, ID, "UUID would arrive as str"),
@@ -250,14 +250,13 @@ def test_released_payloads_and_conversions_stay(kind: Any, sent: Any, stored: st
         assert exact(carry(route, kind, sent)) == exact(got)
 
 
-def test_a_subclass_fails_except_as_the_finished_work_of_a_task() -> None:
-    for route in ("argument", "workflow step"):
+def test_a_subclass_fails_except_as_a_result() -> None:
+    for route in ("argument", "step"):
         with pytest.raises((InvalidError, PermanentError), match="Fee would arrive as Charge"):
             carry(route, Charge, Fee(7))
     detailed = pydantic.create_model("Detailed", __base__=Order, detail=(int, 1))
-    for route in ("result", "step"):
-        assert carry(route, list[Charge], [Fee(7)]) == [Charge(7)]
-        assert exact(carry(route, Order | None, detailed(order=7))) == exact(Order(order=7))
+    assert carry("result", list[Charge], [Fee(7)]) == [Charge(7)]
+    assert exact(carry("result", Order | None, detailed(order=7))) == exact(Order(order=7))
 
 
 def test_a_union_reads_the_payloads_of_other_versions() -> None:

@@ -21,13 +21,11 @@ def h(queue: Queue, memory: TestClient) -> Harness:
     return Harness(queue, memory)
 
 
-@pytest.mark.parametrize(("as_task", "ms"), [(False, 3000), (True, 9000)])
-def test_three_sleeps_overlap(h: Harness, as_task: bool, ms: int, caplog: pytest.LogCaptureFixture) -> None:
+def test_three_sleeps_overlap(h: Harness) -> None:
     async def flow(job: Job) -> None:
         await asyncio.gather(*(job.asleep(name, 3) for name in "abc"))
 
-    assert (h.run(flow, as_task=as_task).result(), h.server.now) == (None, ms)
-    assert caplog.text.count("two waits at once") == as_task
+    assert (h.run(flow).result(), h.server.now) == (None, 3000)
 
 
 @pytest.mark.parametrize("cancel", [True, False])

@@ -11,7 +11,7 @@ from workflow_harness import Harness
 
 from holdfast_mq import Job, PermanentError, Queue, RetryAfter, Snooze, StepFailedError
 from holdfast_mq._transport._lease import LEASE_LOST
-from holdfast_mq._workflow import _steps
+from holdfast_mq._workflow import _channel
 from holdfast_mq.errors import Interrupted, InvalidError, JobFailedError
 from holdfast_mq.testing import TestClient
 
@@ -121,14 +121,13 @@ def test_a_settled_map_keeps_results_and_many_failures(h: Harness) -> None:
     assert {job.priority for job in h.server.jobs} == {7}
 
 
-@pytest.mark.parametrize("as_task", [False, True])
-def test_a_saved_map_counts_when_its_list_has_become_empty(h: Harness, as_task: bool) -> None:
+def test_a_saved_map_counts_when_its_list_has_become_empty(h: Harness) -> None:
     ship = h.queue.task("ship")(lambda: h.do("ship", 1))
 
     async def order(job: Job) -> None:
         await job.amap("parcels", [] if h.effects else [ship.call()])
 
-    h.deploy(order, as_task=as_task).enqueue()
+    h.deploy(order).enqueue()
     with pytest.raises(JobFailedError):
         h.drain_through(PermanentError)
 
@@ -208,9 +207,8 @@ def test_values_that_do_not_decode_are_quarantined(h: Harness) -> None:
     assert [json.loads(line.split(b"\t")[2]) for line in journal.lines if b"quarantined" in line] == ["eWVz", "InNvb24i"]
 
 
-@pytest.mark.parametrize("as_task", [False, True])
 @pytest.mark.parametrize("state", ["cancelled", "dead"])
-def test_one_failure_task_sees_the_charge(h: Harness, state: str, as_task: bool) -> None:
+def test_one_failure_task_sees_the_charge(h: Harness, state: str) -> None:
     @h.queue.task("undo")
     def undo(job: Job, number: int) -> None:
         assert job.failure
@@ -222,7 +220,7 @@ def test_one_failure_task_sees_the_charge(h: Harness, state: str, as_task: bool)
         await job.asleep("rest", "1d")
         raise SystemExit
 
-    handle = h.deploy(order, as_task=as_task, on_failure=undo, max_attempts=2, id="o").enqueue(17)
+    handle = h.deploy(order, on_failure=undo, max_attempts=2, id="o").enqueue(17)
     h.client.advance("1h")
     if state == "cancelled":
         handle.cancel()
@@ -266,33 +264,13 @@ def test_a_deploy_adds_no_old_receipts_to_a_loop_that_restarts(h: Harness) -> No
     assert (h.effects, handle.info().args) == ([12, 13], {"month": 13})
 
 
-def test_a_task_becomes_a_workflow_but_not_the_reverse(h: Harness) -> None:
-    async def order(job: Job) -> list[Any]:
-        seen = [await job.astep("charge", h.do, "p"), await job.asleep("rest", 1), await job.await_for("a")]
-        return [*seen, await job.await_for("b", "1h"), await job.await_for("c")]
-
-    handle = h.deploy(order, as_task=True).enqueue()
-    handle.signal("a", 1)
-    h.client.advance(2)
-    h.deploy(order)
-    h.client.drain()
-    h.deploy(order, as_task=True)
-    handle.signal("c", 3)
-    h.client.drain()
-    assert handle.info().held_by == "unreadable"
-    h.deploy(order)
-    h.client.drain()
-    assert (handle.result(), h.effects, h.server.now) == (["p", None, 1, None, 3], ["p"], 3_601_000)
-
-
-@pytest.mark.parametrize("as_task", [False, True])
-def test_a_full_quota_repeats_no_step(h: Harness, as_task: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_quota_repeats_no_step(h: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
     async def flow(job: Job) -> Any:
         return await job.astep("a", h.do, 1)
 
-    monkeypatch.setattr(_steps, "QUOTA_PAUSE", 0)
+    monkeypatch.setattr(_channel, "QUOTA_PAUSE", 0)
     h.intercept = lambda _: b"-ERR quota: full" if len(h.replies) < 3 else None
-    assert (h.run(flow, as_task=as_task).result(), h.effects) == (1, [1])
+    assert (h.run(flow).result(), h.effects) == (1, [1])
 
 
 def test_a_suspension_runs_no_except_block_and_no_later_step(h: Harness) -> None:
@@ -334,16 +312,3 @@ def test_misuse_kills_the_job_without_compensation(h: Harness, misuse: Any, mess
     with pytest.raises(PermanentError, match=message):
         h.run(flow, key="k")
     assert (h.server.jobs[0].state, h.effects) == ("dead", [])
-
-
-def test_a_task_is_told_about_workflows(h: Harness, caplog: pytest.LogCaptureFixture) -> None:
-    async def order(job: Job) -> None:
-        with suppress(PermanentError):
-            await job.astep("ship", h.do, "ship", 9)
-        await job.asleep("rest", 1)
-        await job.areceive("turn", "chat")
-
-    with pytest.raises(PermanentError, match="need a workflow"):
-        h.run(order, as_task=True)
-    [warning] = [text for text in caplog.messages if "@queue.workflow" in text]
-    assert "after a failed step" in warning

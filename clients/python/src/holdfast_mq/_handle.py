@@ -58,7 +58,7 @@ class Info:
     """The arguments as plain JSON, or None if they exceed the 4 KiB that the server reports."""
     result: Any
     steps: dict[str, Any]
-    """The saved steps by name, with their values. Of a workflow, it has those that are done."""
+    """The steps of a workflow that are done, by name, with their values."""
     priority: int
     tenant: str | None
     key: str | None

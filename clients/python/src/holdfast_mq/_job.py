@@ -16,12 +16,11 @@ from ._codec import parse_time
 from ._codec._changes import Guard
 from ._runtime import _io, _threads
 from ._runtime._additions import replaceable
-from ._transport._results import result_of
+from ._transport._results import failure, result_of
 from ._transport._wire import Duration, check_text, milliseconds, or_now, seconds
 from ._worker._handler import Run, current_run
 from ._worker._log_arguments import join_line, read_level
 from ._workflow._calls import Durable, Map, Restart, Step, Wait
-from ._workflow._steps import Steps
 from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError
 
 if TYPE_CHECKING:
@@ -32,6 +31,7 @@ T = TypeVar("T")
 
 MAX_PROGRESS = 512
 MAX_WAIT = 366 * 86_400_000
+_METHODS = {"signal": "wait_for", "any": "wait_for_any"}  # the kinds of calls that are not named like their methods
 
 Sources = Iterable[str] | Mapping[str, Any]
 
@@ -41,6 +41,8 @@ class Job(Run):
 
     A workflow starts from the top in every run, so put its side effects into steps. Sleeps, waits and maps suspend the job,
     which frees the worker and uses no attempt. Each of these needs a name that is unique within the handler.
+
+    Only a workflow has steps, sleeps, waits, maps and restarts. In a plain task, these calls put the job off.
     """
 
     task: Task[..., Any]
@@ -139,7 +141,7 @@ class Job(Run):
         """Return the saved value of the step, or call the function and save its value. It runs at least once.
 
         The value passes through JSON, and is decoded to the function's return annotation. A lambda has none, so its
-        value stays plain JSON. A workflow retries a function that fails, and raises StepFailedError after the last try.
+        value stays plain JSON. A function that fails is retried, and the step raises StepFailedError after the last try.
         """
         return Retrying(self._call, self._acall, self.task._signature.guard, {}).step(name, function, *args, **kwargs)
 
@@ -236,7 +238,7 @@ class Job(Run):
         """Run calls as child jobs of the same queue, suspend until they have ended, and return their results in order.
 
         If a child has failed, it raises JobFailedError, which makes this job a dead letter unless the handler catches it.
-        In a workflow, that error is also a StepFailedError, and with `settled` it takes the place of the child's result.
+        That error is also a StepFailedError, and with `settled` it takes the place of the child's result.
         """
         return self._call("amap", self._map(name, calls, settled))
 
@@ -261,35 +263,44 @@ class Job(Run):
     def results(self, task: Task[..., T]) -> list[T]:
         """In the join of `Queue.fan_out`, return the results of its jobs in order, decoded as those of `task`."""
         self._check_may_block("aresults")
-        return _results(_io.call(self._joined(self._load())), task)
+        return _results(_io.call(self._joined()), task)
 
     async def aresults(self, task: Task[..., T]) -> list[T]:
         """Like `results`, for an `async def` handler."""
-        return _results(await _io.acall(self._joined(self._load())), task)
+        return _results(await _io.acall(self._joined()), task)
 
-    async def _joined(self, steps: Steps) -> list[dict[str, Any]]:
+    async def _joined(self) -> list[dict[str, Any]]:
         batch = self.headers.get("Holdfast-After", "").split(",")[0]
         if not batch:
             raise PermanentError("this job has no results to read, because it is not the join of a fan_out")
         if batch in self.headers.get("Holdfast-Empty", "").split(","):
             return []
-        if (members := await steps.results(batch)) is None:
+        endpoint = self.task.queue._endpoint
+        members, pending = await endpoint.results(batch, self.tenant)
+        if pending:
             raise HoldfastError("some jobs of the fan-out have not ended")
+        for member in members:
+            if member["state"] != "done":
+                error = failure(member, endpoint.sequences)
+                error._permanent = True
+                raise error
         return members
 
     def _call(self, twin: str, call: Durable) -> Any:
+        workflow = self._durable(_METHODS.get(call.kind, call.kind))
         self._check_may_block(twin)
         outer = current_run.set(self)  # a pool's thread lacks the handler's context
         try:
-            return self._durable().call(call)
+            return workflow.call(call)
         finally:
             current_run.reset(outer)
 
     def _acall(self, call: Durable) -> Awaitable[Any]:
-        return self._durable().acall(call)
+        return self._durable(_METHODS.get(call.kind, call.kind)).acall(call)
 
     def _misuse(self, problem: str) -> BaseException:
-        return self._durable().abort(PermanentError(problem))
+        error = PermanentError(problem)
+        return self._calls.abort(error) if self._calls else error
 
     def _check_may_block(self, twin: str) -> None:
         if self.task._signature.is_async and asyncio._get_running_loop():
@@ -304,8 +315,7 @@ class Job(Run):
         self, kind: str, name: str, timeout: Duration | None, signals: Sources, topics: Sources, default: Any = None
     ) -> Wait:
         ms = None if timeout is None or timeout == "forever" else self._span(timeout)
-        guard, quarantines = self.task._signature.guard, self.task._is_workflow
-        wait = Wait(kind, name, ms, self._types(signals), self._types(topics), default, guard, quarantines)
+        wait = Wait(kind, name, ms, self._types(signals), self._types(topics), default, self.task._signature.guard)
         if not wait.sources():
             raise self._misuse(f"{name!r} needs at least one signal or topic")
         return wait

@@ -26,6 +26,7 @@ from ._transport._endings import (
     LARGE_RESULT_REMEDY,
     SUCCEEDED,
     UNREAD,
+    NeedsWorkflow,
     Unreadable,
     describe_job,
     describe_put_off,
@@ -87,6 +88,7 @@ class TestClient:
         Delays and sleeps are skipped. A `wait_for` without its signal times out, unless it has no timeout.
         A workflow's step is retried until its last try. Jobs of a task without a handler stay enqueued.
         A workflow's job that the code cannot read is put off until the next call, with a warning.
+        A durable call in a plain task raises HoldfastError.
         With `strict`, it continues through retries, and raises the error of the first job that dies.
         """
         self._run_until(math.inf)
@@ -116,7 +118,7 @@ class TestClient:
         for job in self._jobs(time):
             run = self._arun(job) if job.task._signature.is_async else asyncio.to_thread(_run.run, job)
             with self._timeout(job):  # a suspension or a stop cancels the task
-                ending = await (_io.spawn(run) if job.task._is_workflow or self._memory.strict else run)
+                ending = await _io.spawn(run)
             self._end(job, ending)
 
     async def _arun(self, job: Run) -> _run.Ending:
@@ -178,6 +180,8 @@ class TestClient:
         elif answer.startswith(UNREAD):
             log_unread(name, answer)
             error = PermanentError(record.errors[-1]) if record.state == "dead" else None
+        if isinstance(error, NeedsWorkflow):
+            raise HoldfastError(str(error)) from error
         if isinstance(error, Unreadable):
             _io.log.warning("%s", describe_put_off(name, error))
         elif error and (not memory.strict or record.state == "dead"):

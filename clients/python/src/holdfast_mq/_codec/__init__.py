@@ -73,11 +73,6 @@ def decoder(kind: Any) -> Callable[[Any], Any]:
     return shape_of(kind).decode
 
 
-def to_checkpoint(data: bytes) -> dict[str, Any]:
-    """Return the fields of a checkpoint's entry that hold a value. They keep no whitespace, so `LOOSE` becomes a field."""
-    return {"value": loads(data), "loose": True} if data.endswith(LOOSE) else {"value": loads(data)}
-
-
 def read(shape: Shape, guard: Guard, what: str, data: bytes) -> Any:
     """Return the value of stored JSON, or raise ValueError if release 0.4.0 could not read it either."""
     if data.endswith(LOOSE):

@@ -37,7 +37,6 @@ from ._memory_tenants import TenantFull
 
 MAX_RESULT = 64 << 10
 MAX_WORKFLOW_RESULT = 256 << 10
-MAX_CHECKPOINT = 256 << 10
 
 
 @dataclass(eq=False)
@@ -53,7 +52,6 @@ class Record:
     runs: int = 0
     reason: str = ""
     result: bytes = b""
-    awaited_signal: str = ""
     errors: list[str] = field(default_factory=list)
     journal: MemoryJournal = field(default_factory=MemoryJournal)
     output: MemoryOutput = field(default_factory=MemoryOutput)
@@ -257,7 +255,7 @@ class Memory(Connection):
         return [member for batch in job.awaited for member in self._batches[job.scope, batch]]
 
     def lease(self, job: Record) -> Lease:
-        job.state, job.awaited, job.awaited_signal, job.journal.waits = "running", [], "", []
+        job.state, job.awaited, job.journal.waits = "running", [], []
         job.runs, job.put_off = job.runs + 1, ""
         job.output.begin_run(job.failures + 1)
         ack = f"$JS.ACK.queue.workers.{job.failures + 1}.{job.seq}.{job.runs}.{job.published.timestamp() * 1e9:.0f}.0"
@@ -292,13 +290,10 @@ class Memory(Connection):
             self._management.holds.add(*job.scope, given[HOLD], self.now)
         if job.ended:
             return CANCELLED
-        checkpoint = base64.b64decode(given.get("Holdfast-Checkpoint", ""))
         success, result = split_success(body)
         may_be_large = verb != b"+ACK" or self._management.settings.has_large_results(job.scope[0])
-        if len(checkpoint) > MAX_CHECKPOINT or len(result) > (MAX_WORKFLOW_RESULT if may_be_large else MAX_RESULT):
+        if len(result) > (MAX_WORKFLOW_RESULT if may_be_large else MAX_RESULT):
             return TOO_LARGE
-        if checkpoint:
-            job.headers["Holdfast-Checkpoint"] = given["Holdfast-Checkpoint"]
         if lease.progress is not None:
             job.headers["Holdfast-Progress"] = lease.progress
         if verb == b"+DONE":
@@ -316,15 +311,6 @@ class Memory(Connection):
             self.put_off.add(job)
         elif verb == b"+SNOOZE":
             job.state, job.due = "ready", self._after(text)
-        elif verb == b"+WAIT":
-            job.state, job.awaited = "ready", [text]
-        elif verb == b"+SIGNAL":
-            name, timeout = text.split(" ")
-            if name in job.journal.signals:
-                return b"+VALUE " + job.journal.signals[name].value
-            if timeout == "0s":
-                return b"-ERR no signal"
-            job.state, job.due, job.awaited_signal = "ready", self._after(timeout), name
         return self._answer_workflow(job, verb, text)
 
     def _finish_workflow(self, job: Record, options: dict[str, Any], result: bytes) -> bytes:
@@ -440,7 +426,7 @@ class Memory(Connection):
         delayed, waits = self.due(job) > self.now, job.journal.waits
         if any(not m.ended for m in self._members(job)) or (delayed and any("batch" in wait for wait in waits)):
             return "waiting", "batch"
-        signalled = job.awaited_signal or any(wait.get("signals") or wait.get("topics") for wait in waits)
+        signalled = any(wait.get("signals") or wait.get("topics") for wait in waits)
         if delayed:
             return "delayed", "signal" if signalled else "time"
         if self._management.tenants.is_paused(job.scope):
@@ -465,7 +451,7 @@ class Memory(Connection):
             "reason": job.reason,
             "dead_seq": state == "dead" and job.seq,
             "redriven_with": job.redriven_with,
-            "waiting_for_signal": next((s for wait in journal.waits for s in wait.get("signals", ())), job.awaited_signal),
+            "waiting_for_signal": next((s for wait in journal.waits for s in wait.get("signals", ())), None),
             "journal": journal.lines and {"lines": b"".join(journal.lines).decode()},
             "unread": journal.count_unread(),
             "data": base64.b64encode(job.payload).decode(),
@@ -571,8 +557,6 @@ class Memory(Connection):
             self._cancel(job)
         elif verb == "RUN":
             self._run_now(job)
-        elif verb == "SIGNAL" and request.get("name") == job.awaited_signal:
-            job.due = self.now
         return (job.journal.receive(request, self.now) if verb == "SIGNAL" else {}) | self.info(job)
 
     def _obstacle(self, job: Record) -> str:

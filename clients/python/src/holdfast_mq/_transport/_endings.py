@@ -25,6 +25,10 @@ class Unreadable(Interrupted):
         return f"{UNREADABLE}: {line}\r\n".encode()
 
 
+class NeedsWorkflow(Unreadable):
+    """A plain task has made a durable call, so the job is left to code that declares the task as a workflow."""
+
+
 def unreadable(problem: str) -> Unreadable | PermanentError:
     """Return the error for saved data that does not fit the code. It puts the job off, or kills it as in release 0.5.0."""
     return PermanentError(problem) if _compat.restores("bad-data") else Unreadable(problem)
@@ -35,6 +39,8 @@ def describe_job(seq: int, task: str, queue: str) -> str:
 
 
 def describe_put_off(job: str, why: object) -> str:
+    if isinstance(why, NeedsWorkflow):
+        return f"{job} is put off: {why}"
     return (
         f"{job} is put off, because this code cannot read it: {why}; it continues after a rollback or a fix; "
         "if its data is bad, cancel it, which runs its failure task, "

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -12,17 +13,18 @@ from .._codec._redaction import FieldOptions
 from .._codec._signature import Signature
 from .._journal_link import Failure
 from .._runtime import _io
+from .._transport._endings import NeedsWorkflow
 from .._transport._endpoint import Endpoint
 from .._transport._lease import Lease
 from .._transport._sequences import Sequences
-from .._workflow._children import Children, Enqueuer
+from .._workflow._channel import Channel
+from .._workflow._children import Enqueuer
 from .._workflow._fields import ErrorFields
 from .._workflow._journal_link import JOURNAL, VERSION, JournalLink
 from .._workflow._scope import current_try
-from .._workflow._steps import Channel, Steps
-from .._workflow._task_steps import TaskSteps
 from .._workflow._workflow_options import WorkflowOptions
 from .._workflow._workflow_run import WorkflowRun
+from ..errors import Interrupted
 from ._health import KeptProbes
 from ._hooks import Hooks
 from ._output import Output
@@ -80,11 +82,6 @@ class Handler:
         module = getattr(self._signature.function, "__module__", None) or ""
         return ErrorFields(self.queue._field_options, module, self._warn_once)
 
-    def _suggest_workflow(self, problem: str) -> None:
-        if "workflow" not in self._warned:
-            self._warned.add("workflow")
-            _io.log.warning("the task %s of %s %s; declare it with @queue.workflow", self.name, self.queue.name, problem)
-
     def _warn_once(self, kind: str, text: str) -> None:
         if kind not in self._warned:
             self._warned.add(kind)
@@ -97,14 +94,10 @@ class Handler:
             self._warn_once("children", f"{problem}, and they continue; {remedy}")
 
     def _warn_if_replaceable(self, headers: Mapping[str, str]) -> None:
-        """Call it for a job that saves steps."""
         if "Holdfast-Replace" not in headers or self._workflow_options.on_replace:
             return
         problem = "a debounced job is dropped halfway if it is enqueued again, and nothing undoes its saved steps"
-        if self._is_workflow:
-            remedy = 'set the option on_replace to "finish" to let it finish, or to "cancel"'
-        else:
-            remedy = 'to let it finish, declare it with @queue.workflow and on_replace="finish"'
+        remedy = 'set the option on_replace to "finish" to let it finish, or to "cancel"'
         self._warn_once("on_replace", f"{problem}; {remedy}")
 
 
@@ -113,11 +106,12 @@ class Run:
 
     failure: Failure | None = None
     """The job that has failed, if this one runs as its `on_failure`."""
-    _calls: WorkflowRun | TaskSteps | None = None
+    _calls: WorkflowRun | None = None  # of a workflow
     _link: JournalLink | None = None  # of a workflow
     _map_in_steps: str | None = None  # a map whose results are in the steps of `failure`
     _succeeded = False  # the handler has returned a result that cannot be saved
-    _steps: Steps | None = None
+    _needs_workflow: NeedsWorkflow | None = None  # the outcome, whatever the handler does afterwards
+    _root: asyncio.Task[Any] | None = None  # while an `async def` handler runs
     _stop_event: threading.Event | None = None
     _output: Output | None = None
     _over = False  # the handler and the middleware have returned
@@ -171,12 +165,6 @@ class Run:
         """
         return self._lease.cause is not None
 
-    def _load(self) -> Steps:
-        with _io.lock():
-            if self._steps is None:
-                self._steps = Steps(self._lease, self._channel, self.task.queue._endpoint)
-            return self._steps
-
     def _open_output(self) -> Output:
         if self._output:
             return self._output
@@ -195,15 +183,22 @@ class Run:
         self._open_output().emit(topic, value, in_workflow=self.task._is_workflow)
 
     def _add_log_line(self, text: str, level: str) -> None:
-        self._open_output().log(text, level, replaying=isinstance(self._calls, WorkflowRun) and self._calls.replaying)
+        self._open_output().log(text, level, replaying=self._calls is not None and self._calls.replaying)
 
-    def _durable(self) -> WorkflowRun | TaskSteps:
-        with _io.lock():
-            if self._calls is None:
-                self.task._warn_if_replaceable(self.headers)
-                children = Children(self.task.queue, self._lease, self.task._warn_once, of_workflow=False)
-                self._calls = TaskSteps(self._load(), children, self.task._suggest_workflow)
+    def _durable(self, method: str) -> WorkflowRun:
+        """Return the workflow that serves a durable call. In a plain task, unwind the handler and put the job off."""
+        if self._calls:
             return self._calls
+        if cause := self._lease.cause:
+            raise Interrupted(cause.value)
+        problem = f'task "{self.task.name}" calls {method}, which only a workflow can do'
+        error = NeedsWorkflow(f"{problem}; declare the task with workflow")
+        if self._needs_workflow is None:
+            self._needs_workflow = error
+            # Otherwise `wait` or `gather(return_exceptions=True)` would take the error for a result.
+            if (root := self._root) and not (asyncio._get_running_loop() and asyncio.current_task() is root):
+                root.get_loop().call_soon_threadsafe(lambda: self._root and self._root.cancel())
+        raise error
 
 
 def declare_failure_task(task: Handler) -> dict[str, Any] | None:

@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterator
 from .. import _codec
 from .._transport._lease import CANCELLED, LEASE_LOST, Cause, Lease
 from .._transport._output_buffer import GAP, OutputBuffer
+from .._workflow._channel import Channel
 from .._workflow._journal import dump
 from .._workflow._scope import StepTry, current_try
-from .._workflow._steps import Channel
 from ..errors import InvalidError
 
 LOG_TOPIC = "log"

@@ -57,6 +57,7 @@ class NotDeployed(PermanentError):
 
 
 PUT_OFF = b"+SNOOZE 15s"
+PUT_OFF_FOR_WORKFLOW = b"+SNOOZE 1h"  # each run repeats the code before the first durable call
 _DONE = Ending(b"+ACK")
 _RETURNED = Ending(RETURN)
 
@@ -105,33 +106,34 @@ def _with_output(job: Run, ending: Ending) -> Ending:
 
 def _run_handler(job: Run) -> Ending:
     try:
-        try:
-            if job.task.queue._middleware:
-                result = b""  # if middleware suppresses the handler's exception
-                with _middleware(job):
-                    result = _encode_result(job, _call(job))
-            else:
+        if job.task.queue._middleware:
+            result = b""  # if middleware suppresses the handler's exception
+            with _middleware(job):
                 result = _encode_result(job, _call(job))
-        finally:
-            if job._steps and not job.stopped:
-                _io.call(job._steps.settle())
+        else:
+            result = _encode_result(job, _call(job))
     except BaseException as error:
-        return _failed(job, error)
-    return _succeeded(job, result)
+        return _put_off_for_workflow(job) or _failed(job, error)
+    return _put_off_for_workflow(job) or _succeeded(job, result)
 
 
 async def _arun_handler(job: Run) -> Ending:
+    job._root = asyncio.current_task()
     try:
-        try:
-            result = b""
-            with _middleware(job):
-                result = _encode_result(job, await _call(job))
-        finally:
-            if job._steps and not job.stopped:  # after one step of a gather has failed, the others are still saved
-                await _io.acall(job._steps.settle())
+        result = b""
+        with _middleware(job):
+            result = _encode_result(job, await _call(job))
     except BaseException as error:
-        return _failed(job, error)
-    return _succeeded(job, result)
+        return _put_off_for_workflow(job) or _failed(job, error)
+    finally:
+        job._root = None
+    return _put_off_for_workflow(job) or _succeeded(job, result)
+
+
+def _put_off_for_workflow(job: Run) -> Ending | None:
+    if (error := job._needs_workflow) is None:
+        return None
+    return Ending(PUT_OFF_FOR_WORKFLOW, error.header(job.task.queue._field_options.mask), error)
 
 
 def _middleware(job: Run) -> contextlib.ExitStack:
@@ -199,7 +201,7 @@ async def _load_journals(job: Run) -> WorkflowRun | None:
         task._warn_if_replaceable(job.headers)
         await link.load()
         job._link = link
-        children = Children(task.queue, lease, task._warn_once, of_workflow=True)
+        children = Children(task.queue, lease, task._warn_once)
         job._calls = WorkflowRun(link, children, asyncio.get_running_loop(), _loop.adopt)
         return job._calls
     return None
@@ -214,7 +216,7 @@ def _succeeded(job: Run, result: bytes) -> Ending:
 
 
 def _encode_result(job: Run, result: object) -> bytes:
-    if result is None or (job._steps and job._steps.suspended):
+    if result is None:
         return b""
     if job.task._signature.discard_result and not inspect.iscoroutine(result):
         return b""
@@ -237,8 +239,7 @@ def _failed(job: Run, error: BaseException) -> Ending:
         stack = stack.tb_next
     BaseException.with_traceback(error, stack)  # an assignment fails for a frozen dataclass
     cause, mask = job._lease.cause, job.task.queue._field_options.mask
-    suspended = isinstance(error, Released) or (job._steps and job._steps.suspended)
-    if suspended or cause in (Cause.SHUTDOWN, Cause.NOT_RENEWED, Cause.BLOCKED):
+    if isinstance(error, Released) or cause in (Cause.SHUTDOWN, Cause.NOT_RENEWED, Cause.BLOCKED):
         return _RETURNED  # a suspended job's outcome is not sent
     if cause:
         if isinstance(error, Interrupted | asyncio.CancelledError):

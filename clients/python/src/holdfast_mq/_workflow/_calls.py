@@ -17,11 +17,11 @@ from .._transport._lease import Lease
 from .._transport._results import failure, result_of
 from .._transport._sequences import Sequences
 from ..errors import HoldfastError, JobFailedError, PermanentError, RetryAfter, StepFailedError
+from ._channel import Channel
 from ._fields import ErrorFields
 from ._holds import ahold, hold
 from ._journal import Entry, dump
 from ._scope import StepTry
-from ._steps import Channel
 
 MAX_ERROR = 8 << 10
 
@@ -65,9 +65,9 @@ class Step:
             await ahold(run.channel, run.lease, error)
             raise
 
-    def encode(self, value: object, *, subclasses: bool = False) -> bytes:
+    def encode(self, value: object) -> bytes:
         try:
-            data = _codec.encode_work(shape_of(self._type), self.guard, self._what, value, subclasses=subclasses)
+            data = _codec.encode_work(shape_of(self._type), self.guard, self._what, value)
         except ValueError as error:
             problem = f"its value is not JSON that restores it: {error}"
             if remedy := getattr(type(value), "_step_remedy", ""):
@@ -95,8 +95,6 @@ class Wait:
     topics: Mapping[str, Any] = field(default_factory=dict)
     default: Any = None
     guard: Guard = field(default_factory=Guard)
-    quarantines: bool = False
-    """Whether a value that does not fit leaves the job waiting, as in a workflow."""
 
     def sources(self) -> dict[str, list[str]]:
         return {key: list(names) for key, names in [("signals", self.signals), ("topics", self.topics)] if names}
@@ -107,7 +105,8 @@ class Wait:
         source = entry.head.get("topic") or entry.head.get("signal", self.name)
         types = self.topics if "topic" in entry.head else self.signals
         what = f"the value for the wait {self.name!r}"
-        value = _codec.read_signal(types.get(source, Any), self.guard, what, _marked(entry), exact=self.quarantines)
+        exact = not entry.from_checkpoint  # a task accepted values that a workflow quarantines
+        value = _codec.read_signal(types.get(source, Any), self.guard, what, _marked(entry), exact=exact)
         return Received(source, value) if self.kind == "any" else value
 
 
@@ -165,7 +164,7 @@ Durable = Saved | Restart
 
 
 def _marked(entry: Entry) -> bytes:
-    """Return an entry's value with the mark that `to_checkpoint` has moved into a field."""
+    """Return an entry's value with the mark `LOOSE`, which a checkpoint stores as a field."""
     return entry.value + _codec.LOOSE if entry.head.get("loose") else entry.value
 
 

@@ -26,9 +26,8 @@ class Enqueuer(Protocol):
 
 
 class Children:
-    def __init__(self, queue: Enqueuer, lease: Lease, warn_once: Callable[[str, str], None], *, of_workflow: bool) -> None:
-        self._warn_once = warn_once
-        self._queue, self._lease, self._of_workflow = queue, lease, of_workflow
+    def __init__(self, queue: Enqueuer, lease: Lease, warn_once: Callable[[str, str], None]) -> None:
+        self._queue, self._lease, self._warn_once = queue, lease, warn_once
 
     def enqueue(self, call: Map, saved: dict[str, Any]) -> None:
         with self._translating_errors():
@@ -41,17 +40,16 @@ class Children:
     def _members(self, call: Map, saved: dict[str, Any]) -> Iterator[Child]:
         if (count := len(call.children)) != saved["count"]:
             problem = f"began with {saved['count']} items, but now has {count}"
-            kind = unreadable if self._of_workflow else PermanentError
-            raise kind(f"the map {call.name!r} {problem}; list them in a step")
+            raise unreadable(f"the map {call.name!r} {problem}; list them in a step")
         parent = self._lease.headers
         for position, child in enumerate(call.children):
             headers = {"Holdfast-Parent": self._lease.ack.decode()}
             self._check_tenant(call.name, child.headers.get(TENANT))
             if tenant := parent.get(TENANT):
                 headers[TENANT] = tenant
-            if self._of_workflow and PRIORITY in parent and PRIORITY not in child.headers:
+            if PRIORITY in parent and PRIORITY not in child.headers:
                 headers[PRIORITY] = parent[PRIORITY]
-            if self._of_workflow and KEY in parent and child.headers.get(KEY) == parent[KEY]:
+            if KEY in parent and child.headers.get(KEY) == parent[KEY]:
                 raise InvalidError(f"it has its parent's key {parent[KEY]!r}, and so could never start; give it another")
             yield child._member(saved["batch"], position, headers)
 
@@ -72,7 +70,7 @@ class Children:
             if isinstance(error, RejectedError) and error._reason == "lease_lost":
                 _io.call(self._stop())
                 raise Interrupted(Cause.LOST.value) from None
-            if isinstance(error, InvalidError) or (self._of_workflow and getattr(error, "code", 0) == BAD_REQUEST):
+            if isinstance(error, InvalidError) or getattr(error, "code", 0) == BAD_REQUEST:
                 raise PermanentError(f"a child job is not valid: {error}") from None
             raise
 

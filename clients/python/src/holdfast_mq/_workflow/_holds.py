@@ -8,8 +8,8 @@ from __future__ import annotations
 from .._runtime import _io
 from .._transport._lease import Lease
 from .._transport._wire import duration
+from ._channel import STOPS, Channel
 from ._retries import DEFAULT_HOLD, delay_of, find_hold
-from ._steps import STOPS, Channel
 
 HOLD = "X-Holdfast-Hold"
 

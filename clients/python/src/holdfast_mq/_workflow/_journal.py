@@ -30,6 +30,7 @@ class Entry:
         self.is_outcome = self.state in ("done", "failed", "timeout")
         self.is_value = self.state in ("done", "timeout")
         self.is_failure = self.state == "failed" or bool(self.head.get("failed"))
+        self.from_checkpoint = self.order < 0
 
     def encode(self) -> bytes:
         return dump(self.head) + (self.value and b"\t" + self.value.replace(b"\n", b" ")) + b"\n"
@@ -54,6 +55,8 @@ class Journal:
         """How many runs have reported such a time since the last outcome."""
         self.names: set[str] = set()
         """All that have ever had an entry."""
+        self.checkpoint_waits: list[str] = []
+        """The sleeps, signal waits and maps that the job has saved as a task, even if later entries have replaced them."""
         self.forgot = False
         """Whether an operator has made the job forget a call, so that it may take another path."""
         self.result_bytes = 0
@@ -76,6 +79,8 @@ class Journal:
             if step["kind"] == "signal":
                 step |= {"signal": step["name"]} if step["state"] == "done" else {"ms": 0}
             self.calls[step["name"]] = Entry(step, value, order=order)
+            if step["kind"] != "step":
+                self.checkpoint_waits.append(step["name"])
 
     def add(self, entry: Entry) -> None:
         entry.order, name = self.length, entry.name
@@ -106,6 +111,7 @@ class Journal:
                 self.acted.update(entry.head["names"])
             case "forget":
                 self.calls.pop(name, None)
+                self.names.add(name)
                 self.acted.discard(name)
                 self.forgot = True
             case "wake" if name in self.calls:

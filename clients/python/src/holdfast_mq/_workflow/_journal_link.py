@@ -18,9 +18,9 @@ from .._transport._endpoint import TENANT, Endpoint
 from .._transport._lease import LEASE_LOST, NO_HISTORY, Cause, Lease
 from .._transport._replies import TOO_LARGE
 from ..errors import HoldfastError, Interrupted, PermanentError
+from ._channel import STOPS, Channel, ask_within_quota
 from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
-from ._steps import STOPS, Channel, ask_within_quota
 from ._workflow_options import WorkflowOptions
 
 T = TypeVar("T")

@@ -12,6 +12,7 @@ import itertools
 import math
 import random
 import secrets
+import sys
 from collections import deque
 from typing import Any, NamedTuple, Protocol
 
@@ -34,6 +35,9 @@ LINGER_TIME = 0.02
 POLL_TIME = 1.0
 PATIENCE = 5.0  # for a handler that is busy outside a step, and for steps that outlast a successful handler
 BUSY = "is busy outside a step while a wait is open, which delays its suspension"
+UNSAVED_ERROR = dump(
+    {"type": "UnsavedError", "message": "the step failed before the task became a workflow, and its error was not saved"}
+)
 MAX_APPEND = 64 << 10
 MAX_TIMERS = 100  # later ones cannot end a suspension
 FAILURES_PER_ENTRY = 64
@@ -85,6 +89,8 @@ class Workflow:
         self._has_acted = bool(journal.acted)  # even if that is not saved yet
         self._retries = False  # the job runs again, without the failures that have ended the handler
         self._seen_failures: list[Entry] = []
+        self._unreached_waits = deque(journal.checkpoint_waits)
+        self._task_failures: dict[str, Entry] = {}  # inferred in each run, and never saved
 
         # An open call moves through these, in the order that its latest entry determines.
         self._open: dict[str, tuple[Saved, Caller]] = {}
@@ -150,7 +156,7 @@ class Workflow:
             self.end(None)
             return
         try:
-            saved = self.reach(call)
+            saved = self.reach(call) or self._infer_task_failure(call)
         except (PermanentError, Unreadable) as error:
             self.fail(error)
             return
@@ -194,6 +200,9 @@ class Workflow:
             if failure is None:
                 self._save_acted()
                 self._steps_deadline = self._now() + PATIENCE
+            elif name := next((name for name in failure if name in self._task_failures), None):
+                problem = f"the step {name!r} precedes a wait that the job saved as a task, so it replays as failed"
+                self.fail(unreadable(f"{problem}; catch its StepFailedError, or remove the step if it is new"))
             else:
                 self._save_escaped(failure[:MAX_ESCAPED])
 
@@ -264,6 +273,17 @@ class Workflow:
         """Report whether this run has yet to begin a call of earlier runs."""
         return name is not None and name not in self._reached
 
+    def _infer_task_failure(self, call: Saved) -> Entry | None:
+        """Return the failure of a step that a task has passed on its way to a wait. A checkpoint holds no failures."""
+        waits = self._unreached_waits
+        while waits and waits[0] in self._reached:
+            waits.popleft()
+        if not waits or not isinstance(call, Step) or call.name in self._journal.names:
+            return None
+        head = {"kind": "step", "name": call.name, "state": "failed"}
+        failure = self._task_failures[call.name] = Entry(head, UNSAVED_ERROR, order=-sys.maxsize)
+        return failure
+
     def _warn_of_passed_steps(self, name: str) -> None:
         """At the end of a step's try, the steps inside it have been reached too."""
         if self._is_behind(self._last_outcome) and name not in self._journal.names and not self._journal.forgot:
@@ -305,7 +325,7 @@ class Workflow:
         if name not in self._open:
             heapq.heappop(self._outcomes)
             return
-        (call, caller), outcome = self._open[name], self._journal.calls[name]
+        (call, caller), outcome = self._open[name], self._task_failures.get(name) or self._journal.calls[name]
         if isinstance(call, Map) and call.members is None and outcome.state == "done" and outcome.head.get("count"):
             batch, all_failed = outcome.head["batch"], outcome.head.get("failed") == outcome.head["count"]
             call.members = [] if all_failed else self._journal.members(batch) or (await self._link.results(batch))[0]
@@ -315,7 +335,7 @@ class Workflow:
             heapq.heappop(self._outcomes)
             self._note_move()
             del self._open[name]
-            if outcome.is_failure and name not in self._journal.acted:
+            if outcome.is_failure and name not in self._journal.acted and name not in self._task_failures:
                 self._seen_failures.append(outcome)
             caller.resolve(outcome)
 

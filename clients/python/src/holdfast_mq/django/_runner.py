@@ -26,9 +26,9 @@ from .._transport._wire import MESSAGE_OVERHEAD
 from .._worker._engine import Engine, WorkerOptions
 from .._worker._hooks import Hook, Hooks, check_hook
 from .._worker._run import Ended, Ending, NotDeployed
+from .._workflow._channel import ask_with_output
 from .._workflow._failures import describe
 from .._workflow._retries import uses_no_attempt
-from .._workflow._steps import ask_with_output
 from ..errors import InvalidError, JobCancelledError, PermanentError
 from ._backend import HoldfastBackend, _error
 
@@ -66,9 +66,10 @@ class Runner:
             raise NotDeployed(f"this worker cannot import the task of {lease.subject}: {error}", _FAIL) from None
         now, workers = timezone.now(), [backend._client._settings.worker_name()] * job.attempt
         state = {"status": TaskResultStatus.RUNNING, "started_at": now, "last_attempted_at": now, "worker_ids": workers}
-        return self._attempt(lease, backend._result(task, job.id or "", args, kwargs, enqueued_at=job.enqueued_at, **state))
+        return self._attempt(job, backend._result(task, job.id or "", args, kwargs, enqueued_at=job.enqueued_at, **state))
 
-    def _attempt(self, lease: Lease, result: Any) -> Any:
+    def _attempt(self, job: Job, result: Any) -> Any:
+        lease = job._lease
         task_started.send_robust(type(self._backend), task_result=result)
         task = result.task
         args = [TaskContext(task_result=result), *result.args] if task.takes_context else result.args
@@ -77,11 +78,13 @@ class Runner:
                 value = self._call_on_loop(lease, lambda: task.acall(*args, **result.kwargs))
             else:
                 value = task.call(*args, **result.kwargs)
+            if job._needs_workflow:  # the task has caught it
+                raise job._needs_workflow
             value = self._check_result(lease, value)
         except BaseException as error:
             if isinstance(error, Ended) or (lease.cause and isinstance(error, asyncio.CancelledError)):
                 raise
-            if uses_no_attempt(error):
+            if job._needs_workflow or uses_no_attempt(error):
                 raise
             if _is_unknown_argument(error, task.func, args, result.kwargs):
                 raise NotDeployed(f"in this worker, {task.module_path} lacks a parameter: {error}", _FAIL) from None
