@@ -36,7 +36,7 @@ from test_values import (
     generate,
 )
 
-from holdfast_mq import Job, PermanentError, Queue
+from holdfast_mq import Holdfast, Job, PermanentError, Queue
 from holdfast_mq._codec import encode
 from holdfast_mq.errors import InvalidError
 from holdfast_mq.testing import TestClient
