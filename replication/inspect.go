@@ -44,18 +44,22 @@ func ReadCluster(fsys storage.FS, dir, id string) ClusterRow {
 	return found
 }
 
-// LoggedNodes returns, by node ID, the last registry rows in the metadata log of a data directory. They need no leader,
+// StoredLevel returns the last feature level in the state or the log of a data directory, or 0. It may be uncommitted.
+func StoredLevel(fsys storage.FS, dir string) int {
+	value := storedRows(fsys, dir, ClusterKey)[ClusterKey]
+	row, _ := decodeRow[ClusterRow](record.MetaRow{Key: ClusterKey, Value: value}) // zero if it is missing
+	return row.Feature
+}
+
+// StoredNodes returns, by node ID, the last registry rows in the state and the log of a data directory. They need no leader,
 // but may be uncommitted or incomplete, so they are only hints. It changes nothing.
-func LoggedNodes(fsys storage.FS, dir string) map[string]NodeRow {
+func StoredNodes(fsys storage.FS, dir string) map[string]NodeRow {
 	nodes := make(map[string]NodeRow)
-	scanMetaLog(fsys, fsys.PathJoin(dir, groupsDir, strconv.Itoa(Metadata)), func(w record.MetaWrite) {
-		if id, ok := strings.CutPrefix(w.Key, NodePrefix); ok {
-			delete(nodes, id)
-			if row, err := decodeRow[NodeRow](record.MetaRow{Key: w.Key, Value: w.Value}); err == nil && row.ID == id {
-				nodes[id] = row
-			}
+	for key, value := range storedRows(fsys, dir, NodePrefix) {
+		if row, err := decodeRow[NodeRow](record.MetaRow{Key: key, Value: value}); err == nil && key == NodeKey(row.ID) {
+			nodes[row.ID] = row
 		}
-	})
+	}
 	return nodes
 }
 

@@ -76,7 +76,10 @@ func (b *Bootstrapper) votersFromPeers(ctx context.Context) []replication.Founde
 
 // onIdentity serves CallIdentity. A node that lost its NODE file cannot be an initial voter, because its replicas have
 // other incarnations than the new file.
-func (b *Bootstrapper) onIdentity(context.Context, string, uint32, []byte) ([]byte, error) {
+func (b *Bootstrapper) onIdentity(_ context.Context, _ string, _ uint32, payload []byte) ([]byte, error) {
+	if string(payload) == cluster.ReleaseProbe {
+		return payload, nil
+	}
 	if b.host.Lost() {
 		return nil, fmt.Errorf("%w: the NODE file of node %s", record.ErrDamaged, b.cfg.NodeID)
 	}

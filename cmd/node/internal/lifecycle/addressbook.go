@@ -66,7 +66,7 @@ func (b *addressBook) read() error {
 // fillFromLog takes the addresses from the metadata log, for a node whose file is corrupt or was never written:
 // release 0.2.0 had none.
 func (b *addressBook) fillFromLog() {
-	nodes := replication.LoggedNodes(b.fs, b.dir)
+	nodes := replication.StoredNodes(b.fs, b.dir)
 	for id := range nodes {
 		if addr, err := netip.ParseAddrPort(nodes[id].Serf); err == nil && id != b.self {
 			b.addrs[id] = addr
