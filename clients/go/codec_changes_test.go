@@ -61,9 +61,6 @@ func (m *valueMaker) value(depth int) any {
 // travel sends a value in one way, and returns what arrives. The error is that of the sender, or of the job.
 func travel(ctx context.Context, c *TestClient, way string, value any) (arrived any, err error) {
 	task := NewWorkflow[any, any]("Q", "travel")
-	if way == "step" || way == "signal" {
-		task = NewTask[any, any]("Q", "travel")
-	}
 	job, err := task.Enqueue(ctx, c.Client, map[string]any{"arguments": value}[way])
 	switch {
 	case err != nil:
@@ -81,7 +78,7 @@ func travel(ctx context.Context, c *TestClient, way string, value any) (arrived 
 			arrived = args
 		case "result":
 			result = value
-		case "step", "workflow step":
+		case "step":
 			arrived, err = Step(ctx, job, "name", func() (any, error) { return value, nil })
 		case "signal":
 			arrived, _, err = WaitFor[any](ctx, job, "name", time.Hour)
@@ -98,7 +95,7 @@ func travel(ctx context.Context, c *TestClient, way string, value any) (arrived 
 
 // Release 0.4.0 used json.Marshal and json.Unmarshal and nothing else. Release 0.5.0 differs only in large integers.
 func TestValuesArriveAsOnAnEarlierRelease(t *testing.T) {
-	ways := []string{"arguments", "result", "step", "workflow step", "signal", "message"}
+	ways := []string{"arguments", "result", "step", "signal", "message"}
 	for seed := range 900 {
 		compat, way := []string{"", "values", "0.4"}[seed/len(ways)%3], ways[seed%len(ways)]
 		t.Setenv("HOLDFAST_COMPAT", compat)

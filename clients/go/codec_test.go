@@ -31,7 +31,7 @@ func TestDurationSpellings(t *testing.T) {
 
 func TestStrictClientRejectsValuesThatJSONWouldChange(t *testing.T) {
 	type secret struct{ text string }
-	task := NewTask[any, any]("Q", "any")
+	task := NewWorkflow[any, any]("Q", "any")
 	for want, value := range map[string]any{
 		"NaN":                    math.NaN(),
 		"1 bytes is not UTF-8":   []string{"é"[:1]},

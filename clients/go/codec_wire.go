@@ -57,9 +57,7 @@ const (
 	answerCancelled = "-ERR cancelled"
 	answerLeaseLost = "-ERR lease lost"
 	answerNoHistory = "-ERR no history"
-	answerNoSignal  = "-ERR no signal"
 	answerTooLarge  = "-ERR too large"
-	answerValue     = "+VALUE"
 
 	answerBadJournal   = "-ERR bad journal"
 	answerBatchChanged = "-ERR batch changed"

@@ -41,7 +41,7 @@
 //   - No prefix: the public API for clients, tasks, enqueues, refs, output and queues.
 //   - testclient: a server in memory.
 //   - worker: pulls jobs, renews their leases, runs handlers and sends their outcomes.
-//   - workflow: durable calls, with the engine that replays a journal, and the steps of plain tasks.
+//   - workflow: durable calls, with the engine that replays a journal.
 //   - transport: the NATS connection, requests with retries, and coalesced messages.
 //   - codec and errors: JSON, headers and error types.
 //

@@ -44,8 +44,8 @@ var (
 // [context.DeadlineExceeded]. [context.Cause] returns it.
 var (
 	// ErrSuspended means that the job continues in a later run, which is no failure. Once [Sleep], [WaitFor] or [Map]
-	// has returned it, the job does so whatever the handler returns. In a workflow, a durable call's error also matches it
-	// if the run has ended for another reason, such as a cancellation or a repeated name; it then wraps that cause too.
+	// has returned it, the job does so whatever the handler returns. A durable call's error also matches it if the run has
+	// ended for another reason, such as a cancellation or a repeated name; it then wraps that cause too.
 	ErrSuspended = errors.New("holdfast: the job is suspended")
 	// ErrLeaseLost means that the job may be running elsewhere, or soon will be.
 	ErrLeaseLost = errors.New("holdfast: the job's lease was lost")

@@ -43,25 +43,13 @@ func TestStructWithoutExportedFieldsIsRejected(t *testing.T) {
 	wantError(t, err, ErrInvalid, "hidden has no exported field")
 	must(NewTask[time.Time, struct{}]("Q", "valid").Enqueue(ctx, c.Client, time.Now()))
 
-	job := must(numberTask.Enqueue(ctx, c.Client, 1))
-	equal(t, c.Drain(ctx, numberTask.Handle(func(ctx context.Context, job *Job, _ int) (int, error) {
+	job := must(flowTask.Enqueue(ctx, c.Client, 1))
+	equal(t, c.Drain(ctx, flowTask.Handle(func(ctx context.Context, job *Job, _ int) (any, error) {
 		payment, err := Step(ctx, job, "charge", func() (hidden, error) { panic("the step has run") })
 		return payment.id, err
 	})) != nil, true)
 	_, err = job.Result(ctx)
 	wantError(t, err, ErrDead, `step "charge": holdfast.hidden has no exported field`)
-}
-
-func TestSignalOfAnotherTypeIsNamed(t *testing.T) {
-	ctx, c := t.Context(), NewTestClient()
-	job := must(numberTask.Enqueue(ctx, c.Client, 1))
-	equal(t, job.Signal(ctx, "amount", "ten"), nil)
-	equal(t, c.Drain(ctx, numberTask.Handle(func(ctx context.Context, job *Job, _ int) (int, error) {
-		amount, _, err := WaitFor[int](ctx, job, "amount", time.Hour)
-		return amount, err
-	})) != nil, true)
-	_, err := job.Result(ctx)
-	wantError(t, err, ErrDead, `signal "amount" does not decode`)
 }
 
 func TestJobErrorExplainsItsReason(t *testing.T) {

@@ -288,8 +288,8 @@ type StepInfo struct {
 	Name string
 	// Kind is "step", "sleep", "signal", "map", "receive" or "any".
 	Kind string
-	// State is "starting", "waiting", "retrying", "done", "failed" or "timeout" in a workflow.
-	// In a task it is "waiting", "received" or "timeout" for a signal, and "starting" or "waiting" for a map.
+	// State is "starting", "waiting", "retrying", "done", "failed" or "timeout". If a plain task has saved the step,
+	// it is "waiting", "received" or "timeout" for a signal, and "starting" or "waiting" for a map.
 	State string
 	// Value is the error of a step that has failed.
 	// It may be missing after the job has ended: its record keeps 16 KiB of steps.
@@ -333,6 +333,7 @@ type jobInfo struct {
 	ScheduledAt time.Time `json:"scheduled_at"`
 	HeldUntil   time.Time `json:"held_until"`
 	Quota       string
+	PutOff      string `json:"put_off"`
 	QueueID     string `json:"queue_id"`
 
 	Unread  map[string]int
@@ -359,6 +360,8 @@ func (j *jobInfo) summary() string {
 		text += ", without a worker"
 	case j.Quota != "":
 		text += ", waiting for a full quota (" + j.Quota + ")"
+	case j.PutOff != "":
+		text += ", put off (" + j.PutOff + ")"
 	case j.HeldBy != "":
 		text += ", held by " + j.HeldBy
 	}

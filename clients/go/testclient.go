@@ -56,7 +56,7 @@ func NewStrictTestClient(options ...ClientOption) *TestClient {
 //
 // It stops at the first error of a handler, and returns it. Another call retries that job, if it has attempts left. The
 // failed tries of a workflow's steps are only logged. So is a job that the handlers cannot read, which waits for the
-// next call.
+// next call. A durable call in a plain task is an error, also in a strict test client.
 func (c *TestClient) Drain(ctx context.Context, handlers ...Handler) error {
 	return c.runUntil(ctx, time.Time{}, handlers)
 }
@@ -146,8 +146,6 @@ type memoryJob struct {
 	queue, task        string
 	headers            headers
 	awaitedBatches     []string // the batches that it waits for
-	suspended          bool     // so after is from Map, and it runs whatever becomes of the members
-	awaitedSignal      string   // that it waits for
 	runs               int
 	attemptsAtProgress int                     // the attempts before a workflow's last progress
 	expires            time.Time               // zero without a TTL
@@ -372,8 +370,7 @@ func (m *memory) describeJob(job *memoryJob) *jobInfo {
 	case slices.ContainsFunc(m.awaitedMembers(job), func(other member) bool { return !other.ended() }),
 		slices.ContainsFunc(job.waits, func(w waitSpec) bool { return w.Batch != "" }):
 		info.State, info.HeldBy = "waiting", "batch"
-	case job.awaitedSignal != "",
-		slices.ContainsFunc(job.waits, func(w waitSpec) bool { return len(w.Signals)+len(w.Topics) > 0 }):
+	case slices.ContainsFunc(job.waits, func(w waitSpec) bool { return len(w.Signals)+len(w.Topics) > 0 }):
 		info.State, info.HeldBy = "delayed", "signal"
 	case job.putOff != "":
 		info.State = "delayed"
@@ -498,9 +495,6 @@ func (m *memory) deliverSignal(job *memoryJob, request *apiRequest) (answer sign
 		return answer, err
 	}
 	answer = (signalReply{job.storeInput(m.now, request)})
-	if job.findSignal(job.awaitedSignal) >= 0 {
-		m.makeReady(job)
-	}
 	m.wakeWorkflows()
 	return answer, nil
 }

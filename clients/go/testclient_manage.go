@@ -42,7 +42,7 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 	counts := map[string]int{stateDead: len(q.deadLetters(&apiRequest{}))}
 	for _, job := range q.selectJobs(request) {
 		listed := listedJob{jobInfo: *q.describeJob(job), Subject: q.name + "." + job.task}
-		listed.Result, listed.Checkpoint = nil, nil
+		listed.Result = nil
 		found.Jobs = append(found.Jobs, listed)
 		found.Seqs = append(found.Seqs, job.Seq)
 		counts[listed.State]++

@@ -199,7 +199,7 @@ func (q memoryQueue) neededBy(job *memoryJob, request *apiRequest) (needed []*me
 func (q memoryQueue) revive(job *memoryJob) {
 	if job.keptFor == nil || len(job.lines) > 0 {
 		q.makeReady(job)
-	} else if job.Due.IsZero() && (job.awaitedSignal != "" || job.headers.get(hdrDelay) == "forever") {
+	} else if job.Due.IsZero() && job.headers.get(hdrDelay) == "forever" {
 		q.setDelay(job, "forever")
 	}
 	if q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil { // it runs beside its replacement

@@ -15,7 +15,7 @@ const (
 	testMaxJob      = 1<<20 - 1<<10
 	testMaxHeaders  = 64_511
 	testMaxResult   = 64 << 10
-	testMaxEntry    = 256 << 10 // also of a checkpoint, and of a workflow's result
+	testMaxEntry    = 256 << 10 // also of a workflow's result
 	testMaxEntries  = 10_000
 	testMaxJournal  = 16 << 20
 	testMaxValue    = 16 << 10 // of a signal or message
@@ -153,9 +153,7 @@ func (w *memoryWorkflow) checkInputSize(request *apiRequest) error {
 func (w *memoryWorkflow) checkReplySize(sent *reply, resultLimit int) string {
 	ackTooLarge := strings.HasPrefix(sent.body, "+ACK ") && len(sent.body) > len("+ACK ")+resultLimit
 	doneTooLarge := strings.HasPrefix(sent.body, "+DONE ") && len(ackedResult(sent.body)) > testMaxEntry
-	if ackTooLarge ||
-		doneTooLarge ||
-		len(strings.TrimRight(sent.headers.get(hdrCheckpoint), "="))*3/4 > testMaxEntry {
+	if ackTooLarge || doneTooLarge {
 		return answerTooLarge
 	}
 	text, ok := strings.CutPrefix(sent.body, "+JOURNAL ")

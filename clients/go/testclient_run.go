@@ -32,7 +32,7 @@ func (m *memory) nextJob(handlers map[string]map[string]*Handler) *memoryJob {
 			job.putOff = fmt.Sprintf("it has version %d, and the code %d", job.version, code)
 			continue
 		}
-		if !job.suspended && job.headers.get(hdrOnFailure) != "run" &&
+		if job.headers.get(hdrOnFailure) != "run" &&
 			slices.ContainsFunc(m.awaitedMembers(job), func(other member) bool { return other.State != stateDone }) {
 			m.endJob(job, stateDead, "dependency")
 			return m.nextJob(handlers)
@@ -104,13 +104,11 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 	stored.State = "running"
 	stored.Started = m.now
 	stored.Due = time.Time{}
-	stored.awaitedSignal = ""
 	handler := handlers[stored.queue][stored.task]
 	stored.waits, stored.onFailure = nil, handler.task.onFailure
 	stored.Attempts++
 	stored.runs++
-	lines := append(slices.Clone(stored.headers),
-		header{hdrCheckpoint, base64.StdEncoding.EncodeToString(stored.Checkpoint)}, header{hdrProgress, stored.Progress})
+	lines := append(slices.Clone(stored.headers), header{hdrProgress, stored.Progress})
 	if len(stored.lines) > 0 {
 		lines = append(lines, header{hdrJournal, strconv.Itoa(len(stored.lines))},
 			header{hdrVersion, strconv.Itoa(stored.version)})
@@ -146,6 +144,9 @@ func (r *memoryRun) execute() error {
 	r.job.run()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if refusal := r.job.refusal.Load(); refusal != nil {
+		return invalidf("job %d: %s", r.job.Seq, refusal.Error())
+	}
 	if r.strict && r.stored.State != stateDead {
 		return nil
 	}
@@ -153,6 +154,9 @@ func (r *memoryRun) execute() error {
 }
 
 func (r *memoryRun) warn(job *Job, err error) {
+	if errors.As(err, new(needsWorkflowError)) { // execute returns it
+		return
+	}
 	masked := job.secrets().maskError(err)
 	r.client.log().Warn("holdfast: workflow problem", "task", job.Task, "seq", job.Seq, "error", masked)
 }
@@ -192,9 +196,6 @@ func (r *memoryRun) applyOutput(sent *reply) {
 // applyReply changes the job as the server would for a worker's reply, and returns the server's answer.
 func (r *memoryRun) applyReply(sent *reply) string {
 	job := r.stored
-	if text := sent.headers.get(hdrCheckpoint); text != "" {
-		job.Checkpoint, _ = base64.StdEncoding.DecodeString(text)
-	}
 	verb, text, _ := strings.Cut(sent.body, " ")
 	switch verb {
 	case "+WPI":
@@ -208,17 +209,6 @@ func (r *memoryRun) applyReply(sent *reply) string {
 		job.succeeded = sent.headers.get(hdrSucceeded) != ""
 		r.failAttempt(attemptError{strings.ToLower(verb[1:]), text, fields}, sent.headers.get(hdrRetryAfter))
 		return ""
-	case "+SIGNAL":
-		name, timeout, _ := strings.Cut(text, " ")
-		if i := job.findSignal(name); i >= 0 {
-			return answerValue + " " + string(job.inbox[i].Value)
-		} else if timeout == "0s" {
-			return answerNoSignal
-		}
-		job.awaitedSignal = name
-		r.setDelay(job, timeout)
-	case "+WAIT":
-		job.awaitedBatches, job.suspended = []string{text}, true
 	default:
 		r.setDelay(job, text)
 		job.putOff = sent.headers.get(hdrUnreadable)

@@ -134,7 +134,6 @@ func (m *memory) wakeWorkflows() {
 
 func (m *memory) makeReady(job *memoryJob) {
 	job.waits = nil
-	job.awaitedSignal = ""
 	job.putOff = ""
 	m.setDelay(job, "0s")
 }
@@ -194,8 +193,7 @@ func (r *memoryRun) applyToWorkflow(sent *reply) string {
 		from, source, _ := strings.Cut(text, " ")
 		lines := job.lines
 		if source != "" {
-			first := &journalEntry{Kind: kindCheckpoint, value: job.failureOf.Checkpoint}
-			lines = append([]string{"0\t" + first.formatLine()}, job.failureOf.lines...)
+			lines = job.failureOf.lines
 		}
 		index, _ := strconv.Atoi(from)
 		return answerLines + strings.Join(lines[index:], "")
@@ -226,7 +224,7 @@ func (r *memoryRun) applyToWorkflow(sent *reply) string {
 func (r *memoryRun) restart(round roundOptions) {
 	job := r.stored
 	job.removeInputs(round.Signals, nil)
-	job.lines, job.Checkpoint = nil, nil
+	job.lines = nil
 	clear(job.output.keys)
 	job.appendLine(r.now, (&journalEntry{Kind: kindRestart}).formatLine())
 	job.State = ""
@@ -265,7 +263,7 @@ func (r *memoryRun) appendEntries(text string) string {
 	job := r.stored
 	line, text, _ := strings.Cut(text, "\n")
 	options, _ := decode[appendOptions]([]byte(line))
-	if len(job.lines) == 0 && job.Checkpoint == nil {
+	if len(job.lines) == 0 {
 		job.version = options.Version
 	}
 	job.cancelsChildren = job.cancelsChildren || options.Children != ""

@@ -71,7 +71,7 @@ func TestFastLinkSoonGetsFullMessages(t *testing.T) {
 	})
 }
 
-func TestRenewalsPassResultsAndCheckpoints(t *testing.T) {
+func TestRenewalsPassLargeResults(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		const jobs = 100
 		s.rate = fiveMbit
@@ -84,14 +84,12 @@ func TestRenewalsPassResultsAndCheckpoints(t *testing.T) {
 			return nil, nil
 		}
 		stop := startHandler(t, c, Worker{Concurrency: jobs, Grace: time.Minute}, NewTask[int, string]("Q", "large").Handle(
-			func(ctx context.Context, job *Job, _ int) (string, error) {
-				return Step(ctx, job, "step", func() (string, error) { return strings.Repeat("x", 60_000), nil })
-			}))
+			func(context.Context, *Job, int) (string, error) { return strings.Repeat("x", 120_000), nil }))
 		pass(tick)
 		s.deliver("large", sequences(jobs)...)
 		stop()
 		equal(t, locked(s, &done), jobs)
-		if gap, written := locked(s, &longest), locked(s, &s.written); gap > maxRenewEvery+2*time.Second || written > 14_200_000 {
+		if gap, written := locked(s, &longest), locked(s, &s.written); gap > maxRenewEvery+2*time.Second || written > 12_200_000 {
 			t.Errorf("a lease was not renewed for %v, and %d bytes were written", gap, written)
 		}
 	})

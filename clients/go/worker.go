@@ -357,17 +357,26 @@ func (w *worker) warn(job *Job, err error) {
 		w.logFailure(slog.LevelError, "step failed", job, err)
 		return
 	}
-	w.mu.Lock()
-	maps.DeleteFunc(w.warned, func(_ string, at time.Time) bool { return time.Since(at) >= warnEvery })
-	_, repeated := w.warned[err.Error()]
-	repeated = repeated || len(w.warned) >= maxWarnings
-	if !repeated {
-		w.warned[err.Error()] = time.Now()
-	}
-	w.mu.Unlock()
-	if !repeated {
+	if refusal := (needsWorkflowError{}); errors.As(err, &refusal) { // it is no failure, so OnError does not get it
+		if w.isWarningDue("needs a workflow: " + refusal.task) {
+			w.client.log().WarnContext(w.baseCtx, "holdfast: a job is put off",
+				"queue", w.queue, "task", job.Task, "seq", job.Seq, "cause", err)
+		}
+	} else if w.isWarningDue(err.Error()) {
 		w.logFailure(slog.LevelWarn, "worker problem", job, err)
 	}
+}
+
+// isWarningDue reports whether a warning may be logged now, which it may once in warnEvery.
+func (w *worker) isWarningDue(key string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.DeleteFunc(w.warned, func(_ string, at time.Time) bool { return time.Since(at) >= warnEvery })
+	if _, repeated := w.warned[key]; repeated || len(w.warned) >= maxWarnings {
+		return false
+	}
+	w.warned[key] = time.Now()
+	return true
 }
 
 func (w *worker) logFailure(level slog.Level, event string, job *Job, err error) {

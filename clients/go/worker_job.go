@@ -52,9 +52,9 @@ type Job struct {
 	stop       context.CancelCauseFunc
 	// ended is set once the outcome or suspension is on its way. A run has only one.
 	ended    atomic.Bool
-	progress atomic.Pointer[string] // nil until this run sets it
-	steps    taskSteps
-	engine   *engine // nil unless the task is a workflow
+	progress atomic.Pointer[string]             // nil until this run sets it
+	refusal  atomic.Pointer[needsWorkflowError] // nil unless a plain task has made a durable call
+	engine   *engine                            // nil unless the task is a workflow
 	lease    lease
 	tries    runningTries
 	output   atomic.Pointer[runOutput] // nil until the run emits or logs
@@ -231,7 +231,10 @@ func (j *Job) callMiddleware() (result []byte, err error) {
 
 func (j *Job) callHandler(ctx context.Context) (result []byte, err error) {
 	defer func() {
-		if value := recover(); value != nil {
+		value := recover()
+		if refusal := j.refusal.Load(); refusal != nil { // the job is put off, whatever the handler has done since
+			result, err = nil, *refusal
+		} else if value != nil {
 			err = panicError{value, debug.Stack()}
 		}
 	}()

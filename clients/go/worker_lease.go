@@ -22,7 +22,7 @@ type lease struct {
 	hasSlot bool
 	// suspending is set while a reply is on its way that may end the lease, so that losing it is no failure.
 	suspending atomic.Bool
-	// saving is set while the handler waits for the answer to a checkpoint.
+	// saving is set while the handler waits for the answer to a reply.
 	saving atomic.Bool
 	// revoked is set once an answer of the server has shown that the run is over.
 	revoked atomic.Bool

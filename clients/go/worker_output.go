@@ -194,7 +194,7 @@ func (o *runOutput) withLines(r *reply, space int) *reply {
 	carrier := *r
 	carrier.headers = append(slices.Clip(r.headers), header{hdrOutput, base64.StdEncoding.EncodeToString(value)})
 	carrier.done = func(answered *reply) {
-		if !strings.HasPrefix(answered.answer, "-ERR") || answered.answer == answerNoSignal {
+		if !strings.HasPrefix(answered.answer, "-ERR") {
 			o.mu.Lock()
 			o.buffer.remove(end)
 			o.mu.Unlock()

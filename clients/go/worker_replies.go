@@ -22,7 +22,7 @@ func (w *worker) hasFewSlots() bool { return w.slots() < manyReplies }
 // A replyLane coalesces the replies under one ack prefix.
 type replyLane struct {
 	prefix string
-	// Renewals bypass the window, so that they never wait for results and checkpoints.
+	// Renewals bypass the window, so that they never wait for results and journal entries.
 	renewals, others coalescer[*reply]
 }
 
@@ -33,7 +33,7 @@ func (r *reply) size() int {
 }
 
 func (r *reply) isRenewal() bool {
-	return r.body == "+WPI" && r.headers.get(hdrCheckpoint) == "" && r.headers.get(hdrOutput) == ""
+	return r.body == "+WPI" && r.headers.get(hdrOutput) == ""
 }
 
 // replyLane returns the lane for an ack prefix, which changes only with the configuration of the NATS account.
@@ -65,7 +65,7 @@ func (w *worker) send(r *reply) {
 	}
 }
 
-// replyBacklog returns the outcomes and checkpoints that wait for a message, and their size.
+// replyBacklog returns the outcomes and journal entries that wait for a message, and their size.
 func (w *worker) replyBacklog() (replies []*reply, bytes int) {
 	if lane := w.replies.Load(); lane != nil {
 		return lane.others.backlog()

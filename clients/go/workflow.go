@@ -27,6 +27,9 @@ import (
 //
 // A job whose saved arguments or values this code cannot read is put off until a rollback or a fix. Besides the defaults of
 // its jobs, a workflow takes the options [Version], [Children], [OnUnread] and [OnReplace].
+//
+// Only workflows have steps. If a task of [NewTask] makes a durable call, its job is put off until the task is declared
+// with NewWorkflow. The call then unwinds the handler with a panic, or returns [ErrSuspended] in another goroutine.
 func NewWorkflow[A, R any](queue, name string, defaults ...Option) *Task[A, R] {
 	options, defaults := splitWorkflowOptions(defaults)
 	task := NewTask[A, R](queue, name, defaults...)
@@ -81,15 +84,11 @@ func (c *savedCall) stepError() error {
 	return &StepFailedError{Step: c.Name, Type: cause.Type, Message: cause.Message, Fields: cause.Fields}
 }
 
-func errNeedsWorkflow(function string) error {
-	return permanentf("%s works only in a workflow; declare the task with NewWorkflow", function)
-}
-
-// StepWith is [Step] for a workflow, with its own [MaxAttempts] or [Backoff] in place of the job's.
+// StepWith is [Step] with its own [MaxAttempts] or [Backoff] in place of the job's.
 func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, error), options ...Option) (T, error) {
 	var result T
 	if job.engine == nil {
-		return result, errNeedsWorkflow("StepWith")
+		return result, job.refuseCall("StepWith")
 	}
 	err := job.engine.runCall(ctx, name, kindStep, func(c *durableCall) error {
 		policy, err := parseStepOptions(options)
@@ -272,7 +271,7 @@ func Receive[T any](
 	ctx context.Context, job *Job, name, topic string, timeout time.Duration,
 ) (value T, received bool, err error) {
 	if job.engine == nil {
-		return value, false, errNeedsWorkflow("Receive")
+		return value, false, job.refuseCall("Receive")
 	}
 	wait := journalEntry{Kind: kindReceive, Name: name, Topics: []string{topic}}
 	event, received, err := waitDurably[T](ctx, job.engine, wait, timeout)
@@ -295,13 +294,13 @@ func WaitForAny[T any](
 	ctx context.Context, job *Job, name string, from Sources, timeout time.Duration,
 ) (event Event[T], received bool, err error) {
 	if job.engine == nil {
-		return event, false, errNeedsWorkflow("WaitForAny")
+		return event, false, job.refuseCall("WaitForAny")
 	}
 	wait := journalEntry{Kind: kindAny, Name: name, Signals: from.Signals, Topics: from.Topics}
 	return waitDurably[T](ctx, job.engine, wait, timeout)
 }
 
-// waitDurably implements Sleep, WaitFor, Receive and WaitForAny in a workflow. wait is the entry that describes the wait.
+// waitDurably implements Sleep, WaitFor, Receive and WaitForAny. wait is the entry that describes the wait.
 func waitDurably[T any](
 	ctx context.Context, e *engine, wait journalEntry, timeout time.Duration,
 ) (event Event[T], received bool, err error) {
@@ -351,7 +350,7 @@ func (c *durableCall) awaitOutcome(wait *journalEntry, timeout time.Duration, ch
 // error, which matches [ErrSuspended].
 func (t *Task[A, R]) Restart(ctx context.Context, job *Job, args A) error {
 	if job.engine == nil {
-		return errNeedsWorkflow("Restart")
+		return job.refuseCall("Restart")
 	}
 	var next Request
 	t.prepareJob(job.client, &next, &args)

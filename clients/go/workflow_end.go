@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -47,10 +48,45 @@ func (j *Job) putOffUnreadable(cause error) {
 	j.owner.warn(j, fmt.Errorf("jobs of task %s are put off, because this code cannot read them: %w; "+
 		"they continue after a rollback or a fix; if a job's data is bad, cancel it, which runs its failure task, "+
 		"or set HOLDFAST_COMPAT=bad-data, with which such jobs die", j.Task, cause))
+	j.sendPutOff(unknownSnooze, cause)
+}
+
+func (j *Job) sendPutOff(snooze string, cause error) {
 	text := j.secrets().mask(cause.Error())
 	words := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) })
 	reason := strings.TrimSpace(cutText(strings.Join(words, " "), maxPutOffReason))
-	j.sendReply(unknownSnooze, headers{{hdrUnstarted, "true"}, {hdrUnreadable, reason}}, j.checkOutcome)
+	j.sendReply(snooze, headers{{hdrUnstarted, "true"}, {hdrUnreadable, reason}}, j.checkOutcome)
+}
+
+// unsavedFailure is the message with which a step replays whose failure a plain task has caught.
+const unsavedFailure = "the step failed before the task became a workflow, and its error was not saved"
+
+// replayUnsavedFailure returns the failure of a step that has no entry, although the job's checkpoint has a wait that this
+// run has yet to reach. A plain task saved every step that succeeded before a wait, so this one has failed, and the
+// handler has continued. It returns nil for any other step.
+//
+// Nothing is saved, so that other code can still continue the job if the step is merely new.
+func (c *durableCall) replayUnsavedFailure() error {
+	if c.kind != kindStep || len(c.unreachedWaits) == 0 || c.saved().State != "" || c.journal.forgotten[c.name] {
+		return nil
+	}
+	c.unsavedFailures = append(c.unsavedFailures, c.name)
+	return &StepFailedError{Step: c.name, Type: "error", Message: unsavedFailure, Fields: json.RawMessage(noFields)}
+}
+
+// explainUnsavedFailure puts the job off if its handler ends with an error of replayUnsavedFailure. The code that saved the
+// checkpoint has survived that failure, so this code differs.
+func (e *engine) explainUnsavedFailure(err error) error {
+	if len(e.unsavedFailures) == 0 {
+		return err
+	}
+	for _, name := range failedCalls(err) {
+		if slices.Contains(e.unsavedFailures, name) {
+			return unreadablef("step %q is missing before a wait that the job saved as a plain task, so it replays as "+
+				"failed; handle its StepFailedError, or remove the step if it is new", name)
+		}
+	}
+	return err
 }
 
 // saveEscaped saves which failures have ended the handler, so that a redrive can tell them from those that it has survived.
@@ -131,6 +167,11 @@ func openMapAdvice(name string) error {
 	return adviceError{fmt.Errorf("a job has ended or restarted while children of its map %q were unfinished, "+
 		`and they continue; set the option Children to "cancel" to stop them when the job ends, or to "keep"`,
 		name), "children"}
+}
+
+func replaceAdvice(task string) error {
+	return adviceError{fmt.Errorf("task %s: a debounced job is dropped halfway if it is enqueued again, and nothing undoes "+
+		`its saved steps; set the option OnReplace to "finish" to let it finish, or to "cancel"`, task), "replace"}
 }
 
 func mapInStepsAdvice(name string) error {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -70,6 +71,10 @@ type engine struct {
 	progressed       bool
 	// unreachedCall names the call with the newest entry of earlier runs, until this run reaches it.
 	unreachedCall string
+	// unreachedWaits has the sleeps, signal waits and maps of the job's checkpoint, until this run reaches them.
+	// unsavedFailures names the steps that have replayed as failed meanwhile.
+	unreachedWaits  map[string]bool
+	unsavedFailures []string
 	// unacted names the failures that the handler has seen since its last new call. If it continues, it has acted on them,
 	// and a redrive must not undo them. actedEntry is the latest entry that saves this.
 	unacted    []string
@@ -97,6 +102,7 @@ func newEngine(ctx context.Context, host engineHost, saved *journal, linger time
 	e := &engine{host: host, ctx: ctx, journal: saved, entered: map[string]bool{}}
 	e.unreachedOutcome = saved.newestCall((*journalEntry).isOutcome)
 	e.unreachedCall = saved.newestCall(func(*journalEntry) bool { return true })
+	e.unreachedWaits = maps.Clone(saved.checkpointWaits)
 	e.changed.L, e.linger = &e.mu, linger
 	for _, busy := range saved.busy {
 		e.linger = 2 * max(e.linger, busy, lingerTime)
@@ -148,7 +154,7 @@ func (e *engine) runHandler(handler func() error) error {
 	e.withoutLock(func() { err = catchPanic(handler) })
 	e.waitUntil(func() bool { return !e.suspending })
 	if !e.suspended {
-		return e.endRun(cmp.Or(e.haltCause, e.explainTimeout(err)))
+		return e.endRun(cmp.Or(e.haltCause, e.explainTimeout(e.explainUnsavedFailure(err))))
 	}
 	if !e.unwinding && !errors.Is(err, ErrSuspended) {
 		e.wakeJob()
@@ -331,6 +337,9 @@ func (e *engine) runCall(ctx context.Context, name, kind string, perform func(*d
 		e.noteFailure(cause.Name)
 		return cause.stepError()
 	}
+	if err := c.replayUnsavedFailure(); err != nil {
+		return err
+	}
 	switch err := c.whileActive(perform); {
 	case errors.Is(err, errWithdrawnCall):
 		return context.Cause(ctx)
@@ -367,6 +376,7 @@ func (c *durableCall) claimName() error {
 	if c.name == c.unreachedCall {
 		c.unreachedCall = ""
 	}
+	delete(c.unreachedWaits, c.name)
 	repeated, savedKind := c.entered[c.name], c.saved().Kind
 	err := claimName(c.entered, c.name, c.kind, savedKind)
 	if repeated && c.kind == kindSignal {

@@ -18,62 +18,20 @@ const maxMembers = 1_000_000
 // suspends the job and returns [ErrSuspended] until all have ended. The task must be in the job's queue, and the children
 // have the job's tenant.
 //
-// If a child is dead or cancelled, the error is a [*StepFailedError] in a workflow, and [Permanent] in a task. It wraps
-// a [*JobError]. Unless the handler recovers from it, one redrive of the queue's dead letters then resumes both the child
-// and the job. A workflow's children also have its priority, unless they have their own.
+// If a child is dead or cancelled, the error is a [*StepFailedError] that wraps a [*JobError]. Unless the handler recovers
+// from it, one redrive of the queue's dead letters then resumes both the child and the job. The children also have the
+// job's priority, unless they have their own.
 func Map[A, R any](ctx context.Context, job *Job, name string, task *Task[A, R], items []A) ([]R, error) {
-	if job.engine != nil {
-		return MapWith(ctx, job, name, task, items)
+	if job.engine == nil {
+		return nil, job.refuseCall("Map")
 	}
-	step, saved, err := job.enterStep(ctx, name, kindMap)
-	switch {
-	case err != nil:
-		return nil, err
-	case step.State == stepWaiting:
-		results, err := batchResults[R](ctx, job, step.Batch)
-		if err == nil && len(results) != step.Count {
-			return nil, permanentf("step %q has %d results for %d items", name, len(results), step.Count)
-		}
-		if !errors.Is(err, errPending) {
-			return results, err
-		}
-	case len(items) == 0 && !saved:
-		return []R{}, nil
-	default:
-		if !saved {
-			step.State = stepStarting
-			step.Batch = rand.Text()
-			step.Count = len(items)
-		}
-		if err := job.runStep(ctx, func() error { return task.startChildren(ctx, job, step, items) }); err != nil {
-			return nil, err
-		}
-	}
-	step.State = stepWaiting
-	_, err = job.suspendAtStep(ctx, step, "+WAIT "+step.Batch)
-	return nil, err
+	return MapWith(ctx, job, name, task, items)
 }
 
-// startChildren saves the step, and then enqueues its children. If that is repeated, the server recognizes the existing
-// children by their positions.
-func (t *Task[A, R]) startChildren(ctx context.Context, parent *Job, step savedStep, items []A) error {
-	children, err := t.prepareChildren(parent, step, items, nil)
-	if err == nil {
-		err = parent.saveStep(step)
-	}
-	if err != nil {
-		return err
-	}
-	return parent.enqueueChildren(ctx, step.Name, children)
-}
-
-func (t *Task[A, R]) prepareChildren(parent *Job, step savedStep, items []A, options []Option) ([]*Request, error) {
+func (t *Task[A, R]) prepareChildren(parent *Job, step *journalEntry, items []A, options []Option) ([]*Request, error) {
 	if t.template.Queue != parent.Queue {
 		return nil, permanentf("step %q maps a task of queue %s, but children must be in their parent's queue, %s",
 			step.Name, t.template.Queue, parent.Queue)
-	}
-	if len(items) != step.Count {
-		return nil, errChangedItems(step.Name, step.Count, len(items))
 	}
 	setParent := optionFunc(func(child *Request) {
 		parent.client.warnOfIgnoredTenant(child, parent.Tenant, "the children of a map have their parent's tenant")
@@ -115,10 +73,6 @@ func (j *Job) storeChildren(ctx context.Context, children []*Request) {
 	j.client.storeJobs(ctx, children)
 }
 
-func errChangedItems(step string, saved, given int) error {
-	return permanentf("step %q began with %d items, and now has %d; compute them in a Step", step, saved, given)
-}
-
 func (j *Job) enqueueChildren(ctx context.Context, step string, children []*Request) error {
 	err := j.client.submitJobs(ctx, children, j.storeChildren)
 	switch {
@@ -148,7 +102,7 @@ func (t *Task[A, R]) prepareMembers(c *Client, batch string, items []A, options 
 // FanOut enqueues one job for each item, with the same options. It returns an option for another job of the same queue,
 // the join, which then runs when all of them have ended. The join's handler gets their results from [Task.Results].
 //
-// Inside a handler, use [Map].
+// Inside a workflow, use [Map].
 func (t *Task[A, R]) FanOut(ctx context.Context, c *Client, items []A, options ...Option) (Option, error) {
 	batch := rand.Text()
 	jobs, err := t.prepareMembers(c, batch, items, options)

@@ -39,8 +39,8 @@ func (h jobHost) runWorkflow(ctx context.Context) (result []byte, err error) {
 	}
 	h.engine = newEngine(&h.ctx, h, saved, linger)
 	h.engine.options = h.handler.options
-	if h.handler.options.onReplace == "" {
-		h.warnIfDebounced(`set the option OnReplace to "finish" to let it finish, or to "cancel"`)
+	if h.handler.options.onReplace == "" && h.Header(hdrReplace) != "" {
+		h.warn(replaceAdvice(h.Task))
 	}
 	err = h.engine.runHandler(func() (err error) {
 		result, err = h.handler.run(ctx, h.Job)
@@ -102,12 +102,4 @@ func (h jobHost) warn(err error) {
 		}
 	}
 	h.owner.warn(h.Job, err)
-}
-
-// warnIfDebounced is called for a job that saves steps, and that a replacement would cancel.
-func (h jobHost) warnIfDebounced(remedy string) {
-	if h.Header(hdrReplace) != "" {
-		const problem = "a debounced job is dropped halfway if it is enqueued again, and nothing undoes its saved steps"
-		h.warn(adviceError{fmt.Errorf("task %s: %s; %s", h.Task, problem, remedy), "replace"})
-	}
 }

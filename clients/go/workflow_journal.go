@@ -127,10 +127,17 @@ type journal struct {
 	acted bool
 	// escaped names the failures with which the handler has ended since the last redrive.
 	escaped []string
+	// checkpointWaits has the names of the checkpoint's sleeps, signal waits and maps, whatever entries have followed.
+	checkpointWaits map[string]bool
+	// forgotten has the names of the calls that must run again, because their entries were dropped on request.
+	forgotten map[string]bool
 }
 
 func newJournal() *journal {
-	return &journal{calls: map[string]savedCall{}, droppedBy: map[string]string{}, results: map[string]json.RawMessage{}}
+	return &journal{
+		calls: map[string]savedCall{}, droppedBy: map[string]string{}, results: map[string]json.RawMessage{},
+		checkpointWaits: map[string]bool{}, forgotten: map[string]bool{},
+	}
 }
 
 // addCheckpoint adds the steps that the job saved as a task. It reports whether data has that format.
@@ -143,6 +150,9 @@ func (j *journal) addCheckpoint(data []byte) bool {
 			e.State, e.Signal = stepDone, s.Name
 		} else if s.Kind == kindSignal {
 			e.MS = toMillis(0)
+		}
+		if s.Kind != kindStep {
+			j.checkpointWaits[s.Name] = true
 		}
 		j.addCall(&e, 0)
 	}
@@ -192,6 +202,7 @@ func (j *journal) addEntry(e *journalEntry, at int64) {
 		j.resultBytes += len(e.value)
 	case kindForget:
 		j.edited = true
+		j.forgotten[e.Name] = true
 		delete(j.calls, e.Name)
 		delete(j.droppedBy, e.Name)
 	case kindRedrive:

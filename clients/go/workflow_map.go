@@ -22,12 +22,15 @@ const (
 	saveResultsBelow   = 2000 // entries
 )
 
-// MapWith is [Map] for a workflow, with options for the children.
+// MapWith is [Map] with options for the children.
 //
 //nolint:revive // the parameters of Map, and the options
 func MapWith[A, R any](
 	ctx context.Context, job *Job, name string, task *Task[A, R], items []A, options ...Option,
 ) ([]R, error) {
+	if job.engine == nil {
+		return nil, job.refuseCall("MapWith")
+	}
 	settled, err := (&mapCall[A, R]{job: job, task: task, items: items, options: options}).run(ctx, name)
 	if err != nil {
 		return nil, err
@@ -51,6 +54,9 @@ type Settled[R any] struct {
 func MapSettled[A, R any](
 	ctx context.Context, job *Job, name string, task *Task[A, R], items []A, options ...Option,
 ) ([]Settled[R], error) {
+	if job.engine == nil {
+		return nil, job.refuseCall("MapSettled")
+	}
 	return (&mapCall[A, R]{job: job, task: task, items: items, options: options, settled: true}).run(ctx, name)
 }
 
@@ -78,9 +84,6 @@ type mapCall[A, R any] struct {
 }
 
 func (m *mapCall[A, R]) run(ctx context.Context, name string) (results []Settled[R], err error) {
-	if m.job.engine == nil {
-		return nil, errNeedsWorkflow("a map with options or settled results")
-	}
 	var saved *savedCall
 	err = m.job.engine.runCall(ctx, name, kindMap, func(c *durableCall) error {
 		var page resultsPage
@@ -122,7 +125,8 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 		entry.Count = len(m.items)
 	}
 	if entry.Count != len(m.items) {
-		return asUnreadable(errChangedItems(c.name, entry.Count, len(m.items)))
+		return unreadablef("step %q began with %d items, and now has %d; compute them in a Step",
+			c.name, entry.Count, len(m.items))
 	}
 	checkKey := optionFunc(func(child *Request) {
 		if m.job.Key != "" && child.Header(hdrKey) == m.job.Key {
@@ -136,8 +140,7 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 	if asked.Header(hdrID)+asked.Header(hdrUnique) != "" && len(m.items) > 1 {
 		return permanentf("step %q: children cannot share an ID or a unique name; remove that option", c.name)
 	}
-	step := savedStep{Name: c.name, Batch: entry.Batch, Count: entry.Count}
-	children, err := m.task.prepareChildren(m.job, step, m.items, append(slices.Clone(m.options), checkKey))
+	children, err := m.task.prepareChildren(m.job, entry, m.items, append(slices.Clone(m.options), checkKey))
 	if err == nil && c.saved().State == "" {
 		err = c.saveEntry(entry)
 	}

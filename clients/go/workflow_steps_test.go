@@ -2,89 +2,203 @@ package holdfast
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
-	"sync"
+	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/nats-io/nats.go"
 )
 
-func TestSuspensionWaitsForConcurrentSteps(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, executed := NewTestClient(), make(chan int, 100)
-		job := must(numberTask.Enqueue(t.Context(), c.Client, 3))
-		equal(t, c.Drain(t.Context(), numberTask.Handle(func(ctx context.Context, job *Job, n int) (int, error) {
-			var steps sync.WaitGroup
-			defer steps.Wait()
-			for i := range n {
-				steps.Go(func() {
-					must(Step(ctx, job, fmt.Sprint(i), func() (int, error) {
-						executed <- i
-						<-time.After(time.Duration(i+1) * time.Second)
-						return i, nil
-					}))
-				})
-			}
-			synctest.Wait()
-			return n, Sleep(ctx, job, "nap", time.Hour)
-		})), nil)
-		equal(t, len(executed), 3)
-		info := must(job.Info(t.Context()))
-		equal(t, []any{info.State, info.Attempts, len(info.Steps), info.Steps[3].Name}, "[done 1 4 nap]")
-	})
+func errorOf(_ any, err error) error { return err }
+
+// durableCalls makes each call that only a workflow can make.
+var durableCalls = map[string]func(context.Context, *Job) error{
+	"Step":     func(ctx context.Context, job *Job) error { return errorOf(Step[int](ctx, job, "a", nil)) },
+	"StepWith": func(ctx context.Context, job *Job) error { return errorOf(StepWith[int](ctx, job, "a", nil)) },
+	"Sleep":    func(ctx context.Context, job *Job) error { return Sleep(ctx, job, "a", time.Hour) },
+	"WaitFor": func(ctx context.Context, job *Job) error {
+		_, _, err := WaitFor[int](ctx, job, "a", time.Hour)
+		return err
+	},
+	"Receive": func(ctx context.Context, job *Job) error {
+		_, _, err := Receive[int](ctx, job, "a", "topic", time.Hour)
+		return err
+	},
+	"WaitForAny": func(ctx context.Context, job *Job) error {
+		_, _, err := WaitForAny[int](ctx, job, "a", Sources{}, time.Hour)
+		return err
+	},
+	"Map": func(ctx context.Context, job *Job) error { return errorOf(Map(ctx, job, "a", numberTask, []int{1})) },
+	"MapWith": func(ctx context.Context, job *Job) error {
+		return errorOf(MapWith(ctx, job, "a", numberTask, []int{1}))
+	},
+	"MapSettled": func(ctx context.Context, job *Job) error {
+		return errorOf(MapSettled(ctx, job, "a", numberTask, []int{1}))
+	},
+	"Restart": func(ctx context.Context, job *Job) error { return numberTask.Restart(ctx, job, 1) },
 }
 
-func TestMisusedStepsKillTheJob(t *testing.T) {
-	one := func() (int, error) { return 1, nil }
-	for part, misuse := range map[string]func(context.Context, *Job) error{
-		`"a" is used twice`: func(ctx context.Context, job *Job) error {
-			must(Step(ctx, job, "a", one))
-			_, err := Step(ctx, job, "a", one)
-			return err
-		},
-		`"saved" was saved as a step, and is now a sleep`: func(ctx context.Context, job *Job) error {
-			return Sleep(ctx, job, "saved", time.Hour)
-		},
-		`step "saved" does not decode`: func(ctx context.Context, job *Job) error {
-			_, err := Step(ctx, job, "saved", func() (string, error) { panic("repeated") })
-			return err
-		},
-		`"inner" suspends the job`: func(ctx context.Context, job *Job) error {
-			_, err := Step(ctx, job, "outer", func() (int, error) { return 0, Sleep(ctx, job, "inner", time.Hour) })
-			return err
-		},
-		"parent's queue": func(ctx context.Context, job *Job) error {
-			_, err := Map(ctx, job, "m", NewTask[int, int]("OTHER", "n"), []int{1})
-			return err
-		},
-	} {
-		c := NewTestClient()
-		job := must(numberTask.Enqueue(t.Context(), c.Client, 1))
-		handler := numberTask.Handle(func(ctx context.Context, job *Job, _ int) (int, error) {
-			if job.Attempt == 1 {
-				return must(Step(ctx, job, "saved", one)), errTransient
-			}
-			return 0, misuse(ctx, job)
-		})
-		wantError(t, c.Drain(t.Context(), handler), errTransient, "")
-		equal(t, c.Drain(t.Context(), handler) != nil, true)
-		_, err := job.Result(t.Context())
-		wantError(t, err, ErrDead, part)
+func TestDurableCallInAPlainTaskFailsATestClient(t *testing.T) {
+	task := NewTask[int, any]("Q", "order", OnFailure(undoTask))
+	for name, call := range durableCalls {
+		for _, c := range []*TestClient{NewTestClient(), NewStrictTestClient()} {
+			must(task.Enqueue(t.Context(), c.Client, 1))
+			err := c.Drain(t.Context(), task.Handle(func(ctx context.Context, job *Job, _ int) (any, error) {
+				t.Errorf("%s has returned %v", name, call(ctx, job))
+				return nil, nil
+			}))
+			want := `task "order" calls ` + name + ", which only a workflow can do; declare the task with NewWorkflow"
+			wantError(t, err, ErrInvalid, want)
+			equal(t, len(c.memory.jobs), 1)
+		}
 	}
 }
 
-func TestCaughtSuspensionStillSuspends(t *testing.T) {
+func TestPlainTaskCannotSwallowItsPutOff(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		later := make(chan error, 1)
-		defer startWorker(t, c, Worker{}, func(ctx context.Context, job *Job, _ int) (int, error) {
-			_ = Sleep(ctx, job, "nap", time.Hour)
-			_, err := Step(context.WithoutCancel(ctx), job, "later", func() (int, error) { return 0, errors.New("it ran") })
-			later <- err
-			return 1, nil
+		var sent []string
+		s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
+			for _, reply := range entries(m, 3) {
+				sent = append(sent, string(reply[1]))
+			}
+			return nil, nil
+		}
+		c.middleware = []Middleware{{Run: func(ctx context.Context, _ *Job, next func(context.Context) error) error {
+			if err := next(ctx); !errors.Is(err, ErrSuspended) {
+				t.Errorf("middleware got %v", err)
+			}
+			return nil
+		}}}
+		settings := Worker{OnError: func(_ *Job, err error) { t.Errorf("OnError got %v", err) }}
+		defer startWorker(t, c, settings, func(ctx context.Context, job *Job, n int) (int, error) {
+			if n == 1 {
+				defer func() { _ = recover() }()
+				return 0, durableCalls["Step"](ctx, job)
+			}
+			err := inGroup(ctx, func(ctx context.Context) error { return durableCalls["Sleep"](ctx, job) })
+			if !errors.Is(err, ErrSuspended) || ctx.Err() == nil {
+				t.Errorf("a goroutine got %v, and the context has %v", err, ctx.Err())
+			}
+			return 0, map[int]error{2: nil, 3: errBroken}[n]
 		})()
-		s.deliver("number", 1)
-		s.wantReplies("1 +SNOOZE 1h")
-		equal(t, <-later, ErrSuspended)
+		for seq := 1; seq <= 3; seq++ {
+			s.deliver("number", seq)
+			s.wantReplies(fmt.Sprint(seq, " +SNOOZE 1h (unstarted)"))
+		}
+		const why = `task "number" calls Step, which only a workflow can do; declare the task with NewWorkflow`
+		equal(t, findHeader(locked(s, &sent)[0], hdrUnreadable), why)
+		equal(t, strings.Contains(fmt.Sprint(locked(s, &sent)), hdrCheckpoint), false)
+		equal(t, []int{s.logged("NewWorkflow"), s.logged("\n")}, "[1 1]")
+	})
+}
+
+func TestTimeoutOfAResultSaysWhyTheJobIsPutOff(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		s.latency = time.Second
+		s.intercept = func(*nats.Msg) (*nats.Msg, error) {
+			return text(`{"seq":1,"state":"delayed","held_by":"unreadable","put_off":"declare the task with NewWorkflow"}`), nil
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		wantError(t, errorOf(numberTask.BySeq(c, 1).Result(ctx)), context.DeadlineExceeded, "with NewWorkflow")
+	})
+}
+
+// setCheckpoint gives the workflow's job the steps that it has saved as a plain task.
+func (f *flow) setCheckpoint(steps string) {
+	job := f.memory.jobs[0]
+	job.headers = job.headers.with(hdrCheckpoint, base64.StdEncoding.EncodeToString([]byte(`{"steps":[`+steps+`]}`)))
+}
+
+func TestWorkflowContinuesACheckpoint(t *testing.T) {
+	withFlow(t, func(t *testing.T, f *flow) {
+		f.setCheckpoint(`{"name":"charge","kind":"step","value":"paid"},{"name":"nap","kind":"sleep"},` +
+			`{"name":"a","kind":"signal","state":"received","value":7},{"name":"b","kind":"signal","state":"waiting"}`)
+		f.deployWith(func(ctx context.Context, job *Job, _ int) (any, error) {
+			err := errors.Join(f.step(ctx, job, "charge", nil), Sleep(ctx, job, "nap", time.Hour))
+			a, _, errA := WaitFor[int](ctx, job, "a", time.Hour)
+			_, received, errB := WaitFor[int](ctx, job, "b", time.Hour)
+			return fmt.Sprint(a, received, job.Version), errors.Join(err, errA, errB, f.step(ctx, job, "ship", nil))
+		}, Version(2))
+		f.advance(0)
+		equal(t, []any{f.info().Result, f.effects}, "[7 false 0 [ship]]")
+	})
+}
+
+func TestFailureTaskReadsACheckpoint(t *testing.T) {
+	withFlow(t, func(t *testing.T, f *flow) {
+		f.deployWith(f.order)
+		f.intercept = func(body string) string {
+			return map[string]string{"+READ 0 failure": answerLines + "0\t" + `{"kind":"checkpoint"}` + "\t" +
+				`{"steps":[{"name":"charge","kind":"step","value":17},{"name":"nap","kind":"sleep"}]}` + "\n",
+				"+READ 1 failure": answerLines}[body]
+		}
+		equal(t, f.Cancel(t.Context()), nil)
+		f.finish()
+		equal(t, f.effects, []string{`undo {"charge":17}{}false`})
+	})
+}
+
+// payOrInvoice tries a card, and sends an invoice if that fails. It then makes the wait, and ships after a sleep.
+func (f *flow) payOrInvoice(wait func(context.Context, *Job) error, end *error) flowHandler {
+	return func(ctx context.Context, job *Job, _ int) (any, error) {
+		err := f.step(ctx, job, "card", nil)
+		failure := fmt.Sprint(err)
+		if isStepFailure(err) {
+			err = f.step(ctx, job, "invoice", nil)
+		}
+		err = errors.Join(err, wait(ctx, job), Sleep(ctx, job, "later", time.Hour), f.step(ctx, job, "ship", nil))
+		return failure, errors.Join(err, *end)
+	}
+}
+
+func TestFailureThatAPlainTaskHasCaughtIsReplayed(t *testing.T) {
+	for call, saved := range map[string]string{
+		"Sleep":   `{"name":"a","kind":"sleep"}`,
+		"WaitFor": `{"name":"a","kind":"signal","state":"waiting"}`,
+		"Map":     `{"name":"a","kind":"map","state":"starting","batch":"b","count":1}`,
+	} {
+		withFlow(t, func(t *testing.T, f *flow) {
+			f.setCheckpoint(`{"name":"invoice","kind":"step","value":"sent"},` + saved)
+			var end error
+			handler := f.payOrInvoice(durableCalls[call], &end)
+			f.deploy(handler)
+			f.advance(time.Minute)
+			end = errBroken
+			f.wantDeath("broken")
+			end = nil
+			f.redrive()
+			equal(t, f.finish(), `step "card" failed: `+unsavedFailure)
+			equal(t, f.effects, []string{"ship"})
+		})
+	}
+}
+
+func TestUnsavedFailureThatEscapesPutsTheJobOff(t *testing.T) {
+	withFlow(t, func(t *testing.T, f *flow) {
+		f.setCheckpoint(`{"name":"nap","kind":"sleep"}`)
+		f.deployWith(func(ctx context.Context, job *Job, _ int) (any, error) {
+			return nil, Permanent(fmt.Errorf("wrapped: %w", f.step(ctx, job, "new", nil)))
+		})
+		f.advance(time.Hour)
+		equal(t, []any{f.info().HeldBy, f.info().Attempts, f.log.logged("remove the step if it is new")}, "[unreadable 0 1]")
+		f.deployWith(func(ctx context.Context, job *Job, _ int) (any, error) {
+			return "done", errors.Join(Sleep(ctx, job, "nap", time.Hour), f.step(ctx, job, "new", nil))
+		})
+		equal(t, []any{f.finish(), f.effects}, "[done [new]]")
+	})
+}
+
+func TestForgottenStepOfACheckpointRunsAgain(t *testing.T) {
+	withFlow(t, func(t *testing.T, f *flow) {
+		f.setCheckpoint(`{"name":"charge","kind":"step","value":"paid"},{"name":"nap","kind":"sleep"}`)
+		f.memory.jobs[0].appendLine(f.memory.now, `{"kind":"forget","name":"charge"}`+"\n")
+		f.deploy(func(ctx context.Context, job *Job, _ int) (any, error) {
+			return "done", errors.Join(f.step(ctx, job, "charge", nil), Sleep(ctx, job, "nap", time.Hour))
+		})
+		equal(t, []any{f.finish(), f.effects}, "[done [charge]]")
 	})
 }

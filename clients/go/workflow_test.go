@@ -424,7 +424,7 @@ func TestInvalidSignalCanBeCorrected(t *testing.T) {
 }
 
 func TestOneFailureTaskSeesTheCharge(t *testing.T) {
-	for end, state := range map[string]string{"asleep": "cancelled", "charging": "cancelled", "crashes": "dead", "task": "dead"} {
+	for end, state := range map[string]string{"asleep": "cancelled", "charging": "cancelled", "crashes": "dead"} {
 		withFlow(t, func(t *testing.T, f *flow) {
 			f.deploy(func(ctx context.Context, job *Job, _ int) (any, error) {
 				_, err := Step(ctx, job, "charge", func() (int, error) {
@@ -439,7 +439,6 @@ func TestOneFailureTaskSeesTheCharge(t *testing.T) {
 				}
 				return nil, err
 			})
-			f.handlers[0].workflow = end != "task"
 			f.handlers = append(f.handlers, undoTask.Handle(func(_ context.Context, job *Job, n int) (any, error) {
 				return f.note(fmt.Sprintf("%s %d %s", job.Failure.State, n, job.Failure.Steps)), nil
 			}))
@@ -492,39 +491,6 @@ func TestRestartSendsNoOldReceipts(t *testing.T) {
 	})
 }
 
-func TestTaskBecomesAWorkflow(t *testing.T) {
-	withFlow(t, func(t *testing.T, f *flow) {
-		f.deploy(func(ctx context.Context, job *Job, _ int) (any, error) {
-			err := errors.Join(f.step(ctx, job, "charge", nil), Sleep(ctx, job, "nap", time.Hour))
-			results, mapErr := Map(ctx, job, "map", numberTask, []int{1})
-			_, received, waitErr := WaitFor[any](ctx, job, "ok", time.Hour)
-			return fmt.Sprint(results, received), errors.Join(err, mapErr, waitErr)
-		})
-		f.handlers[0].workflow = false
-		f.advance(90 * time.Minute)
-		f.handlers[0].workflow = true
-		f.advance(time.Hour)
-		equal(t, []any{f.info().Result, f.effects, len(f.memory.jobs)}, "[[2] false [charge] 2]")
-	})
-}
-
-func TestTaskIsToldOnceToBecomeAWorkflow(t *testing.T) {
-	for _, pattern := range []string{"after a failed step", "two waits"} {
-		withFlow(t, func(t *testing.T, f *flow) {
-			f.deploy(func(ctx context.Context, job *Job, _ int) (any, error) {
-				if pattern != "two waits" {
-					return nil, errors.Join(f.step(ctx, job, "a", errHiccup), f.step(ctx, job, "b", nil))
-				}
-				return nil, inGroup(ctx, func(ctx context.Context) error { return Sleep(ctx, job, "a", time.Hour) },
-					func(ctx context.Context) error { return Sleep(ctx, job, "b", time.Hour) })
-			})
-			f.handlers[0].workflow = false
-			f.finish()
-			equal(t, []int{f.log.logged(pattern), f.log.logged("NewWorkflow")}, "[1 1]")
-		})
-	}
-}
-
 func TestFullQuotaKeepsTheValue(t *testing.T) {
 	withFlow(t, func(t *testing.T, f *flow) {
 		writes := 0
@@ -562,6 +528,9 @@ func TestMisuseKillsAWorkflowWithoutCompensation(t *testing.T) {
 		"restart as": func(ctx context.Context, job *Job) error { return numberTask.Restart(ctx, job, 1) },
 		"parent's key": func(ctx context.Context, job *Job) error {
 			return second(MapWith(ctx, job, "a", numberTask, []int{1}, Key("k")))
+		},
+		"parent's queue": func(ctx context.Context, job *Job) error {
+			return second(Map(ctx, job, "a", NewTask[int, int]("OTHER", "n"), []int{1}))
 		},
 		"inside the function": func(ctx context.Context, job *Job) error {
 			return second(Step(ctx, job, "a", func() (any, error) { return nil, Sleep(ctx, job, "b", 0) }))

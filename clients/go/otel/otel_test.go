@@ -23,7 +23,7 @@ func TestRunsAreChildrenOfTheEnqueue(t *testing.T) {
 	recorder := tracetest.NewSpanRecorder()
 	provider := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
 	c := holdfast.NewTestClient(holdfast.WithMiddleware(holdfastotel.Middleware(provider)))
-	ship := holdfast.NewTask[int, any]("ORDERS", "ship")
+	ship := holdfast.NewWorkflow[int, any]("ORDERS", "ship")
 	if _, err := ship.Enqueue(t.Context(), c.Client, 17); err != nil {
 		t.Fatal(err)
 	}

@@ -60,6 +60,7 @@ export class TestClient {
    * A workflow's job that the code cannot read is put off until the next call.
    *
    * @throws The error of the first job that dies. Without `strict`, only a workflow's steps are retried before that.
+   * A durable call in a plain task is an error too.
    */
   drain(): Promise<void> {
     this.#server.retryPutOff();

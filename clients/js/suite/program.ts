@@ -337,7 +337,9 @@ async function define(queue: Queue, names: string[], command: Command): Promise<
   if (names.includes("remote")) queue[kind](as, { onFailure, version, children, onUnread, onReplace }, handler);
   if (names.includes("stream")) queue[kind]("stream", stream);
   for (const variant of command.variants ?? []) await define(queue, ["remote"], variant);
-  for (const [name, handler] of Object.entries(HANDLERS)) if (names.includes(name)) queue.task(name, handler);
+  for (const [name, handler] of Object.entries(HANDLERS)) {
+    if (names.includes(name)) queue[name === "steps" ? "workflow" : "task"](name, handler);
+  }
   if (names.includes("double")) {
     const { z } = await import("zod");
     queue.task("double", { schema: z.object({ number: z.int() }) }, ({ number }) => 2 * number);

@@ -55,7 +55,7 @@ test("a runtime without process selects no name", () => {
 
 test("a task gets one warning, which names what has changed", async () => {
   const { queue, warnings } = setUp();
-  const define = (name: string) => queue.task(name, (_: unknown, job) => job.step("s", () => new Blob([])));
+  const define = (name: string) => queue.workflow(name, (_: unknown, job) => job.step("s", () => new Blob([])));
   const args = { cause: new Error("secret"), list: [new Uint8Array(1), new Uint8Array(1)] };
   for (const [name, value] of [
     ["a", args],

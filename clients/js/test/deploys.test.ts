@@ -117,12 +117,11 @@ test("a job keeps its version until it restarts, and older code does not run it"
 });
 
 test("a new job has the code's version in its first run, and a task's checkpoint has none", async () => {
-  const { start, queue, jobs, ran } = setUp();
-  await queue.task("w", (_: void, job) => job.sleep("nap", "1h")).enqueue();
-  await jobs.advance(0);
+  const { start, queue, server, ran } = setUp();
+  await queue.task("w").enqueue();
+  server.jobs[0]!.headers["Holdfast-Checkpoint"] = toBase64('{"steps":[{"name":"nap","kind":"sleep"}]}');
   await start((job) => ran.push(job.version), { version: 2 });
-  await jobs.drain();
-  assert.deepEqual(ran, [2, 0]);
+  assert.deepEqual(ran, [0, 2]);
 });
 
 test("a renamed step is warned about once, and a retried or nested one never", async () => {

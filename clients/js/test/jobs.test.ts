@@ -81,7 +81,7 @@ test("a workflow repeats no step", async () => {
   const { queue } = setUp();
   let charges = 0;
   const square = queue.task("square", (n: number) => n * n);
-  const order = queue.task("order", async (items: number[], job) => {
+  const order = queue.workflow("order", async (items: number[], job) => {
     const paid = await job.step("charge", () => ({ count: ++charges, at: new Date(0), notes: [] as string[] }));
     paid.notes.push("a change of the handler is not saved");
     await job.sleep("cool", "2h");
@@ -94,28 +94,19 @@ test("a workflow repeats no step", async () => {
   assert.equal(charges, 1);
 });
 
-test("a suspension waits for concurrent steps, and cannot be swallowed", async () => {
-  const calls: string[] = [];
+test("a task's snooze cannot be swallowed, and need not be awaited", async () => {
+  const seen: unknown[] = [];
   const result = await resultOf(async (job) => {
-    const slow = (name: string) => job.step(name, () => turn().then(() => calls.push(name)));
-    try {
-      return await Promise.all([job.sleep("one", "1h"), slow("a").then(() => slow("b")), slow("c"), job.sleep("two", "1h")]);
-    } catch {
-      assert.ok(job.suspended);
-      return "swallowed";
-    }
+    seen.push(job.attempt);
+    if (seen.length === 1) await job.snooze("1h").catch(() => seen.push(job.suspended));
+    else if (seen.length === 3) void job.snooze("1h");
+    return seen.length;
   });
-  assert.deepEqual(calls.sort(), ["a", "b", "c"]);
-  assert.ok(Array.isArray(result));
+  assert.deepEqual([result, seen], [4, [1, true, 1, 1]]);
 });
 
-test("mistakes in steps and results are permanent", async () => {
+test("mistakes in results are permanent", async () => {
   const cases: [RegExp, (job: Job) => unknown][] = [
-    [/"a" is used twice/, (job) => job.step("a", () => 1).then(() => job.step("a", () => 2))],
-    [/step "a" is not JSON/, (job) => job.step("a", () => new Map())],
-    [/step "a" cannot be saved.*too large/, (job) => job.step("a", () => "x".repeat(300_000))],
-    [/inside step "a"/, (job) => job.step("a", () => job.sleep("b", 1))],
-    [/saved as a sleep/, (job) => (job.headers["Holdfast-Checkpoint"] ? job.step("a", () => 1) : job.sleep("a", 1))],
     [/handler succeeded.*not JSON/, () => 1n],
     [/handler succeeded.*too large/, () => "x".repeat(70_000)],
   ];
@@ -131,7 +122,7 @@ test("a suspension inside a step is permanent, before and after an await", async
     (job) => job.map("b", child, [1]),
     (job) => job.snooze(1),
   ];
-  const task = queue.task("t", ({ call, late }: { call: number; late: boolean }, job) =>
+  const task = queue.workflow("t", ({ call, late }: { call: number; late: boolean }, job) =>
     job.step("a", async () => {
       if (late) await turn();
       await calls[call]!(job);
@@ -140,15 +131,15 @@ test("a suspension inside a step is permanent, before and after an await", async
   for (const call of calls.keys()) {
     for (const late of [false, true]) {
       const job = await task.enqueue({ call, late });
-      await assert.rejects(job.result(), { reason: "term", lastError: /cannot suspend the job inside step "a"/ });
+      await assert.rejects(job.result(), { reason: "term", lastError: /cannot wait inside step "a"/ });
     }
   }
 });
 
 test("a step may wait for another job that suspends", async () => {
   const { queue } = setUp();
-  const inner = queue.task("inner", (_: void, job) => job.sleep("nap", "1h").then(() => "awake"));
-  const outer = queue.task("outer", (_: void, job) => job.step("a", async () => (await inner.enqueue()).result()));
+  const inner = queue.workflow("inner", (_: void, job) => job.sleep("nap", "1h").then(() => "awake"));
+  const outer = queue.workflow("outer", (_: void, job) => job.step("a", async () => (await inner.enqueue()).result()));
   assert.equal(await (await outer.enqueue()).result(), "awake");
 });
 
@@ -158,6 +149,7 @@ test("the timeout of a result says what the job is doing", async () => {
   const cases: [object, RegExp][] = [
     [{ state: "ready", held_by: "no_worker" }, /job 1 in queue Q .* q\.t is ready, but no worker is running/],
     [{ state: "delayed", held_by: "time", ...failure }, /is delayed \(held by: time\); its last error was Error: boom$/],
+    [{ state: "delayed", held_by: "unreadable", put_off: "use workflow" }, /held by: unreadable: use workflow/],
     [{ error: { err_code: 10037 } }, /within the timeout$/],
   ];
   for (const [info, message] of cases) {
@@ -173,7 +165,7 @@ test("drain throws the first error, and a failed child kills its parent", async 
   const child = queue.task("child", (): void => {
     throw new RangeError("out of stock");
   });
-  const parent = await queue.task("parent", (_: void, job) => job.map("m", child, [undefined])).enqueue();
+  const parent = await queue.workflow("parent", (_: void, job) => job.map("m", child, [undefined])).enqueue();
   await assert.rejects(jobs.drain(), RangeError);
   await assert.rejects(parent.result(), { reason: "term", lastError: /JobFailedError.*RangeError: out of stock\n\s+at / });
 });

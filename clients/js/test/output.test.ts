@@ -30,46 +30,44 @@ const turn = () => new Promise<void>(setImmediate);
 const parseHeader = (header: string) =>
   JSON.parse(fromBase64(header.split(" ")[1])) as { at: number; lines: Record<string, unknown>[] };
 
-for (const kind of ["task", "workflow"] as const) {
-  test(`the failed tries and replays of a ${kind} repeat no value`, async () => {
-    let tries = 0;
-    const { handle } = await start(async (job) => {
-      job.emit("status", "busy");
-      job.emit("status", "busy");
-      await job.step("answer", () => {
-        job.emit("token", ++tries);
-        job.log("asking", "warn");
-        if (tries < 3) throw new Error("broken");
-      });
-      await job.sleep("nap", "1h");
-      job.emit("status", "busy");
-    }, kind);
-    const all = await read(handle);
-    assert.deepEqual([all.values("token"), all.text("status"), all.incomplete], [[3], "busybusybusy", false]);
-    const log = await read(handle, { topics: ["log"] });
-    assert.equal(log.lines.map(({ level, step }) => `${level} ${step};`).join(""), "warn answer;".repeat(3));
-    for (const [i, { position }] of all.events.slice(0, -1).entries()) {
-      assert.deepEqual((await read(handle, { after: position })).events, all.events.slice(i + 1));
-    }
+test("the failed tries and replays of a workflow repeat no value", async () => {
+  let tries = 0;
+  const { handle } = await start(async (job) => {
+    job.emit("status", "busy");
+    job.emit("status", "busy");
+    await job.step("answer", () => {
+      job.emit("token", ++tries);
+      job.log("asking", "warn");
+      if (tries < 3) throw new Error("broken");
+    });
+    await job.sleep("nap", "1h");
+    job.emit("status", "busy");
   });
+  const all = await read(handle);
+  assert.deepEqual([all.values("token"), all.text("status"), all.incomplete], [[3], "busybusybusy", false]);
+  const log = await read(handle, { topics: ["log"] });
+  assert.equal(log.lines.map(({ level, step }) => `${level} ${step};`).join(""), "warn answer;".repeat(3));
+  for (const [i, { position }] of all.events.slice(0, -1).entries()) {
+    assert.deepEqual((await read(handle, { after: position })).events, all.events.slice(i + 1));
+  }
+});
 
-  test(`in a ${kind}, inner and parallel steps keep their values`, async () => {
-    let leaked: (() => void) | undefined;
-    const { handle } = await start(async (job) => {
-      const outer = job.step("outer", async () => {
-        await job.step("inner", () => job.emit("token", "inner "));
-        job.emit("token", "outer");
-        const first = !leaked;
-        leaked = AsyncResource.bind(() => job.emit("token", "from a try that has ended"));
-        if (first) throw new Error("broken");
-      });
-      await Promise.all([outer, job.step("beside", () => job.emit("number", 2n ** 60n))]);
-      leaked!();
-    }, kind);
-    const all = await read(handle);
-    assert.deepEqual([all.text("token"), all.values("number")], ["inner outer", [2n ** 60n]]);
+test("in a workflow, inner and parallel steps keep their values", async () => {
+  let leaked: (() => void) | undefined;
+  const { handle } = await start(async (job) => {
+    const outer = job.step("outer", async () => {
+      await job.step("inner", () => job.emit("token", "inner "));
+      job.emit("token", "outer");
+      const first = !leaked;
+      leaked = AsyncResource.bind(() => job.emit("token", "from a try that has ended"));
+      if (first) throw new Error("broken");
+    });
+    await Promise.all([outer, job.step("beside", () => job.emit("number", 2n ** 60n))]);
+    leaked!();
   });
-}
+  const all = await read(handle);
+  assert.deepEqual([all.text("token"), all.values("number")], ["inner outer", [2n ** 60n]]);
+});
 
 test("a replay logs nothing, and a restart emits again", async () => {
   let rounds = 0;

@@ -98,9 +98,10 @@ async function send(library: Library, place: Place, value: unknown, options?: { 
   const holdfast = new library.Holdfast({ logger: { warn() {}, error() {} } });
   new library.TestClient(holdfast, options);
   const queue = holdfast.queue("Q");
-  const isWorkflow = Object.hasOwn(Object.getPrototypeOf(queue) as object, "workflow") && /message|workflow/.test(place);
+  const hasWorkflows = Object.hasOwn(Object.getPrototypeOf(queue) as object, "workflow");
+  const isWorkflow = hasWorkflows && /message|workflow/.test(place);
   let received: unknown;
-  const task = queue[isWorkflow ? "workflow" : "task"]("t", async (args: unknown, job) => {
+  const task = queue[hasWorkflows ? "workflow" : "task"]("t", async (args: unknown, job) => {
     if (place === "result") return value;
     if (place === "argument") received = args;
     else if (place.endsWith("step")) received = await job.step("s", () => value);

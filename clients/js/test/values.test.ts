@@ -37,7 +37,7 @@ test("an ambiguous duration is logged once", async () => {
 });
 
 test("a value arrives unchanged as argument, step and result, or a strict test client rejects it", async () => {
-  const task = setUp(true).queue.task("t", async (value: unknown, job) => {
+  const task = setUp(true).queue.workflow("t", async (value: unknown, job) => {
     const saved = await job.step("save", () => value);
     await job.sleep("reload", 1);
     return saved;

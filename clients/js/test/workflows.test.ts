@@ -250,30 +250,28 @@ test("a signal or message that is not JSON is quarantined, and can be sent again
   assert.deepEqual(await flow.result(), ["yes", { name: "chat", value: [1] }]);
 });
 
-for (const kind of ["task", "workflow"] as const) {
-  test(`one failure task sees the charge of a ${kind} that is cancelled, expires or dies`, async () => {
-    const { queue, jobs, ran } = setUp();
-    const onFailure = queue.task("undo", (id: string, { failure }) =>
-      ran.push([id, failure?.state, failure?.reason, failure?.steps]),
-    );
-    const order = queue[kind]("order", { onFailure }, async (id: string, job) => {
-      await job.step("charge", () => id);
-      await job.sleep("pause", "1d");
-      if (id === "c") throw new Error("crash");
-    });
-    const cancelled = await order.enqueue("a");
-    await order.enqueueAll([{ args: "b", options: { ttl: "2h" } }, { args: "c" }, { args: "d" }]);
-    await jobs.advance("1h");
-    await cancelled.cancel();
-    await assert.rejects(jobs.drain(), /crash/);
-    await jobs.drain();
-    assert.deepEqual(ran, [
-      ["a", "cancelled", undefined, { charge: "a" }],
-      ["b", "cancelled", "expired", { charge: "b" }],
-      ["c", "dead", "nak", { charge: "c" }],
-    ]);
+test("one failure task sees the charge of a workflow that is cancelled, expires or dies", async () => {
+  const { queue, jobs, ran } = setUp();
+  const onFailure = queue.task("undo", (id: string, { failure }) =>
+    ran.push([id, failure?.state, failure?.reason, failure?.steps]),
+  );
+  const order = queue.workflow("order", { onFailure }, async (id: string, job) => {
+    await job.step("charge", () => id);
+    await job.sleep("pause", "1d");
+    if (id === "c") throw new Error("crash");
   });
-}
+  const cancelled = await order.enqueue("a");
+  await order.enqueueAll([{ args: "b", options: { ttl: "2h" } }, { args: "c" }, { args: "d" }]);
+  await jobs.advance("1h");
+  await cancelled.cancel();
+  await assert.rejects(jobs.drain(), /crash/);
+  await jobs.drain();
+  assert.deepEqual(ran, [
+    ["a", "cancelled", undefined, { charge: "a" }],
+    ["b", "cancelled", "expired", { charge: "b" }],
+    ["c", "dead", "nak", { charge: "c" }],
+  ]);
+});
 
 test("a step that finishes after a cancel reaches the failure task, and no catch block runs", async () => {
   const { queue, jobs, ran } = setUp();
@@ -344,8 +342,6 @@ test("mistakes and limits kill the job without its catch blocks", async () => {
     await assert.rejects(flow.result(), { reason: "term", lastError });
   }
   assert.deepEqual(ran, []);
-  const plain = await queue.task("t", (_: void, job) => job.receive("a", "b")).enqueue();
-  await assert.rejects(plain.result(), /queue\.workflow/);
 });
 
 test("a suspension unwinds middleware but not the handler, and a step keeps its caller's context", async () => {
@@ -394,33 +390,147 @@ test("a full quota delays a step's save without repeating the step", async () =>
   assert.match(logged.join(), /quota: raise it/);
 });
 
-test("a workflow continues a task's checkpoint, but a task puts off a workflow's job", async () => {
-  const { queue, state, server, jobs, deploy, effect, ran } = setUp();
-  const child = queue.task("child", (n: number) => ran.push(n));
-  const handler = async (job: Job) => {
-    await effect(job, "charge");
-    await job.sleep("nap", "1h");
-    return [await job.map("all", child, [7]), await job.waitFor("a"), await job.waitFor("b", "1d")];
-  };
-  const task = queue.task("w", (_: void, job) => handler(job));
-  const order = await task.enqueue();
-  await order.signal("a", "A");
-  await jobs.advance("2h");
-  deploy(handler);
-  assert.deepEqual([await order.result(), ran, server.now], [[[2], "A", null], ["charge", 7], 25 * HOUR]);
-  state.tasks.set("w", task.definition);
+test("a plain task puts off a workflow's job", async () => {
+  const { queue, state, server, jobs, start } = setUp();
+  await start((job) => job.sleep("nap", "1h"));
+  await jobs.advance(0);
+  queue.task("w", () => {});
   assert.match(findHandler(state, "w", server.deliver(server.jobs[0]!)) as string, /began as a workflow/);
 });
 
-test("a task is warned once if it needs the rules of a workflow", async () => {
-  const cases: [number, (job: Job) => unknown][] = [
-    [0, (job) => job.sleep("a", 1).then(() => job.sleep("b", 1))],
-    [1, (job) => Promise.all([job.sleep("a", 1), job.sleep("b", 1)])],
-    [1, (job) => job.step("a", fail).catch(() => job.sleep("b", 1))],
-  ];
-  for (const [count, handler] of cases) {
-    const { queue, logged } = setUp();
-    await (await queue.task("t", (_: void, job) => handler(job)).enqueue()).result();
-    assert.equal(logged.filter((line) => line.includes("queue.workflow")).length, count);
+test("a durable call in a plain task fails a test client, and runs no catch block", async () => {
+  const { queue, jobs, server, ran } = setUp();
+  const child = queue.task("child", () => {});
+  const onFailure = queue.task("undo", () => ran.push("undo"));
+  const calls: Record<string, (job: Job) => Promise<unknown>> = {
+    step: (job) => job.step("a", () => ran.push("step")),
+    sleep: (job) => job.sleep("a", 1),
+    waitFor: (job) => job.waitFor("a"),
+    receive: (job) => job.receive("a", "topic"),
+    waitForAny: (job) => job.waitForAny("a", { timeout: 1 }),
+    map: (job) => job.map("a", child, [undefined]),
+    restart: (job) => job.restart(),
+  };
+  const task = queue.task("order", { onFailure }, (call: string, job) => calls[call]!(job).catch(() => ran.push("catch")));
+  for (const call of Object.keys(calls)) {
+    const handle = await task.enqueue(call);
+    const message = `job ${handle.seq}: task "order" calls ${call}, which only a workflow can do; declare the task with workflow`;
+    await assert.rejects(jobs.drain(), { code: "invalid", message });
+    await assert.rejects(handle.result(), { code: "invalid", message });
+    assert.deepEqual([ran, server.jobs.length], [[], handle.seq]);
+    await handle.erase();
   }
+});
+
+test("a plain task cannot swallow its put-off, which middleware sees as a suspension", async () => {
+  const swallow: Middleware = { run: (job, next) => next().catch(() => void seen.push(job.suspended)) };
+  const seen: boolean[] = [];
+  const { queue, state, server, sent } = setUp([swallow]);
+  const handlers: ((job: Job) => unknown)[] = [
+    (job) => job.sleep("a", 1),
+    (job) => void job.sleep("a", 1),
+    (job) => [job.sleep("a", 1), fail()],
+    (job) => Promise.race([job.sleep("a", 1), job.snooze(1)]),
+  ];
+  for (const handler of handlers) {
+    await queue.task("t", (_: void, job) => handler(job)).enqueue();
+    const { headers, body, failure } = await new Run(
+      state.tasks.get("t")!,
+      server.deliver(server.jobs[0]!),
+      server,
+    ).execute();
+    const why = 'task "t" calls sleep, which only a workflow can do; declare the task with workflow';
+    assert.equal(headers, `X-Holdfast-Unstarted: true\r\nX-Holdfast-Unreadable: ${why}\r\n`);
+    assert.deepEqual([body, failure, seen.pop(), sent], ["+SNOOZE 1h", undefined, true, []]);
+  }
+});
+
+/** Gives the first job the steps that it has saved as a plain task. */
+function setCheckpoint(server: FakeServer, steps: object[]): void {
+  server.jobs[0]!.headers["Holdfast-Checkpoint"] = toBase64(JSON.stringify({ steps }));
+}
+
+test("a workflow continues a checkpoint", async () => {
+  const { server, start, effect, ran } = setUp();
+  const order = await start(async (job) => {
+    await effect(job, "charge");
+    await job.sleep("nap", "1h");
+    return [await job.waitFor("a"), await job.waitFor("b", "1d"), await effect(job, "ship")];
+  });
+  setCheckpoint(server, [
+    { name: "charge", kind: "step" },
+    { name: "nap", kind: "sleep" },
+    { name: "a", kind: "signal", state: "received", value: "A" },
+    { name: "b", kind: "signal", state: "waiting" },
+  ]);
+  assert.deepEqual([await order.result(), ran, server.now], [["A", null, null], ["ship"], 0]);
+});
+
+test("a failure task reads a checkpoint", async () => {
+  const { queue, jobs, wire, ran } = setUp();
+  const onFailure = queue.task("undo", (_: void, job) => ran.push(job.failure?.steps));
+  await (await queue.task("order", { onFailure }, () => {}).enqueue()).cancel();
+  const line = '0\t{"kind":"checkpoint"}\t{"steps":[{"name":"charge","kind":"step","value":17}]}\n';
+  wire.answer = (body, apply) => (body === "+READ 0 failure" ? `+LINES\n${line}` : apply());
+  await jobs.drain();
+  assert.deepEqual(ran, [{ charge: 17 }]);
+});
+
+for (const saved of [
+  { kind: "sleep" },
+  { kind: "signal", state: "waiting" },
+  { kind: "map", state: "starting", batch: "b", count: 1 },
+]) {
+  test(`a failure that a plain task has caught before a ${saved.kind} is replayed, also after a redrive`, async () => {
+    const { queue, server, start, effect, ran } = setUp();
+    const child = queue.task("child", () => {});
+    let broken = true;
+    const order = await start(async (job) => {
+      const failure = await effect(job, "card").catch(async (error: unknown) => {
+        await effect(job, "invoice");
+        return error instanceof StepFailedError && error.message;
+      });
+      if (saved.kind === "map") await job.map("a", child, [undefined]);
+      else await (saved.kind === "sleep" ? job.sleep("a", "1h") : job.waitFor("a", "1h"));
+      await job.sleep("later", "1h");
+      await effect(job, "ship");
+      return broken ? fail() : failure;
+    });
+    setCheckpoint(server, [
+      { name: "invoice", kind: "step" },
+      { name: "a", ...saved },
+    ]);
+    await assert.rejects(order.result(), { code: "dead" });
+    broken = false;
+    await order.redrive();
+    assert.match((await order.result()) as string, /"card" failed.*before the task became a workflow.*not saved/);
+    assert.deepEqual(ran, ["ship"]);
+  });
+}
+
+test("an unsaved failure that escapes puts the job off", async () => {
+  const { server, jobs, start, deploy, effect, ran, logged } = setUp();
+  const order = await start((job) =>
+    effect(job, "new").catch((cause: unknown) => fail(new PermanentError("no", { cause }))),
+  );
+  setCheckpoint(server, [{ name: "nap", kind: "sleep" }]);
+  await jobs.drain();
+  const { heldBy, attempts } = await order.info();
+  assert.deepEqual([heldBy, attempts, ran], ["unreadable", 0, []]);
+  assert.match(logged.join(), /step "new" is missing before a wait.*remove the step if it is new/);
+  deploy((job) => job.sleep("nap", "1h").then(() => effect(job, "new")));
+  await order.result();
+  assert.deepEqual(ran, ["new"]);
+});
+
+test("a forgotten step of a checkpoint runs again", async () => {
+  const { server, start, effect, append, ran } = setUp();
+  const order = await start((job) => effect(job, "charge").then(() => job.sleep("nap", "1h")));
+  setCheckpoint(server, [
+    { name: "charge", kind: "step" },
+    { name: "nap", kind: "sleep" },
+  ]);
+  append({ kind: "forget", name: "charge" });
+  await order.result();
+  assert.deepEqual(ran, ["charge"]);
 });

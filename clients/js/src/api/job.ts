@@ -73,9 +73,12 @@ export interface Job {}
 /**
  * The running job, which a handler gets as its second argument.
  *
- * A handler starts from the top in every run. Steps, waits and maps are saved under their names, which must be unique in
- * a run, and later runs pass through them. Waits and maps may suspend the job, which frees the worker and uses no attempt,
- * so do not call them inside a step's function. In a workflow their promises then stay pending; in a plain task they throw.
+ * A workflow's handler starts from the top in every run. Steps, waits and maps are saved under their names, which must be
+ * unique in a run, and later runs pass through them. Waits and maps may suspend the job, which frees the worker and uses no
+ * attempt, so do not call them inside a step's function. Their promises then stay pending.
+ *
+ * Only workflows can make these durable calls. In a plain task they stay pending too, and the job is put off until the task
+ * is declared with `Queue.workflow`.
  */
 // eslint-disable-next-line @typescript-eslint/no-unsafe-declaration-merging -- the interface is empty
 export class Job extends JobAdditions {
@@ -189,16 +192,15 @@ export class Job extends JobAdditions {
    * a crash just before the save repeats it. Steps may run concurrently.
    *
    * @returns The value as it is read from JSON, in every run.
-   * @throws {StepFailedError} In a workflow, after a `PermanentError` or the last try. Other errors are retried unseen.
+   * @throws {StepFailedError} After a `PermanentError` or the last try. Other errors are retried unseen.
    */
   step<Value>(name: string, work: () => Value | Promise<Value>, options?: StepOptions): Promise<Json<Value>> {
-    const steps = options ? this.#run.workflow("a step with options") : this.#run.steps;
-    return steps.step(name, work, options) as Promise<Json<Value>>;
+    return this.#run.durably("step", (workflow) => workflow.step(name, work, options)) as Promise<Json<Value>>;
   }
 
   /** Suspends the job for this long, once. */
   sleep(name: string, duration: Duration): Promise<void> {
-    return this.#run.steps.sleep(name, duration);
+    return this.#run.durably("sleep", (workflow) => workflow.sleep(name, duration));
   }
 
   /** Suspends the job until `JobHandle.signal` has stored a value under `name`, and returns that value. */
@@ -206,18 +208,18 @@ export class Job extends JobAdditions {
   /** Suspends the job until it has a signal of this name. It returns the value, or `undefined` after the timeout. */
   waitFor<Value = unknown>(name: string, timeout: Duration | undefined): Promise<Json<Value> | undefined>;
   waitFor(name: string, timeout?: Duration): Promise<unknown> {
-    return this.#run.steps.waitFor(name, timeout);
+    return this.#run.durably("waitFor", (workflow) => workflow.waitFor(name, timeout));
   }
 
-  /** In a workflow, takes the oldest message that `JobHandle.send` has stored for `topic`, or waits for one. */
+  /** Takes the oldest message that `JobHandle.send` has stored for `topic`, or waits for one. */
   receive<Value = unknown>(name: string, topic: string): Promise<Json<Value>>;
   /** Returns `undefined` after the timeout. Do not race it, because a loser still takes a message; use `waitForAny`. */
   receive<Value = unknown>(name: string, topic: string, timeout: Duration | undefined): Promise<Json<Value> | undefined>;
   receive(name: string, topic: string, timeout?: Duration): Promise<unknown> {
-    return this.#run.workflow("job.receive").receive(name, topic, timeout);
+    return this.#run.durably("receive", (workflow) => workflow.receive(name, topic, timeout));
   }
 
-  /** In a workflow, waits for the first of several signals and messages, and returns its signal's or topic's name. */
+  /** Waits for the first of several signals and messages, and returns its signal's or topic's name. */
   waitForAny<Value = unknown>(
     name: string,
     options: WaitOptions & { timeout?: undefined },
@@ -225,15 +227,15 @@ export class Job extends JobAdditions {
   /** Returns `undefined` after the timeout. */
   waitForAny<Value = unknown>(name: string, options: WaitOptions): Promise<{ name: string; value: Json<Value> } | undefined>;
   waitForAny(name: string, options: WaitOptions): Promise<unknown> {
-    return this.#run.workflow("job.waitForAny").waitForAny(name, options);
+    return this.#run.durably("waitForAny", (workflow) => workflow.waitForAny(name, options));
   }
 
   /** Starts a workflow again with new arguments and no saved steps. The job keeps its ID, key and unread messages. */
   restart(args?: unknown): Promise<never> {
-    return this.#run.workflow("job.restart").restart(args);
+    return this.#run.durably("restart", (workflow) => workflow.restart(args));
   }
 
-  /** In a workflow, runs a job for each item, and returns their failures beside their results, like `Promise.allSettled`. */
+  /** Runs a job for each item, and returns their failures beside their results, like `Promise.allSettled`. */
   map<Args, Result, Parsed>(
     name: string,
     task: Task<Args, Result, Parsed>,
@@ -245,7 +247,6 @@ export class Job extends JobAdditions {
    *
    * @returns Their results, in the order of the items.
    * @throws {StepFailedError} If one has failed. Unless you catch it, this job dies too, and one redrive resumes both.
-   * A plain task gets its cause, the `JobFailedError`.
    */
   map<Args, Result, Parsed>(
     name: string,
@@ -259,8 +260,7 @@ export class Job extends JobAdditions {
     items: readonly unknown[],
     options?: { settled?: boolean },
   ): Promise<unknown> {
-    const steps = options ? this.#run.workflow("a map with options") : this.#run.steps;
-    return steps.map(name, task.enqueuer, items, options);
+    return this.#run.durably("map", (workflow) => workflow.map(name, task.enqueuer, items, options));
   }
 
   /**
@@ -274,6 +274,6 @@ export class Job extends JobAdditions {
 
   /** Ends this run, and runs the job again after `delay` without using an attempt. Unlike `sleep`, it does so every time. */
   snooze(delay: Duration): Promise<never> {
-    return this.#run.steps.snooze(delay);
+    return this.#run.snooze(delay);
   }
 }

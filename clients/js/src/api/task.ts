@@ -87,7 +87,7 @@ export class Task<Args, Result, Parsed = Args> {
 
   /**
    * Enqueues a job for each item, and then a job of `join` that runs when they are all done. Its handler reads their
-   * results with `job.results`. Inside a handler, use `job.map` instead.
+   * results with `job.results`. Inside a workflow, use `job.map` instead.
    *
    * @param options The options of the join. Its tenant is also that of the other jobs.
    * @returns The job of `join`.

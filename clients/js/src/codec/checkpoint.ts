@@ -1,4 +1,4 @@
-// The checkpoint, which holds the steps of a plain task.
+// The checkpoint, which holds the steps that a job has saved as a plain task, under a library before 0.9.0.
 import { parse } from "./json.js";
 import { fromBase64 } from "./wire.js";
 

@@ -49,7 +49,7 @@ export class FakeJournal {
     this.append(['{"kind":"restart"}'], now, { discard: signals });
   }
 
-  signal(name: string | undefined): Input | undefined {
+  #signal(name: string | undefined): Input | undefined {
     return this.#inputs.find((input) => input.type === "signal" && input.name === name);
   }
 
@@ -65,7 +65,7 @@ export class FakeJournal {
     const word = topic ?? name ?? "";
     if (!isName(word) || /[\s\p{Cc}]/u.test(word))
       return { refused: `invalid name "${word}": use 1 to 255 bytes without spaces` };
-    if (topic ? this.#messageIds.has(id) : this.signal(name)) return { duplicate: true };
+    if (topic ? this.#messageIds.has(id) : this.#signal(name)) return { duplicate: true };
     if (topic && (atob(value).length > MAX_VALUE || this.#messages().length >= MAX_UNREAD)) {
       return { refused: "a mailbox holds 1,000 unread messages of 16 KiB; send fewer or smaller ones" };
     }

@@ -27,7 +27,6 @@ const MAX_RUNS = 10_000;
 /** The server's limits, so that a test finds a value that is too large. */
 const MAX_RESULT = 64 << 10;
 const MAX_WORKFLOW_RESULT = 256 << 10;
-const MAX_CHECKPOINT = 256 << 10;
 const MAX_WAITS = 64;
 /** The headers that a failure job does not take from the failed job. */
 const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Priority$|Scheduled-At$)/;
@@ -47,9 +46,8 @@ export interface FakeJob {
   runs: number;
   /** The failed attempts since its last progress. */
   failures: number;
-  /** The batches and the signal that it waits for. */
+  /** The batches that it waits for. */
   after: string[];
-  signal?: string;
   /** The open waits of a suspended workflow. */
   waits?: Wait[];
   journal: FakeJournal;
@@ -118,11 +116,6 @@ function countWaits(body: string): number {
 function policy({ headers }: FakeJob) {
   const [base = 1000, max = 21_600_000] = list(headers["Holdfast-Backoff"]).map((span) => toMillis(span, "backoff"));
   return { attempts: Number(headers["Holdfast-Max-Attempts"] ?? 30), base, max: Math.max(base, max) };
-}
-
-function linesWithCheckpoint({ headers, journal }: FakeJob): string[] {
-  const checkpoint = wire.fromBase64(headers["Holdfast-Checkpoint"]);
-  return checkpoint ? [`0\t{"kind":"checkpoint"}\t${checkpoint}\n`, ...journal.lines] : journal.lines;
 }
 
 export class FakeServer implements Transport, Leases {
@@ -209,7 +202,6 @@ export class FakeServer implements Transport, Leases {
       runs: job.runs + 1,
       due: this.now,
       after: [],
-      signal: undefined,
       waits: undefined,
       putOff: undefined,
     });
@@ -238,7 +230,7 @@ export class FakeServer implements Transport, Leases {
     const { [OUTPUT]: output, [wire.HOLD]: hold, ...others } = wire.decodeHeaders(headers);
     if (hold) this.#management.holds.add(job, hold, this.now);
     const answer = this.#reply(job, others, body);
-    if (!answer.startsWith("-ERR") || answer === "-ERR no signal") job.output.apply(output);
+    if (!answer.startsWith("-ERR")) job.output.apply(output);
     return Promise.resolve(answer);
   }
 
@@ -246,12 +238,10 @@ export class FakeServer implements Transport, Leases {
     if (countWaits(body) > MAX_WAITS) return `${wire.TOO_LARGE}: a job has at most ${MAX_WAITS} open waits; use waitForAny`;
     if (body.startsWith("+JOURNAL")) return this.#append(job, body);
     if (job.end) return wire.CANCELLED;
-    if (atob(headers["Holdfast-Checkpoint"] ?? "").length > MAX_CHECKPOINT) return wire.TOO_LARGE;
     Object.assign(job.headers, headers);
     const [verb, first = "", second = ""] = body.split(" ");
     if (verb === "+AWAIT") return this.#await(job, body.slice("+AWAIT ".length));
-    if (verb === "+READ")
-      return `+LINES\n${(second ? linesWithCheckpoint(job.failed!) : job.journal.lines).slice(Number(first)).join("")}`;
+    if (verb === "+READ") return `+LINES\n${(second ? job.failed! : job).journal.lines.slice(Number(first)).join("")}`;
     if (verb === "+POLICY") return `+POLICY ${JSON.stringify(policy(job))}`;
     if (verb === "+RESULTS")
       return `+RESULTS ${JSON.stringify(this.#results(this.#sharing(job, "Holdfast-Batch", second)))}`;
@@ -261,12 +251,6 @@ export class FakeServer implements Transport, Leases {
     }
     if (verb === "+SNOOZE") job.due = this.#after(first);
     if (verb === "+WAIT") job.after = [first];
-    if (verb !== "+SIGNAL") return "";
-    const signal = job.journal.signal(first);
-    if (signal) return `+VALUE ${wire.fromBase64(signal.value)}`;
-    if (second === "0s") return "-ERR no signal";
-    job.signal = first;
-    job.due = this.#after(second);
     return "";
   }
 
@@ -282,7 +266,7 @@ export class FakeServer implements Transport, Leases {
     };
     if (options.at !== job.journal.lines.length) return `-ERR bad journal: the next index is not ${options.at}`;
     const error = job.journal.append(lines.splice(0, options.count), this.now, options);
-    if (!error && options.at === 0 && !job.headers["Holdfast-Checkpoint"]) job.version = options.version;
+    if (!error && options.at === 0) job.version = options.version;
     if (!error && options.children) job.cancelsChildren = true;
     if (!error && options.on_replace) job.finishes = true;
     if (!error && options.acted) job.acted = [...(job.acted ?? []), ...options.acted.map(({ batch }) => batch)];
@@ -320,7 +304,6 @@ export class FakeServer implements Transport, Leases {
     job.journal.restart(signals, this.now);
     job.output.restarted = true;
     Object.assign(job, { payload, failures: 0, version: Math.max(job.version ?? 0, version) });
-    delete job.headers["Holdfast-Checkpoint"];
   }
 
   #runNow(job: FakeJob): object {
@@ -451,7 +434,6 @@ export class FakeServer implements Transport, Leases {
     if (verb === "RUN") return this.#runNow(job);
     if (verb === "SIGNAL") {
       const { duplicate, refused } = job.journal.send(body, this.now);
-      if (job.signal && job.signal === body.name) job.due = this.now;
       return refused ? refusal(10003, refused) : { duplicate };
     }
     if (body.wait) this.retryPutOff();
@@ -500,7 +482,7 @@ export class FakeServer implements Transport, Leases {
       return { state: "ready", held_by: "hold", held_until: new Date(this.#epoch + heldUntil).toISOString() };
     }
     if (due <= this.now) return { state: "ready" };
-    const held_by = (job.signal ?? waits.some(({ signals, topics }) => signals ?? topics)) ? "signal" : "time";
+    const held_by = waits.some(({ signals, topics }) => signals ?? topics) ? "signal" : "time";
     return { state: "delayed", held_by, due: due < Infinity ? new Date(this.#epoch + due).toISOString() : undefined };
   }
 
@@ -516,7 +498,6 @@ export class FakeServer implements Transport, Leases {
       key: headers["Holdfast-Key"],
       tenant: headers["Holdfast-Tenant"],
       progress: headers["Holdfast-Progress"],
-      checkpoint: headers["Holdfast-Checkpoint"],
       priority: priority(job),
       attempts: job.failures + (job.run || end?.state === "done" ? 1 : 0),
       max_attempts: policy(job).attempts,
@@ -669,6 +650,7 @@ export class FakeServer implements Transport, Leases {
     if (unreadable !== undefined) {
       job.putOff = unreadable;
       this.#putOff.add(job);
+      if (outcome.needsWorkflow) throw invalid(`job ${job.seq}: ${unreadable}`);
       job.queue.log.once(describePutOff(nameOf(job), unreadable));
     }
     if (outcome.postponed !== undefined) job.due = this.now + outcome.postponed;

@@ -37,7 +37,7 @@ export class Batches implements Children {
   }
 
   /** Returns the results of a batch, or nothing while it has pending members. It throws the first failure. */
-  async readResults(batch: string): Promise<unknown[] | undefined> {
+  async #readResults(batch: string): Promise<unknown[] | undefined> {
     const { pending, members } = await this.read(batch);
     if (pending) return undefined;
     return members.map((member, position) => {
@@ -53,6 +53,6 @@ export class Batches implements Children {
     orPermanent(() => member.checkQueue(this.run.queue));
     const { "Holdfast-After": batch, "Holdfast-Empty": empty } = this.run.headers;
     if (!batch || batch.includes(",")) throw new PermanentError("job.results needs a job that is the join of a fanOut");
-    return empty === batch ? [] : ((await this.readResults(batch)) ?? this.run.steps.awaitJoin(batch));
+    return empty === batch ? [] : ((await this.#readResults(batch)) ?? this.run.awaitJoin(batch));
   }
 }

@@ -1,6 +1,6 @@
 // One run of a handler, from its delivery to its outcome. Workers and the test client share it.
 import { fromJson, hasBigInts, UndeclaredKeys, validate } from "../codec/json.js";
-import { toSpan } from "../codec/options.js";
+import { orNow, toSpan } from "../codec/options.js";
 import type { JobFailure } from "../codec/results.js";
 import { DEFAULT_HOLD, delayOf, holdAdvice, isHoldScope } from "../codec/retries.js";
 import type { Values } from "../codec/values.js";
@@ -20,7 +20,8 @@ import {
   usesNoAttempt,
 } from "../errors.js";
 import { restores } from "../runtime/compat.js";
-import { describeOpenMap, putOff, REPLACEABLE_TASK, REPLACEABLE_WORKFLOW, SUCCEEDED } from "../workflow/ending.js";
+import type { Duration } from "../runtime/duration.js";
+import { describeOpenMap, putOff, putOffPlainTask, REPLACEABLE_WORKFLOW, SUCCEEDED } from "../workflow/ending.js";
 import { describeMapInSteps, readFailedWork } from "../workflow/failed.js";
 import { fieldsHeader } from "../workflow/failures.js";
 import { ErrorFields } from "../workflow/fields.js";
@@ -33,8 +34,16 @@ import { Batches } from "./batches.js";
 import type { Definition } from "./definition.js";
 import { Output } from "./output.js";
 import type { QueueState } from "./queue.js";
-import { Steps } from "./steps.js";
 import type { StopCause } from "./thread/protocol.js";
+
+const ignore = () => {};
+
+/** The rejection counts as handled, so that a call which nobody awaits cannot end the process. */
+function rejectQuietly(error: Error): Promise<never> {
+  const rejected = Promise.reject(error);
+  rejected.catch(ignore);
+  return rejected;
+}
 
 const QUOTA_PAUSE = 1000;
 const NO_HOLDS = "its hold is ignored, so other jobs keep starting; holds need Holdfast 0.7.0 on every node";
@@ -96,6 +105,8 @@ export interface Outcome {
   undeclared?: string;
   /** Why this code cannot read the job, which is put off. */
   unreadable?: string;
+  /** That is because a plain task has made a durable call. */
+  needsWorkflow?: boolean;
   /** The milliseconds until a retry that uses no attempt. */
   postponed?: number;
 }
@@ -148,6 +159,12 @@ export class Run implements Host {
   #interrupted = false;
   /** Why the workflow's code cannot read the job. */
   #unreadable: string | undefined;
+  /** Why the plain task must become a workflow. */
+  #refusal: string | undefined;
+  /** Ends the call of a plain task's handler, which stays pending. */
+  #unwind: ((error: Error) => void) | undefined;
+  /** The reply with which a plain task has asked for a suspension. */
+  #suspending: Promise<never> | undefined;
   /** The name of a map whose results are in the steps of `failure`. */
   #mapInSteps: string | undefined;
   /** The job is suspended, or its outcome is decided. */
@@ -156,7 +173,6 @@ export class Run implements Host {
   #headers: Headers | undefined;
   #controller: AbortController | undefined;
   #batches: Batches | undefined;
-  #steps: Steps | undefined;
   #workflow: Workflow | undefined;
   #output: Output | undefined;
 
@@ -211,24 +227,45 @@ export class Run implements Host {
     return new ErrorFields(this.queue.client.fieldOptions, (message, kind) => this.warn(message, kind));
   }
 
-  get steps(): Steps | Workflow {
-    return this.definition.isWorkflow ? this.workflow("") : (this.#steps ??= this.#startSteps());
-  }
-
-  #startSteps(): Steps {
-    if (this.#isDebounced) this.warn(REPLACEABLE_TASK);
-    return new Steps(this);
-  }
-
-  get #isDebounced(): boolean {
-    return rareHeader(this.delivery, "Holdfast-Replace") !== undefined;
-  }
-
-  /** Returns the calls of a workflow, for a `feature` that plain tasks lack. */
-  workflow(feature: string): Workflow {
-    if (this.#workflow) return this.#workflow;
+  /** Makes a durable call. In a plain task it puts the job off instead, and stays pending, so that no `catch` runs. */
+  durably<T>(call: string, make: (workflow: Workflow) => Promise<T>): Promise<T> {
+    if (this.#workflow) return make(this.#workflow);
     if (this.definition.isWorkflow) throw outsideHandler();
-    throw new PermanentError(`${feature} needs a workflow; declare ${this.task} with queue.workflow instead of queue.task`);
+    const why = `task ${JSON.stringify(this.task)} calls ${call}, which only a workflow can do; declare the task with workflow`;
+    if (this.#refusal === undefined && this.#over) return rejectQuietly(this.suspension ?? new PermanentError(why));
+    this.#refusal ??= why;
+    this.suspension ??= new Suspension();
+    // Before and after the handler, the caller is middleware, which must return.
+    if (!this.#unwind) return rejectQuietly(this.suspension);
+    this.#unwind(this.suspension);
+    return new Promise(ignore);
+  }
+
+  snooze(delay: Duration): Promise<never> {
+    if (this.definition.isWorkflow) return this.durably("snooze", (workflow) => workflow.snooze(delay));
+    return this.#suspend(() => `+SNOOZE ${toSpan(orNow(delay), "snooze", this.queue.log.once)}`);
+  }
+
+  /** Suspends a join until the members of its batch have ended. */
+  awaitJoin(batch: string): Promise<never> {
+    if (this.definition.isWorkflow) return this.durably("results", (workflow) => workflow.awaitJoin(batch));
+    return this.#suspend(() => `+WAIT ${batch}`);
+  }
+
+  /** Sends a reply that suspends the job of a plain task, and throws. The run waits for it, also if the handler does not. */
+  #suspend(reply: () => string): Promise<never> {
+    const send = async (earlier: Promise<never> | undefined) => {
+      await earlier?.catch(ignore);
+      this.check();
+      const body = reply();
+      const answer = await this.ask(body, true, "", []);
+      if (answer === "") throw (this.suspension ??= new Suspension());
+      this.check();
+      throw new PermanentError(`the job cannot be suspended: the server replied "${answer}" to ${body}`);
+    };
+    this.#suspending = send(this.#suspending);
+    this.#suspending.catch(ignore);
+    return this.#suspending;
   }
 
   get stopped(): Error | undefined {
@@ -355,7 +392,7 @@ export class Run implements Host {
       if (failed) this.failure = await this.#readFailure(failed);
       const journal = isWorkflow && (await Journal.load(this, this.headers, workflowOptions));
       const handle = () => handler!(args, job);
-      const inner = journal ? () => this.#runWorkflow(journal, handle) : handle;
+      const inner = journal ? () => this.#runWorkflow(journal, handle) : () => this.#runTask(handle);
       value = await this.queue.client.wrapRun(job, inner);
     } catch (error) {
       failure = { error };
@@ -363,7 +400,8 @@ export class Run implements Host {
       if (blamesBigInt(error)) this.#warnOfBigInts();
       if (hasHold(error)) await this.hold(error);
     }
-    if (this.#steps) await this.#steps.settled(!failure);
+    if (this.#suspending) await this.#suspending.catch(ignore);
+    if (this.#refusal !== undefined && !this.#over) return putOffPlainTask(this.#refusal);
     if (this.#unreadable !== undefined)
       return this.#stopped ? this.#fail(this.#stopped.error) : putOff(this.errorFields.mask(this.#unreadable));
     if (this.suspension) return { headers: "", body: "" };
@@ -401,10 +439,24 @@ export class Run implements Host {
     return { task, seq, id, state, reason, error, succeeded, steps, children };
   }
 
+  /** The handler of a plain task never returns from a durable call, but the middleware around it must. */
+  async #runTask(handler: () => unknown): Promise<unknown> {
+    if (this.suspension) throw this.suspension;
+    try {
+      return await new Promise((resolve, reject) => {
+        this.#unwind = reject;
+        Promise.resolve(handler()).then(resolve, reject);
+      });
+    } finally {
+      if (this.#refusal === undefined) this.#unwind = undefined;
+    }
+  }
+
   /** The handler of a suspended workflow never returns, but the middleware around it must. */
   async #runWorkflow(journal: Journal, handler: () => unknown): Promise<unknown> {
     if (this.suspension) throw this.suspension;
-    if (!this.definition.workflowOptions.onReplace && this.#isDebounced) this.warn(REPLACEABLE_WORKFLOW);
+    const isDebounced = rareHeader(this.delivery, "Holdfast-Replace") !== undefined;
+    if (!this.definition.workflowOptions.onReplace && isDebounced) this.warn(REPLACEABLE_WORKFLOW);
     const ending = await (this.#workflow = new Workflow(this, journal, this.definition)).run(handler);
     if ("value" in ending) return ending.value;
     this.#interrupted = this.#stopped !== undefined;

@@ -342,14 +342,16 @@ export class Worker implements Leases {
     this.#uncollected = false;
   }
 
-  /** Leaves a workflow's job to other code, however long that takes. */
+  /** Leaves a job to other code, however long that takes. */
   #putOffUnreadable({ lease, ack }: Delivery, task: string, why: string, outcome: Outcome = putOff(why)): void {
     this.#finish(lease, outcome);
     const now = performance.now();
     if (now - (this.#unreadable.get(task) ?? -Infinity) < 60_000) return;
     if (this.#unreadable.size === MAX_UNKNOWN_TASKS) this.#unreadable.clear();
     this.#unreadable.set(task, now);
-    const message = describePutOff(describeJob(parseAck(ack).seq, task, this.queue.name), why);
+    const job = describeJob(parseAck(ack).seq, task, this.queue.name);
+    if (outcome.needsWorkflow) return this.queue.log.write("warn", `${job} is put off: ${why}`);
+    const message = describePutOff(job, why);
     this.#report("warn", message, new Error(message));
   }
 

@@ -18,6 +18,9 @@ export function putOff(why: string): { headers: string; body: string; unreadable
   return { headers: UNSTARTED + encodeHeaders({ "X-Holdfast-Unreadable": line }), body: "+SNOOZE 15s", unreadable: why };
 }
 
+/** Each try repeats the code before the durable call, so the server lets this delay grow up to an hour. */
+export const putOffPlainTask = (why: string) => ({ ...putOff(why), body: "+SNOOZE 1h", needsWorkflow: true });
+
 export const describeJob = (seq: number, task: string, queue: string) => `job ${seq} of task ${task} in queue ${queue}`;
 
 export const describePutOff = (job: string, why: string) =>
@@ -28,10 +31,9 @@ export const describeOpenMap = (map: string) =>
   `a job has ended or restarted while children of its map "${map}" were unfinished, and they continue; ` +
   'set the option children to "cancel" to stop them when the job ends, or to "keep"';
 
-const DROPPED = "a debounced job is dropped halfway if it is enqueued again, and nothing undoes its saved steps";
-
-export const REPLACEABLE_WORKFLOW = `${DROPPED}; set the option onReplace to "finish" to let it finish, or to "cancel"`;
-export const REPLACEABLE_TASK = `${DROPPED}; to let it finish, declare it with queue.workflow and onReplace: "finish"`;
+export const REPLACEABLE_WORKFLOW =
+  "a debounced job is dropped halfway if it is enqueued again, and nothing undoes its saved steps; " +
+  'set the option onReplace to "finish" to let it finish, or to "cancel"';
 
 /** What the server has done with a job that had unread messages at its end. */
 export interface Unread {

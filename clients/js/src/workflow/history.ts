@@ -50,8 +50,10 @@ export class History {
   /** The longest time that the handler was busy outside a step, and whether it was so after the last outcome. */
   busy = 0;
   busyAtEnd = false;
-  /** An operator has made the job forget a call, so it may take another path. */
-  forgot = false;
+  /** The calls that an operator has made the job forget, so that it may take another path. */
+  readonly forgotten = new Set<string>();
+  /** The names of the checkpoint's sleeps, signal waits and maps, whatever entries have followed. */
+  readonly checkpointWaits = new Set<string>();
   /** The failures with which the handler has ended since the last redrive. */
   escaped: string[] = [];
   /** The size of all `results` entries. */
@@ -132,7 +134,7 @@ export class History {
 
   #forget(name: string): void {
     this.calls.delete(name);
-    this.forgot = true;
+    this.forgotten.add(name);
   }
 
   #addResults(batch: string | undefined, value: string): void {
@@ -161,6 +163,7 @@ export class History {
       const head: Head = { ...step, state };
       if (state === "received") Object.assign(head, { state: "done", signal: step.name });
       if (state === "waiting" && step.kind === "signal") head.state = "due";
+      if (step.kind !== "step") this.checkpointWaits.add(step.name);
       this.add(head, value === undefined ? "" : stringify(value), 0);
     }
   }

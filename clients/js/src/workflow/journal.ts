@@ -67,6 +67,8 @@ export class Journal {
   unreached: string | undefined;
   /** The name of the newest call of earlier runs, until this run reaches it. */
   #replayEnd: string | undefined;
+  /** The waits of the job's checkpoint that this run has yet to reach. */
+  readonly #unreachedWaits: Set<string>;
   #progressed = false;
   #appendSize = APPEND_SIZE;
 
@@ -78,6 +80,7 @@ export class Journal {
   ) {
     this.unreached = history.outcomes().at(-1)?.name;
     this.#replayEnd = [...history.calls.keys()].at(-1);
+    this.#unreachedWaits = new Set(history.checkpointWaits);
   }
 
   static load(host: Host, headers: Headers, options: WorkflowOptions): Promise<Journal> {
@@ -107,6 +110,15 @@ export class Journal {
   reach(name: string): void {
     if (name === this.unreached) this.unreached = undefined;
     if (name === this.#replayEnd) this.#replayEnd = undefined;
+    this.#unreachedWaits.delete(name);
+  }
+
+  /**
+   * Whether a step that this run calls now has failed while the job ran as a plain task. That saved every step that
+   * succeeded before a wait, but no failure.
+   */
+  hasUnsavedFailure(name: string): boolean {
+    return this.#unreachedWaits.size > 0 && !this.history.calls.has(name) && !this.history.forgotten.has(name);
   }
 
   /** Appends the pending entries. */

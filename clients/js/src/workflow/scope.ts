@@ -21,7 +21,7 @@ export const stepScope = () => platform.stepScope ?? untilFirstAwait;
 
 /** One call of a step's function. */
 export class StepTry {
-  /** In a workflow, the names of the steps inside it. */
+  /** The names of the steps inside it. */
   readonly inner: string[] = [];
   ended = false;
   /** Withdraws the values that it has emitted, if there are any. */
@@ -30,7 +30,7 @@ export class StepTry {
   constructor(
     private readonly run: object,
     readonly name: string,
-    /** In a workflow, the outermost try around it. */
+    /** The outermost try around it. */
     readonly outer?: StepTry,
   ) {}
 

@@ -3,7 +3,16 @@ import { fromJson } from "../codec/json.js";
 import { checkOptions, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../codec/options.js";
 import { holdAdvice } from "../codec/retries.js";
 import { fromBase64, toBase64 } from "../codec/wire.js";
-import { describe, hasHold, usesNoAttempt, messageOf, orPermanent, PermanentError, StepFailedError } from "../errors.js";
+import {
+  describe,
+  failedSteps,
+  hasHold,
+  usesNoAttempt,
+  messageOf,
+  orPermanent,
+  PermanentError,
+  StepFailedError,
+} from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { describeOpenMap } from "./ending.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
@@ -19,6 +28,8 @@ interface StepCall extends Tries {
   name: string;
   work: () => unknown;
 }
+
+const UNSAVED_FAILURE = "the step failed before the task became a workflow, and its error was not saved";
 
 const ignore = () => {};
 const never = () => new Promise<never>(ignore);
@@ -42,6 +53,8 @@ function checkNames(what: string, names: readonly string[] = []): void {
 export class Workflow {
   readonly #engine: Engine;
   readonly #used = new Set<string>();
+  /** The steps that have replayed as failed without an entry. */
+  readonly #unsavedFailures = new Set<string>();
   readonly #initialLength: number;
   readonly #warn = (message: string) => this.host.warn(message);
   #policy: Promise<string> | undefined;
@@ -60,7 +73,7 @@ export class Workflow {
   async run(handler: () => unknown): Promise<Ending> {
     new Promise((resolve) => resolve(stepScope().run(this, handler))).then(
       (value) => this.#engine.end({ value }),
-      (error: unknown) => this.#engine.end({ error }),
+      (error: unknown) => this.#engine.end({ error: this.#explainUnsavedFailure(error) }),
     );
     const ending = await this.#engine.run();
     if ("error" in ending ? isPermanent(ending.error) : !("reply" in ending)) this.#warnOfChildren();
@@ -158,13 +171,21 @@ export class Workflow {
   /** At the end of a step's first try, the steps inside it have been reached too. */
   #warnOfPassedSteps(name: string): void {
     const { unreached, history } = this.journal;
-    if (unreached === undefined || history.forgot) return;
+    if (unreached === undefined || history.forgotten.size > 0) return;
     const risk = "if a deploy has renamed or added a step, old jobs may repeat work";
     const remedy = "raise the option version, and branch on job.version";
     this.host.warn(
       `step "${name}" ran although the saved "${unreached}" was passed over; ${risk}; ${remedy}`,
       "passed over",
     );
+  }
+
+  /** Puts the job off if such a failure ends its handler. The code that saved the checkpoint survived it, so this differs. */
+  #explainUnsavedFailure(error: unknown): unknown {
+    const name = failedSteps(error).find((step) => this.#unsavedFailures.has(step));
+    if (name === undefined) return error;
+    const problem = `step "${name}" is missing before a wait that the job saved as a plain task, so it replays as failed`;
+    return new Unreadable(`${problem}; catch its StepFailedError, or remove the step if it is new`);
   }
 
   #currentTry(): StepTry | undefined {
@@ -239,7 +260,11 @@ export class Workflow {
         };
         try {
           const saved = this.#claim(kind, name);
-          if (!this.#engine.open(name, deliver)) begin(saved);
+          if (kind === "step" && this.journal.hasUnsavedFailure(name)) {
+            // Nothing is saved, so that other code can still continue the job if the step is merely new.
+            this.#unsavedFailures.add(name);
+            void Promise.resolve().then(() => settle(new StepFailedError(name, new Error(UNSAVED_FAILURE))));
+          } else if (!this.#engine.open(name, deliver)) begin(saved);
         } catch (error) {
           this.#misuse(what, error);
         }

@@ -87,9 +87,10 @@ func (p *program) handlers(c *command, tasks []string) (handlers []holdfast.Hand
 		"remote": remote.Handle(p.remote),
 		"stream": declareStream(queue, "stream").Handle(stream),
 	}
-	for _, name := range []string{"crash", "hang", "busy", "pause", "steps"} {
+	for _, name := range []string{"crash", "hang", "busy", "pause"} {
 		all[name] = holdfast.NewTask[loadArgs, any](queue, name).Handle(p.load)
 	}
+	all["steps"] = holdfast.NewWorkflow[loadArgs, any](queue, "steps").Handle(p.load)
 	for _, task := range tasks {
 		handlers = append(handlers, all[task])
 	}

@@ -26,7 +26,7 @@ const (
 // The argument of each task is the job's name, which is unique.
 var (
 	plain = holdfast.NewTask[string, string](queue, "plain")
-	order = holdfast.NewTask[string, string](queue, "order")
+	order = holdfast.NewWorkflow[string, string](queue, "order")
 )
 
 // report writes an event in one call, so that the lines of processes that append to one file are in the order of time.

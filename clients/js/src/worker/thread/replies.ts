@@ -14,7 +14,7 @@ import { pause, type Transport } from "../../transport/transport.js";
 
 const MAX_IN_FLIGHT = 8;
 const TIMEOUT = 2000;
-/** A longer reply, such as a checkpoint, waits its turn on a slow link. Shorter ones, such as renewals, overtake it. */
+/** A longer reply, such as a step's value, waits its turn on a slow link. Shorter ones, such as renewals, overtake it. */
 const SHORT = 128;
 const AGAIN = "-ERR again";
 
