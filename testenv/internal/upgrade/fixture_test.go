@@ -52,7 +52,13 @@ func checkFixture(t *testing.T, base, bin string) {
 
 	t.Run("directory", func(t *testing.T) {
 		t.Parallel()
-		checkNode(t, &want, startNode(t, &want, unpack(t, base+".tar.gz")))
+		n := startNode(t, &want, unpack(t, base+".tar.gz"))
+		if want.Verified != nil { // a backup leaves them out
+			if got := readVerified(t, n.Config().AdminListen); !slices.Equal(got, want.Verified) {
+				t.Errorf("the verifications are %q, want %q", got, want.Verified)
+			}
+		}
+		checkNode(t, &want, n)
 	})
 	if want.Archived != "" {
 		t.Run("stream archive", func(t *testing.T) {
@@ -97,6 +103,17 @@ func checkFixture(t *testing.T, base, bin string) {
 // checkNode compares a node of the current build with a manifest, uses it, and restarts it.
 func checkNode(t *testing.T, want *manifest, n *testenv.Node) {
 	js := connect(t, n.URL(), nats.NoReconnect())
+	checkData(t, want, js)
+	if want.RaisedGroups > 0 {
+		checkRaisedGroups(t, n, want.RaisedGroups)
+	}
+	written := readStreams(t, js)
+	must(t, n.Restart(bounded(t)))
+	compareStreams(t, "after a restart", written, readStreams(t, connect(t, n.URL(), nats.NoReconnect())))
+}
+
+// checkData compares all streams with a manifest, and continues their consumers and jobs.
+func checkData(t *testing.T, want *manifest, js jetstream.JetStream) {
 	compareStreams(t, "after opening", want.Streams, readStreams(t, js))
 	checkDuplicates(t, js, want.Streams)
 	for key, messages := range want.Unacked {
@@ -105,38 +122,20 @@ func checkNode(t *testing.T, want *manifest, n *testenv.Node) {
 		must(t, err)
 		drain(t, js, c, messages)
 	}
-	for _, set := range want.Jobs {
-		set.check(t, js)
-	}
-	for _, set := range want.Histories {
-		set.check(t, js)
-	}
-	for _, set := range want.Steps {
-		set.check(t, js)
-	}
-	for _, set := range want.Journals {
-		set.check(t, js)
-	}
-	for _, set := range want.Options {
-		set.check(t, js)
-	}
-	for _, set := range want.Outputs {
-		set.check(t, js)
-	}
-	for _, set := range want.Holds {
-		set.check(t, js)
-	}
-	if want.RaisedGroups > 0 {
-		checkRaisedGroups(t, n, want.RaisedGroups)
-	}
+	want.check(t, js)
 	checkWrites(t, js, want.Streams)
 	if want.Mirrors {
 		checkMirrors(t, js)
 	}
+}
 
-	written := readStreams(t, js)
-	must(t, n.Restart(bounded(t)))
-	compareStreams(t, "after a restart", written, readStreams(t, connect(t, n.URL(), nats.NoReconnect())))
+var verifiedMetric = regexp.MustCompile(`(?m)^holdfast_verify_last_complete_timestamp_seconds\S+ [1-9].*$`)
+
+// readVerified returns a line of the metrics for each group that has been verified.
+func readVerified(t *testing.T, admin string) []string {
+	metrics, err := harness.Request(bounded(t), http.MethodGet, "http://"+admin+"/metrics")
+	must(t, err)
+	return verifiedMetric.FindAllString(string(metrics), -1)
 }
 
 // checkRaisedGroups expects the queue that was moved to an added group to be there.

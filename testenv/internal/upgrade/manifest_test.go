@@ -14,29 +14,23 @@ import (
 
 // A manifest describes a fixture.
 type manifest struct {
+	sets
+
 	NodeID  string
 	Groups  int
 	Streams map[string]stream
 	// Unacked lists, by "stream/consumer", the messages that the consumer has yet to get acknowledged.
 	Unacked map[string][]unacked
-	// Jobs is empty, and Backup false, for the first release, which had neither.
-	Jobs   []jobSet `json:",omitempty"`
-	Backup bool     `json:",omitempty"`
+	// Backup is false for the first release, which had none.
+	Backup bool `json:",omitempty"`
 	// These are set from 0.3.0 on. Copies is the node's --copies, and Archived the stream in the stream archive.
-	Histories []historySet `json:",omitempty"`
-	Mirrors   bool         `json:",omitempty"`
-	Copies    int          `json:",omitempty"`
-	Archived  string       `json:",omitempty"`
-	// Steps is set from 0.4.0 on.
-	Steps []stepSet `json:",omitempty"`
-	// These are set from 0.5.0 on. RaisedGroups is the number of groups after `cluster groups`.
-	Journals     []journalSet `json:",omitempty"`
-	RaisedGroups int          `json:",omitempty"`
-	// Options is set from 0.6.0 on.
-	Options []optionSet `json:",omitempty"`
-	// These are set from 0.7.0 on.
-	Outputs []outputSet `json:",omitempty"`
-	Holds   []holdSet   `json:",omitempty"`
+	Mirrors  bool   `json:",omitempty"`
+	Copies   int    `json:",omitempty"`
+	Archived string `json:",omitempty"`
+	// RaisedGroups is the number of groups after `cluster groups`, from 0.5.0 on.
+	RaisedGroups int `json:",omitempty"`
+	// Verified has the metrics that say when each group was verified, from 0.8.0 on.
+	Verified []string `json:",omitempty"`
 }
 
 // A stream is everything that a client can read about a stream without changing it.

@@ -1,11 +1,13 @@
 package upgrade
 
 import (
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/testenv"
 )
@@ -45,4 +47,40 @@ func (q queue) replaceFromBackup(bin, admin string) {
 	runCommand(t, bin, "queue", "restore", q.name, backup, "--keep-sequences", "--admin", admin)
 	_, err := q.js.ResumeConsumer(bounded(t), q.name, "workers")
 	must(t, err)
+}
+
+// A rewindSet describes a job queue that was restored twice with its sequences.
+type rewindSet struct {
+	Name string
+	IDs  []string // of the queue, when it stored the jobs 1, 2 and 3
+}
+
+// writeRewinds creates a rewind set.
+func writeRewinds(t *testing.T, js jetstream.JetStream, name, bin, admin string) *rewindSet {
+	set, q := &rewindSet{Name: name}, queue{t, js, name}
+	q.createWithHistory()
+	for i := range 3 {
+		if i > 0 {
+			q.replaceFromBackup(bin, admin)
+		}
+		q.add(fmt.Sprint(i))
+		var info struct {
+			QueueID string `json:"queue_id"`
+		}
+		q.control("INFO", fmt.Sprintf(`"id":"%d"`, i), &info)
+		set.IDs = append(set.IDs, info.QueueID)
+	}
+	return set
+}
+
+// check expects each earlier ID of the queue to be valid only for the jobs that the next backup had.
+func (s *rewindSet) check(t *testing.T, js jetstream.JetStream) {
+	for i, id := range s.IDs {
+		for seq, want := range map[int]int{i + 1: 0, i + 2: 10037} {
+			queue{t, js, s.Name}.wantError(&nats.Msg{
+				Subject: "$JS.API.JOB.INFO." + s.Name, Data: fmt.Appendf(nil, `{"seq":%d}`, seq),
+				Header: nats.Header{"X-Holdfast-Origin": {fmt.Sprint(id, " ", seq)}},
+			}, want)
+		}
+	}
 }

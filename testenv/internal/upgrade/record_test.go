@@ -53,22 +53,21 @@ func record(t *testing.T, release, base string) {
 	c := newCluster(t, bin, 1, args...)
 	n := c.Nodes[0]
 	dir := filepath.Join(c.Dir, n.ID)
-	w := &workload{t: t, acked: map[string][]uint64{}, delivered: map[string]map[uint64]unacked{}}
+	w := newWorkload(t)
 	for round := range 2 {
 		must(t, n.Start())
 		must(t, c.WaitReady(bounded(t)))
 		w.js = connect(t, n.Client, nats.NoReconnect())
+		if level >= tenantsLevel && round == 1 {
+			m.Rewinds = writeRewinds(t, w.js, "rewinds", bin, n.Admin)
+		}
 		if level >= outputLevel && round == 1 { // the snapshot's low disk space would remove the output of ended jobs
 			m.Outputs = w.writeOutputs(bin, n.Admin)
 		}
-		w.run(round)
-		w.writeJobSets(&m, level, round)
-		if level >= historyLevel {
-			m.Histories = append(m.Histories, writeHistory(t, w.js, fmt.Sprint("FLOW", round)))
-			w.writeMirrors(round)
-			if round == 0 {
-				runCommand(t, bin, "cluster", "move", "--all", "--from", "1", "--to", "2", "--admin", n.Admin)
-			}
+		w.run(level, round)
+		m.add(t, w.js, level, fmt.Sprint(round))
+		if level >= historyLevel && round == 0 {
+			runCommand(t, bin, "cluster", "move", "--all", "--from", "1", "--to", "2", "--admin", n.Admin)
 		}
 		if round == 0 {
 			must(t, n.Stop())
@@ -82,6 +81,10 @@ func record(t *testing.T, release, base string) {
 		if os.Getenv("RECORD") == "1" {
 			writeCeleryResults(t, release, w.js)
 		}
+	}
+	if level >= tenantsLevel {
+		runCommand(t, bin, "cluster", "verify", "--admin", n.Admin)
+		m.Verified = readVerified(t, n.Admin)
 	}
 	m.NodeID, m.Streams = n.ID, readStreams(t, w.js)
 	m.Unacked = w.unacked(m.Streams)
@@ -144,7 +147,12 @@ type workload struct {
 	delivered map[string]map[uint64]unacked
 }
 
-func (w *workload) run(round int) {
+func newWorkload(t *testing.T) *workload {
+	return &workload{t: t, acked: map[string][]uint64{}, delivered: map[string]map[uint64]unacked{}}
+}
+
+// run fills the streams that are not job queues, with the features of a level.
+func (w *workload) run(level, round int) {
 	t, ctx := w.t, bounded(w.t)
 
 	// Limits retention: headers, ids, binary and empty payloads, gaps, and a configuration update.
@@ -204,26 +212,12 @@ func (w *workload) run(round int) {
 	w.work(events, jetstream.ConsumerConfig{Durable: "deleted"}, 0)
 	must(t, events.DeleteConsumer(ctx, "deleted"))
 	w.stream(jetstream.StreamConfig{Name: fmt.Sprint("EMPTY", round), Subjects: []string{fmt.Sprint("empty.", round)}})
-}
 
-// writeJobSets creates the job queues that a feature level supports, and adds them to the manifest.
-func (w *workload) writeJobSets(m *manifest, level, round int) {
-	t := w.t
 	if level >= jobsLevel {
 		w.writeTTLs()
-		m.Jobs = append(m.Jobs, writeJobs(t, w.js, fmt.Sprint(round)))
 	}
-	if level >= stepsLevel {
-		m.Steps = append(m.Steps, writeSteps(t, w.js, fmt.Sprint("steps", round)))
-	}
-	if level >= journalLevel {
-		m.Journals = append(m.Journals, writeJournals(t, w.js, fmt.Sprint("journals", round)))
-	}
-	if level >= optionsLevel {
-		m.Options = append(m.Options, writeOptions(t, w.js, fmt.Sprint("options", round)))
-	}
-	if level >= outputLevel {
-		m.Holds = append(m.Holds, writeHolds(t, w.js, fmt.Sprint("holds", round)))
+	if level >= historyLevel {
+		w.writeMirrors(round)
 	}
 }
 

@@ -33,6 +33,7 @@ const (
 	journalLevel = 12 // 0.5.0: journals, mailboxes, failure tasks, Celery results and `cluster groups`
 	optionsLevel = 13 // 0.6.0: versions, cascades, jobs that are put off, unread messages and the fields of errors
 	outputLevel  = 14 // 0.7.0: output, holds, bursts, receipts, kept jobs, linked records and the restore of one queue
+	tenantsLevel = 15 // 0.8.0: the settings of tenants, erasing, large results, retry_failed, rewinds and verifications
 )
 
 // levelOf returns the feature level of a revision from git history.
