@@ -157,15 +157,39 @@ func TestAnArchiveReplaysToTheHashesOfTheCluster(t *testing.T) {
 	shop.finish()
 }
 
+// sampleHashes has the group, the index and the hash of all rows at the end of each sample, as its release has computed them.
+var sampleHashes = map[string][]string{
+	"0.8.0": {
+		"0/32/5bda74b3ed332a2b87a424312d7ddea0c306fe424e93e229f40de3ee0f492dac",
+		"1/39/f253064638e116f8dec9ea6e160f36adc73ef95c28c51f72a2d22d460fa29db8",
+		"2/1/3e165d5eeb8e21521415917c9d7b8782d60e3700b5961fc4686986b06bab001d",
+		"3/11/e5ba18126df2c8b453703e25954d81c8b16462cbc883452a01b5a743212153b3",
+	},
+	"0.8.0-67732b96": {
+		"0/35/94ab2227f4bf2161dfdf8807a72b450dc0d214bfdf5e86403fabe9ee210cfca4",
+		"1/40/8035cef18a64aa79304f77aadca341c27d0cf4971166173cf5980f9e7ef3315b",
+		"2/5/80601d014c4aecd0a39a77fc62dcd12e9064de2987f9ef685149329c045474c8",
+		"3/12/c67c8108d5c49594accd9fb8b447f57222b0c00afc7a386348c68af895d12a2f",
+	},
+}
+
 func TestTheSampleArchiveOfEachReleaseRestores(t *testing.T) {
 	t.Parallel()
 	for _, sample := range value(os.ReadDir("testdata/archives"))(t) {
-		file := wantExport(t, shell.ExitOK, filepath.Join("testdata", "archives", sample.Name()), "", "3 streams")
-		shop := restoreShop(t, file, 2)
+		place := filepath.Join("testdata", "archives", sample.Name())
+		if got, want := replayedHashes(t, place), sampleHashes[sample.Name()]; !slices.Equal(got, want) {
+			t.Errorf("%s replays to %q, and sampleHashes has %q", place, got, want)
+		}
+		shop := restoreShop(t, wantExport(t, shell.ExitOK, place, "", "3 streams"), 2)
 		shop.call("INFO", `{"seq":1}`, `"waiting_for":["labels"]`)
 		shop.call("SIGNAL", `{"seq":3,"name":"printed"}`, `"state":"ready"`)
 		shop.take("labels", "label", "dHdv")
 		shop.call("INFO", `{"id":"chat"}`, `"unread":{"turns":1}`)
+		shop.call("SIGNAL", `{"id":"chat","name":"go"}`, `"data":"dHdv"`)
+		chat := shop.take("workers", "chat", "")
+		shop.send(chat, "+READ 1", "\tgreeted\n")
+		shop.send(chat, `+AWAIT {"waits":[{"name":"turn","topics":["turns"]}]}`, `"value":"b25l"`)
+		shop.call("LIST", `{"state":"schedule"}`, `-02-29T08:00:00Z"],"name":"digest"`)
 	}
 }
 
