@@ -48,10 +48,6 @@ type Op struct {
 	// Advised is the subject of an advisory that JetStream sends because of this. Its words are compared like
 	// all others; it is named to be waited for.
 	Advised string `json:"advised,omitempty"`
-	// Undo has no effect.
-	//
-	// Deprecated: Holdfast has every feature that the scripts use.
-	Undo string `json:"undo,omitempty"`
 	// Streams are those that may have changed; their consumers are compared after the step.
 	Streams []string `json:"streams,omitempty"`
 }

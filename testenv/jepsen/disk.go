@@ -48,11 +48,6 @@ const (
 	Plain DiskKind = "none"
 )
 
-// DiskKinds are all kinds, the best one first.
-//
-// Deprecated: name the kinds by their constants.
-func DiskKinds() []DiskKind { return []DiskKind{Lazy, LazyNames, Loop, Plain} }
-
 // Lazy says whether it is a file system of testenv/lazyfs.
 func (k DiskKind) Lazy() bool { return k == Lazy || k == LazyNames }
 
