@@ -107,11 +107,10 @@ func (c *cluster) start(n *node) {
 		c.bin, "serve", "--node-id", n.name, "--data-dir", n.dataDir(), "--bind", n.addr.String(),
 		"--cluster-secret-file", n.secretFile(), "--bootstrap-expect", "3", "--join", clusterName,
 	}, c.flags...)
-	env := c.env
 	if n.zone != "" {
-		env = append(slices.Clone(env), "HOLDFAST_ZONE="+n.zone) // unlike a flag, earlier releases ignore it
+		command = append(command, "--zone", n.zone)
 	}
-	child, err := process.StartChild(filepath.Join(c.logs, n.name+".log"), env, "nsenter", n.enter(command...)...)
+	child, err := process.StartChild(filepath.Join(c.logs, n.name+".log"), c.env, "nsenter", n.enter(command...)...)
 	must(c.t, err)
 	c.t.Cleanup(func() { _ = child.Kill() })
 	n.Child = child

@@ -176,11 +176,11 @@ func (s *site) requireFirstJob(client *container) {
 	}
 }
 
-// applyPlainManifest applies today's manifest over that of 0.4.0, and adds TLS with the variables of the production recipe.
-// It uses the Secret and the volumes that the chart has left.
+// applyPlainManifest applies today's manifest over that of the previous release, and adds TLS with the variables of the
+// production recipe. It uses the Secret and the volumes that the chart has left.
 func (s *site) applyPlainManifest() {
-	released := stdout(s.t, "git", "-c", "safe.directory=*", "show", "57e384f0:docs/deploy/kubernetes.yaml")
-	s.command("kubectl", "apply", "-f", s.box.write(s.t, "released.yaml", strings.Replace(released, "port: admin}", "port: 8222}", 1)))
+	released := stdout(s.t, "git", "-c", "safe.directory=*", "show", os.Getenv("PREVIOUS_RELEASE")+":docs/deploy/kubernetes.yaml")
+	s.command("kubectl", "apply", "-f", s.box.write(s.t, "released.yaml", released))
 	s.await("the released pods", func() bool { return s.readyNodes() == 3 })
 	s.command("kubectl", "apply", "-f", deployDir+"/kubernetes.yaml")
 	s.awaitRollout(3)

@@ -1,12 +1,8 @@
 package hosts
 
 import (
-	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -14,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
 // A library is the program that it supplies to the libraries' suite, whose README describes the commands.
@@ -39,68 +37,18 @@ func (l library) start(t *testing.T, on *host, setup, urls string) mover {
 	must(t, err)
 	defer log.Close()
 	cmd.Stderr = log
-	stdin, err := cmd.StdinPipe()
+	p, err := harness.StartProgram(cmd, queue)
 	must(t, err)
-	stdout, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // it is killed
 
-	p := &program{stdin: stdin, queue: queue, replies: make(chan programReply, 100)}
-	go p.read(stdout)
-	must(t, p.send(object{"do": "work", "tasks": []string{"echo"}}))
+	must(t, p.Send(object{"do": "work", "tasks": []string{"echo"}}))
 	return mover{name, func(ctx context.Context) error {
-		if err := p.call(ctx, object{"do": "enqueue", "task": "echo", "args": object{"value": 1}, "options": object{}}); err != nil {
-			return err
+		_, err := p.Call(ctx, object{"do": "enqueue", "task": "echo", "args": object{"value": 1}, "options": object{}})
+		if err == nil {
+			_, err = p.Call(ctx, object{"do": "result", "handle": p.LastID})
 		}
-		return p.call(ctx, object{"do": "result", "handle": p.lastID})
-	}}
-}
-
-type program struct {
-	stdin   io.Writer
-	queue   string
-	lastID  int
-	replies chan programReply
-}
-
-type programReply struct {
-	ID    int
-	Error *struct{ Message string }
-}
-
-func (p *program) read(stdout io.Reader) {
-	for lines := bufio.NewScanner(stdout); lines.Scan(); {
-		var reply programReply
-		if json.Unmarshal(lines.Bytes(), &reply) == nil {
-			p.replies <- reply
-		}
-	}
-}
-
-func (p *program) send(command object) error {
-	p.lastID++
-	command["id"], command["queue"] = p.lastID, p.queue
-	return json.NewEncoder(p.stdin).Encode(command)
-}
-
-func (p *program) call(ctx context.Context, command object) error {
-	if err := p.send(command); err != nil {
 		return err
-	}
-	for {
-		select {
-		case reply := <-p.replies:
-			if reply.Error != nil {
-				return fmt.Errorf("%s: %s", command["do"], reply.Error.Message)
-			}
-			if reply.ID == p.lastID {
-				return nil
-			}
-		case <-ctx.Done():
-			return fmt.Errorf("%s: no reply", command["do"])
-		}
-	}
+	}}
 }
 
 // startBalancer returns the address of a balancer that sends its connections to these nodes in turn, and then to the last.

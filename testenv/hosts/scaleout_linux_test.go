@@ -19,8 +19,6 @@ import (
 )
 
 const (
-	// oldRelease is the last release in which every node holds every stream.
-	oldRelease = "1cea2d1"
 	// shortWaits replaces the waiting times of placement that are minutes. Those that decide on safety keep their defaults.
 	shortWaits = "HOLDFAST_PLACEMENT_TUNING=stable=5s,retire=10s,rest=30s,window=10s"
 	rest       = 30 * time.Second
@@ -140,6 +138,7 @@ func (f *fleet) awaitCleanExit(nodes ...*node) {
 }
 
 func TestUpgradedClusterGrowsLosesAZoneAndShrinks(t *testing.T) {
+	oldRelease := os.Getenv("PREVIOUS_RELEASE")
 	f := newFleet(t, oldRelease)
 	if f == nil {
 		return

@@ -89,8 +89,9 @@ released-programs: bin/holdfast packages $(DJANGO_VENV)/installed ## the whole c
 corpus: $(JS_MODULES) clients-python $(DJANGO_VENV)/installed ## only the corpus of users' programs, on the releases themselves (RELEASE=commit ARGS="-run Corpus/js")
 	$(RELEASED_PROGRAMS) --corpus $(WITH_LIBRARIES)
 
-upgrade: $(if $(RECORD),clients-python) ## build each release from git history and upgrade a running cluster of it (RELEASE=commit; RECORD=1 keeps its fixture)
-	RELEASE="$(RELEASE)" PYTHON=$(VENV)/bin/python go test -count=1 -v -timeout 60m $(ARGS) ./testenv/internal/upgrade
+upgrade: clients-python ## roll a cluster from the previous release and back, and restart one of each release (RELEASE=commit; RECORD=1 keeps its fixture)
+	RELEASE="$(RELEASE)" PYTHON=$(VENV)/bin/python \
+	  go test -count=1 -v -timeout 90m $(if $(RECORD),-run FreshDirectory) $(ARGS) ./testenv/internal/upgrade
 
 conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expected.tsv (CORE=1, ARGS="-run X -jobs 4")
 	cd testenv/conformance && go vet ./... && go test -count=1 ./... && \

@@ -42,6 +42,7 @@ type Node struct {
 	Admin  string
 	Env    []string // beside the environment of this process, from the next Start on
 	serf   string
+	raft   string
 	args   []string
 	bin    string
 	log    string
@@ -54,6 +55,7 @@ type Cluster struct {
 	Dir   string
 	Nodes []*Node
 	bin   string
+	peers bool
 	ports freeport.Ports
 }
 
@@ -63,27 +65,34 @@ type Config struct {
 	Dir   string // data directories and logs; the caller removes it
 	Nodes int
 	Args  []string // further flags of every node
+	Peers bool     // gives the nodes a fixed membership with --peers, in place of gossip
 }
 
 // New prepares a cluster of founders; Start starts each.
 func New(c Config) (*Cluster, error) {
-	cl := &Cluster{Dir: c.Dir, bin: c.Bin}
-	for i := range c.Nodes {
+	cl := &Cluster{Dir: c.Dir, bin: c.Bin, peers: c.Peers}
+	for range c.Nodes {
 		expect := []string{}
-		if c.Nodes > 1 {
+		if c.Nodes > 1 && !c.Peers {
 			expect = append(expect, "--bootstrap-expect", strconv.Itoa(c.Nodes))
-		}
-		if i > 0 {
-			expect = append(expect, "--join", cl.Nodes[0].serf)
 		}
 		if err := cl.Add(append(expect, c.Args...)...); err != nil {
 			return nil, err
 		}
 	}
+	if c.Peers {
+		var peers []string
+		for _, n := range cl.Nodes {
+			peers = append(peers, n.ID+"="+n.raft)
+		}
+		for _, n := range cl.Nodes {
+			n.args = append(n.args, "--peers", strings.Join(peers, ","))
+		}
+	}
 	return cl, nil
 }
 
-// Add prepares one more node with the given flags.
+// Add prepares one more node with the given flags. With gossip, it joins the first node.
 func (c *Cluster) Add(args ...string) error {
 	var ports [5]string
 	for i := range ports {
@@ -95,21 +104,19 @@ func (c *Cluster) Add(args ...string) error {
 	}
 	id := fmt.Sprintf("n%d", len(c.Nodes)+1)
 	n := &Node{
-		ID: id, Client: ports[0], Admin: ports[1], serf: ports[2], bin: c.bin,
+		ID: id, Client: ports[0], Admin: ports[1], serf: ports[2], raft: ports[3], bin: c.bin,
 		log: filepath.Join(c.Dir, id+".log"),
 	}
 	n.args = append([]string{
 		"serve", "--node-id", id, "--data-dir", filepath.Join(c.Dir, id), "--listen", n.Client,
-		"--admin-listen", n.Admin, "--serf-listen", n.serf, "--raft-listen", ports[3], "--route-listen", ports[4],
+		"--admin-listen", n.Admin, "--serf-listen", n.serf, "--raft-listen", n.raft, "--route-listen", ports[4],
 	}, args...)
+	if len(c.Nodes) > 0 && !c.peers {
+		n.args = append(n.args, "--join", c.Nodes[0].serf)
+	}
 	c.Nodes = append(c.Nodes, n)
 	return nil
 }
-
-// Seed is the gossip address of the first node, for --join.
-//
-// Deprecated: New passes --join to the nodes that it prepares.
-func (c *Cluster) Seed() string { return c.Nodes[0].serf }
 
 // Start starts the process of a node.
 func (n *Node) Start() error {
@@ -151,20 +158,21 @@ func (n *Node) Exited(ctx context.Context) (int, error) {
 }
 
 // Kill ends the process with SIGKILL and waits until it is gone.
-func (n *Node) Kill() error { return n.signal(syscall.SIGKILL) }
+func (n *Node) Kill() error { return n.end(syscall.SIGKILL) }
 
 // Stop asks the process to stop (SIGTERM) and waits until it is gone.
-func (n *Node) Stop() error { return n.signal(syscall.SIGTERM) }
+func (n *Node) Stop() error { return n.end(syscall.SIGTERM) }
 
-func (n *Node) signal(s syscall.Signal) error {
-	if err := n.send(s); err != nil || n.child == nil {
+func (n *Node) end(s syscall.Signal) error {
+	if err := n.Signal(s); err != nil || n.child == nil {
 		return err
 	}
 	<-n.child.Done()
 	return nil
 }
 
-func (n *Node) send(s syscall.Signal) error {
+// Signal sends a signal to the process, if it runs, and does not wait.
+func (n *Node) Signal(s syscall.Signal) error {
 	if n.child == nil {
 		return nil
 	}
@@ -175,7 +183,7 @@ func (n *Node) send(s syscall.Signal) error {
 func (c *Cluster) KillAll() error {
 	var errs []error
 	for _, n := range c.Nodes {
-		errs = append(errs, n.send(syscall.SIGKILL))
+		errs = append(errs, n.Signal(syscall.SIGKILL))
 	}
 	for _, n := range c.Nodes {
 		errs = append(errs, n.Kill())

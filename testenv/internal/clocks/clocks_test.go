@@ -67,7 +67,7 @@ func TestAClusterGrowsAndShrinksWithWrongClocks(t *testing.T) {
 	queues := run(newQueues(t, js, "old", 3))
 
 	for _, wall := range []time.Duration{time.Hour, -year, 0} {
-		must(t, c.Add(append([]string{"--join", c.Seed()}, nodeArgs...)...)) //nolint:staticcheck // Add joins no node itself
+		must(t, c.Add(nodeArgs...))
 		c.setWall(c.Nodes[len(c.Nodes)-1], wall)
 	}
 	added := c.Nodes[3:]
@@ -161,8 +161,8 @@ func TestOneCommandRepairsTheDataOfAReleaseWhoseClockIsAhead(t *testing.T) {
 	for _, n := range c.Nodes {
 		must(t, n.Stop())
 		n.SetBinary(bin)
-		c.start(n)
 	}
+	c.start(c.Nodes...)
 	c.awaitSettled(3, 9)
 	c.awaitStatus(bin, []string{"its clock is 1h0m0s ahead of the wall clocks", "accept-clock --backwards"})
 	c.awaitLevel()

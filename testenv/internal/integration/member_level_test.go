@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -70,7 +71,8 @@ func (g *cluster) spread(voters ...string) {
 // that cannot is refused, a member as well as one that wants to join.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Feature = 1 }})
+	const held, next = replication.BaseLevel, replication.FeatureLevel
+	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Feature = held }})
 	g.bootstrap("n1", "n2", "n3")
 	l := g.load(3, "n1", "n2", "n3")
 	level := func(id string) int {
@@ -78,29 +80,29 @@ func TestRollingUpgrade(t *testing.T) {
 		return running.FeatureLevel()
 	}
 	for _, id := range []string{"n1", "n2", "n3"} {
-		if got := level(id); got != 1 {
-			t.Fatalf("level %d before %s can do 2", got, id)
+		if got := level(id); got != held {
+			t.Fatalf("level %d before %s can do %d", got, id, next)
 		}
 		stop(t, g.Get(id).Stop)
 		cfg := g.Get(id).Config()
-		cfg.Feature = 2
+		cfg.Feature = next
 		g.must(g.Add(&cfg).Start(bounded(t)))
 		g.Ready("n1", "n2", "n3")
 	}
 	for _, id := range nodeIDs(1, 3) {
 		poll.For(t, "the level rises", func() string {
-			if got := level(id); got != 2 {
+			if got := level(id); got != next {
 				return fmt.Sprintf("%s: %d", id, got)
 			}
 			return ""
 		})
 	}
 	g.start("n4", 0)
-	g.refused(g.Get("n4"), "--max-feature-level", "is 1, but the cluster is already at feature level 2")
+	g.refused(g.Get("n4"), "--max-feature-level", fmt.Sprintf("is %d, but the cluster is already at feature level %d", held, next))
 	stop(t, g.Get("n3").Stop)
 	cfg := g.Get("n3").Config()
-	cfg.Feature = 1
-	g.startRefused(&cfg, "--max-feature-level", "feature level 2")
+	cfg.Feature = held
+	g.startRefused(&cfg, "--max-feature-level", fmt.Sprint("feature level ", next))
 	g.members("n1 n2 n3", "n1", "n2")
 	l.end(t)
 }

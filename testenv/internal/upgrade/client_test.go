@@ -15,9 +15,12 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
+// loadPrefix begins the names of the clients' streams.
+const loadPrefix = "LOAD_"
+
 // A client is a publisher and a worker that stay connected to one node and have a stream of their own.
 type client struct {
-	name           string // of the node and the stream
+	name           string // of the stream
 	js             jetstream.JetStream
 	stopPublishing func()
 	acked, worked  sequences
@@ -58,7 +61,7 @@ func (s *sequences) contains(want map[string]uint64) error {
 }
 
 func startClient(t *testing.T, n *process.Node) *client {
-	c := &client{name: n.ID, js: connect(t, n.Client, nats.IgnoreDiscoveredServers())}
+	c := &client{name: loadPrefix + n.ID, js: connect(t, n.Client, nats.IgnoreDiscoveredServers())}
 	poll.For(t, c.name+", creating the stream", func(ctx context.Context) error {
 		_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: c.name, Duplicates: time.Hour})
 		return err

@@ -4,8 +4,8 @@
 // stock client read from it just before the node was killed (NAME.json). From 0.2.0 on, it also has
 // a backup of the same state (NAME.backup), and from 0.3.0 on the archive of one stream (NAME.stream).
 // A further directory of 0.5.0 has inconsistent job indexes (NAME-inconsistent.tar.gz).
-// `make test-all` opens every fixture and restores every backup and archive.
-// `make upgrade` builds each release from git history and upgrades a running cluster of it. From 0.7.0 on, it also
-// returns to the release while the feature level is held.
+// `make test-slow` opens every fixture and restores every backup and archive.
+// `make upgrade` builds releases from git history. It upgrades a cluster of each one after a full stop. From the previous
+// release, it also upgrades one node at a time, and returns to that release while the feature level is held.
 // docs/contributing/testing.md explains how to add a fixture.
 package upgrade

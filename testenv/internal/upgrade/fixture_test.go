@@ -22,7 +22,6 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
-	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
 func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
@@ -31,8 +30,7 @@ func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
 	if len(manifests) == 0 {
 		t.Fatal("testdata holds no fixture")
 	}
-	bin, err := process.Build(t.Context(), moduleRoot, t.TempDir())
-	must(t, err)
+	bin := buildCurrent(t)
 	for _, path := range manifests {
 		base := strings.TrimSuffix(path, ".json")
 		t.Run(filepath.Base(base), func(t *testing.T) {

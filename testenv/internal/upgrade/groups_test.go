@@ -24,81 +24,70 @@ import (
 
 // TestUpgradedClusterGetsMoreGroups raises a cluster with eight busy queues from one group to four.
 func TestUpgradedClusterGetsMoreGroups(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, release string) {
-		if levelOf(t, release) < stepsLevel {
-			t.Skip("the release has no steps")
-		}
-		current, err := process.Build(t.Context(), moduleRoot, t.TempDir())
+	release, current := previousRelease(t), buildCurrent(t)
+	tuning := []string{"--placement-tuning", "stable=2s,window=10s,min-rate=1,retire=1s"}
+	c := newCluster(t, buildRelease(t, release), 3, tuning...)
+	must(t, c.StartAll())
+	must(t, c.WaitReady(bounded(t)))
+	js := connect(t, c.URLs(), nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond))
+	var queues []*busyQueue
+	for i := range 8 {
+		queues = append(queues, startBusyQueue(t, js, fmt.Sprint("Q", i)))
+	}
+	restart := func(n *process.Node, stop func() error) {
+		must(t, stop())
+		_, err := n.Exited(bounded(t))
 		must(t, err)
-		tuning := []string{"--placement-tuning", "stable=2s,window=10s,min-rate=1,retire=1s"}
-		c := newCluster(t, buildRelease(t, release), 3, tuning...)
-		must(t, c.StartAll())
+		n.SetBinary(current)
+		must(t, n.Start())
 		must(t, c.WaitReady(bounded(t)))
-		js := connect(t, c.URLs(), nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond))
-		var queues []*busyQueue
-		for i := range 8 {
-			queues = append(queues, startBusyQueue(t, js, fmt.Sprint("Q", i)))
-		}
-		restart := func(n *process.Node, stop func() error) {
-			must(t, stop())
-			_, err := n.Exited(bounded(t))
-			must(t, err)
-			n.SetBinary(current)
-			must(t, n.Start())
-			must(t, c.WaitReady(bounded(t)))
-			for _, q := range queues {
-				q.awaitProgress()
-			}
-		}
-		first := c.Nodes[0]
-		setGroups := func(args ...string) string {
-			args = append([]string{"cluster", "groups", "--admin", first.Admin}, args...)
-			out, err := exec.CommandContext(bounded(t), current, args...).CombinedOutput()
-			return fmt.Sprintf("%s%v", out, err)
-		}
-		for _, n := range c.Nodes {
-			if levelOf(t, release) < journalLevel {
-				if out := setGroups("4"); !strings.Contains(out, "upgrade every node") {
-					t.Fatalf("before the upgrade of %s: %s", n.ID, out)
-				}
-			}
-			restart(n, n.Stop)
-		}
-		poll.Until(t, func() bool { return strings.Contains(setGroups("4"), "Groups wanted: 4") })
-		leader, err := c.Leader(bounded(t), 1)
-		must(t, err)
-		restart(leader, leader.Kill)
-		awaitGroups(t, first, 4, len(queues))
-		for _, n := range c.Nodes {
-			restart(n, n.Stop)
-		}
 		for _, q := range queues {
-			q.stopping.Store(true)
+			q.awaitProgress()
 		}
-		for _, q := range queues {
-			q.finish()
-		}
+	}
+	first := c.Nodes[0]
+	setGroups := func(args ...string) string {
+		args = append([]string{"cluster", "groups", "--admin", first.Admin}, args...)
+		out, err := exec.CommandContext(bounded(t), current, args...).CombinedOutput()
+		return fmt.Sprintf("%s%v", out, err)
+	}
+	for _, n := range c.Nodes {
+		restart(n, n.Stop)
+	}
+	poll.Until(t, func() bool { return strings.Contains(setGroups("4"), "Groups wanted: 4") })
+	leader, err := c.Leader(bounded(t), 1)
+	must(t, err)
+	restart(leader, leader.Kill)
+	awaitGroups(t, first, 4, len(queues))
+	for _, n := range c.Nodes {
+		restart(n, n.Stop)
+	}
+	for _, q := range queues {
+		q.stopping.Store(true)
+	}
+	for _, q := range queues {
+		q.finish()
+	}
 
-		backup := filepath.Join(t.TempDir(), "backup")
-		runCommand(t, current, "backup", backup, "--admin", first.Admin)
-		c.Close()
-		c = newCluster(t, current, 3, tuning...)
-		first = c.Nodes[0]
-		runCommand(t, current, "restore", backup, "--data-dir", filepath.Join(c.Dir, first.ID), "--node-id", first.ID)
-		must(t, c.StartAll())
-		must(t, c.WaitReady(bounded(t)))
-		awaitGroups(t, first, 4, len(queues))
-		if out := setGroups(); !strings.Contains(out, "Groups wanted: 4") {
-			t.Errorf("after the restore: %s", out)
-		}
-		runCommand(t, current, "cluster", "accept-clock", "--admin", first.Admin) // no stream moves just after a restore
-		t.Log(setGroups("2"))
-		awaitGroups(t, first, 2, len(queues))
-		js = connect(t, c.URLs())
-		for _, q := range queues {
-			q.awaitRecords(js)
-		}
-	})
+	backup := filepath.Join(t.TempDir(), "backup")
+	runCommand(t, current, "backup", backup, "--admin", first.Admin)
+	c.Close()
+	c = newCluster(t, current, 3, tuning...)
+	first = c.Nodes[0]
+	runCommand(t, current, "restore", backup, "--data-dir", filepath.Join(c.Dir, first.ID), "--node-id", first.ID)
+	must(t, c.StartAll())
+	must(t, c.WaitReady(bounded(t)))
+	awaitGroups(t, first, 4, len(queues))
+	if out := setGroups(); !strings.Contains(out, "Groups wanted: 4") {
+		t.Errorf("after the restore: %s", out)
+	}
+	runCommand(t, current, "cluster", "accept-clock", "--admin", first.Admin) // no stream moves just after a restore
+	t.Log(setGroups("2"))
+	awaitGroups(t, first, 2, len(queues))
+	js = connect(t, c.URLs())
+	for _, q := range queues {
+		awaitRecords(t, js, q.name, q.stored.Load())
+	}
 }
 
 // awaitGroups waits until so many groups share the queues, each with three healthy voters.
@@ -205,15 +194,15 @@ func (q *busyQueue) awaitProgress() {
 
 func (q *busyQueue) finish() {
 	q.producer.Wait()
-	q.awaitRecords(q.js)
+	awaitRecords(q.t, q.js, q.name, q.stored.Load())
 	q.t.Logf("%s has finished %d jobs", q.name, q.stored.Load())
 }
 
-// awaitRecords waits until every confirmed job has ended once, and none as a dead letter.
-func (q *busyQueue) awaitRecords(js jetstream.JetStream) {
-	for suffix, want := range map[string]uint64{"": 0, "_DEAD": 0, "_HISTORY": q.stored.Load()} {
-		poll.Within(q.t, patience, q.name+suffix, func(ctx context.Context) error {
-			s, err := js.Stream(ctx, q.name+suffix)
+// awaitRecords waits until so many jobs of a queue have ended, and none as a dead letter.
+func awaitRecords(t *testing.T, js jetstream.JetStream, queue string, jobs uint64) {
+	for suffix, want := range map[string]uint64{"": 0, "_DEAD": 0, "_HISTORY": jobs} {
+		poll.Within(t, patience, queue+suffix, func(ctx context.Context) error {
+			s, err := js.Stream(ctx, queue+suffix)
 			if err == nil && s.CachedInfo().State.Msgs != want {
 				err = fmt.Errorf("%d messages, want %d", s.CachedInfo().State.Msgs, want)
 			}

@@ -64,19 +64,13 @@ func TestClusterWithInconsistentIndexesIsUpgraded(t *testing.T) {
 		pack(t, filepath.Join(c.Dir, c.Nodes[0].ID), inconsistentFixture)
 	}
 
-	current, err := process.Build(t.Context(), moduleRoot, t.TempDir())
-	must(t, err)
 	c := newCluster(t, old, 3, "--groups", "1")
 	writeInconsistent(t, start(c))
 	for _, n := range c.Nodes {
-		must(t, n.Stop())
-		_, err = n.Exited(bounded(t))
-		must(t, err)
-		n.SetBinary(current)
-		must(t, n.Start())
-		must(t, c.WaitReady(bounded(t)))
+		stop(t, n)
+		n.SetBinary(buildCurrent(t))
 	}
-	checkRebuilt(t, connect(t, c.URLs(), nats.NoReconnect()))
+	checkRebuilt(t, start(c))
 }
 
 func (q queue) call(verb, body string) {

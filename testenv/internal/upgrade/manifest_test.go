@@ -65,13 +65,16 @@ type unacked struct {
 	Reply      string `json:",omitempty"` // ack subject of the last delivery
 }
 
-// readStreams reads all streams, messages and consumers.
+// readStreams reads all streams, messages and consumers, except those that a client keeps changing.
 func readStreams(t *testing.T, js jetstream.JetStream) map[string]stream {
 	t.Helper()
 	ctx := bounded(t)
 	streams := map[string]stream{}
 	names := js.StreamNames(ctx)
 	for name := range names.Name() {
+		if strings.HasPrefix(name, loadPrefix) {
+			continue
+		}
 		s, err := js.Stream(ctx, name)
 		must(t, err)
 		info, err := s.Info(ctx, jetstream.WithDeletedDetails(true), jetstream.WithSubjectFilter(">"))

@@ -27,9 +27,7 @@ func TestQueueAndHistoryReadAsInTheRelease(t *testing.T) {
 		if levelOf(t, release) < historyLevel {
 			return // it has no histories
 		}
-		current, err := process.Build(t.Context(), moduleRoot, t.TempDir())
-		must(t, err)
-		compareReaders(t, buildRelease(t, release), current)
+		compareReaders(t, buildRelease(t, release), buildCurrent(t))
 	})
 }
 

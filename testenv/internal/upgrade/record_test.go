@@ -107,9 +107,7 @@ func record(t *testing.T, release, base string) {
 
 func runCommand(t *testing.T, bin string, args ...string) {
 	t.Helper()
-	if out, err := exec.CommandContext(bounded(t), bin, args...).CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v: %s", args, err, out)
-	}
+	run(t, exec.CommandContext(bounded(t), bin, args...))
 }
 
 // snapshot runs a stopped node until every group has taken a snapshot. A node that believes its disk is low on

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -62,21 +63,79 @@ func forEachRelease(t *testing.T, test func(t *testing.T, release string)) {
 	}
 }
 
-// buildRelease builds the binary of a revision from git history.
-func buildRelease(t *testing.T, release string) string {
+// previousRelease returns the only release from which a cluster is upgraded by rolling.
+func previousRelease(t *testing.T) string {
 	t.Helper()
-	buildMu.Lock()
-	defer buildMu.Unlock()
+	release := os.Getenv("PREVIOUS_RELEASE")
+	if release == "" {
+		t.Skip("builds a release from git history; run `make upgrade`")
+	}
+	t.Parallel()
+	return release
+}
+
+// builds has a directory for each result of buildOnce. The mutex also guards the source directory of withSource.
+var builds struct {
+	sync.Mutex
+
+	dir  string
+	done map[string]bool
+}
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "holdfast-upgrade")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(dir)
+	builds.dir, builds.done = dir, map[string]bool{}
+	m.Run()
+}
+
+// buildOnce returns the directory of a name, which build fills for the first test that needs it.
+func buildOnce(t *testing.T, name string, build func(dir string)) string {
+	builds.Lock()
+	defer builds.Unlock()
+	dir := filepath.Join(builds.dir, name)
+	if !builds.done[name] {
+		must(t, os.RemoveAll(dir))
+		build(dir)
+		builds.done[name] = true
+	}
+	return dir
+}
+
+// withSource unpacks a revision from git history. The caller holds the mutex of builds.
+func withSource(t *testing.T, release string, use func(source string)) {
 	source, err := harness.Unpack(t.Context(), moduleRoot, release)
 	must(t, err)
 	defer func() { must(t, os.RemoveAll(source)) }()
-	bin, err := process.Build(t.Context(), source, t.TempDir())
-	must(t, err)
-	return bin
+	use(source)
 }
 
-// buildMu guards the source directory of buildRelease.
-var buildMu sync.Mutex
+// buildRelease returns the binary of a revision from git history.
+func buildRelease(t *testing.T, release string) string {
+	return filepath.Join(buildOnce(t, release, func(dir string) {
+		withSource(t, release, func(source string) { buildBinary(t, source, dir) })
+	}), "holdfast")
+}
+
+// buildCurrent returns the binary of the working tree.
+func buildCurrent(t *testing.T) string {
+	return filepath.Join(buildOnce(t, "current", func(dir string) { buildBinary(t, moduleRoot, dir) }), "holdfast")
+}
+
+func buildBinary(t *testing.T, source, dir string) {
+	_, err := process.Build(t.Context(), source, dir)
+	must(t, err)
+}
+
+func run(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+}
 
 // newCluster prepares stopped nodes of a binary and prints their logs if the test fails.
 func newCluster(t *testing.T, bin string, nodes int, args ...string) *process.Cluster {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 	"github.com/holdfast-mq/holdfast/testenv/internal/jobload"
 	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
@@ -28,28 +28,19 @@ const (
 )
 
 // TestRollbackLosesNothing holds the feature level, upgrades one node at a time, and returns to the release in the same way.
-// Jobs, workflows and output run throughout, so this finds what a new feature stores without checking its level.
+// It then upgrades again, and releases the hold. The release's libraries run jobs, workflows and output throughout, so this
+// finds what a new feature stores without checking its level.
 func TestRollbackLosesNothing(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, release string) {
-		level := levelOf(t, release)
-		if level < outputLevel {
-			t.Skip("a return is promised from release 0.7.0 on")
-		}
-		current, err := process.Build(t.Context(), moduleRoot, t.TempDir())
-		must(t, err)
-		old, library := buildRelease(t, release), filepath.Join(t.TempDir(), "load")
-		build := exec.CommandContext(t.Context(), "go", "build", "-o", library, "./programs/load")
-		build.Dir = filepath.Join(moduleRoot, "testenv", "clients")
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("building the library's load: %v\n%s", err, out)
-		}
-		for name, nodes := range map[string]int{"three nodes": 3, "one node": 1} {
-			t.Run(name, func(t *testing.T) {
-				c := processtest.New(t, process.Config{Bin: old, Nodes: nodes, Args: []string{"--disk-ballast", "0"}})
-				(&rollback{rollout: rollout{t: t, c: c, level: level}, old: old, current: current}).run(library)
-			})
-		}
-	})
+	release := previousRelease(t)
+	old, current, tree := buildRelease(t, release), buildCurrent(t), buildLibraries(t, release)
+	for name, nodes := range map[string]int{"three nodes": 3, "one node": 1} {
+		t.Run(name, func(t *testing.T) {
+			c := processtest.New(t, process.Config{Bin: old, Nodes: nodes, Args: []string{"--disk-ballast", "0"}})
+			r := &rollback{rollout: rollout{t: t, c: c}, old: old, current: current}
+			r.hold(levelOf(t, release))
+			r.run(tree)
+		})
+	}
 }
 
 // A rollback is the upgrade of one cluster, and its return.
@@ -60,30 +51,43 @@ type rollback struct {
 	load         *jobload.Load
 }
 
-func (r *rollback) run(library string) {
+func (r *rollback) run(tree string) {
 	t, first := r.t, r.c.Nodes[0]
-	for _, n := range r.c.Nodes {
-		n.Env = []string{fmt.Sprint("HOLDFAST_MAX_FEATURE_LEVEL=", r.level)}
-	}
 	must(t, processtest.Boot(t.Context(), r.c))
 	var err error
 	r.load, err = jobload.Start(t.Context(), jobload.Config{
-		URLs: strings.Split(r.c.URLs(), ","), Rate: rollbackRate, Seed: 1, Workflows: true, Library: library, Dir: t.TempDir(),
+		URLs: strings.Split(r.c.URLs(), ","), Rate: rollbackRate, Seed: 1, Workflows: true,
+		Library: tree + "/bin/load", Dir: t.TempDir(),
 	})
 	must(t, err)
 	defer r.load.Close()
+	r.libraries = startLibraries(t, tree, r.c.URLs())
 	r.runStage()
 
 	r.install(r.current)
 	verifyReplicas(t, first)
-	checkStored := storeEveryKind(t, connect(t, first.Client))
+	stored := writeSets(t, connect(t, first.Client), r.level, "held")
 	records := countMessages(t, connect(t, first.Client), libraryHistory)
 	backup := filepath.Join(t.TempDir(), "backup")
 	runCommand(t, r.current, "backup", backup, "--admin", first.Admin)
 
 	r.install(r.old)
-	checkStored(connect(t, first.Client))
+	stored.check(t, connect(t, first.Client))
+
+	r.install(r.current)
+	for _, n := range r.c.Nodes {
+		n.Env = nil
+		restartWith(t, n, r.current)
+		must(t, r.c.WaitReady(bounded(t)))
+	}
+	r.awaitLevel(replication.FeatureLevel)
+	r.runStage()
+	r.libraries.finish(t, connect(t, first.Client))
 	r.checkLoad()
+	verifyReplicas(t, first)
+	restartWith(t, first, r.old)
+	wantRejected(t, first, "its cluster is at feature level") // and not a failed disk
+	r.c.Close()
 
 	restored := newCluster(t, r.old, 1)
 	dataDir := filepath.Join(restored.Dir, first.ID)
@@ -93,8 +97,7 @@ func (r *rollback) run(library string) {
 	if got := countMessages(t, js, libraryHistory); got < records || records == 0 {
 		t.Errorf("the restored history has %d records, and had %d before the backup", got, records)
 	}
-	checkStored(js)
-	checkNoReturn(t, restored, r.old, r.current)
+	stored.check(t, js)
 }
 
 // install restarts one node at a time with a binary, and lets it lead under the load.
@@ -118,6 +121,7 @@ func (r *rollback) runStage() {
 		}
 		return nil
 	})
+	r.libraries.awaitProgress(r.t)
 }
 
 func (r *rollback) checkLoad() {
@@ -134,39 +138,31 @@ func (r *rollback) checkLoad() {
 	}
 }
 
-// storeEveryKind stores the rows that the load does not cause. check continues them.
-func storeEveryKind(t *testing.T, js jetstream.JetStream) (check func(jetstream.JetStream)) {
-	history, steps, journals := writeHistory(t, js, "HELD"), writeSteps(t, js, "heldsteps"), writeJournals(t, js, "heldjournals")
-	options, output, holds := writeOptions(t, js, "heldoptions"), writeOutput(t, js, "heldoutput"), writeHolds(t, js, "heldholds")
-	return func(js jetstream.JetStream) {
-		history.check(t, js)
-		steps.check(t, js)
-		options.check(t, js)
-		output.check(t, js)
-		holds.check(t, js)
-		journals.check(t, js)
-	}
-}
-
-// checkNoReturn upgrades a single node without a hold. The release must then reject the data, and not report a failed disk.
-func checkNoReturn(t *testing.T, c *process.Cluster, old, current string) {
-	n := c.Nodes[0]
-	restartWith(t, n, current)
-	must(t, c.WaitReady(bounded(t)))
-	verifyReplicas(t, n)
-	restartWith(t, n, old)
+// wantRejected expects a starting node to exit with code 2, and with these texts in its last line.
+func wantRejected(t *testing.T, n *process.Node, texts ...string) {
+	t.Helper()
 	code, err := n.Exited(bounded(t))
-	if log := n.Log(1000); code != 2 || err != nil || !strings.Contains(log, "its cluster is at feature level") {
-		t.Errorf("the release exited with code %d (%v), want 2 and the feature level:\n%s", code, err, log)
+	must(t, err)
+	last := n.Events(1)
+	for _, text := range texts {
+		if code != 2 || !strings.Contains(last, text) {
+			t.Fatalf("%s has exited with code %d, want 2 and %q: %s", n.ID, code, text, last)
+		}
 	}
 }
 
-func restartWith(t *testing.T, n *process.Node, binary string) {
+// stop expects a graceful shutdown.
+func stop(t *testing.T, n *process.Node) {
 	t.Helper()
 	must(t, n.Stop())
 	if code, err := n.Exited(bounded(t)); code != 0 || err != nil {
 		t.Fatalf("stopping %s: exit code %d, %v", n.ID, code, err)
 	}
+}
+
+func restartWith(t *testing.T, n *process.Node, binary string) {
+	t.Helper()
+	stop(t, n)
 	n.SetBinary(binary)
 	must(t, n.Start())
 }

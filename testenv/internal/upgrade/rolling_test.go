@@ -12,136 +12,93 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
+	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
-// TestRollingUpgradeLosesNothing replaces the binary of one node at a time, with clients on every node.
+// TestRollingUpgradeLosesNothing replaces the binary of one node at a time, with stock clients on every node and with the
+// libraries of the previous release.
 func TestRollingUpgradeLosesNothing(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, release string) {
-		current, err := process.Build(t.Context(), moduleRoot, t.TempDir())
-		must(t, err)
-		old, level := buildRelease(t, release), levelOf(t, release)
-		t.Run("three nodes", func(t *testing.T) {
-			(&rollout{t: t, c: newCluster(t, old, 3), level: level}).upgradeTo(current)
+	release := previousRelease(t)
+	current, tree := buildCurrent(t), buildLibraries(t, release)
+	for name, cfg := range map[string]process.Config{"three nodes": {Nodes: 3}, "three copies on four nodes": fourNodes()} {
+		t.Run(name, func(t *testing.T) {
+			r := newRollout(t, release, cfg)
+			r.start()
+			r.libraries = startLibraries(t, tree, r.c.URLs())
+			js, nodes := r.clients[0].js, r.c.Nodes
+			old := writeSets(t, js, r.level, "old")
+			for i, n := range nodes {
+				restartWith(t, n, current)
+				must(t, r.c.WaitReady(bounded(t)))
+				state := fmt.Sprintf("%d of %d nodes upgraded", i+1, len(nodes))
+				r.checkService(n, state)
+				if i < len(nodes)-1 {
+					r.checkMixed(i, state)
+				}
+			}
+			r.awaitLevel(replication.FeatureLevel)
+			r.checkService(nodes[0], fmt.Sprint("feature level ", replication.FeatureLevel))
+			old.check(t, js)
+			verifyReplicas(t, nodes[0])
+			r.checkClients()
 		})
-		if level >= historyLevel { // each restart moves copies between nodes of both releases
-			t.Run("three copies on four nodes", func(t *testing.T) {
-				c := newCluster(t, old, 4, "--copies", "3", "--groups", "2")
-				(&rollout{t: t, c: c, level: level, placed: true}).upgradeTo(current)
-			})
-		}
-	})
+	}
+}
+
+// fourNodes is a cluster in which each restart moves copies between nodes.
+func fourNodes() process.Config {
+	return process.Config{Nodes: 4, Args: []string{"--copies", "3", "--groups", "2"}}
 }
 
 // A rollout is the upgrade of one cluster.
 type rollout struct {
 	t      *testing.T
 	c      *process.Cluster
-	level  int  // of the old release
+	level  int  // of the cluster before the upgrade
 	placed bool // not every node holds every group
 
 	clients   []*client
-	jobs      []jobSet
-	histories []historySet
-	steps     []stepSet
-	journals  []journalSet
-	options   []optionSet
-	outputs   []outputSet
-	holds     []holdSet
+	libraries libraries
 }
 
-func (r *rollout) upgradeTo(current string) {
-	t, nodes := r.t, r.c.Nodes
-	r.start()
-	for i, n := range nodes {
-		restartWith(t, n, current)
-		must(t, r.c.WaitReady(bounded(t)))
-		state := fmt.Sprintf("%d of %d nodes upgraded", i+1, len(nodes))
-		r.checkService(n, state)
-		if i < len(nodes)-1 {
-			r.checkMixed(i, state)
-		}
+// newRollout prepares stopped nodes of a release.
+func newRollout(t *testing.T, release string, cfg process.Config) *rollout {
+	cfg.Bin, cfg.Args = buildRelease(t, release), append(cfg.Args, "--disk-ballast", "0")
+	return &rollout{
+		t: t, c: processtest.NewWithDefaults(t, cfg), level: levelOf(t, release), placed: slices.Contains(cfg.Args, "--copies"),
 	}
-	r.checkUpgraded()
 }
 
-// start runs the old release, and stores what the upgraded cluster must continue.
-func (r *rollout) start() {
-	t := r.t
-	must(t, r.c.StartAll())
-	must(t, r.c.WaitReady(bounded(t)))
+// hold keeps the cluster at a level, from the next start of each node on.
+func (r *rollout) hold(level int) {
+	r.level = level
 	for _, n := range r.c.Nodes {
-		cl := startClient(t, n)
+		n.Env = []string{fmt.Sprint("HOLDFAST_MAX_FEATURE_LEVEL=", level)}
+	}
+}
+
+// start runs the nodes, with a client on each.
+func (r *rollout) start() {
+	must(r.t, processtest.Boot(r.t.Context(), r.c))
+	for _, n := range r.c.Nodes {
+		cl := startClient(r.t, n)
 		r.clients = append(r.clients, cl)
 		if r.level >= historyLevel {
-			cl.startCopies(t)
+			cl.startCopies(r.t)
 		}
 	}
 	r.checkService(r.c.Nodes[0], "no node upgraded")
-	if r.level >= jobsLevel {
-		r.jobs = append(r.jobs, writeJobs(t, r.clients[0].js, ""))
-	}
-	if r.level >= historyLevel {
-		r.histories = append(r.histories, writeHistory(t, r.clients[0].js, "OLD"))
-	}
-	if r.level >= stepsLevel {
-		r.steps = append(r.steps, writeSteps(t, r.clients[0].js, "oldsteps"))
-	}
-	if r.level >= journalLevel {
-		r.journals = append(r.journals, writeJournals(t, r.clients[0].js, "oldjournals"))
-	}
-	if r.level >= optionsLevel {
-		r.options = append(r.options, writeOptions(t, r.clients[0].js, "oldoptions"))
-	}
-	if r.level >= outputLevel {
-		r.outputs = append(r.outputs, writeOutput(t, r.clients[0].js, "oldoutput"))
-		r.holds = append(r.holds, writeHolds(t, r.clients[0].js, "oldholds"))
-	}
 }
 
-// checkMixed begins with the leader that was upgraded last, and ends with an old one, which is the next to stop.
+// checkMixed lets the leader that was upgraded last store every kind of job. An old leader, which is the next to stop,
+// must continue them.
 func (r *rollout) checkMixed(last int, state string) {
-	t, cl := r.t, r.clients[last]
-	onOldLeader := func() {} // continues what the new leader has stored
-	switch {
-	case r.level == firstLevel:
-		cl.checkGated(t)
-	case r.level < historyLevel:
-		cl.checkJobControlGated(t)
-		cl.checkWorkflowsGated(t, &r.jobs[0])
-	case r.level < stepsLevel:
-		set := writeHistory(t, cl.js, fmt.Sprint("MIXED", last))
-		if cl.checkStepsRejected(t, &set); !r.placed { // otherwise the queue may have an old leader
-			cl.checkStepsGated(t, &set)
-		}
-		onOldLeader = func() {
-			cl.checkStepsRejected(t, &set)
-			set.check(t, cl.js)
-		}
-	default:
-		history, steps := writeHistory(t, cl.js, fmt.Sprint("MIXED", last)), writeSteps(t, cl.js, fmt.Sprint("steps", last))
-		var journals []journalSet
-		if r.level >= journalLevel {
-			journals = append(journals, writeJournals(t, cl.js, fmt.Sprint("journals", last)))
-		}
-		var outputs []outputSet
-		if r.level >= outputLevel {
-			outputs = append(outputs, writeOutput(t, cl.js, fmt.Sprint("output", last)))
-		}
-		onOldLeader = func() {
-			for _, set := range outputs {
-				set.check(t, cl.js)
-			}
-			history.check(t, cl.js)
-			steps.check(t, cl.js)
-			for _, set := range journals {
-				set.check(t, cl.js)
-			}
-		}
-	}
+	t, js := r.t, r.clients[last].js
+	stored := writeSets(t, js, r.level, fmt.Sprint("mixed", last))
 	r.checkService(r.c.Nodes[last+1], state)
-	onOldLeader()
+	stored.check(t, js)
 	for _, n := range r.c.Nodes[:last+1] {
 		if got := featureLevel(t, n); got != r.level {
 			t.Fatalf("%s: %s reports feature level %d, want %d while old nodes run", state, n.ID, got, r.level)
@@ -149,50 +106,28 @@ func (r *rollout) checkMixed(last int, state string) {
 	}
 }
 
-func (r *rollout) checkUpgraded() {
-	t, first := r.t, r.clients[0]
+func (r *rollout) awaitLevel(want int) {
+	r.t.Helper()
 	for _, n := range r.c.Nodes {
-		poll.Until(t, func() error {
-			if got := featureLevel(t, n); got != replication.FeatureLevel {
-				return fmt.Errorf("%s reports feature level %d, want %d", n.ID, got, replication.FeatureLevel)
+		poll.Until(r.t, func() error {
+			if got := featureLevel(r.t, n); got != want {
+				return fmt.Errorf("%s reports feature level %d, want %d", n.ID, got, want)
 			}
 			return nil
 		})
 	}
-	r.checkService(r.c.Nodes[0], fmt.Sprint("feature level ", replication.FeatureLevel))
-	first.checkUngated(t)
-	for _, set := range r.jobs {
-		first.checkJobControl(t)
-		set.check(t, first.js)
-		first.checkWorkflows(t, &set)
-	}
-	for _, set := range r.histories {
-		set.check(t, first.js)
-		first.checkSteps(t, &set)
-	}
-	for _, set := range r.steps {
-		set.check(t, first.js)
-	}
-	for _, set := range r.options {
-		set.check(t, first.js)
-	}
-	for _, set := range r.outputs {
-		set.check(t, first.js)
-	}
-	for _, set := range r.holds {
-		set.check(t, first.js)
-	}
-	for _, set := range r.journals {
-		set.check(t, first.js)
-	}
-	verifyReplicas(t, r.c.Nodes[0])
+}
+
+// checkClients ends the load, and expects everything that was confirmed to have been processed, and to be remembered.
+func (r *rollout) checkClients() {
 	for _, cl := range r.clients {
 		cl.stopPublishing()
 	}
+	r.libraries.finish(r.t, r.clients[0].js)
 	for _, cl := range r.clients {
-		cl.checkWorker(t)
-		cl.checkDuplicates(t)
-		cl.checkCopies(t)
+		cl.checkWorker(r.t)
+		cl.checkDuplicates(r.t)
+		cl.checkCopies(r.t)
 	}
 }
 
@@ -202,6 +137,7 @@ func (r *rollout) checkService(leader *process.Node, state string) {
 	for _, cl := range r.clients {
 		cl.checkService(r.t)
 	}
+	r.libraries.awaitProgress(r.t)
 	must(r.t, r.c.WaitReady(bounded(r.t)))
 }
 

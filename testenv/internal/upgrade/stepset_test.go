@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -174,8 +175,10 @@ func (q queue) addPack(prefix, headers string) {
 
 func (q queue) sendPack(subject, id string, entries [][]string) {
 	q.t.Helper()
-	m := coalesced(subject, slices.Concat(entries...)...)
-	m.Header = nats.Header{"Holdfast-Jobs": {strconv.Itoa(len(entries))}, "Nats-Msg-Id": {id}}
+	m := &nats.Msg{Subject: subject, Header: nats.Header{"Holdfast-Jobs": {strconv.Itoa(len(entries))}, "Nats-Msg-Id": {id}}}
+	for _, field := range slices.Concat(entries...) {
+		m.Data = append(binary.BigEndian.AppendUint32(m.Data, uint32(len(field))), field...)
+	}
 	reply, err := q.js.Conn().RequestMsgWithContext(bounded(q.t), m)
 	if must(q.t, err); strings.Contains(strings.ToLower(string(reply.Data)), "err") {
 		q.t.Fatalf("a coalesced message to %s: %q", subject, reply.Data)
