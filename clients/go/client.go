@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"errors"
 	"log/slog"
+	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -98,7 +100,16 @@ func (c *Client) checkOptions() error {
 	if err := c.errorFields.secrets.check(); err != nil {
 		return err
 	}
-	return checkCompat()
+	return rejectCompat()
+}
+
+// rejectCompat returns an error if HOLDFAST_COMPAT is set, because ignoring it would change a program's results silently.
+func rejectCompat() error {
+	if strings.TrimSpace(os.Getenv("HOLDFAST_COMPAT")) == "" {
+		return nil
+	}
+	return invalidf("HOLDFAST_COMPAT is no longer supported; " +
+		"follow the upgrade steps of 0.9.0 in the changelog, and then unset the variable")
 }
 
 func newClient(options []ClientOption) *Client {

@@ -84,7 +84,7 @@ func decode[T any](data []byte) (T, error) {
 		*raw = bytes.Clone(bytes.Trim(data, jsonSpace))
 		return value, nil
 	}
-	if factsOf(reflect.TypeFor[T]()).holdsInterface && hasLongNumber(data) && !compatEnabled(compatLargeIntegers) {
+	if factsOf(reflect.TypeFor[T]()).holdsInterface && hasLongNumber(data) {
 		decoder := json.NewDecoder(bytes.NewReader(data))
 		decoder.UseNumber()
 		err := decoder.Decode(&value)
@@ -127,8 +127,8 @@ func factsOf(t reflect.Type) typeFacts {
 // largeIntegerHint returns an explanation if a handler panicked because it asserted that a large integer is a float64.
 func largeIntegerHint(panicked any) string {
 	if err, ok := panicked.(*runtime.TypeAssertionError); ok && (strings.HasSuffix(err.Error(), "is int64, not float64") ||
-		strings.HasSuffix(err.Error(), "is json.Number, not float64")) && !compatEnabled(compatLargeIntegers) {
-		return " (an integer that a float64 would round keeps its value; HOLDFAST_COMPAT=large-integers rounds it)"
+		strings.HasSuffix(err.Error(), "is json.Number, not float64")) {
+		return " (an integer that a float64 would round keeps its value; decode it into a float64 to round it)"
 	}
 	return ""
 }

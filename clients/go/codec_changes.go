@@ -23,8 +23,8 @@ func (t *Task[A, R]) encodeArgs(c *Client, args *A) ([]byte, error) {
 	}
 	switch {
 	case changed == nil:
-	case c.strict, changed.losesContent && !compatEnabled(compatValues):
-		return nil, c.errForChange(changed)
+	case c.strict, changed.losesContent:
+		return nil, changed.explain()
 	default:
 		c.warnOfChange(&t.template, "the arguments", changed)
 	}
@@ -38,7 +38,7 @@ func (c *Client) encodeValue(task *Request, what string, value any) ([]byte, err
 	switch {
 	case changed == nil:
 	case c.strict:
-		return nil, c.errForChange(changed)
+		return nil, changed.explain()
 	default:
 		c.warnOfChange(task, what, changed)
 	}
@@ -47,14 +47,6 @@ func (c *Client) encodeValue(task *Request, what string, value any) ([]byte, err
 
 func (j *Job) encodeStep(name string, value any) ([]byte, error) {
 	return j.client.encodeValue(j.handler.task, "the value of step "+name, value)
-}
-
-// errForChange returns the error that rejects a value which JSON would change.
-func (c *Client) errForChange(changed *jsonChange) error {
-	if c.strict {
-		return changed.explain()
-	}
-	return fmt.Errorf("%w; HOLDFAST_COMPAT=values sends them anyway", changed.explain())
 }
 
 func (c *Client) warnOfChange(task *Request, what string, changed *jsonChange) {
@@ -85,8 +77,9 @@ func encodeAndInspect(value any) ([]byte, *jsonChange, error) {
 	if err != nil || value == nil {
 		return data, nil, err
 	}
-	// Each change leaves one of these traces, so most values need no inspection.
-	if bytes.Contains(data, []byte(`\ufffd`)) ||
+	// Each change leaves one of these traces, so most values need no inspection. An invalid byte becomes U+FFFD, which
+	// encoding/json escapes up to Go 1.26, and writes as it is from Go 1.27 on.
+	if bytes.Contains(data, []byte(`\ufffd`)) || bytes.Contains(data, []byte("\ufffd")) ||
 		(factsOf(reflect.TypeOf(value)).mayLoseContent && bytes.Contains(data, []byte("{}"))) {
 		return data, findChange(reflect.ValueOf(value), 0), nil
 	}

@@ -20,7 +20,7 @@ func loggingClient(create func(...ClientOption) *TestClient) (*TestClient, *stri
 	return create(WithLogger(slog.New(slog.NewTextHandler(log, nil)))), log
 }
 
-// A valueMaker makes random values that release 0.4.0 could send, and notes what JSON does to them.
+// A valueMaker makes random values that encoding/json accepts, and notes what JSON does to them.
 type valueMaker struct {
 	*rand.Rand
 
@@ -93,29 +93,23 @@ func travel(ctx context.Context, c *TestClient, way string, value any) (arrived 
 	return arrived, err
 }
 
-// Release 0.4.0 used json.Marshal and json.Unmarshal and nothing else. Release 0.5.0 differs only in large integers.
-func TestValuesArriveAsOnAnEarlierRelease(t *testing.T) {
+func TestValuesArriveAsEncodingJSONWritesThem(t *testing.T) {
 	ways := []string{"arguments", "result", "step", "signal", "message"}
-	for seed := range 900 {
-		compat, way := []string{"", "values", "0.4"}[seed/len(ways)%3], ways[seed%len(ways)]
-		t.Setenv("HOLDFAST_COMPAT", compat)
+	for seed := range 600 {
+		way := ways[seed%len(ways)]
 		m := &valueMaker{Rand: rand.New(rand.NewPCG(uint64(seed), 0))}
 		value := m.value(3)
 		data := must(json.Marshal(value))
-		if way == "result" && value == (struct{}{}) { // every release takes it for no result
+		if way == "result" && value == (struct{}{}) { // it counts as no result
 			data = []byte("null")
 		}
-		var want any
-		equal(t, json.Unmarshal(data, &want), nil)
-		if compat != "0.4" {
-			want = withExactIntegers(data)
-		}
+		want := withExactIntegers(data)
 
 		c, log := loggingClient(NewTestClient)
 		for range 2 {
 			got, err := travel(t.Context(), c, way, value)
-			if way == "arguments" && m.losesContent && compat == "" {
-				wantError(t, err, ErrInvalid, "HOLDFAST_COMPAT=values")
+			if way == "arguments" && m.losesContent {
+				wantError(t, err, ErrInvalid, "has no exported field")
 				continue
 			}
 			warnings := strings.Count(log.String(), "JSON changes")
@@ -130,7 +124,7 @@ func TestValuesArriveAsOnAnEarlierRelease(t *testing.T) {
 	}
 }
 
-// withExactIntegers decodes JSON as release 0.5.0 did.
+// withExactIntegers decodes JSON without rounding an integer.
 func withExactIntegers(data []byte) (value any) {
 	decoder := json.NewDecoder(strings.NewReader(string(data)))
 	decoder.UseNumber()
@@ -151,11 +145,12 @@ func TestWarningNamesTheChangeOfEachTask(t *testing.T) {
 	equal(t, strings.Count(log.String(), want), 2)
 }
 
-func TestCompatSendsArgumentsThatOnlyAnotherTypeCanDecode(t *testing.T) {
-	t.Setenv("HOLDFAST_COMPAT", "values")
-	type args struct{ Label fmt.Stringer }
-	c, log := loggingClient(NewTestClient)
-	must(NewTask[args, any]("Q", "label").Enqueue(t.Context(), c.Client, args{time.Second}))
-	equal(t, NewTask[map[string]int, any]("Q", "label").Enqueued(c)[0].Args["Label"], int(time.Second))
-	equal(t, strings.Count(log.String(), "a worker could not decode"), 1)
+// encoding/json replaces an invalid byte differently in Go 1.26 and 1.27. The race tests use the later version.
+func TestInvalidUTF8IsFound(t *testing.T) {
+	for text, invalid := range map[string]bool{"caf\xe9": true, "\ufffd": false, `\ufffd`: false} {
+		for _, value := range []any{text, map[string]int{text: 1}, struct{ Names []string }{[]string{text}}} {
+			_, changed, err := encodeAndInspect(value)
+			equal(t, []any{changed != nil, err}, []any{invalid, nil})
+		}
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 )
@@ -67,8 +66,7 @@ type JobError struct {
 	fields string
 }
 
-// Fields returns the JSON object of the job's last error, like [StepFailedError.Fields]. It is {} if there are none, and
-// on a server before 0.6.0.
+// Fields returns the JSON object of the job's last error, like [StepFailedError.Fields]. It is {} if there are none.
 func (e *JobError) Fields() json.RawMessage { return json.RawMessage(cmp.Or(e.fields, noFields)) }
 
 func (e *JobError) Error() string {
@@ -196,24 +194,11 @@ func withConsequence(err error, consequence string) error {
 // errTransient marks a failure after which the same request is sent again. Callers of the package never see it.
 var errTransient = errors.New("temporary failure")
 
-var errNoWorkflows = fmt.Errorf(
-	"%w: workflows and failure tasks need Holdfast 0.5.0 or later (feature level 12) on every node", ErrTooOld)
-
-// oldServerRejection matches the errors with which Holdfast 0.4.0 rejects the requests of a [Queue] and [Task.ByUnique].
-var oldServerRejection = regexp.MustCompile(`unknown field "(task|unique)"|^invalid "view"`)
-
 // apiError is an error in a reply of the server.
 type apiError struct {
 	Code        int    `json:"err_code"`
 	Description string `json:"description"`
 	Reason      string `json:"reason"`
-}
-
-// hasReason reports whether the error has the given reason. A server before 0.6.0 sends no reasons, so then it looks for
-// the phrase in the description.
-func (e *apiError) hasReason(reason, phrase string) bool {
-	hasPhrase := e.Reason == "" && strings.Contains(e.Description, phrase)
-	return e.Reason == reason || hasPhrase
 }
 
 // A parentEndedError means that the server has rejected the children of a run, because that run has lost its lease.
@@ -228,7 +213,6 @@ func (e tenantFullError) Error() string      { return string(e) }
 func (tenantFullError) Is(target error) bool { return target == ErrTenantFull }
 
 const (
-	codeBadRequest      = 10003
 	codeUnavailable     = 10008
 	codeNoResources     = 10023
 	codeNotFound        = 10037
@@ -244,48 +228,21 @@ func (e *apiError) classify(queue string) error {
 		return fmt.Errorf("%w: %s", errTransient, e.Description)
 	case e.Code == codeNotFound:
 		return fmt.Errorf("%w in queue %s: %s", ErrUnknownJob, queue, e.Description)
-	case e.Code == codeBadRequest && e.hasReason("tenant_required", "each job needs a tenant"):
+	case e.Reason == "tenant_required":
 		return invalidf("%s", e.Description)
-	case e.Code == codeBadRequest && e.hasReason("lease_lost", "lease lost"):
+	case e.Reason == "lease_lost":
 		return fmt.Errorf("%w: %w", ErrRejected, parentEndedError(e.Description))
 	case e.Reason == "tenant_full":
 		return fmt.Errorf("%w: %w", ErrRejected, tenantFullError(e.Description))
-	case e.Code == codeNoStream && e.hasReason("queue_case", "differs only in case"):
+	case e.Code == codeNoStream && e.Reason == "queue_case":
 		return fmt.Errorf("%w: %s", ErrNoQueue, e.Description)
 	case e.Code == codeNoStream:
 		return fmt.Errorf(`%w is named %s (case matters); enqueue a job, or run "holdfast queue add %[2]s"`,
 			ErrNoQueue, queue)
-	case e.Reason == "feature_level", e.Reason == "unsupported":
+	case e.Reason == "feature_level": // the description has the remedy
 		return fmt.Errorf("%w: %s", ErrTooOld, e.Description)
-	case e.Reason == "":
-		return e.classifyByPhrase()
+	case e.Reason == "unsupported":
+		return fmt.Errorf("%w: %s; upgrade every node", ErrTooOld, e.Description)
 	}
 	return fmt.Errorf("%w: %s", ErrRejected, e.Description)
-}
-
-// levelIsHeld reports whether an operator keeps the cluster at an earlier feature level. The server's text then has the
-// remedy, and an upgrade is none.
-func levelIsHeld(err error) bool {
-	return errors.Is(err, ErrTooOld) && strings.Contains(err.Error(), "--max-feature-level")
-}
-
-// classifyByPhrase classifies an error without a reason. Its text shows whether a server before 0.6.0 lacks a feature.
-func (e *apiError) classifyByPhrase() error {
-	switch {
-	case strings.Contains(e.Description, `unknown field "topic"`), strings.Contains(e.Description, "feature level 12"):
-		return errNoWorkflows
-	case oldServerRejection.MatchString(e.Description):
-		return errNoManagement
-	case e.tooOld():
-		return fmt.Errorf("%w: this library needs Holdfast 0.4.0 or later (feature level 11) on every node: %s",
-			ErrTooOld, e.Description)
-	}
-	return fmt.Errorf("%w: %s", ErrRejected, e.Description)
-}
-
-func (e *apiError) tooOld() bool {
-	has := func(text string) bool { return strings.Contains(e.Description, text) }
-	lacksJobs := has(hdrJobs) && !strings.HasPrefix(e.Description, "coalesced message")
-	lacksFeature := has("feature level") || has("not supported by this version") || lacksJobs
-	return has(`unknown field "follow"`) || (e.Code == codeBadRequest && lacksFeature)
 }

@@ -75,7 +75,7 @@ func (s *LinkSigner) Sign(method string, path []string, lifetime time.Duration, 
 var optionHeader = regexp.MustCompile(`^(?:x-holdfast|holdfast|nats)-(.+)`)
 
 // SignLink returns a link that enqueues jobs of the task, with the task's options. The query may be nil. It has further
-// parameters, which override those options. The queue must exist already. It needs a gateway of Holdfast 0.8.0.
+// parameters, which override those options. The queue must exist already.
 func (t *Task[A, R]) SignLink(signer *LinkSigner, lifetime time.Duration, query url.Values) (string, error) {
 	if t.template.err != nil {
 		return "", t.template.err

@@ -4,11 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -26,7 +24,7 @@ const (
 )
 
 // A Queue manages a queue, and creates it if it is missing. Its calls reach the jobs of all tenants, and need permissions
-// that producers and workers lack; [ErrPermission] names the subject to allow. They need Holdfast 0.5.0.
+// that producers and workers lack; [ErrPermission] names the subject to allow.
 type Queue struct {
 	client *Client
 	name   string
@@ -86,7 +84,7 @@ type BurstSettings struct {
 	Service string
 }
 
-// ConfigureBursts is like [Queue.Configure], for the bursts of the rates. It needs Holdfast 0.7.0.
+// ConfigureBursts is like [Queue.Configure], for the bursts of the rates.
 func (q *Queue) ConfigureBursts(ctx context.Context, s BurstSettings) error {
 	request := apiRequest{Service: s.Service, Consumer: map[string]any{}}
 	for key, jobs := range map[string]int{"holdfast.burst": s.Burst, "holdfast.tenant_burst": s.TenantBurst} {
@@ -99,12 +97,7 @@ func (q *Queue) ConfigureBursts(ctx context.Context, s BurstSettings) error {
 			request.Consumer[key] = strconv.Itoa(jobs)
 		}
 	}
-	err := q.configure(ctx, request)
-	unknownSetting := errors.Is(err, ErrRejected) && strings.Contains(err.Error(), `cannot change "holdfast.`)
-	if unknownSetting || errors.Is(err, ErrTooOld) {
-		return fmt.Errorf("%w: bursts need Holdfast 0.7.0 or later on every node", ErrTooOld)
-	}
-	return err
+	return q.configure(ctx, request)
 }
 
 // HistorySettings are the changes of [Queue.ConfigureHistory]. A field with its zero value leaves the setting as it is.
@@ -113,7 +106,7 @@ type HistorySettings struct {
 
 	// MaxRecords is how many records are kept, however young they are. A new queue has 1,000,000. -1 removes the limit.
 	MaxRecords int
-	// LargeResults says whether a task may return 256 KiB, as a workflow may, instead of 64 KiB. It needs Holdfast 0.8.0.
+	// LargeResults says whether a task may return 256 KiB, as a workflow may, instead of 64 KiB.
 	LargeResults *bool
 }
 
@@ -126,19 +119,13 @@ func (q *Queue) ConfigureHistory(ctx context.Context, s HistorySettings) error {
 	if s.MaxRecords != 0 {
 		request.History = map[string]any{"max_msgs": s.MaxRecords}
 	}
-	if s.LargeResults == nil {
-		return q.configure(ctx, request)
+	if s.LargeResults != nil {
+		request.Queue = map[string]any{keyLargeResults: nil}
+		if *s.LargeResults {
+			request.Queue[keyLargeResults] = "true"
+		}
 	}
-	request.Queue = map[string]any{keyLargeResults: nil}
-	if *s.LargeResults {
-		request.Queue[keyLargeResults] = "true"
-	}
-	err := q.configure(ctx, request)
-	unknownSetting := errors.Is(err, ErrRejected) && strings.Contains(err.Error(), keyLargeResults)
-	if (unknownSetting || errors.Is(err, ErrTooOld)) && !levelIsHeld(err) {
-		return fmt.Errorf("%w: LargeResults needs Holdfast 0.8.0 or later on every node", ErrTooOld)
-	}
-	return err
+	return q.configure(ctx, request)
 }
 
 // configure changes settings, and logs the server's warnings about them.
@@ -399,10 +386,5 @@ func (q *Queue) call(ctx context.Context, verb string, request apiRequest, reply
 			err = q.client.callAPI(ctx, verb, q.name, &request, reply)
 		}
 	}
-	if errors.Is(err, ErrTooOld) && !levelIsHeld(err) {
-		return errNoManagement
-	}
 	return err
 }
-
-var errNoManagement = fmt.Errorf("%w: this call needs Holdfast 0.5.0 or later on every node", ErrTooOld)

@@ -2,10 +2,7 @@ package holdfast
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -21,7 +18,7 @@ const (
 	erasePoll      = 250 * time.Millisecond
 )
 
-// A TenantHandle manages one tenant of a queue. Its calls need the permissions of a [Queue], and Holdfast 0.8.0.
+// A TenantHandle manages one tenant of a queue. Its calls need the permissions of a [Queue].
 type TenantHandle struct {
 	queue *Queue
 	name  string
@@ -31,12 +28,12 @@ type TenantHandle struct {
 func (q *Queue) Tenant(name string) *TenantHandle { return &TenantHandle{queue: q, name: name} }
 
 // SetTenantMaxJobs limits the stored jobs of each tenant that has no limit of its own; see [ErrTenantFull]. -1 removes the
-// limit. It needs Holdfast 0.8.0.
+// limit.
 func (q *Queue) SetTenantMaxJobs(ctx context.Context, jobs int) error {
 	if jobs < 1 && jobs != -1 {
 		return invalidf("the limit of stored jobs must be 1 or more, or -1 for none, not %d", jobs)
 	}
-	return needsTenants(q.configure(ctx, apiRequest{TenantMaxJobs: jobs}))
+	return q.configure(ctx, apiRequest{TenantMaxJobs: jobs})
 }
 
 // TenantSettings are the changes of [TenantHandle.Configure]. A field with its zero value leaves the setting as it is, and
@@ -98,7 +95,7 @@ func (t *TenantHandle) configure(ctx context.Context, service string, patch map[
 		return err
 	}
 	request := apiRequest{Service: service, Tenants: map[string]map[string]any{t.name: patch}}
-	return needsTenants(t.queue.configure(ctx, request))
+	return t.queue.configure(ctx, request)
 }
 
 // checkName rejects an empty name, which the server would read as all tenants.
@@ -107,17 +104,6 @@ func (t *TenantHandle) checkName() error {
 		return invalidf("the name of a tenant must have 1 to 255 bytes")
 	}
 	return nil
-}
-
-// needsTenants names the release in the error of a server that is too old.
-func needsTenants(err error) error {
-	if levelIsHeld(err) {
-		return err
-	}
-	if errors.Is(err, ErrTooOld) || (errors.Is(err, ErrRejected) && strings.Contains(err.Error(), `unknown field "`)) {
-		return fmt.Errorf("%w: this call needs Holdfast 0.8.0 or later on every node", ErrTooOld)
-	}
-	return err
 }
 
 // Pause stops the delivery of the tenant's jobs until [TenantHandle.Resume], even if the queue is resumed. Running jobs
@@ -175,7 +161,7 @@ func (t *TenantHandle) Info(ctx context.Context) (TenantInfo, error) {
 	}
 	var page tenantPage
 	if err := t.queue.call(ctx, "LIST", apiRequest{View: viewTenants, Tenant: t.name}, &page); err != nil {
-		return TenantInfo{}, needsTenants(err)
+		return TenantInfo{}, err
 	}
 	e := &page.Tenants[0]
 	info := TenantInfo{
@@ -206,7 +192,7 @@ func (t *TenantHandle) RedriveWith(
 		return 0, 0, err
 	}
 	reply, err := t.queue.sendRedrive(ctx, &apiRequest{Task: task, Tenant: t.name, extraTime: longRequest}, options)
-	return reply.Redriven, reply.Skipped, needsTenants(err)
+	return reply.Redriven, reply.Skipped, err
 }
 
 // Erase deletes the tenant's schedules, jobs, dead letters, records and settings, and runs no failure task. It waits

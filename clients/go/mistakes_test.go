@@ -3,6 +3,7 @@ package holdfast
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -93,7 +94,7 @@ func TestForgottenTenantIsLeftToTheServer(t *testing.T) {
 		equal(t, must(task.OutboxRow(t.Context(), c, 1)).Headers, `{"X-Holdfast-No-Tenant":"true"}`)
 		s.intercept = func(*nats.Msg) (*nats.Msg, error) {
 			s.intercept = nil
-			return text(`{"seqs":[0],"errors":[{"index":0,"err_code":10003,"description":"so each job needs a tenant"}]}`), nil
+			return text(`{"seqs":[0],"errors":[{"index":0,"err_code":10003,"description":"so each job needs a tenant","reason":"tenant_required"}]}`), nil
 		}
 		_, err := task.Enqueue(t.Context(), c, 1)
 		wantError(t, err, ErrInvalid, "needs a tenant")
@@ -130,4 +131,70 @@ func TestLogEscapesControlCharacters(t *testing.T) {
 		equal(t, s.logged(`a\x1b[2J\r\u009bb`), 1)
 		equal(t, s.logged("\n"), 1)
 	})
+}
+
+func TestCompatVariableFailsEveryClient(t *testing.T) {
+	t.Setenv("HOLDFAST_COMPAT", " ")
+	must(numberTask.Enqueue(t.Context(), NewTestClient().Client, 1))
+
+	t.Setenv("HOLDFAST_COMPAT", "0.4")
+	const want = "HOLDFAST_COMPAT is no longer supported; " +
+		"follow the upgrade steps of 0.9.0 in the changelog, and then unset the variable"
+	_, err := Connect("127.0.0.1:1")
+	wantError(t, err, ErrInvalid, want)
+	check := func(t *testing.T, c *Client) {
+		t.Helper()
+		_, err := numberTask.Enqueue(t.Context(), c, 1)
+		wantError(t, err, ErrInvalid, want)
+		wantError(t, c.Queue("Q").Pause(t.Context()), ErrInvalid, want)
+		wantError(t, c.Work(t.Context(), Worker{}, numberTask.Handle(untilStopped)), ErrInvalid, want)
+	}
+	withFake(t, func(t *testing.T, _ *fakeServer, c *Client) { check(t, c) })
+	check(t, NewTestClient().Client)
+	wantError(t, NewTestClient().Drain(t.Context()), ErrInvalid, want)
+}
+
+func TestPanicAtALargeIntegerIsExplained(t *testing.T) {
+	task := NewTask[any, float64]("Q", "half")
+	half := task.Handle(func(_ context.Context, _ *Job, n any) (float64, error) {
+		return n.(float64) / 2, nil //nolint:errcheck,forcetypeassert // the mistake under test
+	})
+	run := func(n any) error {
+		c := NewTestClient()
+		must(task.Enqueue(t.Context(), c.Client, n))
+		return c.Drain(t.Context(), half)
+	}
+	equal(t, strings.Contains(run(1<<53+1).Error(), "keeps its value"), true)
+	equal(t, strings.Contains(run("text").Error(), "keeps its value"), false)
+}
+
+func TestPurgeWarnsOnceOfAnEmptyFilter(t *testing.T) {
+	c, log := loggingClient(NewTestClient)
+	for _, step := range []struct {
+		filter   Filter
+		warnings int
+	}{{Filter{Tenant: "acme"}, 0}, {Filter{Task: "number"}, 0}, {Filter{Tenant: ""}, 1}, {Filter{}, 1}} {
+		must(c.Queue("Q").Purge(t.Context(), step.filter))
+		equal(t, strings.Count(log.String(), "all tenants"), step.warnings)
+	}
+}
+
+func TestErrorsAreRecognizedByReason(t *testing.T) {
+	for _, c := range []struct {
+		code   int
+		reason string
+		want   error
+	}{
+		{10003, "tenant_required", ErrInvalid},
+		{codeNoStream, "queue_case", ErrNoQueue},
+		{10003, "lease_lost", ErrRejected},
+		{10003, "feature_level", ErrTooOld},
+		{10003, "unsupported", ErrTooOld},
+		{10003, "a later one", ErrRejected},
+		{10003, "", ErrRejected},
+	} {
+		err := (&apiError{c.code, "the description", c.reason}).classify("Q")
+		wantError(t, err, c.want, "the description")
+		equal(t, errors.As(err, new(parentEndedError)), c.reason == "lease_lost")
+	}
 }

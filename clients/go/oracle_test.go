@@ -43,7 +43,6 @@ type oracleNode struct {
 
 type oracleCase struct {
 	Program *oracleNode
-	Task    bool
 	Emit    bool
 	Inputs  []struct {
 		At                   int64
@@ -79,7 +78,6 @@ func (o *oracleCase) syncClock() {
 func (o *oracleCase) runJob(ctx context.Context) string {
 	o.client, o.began = NewTestClient(WithLogger(slog.New(slog.DiscardHandler))), time.Now()
 	task := NewWorkflow[any, string]("Q", "program")
-	task.workflow = !o.Task
 	must(task.Enqueue(ctx, o.client.Client, nil))
 	handlers := must(indexHandlers([]Handler{task.Handle(func(ctx context.Context, job *Job, _ any) (string, error) {
 		run, _ := job.owner.(*oracleRun)
@@ -268,11 +266,6 @@ func (r *oracleRun) callDurably(ctx context.Context, n *oracleNode, name string)
 	case n.Op == "any":
 		event, _, err := WaitForAny[string](ctx, r.job, name, Sources{n.Signals, n.Topics}, timeout)
 		return strings.TrimPrefix(event.Name+":"+event.Value, ":"), err
-	case r.oracle.Task:
-		text, err = Step(ctx, r.job, name, step)
-		if isOracleFailure(err) {
-			text = err.Error()
-		}
 	default:
 		text, err = StepWith(ctx, r.job, name, step, MaxAttempts(n.Attempts))
 		if failed := new(StepFailedError); errors.As(err, &failed) {

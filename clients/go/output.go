@@ -17,7 +17,7 @@ const (
 	maxOutputValue = 64 << 10
 )
 
-// Emit adds a value to a topic of the job's output, which [Ref.Follow] reads. It never blocks. It needs Holdfast 0.7.0.
+// Emit adds a value to a topic of the job's output, which [Ref.Follow] reads. It never blocks.
 //
 // In the function of a step, the value belongs to that try, and is withdrawn unless the step is saved. Outside a step, a
 // task's value belongs to the run, and a workflow's is stored once, however often later runs emit it again. A goroutine that

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -51,7 +50,7 @@ type OutputEvent struct {
 
 // Follow iterates over the job's output, as it is emitted or afterwards; see [Job.Emit]. It waits through retries and
 // outages, and stops after the event "end" or an error. A dead or cancelled job is an end too, and [Ref.Result] has its
-// error. Add the events to a [Transcript] to drop the lines of failed tries. It needs Holdfast 0.7.0.
+// error. Add the events to a [Transcript] to drop the lines of failed tries.
 //
 // On a test client it does not wait: after the lines so far, a job that has not ended gives an error.
 func (r *Ref[A, R]) Follow(ctx context.Context, options FollowOptions) iter.Seq2[OutputEvent, error] {
@@ -99,8 +98,6 @@ func (r *Ref[A, R]) readOutput(ctx context.Context, options FollowOptions) (*out
 			return &page, nil
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
-		case errors.Is(err, ErrTooOld), strings.Contains(err.Error(), `unknown field "output_after"`):
-			return nil, fmt.Errorf("%w: Follow needs Holdfast 0.7.0 or later (feature level 14) on every node", ErrTooOld)
 		case !errors.Is(err, ErrUnconfirmed):
 			return nil, err
 		}

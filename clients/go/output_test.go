@@ -107,8 +107,14 @@ func TestLogHandler(t *testing.T) {
 	})
 }
 
-func TestOutputIsBatchedAndAnOldServerIsReportedOnce(t *testing.T) {
+func TestOutputIsBatchedAndAMissingHistoryIsReportedOnce(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
+			if strings.Contains(m.Subject, ".DECLARE.") {
+				return text(`{"consumer":"workers"}`), nil
+			}
+			return nil, nil
+		}
 		defer startWorker(t, c, Worker{}, func(ctx context.Context, job *Job, _ int) (int, error) {
 			for i := range 70 {
 				must(0, job.Emit("token", i))
@@ -122,7 +128,7 @@ func TestOutputIsBatchedAndAnOldServerIsReportedOnce(t *testing.T) {
 		pass(time.Second)
 		lines, replies := s.sentOutput()
 		equal(t, []int{len(lines), replies}, "[70 11]")
-		equal(t, s.logged("0.7.0"), 1)
+		equal(t, s.logged("no history"), 1)
 	})
 }
 

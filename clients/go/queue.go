@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// queueInfo is the server's reply to DECLARE: the settings of a queue, and the features that the server supports.
+// queueInfo is the server's reply to DECLARE, with the settings of a queue.
 type queueInfo struct {
 	Subjects    []string      `json:"subjects"`
 	TenantToken int           `json:"tenant_token"`
@@ -20,15 +20,10 @@ type queueInfo struct {
 	MaxExpires  time.Duration `json:"max_expires"`
 	MaxAttempts int           `json:"max_attempts"`
 
-	Workflows       bool                   `json:"workflows"`
-	WorkflowOptions bool                   `json:"workflow_options"`
-	OnReplace       bool                   `json:"on_replace"`
-	Output          bool                   `json:"output"`
-	Holds           bool                   `json:"holds"`
-	FailureTasks    map[string]failureTask `json:"failure_tasks"`
+	FailureTasks map[string]failureTask `json:"failure_tasks"`
 
 	NewConsumer  bool   `json:"created"`
-	QueueCreated string `json:"queue_created"` // empty if the server is older than 0.8.0
+	QueueCreated string `json:"queue_created"`
 
 	assumed bool // because the user may not declare the queue
 }

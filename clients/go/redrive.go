@@ -17,8 +17,8 @@ import (
 // warning. The job itself stays dead, with a warning, if its cancelled children cannot continue.
 //
 // The error is [ErrRejected] if the job is not dead, if its dead letter was deleted or has expired, if its failure was
-// handled, or if another job has its ID or unique name. The call needs Holdfast 0.5.0, and the permissions of
-// [Queue.Jobs] and [Queue.Redrive].
+// handled, or if another job has its ID or unique name. The call needs the permissions of [Queue.Jobs] and
+// [Queue.Redrive].
 func (r *Ref[A, R]) Redrive(ctx context.Context) error { return r.RedriveWith(ctx, RedriveOptions{}) }
 
 // RedriveOptions are the options of [Ref.RedriveWith] and [Queue.RedriveWith].
@@ -26,10 +26,9 @@ type RedriveOptions struct {
 	_ struct{}
 
 	// RetryFailed tries the step that a workflow died of again, even if other calls began after its failure. Of a map, only
-	// the dead children run again. Do not set it if those calls have undone earlier work. It needs Holdfast 0.8.0.
+	// the dead children run again. Do not set it if those calls have undone earlier work.
 	RetryFailed bool
-	// Relatives is whether the dead children and dependencies that a job needs come back too. If it is nil they do, unless
-	// HOLDFAST_COMPAT has 0.6 and RetryFailed is false.
+	// Relatives is whether the dead children and dependencies that a job needs come back too. If it is nil they do.
 	Relatives *bool
 }
 
@@ -95,7 +94,7 @@ func (q *Queue) tryRedrive(ctx context.Context, job *jobInfo, options RedriveOpt
 	}
 	reply, err := q.sendRedrive(ctx, &apiRequest{Seq: job.DeadSeq, origin: job.origin()}, options)
 	switch {
-	case reply.SkippedFor[skippedChildren] > 0: // release 0.6.0 has reported success here
+	case reply.SkippedFor[skippedChildren] > 0: // the job stays dead, and the reply's warning says why
 		return true, nil
 	case errors.Is(err, ErrRejected) && strings.Contains(err.Error(), "another redrive of"): // a queue runs one at a time
 		return false, redriveNotReadyError{err}
@@ -106,24 +105,11 @@ func (q *Queue) tryRedrive(ctx context.Context, job *jobInfo, options RedriveOpt
 	return reply.Redriven > 0, err
 }
 
-// sendRedrive sends a request, repeats it without Relatives for a server before 0.7.0, and logs the reply's warnings.
+// sendRedrive sends a request with its options, and logs the reply's warnings.
 func (q *Queue) sendRedrive(ctx context.Context, request *apiRequest, how RedriveOptions) (reply redriveReply, err error) {
-	request.RetryFailed, request.Relatives = how.RetryFailed, how.Relatives
-	relatives := how.RetryFailed || !compatEnabled(compatRelatives)
-	selective := request.Seq != 0 || request.Task != ""
-	if how.Relatives == nil && (selective || !relatives) {
-		request.Relatives = &relatives
-	}
+	relatives := true
+	request.RetryFailed, request.Relatives = how.RetryFailed, cmp.Or(how.Relatives, &relatives)
 	err = q.call(ctx, "REDRIVE", *request, &reply)
-	unknownField := errors.Is(err, ErrRejected) && strings.Contains(err.Error(), `unknown field "`) // from release 0.5.0
-	switch {
-	case !unknownField && !errors.Is(err, ErrTooOld), how.RetryFailed && levelIsHeld(err):
-	case how.RetryFailed:
-		err = fmt.Errorf("%w: RetryFailed needs Holdfast 0.8.0 or later (feature level 15) on every node", ErrTooOld)
-	case request.Relatives != nil:
-		request.Relatives = nil
-		err = q.call(ctx, "REDRIVE", *request, &reply)
-	}
 	for _, warning := range reply.Warnings {
 		q.client.log().Warn("holdfast: "+warning.Text, "queue", q.name)
 	}

@@ -1,7 +1,6 @@
 package holdfast
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,13 +9,12 @@ import (
 )
 
 // The shared suite has the cases that a server produces on demand.
-func TestRedriveThroughRacesAndOldServers(t *testing.T) {
+func TestRedriveThroughRaces(t *testing.T) {
 	const (
 		unmoved = `INFO {"seq":7,"state":"dead"}`
 		dead    = `INFO {"seq":7,"state":"dead","dead_seq":3}`
 		listed  = `LIST {"jobs":[{"seq":7,"dead_seq":3}]}`
 		busy    = `REDRIVE {"error":{"err_code":10003,"description":"another redrive of Q is running"}}`
-		tooOld  = `REDRIVE {"error":{"err_code":10025,"description":"unknown field \"relatives\""}}`
 		done    = `REDRIVE {"redriven":1}`
 	)
 	for name, test := range map[string]struct {
@@ -31,7 +29,6 @@ func TestRedriveThroughRacesAndOldServers(t *testing.T) {
 		"children cannot continue": {
 			replies: []string{dead, listed, `REDRIVE {"skipped":1,"skipped_for":{"children":1}}`},
 		},
-		"server without relatives": {replies: []string{dead, listed, tooOld, done}},
 		"letter is never stored": {
 			[]string{unmoved}, ErrRejected, "job 7 of queue Q has not reached the dead-letter stream",
 		},
@@ -40,21 +37,14 @@ func TestRedriveThroughRacesAndOldServers(t *testing.T) {
 			[]string{dead, listed, `REDRIVE {"skipped":1,"skipped_for":{"new":1}}`},
 			ErrRejected, `not redriven: new; "holdfast queue redrive Q --seq 3"`,
 		},
-		"old server": {
-			[]string{dead, `LIST {"error":{"err_code":10003,"description":"invalid \"view\""}}`}, ErrTooOld, "0.5.0",
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFake(t, func(t *testing.T, s *fakeServer, client *Client) {
 				requests := 0
 				s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
 					verb, reply, _ := strings.Cut(test.replies[min(requests, len(test.replies)-1)], " ")
-					wantBody := `{"seq":3,"relatives":true}`
-					if requests > 0 && slices.Index(test.replies, tooOld) == requests-1 {
-						wantBody = `{"seq":3}`
-					}
 					requests++
-					wrongBody := verb == "REDRIVE" && string(m.Data) != wantBody
+					wrongBody := verb == "REDRIVE" && string(m.Data) != `{"seq":3,"relatives":true}`
 					if !strings.HasSuffix(m.Subject, "."+verb+".Q") || wrongBody {
 						t.Errorf("request %d is %s %s, want %s", requests, m.Subject, m.Data, verb)
 					}
@@ -74,14 +64,11 @@ func TestRedriveThroughRacesAndOldServers(t *testing.T) {
 	}
 }
 
-func TestRedriveOfATaskAsksForRelativesWhereTheServerKnowsThem(t *testing.T) {
+func TestRedriveAsksForRelatives(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, client *Client) {
 		var bodies []string
 		s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
 			bodies = append(bodies, string(m.Data))
-			if strings.Contains(string(m.Data), `"relatives":true`) {
-				return text(`{"error":{"err_code":10025,"description":"unknown field \"relatives\""}}`), nil
-			}
 			return text(`{"redriven":1}`), nil
 		}
 		for _, task := range []string{"order", ""} {
@@ -89,6 +76,6 @@ func TestRedriveOfATaskAsksForRelativesWhereTheServerKnowsThem(t *testing.T) {
 			equal(t, err, nil)
 			equal(t, redriven, 1)
 		}
-		equal(t, strings.Join(bodies, " "), `{"relatives":true,"task":"order"} {"task":"order"} {}`)
+		equal(t, strings.Join(bodies, " "), `{"relatives":true,"task":"order"} {"relatives":true}`)
 	})
 }

@@ -76,9 +76,6 @@ func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, r
 		request.ID = r.byID.Header(hdrID)
 		request.Tenant = r.byID.Header(hdrTenant)
 	}
-	if request.origin.jobID != "" {
-		return r.client.callCheckingID(ctx, verb, r.task.template.Queue, &request, reply)
-	}
 	return r.client.callAPI(ctx, verb, r.task.template.Queue, &request, reply)
 }
 
@@ -120,7 +117,7 @@ func (r *Ref[A, R]) awaitShared(ctx context.Context, waits *resultWaits) *jobInf
 func (r *Ref[A, R]) awaitEnd(ctx context.Context) (*jobInfo, error) {
 	waits := r.client.waitsOf(r.task.template.Queue)
 	if waits.shouldShare() {
-		if info := r.awaitShared(ctx, waits); info != nil && r.origin().jobID == "" { // a shared reply has no IDs
+		if info := r.awaitShared(ctx, waits); info != nil {
 			return info, nil
 		}
 	}
@@ -186,10 +183,10 @@ func (r *Ref[A, R]) Cancel(ctx context.Context) error {
 
 // Erase removes the job in any state, with its dead letter, its records and its output, and runs no failure task. Its
 // children and a failure job that it already has are jobs of their own. It also succeeds if the job is unknown. It needs
-// Holdfast 0.8.0, and the permission for JOB.ERASE.
+// the permission for JOB.ERASE.
 func (r *Ref[A, R]) Erase(ctx context.Context) error {
 	if err := r.call(ctx, "ERASE", apiRequest{}, nil); !errors.Is(err, ErrUnknownJob) {
-		return needsTenants(err)
+		return err
 	}
 	return nil
 }

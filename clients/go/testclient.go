@@ -37,7 +37,7 @@ func NewTestClient(options ...ClientOption) *TestClient {
 		holds:    memoryHolds{},
 		tenants:  memoryTenants{},
 	}
-	c.backend, c.conn.optionsErr = m, cmp.Or(c.errorFields.secrets.check(), checkCompat())
+	c.backend, c.conn.optionsErr = m, cmp.Or(c.errorFields.secrets.check(), rejectCompat())
 	return &TestClient{Client: c, memory: m}
 }
 

@@ -89,11 +89,9 @@ func TestRetryFailedRepeatsOnlyWhatAJobDiesOf(t *testing.T) {
 func TestARedriveCanLeaveTheRelativesDead(t *testing.T) {
 	yes, no := true, false
 	for _, test := range []struct {
-		compat    string
 		relatives *bool
 		redriven  int
-	}{{"", nil, 2}, {"", &no, 1}, {"0.6", nil, 1}, {"0.6", &yes, 2}} {
-		t.Setenv("HOLDFAST_COMPAT", test.compat)
+	}{{nil, 2}, {&no, 1}, {&yes, 2}} {
 		ctx, c := t.Context(), NewTestClient()
 		charge, order := NewTask[int, int]("Q", "charge"), NewWorkflow[int, []int]("Q", "order")
 		must(order.Enqueue(ctx, c.Client, 0))

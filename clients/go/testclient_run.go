@@ -117,7 +117,7 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 	run.job = &Job{
 		Queue: stored.queue, Task: stored.task, Seq: stored.Seq, Attempt: stored.Attempts, Enqueued: stored.Published,
 		Args: slices.Clone(stored.Data), client: m.client, owner: run, headers: string(lines.appendLines(nil)),
-		ackSubject: strconv.FormatUint(stored.Seq, 10), queueAttempts: testAttempts, hasWorkflowOptions: true,
+		ackSubject: strconv.FormatUint(stored.Seq, 10), queueAttempts: testAttempts,
 	}
 	run.job.readFailure(handlers[stored.queue])
 	run.job.prepareRun(ctx, handler, run.began)

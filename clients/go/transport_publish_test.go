@@ -127,12 +127,12 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 	}{
 		{`{"error":{"err_code":10077,"description":"maximum messages"}}`, "", ErrRejected, "maximum messages"},
 		{`{"error":{"err_code":10008,"description":"no leader"}}`, "", ErrUnconfirmed, "no leader"},
-		{`{"error":{"err_code":10003,"description":"unknown header Holdfast-Jobs"}}`, "", ErrTooOld, "0.4.0"},
+		{`{"error":{"err_code":10003,"description":"unknown","reason":"unsupported"}}`, "", ErrTooOld, "upgrade every node"},
 		{`{"stream":"PLAIN","seq":1}`, "", ErrNoQueue, "PLAIN"},
 		{denied, "", ErrPermission, "publish to q.number"},
 		{noResponders, `{"subjects":["other.>"]}`, ErrNoQueue, "holdfast queue edit Q"},
 		{noResponders, denied, ErrNoQueue, "holdfast queue add Q"},
-		{noResponders, `{"error":{"err_code":10003,"description":"needs feature level 11"}}`, ErrTooOld, "0.4.0"},
+		{noResponders, `{"error":{"err_code":10003,"description":"level 16","reason":"feature_level"}}`, ErrTooOld, "level 16"},
 	} {
 		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 			s.intercept = func(m *nats.Msg) (*nats.Msg, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,8 +16,6 @@ const (
 	// While manyRequests are open, the next request first collects waits for waitLinger.
 	manyRequests = 64
 	waitLinger   = 10 * time.Millisecond
-	// retrySharing is when a server that is too old for shared requests is tried again.
-	retrySharing = time.Minute
 )
 
 // resultWaits lets the calls of [Ref.Result] for many jobs of a queue share INFO requests.
@@ -27,7 +24,6 @@ type resultWaits struct {
 	queue  string
 	// unshared counts the waits that have a request of their own, and requests counts the open shared requests.
 	unshared, requests atomic.Int32
-	tooOldAt           atomic.Pointer[time.Time]
 
 	mu     sync.Mutex
 	unsent map[string][]sharedWait // by queue ID
@@ -51,9 +47,7 @@ func (c *Client) waitsOf(queue string) *resultWaits {
 }
 
 func (w *resultWaits) shouldShare() bool {
-	tooOld := w.tooOldAt.Load()
-	return w.unshared.Load() >= maxUnsharedWaits && !w.client.isTestClient() &&
-		(tooOld == nil || time.Since(*tooOld) > retrySharing)
+	return w.unshared.Load() >= maxUnsharedWaits && !w.client.isTestClient()
 }
 
 // await returns a job's info once it has ended. It returns nil when ctx ends, or if the caller must send its own request.
@@ -105,10 +99,6 @@ func (w *resultWaits) sendRequest(ctx context.Context, waits []sharedWait) {
 	var reply struct{ Outcomes []*jobInfo }
 	err := w.client.callAPI(ctx, "INFO", w.queue, &request, &reply)
 	w.requests.Add(-1)
-	if err != nil && strings.Contains(err.Error(), `unknown field "seqs"`) {
-		now := time.Now()
-		w.tooOldAt.Store(&now)
-	}
 	ended := make(map[uint64]*jobInfo, len(reply.Outcomes))
 	for _, info := range reply.Outcomes {
 		ended[info.For] = info

@@ -16,8 +16,8 @@ import (
 func TestManyWaitsShareRequests(t *testing.T) {
 	const done = `"seq":1000,"state":"done","result":"Nw=="`
 	for name, answer := range map[string]string{
-		"current server": `{"outcomes":[{"for":1000,` + done + `}]}`,
-		"old server":     `{"error":{"err_code":10025,"description":"json: unknown field \"seqs\""}}`,
+		"answered": `{"outcomes":[{"for":1000,` + done + `}]}`,
+		"rejected": `{"error":{"err_code":10003,"description":"invalid request"}}`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFake(t, func(t *testing.T, s *fakeServer, client *Client) {

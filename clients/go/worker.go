@@ -54,7 +54,7 @@ type Worker struct {
 //
 // A handler that has not returned 15 seconds after a timeout, a cancellation or the loss of its lease is abandoned: its
 // attempt fails, and its slot is free again. While as many abandoned handlers of a queue are running as the concurrency,
-// and at least 10, that queue gets no slots. With the variable HOLDFAST_COMPAT=abandon, a handler keeps its slot instead.
+// and at least 10, that queue gets no slots.
 //
 // Work keeps running through outages. It returns an error if its login or its queue is rejected at the start, it lacks
 // a permission, or the connection is closed. It also does after a minute with too many abandoned handlers that are past
@@ -177,9 +177,7 @@ func (w *worker) runQueue(ctx context.Context) {
 	}
 	w.health.phase.set(nil)
 	go w.keepLeases()
-	if w.info.Load().Workflows {
-		go w.reportLeftovers(ctx)
-	}
+	go w.reportLeftovers(ctx)
 	if err := w.keepPulling(ctx); err != nil {
 		w.abort(err)
 	}
@@ -202,7 +200,7 @@ func (w *worker) declareAtStart(ctx context.Context) error {
 	}
 }
 
-// declareQueue declares the queue and any changed failure tasks, and checks that the server supports the handlers.
+// declareQueue declares the queue and any changed failure tasks.
 func (w *worker) declareQueue(ctx context.Context) error {
 	request := apiRequest{Service: w.Service}
 	if w.Service != "" {
@@ -213,14 +211,6 @@ func (w *worker) declareQueue(ctx context.Context) error {
 		return err
 	}
 	w.warnOfLostSetup(ctx, info)
-	for task, h := range w.handlers {
-		if err := h.options.checkServer(task, info); err != nil {
-			return err
-		}
-		if !info.Workflows && (h.workflow || h.task.onFailure != nil) {
-			return errNoWorkflows
-		}
-	}
 	request.FailureTasks = changedFailureTasks(w.handlers, info.FailureTasks)
 	if len(request.FailureTasks) > 0 {
 		info, err = w.client.declareQueue(ctx, w.queue, request)

@@ -17,9 +17,6 @@ const (
 	giveUpAfter = time.Minute
 )
 
-// errHung fails the attempt of a hung handler that keeps its slot. Its text follows "the handler returned: ".
-var errHung = errors.New("nothing, although it was told to stop; it still uses a slot of the worker")
-
 // ignoresStop reports whether the handler still runs abandonAfter after its timeout or the revocation of its lease.
 // An outage does not count: a lease that cannot be renewed may still be valid, and a step cannot return before the server
 // answers.
@@ -57,7 +54,6 @@ func (w *worker) abandonJob(job *Job) {
 		job.sendReply("-NAK "+errorText(err, job.secrets()), nil, job.checkOutcome)
 	}
 	w.signalWake()
-	err = fmt.Errorf("%w; HOLDFAST_COMPAT=abandon keeps its slot instead", err)
 	go w.logFailure(slog.LevelError, "job failed", job, err) // the application's logger must not delay renewals
 }
 
@@ -89,7 +85,6 @@ func (w *worker) abortIfHung(now time.Time) {
 		}
 	}
 	if hung >= w.maxAbandoned() {
-		w.abort(fmt.Errorf("holdfast: the worker of %s cannot take jobs: %w (with HOLDFAST_COMPAT=abandon it would wait)",
-			w.queue, err))
+		w.abort(fmt.Errorf("holdfast: the worker of %s cannot take jobs: %w", w.queue, err))
 	}
 }

@@ -20,8 +20,8 @@ const (
 )
 
 // HoldTenant is like [RetryAfter], and also keeps the other jobs of this job's tenant from starting for delay, but for at
-// most an hour. It works inside a step and in a last attempt too. Jobs without a tenant count as one tenant. It needs
-// Holdfast 0.7.0. If delay is not positive, the hold lasts one second, and the job waits for its usual backoff.
+// most an hour. It works inside a step and in a last attempt too. Jobs without a tenant count as one tenant. If delay
+// is not positive, the hold lasts one second, and the job waits for its usual backoff.
 func HoldTenant(err error, delay time.Duration) error { return withHold(err, scopeTenant, delay) }
 
 // HoldQueue is like [HoldTenant], for all jobs of the queue, or of the worker's service.
@@ -46,17 +46,14 @@ func UseNoAttempt(err error) error {
 	return noAttemptError{err}
 }
 
-// ParseRetryAfter returns the delay in the value of the HTTP header Retry-After, which has seconds or a date. It returns 0
-// if the value is empty, invalid or in the past.
+// ParseRetryAfter returns the delay in the value of the HTTP header Retry-After, which has seconds or an HTTP date. It
+// returns 0 if the value is empty, invalid or in the past.
 func ParseRetryAfter(value string) time.Duration {
 	value = strings.TrimSpace(value)
 	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds > 0 {
 		return time.Duration(min(seconds, maxDelay.Seconds()) * float64(time.Second))
 	}
-	date, err := http.ParseTime(value)
-	if err != nil {
-		date, _ = time.Parse(time.RFC3339, value) // an invalid value gives the zero time
-	}
+	date, _ := http.ParseTime(value) // an invalid value gives the zero time
 	return max(time.Until(date), 0)
 }
 
@@ -107,8 +104,6 @@ type holdError struct {
 
 func (e holdError) Unwrap() error { return e.error }
 
-var errNoHolds = errors.New("a hold is ignored, so other jobs keep starting; holds need Holdfast 0.7.0 on every node")
-
 // sendHold stores the hold that an error asks for, if any. A hold has a reply of its own, because the pull for the job's
 // slot could overtake the outcome.
 func (j *Job) sendHold(err error) {
@@ -118,9 +113,6 @@ func (j *Job) sendHold(err error) {
 	hold, found := findHold(err)
 	if !found {
 		return
-	}
-	if j.lacksHolds {
-		jobHost{j}.warn(adviceError{errNoHolds, "holds"})
 	}
 	answered := make(chan string, 1)
 	j.sendReply("+WPI", headers{{hdrHold, hold.header}}, func(r *reply) { answered <- r.answer })

@@ -60,14 +60,10 @@ type Job struct {
 	output   atomic.Pointer[runOutput] // nil until the run emits or logs
 
 	queueAttempts int // see [Job.MaxAttempts]
-	// hasWorkflowOptions is true if the server supports the replies +DONE and +RESULTS.
-	hasWorkflowOptions bool
-	// These are true if the server ignored output or holds when the worker last declared the queue.
-	lacksOutput, lacksHolds bool
+	// lacksHistory is true if the queue had no history, and so stored no output, when the worker last declared it.
+	lacksHistory bool
 	// failedOptions are those of the workflow whose failure this job handles.
 	failedOptions workflowOptions
-	// mapInSteps is the name of a map whose results are in the Steps of Failure.
-	mapInSteps string
 }
 
 // A jobOwner runs jobs: it is a worker, or a [TestClient].
@@ -126,7 +122,7 @@ func (j *Job) MaxAttempts() int {
 func (j *Job) LastAttempt() bool { return j.MaxAttempts() > 0 && j.Attempt >= j.MaxAttempts() }
 
 // ScheduledAt returns the time of the schedule's firing that has enqueued the job, in UTC, or the zero time for any other
-// job. Retries and redrives keep it, so it can name a billing period or be an idempotency key. It needs Holdfast 0.7.0.
+// job. Retries and redrives keep it, so it can name a billing period or be an idempotency key.
 func (j *Job) ScheduledAt() time.Time {
 	at, err := time.Parse(time.RFC3339, j.Header(hdrScheduledAt))
 	if err != nil && j.Header("Nats-Scheduler") != "" {
@@ -309,7 +305,7 @@ func (j *Job) sendAck(result []byte) {
 		result = nil
 	}
 	switch {
-	case j.engine != nil && j.hasWorkflowOptions:
+	case j.engine != nil:
 		j.sendReply("+DONE "+toJSON(j.engine.doneOptions())+"\n"+string(result), nil, checkAck)
 	case len(result) == 0:
 		j.sendReply("+ACK", nil, checkAck)
@@ -352,9 +348,6 @@ func checkAck(r *reply) {
 // sendFailure logs a failed attempt, and sends +TERM for a permanent error or else -NAK.
 func (j *Job) sendFailure(err error) {
 	j.owner.report(j, err)
-	if j.mapInSteps != "" {
-		jobHost{j}.warn(mapInStepsAdvice(j.mapInSteps))
-	}
 	var details headers
 	if errors.As(err, new(unsavedResultError)) {
 		details = details.with(hdrSucceeded, "true")

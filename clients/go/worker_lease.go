@@ -39,7 +39,6 @@ type lease struct {
 // keepLeases renews the leases of all running jobs and enforces their timeouts, until the worker has stopped. It never
 // calls the connection, which blocks while it dials.
 func (w *worker) keepLeases() {
-	keepsSlots := compatEnabled(compatAbandon)
 	for {
 		ackWait := w.info.Load().AckWait
 		select {
@@ -53,12 +52,9 @@ func (w *worker) keepLeases() {
 				job.stop(errTimeout)
 			}
 			switch {
-			case !keepsSlots && job.ignoresStop(now):
+			case job.ignoresStop(now):
 				w.abandonJob(job)
-			case job.ended.Load():
-			case keepsSlots && now.Sub(job.ctx.deadline) > abandonAfter:
-				go job.sendOutcome(nil, errHung) // the application's logger must not delay renewals
-			default:
+			case !job.ended.Load():
 				w.keepLease(job, ackWait)
 			}
 		}

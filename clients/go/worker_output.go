@@ -52,9 +52,8 @@ func (j *Job) openOutput() *runOutput {
 	}
 	o := &runOutput{job: j, buffer: outputBuffer{total: &j.client.outputBytes}}
 	o.passedOn.L = &o.mu
-	if j.output.CompareAndSwap(nil, o) && j.lacksOutput {
-		j.warnOfOutput("the server drops the job's output and log, which need Holdfast 0.7.0 on every node, " +
-			`and a queue with a history ("holdfast queue edit --history")`)
+	if j.output.CompareAndSwap(nil, o) && j.lacksHistory {
+		j.warnOfOutput("the server drops the job's output and log, because " + errNoHistory.Error())
 	}
 	return j.output.Load()
 }

@@ -155,7 +155,7 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 	batch := atMost(uncovered, info.MaxBatch)
 	request = pullRequest{
 		Batch: batch, Expires: atMost(expiry, info.MaxExpires), MaxBytes: w.budget.limit(batch, now), Coalesce: true,
-		Worker: w.Name, Process: processID, Workflows: info.Workflows, Attempts: info.MaxAttempts, Versions: w.versions,
+		Worker: w.Name, Process: processID, Workflows: true, Attempts: info.MaxAttempts, Versions: w.versions,
 	}
 	w.pullCount++
 	inbox = w.inbox + strconv.Itoa(w.pullCount)
@@ -259,8 +259,7 @@ func (w *worker) newJob(subject, ackSubject, headers string, payload []byte) *Jo
 	job := &Job{
 		Queue: w.queue, Task: taskOf(subject, info.TenantToken), Attempt: int(numbers[0]), Seq: numbers[1],
 		Enqueued: time.Unix(0, int64(numbers[3])), Args: payload, queueAttempts: info.MaxAttempts,
-		hasWorkflowOptions: info.WorkflowOptions, client: w.client, owner: w, ackSubject: ackSubject, headers: headers,
-		lacksOutput: !info.Output, lacksHolds: !info.Holds,
+		client: w.client, owner: w, ackSubject: ackSubject, headers: headers, lacksHistory: !info.History,
 	}
 	job.lease.replies = w.replyLane(prefix)
 	return job

@@ -65,10 +65,8 @@ func (w *worker) warnOfLostSetup(ctx context.Context, current *queueInfo) {
 	if previous == nil {
 		return
 	}
-	isNewQueue := current.NewConsumer
-	if created := current.QueueCreated; created != "" {
-		isNewQueue = created != previous.QueueCreated && created != w.firstCreated // the first one may be restored
-	}
+	// The first queue may be restored.
+	isNewQueue := current.QueueCreated != previous.QueueCreated && current.QueueCreated != w.firstCreated
 	deleted := "consumer"
 	ofQueue, lost := w.local.setup.list()
 	if isNewQueue {

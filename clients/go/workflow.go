@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// NewWorkflow declares a task whose handler behaves as if it ran once, without interruption. It needs Holdfast 0.5.0.
+// NewWorkflow declares a task whose handler behaves as if it ran once, without interruption.
 //
 // The handler starts from the top in every run, and its durable calls return what they returned before: [Step], [Sleep],
 // [WaitFor], [Receive], [WaitForAny] and [Map]. Each needs a name that is unique within the job. A call's error is

@@ -261,10 +261,4 @@ func TestWorkflowOptionsAreChecked(t *testing.T) {
 		_, err := task.Enqueue(t.Context(), c, 1)
 		wantError(t, err, ErrInvalid, part)
 	}
-	withFake(t, func(t *testing.T, _ *fakeServer, c *Client) {
-		handler := NewWorkflow[int, any]("Q", "a", Children("cancel")).Handle(nil)
-		wantError(t, c.Work(t.Context(), Worker{}, handler), ErrTooOld, "Children, which needs Holdfast 0.6.0")
-		handler = NewWorkflow[int, any]("Q", "b", OnReplace("finish")).Handle(nil)
-		wantError(t, c.Work(t.Context(), Worker{}, handler), ErrTooOld, "OnReplace, which needs Holdfast 0.7.0")
-	})
 }

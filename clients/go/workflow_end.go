@@ -19,14 +19,13 @@ const maxPutOffReason = 1 << 10
 type unreadableError struct{ error }
 
 func unreadablef(format string, args ...any) error {
-	return asUnreadable(permanentf(format, args...))
+	return asUnreadable(fmt.Errorf(format, args...))
 }
 
-// asUnreadable turns an error that would kill the job into one that puts it off, unless the job is to die as in
-// release 0.5.0. It keeps nil.
+// asUnreadable turns an error that would kill the job into one that puts it off. It keeps nil.
 func asUnreadable(err error) error {
-	if err == nil || compatEnabled(compatBadData) {
-		return err
+	if err == nil {
+		return nil
 	}
 	return unreadableError{errors.New(err.Error())}
 }
@@ -46,8 +45,8 @@ func (j *Job) savedVersion(code int) int {
 // putOffUnreadable snoozes a job that this code cannot read. That uses no attempt.
 func (j *Job) putOffUnreadable(cause error) {
 	j.owner.warn(j, fmt.Errorf("jobs of task %s are put off, because this code cannot read them: %w; "+
-		"they continue after a rollback or a fix; if a job's data is bad, cancel it, which runs its failure task, "+
-		"or set HOLDFAST_COMPAT=bad-data, with which such jobs die", j.Task, cause))
+		"they continue after a rollback or a fix; if a job's data is bad, cancel it, which runs its failure task",
+		j.Task, cause))
 	j.sendPutOff(unknownSnooze, cause)
 }
 
@@ -172,11 +171,6 @@ func openMapAdvice(name string) error {
 func replaceAdvice(task string) error {
 	return adviceError{fmt.Errorf("task %s: a debounced job is dropped halfway if it is enqueued again, and nothing undoes "+
 		`its saved steps; set the option OnReplace to "finish" to let it finish, or to "cancel"`, task), "replace"}
-}
-
-func mapInStepsAdvice(name string) error {
-	return adviceError{fmt.Errorf("a failure task has failed, and Failure.Steps has the results of the map %q; "+
-		"if it expects only steps there, as in release 0.5.0, set HOLDFAST_COMPAT=failure-steps", name), "map in steps"}
 }
 
 func passedStepAdvice(step, saved string) error {

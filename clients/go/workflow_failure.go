@@ -13,7 +13,7 @@ import (
 // job of task with the same arguments, whose handler finds the cause and the saved steps in [Job.Failure].
 //
 // The task must be another one of the same queue, and a worker needs its handler. Its defaults may be [MaxAttempts],
-// [Backoff], [Timeout] and a [Priority]. It needs Holdfast 0.5.0.
+// [Backoff], [Timeout] and a [Priority].
 func OnFailure[A, R any](task *Task[A, R]) Option { return &failureOption{&task.template} }
 
 type failureOption struct{ task *Request }
@@ -102,7 +102,7 @@ func orNull(value []byte) json.RawMessage {
 // readMap adds a map of the failed job to Steps if all its children are done, and otherwise to Children.
 func (f *Failure) readMap(host jobHost, saved *journal, call *savedCall) (err error) {
 	page := resultsPage{Results: saved.savedResults(call.Batch)}
-	if page.Results == nil && call.Count > 0 && host.hasWorkflowOptions {
+	if page.Results == nil && call.Count > 0 {
 		page, err = host.readFailedBatch(call.Batch)
 	}
 	if page.Pending > 0 && host.failedOptions.children == "" {
@@ -115,8 +115,7 @@ func (f *Failure) readMap(host jobHost, saved *journal, call *savedCall) (err er
 			list = append(list, finished[member.Position])
 		}
 	}
-	if len(list) == call.Count && !compatEnabled(compatFailureSteps) {
-		host.mapInSteps = call.Name
+	if len(list) == call.Count {
 		f.Steps[call.Name] = json.RawMessage(toJSON(list))
 	} else {
 		f.Children[call.Name] = finished

@@ -2,7 +2,6 @@ package holdfast
 
 import (
 	"cmp"
-	"fmt"
 )
 
 const (
@@ -31,13 +30,13 @@ func (o *workflowOption) apply(job *Request) {
 
 // Version is an option of [NewWorkflow]: the version of its code, from 0 to 1,000,000. A job saves it with its first durable
 // call, and finds it in [Job.Version] in all its runs. Code of a lower version does not run that job. [Task.Restart] takes
-// the current version. A version above 0 needs Holdfast 0.6.0.
+// the current version.
 func Version(version int) Option {
 	return &workflowOption{"Version", func(o *workflowOptions) { o.version = version }}
 }
 
 // Children is an option of [NewWorkflow]. With "cancel", any end of a job cancels its unfinished descendants, and its
-// failure task waits until they have stopped; that needs Holdfast 0.6.0. With "keep", the default, only its expiry and
+// failure task waits until they have stopped. With "keep", the default, only its expiry and
 // [Ref.Cancel] cancel them.
 func Children(rule string) Option {
 	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.
@@ -45,14 +44,14 @@ func Children(rule string) Option {
 }
 
 // OnUnread is an option of [NewWorkflow]. With "restart", a job whose handler succeeds while it has unread messages starts
-// again with its arguments. If that round receives none, the job becomes a dead letter. It needs Holdfast 0.6.0.
+// again with its arguments. If that round receives none, the job becomes a dead letter.
 func OnUnread(rule string) Option {
 	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.
 	return &workflowOption{"OnUnread", func(o *workflowOptions) { o.onUnread = cmp.Or(rule, `""`) }}
 }
 
 // OnReplace is an option of [NewWorkflow]: what a [Debounce] does to a job that has saved a durable call. With "finish",
-// that job runs to its end, and the new one runs as well; that needs Holdfast 0.7.0. With "cancel", the default, it is
+// that job runs to its end, and the new one runs as well. With "cancel", the default, it is
 // cancelled where it stands, without its failure task.
 func OnReplace(rule string) Option {
 	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.
@@ -83,28 +82,6 @@ func (o workflowOptions) validate(task string) error {
 		return invalidf(`OnReplace of workflow %s must be "finish" or "cancel"`, task)
 	}
 	return nil
-}
-
-// checkServer returns an error if the server is too old for one of the options.
-func (o workflowOptions) checkServer(task string, server *queueInfo) error {
-	var option string
-	release := "0.6.0"
-	switch {
-	case o.onReplace == onReplaceFinish && !server.OnReplace:
-		option, release = "OnReplace", "0.7.0"
-	case server.WorkflowOptions:
-		return nil
-	case o.version > 0:
-		option = "Version"
-	case o.children == childrenCancel:
-		option = "Children"
-	case o.onUnread != "":
-		option = "OnUnread"
-	default:
-		return nil
-	}
-	return fmt.Errorf("%w: workflow %s uses the option %s, which needs Holdfast %s on every node",
-		ErrTooOld, task, option, release)
 }
 
 // versionsOf returns the versions above 0, by task.

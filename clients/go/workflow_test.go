@@ -575,9 +575,3 @@ func TestHandlerOfAFailureJobOrAJournal(t *testing.T) {
 	declared := map[string]failureTask{"flow": {Task: "undo"}, "number": {Task: "undo"}, "other": {Task: "undo"}}
 	equal(t, toJSON(changedFailureTasks(handlers, declared)), `{"number":null}`)
 }
-
-func TestWorkflowNeedsANewServer(t *testing.T) {
-	withFake(t, func(t *testing.T, _ *fakeServer, c *Client) {
-		wantError(t, c.Work(t.Context(), Worker{}, flowTask.Handle(nil)), ErrTooOld, "0.5.0")
-	})
-}
