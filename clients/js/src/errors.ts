@@ -66,7 +66,7 @@ export class JobFailedError extends HoldfastError {
   readonly reason: string | undefined;
   /** The error of its last attempt, with the stack. */
   readonly lastError: string | undefined;
-  /** That error's own properties, as in {@link StepFailedError.fields}. A server before 0.6.0 keeps none. */
+  /** That error's own properties, as in {@link StepFailedError.fields}. */
   readonly fields: Readonly<Record<string, unknown>>;
 
   constructor(
@@ -98,7 +98,7 @@ export class RetryError extends Error {
   readonly after: Duration;
 
   /**
-   * With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour. It needs Holdfast 0.7.0.
+   * With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour.
    * `after` may then also be a date, or the value of the header `Retry-After`. If it is missing or not in the future, the hold lasts 1 s.
    * With `usesAttempt: false`, the job uses no attempt, and a step uses no try.
    */

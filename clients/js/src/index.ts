@@ -6,7 +6,7 @@ export { Transcript } from "./api/transcript.js";
 export { HoldfastError, JobFailedError, PermanentError, RetryError, StepFailedError } from "./errors.js";
 export type { EnqueuedJob, JobHandle, JobInfo } from "./api/handle.js";
 export type { HoldfastOptions, Middleware } from "./api/options.js";
-export type { Job, TypeCompat } from "./api/job.js";
+export type { Job } from "./api/job.js";
 export type {
   BacklogSettings,
   BurstSettings,

@@ -9,7 +9,6 @@ import {
   type Tracer,
 } from "@opentelemetry/api";
 import type { Middleware } from "./api/options.js";
-import { restores } from "./runtime/compat.js";
 
 /**
  * Returns middleware that records a span for each enqueue and each run, in one trace. It uses the application's
@@ -30,8 +29,7 @@ export function openTelemetry(options: { tracer?: Tracer } = {}): Middleware {
   return {
     enqueue(job, next) {
       const start = { kind: SpanKind.PRODUCER, attributes: attributes(job, "send") };
-      const verb = restores("span-names") ? "enqueue" : "send";
-      return tracer.startActiveSpan(`${verb} ${job.task}`, start, (span) =>
+      return tracer.startActiveSpan(`send ${job.task}`, start, (span) =>
         record(span, async () => {
           propagation.inject(trace.setSpan(context.active(), span), job.headers);
           const stored = await next();
@@ -45,8 +43,7 @@ export function openTelemetry(options: { tracer?: Tracer } = {}): Middleware {
       const start = { kind: SpanKind.CONSUMER, attributes: { ...attributes(job, "process"), ...ofRun } };
       const lowered = Object.fromEntries(Object.entries(job.headers).map(([name, value]) => [name.toLowerCase(), value]));
       const parent = propagation.extract(ROOT_CONTEXT, { ...lowered, ...job.headers });
-      const verb = restores("span-names") ? "run" : "process";
-      return tracer.startActiveSpan(`${verb} ${job.task}`, start, parent, (span) => record(span, next, () => job.suspended));
+      return tracer.startActiveSpan(`process ${job.task}`, start, parent, (span) => record(span, next, () => job.suspended));
     },
   };
 }

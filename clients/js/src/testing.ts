@@ -5,7 +5,6 @@ import type { Task } from "./api/task.js";
 import { fromJson, type Json } from "./codec/json.js";
 import { checkOptions, toMillis } from "./codec/options.js";
 import { invalid } from "./errors.js";
-import { readCompat } from "./runtime/compat.js";
 import type { Duration } from "./runtime/duration.js";
 import { DevProcess } from "./testing/dev-process.js";
 import { FakeServer } from "./testing/server.js";
@@ -31,7 +30,6 @@ export class TestClient {
    */
   constructor(holdfast: Holdfast, options: { strict?: boolean | undefined } = {}) {
     checkOptions(options, ["strict"]);
-    readCompat();
     this.#client = holdfast.client;
     this.#server = new FakeServer(this.#client, options.strict);
     this.#client.fake = this.#server;
@@ -46,7 +44,7 @@ export class TestClient {
       .filter((job) => job.queue === queue && job.task === task.name && !job.end)
       .map(({ seq, payload, headers }) => {
         const args = fromJson(payload, what) as Json<Args>;
-        return Object.assign(new EnqueuedJob<Args, Result>(queue, { seq, duplicate: false }, undefined), {
+        return Object.assign(new EnqueuedJob<Args, Result>(queue, { seq, duplicate: false }), {
           args,
           headers: { ...headers },
         });

@@ -25,7 +25,6 @@ interface Case {
   program: Node;
   inputs?: { at?: number; signal?: string; topic: string; value: string }[];
   faults?: { write: number; when: "before" | "after"; kind: "crash" | "stop"; down?: number }[];
-  task?: boolean;
   emit?: boolean;
 }
 
@@ -47,7 +46,6 @@ function asFailure(error: unknown): Failure {
 class Interpreter {
   constructor(
     private readonly job: Job,
-    private readonly task: boolean,
     private readonly record: (e: string, fields: object) => void,
     private readonly emit: (topic: string, value: string) => void,
     private readonly work: (name: string, node: Node) => Promise<string>,
@@ -109,7 +107,7 @@ class Interpreter {
     try {
       return see(await this.#call(node, name));
     } catch (error) {
-      const cause = error instanceof StepFailedError ? error.cause : this.task && error;
+      const cause = error instanceof StepFailedError && error.cause;
       throw cause instanceof Error && /^e\d+$/.test(cause.message) ? new Failure(see(cause.message), error) : error;
     }
   }
@@ -118,8 +116,7 @@ class Interpreter {
     const { job } = this;
     const { op, attempts, signals, topics, ms = 0 } = node;
     const timeout = ms || undefined;
-    if (op === "step")
-      return job.step(name, () => this.work(name, node), this.task ? undefined : { attempts, backoff: "1s" });
+    if (op === "step") return job.step(name, () => this.work(name, node), { attempts, backoff: "1s" });
     if (op === "sleep") return void (await job.sleep(name, ms));
     if (op === "signal") return job.waitFor<string>(name, timeout);
     if (op === "receive") return job.receive<string>(name, topics![0]!, timeout);
@@ -153,7 +150,7 @@ class Simulation implements Clock {
 
   async run(): Promise<object> {
     const server = this.#server;
-    const task = this.#holdfast.queue("Q")[this.input.task ? "task" : "workflow"]("t", (_: void, job) => this.#handle(job));
+    const task = this.#holdfast.queue("Q").workflow("t", (_: void, job) => this.#handle(job));
     const handle = await task.enqueue();
     const job = server.jobs[0]!;
     for (const { at = 0, signal, topic, value } of this.input.inputs ?? []) {
@@ -202,7 +199,7 @@ class Simulation implements Clock {
       if (count <= fails) throw new (permanent ? PermanentError : Error)(`e${count}`);
       return `v${count}`;
     };
-    return new Interpreter(job, this.input.task ?? false, record, emit, work).run(this.input.program);
+    return new Interpreter(job, record, emit, work).run(this.input.program);
   }
 
   async #execute(run: Run): Promise<void> {

@@ -10,7 +10,7 @@ import { Exchange } from "../src/worker/thread/exchange.js";
 import { LoopReporter } from "../src/worker/thread/loop.js";
 import { virtualTime } from "./clock.js";
 
-async function setUp(t: TestContext, exitOnHang = true, compat = { abandon: false, outages: false }) {
+async function setUp(t: TestContext, exitOnHang = true) {
   const advance = virtualTime(t);
   const server = {
     pulls: [] as number[],
@@ -69,7 +69,6 @@ async function setUp(t: TestContext, exitOnHang = true, compat = { abandon: fals
     tenantToken: undefined,
     service: undefined,
     timeouts,
-    hasWorkflows: false,
     failureTasks: new Map(),
     concurrency: 4,
     grace: 25_000,
@@ -78,7 +77,6 @@ async function setUp(t: TestContext, exitOnHang = true, compat = { abandon: fals
     keepHealthPort: false,
     exitOnHang,
     killSubprocesses: false,
-    compat,
     worker: 1,
     exchange: exchange.memory,
     loop: loop.cells,
@@ -342,27 +340,13 @@ test("a worker that has stopped reports nothing about its closed connection", as
   assert.deepEqual(server.warnings, []);
 });
 
-test("with the name abandon, a handler keeps its slot, and a hang does not end the process", async (t) => {
-  const { server, app, consumer, deliver, advance, outcomes } = await setUp(t, true, { abandon: true, outages: false });
-  app.blocker = 3;
-  await deliver(4, "slow");
-  await advance(120_000);
-  assert.deepEqual([consumer.leases.running, server.pulls, app.exited], [4, [4], false]);
-  assert.deepEqual(
-    outcomes(),
-    Array(4).fill("-NAK HoldfastError: the job exceeded its timeout, and its handler did not stop"),
-  );
+test("a declare that is rejected after the start does not end the worker", async (t) => {
+  const { server, done, advance, reconnect } = await setUp(t);
+  let failure = "";
+  done.catch((error: Error) => (failure = error.message));
+  server.declared = '{"error":{"err_code":10077,"description":"a limit is reached"}}';
+  reconnect();
+  await advance(5000);
+  assert.equal(failure, "");
+  assert.match(server.warnings.join(), /a limit is reached.*the worker keeps trying/);
 });
-
-for (const outages of [false, true]) {
-  test(`a declare that is rejected after the start ends the worker only with the name outages (${outages})`, async (t) => {
-    const { server, done, advance, reconnect } = await setUp(t, true, { abandon: false, outages });
-    let failure = "";
-    done.catch((error: Error) => (failure = error.message));
-    server.declared = '{"error":{"err_code":10077,"description":"a limit is reached"}}';
-    reconnect();
-    await advance(5000);
-    assert.equal(failure, outages ? "queue Q: a limit is reached" : "");
-    assert.equal(server.warnings.join().includes("HOLDFAST_COMPAT=outages"), !outages);
-  });
-}

@@ -8,9 +8,6 @@ import { Holdfast, type Job, type JobFailedError, PermanentError, RetryError, ty
 import { TestClient } from "../src/testing.js";
 import type { FakeServer } from "../src/testing/server.js";
 import type { DefinitionOptions } from "../src/worker/definition.js";
-import { declare } from "../src/worker/thread/declare.js";
-import type { ConsumerConfig } from "../src/worker/thread/protocol.js";
-import { needOfNewServer, needOfOnReplace } from "../src/workflow/options.js";
 
 type Handler = (job: Job) => unknown;
 
@@ -336,23 +333,12 @@ test("a saved value that is not JSON puts the job off", async () => {
   assert.equal((await parent.info()).heldBy, "unreadable");
 });
 
-test("the options are checked, and need a server that has them", async () => {
+test("the options are checked", async () => {
   const { queue, deploy } = setUp();
   for (const options of [{ version: 1.5 }, { version: -1 }, { version: "2" }, { children: true }, { onUnread: "drop" }]) {
     assert.throws(() => deploy(() => 1, options as never), new RegExp(`${Object.keys(options)[0]} of workflow w must be`));
   }
   assert.throws(() => queue.task("t", { version: 1 }), /version needs a workflow/);
   await assert.rejects(deploy(() => 1).enqueue(0, { version: 1 } as never), /unknown option "version"/);
-
-  assert.equal(needOfNewServer("w", { version: 0, children: "keep" }), undefined);
-  const needs = { needOfNewServer: needOfNewServer("w", { onUnread: "restart" }) };
-  const config = { queue: "Q", timeouts: new Map(), failureTasks: new Map(), ...needs } as ConsumerConfig;
-  const oldServer = () => Promise.resolve({ consumer: "workers", ack_wait: 1, workflows: true });
-  await assert.rejects(declare(config, oldServer), { code: "too_old", message: /option onUnread.*0\.6\.0/ });
-
   assert.throws(() => queue.workflow("w", { onReplace: "keep" as never }), /must be "finish" or "cancel"/);
-  assert.equal(needOfOnReplace("w", { onReplace: "cancel" }), undefined);
-  const finishing = { ...config, needOfOnReplace: needOfOnReplace("w", { onReplace: "finish" }) };
-  const serverOf060 = async () => ({ ...(await oldServer()), workflow_options: true });
-  await assert.rejects(declare(finishing, serverOf060), { code: "too_old", message: /option onReplace.*0\.7\.0/ });
 });

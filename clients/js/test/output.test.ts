@@ -150,12 +150,12 @@ test("a follower sees a waiting job's lines, and stops at an abort or a cancel",
   assert.deepEqual(all.events.at(-1), { kind: "end", position: 2, state: "cancelled", incomplete: true });
 });
 
-test("an old server gets the protocol's key, and causes a warning", async (t) => {
+test("a value has the protocol's key, and a queue without a history causes a warning", async (t) => {
   const { handle, warnings, server } = await start((job) => job.emit("status", "started"));
-  const ask = t.mock.method(Object.assign(server, { lacksOutput: true }), "ask");
+  const ask = t.mock.method(Object.assign(server, { lacksHistory: true }), "ask");
   await handle.result();
   assert.equal(parseHeader(ask.mock.calls[0]!.arguments[1]).lines[0]!.once, "1r11xJK2GmAN");
-  assert.match(warnings.join(), /0\.7\.0/);
+  assert.match(warnings.join(), /no history/);
 });
 
 function bufferOnStoppedClock() {

@@ -58,17 +58,11 @@ test("a parent whose cancelled child has a failure job stays dead, with a warnin
   assert.match(logged.join(), /queue Q: job 1 was not redriven: its death cancelled job 3.*failure task/);
 });
 
-test("a redrive can leave the relatives dead", async (t) => {
-  t.after(() => delete process.env.HOLDFAST_COMPAT);
-  for (const [compat, relatives, staysDead] of [
-    ["", false, true],
-    ["0.6", undefined, true],
-    ["0.6", true, false],
-  ] as const) {
-    process.env.HOLDFAST_COMPAT = compat;
+test("a redrive can leave the relatives dead", async () => {
+  for (const relatives of [false, undefined, true]) {
     const { handle, deadChild } = await killOrder(false);
     await handle.redrive({ relatives });
-    assert.equal((await deadChild.info()).state === "dead", staysDead);
+    assert.equal((await deadChild.info()).state === "dead", relatives === false);
   }
 });
 

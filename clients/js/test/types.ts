@@ -96,10 +96,10 @@ export function failures(job: Job): Job["failure"][] {
   typeOf(job.failure!.succeeded).is<boolean>();
   typeOf(job.failure!.children).is<Record<string, Record<number, unknown>>>();
   typeOf({ ...job.failure! }.succeeded).is<boolean>();
-  const of05 = { task: "order", seq: 1, state: "dead", steps: {} } as const;
+  const base = { task: "order", seq: 1, state: "dead", steps: {} } as const;
   // @ts-expect-error: it is a boolean
-  const wrong: Job["failure"] = { ...of05, succeeded: "yes", children: {} };
-  return [{ ...of05, succeeded: false, children: {} }, wrong];
+  const wrong: Job["failure"] = { ...base, succeeded: "yes", children: {} };
+  return [{ ...base, succeeded: false, children: {} }, wrong];
 }
 
 export function fakes(): [Job, Partial<Job>, JobHandle] {

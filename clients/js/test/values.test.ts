@@ -97,7 +97,7 @@ test("a number that names two jobs is rejected, unless the client has returned i
   t.mock.method(holdfast.client.queues.get("Q")!.sequences, "has", () => false);
   await assert.rejects(queue.job(2).cancel(), {
     code: "invalid",
-    message: /2 is ambiguous.*\{ seq: 2 \}.*HOLDFAST_COMPAT=handles/,
+    message: /2 is ambiguous.*\{ seq: 2 \}/,
   });
   const found = await Promise.all([1, "2", { id: 2 }, { seq: 2 }].map((ref) => queue.job(ref).info()));
   assert.deepEqual(

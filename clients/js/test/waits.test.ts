@@ -39,13 +39,12 @@ test("waits share requests through an outage, until they are aborted", async () 
   assert.ok(sent.slice(2).every(({ signal }) => signal?.aborted));
 });
 
-test("waits do not share requests to an old server", async () => {
+test("a wait asks by itself after its shared request is rejected", async () => {
   const { sent, waits } = setUp();
   waits.alone = 16;
   assert.equal(waits.shouldShare, true);
   const wait = waits.share(1, undefined);
   await settled();
-  sent[0]!.fail(new HoldfastError("rejected", 'invalid JSON: json: unknown field "seqs"'));
+  sent[0]!.fail(new HoldfastError("rejected", "invalid request"));
   assert.equal(await wait, undefined);
-  assert.equal(waits.shouldShare, false);
 });

@@ -2,7 +2,6 @@
 import { toMillis } from "../codec/options.js";
 import type { FieldOptions } from "../codec/redaction.js";
 import { closed, invalid } from "../errors.js";
-import { readCompat } from "../runtime/compat.js";
 import { Log } from "../runtime/log.js";
 import { type Layer, through } from "../runtime/middleware.js";
 import { createMask } from "../runtime/secrets.js";
@@ -24,6 +23,14 @@ function toPaths(paths: unknown, option: string): string[] {
   if (Array.isArray(paths) && paths.every((path): path is string => typeof path === "string" && path !== ""))
     return [...paths];
   throw invalid(`${option} must be a list of names, such as ["detail", "response.data.message"]`);
+}
+
+/** Ignoring this variable would change a program's results silently. Edge runtimes may lack `process`. */
+function rejectCompat(): void {
+  if (!globalThis.process?.env?.HOLDFAST_COMPAT?.trim()) return;
+  throw invalid(
+    "HOLDFAST_COMPAT is no longer supported; follow the upgrade steps of 0.9.0 in the changelog, and then unset the variable",
+  );
 }
 
 export class Client implements WorkerClient {
@@ -55,7 +62,7 @@ export class Client implements WorkerClient {
     secretPatterns = [],
     ...options
   }: HoldfastOptions) {
-    readCompat();
+    rejectCompat();
     this.aroundEnqueue = middleware.flatMap((layer) => layer.enqueue?.bind(layer) ?? []);
     this.#aroundRun = middleware.flatMap((layer) => layer.run?.bind(layer) ?? []);
     this.log = new Log(logger);

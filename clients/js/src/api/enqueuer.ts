@@ -84,6 +84,6 @@ export class Enqueuer implements ChildTask {
     const subject = queue.subject(name, headers);
     const guessed = queue.tenantToken === undefined;
     const receipt = await queue.producer.store(subject, encodeHeaders(headers), draft.payload, guessed);
-    return new EnqueuedJob(queue, receipt, headers["Holdfast-Id"]);
+    return new EnqueuedJob(queue, receipt);
   }
 }

@@ -56,9 +56,6 @@ export async function* follow(
   let read = readFirst;
   let incomplete = false;
   const recover = (error: unknown) => {
-    if (hasCode(error, "too_old")) {
-      throw new HoldfastError("too_old", "following a job needs Holdfast 0.7.0 or later on every node", { cause: error });
-    }
     // Without any answer so far, the address is more likely wrong than the server down.
     if (!hasCode(error, "unconfirmed") || !exists) throw error;
     return undefined;

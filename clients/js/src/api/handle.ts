@@ -7,12 +7,11 @@ import { decodeResult } from "../codec/results.js";
 import { fromBase64, taskOf, toBase64 } from "../codec/wire.js";
 import { hasCode, HoldfastError, invalid, JobFailedError } from "../errors.js";
 import { onAbort } from "../runtime/abort.js";
-import { restores } from "../runtime/compat.js";
 import type { Duration } from "../runtime/duration.js";
 import { randomUUID, setImmediate } from "../runtime/globals.js";
 import type { Receipt } from "../transport/producer.js";
 import type { RemoteQueue } from "../transport/queue.js";
-import { type CallOptions, needsTenants, type Origin } from "../transport/requests.js";
+import { type CallOptions, type Origin } from "../transport/requests.js";
 import { type Ending, WAIT } from "../transport/waits.js";
 import { History } from "../workflow/history.js";
 import { follow, type FollowOptions } from "./follow.js";
@@ -143,8 +142,6 @@ export class JobHandle<Args = unknown, Result = unknown> {
   /** The job was named by a number that may have been meant as an ID. */
   #doubtful: boolean;
   #origin: Origin | undefined;
-  /** On a server that reports no queue ID, only this ID ties the handle to the job of its enqueue. */
-  #expectedId: string | undefined;
 
   /** @internal */
   constructor(queue: RemoteQueue, ref: JobRef | { unique: string }, tenant?: string, task?: string) {
@@ -154,14 +151,13 @@ export class JobHandle<Args = unknown, Result = unknown> {
     }
     this.#queue = queue;
     this.#id = readRef(ref as JobRef);
-    this.#doubtful = typeof ref === "number" && !queue.sequences.has(ref) && !restores("handles");
+    this.#doubtful = typeof ref === "number" && !queue.sequences.has(ref);
     this.#tenant = tenant;
   }
 
   /** @internal */
-  protected bind(receipt: Receipt, id: string | undefined): void {
+  protected bind(receipt: Receipt): void {
     this.#origin = receipt;
-    if (!receipt.queue_id && !receipt.duplicate) this.#expectedId = id;
   }
 
   /** Returns the job's current state. */
@@ -217,7 +213,6 @@ export class JobHandle<Args = unknown, Result = unknown> {
   /**
    * Iterates over the job's output and log, stored and live, through retries and outages. The last event is `end`, also
    * for a job that has failed. Pass the events to a `Transcript`, which drops the lines of failed tries.
-   * It needs Holdfast 0.7.0.
    */
   follow(options: FollowOptions = {}): AsyncIterableIterator<OutputEvent> {
     return follow(
@@ -235,11 +230,13 @@ export class JobHandle<Args = unknown, Result = unknown> {
 
   /**
    * Removes the job in any state, with its dead letter, its records and its output, and runs no failure task. Its children and
-   * a failure job that it already has are jobs of their own. It also succeeds if the job is unknown. It needs Holdfast 0.8.0,
-   * and the permission for `JOB.ERASE`.
+   * a failure job that it already has are jobs of their own. It also succeeds if the job is unknown. It needs the
+   * permission for `JOB.ERASE`.
    */
   async erase(): Promise<void> {
-    await this.#call("ERASE").catch((error: unknown) => hasCode(error, "unknown_job") || needsTenants(error));
+    await this.#call("ERASE").catch((error: unknown) => {
+      if (!hasCode(error, "unknown_job")) throw error;
+    });
   }
 
   /** Ends the job's delay, backoff or sleep. A workflow that waits without a deadline runs again, and renews its waits. */
@@ -249,7 +246,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
 
   /**
    * Gives a dead job new attempts. It keeps its ID and its saved steps, and gets a new sequence number. This handle follows
-   * it, so `result` then waits for the new outcome. It needs Holdfast 0.5.0.
+   * it, so `result` then waits for the new outcome.
    *
    * The relatives that it needs come back too: its dead children and dependencies, and the children that its death has
    * cancelled. Redriving one of those afterwards does nothing. What stays undone, such as a dead parent, is logged as a
@@ -323,7 +320,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
       const isKnown = typeof id === "number" && !this.#doubtful;
       const origin: Origin = isKnown ? (this.#origin ?? { seq: id }) : await this.#call("INFO", {}, { signal });
       const ending = await waits.share(origin.seq, signal, origin.queue_id);
-      if (ending && !this.#expectedId) return ending; // A shared reply has no IDs.
+      if (ending) return ending;
       signal?.throwIfAborted();
     }
     waits.alone++;
@@ -351,12 +348,6 @@ export class JobHandle<Args = unknown, Result = unknown> {
     });
   }
 
-  #checkId(job: WireInfo | undefined): void {
-    if (!this.#expectedId || !job || job.id === this.#expectedId) return;
-    const cause = "belongs to a queue that was deleted or replaced, and another job has its sequence number";
-    throw new HoldfastError("unknown_job", `queue ${this.#queue.name}: job ${this.#expectedId} ${cause}`);
-  }
-
   /** Rejects a number that is the sequence number of one job and the ID of another. */
   async #checkNumber(signal: AbortSignal | undefined): Promise<void> {
     const number = this.#id;
@@ -365,7 +356,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
     if (bySeq && bySeq.seq !== byId.seq) {
       const cause = `${number} is ambiguous: it is a sequence number, and the ID of job ${byId.seq}`;
       const remedy = `use job({ seq: ${number} }) or job({ id: "${number}" })`;
-      throw invalid(`queue ${this.#queue.name}: ${cause}; ${remedy}, or set HOLDFAST_COMPAT=handles to mean the sequence`);
+      throw invalid(`queue ${this.#queue.name}: ${cause}; ${remedy}`);
     }
     this.#doubtful = byId !== undefined && !bySeq;
   }
@@ -379,11 +370,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
       this.#uniqueIn = undefined;
     }
     const job = typeof this.#id === "number" ? { seq: this.#id, follow: true } : { id: this.#id, tenant: this.#tenant };
-    const readsInfo = verb === "INFO" && !(fields && "output_after" in fields);
-    if (this.#expectedId && !readsInfo) this.#checkId(await this.#find(job, options?.signal));
-    const reply = await this.#queue.call<Body>(verb, { ...job, ...fields }, { ...options, origin: this.#origin });
-    if (readsInfo) this.#checkId(reply as WireInfo);
-    return reply;
+    return this.#queue.call<Body>(verb, { ...job, ...fields }, { ...options, origin: this.#origin });
   }
 }
 
@@ -395,10 +382,10 @@ export class EnqueuedJob<Args = unknown, Result = unknown> extends JobHandle<Arg
   readonly duplicate: boolean;
 
   /** @internal */
-  constructor(queue: RemoteQueue, receipt: Receipt, id: string | undefined) {
+  constructor(queue: RemoteQueue, receipt: Receipt) {
     const { seq, duplicate } = receipt;
     super(queue, { seq });
-    this.bind(receipt, id);
+    this.bind(receipt);
     this.seq = queue.sequences.add(seq);
     this.duplicate = duplicate;
   }

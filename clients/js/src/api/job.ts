@@ -1,7 +1,7 @@
 import type { Json, Stored } from "../codec/json.js";
 import type { StepOptions, WaitOptions } from "../codec/options.js";
 import type { LogLevel } from "../codec/output.js";
-import type { BuiltFailure, JobFailure } from "../codec/results.js";
+import type { JobFailure } from "../codec/results.js";
 import { encodeHeaders, parseAck, toBytes } from "../codec/wire.js";
 import { invalid, type StepFailedError } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
@@ -9,66 +9,6 @@ import type { Run } from "../worker/run.js";
 import type { Task } from "./task.js";
 
 type Settled<Value> = { status: "fulfilled"; value: Value } | { status: "rejected"; reason: StepFailedError };
-
-/**
- * Restores the types of an earlier release, for a program that adds a member to this interface.
- * With `builtFailure`, a test may build a `Job["failure"]` without `succeeded` and `children`, as in release 0.5.0.
- */
-// eslint-disable-next-line @typescript-eslint/no-empty-object-type -- applications add the members
-export interface TypeCompat {}
-
-type Failure = TypeCompat extends { builtFailure: true } ? JobFailure | BuiltFailure : JobFailure;
-
-/** `Job` inherits these members, so that an application may still declare its own of the same names on that class. */
-class JobAdditions {
-  readonly #run: Run;
-
-  /** @internal */
-  constructor(run: Run) {
-    this.#run = run;
-  }
-
-  /**
-   * Streams a value to the callers of `JobHandle.follow`, without waiting. If the step or the task's attempt that emits it
-   * fails, the value is withdrawn. Outside its steps, a workflow emits each value once, however often it replays.
-   * It needs Holdfast 0.7.0.
-   *
-   * @param value Up to 64 KiB of JSON. Any other value is dropped with a warning, and followers get a gap.
-   */
-  emit(topic: string, value: unknown): void {
-    this.#run.output.emit(topic, value);
-  }
-
-  /**
-   * Adds a line to the job's log, without waiting. The lines of failed tries stay. It needs Holdfast 0.7.0.
-   * It never throws. Any argument that is not a level is appended to the text.
-   */
-  log(text: string, level?: LogLevel): void;
-  log(text: unknown, level?: unknown, ...details: unknown[]): void {
-    this.#run.output.log(text, level, details);
-  }
-
-  /**
-   * The time of the schedule's firing that has enqueued the job, or undefined for any other job. Retries and redrives keep it,
-   * so it can name a billing period or be an idempotency key. It needs Holdfast 0.7.0.
-   */
-  get scheduledAt(): Date | undefined {
-    const time = this.#run.headers["X-Holdfast-Scheduled-At"];
-    if (time === undefined && "Nats-Scheduler" in this.#run.headers) {
-      this.#run.warn("job.scheduledAt is undefined, because the schedule fired before every node had Holdfast 0.7.0");
-    }
-    return time === undefined ? undefined : new Date(time);
-  }
-
-  /** Middleware may assign its own value. */
-  set scheduledAt(value) {
-    Object.defineProperty(this, "scheduledAt", { value, writable: true, enumerable: true, configurable: true });
-  }
-}
-
-// TypeScript reports such a conflict at the first interface of that name, where skipLibCheck hides it.
-// eslint-disable-next-line @typescript-eslint/no-empty-object-type, @typescript-eslint/no-unsafe-declaration-merging -- see above
-export interface Job {}
 
 /**
  * The running job, which a handler gets as its second argument.
@@ -80,13 +20,11 @@ export interface Job {}
  * Only workflows can make these durable calls. In a plain task they stay pending too, and the job is put off until the task
  * is declared with `Queue.workflow`.
  */
-// eslint-disable-next-line @typescript-eslint/no-unsafe-declaration-merging -- the interface is empty
-export class Job extends JobAdditions {
+export class Job {
   readonly #run: Run;
 
   /** @internal */
   constructor(run: Run) {
-    super(run);
     this.#run = run;
   }
 
@@ -130,6 +68,18 @@ export class Job extends JobAdditions {
     return new Date(Number(this.#run.delivery.ack.split(".").at(-2)!.slice(0, -6)));
   }
 
+  /**
+   * The time of the schedule's firing that has enqueued the job, or undefined for any other job. Retries and redrives keep it,
+   * so it can name a billing period or be an idempotency key.
+   */
+  get scheduledAt(): Date | undefined {
+    const time = this.#run.headers["X-Holdfast-Scheduled-At"];
+    if (time === undefined && "Nats-Scheduler" in this.#run.headers) {
+      this.#run.warn("job.scheduledAt is undefined, because the schedule fired before every node had Holdfast 0.7.0");
+    }
+    return time === undefined ? undefined : new Date(time);
+  }
+
   get id(): string | undefined {
     return this.headers["Holdfast-Id"];
   }
@@ -147,7 +97,7 @@ export class Job extends JobAdditions {
   }
 
   /** In a task that runs as another's `onFailure`, the job that has failed. */
-  get failure(): Failure | undefined {
+  get failure(): JobFailure | undefined {
     return this.#run.failure;
   }
 
@@ -175,6 +125,25 @@ export class Job extends JobAdditions {
   /** Whether the job is suspended. The error that then unwinds middleware, or a plain task, is no failure. */
   get suspended(): boolean {
     return this.#run.suspension !== undefined;
+  }
+
+  /**
+   * Streams a value to the callers of `JobHandle.follow`, without waiting. If the step or the task's attempt that emits it
+   * fails, the value is withdrawn. Outside its steps, a workflow emits each value once, however often it replays.
+   *
+   * @param value Up to 64 KiB of JSON. Any other value is dropped with a warning, and followers get a gap.
+   */
+  emit(topic: string, value: unknown): void {
+    this.#run.output.emit(topic, value);
+  }
+
+  /**
+   * Adds a line to the job's log, without waiting. The lines of failed tries stay.
+   * It never throws. Any argument that is not a level is appended to the text.
+   */
+  log(text: string, level?: LogLevel): void;
+  log(text: unknown, level?: unknown, ...details: unknown[]): void {
+    this.#run.output.log(text, level, details);
   }
 
   /**

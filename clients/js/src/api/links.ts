@@ -72,7 +72,6 @@ export class LinkSigner {
 
   /**
    * Returns a link that enqueues jobs of a task, with that task's options. The queue must exist already.
-   * It needs a gateway of Holdfast 0.8.0.
    *
    * @param query Further parameters of the link, which override the task's options.
    * @example await links.signTask(onPush, "365d", { id_header: "X-GitHub-Delivery", reuse_id: true })

@@ -6,9 +6,9 @@ import { hasCode, HoldfastError, invalid, messageOf } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { performance } from "../runtime/globals.js";
 import type { RemoteQueue } from "../transport/queue.js";
-import { type CallOptions, HELD_LEVEL, needsTenants } from "../transport/requests.js";
+import type { CallOptions } from "../transport/requests.js";
 import { type JobInfo, toInfo } from "./handle.js";
-import { logWarnings, type RedriveOptions, type RedriveReply, withOptions } from "./redrive.js";
+import { logWarnings, type RedriveOptions, type RedriveReply, toRedriveFields } from "./redrive.js";
 
 /** The settings of `Queue.configure`. One that is left out keeps its value, and `null` removes a limit. */
 export interface QueueSettings {
@@ -27,7 +27,7 @@ export interface QueueSettings {
 
 /** Further settings of `configure`. */
 export interface BurstSettings {
-  /** How many jobs may start at once under `rate`, and under `tenantRate`. The default is 1. They need Holdfast 0.7.0. */
+  /** How many jobs may start at once under `rate`, and under `tenantRate`. The default is 1. */
   burst?: number | null | undefined;
   tenantBurst?: number | null | undefined;
 }
@@ -36,13 +36,13 @@ export interface BurstSettings {
 export interface HistorySettings {
   /** How many records are kept, however young they are. A new queue has 1,000,000. */
   historyMaxRecords?: number | null | undefined;
-  /** Whether a task may return 256 KiB, as a workflow may, instead of 64 KiB. It needs Holdfast 0.8.0. */
+  /** Whether a task may return 256 KiB, as a workflow may, instead of 64 KiB. */
   largeResults?: boolean | undefined;
 }
 
 /** The setting of `configure` that keeps one tenant's backlog from filling the queue. */
 export interface BacklogSettings {
-  /** How many jobs of a tenant the queue stores, unless that has a limit of its own. It needs Holdfast 0.8.0. */
+  /** How many jobs of a tenant the queue stores, unless that has a limit of its own. */
   tenantMaxJobs?: number | null | undefined;
 }
 
@@ -77,8 +77,6 @@ export interface ScheduleInfo {
  */
 export const LONG = { wait: 60_000 };
 const PAGE = 256;
-/** How a server before 0.7.0 rejects a burst. */
-const UNKNOWN_BURST = /cannot change "holdfast\.(tenant_)?burst"/;
 
 function toBurst(name: string, jobs: number | null | undefined): string | null | undefined {
   if (jobs === null || jobs === undefined) return jobs;
@@ -142,17 +140,7 @@ export class Manager {
       queue: toQueueChanges(largeResults),
       history: { max_age: age && age * 1e6, max_msgs: historyMaxRecords === null ? -1 : historyMaxRecords },
     };
-    await this.change(request).catch((error: unknown) => {
-      if (messageOf(error).includes(HELD_LEVEL)) throw error;
-      if (tenantMaxJobs !== undefined) needsTenants(error);
-      if (request.queue && (hasCode(error, "too_old") || messageOf(error).includes("holdfast.large_results"))) {
-        throw new HoldfastError("too_old", "largeResults needs Holdfast 0.8.0 or later on every node", { cause: error });
-      }
-      const hasBurst = burst !== undefined || tenantBurst !== undefined;
-      const tooOld = hasCode(error, "too_old") || UNKNOWN_BURST.test(messageOf(error));
-      if (!hasBurst || !tooOld) throw error;
-      throw new HoldfastError("too_old", "bursts need Holdfast 0.7.0 or later on every node", { cause: error });
-    });
+    await this.change(request);
   }
 
   /** Sends a CONFIGURE request, and logs its warnings. */
@@ -198,9 +186,8 @@ export class Manager {
   ): Promise<{ redriven: number; skipped: number }> {
     checkOptions(filter, ["task", "retryFailed", "relatives"]);
     this.#checkDefined("redrive", filter, ["task"]);
-    const conditions = toConditions(filter);
-    const call = (fields: object) => this.call<RedriveReply>("REDRIVE", { ...conditions, tenant, ...fields }, LONG);
-    const reply = await withOptions(filter, call);
+    const request = { ...toConditions(filter), tenant, ...toRedriveFields(filter) };
+    const reply = await this.call<RedriveReply>("REDRIVE", request, LONG);
     logWarnings(this.queue, reply);
     return { redriven: reply.redriven, skipped: reply.skipped };
   }
@@ -262,17 +249,12 @@ export class Manager {
   }
 
   /** Sends a request, and first creates the queue if that is missing. */
-  async call<Reply>(verb: string, request: object, options?: CallOptions): Promise<Reply> {
+  call<Reply>(verb: string, request: object, options?: CallOptions): Promise<Reply> {
     const send = () => this.queue.call<Reply>(verb, request, options);
-    try {
-      return await send().catch(async (error: unknown) => {
-        if (!hasCode(error, "no_queue")) throw error;
-        await this.queue.declare(performance.now() + this.queue.patience);
-        return send();
-      });
-    } catch (error) {
-      if (!hasCode(error, "too_old") || messageOf(error).includes(HELD_LEVEL)) throw error;
-      throw new HoldfastError("too_old", "this call needs Holdfast 0.5.0 or later on every node", { cause: error });
-    }
+    return send().catch(async (error: unknown) => {
+      if (!hasCode(error, "no_queue")) throw error;
+      await this.queue.declare(performance.now() + this.queue.patience);
+      return send();
+    });
   }
 }

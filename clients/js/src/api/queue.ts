@@ -92,8 +92,7 @@ export class Queue {
 
   /**
    * Defines a workflow: a task whose handler behaves as if it ran once, without interruption. Each run sees the same
-   * values and failures of its steps and waits, in the same order. Its workers need Holdfast 0.5.0, 0.6.0 for the
-   * options `version`, `children` and `onUnread`, and 0.7.0 for `onReplace`.
+   * values and failures of its steps and waits, in the same order.
    */
   workflow<Args = void, Result = void>(name: string, handler: Handler<Args, Result>): Task<Args, Result>;
   /** Defines a workflow whose arguments are checked by a Standard Schema. */

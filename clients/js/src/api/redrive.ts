@@ -1,9 +1,8 @@
 // Redrives one dead job. The server takes the sequence of a dead letter, so this finds the job's letter first.
 import { SKIP_CAUSES, type WireInfo } from "../codec/info.js";
-import { hasCode, HoldfastError, invalid, messageOf } from "../errors.js";
-import { restores } from "../runtime/compat.js";
+import { HoldfastError, invalid } from "../errors.js";
 import type { RemoteQueue } from "../transport/queue.js";
-import { HELD_LEVEL, RedriveRunning, Retry } from "../transport/requests.js";
+import { RedriveRunning, Retry } from "../transport/requests.js";
 
 export interface RedriveReply {
   redriven: number;
@@ -15,10 +14,10 @@ export interface RedriveReply {
 export interface RedriveOptions {
   /**
    * Tries the step that a workflow died of again, even if other calls began after its failure. Of a map, only the dead
-   * children run again. Do not set it if those calls have undone earlier work. It needs Holdfast 0.8.0.
+   * children run again. Do not set it if those calls have undone earlier work.
    */
   retryFailed?: boolean | undefined;
-  /** Whether the dead children and dependencies that a job needs come back too. They do, unless `HOLDFAST_COMPAT` has 0.6. */
+  /** Whether the dead children and dependencies that a job needs come back too. The default is true. */
   relatives?: boolean | undefined;
 }
 
@@ -27,24 +26,11 @@ export function logWarnings(queue: RemoteQueue, reply: RedriveReply): void {
   for (const { text } of reply.warnings ?? []) queue.log.write("warn", `queue ${queue.name}: ${text}`);
 }
 
-/** Sends a request with the fields of the options, and repeats it without `relatives` for a server before 0.7.0. */
-export async function withOptions(
-  options: RedriveOptions,
-  call: (fields: object) => Promise<RedriveReply>,
-): Promise<RedriveReply> {
-  const { retryFailed = false, relatives = retryFailed || !restores("relatives") } = options;
+/** Returns the fields of a request for the options. */
+export function toRedriveFields({ retryFailed = false, relatives = true }: RedriveOptions): object {
   if (typeof retryFailed !== "boolean" || typeof relatives !== "boolean")
     throw invalid("retryFailed and relatives must be true or false");
-  try {
-    return await call({ relatives, retry_failed: retryFailed || undefined });
-  } catch (error) {
-    if (!hasCode(error, "too_old") && !messageOf(error).includes('unknown field "')) throw error;
-    if (!retryFailed) return call({});
-    if (messageOf(error).includes(HELD_LEVEL)) throw error;
-    throw new HoldfastError("too_old", "retryFailed needs Holdfast 0.8.0 or later (feature level 15) on every node", {
-      cause: error,
-    });
-  }
+  return { relatives, retry_failed: retryFailed || undefined };
 }
 
 /** The last redrive that was requested in each queue. The server runs one at a time, so a client sends them in turn. */
@@ -71,7 +57,7 @@ export async function redriveJob(queue: RemoteQueue, job: WireInfo, options: Red
 
   const reply = (await hasLetter(queue, job)) ? await sendInTurn(queue, job, options) : undefined;
   if (reply) logWarnings(queue, reply);
-  // Release 0.6.0 has reported success for a job whose children cannot continue.
+  // A job whose children cannot continue stays dead, and the reply's warning says why.
   if (reply?.redriven || reply?.skipped_for?.children) return;
   if (reply?.skipped) {
     const [key = "the queue did not accept it"] = Object.keys(reply.skipped_for ?? {});
@@ -94,9 +80,8 @@ async function hasLetter(queue: RemoteQueue, job: WireInfo): Promise<boolean> {
 /** Sends the request after the client's earlier ones. It waits while another client's redrive is running. */
 async function sendInTurn(queue: RemoteQueue, job: WireInfo, options: RedriveOptions): Promise<RedriveReply> {
   const retry = new Retry(queue.patience);
-  const call = (fields: object) =>
-    queue.call<RedriveReply>("REDRIVE", { seq: job.dead_seq, ...fields }, { deadline: retry.deadline, origin: job });
-  const send = () => withOptions(options, call);
+  const request = { seq: job.dead_seq, ...toRedriveFields(options) };
+  const send = () => queue.call<RedriveReply>("REDRIVE", request, { deadline: retry.deadline, origin: job });
   for (;;) {
     const sent = lastRequests.get(queue)?.then(send, send) ?? send();
     lastRequests.set(queue, sent);

@@ -3,7 +3,6 @@ import { checkOptions } from "../codec/options.js";
 import { toBytes } from "../codec/wire.js";
 import { HoldfastError, invalid } from "../errors.js";
 import type { RemoteQueue } from "../transport/queue.js";
-import { needsTenants } from "../transport/requests.js";
 import { type JobFilter, LONG, Manager } from "./manage.js";
 import type { RedriveOptions } from "./redrive.js";
 
@@ -73,7 +72,7 @@ const toLimits = ({ max_running, rate, burst }: WireLimits): TenantLimits => ({
   burst,
 });
 
-/** Manages one tenant of a queue. Its calls need the permissions for managing the queue, and Holdfast 0.8.0. */
+/** Manages one tenant of a queue. Its calls need the permissions for managing the queue. */
 export class TenantHandle {
   readonly name: string;
   readonly #queue: RemoteQueue;
@@ -120,7 +119,7 @@ export class TenantHandle {
   /** Returns its load and its own settings. An unknown tenant has none. */
   async info(): Promise<TenantInfo> {
     const request = { view: "tenants", tenant: this.name };
-    const [found] = (await this.#manager.call<{ tenants: [WireTenant] }>("LIST", request).catch(needsTenants)).tenants;
+    const [found] = (await this.#manager.call<{ tenants: [WireTenant] }>("LIST", request)).tenants;
     const { running, queued, jobs, paused = false, weight, max_jobs: maxJobs, services = {} } = found;
     return {
       ...{ running, queued, jobs, paused, ...toLimits(found), weight, maxJobs: fromNumber(maxJobs) },
@@ -130,7 +129,7 @@ export class TenantHandle {
 
   /** Like the queue's `redrive`, for the dead jobs of this tenant. */
   redrive(filter: Pick<JobFilter, "task"> & RedriveOptions = {}): Promise<{ redriven: number; skipped: number }> {
-    return this.#manager.redrive(filter, this.name).catch(needsTenants);
+    return this.#manager.redrive(filter, this.name);
   }
 
   /**
@@ -172,6 +171,6 @@ export class TenantHandle {
 
   /** Merges a patch into the settings. `null` removes them. */
   #change(patch: object | null, service?: string): Promise<void> {
-    return this.#manager.change({ service, tenants: { [this.name]: patch } }).catch(needsTenants);
+    return this.#manager.change({ service, tenants: { [this.name]: patch } });
   }
 }

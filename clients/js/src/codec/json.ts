@@ -1,5 +1,4 @@
 import { HoldfastError, invalid, messageOf } from "../errors.js";
-import { restores } from "../runtime/compat.js";
 
 type Plain = string | number | boolean | null | undefined | void | readonly Plain[] | { readonly [key: string]: Plain };
 
@@ -70,8 +69,8 @@ function describeUnsendable(value: unknown): string | undefined {
   return LOSSY.test(typeOf(value)) && Object.keys(value).length === 0 ? `a ${typeOf(value)}` : undefined;
 }
 
-export const rejection = (key: string, name: string, alternative = "") =>
-  new TypeError(`${key} is ${name}; convert it to a string or plain data${alternative}`);
+export const rejection = (key: string, name: string) =>
+  new TypeError(`${key} is ${name}; convert it to a string or plain data`);
 
 /** Sees each object of a value that JSON may change, and may throw. `key` is quoted, or "it" for the whole value. */
 type Inspect = (key: string, value: object | null, original: unknown) => void;
@@ -106,7 +105,7 @@ export function stringify(value: unknown, inspect = rejectChanges): string {
   return text.includes("{}") || text.includes("null") || text.includes('{"0":') ? stringifyChecked(value, inspect) : text;
 }
 
-const mayHaveBigInts = (text: string) => /(?:^|[\s:,[])-?\d{16}/.test(text) && !restores("large-integers");
+const mayHaveBigInts = (text: string) => /(?:^|[\s:,[])-?\d{16}/.test(text);
 
 /** Reports whether `parse` finds a `bigint` in a text. */
 export const hasBigInts = (text: string) => mayHaveBigInts(text) && (text.match(TOKEN) ?? []).some(needsBigInt);

@@ -48,15 +48,6 @@ export interface JobFailure {
   children: Record<string, Record<number, unknown>>;
 }
 
-/**
- * A failure that a test builds, which may lack the fields that release 0.6.0 has added. In a union with `JobFailure`, the
- * index signatures let code read those fields without a check for `undefined`, which optional fields would require.
- */
-export type BuiltFailure = Omit<JobFailure, "children" | "succeeded"> & {
-  [name: `children${string}`]: JobFailure["children"];
-  [name: `succeeded${string}`]: boolean;
-};
-
 /** Reads all pages of a batch. */
 export async function readBatch(readPage: (from: number) => Promise<ResultPage>): Promise<BatchResults> {
   const found: BatchResults = { pending: false, members: [] };

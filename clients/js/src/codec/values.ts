@@ -1,5 +1,4 @@
 // Decides what happens to a value that JSON changes: it travels with a warning, or it is rejected.
-import { restores } from "../runtime/compat.js";
 import type { Log } from "../runtime/log.js";
 import { type Change, describeChange, rejection, toJson } from "./json.js";
 
@@ -49,9 +48,6 @@ export class Values {
   }
 
   #check(key: string, { name, harm }: Change, input: boolean): void {
-    if (harm !== "minor" && this.queue.strict) throw rejection(key, name);
-    if (harm === "lost" && input && !restores("values")) {
-      throw rejection(key, name, ", or set HOLDFAST_COMPAT=values to send {} in its place, as release 0.4.0 did");
-    }
+    if ((harm !== "minor" && this.queue.strict) || (harm === "lost" && input)) throw rejection(key, name);
   }
 }

@@ -14,7 +14,6 @@ function install(hooks: NonNullable<typeof platform.asyncHooks>): void {
   // If the library is first imported during a request, the resource has that context.
   for (const key of contextKeys(root)) Reflect.set(root, key, undefined);
   const inCopy = <T>(work: () => T) => new hooks.AsyncResource("holdfast").runInAsyncScope(work);
-  platform.inCopyOfContext = inCopy;
   platform.inFreshContext = (work) => root.runInAsyncScope(() => inCopy(work));
   platform.hasContext = () => {
     const current = new hooks.AsyncResource("holdfast");

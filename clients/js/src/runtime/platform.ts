@@ -2,8 +2,6 @@
 export const platform: {
   /** Calls a function without the values of any AsyncLocalStorage. */
   inFreshContext?: <T>(work: () => T) => T;
-  /** Calls a function with the current values, which it cannot change for its caller. */
-  inCopyOfContext?: <T>(work: () => T) => T;
   /** Reports whether any AsyncLocalStorage has a value. */
   hasContext?: () => boolean;
   asyncHooks?: typeof import("node:async_hooks");

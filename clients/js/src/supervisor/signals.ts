@@ -2,7 +2,6 @@
 //
 // A listener takes away Node's default action, so a process with an HTTP server would outlive its workers. This module
 // therefore ends it, if it does not end by itself.
-import { restores } from "../runtime/compat.js";
 import { processWide } from "../runtime/globals.js";
 import { platform } from "../runtime/platform.js";
 import { handleSubprocesses } from "../worker/subprocesses.js";
@@ -53,7 +52,7 @@ class Shutdown {
   readonly #warn = signalled()[0]?.warn;
   readonly #drained = new Set<object>();
   readonly #cleanup = platform.asyncHooks && new Cleanup(platform.asyncHooks);
-  readonly #pending = restores("quick-exit") ? undefined : new PendingWork();
+  readonly #pending = new PendingWork();
   #graceEnd = performance.now() + this.#grace;
   /** When the first SIGTERM or SIGINT arrived, and whether the application has a handler for it too. */
   #stop: { at: number; shared: boolean } | undefined;
@@ -110,7 +109,7 @@ class Shutdown {
     if (workers.size > 0) return;
     const now = performance.now();
     // The subprocess of an unfinished handler is not worth a wait, and cannot be told from others.
-    const description = this.#pending?.find(!hasUnfinishedHandlers(), this.#graceEnd - now);
+    const description = this.#pending.find(!hasUnfinishedHandlers(), this.#graceEnd - now);
     if (description) this.#lastWork = { at: now, description };
     if (!this.#cleanedUp()) {
       if (now - this.#drainedAt < MIN_PATIENCE + SETTLE_TIME) return;
@@ -119,7 +118,7 @@ class Shutdown {
     }
     if (now >= this.#graceEnd || !this.#lastWork || now - this.#lastWork.at >= SETTLE_TIME) return process.exit();
     if (!description) return;
-    const remedy = "to exit sooner, end it after work() resolves, repeat the signal, or set HOLDFAST_COMPAT=quick-exit";
+    const remedy = "to exit sooner, end it after work() resolves, or repeat the signal";
     this.#warnOnce("pending", `${description} gets the rest of the grace period; ${remedy}`);
   }
 

@@ -50,9 +50,7 @@ function readFirstLine(child: ChildProcessWithoutNullStreams): Promise<string> {
 
 function explainFailure(binary: string, error: unknown): HoldfastError {
   const { message = messageOf(error), syscall } = error as NodeJS.ErrnoException;
-  let cause = message;
-  if (syscall) cause = `${message}; ${REMEDY}`;
-  if (message.includes("unexpected argument dev")) cause = `it is older than release 0.6.0; ${REMEDY}`;
+  const cause = syscall ? `${message}; ${REMEDY}` : message;
   return invalid(`the test node ${binary} did not start: ${cause}`);
 }
 

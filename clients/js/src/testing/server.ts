@@ -6,7 +6,6 @@ import { OUTPUT } from "../codec/output.js";
 import type { ResultPage } from "../codec/results.js";
 import * as wire from "../codec/wire.js";
 import { describe, hasCode, invalid, messageOf } from "../errors.js";
-import { restores } from "../runtime/compat.js";
 import { platform } from "../runtime/platform.js";
 import type { Receipt } from "../transport/producer.js";
 import type { Reply, Request, Transport } from "../transport/transport.js";
@@ -127,7 +126,6 @@ export class FakeServer implements Transport, Leases {
   readonly #batches = new BatchRules();
   readonly schedules = new FakeSchedules();
   readonly maxAttempts = 30;
-  readonly hasWorkflowOptions = true;
   /** The jobs that were put off since the test last asked to run jobs. */
   readonly #putOff = new Set<FakeJob>();
   readonly #management = new FakeManagement({
@@ -626,8 +624,7 @@ export class FakeServer implements Transport, Leases {
     const mismatch = hasJournal(delivery) && findHandler(job.queue, job.task, delivery);
     if (typeof mismatch === "string") return this.finish(job, putOff(mismatch));
     const run = (job.run = new Run(job.queue.tasks.get(job.task)!, delivery, this, this.#clock(until)));
-    const inContext = restores("context") ? platform.inCopyOfContext : platform.inFreshContext;
-    const running = inContext?.(() => run.execute()) ?? run.execute();
+    const running = platform.inFreshContext?.(() => run.execute()) ?? run.execute();
     this.#active.add(running);
     const timeout = this.strict && job.headers["Holdfast-Timeout"];
     const cancelTimer =

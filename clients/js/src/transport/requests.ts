@@ -13,23 +13,6 @@ const BULK_SIZE = 4096;
 /** The requests whose repeat would fail or take effect again, unless the server recognizes it by its ID. */
 const NEED_AN_ID = ["SIGNAL", "RUN"];
 
-/** The errors of requests that release 0.5.0 has added. */
-const SINCE_0_5 = /unknown field "(topic|task|unique)"|^invalid "view"|feature level 12/;
-
-/** An error names this flag if an operator keeps the cluster at an earlier feature level. Its text then has the remedy. */
-export const HELD_LEVEL = "--max-feature-level";
-
-/** The phrases that stand for a `reason` in the errors of servers before 0.6.0. */
-const PHRASES: [reason: string, RegExp][] = [
-  ["tenant_required", /each job needs a tenant/],
-  ["queue_case", /differs only in case/],
-  ["feature_level", /feature level/],
-  ["unsupported", SINCE_0_5],
-  ["unsupported", /not supported by this version|unknown field "follow"|^(?!coalesced message).*Holdfast-Jobs/],
-  ["unique_not_held", /\bunique name/],
-  ["lease_lost", /lease lost/],
-];
-
 export interface ApiError {
   err_code: number;
   description: string;
@@ -47,11 +30,7 @@ export interface Declared {
   max_batch?: number;
   max_expires?: number;
   max_attempts?: number;
-  workflows?: boolean;
-  workflow_options?: boolean;
-  on_replace?: boolean;
-  output?: boolean;
-  holds?: boolean;
+  history?: boolean;
   failure_tasks?: Record<string, FailureTask>;
 }
 
@@ -70,8 +49,7 @@ export class ParentLost extends HoldfastError {}
 export class RedriveRunning extends HoldfastError {}
 
 export function toError(error: ApiError, queue: string): HoldfastError {
-  const { err_code: code, description } = error;
-  const reason = error.reason ?? PHRASES.find(([, phrase]) => phrase.test(description))?.[0];
+  const { err_code: code, description, reason } = error;
   if (code === 10037) {
     if (reason === "unique_not_held" || reason === "queue_replaced")
       return new HoldfastError("unknown_job", `queue ${queue}: ${description}`);
@@ -85,20 +63,10 @@ export function toError(error: ApiError, queue: string): HoldfastError {
     const remedy = `check the name, which is case-sensitive, or run "holdfast queue add ${queue}"`;
     return new HoldfastError("no_queue", `there is no queue ${queue}; ${remedy}`);
   }
-  if (reason === "feature_level" || reason === "unsupported") {
-    if (description.includes(HELD_LEVEL)) return new HoldfastError("too_old", description);
-    const need = SINCE_0_5.test(description) ? "this request needs Holdfast 0.5.0" : "this library needs Holdfast 0.4.0";
-    return new HoldfastError("too_old", `${need} or later on every node: ${description}`);
-  }
+  if (reason === "feature_level") return new HoldfastError("too_old", description);
+  if (reason === "unsupported") return new HoldfastError("too_old", `${description}; upgrade every node`);
   if (description.includes("another redrive of")) return new RedriveRunning("rejected", `queue ${queue}: ${description}`);
   return new (reason === "lease_lost" ? ParentLost : HoldfastError)("rejected", `queue ${queue}: ${description}`);
-}
-
-/** Throws an error again, and names the release if the server is too old for the settings of tenants and for erasing. */
-export function needsTenants(error: unknown): never {
-  if (messageOf(error).includes(HELD_LEVEL)) throw error;
-  if (!hasCode(error, "too_old") && !messageOf(error).includes('unknown field "')) throw error;
-  throw new HoldfastError("too_old", "this call needs Holdfast 0.8.0 or later on every node", { cause: error });
 }
 
 export function parseReply<Body>(
@@ -149,7 +117,7 @@ export class Retry {
   }
 }
 
-/** Ties a job's sequence number to its queue. Replies to INFO have these fields, but `queue_id` only since 0.8.0. */
+/** Ties a job's sequence number to its queue. Replies to INFO have these fields. */
 export interface Origin {
   seq: number;
   queue_id?: string | undefined;

@@ -13,7 +13,7 @@ interface Request {
   tenant_max_jobs?: number | null;
 }
 
-/** What a worker has learned from a declaration. Servers before 0.8.0 report no `queueCreated`. */
+/** What a worker has learned from a declaration. */
 export interface Declaration {
   queueCreated?: string | undefined;
   newConsumer?: boolean | undefined;
@@ -54,7 +54,7 @@ export class Setup {
     return (current) => {
       const { queueCreated, newConsumer } = current;
       first ??= queueCreated; // That queue may be restored.
-      const isNewQueue = queueCreated ? queueCreated !== first && queueCreated !== previous?.queueCreated : newConsumer;
+      const isNewQueue = queueCreated !== first && queueCreated !== previous?.queueCreated;
       const lost = [...this.#ofConsumer, ...(isNewQueue ? this.#ofQueue : [])];
       if (previous && (isNewQueue || newConsumer) && lost.length > 0) {
         const cause = `the ${isNewQueue ? "queue" : "consumer"} was deleted and declared again`;

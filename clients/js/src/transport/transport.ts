@@ -1,7 +1,6 @@
 import type { MsgHdrs, NatsConnection } from "@nats-io/nats-core";
 import { checkToken, type Headers, toBytes } from "../codec/wire.js";
 import { closed, HoldfastError, messageOf } from "../errors.js";
-import { restores } from "../runtime/compat.js";
 import { timers } from "../runtime/globals.js";
 import { FIRST_MESSAGE_SIZE, Flow } from "./flow.js";
 
@@ -75,13 +74,13 @@ export function denial(error: unknown): HoldfastError | undefined {
 
 const API = "$JS.API.";
 
-/** Returns a variable that release 0.4.0 ignored. */
+/** Reads a variable. Edge runtimes may lack `process`. */
 export function natsVariable(name: "NATS_JS_DOMAIN" | "NATS_TLS_FIRST"): string | undefined {
-  return restores("nats-variables") ? undefined : globalThis.process?.env?.[name];
+  return globalThis.process?.env?.[name];
 }
 
 /** Returns the end of an error that such a variable may have caused. */
-export const variableHint = (name: string) => `; ${name} is set, and HOLDFAST_COMPAT=nats-variables ignores it`;
+export const variableHint = (name: string) => `; ${name} is set, so unset it if it is meant for another program`;
 
 /** Returns the prefix of the JetStream API, for the domain of the option or the environment. */
 export function apiPrefix(option: string | undefined): string {

@@ -13,8 +13,6 @@ const JOBS_PER_REQUEST = 256;
 /** With this many open requests, the next one collects waits for `LINGER` milliseconds. */
 const MANY_REQUESTS = 64;
 const LINGER = 10;
-/** When a server that is too old for shared requests is tried again. */
-const RETRY_SHARING = 60_000;
 
 /** How a job has ended. */
 export type Ending = Pick<WireInfo, "seq" | "state" | "result" | "reason" | "errors">;
@@ -34,14 +32,13 @@ export class Waits {
   #shared = 0;
   readonly #unsent: Wait[] = [];
   #answered = false;
-  #tooOldAt = -Infinity;
   /** Ends the requests when nothing waits for them, because they keep the process alive. */
   readonly #stops = new Set<AbortController>();
 
   constructor(private readonly send: Send) {}
 
   get shouldShare(): boolean {
-    return this.alone >= MAX_ALONE && performance.now() > this.#tooOldAt + RETRY_SHARING;
+    return this.alone >= MAX_ALONE;
   }
 
   /** Waits until a job has ended. Returns nothing after an abort, or if the caller has to ask by itself. */
@@ -85,7 +82,6 @@ export class Waits {
       this.#answered = true;
     } catch (error) {
       failed = !this.#answered || !hasCode(error, "unconfirmed");
-      if (messageOf(error).includes('unknown field "seqs"')) this.#tooOldAt = performance.now();
     }
     this.#stops.delete(stop);
     for (const wait of waits) {

@@ -11,7 +11,8 @@ import type { Run } from "./run.js";
 const MAX_VALUE = 64 << 10;
 const MAX_KEYS = 10_000;
 const KEY_LENGTH = 12;
-const UNSUPPORTED = "its output and log are not stored; they need Holdfast 0.7.0 on every node, and a queue with a history";
+const NO_HISTORY =
+  'its output and log are not stored, because the queue has no history; run "holdfast queue edit --history"';
 
 export function checkTopic(topic: string): void {
   if (typeof topic === "string" && /^[^\s\p{Cc}\p{Cs}]+$/u.test(topic) && byteLength(topic) <= 255) return;
@@ -40,7 +41,7 @@ export class Output {
     private readonly isWorkflow: boolean,
   ) {
     const { leases, clock, delivery, headers } = run;
-    if (leases.lacksOutput) run.warn(UNSUPPORTED);
+    if (leases.lacksHistory) run.warn(NO_HISTORY);
     this.#storedKeys = new Set(headers["Holdfast-Journal-Emitted"]?.match(/.{12}/g));
     this.buffer = new OutputBuffer({
       clock,

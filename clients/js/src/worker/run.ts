@@ -19,15 +19,13 @@ import {
   Suspension,
   usesNoAttempt,
 } from "../errors.js";
-import { restores } from "../runtime/compat.js";
 import type { Duration } from "../runtime/duration.js";
 import { describeOpenMap, putOff, putOffPlainTask, REPLACEABLE_WORKFLOW, SUCCEEDED } from "../workflow/ending.js";
-import { describeMapInSteps, readFailedWork } from "../workflow/failed.js";
+import { readFailedWork } from "../workflow/failed.js";
 import { fieldsHeader } from "../workflow/failures.js";
 import { ErrorFields } from "../workflow/fields.js";
 import { type Host, systemClock } from "../workflow/host.js";
 import { Journal } from "../workflow/journal.js";
-import { needOfNewServer, needOfOnReplace } from "../workflow/options.js";
 import { Unreadable } from "../workflow/unreadable.js";
 import { outsideHandler, Workflow } from "../workflow/workflow.js";
 import { Batches } from "./batches.js";
@@ -46,7 +44,6 @@ function rejectQuietly(error: Error): Promise<never> {
 }
 
 const QUOTA_PAUSE = 1000;
-const NO_HOLDS = "its hold is ignored, so other jobs keep starting; holds need Holdfast 0.7.0 on every node";
 const INVALID_HOLD = 'its hold is ignored, so other jobs keep starting; hold must be "tenant" or "queue"';
 const OUTSIDE_CALLS =
   "the job exceeded its timeout outside any durable call; the handler waits for something else, such as a lock or a " +
@@ -75,14 +72,8 @@ export interface JobView {
 export interface Leases {
   /** The queue's limit of attempts, which is negative for none. */
   readonly maxAttempts?: number | undefined;
-  /** The server has the workflow features of release 0.6.0. */
-  readonly hasWorkflowOptions?: boolean | undefined;
-  /** The server is too old for the option `onReplace`. */
-  readonly lacksOnReplace?: boolean | undefined;
-  /** The server or the queue stores no output. */
-  readonly lacksOutput?: boolean | undefined;
-  /** The server ignores holds. */
-  readonly lacksHolds?: boolean | undefined;
+  /** The queue has no history, so it stores no output. */
+  readonly lacksHistory?: boolean | undefined;
   readonly maxPayload?: number | undefined;
   /** Sends a reply until the server answers it. If it `suspends`, an empty answer ends the lease. */
   ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string>;
@@ -165,8 +156,6 @@ export class Run implements Host {
   #unwind: ((error: Error) => void) | undefined;
   /** The reply with which a plain task has asked for a suspension. */
   #suspending: Promise<never> | undefined;
-  /** The name of a map whose results are in the steps of `failure`. */
-  #mapInSteps: string | undefined;
   /** The job is suspended, or its outcome is decided. */
   #over = false;
   // Most handlers use none of these, so they are created on demand.
@@ -193,10 +182,6 @@ export class Run implements Host {
 
   get headers(): Headers {
     return (this.#headers ??= decodeHeaders(this.delivery.headers));
-  }
-
-  get hasWorkflowOptions(): boolean {
-    return this.leases.hasWorkflowOptions ?? false;
   }
 
   get version(): number {
@@ -317,7 +302,6 @@ export class Run implements Host {
     const scope = holdOf(error);
     if (this.#over) return;
     if (!isHoldScope(scope)) return this.warn(INVALID_HOLD);
-    if (this.leases.lacksHolds) this.warn(NO_HOLDS);
     try {
       const span = this.#span(delayOf(error, this.queue.log.once) ?? DEFAULT_HOLD);
       const answer = await this.leases.ask(this.delivery.lease, `${HOLD}: ${scope} ${span}\r\n`, "+WPI", false);
@@ -349,7 +333,7 @@ export class Run implements Host {
   /** Names a likely cause of a failure. */
   #warnOfBigInts(): void {
     if (!hasBigInts(this.delivery.payload)) return;
-    const remedy = "if it needs a rounded number, as in release 0.4.0, set HOLDFAST_COMPAT=large-integers";
+    const remedy = "if it needs a rounded number, convert it with Number()";
     this.warn(`a job has failed whose arguments have a large integer, which arrives as a bigint; ${remedy}`);
   }
 
@@ -382,7 +366,7 @@ export class Run implements Host {
       const permanent = error instanceof HoldfastError && error.code === "invalid";
       if (permanent) this.#warnOfBigInts();
       // A schema's own code, such as a transform, may throw any error for the arguments of an older job.
-      if (this.#hasEntries && !restores("bad-data")) return putOff(this.errorFields.mask(messageOf(error)));
+      if (this.#hasEntries) return putOff(this.errorFields.mask(messageOf(error)));
       const outcome = this.#fail(permanent ? new PermanentError(error.message) : error);
       return error instanceof UndeclaredKeys ? { ...outcome, undeclared: error.message } : outcome;
     }
@@ -410,7 +394,7 @@ export class Run implements Host {
       const result = this.definition.discardResult
         ? ""
         : this.values.encodeOutput(value ?? undefined, "its result", "the handler succeeded, but its result");
-      if (!isWorkflow || !this.hasWorkflowOptions) return { headers: "", body: result === "" ? "+ACK" : `+ACK ${result}` };
+      if (!isWorkflow) return { headers: "", body: result === "" ? "+ACK" : `+ACK ${result}` };
       return { headers: "", body: `+DONE ${JSON.stringify(this.#workflow?.doneOptions() ?? {})}${result && `\n${result}`}` };
     } catch (error) {
       const outcome = this.#fail(
@@ -422,16 +406,12 @@ export class Run implements Host {
 
   /** Returns why this workflow must not run the job. A worker meets that only if it got the handler after its start. */
   #mismatch(): string | undefined {
-    const { workflowOptions } = this.definition;
-    const { version = 0 } = workflowOptions;
-    if (this.version > version) return `the job has version ${this.version}, and this code has version ${version}`;
-    const need = this.leases.lacksOnReplace ? needOfOnReplace(this.task, workflowOptions) : undefined;
-    return this.hasWorkflowOptions ? need : (need ?? needOfNewServer(this.task, workflowOptions));
+    const { version = 0 } = this.definition.workflowOptions;
+    return this.version > version ? `the job has version ${this.version}, and this code has version ${version}` : undefined;
   }
 
   async #readFailure({ task, seq, id, state, reason, error, succeeded = false }: FailureHeader): Promise<JobFailure> {
-    const { steps, children, openMap, mapInSteps } = await readFailedWork(this);
-    this.#mapInSteps = mapInSteps;
+    const { steps, children, openMap } = await readFailedWork(this);
     const parent = this.queue.tasks.get(task);
     if (openMap !== undefined && parent?.isWorkflow && !parent.workflowOptions.children) {
       this.warn(describeOpenMap(openMap), undefined, task);
@@ -473,7 +453,6 @@ export class Run implements Host {
     if (stopped && error !== stopped.error) {
       error = new HoldfastError(stopped.error.code, stopped.error.message, { cause: error });
     }
-    if (this.#mapInSteps !== undefined) this.warn(describeMapInSteps(this.#mapInSteps), "map in steps");
     let headers = "";
     try {
       const delay = error instanceof RetryError ? delayOf(error, this.queue.log.once) : undefined;

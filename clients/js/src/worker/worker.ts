@@ -3,13 +3,11 @@ import { checkOptions, toMillis } from "../codec/options.js";
 import { checkToken, parseAck, taskOf, UNSTARTED } from "../codec/wire.js";
 import { describe, invalid, messageOf } from "../errors.js";
 import { onAbort } from "../runtime/abort.js";
-import { restores } from "../runtime/compat.js";
 import { performance, processWide, setImmediate } from "../runtime/globals.js";
 import type { Warn } from "../runtime/log.js";
 import { platform } from "../runtime/platform.js";
 import type { Declaration } from "../transport/setup.js";
 import { describeJob, describePutOff, describeUnread, putOff } from "../workflow/ending.js";
-import { needOfNewServer, needOfOnReplace } from "../workflow/options.js";
 import { reportLeftovers } from "./leftovers.js";
 import type { WorkerOptions } from "./options.js";
 import type { QueueState } from "./queue.js";
@@ -66,10 +64,7 @@ let loop: LoopReporter | undefined;
 
 export class Worker implements Leases {
   maxAttempts: number | undefined;
-  hasWorkflowOptions: boolean | undefined;
-  lacksOnReplace = false;
-  lacksOutput = true;
-  lacksHolds = true;
+  lacksHistory = false;
   maxPayload: number | undefined;
   #checkSetup: ((current: Declaration) => void) | undefined;
   #stopReport: (() => void) | undefined;
@@ -123,7 +118,6 @@ export class Worker implements Leases {
     for (const [option, value] of Object.entries({ keepHealthPort, exitOnHang, killSubprocesses })) {
       if (typeof value !== "boolean") throw invalid(`${option} must be true or false`);
     }
-    const compat = { abandon: restores("abandon"), outages: restores("outages") };
     this.#thread = queue.client.workerThread();
     this.#exchange = new Exchange();
     this.#loop = loop ??= new LoopReporter();
@@ -133,10 +127,7 @@ export class Worker implements Leases {
       tenantToken: queue.tenantToken,
       service: service === undefined ? undefined : checkToken("the service", service),
       timeouts: new Map([...queue.tasks].map(([task, { defaults }]) => [task, defaults["Holdfast-Timeout"]])),
-      hasWorkflows: tasks.some((task) => task.isWorkflow),
       versions: versionsOf(queue),
-      needOfNewServer: tasks.map((task) => needOfNewServer(task.name, task.workflowOptions)).find(Boolean),
-      needOfOnReplace: tasks.map((task) => needOfOnReplace(task.name, task.workflowOptions)).find(Boolean),
       failureTasks: new Map(tasks.flatMap((task) => (task.onFailure ? [[task.name, task.onFailure.asFailureTask()]] : []))),
       concurrency,
       grace: toMillis(grace, "grace", queue.log.once),
@@ -145,7 +136,6 @@ export class Worker implements Leases {
       keepHealthPort,
       exitOnHang,
       killSubprocesses,
-      compat,
       worker: this.#id,
       exchange: this.#exchange.memory,
       loop: this.#loop.cells,
@@ -170,7 +160,8 @@ export class Worker implements Leases {
     const { workers, stopped } = queue.client;
     stopped.delete(queue.name);
     workers.add(this);
-    this.#done = this.#thread.work(this.#config, this.#listener());
+    this.#hidesContext = platform.hasContext?.() ?? false;
+    this.#done = this.#thread.work(this.#config, (event) => this.#receive(event));
     const announce = () => this.#thread.post({ op: "versions", worker: this.#id, versions: versionsOf(queue) });
     queue.handlerListeners.add(announce);
     const stop = () => void this.stop();
@@ -236,22 +227,11 @@ export class Worker implements Leases {
     this.#thread.post({ op: "progress", worker: this.#id, lease, header });
   }
 
-  /** Returns the receiver of the thread's events. Each run starts with a copy of its context, which is normally empty. */
-  #listener(): (event: ConsumerEvent) => void {
-    const receive = (event: ConsumerEvent) => this.#receive(event);
-    if (restores("context")) return platform.asyncHooks?.AsyncResource.bind(receive) ?? receive;
-    this.#hidesContext = platform.hasContext?.() ?? false;
-    return receive;
-  }
-
   #receive(event: ConsumerEvent): void {
     if (event.op === "pulse") return this.#loop.pulse();
     if (event.op === "declared") {
       this.maxAttempts = event.maxAttempts;
-      this.hasWorkflowOptions = event.hasWorkflowOptions;
-      this.lacksOnReplace = !event.hasOnReplace;
-      this.lacksOutput = !event.hasOutput;
-      this.lacksHolds = !event.hasHolds;
+      this.lacksHistory = !event.hasHistory;
       this.maxPayload = event.maxPayload;
       this.#checkSetup ??= this.queue.setup.watch((text) =>
         this.queue.log.write("warn", `queue ${this.queue.name}: ${text}`),
@@ -378,7 +358,7 @@ export class Worker implements Leases {
     log.write(level, message);
     if (job && this.#hidesContext) {
       const cause = "handlers do not see the values that an AsyncLocalStorage had at the worker's start";
-      log.once(`queue ${job.queue}: ${cause}; if they need them, set them in middleware, or set HOLDFAST_COMPAT=context`);
+      log.once(`queue ${job.queue}: ${cause}; if they need them, set them in middleware`);
     }
     const report = async () => await this.options.onError?.(error, job);
     report().catch((thrown: unknown) =>

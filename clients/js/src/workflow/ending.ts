@@ -25,7 +25,7 @@ export const describeJob = (seq: number, task: string, queue: string) => `job ${
 
 export const describePutOff = (job: string, why: string) =>
   `${job} is put off, because this code cannot read it: ${why}; it continues after a rollback or a fix; ` +
-  "if its data is bad, cancel it, which runs its failure task, or set HOLDFAST_COMPAT=bad-data, with which such jobs die";
+  "if its data is bad, cancel it, which runs its failure task";
 
 export const describeOpenMap = (map: string) =>
   `a job has ended or restarted while children of its map "${map}" were unfinished, and they continue; ` +

@@ -1,6 +1,5 @@
 // Reads what a failed job has saved, for its failure job.
 import { decodeResult, readBatch, type ResultPage } from "../codec/results.js";
-import { restores } from "../runtime/compat.js";
 import { History, type Saved } from "./history.js";
 import type { Host } from "./host.js";
 import { readPage } from "./journal.js";
@@ -10,13 +9,7 @@ interface FailedWork {
   children: Record<string, Record<number, unknown>>;
   /** The name of a map whose children have not all ended. */
   openMap?: string;
-  /** The name of a map whose results are in `steps`. */
-  mapInSteps?: string;
 }
-
-export const describeMapInSteps = (map: string) =>
-  `it has failed, and failure.steps has the results of the map "${map}"; ` +
-  "if it expects only steps there, as in release 0.5.0, set HOLDFAST_COMPAT=failure-steps";
 
 export async function readFailedWork(host: Host): Promise<FailedWork> {
   const history = new History();
@@ -24,24 +17,22 @@ export async function readFailedWork(host: Host): Promise<FailedWork> {
   const steps = Object.entries(history.values());
   const children: [string, Record<number, unknown>][] = [];
   let openMap: string | undefined;
-  let mapInSteps: string | undefined;
   for (const map of history.maps()) {
     const { pending, members } = await readChildren(host, history, map);
     const done = members.filter(({ state }) => state === "done");
     if (pending) openMap ??= map.name;
-    if (done.length === map.count && !restores("failure-steps")) {
+    if (done.length === map.count) {
       steps.push([map.name, done.map(resultOrNull)]);
-      mapInSteps ??= map.name;
     } else {
       children.push([map.name, Object.fromEntries(done.map((member) => [member.position, resultOrNull(member)]))]);
     }
   }
-  return { steps: Object.fromEntries(steps), children: Object.fromEntries(children), openMap, mapInSteps };
+  return { steps: Object.fromEntries(steps), children: Object.fromEntries(children), openMap };
 }
 
 async function readChildren(host: Host, history: History, { batch = "", count }: Saved) {
   const saved = history.members(batch);
-  if (saved || !count || !host.hasWorkflowOptions) return { pending: false, members: saved ?? [] };
+  if (saved || !count) return { pending: false, members: saved ?? [] };
   return readBatch(async (from) => {
     const answer = await host.ask(`+RESULTS ${from} ${batch}`);
     if (answer.startsWith("+RESULTS ")) return JSON.parse(answer.slice("+RESULTS ".length)) as ResultPage;

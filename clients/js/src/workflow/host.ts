@@ -55,8 +55,6 @@ export interface Host {
   readonly clock: Clock;
   readonly batches: Children;
   readonly errorFields: ErrorFields;
-  /** The server has the workflow features of release 0.6.0. */
-  readonly hasWorkflowOptions: boolean;
   /** Why the handler must stop, if it must. */
   readonly stopped: Error | undefined;
   /** The worker is shutting down, and lets running steps finish. */

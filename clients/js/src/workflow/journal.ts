@@ -4,7 +4,7 @@ import { orPermanent, PermanentError } from "../errors.js";
 import { type Head, History, isOutcome } from "./history.js";
 import type { Host } from "./host.js";
 import type { WorkflowOptions } from "./options.js";
-import { unreadable } from "./unreadable.js";
+import { Unreadable } from "./unreadable.js";
 
 export const BATCH_CHANGED = "-ERR batch changed";
 /** The characters of one append. An entry above the server's limit travels alone, and so fails alone. */
@@ -85,7 +85,7 @@ export class Journal {
 
   static load(host: Host, headers: Headers, options: WorkflowOptions): Promise<Journal> {
     return Journal.#read(host, headers, options).catch((error: unknown) => {
-      throw error instanceof PermanentError ? unreadable(error.message) : error;
+      throw error instanceof PermanentError ? new Unreadable(error.message) : error;
     });
   }
 

@@ -7,7 +7,7 @@ import type { Engine } from "./engine.js";
 import type { Head, Saved } from "./history.js";
 import type { Children, ChildTask } from "./host.js";
 import type { Entry, Journal } from "./journal.js";
-import { orUnreadable, unreadable } from "./unreadable.js";
+import { orUnreadable, Unreadable } from "./unreadable.js";
 
 const MAX_ERROR = 512;
 /** So many failures fit into an entry even if each byte of their errors needs an escape. */
@@ -51,7 +51,7 @@ export class MapCall {
     const head: Head = { kind: "map", name, state: "waiting", batch, count };
     if (saved?.state === "waiting") return this.#wait(head, Boolean(saved.parts?.length));
     if (count !== items.length)
-      throw unreadable(`it began with ${count} items and now has ${items.length}; get them in a step`);
+      throw new Unreadable(`it began with ${count} items and now has ${items.length}; get them in a step`);
     engine.prepare(name, async () => {
       if (count === 0) return engine.save({ head: { ...head, state: "done" } });
       if (!saved) await engine.saveAndWait({ ...head, state: "starting" });

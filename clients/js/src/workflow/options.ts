@@ -35,15 +35,3 @@ export function checkWorkflowOptions(task: string, isWorkflow: boolean, options:
   if (!["finish", "cancel"].includes(onReplace)) throw invalid(`onReplace of workflow ${task} must be "finish" or "cancel"`);
   return options;
 }
-
-/** Returns why a server before 0.6.0 cannot run a workflow, if it cannot. */
-export function needOfNewServer(task: string, { version, children, onUnread }: WorkflowOptions): string | undefined {
-  const option = version ? "version" : children === "cancel" ? "children" : onUnread && "onUnread";
-  return option && `workflow ${task} uses the option ${option}, which needs Holdfast 0.6.0 on every node`;
-}
-
-/** Returns why a server before 0.7.0 cannot run a workflow, if it cannot. */
-export function needOfOnReplace(task: string, { onReplace }: WorkflowOptions): string | undefined {
-  if (onReplace !== "finish") return undefined;
-  return `workflow ${task} uses the option onReplace, which needs Holdfast 0.7.0 on every node`;
-}

@@ -22,7 +22,7 @@ import type { ChildTask, Host, TaskDefinition } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
 import { MapCall } from "./map.js";
 import { stepScope, StepTry } from "./scope.js";
-import { orUnreadable, Unreadable, unreadable } from "./unreadable.js";
+import { orUnreadable, Unreadable } from "./unreadable.js";
 
 interface StepCall extends Tries {
   name: string;
@@ -234,12 +234,12 @@ export class Workflow {
     if (this.#used.has(name)) {
       const remedy = kind === "signal" ? "use waitForAny with a new name" : "in a loop, add the round's number";
       const problem = `the name is used twice in one run; ${remedy}`;
-      throw journal.replaying ? unreadable(problem) : new Error(problem);
+      throw journal.replaying ? new Unreadable(problem) : new Error(problem);
     }
     this.#used.add(name);
     journal.reach(name);
     const saved = journal.history.calls.get(name);
-    if (saved && saved.kind !== kind) throw unreadable(`it was saved as a ${saved.kind}; give it a new name`);
+    if (saved && saved.kind !== kind) throw new Unreadable(`it was saved as a ${saved.kind}; give it a new name`);
     return saved;
   }
 

@@ -199,9 +199,8 @@ export class Consumer {
         if (signal.aborted) break;
         // At the start, a rejection is a mistake of the program. Later it is the server's state, which may change again.
         const rejected = hasCode(error, "rejected") || hasCode(error, "no_queue") || hasCode(error, "too_old");
-        if (this.#declared && rejected && !this.config.compat.outages) {
-          const consequence = "the worker keeps trying, whereas HOLDFAST_COMPAT=outages ends it";
-          this.#declareProblem = `the queue cannot be declared (${messageOf(error)}); ${consequence}`;
+        if (this.#declared && rejected) {
+          this.#declareProblem = `the queue cannot be declared (${messageOf(error)}); the worker keeps trying`;
           await pause(1500);
         } else if (!(error instanceof HoldfastError) || error.code !== "unconfirmed") this.#fail(error);
         else if (this.link.connected) this.#declareProblem = `${NO_LEADER} (${messageOf(error.cause)})`;
@@ -218,10 +217,14 @@ export class Consumer {
       throw invalid(`queue ${queue} has the tenant token ${actual || "none"}; correct or remove tenantToken`);
     }
     this.#declared = declared;
-    const { max_attempts: maxAttempts, workflow_options: hasWorkflowOptions, on_replace: hasOnReplace } = declared;
-    const support = { hasOutput: declared.output, hasHolds: declared.holds, maxPayload: this.link.maxPayload };
-    const age = { queueCreated: declared.queue_created, newConsumer: declared.created };
-    if (maxAttempts) this.emit({ op: "declared", maxAttempts, hasWorkflowOptions, hasOnReplace, ...support, ...age });
+    this.emit({
+      op: "declared",
+      maxAttempts: declared.max_attempts,
+      hasHistory: declared.history,
+      maxPayload: this.link.maxPayload,
+      queueCreated: declared.queue_created,
+      newConsumer: declared.created,
+    });
     this.leases.ackWait = declared.ack_wait / 1e6;
     this.leases.tenantToken = actual;
     this.#declareProblem = undefined;
@@ -274,8 +277,8 @@ export class Consumer {
         holdfast_worker: name,
         holdfast_process: PROCESS,
         holdfast_max_attempts: declared.max_attempts,
-        holdfast_workflows: declared.workflows,
-        holdfast_versions: declared.workflow_options ? this.config.versions : undefined,
+        holdfast_workflows: true,
+        holdfast_versions: this.config.versions,
       });
       this.#pulls.set(++this.#lastToken, { left: batch, lostAt: performance.now() + expires / 1e6 + PULL_MARGIN });
       this.#inbox!.request(`$JS.API.CONSUMER.MSG.NEXT.${queue}.${declared.consumer}`, this.#lastToken, body);

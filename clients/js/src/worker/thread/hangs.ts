@@ -79,9 +79,7 @@ export class Hangs {
     if (!config.exitOnHang || culprits.length === 0 || culprits.some(({ deadline }) => now < deadline + OVERRUN)) return;
     if (now < (this.#exitAt ??= now + EXIT_DELAY)) return;
     this.#exitAt = Infinity;
-    emergency.log(
-      `queue ${config.queue}: ${hung}; the process exits so that it can be restarted (option exitOnHang, or HOLDFAST_COMPAT=abandon)`,
-    );
+    emergency.log(`queue ${config.queue}: ${hung}; the process exits so that it can be restarted (option exitOnHang)`);
     emergency.exit(this.config);
   }
 

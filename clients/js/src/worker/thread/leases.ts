@@ -216,8 +216,7 @@ export class Leases {
         this.#end(lease, BLOCKED, RETURN);
       }
       if (now >= (lease.deadline ?? Infinity)) this.#stop(lease, "timeout");
-      if (this.config.compat.abandon) this.#failIfOverdue(lease, now);
-      else if (lease.ending && now >= lease.ending.since + OVERRUN + lease.delayed) this.#abandon(lease, lease.ending.text);
+      if (lease.ending && now >= lease.ending.since + OVERRUN + lease.delayed) this.#abandon(lease, lease.ending.text);
       if (lease.ended) continue;
       this.#renewIfDue(lease, now);
       if (!this.#overdue(lease)) continue;
@@ -231,20 +230,6 @@ export class Leases {
       this.#end(this.#running.get(id)!, BLOCKED + UNSTARTED, RETURN);
       this.#running.delete(id);
     }
-  }
-
-  /** Fails a job whose handler has ignored its timeout, and leaves it the slot. */
-  #failIfOverdue(lease: Lease, now: number): void {
-    if (lease.ended || now < (lease.deadline ?? Infinity) + OVERRUN) return;
-    this.#problem(
-      lease,
-      `has not stopped ${OVERRUN / 1000} s after its timeout; the attempt has failed, and its slot stays in use`,
-    );
-    this.#end(
-      lease,
-      "",
-      `-NAK HoldfastError: ${lease.ending?.error ?? "the job exceeded its timeout, and its handler did not stop"}`,
-    );
   }
 
   /** Fails a job without its handler, and frees its slot. */
@@ -261,10 +246,7 @@ export class Leases {
       since: performance.now(),
       deadline: lease.deadline ?? Infinity,
     });
-    this.#problem(
-      lease,
-      `${task} ${event}; the handler is abandoned, and its slot is free (HOLDFAST_COMPAT=abandon keeps it in use)`,
-    );
+    this.#problem(lease, `${task} ${event}; the handler is abandoned, and its slot is free`);
     this.#end(lease, "", `-NAK HoldfastError: ${lease.ending?.error ?? `the job ${event}`}`);
   }
 

@@ -21,13 +21,8 @@ export interface ConsumerConfig {
   service: string | undefined;
   /** The tasks that have a handler, each with its timeout if it has one. */
   timeouts: Map<string, string | undefined>;
-  hasWorkflows: boolean;
   /** The versions of the workflows that have one. */
   versions?: Record<string, number> | undefined;
-  /** Why a server before 0.6.0 cannot run these workflows. */
-  needOfNewServer?: string | undefined;
-  /** Why a server before 0.7.0 cannot. */
-  needOfOnReplace?: string | undefined;
   /** The `onFailure` of the tasks that have one. */
   failureTasks: Map<string, FailureTask>;
   concurrency: number;
@@ -37,8 +32,6 @@ export interface ConsumerConfig {
   keepHealthPort: boolean;
   exitOnHang: boolean;
   killSubprocesses: boolean;
-  /** As in release 0.4.0, a handler keeps its slot until it returns, and a rejected declare always ends the worker. */
-  compat: { abandon: boolean; outages: boolean };
   /** The worker's number in this process. */
   worker: number;
   /** The memory of its `Exchange`, and the cells of the `LoopReporter`. */
@@ -60,13 +53,10 @@ export type ConsumerEvent =
   | { op: "pulse" }
   | {
       op: "declared";
-      maxAttempts: number;
-      hasWorkflowOptions: boolean | undefined;
-      hasOnReplace?: boolean | undefined;
-      hasOutput?: boolean | undefined;
+      maxAttempts: number | undefined;
+      hasHistory: boolean | undefined;
       queueCreated?: string | undefined;
       newConsumer?: boolean | undefined;
-      hasHolds?: boolean | undefined;
       maxPayload?: number | undefined;
     }
   | { op: "unread"; subject: string; ack: string; unread: Unread }

@@ -14,9 +14,9 @@ class Pool {
 
   /** Returns a thread, which ends when all its clients have released it or were garbage collected. */
   acquire(client: object, options: ConnectOptions, forTestNode: boolean): [Thread, release: () => Promise<void>] {
-    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => /^NATS_|^HOLDFAST_COMPAT$/.test(name)));
+    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => name.startsWith("NATS_")));
     // The variables are meant for another server. An empty one counts as unset.
-    if (forTestNode) for (const name in env) if (name.startsWith("NATS_")) env[name] = "";
+    if (forTestNode) for (const name in env) env[name] = "";
     const key = JSON.stringify([options, env, forTestNode]);
     const family = process.send ? process.ppid : process.pid;
     const entry = this.#threads.get(key) ?? { thread: new Thread({ options, env, family }, forTestNode), clients: 0 };
