@@ -187,11 +187,11 @@ func TestNodeThatIsRolledFromAnOlderLevelExits(t *testing.T) {
 	})
 }
 
-// hashFiles returns the hash of each file in a directory, by its relative path.
+// hashFiles returns the hash of each file in a directory, by its relative path. It leaves out LOCK, which every start writes.
 func hashFiles(t *testing.T, dir string) map[string]string {
 	hashes := map[string]string{}
 	must(t, fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+		if err != nil || entry.IsDir() || path == "LOCK" {
 			return err
 		}
 		data, err := os.ReadFile(filepath.Join(dir, path))
