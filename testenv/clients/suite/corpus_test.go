@@ -19,9 +19,6 @@ import (
 type userProgram struct {
 	path, name string
 	source     []byte
-	since      string
-	broken     []string
-	compat     string
 	slow       bool
 	django     bool
 	server     string
@@ -30,7 +27,7 @@ type userProgram struct {
 
 var (
 	headerComment = regexp.MustCompile(`^(?:#|//) ?(.*)`)
-	headerField   = regexp.MustCompile(`^(Since|Broken|Compat|Slow|Needs|Server|Output):\s*(.*)`)
+	headerField   = regexp.MustCompile(`^(Slow|Needs|Server|Output):\s*(.*)`)
 )
 
 func readUserProgram(t *testing.T, path string) userProgram {
@@ -55,20 +52,14 @@ func readUserProgram(t *testing.T, path string) userProgram {
 		}
 	}
 	p.output = strings.TrimSpace(p.output)
-	if parseVersion(p.since) == nil || p.output == "" {
-		t.Fatalf("%s must start with comments that have a release in Since, and lines after Output", path)
+	if p.output == "" {
+		t.Fatalf("%s must start with comments that have lines after Output", path)
 	}
 	return p
 }
 
 func (p *userProgram) set(field, value string) {
 	switch field {
-	case "Since":
-		p.since = value
-	case "Broken":
-		p.broken = strings.Fields(value)
-	case "Compat":
-		p.compat = value
 	case "Slow":
 		p.slow = true
 	case "Needs":
@@ -78,44 +69,9 @@ func (p *userProgram) set(field, value string) {
 	}
 }
 
-// parseVersion returns the three numbers of a version, or nil.
-func parseVersion(text string) []int {
-	numbers := make([]int, 3)
-	if _, err := fmt.Sscanf(text, "%d.%d.%d", &numbers[0], &numbers[1], &numbers[2]); err != nil {
-		return nil
-	}
-	return numbers
-}
-
-// testsUpTo reports whether the code under test is that release or an earlier one.
-func testsUpTo(release string) bool {
-	return corpusRelease != "" && slices.Compare(parseVersion(corpusRelease), parseVersion(release)) <= 0
-}
-
-// compatSettings returns the values of HOLDFAST_COMPAT to run the program with.
-func (p *userProgram) compatSettings() []string {
-	switch {
-	case p.compat == "" || slices.ContainsFunc(p.broken, testsUpTo): // a setting is newer than the break
-		return []string{""}
-	case corpusRelease != "":
-		return []string{p.compat}
-	case wholeCorpus && slices.Contains(p.broken, "0.7.0"):
-		return []string{p.compat, "0.6"}
-	case wholeCorpus && slices.Contains(p.broken, "0.6.0"):
-		return []string{p.compat, "0.5"}
-	case wholeCorpus:
-		return []string{p.compat, "0.4"}
-	default:
-		return []string{p.compat}
-	}
-}
-
 var (
-	// corpusRelease is the version of the release under test, or empty for today's code. corpusTree is its source.
-	corpusRelease = os.Getenv("CORPUS_RELEASE")
-	corpusTree    = cmp.Or(os.Getenv("RELEASED_TREE"), root)
-	wholeCorpus   = soak || os.Getenv("CORPUS_SLOW") == "1"
-	corpusPython  = cmp.Or(os.Getenv("CORPUS_PYTHON"), os.Getenv("PYTHON"), "python3")
+	wholeCorpus  = soak || os.Getenv("CORPUS_SLOW") == "1"
+	corpusPython = cmp.Or(os.Getenv("CORPUS_PYTHON"), os.Getenv("PYTHON"), "python3")
 	// djangoPython has Django, which needs a later Python than the other programs use.
 	djangoPython = os.Getenv("CORPUS_DJANGO_PYTHON")
 )
@@ -153,8 +109,7 @@ func (k corpusKind) runAll(t *testing.T) {
 	var programs []userProgram
 	for _, path := range paths {
 		p := readUserProgram(t, path)
-		tooNew := corpusRelease != "" && slices.Compare(parseVersion(p.since), parseVersion(corpusRelease)) > 0
-		if !tooNew && (wholeCorpus || !p.slow) {
+		if wholeCorpus || !p.slow {
 			programs = append(programs, p)
 		}
 	}
@@ -164,26 +119,16 @@ func (k corpusKind) runAll(t *testing.T) {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
 			if p.django && djangoPython == "" {
-				t.Skip("make released-programs sets CORPUS_DJANGO_PYTHON")
+				t.Skip("make corpus sets CORPUS_DJANGO_PYTHON")
 			}
 			check(t, install())
-			for _, compat := range p.compatSettings() {
-				err := k.run(t, dir, &p, compat)
-				switch {
-				case !slices.Contains(p.broken, corpusRelease):
-					check(t, err)
-				case err == nil:
-					t.Fatalf("%s passes on %s, although its header says that it is broken there", p.path, corpusRelease)
-				default:
-					t.Logf("fails as expected: %v", err)
-				}
-			}
+			k.run(t, dir, &p)
 		})
 	}
 }
 
 // run runs a copy of the program below the directory of its library, and compares its output.
-func (k corpusKind) run(t *testing.T, installed string, p *userProgram, compat string) error {
+func (k corpusKind) run(t *testing.T, installed string, p *userProgram) {
 	t.Helper()
 	dir, err := os.MkdirTemp(installed, "run") //nolint:usetesting // Node finds the library in a parent directory
 	check(t, err)
@@ -205,10 +150,7 @@ func (k corpusKind) run(t *testing.T, installed string, p *userProgram, compat s
 	cmd := exec.CommandContext(bounded(t), "nice", slices.Concat([]string{"-n", "4"}, command)...)
 	cmd.Env = []string{
 		"PATH=" + strings.Join(path, ":"), "HOME=" + dir, "PYTHONPATH=" + dir + ":" + installed,
-		"NATS_URL=" + node.URLs(), fmt.Sprintf("QUEUE=Q%dX", queues.Add(1)), "CORPUS_RELEASE=" + corpusRelease,
-	}
-	if compat != "" {
-		cmd.Env = append(cmd.Env, "HOLDFAST_COMPAT="+compat)
+		"NATS_URL=" + node.URLs(), fmt.Sprintf("QUEUE=Q%dX", queues.Add(1)),
 	}
 	// Files, unlike pipes, do not make Wait depend on the processes that a failed program leaves.
 	stdout, stderr := createFile(t), createFile(t)
@@ -221,19 +163,16 @@ func (k corpusKind) run(t *testing.T, installed string, p *userProgram, compat s
 	output, err := os.ReadFile(stdout.Name())
 	check(t, err)
 	if failure == nil && string(bytes.TrimSpace(output)) == p.output {
-		return nil
+		return
 	}
 	logged, err := os.ReadFile(stderr.Name())
 	check(t, err)
-	return fmt.Errorf("%s with HOLDFAST_COMPAT=%q: %v\n-- output:\n%s-- want:\n%s\n-- end of its log:\n%s",
-		p.path, compat, cmd.ProcessState, output, p.output, logged[max(len(logged)-3000, 0):])
+	t.Fatalf("%s: %v\n-- output:\n%s-- want:\n%s\n-- end of its log:\n%s",
+		p.path, cmd.ProcessState, output, p.output, logged[max(len(logged)-3000, 0):])
 }
 
 func buildGoPrograms(dir string, programs []userProgram) error {
-	command := []string{"go", "build", "-C", corpusTree + "/testenv/clients", "-ldflags=-s", "-o", dir + "/bin/"}
-	if corpusRelease != "" {
-		command = append(command, "-mod=mod") // the programs may use modules that the release does not list
-	}
+	command := []string{"go", "build", "-C", root + "/testenv/clients", "-ldflags=-s", "-o", dir + "/bin/"}
 	for _, p := range programs {
 		command = append(command, "./corpus/go/"+p.name)
 	}
@@ -254,13 +193,13 @@ func linkNodeModules(dir string, _ []userProgram) error {
 			return err
 		}
 	}
-	return os.Symlink(absolute(corpusTree)+"/clients/js", dir+"/node_modules/@holdfast-mq/client")
+	return os.Symlink(absolute(root)+"/clients/js", dir+"/node_modules/@holdfast-mq/client")
 }
 
 // installWheel builds and installs the package, with its command and entry points.
 func installWheel(dir string, _ []userProgram) error {
 	return runTool(corpusPython, "-m", "pip", "install", "--quiet", "--no-deps", "--no-index", "--no-build-isolation",
-		"--target", dir, absolute(corpusTree)+"/clients/python")
+		"--target", dir, absolute(root)+"/clients/python")
 }
 
 func runTool(command ...string) error {

@@ -1,5 +1,4 @@
 // By default, the children of a workflow continue after `holdfast job cancel`, and end with a cancel through its handle.
-// Since: 0.5.0
 // Output:
 // after the command: done
 // after the handle: cancelled

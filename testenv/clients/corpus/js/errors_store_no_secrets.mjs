@@ -1,6 +1,4 @@
 // The errors of HTTP clients store their codes, and nothing of the request. The application's own keep their data.
-// Since: 0.6.0
-// Broken: 0.6.0
 // Output:
 // axios task ERR_BAD_RESPONSE 503 safe
 // axios step ERR_BAD_RESPONSE 503 safe

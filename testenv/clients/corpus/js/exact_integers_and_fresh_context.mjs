@@ -1,5 +1,4 @@
 // An integer that a number would round arrives as a bigint, and each run starts with an empty AsyncLocalStorage.
-// Since: 0.5.0
 // Output:
 // bigint 1798761600123456789 nobody
 import { AsyncLocalStorage } from "node:async_hooks";

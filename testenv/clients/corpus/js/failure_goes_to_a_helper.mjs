@@ -1,6 +1,5 @@
 // A failure task in TypeScript passes its failure to a function with the application's own type, and copies it.
 // The application also declares the logger that its middleware attaches to each job.
-// Since: 0.6.0
 // Output:
 // compiles
 import { execFileSync } from "node:child_process";

@@ -1,5 +1,4 @@
 // A failure task gets the saved steps of a workflow that has died.
-// Since: 0.5.0
 // Output:
 // dead {"charge":"p1"}
 import { Holdfast, PermanentError } from "@holdfast-mq/client";

@@ -1,5 +1,4 @@
 // A subclass of RetryError holds the queue. Its job uses an attempt, and a redrive and a resume finish both jobs.
-// Since: 0.7.0
 // Output:
 // dead 3600000
 // hold

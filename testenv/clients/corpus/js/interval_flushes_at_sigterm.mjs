@@ -1,6 +1,4 @@
 // An interval that flushes a buffer gets its next call after SIGTERM.
-// Since: 0.4.0
-// Broken: 0.5.0
 // Output:
 // flushed
 import { Holdfast } from "@holdfast-mq/client";

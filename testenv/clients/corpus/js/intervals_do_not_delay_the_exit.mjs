@@ -1,5 +1,4 @@
 // A process with a heartbeat, a periodic report and a distant timer does not wait for its grace period at SIGTERM.
-// Since: 0.5.0
 // Output:
 // stopped
 import { Holdfast } from "@holdfast-mq/client";

@@ -1,5 +1,4 @@
 // A webhook's link stores an event once, and two further links approve its job and follow its output.
-// Since: 0.7.0
 // Output:
 // 202 {"seq":1,"duplicate":false}
 // 202 {"seq":1,"duplicate":true}

@@ -1,5 +1,4 @@
 // A process that only listens on a port, and has an idle connection, does not wait for its grace period at SIGTERM.
-// Since: 0.5.0
 // Output:
 // stopped
 import { once } from "node:events";

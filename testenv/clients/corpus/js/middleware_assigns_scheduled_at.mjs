@@ -1,6 +1,4 @@
 // Middleware gives each job a scheduledAt of its own.
-// Since: 0.6.0
-// Broken: 0.7.0
 // Output:
 // noon
 import { Holdfast } from "@holdfast-mq/client";

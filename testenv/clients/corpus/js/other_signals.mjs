@@ -1,5 +1,4 @@
 // A signal that would kill the process starts the grace period, unless the application handles it.
-// Since: 0.6.0
 // Output:
 // reloaded, and the worker is ready
 // the job has finished

@@ -1,6 +1,4 @@
 // Writes that are pending at SIGTERM finish: one behind a timer, then one in a thread, then one in an HTTP request.
-// Since: 0.4.0
-// Broken: 0.5.0
 // Output:
 // timer
 // thread

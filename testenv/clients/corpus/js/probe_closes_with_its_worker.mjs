@@ -1,5 +1,4 @@
 // Once a worker has stopped, another server can take the port of its probe.
-// Since: 0.5.0
 // Output:
 // maintenance
 import { once } from "node:events";

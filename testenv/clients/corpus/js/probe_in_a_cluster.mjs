@@ -1,5 +1,4 @@
 // The processes of node:cluster share one health port. It reports on all of them, and can outlive each worker and process.
-// Since: 0.6.0
 // Output:
 // both work: 200 200
 // the second drains: 503 200

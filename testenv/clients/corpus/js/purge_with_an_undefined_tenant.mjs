@@ -1,5 +1,4 @@
 // An undefined condition of a purge is none.
-// Since: 0.5.0
 // Output:
 // 2
 import { Holdfast } from "@holdfast-mq/client";

@@ -1,5 +1,4 @@
 // A subprocess that compresses the worker's log finishes its file after the exit, although a handler outlasts the grace.
-// Since: 0.5.0
 // Output:
 // the job has started
 import { execFileSync, spawn } from "node:child_process";

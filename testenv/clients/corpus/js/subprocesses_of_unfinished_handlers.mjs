@@ -1,5 +1,4 @@
 // On request, the subprocesses of a handler that outlasts the grace period end with the worker, unless they are detached.
-// Since: 0.6.0
 // Output:
 // ordinary: ended
 // detached: runs

@@ -1,5 +1,4 @@
 // A service manager that restarts failed processes restarts a worker after a signal that the application does not handle.
-// Since: 0.5.0
 // Output:
 // SIGHUP SIGHUP
 // SIGUSR2 SIGUSR2

@@ -1,5 +1,4 @@
 // A job that a blocked event loop keeps from starting returns to its queue, and does not wait for the rate again.
-// Since: 0.6.0
 // Output:
 // done
 import { execFileSync } from "node:child_process";

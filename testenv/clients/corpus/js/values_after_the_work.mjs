@@ -1,6 +1,4 @@
 // A step or a handler may return a reply with parts that JSON drops. Its work is saved, and is not repeated.
-// Since: 0.4.0
-// Broken: 0.5.0
 // Output:
 // {"payment":"p1","receipt":{},"pattern":{}} after 1 charge
 import { Holdfast } from "@holdfast-mq/client";
@@ -8,7 +6,7 @@ import { Holdfast } from "@holdfast-mq/client";
 const holdfast = new Holdfast();
 const queue = holdfast.queue(process.env.QUEUE);
 let charges = 0;
-const pay = queue.task("pay", async (_, job) => {
+const pay = queue.workflow("pay", async (_, job) => {
   const reply = await job.step("charge", () => ({ payment: `p${++charges}`, receipt: new Blob(["pdf"]) }));
   await job.sleep("pause", 1);
   return { ...reply, pattern: /p\d/ };

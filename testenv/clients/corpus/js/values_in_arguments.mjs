@@ -1,13 +1,11 @@
 // Arguments and signals may hold an Error, a typed array or an invalid Date beside the data that the handler reads.
-// Since: 0.4.0
-// Broken: 0.5.0
 // Output:
 // {"order":7,"cause":{},"digest":{"0":1,"1":2},"due":null} {"by":"ada","response":{}}
 import { Holdfast } from "@holdfast-mq/client";
 
 const holdfast = new Holdfast();
 const queue = holdfast.queue(process.env.QUEUE);
-const report = queue.task("report", async (args, job) => [args, await job.waitFor("seen")]);
+const report = queue.workflow("report", async (args, job) => [args, await job.waitFor("seen")]);
 const job = await report.enqueue({
   order: 7,
   cause: new Error("declined"),

@@ -1,6 +1,4 @@
 # An exception that a Celery task lists in `throws` reaches its caller, and leaves no dead letter.
-# Since: 0.4.0
-# Broken: 0.5.0
 # Output:
 # SoldOut('no seats left')
 # dead letters: 0

@@ -1,5 +1,4 @@
 # With Celery's default settings, a failed task becomes a dead letter.
-# Since: 0.5.0
 # Output:
 # dead
 import json

@@ -1,7 +1,5 @@
 # A wrapper such as opentelemetry-instrument configures the process that runs the jobs. This one applies only once,
 # through sitecustomize, and opens a port.
-# Since: 0.4.0
-# Broken: 0.5.0
 # Output:
 # traced, with the option fast
 import os

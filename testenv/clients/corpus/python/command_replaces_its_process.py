@@ -1,5 +1,4 @@
 # holdfast-mq replaces a process that has crashed, and one whose handler ignores its timeout.
-# Since: 0.5.0
 # Slow: 25 s
 # Output:
 # attempt 2

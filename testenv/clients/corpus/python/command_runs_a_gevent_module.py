@@ -1,6 +1,4 @@
 # holdfast-mq runs the tasks of a module that patches with gevent, and stops at SIGTERM.
-# Since: 0.4.0
-# Broken: 0.5.0
 # Output:
 # 42
 # exit code 0

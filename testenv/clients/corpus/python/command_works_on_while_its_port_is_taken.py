@@ -1,6 +1,4 @@
 # A module may open a metrics port. Jobs keep running when a long job is cancelled beside another long one.
-# Since: 0.4.0
-# Broken: 0.5.0
 # Slow: 30 s
 # Output:
 # every short job ran

@@ -1,6 +1,4 @@
 # manage.py reads a secret from its input into os.environ, and runs holdfast_work under a wrapper that applies only once.
-# Since: 0.5.0
-# Broken: 0.5.0 0.6.0
 # Needs: Django
 # Output:
 # Working on default

@@ -1,5 +1,4 @@
 # manage.py decodes a variable in place, reads a secret's file, and guards its setup with a flag. Tasks see all three.
-# Since: 0.6.0
 # Needs: Django
 # Output:
 # Working on default

@@ -1,6 +1,4 @@
-# Django's settings load a password from .env.production. After its rotation, a new worker process has the new one.
-# Since: 0.6.0
-# Broken: 0.7.0
+# Django's settings load a password from secrets.txt. After its rotation, a new worker process has the new one.
 # Needs: Django
 # Output:
 # old new
@@ -9,10 +7,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-Path(".env.production").write_text("PASSWORD=old")
+Path("secrets.txt").write_text("PASSWORD=old")
 Path("settings.py").write_text("""
 import os
-os.environ.setdefault(*open(".env.production").read().split("="))
+os.environ.setdefault(*open("secrets.txt").read().split("="))
 INSTALLED_APPS = ["holdfast_mq.django"]
 TASKS = {"default": {"BACKEND": "holdfast_mq.django.HoldfastBackend", "OPTIONS": {"queue_prefix": os.environ["QUEUE"]}}}
 """)
@@ -24,7 +22,7 @@ from django.tasks import task
 def rotate():
     with open("seen", "a") as seen:
         print(os.environ["PASSWORD"], file=seen)
-    pathlib.Path(".env.production").write_text("PASSWORD=new")
+    pathlib.Path("secrets.txt").write_text("PASSWORD=new")
 """)
 os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
 enqueue = "import django; django.setup(); import tasks; tasks.rotate.enqueue(); tasks.rotate.enqueue()"

@@ -1,6 +1,4 @@
 # The errors of HTTP clients and SQLAlchemy store codes, and nothing of the request. Those of the application keep data.
-# Since: 0.6.0
-# Broken: 0.6.0
 # Output:
 # requests 503 503 safe
 # httpx 503 503 safe

@@ -1,5 +1,4 @@
 # A hold uses its job's attempt, and stops only its tenant until the queue is resumed.
-# Since: 0.7.0
 # Output:
 # job is dead: RetryAfter: too many requests
 # other

@@ -1,5 +1,4 @@
 # The public modules and the logger keep their names, and a pickled error keeps its class.
-# Since: 0.4.0
 # Output:
 # holdfast_mq
 # JobDeadError

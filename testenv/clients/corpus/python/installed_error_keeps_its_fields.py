@@ -1,6 +1,4 @@
 # A workflow reads the fields of a PermanentError whose class is in the company's own installed package.
-# Since: 0.6.0
-# Broken: 0.7.0
 # Output:
 # {'advice': 'Use another card'}
 import importlib

@@ -1,5 +1,4 @@
 # A thread that only listens on a port does not get the grace period.
-# Since: 0.5.0
 # Output:
 # exit code 0
 import os

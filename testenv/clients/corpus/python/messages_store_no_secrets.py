@@ -1,6 +1,4 @@
 # The messages, stacks and log lines of HTTP clients, SQLAlchemy and subprocesses are stored without their secrets.
-# Since: 0.7.0
-# Broken: 0.7.0
 # Output:
 # requests masked
 # httpx masked

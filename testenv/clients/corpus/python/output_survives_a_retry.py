@@ -1,5 +1,4 @@
 # A caller follows a step that fails once, and keeps the values of the second try and the log lines of both.
-# Since: 0.7.0
 # Output:
 # second try
 # ['try 1', 'try 2'] False

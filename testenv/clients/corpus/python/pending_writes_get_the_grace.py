@@ -1,6 +1,4 @@
 # A timer and a thread pool finish their pending writes after SIGTERM, in the command and in a program's own worker.
-# Since: 0.4.0
-# Broken: 0.5.0
 # Output:
 # command 0 ['pool', 'timer']
 # program 0 ['pool', 'timer']

@@ -1,5 +1,4 @@
 # A sequence that release 0.5.0 has pickled still loads, and so does one that is pickled now.
-# Since: 0.4.0
 # Output:
 # 1 1
 import os

@@ -1,5 +1,4 @@
 # Once a worker has stopped, its liveness check fails, and a successor can take the port.
-# Since: 0.5.0
 # Output:
 # the port is free
 import os

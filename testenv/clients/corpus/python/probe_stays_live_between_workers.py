@@ -1,6 +1,5 @@
 # With keep_health_port, a program that stops its worker and starts another stays live meanwhile.
 # Closing the client frees the port.
-# Since: 0.6.0
 # Output:
 # running: live 200
 # stopped: live 200 ready 503

@@ -1,5 +1,4 @@
 # A filter that is None selects the jobs of every tenant.
-# Since: 0.5.0
 # Output:
 # 2
 import os

@@ -1,5 +1,4 @@
 # The saved steps of stored jobs count in the quota, so that it rejects new jobs. The stored jobs still finish.
-# Since: 0.5.0
 # Server: accounts { A { users: [{user: a, password: p}], jetstream { max_file: 1MB } } }
 # Server: no_auth_user: a
 # Output:

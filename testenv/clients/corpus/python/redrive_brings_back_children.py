@@ -1,5 +1,4 @@
 # A redrive of a workflow's handle runs its dead child again, and repeats neither its saved step nor its finished child.
-# Since: 0.7.0
 # Output:
 # [1, 2]
 # ['label 1', 'label 2', 'label 2', 'reserve']

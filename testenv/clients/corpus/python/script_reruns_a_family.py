@@ -1,5 +1,4 @@
 # A script reruns a dead workflow and its dead child, and waits for the jobs in the output. Later it repeats the child.
-# Since: 0.6.0
 # Output:
 # ['done', 'done']
 # 3 runs

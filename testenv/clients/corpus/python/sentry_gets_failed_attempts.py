@@ -1,5 +1,4 @@
 # A worker that has initialised Sentry reports each failed attempt, which before_send can drop.
-# Since: 0.5.0
 # Output:
 # ['attempt 1', 'attempt 2']
 import os

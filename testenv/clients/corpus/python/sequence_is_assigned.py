@@ -1,6 +1,4 @@
 # A program assigns the `seq` of a handle, and a test patches it.
-# Since: 0.4.0
-# Broken: 0.6.0
 # Output:
 # second
 # first

@@ -1,6 +1,4 @@
 # A job's sequence passes serializers that take only exact types, and names its job although another has it as an ID.
-# Since: 0.4.0
-# Broken: 0.5.0
 # Output:
 # [2, 2, 2]
 # wanted

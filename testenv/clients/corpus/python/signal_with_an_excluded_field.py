@@ -1,6 +1,4 @@
 # A signal may be a model with an excluded field.
-# Since: 0.4.0
-# Broken: 0.5.0
 # Output:
 # approved by ada
 import os
@@ -17,7 +15,7 @@ class Approval(pydantic.BaseModel):
     session: str = pydantic.Field(default="", exclude=True)
 
 
-@queue.task("refund")
+@queue.workflow("refund")
 def refund(job: Job) -> str:
     approval = job.wait_for("approval", type=Approval)
     return f"approved by {approval and approval.name}"

@@ -1,6 +1,4 @@
 # A step may describe part of a reply with a TypedDict. It is saved, so a retry does not charge again.
-# Since: 0.4.0
-# Broken: 0.5.0
 # Output:
 # charged
 # {'id': 'ch_1'}
@@ -22,7 +20,7 @@ def charge() -> Payment:
     return reply
 
 
-@queue.task("order", backoff="10ms")
+@queue.workflow("order", backoff="10ms")
 def order(job: Job) -> Payment:
     payment = job.step("charge", charge)
     if job.attempt == 1:

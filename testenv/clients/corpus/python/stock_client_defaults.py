@@ -1,5 +1,4 @@
 # For nats.py: every ack level replies, headers arrive unencoded, a nak's own delay holds, and ack_wait counts nanoseconds.
-# Since: 0.4.0
 # Output:
 # quorum True
 # leader True

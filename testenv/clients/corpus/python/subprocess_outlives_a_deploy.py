@@ -1,5 +1,4 @@
 # A handler starts a long export, and then watches it. The export continues while the worker is replaced.
-# Since: 0.5.0
 # Output:
 # command: the export has finished
 # program: the export has finished

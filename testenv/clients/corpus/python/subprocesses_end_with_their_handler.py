@@ -1,6 +1,5 @@
 # On request, the subprocess of an unfinished handler ends when its worker process crashes or stops.
 # One in a new session survives.
-# Since: 0.6.0
 # Output:
 # crash: plain ended, detached runs
 # command: plain ended, detached runs

@@ -1,5 +1,4 @@
 # The test client rejects a schedule that the server would reject.
-# Since: 0.5.0
 # Output:
 # rejected
 from holdfast_mq import Holdfast, HoldfastError

@@ -1,5 +1,4 @@
 # A service manager with Restart=on-failure restarts a worker after a signal that the application does not handle.
-# Since: 0.5.0
 # Output:
 # command: 1
 # program: -SIGUSR1

@@ -1,5 +1,4 @@
 # A signal that the application handles reaches it. Another one, also to the whole process group, lets running jobs finish.
-# Since: 0.6.0
 # Output:
 # the application got SIGUSR1
 # the job finished in attempt 1

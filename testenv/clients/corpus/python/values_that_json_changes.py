@@ -1,6 +1,4 @@
 # Values that JSON changes travel as arguments, as a step's value and as a result.
-# Since: 0.4.0
-# Broken: 0.5.0
 # Output:
 # '00000000-0000-0000-0000-000000000007'
 # {'day': '2030-01-02'}
@@ -49,7 +47,7 @@ def carry(name: str, kind: Any, sent: object) -> object:
     def produce() -> kind:
         return sent
 
-    @queue.task(name)
+    @queue.workflow(name)
     def echo(job: Job, value: kind) -> kind:
         assert job.step("produce", produce) == value
         return sent

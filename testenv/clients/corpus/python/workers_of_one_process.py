@@ -1,6 +1,5 @@
 # The async handlers of two queues share a loop, each run has a fresh context, and spans are named as in Go.
 # Bytes and a timedelta arrive as they were sent.
-# Since: 0.5.0
 # Output:
 # one loop: True
 # nobody b'\xff' 0:01:30

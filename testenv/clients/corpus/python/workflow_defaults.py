@@ -1,5 +1,4 @@
 # Without options, a workflow ends despite unread messages, reads a bare signal as None, and runs a renamed step again.
-# Since: 0.5.0
 # Output:
 # old name
 # new name

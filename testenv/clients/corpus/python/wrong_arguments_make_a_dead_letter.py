@@ -1,5 +1,4 @@
 # A new job whose arguments do not fit its handler dies at once, so that its caller learns of it.
-# Since: 0.4.0
 # Output:
 # JobDeadError
 import os

@@ -1,5 +1,4 @@
 # Commands use the JetStream domain and the inbox prefix of the NATS variables.
-# Since: 0.5.0
 # Server: jetstream { domain: jobs }
 # Server: authorization { users: [{user: app, password: p, permissions: {subscribe: "app.>"}}] }
 # Output:

@@ -1,5 +1,4 @@
 # In the image, clients can connect on every interface also if `serve` has flags. HOLDFAST_CONTAINER=false keeps loopback.
-# Since: 0.5.0
 # Output:
 # 0.0.0.0:4222
 # 127.0.0.1:4222

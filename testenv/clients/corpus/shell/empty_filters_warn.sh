@@ -1,5 +1,4 @@
 # An unset variable in a filter is an error, or gets a warning where a release has accepted it.
-# Since: 0.6.0
 # Output:
 # holdfast: --tenant: is empty; give a value, or leave the flag out
 # holdfast: warning: --filter is empty, which is the same as leaving it out

@@ -1,5 +1,4 @@
 # Each firing of a schedule retries its failed job, whatever the backoff.
-# Since: 0.5.0
 # Output:
 # attempt 2
 holdfast queue add "$QUEUE" --retry-base 1d --retry-max 1d >&2

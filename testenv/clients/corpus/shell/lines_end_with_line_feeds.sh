@@ -1,5 +1,4 @@
 # `job add --lines` ends a job at LF or CRLF. A lone CR stays inside its job.
-# Since: 0.4.0
 # Output:
 # 3
 holdfast queue add "$QUEUE" >&2

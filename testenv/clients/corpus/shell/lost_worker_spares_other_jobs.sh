@@ -1,5 +1,4 @@
 # A job that kills its worker becomes a dead letter, and the job beside it finishes, even if that takes more starts than attempts.
-# Since: 0.5.0
 # Slow: 15 s
 # Output:
 # sound 0

@@ -1,5 +1,4 @@
 # Nats-Msg-Id applies within a tenant.
-# Since: 0.5.0
 # Output:
 # 2
 holdfast queue add "$QUEUE" >&2

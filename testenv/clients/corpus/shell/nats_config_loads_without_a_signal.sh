@@ -1,5 +1,4 @@
 # A node loads a changed --nats-config without SIGHUP.
-# Since: 0.5.0
 # Slow: 15 s
 # Server: authorization { users: [{user: app, password: old}] }
 # Output:

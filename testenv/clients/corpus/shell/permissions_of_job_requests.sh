@@ -1,5 +1,4 @@
 # `JOB.*` allows a pause and a search. `JOB.LIST` alone allows no search.
-# Since: 0.5.0
 # Server: authorization { users: [{user: admin, password: p},
 # Server:   {user: all, password: p, permissions: {publish: ["$JS.API.JOB.*.MAIL"]}},
 # Server:   {user: lister, password: p, permissions: {publish: ["$JS.API.JOB.LIST.MAIL"]}}] }

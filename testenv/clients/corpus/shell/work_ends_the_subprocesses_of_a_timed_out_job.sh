@@ -1,5 +1,4 @@
 # No subprocess of a command outlives the timeout of its job.
-# Since: 0.4.0
 # Output:
 # 2 started, 0 left
 

@@ -1,5 +1,4 @@
 # A service manager may stop a worker with SIGQUIT, and starts its successor on the same health port at once.
-# Since: 0.6.0
 # Output:
 # the successor took a job
 # the first job was finished

@@ -1,6 +1,4 @@
 // Arguments and signals may hold an error, or text that is not UTF-8.
-// Since: 0.4.0
-// Broken: 0.5.0
 // Output:
 // "map[agent:M\ufffdller cause:map[]] map[]"
 
@@ -25,7 +23,7 @@ func main() {
 	c := holdfast.New(nc)
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	defer stop()
-	report := holdfast.NewTask[map[string]any, string](os.Getenv("QUEUE"), "report")
+	report := holdfast.NewWorkflow[map[string]any, string](os.Getenv("QUEUE"), "report")
 	ref := must(report.Enqueue(ctx, c, map[string]any{"agent": "M\xfcller", "cause": errors.New("refused")}))
 	must(0, ref.Signal(ctx, "retried", errors.New("refused again")))
 	handler := report.Handle(func(ctx context.Context, job *holdfast.Job, args map[string]any) (string, error) {

@@ -1,6 +1,4 @@
 // An error of net/http stores no URL, also inside the application's own error, which keeps all but its credentials.
-// Since: 0.6.0
-// Broken: 0.6.0
 // Output:
 // {"Err":{},"Op":"Get"}
 // {"Err":{},"Op":"Get"}

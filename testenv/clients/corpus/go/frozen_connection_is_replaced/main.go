@@ -1,5 +1,4 @@
 // A client on the application's own connection replaces it when the network has frozen it.
-// Since: 0.5.0
 // Slow: 15 s
 // Output:
 // enqueued: <nil>

@@ -1,5 +1,4 @@
 // A job dies at a hold. After a redrive, a follower keeps only the values of the run that has succeeded.
-// Since: 0.7.0
 // Output:
 // true
 // run 2

@@ -1,6 +1,4 @@
 // A step and a result may hold an error beside their data, or text that was cut inside a character.
-// Since: 0.4.0
-// Broken: 0.5.0
 // Output:
 // charged
 // map[id:7 warning:map[]] "caf\ufffd"
@@ -31,7 +29,7 @@ func main() {
 	c := holdfast.New(nc)
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	defer stop()
-	pay := holdfast.NewTask[int, receipt](os.Getenv("QUEUE"), "pay")
+	pay := holdfast.NewWorkflow[int, receipt](os.Getenv("QUEUE"), "pay")
 	go func() {
 		_ = c.Work(ctx, holdfast.Worker{}, pay.Handle(func(ctx context.Context, job *holdfast.Job, id int) (receipt, error) {
 			charge, err := holdfast.Step(ctx, job, "charge", func() (map[string]any, error) {
