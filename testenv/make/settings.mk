@@ -25,7 +25,6 @@ unexport PYTHONDONTWRITEBYTECODE
 # The commits of all releases, oldest first: 0.1.0 to 0.8.0.
 RELEASES := 712a4be 1cea2d1 014a114 57e384f0 c63cfddc 744c599d 10605ea2 67732b96
 upgrade hosts kubernetes: export PREVIOUS_RELEASE := $(lastword $(RELEASES))
-releases_from = $(wordlist $(1),$(words $(RELEASES)),$(RELEASES))
 
 # Settings, all of which can be given on the command line.
 ARGS     ?=

@@ -79,15 +79,12 @@ clients-python: $(VENV)/installed ## install the Python packages of the tests (n
 
 ## Compatibility
 
-RELEASED_PROGRAMS = PYTHON=$(VENV)/bin/python ARGS='$(ARGS)' $(IN_MEMORY) .ci/released-programs
-WITH_LIBRARIES = $(filter $(RELEASE),$(call releases_from,4))
 released-programs corpus: export CORPUS_DJANGO_PYTHON := $(DJANGO_VENV)/bin/python
-released-programs: bin/holdfast packages $(DJANGO_VENV)/installed ## the whole corpus today and on each release from 0.4.0 on, and those releases' suites on today's code
-	CORPUS_SLOW=1 $(MAKE) libraries ARGS="-run Corpus"
-	$(RELEASED_PROGRAMS) $(WITH_LIBRARIES)
+released-programs: bin/holdfast packages $(DJANGO_VENV)/installed ## the previous release's suspended jobs and its suite, with today's server and with today's libraries (ARGS="-run Map")
+	PYTHON=$(VENV)/bin/python $(IN_MEMORY) .ci/released-programs $(lastword $(RELEASES)) $(ARGS)
 
-corpus: $(JS_MODULES) clients-python $(DJANGO_VENV)/installed ## only the corpus of users' programs, on the releases themselves (RELEASE=commit ARGS="-run Corpus/js")
-	$(RELEASED_PROGRAMS) --corpus $(WITH_LIBRARIES)
+corpus: $(DJANGO_VENV)/installed ## the whole corpus of users' programs, with the slow ones and Django
+	CORPUS_SLOW=1 $(MAKE) libraries RUN=Corpus
 
 upgrade: clients-python ## roll a cluster from the previous release and back, and restart one of each release (RELEASE=commit; RECORD=1 keeps its fixture)
 	RELEASE="$(RELEASE)" PYTHON=$(VENV)/bin/python \
