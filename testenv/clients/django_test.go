@@ -43,13 +43,6 @@ async def pooled():
     assert (await sync_to_async(threading.current_thread)()).name.startswith("holdfast-DEFAULT"), "the thread of the ORM"
     return os.getpid()
 
-both = threading.Barrier(2)
-
-@task
-async def blocking():
-    both.wait(30)
-    return os.getpid()
-
 from django.tasks.signals import task_finished
 
 def announce(task_result, **_):
@@ -135,18 +128,6 @@ result = HoldfastBackend("default", {"OPTIONS": {"queue_prefix": "web_"}}).enque
 assert Holdfast().queue("WEB_DEFAULT").handle(result.id).info().state == "ready"
 `
 
-// djangoCompat needs an event loop for each task, and no supervisor.
-const djangoCompat = `
-import os, subprocess, sys
-from shop.tasks import blocking
-
-results = [blocking.enqueue(), blocking.enqueue()]
-command = [sys.executable, "manage.py", "holdfast_work", "--burst"]
-worker = subprocess.Popen(command, env=os.environ | {"HOLDFAST_COMPAT": "event-loop,supervisor"})
-assert worker.wait() == 0
-assert [finished(result).return_value for result in results] == [worker.pid] * 2
-`
-
 const djangoOutbox = `
 with connection.cursor() as cursor:
     cursor.execute("SELECT count(*) FROM holdfast_outbox")
@@ -192,7 +173,6 @@ func TestDjangoGuide(t *testing.T) {
 	p.awaitOutput(t, "job info DEFAULT --json "+shell(djangoResults), `"delayed"`, `"priority": 3`)
 	check(t, stop())
 	checkOrder(t, shell(djangoSupervisor), "reached --max-jobs 4", "closing the pool")
-	shell(djangoCompat)
 
 	settings += blocks["shop/settings.py, with PostgreSQL"]
 	p.write(t, "shop/settings.py", settings)

@@ -108,7 +108,7 @@ await sleep(100);
 	{"a domain from the environment is named when nothing answers", `
 process.env.NATS_JS_DOMAIN = "elsewhere";
 const error = await new Holdfast({ requestTimeout: "5s" }).queue(queue.name).counts().catch(String);
-console.log(error.includes("HOLDFAST_COMPAT=nats-variables"));
+console.log(error.includes("NATS_JS_DOMAIN"));
 `, "true\n"},
 
 	{"each run has a fresh context", `

@@ -40,13 +40,12 @@ type testCase struct {
 	Program node    `json:"program"`
 	Inputs  []input `json:"inputs,omitempty"`
 	Faults  []fault `json:"faults,omitempty"`
-	Task    bool    `json:"task,omitempty"`
 	Emit    bool    `json:"emit,omitempty"`
 }
 
 // A dialect is the kind of handler that a program is generated for.
 type dialect struct {
-	eventLoop, instantSteps, task bool
+	eventLoop, instantSteps bool
 }
 
 type generator struct {
@@ -70,7 +69,7 @@ func (g *generator) newCase() testCase {
 		program.Of = append(program.Of, node{Op: "sleep", Name: "pause", MS: 20_011})
 	}
 	slices.SortStableFunc(g.inputs, func(a, b input) int { return cmp.Compare(a.At, b.At) })
-	return testCase{Program: program, Inputs: g.inputs, Task: g.task}
+	return testCase{Program: program, Inputs: g.inputs}
 }
 
 // newNode returns a tree with so many calls. The loops around it evaluate it once for each suffix.
@@ -105,10 +104,7 @@ func (g *generator) newNode(calls int, suffixes []string) node {
 }
 
 func (g *generator) newCall(suffixes []string) node {
-	ops := []string{"step", "step", "step", "step", "step", "sleep", "signal"}
-	if !g.task {
-		ops = append(ops, "receive", "any")
-	}
+	ops := []string{"step", "step", "step", "step", "step", "sleep", "signal", "receive", "any"}
 	n := node{Op: pick(g, ops...), Name: string(rune('a' + g.names))}
 	g.names++
 	if n.Op == "step" {

@@ -64,18 +64,6 @@ func requireChange(t *testing.T, d *driver, handler dialect) {
 	t.Fatal("the oracle found no changed observation")
 }
 
-// Steps in a task keep the rules of 0.4.0, which save neither a failure nor the order of outcomes.
-func TestOracleRejectsStepsInTasks(t *testing.T) {
-	t.Parallel()
-	for _, l := range selectLanguages(t) {
-		t.Run(l.name, func(t *testing.T) {
-			t.Parallel()
-			l.task = true
-			requireChange(t, l.startDriver(t), l.dialect)
-		})
-	}
-}
-
 // Each patch removes one rule from a copy of a library.
 var (
 	forgetFailures = map[string]patch{

@@ -164,6 +164,7 @@ type jobInfo struct {
 	MaxAttempts                                                 int    `json:"max_attempts"`
 	OnFailure                                                   string `json:"on_failure"`
 	HeldBy                                                      string `json:"held_by"`
+	PutOff                                                      string `json:"put_off"`
 	DeadSeq                                                     uint64 `json:"dead_seq"`
 	Published, Due                                              time.Time
 	Batches, After                                              []string

@@ -196,16 +196,12 @@ func TestJetStreamDomain(t *testing.T) {
 	attachNode(t, theirs)
 	together(t, libraries(), func(t *testing.T, l language) {
 		p := newQueueAt(t, theirs.ClientURL(theirs.Servers[0])).launch(l, "NATS_JS_DOMAIN=holdfast")
-		j := p.enqueue("remote", nil, nil)
-		j.send("signal", object{"name": "approved", "value": true}).ok()
+		s := p.newScript(nil)
+		s.job.deliver("signal", "approved", true)
 		p.send("schedule", object{"task": "echo", "args": object{}, "name": "later", "pattern": "@at 2999-01-01T00:00:00Z"}).ok()
-		p.work(object{"tasks": list{"echo", "remote"}})
-		children := object{"name": "children", "task": "echo", "items": arguments(20)}
-		p.attempt(1).send("map", children).suspends()
-		r := p.attempt(1)
-		r.send("map", children).is(numbers(20))
-		r.finish("done")
-		j.result().is("done")
+		p.work(asWorkflow, object{"tasks": list{"echo", "remote"}})
+		s.do("map", echoes(20)).is(numbers(20))
+		s.finish()
 	})
 }
 

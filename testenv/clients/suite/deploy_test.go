@@ -83,14 +83,12 @@ func TestProductionRecipe(t *testing.T) {
 		// Only the worker's user may declare the queue. The others wait for it, as they would for a new leader.
 		producer.tryEnqueue("echo", 1, nil).fails("no_queue", "holdfast queue add EMAILS")
 		waiting := caller.tryEnqueue("remote", nil, nil)
-		worker.work()
-		j := waiting.job()
-		j.send("signal", object{"name": "approved", "value": true}).ok()
-		r := worker.attempt(1)
-		r.runStep("render", "<p>")
-		r.send("wait_for", object{"name": "approved", "ms": hourMS}).is(object{"received": true, "value": true})
-		r.finish("sent")
-		j.result().is("sent")
+		worker.work(asWorkflow)
+		s := &script{job: waiting.job(), worker: worker}
+		s.job.deliver("signal", "approved", true)
+		s.step("render", "<p>")
+		s.do("wait_for", forAnHour("approved")).is(arrived(true))
+		s.finish()
 
 		plain := producer.enqueue("echo", "plain", object{"tenant": "acme"})
 		caller.send("result", object{"seq": plain.Seq}).is("plain")
@@ -104,12 +102,10 @@ func TestProductionRecipe(t *testing.T) {
 			fails("permission", "$JS.API.JOB.")
 
 		worker.kill()
-		parent := as("parent")
-		parent.work()
-		caller.enqueue("remote", nil, nil)
-		children := object{"name": "children", "task": "echo", "items": arguments(2)}
-		parent.nextRun().send("map", children).suspends()
-		parent.nextRun().send("map", children).is(numbers(2))
+		s = caller.newScript(nil)
+		s.moveTo(as("parent"))
+		s.worker.work(asWorkflow)
+		s.do("map", echoes(2)).is(numbers(2))
 	})
 }
 

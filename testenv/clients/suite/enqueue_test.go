@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 )
 
@@ -119,12 +117,10 @@ func TestTenantInTheSubject(t *testing.T) {
 		q := newQueue(t)
 		subject := strings.ToLower(q.name)
 		q.holdfast("queue add", "--subjects", subject+".*.>", "--tenant-token", "2")
-		p := q.worker(l)
-		j := p.enqueue("remote", nil, object{"tenant": "acme"})
-		equal(t, "the subject", q.info(j.Seq).Subject, subject+".acme.remote")
-		children := object{"name": "children", "task": "echo", "items": arguments(2)}
-		p.attempt(1).send("map", children).suspends()
-		p.attempt(1).send("map", children).is(numbers(2))
+		p := q.worker(l, asWorkflow)
+		s := p.newScript(ofAcme)
+		equal(t, "the subject", q.info(s.job.Seq).Subject, subject+".acme.remote")
+		s.do("map", echoes(2)).is(numbers(2))
 		p.tryEnqueue("echo", 1, object{"tenant": "a.b"}).fails("invalid")
 	})
 }
@@ -300,15 +296,6 @@ func TestErrorsOfProducers(t *testing.T) {
 		elsewhere.holdfast("queue add", "--subjects", "elsewhere."+elsewhere.name)
 		p.queue = elsewhere.name
 		p.tryEnqueue("echo", 1, nil).fails("no_queue", "holdfast queue")
-
-		// A job queue of 0.3.0 replies like this.
-		const unknownHeader = `{"error":{"code":400,"err_code":10003,"description":"unknown header \"Holdfast-Jobs\": ` +
-			`a job queue accepts Holdfast-Delay and Holdfast-Ack"},"stream":"Q","seq":0}`
-		p.queue = newQueue(t).name
-		_, err := q.nc.Subscribe(strings.ToLower(p.queue)+".>", func(m *nats.Msg) { _ = m.Respond([]byte(unknownHeader)) })
-		check(t, err)
-		check(t, q.nc.Flush())
-		p.tryEnqueue("echo", 1, nil).fails("too_old", "0.4")
 	})
 }
 

@@ -199,7 +199,7 @@ func TestSignalDrainsAndEndsTheProcess(t *testing.T) {
 		w.signal(syscall.SIGTERM)           // the copy that a wrapper such as npx forwards
 		w.reports(time.Now(), "stopping|shutting down")
 		w.keepsReporting(3 * time.Second)
-		r.runStep("within the grace", 1)
+		r.send("progress", object{"text": "within the grace"}).ok()
 		r.finish("drained")
 		w.stopped.ok()
 		eventually(t, func() error { return expect(w.hasExited(), true) })

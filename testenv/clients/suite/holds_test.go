@@ -112,12 +112,12 @@ var holdCases = []parityCase{
 		c.runOf(first, 1).send("fail", holding("tenant", 200)).ok()
 		c.finishInOrder(held)
 	}},
-	{"a task's step holds although its error is caught, and no later hold shortens that", func(c *trial) {
+	{"a step holds although its error is caught, and no later hold shortens that", func(c *trial) {
 		first, held := c.add(nil), c.add(nil)
-		c.start()
-		r := c.runOf(first, 1)
-		r.holdInStep("long", hourMS, object{"catch": true}).wait()
-		r.holdInStep("short", 1, object{"catch": true}).wait()
+		c.start(asWorkflow)
+		r, oneTry := c.runOf(first, 1), object{"attempts": 1, "recover": true}
+		r.holdInStep("long", hourMS, oneTry).fails("step_failed")
+		r.holdInStep("short", 1, oneTry).fails("step_failed")
 		r.finish(nil)
 		c.finishInOrder(c.add(ofOther))
 		c.isHeld(held)

@@ -135,7 +135,7 @@ func (o *operator) readJobInfo(m *member) string {
 
 func (o *operator) readJobPage(m *member) string {
 	const route = "http://%s/console/api/job?account=$G&stream=%s&seq=%d"
-	response, err := probes.Get(fmt.Sprintf(route, o.cluster.Nodes[0].Admin, o.name, m.Seq))
+	response, err := probes.Get(fmt.Sprintf(route, shared.Nodes[0].Admin, o.name, m.Seq))
 	check(o.t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)

@@ -24,7 +24,7 @@ func TestOracleWithOperator(t *testing.T) {
 			first, programs = 1+i*sample, sample
 		}
 		t.Run(l.name, func(t *testing.T) {
-			for _, report := range (site{cluster: shared, binary: binary}).operateGenerated(t, l, first, programs) {
+			for _, report := range operateGenerated(t, l, first, programs) {
 				t.Error(report)
 			}
 		})
@@ -37,21 +37,21 @@ type lane int
 func (l lane) String() string { return fmt.Sprint("lane ", int(l)) }
 
 // operateGenerated runs generated programs, and returns a report for each that has failed, shortest first.
-func (s site) operateGenerated(t *testing.T, l language, first, programs int) (reports []string) {
+func operateGenerated(t *testing.T, l language, first, programs int) (reports []string) {
 	t.Helper()
 	const maxLanes, programsPerLane = 12, 2
 	lanes := make([]lane, min(1+(programs-1)/programsPerLane, maxLanes))
 	for i := range lanes {
 		lanes[i] = lane(i)
 	}
-	c := s.newCrew(newQueueOn(t, s.cluster), l)
+	c := newCrew(newQueue(t), l)
 	var (
 		taken  atomic.Int64
 		mu     sync.Mutex
 		counts = map[string]int{}
 	)
 	together(t, lanes, func(t *testing.T, _ lane) {
-		own := c.serve(newQueueOn(t, s.cluster))
+		own := c.serve(newQueue(t))
 		for n := int(taken.Add(1)); n <= programs; n = int(taken.Add(1)) {
 			o := c.newOperator(own, first+n-1)
 			o.operate()
@@ -85,14 +85,11 @@ const (
 )
 
 // taskVariants returns the declarations of these tasks for the command work.
-func (s site) taskVariants() list {
+func taskVariants() list {
 	variants := list{object{"as": plainTask}}
 	for task, children := range map[string]string{keepsTask: "keep", cancelsTask: "cancel"} {
-		finishing := object{"as": task + finishingWord, "workflow": true, "children": children, "on_replace": "finish"}
-		if s.lacksOnReplace {
-			delete(finishing, "on_replace")
-		}
-		variants = append(variants, finishing,
+		variants = append(variants,
+			object{"as": task + finishingWord, "workflow": true, "children": children, "on_replace": "finish"},
 			object{"as": task, "workflow": true, "children": children},
 			object{"as": task + undoneWord, "workflow": true, "children": children, "on_failure": true})
 	}
@@ -179,7 +176,7 @@ func generateMap(random *rand.Rand, depth int, do string) scene {
 	}
 	for range 1 + random.IntN(3-depth) {
 		if s.task == plainTask {
-			s.children = append(s.children, plot{{do: "step"}, generateCall(random)})
+			s.children = append(s.children, pick(random, plot{}, plot{{do: "fail"}}))
 		} else {
 			s.children = append(s.children, generateTree(random, depth+1))
 		}

@@ -10,29 +10,20 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/testenv/process"
 )
-
-// A site is the node and the binary that an operator uses.
-type site struct {
-	cluster        *process.Cluster
-	binary         string
-	lacksOnReplace bool // the release is older than that option
-}
 
 // A crew is the two programs of a language: one runs the jobs of all trees, and the other makes the operators' calls.
 type crew struct {
-	site
 	runner, caller *program
 	trees          sync.Map // by name, which is the first part of each job's name
 	steps          sync.Map // the function of the next step of each run
 	branches       atomic.Int64
 }
 
-func (s site) newCrew(q queue, l language) *crew {
+func newCrew(q queue, l language) *crew {
 	var playing sync.WaitGroup
 	q.t.Cleanup(playing.Wait)
-	c := &crew{site: s, runner: q.launch(l), caller: q.launch(l)}
+	c := &crew{runner: q.launch(l), caller: q.launch(l)}
 	playing.Go(func() {
 		for {
 			select {
@@ -55,7 +46,7 @@ func (s site) newCrew(q queue, l language) *crew {
 // serve starts a worker for a queue, and waits until it has declared its tasks.
 func (c *crew) serve(q queue) queue {
 	_, err := c.runner.trySend("work", object{
-		"queue": q.name, "tasks": list{"echo"}, "variants": c.taskVariants(), "concurrency": 30,
+		"queue": q.name, "tasks": list{"echo"}, "variants": taskVariants(), "concurrency": 30,
 	})
 	check(q.t, err)
 	q.state("")
@@ -200,9 +191,6 @@ func (t *tree) look() (state string, resting bool) {
 	stored := decode[struct{ Jobs []*jsapi.JobInfo }](t.t, t.request("$JS.API.JOB.LIST."+t.name, `{"limit":200}`)).Jobs
 	for _, j := range stored {
 		waits := j.Waits
-		if j.WaitingForSignal != "" && len(waits) == 0 {
-			waits = []jsapi.JobWait{{Signals: []string{j.WaitingForSignal}}}
-		}
 		state += fmt.Sprint(j.Seq, " ", j.State, " ", j.HeldBy, waits, j.Journal, "; ")
 		resting = resting && len(waits) > 0 && (j.State == jsapi.JobDelayed || j.State == jsapi.JobWaiting)
 		resting = resting && !t.awaitsWake(j)

@@ -304,7 +304,7 @@ func (o *operator) command(name string, args ...any) answer {
 	for _, arg := range args {
 		words = append(words, fmt.Sprint(arg))
 	}
-	cmd := exec.CommandContext(bounded(o.t), o.binary, words...)
+	cmd := exec.CommandContext(bounded(o.t), binary, words...)
 	cmd.Env = []string{"NATS_URL=" + o.url}
 	out, err := cmd.CombinedOutput()
 	return answer{text: string(out), failed: err != nil}
@@ -314,7 +314,7 @@ func (o *operator) post(route string, fields object) answer {
 	action := object{"account": "$G", "stream": o.name}
 	maps.Copy(action, fields)
 	body := strings.NewReader(encode(o.t, action))
-	response, err := probes.Post("http://"+o.cluster.Nodes[0].Admin+"/console/api/"+route, "application/json", body)
+	response, err := probes.Post("http://"+shared.Nodes[0].Admin+"/console/api/"+route, "application/json", body)
 	check(o.t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)

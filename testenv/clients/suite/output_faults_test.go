@@ -81,7 +81,7 @@ func streamThroughFaults(t *testing.T, c *process.Cluster, l language, kind obje
 	for _, fault := range []string{"worker kill", "leader kill", "worker freeze"} {
 		for i := range jobs {
 			args := streamArgs{Steps: 2, Count: 10, MS: 40, Fail: 0.2}
-			if kind == nil && i%2 == 0 {
+			if kind == nil {
 				args.Steps, args.Count = 0, 20
 			}
 			jobs[i] = caller.stream(args)

@@ -79,19 +79,18 @@ func (c *trial) endsWithOutput(j job, state, want string) {
 
 // outputCases hold on the server, and on the test clients.
 var outputCases = []parityCase{
-	{"a retried task keeps its saved steps and its log", func(c *trial) {
+	{"a retried task keeps only its log", func(c *trial) {
 		j := c.add(nil)
 		c.start()
 		r := c.runOf(j, 1)
 		r.emit("withdrawn")
-		r.emitInStep("saved", "kept")
 		r.log("timeout")
 		r.send("fail", object{"text": "timeout", "retry_ms": 1}).ok()
 		r = c.runOf(j, 2)
 		r.emit("é\r\n<b>", object{"n": 1}, nil)
 		r.log("sent")
 		r.finish(nil)
-		c.endsWithOutput(j, "done", "kept info#1:timeout é\r\n<b> map[n:1] <nil> info#2:sent")
+		c.endsWithOutput(j, "done", "info#1:timeout é\r\n<b> map[n:1] <nil> info#2:sent")
 		j.send("follow", object{"topics": list{"log"}}).shows("info#1:timeout info#2:sent (done)")
 	}},
 	{"a failed step keeps only the output of its saved inner step", func(c *trial) {
@@ -166,15 +165,15 @@ func TestOutput(t *testing.T) {
 	t.Parallel()
 	inEachLanguage(t, func(t *testing.T, l language) {
 		q := newQueue(t)
-		p := q.worker(l, object{"tasks": list{"remote", "stream"}})
+		p := q.worker(l, asWorkflow, object{"tasks": list{"remote", "stream"}})
 
 		// Lines arrive while their step runs, and a cancel ends the followers.
 		j := p.enqueue("remote", nil, nil)
 		follower, r := j.send("follow"), p.nextRun()
-		failed := r.enterStep("draft", object{"catch": true})
+		failed := r.enterStep("draft", object{"recover": true})
 		r.emit("withdrawn")
-		r.send("fail", object{"text": "timeout"}).ok()
-		failed.fails("other")
+		r.send("permanent", object{"text": "timeout"}).ok()
+		failed.fails("step_failed")
 		r.enterStep("answer")
 		r.emit("one", "two")
 		j.send("follow", object{"until": 3}).shows("one two ()")

@@ -22,28 +22,24 @@ func startsAs(state string, options object) func(*trial) {
 	return func(c *trial) { c.becomes(c.add(options), state) }
 }
 
-func rejectsLargeStep(settings ...object) func(*trial) {
-	return func(c *trial) {
-		j := c.add(nil)
-		c.start(settings...)
-		c.runOf(j, 1).send("step", object{"name": "large", "value": filler(300_000)})
-		c.ends(j, "dead")
-	}
+func rejectsLargeStep(c *trial) {
+	j := c.add(nil)
+	c.start(asWorkflow)
+	c.runOf(j, 1).send("step", object{"name": "large", "value": filler(300_000)})
+	c.ends(j, "dead")
 }
 
-func waitCheckApprove(settings ...object) func(*trial) {
-	return func(c *trial) {
-		j := c.add(nil)
-		c.start(settings...)
-		c.runOf(j, 1).send("wait_for", forAnHour("approval"))
-		c.becomes(j, "delayed")
-		j.deliver("signal", "approval", "yes")
-		r := c.runOf(j, 1)
-		r.send("wait_for", forAnHour("approval")).is(arrived("yes"))
-		r.finish("approved")
-		c.becomes(j, "done")
-		j.result().is("approved")
-	}
+func waitCheckApprove(c *trial) {
+	j := c.add(nil)
+	c.start(asWorkflow)
+	c.runOf(j, 1).send("wait_for", forAnHour("approval"))
+	c.becomes(j, "delayed")
+	j.deliver("signal", "approval", "yes")
+	r := c.runOf(j, 1)
+	r.send("wait_for", forAnHour("approval")).is(arrived("yes"))
+	r.finish("approved")
+	c.becomes(j, "done")
+	j.result().is("approved")
 }
 
 // replaceSleepingWorkflow lets a debounced workflow save a step and sleep, and enqueues it again with a long delay.
@@ -105,8 +101,7 @@ var parityCases = []parityCase{
 		c.becomes(fits, "done")
 		c.ends(exceeds, "dead", "too large")
 	}},
-	{"an oversized step of a task", rejectsLargeStep()},
-	{"an oversized step of a workflow", rejectsLargeStep(asWorkflow)},
+	{"an oversized step", rejectsLargeStep},
 	{"bad signals and messages", func(c *trial) {
 		j := c.add(nil)
 		for _, do := range []string{"signal", "send"} {
@@ -171,7 +166,7 @@ var parityCases = []parityCase{
 
 	{"a retry keeps its steps", func(c *trial) {
 		j := c.add(object{"backoff_ms": 1})
-		c.start()
+		c.start(asWorkflow)
 		r := c.runOf(j, 1)
 		r.runStep("charge", 1)
 		r.send("fail", object{"text": "busy"})
@@ -349,6 +344,5 @@ var parityCases = []parityCase{
 		j.send("send", message).is(object{"duplicate": true})
 		j.send("send", message, object{"message_id": "other"}).fails("rejected", "ended")
 	}},
-	{"wait, check, approve in a task", waitCheckApprove()},
-	{"wait, check, approve in a workflow", waitCheckApprove(asWorkflow)},
+	{"wait, check, approve", waitCheckApprove},
 }

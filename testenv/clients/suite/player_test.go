@@ -163,7 +163,7 @@ func (a *actor) perform(s scene, name string, round int) (ok bool) {
 }
 
 func (a *actor) stepName(name string) string {
-	if a.code.version >= 2 && (a.run.Version >= 2 || a.language.ignoresVersions) {
+	if a.code.version >= 2 && a.run.Version >= 2 {
 		return "renamed-" + name
 	}
 	return name

@@ -28,8 +28,6 @@ type language struct {
 	name    string
 	command []string
 	env     []string
-	// ignoresVersions is set for a library before 0.6.0.
-	ignoresVersions bool
 }
 
 // languages is set by TestMain.
@@ -101,6 +99,7 @@ type failure struct {
 	Kind, Message string
 	NotStored     bool `json:"not_stored"`
 	TenantFull    bool `json:"tenant_full"`
+	Interrupted   bool
 }
 
 // A line is a reply or an event of a program.
@@ -438,12 +437,6 @@ func (r run) runStep(name string, value any) {
 func (r run) savedStep(name string, value any) {
 	r.p.t.Helper()
 	r.send("step", object{"name": name, "value": "repeated"}).is(object{"ran": false, "value": value})
-}
-
-// suspends requires that a command unwinds the handler.
-func (c call) suspends() {
-	c.p.t.Helper()
-	c.fails("other")
 }
 
 func encode(t *testing.T, v any) string {

@@ -4,11 +4,12 @@ import "testing"
 
 func TestManyWaitsGetTheirOwnOutcomes(t *testing.T) {
 	t.Parallel()
-	inEachLanguage(t, func(t *testing.T, l language) { awaitManyJobs(newQueue(t), l) })
+	inEachLanguage(t, awaitManyJobs)
 }
 
 // awaitManyJobs waits for jobs with each kind of outcome, beside more slow jobs than have a request of their own.
-func awaitManyJobs(q queue, l language) {
+func awaitManyJobs(t *testing.T, l language) {
+	q := newQueue(t)
 	p := q.worker(l)
 	later := object{"delay_ms": hourMS}
 	var slow []call

@@ -177,6 +177,11 @@ func forAnHour(name string) object { return object{"name": name, "ms": hourMS} }
 func fromChat(name string) object  { return object{"name": name, "topic": "chat", "ms": hourMS} }
 func arrived(value any) object     { return object{"received": true, "value": value} }
 
+// echoes returns the fields of a map whose children return their positions.
+func echoes(count int) object {
+	return object{"name": "children", "task": "echo", "items": arguments(count)}
+}
+
 // deliver sends a signal or a message, which must be new.
 func (j job) deliver(do, name string, value any) {
 	j.p.t.Helper()

@@ -91,17 +91,17 @@ func TestSlowLinkDeliveriesAndResults(t *testing.T) {
 	})
 }
 
-// The checkpoints take longer than a lease, so renewals must pass them.
+// The steps take longer than a lease, so renewals must pass them.
 func TestSlowLinkSteps(t *testing.T) {
 	t.Parallel()
-	const jobs, bytes = 20, 60_000
+	const jobs, steps, bytes = 20, 8, 60_000
 	together(t, libraries(), func(t *testing.T, l language) {
 		q, link := newQueue(t), slowLink(t)
 		q.holdfast("queue add", "--ack-wait", "6s")
 		p := q.launch(l, via(link))
-		p.enqueueMany("steps", jobs, object{"count": 3, "bytes": bytes}, object{"max_attempts": 1})
-		p.work(object{"tasks": list{"steps"}, "concurrency": jobs})
+		p.enqueueMany("steps", jobs, object{"count": steps, "bytes": bytes}, object{"max_attempts": 1})
+		p.work(asWorkflow, object{"tasks": list{"steps"}, "concurrency": jobs})
 		q.awaitDone(jobs)
-		requireEconomy(t, link, jobs*(1+2+3)*bytes*4/3) // a checkpoint has all steps so far, in base64
+		requireEconomy(t, link, jobs*steps*bytes)
 	})
 }

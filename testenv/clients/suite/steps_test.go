@@ -1,8 +1,6 @@
 package suite
 
 import (
-	"encoding/json"
-	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -39,7 +37,7 @@ func TestSavedStepsNeverRepeat(t *testing.T) {
 		}
 	}
 	replaceWorkers := func() {
-		each(func(o *order) { o.worker = o.queue.worker(o.l) })
+		each(func(o *order) { o.worker = o.queue.worker(o.l, asWorkflow) })
 		each(resume)
 	}
 	runStep := func(step string) {
@@ -93,43 +91,27 @@ func TestSleepsAndSignals(t *testing.T) {
 	inEachLanguage(t, func(t *testing.T, l language) {
 		q := queueWithSmallHistory(t)
 		p := q.start(l)
-		j := p.enqueue("remote", nil, object{"max_attempts": 1})
-		signal := func(name string, value any) { j.send("signal", object{"name": name, "value": value}).ok() }
-		waitFor := func(r run, name string, ms int) call { return r.send("wait_for", object{"name": name, "ms": ms}) }
-		received := func(value any) object { return object{"received": true, "value": value} }
-		timedOut := func(c call) {
-			equal(t, "received", decode[struct{ Received bool }](t, c.ok()).Received, false)
-		}
-		signal("before", object{"by": "Ada"})
-		signal("before", "twice")
-		p.work()
+		s := p.newScript(object{"max_attempts": 1})
+		s.job.deliver("signal", "before", object{"by": "Ada"})
+		s.job.send("signal", object{"name": "before", "value": "twice"}).ok()
+		p.work(asWorkflow)
 
-		r := p.attempt(1)
-		waitFor(r, "before", hourMS).is(received(object{"by": "Ada"}))
-		waitFor(r, "during", hourMS).suspends()
-		q.await(j.Seq, "waiting", "delayed")
-		signal("during", nil)
-		replay := func() {
-			r = p.attempt(1)
-			waitFor(r, "before", hourMS).is(received(object{"by": "Ada"}))
-			waitFor(r, "during", hourMS).is(received(nil))
-		}
-		replay()
-		waitFor(r, "after", 50).suspends()
-		replay()
-		timedOut(waitFor(r, "after", 50))
-		signal("after", "too late")
+		s.do("wait_for", forAnHour("before")).is(arrived(object{"by": "Ada"}))
+		s.suspend(q, "wait_for", forAnHour("during"))
+		s.job.deliver("signal", "during", nil)
+		s.do("wait_for", forAnHour("during")).is(arrived(nil))
+		s.do("wait_for", object{"name": "after", "ms": 50}).is(object{"received": false, "value": nil})
+		s.job.send("signal", object{"name": "after", "value": "too late"}).ok()
 
 		// A handler that catches the suspension is suspended all the same.
-		r.send("sleep", object{"name": "nap", "ms": hourMS, "catch": true}).suspends()
-		r.finish("too early")
-		q.await(j.Seq, "delayed")
-		j.send("run_now").ok()
-		replay()
-		timedOut(waitFor(r, "after", 50))
-		r.send("sleep", object{"name": "nap", "ms": hourMS}).ok()
-		r.finish("approved")
-		j.result().is("approved")
+		r := s.replay()
+		r.send("sleep", forAnHour("nap"), object{"catch": true})
+		r.send("return", object{"value": "too early"})
+		q.await(s.job.Seq, "delayed")
+		s.job.send("run_now").ok()
+		s.moveTo(p)
+		s.do("sleep", forAnHour("nap")).ok()
+		s.finish()
 	})
 }
 
@@ -137,18 +119,12 @@ func TestMap(t *testing.T) {
 	t.Parallel()
 	inEachLanguage(t, func(t *testing.T, l language) {
 		q := queueWithSmallHistory(t)
-		p := q.worker(l, object{"concurrency": 50})
+		p := q.worker(l, asWorkflow, object{"concurrency": 50})
 		for _, size := range []int{0, 1, 10_000} {
-			j := p.enqueue("remote", nil, object{"max_attempts": 1})
-			children := object{"name": "children", "task": "echo", "items": arguments(size)}
-			if size > 0 {
-				p.attempt(1).send("map", children).suspends()
-			}
-			r := p.attempt(1)
-			r.send("map", children).is(numbers(size))
-			r.finish(size)
-			j.result().is(size)
-			equal(t, "the last sequence", q.state("").LastSeq, j.Seq+uint64(size))
+			s := p.newScript(object{"max_attempts": 1})
+			s.do("map", echoes(size)).is(numbers(size))
+			s.finish()
+			equal(t, "the last sequence", q.state("").LastSeq, s.job.Seq+uint64(size))
 		}
 	})
 }
@@ -157,20 +133,20 @@ func TestChildrenFailAndAreCancelled(t *testing.T) {
 	t.Parallel()
 	inEachLanguage(t, func(t *testing.T, l language) {
 		q := newQueue(t)
-		p := q.worker(l, object{"concurrency": 1})
+		p := q.worker(l, asWorkflow, object{"concurrency": 1})
 		children := object{"name": "children", "task": "remote", "items": arguments(2)}
 		parent := p.enqueue("remote", "parent", object{"priority": "urgent"})
-		p.attempt(1).send("map", children).suspends()
+		p.attempt(1).send("map", children)
 		p.attempt(1).finish("first")
 		p.attempt(1).send("permanent", object{"text": "printer on fire"}).ok()
-		p.attempt(1).send("map", children).fails("dead", "printer on fire")
+		p.attempt(1).send("map", children).fails("step_failed", "printer on fire")
 		parent.result().fails("dead", "printer on fire")
 
 		// One redrive resumes both. The parent runs first, and waits again.
 		q.holdfast("queue pause")
 		q.redrive(2)
 		q.holdfast("queue resume")
-		p.attempt(1).send("map", children).suspends()
+		p.attempt(1).send("map", children)
 		p.attempt(1).finish("second")
 		r := p.attempt(1)
 		r.send("map", children).is(list{"first", "second"})
@@ -180,75 +156,45 @@ func TestChildrenFailAndAreCancelled(t *testing.T) {
 		children["items"] = arguments(1)
 		parent = p.enqueue("remote", "parent", nil)
 		for range 2 {
-			p.attempt(1).send("map", children).suspends()
+			p.attempt(1).send("map", children)
 		}
 		grandchild := p.attempt(1)
-		grandchild.send("sleep", object{"name": "nap", "ms": hourMS}).suspends()
+		grandchild.send("sleep", forAnHour("nap"))
+		q.await(grandchild.Seq, "delayed")
 		parent.send("cancel").ok()
 		q.await(grandchild.Seq, "cancelled")
 		equal(t, "stored jobs", q.state("").Messages, 0)
 	})
 }
 
-// playOrder plays the handler of an order in as many runs as it takes. It returns how often its step was executed.
-func playOrder(p *program) (executed int) {
-	commands := []struct {
-		do     string
-		fields object
-	}{
-		{"step", object{"name": "charge", "value": object{"cents": 1200}}},
-		{"sleep", object{"name": "cooling-off", "ms": 10}},
-		{"wait_for", object{"name": "packed", "ms": hourMS}},
-		{"wait_for", object{"name": "never", "ms": 10}},
-		{"map", object{"name": "labels", "task": "echo", "items": arguments(3)}},
-	}
-nextRun:
-	for range commands {
-		r := p.attempt(1)
-		var values []json.RawMessage
-		for _, c := range commands {
-			reply := r.send(c.do, c.fields).wait()
-			if reply.Error != nil {
-				continue nextRun
-			}
-			if c.do == "step" {
-				step := decode[struct {
-					Ran   bool
-					Value json.RawMessage
-				}](p.t, reply.OK)
-				reply.OK = step.Value
-				if step.Ran {
-					executed++
-				}
-			}
-			values = append(values, reply.OK)
-		}
-		r.finish(values)
-		return executed
-	}
-	p.t.Fatal("the order was suspended more often than it has waits")
-	return 0
+// playOrder plays the handler of an order whose signal has been sent.
+func playOrder(s *script) {
+	s.step("charge", object{"cents": 1200})
+	s.do("sleep", object{"name": "cooling-off", "ms": 10}).ok()
+	s.do("wait_for", forAnHour("packed")).is(arrived("T1"))
+	s.do("wait_for", object{"name": "never", "ms": 10}).is(object{"received": false, "value": nil})
+	s.do("map", echoes(3)).is(numbers(3))
 }
 
 func TestTestClientAgreesWithTheServer(t *testing.T) {
 	t.Parallel()
 	inEachLanguage(t, func(t *testing.T, l language) {
 		q := newQueue(t)
-		p := q.start(l)
-		j := p.enqueue("remote", nil, nil)
-		j.send("signal", object{"name": "packed", "value": "T1"}).ok()
-		p.work()
-		equal(t, "executions of the step", playOrder(p), 1)
-		want := j.result().ok()
-		contains(t, fmt.Sprint(decode[any](t, want)), "cents:1200", "T1", "[0 1 2]")
+		s := q.start(l).newScript(nil)
+		s.job.deliver("signal", "packed", "T1")
+		s.worker.work(asWorkflow)
+		playOrder(s)
+		s.finish()
 
 		offline := q.start(l, "NATS_URL=nats://"+closedAddress(t))
-		drain := func(task string, args object) call {
-			return offline.send("drain", object{"task": task, "args": args, "signals": object{"packed": "T1"}})
+		drain := func(task string, args object, settings ...object) call {
+			return offline.send("drain", append(settings, object{"task": task, "args": args, "signals": object{"packed": "T1"}})...)
 		}
-		drained := drain("remote", object{"value": nil})
-		equal(t, "executions of the step in the test client", playOrder(offline), 1)
-		drained.is(want)
+		drained := drain("remote", object{"value": nil}, asWorkflow)
+		s = &script{job: job{Seq: 1}, worker: offline}
+		playOrder(s)
+		s.replay().finish("finished")
+		drained.is("finished")
 		drain("double", object{"number": "seven"}).fails("", "number")
 		drained = drain("remote", object{"value": nil})
 		offline.attempt(1).send("fail", object{"text": "the first error"}).ok()

@@ -52,27 +52,25 @@ func TestJobsThatCannotSucceedBecomeDeadLetters(t *testing.T) {
 		check(t, err)
 		p.send("result", object{"seq": decode[job](t, notJSON.Data).Seq}).fails("dead")
 
-		for _, c := range []struct {
-			do     string
-			fields object
-			cause  string
-		}{
-			{"return", object{"value": strings.Repeat("x", 100_000)}, "succeeded"},
-			{"return", object{"value": strings.Repeat("x", 2<<20)}, "succeeded"},
-			{"return", object{"invalid": true}, "succeeded"},
-			{"step", object{"name": "render", "value": strings.Repeat("x", 400_000)}, "render"},
-			{"step", object{"name": "render", "value": strings.Repeat("x", 2<<20)}, "render"},
-			{"step", object{"name": "render", "invalid": true}, "render"},
-		} {
+		unstorable := []object{{"value": filler(400_000)}, {"value": filler(2 << 20)}, {"invalid": true}}
+		for _, value := range append(unstorable, object{"value": filler(100_000)}) {
 			j := p.enqueue("remote", nil, nil)
-			p.attempt(1).send(c.do, c.fields).wait()
-			j.result().fails("dead", c.cause)
+			p.attempt(1).send("return", value).ok()
+			j.result().fails("dead", "succeeded")
+		}
+
+		q = newQueue(t)
+		p = q.worker(l, asWorkflow)
+		for _, value := range unstorable {
+			j := p.enqueue("remote", nil, nil)
+			p.attempt(1).send("step", object{"name": "render"}, value)
+			j.result().fails("dead", "render")
 		}
 
 		j := p.enqueue("remote", nil, nil)
 		r := p.attempt(1)
 		r.runStep("twice", 1)
-		r.send("step", object{"name": "twice", "value": 2}).fails("", "twice")
+		r.send("step", object{"name": "twice", "value": 2})
 		eventually(t, func() error { return expect(len(q.info(j.Seq).Errors) > 0, true) })
 		contains(t, q.info(j.Seq).Errors[0].Text, "twice")
 	})
@@ -107,11 +105,8 @@ func TestServicesShareAQueue(t *testing.T) {
 			early.result().is("stored before its service started")
 			equal(t, "the consumer", q.info(early.Seq).Consumer, "echoes")
 
-			p.work(object{"tasks": list{"remote"}})
-			p.enqueue("remote", nil, nil)
-			children := object{"name": "children", "task": "echo", "items": arguments(20)}
-			p.attempt(1).send("map", children).suspends()
-			p.attempt(1).send("map", children).is(numbers(20))
+			p.work(asWorkflow, object{"tasks": list{"remote"}})
+			p.newScript(nil).do("map", echoes(20)).is(numbers(20))
 		})
 	}
 }
