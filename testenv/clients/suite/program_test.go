@@ -99,7 +99,6 @@ type failure struct {
 	Kind, Message string
 	NotStored     bool `json:"not_stored"`
 	TenantFull    bool `json:"tenant_full"`
-	Interrupted   bool
 }
 
 // A line is a reply or an event of a program.
