@@ -142,11 +142,10 @@ func TestChildrenFailAndAreCancelled(t *testing.T) {
 		p.attempt(1).send("map", children).fails("step_failed", "printer on fire")
 		parent.result().fails("dead", "printer on fire")
 
-		// One redrive resumes both. The parent runs first, and waits again.
+		// One redrive resumes both. The parent waits for its child again.
 		q.holdfast("queue pause")
 		q.redrive(2)
 		q.holdfast("queue resume")
-		p.attempt(1).send("map", children)
 		p.attempt(1).finish("second")
 		r := p.attempt(1)
 		r.send("map", children).is(list{"first", "second"})

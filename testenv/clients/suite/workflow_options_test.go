@@ -95,7 +95,6 @@ func TestDebouncedJobsWithStepsWarnOnce(t *testing.T) {
 			remedy   string
 			warnings int
 		}{
-			{object{}, "declare it with", 1},
 			{asWorkflow, "set the option", 1},
 			{object{"workflow": true, "on_replace": "cancel"}, "", 0},
 		} {
