@@ -79,12 +79,11 @@ clients-python: $(VENV)/installed ## install the Python packages of the tests (n
 
 ## Compatibility
 
-released-programs corpus: export CORPUS_DJANGO_PYTHON := $(DJANGO_VENV)/bin/python
-released-programs: bin/holdfast packages $(DJANGO_VENV)/installed ## the previous release's suspended jobs and its suite, with today's server and with today's libraries (ARGS="-run Map")
+released-programs: bin/holdfast packages ## the previous release's suspended jobs and its suite, with today's server and with today's libraries (ARGS="-run Map")
 	PYTHON=$(VENV)/bin/python $(IN_MEMORY) .ci/released-programs $(lastword $(RELEASES)) $(ARGS)
 
 corpus: $(DJANGO_VENV)/installed ## the whole corpus of users' programs, with the slow ones and Django
-	CORPUS_SLOW=1 $(MAKE) libraries RUN=Corpus
+	CORPUS_SLOW=1 CORPUS_DJANGO_PYTHON=$(DJANGO_VENV)/bin/python $(MAKE) libraries RUN=Corpus
 
 upgrade: clients-python ## roll a cluster from the previous release and back, and restart one of each release (RELEASE=commit; RECORD=1 keeps its fixture)
 	RELEASE="$(RELEASE)" PYTHON=$(VENV)/bin/python \
