@@ -165,6 +165,7 @@ type jobInfo struct {
 	OnFailure                                                   string `json:"on_failure"`
 	HeldBy                                                      string `json:"held_by"`
 	PutOff                                                      string `json:"put_off"`
+	WaitingForSignal                                            string `json:"waiting_for_signal"`
 	DeadSeq                                                     uint64 `json:"dead_seq"`
 	Published, Due                                              time.Time
 	Batches, After                                              []string

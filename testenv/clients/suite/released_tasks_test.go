@@ -188,8 +188,7 @@ func (s *store) wake(orders []suspendedOrder) {
 // finish requires the right result of each order, and that only the right steps have succeeded, once each.
 func (s *store) finish(orders []suspendedOrder) {
 	for _, o := range orders {
-		eventually(s.t, func() error { return match(o.name+": the steps", string(o.send("info").ok()), `"delivered"`) })
-		s.await(o.Seq, "delayed")
+		eventually(s.t, func() error { return match(o.name+": the awaited signal", s.info(o.Seq).WaitingForSignal, "delivered") })
 		o.deliver("signal", "delivered", true)
 		o.result().is(orderResults[o.kind])
 

@@ -61,7 +61,12 @@ func TestSavedStepsNeverRepeat(t *testing.T) {
 	runStep("label")
 	for _, r := range stale {
 		r.p.signal(syscall.SIGCONT)
-		r.send("step", object{"name": "label", "value": "stale"}).fails("")
+		step := r.send("step", object{"name": "label", "value": "stale"})
+		if r.p.name == "js" { // a run that is over gets no further outcome
+			r.p.awaitLog("the job's lease")
+		} else {
+			step.fails("")
+		}
 		r.p.kill()
 	}
 
