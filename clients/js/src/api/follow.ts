@@ -3,7 +3,7 @@ import type { WireInfo } from "../codec/info.js";
 import { parse } from "../codec/json.js";
 import { checkOptions } from "../codec/options.js";
 import type { OutputPage, StoredLine } from "../codec/output.js";
-import { hasCode, HoldfastError, invalid } from "../errors.js";
+import { hasCode, invalid } from "../errors.js";
 import type { RemoteQueue } from "../transport/queue.js";
 import type { CallOptions } from "../transport/requests.js";
 import { checkTopic } from "../worker/output.js";

@@ -2,7 +2,7 @@
 import type { WireInfo, WireSchedule } from "../codec/info.js";
 import { checkOptions, toMillis } from "../codec/options.js";
 import { taskOf } from "../codec/wire.js";
-import { hasCode, HoldfastError, invalid, messageOf } from "../errors.js";
+import { hasCode, invalid } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { performance } from "../runtime/globals.js";
 import type { RemoteQueue } from "../transport/queue.js";

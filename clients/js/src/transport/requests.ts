@@ -1,6 +1,6 @@
 // Requests to the job API, with their retries and errors.
 import { toBytes, toText } from "../codec/wire.js";
-import { hasCode, HoldfastError, messageOf } from "../errors.js";
+import { HoldfastError } from "../errors.js";
 import { performance, randomUUID } from "../runtime/globals.js";
 import { abortable, pause, type Reply, type Transport } from "./transport.js";
 

@@ -1,8 +1,8 @@
 // Lets the waits for many jobs of a queue share requests.
 import type { WireInfo } from "../codec/info.js";
-import { hasCode, messageOf } from "../errors.js";
+import { hasCode } from "../errors.js";
 import { onAbort } from "../runtime/abort.js";
-import { performance, setImmediate, timers } from "../runtime/globals.js";
+import { setImmediate, timers } from "../runtime/globals.js";
 import type { CallOptions } from "./requests.js";
 
 /** How long one request waits for a job to end. A request that a failed node has lost is repeated after that. */
