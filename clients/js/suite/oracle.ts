@@ -208,7 +208,7 @@ class Simulation implements Clock {
     const outcome = await run.execute();
     const { headers, body } = outcome;
     const end = () => {
-      if (body.startsWith("+ACK")) this.#trace.state = "done";
+      if (/^\+(ACK|DONE)/.test(body)) this.#trace.state = "done";
       else this.#trace.error = body;
       if (body.startsWith("+TERM")) this.#trace.state = "dead";
       if (this.#trace.state === "hung") void this.#server.ask(run.delivery.lease, headers, "+WPI");

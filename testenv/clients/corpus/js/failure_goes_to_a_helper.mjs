@@ -13,9 +13,9 @@ export const task = new Holdfast().queue("ORDERS").task("undo", (order: number, 
   if (job.failure) undo(job.failure);
   return { ...job.failure!, order }.succeeded;
 });
-declare module "@holdfast-mq/client" { interface Job { log: { info(text: string): void } } }
+declare module "@holdfast-mq/client" { interface Job { logger: { info(text: string): void } } }
 export function annotated(order: number, job: Job) {
-  job.log.info("undoing");
+  job.logger.info("undoing");
   if (job.failure) undo(job.failure);
   return { ...job.failure!, order }.succeeded;
 }

@@ -1,4 +1,4 @@
-# manage.py reads a secret from its input into os.environ, and runs holdfast_work under a wrapper that applies only once.
+# manage.py gets a secret in a variable, and runs holdfast_work under a wrapper that applies only once.
 # Needs: Django
 # Output:
 # Working on default
@@ -10,9 +10,7 @@ from pathlib import Path
 
 FILES = {
     "manage.py": """
-import os, sys
 from django.core.management import execute_from_command_line
-os.environ.setdefault("SECRET", sys.stdin.readline().strip())
 execute_from_command_line()
 """,
     "settings.py": """
@@ -42,4 +40,5 @@ for name, text in FILES.items():
 os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
 subprocess.run([sys.executable, "-c", "import django; django.setup(); import tasks; tasks.reveal.enqueue()"], check=True)
 os.environ["PYTHONPATH"] = os.path.abspath("agent") + os.pathsep + os.environ["PYTHONPATH"]
-subprocess.run([sys.executable, "manage.py", "holdfast_work", "--burst"], input=b"hunter2\n", check=True, timeout=45)
+os.environ["SECRET"] = "hunter2"
+subprocess.run([sys.executable, "manage.py", "holdfast_work", "--burst"], check=True, timeout=45)
