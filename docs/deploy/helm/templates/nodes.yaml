@@ -102,7 +102,6 @@ spec:
             # The probe fails on a node that is cut off from these pods, but not in a cluster without a quorum.
             - {name: HOLDFAST_READY_NODES, value: {{ include "holdfast.name" $ }}-ready}
             {{- with $.Values.maxFeatureLevel }}
-            # Earlier releases would reject the flag, but they only warn of the variable.
             - {name: HOLDFAST_MAX_FEATURE_LEVEL, value: {{ . | quote }}}
             {{- end }}
             {{- if $tls }}
