@@ -6,9 +6,6 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/internal/placement"
 )
 
-// PlacementLevel is the feature level that placement rows and stream moves need.
-const PlacementLevel = 10
-
 // PlacementPrefix starts the keys of the placement rows; the group's number follows.
 const PlacementPrefix = "placement/"
 

@@ -11,8 +11,7 @@ func (s *Shared) LimitBlocks(limit int64, stores []Stats) {
 		unused -= int64(stores[i].MemTableBytes + stores[i].SpareMemTableBytes)
 	}
 	if s.releaseUnused != nil {
-		(*s.releaseUnused)() // first, because both reservations together would empty the cache
+		s.releaseUnused() // first, because both reservations together would empty the cache
 	}
-	release := s.cache.Reserve(int(max(unused, 0)))
-	s.releaseUnused = &release
+	s.releaseUnused = s.cache.Reserve(int(max(unused, 0)))
 }

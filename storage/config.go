@@ -116,7 +116,7 @@ type Shared struct {
 	cache *pebble.Cache
 	files *pebble.FileCache
 
-	releaseUnused *func() // see LimitBlocks; a pointer keeps Shared comparable
+	releaseUnused func() // see LimitBlocks
 }
 
 // NewShared makes caches for cacheBytes of blocks and openFiles open table

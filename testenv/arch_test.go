@@ -27,8 +27,6 @@ import (
 
 const modulePath = "github.com/holdfast-mq/holdfast"
 
-const featurePkg = "ingress/internal/feature"
-
 // An importRow says which packages of ours a package may import, in code that is not a test. Patterns are
 // relative to the module: "a/b" is that package, "a/..." is a and everything below it.
 type importRow struct {
@@ -61,11 +59,11 @@ var ourImports = []importRow{
 	{pkg: "replication/transport/memnet"},
 	{pkg: "replication/fsmtest", may: []string{"replication/command", "replication/internal/fsm", "storage"}},
 	{pkg: "replication", may: []string{timelinePkg, "storage", "storage/seglog", "storage/record", "replication/..."}},
-	{pkg: "ingress/jsapi", may: []string{featurePkg, "ingress/internal/duration", "ingress/internal/subjecttree"}},
+	{pkg: "ingress/jsapi", may: []string{"ingress/internal/duration", "ingress/internal/subjecttree"}},
 	{pkg: "ingress/worker", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/internal/lineage", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/plan", may: []string{
-		featurePkg, "ingress/internal/lineage",
+		"ingress/internal/lineage",
 		"ingress/jsapi", "ingress/internal/fair", "ingress/internal/groupcommit", "storage/pack", "storage/record",
 		"replication/command", timelinePkg,
 	}},
@@ -79,7 +77,6 @@ var ourImports = []importRow{
 	{pkg: "ingress/api", may: ingressPart},
 	{pkg: "ingress/internal/subjecttree"},
 	{pkg: "ingress/internal/duration"},
-	{pkg: featurePkg},
 	{pkg: "ingress/internal/reason", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/internal/schedule", may: []string{"ingress/jsapi", timelinePkg}},
 	{pkg: "ingress/internal/declare", may: []string{"ingress/jsapi"}},
@@ -87,7 +84,7 @@ var ourImports = []importRow{
 	{pkg: jobQueue + "/coalesce", listsSiblings: true, may: []string{"ingress/internal/reason", "ingress/jsapi"}},
 	{pkg: jobQueue + "/stats", listsSiblings: true, may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{
-		jobQueue + "/writeback", "ingress/internal/duration", "ingress/jsapi", "storage/record", timelinePkg, featurePkg,
+		jobQueue + "/writeback", "ingress/internal/duration", "ingress/jsapi", "storage/record", timelinePkg,
 	}},
 	{pkg: jobQueue + "/steps", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
 	{pkg: jobQueue + "/batches", listsSiblings: true, may: []string{
@@ -139,7 +136,6 @@ var ourImports = []importRow{
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/internal/archive"},
 	{pkg: "cmd/internal/shipping", may: []string{"storage/record", "storage/seglog"}},
-	{pkg: "cmd/internal/compat"},
 	{pkg: smallFile},
 	{pkg: jobClient, may: []string{"ingress/jsapi"}},
 	{pkg: "cmd/node/internal/secret"},
@@ -156,7 +152,7 @@ var ourImports = []importRow{
 	nodePart("idle", "task"),
 	nodePart("slowdisk", "task", "storage"),
 	nodePart("outage", "task"),
-	nodePart("config", "secret task", "discovery", "ingress/...", "replication/...", "storage/..."),
+	nodePart("config", "secret task", smallFile, "discovery", "ingress/...", "replication/...", "storage/..."),
 	nodePart("datadir", "config task", "replication/...", "storage/..."),
 	nodePart("peerauth", "config secret", "discovery", "ingress/...", "replication/..."),
 	nodePart("cluster", "config task", "discovery", "replication/...", "storage/...", timelinePkg),
@@ -187,15 +183,15 @@ var ourImports = []importRow{
 	{pkg: "cmd/holdfast/internal/offline", may: []string{"cmd/node", "replication/...", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/demo", may: []string{"cmd/node", "replication"}},
 	{pkg: "cmd/holdfast/internal/dev", may: []string{"cmd/node", "replication"}},
-	{pkg: "cmd/holdfast/internal/natsclient", may: []string{smallFile, "cmd/internal/compat", "ingress/jsapi", jobClient}},
+	{pkg: "cmd/holdfast/internal/natsclient", may: []string{smallFile, "ingress/jsapi", jobClient}},
 	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{
 		pkg: "cmd/holdfast/internal/job",
-		may: []string{"cmd/internal/compat", "ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"},
+		may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"},
 	},
 	{pkg: "cmd/holdfast/internal/tenant", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/supervisor"},
-	{pkg: "cmd/holdfast/internal/work", may: []string{"ingress/jsapi", "ingress/worker", jobClient, "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/internal/work", may: []string{smallFile, "ingress/jsapi", "ingress/worker", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/outbox", may: []string{smallFile, "ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{pkg: "cmd/holdfast/internal/signedlink", may: []string{smallFile}},
 	{pkg: "cmd/holdfast/internal/natspool", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
@@ -204,7 +200,7 @@ var ourImports = []importRow{
 		"cmd/holdfast/internal/natsclient", "cmd/holdfast/internal/natspool", "cmd/holdfast/internal/signedlink",
 	}},
 	{pkg: "cmd/holdfast/internal/migrate", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
-	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/internal/...", "cmd/internal/compat", "cmd/node", "ingress/jsapi", "storage"}},
+	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/internal/...", "cmd/node", "ingress/jsapi", "storage"}},
 	{pkg: "cmd/jsbench"},
 	{pkg: "docs/examples/...", may: []string{"ingress/worker"}},
 	{pkg: "testenv/...", may: []string{"..."}},
@@ -233,7 +229,7 @@ var transportParts = []string{"storage/record", "replication/command", "replicat
 // engineShared is what all parts of an engine may import. The consumer and maintenance packages never import each other.
 var engineShared = []string{
 	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/publish", "ingress/internal/quota", "ingress/internal/fair",
-	"storage/pack", "storage/record", "replication/command", timelinePkg, featurePkg, "ingress/internal/lineage",
+	"storage/pack", "storage/record", "replication/command", timelinePkg, "ingress/internal/lineage",
 }
 
 // serverShared is what all parts of ingress.Server may import. Among themselves they form layers, in the order of their rows.

@@ -269,16 +269,6 @@ func TestARolledBackDiskBreaksTheArchivedLog(t *testing.T) {
 	restoreShop(t, wantExport(t, shell.ExitOK, place, "", "11 messages"), 1).call("INFO", `{"seq":1}`, "shop.history1")
 }
 
-func TestAnArchiverWaitsForItsFeatureLevel(t *testing.T) {
-	t.Parallel()
-	place := t.TempDir()
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(c *node.Config) { c.Feature = 14 }})
-	archiver := startArchiver(t, place, c.Running("n1").AdminURL())
-	archiver.await("needs feature level 15")
-	archiver.stop()
-	wantExport(t, shell.ExitFailed, place, "", "no archive")
-}
-
 func TestAnArchiverNeedsTheFullTokenAndReadsGroupsThroughAnyNode(t *testing.T) {
 	t.Parallel()
 	dir, place := t.TempDir(), t.TempDir()

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"strconv"
 	"sync"
 	"testing"
@@ -100,7 +101,7 @@ func (c *backupClient) checkJobs() {
 		}
 		var info struct{ Holdfast jsapi.JobCounts }
 		err = json.Unmarshal(reply.Data, &info)
-		if want := (jsapi.JobCounts{Delayed: 1, Ready: 1, Running: 1}); err != nil || info.Holdfast != want {
+		if want := (jsapi.JobCounts{Delayed: 1, Ready: 1, Running: 1}); err != nil || !reflect.DeepEqual(info.Holdfast, want) {
 			return fmt.Errorf("want the jobs %+v, got %s", want, reply.Data)
 		}
 		return nil

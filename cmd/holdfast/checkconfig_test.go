@@ -63,7 +63,7 @@ func TestStartAndCheckRejectTheSameSettingsAndWriteNothing(t *testing.T) {
 		{"--nats-config", `listen: "a b:4222"`, "not an IP address or a host name"},
 		{"--admin-token-file", "", "no such file"},
 		{"--admin-token-file", "short", "holds 5 characters"},
-		{"--admin-token-file", "# the token\n0123456789abcdef\n", "holds 2 lines"},
+		{"--admin-token-file", "the token\n0123456789abcdef\n", "holds 2 lines"},
 		{"--cluster-secret-file", "short", "fewer than 32"},
 		{"--data-dir", "a file", "is not a directory"},
 		{"--config", "", "no such file"},

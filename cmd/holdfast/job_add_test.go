@@ -177,7 +177,7 @@ func TestJobAddReadsFilesAsPeopleSaveThem(t *testing.T) {
 	const job = `{"to":"müller"}`
 	seq := uint64(0)
 	for _, form := range []string{"BOM and CRLF", "UTF-16"} {
-		j.pipe(shell.ExitOK, savedForms(job + "\n \t\n\ufeff2\n")[form], "add", "Q", "a", "--lines")
+		j.pipe(shell.ExitOK, savedForms(job + "\n \t\n2\n")[form], "add", "Q", "a", "--lines")
 		j.pipe(shell.ExitOK, savedForms(job)[form], "add", "Q", "a")
 		table := savedForms("a,b\n")[form]
 		j.pipe(shell.ExitOK, table, "add", "Q", "a")

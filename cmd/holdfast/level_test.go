@@ -16,13 +16,11 @@ import (
 func TestAHeldFeatureLevelIsExplainedAndItsRiseIsFlushed(t *testing.T) {
 	t.Parallel()
 	const held = "--max-feature-level holds it on n1 "
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Feature = 14 }})
+	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Feature = replication.BaseLevel }})
 	status := func() []string { return []string{"cluster", "status", "--admin", c.Running("n1").AdminURL()} }
 	queue := func(args ...string) []string { return append(args, "--server", c.Get("n1").URL()) }
-	wantRun(t, shell.ExitOK, status(), "the feature level stays at 14: "+held)
+	wantRun(t, shell.ExitOK, status(), "the feature level stays at 15: "+held)
 	wantRun(t, shell.ExitOK, queue("queue", "add", "JOBS"))
-	wantRun(t, shell.ExitFailed, queue("queue", "edit", "JOBS", "--large-results"), "needs cluster feature level 15", held)
-	wantRun(t, shell.ExitFailed, queue("queue", "redrive", "JOBS", "--retry-failed"), "needs cluster feature level 15", held)
 
 	cfg := c.Get("n1").Config()
 	cfg.Feature = replication.FeatureLevel + 1 // left over from a later release, and no limit for this one
@@ -32,7 +30,6 @@ func TestAHeldFeatureLevelIsExplainedAndItsRiseIsFlushed(t *testing.T) {
 	if out := wantRun(t, shell.ExitOK, status()); strings.Contains(out, "feature level") {
 		t.Errorf("the status still reports a hold:\n%s", out)
 	}
-	wantRun(t, shell.ExitOK, queue("queue", "edit", "JOBS", "--large-results"))
 	identity, _, err := replication.ReadIdentity(storage.DefaultFS(), cfg.DataDir)
 	queueTest{t: t}.must(err)
 	poll.For(t, "the level on disk", func() error {
@@ -44,6 +41,6 @@ func TestAHeldFeatureLevelIsExplainedAndItsRiseIsFlushed(t *testing.T) {
 
 	c.Kill("n1")
 	serve := []string{"serve", "--check-config", "--node-id", "n1", "--data-dir", cfg.DataDir}
-	wantRun(t, shell.ExitUsage, append(serve, "--max-feature-level=14"), "--max-feature-level", "is already at feature level")
-	wantRun(t, shell.ExitUsage, append(serve, "--max-feature-level=-1"), "0 for no limit")
+	wantRun(t, shell.ExitUsage, append(serve, "--max-feature-level=15"), "--max-feature-level", "is already at feature level")
+	wantRun(t, shell.ExitUsage, append(serve, "--max-feature-level=14"), "only to the previous release", "give 15")
 }

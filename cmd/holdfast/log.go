@@ -30,7 +30,7 @@ func newLogger(level, format string, out io.Writer) (*zap.Logger, error) {
 	}
 	var enc zapcore.Encoder
 	switch {
-	case format == "console", format == "auto" && isTerminal(target):
+	case format == "console", format == "auto" && shell.IsTerminal(target):
 		c := zap.NewDevelopmentEncoderConfig()
 		c.EncodeTime = zapcore.TimeEncoderOfLayout("15:04:05.000")
 		c.EncodeLevel = zapcore.CapitalLevelEncoder
@@ -101,13 +101,3 @@ func bufferLogs(env *shell.Env, command string) (flush func(exitCode int)) {
 
 // surviveClosedLog makes a write to a closed pipe return an error. Ignoring the signal would be inherited by jobs.
 func surviveClosedLog() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
-
-// isTerminal reports whether out is a character device, such as a terminal.
-func isTerminal(out io.Writer) bool {
-	f, ok := out.(*os.File)
-	if !ok {
-		return false
-	}
-	st, err := f.Stat()
-	return err == nil && st.Mode()&os.ModeCharDevice != 0
-}

@@ -25,7 +25,7 @@ func clientProcess(env *shell.Env) *natsclient.Process {
 	p := &natsclient.Process{
 		Env: env, DefaultURL: nats.DefaultURL, FindNode: admin.ClientURL,
 	}
-	if f, ok := env.Stdin.(*os.File); ok && isTerminal(f) {
+	if f, ok := env.Stdin.(*os.File); ok && shell.IsTerminal(f) {
 		p.Terminal = f
 	}
 	return p

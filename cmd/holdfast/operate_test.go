@@ -24,6 +24,9 @@ func fakeAdmin(t *testing.T, answers map[string]any) (addr string, asked *[]stri
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		*asked = append(*asked, r.Method+" "+r.URL.String()+" "+r.Header.Get("Authorization"))
 		answer, ok := answers[r.URL.Path]
+		if !ok && (r.URL.Path == "/healthz" || r.URL.Path == "/availability") {
+			answer, ok = struct{}{}, true
+		}
 		switch p, problem := answer.(node.Problem); {
 		case !ok:
 			w.WriteHeader(http.StatusNotFound)
@@ -61,7 +64,7 @@ func TestStatus(t *testing.T) {
 		"GROUP  ROLE       LEADER  TERM  COMMIT  APPLIED  LAST  MEMBERS\n" +
 		"0      follower   n2      3     10      9        11    n1 n2 n3(non-voter)\n" +
 		"1      candidate  -       7     0       0        0     -\n" +
-		"\nThis node's version does not report which nodes are reachable.\n" +
+		"\nReachable nodes: 0 of 0.\n" +
 		"The node at " + addr + " does not serve: group 1 has no leader.\n"
 	if diff := cmp.Diff(want, out); diff != "" || code != shell.ExitOK {
 		t.Errorf("code %d, %s (-want +got):\n%s", code, errs, diff)

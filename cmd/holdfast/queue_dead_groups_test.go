@@ -31,22 +31,3 @@ func TestDeadLettersWithSimilarErrorsAreOneGroup(t *testing.T) {
 	j.want(shell.ExitUsage, "redrive Q --seq 1 --group "+id, "cannot be combined")
 	j.want(shell.ExitOK, "redrive Q --group "+id, "Moved 2 dead letters", "Dead letter 1 is now", "Dead letter 3 is now")
 }
-
-// The IDs are those that release 0.4.0 printed for "failed with code *" and for the error with a stack.
-func TestGroupIDsOfAnEarlierReleaseStillSelectTheirLetters(t *testing.T) {
-	t.Parallel()
-	const anyCode, withStack = "8fa3fef482ed", "79ca1fe97ad1"
-	j := newJobTest(startQueueTest(t, ""), "")
-	for _, text := range []string{
-		"failed with code 404", "failed with code 17", "failed with code 503", "boom\ngoroutine 1 [running]:\nmain.main()", "boom",
-	} {
-		j.add("q.send")
-		j.reply(j.take(), "+TERM "+text)
-	}
-	j.await("Q", "5 in Q_DEAD")
-	j.want(shell.ExitOK, "redrive Q --group "+withStack, "Moved 1 dead letter", "Dead letter 4 is now")
-	// While today's list has the ID, it selects only what that list counts.
-	j.want(shell.ExitOK, "dead Q --count --json", anyCode+`", "reason": "term", "error": "failed with code 17"`)
-	j.want(shell.ExitOK, "redrive Q --group "+anyCode, "Moved 1 dead letter", "Dead letter 2 is now")
-	j.want(shell.ExitOK, "dead Q --count --json --group "+anyCode, `"total": 2`)
-}

@@ -10,9 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
-	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestQueueHistoryFromCreationToDeletion(t *testing.T) {
@@ -59,16 +57,6 @@ func TestOnlyEditGivesAnExistingQueueAHistory(t *testing.T) {
 	j.must(err)
 	j.want(shell.ExitOK, "add R", "warning: the queue works, but has no history", "--history-stream")
 	j.want(shell.ExitOK, "edit R --history-stream R_LOG", "R_LOG --history missing -> created")
-}
-
-func TestQueueAddSaysWhyAnOlderClusterHasNoHistory(t *testing.T) {
-	t.Parallel()
-	q := queueTest{t: t}
-	cluster := testcluster.Start(t, 1, testcluster.Options{Configure: func(c *node.Config) { c.Feature = jsapi.JobControlLevel - 1 }})
-	q.url = cluster.Nodes[0].URL()
-	q.want(shell.ExitOK, "add Q --json", "has no history", "feature level", `"allow_msg_ttl": false`)
-	q.want(shell.ExitFailed, "edit Q --history", "feature level")
-	q.want(shell.ExitOK, "rm Q -f", "Deleted Q and Q_DEAD.")
 }
 
 func TestQueueSchedulesShowsLastAndNextFiring(t *testing.T) {

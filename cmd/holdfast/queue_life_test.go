@@ -89,7 +89,7 @@ func TestQueueEditChangesOnlyTheNamedSettings(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
 	q.want(shell.ExitOK, "add Q --retry-max 2d --rate 100/s --max-deliver -1 --max-bytes 12000000")
-	q.want(shell.ExitOK, "info Q", "Attempts unlimited, ack wait 30s, retry waits from 1s to 2d", "rate 100/1s", "bytes 11.4 MiB",
+	q.want(shell.ExitOK, "info Q", "Attempts unlimited, ack wait 30s, retry waits from 1s to 2d", "rate 100/1s", "bytes 11 MiB",
 		"0 of at most 10000", "running 10000")
 	q.want(shell.ExitFailed, "add Q --schedules --ack-wait 90", "holdfast queue edit Q --consumer workers --schedules --ack-wait 1m30s")
 	q.want(shell.ExitFailed, "add Q --tenant-token 2", "fixed at creation")

@@ -113,7 +113,7 @@ func TestQueueCommandsFromCreationToRedrive(t *testing.T) {
 		q.must(err)
 	}
 	q.want(shell.ExitOK, "peek EMAILS --limit 2", `Job 1 emails.a\x1b[2J`, `H: \x1b[2J\u009b\u202e \x1b[2J\u009b\u202e\xff\n`,
-		"(300 bytes; --seq 2 shows all)", "--from 3")
+		"(300 B; --seq 2 shows all)", "--from 3")
 	q.want(shell.ExitOK, "peek EMAILS --seq 2", strings.Repeat("x", 300))
 	q.want(shell.ExitOK, "peek EMAILS --filter emails.b", "No jobs found")
 	q.want(shell.ExitFailed, "peek EMAILS --seq 4", "no message 4")

@@ -110,10 +110,10 @@ func TestStatusShowsPlacementAndMoves(t *testing.T) {
 	_, out, errs := try(t, "cluster", "status", "--admin", addr)
 	out = strings.Join(strings.Fields(out), " ")
 	for _, want := range []string{
-		"n1 a up 3 MiB (75%) 7 n2 - stopping - 7", "7 open n1 12 2 MiB 40 n1 n2(stopping) n3(non-voter)",
+		"n1 a up 3.0 MiB (75%) 7 n2 - stopping - 7", "7 open n1 12 2.0 MiB 40 n1 n2(stopping) n3(non-voter)",
 		"these groups reject publishes: 7.", "keeps 3 copies of each stream. Group 7 lacks 1 copy.",
-		"Group 7 is being copied to n3 in place of n2 (repair, for ", "): 50% of 2 MiB. Group 7 waits: no node has room. Moving",
-		`"A\x1b", "B", "C" and 1 more of account "$G" from group 7 to group 8: copying, 30% of 1 KiB.`,
+		"Group 7 is being copied to n3 in place of n2 (repair, for ", "): 50% of 2.0 MiB. Group 7 waits: no node has room. Moving",
+		`"A\x1b", "B", "C" and 1 more of account "$G" from group 7 to group 8: copying, 30% of 1.0 KiB.`,
 		"serve only with nodes that are stopping", "n2 cannot exit yet: group 7 needs it.", "Warning: the nodes disagree on --copies.",
 	} {
 		if !strings.Contains(out, want) {

@@ -216,15 +216,13 @@ func TestEachCommandRedrivesAJobWithItsRelatives(t *testing.T) {
 }
 
 func TestCommandsCanLeaveTheRelativesDead(t *testing.T) {
-	for _, c := range []struct{ compat, flag, letters string }{
-		{"", " --no-relatives", "1 dead letter"}, {"0.6", "", "1 dead letter"}, {"0.6", " --relatives", "0 dead letters"},
-	} {
-		t.Setenv("HOLDFAST_COMPAT", c.compat)
+	t.Parallel()
+	for flag, letters := range map[string]string{" --no-relatives": "1 dead letter", "": "0 dead letters"} {
 		for group, command := range map[string]string{"queue": "redrive Q --filter q.parent", "job": "rerun Q 1"} {
 			j := newJobTest(startQueueTest(t, ""), "")
 			j.killFamily("")
-			j.wantOf(group, shell.ExitOK, command+c.flag)
-			j.want(shell.ExitOK, "redrive Q", "Q_DEAD holds "+c.letters)
+			j.wantOf(group, shell.ExitOK, command+flag)
+			j.want(shell.ExitOK, "redrive Q", "Q_DEAD holds "+letters)
 		}
 	}
 }

@@ -1,9 +1,12 @@
 package hub
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/nats-io/nats.go"
 )
 
 func TestSecurityAnonymousClientsAreReported(t *testing.T) {
@@ -27,5 +30,24 @@ func TestSecurityAnonymousClientsAreReported(t *testing.T) {
 		if got := p.acceptsAnonymous(); got != want {
 			t.Errorf("%s: %v, want %v", text, got, want)
 		}
+	}
+}
+
+func TestSecurityAPermissionForOneTokenDoesNotCoverDeeperSubjects(t *testing.T) {
+	t.Parallel()
+	h := start(t, Config{ConfigFile: write(t, "nats.conf", `authorization { users: [
+		{user: reader, password: a, permissions: {subscribe: "orders.*"}}, {user: writer, password: b}
+	] }`)})
+	reader := connect(t, h.ClientURL(), nats.UserInfo("reader", "a"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	writer := connect(t, h.ClientURL(), nats.UserInfo("writer", "b"))
+	received := make(chan *nats.Msg, 4)
+	_, wide := reader.ChanSubscribe("orders.>", received)
+	_, allowed := reader.ChanSubscribe("orders.*", received)
+	err := errors.Join(wide, allowed, reader.Flush(), writer.Publish("orders.eu.private", nil), writer.Publish("orders.eu", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if first := <-received; first.Subject != "orders.eu" {
+		t.Errorf("the user has read %s", first.Subject)
 	}
 }

@@ -23,6 +23,15 @@ type RedriveRequest struct {
 	Restart bool `json:"restart,omitempty"`
 	// Force also moves the letters that RedriveSkips counts as Handled or FailureTask.
 	Force bool `json:"force,omitempty"`
+	// Task and Tenant select the letters of one task, and of one tenant.
+	Task   string `json:"task,omitempty"`
+	Tenant string `json:"tenant,omitempty"`
+	// Forget names the steps that run again.
+	Forget []string `json:"forget,omitempty"`
+	// Relatives is whether the jobs bring back the dead relatives that they need. The default is true.
+	Relatives *bool `json:"relatives,omitempty"`
+	// RetryFailed tries the calls again that the jobs died of, even if they have acted on those failures.
+	RetryFailed bool `json:"retry_failed,omitempty"`
 }
 
 // RedriveResponse is the reply to STREAM.REDRIVE. If an error ended the run, the counts are those reached until then.
@@ -42,6 +51,8 @@ type RedriveResponse struct {
 	LastSeq  uint64 `json:"last_seq,omitempty"`
 	// SkippedFor leaves out the letters that an earlier leader has skipped.
 	SkippedFor RedriveSkips `json:"skipped_for,omitzero"`
+	// Warnings describe what the redrive has left undone.
+	Warnings []RedriveWarning `json:"warnings,omitempty"`
 }
 
 // RedriveSkips counts the letters that a redrive has skipped, by cause.

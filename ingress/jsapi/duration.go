@@ -16,8 +16,8 @@ func ParseDuration(text string) (time.Duration, error) { return duration.Parse(t
 // text.
 func DurationWarning(text string) string { return duration.Warning(text) }
 
-// goSyntax spells the duration d, which was parsed from text, as time.ParseDuration reads it. Release 0.2.0 reads nothing
-// else, and would use a setting's default instead when it leads during a rolling upgrade.
+// goSyntax spells the duration d, which was parsed from text, as time.ParseDuration reads it. Stored settings have that
+// spelling, so clients can compare them.
 func goSyntax(text string, d time.Duration) string {
 	if _, err := time.ParseDuration(text); err == nil {
 		return text
@@ -29,5 +29,5 @@ func goSyntax(text string, d time.Duration) string {
 	return text
 }
 
-// compactSyntax spells a duration as release 0.3.0 reads it.
+// compactSyntax spells a duration without spaces or long units.
 func compactSyntax(text string, _ time.Duration) string { return duration.Compact(text) }

@@ -16,9 +16,9 @@ type JobRef struct {
 	// Batch names a batch of Tenant in place of a job. JOB.INFO and JOB.CANCEL accept it, and reply with a
 	// BatchInfoResponse.
 	Batch string `json:"batch,omitempty"`
-	// Follow makes Seq name the latest job that redrives have made of that job. It needs feature level 11.
+	// Follow makes Seq name the latest job that redrives have made of that job.
 	Follow bool `json:"follow,omitempty"`
-	// Unique names the stored job of Task and Tenant that holds this unique name. Release 0.4.0 rejects it.
+	// Unique names the stored job of Task and Tenant that holds this unique name.
 	Unique string `json:"unique,omitempty"`
 	Task   string `json:"task,omitempty"`
 }
@@ -29,7 +29,7 @@ type JobInfoRequest struct {
 	// Wait is a duration up to MaxJobWait, such as "30s". The reply comes when the job's state is final, or the time is up.
 	// For a batch, it comes when no member is pending.
 	Wait string `json:"wait,omitempty"`
-	// JournalFrom requests the page of the job's journal that begins at this index. Release 0.4.0 rejects it.
+	// JournalFrom requests the page of the job's journal that begins at this index.
 	JournalFrom *int `json:"journal_from,omitempty"`
 }
 
@@ -70,7 +70,7 @@ type JobListRequest struct {
 	// rejects both with CodeInvalidJSON.
 	View JobView `json:"view,omitempty"`
 	Data bool    `json:"data,omitempty"`
-	// Task is the name of a task, as JOB.STATS reports it. Release 0.4.0 rejects it with CodeInvalidJSON.
+	// Task is the name of a task, as JOB.STATS reports it.
 	Task string `json:"task,omitempty"`
 }
 

@@ -31,10 +31,10 @@ type JobBulkRequest struct {
 	// State and View are those of the search. A job that no longer meets them is left as it is.
 	State JobState `json:"state,omitempty"`
 	View  JobView  `json:"view,omitempty"`
-	// Children makes "cancel" include the descendants of each job. Release 0.6.0 rejects it.
+	// Children makes "cancel" include the descendants of each job.
 	Children bool `json:"children,omitempty"`
 	// Erase makes "cancel" leave no record, output or result, and start no failure task. It needs Tenant, and ignores
-	// the jobs of other tenants. Both need feature level 15.
+	// the jobs of other tenants.
 	Erase  bool   `json:"erase,omitempty"`
 	Tenant string `json:"tenant,omitempty"`
 }

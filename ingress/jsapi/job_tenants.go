@@ -3,7 +3,7 @@ package jsapi
 import "time"
 
 // JobViewTenants fills JobListResponse.Tenants with the tenants that have settings, a count or jobs, in a stable but
-// arbitrary order. It accepts From and Limit, or Tenant for just that one. It needs feature level 15.
+// arbitrary order. It accepts From and Limit, or Tenant for just that one.
 const JobViewTenants JobView = "tenants"
 
 // TenantLimits are the limits of one tenant within one consumer. A zero field inherits the consumer's setting.

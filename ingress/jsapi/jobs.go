@@ -126,5 +126,5 @@ type JobCounts struct {
 	// DeadWaitingFor is the reason why the dead jobs are still in the queue.
 	DeadWaitingFor string `json:"dead_waiting_for,omitempty"`
 	// Warnings describe problems that the consumer has had recently, each with its remedy.
-	Warnings Warnings `json:"warnings,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
 )
 
 // consumerCase is a create call on a stream.
@@ -211,7 +213,7 @@ func TestOracleConsumerCreate(t *testing.T) {
 				o.call("CONSUMER.DELETE.S."+name, "")
 			}
 			if cfg != nil {
-				cfg = cfg.WithDynamicMetadata("2.15.3", MaxAPILevel)
+				cfg = cfg.WithDynamicMetadata(server.VERSION, MaxAPILevel)
 			}
 			diffAnswer(t, what, theirs, cfg, err)
 		}
@@ -238,7 +240,7 @@ func TestOracleConsumerRandom(t *testing.T) {
 				o.call("CONSUMER.DELETE.S.C", "")
 			}
 			if cfg != nil {
-				cfg = cfg.WithDynamicMetadata("2.15.3", MaxAPILevel)
+				cfg = cfg.WithDynamicMetadata(server.VERSION, MaxAPILevel)
 			}
 			if !diffAnswer(t, fmt.Sprintf("seed %d, body %d on %s: %s", seed, i, stream, body), theirs, cfg, err) {
 				return
@@ -353,7 +355,7 @@ func TestOracleConsumerUpdate(t *testing.T) {
 			cfg.PauseUntil = old.PauseUntil
 			cfg = cfg.WithStaticMetadata()
 			err = CheckConsumerUpdate(old, cfg, false)
-			cfg = cfg.WithDynamicMetadata("2.15.3", MaxAPILevel)
+			cfg = cfg.WithDynamicMetadata(server.VERSION, MaxAPILevel)
 		}
 		diffAnswer(t, what, theirs, cfg, err)
 	}
@@ -383,7 +385,7 @@ func TestOracleWorkQueue(t *testing.T) {
 			ours, err := judgeConsumer(verb, c(cfg).body, streams["S"], slices.Values(have))
 			if ours != nil {
 				have = append(have, ours)
-				ours = ours.WithDynamicMetadata("2.15.3", MaxAPILevel)
+				ours = ours.WithDynamicMetadata(server.VERSION, MaxAPILevel)
 			}
 			diffAnswer(t, what, theirs, ours, err)
 		}

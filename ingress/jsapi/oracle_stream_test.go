@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
 )
 
 func long(n int) string { return strings.Repeat("x", n) }
@@ -239,7 +241,7 @@ func TestOracleStreamCreate(t *testing.T) {
 			o.call("STREAM.DELETE.S", "")
 		}
 		if cfg != nil {
-			cfg = cfg.WithDynamicMetadata("2.15.3", MaxAPILevel)
+			cfg = cfg.WithDynamicMetadata(server.VERSION, MaxAPILevel)
 		}
 		diffAnswer(t, what, theirs, cfg, err)
 	}
@@ -254,7 +256,7 @@ func TestOracleStreamNames(t *testing.T) {
 		cfg, err := judgeCreate(string(raw), name, nil)
 		if theirs.Error == nil {
 			o.call("STREAM.DELETE."+name, "")
-			cfg = cfg.WithDynamicMetadata("2.15.3", MaxAPILevel)
+			cfg = cfg.WithDynamicMetadata(server.VERSION, MaxAPILevel)
 		}
 		diffAnswer(t, name, theirs, cfg, err)
 	}
@@ -276,7 +278,7 @@ func TestOracleStreamRandom(t *testing.T) {
 			o.call("STREAM.DELETE.S", "")
 		}
 		if cfg != nil {
-			cfg = cfg.WithDynamicMetadata("2.15.3", MaxAPILevel)
+			cfg = cfg.WithDynamicMetadata(server.VERSION, MaxAPILevel)
 		}
 		if !diffAnswer(t, fmt.Sprintf("seed %d, body %d: %s", seed, i, body), theirs, cfg, err) {
 			return
@@ -386,7 +388,7 @@ func TestOracleStreamUpdate(t *testing.T) {
 		o.call("STREAM.DELETE.S", "")
 		cfg, err := judgeUpdate(tc[1], "S", old, streams)
 		if cfg != nil {
-			cfg = cfg.WithDynamicMetadata("2.15.3", MaxAPILevel)
+			cfg = cfg.WithDynamicMetadata(server.VERSION, MaxAPILevel)
 		}
 		diffAnswer(t, what, theirs, cfg, err)
 	}

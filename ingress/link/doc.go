@@ -26,7 +26,7 @@
 // transit. The hub does not report a message without subscribers.
 //
 // A hub without JetStream denies routing subjects under $JS.API, $KV and $OBJ on leafnode connections; shown subjects
-// are not restricted. Version 2.15.3 enforces this only by hiding their subscriptions. Send such messages on a client
+// are not restricted. Version 2.15.4 enforces this only by hiding their subscriptions. Send such messages on a client
 // connection anyway.
 //
 // # Sending

@@ -22,7 +22,7 @@ const (
 )
 
 // claimedVersion is the nats-server version whose leafnode protocol the link speaks. A hub may require a minimum.
-const claimedVersion = "2.15.3"
+const claimedVersion = "2.15.4"
 
 // op is the kind of a protocol element.
 type op int

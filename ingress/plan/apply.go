@@ -151,7 +151,6 @@ func (s *Stream) discardPlan(p *Planner) bool {
 	s.gone = false
 	s.mayHaveIDs = true
 	s.idsTrimmedTo = 0
-	s.lastIDLookup = idLookup{}
 	s.countMemo = countMemo{}
 	s.lastGap = gap{}
 	s.pendingRemovals = pendingRemovals{}

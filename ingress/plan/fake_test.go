@@ -161,10 +161,6 @@ func (w *world) apply(e *command.Envelope) {
 				w.msgs[id][it.Seq] = it.Body
 				subject, err := record.MessageSubject(it.Body)
 				w.index[id][subjectRow{string(subject), it.Seq}] = struct{}{}
-				if it.MsgID != "" {
-					at, _ := record.MessageTime(it.Body)
-					w.ids2[id][it.MsgID] = dedupEntry{it.Seq, at}
-				}
 				return err
 			})
 		case command.DeleteBatch:

@@ -56,10 +56,12 @@ func (f *fakeIDs) IDs(_ record.StreamID, each func(string) bool) error {
 	return nil
 }
 
-// allowGenerations makes the planner of w use generations of at least four IDs while allowed is true.
-func (w *world) allowGenerations(allowed *bool) {
-	w.p.AllowIDGenerations(func() bool { return *allowed })
-	w.p.minGenerationIDs = 4
+// storeWithIDRow commits a message whose ID has a row of its own, as in release 0.1.0.
+func (w *world) storeWithIDRow(subject, id string) {
+	_, seq := w.store(subject, id, "")
+	w.p.Flush()
+	w.commitAll()
+	w.ids2[1][id] = dedupEntry{*seq, w.open().State().LastTime}
 }
 
 func (w *world) drain(rng *rand.Rand) {
@@ -105,15 +107,20 @@ func (w *world) checkIDs(until int64) {
 	}
 }
 
-// IDs are used again, envelopes fail, the feature level rises, and some later leaders have not heard of that.
+// IDs are used again, envelopes fail and leaders change. The first IDs are of release 0.1.0.
 func TestEveryIDInTheWindowIsFound(t *testing.T) {
 	t.Parallel()
 	const window, steps = 1000, 4000
 	rng := rand.New(rand.NewPCG(testseed.Pick(t), 9))
-	w, allowed, until, most := newWorld(t, Config{}), false, int64(0), 0
-	w.allowGenerations(&allowed)
+	w, until, most := newWorld(t, Config{}), int64(0), 0
 	w.create()
-	for step := range steps {
+	for i := range 100 {
+		w.storeWithIDRow("a", strconv.Itoa(i))
+	}
+	w.term++
+	w.lead(Config{})
+	w.p.minGenerationIDs = 4
+	for range steps {
 		w.now += rng.Int64N(20)
 		switch n := rng.IntN(100); {
 		case n < 60:
@@ -131,13 +138,7 @@ func TestEveryIDInTheWindowIsFound(t *testing.T) {
 			w.drain(rng)
 			w.term++
 			w.lead(Config{})
-			w.allowGenerations(&allowed)
-		}
-		if step%50 == 0 {
-			allowed = step > steps/4 && rng.IntN(2) == 0
-		}
-		if step <= steps/4 && w.idIndex != nil {
-			t.Fatal("generations are used below their feature level")
+			w.p.minGenerationIDs = 4
 		}
 		most = max(most, len(w.generations))
 		if w.p.Planning() {
@@ -156,8 +157,8 @@ func TestEveryIDInTheWindowIsFound(t *testing.T) {
 
 func TestGenerationOfImportedIDsMayExpireBeforeItIsWritten(t *testing.T) {
 	t.Parallel()
-	w, allowed := newWorld(t, Config{}), true
-	w.allowGenerations(&allowed)
+	w := newWorld(t, Config{})
+	w.p.minGenerationIDs = 4
 	s := w.create()
 	w.do(func(p *Planner) uint64 {
 		s.Import(&record.Message{Seq: 1, Time: 10, Subject: "a"}, "expired")
@@ -180,8 +181,8 @@ func TestGenerationOfImportedIDsMayExpireBeforeItIsWritten(t *testing.T) {
 func TestNewLeaderLoadsTheFilterOfManyIDsAtOnce(t *testing.T) {
 	t.Parallel()
 	const stored = 3 * minFilterKeys
-	w, allowed := newWorld(t, Config{}), true
-	w.allowGenerations(&allowed)
+	w := newWorld(t, Config{})
+	w.p.minGenerationIDs = 4
 	w.create()
 	for i := range stored {
 		if w.store("a", "", strconv.Itoa(i)); i%1000 == 0 || i == stored-1 {

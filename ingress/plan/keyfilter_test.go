@@ -51,10 +51,8 @@ func TestFiltersKnowEveryKeyAndSaveMostLookups(t *testing.T) {
 	const keys = minFilterKeys + 4*filterAfter // so that the filters are loaded twice
 	rng := rand.New(rand.NewPCG(testseed.Pick(t), 7))
 	w, reads, steps := filtered(t, Config{})
-	allowed := false
-	w.allowGenerations(&allowed)
+	w.p.minGenerationIDs = 4
 	for i := range keys {
-		allowed = i > keys/2
 		w.open().Dedup("id" + strconv.Itoa(i))
 		w.store("s"+strconv.Itoa(i), "", "id"+strconv.Itoa(i))
 		if rng.IntN(100) == 0 {
@@ -97,6 +95,7 @@ func TestFiltersStayWithinTheirBudget(t *testing.T) {
 			t.Parallel()
 			w, _, steps := filtered(t, Config{TailsBytes: c.tails})
 			for i := range filterAfter + 1 {
+				w.open().Dedup("id" + strconv.Itoa(i))
 				w.store("s"+strconv.Itoa(i), "", "id"+strconv.Itoa(i))
 			}
 			w.p.Flush()

@@ -352,20 +352,13 @@ func (w *world) checkApplied(seed uint64) {
 	}
 }
 
-func TestDedupIsPlannedAndTrimmed(t *testing.T) {
+func TestIDsOfTheFirstReleaseAreTrimmed(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Config{})
 	s := w.create()
-	w.store("a", "x", "id1")
-	if seq, _, ok := s.Dedup("id1"); !ok || seq != 1 {
-		t.Fatalf("id in flight: %d, %v, want 1", seq, ok)
-	}
-	w.p.Flush()
-	w.commitAll()
+	w.storeWithIDRow("a", "id1")
 	w.now += 100
-	w.store("a", "y", "id2")
-	w.p.Flush()
-	w.commitAll()
+	w.storeWithIDRow("a", "id2")
 	_, at, _ := s.Dedup("id1")
 	w.do(func(p *Planner) uint64 {
 		if n, next := s.TrimDedup(at, 10); n != 1 || next != 0 {

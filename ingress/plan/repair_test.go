@@ -12,67 +12,14 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// TestIDUsedAgainAfterItsWindow: the row of an expired id goes before the new one
-// comes, in the same envelope too; a trim afterwards must not find the old one.
-func TestIDUsedAgainAfterItsWindow(t *testing.T) {
-	t.Parallel()
-	for name, trimFirst := range map[string]bool{"not trimmed yet": false, "trimmed in the same envelope": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			w := newWorld(t, Config{})
-			s := w.create()
-			w.store("a", "x", "id")
-			w.p.Flush()
-			w.commitAll()
-			_, old, _ := s.Dedup("id")
-			w.now += 1000
-			if trimFirst {
-				w.do(func(p *Planner) uint64 {
-					s.TrimDedup(old, 10)
-					return p.OpenEnvelope()
-				})
-			}
-			w.store("a", "y", "id")
-			w.p.Flush()
-			var order []string
-			e, err := command.ParseEnvelope(w.queue[0].Entry)
-			if err != nil {
-				t.Fatal(err)
-			}
-			_ = e.Each(func(typ command.Type, body []byte) error {
-				switch typ {
-				case command.Index:
-					_, dels, _ := command.ParseIndex(body)
-					for _, d := range dels {
-						order = append(order, fmt.Sprintf("delete %s@%d", d.Name, d.Time-uint64(old)))
-					}
-				case command.StoreBatch:
-					order = append(order, "store")
-				default:
-				}
-				return nil
-			})
-			if want := []string{"delete id@0", "store"}; !slices.Equal(order, want) {
-				t.Fatalf("envelope %q, want %q", order, want)
-			}
-			w.commitAll()
-			if seq, _, ok := s.Dedup("id"); !ok || seq != 2 {
-				t.Fatalf("id is of %d, %v, want 2", seq, ok)
-			}
-		})
-	}
-}
-
 func TestTrimTellsWhatIsLeft(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Config{})
 	s := w.create()
 	for i := range 5 {
 		w.now += 100
-		w.store("a", "x", fmt.Sprint("id", i))
+		w.storeWithIDRow("a", fmt.Sprint("id", i))
 	}
-	w.p.Flush()
-	w.commitAll()
 	trim := func(until int64, limit int) (n int, next int64) {
 		w.do(func(p *Planner) uint64 {
 			n, next = s.TrimDedup(until, limit)

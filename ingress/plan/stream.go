@@ -39,9 +39,8 @@ type Stream struct {
 	fanout int  // see SetFanout
 	frozen bool // a copy that a Read uses on another goroutine
 
-	mayHaveIDs   bool  // see HasIDs
-	idsTrimmedTo int64 // no message ID older than this time is left
-	lastIDLookup idLookup
+	mayHaveIDs   bool   // see HasIDs
+	idsTrimmedTo int64  // no message ID older than this time is left
 	purgedIn     uint64 // number of the envelope with the last unapplied purgePrefix, or 0
 	needsSweep   bool   // such a purge is applied, and TakeDead has not reported it yet
 
@@ -237,7 +236,7 @@ func (s *Stream) addToStoreBatch(m *record.Message, id string) {
 	item := command.Item{Seq: m.Seq, Hash: record.SubjectHash(m.Subject)}
 	s.planner.markChanged(s)
 	if id != "" {
-		item.MsgID = s.useID(id, m)
+		s.useID(id, m)
 	}
 	s.planner.builder.Store(s.ID, &item, m)
 	s.tail.Append(m)

@@ -97,6 +97,13 @@ func (g *stage) Dedup(record.StreamID, string) (seq uint64, at int64, ok bool, e
 	return 0, 0, false, nil
 }
 
+func (g *stage) IDIndex(record.StreamID) ([]byte, error)      { return nil, nil }
+func (g *stage) IDs(record.StreamID, func(string) bool) error { return nil }
+
+func (g *stage) FindID(record.StreamID, []uint64, string) (seq uint64, at int64, err error) {
+	return 0, 0, nil
+}
+
 func (g *stage) DedupUntil(record.StreamID, int64, int64, func(int64, string) bool) error { return nil }
 
 // plan.Listener.

@@ -28,7 +28,7 @@ func (j *Job) SaveCheckpoint(ctx context.Context, data []byte) error {
 	j.saving.Lock() // so that the repeat of an older checkpoint cannot follow a newer one
 	defer j.saving.Unlock()
 	if l := j.lease; l != nil {
-		m := l.signalRequest(probeSignal)
+		m := l.message(jsapi.ReplyProgress)
 		setCheckpoint(m, data)
 		if _, _, err := l.ask(ctx, m); err != nil {
 			return fmt.Errorf("cannot save the checkpoint: %w", err)
@@ -83,9 +83,6 @@ func WithCheckpoint(suspension error, data []byte) error {
 	return checkpointError{suspension, data}
 }
 
-// probeSignal is asked for where the answer does not matter. Unlike a header, that request is rejected by older servers.
-const probeSignal = "checkpoint"
-
 func (l *lease) signalRequest(name string) *nats.Msg { return l.signalMessage(name, "0s") }
 
 func (l *lease) signalMessage(name, timeout string) *nats.Msg {
@@ -99,7 +96,7 @@ func setCheckpoint(m *nats.Msg, data []byte) {
 	m.Header.Set(jsapi.HdrJobCheckpoint, base64.StdEncoding.EncodeToString(data))
 }
 
-// ask sends a signalRequest until the server answers or ctx ends.
+// ask sends a checkpoint or a signalRequest until the server answers or ctx ends.
 func (l *lease) ask(ctx context.Context, m *nats.Msg) (value []byte, ok bool, err error) {
 	for ; ctx.Err() == nil; sleep(ctx, retryPause) {
 		if l.w.nc.IsReconnecting() { // nats.go would buffer every try
@@ -109,7 +106,7 @@ func (l *lease) ask(ctx context.Context, m *nats.Msg) (value []byte, ok bool, er
 		switch text, found := strings.CutPrefix(reply, jsapi.ReplyValue+" "); {
 		case found:
 			return []byte(text), true, nil
-		case reply == jsapi.ReplyErrNoSignal:
+		case err == nil && (reply == "" || reply == jsapi.ReplyErrNoSignal):
 			return nil, false, nil
 		case err == nil:
 			return nil, false, stepError(reply)
@@ -133,40 +130,30 @@ func stepError(reply string) error {
 		return fmt.Errorf("the checkpoint exceeds %d bytes, or max_payload together with its job", jsapi.MaxJobCheckpoint)
 	case jsapi.ReplyErrBadSignal:
 		return errors.New("the name of a signal has 1 to 255 bytes without spaces or control characters")
-	case "", jsapi.ReplyErrUnknown:
-		return errors.New("checkpoints and signals need a release after 0.3.0 on every node")
 	}
 	return fmt.Errorf("the server replied %q", reply)
 }
 
 // addCheckpoint adds the handler's WithCheckpoint, if there is one, to the reply that suspends the job.
-func (l *lease) addCheckpoint(jobs context.Context, m *nats.Msg) error {
-	with, ok := errors.AsType[checkpointError](l.err)
-	if !ok {
-		return nil
+func (l *lease) addCheckpoint(m *nats.Msg) {
+	if with, ok := errors.AsType[checkpointError](l.err); ok {
+		setCheckpoint(m, with.data)
 	}
-	setCheckpoint(m, with.data)
-	reply, err := l.confirm(jobs, l.signalRequest(probeSignal))
-	if err == nil && (reply == "" || reply == jsapi.ReplyErrUnknown) {
-		return stepError(reply)
-	}
-	return nil
 }
 
 // suspend sends a wait for a signal, or a snooze with a checkpoint. If the server rejects it, the attempt fails.
 func (l *lease) suspend(jobs context.Context, m *nats.Msg) error {
-	failure := l.addCheckpoint(jobs, m)
-	if failure == nil {
-		switch reply, err := l.confirm(jobs, m); {
-		case errors.Is(err, nats.ErrMaxPayload):
-			failure = stepError(jsapi.ReplyErrTooLarge)
-		case err != nil || rejection(reply, nil) == nil:
-			return err
-		case strings.HasPrefix(reply, jsapi.ReplyValue), reply == jsapi.ReplyErrNoSignal: // the wait is over already
-			return l.snooze(jobs, 0)
-		default:
-			failure = stepError(reply)
-		}
+	l.addCheckpoint(m)
+	var failure error
+	switch reply, err := l.confirm(jobs, m); {
+	case errors.Is(err, nats.ErrMaxPayload):
+		failure = stepError(jsapi.ReplyErrTooLarge)
+	case err != nil || rejection(reply, nil) == nil:
+		return err
+	case strings.HasPrefix(reply, jsapi.ReplyValue), reply == jsapi.ReplyErrNoSignal: // the wait is over already
+		return l.snooze(jobs, 0)
+	default:
+		failure = stepError(reply)
 	}
 	failure = fmt.Errorf("cannot suspend the job: %w", failure)
 	return errors.Join(failure, l.fail(jobs, failure))

@@ -95,6 +95,7 @@ func (w *worker) readConsumer(ctx context.Context) error {
 	var info struct {
 		Error  *jsapi.Error         `json:"error"`
 		Config jsapi.ConsumerConfig `json:"config"`
+		Jobs   *struct{}            `json:"holdfast"`
 	}
 	if err := json.Unmarshal(m.Data, &info); err != nil {
 		return fmt.Errorf("reading the reply: %w", err)
@@ -113,6 +114,7 @@ func (w *worker) readConsumer(ctx context.Context) error {
 	if info.Config.IsPush() || info.Config.AckPolicy != jsapi.AckExplicit {
 		return unusableError{fmt.Errorf("consumer %q of %q is not a pull consumer with explicit acks", w.Consumer, w.Queue)}
 	}
+	w.plainStream.Store(info.Jobs == nil)
 	w.consumer.Store(&info.Config)
 	return nil
 }

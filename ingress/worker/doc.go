@@ -42,15 +42,10 @@
 // A handler that is still running 15 s after a timeout, a cancellation or a lost lease is abandoned: the worker fails the
 // attempt, tells [Config.OnError] and frees the slot. Go cannot stop the handler, so it may run beside the job's retry.
 // While as many abandoned handlers are running as the worker has slots, and at least ten, the worker takes no jobs, and
-// [Config.OnReady] gets [ErrAbandoned]. With HOLDFAST_COMPAT=abandon, the worker waits for every handler instead.
+// [Config.OnReady] gets [ErrAbandoned].
 //
 // # Slow links
 //
 // About 256 KiB of results, errors and checkpoints are on their way at a time, and renewals do not wait for the rest.
 // A reply is repeated only after it has reached the server, or the connection was lost.
-//
-// # Older servers
-//
-// Holdfast 0.2.0, and a queue without history, keep no results or progress. On 0.2.0 a snooze uses an attempt, a wait
-// has no effect, and the handler is not told of a cancellation.
 package worker

@@ -7,10 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-var (
-	LogText    = logText
-	ReadCompat = readCompat
-)
+var LogText = logText
 
 // RunAbandoningAfter is Run with less patience for handlers that do not stop.
 func RunAbandoningAfter(ctx context.Context, wait time.Duration, nc *nats.Conn, cfg Config, handle Handler) error {

@@ -12,8 +12,8 @@ import (
 const hdrHold = "X-Holdfast-Hold"
 
 // HoldTenant is like [RetryAfter], and also keeps the other jobs of this job's tenant from starting for delay, but for at
-// most an hour. Jobs without a tenant count as one tenant. If err is a [Snooze], the run uses no attempt. It needs
-// Holdfast 0.7.0. If delay is not positive, the hold lasts one second, and the job waits for its usual backoff.
+// most an hour. Jobs without a tenant count as one tenant. If err is a [Snooze], the run uses no attempt.
+// If delay is not positive, the hold lasts one second, and the job waits for its usual backoff.
 func HoldTenant(err error, delay time.Duration) error { return withHold(err, "tenant", delay) }
 
 // HoldQueue is like [HoldTenant], for all jobs of the worker's consumer.
@@ -43,21 +43,11 @@ func (l *lease) sendHold(jobs context.Context) {
 	if !ok {
 		return
 	}
-	send := func(header string) (string, error) {
-		m := l.message(jsapi.ReplyProgress)
-		m.Header.Set(hdrHold, header)
-		return l.repeat(jobs, m, l.lost.Load)
-	}
-	switch reply, err := send(hold.header); {
+	m := l.message(jsapi.ReplyProgress)
+	m.Header.Set(hdrHold, hold.header)
+	switch reply, err := l.repeat(jobs, m, l.lost.Load); {
 	case err != nil, reply == jsapi.ReplyErrCancelled, reply == jsapi.ReplyErrLeaseLost: // the outcome meets the same cause
 	case reply != "":
 		l.w.OnError(fmt.Errorf("job %d: its hold was not stored: %s", l.job.Seq, reply))
-	case !l.w.checkedHolds.Swap(true):
-		// This worker may lack the permission to ask for features. Only a server that ignores holds accepts an invalid one.
-		if reply, err := send("probe"); err == nil && reply == "" {
-			l.w.OnError(errNoHolds)
-		}
 	}
 }
-
-var errNoHolds = errors.New("a hold is ignored, so other jobs keep starting; holds need Holdfast 0.7.0 on every node")

@@ -36,7 +36,7 @@ type Job struct {
 	Seq uint64
 	// ID is the header Holdfast-Id, if the job has one.
 	ID string
-	// Tenant and Key are empty if the job has none. Servers up to 0.3.0 do not report those that come from the subject.
+	// Tenant and Key are empty if the job has none.
 	Tenant, Key string
 	// Subject, Header and Data are the message that was published.
 	Subject string

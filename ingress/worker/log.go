@@ -27,7 +27,7 @@ const (
 )
 
 // Log adds a line of up to 8 KiB to the job's log, which "holdfast job logs" and the console show. A longer one is cut. The
-// line is kept only by a queue with history, from Holdfast 0.7.0 on.
+// line is kept only by a queue with history.
 //
 // It does not block, and is safe for concurrent use. If lines come faster than they can be sent, the oldest are dropped.
 func (j *Job) Log(text string) {

@@ -19,21 +19,15 @@ const (
 	lastTries = 5 * time.Second
 )
 
-// Holdfast 0.2.0 confirms a reply that it does not know, without any effect, and no answer tells it from a later release.
-// A result or a snooze is therefore followed by a reply that every release knows. It changes nothing if the first
-// one worked.
-
 func (l *lease) ack(jobs context.Context, result []byte) error {
-	if len(result) > 0 {
-		reply, err := l.sendResult(jobs, result)
-		switch {
-		case errors.Is(err, nats.ErrMaxPayload), reply == jsapi.ReplyErrTooLarge:
-			l.w.OnError(fmt.Errorf("job %d: its result of %d bytes is too large for the server", l.job.Seq, len(result)))
-		case err != nil:
-			return err
-		}
+	reply, err := l.sendResult(jobs, result)
+	tooLarge := errors.Is(err, nats.ErrMaxPayload) || reply == jsapi.ReplyErrTooLarge
+	if tooLarge {
+		l.w.OnError(fmt.Errorf("job %d: its result of %d bytes is too large for the server", l.job.Seq, len(result)))
 	}
-	reply, err := l.confirm(jobs, l.message(jsapi.ReplyAck))
+	if tooLarge || reply == jsapi.ReplyErrNoHistory {
+		reply, err = l.sendResult(jobs, nil)
+	}
 	if reply == jsapi.ReplyErrLeaseLost {
 		return fmt.Errorf("the job finished too late: %w", ErrLeaseLost)
 	}
@@ -43,6 +37,9 @@ func (l *lease) ack(jobs context.Context, result []byte) error {
 // sendResult sends as much of a result as the queue accepts. Only a rejection tells the worker that the queue lacks
 // jsapi.MetaLargeResults.
 func (l *lease) sendResult(jobs context.Context, result []byte) (reply string, err error) {
+	if len(result) == 0 || l.w.plainStream.Load() {
+		return l.confirm(jobs, l.message(jsapi.ReplyAck))
+	}
 	m, kept := l.resultMessage(result, jsapi.MaxLargeJobResult)
 	reply, err = l.confirm(jobs, m)
 	remedy := ""
@@ -82,10 +79,11 @@ func (l *lease) resultMessage(result []byte, limit int) (m *nats.Msg, kept int) 
 }
 
 func (l *lease) snooze(jobs context.Context, delay time.Duration) error {
-	if _, err := l.confirm(jobs, l.message(jsapi.ReplySnooze+" "+delay.String())); err != nil {
-		return err
+	verb := jsapi.ReplySnooze
+	if l.w.plainStream.Load() {
+		verb = jsapi.ReplyNak
 	}
-	return rejection(l.confirm(jobs, l.message(jsapi.ReplyNak+" "+delay.String())))
+	return rejection(l.confirm(jobs, l.message(verb+" "+delay.String())))
 }
 
 func (l *lease) fail(jobs context.Context, failure error) error {

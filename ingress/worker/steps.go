@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -28,15 +27,16 @@ func Wait(step string, batches ...string) error { return waitError{step, strings
 // wait suspends the job. If the server rejects that, the attempt fails with the reason.
 func (l *lease) wait(jobs context.Context, e waitError) error {
 	m := l.message(jsapi.ReplyWait + " " + e.batches)
-	if err := cmp.Or(checkProgress(e.step), l.addCheckpoint(jobs, m)); err != nil {
+	if err := checkProgress(e.step); err != nil {
 		return errors.Join(err, l.fail(jobs, err))
 	}
+	l.addCheckpoint(m)
 	m.Header.Set(jsapi.HdrJobProgress, e.step)
 	reply, err := l.confirm(jobs, m)
 	if err != nil || rejection(reply, nil) == nil {
 		return err
 	}
-	remedy := "the queue needs history, and every node a release with workflows"
+	remedy := "the queue needs history"
 	switch {
 	case reply == jsapi.ReplyErrBadBatch:
 		remedy = fmt.Sprintf("name 1 to %d batches of the job's tenant that have members, other than the job's own",

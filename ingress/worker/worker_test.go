@@ -66,8 +66,8 @@ func TestOutcomesWithoutHistory(t *testing.T) {
 	}
 }
 
-// A plain stream confirms a reply that it does not know without any effect, as the job queues of 0.2.0 do.
-func TestResultsAndSnoozesOnAServerThatIgnoresThem(t *testing.T) {
+// A plain stream confirms a reply that it does not know without any effect.
+func TestResultsAndSnoozesOnAPlainStream(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, jetstream.ConsumerConfig{})
 	plain := must(q.js.CreateStream(bounded(t), jetstream.StreamConfig{Name: "P", Retention: jetstream.WorkQueuePolicy}))
@@ -266,5 +266,25 @@ func TestAcksSurviveALeaderCrash(t *testing.T) {
 		if n, info := runs[seq].Load(), q.job(jsapi.VerbJobInfo, seq); n != 1 || !bytes.Equal(info.Result, info.Data) {
 			t.Errorf("job %d ran %d times, and has the result %q", seq, n, info.Result)
 		}
+	}
+}
+
+func TestTheVariableForEarlierBehaviorIsRejected(t *testing.T) {
+	t.Setenv("HOLDFAST_COMPAT", "abandon")
+	if err := worker.RunOne(t.Context(), nil, worker.Config{Queue: "Q"}, nil); !strings.Contains(err.Error(), "HOLDFAST_COMPAT") {
+		t.Errorf("RunOne returned %v", err)
+	}
+}
+
+func TestAResultIsSentInOneReply(t *testing.T) {
+	t.Parallel()
+	q := startQueue(t, jetstream.ConsumerConfig{})
+	q.addHistory()
+	replies := must(q.nc.SubscribeSync("$JS.ACK.>"))
+	q.publish("payload")
+	check(t, q.runOne(func(context.Context, *worker.Job) ([]byte, error) { return []byte("42"), nil }))
+	check(t, q.nc.Flush())
+	if count, _, _ := replies.Pending(); count != 1 {
+		t.Errorf("the worker has sent %d replies", count)
 	}
 }

@@ -56,19 +56,12 @@ func TestScanJobsContinuesAfterAnEmptyPage(t *testing.T) {
 	}
 }
 
-func TestPreviewsKnowThePayloadSizeWithAnyLeader(t *testing.T) {
+func TestPreviewsKnowThePayloadSize(t *testing.T) {
 	t.Parallel()
-	const whole = `STREAM.MSG.GET.S {"seq":1}`
 	preview := fmt.Sprintf(`STREAM.MSG.GET.S {"seq":1,"max_data":%d}`, previewBytes)
-	rejection := fmt.Sprintf(`{"error":{"code":400,"err_code":%d}}`, jsapi.CodeInvalidJSON)
-	for leader, transport := range map[string]replies{
-		"current": {preview: `{"message":{"data":"YQ==","size":3}}`},
-		"older":   {preview: rejection, whole: `{"message":{"data":"YWJj"}}`},
-	} {
-		m, err := Client{Transport: transport}.Previews().GetMessage(t.Context(), "S", 1)
-		if err != nil || DecodeDeadLetter(nil, m).Size != 3 {
-			t.Errorf("%s leader: %+v, %v; want a payload of 3 bytes", leader, m, err)
-		}
+	m, err := Client{Transport: replies{preview: `{"message":{"data":"YQ==","size":3}}`}}.Previews().GetMessage(t.Context(), "S", 1)
+	if err != nil || DecodeDeadLetter(nil, m).Size != 3 {
+		t.Errorf("%+v, %v; want a payload of 3 bytes", m, err)
 	}
 }
 

@@ -13,7 +13,7 @@ var ErrQueueReplaced = errors.New("the job's queue was deleted or replaced; rest
 // A QueuePin keeps a series of reads with the queue of the first reply. The zero value is ready for concurrent use.
 type QueuePin struct{ id atomic.Pointer[string] }
 
-// Set pins the queue, unless one is pinned already. It ignores the empty ID of a server before 0.8.0.
+// Set pins the queue, unless one is pinned already. It ignores an empty ID.
 func (p *QueuePin) Set(queueID string) {
 	if queueID != "" {
 		p.id.CompareAndSwap(nil, &queueID)

@@ -63,7 +63,7 @@ func TestTimelineHasOneEventPerCall(t *testing.T) {
 	}
 	var got []string
 	for _, e := range page.Events {
-		got = append(got, fmt.Sprintf("%d %s|%s|%dms|%s%s|%s", e.Entry, e.Name, e.Status, e.Took, e.Value, e.Data, e.Error))
+		got = append(got, fmt.Sprintf("%d %s|%s|%dms|%s%s|%s", e.Entry, e.Name, e.Status, e.Took, string(e.Value), e.Data, e.Error))
 	}
 	if diff := cmp.Diff([]string{
 		"3 next|a message on chat could not be decoded|0ms|yes|bad",

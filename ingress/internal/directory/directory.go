@@ -130,7 +130,7 @@ func decodeRow(m record.MetaRow) record.StreamRow {
 type journal struct {
 	Count uint64   `json:"count"`
 	Names []string `json:"names"`
-	// Deletions are the most recent ones, newest last. Releases up to 0.7.0 ignore and drop them.
+	// Deletions are the most recent ones, newest last.
 	Deletions []deletion `json:"deletions,omitempty"`
 }
 

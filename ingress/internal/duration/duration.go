@@ -19,7 +19,7 @@ var (
 	twoNumbers = regexp.MustCompile(`[\d.] +[\d.]`)
 )
 
-// Compact returns a valid duration in a spelling that release 0.3.0 reads, which is text itself if that is one.
+// Compact returns a valid duration without spaces or long units, which is text itself if it has none.
 func Compact(text string) string {
 	if len(text) > maxSpelledOut {
 		return text

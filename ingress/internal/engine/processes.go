@@ -18,7 +18,7 @@ const (
 	processQueryTimeout = time.Second
 )
 
-// processPeers implements jobqueue.Peers. A leader of release 0.5.0 rejects the query, and so counts as running nothing.
+// processPeers implements jobqueue.Peers.
 type processPeers struct{ e *Engine }
 
 func (p processPeers) Own() (group uint32, shared bool) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -366,6 +367,19 @@ func (n *Node) TakeOver(old *Node) {
 
 func (n *Node) FailOver() {
 	n.EndTerm()
+	n.Lead()
+}
+
+// EditStore changes the stored rows between two terms, for example to those of an earlier release.
+func (n *Node) EditStore(edit func(*storage.Batch)) {
+	n.EndTerm()
+	batch, applied := n.Group.Store.NewBatch(), n.Group.Store.Applied()
+	edit(batch)
+	n.Group.Index++
+	batch.SetApplied(n.Group.Index, applied.Term, applied.Fence, applied.Time)
+	if err := batch.Commit(); err != nil {
+		n.T.Fatal(err)
+	}
 	n.Lead()
 }
 

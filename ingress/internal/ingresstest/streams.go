@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -100,7 +101,7 @@ func (n *Node) WantCounts(want jsapi.JobCounts) {
 	info := n.ConsumerInfo("W")
 	got := *info.Holdfast
 	got.DeadWaitingFor = ""
-	if got != want || info.NumPending != want.Ready+want.Blocked || info.NumAckPending != int(want.Running) {
+	if !reflect.DeepEqual(got, want) || info.NumPending != want.Ready+want.Blocked || info.NumAckPending != int(want.Running) {
 		n.T.Fatalf("counts %+v, %d pending, %d ack pending; want %+v", got, info.NumPending, info.NumAckPending, want)
 	}
 }

@@ -10,7 +10,7 @@ import (
 // A framework with its own retries, such as Celery, publishes a job for each try of a task. These jobs share an alias: an ID
 // that always names the latest of them. The ack of a failed try reports that its job was replaced.
 
-// hdrOutcome makes an ack end its job as cancelled. The ack's text is then an error. Release 0.4.0 ignores the header.
+// hdrOutcome makes an ack end its job as cancelled. The ack's text is then an error.
 const hdrOutcome = "X-Holdfast-Outcome"
 
 // parseOutcome reads an ack with hdrOutcome, and returns the text of its error.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
@@ -27,9 +26,6 @@ func (j *jobConsumer) jobCounts() *jsapi.JobCounts {
 		counts.DeadWaitingFor = j.queue.deadWaitingFor
 	}
 	counts.Warnings = j.collectWarnings()
-	if text := j.repair.warningText(); text != "" {
-		counts.Warnings = jsapi.Warnings(strings.Join(append(counts.Warnings.List(), text), "\n"))
-	}
 	return counts
 }
 

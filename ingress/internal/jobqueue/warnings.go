@@ -3,13 +3,11 @@ package jobqueue
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // warningLifetime is how long a consumer's info shows a warning after the last event that caused it.
@@ -43,9 +41,10 @@ func (j *jobConsumer) lateRemedy() string {
 		"once (nats.go: PullMaxMessages(1)). For long jobs, report progress or raise ack_wait.", j.delivery.Config().AckWait)
 }
 
-func (j *jobConsumer) collectWarnings() jsapi.Warnings {
-	all := append(consumer.SettingWarnings(j.handle.Config()), j.nonASCIIWarning(), j.lateWarning(), j.holdLimitWarning())
-	return jsapi.Warnings(strings.Join(slices.DeleteFunc(all, func(text string) bool { return text == "" }), "\n"))
+func (j *jobConsumer) collectWarnings() []string {
+	texts := []string{j.nonASCIIWarning(), j.lateWarning(), j.holdLimitWarning(), j.repair.warningText()}
+	texts = slices.DeleteFunc(texts, func(text string) bool { return text == "" })
+	return append(consumer.SettingWarnings(j.handle.Config()), texts...)
 }
 
 func (j *jobConsumer) lateWarning() string {

@@ -53,8 +53,7 @@ type Config struct {
 	// GroupsOpening reports whether more groups are about to take streams. Creates wait for them, for up to half of
 	// HoldFor. nil = never.
 	GroupsOpening func() bool
-	// FeatureLevel returns the feature level of the cluster. nil = clients may use every feature, and message IDs keep
-	// the format of level 1.
+	// FeatureLevel returns the feature level of the cluster. nil = clients may use every feature.
 	FeatureLevel func() int
 	// FeatureLevelHold returns what keeps that level from rising and the remedy, without double quotes, or "". May be nil.
 	FeatureLevelHold func() string

@@ -41,7 +41,7 @@ func DecodeWorkers(page []byte) (workers []inboxes.Worker, err error) {
 
 // ReceivedQuery asks the hub Server how many messages the subscription of an inbox received, if that has ended.
 type ReceivedQuery struct {
-	// Open also accepts a subscription that has not ended. Earlier releases ignore it.
+	// Open also accepts a subscription that has not ended.
 	Open bool
 
 	ID     int

@@ -189,13 +189,9 @@ func TestOpenBatchesAreBoundedAndExpire(t *testing.T) {
 	})
 }
 
-func TestBatchesAndCountersNeedTheirSettingAndFeatureLevel(t *testing.T) {
+func TestBatchesAndCountersNeedTheirSetting(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return jsapi.StreamFeaturesLevel - 1 }}, func(_ *testing.T, n *node) {
-		for _, setting := range []string{"allow_atomic", "allow_batched", "allow_msg_counter"} {
-			create := n.Send("$JS.API.STREAM.CREATE.S", "", `{"name":"S","`+setting+`":true}`)
-			n.WantError(create, jsapi.CodeStreamInvalidConfig, setting+" needs cluster feature level 9")
-		}
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.CreateStream(nil)
 		n.WantError(n.Atomically(nil), jsapi.CodeAtomicPublishDisabled, "")
 		n.WantError(n.fast("10.fail.1.0", ""), jsapi.CodeBatchPublishDisabled, "")

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -370,19 +371,12 @@ func TestUnreadableLongWorkIsLeft(t *testing.T) {
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		n.mixed(10)
-		n.EndTerm()
-		b := n.Group.Store.NewBatch()
 		rows := map[uint8][]byte{plan.SweepPurge: {9}, plan.SweepLimits: {0, 0}, 7: nil}
-		for kind, cursor := range rows {
-			b.PutSweep(1, kind, cursor)
-		}
-		a := n.Group.Store.Applied()
-		n.Group.Index++
-		b.SetApplied(n.Group.Index, a.Term, a.Fence, a.Time)
-		if err := b.Commit(); err != nil {
-			t.Fatal(err)
-		}
-		n.Lead()
+		n.EditStore(func(b *storage.Batch) {
+			for kind, cursor := range rows {
+				b.PutSweep(1, kind, cursor)
+			}
+		})
 		pass(time.Second)
 		if st := n.StreamState(); st.Msgs != 10 {
 			t.Fatalf("%d messages", st.Msgs)

@@ -2,10 +2,14 @@ package scenarios_test
 
 import (
 	"fmt"
+	"math"
 	"strconv"
-	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/publish"
+	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 func (n *node) publishID(id string) string { return n.Publish("s.a", header("Nats-Msg-Id", id), "x") }
@@ -39,22 +43,13 @@ func TestIDsLastForTheirWindowAndLeaveWithinAnother(t *testing.T) {
 	})
 }
 
-func TestIDsOutlastTheRiseOfTheFeatureLevel(t *testing.T) {
+func TestIDsOfTheFirstReleaseLastForTheirWindow(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int64
-	level.Store(4)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.CreateStream(m{"duplicate_window": time.Minute})
-		n.WantAck(n.publishID("old"), `{"stream":"S","seq":1}`)
-		if got := n.Group.Census(t)["id index"]; got != 0 {
-			t.Fatal("a stream has generations at level 4")
-		}
-		level.Store(5)
+		n.storeIDRows("old")
 		pass(30 * time.Second)
 		n.WantAck(n.publishID("new"), `{"stream":"S","seq":2}`)
-		if got := n.Group.Census(t)["id index"]; got != 1 {
-			t.Fatal("a stream has no generations at level 5")
-		}
 		n.WantAck(n.publishID("old"), duplicateOf(1))
 		pass(31 * time.Second)
 		n.WantAck(n.publishID("new"), duplicateOf(2))
@@ -63,6 +58,24 @@ func TestIDsOutlastTheRiseOfTheFeatureLevel(t *testing.T) {
 		pass(2 * time.Minute)
 		if got := n.Group.Census(t)["id"]; got != 0 {
 			t.Errorf("%d rows of IDs are left", got)
+		}
+	})
+}
+
+// storeIDRows stores a message for each ID, with the ID in a row of its own, as release 0.1.0 did.
+func (n *node) storeIDRows(ids ...string) {
+	for range ids {
+		n.Hub.Client.Inject(Msg{Subject: "s.a"})
+	}
+	wait()
+	n.EditStore(func(b *storage.Batch) {
+		err := n.Group.Store.ScanRows(1, 0, math.MaxUint64, func(seq uint64, row []byte) bool {
+			at, _ := record.MessageTime(row)
+			b.PutDedup(1, publish.DedupKey([]byte(ids[seq-1])), seq, at)
+			return true
+		})
+		if err != nil {
+			n.T.Fatal(err)
 		}
 	})
 }

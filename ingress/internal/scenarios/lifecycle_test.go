@@ -546,16 +546,6 @@ func TestCreateBeforeTheClusterIsFounded(t *testing.T) {
 	})
 }
 
-func TestDeclareBeforeANewClusterHasRaisedItsLevel(t *testing.T) {
-	t.Parallel()
-	var open atomic.Bool
-	inWorld(t, Config{Open: open.Load, FeatureLevel: func() int { return 1 }}, func(t *testing.T, n *node) {
-		n.WantError(n.Send("$JS.API.JOB.DECLARE.Q", "", "{}"), jsapi.CodeClusterNotAvail, "")
-		open.Store(true)
-		n.WantError(n.Send("$JS.API.JOB.DECLARE.Q", "", "{}"), jsapi.CodeBadRequest, "feature level")
-	})
-}
-
 func TestListsWaitForTheReplica(t *testing.T) {
 	t.Parallel()
 	var fail atomic.Bool

@@ -15,20 +15,11 @@ import (
 
 func TestMessageIDsLeaveWithTheirWindow(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return 4 }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.CreateStream(m{"duplicate_window": time.Minute})
-		id := func(id string) string { return n.Publish("s.a", header("Nats-Msg-Id", id), "x") }
-		id("1")
+		n.storeIDRows("1", "2")
 		pass(30 * time.Second)
-		n.WantAck(id("1"), `{"stream":"S","seq":1,"duplicate": true}`)
-		id("2")
-		pass(30*time.Second + 2*time.Duration(maintenance.TrimEvery))
-		if _, ids, _, _, _, _ := n.Group.Rows(t); ids != 1 {
-			t.Fatalf("%d ids, want the one within the window", ids)
-		}
-		n.WantAck(id("1"), `{"stream":"S","seq":3}`) // a new one
-		pass(20 * time.Second)
-		n.WantAck(id("1"), `{"stream":"S","seq":3,"duplicate": true}`)
+		n.WantAck(n.publishID("1"), duplicateOf(1))
 		entries := n.Group.Applied()
 		pass(2 * time.Minute)
 		if _, ids, _, _, _, _ := n.Group.Rows(t); ids != 1 {
@@ -91,12 +82,14 @@ func TestIDUsedAgainBeforeTheTrim(t *testing.T) {
 
 func TestManyIDsAreTrimmed(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return 4 }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.CreateStream(m{"duplicate_window": time.Second})
-		for i := range 2*maintenance.TrimStep + 10 {
-			n.Hub.Client.Inject(Msg{Subject: "s.a", Header: []byte(header("Nats-Msg-Id", fmt.Sprint(i)))})
+		ids := make([]string, 2*maintenance.TrimStep+10)
+		for i := range ids {
+			ids[i] = fmt.Sprint(i)
 		}
-		wait()
+		n.storeIDRows(ids...)
+		n.WantAck(n.publishID("0"), duplicateOf(1))
 		pass(time.Second + 2*time.Duration(maintenance.TrimEvery))
 		if _, ids, _, _, _, _ := n.Group.Rows(t); ids != 1 {
 			t.Fatalf("%d ids left, want that of the last message", ids)

@@ -162,10 +162,8 @@ func TestMoveIsAborted(t *testing.T) {
 
 func TestMoveIsRejected(t *testing.T) {
 	t.Parallel()
-	var level, full, untrusted atomic.Int64
-	level.Store(9)
+	var full, untrusted atomic.Int64
 	inMoveWorld(t, func(c *Config) {
-		c.FeatureLevel = func() int { return int(level.Load()) }
 		c.GroupFull = func(group uint32) bool { return int64(group) == full.Load() }
 		c.AgesTrusted = func(group uint32) bool { return int64(group) != untrusted.Load() }
 	}, func(w *moveWorld) {
@@ -178,8 +176,6 @@ func TestMoveIsRejected(t *testing.T) {
 				w.t.Errorf("got %v, want %q", err, text)
 			}
 		}
-		want("needs cluster feature level 10", "S")
-		level.Store(10)
 		want("finish the import first", "IMPORT")
 		want(`no stream "X"`, "S", "X")
 		full.Store(2)

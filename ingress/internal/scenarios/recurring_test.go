@@ -264,40 +264,17 @@ func TestAJobQueueRejectsMisspeltNATSHeaders(t *testing.T) {
 	})
 }
 
-func TestNewJobSyntaxWaitsForTheFeatureLevel(t *testing.T) {
+func TestJobQueuesAcceptDaysAndSpelledOutDurations(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int64
-	level.Store(5)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.recurringQueue(-1, m{})
-		headers := []string{header("Holdfast-Delay", "1d"), scheduled("@every 1d"), scheduled("0 8 * * *"), scheduled("0 0 9 * * 7")}
-		for _, h := range headers {
-			n.WantError(n.Publish("s.plan", h, ""), jsapi.CodeStreamInvalidConfig, "needs cluster feature level 6")
+		headers := []string{
+			header(jsapi.HdrJobDelay, "5min"), header(jsapi.HdrJobTimeout, "90"), header(jsapi.HdrJobDelay, "1d"),
+			scheduled("@every 2 days"), scheduled("0 8 * * *"), scheduled("0 0 9 * * 7"),
 		}
-		n.Publish("s.old", scheduled("0 0 8 1 6 *", jsapi.HdrScheduleTimeZone, "Europe/Berlin"), "")
-		level.Store(6)
 		for i, h := range headers {
 			n.Publish(fmt.Sprint("s.new", i), h, "")
 		}
-		n.WantStored(1, 2, 3, 4, 5)
-	})
-}
-
-func TestSpelledOutDurationsWaitForTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	var level atomic.Int64
-	level.Store(10)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
-		n.recurringQueue(-1, m{})
-		headers := []string{header(jsapi.HdrJobDelay, "5min"), header(jsapi.HdrJobTimeout, "90"), scheduled("@every 2 days")}
-		for i, code := range []jsapi.ErrCode{jsapi.CodeBadRequest, jsapi.CodeBadRequest, jsapi.CodeStreamInvalidConfig} {
-			n.WantError(n.Publish("s.plan", headers[i], ""), code, "needs cluster feature level 11")
-		}
-		n.Publish("s.old", header(jsapi.HdrJobDelay, "1d5m", jsapi.HdrJobTimeout, "90s"), "")
-		level.Store(11)
-		for i, h := range headers {
-			n.Publish(fmt.Sprint("s.new", i), h, "")
-		}
-		n.WantStored(1, 2, 3, 4)
+		n.WantStored(1, 2, 3, 4, 5, 6)
 	})
 }

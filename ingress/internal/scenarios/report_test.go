@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
@@ -126,7 +127,7 @@ func TestReportCountsJobs(t *testing.T) {
 		n.Fetch(1)
 		n.FailOver()
 		s := &n.report(ReportQuery{}).Streams[0]
-		if got := *s.Consumers[0].Holdfast; got != (jsapi.JobCounts{Ready: 1, Running: 1, Delayed: 1}) {
+		if got := *s.Consumers[0].Holdfast; !reflect.DeepEqual(got, jsapi.JobCounts{Ready: 1, Running: 1, Delayed: 1}) {
 			t.Errorf("counts %+v", got)
 		}
 		n.wantReported(s, "W")

@@ -319,17 +319,3 @@ func TestConsumerOfAMirrorWithGaps(t *testing.T) {
 		}
 	})
 }
-
-func TestMirrorsNeedTheirFeatureLevel(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return jsapi.StreamFeaturesLevel - 1 }}, func(t *testing.T, n *node) {
-		n.CreateStream(nil)
-		for subject, body := range map[string]string{
-			"STREAM.CREATE.M":   `{"name":"M","mirror":{"name":"S"}}`,
-			"STREAM.UPDATE.S":   `{"name":"S","sources":[{"name":"O"}]}`,
-			"CONSUMER.CREATE.S": `{"stream_name":"S","config":{"deliver_subject":"d","direct":true}}`,
-		} {
-			n.WantError(n.Send("$JS.API."+subject, "", body), jsapi.CodeStreamInvalidConfig, "feature level 9")
-		}
-	})
-}

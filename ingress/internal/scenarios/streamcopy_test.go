@@ -426,7 +426,7 @@ func TestRestoredMessagesAreRemovedOnlyByTheNewSettings(t *testing.T) {
 	})
 }
 
-func TestStreamCopyRejectsJobStreamsAndOldClusters(t *testing.T) {
+func TestStreamCopyRejectsJobStreams(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		for _, settings := range []m{
@@ -440,9 +440,5 @@ func TestStreamCopyRejectsJobStreamsAndOldClusters(t *testing.T) {
 			n.WantError(n.Send("$JS.API.STREAM.SNAPSHOT.S", "", `{"deliver_subject":"x"}`), jsapi.CodeBadRequest, `"holdfast backup"`)
 			must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		}
-	})
-	inWorld(t, Config{FeatureLevel: func() int { return jsapi.StreamFeaturesLevel - 1 }}, func(t *testing.T, n *node) {
-		n.WantError(n.Send("$JS.API.STREAM.RESTORE.S", "", `{"config":{"name":"S"}}`), jsapi.CodeStreamInvalidConfig, "feature level 9")
-		n.wantNothingRestored()
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -68,23 +67,16 @@ func TestImportKeepsSequencesAcrossGapsAndLeaderChanges(t *testing.T) {
 	})
 }
 
-func TestImportIsRejectedAfterAPublishAndBelowItsLevel(t *testing.T) {
+func TestImportIsRejectedAfterAPublish(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int64
-	level.Store(3)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.CreateStream(nil)
-		n.WantError(n.SendImport(m{}), jsapi.CodeStreamInvalidConfig, "level 4, but the cluster is at level 3")
-		level.Store(4)
 		n.Publish("s.a", "", "x")
 		must[jsapi.PurgeResponse](n, "STREAM.PURGE.S", nil)
 		n.FailOver()
 		n.WantError(n.SendImport(importBatch(1, oldMessage(2, 0))), jsapi.CodeBadRequest, "has had a publish")
 		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		n.WantError(n.SendImport(m{}), jsapi.CodeStreamNotFound, "")
-		n.CreateJobQueue(nil, nil)
-		n.WantError(n.SendImport(m{}), jsapi.CodeStreamInvalidConfig, "job queue needs cluster feature level 6")
-		must[jsapi.SuccessResponse](n, "STREAM.DELETE.S", nil)
 		n.CreateStream(m{"metadata": m{jsapi.MetaDeadLetterFor: "Q"}})
 		n.WantError(n.SendImport(m{}), jsapi.CodeBadRequest, "dead-letter stream")
 	})

@@ -281,27 +281,3 @@ func publishWhileMessagesExpire(t *testing.T, total uint64) {
 		n.Term.Release()
 	})
 }
-
-func TestNewStreamFeaturesWaitForTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	var level atomic.Int64
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
-		level.Store(1)
-		n.CreateStream(nil)
-		for name, value := range map[string]string{
-			"allow_msg_ttl": "true", "subject_delete_marker_ttl": "1000000000",
-			"republish": `{"src":"s.>","dest":"r.>"}`, "subject_transform": `{"src":"s.>","dest":"t.>"}`,
-		} {
-			want := name + " needs cluster feature level 2, but the cluster is at level 1: upgrade every node"
-			create := fmt.Sprintf(`{"name":"N",%q:%s}`, name, value)
-			update := fmt.Sprintf(`{"name":"S","subjects":["s.>"],%q:%s}`, name, value)
-			n.WantError(n.Send("$JS.API.STREAM.CREATE.N", "", create), jsapi.CodeStreamInvalidConfig, want)
-			n.WantError(n.Send("$JS.API.STREAM.UPDATE.S", "", update), jsapi.CodeStreamInvalidConfig, want)
-		}
-		level.Store(2)
-		must[jsapi.StreamUpdateResponse](n, "STREAM.UPDATE.S", m{"name": "S", "subjects": []string{"s.>"}, "allow_msg_ttl": true})
-		n.Publish("s.a", withTTL("1"), "x")
-		pass(2 * time.Second)
-		n.WantStored()
-	})
-}

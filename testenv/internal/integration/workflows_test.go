@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"reflect"
 	"regexp"
 	"runtime"
 	"slices"
@@ -292,7 +293,7 @@ func TestManyWaitersAreReleasedAndCancelledAcrossLeaderKills(t *testing.T) {
 	q.publish(1, count+1, sameHeader(jsapi.HdrJobAfter, "gate", jsapi.HdrJobBatch, "many"))
 	counts := func(want jsapi.JobCounts) {
 		t.Helper()
-		awaitReply(q, "CONSUMER.INFO.Q.w", "", func(c *jsapi.ConsumerInfo) bool { return *c.Holdfast == want })
+		awaitReply(q, "CONSUMER.INFO.Q.w", "", func(c *jsapi.ConsumerInfo) bool { return reflect.DeepEqual(*c.Holdfast, want) })
 	}
 	counts(jsapi.JobCounts{Delayed: 1, Waiting: uint64(count)})
 	poll.For(t, "the metrics count the waiters", func() string {

@@ -80,7 +80,7 @@ func (n *node) post(ctx context.Context, route string, request *shipping.Request
 	case http.StatusOK:
 		return resp.Body, nil
 	case http.StatusNotFound, http.StatusMethodNotAllowed:
-		err = errors.New("it cannot serve an archive; check --admin, or upgrade the cluster to 0.8.0")
+		err = errors.New("it cannot serve an archive; check --admin")
 	default:
 		err = operate.ReplyError(resp)
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/archiver"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/chain"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/objectstore"
@@ -115,7 +117,7 @@ func statusOf(catalog *chain.Catalog, ranges []chain.Range) clusterStatus {
 }
 
 func (s *clusterStatus) print(env *shell.Env) {
-	env.Line("Cluster %s: %d objects, %s", s.Cluster, s.Objects, byteCount(s.Bytes))
+	env.Line("Cluster %s: %d objects, %s", s.Cluster, s.Objects, humanize.IBytes(uint64(s.Bytes)))
 	row := func(kind string, r chain.Range) {
 		env.Line("  %-10s  %s to %s  (%v)",
 			kind, r.From.Format(chain.TimeLayout), r.To.Format(chain.TimeLayout), r.To.Sub(r.From).Round(time.Second))

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/chain"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/objectstore"
@@ -74,7 +76,7 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 	if printed, err := (&operate.Flags{JSON: c.JSON}).Print(env, result); printed {
 		return err
 	}
-	env.Line("Wrote %s (%s): %s.", c.File, byteCount(result.Bytes), describeBackup(&result.Manifest))
+	env.Line("Wrote %s (%s): %s.", c.File, humanize.IBytes(uint64(result.Bytes)), describeBackup(&result.Manifest))
 	subject := "It"
 	if len(result.Stale) > 0 || len(result.Lagging) > 0 {
 		subject = "Except for the groups in the warnings, it"

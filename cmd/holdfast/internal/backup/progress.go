@@ -3,8 +3,11 @@ package backup
 import (
 	"fmt"
 	"io"
-	"os"
 	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 // Progress is redrawn in place on a terminal, and is a series of lines elsewhere.
@@ -25,12 +28,7 @@ type progress struct {
 }
 
 func newProgress(w io.Writer, step string) *progress {
-	p := &progress{w: w, step: step}
-	if f, ok := w.(*os.File); ok {
-		info, err := f.Stat()
-		p.terminal = err == nil && info.Mode()&os.ModeCharDevice != 0
-	}
-	return p
+	return &progress{w: w, step: step, terminal: shell.IsTerminal(w)}
 }
 
 // update reports that done of total units are finished, in so many bytes, unless the last report is recent.
@@ -59,7 +57,7 @@ func (p *progress) endLine() {
 }
 
 func (p *progress) print(percent uint64, bytes int64) {
-	form, amount := "%s: %s\n", byteCount(bytes)
+	form, amount := "%s: %s\n", humanize.IBytes(uint64(bytes))
 	p.printed = true
 	if p.unit != "" {
 		amount = fmt.Sprint(bytes, " ", p.unit)
@@ -71,16 +69,6 @@ func (p *progress) print(percent uint64, bytes int64) {
 		amount = fmt.Sprintf("%d%% (%s)", percent, amount)
 	}
 	_, _ = fmt.Fprintf(p.w, form, p.step, amount) // the reader may be gone
-}
-
-func byteCount(n int64) string {
-	value, unit := float64(n)/1024, "KiB"
-	for _, larger := range []string{"MiB", "GiB", "TiB"} {
-		if value >= 1024 {
-			value, unit = value/1024, larger
-		}
-	}
-	return fmt.Sprintf("%.1f %s", value, unit)
 }
 
 // meteredReader counts the bytes read, and calls check before each read.

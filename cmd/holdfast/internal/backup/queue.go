@@ -91,7 +91,7 @@ func (c *QueueCmd) openBackup(ctx context.Context, env *shell.Env) (*os.File, er
 
 // spoolStdin copies standard input to a temporary file without a name.
 func spoolStdin(ctx context.Context, env *shell.Env) (*os.File, error) {
-	if isTerminal(env.Stdin) {
+	if shell.IsTerminal(env.Stdin) {
 		return nil, shell.Usage(errors.New("standard input is a terminal; pipe a backup to this command, or give a file"))
 	}
 	const failure = "cannot keep a copy of standard input: %w; set TMPDIR to a directory with space for the backup"

@@ -211,7 +211,7 @@ func (u *queueUpload) post(ctx context.Context, step *ingress.RestoreStep) (repl
 	case http.StatusOK:
 		err = json.NewDecoder(resp.Body).Decode(&reply)
 	case http.StatusNotFound, http.StatusMethodNotAllowed:
-		err = fmt.Errorf("%s cannot restore a queue; check --admin, or upgrade the cluster", resp.Request.URL.Host)
+		err = fmt.Errorf("%s cannot restore a queue; check --admin", resp.Request.URL.Host)
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		err = temporaryError{operate.ReplyError(resp)}
 	default:

@@ -81,7 +81,7 @@ func (c *RestoreCmd) restoreArchive(ctx context.Context, backup io.Reader) (clus
 // restoreFromStdin restores from standard input in one pass. Each block is verified before it is used, and the restore
 // removes what it wrote if a later block is bad or missing.
 func (c *RestoreCmd) restoreFromStdin(env *shell.Env) error {
-	if isTerminal(env.Stdin) {
+	if shell.IsTerminal(env.Stdin) {
 		return shell.Usage(errors.New("standard input is a terminal; pipe a backup to this command, or give a file"))
 	}
 	ctx, cancel := env.UntilSignal()

@@ -5,23 +5,11 @@ import (
 	"io"
 	"os"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 )
 
 // standardStream is the file name that stands for standard input or output.
 const standardStream = "-"
-
-// isTerminal reports whether a reader or writer is a terminal. Other devices, such as /dev/null, are not.
-func isTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
-	if !ok {
-		return false
-	}
-	_, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
-	return err == nil
-}
 
 // regularFile returns the file that w is redirected to, if there is one.
 func regularFile(w io.Writer) (*os.File, bool) {

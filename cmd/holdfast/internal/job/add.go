@@ -159,7 +159,7 @@ func (c *addCmd) report(ctx context.Context, q *queue, job *enqueued) error {
 // addLines enqueues the lines of standard input. Lines that arrive together share a message, and none waits for a later one.
 // If one of them is rejected, it reads no more.
 func addLines(ctx context.Context, out *enqueuer) (err error) {
-	in := &lineReader{Reader: decodeLines(readAhead(ctx, out.Stdin), out.maxPayload()+len(byteOrderMark+"\r\n"))}
+	in := &lineReader{Reader: bufio.NewReaderSize(readAhead(ctx, decodeText(out.Stdin)), out.maxPayload()+len("\r\n"))}
 	in.checker = lineChecker{out: out.Stderr, warned: make(map[string]bool)}
 	jobs := []enqueued{}
 	for err == nil {

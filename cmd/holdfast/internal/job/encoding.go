@@ -1,7 +1,6 @@
 package job
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"io"
@@ -13,12 +12,6 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 )
 
-const byteOrderMark = "\ufeff"
-
-func isUTF16(start []byte) bool {
-	return bytes.HasPrefix(start, []byte{0xff, 0xfe}) || bytes.HasPrefix(start, []byte{0xfe, 0xff})
-}
-
 // decodeJSON returns JSON that was saved with a byte order mark as plain UTF-8, which is all that workers can parse. Any
 // other payload keeps every byte.
 func decodeJSON(payload []byte) []byte {
@@ -28,20 +21,14 @@ func decodeJSON(payload []byte) []byte {
 	return payload
 }
 
-// decodeLines converts UTF-16 with a byte order mark, as Windows PowerShell writes it, to UTF-8. It waits for the input to
-// begin. The reader has a buffer of the given size.
-func decodeLines(input io.Reader, size int) *bufio.Reader {
-	lines := bufio.NewReaderSize(input, size)
-	if start, _ := lines.Peek(2); isUTF16(start) { // the next read gets the error again
-		return bufio.NewReaderSize(transform.NewReader(lines, unicode.BOMOverride(transform.Nop)), size)
-	}
-	return lines
+// decodeText drops a byte order mark, and converts the UTF-16 of Windows PowerShell to UTF-8.
+func decodeText(input io.Reader) io.Reader {
+	return transform.NewReader(input, unicode.BOMOverride(transform.Nop))
 }
 
-// linePayload removes the line ending, and a byte order mark, which concatenated files have on later lines too.
+// linePayload removes the line ending.
 func linePayload(line []byte) []byte {
-	line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
-	return bytes.TrimPrefix(line, []byte(byteOrderMark))
+	return bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
 }
 
 // A lineChecker warns once of each sign that the lines are not the intended jobs. None is an error, because a program behind

@@ -55,11 +55,8 @@ func (q *queue) findSeq(ctx context.Context, req jsapi.JobInfoRequest) (*jsapi.J
 	if !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
 		return job, err
 	}
-	// Only the server knows of a restore. Before release 0.6.0 it sends no reason.
-	_, backup, lost := strings.Cut(err.Error(), "restored from a backup")
-	missing, ok := errors.AsType[*jsapi.Error](err)
-	lostInRestore := ok && missing.Reason == "lost_in_restore"
-	if lost || lostInRestore {
+	if missing, ok := errors.AsType[*jsapi.Error](err); ok && missing.Reason == "lost_in_restore" {
+		_, backup, _ := strings.Cut(err.Error(), "restored from a backup")
 		return nil, fmt.Errorf("job %d %w, which was restored from a backup%s; if it is still needed, publish it again",
 			req.Seq, errLeft, backup)
 	}

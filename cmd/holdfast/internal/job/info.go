@@ -10,6 +10,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
@@ -137,7 +139,7 @@ func describeTimes(job *jsapi.JobInfo, now time.Time, row func(name, value strin
 
 func describePayload(job *jsapi.JobInfo) string {
 	if job.Size > len(job.Data) {
-		return string(job.Data) + "... (" + natsclient.Size(uint64(job.Size)) + " in all)"
+		return string(job.Data) + "... (" + humanize.IBytes(uint64(job.Size)) + " in all)"
 	}
 	return string(job.Data)
 }
@@ -267,7 +269,7 @@ func explainOtherHold(job *jsapi.JobInfo) string {
 	case jsapi.HeldByNoWorker:
 		return "No worker is running a job or asking for one. Start a worker."
 	case jsapi.HeldByWorkflowWorker:
-		return "The workers that ask for jobs do not support workflows. Start one with a library of 0.5.0 or later."
+		return "The workers that ask for jobs do not support workflows. Start one that uses a Holdfast library."
 	case jsapi.HeldByFailedJob:
 		return fmt.Sprintf("It is the failure task of job %d, and waits for that job's last lease to end.", job.Holder)
 	case jsapi.HeldByChildren:
@@ -276,8 +278,7 @@ func explainOtherHold(job *jsapi.JobInfo) string {
 		return "It is put off until a worker with its version is free. After a rollback, deploy at least that version."
 	case jsapi.HeldByUnreadable:
 		return "It is put off, because a worker's code cannot read it. It continues soon after a rollback or a fix. " +
-			"If its data is bad, cancel it, which runs its failure task. " +
-			"On workers with HOLDFAST_COMPAT=bad-data, such jobs die instead."
+			"If its data is bad, cancel it, which runs its failure task."
 	case jsapi.HeldByQuota:
 		if job.State == jsapi.JobDelayed {
 			return "It is postponed, because a full quota has no space for the state that it will save. " + quotaRemedy

@@ -6,8 +6,8 @@ import (
 	"io"
 )
 
-// An input reads ahead by up to maxChunks reads of chunkSize, which is the capacity of a pipe.
-const chunkSize, maxChunks = 64 << 10, 16
+// An input reads ahead by up to maxChunks reads of chunkSize, which is the most that decodeText returns at once.
+const chunkSize, maxChunks = 4 << 10, 256
 
 // An input is read in the background, so that the lines that arrive during one message can share the next.
 type input struct {

@@ -64,7 +64,7 @@ func (c *rerunCmd) namesBySequence(job *jsapi.JobInfo) bool {
 }
 
 // rerun returns the sequence of the new job. It returns 0 after a warning that explains why there is none.
-func (q *queue) rerun(ctx context.Context, job *jsapi.JobInfo, redrive jobclient.RedriveRequest) (uint64, error) {
+func (q *queue) rerun(ctx context.Context, job *jsapi.JobInfo, redrive jsapi.RedriveRequest) (uint64, error) {
 	if job.DeadSeq != 0 {
 		letter, err := q.Jobs.GetMessage(ctx, q.info.Config.JobQueue().DeadLetter, job.DeadSeq)
 		if err != nil && !jsapi.IsCode(err, jsapi.CodeStreamNotFound) {
@@ -111,7 +111,7 @@ func (q *queue) rerun(ctx context.Context, job *jsapi.JobInfo, redrive jobclient
 }
 
 // redrive returns the sequence of the job that a dead letter becomes, or 0 as rerun does.
-func (q *queue) redrive(ctx context.Context, request jobclient.RedriveRequest) (uint64, error) {
+func (q *queue) redrive(ctx context.Context, request jsapi.RedriveRequest) (uint64, error) {
 	reply, err := q.Jobs.Redrive(ctx, q.name, request)
 	for _, warning := range reply.Warnings {
 		natsclient.Line(q.Stderr, "Warning: %s.", warning.Text)
@@ -119,7 +119,7 @@ func (q *queue) redrive(ctx context.Context, request jobclient.RedriveRequest) (
 	switch {
 	case err != nil:
 		return 0, err
-	case reply.SkippedFor.Children > 0: // release 0.6.0 has reported success here
+	case reply.SkippedFor.Children > 0:
 		return 0, nil
 	case reply.Redriven == 0:
 		return 0, fmt.Errorf("the queue did not take its dead letter back. This command says why: %s",

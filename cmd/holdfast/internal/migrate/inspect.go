@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -55,7 +57,7 @@ func (r *run) checkServers(ctx context.Context) error {
 	case err == nil, jsapi.IsCode(err, jsapi.CodeStreamNotFound):
 		return nil
 	case errors.Is(err, errNoReply), jsapi.IsCode(err, jsapi.CodeBadRequest):
-		return fmt.Errorf("--to accepts no import; it must be a Holdfast cluster with every node upgraded: %w", err)
+		return fmt.Errorf("--to accepts no import; it must be a Holdfast cluster: %w", err)
 	}
 	return fmt.Errorf("--to accepts no import: %w", err)
 }
@@ -225,7 +227,7 @@ func (r *run) printPlan(s *stream) {
 	case s.earlier != nil:
 		action = fmt.Sprintf("; resumes after sequence %d", s.earlier.LastSeq)
 	}
-	r.printLine("%s: %s, %s, %s%s", s.name, natsclient.Count(s.state.Msgs, "message"), formatMebibytes(s.state.Bytes),
+	r.printLine("%s: %s, %s, %s%s", s.name, natsclient.Count(s.state.Msgs, "message"), humanize.IBytes(s.state.Bytes),
 		natsclient.Count(uint64(len(s.consumers)), "consumer"), action)
 	for _, text := range s.problems {
 		r.printLine("  unsupported: %s", text)
@@ -234,5 +236,3 @@ func (r *run) printPlan(s *stream) {
 		r.printLine("  note: %s", text)
 	}
 }
-
-func formatMebibytes(n uint64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }

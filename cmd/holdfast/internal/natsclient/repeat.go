@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// hdrRequestID lets a job recognize the repeat of a request. Servers before 0.7.0 ignore it.
+// hdrRequestID lets a job recognize the repeat of a request.
 const hdrRequestID = "X-Holdfast-Request-Id"
 
 // A repetition says how a request may be sent again if its reply is lost.

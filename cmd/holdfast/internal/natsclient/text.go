@@ -76,18 +76,6 @@ func RoughDuration(d time.Duration) string {
 	return Duration(max(d.Round(time.Second), time.Second))
 }
 
-// Size rounds a number of bytes: "11.4 MiB".
-func Size(bytes uint64) string {
-	if bytes < 1024 {
-		return Count(bytes, "byte")
-	}
-	n, unit := float64(bytes)/1024, 0
-	for ; n >= 1023.95; unit++ {
-		n /= 1024
-	}
-	return fmt.Sprintf("%s %ciB", strings.TrimSuffix(strconv.FormatFloat(n, 'f', 1, 64), ".0"), "KMGTPE"[unit])
-}
-
 // Clip shortens a text to a number of characters, for a table.
 func Clip(s string, length int) string {
 	if utf8.RuneCountInString(s) <= length {

@@ -45,12 +45,6 @@ type statusError struct {
 // Error implements error.
 func (e *statusError) Error() string { return e.url + ": " + e.status }
 
-// isUnknownRoute reports whether the node runs a version without the route that was requested.
-func isUnknownRoute(err error) bool {
-	e, ok := errors.AsType[*statusError](err)
-	return ok && e.code == http.StatusNotFound
-}
-
 // callAdmin sends one request to an admin listener and decodes its reply into out.
 func (f *Flags) callAdmin(ctx context.Context, method, admin, path string, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
@@ -138,15 +132,11 @@ func (f *Flags) readToken() (string, error) {
 	if f.TokenFile == "" {
 		return strings.TrimSpace(os.Getenv(TokenVariable)), nil
 	}
-	token, err := node.ReadAdminToken(f.TokenFile)
-	if err == nil {
-		return token, nil
+	tokens, err := smallfile.ReadSecrets(f.TokenFile)
+	if err == nil && len(tokens) == 1 && len(tokens[0]) < node.MinAdminToken {
+		return tokens[0], nil
 	}
-	b, _ := smallfile.Read(f.TokenFile) // err says why it is unreadable
-	if words := strings.Fields(string(b)); len(words) == 1 && len(words[0]) < node.MinAdminToken {
-		return words[0], nil
-	}
-	return "", err
+	return node.ReadAdminToken(f.TokenFile)
 }
 
 // Get requests a path from the node that the flags name, and decodes the reply into out.

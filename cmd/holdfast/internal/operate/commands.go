@@ -83,7 +83,7 @@ func (c *TransferCmd) Run(env *shell.Env) error {
 		return fmt.Errorf("%s did not win the election, and group %d is led by %s; run the command again",
 			c.To, c.Group, done.Leader)
 	case printed:
-	case done.Leader == "": // an older node, or the election is not over
+	case done.Leader == "": // the election is not over
 		env.Line("The leadership of group %d was transferred.", c.Group)
 	default:
 		env.Line("Group %d is now led by %s.", c.Group, done.Leader)
@@ -99,9 +99,6 @@ func (c *AcceptClockCmd) Run(env *shell.Env) error {
 		path += "/backwards"
 	}
 	err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, path, &groups)
-	if c.Backwards && isUnknownRoute(err) {
-		return errors.New("this node's version has no --backwards: upgrade every node first")
-	}
 	if err != nil {
 		return err
 	}

@@ -30,9 +30,6 @@ func (c *MoveCmd) Run(env *shell.Env) error {
 	for more := true; more; more = !c.NoWait {
 		var move *node.MoveStatus
 		if err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, "/move?"+q.Encode(), &move); err != nil {
-			if isUnknownRoute(err) {
-				return errors.New("the node's version cannot move streams; upgrade every node")
-			}
 			return err
 		}
 		if move == nil {

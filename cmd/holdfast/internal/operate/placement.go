@@ -6,7 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/dustin/go-humanize"
+
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -15,7 +16,7 @@ import (
 
 // isPlaced reports whether the cluster has, or has had, a number of copies. The asked node may then hold only some groups.
 func (s *clusterStatus) isPlaced() bool {
-	return s.Availability != nil && len(s.Availability.Groups) > 0 && s.Availability.Groups[0].Placement != nil
+	return len(s.Availability.Groups) > 0 && s.Availability.Groups[0].Placement != nil
 }
 
 // placementRows returns the table of all groups.
@@ -39,9 +40,6 @@ func (s *clusterStatus) placementRows() [][]string {
 
 // printNodes prints the table of nodes, if the cluster has zones or placed groups.
 func (s *clusterStatus) printNodes(env *shell.Env) error {
-	if s.Availability == nil {
-		return nil
-	}
 	nodes := s.Availability.Nodes
 	if !s.isPlaced() && !slices.ContainsFunc(nodes, func(n node.Reachability) bool { return n.Zone != "" }) {
 		return nil
@@ -95,9 +93,6 @@ func (s *clusterStatus) heldBy(id string) []uint32 {
 // printChanges prints the number of copies, the moves in progress, and everything that waits.
 func (s *clusterStatus) printChanges(env *shell.Env) {
 	a := s.Availability
-	if a == nil {
-		return
-	}
 	if a.Copies != 0 {
 		env.Line("The cluster keeps %d copies of each stream.", a.Copies)
 	}
@@ -162,10 +157,10 @@ func describeStreamMove(m *record.MoveStatus) string {
 	}
 	if m.From == m.To {
 		return fmt.Sprintf("Restoring %s of account %q into group %d: %s, %d%% of %s",
-			streams, m.Account, m.To, m.Phase, m.Percent, natsclient.Size(m.Load.Bytes))
+			streams, m.Account, m.To, m.Phase, m.Percent, humanize.IBytes(m.Load.Bytes))
 	}
 	return fmt.Sprintf("Moving %s of account %q from group %d to group %d: %s, %d%% of %s",
-		streams, m.Account, m.From, m.To, m.Phase, m.Percent, natsclient.Size(m.Load.Bytes))
+		streams, m.Account, m.From, m.To, m.Phase, m.Percent, humanize.IBytes(m.Load.Bytes))
 }
 
-func formatSize(bytes int64) string { return natsclient.Size(uint64(max(bytes, 0))) }
+func formatSize(bytes int64) string { return humanize.IBytes(uint64(max(bytes, 0))) }

@@ -13,8 +13,7 @@ import (
 
 // clusterStatus is the result of cluster status, and its output with --json.
 type clusterStatus struct {
-	// Availability is nil if the node runs a version without /availability.
-	Availability *node.Availability   `json:"availability,omitempty"`
+	Availability node.Availability    `json:"availability"`
 	Groups       []replication.Status `json:"groups"`
 	Ready        node.Health          `json:"ready"`
 	Health       node.Health          `json:"health"`
@@ -29,10 +28,10 @@ func (c *StatusCmd) Run(env *shell.Env) error {
 	if err := c.Client.Get(env.Context, "/readyz", &s.Ready); err != nil {
 		return err
 	}
-	if err := c.Client.Get(env.Context, "/availability", &s.Availability); err != nil && !isUnknownRoute(err) {
+	if err := c.Client.Get(env.Context, "/availability", &s.Availability); err != nil {
 		return err
 	}
-	if err := c.Client.Get(env.Context, "/healthz", &s.Health); err != nil && !isUnknownRoute(err) {
+	if err := c.Client.Get(env.Context, "/healthz", &s.Health); err != nil {
 		return err
 	}
 	printed, err := c.Client.Print(env, s)
@@ -88,9 +87,6 @@ func (s *clusterStatus) print(env *shell.Env, admin string) error {
 
 // printLowDisks names the nodes that are low on disk space, and the groups that reject publishes as a result.
 func (s *clusterStatus) printLowDisks(env *shell.Env) {
-	if s.Availability == nil {
-		return
-	}
 	low := 0
 	for _, n := range s.Availability.Nodes {
 		if !n.LowDisk {
@@ -142,15 +138,13 @@ func (s *clusterStatus) describeMember(m replication.Member) string {
 	if !m.Voter {
 		marks = append(marks, "non-voter")
 	}
-	if s.Availability != nil {
-		for _, n := range s.Availability.Nodes {
-			switch {
-			case n.ID != m.Node:
-			case !n.Reachable:
-				marks = append(marks, "unreachable")
-			case n.Stopping:
-				marks = append(marks, "stopping")
-			}
+	for _, n := range s.Availability.Nodes {
+		switch {
+		case n.ID != m.Node:
+		case !n.Reachable:
+			marks = append(marks, "unreachable")
+		case n.Stopping:
+			marks = append(marks, "stopping")
 		}
 	}
 	if len(marks) == 0 {
@@ -160,11 +154,7 @@ func (s *clusterStatus) describeMember(m replication.Member) string {
 }
 
 func (s *clusterStatus) printAvailability(env *shell.Env) {
-	a := s.Availability
-	if a == nil {
-		env.Line("This node's version does not report which nodes are reachable.")
-		return
-	}
+	a := &s.Availability
 	var unreachable []string
 	for _, n := range a.Nodes {
 		if !n.Reachable {

@@ -56,10 +56,7 @@ func (c *VerifyCmd) followVerification(env *shell.Env, query url.Values) (result
 	}
 	defer func() { _ = resp.Body.Close() }() // the last report shows that the reply is complete
 	if resp.StatusCode != http.StatusOK {
-		if err := ReplyError(resp); !isUnknownRoute(err) {
-			return nil, err
-		}
-		return nil, errors.New("the node's version cannot verify replicas; upgrade every node to 0.8.0 or later")
+		return nil, ReplyError(resp)
 	}
 	var shown time.Time
 	for reports := json.NewDecoder(resp.Body); ; {

@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -159,7 +161,7 @@ func (p *edit) updateStream(c *client, have *jsapi.StreamInfo, want *jsapi.Strea
 		have.TimeStamp.Sub(have.State.FirstTime) > want.MaxAge
 	full := exceeds(have.State.Msgs, have.Config.MaxMsgs, want.MaxMsgs) ||
 		exceeds(have.State.Bytes, have.Config.MaxBytes, want.MaxBytes)
-	stored := fmt.Sprintf("%s (%s) in %s", count(have.State.Msgs, noun(have)), natsclient.Size(have.State.Bytes), want.Name)
+	stored := fmt.Sprintf("%s (%s) in %s", count(have.State.Msgs, noun(have)), humanize.IBytes(have.State.Bytes), want.Name)
 	discardsOld := full && want.Discard == jsapi.DiscardOld
 	switch {
 	case expires || discardsOld:

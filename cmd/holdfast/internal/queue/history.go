@@ -3,10 +3,8 @@ package queue
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -67,9 +65,6 @@ func (s *historySettings) plan(
 	} else {
 		plan.add(want.Name, []change{{"--history", "missing", "created"}}, func(ctx context.Context) error {
 			_, err := c.createStream(ctx, want)
-			if e, ok := errors.AsType[*jsapi.Error](err); ok && strings.Contains(e.Description, "unknown key") {
-				return errors.New("the server's release is too old for a history; upgrade every node")
-			}
 			return err
 		})
 	}

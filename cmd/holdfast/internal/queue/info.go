@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -227,7 +229,7 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 		return c.Print(s, func(w io.Writer) {
 			s.describe(w)
 			if s.OutputBytes > 0 {
-				line(w, "Output of jobs\t%s", natsclient.Size(s.OutputBytes))
+				line(w, "Output of jobs\t%s", humanize.IBytes(s.OutputBytes))
 			}
 			describeQuota(w, &notes)
 			if last := s.LastRejection; last != nil {
@@ -238,7 +240,7 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 	})
 }
 
-// tenantMaxJobs returns 0 also if an old server or the user's permissions hide the setting.
+// tenantMaxJobs returns 0 also if the user's permissions hide the setting.
 func (c *client) tenantMaxJobs(ctx context.Context, s *summary) (maxJobs int) {
 	_ = c.IfPermitted(ctx, func(ctx context.Context) error {
 		list, err := c.Jobs.ListTenants(ctx, s.Name, "", 1)
@@ -262,7 +264,7 @@ func (c *client) describeConsumers(w io.Writer, s *summary) {
 // describeQuota also prints the queue's warnings, which concern its quota.
 func describeQuota(w io.Writer, notes *jsapi.StreamNotes) {
 	if q := notes.Quota; q != nil {
-		line(w, "Quota\t%s of %s used (%s)", natsclient.Size(uint64(q.Used)), natsclient.Size(uint64(q.Limit)), q.Setting)
+		line(w, "Quota\t%s of %s used (%s)", humanize.IBytes(uint64(q.Used)), humanize.IBytes(uint64(q.Limit)), q.Setting)
 	}
 	for _, warning := range notes.Warnings {
 		line(w, "Warning\t%s", warning)
@@ -273,7 +275,7 @@ func (s *summary) describe(w io.Writer) {
 	cfg, settings := s.Config, s.Config.JobQueue()
 	line(w, "Queue\t%s", s.Name)
 	line(w, "Subjects\t%s", strings.Join(s.Subjects, ", "))
-	line(w, "Stored\t%s, %s", count(s.Stored, "message"), natsclient.Size(s.Bytes))
+	line(w, "Stored\t%s, %s", count(s.Stored, "message"), humanize.IBytes(s.Bytes))
 	line(w, "Limits\tmessages %s, bytes %s, discard %s", limit(cfg.MaxMsgs), sizeLimit(cfg.MaxBytes), cfg.Discard)
 	if s.TenantMaxJobs > 0 {
 		line(w, "Tenant max jobs\t%d", s.TenantMaxJobs)
@@ -385,7 +387,7 @@ func describeConsumer(w io.Writer, info *jsapi.ConsumerInfo) {
 // warnings returns the server's warnings about a consumer, and one for each limit that keeps workers idle.
 func warnings(info *jsapi.ConsumerInfo) []string {
 	cfg, n := orZero(info.Config), orZero(info.Holdfast)
-	all := n.Warnings.List()
+	all := slices.Clone(n.Warnings)
 	if cfg.MaxWaiting > 0 && info.NumWaiting >= cfg.MaxWaiting {
 		all = append(all, `No more workers can wait for a job; raise the limit with "holdfast queue edit --max-waiting".`)
 	}

@@ -17,7 +17,7 @@ func (c *client) configure(ctx context.Context, queue string, changes map[string
 }
 
 // merge has the server merge changes into a queue's settings, so that concurrent changes survive. It reports false if
-// the whole configuration must be replaced instead, because of the setting, an old server or the user's permissions.
+// the whole configuration must be replaced instead, because of the setting or the user's permissions.
 func (c *client) merge(ctx context.Context, queue string, changes map[string]any) (merged bool, err error) {
 	err = c.IfPermitted(ctx, func(ctx context.Context) error {
 		_, err := c.configure(ctx, queue, changes)

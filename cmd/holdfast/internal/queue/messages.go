@@ -13,6 +13,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -128,7 +130,7 @@ func (s *selection) describe(w io.Writer, noun string, messages []*message, more
 			line(w, "  (no payload)")
 		case len(m.Data) > previewBytes && len(s.Seq) == 0:
 			line(w, "  %s... (%s; --seq %d shows all)",
-				string(m.Data[:previewBytes]), natsclient.Size(uint64(m.size)), m.Seq)
+				string(m.Data[:previewBytes]), humanize.IBytes(uint64(m.size)), m.Seq)
 		default:
 			line(w, "  %s", string(m.Data))
 		}

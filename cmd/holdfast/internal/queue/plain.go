@@ -4,7 +4,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/dustin/go-humanize"
+
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -27,7 +28,7 @@ func (c *client) printPlainStream(info *jsapi.StreamInfo) error {
 	return c.Print(s, func(w io.Writer) {
 		line(w, "Stream\t%s is not a job queue, and an existing stream cannot become one", s.Name)
 		line(w, "Subjects\t%s", strings.Join(s.Subjects, ", "))
-		line(w, "Stored\t%s, %s", count(s.Stored, "message"), natsclient.Size(s.Bytes))
+		line(w, "Stored\t%s, %s", count(s.Stored, "message"), humanize.IBytes(s.Bytes))
 		line(w, "Job headers\tstored but ignored: no delays, priorities, keys, unique names or tenants")
 		line(w, "Dead letters\tnone are kept")
 		for _, warning := range orZero(info.Holdfast).Warnings {

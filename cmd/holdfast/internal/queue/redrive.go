@@ -285,18 +285,15 @@ func (r *redriveCmd) sendChecked(ctx context.Context, c *client, letters *jsapi.
 func (r *redriveCmd) send(ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64) (redriven, error) {
 	req := r.Redrive.NewRequest()
 	req.Forget = r.stepNames()
-	req.RedriveRequest = jsapi.RedriveRequest{
-		Filter: r.Filter, Seq: seq, Limit: uint64(orZero(r.Limit)), Restart: r.Restart, Force: r.Force,
-	}
-	return jobclient.SendRedrive(req, func(req jobclient.RedriveRequest) (redriven, error) {
-		return r.await(ctx, c, letters, &req)
-	})
+	req.Filter, req.Seq, req.Limit = r.Filter, seq, uint64(orZero(r.Limit))
+	req.Restart, req.Force = r.Restart, r.Force
+	return r.await(ctx, c, letters, &req)
 }
 
 // await sends a request, and waits for its result for as long as letters leave the dead-letter stream. After a
 // leader change the server may first reply 10008, and then with the result if the new leader continues the work.
 func (r *redriveCmd) await(
-	ctx context.Context, c *client, letters *jsapi.StreamInfo, req *jobclient.RedriveRequest,
+	ctx context.Context, c *client, letters *jsapi.StreamInfo, req *jsapi.RedriveRequest,
 ) (result redriven, err error) {
 	subject := c.Subject(jsapi.VerbStreamRedrive, r.Name)
 	body, err := json.Marshal(req)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 )
 
@@ -28,7 +30,7 @@ func sizeLimit(bytes int64) string {
 	if bytes <= 0 {
 		return unlimited
 	}
-	return natsclient.Size(uint64(bytes))
+	return humanize.IBytes(uint64(bytes))
 }
 
 // exactSize returns a limit in the largest unit that divides it, as --max-bytes takes it.

@@ -37,15 +37,15 @@ type Secrets []string
 func LoadSecrets(file string) (Secrets, error) {
 	source, text := SecretVariable, os.Getenv(SecretVariable)
 	if file != "" {
-		data, err := smallfile.Read(file)
+		lines, err := smallfile.ReadSecrets(file)
 		if err != nil {
 			return nil, fmt.Errorf("--link-secret-file: %w", err)
 		}
-		source, text = "--link-secret-file", string(data)
+		source, text = "--link-secret-file", strings.Join(lines, " ")
 	} else if text == "" {
 		return nil, nil
 	}
-	secrets := strings.Fields(strings.TrimPrefix(text, "\ufeff"))
+	secrets := strings.Fields(text)
 	isShort := func(secret string) bool { return len(secret) < minSecretLength }
 	if len(secrets) == 0 || len(secrets) > 2 || slices.ContainsFunc(secrets, isShort) {
 		return nil, fmt.Errorf(`%s must hold one or two secrets of at least %d characters; `+

@@ -5,12 +5,13 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/smallfile"
 )
 
 // SecretVariable may hold the secret that signs requests. There is no such flag, because other users can see flags.
@@ -28,16 +29,16 @@ type signer [][]byte
 func loadSigner(file string) (signer, error) {
 	source, text := SecretVariable, os.Getenv(SecretVariable)
 	if file != "" {
-		data, err := readSecretFile(file)
+		lines, err := smallfile.ReadSecrets(file)
 		if err != nil {
 			return nil, fmt.Errorf("--secret-file: %w", err)
 		}
-		source, text = "--secret-file", string(data)
+		source, text = "--secret-file", strings.Join(lines, " ")
 	}
 	malformed := fmt.Errorf(`%s: give at least %d bytes in base64, with or without the prefix whsec_; `+
 		`"holdfast secret new" prints such a secret`, source, minKeyBytes)
 	var keys signer
-	for secret := range strings.FieldsSeq(strings.TrimPrefix(text, "\ufeff")) {
+	for secret := range strings.FieldsSeq(text) {
 		key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.TrimPrefix(secret, "whsec_"), "="))
 		if err != nil || len(key) < minKeyBytes {
 			return nil, malformed
@@ -49,15 +50,6 @@ func loadSigner(file string) (signer, error) {
 		return nil, malformed
 	}
 	return keys, nil
-}
-
-func readSecretFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }() // only read
-	return io.ReadAll(io.LimitReader(f, maxSecretFile+1))
 }
 
 // sign sets the headers Webhook-Id, Webhook-Timestamp and, if there is a key, Webhook-Signature.

@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"io"
-	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -20,8 +19,6 @@ type Source struct {
 	cfg  *config.Settings
 	host *replication.Host
 	view *cluster.View
-
-	lastSent atomic.Int64 // see RecordSuccess
 }
 
 // Start returns the source of a node, and serves the calls of all sources until tasks end. diskStatus describes the disk of

@@ -140,7 +140,7 @@ func (v *View) awaitApplied(ctx context.Context, g *replication.Group, index uin
 		return err
 	}
 	if leader, _ := g.Leader(); leader != "" {
-		// If the call fails, as it does on an older release, the commit index still comes in time.
+		// If the call fails, the commit index still comes in time.
 		_, _ = v.Host.Transport().Call(ctx, leader, g.ID(), CallSendCommit, nil)
 	}
 	return g.WaitApplied(ctx, index)

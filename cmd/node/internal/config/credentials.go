@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"unicode"
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/smallfile"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/secret"
 )
 
@@ -34,20 +34,19 @@ func ReadSecrets(c *Config) ([]string, error) {
 	case c.ClusterSecretFile != "" && c.ClusterSecret != "":
 		return nil, NewError(SecretFlag, "is set, and so is "+secretVariable, "give only one of them")
 	case c.ClusterSecret != "":
-		secrets, err := secret.Parse(strings.ReplaceAll(c.ClusterSecret, ",", "\n"))
-		if err != nil {
+		secrets := smallfile.SplitSecrets(strings.ReplaceAll(c.ClusterSecret, ",", "\n"))
+		if err := secret.Check(secrets); err != nil {
 			return nil, NewError(secretVariable, err.Error(), generate+", or two separated by a comma to rotate")
 		}
 		return secrets, nil
 	case c.ClusterSecretFile == "":
 		return nil, nil
 	}
-	text, err := readCredentialFile(SecretFlag, c.ClusterSecretFile)
+	secrets, err := readCredentialFile(SecretFlag, c.ClusterSecretFile)
 	if err != nil {
 		return nil, err
 	}
-	secrets, err := secret.Parse(text)
-	if err != nil {
+	if err := secret.Check(secrets); err != nil {
 		problem := c.ClusterSecretFile + ": " + err.Error()
 		return nil, NewError(SecretFlag, problem, generate+", with a second secret on its own line to rotate")
 	}
@@ -65,11 +64,10 @@ func ReadToken(flag, path string) (string, error) {
 	if path == "" {
 		return "", nil
 	}
-	text, err := readCredentialFile(flag, path)
+	lines, err := readCredentialFile(flag, path)
 	if err != nil {
 		return "", err
 	}
-	lines := slices.DeleteFunc(secret.Lines(text), func(line string) bool { return line == "" })
 	token := strings.Join(lines, "")
 	var problem string
 	switch {
@@ -87,15 +85,15 @@ func ReadToken(flag, path string) (string, error) {
 }
 
 // readCredentialFile reads the file that flag names.
-func readCredentialFile(flag, path string) (string, error) {
-	text, err := secret.ReadFile(path)
+func readCredentialFile(flag, path string) ([]string, error) {
+	secrets, err := smallfile.ReadSecrets(path)
 	if err == nil {
-		return text, nil
+		return secrets, nil
 	}
 	if errors.Is(err, os.ErrNotExist) && mayBeCredential(path) {
 		path = "the file"
 	}
-	return "", NewError(flag, "cannot read "+path+": "+err.Error(), "give the path of a readable file")
+	return nil, NewError(flag, "cannot read "+path+": "+err.Error(), "give the path of a readable file")
 }
 
 // mayBeCredential reports whether a value that names no file could be the credential itself, given by mistake.

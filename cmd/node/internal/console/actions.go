@@ -126,7 +126,7 @@ var errAwaitsParent = errors.New("the parent has handled the failure")
 
 // performCall makes a call, and adds its result to done.
 func (a *api) performCall(ctx context.Context, t target, c apiCall, done *outcome) error {
-	if request, ok := c.request.(jobclient.RedriveRequest); ok {
+	if request, ok := c.request.(jsapi.RedriveRequest); ok {
 		reply, err := a.client(t.Account).Redrive(ctx, t.Stream, request)
 		if c.awaitsParent && reply.SkippedFor.Handled > 0 {
 			return errAwaitsParent
@@ -183,9 +183,10 @@ func readAction(r *http.Request, limit int64, act interface{ check() error }) er
 	return act.check()
 }
 
-func (act *action) redriveRequest() (request jobclient.RedriveRequest) {
-	request.RedriveRequest = jsapi.RedriveRequest{Seq: act.Seq, Filter: act.Filter, Restart: act.Restart, Force: act.Force}
-	request.RetryFailed, request.Relatives = act.RetryFailed, act.Relatives
+func (act *action) redriveRequest() jsapi.RedriveRequest {
+	request := jobclient.NewRedriveRequest(act.Relatives)
+	request.Seq, request.Filter = act.Seq, act.Filter
+	request.Restart, request.Force, request.RetryFailed = act.Restart, act.Force, act.RetryFailed
 	if act.Forget != "" {
 		request.Forget = []string{act.Forget}
 	}

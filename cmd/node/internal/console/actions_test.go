@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -37,9 +36,9 @@ func TestCancelIncludesChildrenOnlyOnRequestAndCountsThoseItLeaves(t *testing.T)
 func TestRedriveOfASelectionKeepsTheWarningsThatStillApply(t *testing.T) {
 	t.Parallel()
 	f := &fakeBackend{request: func(body []byte) (any, error) {
-		var request jobclient.RedriveRequest
+		var request jsapi.RedriveRequest
 		err := json.Unmarshal(body, &request)
-		reply := jobclient.RedriveReply{RedriveResponse: jsapi.RedriveResponse{Already: *request.Relatives}}
+		reply := jsapi.RedriveResponse{Already: *request.Relatives}
 		if request.Seq == 1 {
 			reply.Warnings = []jsapi.RedriveWarning{{Text: "parent", Letter: 2}, {Text: "grandparent", Letter: 3}}
 		}
@@ -55,7 +54,7 @@ func TestRetryOfASelectionDoesNotCountAChildThatItsParentBringsBack(t *testing.T
 	t.Parallel()
 	var parentMoved bool
 	f := &fakeBackend{request: func(body []byte) (any, error) {
-		var request jobclient.RedriveRequest
+		var request jsapi.RedriveRequest
 		switch err := json.Unmarshal(body, &request); {
 		case request.Seq == 2 && request.RetryFailed:
 			parentMoved = true

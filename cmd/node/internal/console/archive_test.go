@@ -78,25 +78,6 @@ func TestDeadLettersAreSearchedNewestFirst(t *testing.T) {
 	}
 }
 
-func TestGroupIDOfAnEarlierReleaseSelectsItsLetters(t *testing.T) {
-	t.Parallel()
-	f := deadLetters()
-	f.report.Streams[1].State.LastSeq = 2
-	var letters []jsapi.StoredMsg
-	for i, text := range []string{"HTTP 503", "refused"} {
-		header := fmt.Sprintf("NATS/1.0\r\n%s: term\r\n%s: %s\r\n\r\n", jsapi.HdrDeadReason, jsapi.HdrDeadDetail, text)
-		letters = append(letters, jsapi.StoredMsg{
-			Sequence: uint64(i + 1), Subject: "q.t", Header: []byte(header), Time: f.report.Now,
-		})
-	}
-	serveMessages(f, letters)
-	const printedByRelease = "42e8b8f63a9b"
-	page := ask[messagePage](t, f, http.MethodGet, "letters?account=A&stream=Q&group="+printedByRelease, "")
-	if len(page.Messages) != 1 || page.Messages[0].Seq != 1 {
-		t.Errorf("got %+v, want the first letter", page.Messages)
-	}
-}
-
 func TestDeadLettersAreGroupedByReason(t *testing.T) {
 	t.Parallel()
 	want := reasonList{Seqs: []string{"44", "34", "24", "14", "4"}, Groups: []reasonGroup{
@@ -160,25 +141,6 @@ func TestActionOnASelection(t *testing.T) {
 		if got := ask[map[string]any](t, f, http.MethodPost, "redrive", body(seqs)); got["error"] == nil || calls > 0 {
 			t.Errorf("%.20s: %v after %d calls", seqs, got, calls)
 		}
-	}
-}
-
-func TestJobsAreListedAsMessagesBelowTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	f := &fakeBackend{}
-	serveMessages(f, []jsapi.StoredMsg{{Sequence: 7, Subject: "q"}})
-	get := f.request
-	f.request = func(body []byte) (any, error) {
-		if strings.Contains(string(body), `"limit"`) {
-			return jsapi.Response{Error: jsapi.WithText(jsapi.CodeBadRequest, "needs feature level 7")}, nil
-		}
-		return get(body)
-	}
-	if page := ask[messagePage](t, f, http.MethodGet, "jobs?account=A&stream=Q", ""); len(page.Messages) != 1 {
-		t.Errorf("all jobs: %+v", page)
-	}
-	if got := ask[map[string]string](t, f, http.MethodGet, "jobs?account=A&stream=Q&state=ready", ""); !strings.Contains(got["error"], "level 7") {
-		t.Errorf("ready jobs: %v", got)
 	}
 }
 

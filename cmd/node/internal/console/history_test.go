@@ -76,7 +76,7 @@ func TestRowsCarryWarnings(t *testing.T) {
 	f.add("X", "A", 0, nil)
 	f.report.Streams[0].Notes = &jsapi.StreamNotes{Warnings: []string{"Ignored."}}
 	f.report.Streams[0].Consumers = []ingress.ConsumerReport{
-		{ConsumerInfo: jsapi.ConsumerInfo{Name: "w", Holdfast: &jsapi.JobCounts{Warnings: "Prefetch less."}}},
+		{ConsumerInfo: jsapi.ConsumerInfo{Name: "w", Holdfast: &jsapi.JobCounts{Warnings: []string{"Prefetch less."}}}},
 	}
 	got := ask[queueList](t, f, http.MethodGet, "queues", "").Queues[0].Warnings
 	if diff := cmp.Diff([]string{"Ignored.", "Consumer w: Prefetch less."}, got); diff != "" {

@@ -86,7 +86,7 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 		Seq: info.Seq, Subject: j.Subject, Time: info.Published, Headers: [][2]string{},
 		content: newContent(info.Data, textBytes-utf8Slack), Schedule: info.State == jsapi.JobSchedule, Job: j,
 	}
-	if len(info.Data) > 0 { // the list of an older leader has no payloads
+	if len(info.Data) > 0 {
 		p.Size = info.Size
 	}
 	if n := len(info.Errors); n > 0 {
@@ -195,9 +195,6 @@ func (a *api) listJobs(ctx context.Context, q url.Values) (any, error) {
 		return nil, err
 	}
 	found, next, err := a.readJobPage(ctx, s)
-	if jsapi.IsCode(err, jsapi.CodeBadRequest) && s.job+s.key+s.tenant+s.batch+s.after+s.text+string(s.state) == "" {
-		return a.listMessages(ctx, q) // during an upgrade, the cluster has no JOB requests yet
-	}
 	if err != nil {
 		return nil, err
 	}

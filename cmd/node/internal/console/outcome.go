@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -40,7 +39,7 @@ type warning struct {
 }
 
 // addRedrive adds the reply to the redrive of a letter, or with 0 of all.
-func (o *outcome) addRedrive(letter uint64, reply *jobclient.RedriveReply) {
+func (o *outcome) addRedrive(letter uint64, reply *jsapi.RedriveResponse) {
 	o.Redriven += reply.Redriven
 	o.Skipped += reply.Skipped
 	o.Relatives += reply.Relatives

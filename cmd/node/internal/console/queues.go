@@ -221,7 +221,7 @@ func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 			r.Paused++
 		}
 		if c.Holdfast != nil && len(r.Warnings) < maxWarnings {
-			for _, warning := range c.Holdfast.Warnings.List() {
+			for _, warning := range c.Holdfast.Warnings {
 				r.Warnings = append(r.Warnings, "Consumer "+c.Name+": "+warning)
 			}
 		}

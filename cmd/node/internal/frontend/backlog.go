@@ -68,7 +68,7 @@ func (m *backlogMeter) measureBacklog(ctx context.Context) (window int, slow map
 	return all.Window, all.Slow
 }
 
-// fetchBacklog returns a node's backlog, or zero if it does not reply, like an earlier release. Its max_pending then
+// fetchBacklog returns a node's backlog, or zero if it does not reply. Its max_pending then
 // applies.
 func (m *backlogMeter) fetchBacklog(ctx context.Context, id string) hub.Backlog {
 	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)

@@ -85,7 +85,6 @@ func (t *Transfers) findBetterRouted(ctx context.Context) map[uint32]string {
 func (t *Transfers) servesMoreNodes(ctx context.Context, id string, routed []string) bool {
 	ctx, cancel := context.WithTimeout(ctx, routeCheckInterval)
 	defer cancel()
-	// An earlier release rejects the call. It would transfer the groups back for balance.
 	reply, err := t.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallRoutes, nil)
 	var theirs []string
 	if err != nil || json.Unmarshal(reply, &theirs) != nil {

@@ -111,7 +111,6 @@ func (t *Transfers) AttachedAmong(ctx context.Context, ids []string) []string {
 	var wg sync.WaitGroup
 	for i, id := range ids {
 		wg.Go(func() {
-			// An earlier release rejects the call. It would not transfer the groups back if it were detached too.
 			reply, _ := t.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallAttached, nil)
 			if string(reply) == "true" {
 				out[i] = id

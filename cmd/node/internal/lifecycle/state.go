@@ -192,10 +192,7 @@ func (m *Member) AnnouncePhase(ctx context.Context) {
 	var calls sync.WaitGroup
 	for id := range ids {
 		calls.Go(func() {
-			reply, err := m.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallPhase, []byte(phase))
-			if cluster.LacksCall(err) { // an older version, which is up
-				reply = []byte(phaseRunning)
-			}
+			reply, _ := m.host.Transport().Call(ctx, id, replication.Metadata, cluster.CallPhase, []byte(phase))
 			r.recordFirst(id, string(reply), time.Now())
 		})
 	}

@@ -21,9 +21,6 @@ const (
 	pollEvery = 50 * time.Millisecond
 )
 
-// ErrUnsupported is the error of Source.Call if the other node rejects the call.
-var ErrUnsupported = errors.New("it rejected the request; if it runs an older release, upgrade it")
-
 // Local is the node's own ingress.Server.
 type Local interface {
 	Report(ctx context.Context, group uint32, q ingress.ReportQuery) (*ingress.GroupReport, error)

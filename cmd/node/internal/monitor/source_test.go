@@ -100,10 +100,7 @@ func TestReportNamesWhatIsMissing(t *testing.T) {
 	}
 	for want, change := range map[string]func(*Source){
 		"group 2 has no leader": func(s *Source) { s.Leader = func(g uint32) string { return map[uint32]string{1: "n1"}[g] } },
-		"older release": func(s *Source) {
-			s.Call = func(context.Context, string, uint32, []byte) ([]byte, error) { return nil, ErrUnsupported }
-		},
-		"no report from n2": func(s *Source) { s.Call = hang },
+		"no report from n2":     func(s *Source) { s.Call = hang },
 		"": func(s *Source) { // n1 replaces a leader that has stopped replying
 			elected := time.Now().Add(2 * time.Second)
 			s.Call, s.Leader = hang, func(g uint32) string {

@@ -16,6 +16,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/smallfile"
 )
 
 const (
@@ -131,11 +133,11 @@ func parseFile(t *testing.T, text string) ([]string, error) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	text, err := ReadFile(path)
+	secrets, err := smallfile.ReadSecrets(path)
 	if err != nil {
 		return nil, err
 	}
-	return Parse(text)
+	return secrets, Check(secrets)
 }
 
 func TestSecurityFilesAreReadAsEditorsSaveThem(t *testing.T) {
@@ -162,10 +164,10 @@ func TestSecurityInvalidFilesAreRejectedWithoutEcho(t *testing.T) {
 	for text, want := range map[string]string{
 		"\n":                              "no secret",
 		secretA[1:]:                       "31 characters",
-		secretA + " " + secretB:           "line 1 contains a blank",
-		secretA + "\n" + secretA + "\xff": "line 2",
+		secretA + " " + secretB:           "secret 1 contains a blank",
+		secretA + "\n" + secretA + "\xff": "secret 2",
 		strings.Repeat(secretA+"\n", 3):   "3 secrets",
-		strings.Repeat("a", MaxFile+1):    "larger than",
+		strings.Repeat("a", 17<<20):       "larger than",
 	} {
 		_, err := parseFile(t, text)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "aaaa") {

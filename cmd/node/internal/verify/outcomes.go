@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Key is the row of the metadata group that has the Outcomes, in JSON. Earlier releases ignore it.
+// Key is the row of the metadata group that has the Outcomes, in JSON.
 const Key = "verified"
 
 // Outcomes has the outcome of the latest verification of each group.

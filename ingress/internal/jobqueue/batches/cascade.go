@@ -9,7 +9,7 @@ import (
 // A cascade cancels the descendants of a job that has ended, its root, and notifies the owner when none of them can run
 // any more. Its row counts its unfinished tasks, and the leases of descendants that have left the queue. It visits each
 // batch once, including those that were cancelled before, because their members may still have leases. A batch without
-// pending members is not marked as cancelled, so its dead letters can still be redriven. This needs feature level 13.
+// pending members is not marked as cancelled, so its dead letters can still be redriven.
 //
 // A cascade with a keeper, from level 14, marks no batch as cancelled and leaves stand-ins alone, because the owner keeps
 // its jobs for a redrive of that dead job.

@@ -6,7 +6,7 @@ import (
 )
 
 // A batch is handled once its parent has acted on its failures, or has a failure job. A member that ran after that would
-// contradict the parent, so redrives skip the dead ones and their descendants. This needs feature level 12.
+// contradict the parent, so redrives skip the dead ones and their descendants.
 
 // CanAct reports whether a batch still has the outcome that its parent has seen: no member was redriven or skipped since.
 func (s *Set) CanAct(name jobs.Name, failed uint64) bool {

@@ -58,7 +58,6 @@ func newSet() (*Set, *memRows) {
 	rows := &memRows{values: map[string][]byte{}}
 	s := New(Env{
 		Rows: rows, BatchEnded: func(jobs.Name) {}, HasLetter: func(uint64) bool { return false },
-		Require: func(string) *jsapi.Error { return nil },
 	})
 	s.Keep, s.Max = time.Minute, 6
 	return s, rows

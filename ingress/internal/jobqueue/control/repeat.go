@@ -7,7 +7,7 @@ import (
 )
 
 // hdrRequestID lets a client repeat a request whose reply was lost. The repeat succeeds and changes nothing, also after the
-// job has ended. It is a header because older servers reject an unknown field, but ignore a header.
+// job has ended.
 const hdrRequestID = "X-Holdfast-Request-Id"
 
 // A job remembers a request under its ID after one of these prefixes, which set it apart from the IDs of messages.

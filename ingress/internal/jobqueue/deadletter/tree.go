@@ -316,7 +316,7 @@ func (t *tree) visitBranch(s *step, f *frame, p progress) {
 			seq = 0
 		}
 		f.nextMember = following(seq)
-		entersStored := t.how.withDead && f.needs(b, set)
+		entersStored := !t.how.alone && f.needs(b, set)
 		if !entersStored || !t.enterStored(s, seq) {
 			t.enterKept(s, seq, f)
 		}
@@ -365,7 +365,7 @@ func (t *tree) enterBranch(f *frame) {
 	}
 	failures := set.Failures(b.name)
 	seen := t.walk.entered[b.name] || (!t.moving && t.checked[b.name])
-	hasStored := b.children && t.how.withDead && failures.Pending > 0
+	hasStored := b.children && !t.how.alone && failures.Pending > 0
 	if seen || (failures.Count == 0 && !hasStored) {
 		f.open = f.open[1:]
 		return
@@ -387,11 +387,11 @@ func (t *tree) enterBranch(f *frame) {
 func (t *tree) examineFailures(f *frame, failures batches.Failures) {
 	switch {
 	case failures.Lost && f.open[0].children && !f.stored:
-		t.noteObstacle("the children of job %d were cancelled and not kept, as before feature level 14", f.seq)
+		t.noteObstacle("the children of job %d were cancelled and not kept, as releases before 0.7.0 did", f.seq)
 	case failures.Cancelled:
 		f.reason = "their batch was cancelled"
-	case !t.how.withDead:
-		f.reason = `the dead ones must be redriven too, which the request's "relatives" does from feature level 14`
+	case t.how.alone:
+		f.reason = `the dead ones must be redriven too, but the request has declined "relatives"`
 	default:
 		f.nextLetter = 1
 	}
@@ -445,7 +445,7 @@ func (t *tree) leave(s *step, p progress) *jsapi.Error {
 	for _, text := range replays.warnings {
 		p.warnOfReplay(text)
 	}
-	if f.how.restart && f.how.withDead {
+	if f.how.restart && !f.how.alone {
 		t.queue.jobs.Batches().AbandonChildren(job.Seq)
 	}
 	links := t.queue.jobs.Links(job)

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -20,7 +21,7 @@ func (q *queue) countChainRows() (rows int) {
 	return rows
 }
 
-func TestManyBlockedJobsShareRowsFromLevel11(t *testing.T) {
+func TestManyBlockedJobsShareRows(t *testing.T) {
 	t.Parallel()
 	const n = maxFind + 1600
 	q := newQueue(t, Config{})
@@ -30,11 +31,11 @@ func TestManyBlockedJobsShareRowsFromLevel11(t *testing.T) {
 		}
 		return q.countChainRows()
 	}
-	q.level10 = true
+	q.policy.cfg.shareBlocksFrom = math.MaxInt // as in releases before 0.4.0
 	if rows := fill(); rows != n-1 {
-		t.Fatalf("%d chain rows below level 11, want %d", rows, n-1)
+		t.Fatalf("%d chain rows without sharing, want %d", rows, n-1)
 	}
-	q.level10 = false
+	q.policy.cfg.shareBlocksFrom = 0
 	if added := fill() - (n - 1); added > n/10 {
 		t.Fatalf("%d jobs added %d chain rows", n, added)
 	}

@@ -5,28 +5,6 @@ import (
 	"time"
 )
 
-func TestUnpackedJobCostsFourWritesAndOneSeek(t *testing.T) {
-	t.Parallel()
-	const n = 500
-	q := newQueue(t, Config{})
-	q.level10 = true
-	c := q.measure(func() {
-		var batch []Delivery
-		for range n {
-			q.publish(Job{}, 0)
-		}
-		for range n {
-			batch = append(batch, q.fetch())
-		}
-		for _, d := range batch {
-			q.ack(d)
-		}
-	})
-	if c.writes > 4*n+4 || c.seeks > n || c.gets > 2 || c.tombstones > 0 {
-		t.Fatalf("%d jobs cost %+v", n, c)
-	}
-}
-
 func TestCostDoesNotGrowWithTheBacklog(t *testing.T) {
 	t.Parallel()
 	// cancelled leaves n tombstones between two jobs.

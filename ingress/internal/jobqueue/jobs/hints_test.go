@@ -12,16 +12,15 @@ func TestBatchIsHintedAsTwoRanges(t *testing.T) {
 	t.Parallel()
 	for n, want := range map[int]int{minHintedRows - 1: 0, minHintedRows: 2 * minHintedRows} {
 		q := newQueue(t, Config{})
-		q.level10 = true // one row for each job
 		q.measure(func() {
 			for range n + 1 {
-				q.publish(Job{}, 0)
+				q.publishUnpacked()
 			}
 			for range n {
 				q.ack(q.fetch())
 			}
 			q.fetch() // its lease stays
-			q.publish(Job{}, 0)
+			q.publishUnpacked()
 		})
 		if got := q.rows.hinted; got < want || got > want+minHintedRows || q.rows.misjudged > 0 {
 			t.Errorf("%d jobs: %d rows hinted, %d of them live, want %d", n, got, q.rows.misjudged, want)
@@ -33,11 +32,10 @@ func TestHintsNeverCoverALiveRow(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(testseed.Pick(t), 3))
 	q := newQueue(t, Config{})
-	q.level10 = true
 	var held []Delivery
 	for range 40 {
 		for range rng.IntN(6 * minHintedRows) {
-			q.publish(Job{}, time.Duration(rng.IntN(50)/49*rng.IntN(20))*time.Millisecond)
+			q.publish(Job{}, time.Nanosecond+time.Duration(rng.IntN(50)/49*rng.IntN(20))*time.Millisecond)
 		}
 		q.wait(time.Millisecond)
 		for range rng.IntN(6 * minHintedRows) {

@@ -58,7 +58,7 @@ func (l *packedList) accepts(e *entry) bool {
 	return !e.resumed && !e.delayed && (l.count == 0 || e.seq > l.lastSeq)
 }
 
-// addToPack adds a job to the end of a packed list that accepts it. It needs feature level 11.
+// addToPack adds a job to the end of a packed list that accepts it.
 func (rs *rowStore) addToPack(l *packedList, e *entry) {
 	key, pack := l.key(rs.keyBuf[:0], e.seq), rs.packBuf[:0]
 	if l.count == 0 {

@@ -26,14 +26,17 @@ func (q *queue) countPacks() (packs, single int) {
 	return packs, single
 }
 
-func TestReadyJobsShareRowsFromLevel11(t *testing.T) {
+func TestReadyJobsShareRows(t *testing.T) {
 	t.Parallel()
 	const n = 10*packSpan - 1
 	q := newQueue(t, Config{})
 	for _, wantPacks := range []int{0, 10} {
-		q.level10 = wantPacks == 0
 		for range n {
-			q.publish(Job{}, 0)
+			if wantPacks == 0 {
+				q.publishUnpacked()
+			} else {
+				q.publish(Job{}, 0)
+			}
 		}
 		if packs, single := q.countPacks(); packs < wantPacks || packs > wantPacks*11/10 || single != n {
 			t.Fatalf("%d packs and %d single entries, want about %d and %d", packs, single, wantPacks, n)
@@ -61,8 +64,7 @@ func TestLongLaneKeepsItsOrderAcrossPacks(t *testing.T) {
 	q := newQueue(t, Config{})
 	var want []uint64
 	for range 20 * packSpan {
-		q.level10 = rng.IntN(10) == 0
-		want = append(want, q.publish(Job{}, 0))
+		want = append(want, q.publish(Job{}, time.Duration(rng.IntN(10)/9))) // a delayed job is not packed
 		q.wait(time.Microsecond)
 	}
 	for len(want) > 0 {

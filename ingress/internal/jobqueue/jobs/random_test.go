@@ -54,9 +54,7 @@ func TestRandomOperationsMatchTheModel(t *testing.T) {
 			r.tenants, r.ownLimits = pick(r.rng, 1, 3, 8), seed%4 != 0
 			r.configure()
 			r.seal()
-			upgradeAt := pick(r.rng, 0, 0, 300, 1000)
-			for i := range 1000 {
-				r.level10 = i < upgradeAt && r.workers == nil
+			for range 1000 {
 				r.step()
 				r.check()
 			}

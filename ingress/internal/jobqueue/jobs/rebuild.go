@@ -9,7 +9,7 @@ import (
 )
 
 // A Rebuild replaces an inconsistent index, in bounded steps. The consumer delivers nothing meanwhile, but its leases
-// continue, and the owner may call every method of the Scheduler. It needs feature level 13.
+// continue, and the owner may call every method of the Scheduler.
 //
 // Most of an index can be derived from the stored jobs. The exception is the entries of the jobs that have run, moved or
 // died, which are in the job rows and the chains. A Rebuild therefore has two phases:

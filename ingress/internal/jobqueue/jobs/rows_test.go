@@ -137,18 +137,12 @@ type queue struct {
 type surroundings struct {
 	heldByPeer map[Name]bool
 	outage     int64 // when the last one was
-	level5     bool
-	level10    bool
 	limits     map[Name]TenantLimits
 }
 
 func (o *surroundings) KeyHeld(key Name, _ uint64) bool { return o.heldByPeer[key] }
 func (o *surroundings) KeyReleased(Name)                {}
-func (o *surroundings) SupportsSharedKeys() bool        { return !o.level5 }
-func (o *surroundings) SupportsPackedRows() bool        { return !o.level5 && !o.level10 }
-
-func (o *surroundings) SupportsLostWorkers() bool { return o.SupportsPackedRows() }
-func (o *surroundings) WorkerName(any) string     { return "" }
+func (o *surroundings) WorkerName(any) string           { return "" }
 
 func (o *surroundings) Grace(due, heard, wait int64) (until, began int64) {
 	if heard < o.outage {
@@ -194,6 +188,13 @@ func (q *queue) failOver() {
 	q.t.Helper()
 	q.Flush()
 	q.reload()
+}
+
+// publishUnpacked adds a ready job that has an entry row of its own, because it was delayed.
+func (q *queue) publishUnpacked() uint64 {
+	seq := q.publish(Job{}, time.Nanosecond)
+	q.wait(time.Nanosecond)
+	return seq
 }
 
 func (q *queue) publish(job Job, delay time.Duration) uint64 {

@@ -122,28 +122,6 @@ func TestLeaseHoldsItsKeyAfterItsJobIsGone(t *testing.T) {
 	}
 }
 
-func TestRowsStayReadableByOlderNodesBelowLevel6(t *testing.T) {
-	t.Parallel()
-	q := newQueue(t, Config{RetryBase: time.Hour, RetryMax: time.Hour})
-	q.level5, q.heldByPeer = true, map[Name]bool{name(1): true}
-	q.publish(Job{Key: name(1)}, 0)
-	q.publish(Job{}, 0)
-	if q.Park(q.jobs[1]) || q.fetch().Seq != 1 {
-		t.Fatal("the job was parked")
-	}
-	q.Nak(q.fetch().Seq, 2, Backoff, q.now)
-	q.outage = q.now + int64(20*time.Second)
-	q.wait(40 * time.Second)
-	q.Configure(Config{RetryMax: time.Second})
-	q.Flush()
-	if flags := q.rows.values[string(q.Scheduler.rows.numberKey(kindLease, 1))]; len(flags) == 0 || flags[0] != 0 {
-		t.Errorf("the prolonged lease has the row %x", flags)
-	}
-	if _, stored := q.rows.values[string([]byte{kindReview})]; stored || !q.Reviewing() {
-		t.Errorf("review stored %t, running %t", stored, q.Reviewing())
-	}
-}
-
 func TestTermTextIsSafeForAHeader(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{

@@ -11,8 +11,10 @@ import (
 // is none.
 
 const (
-	// MaxPutOff is the longest delay, and so the longest time from a rollback or a fix until a job continues.
+	// MaxPutOff is the usual longest delay, and so the longest time from a rollback or a fix until a job continues.
 	MaxPutOff = 15 * time.Second
+	// maxRequested bounds PutOff.Longest.
+	maxRequested = time.Hour
 	// seriesGap is the time after the end of a delay from which the next one starts a new series.
 	seriesGap = int64(time.Minute)
 )
@@ -22,13 +24,15 @@ type PutOff struct {
 	// Unreadable is the explanation of the worker with the ID By. It is empty if no free worker has the job's version.
 	Unreadable string
 	By         uint64
+	// Longest lets the delays grow beyond MaxPutOff. A worker asks for that if each delivery repeats some of the job's work.
+	Longest time.Duration
 }
 
 // longestDelay returns the longest delay of a job that has been put off for some time. An unreadable job costs a
 // delivery each time, so its delay grows faster.
 func (p PutOff) longestDelay(age time.Duration) time.Duration {
 	if p.Unreadable != "" {
-		return min(max(age, 250*time.Millisecond), MaxPutOff)
+		return min(max(age, 250*time.Millisecond), max(p.Longest, MaxPutOff), maxRequested)
 	}
 	return min(max(age/8, 100*time.Millisecond), MaxPutOff)
 }

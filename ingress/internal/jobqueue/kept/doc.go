@@ -1,5 +1,5 @@
 // Package kept holds the jobs that were cancelled because an ancestor died, so that a redrive of that ancestor, their root,
-// can resume them. It is a pure state machine over rows of the queue, and needs feature level 14.
+// can resume them. It is a pure state machine over rows of the queue.
 //
 // It stores each job's message. The job's journal, checkpoint, signals and ties to batches stay in their own packages, under
 // its sequence. The owner, package jobqueue, drops the jobs of a root that has no dead letter any more.

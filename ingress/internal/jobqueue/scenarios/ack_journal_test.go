@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -152,12 +151,6 @@ func TestARejectedReplyOfAWorkflowHasNoEffect(t *testing.T) {
 		n.WantError(n.sendJobCall("INFO", `{"seq":1,"journal_from":-1}`), jsapi.CodeBadRequest, "an index from 0")
 		n.WantCounts(jsapi.JobCounts{Running: 1})
 		n.wantJobRows(2) // state and lease
-	})
-	withHistory(t, Config{FeatureLevel: func() int { return feature.Checkpoints }}, nil, func(_ *testing.T, n *node) {
-		n.PublishJob("s.a")
-		n.confirm(n.WantJobs(1)[0], appending(0, "", "a"), jsapi.ReplyErrUnknown)
-		n.WantError(n.sendMessage(1, "t", "", ""), jsapi.CodeBadRequest, "feature level 12")
-		n.WantError(n.sendJobCall("FORGET", `{"seq":1,"step":"a"}`), jsapi.CodeBadRequest, "feature level 12")
 	})
 }
 

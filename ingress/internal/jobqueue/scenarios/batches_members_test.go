@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -100,13 +99,9 @@ func TestAPublisherStartsOverAfterItsMemberWasADuplicate(t *testing.T) {
 
 func TestADuplicateThatCannotStandInIsRejected(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int32
-	level.Store(feature.Children - 1)
-	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		n.PublishJob("s.a", jsapi.HdrJobUnique, "u", hdrBatch, "a")
 		n.wantDuplicate(1, jsapi.HdrJobUnique, "u", hdrBatch, "a")
-		n.wantRejected("needs cluster feature level 11", jsapi.HdrJobUnique, "u", hdrBatch, "b")
-		level.Store(feature.Children)
 		n.PublishJob("s.a", hdrBatch, "b")
 		n.PublishJob("s.a", jsapi.HdrJobUnique, "callback", hdrAfter, "a")
 		n.wantRejected("which does not wait for batch", jsapi.HdrJobUnique, "callback", hdrAfter, "b")

@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -502,23 +501,13 @@ func (n *node) wantWorkflowsRejected(job sent, text, reply string) {
 	n.confirm(job, "+WAIT a", reply)
 }
 
-func TestWorkflowsNeedHistoryAndTheirFeatureLevel(t *testing.T) {
+func TestWorkflowsNeedHistory(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int32
-	level.Store(feature.Batches - 1)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
-		const text = "needs cluster feature level 8"
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
 		n.CreateConsumer("W", nil)
 		n.PublishJob("s.a")
 		job := n.WantJobs(1)[0]
-		n.wantWorkflowsRejected(job, text, jsapi.ReplyErrUnknown)
-		n.WantError(n.Publish("s.a", header(jsapi.HdrJobDelay, jsapi.DelayForever), ""), jsapi.CodeBadRequest, text)
-		for key, value := range map[string]string{jsapi.MetaBatchKeep: "1h", jsapi.MetaMaxBatches: "5"} {
-			body := fmt.Sprintf(`{"name":"X","retention":"workqueue","metadata":{"holdfast.jobs":"true",%q:%q}}`, key, value)
-			n.WantError(n.Send("$JS.API.STREAM.CREATE.X", "", body), jsapi.CodeStreamInvalidConfig, text)
-		}
-		level.Store(feature.Batches)
 		n.wantWorkflowsRejected(job, "needs a queue with history", jsapi.ReplyErrNoHistory)
 		n.PublishJob("s.a", jsapi.HdrJobDelay, jsapi.DelayForever)
 		n.WantJobs()

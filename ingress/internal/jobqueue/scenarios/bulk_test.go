@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -157,13 +156,9 @@ func TestBulkAndSearchRejectBadRequests(t *testing.T) {
 			n.WantError(n.Send("$JS.API.JOB."+bad[0], "", bad[1]), jsapi.CodeBadRequest, bad[2])
 		}
 		n.WantError(n.sendJobCall("BULK", `{"action":"cancel","seqs":[1]}`), jsapi.CodeStreamMsgDeleteFailed, "deny_delete")
-		// The subjects that applications of earlier releases may use do neither.
+		// The subjects that applications may use do neither.
 		for verb, body := range map[string]string{"LIST": `{"text":"a"}`, "CANCEL": `{"seqs":[1]}`, "RUN": `{"seqs":[1]}`} {
 			n.WantError(n.sendJobCall(verb, body), jsapi.CodeInvalidJSON, "unknown field")
 		}
-	})
-	withHistory(t, Config{FeatureLevel: func() int { return feature.Checkpoints }}, nil, func(_ *testing.T, n *node) {
-		n.WantError(n.sendJobCall("SEARCH", "{}"), jsapi.CodeBadRequest, "feature level 12")
-		n.WantError(n.sendJobCall("BULK", "{}"), jsapi.CodeBadRequest, "feature level 12")
 	})
 }

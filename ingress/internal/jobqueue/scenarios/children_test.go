@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -131,24 +129,9 @@ func TestAChainOfReplacementsRunsAfterItsLongestDelay(t *testing.T) {
 
 func TestBadWorkflowHeadersStoreNothing(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int32
-	level.Store(feature.Children - 1)
-	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		n.PublishJob("s.parent")
 		parent := n.WantJobs(1)[0]
-		const old = "feature level 11"
-		for _, kv := range [][]string{
-			{hdrParent, parent.Reply},
-			{hdrBatch, "b", hdrPosition, "0"},
-			{hdrAfter, "b", jsapi.HdrJobEmpty, "b"},
-			{jsapi.HdrJobID, "id", jsapi.HdrJobReuseID, "true"},
-			replacing(jsapi.HdrJobMaxDelay, "1s"),
-		} {
-			n.wantRejected(old, kv...)
-		}
-		n.WantError(n.sendJobCall("RESULTS", `{"batch":"b"}`), jsapi.CodeBadRequest, old)
-		n.WantError(n.sendJobCall("CANCEL", `{"seq":1,"children":true}`), jsapi.CodeBadRequest, old)
-		level.Store(feature.Children)
 		for text, kv := range map[string][]string{
 			"invalid Holdfast-Parent":                   {hdrParent, "1"},
 			`a job of queue \"T\"`:                      {hdrParent, strings.Replace(parent.Reply, ".S.W.", ".T.W.", 1)},

@@ -176,9 +176,7 @@ func TestABootAheadDeletesNothingEarlyAndDowntimeCounts(t *testing.T) {
 func TestRewindingMakesSetTimesRightAndKeepsWaits(t *testing.T) {
 	t.Parallel()
 	for _, ahead := range []time.Duration{8 * time.Second, time.Hour, year} {
-		var level atomic.Int32
-		level.Store(12)
-		withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(t *testing.T, n *node) {
+		withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 			t.Log("ahead by", ahead)
 			n.SkewClock(ahead)
 			start := time.Now()
@@ -186,7 +184,6 @@ func TestRewindingMakesSetTimesRightAndKeepsWaits(t *testing.T) {
 			n.startWaits(40 * time.Minute)
 			n.PublishJob("s.a", jsapi.HdrJobDeliverAt, at.Format(time.RFC3339), jsapi.HdrJobKey, "k")
 			n.PublishJob("s.a", jsapi.HdrJobDeliverAt, at.Format(time.RFC3339), jsapi.HdrJobKey, "other")
-			level.Store(13)
 			n.Group.Clock.Rewind()
 			n.PublishJob("s.a", jsapi.HdrJobDeliverAt, at.Format(time.RFC3339))
 			n.jobCall("RUN", m{"seq": n.PublishJob("s.a").Seq, "at": at})

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -262,15 +261,14 @@ func TestJobListFindsRareStatesOnItsFirstPage(t *testing.T) {
 
 func TestSchedulesShowTheirFirings(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int32
-	level.Store(6)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(m{"allow_msg_schedules": true, "allow_msg_ttl": true}, nil)
 		start := time.Now()
 		n.PublishJob("s.old", jsapi.HdrSchedule, "0 9 * * *", jsapi.HdrScheduleTimeZone, "Europe/Berlin", jsapi.HdrScheduleTarget, "s.a")
 		n.Burst(5000, func(int) (string, string) { return "s.bulk", header(jsapi.HdrTTL, "1h") }) // timers before its own
-		n.wantJobRows(0)
-		level.Store(7)
+		const rowSchedule = 13
+		n.damage(func(s *plan.Stream) { s.JobRows(0).DeleteRange([]byte{rowSchedule}, []byte{rowSchedule + 1}) })
+		n.wantJobRows(0) // as in release 0.2.0
 		every := n.PublishJob("s.new", jsapi.HdrSchedule, "@every 1m", jsapi.HdrScheduleTarget, "s.b").Seq
 		n.wantListed(jsapi.JobListRequest{State: jsapi.JobSchedule, Limit: 1}, 2, 1, every)
 		if got := n.wantHeld(1, jsapi.JobSchedule, ""); got.Pattern != "0 9 * * *" || got.TimeZone != "Europe/Berlin" ||
@@ -486,26 +484,6 @@ func TestBadJobRequestsAreRejected(t *testing.T) {
 			n.WantError(n.sendJobCall(tt.verb, tt.body), tt.code, tt.text)
 		}
 		n.WantCounts(jsapi.JobCounts{Ready: 2, Running: 1, Dead: 1})
-	})
-}
-
-func TestJobControlWaitsForTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return jsapi.JobControlLevel - 1 }}, func(_ *testing.T, n *node) {
-		const text = "needs cluster feature level 7"
-		n.CreateJobQueue(nil, nil)
-		n.CreateConsumer("W", nil)
-		n.PublishJob("s.a")
-		for _, verb := range []string{"INFO", "LIST", "CANCEL", "RUN"} {
-			n.WantError(n.sendJobCall(verb, `{"seq":1}`), jsapi.CodeBadRequest, "JOB."+verb+" "+text)
-		}
-		n.WantError(n.Publish("s.a", header(jsapi.HdrJobMaxAttempts, "2"), ""), jsapi.CodeBadRequest, "Holdfast-Max-Attempts "+text)
-		n.WantError(n.Publish("s.a", header(jsapi.HdrJobTimeout, "2s"), ""), jsapi.CodeBadRequest, "Holdfast-Timeout "+text)
-		n.confirm(n.WantJobs(1)[0], "+SNOOZE 1s", jsapi.ReplyErrUnknown)
-		n.WantCounts(jsapi.JobCounts{Running: 1})
-		n.EndTerm()
-		n.Meta.Set(func() { n.Meta.Leaders[1] = "older" }) // which would not reply
-		n.WantError(n.sendJobCall("LIST", ""), jsapi.CodeBadRequest, text)
 	})
 }
 

@@ -2,10 +2,10 @@ package scenarios_test
 
 import (
 	"fmt"
+	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -320,7 +320,7 @@ func TestEachJobMovesOnceThroughRebuildsAndLeaderChanges(t *testing.T) {
 		n.wantRedriven(inbox, jobs, 0, 0)
 		n.wantPayloads("S", numbers(0, jobs))
 		n.wantPayloads("D", "")
-		if got := n.ConsumerInfo("C").Holdfast; *got != (jsapi.JobCounts{Ready: jobs}) {
+		if got := n.ConsumerInfo("C").Holdfast; !reflect.DeepEqual(*got, jsapi.JobCounts{Ready: jobs}) {
 			t.Errorf("counts %+v", got)
 		}
 		n.newLeader()
@@ -472,19 +472,7 @@ func TestBadRedrivesAndForgedLettersAreRejected(t *testing.T) {
 
 func TestJobSettingsAreCheckedByTheServer(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int64
-	level.Store(2)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
-		for name, setting := range map[string]string{
-			jsapi.MetaJobs:          `"retention":"workqueue","metadata":{"Holdfast.Jobs":"true"}`,
-			jsapi.MetaDeadLetterFor: `"metadata":{"holdfast.dead_letter_for":"S"}`,
-			"allow_msg_schedules":   `"allow_msg_schedules":true`,
-		} {
-			inbox := n.Send("$JS.API.STREAM.CREATE.N", "", `{"name":"N",`+setting+`}`)
-			n.WantError(inbox, jsapi.CodeStreamInvalidConfig, name)
-			n.WantError(inbox, jsapi.CodeStreamInvalidConfig, "level 3, but the cluster is at level 2: upgrade every node")
-		}
-		level.Store(3)
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		deadPair{n}.setQueue("CREATE", nil)
 		n.CreateConsumer("C", nil)
 		n.WantError(n.Send("$JS.API.CONSUMER.CREATE.S.C", "",

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -170,13 +169,11 @@ func TestRaisingTheTenantRateServesAWaitingPull(t *testing.T) {
 	})
 }
 
-func TestReplaceAndTenantRateAreValidated(t *testing.T) {
+func TestTenantRateIsValidated(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return feature.Replace - 1 }}, func(_ *testing.T, n *node) {
-		const text = " needs cluster feature level 8"
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
-		n.WantError(n.Publish("s.a", header(replacing()...), ""), jsapi.CodeBadRequest, jsapi.HdrJobReplace+text)
-		for rate, want := range map[string]string{"10/1s": jsapi.MetaTenantRate + text, "0/1s": "count/period", "10": "count/period"} {
+		for rate, want := range map[string]string{"0/1s": "count/period", "10": "count/period"} {
 			body := fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":"W","ack_policy":"explicit","metadata":{%q:%q}}}`,
 				jsapi.MetaTenantRate, rate)
 			n.WantError(n.Send("$JS.API.CONSUMER.CREATE.S.W", "", body), jsapi.CodeStreamInvalidConfig, want)
@@ -256,22 +253,5 @@ func TestAFinishingWorkflowIsRedrivenBesideItsReplacement(t *testing.T) {
 		n.wantJournal(resumed, "reserve", redriveEntry)
 		n.confirm(resumed, "+ACK", "")
 		n.wantRecords("1 dead", "2 cancelled", "3 done")
-	})
-}
-
-func TestOnReplaceNeedsItsFeatureLevel(t *testing.T) {
-	t.Parallel()
-	level := feature.OnReplace - 1
-	withHistory(t, Config{FeatureLevel: func() int { return level }}, nil, func(t *testing.T, n *node) {
-		n.PublishJob("s.a")
-		job := n.wantWorkflows(1)[0]
-		for _, want := range []string{jsapi.ReplyErrUnknown, "+SAVED"} {
-			declared := n.Reply(n.sendJobCall("DECLARE", "{}")).Body
-			if strings.Contains(declared, `"on_replace":true`) != (level == feature.OnReplace) {
-				t.Errorf("at level %d: %s", level, declared)
-			}
-			n.wantAnswer(job, appending(0, finishing, "reserve"), want)
-			level++
-		}
 	})
 }

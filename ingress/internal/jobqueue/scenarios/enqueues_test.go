@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -89,12 +88,8 @@ func TestACoalescedJobStaysWithinItsSubject(t *testing.T) {
 
 func TestAMalformedCoalescedMessageHasNoEffect(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int32
-	level.Store(feature.Coalescing - 1)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
-		n.WantError(n.Enqueue("s.a", "m", ""), jsapi.CodeBadRequest, `Holdfast-Jobs needs cluster feature level 11`)
-		level.Add(1)
 		job := coalescedBody("", "x")
 		for count, body := range map[int]string{0: "", 1: job + "x", 2: job, 3: job + job + job[:6], 1001: strings.Repeat(job, 1001)} {
 			n.WantError(n.Publish("s.a", coalescedHeader(count), body), jsapi.CodeBadRequest, "coalesced message")

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/coalesce"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/failure"
@@ -214,14 +213,6 @@ func TestFailureTasksAreDeclaredAndRemoved(t *testing.T) {
 		n.CreateJobQueue(nil, nil)
 		n.WantError(n.sendJobCall("DECLARE", undo), jsapi.CodeBadRequest, "needs a queue with history")
 	})
-	withHistory(t, Config{FeatureLevel: func() int { return feature.Checkpoints }}, nil, func(t *testing.T, n *node) {
-		n.WantError(n.sendJobCall("DECLARE", undo), jsapi.CodeBadRequest, "feature level 12")
-		n.WantError(n.Send(redriveS, "", `{"forget":["a"]}`), jsapi.CodeBadRequest, "feature level 12")
-		n.PublishJob("s.trip", "X-Holdfast-Failure-Task", "true")
-		if n.jobCall("CANCEL", m{"seq": 1}).FailureSeq != 0 || must[declare.Response](n, "JOB.DECLARE.S", m{}).Workflows {
-			t.Error("a cluster with older nodes has failure tasks")
-		}
-	})
 }
 
 func TestAFailureJobInAnotherServiceWaitsForTheLeaseAndReadsTheCheckpoint(t *testing.T) {
@@ -392,7 +383,7 @@ func TestRedrivesSkipTheChildrenThatAParentHasHandled(t *testing.T) {
 			n.wantRedrive(m{"force": true}, 2, jsapi.RedriveSkips{})
 		},
 		"redriven first": func(n *node, parent sent) {
-			n.wantRedrive(m{"seq": 2}, 1, jsapi.RedriveSkips{})
+			n.wantRedrive(m{"seq": 2, "relatives": false}, 1, jsapi.RedriveSkips{})
 			n.confirm(parent, acted, "-ERR batch changed")
 			n.confirm(n.wantSupported(4)[0], "+ACK", "")
 			n.confirm(parent, acted, "-ERR batch changed")

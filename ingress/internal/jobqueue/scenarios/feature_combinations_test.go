@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -29,42 +28,9 @@ func (n *node) jobRows() (rows []string) {
 	return rows
 }
 
-// Level 10 has no checkpoints, signals, results or services, so it shows what a job needs without them.
-func TestOrdinaryJobsGainNoRowsWithTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	rowsAt := func(level int) (counts []int) {
-		withHistory(t, Config{FeatureLevel: func() int { return level }}, nil, func(_ *testing.T, n *node) {
-			count := func() { counts = append(counts, len(n.jobRows())) }
-			n.PublishJob("s.a")
-			n.PublishJob("s.a", jsapi.HdrJobID, "a", jsapi.HdrJobKey, "k")
-			for _, reply := range []string{"+SNOOZE 0s", "-NAK"} {
-				count()
-				for _, job := range n.WantJobs(1, 2) {
-					n.confirm(job, reply, "")
-				}
-			}
-			count()
-			both := n.WantJobs(1, 2)
-			count()
-			n.confirm(both[0], "+ACK", "")
-			n.confirm(both[1], "+TERM", "")
-			n.wantJobRows(1)
-			n.wantLetterRows(0)
-		})
-		return counts
-	}
-	before, after := rowsAt(feature.Checkpoints-1), rowsAt(feature.Checkpoints)
-	for i := range before {
-		if after[i] > before[i] {
-			t.Fatalf("the numbers of rows have risen from %v to %v", before, after)
-		}
-	}
-}
-
-// An older leader cannot read the index of a consumer that has searched for the jobs of new filters.
 func TestReorderingFiltersLeavesTheIndexAsItIs(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return feature.Checkpoints - 1 }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
 		n.CreateConsumer("W", m{"filter_subjects": []string{"s.a", "s.b"}})
 		n.PublishJob("s.a")

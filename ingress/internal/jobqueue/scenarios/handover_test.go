@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -89,20 +88,6 @@ func TestReleaseRepliesOnceItsJobsHaveMoved(t *testing.T) {
 		}
 		n.WantAck(inbox, `{"type":"io.nats.jetstream.api.v1.job_configure_response","success":true}`)
 		n.Call("CONSUMER.DELETE.S.V", "") // it would forget the delay of a job that has not moved
-		n.Term.Release()
-	})
-}
-
-func TestReleaseTakesOneStepWhileAnOlderNodeMayLead(t *testing.T) {
-	t.Parallel()
-	cfg := Config{FeatureLevel: func() int { return feature.IndexRepair - 1 }}
-	withServiceBacklog(t, cfg, 600, func(t *testing.T, n *node) {
-		n.Term.Hold()
-		n.Call("JOB.CONFIGURE.S", releaseOld)
-		n.Term.Commit()
-		if service := n.recount().indexes["V"]; len(service.jobs) > 0 || len(service.rows[rowHandover]) > 0 {
-			t.Fatalf("the service has kept %d jobs, or has a row of a later level", len(service.jobs))
-		}
 		n.Term.Release()
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -215,14 +214,6 @@ func TestDeliveryNamesTheTenantAndKeyOfItsSubject(t *testing.T) {
 		n.Publish("s.b", job.Header, "x")
 		if h := asWorker(t, n.WantJobs(2)[0]); asWorker(t, job).Get("Holdfast-Tenant") != "acme" || h.Get("Holdfast-Tenant") != "acme" {
 			t.Errorf("delivered %q, and its copy with %v", job.Header, h)
-		}
-	})
-	inWorld(t, Config{FeatureLevel: func() int { return feature.SubjectHeaders - 1 }}, func(t *testing.T, n *node) {
-		n.CreateJobQueue(nil, fromSubject)
-		n.CreateConsumer("W", nil)
-		n.Publish("s.acme.a", "", "x")
-		if got := n.WantJobs(1)[0].Header; got != "" {
-			t.Errorf("delivered %q, which an older leader rejects if a worker copies it", got)
 		}
 	})
 }

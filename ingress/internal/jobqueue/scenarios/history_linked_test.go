@@ -5,26 +5,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 func TestTheLogHoldsThePayloadOfARecentJobOnce(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		size, olderBy             int
+		size                      int
 		age                       time.Duration
 		restart, failOver, linked bool
 	}{
-		"recent":      {size: 2000, linked: true},
-		"largest":     {size: jsapi.MaxJobData, linked: true},
-		"new leader":  {size: 2000, failOver: true, linked: true},
-		"older nodes": {size: 2000, olderBy: 1},
-		"old":         {size: 2000, age: time.Minute},
-		"restarted":   {size: 2000, restart: true},
+		"recent":     {size: 2000, linked: true},
+		"largest":    {size: jsapi.MaxJobData, linked: true},
+		"new leader": {size: 2000, failOver: true, linked: true},
+		"old":        {size: 2000, age: time.Minute},
+		"restarted":  {size: 2000, restart: true},
 	} {
-		cfg := Config{FeatureLevel: func() int { return feature.LinkedPacks - test.olderBy }}
-		withHistory(t, cfg, nil, func(t *testing.T, n *node) {
+		withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 			payload := strings.Repeat("p", test.size)
 			n.Publish("s.a", "", payload)
 			pass(test.age)

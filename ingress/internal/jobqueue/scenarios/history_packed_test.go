@@ -1,7 +1,9 @@
 package scenarios_test
 
 import (
+	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -9,22 +11,22 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 const historySteps = 60
 
-// The same random operations run against a history that is never packed, and against one that is packed from some step on.
+// The same random operations run against a history that is often unpacked, as releases before 0.4.0 stored it, and against
+// one that stays packed from some step on.
 func TestAPackedHistoryReadsLikeAnUnpackedOne(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(3)
@@ -59,9 +61,7 @@ type historyReads struct {
 }
 
 func readRandomHistory(t *testing.T, seed uint64, packFrom int) (seen []string) {
-	var level atomic.Int64
-	level.Store(feature.PackedRows - 1)
-	cfg := Config{FeatureLevel: func() int { return int(level.Load()) }}
+	var cfg Config
 	if seed%3 == 2 {
 		cfg.Quotas = maxFile(1 << 20)
 	}
@@ -73,17 +73,22 @@ func readRandomHistory(t *testing.T, seed uint64, packFrom int) (seen []string) 
 		row, _ := n.Directory().Row("A", "H")
 		h := &historyReads{node: n, rand: rand.New(rand.NewPCG(seed, 0)), id: row.ID}
 		h.createConsumer("F", m{"filter_subjects": []string{"dead.>", "*.s.b"}})
+		unpacked := 0
 		for step := range historySteps {
-			if step == packFrom {
-				level.Store(feature.PackedRows)
-			}
 			h.change()
+			if step%5 == 0 {
+				n.EditStore(func(b *storage.Batch) {
+					if step < packFrom {
+						unpacked += n.unpackHistory(b)
+					}
+				})
+			}
 			h.checkRows()
 			h.read()
 		}
 		h.readAll()
-		if (h.packs > 0) != (packFrom < historySteps) {
-			t.Errorf("%d packs, with feature level 11 from step %d", h.packs, packFrom)
+		if h.packs == 0 || (unpacked > 0) != (packFrom > 0) {
+			t.Errorf("%d packs, and %d records unpacked before step %d", h.packs, unpacked, packFrom)
 		}
 		h.call("STREAM.PURGE.H", m{"filter": "*.s.*"})
 		pass(time.Second)
@@ -359,4 +364,43 @@ func TestAFullHistoryKeepsFewRowsAndFindsEveryRecord(t *testing.T) {
 			t.Errorf("%d records after the purge, and further rows by kind: %v", h.state().Messages, h.jobRows())
 		}
 	})
+}
+
+// unpackHistory stores the records of H as releases before 0.4.0 did, and returns how many were packed.
+func (n *node) unpackHistory(b *storage.Batch) (count int) {
+	const bySeq, firstOfPacks, lastOfPacks = 1, 5, 8 // the kinds of the stream's rows
+	history, _ := n.Directory().Row("A", "H")
+	queue, _ := n.Directory().Row("A", "S")
+	first := (&historyReads{node: n, id: history.ID}).state().FirstSeq
+	b.DeleteJobRows(history.ID, []byte{0, 0, 0, 0, firstOfPacks}, []byte{0, 0, 0, 0, lastOfPacks + 1})
+	err := n.Group.Store.ScanRows(history.ID, 0, math.MaxUint64, func(key uint64, row []byte) bool {
+		if !pack.Is(row) {
+			return true
+		}
+		b.DeleteMessage(history.ID, key)
+		_ = pack.Each(key, row, func(r pack.Record) bool { // checkRows has read the pack
+			b.DeleteSubject(history.ID, r.Subject, key)
+			return true
+		})
+		_ = pack.Each(key, row, func(r pack.Record) bool {
+			if r.Seq < first {
+				return true
+			}
+			serialized, _ := r.AppendMessage(nil)
+			message, _ := record.ParseMessage(r.Seq, serialized)
+			var job jsapi.JobInfo
+			if err := errors.Join(json.Unmarshal(message.Payload, &job), b.PutMessage(history.ID, r.Seq, serialized)); err != nil {
+				n.T.Fatal(err)
+			}
+			index := binary.BigEndian.AppendUint32([]byte{0, 0, 0, 0, bySeq}, uint32(queue.ID))
+			b.PutJobRow(history.ID, binary.BigEndian.AppendUint64(index, job.Seq), binary.AppendUvarint(nil, r.Seq))
+			count++
+			return true
+		})
+		return true
+	})
+	if err != nil {
+		n.T.Fatal(err)
+	}
+	return count
 }

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -541,9 +540,7 @@ func TestRecordsExpireUnderANewLeaderAfterARebuild(t *testing.T) {
 
 func TestHistorySettingsAreChecked(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int64
-	level.Store(jsapi.JobControlLevel - 1)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		rejected := func(verb string, cfg, settings m, text string) {
 			t.Helper()
 			cfg = maps.Clone(cfg)
@@ -562,12 +559,7 @@ func TestHistorySettingsAreChecked(t *testing.T) {
 		queue := m{"name": "S", "subjects": []string{"s.>"}, "retention": "workqueue"}
 		history := m{"name": "H", "metadata": m{jsapi.MetaHistoryFor: "S"}}
 		named := func(name string) m { return metadata(jsapi.MetaJobs, "true", jsapi.MetaHistory, name) }
-		rejected("CREATE", queue, named("H"), "level 7, but the cluster is at level 6")
-		rejected("CREATE", history, nil, "level 7, but the cluster is at level 6")
 		n.CreateJobQueue(nil, nil)
-		rejected("UPDATE", queue, named("H"), "level 7, but the cluster is at level 6")
-
-		level.Store(jsapi.JobControlLevel)
 		rejected("UPDATE", queue, named("S"), "another stream")
 		rejected("UPDATE", queue, named("a.b"), "name of a stream")
 		rejected("UPDATE", queue, metadata(jsapi.MetaJobs, "true", jsapi.MetaHistory, "H", jsapi.MetaDeadLetter, "H"), "different")

@@ -3,12 +3,10 @@ package scenarios_test
 import (
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -164,27 +162,9 @@ func TestABurstStartsAtOnceAndIsNotRenewedByALeaderChange(t *testing.T) {
 
 			n.wantChangesRejected(`{"consumer":{"`+burst+`":"10001"}}`, "1 to 10000")
 			warnings := configure(m{rate: nil})
-			if len(warnings) != 1 || !slices.Equal(warnings, n.ConsumerInfo("W").Holdfast.Warnings.List()) {
+			if len(warnings) != 1 || !slices.Equal(warnings, n.ConsumerInfo("W").Holdfast.Warnings) {
 				t.Errorf("a burst without its rate got the warnings %q", warnings)
 			}
 		})
 	}
-}
-
-func TestHoldsAndBurstsNeedTheirFeatureLevel(t *testing.T) {
-	t.Parallel()
-	var level atomic.Int64
-	level.Store(feature.Holds - 1)
-	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(t *testing.T, n *node) {
-		n.wantChangesRejected(`{"consumer":{"holdfast.rate":"1/s","holdfast.burst":"5"}}`, "feature level")
-		job := n.startJob()
-		for _, supported := range []bool{false, true} {
-			n.replyWith(job, "+WPI", "", hdrHold, "queue 1m")
-			declared, stored := must[declare.Response](n, "JOB.DECLARE.S", m{}).Holds, n.recount().indexes["W"].rows[rowHold]
-			if declared != supported || (len(stored) > 0) != supported {
-				t.Errorf("at level %d, the declare says %t and the rows are %v", level.Load(), declared, stored)
-			}
-			level.Store(feature.Holds)
-		}
-	})
 }

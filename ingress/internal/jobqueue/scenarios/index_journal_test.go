@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -116,16 +115,6 @@ func TestDeletingAConsumerDeletesItsJournal(t *testing.T) {
 		n.CreateConsumer("W", m{"max_ack_pending": busyJobs})
 		if ran, _ := n.runAll(); ran != busyJobs {
 			t.Errorf("%d jobs ran under the new consumer", ran)
-		}
-	})
-}
-
-func TestJournalWaitsForItsFeatureLevel(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return feature.IndexJournal - 1 }}, func(t *testing.T, n *node) {
-		n.busyQueue()
-		if ran, _ := n.runAll(); ran != busyJobs || n.journalRows() != 0 {
-			t.Errorf("%d jobs ran, and the journal has %d rows", ran, n.journalRows())
 		}
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -77,24 +76,6 @@ func TestKeysFollowConsumersThatComeAndGo(t *testing.T) {
 		n.FailOver()
 		n.ConsumerInfo("W")
 		n.WantCounts(jsapi.JobCounts{Ready: keys})
-	})
-}
-
-func TestJobsIndexedBeforeAnUpgradeKeepTheirKeyAcrossConsumers(t *testing.T) {
-	t.Parallel()
-	var level atomic.Int64
-	level.Store(5)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
-		n.CreateJobQueue(nil, nil)
-		n.keyConsumer("V")
-		n.keyConsumer("W")
-		n.PublishJob("s.V", jsapi.HdrJobKey, "k")
-		n.PublishJob("s.W", jsapi.HdrJobKey, "k")
-		n.WantCounts(jsapi.JobCounts{Ready: 1}) // an older leader could not release a parked job
-		level.Store(6)
-		n.WantJobs()
-		n.confirm(n.wantJobsOf("V", 1)[0], "", "")
-		n.WantJobs(2)
 	})
 }
 

@@ -233,7 +233,7 @@ func TestALateAckRemovesItsDeadLetter(t *testing.T) {
 		n.setTarget("UPDATE", m{"deny_delete": true})
 		n.confirm(denied, "+ACK", "-ERR lease lost")
 		n.wantPayloads("D", numbers(0, 200)+" termed denied")
-		if got := n.ConsumerInfo("C").Holdfast.Warnings; !strings.HasPrefix(string(got), "2 jobs were") {
+		if got := n.ConsumerInfo("C").Holdfast.Warnings; len(got) != 1 || !strings.HasPrefix(got[0], "2 jobs were") {
 			t.Errorf("warnings %q", got)
 		}
 	})

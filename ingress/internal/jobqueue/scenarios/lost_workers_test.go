@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -85,19 +84,6 @@ func TestAPullThatCannotTakeASuspectDoesNotPassItToABusyWorker(t *testing.T) {
 			t.Fatalf("the busy worker got %v", got)
 		}
 		n.wantJobsAs("idle", 1)
-	})
-}
-
-func TestLostJobsReturnTogetherWhileANodeIsOld(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return feature.LostWorkers - 1 }}, nil, func(_ *testing.T, n *node) {
-		n.PublishJob("s.a")
-		n.PublishJob("s.a")
-		for i := range 3 {
-			n.wantJobsAs(fmt.Sprint(i), 1, 2)
-			pass(pastLease)
-		}
-		n.wantRecords("1 dead", "2 dead")
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -136,8 +135,7 @@ func TestPublishersCannotChangeNamedSchedules(t *testing.T) {
 
 func TestInvalidScheduleRequestsChangeNothing(t *testing.T) {
 	t.Parallel()
-	level := feature.Services
-	inWorld(t, Config{FeatureLevel: func() int { return level }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
 		reject := func(req m, want string) {
 			t.Helper()
@@ -165,8 +163,6 @@ func TestInvalidScheduleRequestsChangeNothing(t *testing.T) {
 			reject(everyMinute(changes), want)
 		}
 		reject(scheduleAction(jsapi.SchedulePause), "has no schedule")
-		level--
-		reject(everyMinute(nil), "feature level")
 		n.WantMessages(0, "after invalid requests")
 	})
 }
@@ -275,17 +271,6 @@ func TestAJobKeepsTheTimeOfItsFiring(t *testing.T) {
 			if info := n.jobCall("CANCEL", m{"seq": seq}); !info.ScheduledAt.IsZero() {
 				t.Errorf("%s was read as %v", value, info.ScheduledAt)
 			}
-		}
-	})
-}
-
-func TestTheTimeOfAFiringNeedsItsFeatureLevel(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return feature.ScheduledAt - 1 }}, nil, func(t *testing.T, n *node) {
-		n.changeSchedule(everyMinute(nil))
-		pass(61 * time.Second)
-		if job := n.WantJobs(2)[0]; strings.Contains(job.Header, jsapi.HdrJobScheduledAt) {
-			t.Errorf("the job has the headers %q", job.Header)
 		}
 	})
 }

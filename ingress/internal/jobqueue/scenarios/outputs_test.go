@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/output"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -477,25 +476,5 @@ func TestOutputLastsAsLongAsItsRecordOrDeadLetter(t *testing.T) {
 		n.Call("STREAM.PURGE.D", "")
 		pass(6 * time.Second)
 		n.wantOutputBytes(0, 0)
-	})
-}
-
-func TestOutputNeedsItsFeatureLevel(t *testing.T) {
-	t.Parallel()
-	var level atomic.Int64
-	level.Store(feature.Output - 1)
-	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(t *testing.T, n *node) {
-		announced := func() bool { return strings.Contains(n.Reply(n.sendJobCall("DECLARE", "{}")).Body, `"output":true`) }
-		job := n.startJob()
-		n.emit(job, 0, logLine("early"))
-		n.wantOutputBytes(0, 0)
-		n.wantReason((&follower{seq: 1}).request(n, ""), jsapi.CodeBadRequest, "feature_level", "feature level")
-		before := announced()
-		level.Add(1)
-		if before || !announced() {
-			t.Fatal("DECLARE announces output at the wrong level")
-		}
-		n.emit(job, 1, logLine("later"))
-		n.follow(1).want(n, "gap later")
 	})
 }

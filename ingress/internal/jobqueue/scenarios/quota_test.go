@@ -5,15 +5,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage"
 )
 
 var tenKB = strings.Repeat("v", 10_000)
@@ -353,17 +352,20 @@ func TestAWorkflowEndsAlthoughProducersKeepAQuotaFull(t *testing.T) {
 func TestStateFromBeforeTheUpgradeIsCountedAndItsJobsFinish(t *testing.T) {
 	t.Parallel()
 	const count = 140 // more rows than one step reads
-	var level atomic.Int64
-	level.Store(feature.Checkpoints)
-	cfg := Config{Quotas: maxFile(100_000), FeatureLevel: func() int { return int(level.Load()) }}
-	withHistory(t, cfg, nil, func(t *testing.T, n *node) {
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		for i := range count + 1 {
 			n.PublishJob("s.a")
 			n.replyWith(n.Fetch(1)[0], []string{"+SNOOZE 70s", "+TERM"}[i/count], "", saving(tenKB)...)
 		}
-		n.wantLetterRows(1)
-		level.Store(feature.SavedStateSize)
+		n.EditStore(func(b *storage.Batch) { // release 0.4.0 did not count saved state
+			for _, name := range []string{"S", "D"} {
+				row, _ := n.Directory().Row("A", name)
+				b.DeleteJobRow(row.ID, []byte{0, 0, 0, 0, quota.SavedKind})
+			}
+			n.Server.SetQuotas(maxFile(100_000))
+		})
 		n.Replan(func() { n.sendSignal(count, "go", "v") })
+		n.Call("STREAM.PURGE.D", `{"keep":1}`) // a stream is counted once it is loaded
 		pass(80 * time.Second)
 		n.FailOver()
 		if n.wantQuotaFull(); n.savedBytes() < (count+1)*10_000 {

@@ -3,10 +3,8 @@ package scenarios_test
 import (
 	"encoding/json"
 	"strings"
-	"sync/atomic"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -30,9 +28,9 @@ func (n *node) wantReason(inbox string, code jsapi.ErrCode, reason, phrase strin
 	}
 }
 
-// The libraries and commands of releases 0.4.0 and 0.5.0 match these phrases, so they must never change.
+// Libraries and commands classify errors by these reasons.
 // The restore tests of cmd/holdfast cover lost_in_restore.
-func TestErrorsKeepTheirReasonsAndPhrases(t *testing.T) {
+func TestErrorsKeepTheirReasons(t *testing.T) {
 	t.Parallel()
 	const bad, badJSON = jsapi.CodeBadRequest, jsapi.CodeInvalidJSON
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
@@ -45,7 +43,6 @@ func TestErrorsKeepTheirReasonsAndPhrases(t *testing.T) {
 		n.wantReason(n.sendJobCall("LIST", `{"view":"later"}`), bad, "unsupported", `invalid "view"`)
 		n.wantReason(n.sendJobCall("LATER", "{}"), bad, "unsupported", "not supported by this version")
 
-		// Libraries take any other error that names Holdfast-Jobs for the reply of an old server.
 		n.wantReason(n.Publish("s.a", ingresstest.CoalescedHeader(0), ""), bad, "", "coalesced message needs one header Holdfast-Jobs")
 
 		n.PublishJob("s.parent")
@@ -64,13 +61,5 @@ func TestErrorsKeepTheirReasonsAndPhrases(t *testing.T) {
 		noTenant := ingresstest.CoalescedHeader(1, "X-Holdfast-No-Tenant", "true")
 		n.wantReason(n.Publish("s.billing.run", noTenant, ingresstest.Fields("", "x")), bad,
 			"tenant_required", "so each job needs a tenant")
-	})
-	var level atomic.Int32
-	level.Store(feature.Checkpoints)
-	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
-		n.wantReason(n.sendJobCall("SEARCH", "{}"), bad, "feature_level", "needs cluster feature level 12")
-		level.Add(-1)
-		n.wantReason(n.Enqueue("s.a", "m", ""), bad, "feature_level", "Holdfast-Jobs needs cluster feature level 11")
-		n.wantReason(n.Publish("s.a", header(hdrBatch, "b", hdrPosition, "0"), ""), bad, "", "needs cluster feature level")
 	})
 }

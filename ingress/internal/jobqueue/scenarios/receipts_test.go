@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -121,17 +120,5 @@ func TestRequestsDoNotDisplaceTheIDsOfMessages(t *testing.T) {
 		n.wantRequest("SIGNAL", "0", paid, "has ended")
 		n.wantRequest("SIGNAL", "1", paid, "duplicate")
 		n.wantRequest("SIGNAL", "1000", paid, "duplicate")
-	})
-}
-
-func TestReceiptsNeedTheirFeatureLevel(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return feature.Receipts - 1 }}, nil, func(_ *testing.T, n *node) {
-		n.PublishJob("s.a")
-		n.wantRequest("SIGNAL", "first", paid, "ok")
-		n.wantRequest("SIGNAL", "first", paid, "duplicate")
-		n.wantRequest("SIGNAL", "second", chatMessage("m"), "ok")
-		n.confirm(n.WantJobs(1)[0], "+ACK", "")
-		n.wantRequest("SIGNAL", "second", chatMessage("m"), "has ended")
 	})
 }

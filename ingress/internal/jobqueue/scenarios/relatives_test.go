@@ -2,27 +2,19 @@ package scenarios_test
 
 import (
 	"fmt"
-	"math"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-type redriveReply struct {
-	jsapi.RedriveResponse
-	Warnings []jsapi.RedriveWarning
-}
-
 // wantTree sends a redrive, and checks its counts of letters, resumed jobs and skipped letters, and its warnings.
-func (n *node) wantTree(req m, counts string, warnings ...string) redriveReply {
+func (n *node) wantTree(req m, counts string, warnings ...string) jsapi.RedriveResponse {
 	n.T.Helper()
-	got := must[redriveReply](n, "STREAM.REDRIVE.S", req)
+	got := must[jsapi.RedriveResponse](n, "STREAM.REDRIVE.S", req)
 	ok := fmt.Sprint(got.Redriven, got.Resumed, got.Skipped) == counts && len(got.Warnings) == len(warnings)
 	for i, text := range warnings {
 		ok = ok && strings.Contains(got.Warnings[i].Text, text)
@@ -145,32 +137,24 @@ func TestAChildThatSomebodyHasCancelledStaysCancelled(t *testing.T) {
 
 func TestARedriveSkipsAParentWhoseChildrenCannotContinue(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int64
 	for name, c := range map[string]struct {
-		level       int
 		prepare     func(*node)
 		why, forced string
 	}{
 		"failure job": {why: "job 3, whose failure task", forced: "1 1 0"},
-		"old level":   {level: feature.WorkflowOptions, why: "not kept", forced: "1 0 0"},
 		"purge":       {prepare: func(n *node) { n.Call("STREAM.PURGE.S", "") }, why: `map "parcels"`, forced: "1 0 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			level.Store(math.MaxInt)
-			withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(t *testing.T, n *node) {
-				if c.level != 0 {
-					level.Store(int64(c.level))
-				}
+			withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 				n.declareUndo(nil)
 				n.killOrder("s.trip")
-				level.Store(math.MaxInt)
 				if c.prepare != nil {
 					c.prepare(n)
 				}
 				if got := n.wantTree(m{"seq": 1, "relatives": true}, "0 0 1", c.why); got.SkippedFor.Children != 1 {
 					t.Fatalf("the reply is %+v", got)
 				}
-				got := must[redriveReply](n, "STREAM.REDRIVE.S", m{"force": true})
+				got := must[jsapi.RedriveResponse](n, "STREAM.REDRIVE.S", m{"force": true})
 				if fmt.Sprint(got.Redriven, got.Resumed, got.Skipped) != c.forced || len(got.Warnings) != int(1-got.Resumed) {
 					t.Fatalf("with force, the reply is %+v", got)
 				}
@@ -253,11 +237,9 @@ func TestARedriveSaysWhatItLeavesDead(t *testing.T) {
 		req             m
 		counts, warning string
 	}{
-		"the request of 0.6.0": {m{"seq": 3}, "1 0 0", "must be redriven too"},
-		"a grandchild":         {m{"seq": 1, "relatives": true}, "1 0 0", "job 1, an ancestor of a redriven job"},
-		"a task of 0.6.0":      {m{"task": "order"}, "1 0 0", "must be redriven too"},
-		"a filter of 0.6.0":    {m{"filter": "s.order"}, "1 0 0", "must be redriven too"},
-		"a task":               {m{"task": "a", "relatives": true}, "2 0 0", "redrive its dead letter 3"},
+		"no relatives": {m{"seq": 3, "relatives": false}, "1 0 0", "must be redriven too"},
+		"a grandchild": {m{"seq": 1, "relatives": true}, "1 0 0", "job 1, an ancestor of a redriven job"},
+		"a task":       {m{"task": "a", "relatives": true}, "2 0 0", "redrive its dead letter 3"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -271,7 +253,7 @@ func TestARedriveSaysWhatItLeavesDead(t *testing.T) {
 
 func TestARedriveWithALimitExceedsItOnlyWithRelatives(t *testing.T) {
 	t.Parallel()
-	for want, req := range map[uint64]m{1: {"limit": 1}, 2: {"limit": 1, "relatives": true}} {
+	for want, req := range map[uint64]m{1: {"limit": 1, "relatives": false}, 2: {"limit": 1}} {
 		withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 			n.PublishJob("s.order")
 			order := n.wantWorkflows(1)[0]
@@ -279,7 +261,7 @@ func TestARedriveWithALimitExceedsItOnlyWithRelatives(t *testing.T) {
 			running := n.wantWorkflows(2)[0]
 			n.confirm(order, "+TERM", "")
 			n.confirm(running, "+TERM", "")
-			if got := must[redriveReply](n, "STREAM.REDRIVE.S", req); got.Redriven != want {
+			if got := must[jsapi.RedriveResponse](n, "STREAM.REDRIVE.S", req); got.Redriven != want {
 				t.Fatalf("redrive %v: %+v, want %d letters", req, got, want)
 			}
 		})

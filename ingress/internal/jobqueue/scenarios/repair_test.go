@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -185,7 +183,7 @@ func TestInconsistentIndexIsRebuiltWithAllItKnew(t *testing.T) {
 				if got := n.jobInfos(7); !reflect.DeepEqual(got, want) {
 					t.Fatalf("the jobs are\n%+v\nwant\n%+v", got, want)
 				}
-				if got := n.ConsumerInfo("W").Holdfast.Warnings; !strings.Contains(string(got), "has been rebuilt") {
+				if got := n.ConsumerInfo("W").Holdfast.Warnings; !strings.Contains(strings.Join(got, "\n"), "has been rebuilt") {
 					t.Errorf("the consumer warns %q", got)
 				}
 
@@ -275,39 +273,11 @@ func TestLargeIndexIsRebuiltInStepsWhileOthersWork(t *testing.T) {
 		n.wantFaults(0, 1)
 		n.wantRecountToMatch()
 		got := *n.ConsumerInfo("W").Holdfast
-		got.Warnings = ""
-		if got != want || !n.jobCall("INFO", m{"seq": stored}).Due.Equal(due) {
+		got.Warnings = nil
+		if !reflect.DeepEqual(got, want) || !n.jobCall("INFO", m{"seq": stored}).Due.Equal(due) {
 			t.Errorf("the consumer has %+v, want %+v", got, want)
 		}
 		n.WantJobs(1, 2)
-	})
-}
-
-func TestIndexIsRebuiltOnlyOnceEveryNodeIsUpgraded(t *testing.T) {
-	t.Parallel()
-	var level atomic.Int64
-	level.Store(feature.IndexRepair - 1)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
-		n.CreateJobQueue(nil, nil)
-		n.CreateConsumer("W", nil)
-		n.createNeighbour()
-		n.PublishJob("s.a")
-		n.PublishJob("s.a")
-		n.damage(func(s *plan.Stream) { s.RemoveJob(1) })
-		inbox := n.Pull("W", `{"batch":1,"expires":60000000000}`)
-		n.PublishJob("n")
-		n.PublishJob("s.a")
-		pass(10 * time.Second)
-		n.wantFaults(1, 0)
-		if got := n.ConsumerInfo("W").Holdfast.Warnings; n.recount().indexes["W"].rebuilding() || !strings.Contains(string(got), "upgraded") {
-			t.Fatalf("a rebuild has begun, or the consumer warns %q", got)
-		}
-		level.Store(math.MaxInt32)
-		pass(time.Second)
-		if got := n.Seqs(n.Deliveries(inbox)); !slices.Equal(got, []uint64{2}) {
-			t.Fatalf("the waiting worker got %v", got)
-		}
-		n.wantRecountToMatch()
 	})
 }
 

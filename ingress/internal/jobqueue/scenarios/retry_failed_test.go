@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -101,11 +100,9 @@ func TestRetryingAMapRunsOnlyItsDeadChildren(t *testing.T) {
 	}
 }
 
-func TestARetryIsRejectedWithARestartOrBelowItsLevel(t *testing.T) {
+func TestARetryIsRejectedWithARestart(t *testing.T) {
 	t.Parallel()
-	for level, want := range map[int]string{feature.Relatives: "feature level 15", feature.RetryFailed: "runs all steps"} {
-		withHistory(t, Config{FeatureLevel: func() int { return level }}, nil, func(t *testing.T, n *node) {
-			n.WantError(n.Send(redriveS, "", `{"retry_failed":true,"restart":true}`), jsapi.CodeBadRequest, want)
-		})
-	}
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.WantError(n.Send(redriveS, "", `{"retry_failed":true,"restart":true}`), jsapi.CodeBadRequest, "runs all steps")
+	})
 }

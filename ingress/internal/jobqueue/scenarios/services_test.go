@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -84,7 +84,7 @@ func TestServiceTakesALargeBacklogInStepsAndInTheOrderOfItsKeys(t *testing.T) {
 		n.Term.Commit() // the first step
 		n.FailOver()
 		n.declareService("V", "a", "b")
-		if got := *n.ConsumerInfo("V").Holdfast; got != (jsapi.JobCounts{Ready: jobs/3 + 1, Blocked: jobs / 3}) {
+		if got := *n.ConsumerInfo("V").Holdfast; !reflect.DeepEqual(got, jsapi.JobCounts{Ready: jobs/3 + 1, Blocked: jobs / 3}) {
 			t.Fatalf("the service has %+v", got)
 		}
 		n.WantCounts(jsapi.JobCounts{Blocked: jobs / 3})
@@ -160,8 +160,7 @@ func TestClaimedJobsThatRunCanBeCancelledAndReplaced(t *testing.T) {
 
 func TestDeclareRejectsConflictingServices(t *testing.T) {
 	t.Parallel()
-	level := feature.Services
-	inWorld(t, Config{FeatureLevel: func() int { return level }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		reject := func(body, want string) {
 			t.Helper()
 			got := ingresstest.Request[jsapi.DeclareResponse](n.Node, "JOB.DECLARE.S", body)
@@ -189,8 +188,6 @@ func TestDeclareRejectsConflictingServices(t *testing.T) {
 		if names := must[jsapi.ConsumerNamesResponse](n, "CONSUMER.NAMES.S", nil).Consumers; len(names) != 2 {
 			t.Errorf("the consumers are %v", names)
 		}
-		level--
-		reject(`{}`, "feature level")
 	})
 }
 
@@ -321,7 +318,7 @@ func TestKeysHoldAndNoJobIsStrandedWhileServicesComeAndGo(t *testing.T) {
 				r.drain()
 				consumers := must[jsapi.ConsumerListResponse](n, "CONSUMER.LIST.S", nil).Consumers
 				for _, c := range consumers {
-					if *c.Holdfast != (jsapi.JobCounts{}) || c.NumRedelivered != 0 {
+					if !reflect.DeepEqual(*c.Holdfast, jsapi.JobCounts{}) || c.NumRedelivered != 0 {
 						t.Errorf("%s still counts %+v and %d redelivered", c.Name, c.Holdfast, c.NumRedelivered)
 					}
 				}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -199,16 +198,7 @@ func TestPublishesThatOverflowTheEngineCountAsRejected(t *testing.T) {
 
 func TestStatsRequestsAreChecked(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int32
-	level.Store(10)
-	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(t *testing.T, n *node) {
-		n.PublishJob("s.a")
-		pass(statsSaved)
-		for _, verb := range []string{"STATS", "WORKERS"} {
-			n.WantError(n.sendJobCall(verb, ""), jsapi.CodeBadRequest, "level 11")
-		}
-		level.Store(11)
-		n.wantStats() // no row was written
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		for _, since := range []string{"25h", "0s", "-1h", "night"} {
 			n.WantError(n.sendJobCall("STATS", `{"since":"`+since+`"}`), jsapi.CodeBadRequest, "up to 24h")
 		}

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -84,7 +83,7 @@ func TestABadCheckpointOrSignalHasNoEffect(t *testing.T) {
 	})
 }
 
-func TestStepsNeedHistoryAndTheirFeatureLevel(t *testing.T) {
+func TestStepsNeedHistory(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
@@ -94,23 +93,6 @@ func TestStepsNeedHistoryAndTheirFeatureLevel(t *testing.T) {
 		n.replyWith(job, "+WPI", jsapi.ReplyErrNoHistory, saving("a")...)
 		n.replyWith(job, "+SIGNAL go forever", "")
 		n.wantReplyState(n.sendSignal(1, "go", "v"), jsapi.JobReady)
-	})
-	withHistory(t, Config{FeatureLevel: func() int { return feature.Checkpoints - 1 }}, nil, func(t *testing.T, n *node) {
-		const text = "needs cluster feature level 11"
-		n.WantError(n.Publish("s.a", header(jsapi.HdrJobBackoff, "1s"), "x"), jsapi.CodeBadRequest, text)
-		n.PublishJob("s.a")
-		job := n.WantJobs(1)[0]
-		n.replyWith(job, "+WPI", jsapi.ReplyErrUnknown, saving("a")...)
-		n.replyWith(job, "+SIGNAL a 1s", jsapi.ReplyErrUnknown)
-		n.WantError(n.sendJobCall("SIGNAL", `{"seq":1,"name":"a"}`), jsapi.CodeBadRequest, text)
-		n.WantError(n.sendJobCall("INFO", `{"seq":1,"follow":true}`), jsapi.CodeBadRequest, text)
-		n.confirm(job, "+TERM "+strings.Repeat("e", 2000), "")
-		if got := n.records()[0].Errors[0].Text; len(got) != jsapi.MaxJobErrorText {
-			t.Errorf("an error of %d bytes", len(got))
-		}
-		deadPair{n}.wantRedriven(n.Send(redriveS, "", `{"restart":true}`), 1, 0, 0)
-		n.confirm(n.WantJobs(2)[0], "+ACK", "")
-		n.wantHistoryRows(2)
 	})
 }
 

@@ -54,7 +54,7 @@ func TestSilenceAfterANonASCIIHeaderNamesTheSetting(t *testing.T) {
 			n.PublishJob("s.a", jsapi.HdrJobKey, key)
 		}
 		n.confirm(n.WantJobs(1, 2, 3)[2], "+WPI", "") // its worker could read it
-		if got := n.ConsumerInfo("W").Holdfast.Warnings; got != "" {
+		if got := n.ConsumerInfo("W").Holdfast.Warnings; got != nil {
 			t.Errorf("warnings before any lease has expired: %s", got)
 		}
 		<-time.After(time.Minute)
@@ -63,7 +63,7 @@ func TestSilenceAfterANonASCIIHeaderNamesTheSetting(t *testing.T) {
 				t.Errorf("job %d has the error %q", seq, text)
 			}
 		}
-		if got := n.ConsumerInfo("W").Holdfast.Warnings; !strings.Contains(string(got), remedy) {
+		if got := n.ConsumerInfo("W").Holdfast.Warnings; !strings.Contains(strings.Join(got, "\n"), remedy) {
 			t.Errorf("warnings %q", got)
 		}
 	})
@@ -76,7 +76,7 @@ func TestSecondsInPlaceOfNanosecondsGetAWarning(t *testing.T) {
 			for source, warnings := range map[string][]string{
 				"configure": must[struct{ Warnings []string }](n, "JOB.CONFIGURE.S", m{"consumer": m{"ack_wait": ackWait}}).Warnings,
 				"declare":   must[declare.Response](n, "JOB.DECLARE.S", nil).Warnings,
-				"info":      n.ConsumerInfo("W").Holdfast.Warnings.List(),
+				"info":      n.ConsumerInfo("W").Holdfast.Warnings,
 			} {
 				if got := strings.Join(warnings, ""); !strings.Contains(got, want) || (got == "") != (want == "") {
 					t.Errorf("ack_wait %d: %s warns %q", ackWait, source, got)

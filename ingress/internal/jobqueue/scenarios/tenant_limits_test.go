@@ -5,11 +5,9 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -79,18 +77,9 @@ func TestTenantSettingsAreMergedAndSurvive(t *testing.T) {
 
 func TestBadTenantSettingsChangeNothing(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int64
-	level.Store(feature.Tenants - 1)
-	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(t *testing.T, n *node) {
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.declareService("gpu", "render")
 		n.publishFor("a")
-		for verb, body := range map[string]string{
-			"CONFIGURE": `{"tenant_max_jobs":1}`, "LIST": `{"view":"tenants"}`, "SEARCH": `{"view":"records"}`,
-			"ERASE": `{"seq":1}`, "BULK": `{"action":"cancel","erase":true,"tenant":"a","seqs":[1]}`,
-		} {
-			n.wantReason(n.sendJobCall(verb, body), jsapi.CodeBadRequest, "feature_level", "level 15")
-		}
-		level.Store(feature.Tenants)
 		var many []string
 		for i := range 257 {
 			many = append(many, fmt.Sprintf(`"t%d":{"weight":2}`, i))

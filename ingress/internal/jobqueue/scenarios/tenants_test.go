@@ -2,12 +2,12 @@ package scenarios_test
 
 import (
 	"strings"
-	"sync/atomic"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/publish"
 )
 
 func TestATaskDoesNotPassForAForgottenTenant(t *testing.T) {
@@ -70,13 +70,12 @@ func TestEachTenantHasItsOwnMessageIDs(t *testing.T) {
 
 func TestMessageIDsOfTenantsSurviveAnUpgrade(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int32
-	level.Store(feature.TenantIDs - 1)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
 		n.CreateJobQueue(nil, m{jsapi.MetaTenantToken: "2"})
+		n.damage(func(s *plan.Stream) { // releases before 0.5.0 stored an ID without its tenant
+			s.Store("s.a", []byte(header(jsapi.HdrMsgID, "id")), []byte("x"), publish.DedupKey([]byte("id")))
+		})
 		n.CreateConsumer("W", nil)
-		n.PublishJob("s.a", jsapi.HdrMsgID, "id")
-		level.Store(feature.TenantIDs)
 		n.wantDuplicate(1, jsapi.HdrMsgID, "id")
 		n.PublishJob("s.b", jsapi.HdrMsgID, "id")
 		n.wantFound("id", 1, 2)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -238,7 +237,7 @@ func TestAnUnreadableJobPrefersAnotherWorker(t *testing.T) {
 	})
 }
 
-func TestWorkflowOptionsAreValidatedAndNeedTheirLevel(t *testing.T) {
+func TestWorkflowOptionsAreValidated(t *testing.T) {
 	t.Parallel()
 	const bad = "-ERR bad journal: "
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
@@ -257,24 +256,22 @@ func TestWorkflowOptionsAreValidatedAndNeedTheirLevel(t *testing.T) {
 			t.Errorf("a pull with a bad version got %+v", got)
 		}
 	})
-	withHistory(t, Config{FeatureLevel: func() int { return feature.Workflows }}, nil, func(t *testing.T, n *node) {
-		if must[declare.Response](n, "JOB.DECLARE.S", m{}).WorkflowOptions {
-			t.Error("the options are announced")
-		}
-		n.PublishJob("s.a")
-		job := n.wantWorkflows(1)[0]
-		for _, body := range []string{
-			appending(0, `,"version":1`, "a"), appending(0, `,"children":"cancel"`, "a"), `+RESTART {"version":1}`, "+DONE {}",
-			"+RESULTS 0 b",
-		} {
-			n.confirm(job, body, jsapi.ReplyErrUnknown)
-		}
-		n.returnUnreadable(job, "why")
-		n.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByTime)
-		pass(15 * time.Second)
-		n.failWithFields(n.wantWorkflows(1)[0], "+TERM", `{"code":7}`)
-		if got := n.records()[0].Errors[0]; got.Fields != "" {
-			t.Errorf("stored %+v", got)
-		}
-	})
+}
+
+func TestPutOffsGrowToTheSnoozeButNotBeyondAnHour(t *testing.T) {
+	t.Parallel()
+	for snooze, longest := range map[string]time.Duration{"0s": journal.MaxPutOff, "10m": 10 * time.Minute, "1d": time.Hour} {
+		withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+			n.PublishJob("s.a")
+			var delays []time.Duration
+			for range 30 {
+				n.replyWith(n.WantJobs(1)[0], "+SNOOZE "+snooze, "", "X-Holdfast-Unreadable", "use a workflow")
+				delays = append(delays, time.Until(n.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByUnreadable).Due))
+				pass(delays[len(delays)-1])
+			}
+			if delays[0] > time.Second || slices.Max(delays) > longest || delays[len(delays)-1] < longest/2 {
+				t.Errorf("a snooze of %s has the delays %v", snooze, delays)
+			}
+		})
+	}
 }

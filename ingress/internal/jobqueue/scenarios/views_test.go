@@ -5,12 +5,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage"
 )
 
 func (n *node) view(req jsapi.JobListRequest) (page jsapi.JobListResponse, seqs []uint64) {
@@ -111,20 +110,18 @@ func TestCountsAndRetryingViews(t *testing.T) {
 
 func TestIDViewSearchesEveryTenant(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int64
-	level.Store(feature.Statistics - 1)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.createQueueWithHistory()
 		publish := func(tenant string, kv ...string) {
 			n.PublishJob("s.a", append(kv, jsapi.HdrJobTenant, tenant, jsapi.HdrJobID, "x")...)
 		}
 		publish("old")
 		n.finishJobs("+ACK", 1)
-		level.Store(feature.Statistics)
+		n.EditStore(func(b *storage.Batch) { n.unpackHistory(b) })
 		publish("done")
 		n.finishJobs("+ACK", 2)
 		if !n.wantFound("x", 2) {
-			t.Error("the search is complete, although it has missed a record from below level 11")
+			t.Error("the search is complete, although it has missed an unpacked record")
 		}
 		must[jsapi.Response](n, "STREAM.MSG.DELETE.H", m{"seq": 1})
 

@@ -5,18 +5,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"os"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress"
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -605,9 +603,9 @@ func (r *queueTrial) checkCounts() {
 		info, x := &consumers[i], r.last.indexes[consumers[i].Name]
 		r.checkHolds(x, info.Holds)
 		got := *info.Holdfast
-		got.DeadWaitingFor, got.Warnings = "", ""
+		got.DeadWaitingFor, got.Warnings = "", nil
 		wrongPending := info.NumPending != got.Ready+got.Blocked && x.backlog == 0
-		if got != x.counts || info.NumRedelivered != int(x.found.redelivered) || wrongPending ||
+		if !reflect.DeepEqual(got, x.counts) || info.NumRedelivered != int(x.found.redelivered) || wrongPending ||
 			*info.Runnable > got.Running+got.Ready {
 			r.fail("%s reports %+v and %d runnable, but the recount is %+v", x.name, got, *info.Runnable, x.counts)
 		}
@@ -746,15 +744,6 @@ func runTrials(t *testing.T, quick uint64, extra func(*queueTrial)) {
 			if seed%5 == 0 {
 				cfg.Quotas = maxFile(20_000)
 			}
-			var upgraded atomic.Bool
-			if seed%7 == 0 && extra == nil { // the first half runs at the feature level of release 0.5.0
-				cfg.FeatureLevel = func() int {
-					if upgraded.Load() {
-						return math.MaxInt
-					}
-					return feature.Workflows
-				}
-			}
 			inWorld(t, cfg, func(_ *testing.T, n *node) {
 				r := &queueTrial{
 					node: n, rng: rand.New(rand.NewPCG(seed, 4)), injects: extra != nil,
@@ -763,7 +752,6 @@ func runTrials(t *testing.T, quick uint64, extra func(*queueTrial)) {
 				}
 				r.begin()
 				for step := range trialSteps {
-					upgraded.Store(step >= trialSteps/2)
 					if step == trialSteps/2 && seed%16 == 1 {
 						r.makeBusy()
 					}

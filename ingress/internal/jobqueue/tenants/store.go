@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// The first byte of a key. The rows need feature level 15. A purge deletes only the counts.
+// The first byte of a key. A purge deletes only the counts.
 const (
 	kindState    = iota + 66 // the default limit on stored jobs, and the number of settings rows
 	kindSettings             // by tenant

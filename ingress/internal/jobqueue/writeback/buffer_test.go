@@ -218,16 +218,6 @@ func TestBuffersShareTheirPool(t *testing.T) {
 	}
 }
 
-func TestNoRedoLogIsWrittenUnlessAllowed(t *testing.T) {
-	t.Parallel()
-	store := newMemStore(0)
-	b := opened(store, NewPool(Config{Bytes: 1 << 20, Allowed: func() bool { return false }}))
-	b.Put([]byte("key"), []byte("value"))
-	if b.Flush(start); !maps.Equal(store.rows, map[string]string{"key": "value"}) {
-		t.Errorf("the store holds %q", store.rows)
-	}
-}
-
 func TestRetirementIsBounded(t *testing.T) {
 	t.Parallel()
 	store := newMemStore(0)

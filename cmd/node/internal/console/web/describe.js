@@ -99,7 +99,7 @@ const holds = new Map([
   ["batch", "Its batches have ended, and it is being released"],
   ["rate", "Waits for the rate limit"],
   ["no_worker", "No worker is asking for jobs"],
-  ["workflow_worker", "Waits for a worker that supports workflows: one with a library of 0.5.0 or later"],
+  ["workflow_worker", "Waits for a worker that supports workflows: one that uses a Holdfast library"],
   ["backlog", "Waits for a free worker"],
   ["quota", "Waits for a full quota"],
 ]);
@@ -126,7 +126,7 @@ export function situation(queue, job) {
   if (job.held_by === "version") return ["Put off until a worker with its version is free", job.put_off && ": ", job.put_off && name(job.put_off)];
   if (job.held_by === "unreadable") {
     return ["Put off until a rollback or a fix, because a worker's code cannot read it", job.put_off && ": ", job.put_off && name(job.put_off),
-      ". If its data is bad, cancel it, which runs its failure task. On workers with HOLDFAST_COMPAT=bad-data, such jobs die instead"];
+      ". If its data is bad, cancel it, which runs its failure task"];
   }
   if (job.held_by === "hold" && job.held_until) return ["Held back at a worker's request, and continues ", moment(job.held_until)];
   if (job.quota) return ["Waits for a full quota: ", name(job.quota)];

@@ -327,7 +327,7 @@ export function jobView({ params, signal }) {
     const unrecorded = !m && letter ? (await get("job", { ...query, dead: "1" }))?.job : undefined;
     const known = m?.job ?? fromLetter(letter, unrecorded);
     if (!known) {
-      // A job without a record vanishes with its letter. An older cluster cannot follow redrives.
+      // A job without a record vanishes with its letter.
       const latest = await get("job", { ...target, seq, follow: "1" }).catch(() => null);
       if (latest && latest.seq !== seq && isOpen("job", params, signal)) location.replace(address("job", target, { seq: latest.seq }));
       return { queue, m };

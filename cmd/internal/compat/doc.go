@@ -1,2 +1,0 @@
-// Package compat reads the variable HOLDFAST_COMPAT, which restores behaviours of earlier releases.
-package compat
