@@ -1,15 +1,15 @@
-"""A value that JSON changes travels as it did in release 0.4.0, with a warning, unless the change is a stated rejection."""
+"""A value that JSON changes travels with a warning, unless the change is a stated rejection."""
 
 import dataclasses
 import enum
+import itertools
 import os
 import random
 from collections import OrderedDict, defaultdict, deque
 from collections.abc import Iterator, Mapping, MutableSequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta
-from types import UnionType
-from typing import Any, Protocol, Union, get_args, get_origin
+from typing import Any, Protocol
 from uuid import UUID
 
 import pydantic
@@ -37,7 +37,7 @@ from test_values import (
 )
 
 from holdfast_mq import Holdfast, Job, PermanentError, Queue
-from holdfast_mq._codec import encode
+from holdfast_mq._codec import Guard, read, shape_of
 from holdfast_mq.errors import InvalidError
 from holdfast_mq.testing import TestClient
 
@@ -136,29 +136,22 @@ def test_a_changed_signal_travels(route: str, kind: Any, sent: Any, got: Any, ca
 
 
 @pytest.mark.parametrize(
-    ("routes", "kind", "sent", "got"),
+    ("routes", "kind", "sent"),
     [
-        (CHECKED_ROUTES, Charge | Void, Void(7), Charge(7)),
-        (CHECKED_ROUTES, Color | Shade, Shade.RED, Color.RED),
-        (CHECKED_ROUTES, Envelope, Envelope(REPLY, Void(7)), Envelope({"order": 7}, Charge(7))),
-        (["argument", "step"], Charge | Void, LateVoid(7), Charge(7)),
-        (["argument"], Charge, Refund(7, 500), Charge(7)),
-        (["argument", *SIGNAL_ROUTES], Order, Order(order=7, hidden=1, renamed=1), Order(order=7)),
-        (["argument", *SIGNAL_ROUTES], Any, [LOGIN], [{"password": "*" * 10}]),
-        (["argument"], tuple[Row, Login], (REPLY, LOGIN), ({"order": 7}, Login(password=pydantic.SecretStr("*" * 10)))),
+        (CHECKED_ROUTES, Charge | Void, Void(7)),
+        (CHECKED_ROUTES, Color | Shade, Shade.RED),
+        (CHECKED_ROUTES, Envelope, Envelope(REPLY, Void(7))),
+        (["argument", "step"], Charge | Void, LateVoid(7)),
+        (["argument"], Charge, Refund(7, 500)),
+        (["argument", *SIGNAL_ROUTES], Order, Order(order=7, hidden=1, renamed=1)),
+        (["argument", *SIGNAL_ROUTES], Any, [LOGIN]),
+        (["argument"], tuple[Row, Login], (REPLY, LOGIN)),
     ],
 )
-def test_a_rejection_names_the_setting_that_lifts_it(
-    routes: list[str], kind: Any, sent: Any, got: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    for route in routes:
-        with pytest.raises((InvalidError, PermanentError), match="HOLDFAST_COMPAT=values"):
-            carry(route, kind, sent, strict=False)
-    monkeypatch.setenv("HOLDFAST_COMPAT", "values")
-    for route in routes:
-        assert exact(carry(route, kind, sent, strict=False)) == exact(got)
-        with pytest.raises((InvalidError, PermanentError)):
-            carry(route, kind, sent, strict=True)
+def test_a_value_that_would_lose_its_class_or_content_is_rejected(routes: list[str], kind: Any, sent: Any) -> None:
+    for route, strict in itertools.product(routes, [False, True]):
+        with pytest.raises((InvalidError, PermanentError), match="would"):
+            carry(route, kind, sent, strict=strict)
 
 
 @pytest.mark.parametrize("route", WORK_ROUTES)
@@ -170,10 +163,7 @@ def test_finished_work_is_saved_although_content_is_lost(route: str) -> None:
 
 @pytest.mark.parametrize("route", CHECKED_ROUTES)
 @pytest.mark.parametrize(("kind", "sent"), [(str | bytes, b"text"), (tuple[Row, Any], (REPLY, timedelta(1)))])
-def test_a_value_without_json_in_0_4_0_stays_rejected(
-    route: str, kind: Any, sent: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("HOLDFAST_COMPAT", "values")
+def test_a_value_without_json_is_rejected(route: str, kind: Any, sent: Any) -> None:
     with pytest.raises((InvalidError, PermanentError), match=r"bytes|timedelta"):
         carry(route, kind, sent, strict=False)
 
@@ -235,9 +225,9 @@ FAILED = object()
 SEEDS = range(2_000 if os.environ.get("SOAK") else 60)
 
 
-def arrival(route: str, kind: Any, value: Any, **options: Any) -> Any:
+def arrival(route: str, kind: Any, value: Any, *, strict: bool) -> Any:
     try:
-        return carry(route, kind, value, **{"strict": False, **options})
+        return carry(route, kind, value, strict=strict)
     except Exception:
         return FAILED
 
@@ -269,52 +259,42 @@ def has_unrelated_class(sent: Any, got: Any) -> bool:
     return any(map(has_unrelated_class, parts(sent), parts(got)))
 
 
-def loses_content(value: Any) -> bool:
-    return value == LOGIN or (isinstance(value, Order) and value.renamed != 0) or any(map(loses_content, parts(value)))
-
-
 @pytest.mark.filterwarnings("ignore:the step 'value' returns a dict")
 @pytest.mark.parametrize("route", [*CHECKED_ROUTES, *SIGNAL_ROUTES])
-def test_random_values_arrive_as_in_a_release(route: str, releases: list[Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    old, new = releases
-    old_route = "signal" if route == "message" else route
-    restored = 0
+def test_random_values_arrive_as_under_a_strict_client_or_with_a_tolerable_change(route: str) -> None:
+    tolerated = 0
     for seed in SEEDS:
         rng = random.Random(f"{route} {seed}")
         kind, make = generate(rng, rng.randrange(4), unions=True, leaves=(KEYS, RECORDS, CHANGING, CHANGING))
         value = make()
-        case = (seed, kind, value)
-        in_old, in_new = arrival(old_route, kind, value, library=old), arrival(route, kind, value, library=new)
-        today = arrival(route, kind, value)
-        assert exact(arrival(route, kind, value, strict=True)) == exact(in_new), case
-        if in_new is not FAILED:
-            assert exact(today) == exact(in_new), case
-        elif in_old is not FAILED:
-            # Where the releases read the same JSON differently, as for `Charge | Refund`, either reading is allowed.
-            allowed = [in_old, new_reading(old, new, kind, value)]
-            if today is FAILED:
-                if route in SIGNAL_ROUTES and allowed[1] is FAILED:  # 0.4.0 had no workflows, which quarantine such a value
-                    continue
-                assert is_stated_rejection(route, kind, value, allowed), case
-                with monkeypatch.context() as patch:
-                    patch.setenv("HOLDFAST_COMPAT", "values")
-                    today = arrival(route, kind, value)
-            assert exact(today) in map(exact, allowed), case
-            restored += 1
-    assert restored
+        strictly, got = (arrival(route, kind, value, strict=strict) for strict in (True, False))
+        if strictly is not FAILED:
+            assert exact(got) == exact(strictly), (seed, kind, value)
+        elif got is not FAILED:
+            assert route != "argument" or not has_unrelated_class(value, got), (seed, kind, value)
+            tolerated += 1
+    assert tolerated
 
 
-def new_reading(old: Any, new: Any, kind: Any, value: Any) -> Any:
-    try:
-        return new._codec.decoder(kind)(old._codec.loads(old._codec.encode(value)))
-    except ValueError:
-        return FAILED
+# Release 0.4.0 has stored this JSON, without the mark of a loose value, and has read it as these values.
+STORED: list[tuple[Any, bytes, Any]] = [
+    (Charge, b'{"order":7,"cents":500}', Charge(7)),
+    (Charge | Void, b'{"order":7}', Charge(7)),
+    (Order, b'{"order":7,"other":1,"notes":{},"url":null}', Order(order=7)),
+    (Login, b'{"password":"**********"}', Login(password=pydantic.SecretStr("*" * 10))),
+    (dict[int, UUID], b'{"1":"00000000-0000-0000-0000-000000000007"}', {1: ID}),
+    (tuple[date, Shade], b'["2030-01-02","red"]', (NOON.date(), Shade.RED)),
+    (frozenset[int], b"[1,2]", frozenset({1, 2})),
+    (HasOrder, b'{"order":7}', {"order": 7}),
+    (bytes, b'"no base64"', "no base64"),
+    (Upload, b'{"data":"no base64"}', Upload("no base64")),
+    (timedelta, b'"5m"', "5m"),
+    (timedelta, b"null", None),
+    (Box[int], b'{"items":["one"]}', Box(["one"])),
+    (MutableSequence[int], b'["one"]', ["one"]),
+]
 
 
-def is_stated_rejection(route: str, kind: Any, value: Any, readings: list[Any]) -> bool:
-    if route in SIGNAL_ROUTES:  # the reader cannot tell which member of a union was sent
-        members = [member for member in get_args(kind) if member in RECORDS and get_origin(kind) in (Union, UnionType)]
-        rivals = [rival for member in members for rival in RECORDS[member] if encode(rival) == encode(value)]
-        if any(has_unrelated_class(one, other) for one in rivals for other in rivals):
-            return True
-    return any(has_unrelated_class(value, got) for got in readings) or (route not in WORK_ROUTES and loses_content(value))
+@pytest.mark.parametrize(("kind", "stored", "value"), STORED)
+def test_a_stored_value_stays_readable(kind: Any, stored: bytes, value: Any) -> None:
+    assert exact(read(shape_of(kind), Guard(), "the value", stored)) == exact(value)

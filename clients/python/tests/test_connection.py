@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from holdfast_mq import Holdfast, HoldfastError
+from holdfast_mq import Holdfast, HoldfastError, Queue, errors
 from holdfast_mq._runtime import _io
 from holdfast_mq._transport._connection import Connection
 from holdfast_mq._transport._servers import Server, Servers
@@ -108,3 +108,24 @@ def test_a_forgotten_client_disconnects(monkeypatch: pytest.MonkeyPatch) -> None
     del client
     gc.collect()
     assert closed.wait(60)
+
+
+@pytest.mark.parametrize(
+    ("code", "reason", "expected"),
+    [
+        (10003, "tenant_required", errors.InvalidError),
+        (10003, "feature_level", errors.ServerTooOldError),
+        (10025, "unsupported", errors.ServerTooOldError),
+        (10059, "queue_case", errors.NoQueueError),
+        (10003, "lease_lost", errors.RejectedError),
+    ],
+)
+def test_an_error_is_recognised_by_its_reason(queue: Queue, code: int, reason: str, expected: type) -> None:
+    error = queue._endpoint.error({"err_code": code, "description": "reworded", "reason": reason})
+    assert type(error) is expected and "reworded" in str(error)
+
+
+def test_an_error_names_a_variable_that_may_be_meant_for_other_programs(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("NATS_JS_DOMAIN", "hub")
+    assert "NATS_JS_DOMAIN is set, so unset it" in Settings().variable_hint("js_domain")
+    assert not Settings(js_domain="hub").variable_hint("js_domain")

@@ -84,22 +84,6 @@ async def test_abandoned_handlers_free_their_slots_up_to_a_limit(server: Scripte
 
 
 @scripted
-async def test_a_handler_keeps_its_slot_if_the_setting_restores_that(_: Scripted) -> None:
-    with patch.dict("os.environ", HOLDFAST_COMPAT="abandon"):
-        server = Scripted()
-    lease = server.deliver()
-    lease.timeout, lease.deadline = 3600, lease.received + 3600
-    lease.stop(Cause.CANCELLED)
-    server.leases._enforce_timeouts(lease.deadline + 14, ack_wait=30)
-    assert lease.outcome is None
-    server.leases._enforce_timeouts(lease.deadline + 15, ack_wait=30)
-    assert (await server.sent.get())[0].startswith(b"-NAK TimeoutError") and server.leases.full
-    server.leases.finish(lease, b"+ACK")
-    server.tick()
-    assert not server.leases.full and not server.leases.abandoned
-
-
-@scripted
 async def test_an_outage_abandons_no_handler_and_a_late_success_counts(server: Scripted) -> None:
     lease = server.deliver()
     lease.timeout = 3600

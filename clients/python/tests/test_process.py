@@ -2,6 +2,7 @@
 
 import asyncio
 import contextvars
+import math
 import os
 import queue
 import socket
@@ -18,11 +19,10 @@ from unittest.mock import patch
 
 import pytest
 
-from holdfast_mq import Holdfast, Queue
 from holdfast_mq._runtime._frames import current_frames
 from holdfast_mq._supervisor._launch import start_environment
 from holdfast_mq._worker._context import RunContexts
-from holdfast_mq._worker._exit import is_idle
+from holdfast_mq._worker._exit import _await_pending_work, is_idle
 
 
 def looks_idle(function: Callable[[], object], innermost: str, release: Callable[[], object]) -> bool:
@@ -110,7 +110,7 @@ def test_a_wrapper_is_found_without_proc(monkeypatch: pytest.MonkeyPatch) -> Non
             assert start_environment()["PYTHONPATH"].split(os.pathsep) == paths
 
 
-def test_a_failure_for_lack_of_the_starting_context_names_the_setting(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_failure_for_lack_of_the_starting_context_names_the_variable(caplog: pytest.LogCaptureFixture) -> None:
     user, other, flask = (contextvars.ContextVar(name) for name in ("user", "other", "flask.app_ctx"))
     contexts = RunContexts()
     contextvars.Context().run(lambda: (user.set("ada"), flask.set("shop"), contexts.capture()))
@@ -119,21 +119,18 @@ def test_a_failure_for_lack_of_the_starting_context_names_the_setting(caplog: py
             contexts.new().run(variable.get)
         contexts.explain(failure.value)
     contexts.explain(RuntimeError("Working outside of application context."))
-    assert [text.split()[7] for text in caplog.messages if "HOLDFAST_COMPAT=context" in text] == ["user,", "flask.app_ctx,"]
+    assert [text.split()[7] for text in caplog.messages if "set it in the handler" in text] == ["user,", "flask.app_ctx,"]
 
 
-def test_with_a_loop_for_each_worker_its_hooks_run_there_and_it_ends(queue: Queue, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("HOLDFAST_COMPAT", "event-loop")
-    threads: list[threading.Thread] = []
+def test_the_exit_names_the_threads_that_it_waits_for(caplog: pytest.LogCaptureFixture) -> None:
+    joined = threading.Event()
 
-    async def note() -> None:
-        threads.append(threading.current_thread())
+    def beat() -> None:
+        while "heartbeat" not in caplog.text and time.monotonic() < deadline:
+            time.sleep(0.01)
+        joined.set()
 
-    for each in (queue, Holdfast().queue("OTHER")):
-        each.task("t")(note)
-        each.on_stop(each.on_start(note))
-        with each.worker():
-            pass
-        threads[-1].join(120)
-    assert [thread.name for thread in threads] == ["holdfast-Q-asyncio"] * 2 + ["holdfast-OTHER-asyncio"] * 2
-    assert not any(thread.is_alive() for thread in threads)
+    deadline = time.monotonic() + 30
+    threading.Thread(target=beat, name="heartbeat").start()
+    assert _await_pending_work(joined, lambda: math.inf)
+    assert len(caplog.messages) == 1 and "make them daemons" in caplog.text

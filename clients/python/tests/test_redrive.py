@@ -90,14 +90,10 @@ def test_retry_failed_repeats_only_what_a_job_dies_of(
     assert (handle.info().state, ran_again) == ("done", ["lost", "invoice"])
 
 
-@pytest.mark.parametrize(
-    ("compat", "relatives", "redriven"), [("", None, 4), ("", False, 1), ("0.6", None, 1), ("0.6", True, 4)]
-)
+@pytest.mark.parametrize(("options", "redriven"), [({}, 4), ({"relatives": False}, 1)])
 def test_a_redrive_can_leave_the_relatives_dead(
-    queue: Queue, memory: TestClient, monkeypatch: pytest.MonkeyPatch, compat: str, relatives: bool | None, redriven: int
+    queue: Queue, memory: TestClient, options: dict[str, bool], redriven: int
 ) -> None:
-    monkeypatch.setenv("HOLDFAST_COMPAT", compat)
-
     @queue.task("charge")
     def charge() -> None:
         raise PermanentError("declined")
@@ -110,4 +106,4 @@ def test_a_redrive_can_leave_the_relatives_dead(
     for _ in range(4):
         with pytest.raises((PermanentError, StepFailedError)):
             memory.drain()
-    assert queue.redrive(task="order", relatives=relatives).redriven == redriven
+    assert queue.redrive(task="order", **options).redriven == redriven

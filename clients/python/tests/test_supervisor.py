@@ -193,22 +193,20 @@ def test_a_drained_process_gets_the_whole_grace_for_its_threads() -> None:
     assert [supervisor.first.is_overdue(now, 300) for now in (300, 311)] == [False, True]
 
 
-@pytest.mark.parametrize("restored", [False, True])
-def test_the_settings_keep_a_frozen_process_and_end_the_command_in_an_outage(
-    restored: bool, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:
-    monkeypatch.setenv("HOLDFAST_COMPAT", "abandon,outages" if restored else "")
+def test_a_frozen_process_gets_a_successor() -> None:
     supervisor = Scripted()
     supervisor.silent.add(supervisor.first)
     supervisor.advance(40)
-    assert len(supervisor._children) == (1 if restored else 2)
+    assert len(supervisor._children) == 2
 
+
+def test_a_command_that_has_worked_outlasts_a_failed_start() -> None:
     supervisor = Scripted()
     supervisor.exit(supervisor.first, -signal.SIGKILL)
     supervisor.advance(1)
     supervisor.exit(supervisor.newest, FATAL)
-    assert supervisor._code == int(restored)
-    assert all((f"HOLDFAST_COMPAT={name}" in caplog.text) != restored for name in ("abandon", "outages"))
+    supervisor.advance(1)
+    assert (supervisor._code, len(supervisor._active())) == (0, 1)
 
 
 @pytest.mark.parametrize("processes", [1, 4])
@@ -221,4 +219,3 @@ def test_type_notify_keeps_the_supervisor(processes: int, caplog: pytest.LogCapt
     ):
         become_supervisor(Flags(processes=processes), [], has_loaded_application=False)
     assert "NotifyAccess=all" in caplog.text
-    assert "HOLDFAST_COMPAT" not in caplog.text

@@ -21,10 +21,10 @@ from zoneinfo import ZoneInfo
 import pydantic
 import pytest
 
-import holdfast_mq.testing
-from holdfast_mq import PermanentError, _codec
+from holdfast_mq import Holdfast, Job, PermanentError, _codec
 from holdfast_mq._codec._signature import Signature
 from holdfast_mq.errors import InvalidError
+from holdfast_mq.testing import TestClient
 
 T = TypeVar("T")
 
@@ -116,12 +116,12 @@ def annotated(function: Any, annotations: dict[str, Any]) -> Any:
     return function
 
 
-def carry(route: str, kind: Any, sent: Any, *, strict: bool = True, library: Any = holdfast_mq) -> Any:
+def carry(route: str, kind: Any, sent: Any, *, strict: bool = True) -> Any:
     """Return what the receiver gets."""
-    queue, got = library.Holdfast().queue("Q"), list[Any]()
+    queue, got = Holdfast().queue("Q"), list[Any]()
     produce = annotated(lambda: sent, {"return": kind})
 
-    def workflow(job: library.Job) -> None:
+    def workflow(job: Job) -> None:
         if route == "message":
             value = job.receive("value", "topic", type=kind)
         else:
@@ -129,11 +129,11 @@ def carry(route: str, kind: Any, sent: Any, *, strict: bool = True, library: Any
         job.sleep("so that the value is read from the journal", 1)
         got.append(value)
 
-    with library.testing.TestClient(**{"strict": True} if strict else {}) as client:
+    with TestClient(strict=strict) as client:
         if route == "argument":
             handle = queue.task("t")(annotated(lambda value: got.append(value), {"value": kind})).enqueue(sent)
         else:
-            declare = queue.task if route == "result" else getattr(queue, "workflow", queue.task)
+            declare = queue.task if route == "result" else queue.workflow
             handle = declare("t")(produce if route == "result" else workflow).enqueue()
         if route == "signal":
             handle.signal("value", sent)

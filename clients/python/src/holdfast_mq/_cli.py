@@ -9,12 +9,12 @@ import os
 import sys
 
 from ._client import Holdfast, Queue
-from ._runtime import _compat
+from ._runtime._environment import check_variables
 from ._runtime._io import log
 from ._supervisor._flags import Flags, add_flags
-from ._supervisor._launch import become_supervisor, wants_supervisor
+from ._supervisor._launch import become_supervisor
 from ._supervisor._link import FATAL, Link
-from ._supervisor._process import WorkerProcess, work_alone
+from ._supervisor._process import WorkerProcess
 from ._supervisor._supervisor import configure_logging
 from ._task import Task
 from ._worker._engine import Engine, WorkerOptions
@@ -35,11 +35,10 @@ def main() -> None:
     flags = Flags.pick(vars(args))
     sys.path.insert(0, os.getcwd())
     try:
-        _compat.selected()
+        check_variables()
     except HoldfastError as error:
         sys.exit(f"{parser.prog}: {error}")
-    link = Link.inherit()
-    if not link and wants_supervisor(flags):
+    if not (link := Link.inherit()):
         become_supervisor(flags, _locate_sources(args.modules), has_loaded_application=False)
     with contextlib.suppress(KeyboardInterrupt):  # during the start
         sys.exit(_work(args.modules, args.service, flags, link))
@@ -78,7 +77,7 @@ def find_queues(target: str) -> list[Queue]:
     return queues
 
 
-def _work(targets: list[str], service: str | None, flags: Flags, link: Link | None) -> int:
+def _work(targets: list[str], service: str | None, flags: Flags, link: Link) -> int:
     options: WorkerOptions = {"concurrency": flags.concurrency, "grace": flags.grace, "service": service}
     try:
         queues = dict.fromkeys(queue for target in targets for queue in find_queues(target))
@@ -86,17 +85,9 @@ def _work(targets: list[str], service: str | None, flags: Flags, link: Link | No
     except Exception as error:
         configure_logging()
         log.error("cannot start: %s", error, exc_info=not isinstance(error, HoldfastError))
-        code = FATAL if link else 1
-        ensure_exit(code)
-        return code
+        ensure_exit(FATAL)
+        return FATAL
     configure_logging()
     for queue in queues:
         log.info("working on %s: %s", queue.name, ", ".join(queue._handlers))
-    if link:
-        return WorkerProcess(engines, flags, link).run()
-    try:
-        work_alone(engines, flags)
-    except HoldfastError as error:
-        log.error("exiting: %s", error)
-        return 1
-    return 0
+    return WorkerProcess(engines, flags, link).run()

@@ -22,8 +22,9 @@ from ._handle import Handle, reference
 from ._job import Job
 from ._manage import Management
 from ._options import Options
-from ._runtime import _compat, _io
+from ._runtime import _io
 from ._runtime._additions import replaceable
+from ._runtime._environment import check_variables
 from ._runtime._secrets import Mask
 from ._task import Call, Task, check_failure_task
 from ._tenant import TenantHandle
@@ -124,7 +125,7 @@ class Holdfast:
         omit_error_fields: Sequence[str] = (),
         secret_patterns: Sequence[str | re.Pattern[str]] = (),
     ) -> None:
-        _compat.selected()
+        check_variables()
         if not (timeout := seconds(request_timeout)):
             raise InvalidError("request_timeout must be more than zero")
         self._settings = Settings(

@@ -17,7 +17,7 @@ from ._codec import Reader
 from ._codec._changes import Guard
 from ._follow import Follower
 from ._runtime import _clock as time
-from ._runtime import _compat, _io
+from ._runtime import _io
 from ._runtime._additions import replaceable
 from ._transcript import OutputEvent
 from ._transport._endpoint import NO_WORKFLOWS, Endpoint, needs_tenants
@@ -25,7 +25,6 @@ from ._transport._origin import ANY_QUEUE, Origin
 from ._transport._producer import Stored
 from ._transport._redrive import redrive_job, request_fields
 from ._transport._results import failure, result_of
-from ._transport._sequences import Marked
 from ._transport._waits import POLL, Waits
 from ._transport._wire import Duration, duration, seconds
 from ._workflow._journal import Journal
@@ -147,7 +146,7 @@ class Handle(Generic[R_co]):
         self._seq = job if isinstance(job, int) else None
         self.id = None if isinstance(job, int) else job
         """The ID that this handle was made from, if any."""
-        self._unchecked = self._seq is not None and not is_seq and not isinstance(job, Marked)
+        self._unchecked = self._seq is not None and not is_seq
         self.duplicate = False
         """Whether the enqueue stored nothing, because this job had its ID or unique name already."""
         self._origin = ANY_QUEUE
@@ -247,14 +246,14 @@ class Handle(Generic[R_co]):
         await _io.acall(self._request("RUN"))
 
     @replaceable
-    def redrive(self, *, retry_failed: bool = False, relatives: bool | None = None) -> None:
+    def redrive(self, *, retry_failed: bool = False, relatives: bool = True) -> None:
         """Give the dead job new attempts. It keeps its ID and its saved steps, and this handle follows it.
 
         The relatives that it needs come back too: its dead children and dependencies, and the children that its death has
         cancelled. Redriving one of those afterwards does nothing. What stays undone, such as a dead parent, is logged as a
         warning. The job itself stays dead, with a warning, if its cancelled children cannot continue.
 
-        With `relatives=False`, or by default with HOLDFAST_COMPAT=0.6, its dead children and dependencies stay dead.
+        With `relatives=False`, its dead children and dependencies stay dead.
 
         `retry_failed` tries the step that a workflow died of again, even if other calls began after its failure. Of a map,
         only the dead children run again. Do not set it if those calls have undone earlier work. It needs Holdfast 0.8.0.
@@ -265,7 +264,7 @@ class Handle(Generic[R_co]):
         _io.call(self._redrive(request_fields(retry_failed, relatives)))
 
     @replaceable
-    async def aredrive(self, *, retry_failed: bool = False, relatives: bool | None = None) -> None:
+    async def aredrive(self, *, retry_failed: bool = False, relatives: bool = True) -> None:
         """Like `redrive`, for asyncio."""
         await _io.acall(self._redrive(request_fields(retry_failed, relatives)))
 
@@ -321,7 +320,7 @@ class Handle(Generic[R_co]):
     async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
         if self._may_be_id():
             await self._check_not_an_id()
-        elif self._unchecked and self._seq is not None and not _compat.restores("handles"):
+        elif self._unchecked and self._seq is not None:
             await self._warn_if_also_an_id()
         job: dict[str, object] = {"id": self.id} if self._seq is None else {"seq": self._seq, "follow": True}
         if self._seq is None and self._tenant:
@@ -344,8 +343,7 @@ class Handle(Generic[R_co]):
             raise UnknownJobError(f"job {self._expected_id!r} of {self._queue.name} {cause}")
 
     def _may_be_id(self) -> bool:
-        is_new_number = self._unchecked and self._seq is not None and self._seq not in self._queue._sequences
-        return is_new_number and not _compat.restores("handles")
+        return self._unchecked and self._seq is not None and self._seq not in self._queue._sequences
 
     async def _check_not_an_id(self) -> None:
         """Raise an error if the number that this handle was made from is also the ID of another job."""
@@ -356,7 +354,6 @@ class Handle(Generic[R_co]):
             if by_id and not by_seq:
                 raise UnknownJobError(f"no job has the sequence {number}, but job {by_id['seq']} has it as its ID; {remedy}")
             if by_id and by_id["seq"] != by_seq["seq"]:
-                remedy += ", or set HOLDFAST_COMPAT=handles to read every number as a sequence"
                 raise InvalidError(f"{number} is ambiguous: it is a sequence, and the ID of job {by_id['seq']}; {remedy}")
         self._unchecked = False
 
@@ -368,7 +365,7 @@ class Handle(Generic[R_co]):
             self._unchecked = False
             _io.warn_once(
                 f"queue {self._queue.name}: a number in handle() is read as a sequence, although another job has it as "
-                "its ID; use handle(id=...) or handle(seq=...), or set HOLDFAST_COMPAT=numeric-ids to get an error"
+                "its ID; use handle(id=...) or handle(seq=...)"
             )
 
     async def _find(self, **job: object) -> dict[str, Any]:

@@ -174,7 +174,7 @@ class Management(abc.ABC):
 
     @replaceable
     def redrive(
-        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool | None = None
+        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool = True
     ) -> Redriven:
         """Give dead jobs new attempts. Skip those whose failure was handled, or whose ID or unique name another job has.
 
@@ -186,7 +186,7 @@ class Management(abc.ABC):
 
     @replaceable
     async def aredrive(
-        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool | None = None
+        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool = True
     ) -> Redriven:
         """Like `redrive`, for asyncio."""
         return await _io.acall(

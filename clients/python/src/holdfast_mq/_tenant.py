@@ -107,7 +107,7 @@ class TenantHandle:
         return await _io.acall(self._info())
 
     def redrive(
-        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool | None = None
+        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool = True
     ) -> Redriven:
         """Like the queue's `redrive`, for the dead jobs of this tenant."""
         return _io.call(
@@ -115,7 +115,7 @@ class TenantHandle:
         )
 
     async def aredrive(
-        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool | None = None
+        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool = True
     ) -> Redriven:
         """Like `redrive`, for asyncio."""
         conditions = self._queue._conditions("redrive", task=task)

@@ -9,7 +9,6 @@ from typing import Any
 from opentelemetry import context, propagate, trace
 
 from . import Call, Job, Middleware, Snooze
-from ._runtime import _compat
 from ._worker._run import Ended
 
 __all__ = ["Tracing"]
@@ -25,8 +24,7 @@ class Tracing(Middleware):
     def enqueue(self, call: Call[Any]) -> Iterator[None]:
         # The span does not become the current one, because the jobs of one enqueue_many are siblings.
         attributes = _attributes("send", call.task.queue.name, call.task.name)
-        verb = "enqueue" if _compat.restores("span-names") else "send"
-        span = self._tracer.start_span(f"{verb} {call.task.name}", kind=trace.SpanKind.PRODUCER, attributes=attributes)
+        span = self._tracer.start_span(f"send {call.task.name}", kind=trace.SpanKind.PRODUCER, attributes=attributes)
         try:
             propagate.inject(call.headers, trace.set_span_in_context(span))
             yield
@@ -43,8 +41,7 @@ class Tracing(Middleware):
             "holdfast.attempt": job.attempt,
         }
         parent = propagate.extract({**{name.lower(): value for name, value in job.headers.items()}, **job.headers})
-        verb = "run" if _compat.restores("span-names") else "process"
-        span = self._tracer.start_span(f"{verb} {job.task.name}", parent, trace.SpanKind.CONSUMER, attributes)
+        span = self._tracer.start_span(f"process {job.task.name}", parent, trace.SpanKind.CONSUMER, attributes)
         token = context.attach(trace.set_span_in_context(span, parent))
         try:
             yield

@@ -17,7 +17,8 @@ from typing import Any
 
 from ._client import Holdfast
 from ._handle import Info, to_info
-from ._runtime import _compat, _io
+from ._runtime import _io
+from ._runtime._environment import check_variables
 from ._task import Task
 from ._testing._memory import Memory
 from ._testing._node import DevNode
@@ -61,7 +62,7 @@ class TestClient:
     __test__ = False  # for pytest
 
     def __init__(self, client: Holdfast | None = None, *, strict: bool = False) -> None:
-        _compat.selected()
+        check_variables()
         self._target: Any = client or Holdfast
         self._memory = Memory(strict)
         self._declared: set[Handler] = set()

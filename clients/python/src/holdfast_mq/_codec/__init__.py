@@ -74,7 +74,7 @@ def decoder(kind: Any) -> Callable[[Any], Any]:
 
 
 def read(shape: Shape, guard: Guard, what: str, data: bytes) -> Any:
-    """Return the value of stored JSON, or raise ValueError if release 0.4.0 could not read it either."""
+    """Return the value of stored JSON, or raise ValueError if not even a loose reading fits."""
     if data.endswith(LOOSE):
         return shape.decode(loads(data), True)
     try:

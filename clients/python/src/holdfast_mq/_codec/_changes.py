@@ -8,7 +8,6 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from .._runtime import _compat
 from .._runtime._io import log
 from . import _json
 
@@ -23,7 +22,7 @@ class Harm(enum.IntEnum):
     WRONG_CLASS = 2
     """It arrives as an unrelated class."""
     NO_JSON = 3
-    """Release 0.4.0 could not send it either."""
+    """It has no JSON form that its annotation restores."""
 
 
 class Change(NamedTuple):
@@ -98,10 +97,8 @@ class Guard:
         if self.is_strict():
             raise ValueError(str(changes[0]))
         worst = max(changes, key=lambda change: change.harm)
-        if worst.harm is Harm.NO_JSON:
+        if worst.harm > tolerated:
             raise ValueError(str(worst))
-        if worst.harm > tolerated and not _compat.restores("values"):
-            raise ValueError(f"{worst}. HOLDFAST_COMPAT=values accepts this change, as release 0.4.0 did")
         self.warn(what, changes)
 
     def warn(self, what: str, changes: Sequence[Change]) -> None:

@@ -1,1 +1,1 @@
-"""The services that all other parts share: the I/O thread, the clock, logging, error reports and HOLDFAST_COMPAT."""
+"""The services that all other parts share: the I/O thread, the clock, logging and error reports."""

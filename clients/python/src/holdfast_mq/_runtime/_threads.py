@@ -97,12 +97,7 @@ def new_loop() -> Loop:
     return _GeventLoop() if gevent() else Loop()
 
 
-def start_loop(
-    name: str,
-    make: Callable[[], L],
-    kind: type[threading.Thread] = threading.Thread,
-    may_end: Callable[[], bool] = lambda: False,
-) -> L:
+def start_loop(name: str, make: Callable[[], L], kind: type[threading.Thread] = threading.Thread) -> L:
     """Return a running loop. Its own thread makes it, because gevent ties a selector to its thread."""
     started = _unpatched("_thread", "allocate_lock")() if gevent() else _thread.allocate_lock()
     made: Future[L] = Future()
@@ -114,11 +109,9 @@ def start_loop(
             return
         asyncio.set_event_loop(loop := made.result())
         loop.call_soon(started.release)
-        while not may_end():
+        while True:
             with contextlib.suppress(SystemExit, KeyboardInterrupt):  # from a task that a handler has started
                 loop.run_forever()
-        if not asyncio.all_tasks(loop):
-            loop.close()
 
     started.acquire()
     if gevent():

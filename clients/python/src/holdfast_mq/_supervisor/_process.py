@@ -8,7 +8,7 @@ import signal
 from collections.abc import Sequence
 
 from .._runtime import _clock as time
-from .._runtime import _compat, _io
+from .._runtime import _io
 from .._runtime._io import log
 from .._worker._engine import Engine
 from .._worker._exit import ensure_exit
@@ -121,7 +121,7 @@ class WorkerProcess:
         drained, signals = all(engine.ended for engine in engines), self._group.signals
         status = Status(
             unready=health.unready,
-            dead=next((loop.stuck for loop in loops if loop.stuck and not _compat.restores("abandon")), None),
+            dead=next((loop.stuck for loop in loops if loop.stuck), None),
             abandoned=any(loop.abandoned for loop in loops),
             limit=self._limits.reached,
             full=bool(self._limits.reached) and any(loop.full for loop in loops),

@@ -12,7 +12,6 @@ import subprocess
 import time
 from collections.abc import Mapping, Sequence
 
-from .._runtime import _compat
 from .._runtime._handlers import has_destination
 from .._runtime._io import log
 from .._worker import _health, _subprocesses
@@ -110,7 +109,7 @@ class Child:
     def is_frozen(self, now: float) -> bool:
         """Report whether it has been silent for so long that its leases have ended."""
         silent = now - self.heard > max(self.status.ack_wait, SILENCE_TIME) + 5
-        return silent and not self.status.drained and not _compat.restores("abandon")
+        return silent and not self.status.drained
 
     def keeps_its_place(self, now: float) -> bool:
         """Report whether its successor must wait. With one slot, no two jobs may run at once."""
@@ -123,7 +122,7 @@ class Child:
             hooks_end = self._drained + STOP_HOOK_TIME
             threads_end = min(self._grace_end, hooks_end + default_grace)
             return now > max(hooks_end, threads_end) + 2 * EXIT_TIME
-        hung = now - self.heard > MAX_SILENCE and not _compat.restores("abandon")
+        hung = now - self.heard > MAX_SILENCE
         return hung or now - self._grace_end > CONFIRM_TIME + EXIT_TIME
 
 
@@ -302,7 +301,7 @@ class Supervisor:
                 self._note_fault(child, f"{child} has an abandoned handler")
 
     def _note_fault(self, child: Child, event: str | None) -> None:
-        self._note_loss(f"{event}; replacing it (with HOLDFAST_COMPAT=abandon, it would stay)")
+        self._note_loss(f"{event}; replacing it")
         child.faulty_since = self._now
         child.link.send(PAUSE)
 
@@ -370,12 +369,8 @@ class Supervisor:
             log.info("%s; shutting down", event)
             self._stop()
         elif code == FATAL or not child.started:
-            final = child.worked
-            event = event if final else f"{event} during its start"
-            if code == FATAL and self._worked and not final and not child.overlaps and not self._sources:
-                final = _compat.restores("outages")
-                event += "" if final else " (with HOLDFAST_COMPAT=outages, the command would exit)"
-            self._handle_failed_start(event, overlaps=child.overlaps, final=final)
+            event = event if child.worked else f"{event} during its start"
+            self._handle_failed_start(event, overlaps=child.overlaps, final=child.worked)
         else:
             self._note_loss(f"{event}; starting another")
             self._next_start, self._failed_starts, self._worked = self._now + 1, 0, True

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import json
 
-from .._runtime import _compat
 from .._runtime._io import log
 from .._runtime._logs import escape
 from .._runtime._secrets import Mask
-from ..errors import Interrupted, PermanentError
+from ..errors import Interrupted
 
 SUCCEEDED = b"X-Holdfast-Succeeded: true\r\n"
 """Marks the +TERM of a job whose handler has returned."""
@@ -29,11 +28,6 @@ class NeedsWorkflow(Unreadable):
     """A plain task has made a durable call, so the job is left to code that declares the task as a workflow."""
 
 
-def unreadable(problem: str) -> Unreadable | PermanentError:
-    """Return the error for saved data that does not fit the code. It puts the job off, or kills it as in release 0.5.0."""
-    return PermanentError(problem) if _compat.restores("bad-data") else Unreadable(problem)
-
-
 def describe_job(seq: int, task: str, queue: str) -> str:
     return f"job {seq} of task {task} in queue {queue}"
 
@@ -43,8 +37,7 @@ def describe_put_off(job: str, why: object) -> str:
         return f"{job} is put off: {why}"
     return (
         f"{job} is put off, because this code cannot read it: {why}; it continues after a rollback or a fix; "
-        "if its data is bad, cancel it, which runs its failure task, "
-        "or set HOLDFAST_COMPAT=bad-data, with which such jobs die"
+        "if its data is bad, cancel it, which runs its failure task"
     )
 
 

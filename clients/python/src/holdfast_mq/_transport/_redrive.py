@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from .._runtime import _clock as time
-from .._runtime import _compat
 from .._runtime._io import log
 from ..errors import InvalidError, RejectedError, ServerTooOldError
 from ._connection import backoff
@@ -22,12 +21,10 @@ SKIP_CAUSES = {
 }
 
 
-def request_fields(retry_failed: bool, relatives: bool | None) -> dict[str, bool]:
+def request_fields(retry_failed: bool, relatives: bool) -> dict[str, bool]:
     """Return the options of a redrive as the server takes them."""
-    if not isinstance(retry_failed, bool) or not isinstance(relatives, bool | None):
+    if not isinstance(retry_failed, bool) or not isinstance(relatives, bool):
         raise InvalidError("retry_failed and relatives must be True or False")
-    if relatives is None:
-        relatives = retry_failed or not _compat.restores("relatives")
     return {"relatives": relatives} | ({"retry_failed": True} if retry_failed else {})
 
 

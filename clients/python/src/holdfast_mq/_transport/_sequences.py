@@ -4,18 +4,9 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 
-from .._runtime import _compat, _io
+from .._runtime import _io
 
 MAX_RANGES = 20_000
-
-
-class Marked(int):
-    """A sequence under HOLDFAST_COMPAT=numeric-ids, whose type tells it from an equal number of the application."""
-
-    __slots__ = ()
-
-    def __reduce__(self) -> tuple[type[int], tuple[int]]:
-        return int, (int(self),)
 
 
 class Sequences:
@@ -24,8 +15,6 @@ class Sequences:
 
     def add(self, seq: int) -> int:
         """Remember a sequence, and return it. The older half of the ranges is forgotten when there are too many."""
-        if _compat.restores("numeric-ids"):
-            return Marked(seq)
         bounds = self._bounds
         with _io.lock():
             if bounds and bounds[-1] == seq:

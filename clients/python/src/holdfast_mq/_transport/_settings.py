@@ -13,13 +13,11 @@ from urllib.parse import unquote, urlsplit
 
 from nats.aio.client import RawCredentials
 
-from .._runtime import _compat
 from ..errors import InvalidError
 from ._wire import check_token
 
 DEFAULT_TIMEOUT = 15.0
 
-_NEWER_VARIABLES = ("js_domain", "tls_first")  # release 0.4.0 ignored them
 _CREDENTIALS = re.compile(r"BEGIN NATS USER JWT.*\n.+\n(?s:.*)BEGIN USER NKEY SEED.*\n\w{58}\n")
 
 
@@ -50,9 +48,7 @@ class Settings:
         """Return advice for an error that the setting may have caused, if it comes from its variable."""
         if getattr(self, name) is not None or (_variable(name) or "false").lower() in ("false", "0"):
             return ""
-        return (
-            f"; NATS_{name.upper()} is set, and if it is meant for other programs, HOLDFAST_COMPAT=nats-variables ignores it"
-        )
+        return f"; NATS_{name.upper()} is set, so unset it for this process if it is meant for other programs"
 
     def urls(self) -> list[str]:
         urls = [url.strip() for url in (self.get("url") or "127.0.0.1").split(",")]
@@ -111,8 +107,7 @@ VARIABLES = [f"NATS_{field.name.upper()}" for field in fields(Settings) if field
 
 
 def _variable(name: str) -> str | None:
-    value = os.environ.get(f"NATS_{name.upper()}") or None
-    return None if value and name in _NEWER_VARIABLES and _compat.restores("nats-variables") else value
+    return os.environ.get(f"NATS_{name.upper()}") or None
 
 
 def _read_credentials(path: str) -> RawCredentials:

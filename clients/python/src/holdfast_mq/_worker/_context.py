@@ -4,26 +4,21 @@ from __future__ import annotations
 
 import contextvars
 
-from .._runtime import _compat, _io
+from .._runtime import _io
 
 
 class RunContexts:
     """Runs start empty, because a worker that a request starts would otherwise pass that request's user to every job."""
 
     def __init__(self) -> None:
-        self._restored = _compat.restores("context")
-        self._initial = contextvars.Context()
         self._hidden: set[contextvars.ContextVar[object]] = set()
 
     def capture(self) -> None:
         """Note the caller's context as that of the worker's start."""
-        if self._restored:
-            self._initial = contextvars.copy_context()
-        else:
-            self._hidden = set(contextvars.copy_context())
+        self._hidden = set(contextvars.copy_context())
 
     def new(self) -> contextvars.Context:
-        return self._initial.copy()
+        return contextvars.Context()
 
     def explain(self, error: BaseException) -> None:
         """Warn if a run has failed for lack of a variable that was set at the worker's start."""
@@ -36,5 +31,5 @@ class RunContexts:
         if names:
             _io.warn_once(
                 f"handlers do not see the context variable {min(names)}, which was set before the worker started; "
-                "set it in the handler or in middleware, or set HOLDFAST_COMPAT=context"
+                "set it in the handler or in middleware"
             )

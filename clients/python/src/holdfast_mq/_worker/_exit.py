@@ -12,7 +12,6 @@ from collections.abc import Callable
 from types import FrameType
 
 from .._runtime import _clock as time
-from .._runtime import _compat
 from .._runtime._frames import current_frames
 from .._runtime._io import log
 
@@ -46,7 +45,7 @@ def ensure_exit(code: int, patience: float = EXIT_TIME, grace_end: Callable[[], 
             log.warning("the worker has stopped; these threads get up to %g s: %s", patience, _names_of_threads())
             if joined.wait(patience - EXIT_TIME):
                 return
-        if not _compat.restores("quick-exit") and _await_pending_work(joined, grace_end):
+        if _await_pending_work(joined, grace_end):
             return
         try:
             log.warning("the worker has stopped; exiting although these threads still run: %s", _names_of_threads())
@@ -90,7 +89,7 @@ def _await_pending_work(joined: threading.Event, grace_end: Callable[[], float])
         idle_polls = 0 if _has_pending_work() else idle_polls + 1
         if not idle_polls and not warned:
             warned = True
-            remedy = "to exit sooner, end them in a stop hook, make them daemons, or set HOLDFAST_COMPAT=quick-exit"
+            remedy = "to exit sooner, end them in a stop hook, or make them daemons"
             log.warning(
                 "the worker has stopped; these threads get the rest of the grace period: %s; %s", _names_of_threads(), remedy
             )

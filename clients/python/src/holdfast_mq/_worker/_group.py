@@ -10,13 +10,13 @@ import threading
 from collections.abc import Callable, Sequence
 
 from .._runtime import _clock as time
-from .._runtime import _compat, _io
+from .._runtime import _io
 from ..errors import HoldfastError
 from . import _health, _subprocesses
 from ._engine import Engine
 from ._exit import ensure_exit
 from ._health import Health, KeptProbes
-from ._hooks import Hook, Hooks
+from ._hooks import Hooks
 from ._leases import TICK
 from ._signals import StopSignals
 
@@ -55,7 +55,7 @@ class Group:
         if self._hooks is None:
             with self._listen() as probe:
                 hooks = Hooks.merge(engine.hooks for engine in self.engines)
-                hooks.run_start(self._loop_of)
+                hooks.run_start(self.engines[0].guard.choose_loop)
                 self._hooks, self._probe = hooks, probe.pop_all()
 
     async def aopen(self) -> None:
@@ -82,9 +82,9 @@ class Group:
             self._drained = time.monotonic()
             hooks, self._hooks = self._hooks, None
             if hooks:
-                hooks.run_stop(self._loop_of, loop_hung=any(engine.guard.hung for engine in self.engines))
-            for engine in self.engines:
-                engine.guard.close()
+                hooks.run_stop(
+                    self.engines[0].guard.choose_loop, loop_hung=any(engine.guard.hung for engine in self.engines)
+                )
         for future in futures:
             future.result()
 
@@ -101,7 +101,7 @@ class Group:
         """Work until a signal arrives or a worker ends. `poll` is called before the first job, and then at every tick."""
         self.open()
         owns_process = threading.current_thread() is threading.main_thread()
-        may_exit = owns_process and not self.supervised and not _compat.restores("abandon")
+        may_exit = owns_process and not self.supervised
         self.mark = _subprocesses.mark() if owns_process else None
         self.signals = StopSignals(self.stop, lambda: self.stop(0), self.grace_end)
         with self.signals:
@@ -122,19 +122,12 @@ class Group:
                 _subprocesses.check_at_exit(self.mark, kill=self._kill_subprocesses)
             self.close()
 
-    def _loop_of(self, hook: Hook) -> asyncio.AbstractEventLoop:
-        engine = next(engine for engine in self.engines if hook in engine.hooks.start + engine.hooks.stop)
-        return engine.guard.choose_loop()
-
     def _all_stopping(self) -> bool:
         return all(engine.leases.stopping for engine in self.engines)
 
     def _give_up(self, cause: str) -> None:
         ensure_exit(1, grace_end=self.grace_end)
-        error = HoldfastError(
-            f"{cause}; restart the process, or use the command holdfast-mq, which replaces it "
-            "(with HOLDFAST_COMPAT=abandon, the worker would wait)"
-        )
+        error = HoldfastError(f"{cause}; restart the process, or use the command holdfast-mq, which replaces it")
         for engine in self.engines:
             _io.loop().call_soon_threadsafe(engine.leases.fail, error, engine.grace)
 

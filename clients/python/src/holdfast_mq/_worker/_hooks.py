@@ -15,7 +15,7 @@ from ..errors import InvalidError
 STOP_HOOK_TIME = 30.0
 
 Hook = Callable[[], object]
-LoopChoice = Callable[[Hook], asyncio.AbstractEventLoop]
+LoopChoice = Callable[[], asyncio.AbstractEventLoop]
 
 
 def check_hook(hook: Hook) -> Hook:
@@ -44,17 +44,17 @@ class Hooks:
             merged.stop += [hook for hook in part.stop if hook not in merged.stop]
         return merged
 
-    def run_start(self, loop_of: LoopChoice) -> None:
+    def run_start(self, choose_loop: LoopChoice) -> None:
         for hook in self.start:
-            _call(hook, loop_of, None)
+            _call(hook, choose_loop, None)
 
-    def run_stop(self, loop_of: LoopChoice, *, loop_hung: bool) -> None:
+    def run_stop(self, choose_loop: LoopChoice, *, loop_hung: bool) -> None:
         for hook in reversed(self.stop):
             try:
                 if loop_hung and inspect.iscoroutinefunction(hook):
                     log.error("the stop hook %s is skipped, because the event loop is blocked", _name(hook))
                 else:
-                    _call(hook, loop_of, STOP_HOOK_TIME)
+                    _call(hook, choose_loop, STOP_HOOK_TIME)
             except Exception:
                 log.exception("the stop hook %s failed", _name(hook))
 
@@ -70,12 +70,12 @@ class Hooks:
                 log.exception("the stop hook %s failed", _name(hook))
 
 
-def _call(hook: Hook, loop_of: LoopChoice, timeout: float | None) -> None:
+def _call(hook: Hook, choose_loop: LoopChoice, timeout: float | None) -> None:
     async def wait(result: Awaitable[object]) -> None:
         await result
 
     if inspect.isawaitable(result := hook()):
-        future = relay_future(asyncio.run_coroutine_threadsafe(wait(result), loop_of(hook)))
+        future = relay_future(asyncio.run_coroutine_threadsafe(wait(result), choose_loop()))
         try:
             future.result(timeout)
         finally:

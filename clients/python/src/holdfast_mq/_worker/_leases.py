@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from .._runtime import _clock as time
-from .._runtime import _compat, _io
+from .._runtime import _io
 from .._runtime._io import log
 from .._transport import _wire
 from .._transport._connection import Connection
@@ -62,7 +62,6 @@ class LeaseLoop:
         self.grace_end = math.inf
         self.unfinished = False
         """Whether handlers still ran at the end of the shutdown's grace period, including abandoned ones."""
-        self._abandons = not _compat.restores("abandon")
         self._connection, self._start, self._report = endpoint.connection, start, report
         name = _wire.check_text("a worker's name", name or self._connection.settings.worker_name())
         name = name.encode()[:255].decode(errors="ignore")
@@ -347,12 +346,8 @@ class LeaseLoop:
                 since, cause = lease.revoked
                 # With a short ack_wait, the server would end the lease just before the nak that explains it.
                 lease_ends = lease.is_near_timeout(now - max(ack_wait, STOP_TIME))
-                if self._abandons and (lease_ends or now >= since + STOP_TIME):
+                if lease_ends or now >= since + STOP_TIME:
                     self._abandon(lease, cause)
-                elif lease.outcome is None and (lease_ends or now >= lease.deadline + STOP_TIME):
-                    text = f"{Cause.TIMEOUT.value}{lease.timeout_detail}, and its handler did not return"
-                    self._report(TimeoutError(f"{lease}: {text}; it uses a slot until it does"))
-                    self._replies.send([self._end(lease, f"-NAK TimeoutError: {text}".encode())])
 
     def _abandon(self, lease: Lease, cause: Cause) -> None:
         lease.abandoned = True
@@ -360,8 +355,7 @@ class LeaseLoop:
         self._abandoned.add(lease)
         kind, event = (TimeoutError, "the job timed out") if cause is Cause.TIMEOUT else (HoldfastError, cause.value)
         text = f"{event}{lease.timeout_detail}, and its handler did not stop within {STOP_TIME:.0f} s"
-        effect = "the handler is abandoned, and its slot is free (with HOLDFAST_COMPAT=abandon, it would keep the slot)"
-        self._report(kind(f"{lease}: {text}; {effect}"))
+        self._report(kind(f"{lease}: {text}; the handler is abandoned, and its slot is free"))
         if lease.outcome is None:
             self._replies.send([self._end(lease, f"-NAK {kind.__name__}: {text}".encode())])
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
-from .._runtime import _compat, _io, _threads
+from .._runtime import _io, _threads
 from .._runtime._io import log
 from .._transport._lease import Cause, Lease
 from . import _exit, _orm
@@ -73,26 +73,6 @@ def _new_loop() -> asyncio.AbstractEventLoop:
     return loop
 
 
-class _OwnLoop:
-    """The loop of a single worker, for HOLDFAST_COMPAT=event-loop. It starts at its first use."""
-
-    def __init__(self, queue: str) -> None:
-        self._name = f"holdfast-{queue}-asyncio"
-        self._loop: asyncio.AbstractEventLoop | None = None
-        self._closed = False
-
-    def get(self) -> asyncio.AbstractEventLoop:
-        with _io.lock():
-            if self._loop is None:
-                self._loop = _threads.start_loop(self._name, _new_loop, HandlerThread, lambda: self._closed)
-            return self._loop
-
-    def close(self) -> None:
-        if self._loop and not self._closed:
-            self._closed = True
-            self._loop.call_soon_threadsafe(self._loop.stop)
-
-
 class LoopGuard:
     """Watches one worker's jobs on an event loop from the connection's thread.
 
@@ -105,10 +85,7 @@ class LoopGuard:
         self.blocker: Lease | None = None
         """The abandoned job for which `hung` is set, if any."""
         self._queue, self._give_back = queue, give_back
-        self._shields_jobs = not _compat.restores("event-loop")
-        self._awaits_threads = not _compat.restores("abandon")
-        self._own_loop = _OwnLoop(queue)
-        self.choose_loop = process_loop if self._shields_jobs else self._own_loop.get
+        self.choose_loop = process_loop
         """Returns the loop, without watching it."""
         self._loop: asyncio.AbstractEventLoop | None = None  # watched from the first job that needs it
         self._waiting: dict[Lease, bool] = {}  # the thread that pops a job decides whether it starts
@@ -128,9 +105,6 @@ class LoopGuard:
     def use(self, loop: asyncio.AbstractEventLoop) -> None:
         """Run jobs on the application's loop."""
         self.choose_loop = lambda: loop
-
-    def close(self) -> None:
-        self._own_loop.close()
 
     def capacity(self) -> int:
         """Return how many more jobs the worker may ask for."""
@@ -169,8 +143,7 @@ class LoopGuard:
             _leaked_calls.update(calls)
             for call in calls:
                 call.add_done_callback(_leaked_calls.discard)
-            if self._awaits_threads:
-                await asyncio.gather(*map(asyncio.wrap_future, calls), return_exceptions=True)
+            await asyncio.gather(*map(asyncio.wrap_future, calls), return_exceptions=True)
 
     def check(self, now: float) -> None:
         """Return the jobs that a blocked loop would harm, and adjust `capacity` and `hung`."""
@@ -193,7 +166,7 @@ class LoopGuard:
                 self._warned = True
                 log.warning(
                     "the event loop is blocked, so jobs of %s were returned without using an attempt; "
-                    "move blocking calls into a `def` handler or asyncio.to_thread, or set HOLDFAST_COMPAT=event-loop",
+                    "move blocking calls into a `def` handler or asyncio.to_thread",
                     self._queue,
                 )
 
@@ -207,7 +180,7 @@ class LoopGuard:
     def _is_late(self, lease: Lease, now: float) -> bool:
         # The patience grows, so that jobs still start on a loop that is always slow.
         patience = min(max(lease.timeout / 10, 0.25), 1) * 2.0 ** min(self._misses, 12)
-        return bool(self.hung) or (self._shields_jobs and now - lease.received > min(patience, lease.timeout / 2))
+        return bool(self.hung) or now - lease.received > min(patience, lease.timeout / 2)
 
     def _find_victims(self, now: float) -> list[Lease]:
         """Decide whether the loop is hung, and return the started jobs that cannot wait for it any longer."""
@@ -223,8 +196,6 @@ class LoopGuard:
         others = [lease for lease in self._started.copy() if lease is not culprit and lease.outcome is None]
         if self.hung:
             return others
-        if not self._shields_jobs:
-            return []
         return [lease for lease in others if culprit and not lease.cause and lease.is_near_timeout(now)]
 
 

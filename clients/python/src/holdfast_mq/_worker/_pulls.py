@@ -17,7 +17,7 @@ from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
 from .._runtime import _clock as time
-from .._runtime import _compat, _io
+from .._runtime import _io
 from .._transport import _wire
 from .._transport._connection import Connection, Unavailable, finishes, publish_denied, status
 from .._transport._endpoint import Endpoint, Layout
@@ -186,12 +186,9 @@ class Pulls:
             self._report_once(UnconfirmedError(f"the queue {self.endpoint.name} {state}; retrying: {error}"))
             self.recheck(0.5)
         except HoldfastError as error:
-            rejected = self._connection.connected
-            final = rejected and (isinstance(error, PermissionDeniedError) or _compat.restores("outages"))
+            final = self._connection.connected and isinstance(error, PermissionDeniedError)
             if self.layout and not final:  # the credentials and the queue worked before, and may again
                 self._report_once(error)
-                if rejected:
-                    _io.warn_once("the worker keeps trying; with HOLDFAST_COMPAT=outages, it would stop")
                 self.recheck(1)
             else:
                 self.fail(error)

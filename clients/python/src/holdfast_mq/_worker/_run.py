@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from .. import _codec
 from .._journal_link import Released
-from .._runtime import _compat, _io
+from .._runtime import _io
 from .._transport._endings import SUCCEEDED, Unreadable
 from .._transport._lease import RETURN, Cause
 from .._transport._output_buffer import OutputBuffer
@@ -154,7 +154,7 @@ def _call(job: Run) -> Any:
     except Exception as error:
         unknown = f"{error.name}: no such parameter in this worker" if isinstance(error, _codec.UnknownArgument) else ""
         problem = f"invalid arguments for {job.task.name}: {unknown or message_of(error)}"
-        if job._has_entries and not _compat.restores("bad-data"):
+        if job._has_entries:
             raise Unreadable(problem) from None
         if unknown:
             raise NotDeployed(problem) from None
@@ -196,7 +196,6 @@ async def _load_journals(job: Run) -> WorkflowRun | None:
     link = JournalLink(lease, job._channel, task.queue._endpoint, task)
     if FAILURE in job.headers:
         job.failure = await link.load_failure(task.queue._handlers)
-        job._map_in_steps = link.map_in_steps
     if task._is_workflow:
         task._warn_if_replaceable(job.headers)
         await link.load()
@@ -260,10 +259,6 @@ def _failed(job: Run, error: BaseException) -> Ending:
         headers = "" if delay is None else f"Holdfast-Retry-After: {duration(delay)}\r\n"
     except InvalidError as invalid:
         error, headers = invalid, ""
-    if job._map_in_steps is not None:
-        problem = f"it has failed, and failure.steps has the results of the map {job._map_in_steps!r}"
-        remedy = "if it expects None there, as in release 0.5.0, set HOLDFAST_COMPAT=failure-steps"
-        job.task._warn_once("map in steps", f"{problem}; {remedy}")
     permanent = is_permanent(error) or follows_failed_step(error)
     if permanent and job._link:
         job._link.warn_of_open_map()

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Protocol
 
 from .._runtime import _io
-from .._transport._endings import unreadable
+from .._transport._endings import Unreadable
 from .._transport._endpoint import TENANT
 from .._transport._lease import Cause, Lease
 from ..errors import HoldfastError, Interrupted, InvalidError, PermanentError, RejectedError
@@ -40,7 +40,7 @@ class Children:
     def _members(self, call: Map, saved: dict[str, Any]) -> Iterator[Child]:
         if (count := len(call.children)) != saved["count"]:
             problem = f"began with {saved['count']} items, but now has {count}"
-            raise unreadable(f"the map {call.name!r} {problem}; list them in a step")
+            raise Unreadable(f"the map {call.name!r} {problem}; list them in a step")
         parent = self._lease.headers
         for position, child in enumerate(call.children):
             headers = {"Holdfast-Parent": self._lease.ack.decode()}

@@ -12,8 +12,8 @@ from typing import Any, Protocol, TypeVar
 
 from .._codec._json import loads
 from .._journal_link import Failure, Released
-from .._runtime import _compat, _io
-from .._transport._endings import unreadable
+from .._runtime import _io
+from .._transport._endings import Unreadable
 from .._transport._endpoint import TENANT, Endpoint
 from .._transport._lease import LEASE_LOST, NO_HISTORY, Cause, Lease
 from .._transport._replies import TOO_LARGE
@@ -59,8 +59,6 @@ class JournalLink:
         self._lease, self._channel, self._task, self._endpoint = lease, channel, task, endpoint
         self._policy: dict[str, int] = {}
         self._warned = False
-        self.map_in_steps: str | None = None
-        """The name of a map whose results `load_failure` has put into the steps."""
 
     def __str__(self) -> str:
         return str(self._lease)
@@ -118,7 +116,7 @@ class JournalLink:
                     raise HoldfastError(f"the job's journal ends after {journal.length} of {length} entries")
                 journal.read(page)
         except (ValueError, TypeError, KeyError) as error:
-            raise unreadable(f"the job's saved steps are not readable; redrive it with a restart: {error!r}") from None
+            raise Unreadable(f"the job's saved steps are not readable; redrive it with a restart: {error!r}") from None
 
     async def load_failure(self, tasks: Mapping[str, WorkflowTask]) -> Failure:
         """Read the job that has failed. `tasks` are those of the queue, by name."""
@@ -132,12 +130,10 @@ class JournalLink:
             if pending and (parent := tasks.get(job["task"])):
                 parent._warn_of_children(entry.name)
             done = {member.get("position", 0): _result_or_none(member) for member in members if member["state"] == "done"}
-            if _compat.restores("failure-steps"):
-                children[entry.name] = done
-            elif len(done) == entry.head.get("count", 0):
-                steps[entry.name], self.map_in_steps = list(done.values()), entry.name
-            elif entry.state != "done" or entry.is_failure:  # else its results are gone, and it stays None, as in 0.5.0
-                children[entry.name] = done  # a settled map also keeps its list of failures in the steps, as in 0.5.0
+            if len(done) == entry.head.get("count", 0):
+                steps[entry.name] = list(done.values())
+            elif entry.state != "done" or entry.is_failure:  # else its results are gone, and it stays None
+                children[entry.name] = done  # a settled map also keeps its list of failures in the steps
         state, reason, error = (job.get(name, "") for name in ("state", "reason", "error"))
         seq = self._endpoint.sequences.add(job["seq"])
         return Failure(

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple, Protocol
 from .._journal_link import Released
 from .._runtime import _io, _sentry
 from .._runtime._io import log
-from .._transport._endings import Unreadable, unreadable
+from .._transport._endings import Unreadable
 from .._transport._wire import milliseconds, or_now
 from ..errors import Interrupted, PermanentError, Snooze
 from ._calls import Durable, Map, Restart, Saved, Step, Wait, encode_error
@@ -138,12 +138,12 @@ class Workflow:
             raise PermanentError(f"the name of a step must be text, not {name!r}")
         if (old := self._reached.get(name)) and (old[0] != outer or old == owner):
             remedy = "use wait_for_any with a new name" if call.kind == "signal" else "in a loop, add the index to it"
-            kind = unreadable if self._is_behind(self._last_call) else PermanentError  # an earlier run got past this place
+            kind = Unreadable if self._is_behind(self._last_call) else PermanentError  # an earlier run got past this place
             raise kind(f"the step name {name!r} is used twice in one run; {remedy}")
         self._reached[name] = owner
         saved = self._journal.calls.get(name)
         if saved and saved.kind != call.kind:
-            raise unreadable(f"{name!r} was saved as a {saved.kind}, but is now a {call.kind}; give it a new name")
+            raise Unreadable(f"{name!r} was saved as a {saved.kind}, but is now a {call.kind}; give it a new name")
         return saved
 
     def open(self, caller: Caller) -> None:
@@ -202,7 +202,7 @@ class Workflow:
                 self._steps_deadline = self._now() + PATIENCE
             elif name := next((name for name in failure if name in self._task_failures), None):
                 problem = f"the step {name!r} precedes a wait that the job saved as a task, so it replays as failed"
-                self.fail(unreadable(f"{problem}; catch its StepFailedError, or remove the step if it is new"))
+                self.fail(Unreadable(f"{problem}; catch its StepFailedError, or remove the step if it is new"))
             else:
                 self._save_escaped(failure[:MAX_ESCAPED])
 

@@ -14,7 +14,7 @@ from concurrent.futures import Future
 from typing import Any, NamedTuple
 
 from .._runtime import _io, _threads
-from .._transport._endings import Unreadable, unreadable
+from .._transport._endings import Unreadable
 from ..errors import Interrupted, PermanentError, StepFailedError
 from ._activity import Activity, catch_up
 from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit
@@ -312,7 +312,7 @@ class WorkflowRun:
         except StepFailedError:
             raise
         except Exception as error:
-            raise self.abort(unreadable(str(misfit(call.name, error)))) from None
+            raise self.abort(Unreadable(str(misfit(call.name, error)))) from None
 
     def _outer_step(self, call: Durable) -> _InStep | None:
         """Return the step whose function makes this call. An inner step runs at once, and fails as a part of that one."""

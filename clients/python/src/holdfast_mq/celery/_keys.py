@@ -6,7 +6,7 @@ from typing import Any
 
 from celery import current_task, signals
 
-from .._runtime import _compat, _io
+from .._runtime import _io
 
 PATIENCE = 3.0  # seconds
 
@@ -20,7 +20,7 @@ def watch(headers: dict[str, Any], routing_key: str) -> None:
     task, request = current_task._get_current_object(), current_task.request
     if str(request.get("holdfast_key")) != str(key) or (request.delivery_info or {}).get("routing_key") != routing_key:
         return
-    if request.id in _senders or (_compat.restores("celery-keys") and not task.acks_late):
+    if request.id in _senders:
         return
     signals.task_postrun.connect(_forget)  # only now, because every task pays for a receiver
     run = _senders[request.id] = object()
@@ -36,6 +36,5 @@ def _warn(name: str, task_id: str, run: object) -> None:
     if _senders.get(task_id) is run:
         _io.warn_once(
             f"the task {name} has sent a subtask with its own holdfast_key, which cannot start before {name} has ended. "
-            "If it waits for that subtask, give the subtask another key; "
-            "without task_acks_late, HOLDFAST_COMPAT=celery-keys also frees the key when a task starts"
+            "If it waits for that subtask, give the subtask another key"
         )

@@ -11,10 +11,9 @@ from celery.worker import state
 from kombu.exceptions import DecodeError
 from kombu.transport import base
 
-from .._runtime import _compat
 from .._runtime._secrets import Mask
 from .._workflow._failures import describe
-from ._sources import JobReceipt, Receipt, final_failure
+from ._sources import JobReceipt, Receipt
 
 _REPLACED = b"X-Holdfast-Outcome: replaced\r\n"
 _CANCELLED = b"X-Holdfast-Outcome: cancelled\r\n"
@@ -32,7 +31,7 @@ class Message(base.Message):  # type: ignore[misc]
         if self.observed:
             return
         if isinstance(error := sys.exc_info()[1], DecodeError):
-            self.receipt.finish(final_failure(describe(error, self.mask)))
+            self.receipt.finish(b"+TERM " + describe(error, self.mask))
         else:
             self.receipt.finish(b"+ACK", _CANCELLED if str(self.headers.get("id")) in state.revoked else b"")
 
@@ -55,7 +54,7 @@ def report_internal_error(task_id: str, exception: BaseException, **_: object) -
     """A pool without processes forgets a task whose failure cannot be stored, which would then keep its lease for ever."""
     request = state.requests.get(task_id)
     if request and request.time_start and isinstance(request.message, Message):  # a forked copy has not started
-        request.message.receipt.finish(final_failure(describe(exception, request.message.mask)))
+        request.message.receipt.finish(b"+TERM " + describe(exception, request.message.mask))
 
 
 @functools.lru_cache(maxsize=4096)  # each task has a class
@@ -114,11 +113,10 @@ def _observed(request_class: Any) -> Any:
 def _timed_out(task: Any, limit: object) -> bytes:
     """Celery 5.6 also requeues such a task for the setting about failures, although it has stored its failure."""
     cause = f"TimeLimitExceeded: the task was killed at its time limit of {limit} s".encode()
-    if task.acks_late and task.acks_on_failure_or_timeout is False and not getattr(task, "acks_on_timeout", False):
-        return b"+TERM " + cause
-    if task.acks_late and not getattr(task, "acks_on_timeout", True):
-        return b"-NAK " + cause
-    return final_failure(cause)
+    is_retried = (
+        task.acks_late and task.acks_on_failure_or_timeout is not False and not getattr(task, "acks_on_timeout", True)
+    )
+    return (b"-NAK " if is_retried else b"+TERM ") + cause
 
 
 def _is_expected(task: Any, exc_info: Any, error: BaseException) -> bool:
@@ -144,9 +142,9 @@ def _report_failure(request: Any, exc_info: Any, events: dict[str, Any]) -> None
     elif isinstance(error, TimeLimitExceeded) and error.args:
         finish(_timed_out(request.task, error.args[0]))
     elif request.acknowledged and not events.get("task-rejected", {}).get("requeue"):
-        if _is_expected(request.task, exc_info, error) and not _compat.restores("celery-throws"):
+        if _is_expected(request.task, exc_info, error):
             finish(b"+ACK " + text)
         else:
-            finish(b"+TERM " + text if "task-rejected" in events else final_failure(text))
+            finish(b"+TERM " + text)
     elif not isinstance(error, Terminated | SystemExit):  # a cold shutdown returns its tasks without using an attempt
         finish(b"-NAK " + text)

@@ -13,7 +13,7 @@ from typing import NamedTuple, Protocol
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
-from .._runtime import _compat, _io
+from .._runtime import _io
 from .._runtime._io import log
 from .._transport._connection import Connection, Unavailable, finishes
 from .._transport._endpoint import Endpoint
@@ -28,11 +28,6 @@ MAX_BUFFERED = 100_000
 
 _STARTED = "started without acks_late"
 _NOT_REPEATED = b"WorkerLostError: the worker was lost or stopped during the task; set task_acks_late to run it again"
-
-
-def final_failure(cause: bytes) -> bytes:
-    """Return the outcome of a task that has failed for good, and that Celery would acknowledge."""
-    return (b"+ACK " if _compat.restores("celery-dead-letters") else b"+TERM ") + cause
 
 
 class Receipt(Protocol):
@@ -58,8 +53,6 @@ class JobReceipt:
         if self._finished or not leases.layout or not leases.layout.history:
             return False
         if "Holdfast-Unique" in self._lease.headers:  # the name must be free from the start, as for a task that sends itself
-            return False
-        if "Holdfast-Key" in self._lease.headers and _compat.restores("celery-keys"):
             return False
         self._lease.progress = self._lease.progress_sent = _STARTED
         _io.loop().call_soon_threadsafe(self._send_mark)
@@ -106,7 +99,7 @@ class Feed:
             if lease.cause:
                 self.finish(lease, RETURN)
             elif lease.headers.get("Holdfast-Progress") == _STARTED:
-                self.finish(lease, final_failure(_NOT_REPEATED))
+                self.finish(lease, b"+TERM " + _NOT_REPEATED)
             else:
                 try:
                     return _messages.from_job(lease), JobReceipt(self, lease)
@@ -137,7 +130,7 @@ class Feed:
     def close(self) -> None:
         """Return the jobs that have no outcome, and wait for the server's confirmation."""
         for lease in self._held.copy():
-            self.finish(lease, final_failure(_NOT_REPEATED) if lease.progress else RETURN)
+            self.finish(lease, b"+TERM " + _NOT_REPEATED if lease.progress else RETURN)
         _io.loop().call_soon_threadsafe(self.leases.stop, 0)
         concurrent.futures.wait([self.ended])
 

@@ -11,7 +11,7 @@ from kombu import Connection
 from kombu.utils.compat import detect_environment
 from kombu.utils.url import parse_url
 
-from .._runtime import _compat
+from .._runtime._environment import check_variables
 from .._runtime._io import log, warn_once
 from .._transport._settings import Settings
 from ..errors import InvalidError
@@ -89,7 +89,7 @@ def has_redis_priorities(options: dict[str, Any]) -> bool:
 
 def check_environment() -> None:
     try:
-        _compat.selected()
+        check_variables()
     except InvalidError as error:
         raise ImproperlyConfigured(str(error)) from None
     if detect_environment() == "eventlet":

@@ -21,7 +21,7 @@ from kombu import exceptions
 from kombu.transport import base
 
 from .._runtime import _clock as time
-from .._runtime import _compat, _io
+from .._runtime import _io
 from .._runtime._io import log
 from .._runtime._secrets import Mask
 from .._transport._connection import Unavailable
@@ -41,10 +41,7 @@ TURN = 0.01  # how long deliveries may keep Celery's event loop from its other w
 PUBLISHER_TIME = 0.1
 PUBLISH_ID = "holdfast_publish_id"
 
-_DEAD_LETTERS = (
-    "; failed tasks stay as dead letters, which count towards the quota: "
-    "redrive or purge them, or prevent new ones with HOLDFAST_COMPAT=celery-dead-letters on the workers"
-)
+_DEAD_LETTERS = "; failed tasks stay as dead letters, which count towards the quota: redrive or purge them"
 
 
 class _Consumer(NamedTuple):
@@ -385,5 +382,5 @@ def _call(work: Coroutine[Any, Any, T]) -> T:
         raise exceptions.ConnectionError(str(error)) from None
     except HoldfastError as error:
         is_full = isinstance(error, RejectedError) and error.code == _quota.ACCOUNT_LIMIT
-        advice = _DEAD_LETTERS if is_full and not _compat.restores("celery-dead-letters") else ""
+        advice = _DEAD_LETTERS if is_full else ""
         raise exceptions.OperationalError(f"{error}{advice}") from error

@@ -25,7 +25,7 @@ from .. import _task
 from .._client import Holdfast, Queue
 from .._handle import Info, to_info
 from .._options import to_headers
-from .._runtime import _compat
+from .._runtime._environment import check_variables
 from .._transport._wire import queue_for
 from ..errors import InvalidError, NoQueueError, UnknownJobError
 
@@ -57,7 +57,7 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
         self._database = self.options.get("database", DEFAULT_DB_ALIAS)
         self._job_options = {name: self.options.get(name) for name in _JOB_OPTIONS}
         try:
-            _compat.selected()
+            check_variables()
             to_headers(self._job_options)
             if type(self._max_attempts) is not int or not 1 <= self._max_attempts <= 10000:
                 raise InvalidError(f"max_attempts must be 1 to 10000, not {self._max_attempts!r}")

@@ -18,7 +18,7 @@ from django.utils.module_loading import import_string
 
 from .. import _codec
 from .._job import Job
-from .._runtime import _compat, _io
+from .._runtime import _io
 from .._transport._endings import LARGE_RESULT_REMEDY
 from .._transport._lease import RETURN, Cause, Lease
 from .._transport._replies import TOO_LARGE
@@ -41,7 +41,6 @@ class Runner:
 
     def __init__(self, backend: HoldfastBackend, queue_name: str, options: WorkerOptions) -> None:
         self._backend, self._queue_name = backend, queue_name
-        self._shares_loop = not _compat.restores("event-loop")
         queue = backend._queue(queue_name)
         self.engine = Engine(queue, options, queue.declare("django")(self._run))
         self.engine.hooks = Hooks(self._import_hooks("on_start"), self._import_hooks("on_stop"))
@@ -74,7 +73,7 @@ class Runner:
         task = result.task
         args = [TaskContext(task_result=result), *result.args] if task.takes_context else result.args
         try:
-            if self._shares_loop and inspect.iscoroutinefunction(task.func):
+            if inspect.iscoroutinefunction(task.func):
                 value = self._call_on_loop(lease, lambda: task.acall(*args, **result.kwargs))
             else:
                 value = task.call(*args, **result.kwargs)
@@ -124,10 +123,6 @@ class Runner:
                 if lease.cause:
                     raise asyncio.CancelledError
                 return await function()
-            except asyncio.CancelledError:
-                if lease.cause is Cause.TIMEOUT:
-                    _io.warn_once("an async task was cancelled at its timeout; HOLDFAST_COMPAT=event-loop lets it continue")
-                raise
             finally:
                 await guard.leave(lease)
 

@@ -9,11 +9,11 @@ from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, task_backends
 
-from ...._runtime import _compat
+from ...._runtime._environment import check_variables
 from ...._runtime._handlers import has_destination
 from ...._runtime._io import log
 from ...._supervisor._flags import Flags, add_flags
-from ...._supervisor._launch import become_supervisor, needs_supervisor, wants_supervisor
+from ...._supervisor._launch import become_supervisor
 from ...._supervisor._link import Link
 from ...._supervisor._process import WorkerProcess, work_alone
 from ....errors import HoldfastError
@@ -39,7 +39,7 @@ class Command(BaseCommand):  # type: ignore[misc]
 
     def handle(self, queues: list[str], backend: str, **options: Any) -> None:
         try:
-            _compat.selected()
+            check_variables()
         except HoldfastError as error:
             raise CommandError(str(error)) from None
         if backend not in task_backends or not isinstance(chosen := task_backends[backend], HoldfastBackend):
@@ -49,9 +49,9 @@ class Command(BaseCommand):  # type: ignore[misc]
         if chosen.queues and (unknown := set(names) - chosen.queues):
             raise CommandError(f"{min(unknown)} is not in the backend's QUEUES: {', '.join(sorted(chosen.queues))}")
         flags, link = Flags.pick(options), Link.inherit()
-        if not link and self._owns_process and wants_supervisor(flags):
+        if not link and self._owns_process:
             become_supervisor(flags, [os.getcwd(), str(getattr(settings, "BASE_DIR", "."))], has_loaded_application=True)
-        if not link and needs_supervisor(flags):
+        if not link and (flags.processes > 1 or flags.max_jobs or flags.max_memory or flags.reload):
             raise CommandError(
                 "call_command works in the calling process; "
                 "for --processes, --max-jobs, --max-memory or --reload, run `manage.py holdfast_work`"
