@@ -116,7 +116,7 @@ class Failed(Exception):
 class Run:
     """One run of the handler, and its channel to the server."""
 
-    workflow_options = stores_output = stores_holds = True
+    stores_output = True
 
     def __init__(self, case: "Case") -> None:
         self.case, self.stopping, self.crashed = case, False, False

@@ -38,13 +38,14 @@ def test_a_hold_from_a_process_pool_or_a_task_group_counts(error: Exception) -> 
         assert len(calls) == 2
 
 
-def test_a_hold_lasts_until_a_datetime() -> None:
-    calls = []
+@pytest.mark.parametrize("pattern", [None, "%a, %d %b %Y %H:%M:%S GMT", "%a %b %d %H:%M:%S %Y"])
+def test_a_hold_lasts_until_a_datetime_or_an_http_date(pattern: str | None) -> None:
+    calls, until = [], datetime.now(timezone.utc) + timedelta(hours=1)
 
     @Holdfast().queue("Q").task("sync", max_attempts=1)
     def sync() -> None:
         calls.append(1)
-        raise RetryAfter(datetime.now(timezone.utc) + timedelta(hours=1), hold="queue", uses_attempt=False)
+        raise RetryAfter(until.strftime(pattern) if pattern else until, hold="queue", uses_attempt=False)
 
     with TestClient(strict=True) as jobs:
         sync.enqueue()

@@ -41,7 +41,6 @@ def test_the_variable_precedes_the_package_and_the_path(tmp_path: Path, monkeypa
 @pytest.mark.parametrize(
     ("script", "message"),
     [
-        ("echo 'holdfast: unexpected argument dev' >&2; exit 2", "older than release 0.6.0; install the package"),
         ("echo 'holdfast: no space left on device' >&2; exit 1", "did not start: holdfast: no space left on device"),
         ("echo hello; read line", "printed b'hello"),
     ],

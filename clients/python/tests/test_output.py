@@ -133,7 +133,7 @@ def test_a_waiting_job_shows_its_lines_and_a_cancel_ends_them(flow: Harness, cap
 
     flow.server.stores_output = False
     handle = flow.run(handler)
-    assert len(caplog.messages) == 1 and "0.7.0" in caplog.text
+    assert len(caplog.messages) == 1 and "has no history" in caplog.text
     events = handle.follow()
     assert [next(events).value, next(events).value] == [1, 2]
     with pytest.raises(HoldfastError, match="has not ended"):

@@ -138,7 +138,7 @@ async def test_a_silent_subscriber_does_not_hide_a_deleted_queue(server: Scripte
 
 @scripted
 async def test_the_server_checks_for_a_forgotten_tenant_until_a_job_is_stored(server: Scripted) -> None:
-    rejection = {"seqs": [0], "errors": [{"index": 0, "err_code": 10003, "description": "so each job needs a tenant"}]}
+    rejection = {"seqs": [0], "errors": [{"index": 0, "err_code": 10003, "reason": "tenant_required"}]}
     for reply, marked, kind in (
         (rejection, True, InvalidError),
         ({"seqs": [1]}, True, Stored),

@@ -1,9 +1,7 @@
 """The supervisor's decisions, with imitated processes and virtual time."""
 
 import math
-import os
 import signal
-import socket
 from collections.abc import Iterator
 from typing import Any
 from unittest.mock import Mock, patch
@@ -12,7 +10,7 @@ import pytest
 
 from holdfast_mq._supervisor._flags import Flags
 from holdfast_mq._supervisor._launch import become_supervisor
-from holdfast_mq._supervisor._link import FATAL, FIELDS_VARIABLE, LINK_VARIABLE, PAUSE, STOP_WHEN_IDLE, Link, Status
+from holdfast_mq._supervisor._link import FATAL, PAUSE, STOP_WHEN_IDLE, Status
 from holdfast_mq._supervisor._supervisor import MAX_SUCCESSOR_WAIT, RETRY_TIME, Child, Supervisor
 
 LIMIT = "has reached --max-jobs 20"
@@ -151,19 +149,8 @@ def test_burst_awaits_the_retry_of_a_lease_that_no_process_has_seen(
     assert waited == wait
 
 
-@pytest.mark.parametrize("announced", [False, True])
-def test_an_older_supervisor_gets_only_the_fields_that_it_knows(announced: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    ours, theirs = socket.socketpair()
-    monkeypatch.setenv(LINK_VARIABLE, str(theirs.detach()))
-    if announced:
-        monkeypatch.setenv(FIELDS_VARIABLE, "has_delayed_jobs")
-    link = Link.inherit()
-    with ours, link.socket:
-        link.send_status(Status(has_delayed_jobs=True))
-        [message] = Link(ours).receive()
-    released = "unready dead abandoned limit full busy signal drained unfinished mark ack_wait idle running_elsewhere"
-    assert " ".join(message) == released + (" has_delayed_jobs" if announced else "")
-    assert FIELDS_VARIABLE not in os.environ
+def test_the_status_of_a_newer_process_is_readable() -> None:
+    assert Status.read({"drained": True, "a_later_field": 1}) == Status(drained=True)
 
 
 def test_a_signal_stops_the_command_only_if_the_command_got_it() -> None:

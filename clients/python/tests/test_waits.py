@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from holdfast_mq._transport._waits import MAX_ALONE, Waits
-from holdfast_mq.errors import HoldfastError, ServerTooOldError, UnconfirmedError
+from holdfast_mq._transport._waits import Waits
+from holdfast_mq.errors import HoldfastError, RejectedError, UnconfirmedError
 
 
-def test_waits_share_requests_unless_the_server_is_too_old() -> None:
+def test_waits_share_requests() -> None:
     async def scenario() -> None:
         sent: asyncio.Queue[tuple[int, asyncio.Future[dict[str, Any]]]] = asyncio.Queue()
 
@@ -23,7 +23,6 @@ def test_waits_share_requests_unless_the_server_is_too_old() -> None:
             return reply
 
         waits = Waits(request)
-        waits.alone = MAX_ALONE
         calls = [asyncio.create_task(waits.share(seq, math.inf if seq else 0)) for seq in range(300)]
         first, second = await next_request(256), await next_request(44)
         second.set_result({"outcomes": [{"for": 299, "state": "done"}]})
@@ -33,10 +32,8 @@ def test_waits_share_requests_unless_the_server_is_too_old() -> None:
         assert await calls[0] == {}
         calls[1].cancel()
         first.set_exception(UnconfirmedError("no answer"))
-        shared = waits.should_share
-        (await next_request(254)).set_exception(ServerTooOldError('unknown field "seqs"'))
+        (await next_request(254)).set_exception(RejectedError("rejected"))
         assert await calls[2] == {}
-        assert (shared, waits.should_share) == (True, False)
 
     asyncio.run(asyncio.wait_for(scenario(), 60))
 

@@ -10,12 +10,11 @@ from workflow_harness import Harness
 
 from holdfast_mq import Job, PermanentError, Queue, RetryAfter, StepFailedError, Task
 from holdfast_mq._journal_link import Failure
-from holdfast_mq._runtime import _io
 from holdfast_mq._transport._lease import Cause, Lease
 from holdfast_mq._worker._engine import Engine
 from holdfast_mq._workflow import _rules
 from holdfast_mq._workflow._journal_link import JOURNAL
-from holdfast_mq.errors import HoldfastError, InvalidError, JobFailedError, ServerTooOldError
+from holdfast_mq.errors import HoldfastError, InvalidError, JobFailedError
 from holdfast_mq.testing import TestClient
 
 
@@ -250,7 +249,7 @@ def test_the_fields_of_an_error_pass_up_without_credentials(
         handle.result()
     assert raised.value.fields == {"code": 402} == h.effects[1] and h.effects[-1] == (402, 0)
     assert failures[0].children == {"settled": {0: "book"}, "parcels": {}}
-    assert {name: value[0]["position"] for name, value in failures[0].steps.items()} == {"settled": 1}  # as in 0.5.0
+    assert {name: value[0]["position"] for name, value in failures[0].steps.items()} == {"settled": 1}
 
 
 def test_the_delay_of_a_retry_is_no_field(queue: Queue, memory: TestClient) -> None:
@@ -408,31 +407,3 @@ def test_a_bad_option_is_rejected(queue: Queue, options: dict[str, Any]) -> None
         queue.workflow("flow", **options)
     with pytest.raises(InvalidError, match="of a workflow"):
         queue.task("task", **options)(lambda: None)
-
-
-@pytest.mark.parametrize("option", [{"version": 1}, {"children": "cancel"}, {"on_unread": "restart"}])
-def test_only_a_new_option_needs_a_new_server(h: Harness, option: dict[str, Any]) -> None:
-    async def flow(job: Job) -> int:
-        return await job.astep("one", h.do, 1)  # type: ignore[no-any-return]
-
-    api = h.server._api
-    vars(h.server).update(workflow_options=False, _api=lambda *request: api(*request) | {"workflow_options": False})
-    assert h.run(flow, version=0, children="keep", suspend="always").result() == 1
-    assert h.replies[-1] == b"+ACK 1"
-    _io.call(Engine(h.queue, {}).leases._pulls.declare())  # type: ignore[arg-type]
-    h.deploy(flow, **option)
-    with pytest.raises(ServerTooOldError, match=f"workflow flow uses the option {min(option)}, which needs Holdfast 0.6.0"):
-        _io.call(Engine(h.queue, {}).leases._pulls.declare())  # type: ignore[arg-type]
-
-
-def test_only_on_replace_finish_needs_release_0_7(h: Harness) -> None:
-    async def flow(job: Job) -> int:
-        return await job.astep("one", h.do, 1)  # type: ignore[no-any-return]
-
-    api = h.server._api
-    vars(h.server).update(_api=lambda *request: api(*request) | {"on_replace": False})
-    h.deploy(flow, on_replace="cancel")
-    _io.call(Engine(h.queue, {}).leases._pulls.declare())  # type: ignore[arg-type]
-    h.deploy(flow, on_replace="finish")
-    with pytest.raises(ServerTooOldError, match=r"workflow flow uses the option on_replace, which needs Holdfast 0.7.0"):
-        _io.call(Engine(h.queue, {}).leases._pulls.declare())  # type: ignore[arg-type]

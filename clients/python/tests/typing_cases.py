@@ -1,6 +1,5 @@
 """Type tests, which mypy runs. Under --strict an unused `type: ignore` is an error, so each marked line must fail."""
 
-import logging
 from dataclasses import dataclass
 
 from typing_extensions import assert_type
@@ -79,29 +78,6 @@ async def steps(job: Job) -> None:
 
     job.step("a", charge, "1")  # type: ignore[arg-type]
     job.map("a", [1])  # type: ignore[arg-type]
-
-
-class JobWithOwnMembers(Job):
-    """A fake that was written before `Job` had these names."""
-
-    def __init__(self) -> None:
-        self.log: list[str] = []
-
-    def emit(self, event: int) -> int:
-        self.log.append("emit")
-        return len(self.log)
-
-
-class JobWithLogger(Job):
-    def __init__(self) -> None:
-        self.log = logging.getLogger()
-        self.log.info("made")
-
-
-class JobWithProperty(Job):
-    @property
-    def log(self) -> logging.Logger:
-        return logging.getLogger()
 
 
 def output(job: Job) -> None:

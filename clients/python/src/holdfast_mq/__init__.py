@@ -16,25 +16,19 @@ A method that waits for the server has a twin for asyncio whose name starts with
 
 from ._calls import Received
 from ._client import Holdfast, Middleware, Queue
-from ._current import JobLogHandler as JobLogHandler
-from ._current import current_job as current_job
+from ._current import JobLogHandler, current_job
 from ._handle import Handle, Info
 from ._job import Job
 from ._journal_link import Failure
-from ._links import LinkSigner as LinkSigner
+from ._links import LinkSigner
 from ._manage import Counts, ScheduleInfo
 from ._options import Debounce, Options
 from ._task import Call, Task
-from ._tenant import TenantHandle as TenantHandle
-from ._tenant import TenantInfo as TenantInfo
-from ._tenant import TenantLimits as TenantLimits
-from ._tenant import TenantSettings as TenantSettings
-from ._transcript import OutputEvent as OutputEvent
-from ._transcript import Transcript as Transcript
+from ._tenant import TenantHandle, TenantInfo, TenantLimits, TenantSettings
+from ._transcript import OutputEvent, Transcript
 from ._worker import Worker
 from .errors import HoldfastError, PermanentError, RetryAfter, Snooze, StepFailedError
 
-# Names that were added after release 0.6.0 are left out, because `import *` would replace those of an application.
 __all__ = [
     "Call",
     "Counts",
@@ -45,8 +39,11 @@ __all__ = [
     "HoldfastError",
     "Info",
     "Job",
+    "JobLogHandler",
+    "LinkSigner",
     "Middleware",
     "Options",
+    "OutputEvent",
     "PermanentError",
     "Queue",
     "Received",
@@ -55,5 +52,11 @@ __all__ = [
     "Snooze",
     "StepFailedError",
     "Task",
+    "TenantHandle",
+    "TenantInfo",
+    "TenantLimits",
+    "TenantSettings",
+    "Transcript",
     "Worker",
+    "current_job",
 ]

@@ -23,7 +23,6 @@ from ._job import Job
 from ._manage import Management
 from ._options import Options
 from ._runtime import _io
-from ._runtime._additions import replaceable
 from ._runtime._environment import check_variables
 from ._runtime._secrets import Mask
 from ._task import Call, Task, check_failure_task
@@ -239,17 +238,17 @@ class Queue(Management):
         suspend: Literal["always"] | None = None,
         **options: Unpack[Options],
     ) -> _Decorator:
-        """Like `task`, for a handler with steps, which behaves as if it ran once. It needs Holdfast 0.5.0 or later.
+        """Like `task`, for a handler with steps, which behaves as if it ran once.
 
         Each run sees the same values and failures in the same order. `max_attempts` and `backoff` apply to each step.
 
         A job saves the code's `version` with its first step or wait, and code of a lower version does not run it; see
         `Job.version`. With `children="cancel"`, any end of a job cancels its descendants, and `on_failure` waits until
         they have stopped. With `on_unread="restart"`, a job whose handler returns while it has unread messages starts
-        again. These three need Holdfast 0.6.0.
+        again.
 
         With `on_replace="finish"`, a job that has saved a step or a wait runs to its end although a debounce replaces it,
-        and the new job runs as well. That needs Holdfast 0.7.0. With "cancel", the default, it is cancelled where it stands.
+        and the new job runs as well. With "cancel", the default, it is cancelled where it stands.
 
         With `suspend="always"`, a waiting job is suspended once no step runs, which cancels all other work of its handler.
         Use it for waits inside a Pydantic AI tool, `asyncio.shield` or `asyncio.wait_for`, which otherwise keep their slot.
@@ -415,7 +414,6 @@ class Queue(Management):
         """Report whether a strict test client has the jobs."""
         return bool(self._client._stand_in and self._client._stand_in.strict)
 
-    @replaceable
     def tenant(self, name: str) -> TenantHandle:
         """Return a handle that gives one tenant limits of its own, pauses it or erases it. It sends nothing."""
         return TenantHandle(self, name)
@@ -520,7 +518,7 @@ class _Batch(contextlib.ExitStack):
             else:
                 read, guard = call.task._signature.read_result, call.task._signature.guard
                 handle: Handle[Any] = Handle(self._queue, read, outcome.seq, guard=guard, is_seq=True)
-                handle._bind(outcome, call.headers.get("Holdfast-Id"))
+                handle._bind(outcome)
                 results.append(handle)
         return results
 

@@ -14,7 +14,7 @@ from ._transport._endpoint import Endpoint
 from ._transport._origin import ANY_QUEUE, Origin
 from ._transport._wire import Duration, duration, seconds
 from ._worker._output import check_topic
-from .errors import InvalidError, ServerTooOldError, UnconfirmedError
+from .errors import InvalidError, UnconfirmedError
 
 WAIT = 3.0  # how long the server holds a request; it is short, because a failed leader never answers
 _LINE_FIELDS = ("topic", "value", "step", "level", "time", "attempt")
@@ -61,8 +61,6 @@ class Follower:
             raise TimeoutError(f"the followed job of {self._endpoint.name} has not ended within the timeout") from None
         except UnconfirmedError:
             return []
-        except ServerTooOldError:
-            raise ServerTooOldError("upgrade every node to Holdfast 0.7.0 or later, which following a job needs") from None
         self._fields |= {"seq": page["seq"], "output_after": page.get("next", 0)}
         events = [OutputEvent("gap", 0, reset=True, reason="earlier lines are no longer stored")] if page.get("gap") else []
         events += filter(None, map(_to_event, page.get("lines") or ()))

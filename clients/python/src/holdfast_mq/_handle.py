@@ -18,9 +18,8 @@ from ._codec._changes import Guard
 from ._follow import Follower
 from ._runtime import _clock as time
 from ._runtime import _io
-from ._runtime._additions import replaceable
 from ._transcript import OutputEvent
-from ._transport._endpoint import NO_WORKFLOWS, Endpoint, needs_tenants
+from ._transport._endpoint import Endpoint
 from ._transport._origin import ANY_QUEUE, Origin
 from ._transport._producer import Stored
 from ._transport._redrive import redrive_job, request_fields
@@ -32,7 +31,6 @@ from .errors import (
     InvalidError,
     PermissionDeniedError,
     RejectedError,
-    ServerTooOldError,
     UnconfirmedError,
     UnknownJobError,
 )
@@ -128,7 +126,7 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
 class Handle(Generic[R_co]):
     """A stored job, which it follows through redrives. `Task.enqueue`, `Task.handle` and `Queue.handle` return one."""
 
-    __slots__ = ("_expected_id", "_guard", "_origin", "_queue", "_read", "_seq", "_tenant", "_unchecked", "duplicate", "id")
+    __slots__ = ("_guard", "_origin", "_queue", "_read", "_seq", "_tenant", "_unchecked", "duplicate", "id")
     _step_remedy = "return the job's number, as in lambda: task.enqueue(...).seq"  # for a step that returns a handle
 
     def __init__(
@@ -150,13 +148,11 @@ class Handle(Generic[R_co]):
         self.duplicate = False
         """Whether the enqueue stored nothing, because this job had its ID or unique name already."""
         self._origin = ANY_QUEUE
-        self._expected_id: str | None = None
 
-    def _bind(self, stored: Stored, id: str | None) -> None:
-        """Tie the handle to the job of an enqueue. On a server that reports no queue ID, only the job's ID can do that."""
+    def _bind(self, stored: Stored) -> None:
+        """Tie the handle to the job of an enqueue."""
         self.duplicate = stored.duplicate
         self._origin = Origin(stored.queue_id, stored.seq)
-        self._expected_id = None if stored.queue_id or stored.duplicate else id
 
     def __repr__(self) -> str:
         return f"<Handle {self._queue.name} {self._seq or self.id!r}>"
@@ -170,7 +166,7 @@ class Handle(Generic[R_co]):
 
     @seq.setter
     def seq(self, seq: int | None) -> None:
-        self._seq, self._origin, self._expected_id = seq, ANY_QUEUE, None
+        self._seq, self._origin = seq, ANY_QUEUE
 
     @seq.deleter
     def seq(self) -> None:  # unittest.mock deletes an attribute before it restores it
@@ -193,7 +189,7 @@ class Handle(Generic[R_co]):
         """Iterate over the job's output and log, stored and live, through retries and outages.
 
         The last event is the end, also for a job that has failed. Pass the events to a `Transcript`, which drops the lines
-        of failed tries. `after` is the position of the last event that you have. It needs Holdfast 0.7.0.
+        of failed tries. `after` is the position of the last event that you have.
 
         Raises UnknownJobError, or TimeoutError if the job has not ended within `timeout`.
         """
@@ -221,20 +217,18 @@ class Handle(Generic[R_co]):
         """Like `cancel`, for asyncio."""
         await _io.acall(self._request("CANCEL", children=True))
 
-    @replaceable
     def erase(self) -> None:
         """Remove the job in any state, with its dead letter, its records and its output, and run no failure task.
 
         Its children and a failure job that it already has are jobs of their own. It also succeeds if the job is unknown. It
-        needs Holdfast 0.8.0, and the permission for JOB.ERASE.
+        needs the permission for JOB.ERASE.
         """
-        with needs_tenants(), contextlib.suppress(UnknownJobError):
+        with contextlib.suppress(UnknownJobError):
             _io.call(self._request("ERASE"))
 
-    @replaceable
     async def aerase(self) -> None:
         """Like `erase`, for asyncio."""
-        with needs_tenants(), contextlib.suppress(UnknownJobError):
+        with contextlib.suppress(UnknownJobError):
             await _io.acall(self._request("ERASE"))
 
     def run_now(self) -> None:
@@ -245,7 +239,6 @@ class Handle(Generic[R_co]):
         """Like `run_now`, for asyncio."""
         await _io.acall(self._request("RUN"))
 
-    @replaceable
     def redrive(self, *, retry_failed: bool = False, relatives: bool = True) -> None:
         """Give the dead job new attempts. It keeps its ID and its saved steps, and this handle follows it.
 
@@ -256,14 +249,13 @@ class Handle(Generic[R_co]):
         With `relatives=False`, its dead children and dependencies stay dead.
 
         `retry_failed` tries the step that a workflow died of again, even if other calls began after its failure. Of a map,
-        only the dead children run again. Do not set it if those calls have undone earlier work. It needs Holdfast 0.8.0.
+        only the dead children run again. Do not set it if those calls have undone earlier work.
 
         Raises RejectedError if the job is not dead, its dead letter is gone, its failure was handled, or another job has
         its ID or unique name.
         """
         _io.call(self._redrive(request_fields(retry_failed, relatives)))
 
-    @replaceable
     async def aredrive(self, *, retry_failed: bool = False, relatives: bool = True) -> None:
         """Like `redrive`, for asyncio."""
         await _io.acall(self._redrive(request_fields(retry_failed, relatives)))
@@ -297,10 +289,7 @@ class Handle(Generic[R_co]):
 
     async def _send(self, topic: str, value: str, id: str | None) -> bool:
         message_id = secrets.token_hex(12) if id is None else str(id)
-        try:
-            reply = await self._request("SIGNAL", topic=topic, value=value, message_id=message_id)
-        except ServerTooOldError:
-            raise ServerTooOldError(NO_WORKFLOWS) from None
+        reply = await self._request("SIGNAL", topic=topic, value=value, message_id=message_id)
         return id is None or not reply.get("duplicate")  # only a retry repeats a random ID
 
     async def _info(self) -> dict[str, Any]:
@@ -325,22 +314,11 @@ class Handle(Generic[R_co]):
         job: dict[str, object] = {"id": self.id} if self._seq is None else {"seq": self._seq, "follow": True}
         if self._seq is None and self._tenant:
             job["tenant"] = self._tenant
-        reads_info = verb == "INFO" and "output_after" not in fields
-        if self._expected_id and not reads_info:
-            self._check_id(await self._find(**job))
         try:
-            reply = await self._queue._endpoint.request(verb, job | fields, hold, origin=self._origin)
+            return await self._queue._endpoint.request(verb, job | fields, hold, origin=self._origin)
         except UnknownJobError as error:
             hint = "a job that has ended is known only while the queue's history has its record"
             raise UnknownJobError(f"{self._queue.name} has no job {self._seq or self.id!r} ({error}); {hint}") from None
-        if reads_info:
-            self._check_id(reply)
-        return reply
-
-    def _check_id(self, job: dict[str, Any]) -> None:
-        if self._expected_id and job and job.get("id") != self._expected_id:
-            cause = "belongs to a queue that was deleted or replaced, and another job has its sequence"
-            raise UnknownJobError(f"job {self._expected_id!r} of {self._queue.name} {cause}")
 
     def _may_be_id(self) -> bool:
         return self._unchecked and self._seq is not None and self._seq not in self._queue._sequences
@@ -379,7 +357,7 @@ class Handle(Generic[R_co]):
         deadline = math.inf if timeout is None else time.monotonic() + seconds(timeout)
         waits = self._queue._endpoint.waits
         job = await self._wait_shared(waits, deadline) if waits.should_share else {}
-        if "state" not in job or self._expected_id:  # a shared reply has no IDs
+        if "state" not in job:
             waits.alone += 1
             try:
                 job = await self._wait_alone(deadline)

@@ -15,7 +15,6 @@ from ._calls import Received
 from ._codec import parse_time
 from ._codec._changes import Guard
 from ._runtime import _io, _threads
-from ._runtime._additions import replaceable
 from ._transport._results import failure, result_of
 from ._transport._wire import Duration, check_text, milliseconds, or_now, seconds
 from ._worker._handler import Run, current_run
@@ -65,11 +64,11 @@ class Job(Run):
         """When the job was stored, or redriven."""
         return datetime.fromtimestamp(int(self._lease.ack.rsplit(b".", 2)[1]) // 1000 / 1e6, timezone.utc)
 
-    @functools.cached_property  # unlike a property, it lets middleware assign its own value
+    @functools.cached_property
     def scheduled_at(self) -> datetime | None:
         """The time of the schedule's firing that has enqueued the job, in UTC, or None for any other job.
 
-        Retries and redrives keep it, so it can name a billing period or be an idempotency key. It needs Holdfast 0.7.0.
+        Retries and redrives keep it, so it can name a billing period or be an idempotency key.
         """
         if time := self.headers.get("X-Holdfast-Scheduled-At"):
             return parse_time(time)
@@ -95,17 +94,15 @@ class Job(Run):
             raise InvalidError(f"progress may have at most {MAX_PROGRESS} bytes")
         self._lease.progress = text
 
-    @replaceable
     def emit(self, topic: str, value: object) -> None:
         """Stream a value to the callers of `Handle.follow`. It never waits, so `async def` handlers call it too.
 
         If the step or the task's attempt that emits it fails, the value is withdrawn. Outside its steps, a workflow emits
         each value once, however often it replays. A value that is not JSON or exceeds 64 KiB is dropped with a warning,
-        and followers get a gap. It needs Holdfast 0.7.0.
+        and followers get a gap.
         """
         self._add_value(topic, value)
 
-    @replaceable
     def log(
         self,
         /,

@@ -68,7 +68,6 @@ class LinkSigner:
             links.sign_task(on_push, "365d", id_header="X-GitHub-Delivery", reuse_id=True)
 
         The keywords are further parameters of the link, and override the task's options. The queue must exist already.
-        It needs a gateway of Holdfast 0.8.0.
         """
         if not isinstance(task, Task):
             raise InvalidError(f"sign_task takes a function that has @queue.task or @queue.workflow, not {task!r}")

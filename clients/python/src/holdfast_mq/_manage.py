@@ -3,21 +3,19 @@
 from __future__ import annotations
 
 import abc
-import contextlib
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass, fields
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict, cast
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict
 
 from . import _codec
 from ._handle import Info, to_info
 from ._runtime import _io
-from ._runtime._additions import replaceable
 from ._task import Task
-from ._transport._endpoint import HELD_LEVEL, NO_MANAGEMENT, Endpoint, needs_tenants
-from ._transport._redrive import request_fields, send_redrive
+from ._transport._endpoint import Endpoint
+from ._transport._redrive import log_warnings, request_fields
 from ._transport._wire import Duration, seconds
-from .errors import InvalidError, NoQueueError, RejectedError, ServerTooOldError
+from .errors import InvalidError, NoQueueError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -45,16 +43,16 @@ class QueueSettings(TypedDict, total=False):
     tenant_rate: str | None
     tenant_max_running: int | None
     burst: int | None
-    """How many jobs may start at once under `rate`. The default is 1. It needs Holdfast 0.7.0."""
+    """How many jobs may start at once under `rate`. The default is 1."""
     tenant_burst: int | None
     tenant_max_jobs: int | None
-    """How many jobs of a tenant the queue stores, unless that has a limit of its own. It needs Holdfast 0.8.0."""
+    """How many jobs of a tenant the queue stores, unless that has a limit of its own."""
     history: Duration
     """How long the records and results of ended jobs are kept."""
     history_max_records: int | None
     """How many records are kept, however young they are. A new queue has 1,000,000."""
     large_results: bool
-    """Whether a task may return 256 KiB, as a workflow may, instead of 64 KiB. It needs Holdfast 0.8.0."""
+    """Whether a task may return 256 KiB, as a workflow may, instead of 64 KiB."""
     service: str
     """Each service counts towards the limits separately. With this, only those of one service change."""
 
@@ -83,8 +81,7 @@ class ScheduleInfo:
     paused: bool
     next: list[datetime]
     """The next firings, up to three."""
-    # It is no field, because programs of release 0.7.0 add their own fields in subclasses.
-    tenant = cast("str | None", None)
+    tenant: str | None = None
     """The tenant of its jobs, if they have one."""
 
 
@@ -172,7 +169,6 @@ class Management(abc.ABC):
             for info in await _io.acall(listing.schedules()):
                 yield info
 
-    @replaceable
     def redrive(
         self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool = True
     ) -> Redriven:
@@ -184,7 +180,6 @@ class Management(abc.ABC):
             _redrive(self._endpoint, self._conditions("redrive", task=task), request_fields(retry_failed, relatives))
         )
 
-    @replaceable
     async def aredrive(
         self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool = True
     ) -> Redriven:
@@ -244,19 +239,18 @@ class _Listing:
         return [to_info(job, self._endpoint) for job in await self._read() if job["state"] != "schedule"]
 
     async def schedules(self) -> list[ScheduleInfo]:
-        schedules = []
-        for entry in await self._read():
-            schedule = ScheduleInfo(
+        return [
+            ScheduleInfo(
                 name=entry.get("name", ""),
                 task=self._endpoint.task_of(entry["target"]),
                 pattern=entry["pattern"],
                 time_zone=entry.get("time_zone"),
                 paused=entry.get("paused", False),
                 next=[_codec.parse_time(time) for time in entry.get("next", ())],
+                tenant=entry.get("tenant"),
             )
-            object.__setattr__(schedule, "tenant", entry.get("tenant"))
-            schedules.append(schedule)
-        return schedules
+            for entry in await self._read()
+        ]
 
     async def _read(self) -> list[Json]:
         page = await _request(self._endpoint, "LIST", request := self.requests.pop(0))
@@ -295,18 +289,7 @@ def _to_changes(settings: QueueSettings) -> Json:
 
 
 async def _configure(endpoint: Endpoint, changes: Json) -> None:
-    try:
-        with needs_tenants() if "tenant_max_jobs" in changes else contextlib.nullcontext():
-            reply = await _request(endpoint, "CONFIGURE", changes)
-    except (RejectedError, ServerTooOldError) as error:
-        if HELD_LEVEL in str(error):
-            raise
-        if "queue" in changes and (isinstance(error, ServerTooOldError) or "holdfast.large_results" in str(error)):
-            raise ServerTooOldError("large_results needs Holdfast 0.8.0 or later on every node") from None
-        bursts = [key for key in changes["consumer"] if key.endswith("burst")]
-        if any(isinstance(error, ServerTooOldError) or f'cannot change "{key}"' in str(error) for key in bursts):
-            raise ServerTooOldError("bursts need Holdfast 0.7.0 or later on every node") from None
-        raise
+    reply = await _request(endpoint, "CONFIGURE", changes)
     for warning in reply.get("warnings", ()):
         _io.log.warning("queue %s: %s", endpoint.name, warning)
 
@@ -318,9 +301,8 @@ async def _count(endpoint: Endpoint) -> Counts:
 
 
 async def _redrive(endpoint: Endpoint, conditions: Json, fields: dict[str, bool]) -> Redriven:
-    reply = await send_redrive(
-        endpoint, fields, lambda more: _request(endpoint, "REDRIVE", conditions | more, LONG, "STREAM")
-    )
+    reply = await _request(endpoint, "REDRIVE", conditions | fields, LONG, "STREAM")
+    log_warnings(endpoint, reply)
     return Redriven(reply["redriven"], reply["skipped"])
 
 
@@ -348,12 +330,7 @@ async def _search(endpoint: Endpoint, search: Json) -> list[list[int]]:
 async def _request(endpoint: Endpoint, verb: str, body: Json, wait: float = 0, api: str = "JOB") -> Json:
     """Send a request, and first create the queue if that is missing."""
     try:
-        try:
-            return await endpoint.request(verb, body, wait, api=api)
-        except NoQueueError:
-            await endpoint.declare()
-            return await endpoint.request(verb, body, wait, api=api)
-    except ServerTooOldError as error:
-        if HELD_LEVEL in str(error):
-            raise
-        raise ServerTooOldError(NO_MANAGEMENT) from None
+        return await endpoint.request(verb, body, wait, api=api)
+    except NoQueueError:
+        await endpoint.declare()
+        return await endpoint.request(verb, body, wait, api=api)

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any, Literal, TypedDict
 from ._manage import _OMITTED, LONG, Json, Management, Redriven, _configure, _redrive, _request, _search
 from ._runtime import _io
 from ._task import Task
-from ._transport._endpoint import needs_tenants
 from ._transport._redrive import request_fields
 from .errors import InvalidError, RejectedError
 
@@ -64,7 +63,7 @@ class TenantInfo(TenantLimits):
 
 
 class TenantHandle:
-    """One tenant of a queue. Its calls need Holdfast 0.8.0, and the permissions to manage the queue."""
+    """One tenant of a queue. Its calls need the permissions to manage the queue."""
 
     def __init__(self, queue: Management, name: str) -> None:
         if not isinstance(name, str) or not 0 < len(name.encode()) <= 255:  # the server would read none as all tenants
@@ -136,18 +135,15 @@ class TenantHandle:
 
     async def _change(self, patch: Json | None, service: str | None = None) -> None:
         """Merge a patch into the settings. None removes them."""
-        with needs_tenants():
-            await _configure(self._queue._endpoint, {"consumer": {}, "service": service, "tenants": {self.name: patch}})
+        await _configure(self._queue._endpoint, {"consumer": {}, "service": service, "tenants": {self.name: patch}})
 
     async def _info(self) -> TenantInfo:
-        with needs_tenants():
-            [found] = (await _request(self._queue._endpoint, "LIST", {"view": "tenants", "tenant": self.name}))["tenants"]
+        [found] = (await _request(self._queue._endpoint, "LIST", {"view": "tenants", "tenant": self.name}))["tenants"]
         services = {name: TenantLimits(**_known(TenantLimits, own)) for name, own in found.get("services", {}).items()}
         return TenantInfo(**_known(TenantInfo, found) | {"services": services})
 
     async def _redrive(self, conditions: Json, fields: dict[str, bool]) -> Redriven:
-        with needs_tenants():
-            return await _redrive(self._queue._endpoint, conditions | {"tenant": self.name}, fields)
+        return await _redrive(self._queue._endpoint, conditions | {"tenant": self.name}, fields)
 
     async def _erase(self) -> None:
         endpoint = self._queue._endpoint

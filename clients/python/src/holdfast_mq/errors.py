@@ -57,8 +57,7 @@ class UnknownJobError(HoldfastError):
 class JobFailedError(HoldfastError):
     """A job ended without a result. `reason` is the server's, and `last_error` that of the last failed attempt.
 
-    `fields` has the public attributes of that attempt's exception that are JSON and safe to store. A server before 0.6.0
-    keeps none.
+    `fields` has the public attributes of that attempt's exception that are JSON and safe to store.
     """
 
     _permanent = False
@@ -99,7 +98,7 @@ class PermanentError(Exception):
 class RetryAfter(Exception):
     """Raise it in a handler to fail the attempt, and retry after `delay` instead of the usual backoff.
 
-    With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour. It needs Holdfast 0.7.0.
+    With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour.
     `delay` may then also be a date, or the value of the header `Retry-After`. If it is None or not in the future, the hold
     lasts 1 s. With `uses_attempt=False`, the job uses no attempt, and a step uses no try.
     """

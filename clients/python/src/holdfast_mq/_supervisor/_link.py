@@ -10,10 +10,6 @@ from dataclasses import dataclass
 from typing import Any
 
 LINK_VARIABLE = "HOLDFAST_SUPERVISOR_SOCKET"
-# After an upgrade in place, the running supervisor is older, and fails on a field of the status that it does not know. So it
-# names the fields since 0.6.0 that it accepts.
-FIELDS_VARIABLE = "HOLDFAST_SUPERVISOR_FIELDS"
-LATER_FIELDS = ("has_delayed_jobs",)
 FATAL = 78  # the exit code of a worker process that a restart would not help
 PAUSE = "pause"  # take no jobs for a while, since a successor is starting
 STOP_WHEN_IDLE = "idle"  # take jobs again, and stop when none runs
@@ -45,13 +41,17 @@ class Status:
     running_elsewhere: bool = False
     has_delayed_jobs: bool = False
 
+    @classmethod
+    def read(cls, message: dict[str, Any]) -> Status:
+        """Ignore unknown fields, because a worker process is newer than its supervisor after an upgrade in place."""
+        return cls(**{name: value for name, value in message.items() if name in cls.__dataclass_fields__})
+
 
 class Link:
     """One end of a socket that carries lines of JSON."""
 
     def __init__(self, end: socket.socket) -> None:
         self.socket, self._partial = end, b""
-        self._unknown_fields: set[str] = set()
 
     @classmethod
     def inherit(cls) -> Link | None:
@@ -61,12 +61,7 @@ class Link:
         end = socket.socket(fileno=int(descriptor))
         end.set_inheritable(False)
         end.setblocking(True)  # the application may have set a default timeout
-        link = cls(end)
-        link._unknown_fields = set(LATER_FIELDS) - set(os.environ.pop(FIELDS_VARIABLE, "").split())
-        return link
-
-    def send_status(self, status: Status) -> None:
-        self.send({name: value for name, value in vars(status).items() if name not in self._unknown_fields})
+        return cls(end)
 
     def send(self, message: object) -> None:
         with contextlib.suppress(OSError):  # `receive` reports the end of the peer

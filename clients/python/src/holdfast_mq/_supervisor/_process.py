@@ -137,4 +137,4 @@ class WorkerProcess:
         )
         if status != self._status or time.monotonic() - self._sent > 1:
             self._status, self._sent = status, time.monotonic()
-            self._link.send_status(status)
+            self._link.send(vars(status))

@@ -23,7 +23,7 @@ from .._worker._signals import APPLICATION_SIGNALS, StopSignals
 from ..errors import HoldfastError
 from ._burst import is_over, overlap
 from ._flags import Flags
-from ._link import FATAL, FIELDS_VARIABLE, LATER_FIELDS, LINK_VARIABLE, PAUSE, STOP_WHEN_IDLE, Link, Status
+from ._link import FATAL, LINK_VARIABLE, PAUSE, STOP_WHEN_IDLE, Link, Status
 from ._reload import Sources
 
 SILENCE_TIME = 20.0  # a process that sends no status for this long is not ready
@@ -62,7 +62,7 @@ class Child:
         ours, theirs = socket.socketpair()
         with theirs:
             theirs.set_inheritable(True)
-            variables = {LINK_VARIABLE: str(theirs.fileno()), FIELDS_VARIABLE: " ".join(LATER_FIELDS)}
+            variables = {LINK_VARIABLE: str(theirs.fileno())}
             self.process = subprocess.Popen(command, env={**environment, **variables}, close_fds=False)
         self.link = Link(ours)
         self.status = Status(unready="the worker is starting")
@@ -222,7 +222,7 @@ class Supervisor:
             if (messages := child.link.receive()) is None:
                 self._selector.unregister(key.fileobj)
             for message in messages or ():
-                self._update(child, Status(**message))
+                self._update(child, Status.read(message))
 
     def _update(self, child: Child, status: Status) -> None:
         had_worked = child.worked

@@ -130,7 +130,7 @@ class Record:
 class Memory(Connection):
     stopping = False
     max_attempts = 30
-    workflow_options = stores_output = stores_holds = True
+    stores_output = True
 
     def __init__(self, strict: bool = False) -> None:
         super().__init__(Settings())
@@ -528,7 +528,7 @@ class Memory(Connection):
         if verb == "SCHEDULE":
             return {"warnings": self.schedules.apply(queue, request, self._date(self.now))}
         if verb == "DECLARE":
-            return {"workflows": True, "workflow_options": True, "on_replace": True}
+            return {}
         if verb in VERBS:
             return self._management.answer(verb, queue, request)
         if verb == "RESULTS":

@@ -52,8 +52,6 @@ class DevNode:
             addresses = self._read_addresses()
         except ValueError as error:
             cause = self._end().strip() or str(error)
-            if "unexpected argument dev" in cause:
-                cause = f"it is older than release 0.6.0; {_INSTALL}"
             raise HoldfastError(f"the test node {self._binary} did not start: {cause}") from None
         except BaseException:
             self._end()

@@ -7,7 +7,7 @@ import contextlib
 import itertools
 import json
 import secrets
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -34,34 +34,11 @@ from ._wire import check_token
 
 TRANSIENT = {10008, 10023, 10167}
 TENANT = "Holdfast-Tenant"
-HELD_LEVEL = "--max-feature-level"
-"""An error names this flag if an operator keeps the cluster at an earlier feature level. Its text then has the remedy."""
-NO_WORKFLOWS = "upgrade every node to Holdfast 0.5.0 or later, which workflows, messages and failure tasks need"
-NO_MANAGEMENT = "upgrade every node to Holdfast 0.5.0 or later, which this call needs"
 NO_TENANT = {"X-Holdfast-No-Tenant": "true"}
 """Has a queue with tenants in its subjects reject a job, instead of reading a part of the task's name as the tenant."""
 
 _NEED_AN_ID = ("SIGNAL", "RUN")
 """The requests whose repeat would fail or take effect again, unless the server recognizes it by its ID."""
-
-_PHRASES = {  # by which the errors of servers before 0.6.0, which have no reason, are recognised
-    "feature_level": ["feature level"],
-    "unsupported": ["not supported by this version", "unknown field", 'invalid "view"'],
-    "tenant_required": ["so each job needs a tenant"],
-    "queue_case": ["differs only in case"],
-    "lease_lost": ["lease lost"],
-}
-
-
-@contextlib.contextmanager
-def needs_tenants() -> Iterator[None]:
-    """Name the release if the server is too old for the settings of tenants, and for erasing."""
-    try:
-        yield
-    except ServerTooOldError as error:
-        if HELD_LEVEL in str(error):
-            raise
-        raise ServerTooOldError("upgrade every node to Holdfast 0.8.0 or later, which this call needs") from None
 
 
 @dataclass(frozen=True)
@@ -74,16 +51,12 @@ class Layout:
     max_batch: int
     max_expires: float
     workflows: bool
+    """Whether the worker runs workflows."""
     max_attempts: int = 0
-    """It is negative for no limit, and 0 if the server does not report it."""
+    """It is negative for no limit, and 0 for a worker without `Handlers`."""
     history: bool = False
-    workflow_options: bool = False
-    """Whether the server has the workflow features of release 0.6.0."""
-    output: bool = False
-    holds: bool = False
     new_consumer: bool = False
     queue_created: str = ""
-    """It is empty if the server is older than 0.8.0."""
 
 
 @dataclass(frozen=True)
@@ -92,13 +65,8 @@ class Handlers:
 
     failure_tasks: Mapping[str, dict[str, Any] | None]
     """Has each task, with its failure task or None."""
-    has_workflow: bool
     versions: Mapping[str, int] = field(default_factory=dict)
     """Those of the workflows that have one. It follows the handlers that are added later."""
-    need_of_new_server: str | None = None
-    """Why a server before 0.6.0 cannot run them."""
-    need_of_on_replace: str | None = None
-    """Why a server before 0.7.0 cannot."""
 
 
 class Endpoint:
@@ -111,8 +79,6 @@ class Endpoint:
         """The tenant's position in subjects, 0 if it is a header, or None if that is not known yet."""
         self.has_history = False
         """Set once a job's record has been seen."""
-        self.lacks_on_replace = False
-        """Whether the last declaration has found the server too old for the option `on_replace`."""
         self.sequences = sequences or Sequences()
         self.waits = Waits(self.request)
         self.setup = Setup()
@@ -172,11 +138,11 @@ class Endpoint:
         code, text = error.get("err_code", 0), error.get("description", "")
         if code in TRANSIENT:
             return Unavailable(text)
-        reason = _reason(error)
-        if reason == "unsupported" and any(t in text for t in ('invalid "view"', 'unknown field "unique"')):
-            return ServerTooOldError(NO_MANAGEMENT)  # the phrases of release 0.4.0
-        if reason in ("feature_level", "unsupported"):
-            return ServerTooOldError(text if HELD_LEVEL in text else f"upgrade every node to Holdfast 0.4 or later: {text}")
+        reason = error.get("reason", "")
+        if reason == "feature_level":  # its text has the remedy
+            return ServerTooOldError(text)
+        if reason == "unsupported":
+            return ServerTooOldError(f"{text}; upgrade every node to the release of this library")
         if reason == "tenant_required":
             return InvalidError(text)
         if code == 10059 and reason == "queue_case":
@@ -198,13 +164,6 @@ class Endpoint:
         reply = await self.request("DECLARE", body, deadline=deadline)
         declared = reply.get("failure_tasks") or {}
         changes = {name: wanted for name, wanted in tasks.items() if declared.get(name) != wanted}
-        self.lacks_on_replace = not reply.get("on_replace")
-        if self.lacks_on_replace and handlers and handlers.need_of_on_replace:
-            raise ServerTooOldError(f"{handlers.need_of_on_replace}; upgrade the cluster first")
-        if not reply.get("workflow_options") and handlers and handlers.need_of_new_server:
-            raise ServerTooOldError(f"{handlers.need_of_new_server}; upgrade the cluster first")
-        if not reply.get("workflows") and handlers and (handlers.has_workflow or changes):
-            raise ServerTooOldError(NO_WORKFLOWS)
         if changes:
             await self.request("DECLARE", body | {"failure_tasks": changes}, deadline=deadline)
         token = reply.get("tenant_token", 0)
@@ -219,12 +178,9 @@ class Endpoint:
             ack_wait=reply.get("ack_wait", 0) / 1e9 or 30,
             max_batch=reply.get("max_batch", 0),
             max_expires=reply.get("max_expires", 0) / 1e9,
-            workflows=bool(handlers and reply.get("workflows")),
+            workflows=bool(handlers),
             max_attempts=reply.get("max_attempts", 0) if handlers else 0,
             history=bool(reply.get("history")),
-            workflow_options=bool(reply.get("workflow_options")),
-            output=bool(reply.get("output")),
-            holds=bool(reply.get("holds")),
             new_consumer=bool(reply.get("created")),
             queue_created=reply.get("queue_created", ""),
         )
@@ -234,7 +190,7 @@ class Endpoint:
         body: dict[str, Any] = {"code": {"tasks": tasks, "schedules": schedules}, "tenant_token": self._wanted_token}
         try:
             reply = await self.request("DECLARE", body | ({"service": service, "tasks": tasks} if service else {}))
-        except HoldfastError:  # an older server rejects it, and the worker's own declaration reports every other failure
+        except HoldfastError:  # the worker's own declaration reports it
             return []
         return list(reply.get("warnings") or ())
 
@@ -279,16 +235,6 @@ class Endpoint:
         tokens = subject.split(".")
         del tokens[self.tenant_token - 1 : self.tenant_token]
         return ".".join(tokens[1:])
-
-
-def _reason(error: dict[str, Any]) -> str:
-    """Return the reason of an error of the server, or an empty string."""
-    if reason := error.get("reason"):
-        return str(reason)
-    text = error.get("description", "")
-    if "Holdfast-Jobs" in text and not text.startswith("coalesced message"):  # the header is unknown
-        return "unsupported"
-    return next((reason for reason, phrases in _PHRASES.items() if any(phrase in text for phrase in phrases)), "")
 
 
 def try_timeout(tries: int, deadline: float) -> float:

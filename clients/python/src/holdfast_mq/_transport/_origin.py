@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 class Origin(NamedTuple):
     queue_id: str = ""
-    """It is empty if the server is older than 0.8.0, or if the application has named the sequence."""
+    """It is empty in a test client, and if the application has named the sequence."""
     seq: int = 0
 
     @classmethod

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from collections.abc import Awaitable, Callable
 from typing import Any
 
 from .._runtime import _clock as time
 from .._runtime._io import log
-from ..errors import InvalidError, RejectedError, ServerTooOldError
+from ..errors import InvalidError, RejectedError
 from ._connection import backoff
-from ._endpoint import HELD_LEVEL, NO_MANAGEMENT, Endpoint
+from ._endpoint import Endpoint
 from ._origin import Origin
 
 SKIP_CAUSES = {
@@ -28,21 +27,10 @@ def request_fields(retry_failed: bool, relatives: bool) -> dict[str, bool]:
     return {"relatives": relatives} | ({"retry_failed": True} if retry_failed else {})
 
 
-async def send_redrive(
-    endpoint: Endpoint, fields: dict[str, bool], send: Callable[[dict[str, bool]], Awaitable[dict[str, Any]]]
-) -> dict[str, Any]:
-    """Send a request with the fields that the server knows, and log what it has left undone."""
-    try:
-        reply = await send(fields)
-    except ServerTooOldError as error:
-        if "retry_failed" in fields:
-            if HELD_LEVEL in str(error):
-                raise
-            raise ServerTooOldError("retry_failed needs Holdfast 0.8.0 or later (feature level 15) on every node") from None
-        reply = await send({})  # servers before 0.7.0 reject "relatives"
+def log_warnings(endpoint: Endpoint, reply: dict[str, Any]) -> None:
+    """Log what a redrive has left undone."""
     for warning in reply.get("warnings", ()):
         log.warning("queue %s: %s", endpoint.name, warning["text"])
-    return reply
 
 
 async def redrive_job(endpoint: Endpoint, job: dict[str, Any], fields: dict[str, bool]) -> None:
@@ -80,21 +68,15 @@ async def redrive_job(endpoint: Endpoint, job: dict[str, Any], fields: dict[str,
 async def _redrive_letter(endpoint: Endpoint, job: dict[str, Any], name: str, fields: dict[str, bool]) -> bool:
     """Return False if the job's letter does not exist."""
     letter = job["dead_seq"]
-    try:
-        page = await endpoint.request(
-            "LIST", {"view": "ended", "state": "dead", "from": letter, "limit": 1}, origin=Origin.of(job)
-        )
-    except ServerTooOldError:
-        raise ServerTooOldError(NO_MANAGEMENT) from None
+    page = await endpoint.request(
+        "LIST", {"view": "ended", "state": "dead", "from": letter, "limit": 1}, origin=Origin.of(job)
+    )
     # A dead-letter stream that was deleted and created again may have given the sequence to another job's letter.
     if not any((found["seq"], found.get("dead_seq")) == (job["seq"], letter) for found in page["jobs"]):
         return False
-    reply = await send_redrive(
-        endpoint,
-        fields,
-        lambda more: endpoint.request("REDRIVE", {"seq": letter} | more, api="STREAM", origin=Origin.of(job)),
-    )
-    if "children" in reply.get("skipped_for", ()):  # release 0.6.0 has reported success here
+    reply = await endpoint.request("REDRIVE", {"seq": letter} | fields, api="STREAM", origin=Origin.of(job))
+    log_warnings(endpoint, reply)
+    if "children" in reply.get("skipped_for", ()):  # the job stays dead, and a warning says why
         return True
     if reply["skipped"] and not reply["redriven"]:
         reason = next(iter(reply.get("skipped_for") or ()), "the queue did not accept it")

@@ -34,7 +34,7 @@ class Setup:
 
     def describe_loss(self, first: str, previous: str, current: str, *, new_consumer: bool) -> str | None:
         """Return a warning if something is gone. The arguments are `queue_created` in three declarations of one worker."""
-        is_new_queue = current not in (first, previous) if current else new_consumer  # the first one may be restored
+        is_new_queue = current not in (first, previous)  # the first one may be restored
         lost = sorted(self._of_consumer) + (sorted(self._of_queue) if is_new_queue else [])
         if not lost or not (is_new_queue or new_consumer):
             return None

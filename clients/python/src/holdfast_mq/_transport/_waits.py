@@ -7,9 +7,8 @@ import math
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from .._runtime import _clock as time
 from .._runtime import _io
-from ..errors import HoldfastError, ServerTooOldError, UnconfirmedError
+from ..errors import HoldfastError, UnconfirmedError
 from ._origin import Origin
 from ._wire import duration
 
@@ -17,7 +16,6 @@ POLL = 5.0  # the longest wait of one request, and so the delay after a leader f
 MAX_ALONE = 16  # how many waits have a request of their own
 JOBS_PER_REQUEST = 256
 MANY_REQUESTS, LINGER = 64, 0.01  # with this many open requests, the next one collects waits for that time
-RETRY_SHARING = 60.0  # when a server that is too old for shared requests is tried again
 
 Wait = tuple[int, "asyncio.Future[dict[str, Any]]"]
 
@@ -29,11 +27,10 @@ class Waits:
         self._request = request
         self._requests = 0
         self._unsent: dict[str, list[Wait]] = {}  # by queue ID
-        self._too_old_at = -math.inf
 
     @property
     def should_share(self) -> bool:
-        return self.alone >= MAX_ALONE and time.monotonic() > self._too_old_at + RETRY_SHARING
+        return self.alone >= MAX_ALONE
 
     async def share(self, seq: int, timeout: float, queue_id: str = "") -> dict[str, Any]:
         """Return how a job has ended. Return `{}` after the timeout, or if the caller must send its own request."""
@@ -72,9 +69,7 @@ class Waits:
             ended = {}
         except Exception as error:  # each caller gets it from a request of its own
             ended = {seq: {} for seq in seqs}
-            if isinstance(error, ServerTooOldError):
-                self._too_old_at = time.monotonic()
-            elif type(error) is HoldfastError:  # the client is closed, and such a request would connect it again
+            if type(error) is HoldfastError:  # the client is closed, and such a request would connect it again
                 for _, future in waits:
                     if not future.done():
                         future.set_exception(HoldfastError(*error.args))

@@ -86,8 +86,6 @@ class Engine:
         if not self._handlers and not fallback:
             raise InvalidError(f"the queue {queue.name} has no tasks; import the modules that define them first")
         self.endpoint, self.hooks, self.limits = queue._endpoint, queue._hooks, Limits()
-        needs = [task._workflow_options.need_of_new_server(name) for name, task in self._handlers.items()]
-        newer_needs = [task._workflow_options.need_of_on_replace(name) for name, task in self._handlers.items()]
         self.leases = LeaseLoop(
             self.endpoint,
             self._dispatch,
@@ -97,10 +95,7 @@ class Engine:
             service=service and check_token("a service", service),
             handlers=Handlers(
                 {name: declare_failure_task(task) for name, task in self._handlers.items()},
-                any(task._is_workflow for task in self._handlers.values()),
                 queue._versions,
-                next(filter(None, needs), None),
-                next(filter(None, newer_needs), None),
             ),
             runner=self,
         )

@@ -212,17 +212,8 @@ class LeaseLoop:
         return layout.max_attempts if (layout := self._pulls.layout) else 0
 
     @property
-    def workflow_options(self) -> bool:
-        """As in `Layout`."""
-        return layout.workflow_options if (layout := self._pulls.layout) else False
-
-    @property
     def stores_output(self) -> bool:
-        return layout.output if (layout := self._pulls.layout) else False
-
-    @property
-    def stores_holds(self) -> bool:
-        return layout.holds if (layout := self._pulls.layout) else False
+        return layout.history if (layout := self._pulls.layout) else False
 
     @property
     def connection(self) -> Connection:

@@ -20,7 +20,7 @@ from ..errors import InvalidError
 LOG_TOPIC = "log"
 MAX_VALUE = 64 << 10
 MAX_KEYS = 10_000
-UNSUPPORTED = "its output and log are not stored; they need Holdfast 0.7.0 on every node, and a queue with a history"
+NOT_STORED = "its output and log are not stored, because its queue has no history; see `holdfast queue edit --help`"
 
 _TOPIC = re.compile(r"[^\s\x00-\x1f\x7f-\x9f\ud800-\udfff]+")
 
@@ -88,7 +88,7 @@ class Output:
 
     def _add(self, line: bytes, step: StepTry | None = None) -> None:
         if not self._channel.stores_output:
-            self._warn_once("output", UNSUPPORTED)
+            self._warn_once("output", NOT_STORED)
         if not self.buffer.accepts(line):
             self._drop("size", "it is too large for the server's max_payload; emit it in parts")
         elif not self.buffer.add(line, scope=step):

@@ -146,7 +146,7 @@ class Pulls:
                 request["holdfast_max_attempts"] = layout.max_attempts
             if layout.workflows:
                 request["holdfast_workflows"] = True
-            if layout.workflow_options and self.versions:
+            if self.versions:
                 request["holdfast_versions"] = dict(self.versions)
             # A limit costs a status message per pull, so a backlog of small jobs goes without.
             if self._max_bytes and batch > 1 and (now - self._delivered > 1 or batch * self._job_size > MAX_BYTES // 4):

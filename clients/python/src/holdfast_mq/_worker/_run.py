@@ -174,10 +174,7 @@ def _mismatch(job: Run) -> str | None:
         return f"this worker has {task.name} as a task, but gets jobs of a workflow"
     if job.version > (version := options.version or 0):
         return f"the job has version {job.version}, and this code has version {version}"
-    # A worker has checked these at its start, but not for a handler that was added later.
-    if task.queue._endpoint.lacks_on_replace and (need := options.need_of_on_replace(task.name)):
-        return need
-    return None if job._channel.workflow_options else options.need_of_new_server(task.name)
+    return None
 
 
 def _call_with_journal(job: Run, handler: Callable[[], Any]) -> Any:
@@ -209,8 +206,7 @@ async def _load_journals(job: Run) -> WorkflowRun | None:
 def _succeeded(job: Run, result: bytes) -> Ending:
     if job._link:
         job._link.warn_of_open_map()
-        if job._channel.workflow_options:
-            return Ending(job._link.done(result))
+        return Ending(job._link.done(result))
     return Ending(b"+ACK " + result) if result else _DONE
 
 

@@ -147,7 +147,7 @@ class Map:
 
     def _error(self, member: dict[str, Any]) -> ChildFailedError:
         cause = failure(member, self.sequences)
-        place = {key: value for key, value in member.items() if key != "error_fields"}  # as in release 0.5.0
+        place = {key: value for key, value in member.items() if key != "error_fields"}
         error = ChildFailedError(self.name, type(cause).__name__, str(cause), cause.fields | place)
         error.seq, error.reason, error.last_error, error.__cause__ = cause.seq, cause.reason, cause.last_error, cause
         return error

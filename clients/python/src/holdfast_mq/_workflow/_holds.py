@@ -33,8 +33,6 @@ def _header(error: BaseException) -> bytes:
 async def _send(channel: Channel, lease: Lease, header: bytes) -> None:
     if lease.outcome is not None:
         return
-    if not channel.stores_holds:
-        _io.warn_once("a hold is ignored, so other jobs keep starting; holds need Holdfast 0.7.0 on every node")
     answer = await channel.ask(lease, b"+WPI", header)
     if answer and answer not in STOPS:
         _io.log.warning("the hold of %s was not stored: %s", lease, answer.decode(errors="replace"))

@@ -143,7 +143,7 @@ class JournalLink:
     async def _failed_children(self, journal: Journal, entry: Entry) -> tuple[list[dict[str, Any]], bool]:
         """Like `results`, for a map of the failed job. It needs no permission beyond the ack subject."""
         members, pending, position = journal.members(entry.head["batch"]) or [], False, 0
-        if members or not entry.head.get("count") or not self._channel.workflow_options:
+        if members or not entry.head.get("count"):
             return members, False
         while True:
             answer = await _on_io_loop(self._send(b"+RESULTS %d %b" % (position, entry.head["batch"].encode()), False))
@@ -198,7 +198,7 @@ class JournalLink:
         await self._ask(b"+RESTART %b\n%b" % (dump(self._next_round()), payload), "the job was not restarted", True, ())
 
     def done(self, result: bytes) -> bytes:
-        """Return the reply that finishes the job, for a server with `workflow_options`."""
+        """Return the reply that finishes the job."""
         options = {"on_unread": self.options.on_unread} | self._next_round() if self.options.on_unread else {}
         return b"+DONE " + dump(options) + (result and b"\n" + result)
 

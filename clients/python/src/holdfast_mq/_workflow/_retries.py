@@ -50,20 +50,16 @@ def hold_advice(error: BaseException) -> bytes:
 def _upstream_seconds(value: object) -> float:
     if isinstance(value, timedelta):
         return value.total_seconds()
+    if isinstance(value, datetime):
+        return value.timestamp() - time.time()
     if not value:
         return 0
     with contextlib.suppress(TypeError, ValueError, OverflowError):
         return float(value)  # type: ignore[arg-type]
     with contextlib.suppress(ValueError):
-        text = str(value)
-        return _parse_date(text).timestamp() - time.time() if ":" in text else seconds(text)
-    _io.warn_once("the delay of a hold is not a number, a duration or a date, so the hold lasts 1 s")
+        if ":" not in (text := str(value)):
+            return seconds(text)
+        date = parsedate_to_datetime(text)
+        return date.replace(tzinfo=date.tzinfo or timezone.utc).timestamp() - time.time()  # HTTP's dates are in UTC
+    _io.warn_once("the delay of a hold is not a number, a duration, a datetime or an HTTP date, so the hold lasts 1 s")
     return 0
-
-
-def _parse_date(text: str) -> datetime:
-    """Read the format of ISO 8601, or that of HTTP, whose dates are in UTC."""
-    with contextlib.suppress(ValueError):
-        return datetime.fromisoformat(text.replace("Z", "+00:00"))
-    date = parsedate_to_datetime(text)
-    return date if date.tzinfo else date.replace(tzinfo=timezone.utc)

@@ -30,14 +30,3 @@ class WorkflowOptions:
         for option, values in _CHOICES.items():
             if (value := getattr(self, option)) is not None and value not in values:
                 raise InvalidError(f"{option} must be {', '.join(map(repr, values))} or None, not {value!r}")
-
-    def need_of_new_server(self, task: str) -> str | None:
-        """Return why a server before 0.6.0 cannot run the workflow, if it cannot."""
-        option = "version" if self.version else "children" if self.children == "cancel" else self.on_unread and "on_unread"
-        return option and f"workflow {task} uses the option {option}, which needs Holdfast 0.6.0 on every node"
-
-    def need_of_on_replace(self, task: str) -> str | None:
-        """Return why a server before 0.7.0 cannot run the workflow, if it cannot."""
-        if self.on_replace != "finish":
-            return None
-        return f"workflow {task} uses the option on_replace, which needs Holdfast 0.7.0 on every node"
