@@ -256,14 +256,14 @@ func (r *oracleRun) evaluate(ctx context.Context, n *oracleNode, seen, suffix st
 
 func (r *oracleRun) callDurably(ctx context.Context, n *oracleNode, name string) (text string, err error) {
 	step := func() (string, error) { return r.executeStep(n, name) }
-	switch timeout := cmp.Or(fromMillis(n.MS), Forever); {
-	case n.Op == "sleep":
+	switch timeout := cmp.Or(fromMillis(n.MS), Forever); n.Op {
+	case "sleep":
 		err = Sleep(ctx, r.job, name, fromMillis(n.MS))
-	case n.Op == "signal":
+	case "signal":
 		text, _, err = WaitFor[string](ctx, r.job, name, timeout)
-	case n.Op == "receive":
+	case "receive":
 		text, _, err = Receive[string](ctx, r.job, name, n.Topics[0], timeout)
-	case n.Op == "any":
+	case "any":
 		event, _, err := WaitForAny[string](ctx, r.job, name, Sources{n.Signals, n.Topics}, timeout)
 		return strings.TrimPrefix(event.Name+":"+event.Value, ":"), err
 	default:

@@ -36,8 +36,7 @@ func Version(version int) Option {
 }
 
 // Children is an option of [NewWorkflow]. With "cancel", any end of a job cancels its unfinished descendants, and its
-// failure task waits until they have stopped. With "keep", the default, only its expiry and
-// [Ref.Cancel] cancel them.
+// failure task waits until they have stopped. With "keep", the default, only its expiry and [Ref.Cancel] cancel them.
 func Children(rule string) Option {
 	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.
 	return &workflowOption{"Children", func(o *workflowOptions) { o.children = cmp.Or(rule, `""`) }}
@@ -51,8 +50,8 @@ func OnUnread(rule string) Option {
 }
 
 // OnReplace is an option of [NewWorkflow]: what a [Debounce] does to a job that has saved a durable call. With "finish",
-// that job runs to its end, and the new one runs as well. With "cancel", the default, it is
-// cancelled where it stands, without its failure task.
+// that job runs to its end, and the new one runs as well. With "cancel", the default, it is cancelled where it stands,
+// without its failure task.
 func OnReplace(rule string) Option {
 	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.
 	return &workflowOption{"OnReplace", func(o *workflowOptions) { o.onReplace = cmp.Or(rule, `""`) }}

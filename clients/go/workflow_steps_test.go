@@ -132,9 +132,11 @@ func TestFailureTaskReadsACheckpoint(t *testing.T) {
 	withFlow(t, func(t *testing.T, f *flow) {
 		f.deployWith(f.order)
 		f.intercept = func(body string) string {
-			return map[string]string{"+READ 0 failure": answerLines + "0\t" + `{"kind":"checkpoint"}` + "\t" +
-				`{"steps":[{"name":"charge","kind":"step","value":17},{"name":"nap","kind":"sleep"}]}` + "\n",
-				"+READ 1 failure": answerLines}[body]
+			const saved = `{"steps":[{"name":"charge","kind":"step","value":17},{"name":"nap","kind":"sleep"}]}`
+			return map[string]string{
+				"+READ 0 failure": answerLines + "0\t" + `{"kind":"checkpoint"}` + "\t" + saved + "\n",
+				"+READ 1 failure": answerLines,
+			}[body]
 		}
 		equal(t, f.Cancel(t.Context()), nil)
 		f.finish()
