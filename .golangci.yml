@@ -111,6 +111,9 @@ linters:
     lll:
       line-length: 125
       tab-width: 4
+    # These two would only ask to rewrite old code for Go 1.27.
+    modernize:
+      disable: [embedlit, stringscut]
     nakedret:
       max-func-lines: 0
     nestif:

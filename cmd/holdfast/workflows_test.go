@@ -217,11 +217,11 @@ func TestEachCommandRedrivesAJobWithItsRelatives(t *testing.T) {
 
 func TestCommandsCanLeaveTheRelativesDead(t *testing.T) {
 	t.Parallel()
-	for flag, letters := range map[string]string{" --no-relatives": "1 dead letter", "": "0 dead letters"} {
+	for flag, letters := range map[string]string{"--no-relatives": "1 dead letter", "": "0 dead letters"} {
 		for group, command := range map[string]string{"queue": "redrive Q --filter q.parent", "job": "rerun Q 1"} {
 			j := newJobTest(startQueueTest(t, ""), "")
 			j.killFamily("")
-			j.wantOf(group, shell.ExitOK, command+flag)
+			j.wantOf(group, shell.ExitOK, command+" "+flag)
 			j.want(shell.ExitOK, "redrive Q", "Q_DEAD holds "+letters)
 		}
 	}

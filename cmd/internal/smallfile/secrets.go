@@ -9,8 +9,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// ReadSecrets returns the secrets in a file, as SplitSecrets does. A byte order mark selects UTF-8 or UTF-16. The errors omit
-// the path, because people pass the secret itself where a path is expected.
+// ReadSecrets returns the secrets in a file, as SplitSecrets does. A byte order mark selects UTF-8 or UTF-16. The errors
+// omit the path, because people pass the secret itself where a path is expected.
 func ReadSecrets(path string) ([]string, error) {
 	content, err := Read(path)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
