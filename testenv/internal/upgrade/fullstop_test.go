@@ -88,10 +88,7 @@ func signalAll(t *testing.T, nodes []*process.Node, signal syscall.Signal) {
 
 // TestFullStopWaitsUntilALostNodeIsRemoved starts two of three nodes on data that they may not serve yet.
 func TestFullStopWaitsUntilALostNodeIsRemoved(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, release string) {
-		if levelOf(t, release) >= replication.BaseLevel {
-			t.Skip("the data of this release is served at once")
-		}
+	forEachOutdatedRelease(t, func(t *testing.T, release string) {
 		withEachMembership(t, release, func(r *rollout) {
 			t, want, lost := r.t, r.killLoaded(), r.c.Nodes[2]
 			r.clients[2].stopPublishing()
@@ -109,6 +106,45 @@ func TestFullStopWaitsUntilALostNodeIsRemoved(t *testing.T) {
 	})
 }
 
+// TestFullStopThatMissesANodeCanBeRepeated starts the last node on its release, beside two upgraded nodes that wait for it.
+// They must exit, and must have written nothing that the release cannot read.
+func TestFullStopThatMissesANodeCanBeRepeated(t *testing.T) {
+	forEachOutdatedRelease(t, func(t *testing.T, release string) {
+		withEachMembership(t, release, func(r *rollout) {
+			t, want, missed := r.t, r.killLoaded(), r.c.Nodes[2]
+			r.startWithout(missed)
+			r.setBinary(buildRelease(t, release))
+			must(t, missed.Start())
+			for _, n := range r.c.Nodes[:2] {
+				wantRejected(t, n, missed.ID+" runs an earlier release", "stop every node")
+			}
+
+			must(t, processtest.Boot(t.Context(), r.c))
+			r.checkService(missed, "back on the release")
+			must(t, r.c.KillAll())
+			r.setBinary(buildCurrent(t))
+			r.checkRestarted(want)
+		})
+	})
+}
+
+// forEachOutdatedRelease is forEachRelease for the releases below replication.BaseLevel.
+func forEachOutdatedRelease(t *testing.T, test func(t *testing.T, release string)) {
+	forEachRelease(t, func(t *testing.T, release string) {
+		if levelOf(t, release) >= replication.BaseLevel {
+			t.Skip("the data of this release is served at once")
+		}
+		test(t, release)
+	})
+}
+
+// setBinary chooses the program for the next start of each node.
+func (r *rollout) setBinary(path string) {
+	for _, n := range r.c.Nodes {
+		n.SetBinary(path)
+	}
+}
+
 // killLoaded fills a cluster of the release, and kills it while its clients work. The nodes then start on the current build.
 func (r *rollout) killLoaded() *manifest {
 	t, w := r.t, newWorkload(r.t)
@@ -121,9 +157,7 @@ func (r *rollout) killLoaded() *manifest {
 	m.Streams = readStreams(t, w.js)
 	m.Unacked = w.unacked(m.Streams)
 	must(t, r.c.KillAll())
-	for _, n := range r.c.Nodes {
-		n.SetBinary(buildCurrent(t))
-	}
+	r.setBinary(buildCurrent(t))
 	return m
 }
 
