@@ -162,7 +162,7 @@ linters:
         text: "^exported:"
         linters: [revive]
       # Scopes of servers end by Close, not with the context of their start.
-      - path: ^(cmd/node/(start|stop|internal/frontend/frontend)|ingress/(server|internal/engine/manager))\.go$
+      - path: ^(node/(start|stop|frontend/frontend)|ingress/(server|engine/manager))\.go$
         linters: [contextcheck]
       # The harness starts processes and files of its own.
       - path: ^testenv/
@@ -173,7 +173,7 @@ linters:
       - path: ^testenv/clients/corpus/
         text: ^package-comments
         linters: [revive]
-      - path: ^cmd/
+      - path: ^(cmd|node)/
         text: zap\.
         linters: [forbidigo]
       # Applications use the standard library's logger, and declare their tasks as variables.

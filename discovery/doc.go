@@ -10,7 +10,7 @@
 //  4. Serf's events pass through a queue to maintainMembers, which builds the member list (member.go) and sends it on
 //     Changes.
 //
-// Gossip changes no Raft group. cmd/node/internal/cluster takes the peers' addresses from the list, and
+// Gossip changes no Raft group. node/cluster takes the peers' addresses from the list, and
 // replication/membership describes how a listed node becomes a voter.
 //
 // # Terms

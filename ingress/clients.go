@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/engine/inboxes"
 )
 
 // JetStreamClients returns a function that reports whether a client of this node uses JetStream, given the subjects of its

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/engine"
-	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 // Config is the configuration of a Server. Node and Logger must be set; other zero fields take the defaults. The fields

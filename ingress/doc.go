@@ -15,7 +15,7 @@
 //
 // # Job queues
 //
-// A job queue is a stream with a scheduler. Its code is in ingress/internal/jobqueue, whose package comment follows a job
+// A job queue is a stream with a scheduler. Its code is in ingress/jobqueue, whose package comment follows a job
 // from its enqueue to its ack. The packages below jobqueue have one feature each, for example:
 //
 //   - jobs: which job runs next, with delays, retries, priorities, keys, tenants and rates
@@ -51,6 +51,6 @@
 //
 // # Tests
 //
-// The tests of a whole Server are in ingress/internal/scenarios, and those of job queues are in
-// ingress/internal/jobqueue/scenarios.
+// The tests of a whole Server are in ingress/scenarios, and those of job queues are in
+// ingress/jobqueue/scenarios.
 package ingress

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/engine"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
+	"github.com/holdfast-mq/holdfast/ingress/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 

@@ -3,7 +3,7 @@ package ingress
 import (
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/engine/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )

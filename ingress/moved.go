@@ -4,8 +4,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
-	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
+	"github.com/holdfast-mq/holdfast/ingress/engine/request"
 )
 
 const (

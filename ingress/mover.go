@@ -1,6 +1,6 @@
 package ingress
 
-import "github.com/holdfast-mq/holdfast/ingress/internal/move"
+import "github.com/holdfast-mq/holdfast/ingress/engine/move"
 
 // Mover moves streams to and from a group during one leadership term.
 type Mover = move.Mover

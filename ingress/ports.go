@@ -1,8 +1,8 @@
 package ingress
 
 import (
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
-	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 // The types through which a node connects a Server to its hub and its replicas.

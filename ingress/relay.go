@@ -13,11 +13,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
-	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
-	"github.com/holdfast-mq/holdfast/ingress/internal/request"
-	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
+	"github.com/holdfast-mq/holdfast/ingress/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/engine/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
+	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/engine"
-	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 )
 
 // The types of Server.Report.

@@ -3,18 +3,18 @@ package ingress
 import (
 	"fmt"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
-	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
-	"github.com/holdfast-mq/holdfast/ingress/internal/engine"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
-	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
-	"github.com/holdfast-mq/holdfast/ingress/internal/pace"
-	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
-	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
-	"github.com/holdfast-mq/holdfast/ingress/internal/republish"
-	"github.com/holdfast-mq/holdfast/ingress/internal/request"
-	"github.com/holdfast-mq/holdfast/ingress/internal/scope"
+	"github.com/holdfast-mq/holdfast/ingress/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
+	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
+	"github.com/holdfast-mq/holdfast/ingress/engine/metaapi"
+	"github.com/holdfast-mq/holdfast/ingress/engine/pullwatch"
+	"github.com/holdfast-mq/holdfast/ingress/engine/request"
+	"github.com/holdfast-mq/holdfast/ingress/jobqueue/history"
+	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
+	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
+	"github.com/holdfast-mq/holdfast/ingress/stream/pace"
+	"github.com/holdfast-mq/holdfast/ingress/stream/republish"
 )
 
 // Reader returns this node's replica of a group, whether or not it leads, or nil if it holds none.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/conn"
-	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
+	"github.com/holdfast-mq/holdfast/ingress/engine/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 

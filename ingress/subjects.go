@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
-	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
-	"github.com/holdfast-mq/holdfast/ingress/internal/pullwatch"
+	"github.com/holdfast-mq/holdfast/ingress/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/engine/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 // controlSubjects are the API subjects that every node subscribes to, without the prefix. MSG.NEXT is not among them,

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication/clock"
-	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
+	"github.com/holdfast-mq/holdfast/replication/logstore"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 

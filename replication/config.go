@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holdfast-mq/holdfast/replication/internal/raftlogger"
+	"github.com/holdfast-mq/holdfast/replication/raftlogger"
 )
 
 // Limits and defaults of a group.

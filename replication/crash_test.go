@@ -16,9 +16,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
-	"github.com/holdfast-mq/holdfast/replication/internal/fsm"
-	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
-	"github.com/holdfast-mq/holdfast/replication/internal/snapshot"
+	"github.com/holdfast-mq/holdfast/replication/fsm"
+	"github.com/holdfast-mq/holdfast/replication/logstore"
+	"github.com/holdfast-mq/holdfast/replication/snapshot"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/seglog"

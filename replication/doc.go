@@ -55,7 +55,7 @@
 // A new node opens empty replicas without a configuration, and waits. Package membership decides when each group's
 // leader adds and promotes them with Group.Configure (members.go). When the metadata group's rows arrive, the node
 // stores the cluster ID (topology.go). This package does not register the node by itself: Member.keepRegistered, in
-// cmd/node/internal/lifecycle, calls Host.Register. A replica that gossip cannot name, such as the replacement of a
+// node/cluster/lifecycle, calls Host.Register. A replica that gossip cannot name, such as the replacement of a
 // corrupt one, is first announced to the metadata leader (announce.go). Only the initial voters of a cluster call
 // Bootstrap (bootstrap.go).
 //

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holdfast-mq/holdfast/replication/internal/raftlogger"
+	"github.com/holdfast-mq/holdfast/replication/raftlogger"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 	"github.com/holdfast-mq/holdfast/replication/marks"
+	"github.com/holdfast-mq/holdfast/replication/planted"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )

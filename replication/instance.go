@@ -13,9 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
-	"github.com/holdfast-mq/holdfast/replication/internal/planted"
-	"github.com/holdfast-mq/holdfast/replication/internal/raftlogger"
+	"github.com/holdfast-mq/holdfast/replication/logstore"
+	"github.com/holdfast-mq/holdfast/replication/planted"
+	"github.com/holdfast-mq/holdfast/replication/raftlogger"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )

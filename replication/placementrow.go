@@ -3,7 +3,7 @@ package replication
 import (
 	"strconv"
 
-	"github.com/holdfast-mq/holdfast/replication/internal/placement"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
 // PlacementPrefix starts the keys of the placement rows; the group's number follows.

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/replication/internal/planted"
+	"github.com/holdfast-mq/holdfast/replication/planted"
 )
 
 // Retention says when snapshots are taken, and how much log trails them. The constants of the same names describe the

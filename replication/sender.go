@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holdfast-mq/holdfast/replication/internal/logstore"
+	"github.com/holdfast-mq/holdfast/replication/logstore"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 

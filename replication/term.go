@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holdfast-mq/holdfast/replication/internal/planted"
+	"github.com/holdfast-mq/holdfast/replication/planted"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 

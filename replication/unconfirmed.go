@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/replication/internal/planted"
+	"github.com/holdfast-mq/holdfast/replication/planted"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 

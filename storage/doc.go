@@ -5,7 +5,7 @@
 //
 // # From a committed entry into Pebble
 //
-// The state machine (replication/internal/fsm) decodes the commands of committed Raft entries into calls on a Batch:
+// The state machine (replication/fsm) decodes the commands of committed Raft entries into calls on a Batch:
 //
 //  1. Each message of a StoreBatch command becomes Batch.PutMessage (batch_rows.go), which adds a message row and a
 //     subject row. A due time adds PutDue. A message ID adds PutDedup, but from feature level 5 on, IDs arrive in a

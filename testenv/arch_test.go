@@ -52,98 +52,98 @@ var ourImports = []importRow{
 	{pkg: "replication/clock", may: []string{timelinePkg}},
 	{pkg: "replication/lease"},
 	{pkg: "replication/marks"},
-	{pkg: "replication/internal/placement"},
-	{pkg: "replication/membership", may: []string{"replication/internal/placement"}},
+	{pkg: "replication/placement"},
+	{pkg: "replication/membership", may: []string{"replication/placement"}},
 	{pkg: "replication/command", may: []string{"storage/record"}},
 	{pkg: "replication/transport", may: transportParts},
 	{pkg: "replication/transport/memnet"},
-	{pkg: "replication/fsmtest", may: []string{"replication/command", "replication/internal/fsm", "storage"}},
+	{pkg: "replication/fsmtest", may: []string{"replication/command", "replication/fsm", "storage"}},
 	{pkg: "replication", may: []string{timelinePkg, "storage", "storage/seglog", "storage/record", "replication/..."}},
-	{pkg: "ingress/jsapi", may: []string{"ingress/internal/duration", "ingress/internal/subjecttree"}},
+	{pkg: "ingress/jsapi", may: []string{"ingress/jsapi/duration", "ingress/jsapi/subjecttree"}},
 	{pkg: "ingress/worker", may: []string{"ingress/jsapi"}},
-	{pkg: "ingress/internal/lineage", may: []string{"ingress/jsapi"}},
+	{pkg: "ingress/jsapi/lineage", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/plan", may: []string{
-		"ingress/internal/lineage",
-		"ingress/jsapi", "ingress/internal/fair", "ingress/internal/groupcommit", "storage/pack", "storage/record",
+		"ingress/jsapi/lineage",
+		"ingress/jsapi", "ingress/plan/fair", "ingress/plan/groupcommit", "storage/pack", "storage/record",
 		"replication/command", timelinePkg,
 	}},
-	{pkg: "ingress/internal/groupcommit"},
-	{pkg: "ingress/internal/quota", may: []string{"ingress/jsapi", "ingress/plan", "storage/record"}},
+	{pkg: "ingress/plan/groupcommit"},
+	{pkg: "ingress/plan/quota", may: []string{"ingress/jsapi", "ingress/plan", "storage/record"}},
 	{pkg: "ingress/link", may: []string{"ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/conn", may: []string{"ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/hub", may: []string{"ingress/jsapi", "storage/record"}},
-	{pkg: "ingress/publish", may: ingressPart},
-	{pkg: "ingress/deliver", may: ingressPart},
+	{pkg: "ingress/stream/publish", may: ingressPart},
+	{pkg: "ingress/stream/deliver", may: ingressPart},
 	{pkg: "ingress/api", may: ingressPart},
-	{pkg: "ingress/internal/subjecttree"},
-	{pkg: "ingress/internal/duration"},
-	{pkg: "ingress/internal/reason", may: []string{"ingress/jsapi"}},
-	{pkg: "ingress/internal/schedule", may: []string{"ingress/jsapi", timelinePkg}},
-	{pkg: "ingress/internal/declare", may: []string{"ingress/jsapi"}},
+	{pkg: "ingress/jsapi/subjecttree"},
+	{pkg: "ingress/jsapi/duration"},
+	{pkg: "ingress/jsapi/reason", may: []string{"ingress/jsapi"}},
+	{pkg: "ingress/jsapi/schedule", may: []string{"ingress/jsapi", timelinePkg}},
+	{pkg: "ingress/jsapi/declare", may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/writeback", listsSiblings: true},
-	{pkg: jobQueue + "/coalesce", listsSiblings: true, may: []string{"ingress/internal/reason", "ingress/jsapi"}},
+	{pkg: jobQueue + "/coalesce", listsSiblings: true, may: []string{"ingress/jsapi/reason", "ingress/jsapi"}},
 	{pkg: jobQueue + "/stats", listsSiblings: true, may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{
-		jobQueue + "/writeback", "ingress/internal/duration", "ingress/jsapi", "storage/record", timelinePkg,
+		jobQueue + "/writeback", "ingress/jsapi/duration", "ingress/jsapi", "storage/record", timelinePkg,
 	}},
 	{pkg: jobQueue + "/steps", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
 	{pkg: jobQueue + "/batches", listsSiblings: true, may: []string{
 		jobQueue + "/steps", jobQueue + "/jobs", "ingress/jsapi", "storage/record",
 	}},
-	{pkg: "ingress/internal/directory", may: []string{"ingress/internal/subjecttree", "ingress/jsapi", "storage/record"}},
-	{pkg: "ingress/internal/leader", listsSiblings: true, may: append([]string{"ingress/internal/groupcommit"}, engineShared...)},
-	{pkg: "ingress/internal/maintenance", listsSiblings: true, may: append([]string{"ingress/internal/leader"}, engineShared...)},
+	{pkg: "ingress/engine/directory", may: []string{"ingress/jsapi/subjecttree", "ingress/jsapi", "storage/record"}},
+	{pkg: "ingress/stream/leader", listsSiblings: true, may: append([]string{"ingress/plan/groupcommit"}, engineShared...)},
+	{pkg: "ingress/stream/maintenance", listsSiblings: true, may: append([]string{"ingress/stream/leader"}, engineShared...)},
 	{pkg: jobQueue + "/...", listsSiblings: true, may: append([]string{
-		jobQueue + "/...", "ingress/internal/schedule", "ingress/internal/leader", "ingress/internal/consumer", "ingress/deliver",
-		"ingress/internal/declare",
+		jobQueue + "/...", "ingress/jsapi/schedule", "ingress/stream/leader", "ingress/stream/consumer", "ingress/stream/deliver",
+		"ingress/jsapi/declare",
 	}, engineShared...)},
-	{pkg: "ingress/internal/direct", listsSiblings: true, may: append([]string{
-		"ingress/internal/leader", "ingress/internal/pace", "ingress/link",
+	{pkg: "ingress/stream/direct", listsSiblings: true, may: append([]string{
+		"ingress/stream/leader", "ingress/stream/pace", "ingress/link",
 	}, engineShared...)},
-	{pkg: "ingress/internal/consumer", listsSiblings: true, may: append([]string{
-		"ingress/internal/leader", "ingress/internal/subjecttree", "ingress/internal/pace", "ingress/deliver", "ingress/link",
-		"ingress/internal/declare",
+	{pkg: "ingress/stream/consumer", listsSiblings: true, may: append([]string{
+		"ingress/stream/leader", "ingress/jsapi/subjecttree", "ingress/stream/pace", "ingress/stream/deliver", "ingress/link",
+		"ingress/jsapi/declare",
 		jobQueue + "/coalesce",
 	}, engineShared...)},
-	{pkg: "ingress/internal/scope"},
-	{pkg: "ingress/internal/ports", may: []string{
-		"ingress/internal/leader", "ingress/internal/quota", "ingress/jsapi", "ingress/plan", "storage/record",
+	{pkg: "ingress/ports/scope"},
+	{pkg: "ingress/ports", may: []string{
+		"ingress/stream/leader", "ingress/plan/quota", "ingress/jsapi", "ingress/plan", "storage/record",
 	}},
-	{pkg: "ingress/internal/trail", may: []string{"ingress/internal/ports", "ingress/internal/scope", "ingress/jsapi"}},
-	{pkg: "ingress/internal/accounts", may: serverShared},
-	{pkg: "ingress/internal/source", may: serverShared},
-	{pkg: "ingress/internal/request", may: append([]string{
-		"ingress/internal/accounts",
+	{pkg: "ingress/accounts/trail", may: []string{"ingress/ports", "ingress/ports/scope", "ingress/jsapi"}},
+	{pkg: "ingress/accounts", may: serverShared},
+	{pkg: "ingress/stream/source", may: serverShared},
+	{pkg: "ingress/engine/request", may: append([]string{
+		"ingress/accounts",
 	}, serverShared...)},
-	{pkg: "ingress/internal/republish", may: append([]string{
-		"ingress/internal/accounts",
+	{pkg: "ingress/stream/republish", may: append([]string{
+		"ingress/accounts",
 	}, serverShared...)},
-	{pkg: "ingress/internal/pullwatch", may: append([]string{
-		"ingress/internal/accounts", "ingress/internal/inboxes",
+	{pkg: "ingress/engine/pullwatch", may: append([]string{
+		"ingress/accounts", "ingress/engine/inboxes",
 	}, serverShared...)},
-	{pkg: "ingress/internal/streamcopy", may: append([]string{
-		"ingress/internal/accounts", "ingress/internal/consumer",
+	{pkg: "ingress/stream/streamcopy", may: append([]string{
+		"ingress/accounts", "ingress/stream/consumer",
 	}, serverShared...)},
-	{pkg: "ingress/internal/metaapi", may: append([]string{
-		"ingress/internal/accounts", "ingress/internal/request", "ingress/internal/consumer", "ingress/internal/source", "ingress/internal/streamcopy",
-		"ingress/internal/declare",
+	{pkg: "ingress/engine/metaapi", may: append([]string{
+		"ingress/accounts", "ingress/engine/request", "ingress/stream/consumer", "ingress/stream/source", "ingress/stream/streamcopy",
+		"ingress/jsapi/declare",
 	}, serverShared...)},
-	{pkg: "ingress/internal/staging", may: append([]string{"ingress/internal/handover"}, serverShared...)},
-	{pkg: "ingress/internal/move", may: append([]string{"ingress/internal/inboxes"}, serverShared...)},
-	{pkg: "ingress/internal/unload", may: []string{"ingress/internal/leader"}},
-	{pkg: "ingress/internal/engine", may: append([]string{"ingress/internal/...", "ingress/deliver"}, serverShared...)},
+	{pkg: "ingress/stream/staging", may: append([]string{"ingress/stream/handover"}, serverShared...)},
+	{pkg: "ingress/engine/move", may: append([]string{"ingress/engine/inboxes"}, serverShared...)},
+	{pkg: "ingress/engine/unload", may: []string{"ingress/stream/leader"}},
+	{pkg: "ingress/engine", may: append([]string{"ingress/internal/...", "ingress/stream/deliver"}, serverShared...)},
 	{pkg: ingressTest, may: []string{"ingress/...", "storage", "storage/record", "replication/command", "replication/fsmtest", timelinePkg}},
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
-	{pkg: "cmd/internal/archive"},
-	{pkg: "cmd/internal/shipping", may: []string{"storage/record", "storage/seglog"}},
+	{pkg: "node/backup/archive"},
+	{pkg: "node/backup/shipping", may: []string{"storage/record", "storage/seglog"}},
 	{pkg: smallFile},
 	{pkg: jobClient, may: []string{"ingress/jsapi"}},
-	{pkg: "cmd/node/internal/secret"},
+	{pkg: "node/secret"},
 	{
-		pkg: "cmd/node/internal/console",
-		may: []string{"cmd/node/internal/cluster", "cmd/node/internal/monitor", jobClient, "ingress", "ingress/jsapi", "storage/record"},
+		pkg: "node/admin/console",
+		may: []string{"node/cluster", "node/monitor", jobClient, "ingress", "ingress/jsapi", "storage/record"},
 	},
-	{pkg: "cmd/node/internal/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
+	{pkg: "node/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
 	nodePart("sysreport", "monitor", "ingress", "ingress/jsapi", "replication"),
 	nodePart("task", ""),
 	nodePart("reload", "", smallFile),
@@ -160,63 +160,63 @@ var ourImports = []importRow{
 	nodePart("lifecycle", "bootstrap cluster config peerauth task", "discovery", "replication/...", "storage/..."),
 	nodePart("controller", "cluster config task", "discovery", "replication/...", "storage/..."),
 	nodePart("verify", "cluster config task", "replication/...", "storage/..."),
-	nodePart("backup", "cluster config datadir task verify", "cmd/internal/archive", "cmd/internal/shipping", "ingress/...", "replication/...", "storage/..."),
+	nodePart("backup", "cluster config datadir task verify", "node/backup/archive", "node/backup/shipping", "ingress/...", "replication/...", "storage/..."),
 	nodePart("cutoff", "config task", "ingress/..."),
 	nodePart("origins", "cluster", "ingress/..."),
 	nodePart("frontend", "cluster config cutoff monitor origins peerauth slowdisk task", "discovery", "ingress/...", "replication/...", "storage/..."),
 	nodePart("metrics", "cluster config secret verify", "ingress/...", "replication/...", "storage/..."),
 	nodePart("recovery", "cluster", "ingress/...", "replication/...", "storage/..."),
-	nodePart("admin", "backup cluster config console frontend monitor recovery task verify", smallFile, jobClient, "cmd/internal/shipping", "ingress/...", "replication/...", "storage/..."),
+	nodePart("admin", "backup cluster config console frontend monitor recovery task verify", smallFile, jobClient, "node/backup/shipping", "ingress/...", "replication/...", "storage/..."),
 	nodePart("nodetest", "config task", "replication/...", "storage/..."),
-	{pkg: "cmd/node", may: []string{"cmd/node/internal/...", "ingress/...", "replication/...", "storage/..."}},
-	{pkg: "cmd/holdfast/internal/shell"},
-	{pkg: "cmd/holdfast/internal/logbuffer"},
-	{pkg: "cmd/holdfast/internal/collector"},
+	{pkg: "node", may: []string{"node/...", "ingress/...", "replication/...", "storage/..."}},
+	{pkg: "cmd/holdfast/shell"},
+	{pkg: "node/host/logbuffer"},
+	{pkg: "node/host/collector"},
 	{
-		pkg: "cmd/holdfast/internal/operate",
-		may: []string{"cmd/holdfast/internal/natsclient", smallFile, "cmd/node", "replication", "storage/record"},
+		pkg: "cmd/holdfast/operate",
+		may: []string{"cmd/holdfast/natsclient", smallFile, "node", "replication", "storage/record"},
 	},
-	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "ingress", "ingress/jsapi", "ingress/plan", "replication", "replication/clock", "storage/...", jobClient}},
-	{pkg: "cmd/holdfast/internal/objectstore", may: []string{smallFile}},
-	{pkg: "cmd/holdfast/internal/chain", may: []string{"cmd/internal/shipping", "replication", "storage", "storage/seglog"}},
-	{pkg: "cmd/holdfast/internal/archiver", may: []string{"cmd/internal/shipping"}},
-	{pkg: "cmd/holdfast/internal/offline", may: []string{"cmd/node", "replication/...", "storage/..."}},
-	{pkg: "cmd/holdfast/internal/demo", may: []string{"cmd/node", "replication"}},
-	{pkg: "cmd/holdfast/internal/dev", may: []string{"cmd/node", "replication"}},
-	{pkg: "cmd/holdfast/internal/natsclient", may: []string{smallFile, "ingress/jsapi", jobClient}},
-	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
+	{pkg: "cmd/holdfast/backup", may: []string{"node/backup/archive", "node", "ingress", "ingress/jsapi", "ingress/plan", "replication", "replication/clock", "storage/...", jobClient}},
+	{pkg: "node/backup/objectstore", may: []string{smallFile}},
+	{pkg: "node/backup/chain", may: []string{"node/backup/shipping", "replication", "storage", "storage/seglog"}},
+	{pkg: "cmd/holdfast/backup/archiver", may: []string{"node/backup/shipping"}},
+	{pkg: "cmd/holdfast/offline", may: []string{"node", "replication/...", "storage/..."}},
+	{pkg: "cmd/holdfast/demo", may: []string{"node", "replication"}},
+	{pkg: "cmd/holdfast/dev", may: []string{"node", "replication"}},
+	{pkg: "cmd/holdfast/natsclient", may: []string{smallFile, "ingress/jsapi", jobClient}},
+	{pkg: "cmd/holdfast/queue", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/natsclient"}},
 	{
-		pkg: "cmd/holdfast/internal/job",
-		may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"},
+		pkg: "cmd/holdfast/job",
+		may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/natsclient"},
 	},
-	{pkg: "cmd/holdfast/internal/tenant", may: []string{"ingress/jsapi", "cmd/holdfast/internal/natsclient"}},
-	{pkg: "cmd/holdfast/internal/supervisor"},
-	{pkg: "cmd/holdfast/internal/work", may: []string{smallFile, "ingress/jsapi", "ingress/worker", jobClient, "cmd/holdfast/internal/natsclient"}},
-	{pkg: "cmd/holdfast/internal/outbox", may: []string{smallFile, "ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
-	{pkg: "cmd/holdfast/internal/signedlink", may: []string{smallFile}},
-	{pkg: "cmd/holdfast/internal/natspool", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
-	{pkg: "cmd/holdfast/internal/gateway", may: []string{
+	{pkg: "cmd/holdfast/tenant", may: []string{"ingress/jsapi", "cmd/holdfast/natsclient"}},
+	{pkg: "cmd/holdfast/work/supervisor"},
+	{pkg: "cmd/holdfast/work", may: []string{smallFile, "ingress/jsapi", "ingress/worker", jobClient, "cmd/holdfast/natsclient"}},
+	{pkg: "cmd/holdfast/outbox", may: []string{smallFile, "ingress/jsapi", jobClient, "cmd/holdfast/natsclient"}},
+	{pkg: "cmd/holdfast/gateway/signedlink", may: []string{smallFile}},
+	{pkg: "cmd/holdfast/gateway/natspool", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/natsclient"}},
+	{pkg: "cmd/holdfast/gateway", may: []string{
 		smallFile, "ingress/jsapi", jobClient,
-		"cmd/holdfast/internal/natsclient", "cmd/holdfast/internal/natspool", "cmd/holdfast/internal/signedlink",
+		"cmd/holdfast/natsclient", "cmd/holdfast/gateway/natspool", "cmd/holdfast/gateway/signedlink",
 	}},
-	{pkg: "cmd/holdfast/internal/migrate", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
-	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/internal/...", "cmd/node", "ingress/jsapi", "storage"}},
+	{pkg: "cmd/holdfast/migrate", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/natsclient"}},
+	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/...", "node", "ingress/jsapi", "storage"}},
 	{pkg: "cmd/jsbench"},
 	{pkg: "docs/examples/...", may: []string{"ingress/worker"}},
 	{pkg: "testenv/...", may: []string{"..."}},
 }
 
 const (
-	jobQueue    = "ingress/internal/jobqueue"
+	jobQueue    = "ingress/jobqueue"
 	timelinePkg = "storage/timeline"
-	smallFile   = "cmd/internal/smallfile"
-	jobClient   = "cmd/internal/jobclient"
-	ingressTest = "ingress/internal/ingresstest"
+	smallFile   = "node/host/smallfile"
+	jobClient   = "ingress/jobclient"
+	ingressTest = "ingress/ingresstest"
 )
 
-// nodePart returns the row of a package in cmd/node/internal. siblings names the others there that it may import.
+// nodePart returns the row of a package in node. siblings names the others there that it may import.
 func nodePart(name, siblings string, others ...string) importRow {
-	const dir = "cmd/node/internal/"
+	const dir = "node/"
 	for sibling := range strings.FieldsSeq(siblings) {
 		others = append(others, dir+sibling)
 	}
@@ -228,14 +228,14 @@ var transportParts = []string{"storage/record", "replication/command", "replicat
 
 // engineShared is what all parts of an engine may import. The consumer and maintenance packages never import each other.
 var engineShared = []string{
-	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/publish", "ingress/internal/quota", "ingress/internal/fair",
-	"storage/pack", "storage/record", "replication/command", timelinePkg, "ingress/internal/lineage",
+	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/stream/publish", "ingress/plan/quota", "ingress/plan/fair",
+	"storage/pack", "storage/record", "replication/command", timelinePkg, "ingress/jsapi/lineage",
 }
 
 // serverShared is what all parts of ingress.Server may import. Among themselves they form layers, in the order of their rows.
 var serverShared = append([]string{
-	"ingress/internal/ports", "ingress/internal/scope", "ingress/internal/leader", "ingress/internal/directory",
-	"ingress/internal/pace", "ingress/internal/trail", "ingress/link", "ingress/conn",
+	"ingress/ports", "ingress/ports/scope", "ingress/stream/leader", "ingress/engine/directory",
+	"ingress/stream/pace", "ingress/accounts/trail", "ingress/link", "ingress/conn",
 }, engineShared...)
 
 // ingressPart is what publish, deliver and api may import: never each other, they meet in ingress.
@@ -265,7 +265,7 @@ var thirdParty = []thirdPartyRow{
 	},
 	{
 		library: "github.com/cockroachdb/pebble/v2/vfs",
-		only:    []string{"storage", "storage/disk", "storage/seglog", ingressTest, "cmd/holdfast/internal/dev", "testenv/..."},
+		only:    []string{"storage", "storage/disk", "storage/seglog", ingressTest, "cmd/holdfast/dev", "testenv/..."},
 	},
 	{
 		library: "github.com/hashicorp/raft",
@@ -273,9 +273,9 @@ var thirdParty = []thirdPartyRow{
 	},
 	{library: "github.com/hashicorp/serf", only: []string{"discovery"}},
 	{library: "github.com/hashicorp/memberlist", only: []string{"discovery"}},
-	{library: "github.com/minio/minio-go", only: []string{"cmd/holdfast/internal/objectstore"}},
-	{library: "github.com/jackc", only: []string{"cmd/holdfast/internal/outbox", "testenv/..."}},
-	{library: "github.com/prometheus", only: []string{"cmd/node", "cmd/holdfast/internal/archiver", "cmd/holdfast/internal/gateway", "cmd/holdfast/internal/outbox", "testenv/..."}},
+	{library: "github.com/minio/minio-go", only: []string{"node/backup/objectstore"}},
+	{library: "github.com/jackc", only: []string{"cmd/holdfast/outbox", "testenv/..."}},
+	{library: "github.com/prometheus", only: []string{"node", "cmd/holdfast/backup/archiver", "cmd/holdfast/gateway", "cmd/holdfast/outbox", "testenv/..."}},
 	{library: "github.com/alecthomas/kong", only: []string{"cmd/...", "testenv/..."}},
 }
 
@@ -414,11 +414,11 @@ func TestArchStandsAlone(t *testing.T) {
 func TestArchChecksCanFail(t *testing.T) {
 	t.Parallel()
 	g := fakeGraph(map[string][]string{
-		"storage":         {"storage/record", "github.com/hashicorp/raft"},
-		"storage/record":  {"fmt", "example.com/lib"},
-		"ingress":         {"ingress/publish"},
-		"ingress/publish": {"storage"},
-		"stray":           {},
+		"storage":                {"storage/record", "github.com/hashicorp/raft"},
+		"storage/record":         {"fmt", "example.com/lib"},
+		"ingress":                {"ingress/stream/publish"},
+		"ingress/stream/publish": {"storage"},
+		"stray":                  {},
 
 		"storage/record/internal/a": {"storage/record/internal/b"},
 		"storage/record/internal/b": {"ingress"},
@@ -443,7 +443,7 @@ func TestArchChecksCanFail(t *testing.T) {
 		want []string
 	}{
 		{"imports", checkImports(g, rows), []string{
-			"ingress/publish imports storage; it may import: ingress/...",
+			"ingress/stream/publish imports storage; it may import: ingress/...",
 			"storage/record/internal/b imports ingress; it may import: ",
 			"stray is in no row of the import table: say what it may import",
 			"the import table names gone, which does not exist",
@@ -458,10 +458,10 @@ func TestArchChecksCanFail(t *testing.T) {
 		}},
 		{"reach", checkReach(g, reach), []string{
 			"ingress reaches github.com/hashicorp/serf: " +
-				"ingress > ingress/publish > storage > storage/record > example.com/lib > " +
+				"ingress > ingress/stream/publish > storage > storage/record > example.com/lib > " +
 				"example.com/deep > github.com/hashicorp/serf/serf",
-			"ingress/publish reaches github.com/hashicorp/serf: " +
-				"ingress/publish > storage > storage/record > example.com/lib > " +
+			"ingress/stream/publish reaches github.com/hashicorp/serf: " +
+				"ingress/stream/publish > storage > storage/record > example.com/lib > " +
 				"example.com/deep > github.com/hashicorp/serf/serf",
 		}},
 		{"document", checkDocument(fstest.MapFS{"a.md": {Data: []byte("# Kept\n")}}, "README.md", document), []string{

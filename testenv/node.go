@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/node"
 )
 
 // ErrRunning and ErrStopped say that a Node is not in the state that a call needs.

@@ -103,7 +103,7 @@ class Checkout:
             if name and (ROOT / name).exists():
                 (self.directory / name).parent.mkdir(parents=True, exist_ok=True)
                 shutil.copy(ROOT / name, self.directory / name, follow_symlinks=False)
-        source_version = (ROOT / "cmd/node/version.go").read_text().split('const Version = "')[1].partition('"')[0]
+        source_version = (ROOT / "node/version.go").read_text().split('const Version = "')[1].partition('"')[0]
         self.version = source_version.removesuffix("-dev")
         self.tag = f"v{self.version}"
         if source_version != self.version:  # a named release is rehearsed as it is, with any wrong version

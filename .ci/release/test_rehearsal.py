@@ -75,7 +75,7 @@ class TestNothingIsPublished:
     @pytest.mark.parametrize(
         "name",
         [
-            "cmd/node/version.go",
+            "node/version.go",
             "clients/js/package.json",
             "clients/js/package-lock.json",
             "clients/python/pyproject.toml",

@@ -38,7 +38,7 @@ def parse_tag(tag: str) -> str:
 def list_places(version: str) -> list[Place]:
     npm_version = r'"name": "@holdfast-mq/client",\s+"version": "(.*)"'
     places = [
-        Place("cmd/node/version.go", r'^const Version = "(.*)"', version),
+        Place("node/version.go", r'^const Version = "(.*)"', version),
         Place("clients/js/package.json", npm_version, version),
         Place("clients/js/package-lock.json", npm_version, version),
         Place("clients/python/pyproject.toml", r'^version = "(.*)"', pack.python_version(version)),

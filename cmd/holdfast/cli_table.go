@@ -1,18 +1,18 @@
 package main
 
 import (
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/backup"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/gateway"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/job"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/offline"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/outbox"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/queue"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/signedlink"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/tenant"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work"
-	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/backup"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/demo"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/gateway"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/gateway/signedlink"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/job"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/offline"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/outbox"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/queue"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/tenant"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/work"
+	"github.com/holdfast-mq/holdfast/node"
 )
 
 // cli is the command line.

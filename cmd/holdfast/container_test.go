@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
-	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/node"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/collector"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/dev"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/gateway"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
-	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/demo"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/dev"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/gateway"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/host/collector"
 )
 
 const (

@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/logbuffer"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/node/host/logbuffer"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/signedlink"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/gateway/signedlink"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 )
 
 func TestHTTPJobs(t *testing.T) {

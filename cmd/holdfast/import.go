@@ -1,8 +1,8 @@
 package main
 
 import (
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/migrate"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/migrate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 )
 
 type importCmd struct {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 )
 
 // fillKeys creates a stream whose first message is the only one of its subject, and whose 44 others share six subjects.

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 )
 
 func TestJobsAreSearchedAndChangedByFilter(t *testing.T) {

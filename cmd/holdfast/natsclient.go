@@ -7,9 +7,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 )
 
 // findNodeTimeout bounds each request for the address of the local node.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 )
 
 // overrideWarnings names each variable, and each key of the configuration file, whose value is not used because another

@@ -15,8 +15,8 @@ func TestReferenceMetrics(t *testing.T) {
 	page := openReference(t, "metrics.md")
 	for part, rows := range map[string]metricRows{
 		"node": nodeMetricRows(t), "streams": streamMetricRows(t), "outbox": outboxMetricRows(t),
-		"http":    registeredMetricRows(parseGoSource(t, "cmd/holdfast/internal/gateway")),
-		"archive": registeredMetricRows(parseGoSource(t, "cmd/holdfast/internal/archiver")),
+		"http":    registeredMetricRows(parseGoSource(t, "cmd/holdfast/gateway")),
+		"archive": registeredMetricRows(parseGoSource(t, "cmd/holdfast/backup/archiver")),
 	} {
 		table := strings.Join(slices.Sorted(maps.Values(rows)), "")
 		if table == "" || strings.Contains(table, "?") {
@@ -54,7 +54,7 @@ func registeredMetricRows(s *goSource) metricRows {
 }
 
 func outboxMetricRows(t *testing.T) metricRows {
-	s := parseGoSource(t, "cmd/holdfast/internal/outbox")
+	s := parseGoSource(t, "cmd/holdfast/outbox")
 	rows := registeredMetricRows(s)
 	delete(rows, "holdfast_outbox_?") // the body of gauge
 	eachSyntaxNode(s, func(call *ast.CallExpr) {
@@ -79,7 +79,7 @@ var streamMetricLabels = []struct{ prefix, labels string }{
 }
 
 func streamMetricRows(t *testing.T) metricRows {
-	s, rows := parseGoSource(t, "cmd/node/internal/monitor"), metricRows{}
+	s, rows := parseGoSource(t, "node/monitor"), metricRows{}
 	add := func(description ast.Expr, kind string) {
 		fields := literalElements(description)
 		for _, family := range streamMetricLabels {
@@ -101,7 +101,7 @@ func streamMetricRows(t *testing.T) metricRows {
 }
 
 func nodeMetricRows(t *testing.T) metricRows {
-	s := parseGoSource(t, "cmd/node/internal/metrics")
+	s := parseGoSource(t, "node/metrics")
 	rows := registeredMetricRows(s)
 	ast.Walk(emitterScope{s, rows, map[string][]string{}}, s.functions["Collect"])
 	return rows

@@ -3,8 +3,8 @@ package main
 import (
 	"fmt"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
-	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/node"
 )
 
 // Run prints a random secret and nothing else, so that the output can be redirected to a file.

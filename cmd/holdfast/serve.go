@@ -14,12 +14,12 @@ import (
 	"github.com/alecthomas/kong"
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/collector"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/logbuffer"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
-	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/demo"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/host/collector"
+	"github.com/holdfast-mq/holdfast/node/host/logbuffer"
 )
 
 const (

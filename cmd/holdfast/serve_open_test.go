@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/node"
 )
 
 func TestOnlyAContainersDefaultWithoutALoginGetsAWarning(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 

@@ -4,7 +4,7 @@
 // # The path of a request
 //
 //  1. Package request wraps a request in a Call (call.go), which sends at most one reply. The metadata leader (package
-//     metaapi) or the engine of the stream's group (ingress/internal/engine/api.go) handles it.
+//     metaapi) or the engine of the stream's group (ingress/engine/api.go) handles it.
 //  2. Precheck (precheck.go) rejects an unsupported verb, too high an API level and a malformed body. PrepareCreate and
 //     PrepareUpdate (stream.go) validate a stream's configuration, and DecodeImport (import.go) a step of an import.
 //  3. A read, such as Get (get.go), uses the applied state. Call.Read (read.go) moves a long one off the engine's

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/reason"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/reason"
 )
 
 // encodeWithinLimit returns the reply as JSON. A page that exceeds the call's limit is shortened. Any other reply that

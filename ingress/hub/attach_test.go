@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testport"
 )
 
 func uplinkTo(host string) []*url.URL { return []*url.URL{{Scheme: "nats", Host: host}} }

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/conf"
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testport"
 )
 
 func TestConfigErrors(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap/zaptest"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testport"
 )
 
 const noResponders = "nats: no responders available for request"

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testport"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/subjecttree"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/subjecttree"
 )
 
 func (c *streamCheck) normalizeMirror() *Error {

@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/hub"
-	"github.com/holdfast-mq/holdfast/ingress/internal/testport"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testport"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )

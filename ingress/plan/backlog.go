@@ -3,7 +3,7 @@ package plan
 import (
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
+	"github.com/holdfast-mq/holdfast/ingress/plan/fair"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 

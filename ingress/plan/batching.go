@@ -1,6 +1,6 @@
 package plan
 
-import "github.com/holdfast-mq/holdfast/ingress/internal/groupcommit"
+import "github.com/holdfast-mq/holdfast/ingress/plan/groupcommit"
 
 // SetCommitPolicy lets policy decide when Flush proposes an envelope that is not full. Without a policy, Flush proposes it
 // whenever fewer than Config.InFlight envelopes are in flight. Call it before the first operation is submitted.

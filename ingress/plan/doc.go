@@ -8,7 +8,7 @@
 // The planned state of a stream is its applied state plus the changes of the open envelope and of those in flight, which
 // are kept in Overlays. Requests are validated against it, so they need not wait for earlier ones to commit.
 //
-// A Planner belongs to one leadership term of one group, and to one goroutine: that of its owner, ingress/internal/engine.
+// A Planner belongs to one leadership term of one group, and to one goroutine: that of its owner, ingress/engine.
 //
 // # The path of a publish
 //
@@ -35,7 +35,7 @@
 //
 // At most Config.InFlight envelopes are in flight. Within that window, a full envelope is proposed as soon as another
 // operation needs space. A partial one is proposed by Flush, unless the commit policy (batching.go, and package
-// ingress/internal/groupcommit) holds it open so that more requests share its fsync. The policy holds a small envelope
+// ingress/plan/groupcommit) holds it open so that more requests share its fsync. The policy holds a small envelope
 // while another is in flight, and briefly after a commit whose callers are expected to send again. The owner calls Flush
 // again when that wait is over. Without a policy, Flush proposes whenever the window allows.
 //

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testseed"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testseed"
 )
 
 func TestOverlayKeepsAValueUntilItsLastChangeIsApplied(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testseed"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testseed"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 

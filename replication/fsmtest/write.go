@@ -2,7 +2,7 @@ package fsmtest
 
 import (
 	"github.com/holdfast-mq/holdfast/replication/command"
-	"github.com/holdfast-mq/holdfast/replication/internal/fsm"
+	"github.com/holdfast-mq/holdfast/replication/fsm"
 	"github.com/holdfast-mq/holdfast/storage"
 )
 

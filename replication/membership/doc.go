@@ -9,17 +9,17 @@
 //
 // A uniform stream group has the same members as the metadata group, and follows that row too. If --copies is below the
 // number of nodes, Place, also on the metadata leader, chooses the voters of each stream group instead, and StepPlaced
-// carries that out. The rules are in replication/internal/placement.
+// carries that out. The rules are in replication/placement.
 //
 // # From gossip to a voter
 //
-// cmd/node/internal/controller calls Plan and Step in a loop. A new node goes through these stages:
+// node/cluster/controller calls Plan and Step in a loop. A new node goes through these stages:
 //
 //  1. Gossip (package discovery) lists the node, and it becomes a Node in the input of Plan (plan.go), which puts it
 //     into Desired.Followers. In this package's exported names, a follower is a non-voter.
 //  2. Once a leader knows the server ID of the node's replica (View.Replicas), Step (step.go) returns AddFollower. The
 //     leader executes it with replication.Group.Configure, and Raft sends the replica the log or a snapshot. The ID comes
-//     from View.Replica in cmd/node/internal/cluster, which reads the node's registry row and its gossip tags.
+//     from View.Replica in node/cluster, which reads the node's registry row and its gossip tags.
 //  3. When the node has caught up in the metadata group and in the uniform groups, and has been alive for Settings.Stable,
 //     Plan moves it into Desired.Voters, if the rules below call for another voter.
 //  4. Step returns Promote in each group whose leader sees that the replica has caught up.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/replication/internal/placement"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
-// The inputs and the output of Place. Their fields are described in replication/internal/placement.
+// The inputs and the output of Place. Their fields are described in replication/placement.
 type (
 	// PlacementSettings are the waiting times and thresholds of Place.
 	PlacementSettings = placement.Settings

@@ -3,7 +3,7 @@ package differential
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/node"
 )
 
 // explanations is the list of differences that are meant.

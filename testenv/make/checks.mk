@@ -25,7 +25,7 @@ check-libraries: $(JS_MODULES) clients-python ## types and linters of the TypeSc
 	cd clients/python && ruff check ../../testenv/clients/{.,corpus/python}/*.py --config pyproject.toml
 
 check-scripts: testenv/clients/node_modules/.package-lock.json $(JS_MODULES) clients-python ## types and linters of the web console, the launchers and the scripts
-	rm -rf testenv/clients/console/_web && cp -R cmd/node/internal/console/web testenv/clients/console/_web
+	rm -rf testenv/clients/console/_web && cp -R node/admin/console/web testenv/clients/console/_web
 	cp testenv/clients/node_modules/uplot/dist/uPlot.d.ts testenv/clients/console/_web/uplot/uPlot.esm.d.ts
 	cd testenv/clients && npm run --silent check-console && npm run --silent check
 	cd clients/js && npx tsc --noEmit --strict --checkJs --module node16 --resolveJsonModule --types node --skipLibCheck ../server/npm/*.js

@@ -16,7 +16,7 @@ rehearsal: $(JS_MODULES) $(INSTALLERS)/installed $(REHEARSAL)/installed clients-
 	cd .ci/release && unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' - \
 	  $(VENV)/bin/python -m pytest -q -p no:cacheprovider $(ARGS)
 
-VERSION = $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' cmd/node/version.go)
+VERSION = $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/version.go)
 IMAGE = $(or $(REGISTRY),$(error set REGISTRY, as in REGISTRY=registry.example.com/team))/holdfast:$(VERSION)
 chart: $(HELM) ## package the chart into bin/chart, with the image in REGISTRY as its default
 	rm -rf bin/chart && mkdir -p bin/chart && cp -RL docs/deploy/helm bin/chart/holdfast

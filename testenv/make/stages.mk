@@ -41,10 +41,12 @@ KEEP_RESULTS = RESULTS=.cache/results
 # The selections of tests that the table names.
 
 # Packages that CI runs under the race detector. The others take minutes, and are left to the release check and the soak.
-CONCURRENT := $(addprefix ./cmd/node/internal/,monitor secret task) ./discovery
-CONCURRENT += $(addprefix ./ingress/internal/,accounts engine metaapi pullwatch republish request scope)
+CONCURRENT := $(addprefix ./node/,monitor secret host/task) ./discovery
+CONCURRENT += $(addprefix ./ingress/,accounts engine engine/metaapi engine/pullwatch engine/request ports/scope stream/republish)
 CONCURRENT += ./replication/transport/... ./storage/disk ./storage/seglog
-# Sweeps in those packages that repeat one path with many inputs. Only `make race` runs them under the detector.
+# Packages that the release check runs under the race detector: the server's, without those that it shares with the commands.
+SERVER = $(shell go list ./ingress/... ./node/... | grep -vE '/(jobclient|backup/.+|host/(collector|logbuffer|smallfile))$$')
+# Sweeps in all those packages that repeat one path with many inputs. Only `make race` runs them under the detector.
 SWEEPS := AtEach|AfterEvery|BitFlips|BitRot|BatchModel|StartCost|NothingIsLeft|NothingIsWrittenAfter|OldFilePutBack
 SWEEPS := $(SWEEPS)|RebuildBehindDamage|InstallGoesOnAfter|RefusingFollower|TailOfADeposed|IsReplaced|TestSim|Random|MatchAModel
 # All of the job queue's tests take over three minutes there. In these, the engine works beside another term or a reader.

@@ -11,18 +11,18 @@ test-harnesses: ## the tests of the test harnesses and benchmarks themselves
 	@$(GO_TESTS) harness $(ARGS)
 
 whole-queue: ## the generated test of a whole queue (QUEUE_SEEDS=2000)
-	QUEUE_SEEDS=$(QUEUE_SEEDS) go test -count=1 -timeout 60m -run '^TestWholeQueue' ./ingress/internal/jobqueue/scenarios
+	QUEUE_SEEDS=$(QUEUE_SEEDS) go test -count=1 -timeout 60m -run '^TestWholeQueue' ./ingress/jobqueue/scenarios
 
 cluster: bin/holdfast ## three nodes that find each other by gossip, data in ./data/cluster; Ctrl-C stops them
 	exec bin/holdfast cluster local $(ARGS)
 
 # Packages that only drive processes of their own: the race detector would watch nothing but the driver.
-NORACE := /(testenv/(bench|chaos|jepsen|process)|cmd/holdfast/internal/demo)(/|$$)
+NORACE := /(testenv/(bench|chaos|jepsen|process)|cmd/holdfast/demo)(/|$$)
 race: ## the tests under the race detector, but for those that only drive processes
 	SHUFFLE=$(SHUFFLE) $(IN_MEMORY) .ci/race $$(go list $(PKG) | grep -vE '$(NORACE)')
 
 security: ## the tests of the cluster secret, rejected peers, reloads and the admin listener
-	$(IN_MEMORY) go test -count=1 -timeout 20m -parallel 6 -run '^TestSecurity' ./cmd/node/... ./cmd/holdfast ./ingress/hub
+	$(IN_MEMORY) go test -count=1 -timeout 20m -parallel 6 -run '^TestSecurity' ./node/... ./cmd/holdfast ./ingress/hub
 
 openapi: $(OPENAPI_VENV)/installed ## the HTTP gateway against its OpenAPI file, with schemathesis and a generated client (needs Python)
 	OPENAPI_TOOLS=$(OPENAPI_VENV)/bin go test -vet=off -count=1 -run '^TestHTTPOpenAPI$$' $(ARGS) ./cmd/holdfast
@@ -31,7 +31,7 @@ fuzz: ## every fuzz target for FUZZTIME (ONLY=regexp)
 	@FUZZTIME=$(FUZZTIME) .ci/fuzz
 
 crash: ## crash clones after every step of log, state, snapshot and restore
-	go test -count=1 -timeout 15m -run 'Crash|Install|Recover' ./storage/seglog ./storage ./replication ./replication/internal/snapshot
+	go test -count=1 -timeout 15m -run 'Crash|Install|Recover' ./storage/seglog ./storage ./replication ./replication/snapshot
 
 sim: ## clusters in virtual time (SEEDS=500, FIRST=1; SEED=n replays one)
 	SEEDS=$(SEEDS) FIRST=$(FIRST) go test -count=1 -timeout 90m -run '^TestSim$$' ./replication
@@ -39,7 +39,7 @@ sim: ## clusters in virtual time (SEEDS=500, FIRST=1; SEED=n replays one)
 planted: ## builds with an injected bug must be caught
 	go test -count=1 -tags planted_nosync -run '^TestPlanted' ./storage/seglog
 	go test -count=1 -tags planted_noflush -run '^TestPlanted' ./storage
-	go test -count=1 -tags planted -run '^TestPlanted' ./replication ./ingress/internal/scenarios
+	go test -count=1 -tags planted -run '^TestPlanted' ./replication ./ingress/scenarios
 	go test -count=1 -tags planted_earlyack -run '^TestPlanted' ./ingress/plan
 	go test -count=1 -tags planted_nosync -timeout 5m -run '^TestPlanted' ./testenv/chaos ./testenv/internal/ledger
 

@@ -28,7 +28,7 @@ func Start(...func(*Config)) *Node { return nil }
 `
 	patterns := map[string]string{}
 	for _, p := range promised {
-		patterns[p.dir] = p.changes
+		patterns[p.released] = p.changes
 	}
 	released := writePackage(t, source)
 	for _, c := range []struct{ dir, from, to, want string }{

@@ -19,7 +19,7 @@ import (
 
 const (
 	binDir = "../../../bin"
-	webDir = "../../../cmd/node/internal/console/web"
+	webDir = "../../../node/admin/console/web"
 	token  = "a-token-of-the-tëst-✓"
 	// readOnlyToken is the token of support.
 	readOnlyToken = "a-token-that-only-reads"

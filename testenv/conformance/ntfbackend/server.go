@@ -15,8 +15,8 @@ import (
 	"github.com/synadia-io/orbit.go/ntf/backend"
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
+	"github.com/holdfast-mq/holdfast/node"
 	"github.com/holdfast-mq/holdfast/testenv"
 )
 

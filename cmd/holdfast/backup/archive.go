@@ -1,0 +1,139 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/backup/archiver"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/node/backup/chain"
+	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
+)
+
+// The limits of --interval. A longer one would fail the health check, and outlast the log of a busy cluster.
+const (
+	minInterval = 10 * time.Millisecond
+	maxInterval = 30 * time.Second
+)
+
+// Run archives a cluster until a signal.
+func (c *archiveRunCmd) Run(env *shell.Env) error {
+	switch {
+	case c.Interval < minInterval || c.Interval > maxInterval:
+		return shell.Usage(fmt.Errorf("--interval: is %v; give %v to %v", c.Interval, minInterval, maxInterval))
+	case c.BaseEvery < c.Interval:
+		return shell.Usage(fmt.Errorf("--base-every: is %v; give at least --interval, such as 6h", c.BaseEvery))
+	}
+	store, err := objectstore.Open(c.Place)
+	if err != nil {
+		return placeError(err)
+	}
+	defer store.Close()
+	ctx, cancel := env.UntilSignal()
+	defer cancel(nil)
+	return placeError(archiver.Run(ctx, archiver.Config{
+		Store: store, Interval: c.Interval, BaseEvery: c.BaseEvery, Keep: c.Keep, Listen: c.Listen, Log: env.Stderr,
+		Client: &operate.Flags{Admin: c.Admin, TokenFile: c.TokenFile, TLSCA: c.TLSCA, Timeout: c.Timeout},
+	}))
+}
+
+// placeError adds the exit code to an error of a continuous archive.
+func placeError(err error) error {
+	switch {
+	case errors.Is(err, chain.ErrNewer):
+		return shell.Usage(fmt.Errorf("%w; use the release that the cluster runs, or a later one", err))
+	case errors.Is(err, objectstore.ErrSetup):
+		return shell.Usage(err)
+	case chain.IsLoss(err):
+		return shell.Exit(shell.ExitCorrupt, err)
+	}
+	return err
+}
+
+// clusterStatus is an element of the output of archive status --json.
+type clusterStatus struct {
+	Cluster    string        `json:"cluster"`
+	Objects    int           `json:"objects"`
+	Bytes      int64         `json:"bytes"`
+	Restorable []chain.Range `json:"restorable"`
+	Gaps       []chain.Range `json:"gaps"`
+	Error      string        `json:"error,omitempty"`
+}
+
+// Run prints what an archive can restore.
+func (c *archiveStatusCmd) Run(env *shell.Env) error {
+	store, err := objectstore.Open(c.Place)
+	if err != nil {
+		return placeError(err)
+	}
+	defer store.Close()
+	ctx, cancel := env.UntilSignal()
+	defer cancel(nil)
+	catalogs, err := listArchive(ctx, env, store, "")
+	if err != nil {
+		return placeError(err)
+	}
+	var clusters []clusterStatus
+	for _, catalog := range catalogs {
+		ranges, err := catalog.Ranges(ctx)
+		if err != nil {
+			return placeError(err)
+		}
+		clusters = append(clusters, statusOf(catalog, ranges))
+	}
+	printed, err := (&operate.Flags{JSON: c.JSON}).Print(env, map[string]any{"clusters": clusters})
+	if !printed {
+		for i := range clusters {
+			clusters[i].print(env)
+		}
+	}
+	if err == nil && !slices.ContainsFunc(clusters, func(s clusterStatus) bool { return len(s.Restorable) > 0 }) {
+		return errors.New(`the archive has no restorable moment; see the log of "holdfast archive run"`)
+	}
+	return err
+}
+
+func statusOf(catalog *chain.Catalog, ranges []chain.Range) clusterStatus {
+	s := clusterStatus{
+		Cluster: catalog.Cluster, Objects: catalog.Objects, Bytes: catalog.Bytes,
+		Restorable: append([]chain.Range{}, ranges...), Gaps: []chain.Range{},
+	}
+	for i, r := range ranges {
+		if i+1 < len(ranges) {
+			s.Gaps = append(s.Gaps, chain.Range{From: r.To, To: ranges[i+1].From})
+		} else if end := catalog.Tips()[0].Time; end.Sub(r.To) > chain.MaxShortfall {
+			s.Gaps = append(s.Gaps, chain.Range{From: r.To, To: end})
+		}
+	}
+	if catalog.Err != nil {
+		s.Error = catalog.Err.Error()
+	}
+	return s
+}
+
+func (s *clusterStatus) print(env *shell.Env) {
+	env.Line("Cluster %s: %d objects, %s", s.Cluster, s.Objects, humanize.IBytes(uint64(s.Bytes)))
+	row := func(kind string, r chain.Range) {
+		env.Line("  %-10s  %s to %s  (%v)",
+			kind, r.From.Format(chain.TimeLayout), r.To.Format(chain.TimeLayout), r.To.Sub(r.From).Round(time.Second))
+	}
+	for i, r := range s.Restorable {
+		row("Restorable", r)
+		if i < len(s.Gaps) {
+			row("Gap", s.Gaps[i])
+		}
+	}
+	switch n := len(s.Restorable); {
+	case s.Error != "":
+		env.Line("  Warning: %s.", s.Error)
+	case n == 0:
+		env.Line("  No moment is restorable, because a base or a segment is not stored yet or is missing.")
+	default:
+		env.Line("  The newest restorable moment was %v ago.", time.Since(s.Restorable[n-1].To).Round(time.Second))
+	}
+}

@@ -1,0 +1,137 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+)
+
+const (
+	// healthyAge is the greatest age of the newest restorable cut at which /healthz replies 200.
+	healthyAge    = time.Minute
+	progressEvery = 10 * time.Second
+	// Within each warnPeriod, a warning is printed once, and at most maxWarnings different ones.
+	warnPeriod  = 30 * time.Second
+	maxWarnings = 10
+	readTimeout = 10 * time.Second
+)
+
+// A monitor writes the log, and serves the health check and the metric. It is safe for concurrent use.
+type monitor struct {
+	mu  sync.Mutex
+	log io.Writer
+	// restorable is when the newest restorable cut was asked for, or zero.
+	restorable time.Time
+	// failure is the result of the last round, and obstacle is why its cut is not restorable.
+	failure, obstacle error
+	isCurrent         bool // the log has said that the archive is current, and nothing else since
+
+	warned      map[string]bool
+	warnedSince time.Time
+}
+
+func (m *monitor) line(format string, args ...any) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, _ = fmt.Fprintf(m.log, format+"\n", args...) // the reader may be gone
+}
+
+// warn reports a failure that is retried.
+func (m *monitor) warn(text string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if time.Since(m.warnedSince) > warnPeriod {
+		m.warnedSince, m.warned = time.Now(), make(map[string]bool)
+	}
+	if !m.warned[text] && len(m.warned) < maxWarnings {
+		m.warned[text] = true
+		_, _ = fmt.Fprintln(m.log, "Warning:", text) // the reader may be gone
+	}
+}
+
+// noteFailure records the result of a round.
+func (m *monitor) noteFailure(err error) {
+	m.mu.Lock()
+	m.failure = err
+	recovered := err == nil && m.obstacle == nil && !m.isCurrent
+	m.isCurrent = err == nil && m.obstacle == nil
+	m.mu.Unlock()
+	if err != nil {
+		m.warn(err.Error())
+	} else if recovered {
+		m.line("The archive is up to date.")
+	}
+}
+
+// noteCut records that the archive has everything up to a cut, which is restorable unless there is an obstacle.
+func (m *monitor) noteCut(asked time.Time, obstacle error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.obstacle = obstacle
+	if obstacle == nil {
+		m.restorable = asked
+	}
+}
+
+func (m *monitor) setRestorable(at time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.restorable = at
+}
+
+// age is infinite without a restorable cut, so that an archiver which restarts all the time cannot seem healthy.
+func (m *monitor) age() float64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.restorable.IsZero() {
+		return math.Inf(1)
+	}
+	return time.Since(m.restorable).Abs().Seconds()
+}
+
+func (m *monitor) serveHealth(w http.ResponseWriter, _ *http.Request) {
+	if m.age() <= healthyAge.Seconds() {
+		_, _ = fmt.Fprintln(w, "ok") // the client has left
+		return
+	}
+	m.mu.Lock()
+	cause := cmp.Or(m.failure, m.obstacle, errors.New("the archiver is waiting for the cluster or the storage"))
+	m.mu.Unlock()
+	http.Error(w, "no moment of the last minute is restorable: "+cause.Error(), http.StatusServiceUnavailable)
+}
+
+// serve serves HTTP on an address until the call of stop.
+func (m *monitor) serve(ctx context.Context, address string) (stop func(), err error) {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	if err != nil {
+		return nil, shell.Usage(fmt.Errorf("--listen: %w; give a free HOST:PORT", err))
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "holdfast_archive_age_seconds",
+		Help: "Age of the newest moment to which the archive can restore the cluster; infinite if there is none.",
+	}, m.age))
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", m.serveHealth)
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: readTimeout, IdleTimeout: 5 * time.Minute}
+	go func() {
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			m.warn("--listen: " + err.Error())
+		}
+	}()
+	m.line("Serving /healthz and /metrics on http://%s", listener.Addr())
+	return func() { _ = server.Close() }, nil // the process is about to exit
+}

@@ -1,0 +1,128 @@
+package archiver
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/node/backup/shipping"
+)
+
+// A node that exceeds these times is left for the next one. It may have to ask several holders for a page.
+const (
+	cutTimeout  = 4 * time.Second
+	pageTimeout = 15 * time.Second
+)
+
+// A nodeError is a failure that another node may not have.
+type nodeError struct{ error }
+
+// nodes are the admin addresses of the cluster, of which one is in use.
+type nodes struct {
+	flags     *operate.Flags
+	addresses []string
+	position  int
+	current   *node
+}
+
+// A node is safe for concurrent use.
+type node struct {
+	client     *operate.Flags
+	disconnect func()
+}
+
+func newNodes(flags *operate.Flags) (*nodes, error) {
+	n := &nodes{flags: flags}
+	for address := range strings.SplitSeq(flags.Admin, ",") {
+		address = strings.TrimSpace(address)
+		if _, _, err := flags.KeepConnected(address); err != nil {
+			return nil, shell.Usage(err)
+		}
+		n.addresses = append(n.addresses, address)
+	}
+	client, disconnect, err := flags.KeepConnected(n.addresses[0])
+	n.current = &node{client, disconnect}
+	return n, err
+}
+
+// useNext also reads the certificates again, and resolves a name again.
+func (n *nodes) useNext() {
+	n.position = (n.position + 1) % len(n.addresses)
+	n.current.disconnect()
+	if client, disconnect, err := n.flags.KeepConnected(
+		n.addresses[n.position],
+	); err == nil { // else the CA is being renewed
+		n.current = &node{client, disconnect}
+	}
+}
+
+func (n *nodes) close() { n.current.disconnect() }
+
+// post returns the body of a successful reply, which the caller closes.
+func (n *node) post(ctx context.Context, route string, request *shipping.Request) (io.ReadCloser, error) {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := n.client.SendBody(ctx, http.MethodPost, n.client.Admin, "/archive/"+route, bytes.NewReader(body))
+	if err != nil {
+		return nil, nodeError{err}
+	}
+	switch resp.StatusCode {
+	case http.StatusOK:
+		return resp.Body, nil
+	case http.StatusNotFound, http.StatusMethodNotAllowed:
+		err = errors.New("it cannot serve an archive; check --admin")
+	default:
+		err = operate.ReplyError(resp)
+	}
+	_ = resp.Body.Close() // read only
+	return nil, n.failure(err)
+}
+
+func (n *node) failure(err error) error {
+	if err == nil {
+		return nil
+	}
+	return nodeError{fmt.Errorf("the node at %s: %w", n.client.Admin, err)}
+}
+
+func (n *node) ask(ctx context.Context, route string, request *shipping.Request, timeout time.Duration) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	body, err := n.post(ctx, route, request)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := io.ReadAll(body)
+	return reply, n.failure(errors.Join(err, body.Close()))
+}
+
+func (n *node) cut(ctx context.Context) (*shipping.Cut, error) {
+	reply, err := n.ask(ctx, "cut", new(shipping.Request), cutTimeout)
+	if err != nil {
+		return nil, err
+	}
+	cut := new(shipping.Cut)
+	if json.Unmarshal(reply, cut) != nil || cut.Cluster == "" || strings.ContainsAny(cut.Cluster, "/.") {
+		return nil, n.failure(errors.New("its reply is not that of a node; check --admin"))
+	}
+	return cut, nil
+}
+
+func (n *node) log(ctx context.Context, request *shipping.Request) (shipping.Page, error) {
+	reply, err := n.ask(ctx, "log", request, pageTimeout)
+	if err != nil {
+		return shipping.Page{}, err
+	}
+	page, err := shipping.DecodePage(reply)
+	return page, n.failure(err)
+}

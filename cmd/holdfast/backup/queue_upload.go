@@ -1,0 +1,221 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/node/backup/archive"
+	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// stepBytes is the size at which rows are sent. It is below the limit that proxies commonly have for a request.
+	stepBytes = 512 << 10
+	// stepEvery keeps an attempt alive while the rows of other streams are skipped.
+	stepEvery = 2 * time.Second
+	// repeatAfter is the pause before a step or an attempt is repeated.
+	repeatAfter = 100 * time.Millisecond
+	// maxAttempts is how often the copy may begin.
+	maxAttempts = 5
+	// abortTimeout bounds the request that ends an attempt. Without that request, the leader ends it a little later.
+	abortTimeout = 3 * time.Second
+)
+
+// temporaryError is a failure after which a new attempt may succeed.
+type temporaryError struct{ error }
+
+// queueUpload sends the rows of one queue to a node.
+type queueUpload struct {
+	env    *shell.Env
+	client *operate.Flags
+	queue  *ingress.SavedQueue
+	backup func() *io.SectionReader
+	// onBegun is called when an attempt has begun. A queue that it will replace has been empty by then, so its history has
+	// the last word on every job of the backup.
+	onBegun func() error
+
+	last      ingress.RestoreStep // has the current attempt, and the number of its latest step
+	accepted  time.Time           // when the cluster last accepted a step
+	uncertain bool                // a commit has had no reply
+	reported  []string
+}
+
+// run makes attempts until one succeeds, or until there has been no progress for --timeout.
+func (u *queueUpload) run(ctx context.Context) error {
+	u.accepted = time.Now()
+	for {
+		err := u.attempt(ctx)
+		if err == nil {
+			return nil
+		}
+		mayRepeat := errors.As(err, new(temporaryError)) && len(u.queue.Earlier) < maxAttempts
+		if mayRepeat && u.pause(ctx, "Starting again: "+err.Error()) {
+			continue
+		}
+		if ctx.Err() != nil {
+			err = shell.ErrInterrupted
+		}
+		if u.uncertain {
+			return fmt.Errorf(`the queue was restored whole or not at all; "holdfast queue info" shows which: %w`, err)
+		}
+		return fmt.Errorf("nothing was restored: %w", archiveError(err))
+	}
+}
+
+// pause prints a reason once, and waits a moment. It returns false if the command must give up instead.
+func (u *queueUpload) pause(ctx context.Context, reason string) bool {
+	if ctx.Err() != nil || time.Since(u.accepted) > u.client.Timeout {
+		return false
+	}
+	if !slices.Contains(u.reported, reason) {
+		u.reported = append(u.reported, reason)
+		_, _ = fmt.Fprintln(u.env.Stderr, reason) // the reader may be gone
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(repeatAfter):
+		return true
+	}
+}
+
+func (u *queueUpload) attempt(ctx context.Context) error {
+	reply, err := u.send(ctx, &ingress.RestoreStep{Queue: u.queue})
+	if err != nil || reply.Done {
+		return err
+	}
+	u.last = ingress.RestoreStep{Attempt: reply.Attempt}
+	u.queue.Earlier = append(u.queue.Earlier, reply.Attempt.Queue)
+	err = u.onBegun()
+	if err == nil {
+		err = readWithProgress(ctx, newProgress(u.env.Stderr, "Restoring"), u.backup(), func(backup io.Reader) error {
+			return u.sendRows(ctx, backup)
+		})
+	}
+	if err == nil {
+		err = u.sendNext(ctx, &ingress.RestoreStep{Commit: true})
+	}
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+		defer cancel()
+		_, _ = u.post(ctx, &ingress.RestoreStep{Attempt: reply.Attempt, Abort: true}) // see abortTimeout
+	}
+	return err
+}
+
+// sendRows sends every row of the queue's streams, whatever it means, except those that the first step had.
+func (u *queueUpload) sendRows(ctx context.Context, backup io.Reader) error {
+	var rows []byte
+	flush := func() error {
+		step := &ingress.RestoreStep{Rows: rows}
+		rows = nil
+		return u.sendNext(ctx, step)
+	}
+	r, err := archive.NewReader(&meteredReader{r: backup, check: func() error {
+		if time.Since(u.accepted) < stepEvery {
+			return nil
+		}
+		return flush()
+	}})
+	if err != nil {
+		return err
+	}
+	if !r.Manifest.Created.Equal(u.queue.Created) {
+		return errors.New("the file has been overwritten since it was verified")
+	}
+	if err := r.ReadGroup(func(_, _ []byte) error { return nil }); err != nil { // the metadata group
+		return err
+	}
+	wanted := make(map[record.StreamID]bool)
+	for _, s := range u.queue.Streams {
+		wanted[s.ID] = true
+	}
+	err = r.ReadAll(func(key, value []byte) error {
+		id, kind := storage.ClassifyRow(key)
+		if wanted[id] && kind != storage.RowStreamDescription && kind != storage.RowStreamState {
+			rows = record.AppendRowChange(rows, record.RowChange{Op: record.RowPut, Key: key, Value: value})
+		}
+		if len(rows) < stepBytes {
+			return nil
+		}
+		return flush()
+	})
+	if err != nil {
+		return err
+	}
+	return flush()
+}
+
+// keepAlive sends an empty step if the attempt needs one.
+func (u *queueUpload) keepAlive(ctx context.Context) error {
+	if time.Since(u.accepted) < stepEvery {
+		return nil
+	}
+	return u.sendNext(ctx, new(ingress.RestoreStep))
+}
+
+func (u *queueUpload) sendNext(ctx context.Context, step *ingress.RestoreStep) error {
+	u.last.Number++
+	step.Attempt, step.Number = u.last.Attempt, u.last.Number
+	_, err := u.send(ctx, step)
+	return err
+}
+
+// send repeats a step for as long as the cluster asks to wait.
+func (u *queueUpload) send(ctx context.Context, step *ingress.RestoreStep) (ingress.RestoreReply, error) {
+	for {
+		reply, err := u.post(ctx, step)
+		switch {
+		case err != nil:
+			u.uncertain = u.uncertain || step.Commit
+			return reply, err
+		case reply.Rejected != "":
+			return reply, errors.New(reply.Rejected)
+		case reply.Wait == "":
+			u.accepted = time.Now()
+			return reply, nil
+		case !u.pause(ctx, fmt.Sprintf("Waiting up to %v (--timeout): %s", u.client.Timeout, reply.Wait)):
+			return reply, errors.New(reply.Wait)
+		}
+	}
+}
+
+func (u *queueUpload) post(ctx context.Context, step *ingress.RestoreStep) (reply ingress.RestoreReply, err error) {
+	var body bytes.Buffer
+	if err := gob.NewEncoder(&body).Encode(step); err != nil {
+		return reply, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, u.client.Timeout)
+	defer cancel()
+	resp, err := u.client.SendBody(ctx, http.MethodPost, u.client.Admin, "/restore-queue", &body)
+	switch {
+	case err != nil && len(u.queue.Earlier) > 0: // the node has replied before, and may be restarting
+		return reply, temporaryError{fmt.Errorf("%w; if that node stays down, use another one", err)}
+	case err != nil:
+		return reply, err
+	}
+	defer func() { _ = resp.Body.Close() }() // read only
+	switch resp.StatusCode {
+	case http.StatusOK:
+		err = json.NewDecoder(resp.Body).Decode(&reply)
+	case http.StatusNotFound, http.StatusMethodNotAllowed:
+		err = fmt.Errorf("%s cannot restore a queue; check --admin", resp.Request.URL.Host)
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		err = temporaryError{operate.ReplyError(resp)}
+	default:
+		err = operate.ReplyError(resp)
+	}
+	return reply, err
+}

@@ -1,0 +1,158 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// bulkResult is the result of run --all and cancel --all.
+type bulkResult struct {
+	Matched uint64 `json:"matched"`
+	Changed uint64 `json:"changed"`
+	Skipped uint64 `json:"skipped"`
+	// TimedOut counts the matched jobs whose wait for a signal or a message a run times out.
+	TimedOut uint64 `json:"timed_out,omitempty"`
+	// Why is the server's reason for the first skipped job.
+	Why string `json:"why,omitempty"`
+	// UnfinishedChildren counts the children of the cancelled jobs that stay in the queue.
+	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`
+
+	repeated bool // a request was sent twice
+}
+
+// check rejects the flags that would be ignored. conflicts is true if the command has a job, or an option for one.
+func (b *bulkFlags) check(lookup *lookupFlags, conflicts bool) error {
+	switch {
+	case !b.All && *b != bulkFlags{}:
+		return errors.New("--state, --filter, --key, --search, --dry-run and --force need --all")
+	case b.All && (conflicts || *lookup != lookupFlags{Tenant: lookup.Tenant}):
+		return errors.New("--all takes no job, and only --state, --filter, --tenant, --key, --search, --dry-run and --force")
+	}
+	return natsclient.CheckFilter(string(b.Filter))
+}
+
+func (b *bulkFlags) request(tenant natsclient.Value) jsapi.JobSearchRequest {
+	req := jsapi.JobSearchRequest{Text: string(b.Search)}
+	req.Filter, req.Tenant, req.Key = string(b.Filter), string(tenant), string(b.Key)
+	if b.State != nil && *b.State == retrying {
+		req.View = jsapi.JobViewRetrying
+	} else if b.State != nil {
+		req.State = jsapi.JobState(*b.State)
+	}
+	return req
+}
+
+// changeAll counts the selected jobs, asks, and then runs or cancels exactly those.
+func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRequest, tenant natsclient.Value) error {
+	repeated, search, action := q.WaitForLeaders(), b.request(tenant), req.Action
+	req.State, req.View = search.State, search.View
+	seqs, err := q.Jobs.SearchAll(ctx, q.name, search)
+	if err != nil {
+		return err
+	}
+	result := &bulkResult{Matched: uint64(len(seqs))}
+	plan := fmt.Sprintf("%s %s of %s", action, natsclient.Count(result.Matched, "job"), q.name)
+	if action == "run" && len(seqs) > 0 && search.State == jsapi.JobDelayed {
+		result.TimedOut, err = q.countTimeouts(ctx, search.JobListRequest, seqs)
+		if err != nil {
+			return err
+		}
+	}
+	if req.Children {
+		plan += ", and their descendants"
+	}
+	if result.TimedOut > 0 {
+		plan += ", and time out " + natsclient.Count(result.TimedOut, "wait") + " for a signal or a message"
+	}
+	switch {
+	case len(seqs) == 0:
+		return q.Print(result, func(w io.Writer) { natsclient.Line(w, "No jobs match.") })
+	case b.DryRun:
+		return q.Print(result, func(w io.Writer) { natsclient.Line(w, "This would %s.", plan) })
+	case !b.Force:
+		if err := q.Confirm(ctx, plan); err != nil {
+			return err
+		}
+	}
+	return q.changeSelected(ctx, req, seqs, result, repeated)
+}
+
+// changeSelected sends the request for each page of seqs, and prints the result.
+func (q *queue) changeSelected(
+	ctx context.Context, req jsapi.JobBulkRequest, seqs []uint64, result *bulkResult, repeated *atomic.Bool,
+) (err error) {
+	done := "Rescheduled"
+	if req.Action == "cancel" { // so that no selected job is released by the end of an earlier one
+		done = "Cancelled"
+		slices.Reverse(seqs)
+	}
+	reported := time.Now()
+	for page := range slices.Chunk(seqs, jsapi.MaxJobListScan) {
+		if time.Since(reported) > time.Second {
+			natsclient.Line(q.Stderr, "%s %d of %d so far.", done, result.Changed, result.Matched)
+			reported = time.Now()
+		}
+		req.Seqs = page
+		reply, err := q.Jobs.ChangeJobs(ctx, q.name, req)
+		if err != nil {
+			return fmt.Errorf("stopped after at least %d of %d jobs: %w", result.Changed, result.Matched, err)
+		}
+		result.Changed, result.Skipped = result.Changed+reply.Changed, result.Skipped+reply.Skipped
+		result.Why = cmp.Or(result.Why, reply.Why)
+		result.UnfinishedChildren += reply.UnfinishedChildren
+	}
+	if result.UnfinishedChildren > 0 {
+		natsclient.Line(q.Stderr, "Warning: the cancelled jobs leave %s in the queue. To include them, add --children.",
+			natsclient.Count(result.UnfinishedChildren, "unfinished child job"))
+	}
+	if result.Skipped > 0 {
+		err = fmt.Errorf("skipped %s; the first because %s", natsclient.Count(result.Skipped, "job"), result.Why)
+	}
+	result.repeated = repeated.Load()
+	return cmp.Or(q.Print(result, func(w io.Writer) { result.describe(w, done) }), err)
+}
+
+// countTimeouts counts the jobs among the sorted seqs for which timesOut holds.
+func (q *queue) countTimeouts(ctx context.Context, list jsapi.JobListRequest, seqs []uint64) (count uint64, _ error) {
+	list.From = seqs[0]
+	err := q.Jobs.ScanJobs(ctx, q.name, list, func(job *jsapi.JobInfo) bool {
+		if _, selected := slices.BinarySearch(seqs, job.Seq); selected && timesOut(job) {
+			count++
+		}
+		return job.Seq < seqs[len(seqs)-1]
+	})
+	return count, err
+}
+
+// timesOut reports whether running a job now times out its wait for a signal or a message. In a workflow, only the earliest
+// deadline passes.
+func timesOut(job *jsapi.JobInfo) bool {
+	if job.State != jsapi.JobDelayed || len(job.Waits) == 0 {
+		return job.State == jsapi.JobDelayed && job.WaitingForSignal != ""
+	}
+	deadline := func(wait jsapi.JobWait) int64 { return cmp.Or(wait.Until, math.MaxInt64) }
+	first := slices.MinFunc(job.Waits, func(a, b jsapi.JobWait) int { return cmp.Compare(deadline(a), deadline(b)) })
+	return first.Until != 0 && len(first.Signals)+len(first.Topics) > 0
+}
+
+func (r *bulkResult) describe(w io.Writer, done string) {
+	natsclient.Line(w, "%s %s.", done, natsclient.Count(r.Changed, "job"))
+	if r.TimedOut > 0 {
+		natsclient.Line(w, "This timed out %s for a signal or a message.", natsclient.Count(r.TimedOut, "wait"))
+	}
+	if others := r.Matched - r.Changed - r.Skipped; others > 0 && r.repeated {
+		natsclient.Line(w, "%d more had changed already, probably by a request whose reply was lost.", others)
+	} else if others > 0 {
+		natsclient.Line(w, "%d more had changed already.", others)
+	}
+}

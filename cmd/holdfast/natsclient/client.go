@@ -1,0 +1,163 @@
+package natsclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Process is the environment in which a client command runs.
+type Process struct {
+	*shell.Env
+	// Terminal is the input for confirmation prompts, or nil.
+	Terminal io.Reader
+	// DefaultURL is the server if no flag or variable names one. If nothing listens there, FindNode is asked for the URL
+	// of the node on this host.
+	DefaultURL string
+	FindNode   func(context.Context) (url string, found bool)
+}
+
+// Client is the connection and the output of one command.
+type Client struct {
+	*Process
+	Flags     *ClientFlags
+	Conn      *nats.Conn
+	Jobs      jobclient.Client
+	Uploader  Uploader
+	name, url string
+	outage    outage
+	repeated  atomic.Bool
+}
+
+// Repeated reports whether the last request was sent more than once, so that its reply may show no change.
+func (c *Client) Repeated() bool { return c.repeated.Load() }
+
+// Run connects under a name and calls command. Its context ends with a signal or an error that the server reports on its
+// own, such as a permissions violation, which is then the context's cause. The returned error is safe to print, and
+// keeps the code of a shell.ExitError.
+func (p *Process) Run(name string, flags *ClientFlags, command func(context.Context, *Client) error) error {
+	ctx, cancel := p.UntilSignal()
+	defer cancel(nil)
+	c := &Client{Process: p, Flags: flags, name: name}
+	c.Jobs = jobclient.Client{Transport: transport{c}, Prefix: jsapi.DomainPrefix(flags.Access.Domain) + "."}
+	err := c.connect(ctx, cancel)
+	if err == nil {
+		defer c.Conn.Close()
+		err = command(ctx, c)
+	}
+	if err == nil {
+		return nil
+	}
+	printable := errors.New(Printable(flags.Access.blameVariable(err, c.Conn != nil).Error()))
+	if exit, ok := errors.AsType[*shell.ExitError](err); ok {
+		return shell.Exit(exit.Code, printable)
+	}
+	return printable
+}
+
+func (c *Client) connect(ctx context.Context, onError func(error)) error {
+	d := &Dial{
+		Name: c.name, Timeout: c.Flags.Timeout, Prefix: "--", OnError: onError, Options: c.Flags.Options,
+		IfDown: "give the node's address, as in its --bind or --listen, with --server or NATS_URL. " +
+			`If no node is running, start one with "holdfast dev" (throwaway) or "holdfast serve"`,
+	}
+	if c.Flags.Persistent {
+		d.OnFailure, d.Uploading = c.outage.noteFailures, c.Uploader.Busy
+		d.Options = append(append(PersistentOptions(), d.Options...),
+			nats.DisconnectErrHandler(c.outage.noteDisconnect), nats.ReconnectHandler(c.outage.noteReconnect))
+		d.OnError = func(err error) {
+			if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, nats.ErrMaxSubscriptionsExceeded) {
+				onError(err) // a reconnect may resolve the others
+			}
+		}
+	}
+	dial := func(url string) (err error) {
+		c.url, d.URL = url, url
+		c.Conn, err = c.Flags.Access.Connect(d)
+		c.Uploader.nc = c.Conn
+		return err
+	}
+	err := dial(cmp.Or(c.Flags.Server, c.DefaultURL))
+	if c.Flags.Server != "" || !errors.Is(err, nats.ErrNoServers) {
+		return err
+	}
+	url, found := c.FindNode(ctx)
+	if !found {
+		return err
+	}
+	Line(c.Stderr, "Using the node on this host, at %s.", url)
+	return dial(url)
+}
+
+// IfPermitted calls optional. A permissions violation ends only that call, and is not an error.
+func (c *Client) IfPermitted(ctx context.Context, optional func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	usual := c.Conn.ErrorHandler()
+	defer c.Conn.SetErrorHandler(usual)
+	c.Conn.SetErrorHandler(func(nc *nats.Conn, sub *nats.Subscription, err error) {
+		if errors.Is(err, nats.ErrPermissionViolation) {
+			cancel(err)
+		} else {
+			usual(nc, sub, err)
+		}
+	})
+	err := optional(ctx)
+	if errors.Is(context.Cause(ctx), nats.ErrPermissionViolation) {
+		return c.Conn.FlushTimeout(c.Flags.Timeout) // parallel requests may still cause further violations
+	}
+	return err
+}
+
+// Subject returns the subject of an API request in the chosen domain.
+func (c *Client) Subject(verb jsapi.Verb, names ...string) string {
+	return strings.Join(append([]string{jsapi.DomainPrefix(c.Flags.Access.Domain), verb.String()}, names...), ".")
+}
+
+// Request calls the API and decodes the reply into a T. The error of a reply is returned as a *jsapi.Error.
+func Request[T any](ctx context.Context, c *Client, subject string, body any) (reply T, err error) {
+	err = c.Jobs.Call(ctx, subject, body, &reply)
+	return reply, err
+}
+
+// These begin the errors of Explain.
+var (
+	errNotServed = errors.New("nothing serves")
+	errNoReply   = errors.New("no reply")
+)
+
+// IsUnanswered reports whether a request timed out, or had no responder or no connection.
+func IsUnanswered(err error) bool {
+	return errors.Is(err, errNotServed) || errors.Is(err, errNoReply) || errors.Is(err, errDisconnected)
+}
+
+// Explain turns the error of a request that got no reply into one with a remedy.
+func (c *Client) Explain(ctx context.Context, subject string, err error) error {
+	switch {
+	case errors.Is(context.Cause(ctx), nats.ErrPermissionViolation):
+		return fmt.Errorf("%w; check the user's permissions and --inbox-prefix", context.Cause(ctx))
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, nats.ErrNoResponders):
+		return fmt.Errorf("%w %s; check that --server is a Holdfast node, and --js-domain", errNotServed, subject)
+	case errors.Is(err, nats.ErrReconnectBufExceeded), errors.Is(err, context.DeadlineExceeded) && c.Outage() != nil:
+		return cmp.Or(c.Outage(), errDisconnected)
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf(`%w to %s within %s (--timeout); check "holdfast cluster status", and --js-domain`,
+			errNoReply, subject, c.Flags.Timeout)
+	}
+	return err
+}
+
+// Validate is called by the parser.
+func (f *ClientFlags) Validate() error { return f.Access.Check("--") }

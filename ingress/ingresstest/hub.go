@@ -1,0 +1,345 @@
+package ingresstest
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest/metatest"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/link"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Sent is a message that left over a link.
+type Sent struct {
+	To, Reply, Subject string // Subject: of a delivery
+	Header, Body       string
+	Fenced             bool
+	Checks             int // of the term, before it was sent
+	At                 time.Time
+}
+
+// Hub is the server that a node is connected to: its account A.
+type Hub struct {
+	Client *Conn
+	Leaf   *Link
+}
+
+func newFakeHub() *Hub {
+	return &Hub{Client: NewConn(), Leaf: &Link{received: make(map[string]uint64)}}
+}
+
+func (h *Hub) Accounts() []ingress.Account {
+	return []ingress.Account{{Name: "A", JetStream: true, Isolated: true}}
+}
+
+func (h *Hub) Conn(string) (ingress.Conn, error) { return h.Client, nil }
+
+func (h *Hub) Link(string) (ingress.Link, error) { return h.Leaf, nil }
+
+type fakeSub struct {
+	Subject string
+	Handler func(*ingress.Msg)
+}
+
+// Conn is a CLIENT connection whose messages are injected by the test.
+type Conn struct {
+	running sync.WaitGroup // calls of handlers
+
+	Mu     sync.Mutex
+	n      int
+	Subs   map[int]fakeSub
+	closed bool
+	// flushErr is what the next calls of Flush return.
+	flushErr  error
+	flushes   int
+	published []ingress.Msg
+}
+
+func NewConn() *Conn { return &Conn{Subs: make(map[int]fakeSub)} }
+
+func (c *Conn) Subscribe(subject string, h func(*ingress.Msg)) (func(), error) {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	if c.closed {
+		return nil, errors.New("closed")
+	}
+	c.n++
+	id := c.n
+	c.Subs[id] = fakeSub{subject, h}
+	return func() {
+		c.Mu.Lock()
+		defer c.Mu.Unlock()
+		delete(c.Subs, id)
+	}, nil
+}
+
+func (c *Conn) Flush(ctx context.Context) error {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	c.flushes++
+	return errors.Join(c.flushErr, ctx.Err())
+}
+
+// FailFlush makes Flush fail from now on, or not.
+func (c *Conn) FailFlush(err error) {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	c.flushErr = err
+}
+
+func (c *Conn) Flushed() int {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	return c.flushes
+}
+
+func (c *Conn) Publish(subject, reply string, header, body []byte) error {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	c.published = append(c.published, ingress.Msg{Subject: subject, Reply: reply, Header: header, Data: body})
+	return nil
+}
+
+// Forwarded returns what the node published as a client.
+func (c *Conn) Forwarded() []ingress.Msg {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	return slices.Clone(c.published)
+}
+
+// Close returns when no handler runs any more, as that of a real connection does.
+func (c *Conn) Close() {
+	c.Mu.Lock()
+	c.closed = true
+	c.Mu.Unlock()
+	c.running.Wait()
+}
+
+// Inject hands a message to everybody who subscribed its subject; it returns how many did.
+func (c *Conn) Inject(m ingress.Msg) int {
+	c.Mu.Lock()
+	var to []func(*ingress.Msg)
+	for _, s := range c.Subs {
+		if !c.closed && jsapi.SubjectMatches(s.Subject, m.Subject) {
+			to = append(to, s.Handler)
+		}
+	}
+	c.running.Add(1)
+	defer c.running.Done()
+	c.Mu.Unlock()
+	for _, h := range to {
+		got := ingress.Msg{
+			Subject: m.Subject, Reply: m.Reply, Header: bytes.Clone(m.Header), Data: bytes.Clone(m.Data),
+		}
+		h(&got)
+	}
+	return len(to)
+}
+
+// Handler returns the handler of a subscription, to pass it a message that was in transit when it ended.
+func (c *Conn) Handler(subject string) func(*ingress.Msg) {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	for _, s := range c.Subs {
+		if s.Subject == subject {
+			return s.Handler
+		}
+	}
+	return nil
+}
+
+func (c *Conn) subscribes(subject string) bool {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	for _, s := range c.Subs {
+		if jsapi.SubjectMatches(s.Subject, subject) {
+			return true
+		}
+	}
+	return false
+}
+
+// Subjects lists what is subscribed, but for the API.
+func (c *Conn) Subjects() []string {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	var out []string
+	for _, s := range c.Subs {
+		if !strings.HasPrefix(s.Subject, jsapi.DefaultPrefix) && !strings.HasPrefix(s.Subject, "$JS.ACK.") &&
+			!strings.HasPrefix(s.Subject, "$JS.FC.") {
+			out = append(out, s.Subject)
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+// Link keeps what is sent.
+type Link struct {
+	Mu          sync.Mutex
+	Messages    []Sent
+	Gone        map[string]bool   // subjects that nobody listens on
+	received    map[string]uint64 // messages per subject while it was not Gone; nil = not counted
+	full        string            // Send overflows for this subject
+	down        bool              // for what is fenced: the rest is kept
+	bad         error             // what Deliver returns, if not nil
+	CountChecks func() int        // of checks; may be nil
+}
+
+func (l *Link) add(m *Sent) {
+	if l.CountChecks != nil {
+		m.Checks = l.CountChecks()
+	}
+	m.At = time.Now()
+	l.Messages = append(l.Messages, *m)
+	if l.received != nil && !l.Gone[m.To] {
+		l.received[m.To]++
+	}
+}
+
+func (l *Link) countReceived(subject string) uint64 {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	return l.received[subject]
+}
+
+func (l *Link) Send(m *ingress.Outgoing) error {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	if l.full == m.Subject {
+		return link.ErrOverflow
+	}
+	if l.down && m.Fenced {
+		return errors.New("the link is down")
+	}
+	l.add(&Sent{To: m.Subject, Reply: m.Reply, Header: string(m.Header), Body: string(m.Body), Fenced: m.Fenced})
+	return nil
+}
+
+// FailDeliveries makes Deliver fail from now on, or not.
+func (l *Link) FailDeliveries(err error) {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	l.bad = err
+}
+
+func (l *Link) SetDown(down bool) {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	l.down = down
+}
+
+func (l *Link) Deliver(inbox string, ack []byte, subject string, header, body []byte) error {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	if l.bad != nil {
+		return l.bad
+	}
+	l.add(&Sent{
+		To: inbox, Reply: string(ack), Subject: subject, Header: string(header), Body: string(body), Fenced: true,
+	})
+	return nil
+}
+
+func (l *Link) Interest(subject string, _ time.Time) bool {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	return !l.Gone[subject] && subject != jsapi.SubjectAPIAudit
+}
+
+func (l *Link) Down() (time.Time, bool) { return time.Time{}, false }
+
+func (l *Link) MaxPayload() int { return 1 << 20 }
+
+func (l *Link) Close() {}
+
+// To returns what was sent to a subject.
+func (l *Link) To(subject string) []Sent {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	var out []Sent
+	for i := range l.Messages {
+		if l.Messages[i].To == subject {
+			out = append(out, l.Messages[i])
+		}
+	}
+	return out
+}
+
+// Meta is group 0 as all nodes of a test hold it.
+type Meta struct {
+	*metatest.Rows
+
+	Leader  string            // of group 0
+	Leaders map[uint32]string // of the others
+	// Dead: since when nobody heard of the leader of a group.
+	Dead map[uint32]time.Time
+	// Asked: how often Leading was true; it is Limit times, 0 = for ever.
+	Asked, Limit int
+}
+
+func newFakeMeta() *Meta {
+	return &Meta{
+		Rows: metatest.New(), Leaders: make(map[uint32]string),
+		Dead: make(map[uint32]time.Time),
+	}
+}
+
+// metaView is Meta on one node.
+type metaView struct {
+	*Meta
+	node string
+	lags *atomic.Bool
+}
+
+func (v metaView) Get(key string) (record.MetaRow, bool) {
+	if v.lags.Load() {
+		return record.MetaRow{}, false
+	}
+	return v.Meta.Get(key)
+}
+
+func (m *Meta) Block(gate chan struct{}) { m.Set(func() { m.Gate = gate }) }
+
+func (v metaView) Leading() (leading bool) {
+	v.Set(func() {
+		leading = v.Leader == v.node && (v.Limit == 0 || v.Asked < v.Limit)
+		if leading {
+			v.Asked++
+		}
+	})
+	return leading
+}
+
+func (v metaView) GroupLeader(group uint32) (node string, heard time.Time) {
+	v.Set(func() {
+		heard, node = time.Now(), v.Leaders[group]
+		if at, ok := v.Dead[group]; ok {
+			heard = at
+		}
+		if group == 0 {
+			node = v.Leader
+		}
+	})
+	return node, heard
+}
+
+func (l *Link) Overflow(subject string) {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	l.full = subject
+}
+
+func (c *Conn) Count() int {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	return len(c.Subs)
+}

@@ -1,0 +1,149 @@
+package control
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// bulkStep is the most jobs that a JOB.BULK changes in one commit.
+const bulkStep = 32
+
+func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
+	var req jsapi.JobBulkRequest
+	if err := jsapi.DecodeStrict(call.Body, &req); err != nil {
+		return err
+	}
+	wanted, err := q.storedSelector(&jsapi.JobListRequest{State: req.State, View: req.View, Tenant: req.Tenant})
+	err = cmp.Or(err, q.checkBulkErase(&req))
+	switch {
+	case err != nil:
+		return err
+	case req.Action != "run" && req.Action != "cancel":
+		return badRequest(`invalid "action" %.64q: use run or cancel`, req.Action)
+	case req.View == viewEnded && req.Action != "cancel":
+		return badRequest("dead letters cannot run: redrive them")
+	case req.Children && (req.Action != "cancel" || req.View == viewEnded):
+		return badRequest(`"children" needs the action cancel, and jobs that are in the queue`)
+	case len(req.Seqs) == 0 || len(req.Seqs) > jsapi.MaxJobListScan:
+		return badRequest(`"seqs" has %d sequences: send 1 to %d`, len(req.Seqs), jsapi.MaxJobListScan)
+	}
+	o := &bulkOp{queue: q, call: call, wanted: wanted, cancels: req.Action == "cancel", children: req.Children}
+	o.erases = req.Erase
+	slices.Sort(req.Seqs)
+	// Cancelling the oldest job first would release the next one of its key, or fail the jobs that wait for its batch.
+	if o.cancels {
+		slices.Reverse(req.Seqs)
+	}
+	o.applied.left = slices.Compact(req.Seqs)
+	o.applied.Response = jsapi.NewResponse(call.Req.Verb)
+	q.stream.SubmitCall(o, call)
+	return nil
+}
+
+// bulkOp is JOB.BULK. Each step waits for its commit, so the action cannot fill the group's log ahead of other queues.
+type bulkOp struct {
+	plan.OpBase
+	queue   *Queue
+	call    *api.Call
+	wanted  selector
+	cancels bool
+	// children makes the cancel include the descendants.
+	children bool
+	erases   bool
+
+	applied, planned bulkProgress
+	err              *jsapi.Error
+	abandoned        bool
+}
+
+// bulkProgress holds the counts for the reply, and the sequences that remain. Each Plan starts from the applied
+// progress, because a step may be planned more than once.
+type bulkProgress struct {
+	jsapi.JobBulkResponse
+	left []uint64
+}
+
+// Plan implements plan.Op.
+func (o *bulkOp) Plan(p *plan.Planner) uint64 {
+	q, s := o.queue, o.queue.planned()
+	o.planned, o.err = o.applied, nil
+	step := &o.planned
+	if s == nil {
+		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
+		return 0
+	}
+	if o.erases {
+		return o.eraseStep()
+	}
+	if o.wanted.req.View == viewEnded {
+		return o.removeLetters()
+	}
+	if o.cancels {
+		o.err = q.checkDeletable()
+	}
+	for n, read := 0, 0; o.err == nil && len(step.left) > 0 && n < bulkStep && read < listStepBytes; n++ {
+		m := s.Planned(step.left[0])
+		step.left = step.left[1:]
+		if m == nil {
+			continue
+		}
+		info := q.describeJob(s, m)
+		read += len(m.Header) + len(m.Payload)
+		if !o.wanted.selectsJob(info) {
+			continue
+		}
+		if err := o.changeJob(m, info, p.Now()); err != nil {
+			step.Skipped++
+			step.Why = cmp.Or(step.Why, err.Description)
+		} else {
+			step.Changed++
+		}
+	}
+	return q.env.History.DependsOn()
+}
+
+func (o *bulkOp) changeJob(m *record.Message, info *jsapi.JobInfo, now int64) *jsapi.Error {
+	switch q := o.queue; {
+	case o.cancels && info.State == jsapi.JobSchedule:
+		q.planned().Remove(m.Seq)
+	case o.cancels:
+		q.env.Index.DescribeRelatives(info, m)
+		if o.children {
+			q.env.Index.CancelChildren(m.Seq)
+		} else {
+			o.planned.UnfinishedChildren += childrenLeft(info)
+		}
+		q.env.Index.Cancel(m.Subject, m.Seq)
+	case o.wanted.retrying() && len(info.Waits) > 0 && !journal.Waits(info.Waits).Earliest().Retry:
+		return badRequest("job %d has a deadline before its retry, which would pass instead: run it by itself", m.Seq)
+	default:
+		return q.moveJob(m, info, now, 0, now)
+	}
+	return nil
+}
+
+// Done implements plan.Op.
+func (o *bulkOp) Done(*plan.Planner) {
+	o.applied = o.planned
+	switch {
+	case o.abandoned:
+	case o.err != nil:
+		o.call.Error(o.err)
+	case len(o.applied.left) > 0:
+		o.queue.stream.YieldReply(o)
+	default:
+		o.call.Answer(o.applied.JobBulkResponse)
+	}
+}
+
+// Fail implements plan.Op.
+func (o *bulkOp) Fail(bool) {
+	o.abandoned = true
+	o.call.Abandon()
+}

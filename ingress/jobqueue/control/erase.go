@@ -1,0 +1,203 @@
+package control
+
+import (
+	"cmp"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jobqueue/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// viewRecords makes JOB.SEARCH find the records of all outcomes, and JOB.BULK erase them. Its sequences are those of the
+// history stream, so it also reaches the records of a deleted queue with the same name.
+const viewRecords jsapi.JobView = "records"
+
+// searchRecords redirects a search from the queue to its history.
+func (o *searchOp) searchRecords(q *Queue, wanted *selector) {
+	history := q.env.History.Stream()
+	if history == nil {
+		o.page.Next = 0
+		return
+	}
+	o.stream = history
+	o.open = func(s *plan.Stream, add func(uint64)) source { return scanSource(s, "", add) }
+	o.matches = func(_ *plan.Stream, m *record.Message) bool {
+		info := decodeRecord(m)
+		return wanted.selectsLabels(info) && o.finder.inJob(info.Data, info.Errors)
+	}
+}
+
+// An eraser removes jobs, dead letters and records in one Op.Plan, together with what the queue keeps for them.
+type eraser struct {
+	queue *Queue
+	bytes uint64 // that it has read or removed
+}
+
+// eraseStored removes a job or a schedule from the queue, and the record that this has made.
+func (e *eraser) eraseStored(m *record.Message, info *jsapi.JobInfo) *jsapi.Error {
+	q := e.queue
+	if err := cmp.Or(q.checkDeletable(), q.env.History.CheckErasable()); err != nil {
+		return err
+	}
+	e.bytes += uint64(len(m.Header) + len(m.Payload))
+	if info.State == jsapi.JobSchedule {
+		q.planned().Remove(m.Seq)
+		return nil
+	}
+	q.env.Index.Discard(m.Subject, m.Seq)
+	e.bytes += q.env.Index.EraseRemains(info)
+	return e.eraseRecord(q.env.History.Message(m.Seq))
+}
+
+// eraseLetter removes a dead letter, which may be nil.
+func (e *eraser) eraseLetter(l *deadletter.Letter) *jsapi.Error {
+	q := e.queue
+	if l == nil {
+		return nil
+	}
+	if err := q.env.Letters.Remove(l); err != nil {
+		return err
+	}
+	e.bytes += uint64(len(l.Header) + len(l.Payload))
+	// The letter of a deleted queue with the same name may have the sequence of another job.
+	recorded := q.env.History.Record(l.Job)
+	if q.planned().Planned(l.Job) == nil && (recorded == nil || recorded.DeadSeq == l.Seq) {
+		e.bytes += q.env.Index.EraseRemains(q.describeLetter(l.Message))
+	}
+	return nil
+}
+
+// eraseRecord removes a message of the history stream, which may be nil.
+func (e *eraser) eraseRecord(m *record.Message) *jsapi.Error {
+	q := e.queue
+	if m == nil {
+		return nil
+	}
+	if err := q.env.History.CheckErasable(); err != nil {
+		return err
+	}
+	info := decodeRecord(m)
+	e.bytes += uint64(len(m.Payload))
+	if q.env.History.Erase(m) && q.planned().Planned(info.Seq) == nil {
+		e.bytes += q.env.Index.EraseRemains(info)
+	}
+	return nil
+}
+
+// checkBulkErase validates the fields of a JOB.BULK that concern erasing.
+func (q *Queue) checkBulkErase(req *jsapi.JobBulkRequest) *jsapi.Error {
+	switch {
+	case !req.Erase && req.Tenant == "" && req.View != viewRecords:
+		return nil
+	case !req.Erase:
+		return badRequest(`"tenant" and the view "records" need "erase"`)
+	case req.Action != "cancel" || req.Tenant == "" || req.Children:
+		return badRequest(`"erase" needs the action cancel and a "tenant", and takes no "children"`)
+	}
+	return nil
+}
+
+// eraseStep is a step of a JOB.BULK with "erase".
+func (o *bulkOp) eraseStep() uint64 {
+	e, step := &eraser{queue: o.queue}, &o.planned
+	for n := 0; o.err == nil && len(step.left) > 0 && n < bulkStep && e.bytes < listStepBytes; n++ {
+		var found bool
+		found, o.err = e.eraseIfSelected(step.left[0], &o.wanted)
+		if found {
+			step.Changed++
+		}
+		step.left = step.left[1:]
+	}
+	return max(o.queue.env.History.DependsOn(), o.queue.env.Letters.DependsOn())
+}
+
+// eraseIfSelected erases the message seq of the stream that the selector's view reads.
+func (e *eraser) eraseIfSelected(seq uint64, wanted *selector) (found bool, _ *jsapi.Error) {
+	q := e.queue
+	switch wanted.req.View {
+	case viewEnded:
+		if l := q.env.Letters.Get(seq); l != nil && wanted.selectsLabels(q.describeLetter(l.Message)) {
+			return true, e.eraseLetter(l)
+		}
+	case viewRecords:
+		if s := q.env.History.Plan(); s != nil {
+			if m := s.Planned(seq); m != nil && wanted.selectsLabels(decodeRecord(m)) {
+				return true, e.eraseRecord(m)
+			}
+		}
+	default:
+		if m := q.planned().Planned(seq); m != nil {
+			if info := q.describeJob(q.planned(), m); wanted.selectsLabels(info) && wanted.selectsJob(info) {
+				return true, e.eraseStored(m, info)
+			}
+		}
+	}
+	return false, nil
+}
+
+func (q *Queue) eraseJob(call *api.Call) *jsapi.Error {
+	o := &eraseOp{jobOp: jobOp{queue: q, call: call}}
+	if err := q.decodeJobRequest(call, &o.ref, &o.ref); err != nil {
+		return err
+	}
+	q.stream.SubmitCall(o, call)
+	return nil
+}
+
+// eraseOp is JOB.ERASE. It is not an option of JOB.CANCEL, because the permission for that must not reach records and dead
+// letters. Its reply has only the job's sequence, its subject and the state that it had.
+type eraseOp struct {
+	jobOp
+	searching bool // the job has no record, and the search for its dead letter is incomplete
+}
+
+// Plan implements plan.Op.
+func (o *eraseOp) Plan(*plan.Planner) uint64 {
+	q := o.queue
+	o.searching = false
+	m := o.lookupJob()
+	if q.planned() == nil {
+		return 0
+	}
+	if o.err != nil {
+		_, complete := o.lookupUnrecorded()
+		o.searching = !complete
+	}
+	if o.err == nil {
+		o.err = o.eraseAll(m)
+		o.info = &jsapi.JobInfo{Seq: o.info.Seq, Subject: o.info.Subject, State: o.info.State}
+	}
+	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
+}
+
+// eraseAll erases the job that info describes, and its records from before its redrives. m is nil if it has ended.
+func (o *eraseOp) eraseAll(m *record.Message) *jsapi.Error {
+	history, e := o.queue.env.History, &eraser{queue: o.queue}
+	err := history.CheckErasable() // first, so that a rejected request changes nothing
+	switch {
+	case err != nil:
+	case m != nil:
+		err = e.eraseStored(m, o.info)
+	default:
+		err = e.eraseLetter(o.letterOfJob(o.info.Seq, o.info.DeadSeq))
+	}
+	for seqs := append([]uint64{o.info.Seq}, o.info.RedrivenFrom...); err == nil && len(seqs) > 0; seqs = seqs[1:] {
+		if recorded := history.Message(seqs[0]); recorded != nil {
+			seqs = append(seqs, decodeRecord(recorded).RedrivenFrom...) // one list has at most 32
+			err = e.eraseRecord(recorded)
+		}
+	}
+	return err
+}
+
+// Done implements plan.Op.
+func (o *eraseOp) Done(p *plan.Planner) {
+	if !o.searching {
+		o.jobOp.Done(p)
+		return
+	}
+	next := &eraseOp{jobOp: jobOp{queue: o.queue, call: o.call, ref: o.ref}}
+	o.queue.stream.Group.Post(func() { o.queue.stream.SubmitCall(next, o.call) })
+}

@@ -1,0 +1,162 @@
+package control
+
+import (
+	"cmp"
+	"encoding/json"
+	"math"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// searchOp is JOB.SEARCH. Like a list, it fills its page in short steps.
+type searchOp struct {
+	plan.OpBase
+	stream *leader.Stream
+	call   *api.Call
+	req    jsapi.JobSearchRequest
+	finder textFinder
+	// open returns the source of the candidates, and matches checks one.
+	open    func(s *plan.Stream, add func(seq uint64)) source
+	matches func(s *plan.Stream, m *record.Message) bool
+
+	source      source
+	opened      *plan.Stream // the stream that source reads; nil if it was deleted
+	page        jsapi.JobSearchResponse
+	work, bytes int
+}
+
+func newSearchOp(st *leader.Stream, call *api.Call) (*searchOp, *jsapi.Error) {
+	o := &searchOp{stream: st, call: call}
+	if err := jsapi.DecodeStrict(call.Body, &o.req); err != nil {
+		return nil, err
+	}
+	if len(o.req.Text) > maxSearchText {
+		return nil, badRequest("the text has %d bytes: search for at most %d", len(o.req.Text), maxSearchText)
+	}
+	o.finder = newTextFinder(o.req.Text)
+	o.page = jsapi.JobSearchResponse{
+		Response: jsapi.NewResponse(call.Req.Verb), Seqs: []uint64{},
+		Next: max(o.req.From, 1), To: cmp.Or(o.req.To, math.MaxUint64),
+	}
+	return o, nil
+}
+
+func (q *Queue) searchJobs(call *api.Call) *jsapi.Error {
+	o, err := newSearchOp(q.stream, call)
+	if err != nil {
+		return err
+	}
+	wanted, err := q.storedSelector(&o.req.JobListRequest)
+	if err != nil {
+		return err
+	}
+	o.open = func(s *plan.Stream, add func(uint64)) source { return q.storedSource(s, wanted.req, add) }
+	o.matches = func(s *plan.Stream, m *record.Message) bool {
+		var info jsapi.JobInfo
+		q.env.History.Describe(&info, m)
+		return wanted.selectsLabels(&info) && o.finder.inJob(m.Payload, info.Errors) &&
+			wanted.selectsJob(q.describeJob(s, m))
+	}
+	if o.req.View == viewEnded {
+		o.searchLetters(q, &wanted)
+	}
+	if o.req.View == viewRecords {
+		o.searchRecords(q, &wanted)
+	}
+	return q.submitRead(o, call)
+}
+
+// SearchCompanion serves a JOB.SEARCH of a history or dead-letter stream, and rejects that of any other stream.
+func SearchCompanion(st *leader.Stream, call *api.Call) {
+	o, err := newSearchOp(st, call)
+	switch {
+	case err != nil:
+	case st.Config().HistoryFor() == "" && st.Config().DeadLetterFor() == "":
+		err = ErrNotAQueue(call.Req.Stream)
+	case o.req.JobListRequest != jsapi.JobListRequest{From: o.req.From}:
+		err = badRequest(`a search of a history or dead-letter stream accepts only "text", "from" and "to"`)
+	case st.Config().HistoryFor() != "":
+		o.matches = o.matchesRecord
+	default:
+		o.matches = o.matchesLetter
+	}
+	if err != nil {
+		call.Error(err)
+		return
+	}
+	o.open = func(s *plan.Stream, add func(uint64)) source { return scanSource(s, "", add) }
+	st.SubmitCall(o, call)
+}
+
+func (o *searchOp) matchesRecord(_ *plan.Stream, m *record.Message) bool {
+	var job struct {
+		Data   []byte           `json:"data"`
+		Errors []jsapi.JobError `json:"errors"`
+	}
+	return json.Unmarshal(m.Payload, &job) == nil && o.finder.inJob(job.Data, job.Errors)
+}
+
+func (o *searchOp) matchesLetter(_ *plan.Stream, m *record.Message) bool {
+	detail, _ := jsapi.HeaderGet(m.Header, jsapi.HdrDeadDetail)
+	return o.finder.inBytes(detail) || o.finder.inBytes(m.Payload)
+}
+
+// Plan implements plan.Op. It takes one step. It finds only committed messages, so a rebuild leaves the page valid.
+func (o *searchOp) Plan(*plan.Planner) uint64 {
+	if o.stream.Gone || o.stream.Plan() == nil {
+		o.opened = nil
+		return 0
+	}
+	if s := o.stream.Plan(); s != o.opened {
+		o.opened = s
+		o.source = o.open(s, o.addIfMatching)
+		o.page.To = min(o.page.To, s.Applied().LastSeq)
+	}
+	for began, read := time.Now(), o.bytes; !o.pageComplete(); {
+		next, cost := o.source(o.page.Next)
+		o.page.Next = next
+		o.work += cost
+		if next > o.page.To {
+			o.page.Next = 0
+		}
+		if !o.pageComplete() && (time.Since(began) > listStep || o.bytes-read > listStepBytes) {
+			return 0
+		}
+	}
+	return o.stream.DependsOn()
+}
+
+func (o *searchOp) addIfMatching(seq uint64) {
+	if m := o.opened.Planned(seq); m != nil && seq <= o.page.To {
+		o.bytes += len(m.Header) + len(m.Payload)
+		if o.matches(o.opened, m) {
+			o.page.Seqs = append(o.page.Seqs, seq)
+		}
+	}
+}
+
+func (o *searchOp) pageComplete() bool {
+	atLimit := o.req.Limit > 0 && len(o.page.Seqs) >= o.req.Limit
+	return o.page.Next == 0 || o.work >= jsapi.MaxJobListScan || o.bytes >= plan.StepBytes ||
+		atLimit
+}
+
+// Done implements plan.Op.
+func (o *searchOp) Done(*plan.Planner) {
+	switch {
+	case o.opened == nil:
+		o.call.Error(jsapi.NewError(jsapi.CodeStreamNotFound))
+	case o.pageComplete():
+		o.call.Answer(o.page)
+	default:
+		o.stream.YieldReply(o)
+	}
+}
+
+// Fail implements plan.Op.
+func (o *searchOp) Fail(bool) { o.call.Abandon() }

@@ -1,0 +1,104 @@
+package jobqueue
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/jobqueue/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/batches"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// deadJobs implements deadletter.Jobs, through which package deadletter takes dead jobs out of the queue and redrives them.
+// Its methods for saved state are in steps.go.
+type deadJobs struct{ queue *Queue }
+
+func (d deadJobs) Dead(limit int) (dead []deadletter.Job) {
+	for j := range d.queue.withDead {
+		if len(dead) >= limit {
+			break
+		}
+		if j.handle.Gone() || j.scheduler.Info().Dead == 0 {
+			delete(d.queue.withDead, j)
+			continue
+		}
+		for _, job := range j.scheduler.Dead(limit - len(dead)) {
+			dead = append(dead, deadletter.Job{
+				Consumer: j.handle.Config().Name, Seq: job.Seq, Deliveries: job.Deliveries,
+				Reason: job.Reason.String(), Detail: job.Detail,
+			})
+		}
+		j.repairIfInconsistent()
+	}
+	return dead
+}
+
+func (d deadJobs) End(job *deadletter.Job, letter uint64) {
+	d.queue.endJob(job.Seq, endCause{state: jsapi.JobDead, reason: job.Reason, letterSeq: letter, countedAsDead: true})
+}
+
+func (d deadJobs) SetWaiting(reason string) {
+	if reason != "" && controlIndex(d).MovesDead() {
+		d.queue.control.WakeAll() // some may wait for a letter
+	}
+	d.queue.deadWaitingFor = reason
+}
+
+func (x controlIndex) MovesDead() bool {
+	return x.queue.deadWaitingFor == "" && x.queue.deadLetters.TargetName() != ""
+}
+
+func (d deadJobs) CanRedrive(seq uint64, job *record.Message) batches.Revival {
+	c := d.queue.batches
+	return c.set.CanRevive(seq, c.linksOf(job))
+}
+
+func (d deadJobs) Handled(seq uint64, job *record.Message) bool {
+	c := d.queue.batches
+	return c.set.Handled(seq, c.linksOf(job))
+}
+
+func (d deadJobs) IsIDDone(job *record.Message) bool {
+	id := d.queue.rules.ID(job.Subject, job.Header)
+	if id == (jobs.Name{}) {
+		return false
+	}
+	seq := d.queue.history.SeqOfID(id)
+	if seq == 0 {
+		return false
+	}
+	latest := d.queue.history.Record(seq)
+	return latest != nil && latest.State == jsapi.JobDone
+}
+
+func (d deadJobs) Redriven(seq uint64, job *record.Message) {
+	c := d.queue.batches
+	c.set.Revive(seq, job.Seq, c.linksOf(job), c.now())
+}
+
+// noteDeath notes that a job of the consumer has died in the planned state. The caller calls startMovingDead once that is
+// applied.
+func (j *jobConsumer) noteDeath(seq uint64) {
+	j.queue.withDead[j] = struct{}{}
+	j.queue.stats.countJob(seq, stats.Dead, 0)
+	j.queue.outputs.store.NoteDeath(seq, j.queue.now())
+	j.queue.control.Changed(seq)
+}
+
+// noteAdoptedDead is called after the consumer has taken over jobs, some of which may be dead already.
+func (j *jobConsumer) noteAdoptedDead() {
+	if _, known := j.queue.withDead[j]; !known && j.scheduler.Info().Dead > 0 {
+		j.queue.withDead[j] = struct{}{}
+		j.queue.group.Post(j.queue.startMovingDead)
+	}
+}
+
+// startMovingDead starts to move the dead jobs to the dead-letter stream.
+func (q *Queue) startMovingDead() {
+	if !q.stream.Gone && len(q.withDead) > 0 {
+		q.deadLetters.Wake()
+	}
+}
+
+// DeadLetters returns the dead-letter handling of the queue, which also serves redrives.
+func (q *Queue) DeadLetters() *deadletter.Queue { return q.deadLetters }

@@ -1,0 +1,127 @@
+package deadletter
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/batches"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// hdrOnce marks a job whose work is finished if another job with its ID is done. For example, a webhook's job dies, and its
+// sender repeats the event. Once the second job is done, a redrive must not run the first.
+const hdrOnce = "X-Holdfast-Once"
+
+// skipCause is why a redrive leaves a letter in the dead-letter stream. See jsapi.RedriveSkips.
+type skipCause uint8
+
+const (
+	skipNone skipCause = iota
+	skipNotAccepted
+	skipDuplicate
+	skipForgotten
+	skipCancelled
+	skipHandled
+	skipFailureTask
+	skipChildren
+	skipCauses // the number of causes
+)
+
+// skipCounts counts letters by cause.
+type skipCounts [skipCauses]uint64
+
+// toResponse returns the counts for a reply.
+func (c *skipCounts) toResponse() jsapi.RedriveSkips {
+	return jsapi.RedriveSkips{
+		NotAccepted: c[skipNotAccepted], Duplicate: c[skipDuplicate],
+		BatchForgotten: c[skipForgotten], BatchCancelled: c[skipCancelled],
+		Handled: c[skipHandled], FailureTask: c[skipFailureTask], Children: c[skipChildren],
+	}
+}
+
+// explain returns the cause of a result of jobOf as a clause.
+func (c skipCause) explain() string {
+	return [skipCauses]string{
+		skipNotAccepted: "the queue no longer accepts its subject, size or headers",
+		skipDuplicate:   "another job has its ID or unique name",
+		skipForgotten:   "its batch was forgotten",
+		skipCancelled:   "its batch was cancelled",
+		skipHandled:     "its parent has handled the failure",
+		skipFailureTask: "its failure task may have undone its steps",
+	}[c]
+}
+
+// jobOf returns the job that a letter becomes if the queue has space, or why the letter is skipped. oldSeq is the sequence
+// that its job had.
+func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*record.Message, skipCause) {
+	job := &record.Message{Subject: letter.Subject, Header: jobHeader(letter.Header), Payload: letter.Payload}
+	switch {
+	case how.force:
+	case headerText(job.Header, hdrOnce) == "true" && q.jobs.IsIDDone(job):
+		return nil, skipDuplicate
+	case !how.reopens && q.jobs.Handled(oldSeq, job):
+		return nil, skipHandled
+	case hasFailureJob(letter) && !how.restart:
+		return nil, skipFailureTask
+	}
+	revival := q.jobs.CanRedrive(oldSeq, job)
+	if revival == batches.Forgotten && headerText(letter.Header, jsapi.HdrDeadReason) != jsapi.JobReasonDependency {
+		job.Header = withoutWait(job.Header) // it has run, so its wait was over
+		revival = q.jobs.CanRedrive(oldSeq, job)
+	}
+	switch revival {
+	case batches.Forgotten:
+		return nil, skipForgotten
+	case batches.Cancelled:
+		return nil, skipCancelled
+	default:
+		return job, q.checkBesideReplacement(letter, job, how)
+	}
+}
+
+// checkBesideReplacement is checkAccepted. But a debounced workflow that must finish continues beside a later job that has
+// its unique name, so it removes that name from the job.
+func (q *Queue) checkBesideReplacement(letter, job *record.Message, how options) skipCause {
+	cause := checkAccepted(q.stream, job)
+	resumesDebounced := cause == skipDuplicate && !how.restart && hasJournal(letter) && jobs.Replaces(job.Header)
+	if !resumesDebounced || !q.Journals().FinishesIfReplaced(letter.Seq) {
+		return cause
+	}
+	job.Header = withoutHeaders(job.Header, jsapi.HdrJobUnique, jsapi.HdrJobReplace, jsapi.HdrJobMaxDelay)
+	return checkAccepted(q.stream, job)
+}
+
+// checkAccepted returns why the queue would never store a job or sees it as a duplicate, or skipNone.
+func checkAccepted(queue *leader.Stream, job *record.Message) skipCause {
+	cfg := queue.Config()
+	if !storesSubject(cfg, job.Subject) || exceedsLimit(uint64(len(job.Header)+len(job.Payload)), int64(cfg.MaxMsgSize)) ||
+		exceedsLimit(plan.StoredSize(job.Subject, job.Header, job.Payload), cfg.MaxBytes) {
+		return skipNotAccepted
+	}
+	switch duplicateOf, err := queue.Target.CheckJob(queue.Plan(), job.Subject, job.Header, job.Payload); {
+	case err != nil:
+		return skipNotAccepted
+	case duplicateOf != 0 || queue.Target.HoldsID(queue.Plan(), job.Subject, job.Header):
+		return skipDuplicate
+	}
+	return skipNone
+}
+
+// storesSubject reports whether a subject matches the stream's subjects, or could be a result of its subject transform.
+func storesSubject(cfg *jsapi.StreamConfig, subject string) bool {
+	if slices.ContainsFunc(cfg.Subjects, func(filter string) bool { return jsapi.SubjectMatches(filter, subject) }) {
+		return true
+	}
+	t := cfg.SubjectTransform
+	if t == nil || t.Destination == "" {
+		return false
+	}
+	if i := strings.IndexAny(t.Destination, "{$>"); i >= 0 {
+		return strings.HasPrefix(subject, t.Destination[:i])
+	}
+	return subject == t.Destination
+}

@@ -1,0 +1,216 @@
+package jobqueue
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// A job ends in these steps, all in one envelope:
+//
+//  1. endJob removes its message. If the stream removes the message itself, it calls Removed instead.
+//  2. Both call planEffectsOfRemoval, which frees the job's names, and then takes the next steps in order.
+//  3. prepareFailureAndCascade builds the failure job and cancels the descendants, while the job still has its saved state.
+//  4. reportFinalInfo passes the final info to the batches, the history and the waiting requests.
+//  5. planEffectsOfRemoval deletes the saved state unless the job is kept, removes the job from its scheduler, and
+//     stores the failure job.
+//
+// A job that dies stays in the queue at first, so processDeath only takes step 3 and stores the failure job. The other steps
+// follow when its dead letter is stored.
+
+// An endCause describes why a job leaves its queue.
+type endCause struct {
+	state     jsapi.JobState
+	reason    string
+	attempt   jobs.Attempt // the attempt whose reply has ended the job; if empty, reportFinalInfo asks the job's consumer
+	result    []byte
+	truncated bool   // the worker has truncated the result
+	letterSeq uint64 // the sequence of the dead letter
+
+	runTime       time.Duration // the length of the attempt that has finished the job, or 0
+	countedAsDead bool          // the statistics have counted the job as dead
+	retried       bool          // the statistics have counted a failed attempt, and another job is the retry
+
+	expired         bool   // by its TTL or by max_age
+	removed         bool   // by a limit, a purge or a delete request
+	cascaded        bool   // it is cancelled with its descendants, because an ancestor has ended
+	keptFor         uint64 // that ancestor, if it is dead and the job is kept for its redrive; see keptJobs
+	diesInQueue     bool   // it has just died, and stays in the queue until it is moved to the dead letters
+	handlerReturned bool   // only for a dead job: it has died although its handler had returned a result
+	restarted       bool   // its arguments are not the payload of its message; Queue.planEffectsOfRemoval sets it
+	failureSeq      uint64 // its failure job, or 0; Queue.planEffectsOfRemoval sets it
+}
+
+// doneByWorker reports whether the ack of a running attempt has finished the job. Such a job cannot have a failure job.
+func (c *endCause) doneByWorker() bool { return c.state == jsapi.JobDone && c.attempt.HasLease() }
+
+// leavesForLetter reports whether the job has died earlier, and now moves to the dead-letter stream.
+func (c *endCause) leavesForLetter() bool { return c.letterSeq != 0 }
+
+// needsFailureJob reports whether the cause starts the job's failure task. A job that leaves for its dead letter has started
+// that already, when it died.
+func (c *endCause) needsFailureJob() bool {
+	return c.state != jsapi.JobDone && c.reason != jsapi.JobReasonReplaced && !c.removed && !c.leavesForLetter()
+}
+
+// endJob removes a job from the stream, and plans all that follows from that.
+func (q *Queue) endJob(seq uint64, why endCause) {
+	if m := q.planned.RemoveJob(seq); m != nil {
+		q.planEffectsOfRemoval(m, &why)
+	}
+}
+
+// Removed implements plan.Indexer. A job that the stream removes, as for a limit or a delete request, is cancelled.
+func (q *Queue) Removed(m *record.Message) {
+	q.planEffectsOfRemoval(m, &endCause{state: jsapi.JobCancelled, removed: true})
+}
+
+// expireJob implements leader.Stream.ExpireJob. The children of a workflow end with it. It returns the size of the failure
+// job that it has stored, if any.
+func (q *Queue) expireJob(seq uint64) (stored uint64) {
+	before := q.failures.storedBytes
+	if q.journals.Entries(seq) > 0 {
+		controlIndex{q}.CancelChildren(seq)
+	}
+	q.endJob(seq, endCause{state: jsapi.JobCancelled, expired: true})
+	return q.failures.storedBytes - before
+}
+
+// processDeath stores the failure job of a job that has just died. The dead job stays in the queue until it is moved to the
+// dead letters. For handlerReturned, see endCause.
+func (q *Queue) processDeath(seq uint64, handlerReturned bool) {
+	if m := q.plannedMessage(seq); m != nil {
+		why := endCause{state: jsapi.JobDead, diesInQueue: true, handlerReturned: handlerReturned}
+		q.failures.storeFailureJob(q.prepareFailureAndCascade(m, &why))
+	}
+}
+
+// prepareFailureAndCascade is called for a job that will not run again. It cancels the job's descendants if its option asks
+// for that. It returns the job's failure job, or nil, which the caller passes to storeFailureJob.
+func (q *Queue) prepareFailureAndCascade(m *record.Message, why *endCause) (failureJob *record.Message) {
+	if why.needsFailureJob() {
+		failureJob = q.failures.prepareFailureJob(m, why)
+	}
+	cascades := !why.leavesForLetter() && q.journals.CancelsChildren(m.Seq)
+	if why.cascaded { // the ancestor's cascade cancels them, but a failure job needs a cascade of its own to wait for
+		cascades = failureJob != nil
+	}
+	switch {
+	case !cascades:
+		return failureJob
+	case why.diesInQueue:
+		q.kept.addRoot(m.Seq)
+	default:
+		q.batches.set.Cascade(m.Seq, why.keptFor)
+	}
+	q.batches.scheduleNextStep()
+	return failureJob
+}
+
+// planEffectsOfRemoval plans everything that follows from the removal of a job or a schedule. Only a full purge bypasses it.
+func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
+	q.steps.TrimConsumerSeqFloor(q.planned.State().FirstSeq)
+	job, ok := q.rules.Read(m)
+	if !ok { // the message is a schedule
+		q.scheduleRows().Remove(m.Seq)
+		q.control.Changed(m.Seq)
+		return
+	}
+	stored := m
+	m = q.journals.WithArguments(stored)
+	why.restarted = m != stored
+	q.stats.countEnd(m.Subject, why)
+	q.freeNames(&job)
+	q.tenants.Removed(&job)
+	if job.Aliased {
+		q.passOnAlias(&job, why)
+	}
+	j := q.consumerWithJob(m.Subject, &job)
+	if why.keptFor != 0 {
+		q.kept.keep(m, &job, j, why.keptFor)
+	} else {
+		q.kept.endRoot(m.Seq, why.letterSeq)
+	}
+	failureJob := q.prepareFailureAndCascade(m, why)
+	if why.doneByWorker() {
+		q.group.Acks.JobFinished()
+	} else { // even a done job may have a failure job, if JOB.FINISH ends it after its death
+		why.failureSeq = q.failures.links.FailureSeq(m.Seq)
+	}
+	if q.history.On() || q.control.Watches(m.Seq) {
+		q.reportFinalInfo(m, &job, j, why)
+	}
+	q.outputs.end(m.Seq, why.letterSeq)
+	if why.keptFor != 0 {
+		q.journals.Keep(m.Seq)
+	} else {
+		q.steps.End(m.Seq)
+		q.failures.cleanUpJob(m, why)
+	}
+	if why.state == jsapi.JobDone { // otherwise a dead letter or a failure job may keep the state
+		q.quota.Release(m.Seq)
+	}
+	if j != nil {
+		j.scheduler.Remove(&job, q.now())
+		j.recordAndRequestDispatch()
+	}
+	q.failures.storeFailureJob(failureJob)
+}
+
+// releaseUnblocked lets the jobs run that have waited for a lease or a cascade which has just ended.
+func (q *Queue) releaseUnblocked() {
+	q.kept.releaseStopped()
+	q.failures.unblockFailureJobs()
+}
+
+// reportFinalInfo passes the final info of a job to its batches, its history and the requests that wait for it. Its consumer
+// j, which may be nil, still knows the job.
+func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer, why *endCause) {
+	info := jsapi.JobInfo{
+		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letterSeq,
+		FailureSeq: why.failureSeq, HasOutput: q.outputs.store.Has(m.Seq),
+	}
+	if r := q.failures.links.RecordOf(m); r != nil {
+		info.FailureOf = r.Seq
+	}
+	q.batches.countEnd(m, job, j, &info)
+	q.steps.Summarize(m.Seq, &info)
+	q.journals.Summarize(m.Seq, &info, q.group.openEnvelope())
+	if why.state == jsapi.JobDone {
+		q.stats.countUnread(info.Unread)
+	}
+	if j != nil {
+		attempt := why.attempt
+		if attempt.Number == 0 {
+			attempt = j.scheduler.Attempt(m.Seq)
+		}
+		info.Consumer = j.handle.Config().Name
+		info.Attempts = attempt.Number
+		info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit)
+		if attempt.HasLease() {
+			info.Started = jobs.Timestamp(attempt.Start)
+			info.Worker = j.WorkerName(attempt.Worker)
+		}
+	}
+	if q.history.On() {
+		q.history.End(&info, m, job.ID, q.receiptsOf(m.Seq), q.linkSource(why))
+	} else {
+		q.history.Describe(&info, m)
+	}
+	if q.control.Watches(m.Seq) {
+		final := info
+		final.Ended = cmp.Or(info.Ended, jobs.Timestamp(q.now()))
+		q.control.Ended(&final)
+	}
+}
+
+// linkSource returns the stream whose message a job's record may link to, or 0.
+func (q *Queue) linkSource(why *endCause) record.StreamID {
+	if why.doneByWorker() && !why.restarted {
+		return q.planned.ID
+	}
+	return 0
+}

@@ -1,0 +1,188 @@
+package history
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// The first byte of the key of a queue's row. Package jobs uses the lower values. A job's errors and progress are its
+// notes.
+const (
+	kindErrors = iota + 32
+	kindProgress
+	// kindHighest is a sequence above which no job has notes. Most jobs have none, and this saves their lookups.
+	kindHighest
+)
+
+func noteKey(kind byte, seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 9), kind), seq)
+}
+
+// Reload must be called after the planned state has been rebuilt.
+func (q *Queue) Reload() { q.highestNoted = getNumber(q.rows, []byte{kindHighest}) }
+
+func (q *Queue) mayHaveNotes(seq uint64) bool { return q.On() && seq <= q.highestNoted }
+
+func (q *Queue) putNote(kind byte, seq uint64, value []byte) {
+	q.rows.Put(noteKey(kind, seq), value)
+	if seq > q.highestNoted {
+		q.highestNoted = seq
+		putNumber(q.rows, []byte{kindHighest}, seq)
+	}
+}
+
+// deleteNotes removes the notes that Describe has found for a job that has ended.
+func (q *Queue) deleteNotes(info *jsapi.JobInfo) {
+	if len(info.Errors) > 0 {
+		q.rows.Delete(noteKey(kindErrors, info.Seq))
+	}
+	if info.Progress != "" {
+		q.rows.Delete(noteKey(kindProgress, info.Seq))
+	}
+	if q.highestNoted != 0 && q.highestNoted < q.stream.Plan().State().FirstSeq {
+		q.highestNoted = 0
+		q.rows.Delete([]byte{kindHighest})
+	}
+}
+
+// Purge forgets the errors and progress of all jobs.
+func (q *Queue) Purge() {
+	if q.On() {
+		q.highestNoted = 0
+		q.rows.DeleteRange([]byte{kindErrors}, []byte{kindHighest + 1})
+	}
+}
+
+func (q *Queue) readProgress(seq uint64) []byte {
+	value, _ := q.rows.Get(noteKey(kindProgress, seq))
+	return value
+}
+
+// SetProgress replaces the progress of a stored job. An empty one removes it.
+func (q *Queue) SetProgress(seq uint64, progress []byte) {
+	switch {
+	case bytes.Equal(progress, q.readProgress(seq)):
+	case len(progress) == 0:
+		q.rows.Delete(noteKey(kindProgress, seq))
+	default:
+		q.putNote(kindProgress, seq, progress)
+	}
+}
+
+// WithProgress returns a job as it is delivered: m itself, or a copy with its progress in a header.
+func (q *Queue) WithProgress(m *record.Message) *record.Message {
+	if !q.mayHaveNotes(m.Seq) {
+		return m
+	}
+	progress := q.readProgress(m.Seq)
+	if len(progress) == 0 {
+		return m
+	}
+	return jobs.WithHeader(m, jsapi.HdrJobProgress, string(progress))
+}
+
+// fullErrorBytes is how many bytes of its latest errors a job keeps in full. Earlier errors are truncated to
+// jsapi.MaxJobErrorText.
+const fullErrorBytes = 32 << 10
+
+// AddError notes a failed attempt of a stored job. Only the last jsapi.MaxJobErrors are kept.
+func (q *Queue) AddError(seq uint64, reason, text string) {
+	q.AddReplyError(seq, reason, &Reply{Error: text})
+}
+
+// AddReplyError is AddError for the error of a worker's reply, which may have fields.
+func (q *Queue) AddReplyError(seq uint64, reason string, r *Reply) {
+	var all []jsapi.JobError
+	if q.mayHaveNotes(seq) {
+		all = q.readErrors(seq)
+	}
+	now := time.Unix(0, q.stream.Group.Clock.Now())
+	q.putErrors(seq, append(all, jsapi.JobError{Time: now, Reason: reason, Text: r.Error, Fields: r.Fields}))
+}
+
+// InheritErrors puts the errors of the job earlier before those of the stored job seq.
+func (q *Queue) InheritErrors(seq, earlier uint64) {
+	if inherited := q.readErrors(earlier); len(inherited) > 0 {
+		q.putErrors(seq, append(inherited, q.readErrors(seq)...))
+	}
+}
+
+func (q *Queue) putErrors(seq uint64, all []jsapi.JobError) {
+	size := 0
+	for i, e := range slices.Backward(all) {
+		size += len(e.Text)
+		if size > fullErrorBytes {
+			all[i].Text = jobs.CutText(e.Text, jsapi.MaxJobErrorText)
+		}
+	}
+	var value []byte
+	for _, e := range all[max(len(all)-jsapi.MaxJobErrors, 0):] {
+		value = binary.AppendUvarint(value, uint64(e.Time.UnixNano()))
+		value = appendText(appendText(value, e.Reason), e.Text)
+	}
+	if fields := all[len(all)-1].Fields; fields != "" {
+		value = append(append(value, 0), fields...) // no error has the time 0
+	}
+	q.putNote(kindErrors, seq, value)
+}
+
+// LastError returns the latest error of a stored job. The reason is empty if it has none.
+func (q *Queue) LastError(seq uint64) jsapi.JobError {
+	if all := q.readErrors(seq); len(all) > 0 {
+		return all[len(all)-1]
+	}
+	return jsapi.JobError{}
+}
+
+// readErrors returns the errors of a job, oldest first. It ignores the rest of a row that it cannot decode.
+func (q *Queue) readErrors(seq uint64) (all []jsapi.JobError) {
+	value, _ := q.rows.Get(noteKey(kindErrors, seq))
+	for {
+		at, n := binary.Uvarint(value)
+		if n <= 0 {
+			return all
+		}
+		if at == 0 && len(all) > 0 {
+			all[len(all)-1].Fields = jsapi.ErrorFields(value[n:])
+			return all
+		}
+		e := jsapi.JobError{Time: time.Unix(0, int64(at)).UTC()}
+		e.Reason, value = cutText(value[n:])
+		e.Text, value = cutText(value)
+		all = append(all, e)
+	}
+}
+
+func appendText(b []byte, text string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
+}
+
+func cutText(b []byte) (text string, rest []byte) {
+	size, n := binary.Uvarint(b)
+	if n <= 0 || size > uint64(len(b)-n) {
+		return "", nil
+	}
+	return string(b[n:][:size]), b[n:][size:]
+}
+
+// Abridge drops the checkpoint, the signals, the messages and the journal's lines of an info. It cuts its errors to
+// jsapi.MaxJobErrorText, and drops fields above that size.
+func Abridge(info *jsapi.JobInfo) {
+	info.Checkpoint, info.CheckpointTruncated = nil, false
+	info.Signals, info.UnreadMessages = nil, nil
+	if j := info.Journal; j != nil && j.Lines != "" {
+		j.Lines, j.Omitted = "", j.Entries
+	}
+	for i := range info.Errors {
+		info.Errors[i].Text = jobs.CutText(info.Errors[i].Text, jsapi.MaxJobErrorText)
+		if len(info.Errors[i].Fields) > jsapi.MaxJobErrorText {
+			info.Errors[i].Fields = ""
+		}
+	}
+}

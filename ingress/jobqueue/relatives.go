@@ -1,0 +1,80 @@
+package jobqueue
+
+import (
+	"cmp"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/batches"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// The methods through which a redrive finds the relatives of a job. deadletter.Jobs documents them.
+
+func (d deadJobs) Batches() *batches.Set { return d.queue.batches.set }
+
+func (d deadJobs) Links(job *record.Message) jobs.Links { return d.queue.batches.linksOf(job) }
+
+func (d deadJobs) BatchName(job *record.Message, text string) jobs.Name {
+	owner := jobs.Job{Tenant: d.queue.rules.Tenant(job.Subject, job.Header)}
+	return owner.Batches([]string{text})[0].Name
+}
+
+func (d deadJobs) LatestWait(seq uint64) (names []jobs.Name) {
+	if !d.queue.batches.set.HasBatches() {
+		return nil
+	}
+	if m := d.queue.plannedMessage(seq); m != nil {
+		info := jsapi.JobInfo{Seq: seq}
+		d.queue.batches.set.Describe(&info)
+		for _, text := range info.Steps {
+			names = append(names, d.BatchName(m, text))
+		}
+	} else if info := d.queue.history.RecordIf(seq, ""); info != nil {
+		for _, text := range info.Steps {
+			names = append(names, jobs.BatchName(info.Tenant, text))
+		}
+	}
+	return names
+}
+
+func (d deadJobs) State(seq uint64) jsapi.JobState { return d.queue.storedState(seq) }
+
+func (d deadJobs) DeadAncestor(parent uint64) (seq, letter uint64) {
+	const maxDepth = 64
+	q := d.queue
+	for range maxDepth {
+		latest := cmp.Or(q.steps.Latest(parent), q.history.Latest(parent), parent)
+		info := q.history.RecordIf(latest, jsapi.JobDead)
+		if info == nil || !q.deadLetters.Has(info.DeadSeq) {
+			break
+		}
+		seq, letter, parent = info.Seq, info.DeadSeq, info.Parent
+	}
+	return seq, letter
+}
+
+// DescribeRelatives implements control.Index.
+func (x controlIndex) DescribeRelatives(info *jsapi.JobInfo, m *record.Message) {
+	q, set := x.queue, x.queue.batches.set
+	if set.HasUnlinked() {
+		info.UnfinishedChildren = set.UnfinishedChildren(info.Seq)
+	}
+	if n := len(info.RedrivenFrom); n > 0 {
+		info.RedrivenWith = set.RedrivenWith(info.RedrivenFrom[n-1], jobs.RecordLinks(info))
+	}
+	info.KeptFor = q.kept.topRoot(info.Seq)
+	if m != nil {
+		info.CancelsChildren = q.journals.CancelsChildren(m.Seq)
+		info.FailureTask = q.failures.failureTaskOf(m)
+	}
+}
+
+// CancelKept implements control.Index.
+func (x controlIndex) CancelKept(seq uint64) {
+	q := x.queue
+	if q.kept.has(seq) && q.journals.CancelsChildren(seq) {
+		x.CancelChildren(seq)
+	}
+	q.kept.drop(seq)
+}

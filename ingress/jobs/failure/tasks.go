@@ -1,0 +1,148 @@
+package failure
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// hdrWanted is set by a publisher to request a failure job, even if no worker has declared a failure task yet.
+	hdrWanted = "X-Holdfast-Failure-Task"
+	// hdrOf marks a stored failure job, so that other jobs need no lookup. A publisher could set it too, so only a
+	// Record proves that a job is a failure job.
+	hdrOf = "X-Holdfast-Failure-Of"
+	// maxDeclared bounds the JSON of a queue's declarations, because each reply to a JOB.DECLARE contains all of them.
+	maxDeclared = 256 << 10
+)
+
+// Tasks holds the failure tasks that the workers of a queue have declared.
+type Tasks struct {
+	blob     steps.Blob
+	config   func() *jsapi.StreamConfig
+	declared declare.FailureTasks
+}
+
+// LoadTasks returns the Tasks in a queue's rows. config returns the queue's planned configuration.
+func LoadTasks(rows jobs.Rows, config func() *jsapi.StreamConfig) *Tasks {
+	t := &Tasks{blob: steps.Blob{Rows: rows, Key: []byte{kindTasks}}, config: config}
+	t.Reload()
+	return t
+}
+
+// Reload reads the declarations from the rows again.
+func (t *Tasks) Reload() {
+	t.declared = declare.FailureTasks{}
+	_ = json.Unmarshal(t.blob.Get(), &t.declared) // it is empty if there are none
+}
+
+// Declare applies all changes or none. It returns the declarations, which later calls do not modify.
+func (t *Tasks) Declare(changes declare.FailureTasks) (declare.FailureTasks, error) {
+	if len(changes) == 0 {
+		return t.declared, nil
+	}
+	next := maps.Clone(t.declared)
+	for task, onFailure := range changes {
+		if onFailure == nil {
+			delete(next, task)
+			continue
+		}
+		if err := t.checkDeclaration(task, onFailure); err != nil {
+			return nil, fmt.Errorf("invalid failure task for %.64q: %w", task, err)
+		}
+		next[task] = onFailure
+	}
+	var value []byte
+	if len(next) > 0 {
+		value, _ = json.Marshal(next) // strings always encode
+	}
+	if len(value) > maxDeclared {
+		return nil, fmt.Errorf("the failure tasks of a queue may take %d bytes: remove unused ones with null", maxDeclared)
+	}
+	t.blob.Put(value)
+	t.declared = next
+	return next, nil
+}
+
+func (t *Tasks) checkDeclaration(task string, onFailure *declare.FailureTask) error {
+	cfg := t.config()
+	if cfg.History() == "" {
+		return fmt.Errorf("it needs a queue with history: set the queue's metadata %s", jsapi.MetaHistory)
+	}
+	for _, name := range []string{task, onFailure.Task} {
+		if err := declare.CheckTask(name); err != nil {
+			return errors.New(err.Description)
+		}
+		if _, err := declare.FilterOf(cfg, name); err != nil {
+			return errors.New(err.Description)
+		}
+	}
+	accepted := []string{jsapi.HdrJobMaxAttempts, jsapi.HdrJobBackoff, jsapi.HdrJobTimeout, jsapi.HdrJobPriority}
+	for name, value := range onFailure.Headers {
+		if !slices.Contains(accepted, name) || strings.ContainsFunc(value, unicode.IsControl) {
+			return fmt.Errorf("header %.64q is not accepted: use %s, each on one line", name, strings.Join(accepted, ", "))
+		}
+	}
+	rules := jobs.Rules{History: true, MaxPriority: cfg.JobQueue().MaxPriority}
+	if _, err := rules.Check("", jsapi.EndHeader(beginHeader(onFailure.Headers)), 0); err != nil {
+		return errors.New(err.Description)
+	}
+	return nil
+}
+
+func beginHeader(headers map[string]string) []byte {
+	block := jsapi.BeginHeader(nil, nil)
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		block = jsapi.AppendHeader(block, name, headers[name])
+	}
+	return block
+}
+
+// Compose returns the task of the failed job m, and a message with the subject and headers of its failure job. The
+// message is nil if m gets no failure job.
+func (t *Tasks) Compose(m *record.Message) (task string, job *record.Message) {
+	wanted := string(jobs.HeaderValue(m.Header, hdrWanted)) == "true"
+	if len(t.declared) == 0 && !wanted {
+		return "", nil
+	}
+	task, tenant, isTask := declare.SplitSubject(t.config(), m.Subject)
+	onFailure := t.declared[task]
+	noFailureJob := onFailure == nil && !wanted
+	if !isTask || noFailureJob {
+		return "", nil
+	}
+	if onFailure == nil { // the task's worker knows which handler to run
+		onFailure = &declare.FailureTask{Task: task}
+	}
+	subject := declare.JoinSubject(t.config(), onFailure.Task, tenant)
+	return task, &record.Message{Subject: subject, Header: headerOf(m, onFailure.Headers)}
+}
+
+// headerOf returns the header block of the failure job of m. Besides the declared headers, it has m's tenant, priority,
+// time of firing and application headers, such as the trace context.
+func headerOf(m *record.Message, declared map[string]string) []byte {
+	block := jsapi.AppendHeader(beginHeader(declared), hdrOf, strconv.FormatUint(m.Seq, 10))
+	_, lines, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(m)), []byte("\n"))
+	for line := range bytes.Lines(lines) {
+		has := func(prefix string) bool { return bytes.EqualFold(line[:min(len(line), len(prefix))], []byte(prefix)) }
+		inheritsPriority := has(jsapi.HdrJobPriority+":") && declared[jsapi.HdrJobPriority] == ""
+		inherited := has(jsapi.HdrJobTenant+":") || has(jsapi.HdrJobScheduledAt+":") || inheritsPriority
+		isUserHeader := !has("Holdfast-") && !has("X-Holdfast-") && !has("Nats-")
+		if inherited || isUserHeader {
+			block = append(block, line...)
+		}
+	}
+	return jsapi.EndHeader(block)
+}

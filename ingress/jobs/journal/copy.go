@@ -1,0 +1,38 @@
+package journal
+
+import (
+	"bytes"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
+)
+
+// CopyTo copies the journal and the mailbox of the job seq to the Store of another stream, for the job next, which must have
+// no state there. It returns their size.
+func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
+	from := s.readHead(seq)
+	if from.journalID == 0 && from.mailboxID == 0 {
+		return 0
+	}
+	h := head{
+		flags: from.flags & (flagSplit | flagCancelsChildren | flagFinishes), version: from.version,
+		entries: from.entries, bytes: from.bytes, mailBytes: from.mailBytes,
+	}
+	h.journalID = s.copyRows(to, kindLine, from.journalID)
+	h.mailboxID = s.copyRows(to, mailbox.Kind, from.mailboxID)
+	to.putHead(next, &h)
+	return h.stateBytes()
+}
+
+// copyRows copies the journal or the mailbox with an ID, and returns the ID of the copy. Both are 0 if there is none.
+func (s *Store) copyRows(to *Store, kind byte, number uint64) (copied uint64) {
+	if number == 0 {
+		return 0
+	}
+	to.assignID(&copied)
+	prefix := rowKey(kind, copied)
+	end := rowKey(kind, number+1)
+	for at := rowKey(kind, number); bytes.Compare(at, end) < 0; {
+		at = s.rows.Scan(at, end, scanRows, func(k, value []byte) { to.rows.Put(append(prefix, k[len(prefix):]...), value) })
+	}
+	return copied
+}

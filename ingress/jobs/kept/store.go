@@ -1,0 +1,212 @@
+package kept
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// The first byte of a key.
+const (
+	kindMessage = 1 // by job and chunk; package saved charges this kind to the quotas
+
+	kindRoot   = iota + 183 // by root: its dead letter
+	kindMember              // by root and job
+	kindJob                 // by job; see Job
+	kindEnd
+)
+
+// chunkSize is the part of a message that one steps.Blob takes.
+const chunkSize = 2 << 20
+
+// The values that stand in place of a root's dead letter.
+const (
+	// Unmoved means that the dead root is still in the queue, or is kept for another root.
+	Unmoved = 0
+	// NoLetter means that the root has left the queue in another way.
+	NoLetter = math.MaxUint64
+)
+
+// Job describes a kept job.
+type Job struct {
+	Root uint64
+	// Due is when the delay ends with which the job was published, or 0.
+	Due int64
+	// Stopping is set until the lease of the job's last run ends, and Notified once that run has learned of the cancel.
+	Stopping, Notified bool
+	// Resumed is set if a redrive has made a new job of a job that is Stopping. The new job got that many Entries of its
+	// journal. The job has no root or message any more.
+	Resumed bool
+	Entries int
+}
+
+// Store holds the kept jobs of one queue.
+type Store struct {
+	rows  jobs.Rows
+	empty bool
+}
+
+// Load returns the Store of a queue's rows.
+func Load(rows jobs.Rows) *Store {
+	s := &Store{rows: rows}
+	s.Reload()
+	return s
+}
+
+// Reload discards what the Store has in memory.
+func (s *Store) Reload() {
+	_, _, found := s.rows.Seek([]byte{kindRoot}, []byte{kindEnd})
+	s.empty = !found
+}
+
+// Empty reports whether there is no root and no job. It reads no rows.
+func (s *Store) Empty() bool { return s.empty }
+
+func rowKey(kind byte, numbers ...uint64) []byte {
+	key := []byte{kind}
+	for _, n := range numbers {
+		key = binary.BigEndian.AppendUint64(key, n)
+	}
+	return key
+}
+
+// nextNumber takes a number from the start of a value. It returns 0 at the end.
+func nextNumber(value *[]byte) uint64 {
+	n, size := binary.Uvarint(*value)
+	*value = (*value)[max(size, 0):]
+	return n
+}
+
+// PutRoot adds a root, or changes its dead letter.
+func (s *Store) PutRoot(root, letter uint64) {
+	s.empty = false
+	s.rows.Put(rowKey(kindRoot, root), binary.AppendUvarint(nil, letter))
+}
+
+// LetterOf returns the dead letter of a root, and NoLetter for any other job.
+func (s *Store) LetterOf(root uint64) uint64 {
+	if s.empty {
+		return NoLetter
+	}
+	value, ok := s.rows.Get(rowKey(kindRoot, root))
+	if !ok {
+		return NoLetter
+	}
+	return nextNumber(&value)
+}
+
+// HasRoot reports whether a job is a root that may still be redriven.
+func (s *Store) HasRoot(root uint64) bool { return s.LetterOf(root) != NoLetter }
+
+// NextRoot returns the first root at or above from and its dead letter, or zeros.
+func (s *Store) NextRoot(from uint64) (root, letter uint64) {
+	key, value, ok := s.rows.Seek(rowKey(kindRoot, from), []byte{kindRoot + 1})
+	if !ok {
+		return 0, 0
+	}
+	return binary.BigEndian.Uint64(key[1:]), nextNumber(&value)
+}
+
+// DeleteRoot deletes a root that has no jobs.
+func (s *Store) DeleteRoot(root uint64) {
+	s.rows.Delete(rowKey(kindRoot, root))
+	s.Reload()
+}
+
+// NextJob returns the first job of a root at or above from, or 0.
+func (s *Store) NextJob(root, from uint64) uint64 {
+	key, _, ok := s.rows.Seek(rowKey(kindMember, root, from), rowKey(kindMember, root+1))
+	if !ok {
+		return 0
+	}
+	return binary.BigEndian.Uint64(key[len(key)-8:])
+}
+
+func (s *Store) chunkOf(seq uint64, i int) steps.Blob {
+	return steps.Blob{Rows: s.rows, Key: append(rowKey(kindMessage, seq), byte(i))}
+}
+
+// Add keeps the job m. Its root must exist.
+func (s *Store) Add(m *record.Message, job Job) {
+	value := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(len(m.Subject))), uint64(len(m.Header)))
+	value = append(append(append(value, m.Subject...), m.Header...), m.Payload...)
+	for i := 0; i*chunkSize < len(value); i++ {
+		s.chunkOf(m.Seq, i).Put(value[i*chunkSize : min((i+1)*chunkSize, len(value))])
+	}
+	s.rows.Put(rowKey(kindMember, job.Root, m.Seq), nil)
+	s.Update(m.Seq, job)
+}
+
+// Update replaces the description of a job.
+func (s *Store) Update(seq uint64, job Job) {
+	var flags uint64
+	for i, set := range []bool{job.Stopping, job.Notified, job.Resumed} {
+		if set {
+			flags |= 1 << i
+		}
+	}
+	var value []byte
+	for _, n := range []uint64{job.Root, flags, uint64(job.Due), uint64(job.Entries)} {
+		value = binary.AppendUvarint(value, n)
+	}
+	s.rows.Put(rowKey(kindJob, seq), value)
+}
+
+// Get returns the description of a job, and whether it is kept. It reads no rows if the Store is Empty.
+func (s *Store) Get(seq uint64) (job Job, ok bool) {
+	if s.empty {
+		return job, false
+	}
+	value, ok := s.rows.Get(rowKey(kindJob, seq))
+	job.Root = nextNumber(&value)
+	flags := nextNumber(&value)
+	job.Stopping, job.Notified, job.Resumed = flags&1 != 0, flags&2 != 0, flags&4 != 0
+	job.Due = int64(nextNumber(&value))
+	job.Entries = int(nextNumber(&value))
+	return job, ok
+}
+
+// Message returns the message of a job, or nil.
+func (s *Store) Message(seq uint64) *record.Message {
+	if s.empty {
+		return nil
+	}
+	var value []byte
+	for i := 0; len(value) == i*chunkSize; i++ {
+		value = append(value, s.chunkOf(seq, i).Get()...)
+	}
+	subject := nextNumber(&value)
+	header := nextNumber(&value)
+	if subject == 0 || subject+header > uint64(len(value)) {
+		return nil
+	}
+	return &record.Message{
+		Seq: seq, Subject: string(value[:subject]), Header: value[subject:][:header:header], Payload: value[subject+header:],
+	}
+}
+
+// Detach deletes the message of a job, and takes the job from its root. Its description stays until Delete.
+func (s *Store) Detach(seq, root uint64) {
+	for i := 0; len(s.chunkOf(seq, i).Start()) > 0; i++ {
+		s.chunkOf(seq, i).Put(nil)
+	}
+	s.rows.Delete(rowKey(kindMember, root, seq))
+}
+
+// Delete deletes the description of a job, after Detach.
+func (s *Store) Delete(seq uint64) {
+	s.rows.Delete(rowKey(kindJob, seq))
+	s.Reload()
+}
+
+// Purge forgets all roots and jobs.
+func (s *Store) Purge() {
+	if !s.empty {
+		s.rows.DeleteRange([]byte{kindMessage}, []byte{kindMessage + 1})
+		s.rows.DeleteRange([]byte{kindRoot}, []byte{kindEnd})
+		s.empty = true
+	}
+}

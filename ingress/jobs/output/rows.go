@@ -1,0 +1,233 @@
+package output
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
+)
+
+// The first byte of a key. A purge deletes all kinds as one range.
+const (
+	kindState = iota + 192
+	kindHead
+	kindChunk
+	kindKeys
+	kindEnded
+)
+
+func rowKey(kind byte, numbers ...uint64) []byte {
+	key := append(make([]byte, 0, 1+8*len(numbers)), kind)
+	for _, n := range numbers {
+		key = binary.BigEndian.AppendUint64(key, n)
+	}
+	return key
+}
+
+// Store holds the output of the jobs of one queue.
+type Store struct {
+	rows    jobs.Rows
+	changed func(seq, previous uint64)
+
+	// The state row.
+	bytes      uint64 // the sum of the heads' sizes
+	highest    uint64 // no job above it has a head
+	firstEnded uint64 // no row of kindEnded has a lower number
+	lastEnded  uint64
+}
+
+// Load returns the Store of a queue's rows. It calls changed whenever it has changed the output of a job, with that
+// job's previous last position.
+func Load(rows jobs.Rows, changed func(seq, previous uint64)) *Store {
+	s := &Store{rows: rows, changed: changed}
+	s.Reload()
+	return s
+}
+
+func (s *Store) stateFields() []*uint64 {
+	return []*uint64{&s.bytes, &s.highest, &s.firstEnded, &s.lastEnded}
+}
+
+// Reload discards what the Store has in memory, after the plan was rebuilt.
+func (s *Store) Reload() {
+	value, _ := s.rows.Get(rowKey(kindState))
+	r := reader(value)
+	r.readNumbers(s.stateFields()...)
+}
+
+func (s *Store) saveState() {
+	if s.bytes > 0 {
+		s.rows.Put(rowKey(kindState), appendNumbers(nil, s.stateFields()...))
+		return
+	}
+	s.rows.Delete(rowKey(kindState))
+	s.Reload()
+}
+
+// The flags of a head.
+const (
+	flagPending  = 1 << iota // the job has neither died nor ended since its last reply
+	flagFinished             // the holder of the lease has finished the job
+	flagDropped              // the output has had a gap
+	flagInGap                // its last line is a gap
+)
+
+// head is the row that every job with output has.
+type head struct {
+	origin     uint64 // the sequence under which its chunks and keys are stored, which a redrive does not change
+	flags      uint64
+	ended      uint64 // the number of its row of kindEnded, or 0 while the job is in the queue
+	run        Run
+	received   uint64 // the number of that run's next line
+	last       uint64 // the position of the newest line
+	roundStart uint64 // the value of last at the workflow's latest restart
+	firstChunk uint64
+	nextChunk  uint64
+	chunkBytes uint64
+	keyBytes   uint64
+	open       []scope // in the order of their first lines
+	tail       []byte  // in the format of a chunk, or empty
+}
+
+// scope is an open step, or with an empty name the run of a plain task.
+type scope struct {
+	step string
+	from uint64 // the position of its first line
+}
+
+func (h *head) fields() []*uint64 {
+	return []*uint64{
+		&h.origin, &h.flags, &h.ended, &h.run.Consumer, &h.run.ConsumerSeq, &h.received, &h.last, &h.roundStart,
+		&h.firstChunk, &h.nextChunk, &h.chunkBytes, &h.keyBytes,
+	}
+}
+
+func (h *head) has(flag uint64) bool { return h.flags&flag != 0 }
+
+func (h *head) encode() []byte {
+	b := appendBytes(appendNumbers(make([]byte, 0, headBytes+len(h.tail)), h.fields()...), h.tail)
+	for _, open := range h.open {
+		b = appendNumbers(appendBytes(b, open.step), &open.from)
+	}
+	return b
+}
+
+// Has reports whether a job has output.
+func (s *Store) Has(seq uint64) bool { return s.headRow(seq) != nil }
+
+func (s *Store) headRow(seq uint64) []byte {
+	if seq > s.highest {
+		return nil
+	}
+	value, _ := s.rows.Get(rowKey(kindHead, seq))
+	return value
+}
+
+// readHead returns the head of a job, or nil.
+func (s *Store) readHead(seq uint64) *head {
+	r := reader(s.headRow(seq))
+	if r == nil {
+		return nil
+	}
+	h := new(head)
+	r.readNumbers(h.fields()...)
+	h.tail = slices.Clone(r.nextBytes())
+	for len(r) > 0 {
+		h.open = append(h.open, scope{step: string(r.nextBytes()), from: r.nextNumber()})
+	}
+	return h
+}
+
+// chunkOf returns a chunk. That has the position of the line before its first one, and then its lines.
+func (s *Store) chunkOf(h *head, number uint64) steps.Blob {
+	return steps.Blob{Rows: s.rows, Key: rowKey(kindChunk, h.origin, number)}
+}
+
+func (s *Store) keysOf(h *head) steps.Blob {
+	return steps.Blob{Rows: s.rows, Key: rowKey(kindKeys, h.origin)}
+}
+
+// The forms of a stored line.
+const (
+	formValue = iota
+	formLog
+	formVoid
+	formVoidAll
+	formGap
+)
+
+// appendLine encodes a line that follows the position previous.
+func appendLine(b []byte, l *Line, previous uint64) []byte {
+	b = appendBytes(binary.AppendUvarint(b, l.Position-previous), l.Step)
+	switch {
+	case l.Type == typeGap:
+		return appendBytes(append(b, formGap), l.Reason)
+	case l.All:
+		return appendNumbers(append(b, formVoidAll), &l.From)
+	case l.Type == typeVoid:
+		return appendNumbers(append(b, formVoid), &l.From)
+	case l.Topic == topicLog:
+		b = appendNumbers(appendBytes(append(b, formLog), l.Level), &l.Time, &l.Attempt)
+	default:
+		b = appendBytes(append(b, formValue), l.Topic)
+	}
+	return appendBytes(b, l.Value)
+}
+
+func (r *reader) nextLine(previous uint64) Line {
+	l := Line{Position: previous + r.nextNumber(), Step: string(r.nextBytes())}
+	switch form := r.nextNumber(); form {
+	case formGap:
+		l.Type, l.Reason = typeGap, string(r.nextBytes())
+	case formVoid, formVoidAll:
+		l.Type, l.From = typeVoid, r.nextNumber()
+		l.All = form == formVoidAll
+	case formLog:
+		l.Topic, l.Level = topicLog, string(r.nextBytes())
+		r.readNumbers(&l.Time, &l.Attempt)
+		l.Value = r.nextBytes()
+	default:
+		l.Topic = string(r.nextBytes())
+		l.Value = r.nextBytes()
+	}
+	return l
+}
+
+func appendNumbers(b []byte, numbers ...*uint64) []byte {
+	for _, n := range numbers {
+		b = binary.AppendUvarint(b, *n)
+	}
+	return b
+}
+
+func appendBytes[T ~string | ~[]byte](b []byte, field T) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
+}
+
+// reader reads the fields of a value. Past its end it reads zeros.
+type reader []byte
+
+func (r *reader) nextNumber() uint64 {
+	n, size := binary.Uvarint(*r)
+	if size <= 0 {
+		*r = nil
+		return 0
+	}
+	*r = (*r)[size:]
+	return n
+}
+
+func (r *reader) readNumbers(numbers ...*uint64) {
+	for _, n := range numbers {
+		*n = r.nextNumber()
+	}
+}
+
+func (r *reader) nextBytes() []byte {
+	size := r.nextNumber()
+	size = min(size, uint64(len(*r)))
+	field := (*r)[:size:size]
+	*r = (*r)[size:]
+	return field
+}

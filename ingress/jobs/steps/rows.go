@@ -1,0 +1,154 @@
+package steps
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+)
+
+// The first byte of a key. A purge deletes the kinds before kindState as one range.
+const (
+	kindHead = iota + 96
+	kindCheckpoint
+	kindSignals
+	kindLatest // maps an earlier sequence of a redriven job to its current one
+	kindState
+)
+
+func rowKey(kind byte, seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 10), kind), seq)
+}
+
+// partSize is the size of each part of a Blob but the last. A row holds less than 64 KiB.
+const partSize = 16 << 10
+
+// Blob is a value of up to 4 MiB in the rows whose keys are Key and one more byte. An empty value has no rows.
+type Blob struct {
+	Rows jobs.Rows
+	Key  []byte
+}
+
+func (b Blob) partKey(i int) []byte { return append(slices.Clip(b.Key), byte(i)) }
+
+// Get returns a copy of the value, which ends with the first part that is not full.
+func (b Blob) Get() (value []byte) {
+	for i := 0; len(value) == i*partSize; i++ {
+		part, _ := b.Rows.Get(b.partKey(i))
+		value = append(value, part...)
+	}
+	return value
+}
+
+// Start returns the first 16 KiB of the value, which must not be changed.
+func (b Blob) Start() []byte {
+	part, _ := b.Rows.Get(b.partKey(0))
+	return part
+}
+
+// Put replaces the value. It writes only the parts that change, and deletes those that the new value does not need.
+func (b Blob) Put(value []byte) {
+	oldHasMore := true
+	for i := 0; oldHasMore || len(value) > 0; i++ {
+		var old []byte
+		if oldHasMore {
+			old, _ = b.Rows.Get(b.partKey(i))
+		}
+		oldHasMore = len(old) == partSize
+		part := value[:min(len(value), partSize)]
+		value = value[len(part):]
+		switch {
+		case bytes.Equal(part, old):
+		case len(part) == 0:
+			b.Rows.Delete(b.partKey(i))
+		default:
+			b.Rows.Put(b.partKey(i), part)
+		}
+	}
+}
+
+// head is the row that every job with any state has.
+type head struct {
+	checkpointSize int
+	signalCount    int
+	until          int64    // when the job's latest suspension ends, or 0
+	awaited        string   // the signal that would end it earlier
+	earlierSeqs    []uint64 // the job's sequences before its redrives, oldest first
+}
+
+func (h *head) encode() []byte {
+	b := appendNumbers(nil, uint64(h.checkpointSize), uint64(h.signalCount), uint64(h.until))
+	return appendNumbers(appendBytes(b, []byte(h.awaited)), h.earlierSeqs...)
+}
+
+func decodeHead(r reader) (h head) {
+	h.checkpointSize = int(r.nextNumber())
+	h.signalCount = int(r.nextNumber())
+	h.until = int64(r.nextNumber())
+	h.awaited = string(r.nextBytes())
+	for len(r) > 0 {
+		h.earlierSeqs = append(h.earlierSeqs, r.nextNumber())
+	}
+	return h
+}
+
+// Signal is a stored signal.
+type Signal struct {
+	Name  string
+	Value []byte
+	// Time is that of its arrival, or 0 below feature level 12.
+	Time int64
+}
+
+// appendSignal encodes a signal. Its time follows its name after a space, which a name cannot contain.
+func appendSignal(b []byte, signal Signal) []byte {
+	name := []byte(signal.Name)
+	if signal.Time != 0 {
+		name = strconv.AppendInt(append(name, ' '), signal.Time, 10)
+	}
+	return appendBytes(appendBytes(b, name), signal.Value)
+}
+
+func decodeSignals(r reader) (all []Signal) {
+	for len(r) > 0 {
+		name, arrival, _ := strings.Cut(string(r.nextBytes()), " ")
+		at, _ := strconv.ParseInt(arrival, 10, 64)
+		all = append(all, Signal{Name: name, Value: r.nextBytes(), Time: at})
+	}
+	return all
+}
+
+func appendNumbers(b []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		b = binary.AppendUvarint(b, n)
+	}
+	return b
+}
+
+func appendBytes(b, field []byte) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
+}
+
+// reader reads the fields of a value. Past its end it reads zeros.
+type reader []byte
+
+func (r *reader) nextNumber() uint64 {
+	n, size := binary.Uvarint(*r)
+	if size <= 0 {
+		*r = nil
+		return 0
+	}
+	*r = (*r)[size:]
+	return n
+}
+
+func (r *reader) nextBytes() []byte {
+	size := r.nextNumber()
+	size = min(size, uint64(len(*r)))
+	field := (*r)[:size:size]
+	*r = (*r)[size:]
+	return field
+}

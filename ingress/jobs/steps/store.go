@@ -1,0 +1,283 @@
+package steps
+
+import (
+	"encoding/base64"
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// Store holds the state of the jobs of one queue.
+type Store struct {
+	rows jobs.Rows
+
+	// The state row.
+	count            uint64 // of the jobs that have a head
+	highest          uint64 // no job above it has one
+	consumerSeqFloor uint64 // see ConsumerSeqFloor
+	floorNeededUpTo  uint64 // the highest job that a deleted consumer has delivered
+}
+
+// Load returns the Store of a queue's rows.
+func Load(rows jobs.Rows) *Store {
+	s := &Store{rows: rows}
+	s.Reload()
+	return s
+}
+
+// Reload discards what the Store has in memory.
+func (s *Store) Reload() {
+	value, _ := s.rows.Get([]byte{kindState})
+	r := reader(value)
+	s.count = r.nextNumber()
+	s.highest = r.nextNumber()
+	s.consumerSeqFloor = r.nextNumber()
+	s.floorNeededUpTo = r.nextNumber()
+}
+
+func (s *Store) saveState() {
+	if s.count == 0 {
+		s.highest = 0
+	}
+	if s.count == 0 && s.consumerSeqFloor == 0 {
+		s.rows.Delete([]byte{kindState})
+	} else {
+		s.rows.Put([]byte{kindState}, appendNumbers(nil, s.count, s.highest, s.consumerSeqFloor, s.floorNeededUpTo))
+	}
+}
+
+func (s *Store) readHead(seq uint64) (h head, ok bool) {
+	if seq > s.highest {
+		return h, false
+	}
+	value, ok := s.rows.Get(rowKey(kindHead, seq))
+	return decodeHead(value), ok
+}
+
+func (s *Store) putHead(seq uint64, h *head) {
+	if _, ok := s.readHead(seq); !ok {
+		s.count++
+		s.highest = max(s.highest, seq)
+		s.saveState()
+	}
+	s.rows.Put(rowKey(kindHead, seq), h.encode())
+}
+
+func (s *Store) blobOf(kind byte, seq uint64) Blob { return Blob{Rows: s.rows, Key: rowKey(kind, seq)} }
+
+// Save replaces the checkpoint of a stored job. An empty one removes it.
+func (s *Store) Save(seq uint64, checkpoint []byte) {
+	h, _ := s.readHead(seq)
+	s.blobOf(kindCheckpoint, seq).Put(checkpoint)
+	if h.checkpointSize != len(checkpoint) {
+		h.checkpointSize = len(checkpoint)
+		s.putHead(seq, &h)
+	}
+}
+
+// Checkpoint returns the checkpoint of a stored job, or nil.
+func (s *Store) Checkpoint(seq uint64) []byte {
+	if h, _ := s.readHead(seq); h.checkpointSize == 0 {
+		return nil
+	}
+	return s.blobOf(kindCheckpoint, seq).Get()
+}
+
+// CheckpointSize returns the size of a job's checkpoint.
+func (s *Store) CheckpointSize(seq uint64) int {
+	h, _ := s.readHead(seq)
+	return h.checkpointSize
+}
+
+// Deliver returns a job as it is delivered: m itself, or a copy with the header of its checkpoint.
+func (s *Store) Deliver(m *record.Message) *record.Message {
+	if h, _ := s.readHead(m.Seq); h.checkpointSize == 0 {
+		return m
+	}
+	checkpoint := s.blobOf(kindCheckpoint, m.Seq).Get()
+	return jobs.WithHeader(m, jsapi.HdrJobCheckpoint, base64.StdEncoding.EncodeToString(checkpoint))
+}
+
+// Value returns the value of a signal, or false if the job does not have it.
+func (s *Store) Value(seq uint64, name string) ([]byte, bool) {
+	for _, signal := range s.Signals(seq) {
+		if signal.Name == name {
+			return signal.Value, true
+		}
+	}
+	return nil, false
+}
+
+// Signals returns the signals of a job, oldest first.
+func (s *Store) Signals(seq uint64) []Signal {
+	if h, _ := s.readHead(seq); h.signalCount == 0 {
+		return nil
+	}
+	return decodeSignals(s.blobOf(kindSignals, seq).Get())
+}
+
+// Discard removes the named signals of a job, so that they can be sent again. It ignores those that the job does not have.
+func (s *Store) Discard(seq uint64, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	h, ok := s.readHead(seq)
+	var left []byte
+	for _, signal := range s.Signals(seq) {
+		if slices.Contains(names, signal.Name) {
+			h.signalCount--
+		} else {
+			left = appendSignal(left, signal)
+		}
+	}
+	if ok {
+		s.blobOf(kindSignals, seq).Put(left)
+		s.putHead(seq, &h)
+	}
+}
+
+// Signal stores a signal that the job does not have yet. It reports whether that ends the job's wait; the caller must then
+// make the job due. The error names the limit that the signal would exceed.
+func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err error) {
+	h, _ := s.readHead(seq)
+	blob := s.blobOf(kindSignals, seq)
+	encoded := blob.Get()
+	size := len(sent.Value)
+	for _, signal := range decodeSignals(encoded) {
+		size += len(signal.Value)
+	}
+	switch {
+	case h.signalCount >= jsapi.MaxJobSignals:
+		return false, fmt.Errorf("job %d has %d signals, which is the most that a job can have", seq, h.signalCount)
+	case size > jsapi.MaxJobSignalBytes:
+		return false, fmt.Errorf("the signals of job %d would have %d bytes, and the limit is %d: "+
+			"send a reference in place of the value", seq, size, jsapi.MaxJobSignalBytes)
+	}
+	blob.Put(appendSignal(encoded, sent))
+	wakes = h.awaited == sent.Name && h.until > now
+	if wakes {
+		h.awaited, h.until = "", now
+	}
+	h.signalCount++
+	s.putHead(seq, &h)
+	return wakes, nil
+}
+
+// Suspend records that a job waits until a time, or until it has the signal awaited, which may be empty. For the snooze of a
+// job without any state it writes nothing. Only its consumer then knows the time, which suffices because an early run under
+// a new consumer would skip no step.
+func (s *Store) Suspend(seq uint64, awaited string, until int64) {
+	if h, ok := s.readHead(seq); ok || awaited != "" {
+		h.awaited, h.until = awaited, until
+		s.putHead(seq, &h)
+	}
+}
+
+// Awaits reports whether a job is suspended until it has a signal.
+func (s *Store) Awaits(seq uint64, name string, now int64) bool {
+	h, _ := s.readHead(seq)
+	return name != "" && h.awaited == name && h.until > now
+}
+
+// Reschedule changes the end of a job's wait, if it waits.
+func (s *Store) Reschedule(seq uint64, until, now int64) {
+	if h, _ := s.readHead(seq); h.until > now {
+		h.until = until
+		s.putHead(seq, &h)
+	}
+}
+
+// Due returns when the latest wait of a job ends or has ended, or 0 if it had none.
+func (s *Store) Due(seq uint64) int64 {
+	h, _ := s.readHead(seq)
+	return h.until
+}
+
+// Suspension returns the arguments of the job's latest Suspend.
+func (s *Store) Suspension(seq uint64) (awaited string, until int64) {
+	h, _ := s.readHead(seq)
+	return h.awaited, h.until
+}
+
+// EarlierSeqs returns the sequences that a job had before its redrives.
+func (s *Store) EarlierSeqs(seq uint64) []uint64 {
+	h, _ := s.readHead(seq)
+	return h.earlierSeqs
+}
+
+// Describe adds the wait and the earlier sequences to the info of a stored job.
+func (s *Store) Describe(info *jsapi.JobInfo, now int64) {
+	h, _ := s.readHead(info.Seq)
+	info.RedrivenFrom = h.earlierSeqs
+	if h.until > now {
+		info.WaitingForSignal = h.awaited
+		info.Sleeping = h.awaited == "" && h.checkpointSize > 0
+	}
+}
+
+// Details adds the checkpoint and the signals to the info of a stored job.
+func (s *Store) Details(info *jsapi.JobInfo) {
+	h, _ := s.readHead(info.Seq)
+	if h.checkpointSize > 0 {
+		info.Checkpoint = s.blobOf(kindCheckpoint, info.Seq).Get()
+	}
+	for _, signal := range s.Signals(info.Seq) {
+		info.Signals = append(info.Signals, jsapi.JobSignal{Name: signal.Name, Value: signal.Value})
+	}
+}
+
+// End forgets a job that has left the queue.
+func (s *Store) End(seq uint64) {
+	h, ok := s.readHead(seq)
+	if !ok {
+		return
+	}
+	if h.checkpointSize > 0 {
+		s.blobOf(kindCheckpoint, seq).Put(nil)
+	}
+	if h.signalCount > 0 {
+		s.blobOf(kindSignals, seq).Put(nil)
+	}
+	for _, was := range h.earlierSeqs {
+		s.rows.Delete(rowKey(kindLatest, was))
+	}
+	s.rows.Delete(rowKey(kindHead, seq))
+	s.count--
+	s.saveState()
+}
+
+// Purge forgets all jobs.
+func (s *Store) Purge() {
+	if s.count > 0 || s.consumerSeqFloor > 0 {
+		s.rows.DeleteRange([]byte{kindHead}, []byte{kindState})
+		s.count = 0
+		s.consumerSeqFloor = 0
+		s.floorNeededUpTo = 0
+		s.saveState()
+	}
+}
+
+// ConsumerSeqFloor returns a consumer sequence that new deliveries must exceed, or 0. A consumer that was deleted and
+// created again under its name would otherwise repeat the ack subject of a run that has lost its lease.
+func (s *Store) ConsumerSeqFloor() uint64 { return s.consumerSeqFloor }
+
+// RaiseConsumerSeqFloor is called for a consumer that is deleted, with its last consumer sequence and its highest delivered
+// job.
+func (s *Store) RaiseConsumerSeqFloor(consumerSeq, job uint64) {
+	if consumerSeq > 0 {
+		s.consumerSeqFloor = max(s.consumerSeqFloor, consumerSeq)
+		s.floorNeededUpTo = max(s.floorNeededUpTo, job)
+		s.saveState()
+	}
+}
+
+// TrimConsumerSeqFloor removes the floor once all jobs of deleted consumers have left. first is the queue's first sequence.
+func (s *Store) TrimConsumerSeqFloor(first uint64) {
+	if s.consumerSeqFloor > 0 && first > s.floorNeededUpTo {
+		s.consumerSeqFloor, s.floorNeededUpTo = 0, 0
+		s.saveState()
+	}
+}

@@ -1,0 +1,108 @@
+package schedule
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
+)
+
+// The positions of the fields in a cron expression that has six.
+const (
+	hourField    = 2
+	dayField     = 3
+	monthField   = 4
+	weekdayField = 5
+)
+
+const week = 7
+
+// Warnings describes each way in which the author of a job queue's pattern may have meant something else, with the reading
+// that applies. An invalid pattern has none.
+func Warnings(pattern string) (warnings []string) {
+	pattern = strings.TrimSpace(pattern)
+	p, err := Jobs.Parse(pattern, nil)
+	if err != nil {
+		return nil
+	}
+	if p.cron == nil {
+		if warning := duration.Warning(strings.TrimPrefix(pattern, "@every ")); warning != "" {
+			return []string{warning}
+		}
+		return nil
+	}
+	for _, reading := range p.cron.ambiguities(strings.Fields(expandName(pattern))) {
+		warnings = append(warnings, fmt.Sprintf("the pattern %.64q is ambiguous: %s", pattern, reading))
+	}
+	return warnings
+}
+
+// ambiguities takes the five or six words from which c was parsed.
+func (c *cron) ambiguities(words []string) (readings []string) {
+	fields := Jobs.fields()
+	if len(words) < len(fields) {
+		words = slices.Insert(words, 0, "0")
+	} else if words[hourField] == "?" || words[monthField] == "?" { // where AWS has its day fields
+		return []string{fmt.Sprintf("six fields are read with seconds first, not with a year last as in AWS EventBridge, "+
+			"so it fires at second %s of minute %s of %s; remove the last field if it is a year, or else write * for ?",
+			words[0], words[1], describeHours(words[hourField]))}
+	}
+	if words[dayField] == "?" && !isStar(words[weekdayField]) && strings.ContainsAny(words[weekdayField], "1234567") {
+		readings = append(readings, "day of week 1 is read as Monday, not as Sunday as in Quartz and AWS EventBridge; "+
+			"write names such as mon-fri")
+	}
+	if (c.day|c.weekday)&wildcard == 0 {
+		readings = append(readings, "it fires when either the day of month or the day of week matches, not only when "+
+			"both do; use two schedules for either, or check the date in the job for both")
+	}
+	for i, f := range fields[:] {
+		if step := openStep(words[i]); isUneven(i, step, f.high-f.low+1) {
+			cycle := [...]string{"minute", "hour", "day", "month", "year", "week"}[i]
+			readings = append(readings, fmt.Sprintf("a step starts again every %s, so %s is read as %s %s of every %[1]s, "+
+				"not as an interval of %[5]d; list the values, or use @every with a duration",
+				cycle, words[i], f.name, f.list(words[i]), step))
+		}
+	}
+	return readings
+}
+
+func describeHours(word string) string {
+	if word == "*" || word == "?" {
+		return "every hour"
+	}
+	return "hour " + word
+}
+
+// openStep returns the step of a field such as "*/5" or "0/5", which looks like an interval. For others it returns 1.
+func openStep(word string) int {
+	start, text, _ := strings.Cut(word, "/")
+	if step, err := strconv.Atoi(text); err == nil && !strings.ContainsAny(start, ",-") {
+		return step
+	}
+	return 1
+}
+
+// isUneven reports whether a step in a field with count values gives other intervals than it suggests. No step divides all
+// months or a week, so small steps of days pass as the usual way to say "every few days".
+func isUneven(position, step, count int) bool {
+	switch position {
+	case dayField:
+		return step >= week
+	case weekdayField:
+		return step > week
+	}
+	return count%step != 0
+}
+
+// list returns the values that a valid word matches, separated by commas.
+func (f field) list(word string) string {
+	var values []string
+	for n, matches := f.low, f.parse(word); n <= f.high; n++ {
+		if matches.has(n) {
+			values = append(values, strconv.Itoa(n))
+		}
+	}
+	return strings.Join(values, ",")
+}

@@ -1,0 +1,154 @@
+package publish
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// deadLetterReserve is how many bytes a job leaves for the headers that it gets as a dead letter.
+const deadLetterReserve = 1 << 10
+
+// jobTarget is the part of a Target that only a job queue has: its rules, and callbacks into package jobqueue.
+type jobTarget struct {
+	rules          jobs.Rules
+	seqOfID        func(jobs.Name) uint64                                  // see UseIDs
+	checkBatches   func(subject string, header []byte) *jsapi.Error        // see UseBatches
+	newAtomicCheck func() func(subject string, header []byte) *jsapi.Error // see UseBatchPreview
+	replacer       Replacer                                                // see UseReplacer
+	members        members                                                 // see UseMembers
+	earlier        earlierJobs                                             // see UseReplacer; may be nil
+
+	rejections rejections   // see UseRejections
+	tenants    tenantLimits // see UseTenants
+
+	rejectedFanOuts rejectedFanOuts
+}
+
+// UseJobs prepares the checks of a job queue, if t.Config describes one. Its plan.Stream must have an Indexer.
+// maxPayload returns the account's largest message in bytes.
+func (t *Target) UseJobs(maxPayload func() int) {
+	t.maxPayload = maxPayload
+	if q := t.Config.JobQueue(); q != nil {
+		t.jobs = &jobTarget{rules: jobs.Rules{
+			KeyFromSubject: q.KeyFromSubject, TenantToken: q.TenantToken, MaxPriority: q.MaxPriority,
+			History: t.Config.History() != "", MaxAge: t.Config.MaxAge,
+		}}
+	}
+}
+
+// UseIDs sets the lookup of job IDs. seqOfID returns the sequence of the stored or recorded job with an ID, or 0.
+// Call it after UseJobs, and only on a job queue.
+func (t *Target) UseIDs(seqOfID func(jobs.Name) uint64) { t.jobs.seqOfID = seqOfID }
+
+// UseBatches sets the check of job batches. admit returns an error if the batches that a valid job names reject it.
+// Call it after UseJobs, and only on a job queue.
+func (t *Target) UseBatches(admit func(subject string, header []byte) *jsapi.Error) {
+	t.jobs.checkBatches = admit
+}
+
+// UseBatchPreview is UseBatches for atomic batches. preview returns an admit function for the jobs of one atomic batch,
+// which counts the earlier jobs as stored. Call it after UseBatches.
+func (t *Target) UseBatchPreview(preview func() func(subject string, header []byte) *jsapi.Error) {
+	t.jobs.newAtomicCheck = preview
+}
+
+// checkBatches returns an error if the job batches that a valid, new job names reject it.
+func (t *Target) checkBatches(subject string, header []byte) *jsapi.Error {
+	if t.jobs == nil || t.jobs.checkBatches == nil || !t.jobs.rules.History || len(header) == 0 {
+		return nil
+	}
+	return t.jobs.checkBatches(subject, header)
+}
+
+// idOf returns the ID of a valid job, which is zero if it has none.
+func (t *Target) idOf(subject string, header []byte) jobs.Name {
+	if t.jobs == nil || !t.jobs.rules.History || len(header) == 0 {
+		return jobs.Name{}
+	}
+	return t.jobs.rules.ID(subject, header)
+}
+
+// HoldsID reports whether a stored job has the ID of a valid job.
+func (t *Target) HoldsID(s *plan.Stream, subject string, header []byte) bool {
+	id := t.idOf(subject, header)
+	if id == (jobs.Name{}) {
+		return false
+	}
+	_, held := jobs.Unique{Rows: s.JobRows(wholeQueue)}.Lookup(id)
+	return held
+}
+
+// wholeQueue is the consumer ID under which plan.Stream.JobRows keeps the rows that belong to no consumer.
+const wholeQueue = 0
+
+// nextWallTime returns the time of the stream's next message, less the known lead of the cluster's clock over wall time.
+func nextWallTime(s *plan.Stream) int64 { return s.NextTime() - s.Timeline().Ahead() }
+
+// CheckJob validates the headers and the size of a job, and returns the sequence of the planned job that has its unique
+// name, or 0. It accepts every message of a stream that is not a job queue.
+func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte) (duplicateOf uint64, err *jsapi.Error) {
+	if t.jobs == nil {
+		return 0, nil
+	}
+	name, err := t.jobs.rules.Check(subject, header, nextWallTime(s))
+	if err != nil {
+		return 0, err
+	}
+	if len(header)+deadLetterReserve > jsapi.MaxHeaderLen {
+		return 0, jsapi.WithText(jsapi.CodeStreamHeaderExceedsMaximum, fmt.Sprintf(
+			"header size exceeds the maximum of %d bytes for a job, which leaves room for dead-letter headers",
+			jsapi.MaxHeaderLen-deadLetterReserve))
+	}
+	if limit := t.maxPayload(); limit > 0 && len(header)+len(payload)+deadLetterReserve > limit {
+		return 0, jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(
+			"message size exceeds the maximum of %d bytes for a job, which is max_payload less %d for dead-letter headers",
+			max(limit-deadLetterReserve, 0), deadLetterReserve))
+	}
+	if name != (jobs.Name{}) {
+		duplicateOf, _ = jobs.Unique{Rows: s.JobRows(wholeQueue)}.Lookup(name)
+	}
+	return duplicateOf, nil
+}
+
+// resolveJob runs the checks of a job or a schedule. If stop is true, the message must not be stored: o.err rejects it, or
+// o.ack marks it as a duplicate.
+func (o *Op) resolveJob(s *plan.Stream) (stop bool) {
+	o.resolveJobIdentity(s)
+	if o.err == nil {
+		o.resolveWithBatches()
+	}
+	if !o.ack.Duplicate && o.err == nil {
+		o.err = o.target.checkBatches(o.subject, o.header)
+	}
+	if !o.ack.Duplicate && o.err == nil {
+		o.err = o.checkTenantLimit(nil)
+	}
+	return o.ack.Duplicate || o.err != nil
+}
+
+// resolveJobIdentity is resolveJob without the job batches. It sets o.err if the job is invalid, o.ack if it duplicates a
+// job or a schedule, and o.replacedSeq if it replaces a job.
+//
+// Until the last line, o.ack.Seq is the original that the message duplicates so far, or 0. It starts as the holder of the
+// unique name, which Holdfast-Replace clears. The holder of the job's ID, or an equal schedule, then takes precedence.
+func (o *Op) resolveJobIdentity(s *plan.Stream) {
+	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
+	if m, ok := o.target.batchMembers().(childAdapter); ok && o.err == nil && len(o.header) > 0 {
+		o.header, o.err = m.AdaptChild(o.subject, o.header)
+	}
+	o.replacedSeq = 0
+	if o.err == nil {
+		o.resolveReplacement()
+	}
+	if id := o.target.idOf(o.subject, o.header); o.err == nil && id != (jobs.Name{}) {
+		o.ack.Seq = cmp.Or(o.holderOfID(id), o.ack.Seq)
+	}
+	if o.err == nil && len(o.parsed.Schedule) > 0 {
+		o.ack.Seq = o.seqOfEqualSchedule(s)
+	}
+	o.ack.Duplicate = o.ack.Seq != 0
+}

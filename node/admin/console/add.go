@@ -1,0 +1,150 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"unicode"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// maxNewJobBytes bounds the JSON of a job that is added by hand.
+const maxNewJobBytes = 2 << 20
+
+// newJob is the body of POST add. The queue validates the options, as it does for any publisher.
+type newJob struct {
+	target
+	// Task is the name of a task, or a whole subject that the queue takes.
+	Task    string `json:"task"`
+	Payload string `json:"payload"`
+	// MsgID stays the same when the page repeats the request, so that the job is stored once.
+	MsgID       string `json:"msg_id"`
+	Delay       string `json:"delay"`
+	Priority    string `json:"priority"`
+	MaxAttempts string `json:"max_attempts"`
+	ID          string `json:"id"`
+	Unique      string `json:"unique"`
+	Key         string `json:"key"`
+	Tenant      string `json:"tenant"`
+}
+
+// added names the job that was stored or, with Duplicate, the one that prevented it.
+type added struct {
+	Seq       uint64 `json:"seq,string"`
+	Duplicate bool   `json:"duplicate"`
+}
+
+func (a *api) addJob(r *http.Request) (any, error) {
+	var j newJob
+	if err := readAction(r, maxNewJobBytes, &j); err != nil {
+		return nil, err
+	}
+	return a.enqueueJob(r, "add", j.target, func(_ context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error) {
+		subject, err := j.subject(queue)
+		if err != nil {
+			return nil, err
+		}
+		return newMessage(subject, []byte(j.Payload), map[string]string{
+			jsapi.HdrMsgID: j.MsgID, jsapi.HdrJobDelay: j.Delay, jsapi.HdrJobPriority: j.Priority,
+			jsapi.HdrJobMaxAttempts: j.MaxAttempts, jsapi.HdrJobID: j.ID, jsapi.HdrJobUnique: j.Unique,
+			jsapi.HdrJobKey: j.Key, jsapi.HdrJobTenant: j.Tenant,
+		})
+	})
+}
+
+// rerunJob stores a new job that repeats one which has ended.
+func (a *api) rerunJob(r *http.Request) (any, error) {
+	var j struct {
+		target
+		Seq   uint64 `json:"seq,string"`
+		MsgID string `json:"msg_id"` // as in newJob
+	}
+	if err := readAction(r, maxActionBytes, &j); err != nil {
+		return nil, err
+	}
+	return a.enqueueJob(r, "rerun", j.target, func(ctx context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error) {
+		info, err := a.client(j.Account).RequestJob(ctx, jsapi.VerbJobInfo, j.Stream, jsapi.JobRef{Seq: j.Seq})
+		if err != nil {
+			return nil, err
+		}
+		again, err := jobclient.NewRerun(queue, info)
+		if err != nil {
+			return nil, fail(http.StatusConflict, "%v", err)
+		}
+		again.Headers[jsapi.HdrMsgID] = j.MsgID
+		return newMessage(again.Subject, again.Payload, again.Headers)
+	})
+}
+
+// jobBuilder returns the message of a new job for a queue.
+type jobBuilder func(ctx context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error)
+
+// enqueueJob publishes a job, and logs that as an action.
+func (a *api) enqueueJob(r *http.Request, action string, t target, build jobBuilder) (result added, err error) {
+	defer func() { a.logAction(r, action, t, err, zap.Uint64("seq", result.Seq)) }()
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	report, err := a.reportOf(ctx, t)
+	if err != nil {
+		return added{}, err
+	}
+	queue := report.Streams[0].Config
+	if !queue.IsJobQueue() {
+		return added{}, fail(http.StatusBadRequest, "%s is not a job queue", t.Stream)
+	}
+	m, err := build(ctx, queue)
+	if err != nil {
+		return added{}, err
+	}
+	reply, err := a.backend.Publish(ctx, t.Account, m)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fail(http.StatusGatewayTimeout,
+			"the queue's leader did not reply in time; submit this form again, which stores the job at most once")
+	}
+	var ack jsapi.PubAck
+	if err == nil {
+		err = jobclient.DecodeReply(reply, &ack)
+	}
+	return added{ack.Seq, ack.Duplicate}, err
+}
+
+func (j *newJob) subject(queue *jsapi.StreamConfig) (string, error) {
+	if !jsapi.ValidLiteral(j.Task) || len(j.Task) > fieldBytes {
+		return "", fail(http.StatusBadRequest, "%.64q is not a task; give a name without spaces or wildcards", j.Task)
+	}
+	subject, ok := jobclient.TaskSubject(queue, j.Task, j.Tenant)
+	switch {
+	case jobclient.TakesSubject(queue, j.Task):
+		return j.Task, nil
+	case ok && jobclient.TakesSubject(queue, subject):
+		return subject, nil
+	case !ok:
+		return "", fail(http.StatusBadRequest,
+			"%s has the tenant in its subjects; give a tenant, without dots, spaces or wildcards", j.Stream)
+	}
+	return "", fail(http.StatusBadRequest, "%s does not take the subject %.300q; give a whole subject that matches %s",
+		j.Stream, subject, strings.Join(queue.Subjects, " or "))
+}
+
+// newMessage leaves out the headers whose value is empty.
+func newMessage(subject string, payload []byte, headers map[string]string) (*ingress.Msg, error) {
+	block := jsapi.BeginHeader(nil, nil)
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		value := headers[name]
+		if len(value) > fieldBytes || strings.ContainsFunc(value, unicode.IsControl) {
+			return nil, fail(http.StatusBadRequest, "%s %.64q is too long or has a control character", name, value)
+		}
+		if value != "" {
+			block = jsapi.AppendHeader(block, name, value)
+		}
+	}
+	return &ingress.Msg{Subject: subject, Header: jsapi.EndHeader(block), Data: payload}, nil
+}

@@ -1,0 +1,92 @@
+package frontend
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/node/cluster"
+	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// A layoutAdapter converts the cluster's layout for ingress, once per change.
+type layoutAdapter struct {
+	view *cluster.View
+	last atomic.Pointer[convertedLayout]
+}
+
+type convertedLayout struct {
+	ingress.Layout
+
+	from *cluster.Layout
+}
+
+// currentLayout implements ingress.Config.Layout.
+func (a *layoutAdapter) currentLayout() *ingress.Layout {
+	l := a.view.Layout()
+	if last := a.last.Load(); last != nil && last.from == l {
+		return &last.Layout
+	}
+	out := &convertedLayout{Layout: ingress.Layout{Groups: l.Groups, Open: l.Open, Placed: l.Placed}, from: l}
+	if len(l.Groups) == 0 { // as during a restore in parts
+		out.Groups = []uint32{1}
+	}
+	if l.Placed {
+		out.OpenWhile = make(map[uint32]record.MetaCond, len(l.Open))
+		for _, group := range l.Open {
+			out.OpenWhile[group] = record.MetaCond{Key: replication.PlacementKey(group), Version: l.Version(group)}
+		}
+	}
+	a.last.Store(out)
+	return &out.Layout
+}
+
+// configureTerm implements ingress.Config.ForTerm.
+func (f *Frontend) configureTerm(group uint32, cfg ingress.Config) ingress.Config {
+	cfg.ObserveTurn = f.node.TurnObserver(group)
+	return f.cfg.SizeBuffers(cfg, f.Hub.MaxPayload(), f.view.Layout().Wanted)
+}
+
+// servingGroups returns the stream groups that may have streams.
+func (f *Frontend) servingGroups() []uint32 {
+	l := f.view.Layout()
+	isNew := func(group uint32) bool { return l.Placement(group).State == replication.GroupNew }
+	return slices.DeleteFunc(slices.Clone(l.Groups), isNew)
+}
+
+// heldGroups returns the stream groups of which this node has a replica.
+func (f *Frontend) heldGroups() (ids []uint32) {
+	for _, g := range f.host.Groups()[1:] {
+		ids = append(ids, g.ID())
+	}
+	return ids
+}
+
+// readReplica implements ingress.Reader.
+func (f *Frontend) readReplica(group uint32) ingress.Store { //nolint:ireturn // required by ingress.Reader
+	if g := f.host.Group(group); g != nil {
+		return storeAdapter{g.Reader()}
+	}
+	return nil
+}
+
+// lastingVoters implements ingress.Config.Voters. It does not count the extra voter of a replica that is moving.
+func (f *Frontend) lastingVoters(group uint32) int {
+	if copies := f.view.Layout().Copies; copies > 0 && group != replication.Metadata {
+		return min(f.view.Voters(group), copies)
+	}
+	return f.view.Voters(group)
+}
+
+// Load implements cluster.Gauges.Load. It may be called before StartIngress.
+func (f *Frontend) Load(group uint32) (membership.Load, bool) {
+	if !f.gate.isOpen() {
+		return membership.Load{}, false
+	}
+	l, ok := f.Server.Load(group)
+	return membership.Load{
+		Bytes: int64(l.Bytes), Rate: l.Rate, Units: l.Units, Replicas: l.MaxReplicas, Stream: l.MaxReplicasStream.Name,
+	}, ok
+}

@@ -1,0 +1,59 @@
+package node
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/node/cluster"
+	"github.com/holdfast-mq/holdfast/replication/membership"
+)
+
+// placementGauges returns the figures that this node reports for placement and for the status.
+func (n *Node) placementGauges() cluster.Gauges {
+	loads := &loadCache{measure: n.front.Load, loads: make(map[uint32]cachedLoad)}
+	return cluster.Gauges{
+		Free: func() (int64, bool) {
+			s := n.disk.Status()
+			return s.Free - s.MinFree, s.Free >= 0
+		},
+		Load:     loads.get,
+		SlowDisk: n.slowDiskWarning,
+	}
+}
+
+func (n *Node) slowDiskWarning() string { return n.diskSpeed.Read().Warning(n.cfg.NodeID) }
+
+// A load is reused for reuseFactor times as long as it took to measure, up to maxReuse. Measuring is slower the more
+// streams a group has, and surveys may come many times a second.
+const (
+	reuseFactor = 50
+	maxReuse    = 2 * time.Second
+)
+
+type loadCache struct {
+	measure func(group uint32) (membership.Load, bool)
+
+	mu    sync.Mutex
+	loads map[uint32]cachedLoad // guarded by mu
+}
+
+type cachedLoad struct {
+	load  membership.Load
+	until time.Time
+}
+
+func (c *loadCache) get(group uint32) (membership.Load, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	start := time.Now()
+	maps.DeleteFunc(c.loads, func(_ uint32, l cachedLoad) bool { return start.After(l.until) })
+	if l, ok := c.loads[group]; ok {
+		return l.load, true
+	}
+	load, ok := c.measure(group)
+	if ok {
+		c.loads[group] = cachedLoad{load, time.Now().Add(min(reuseFactor*time.Since(start), maxReuse))}
+	}
+	return load, ok
+}
