@@ -13,44 +13,25 @@
 // If the Layout is placed, this node may lack a group, groups come and go, and streams move between them. Reads then go to
 // the leaders (groups.go), and quotas, workers and held reads follow a stream that moves (moved.go).
 //
-// # Job queues
+// # Folders
 //
-// A job queue is a stream with a scheduler. Its code is in ingress/jobqueue, whose package comment follows a job
-// from its enqueue to its ack. The packages below jobqueue have one feature each, for example:
+// This package assembles the parts below it and routes API requests to them. A folder imports only those listed after it:
 //
-//   - jobs: which job runs next, with delays, retries, priorities, keys, tenants and rates
-//   - journal, mailbox and batches: the saved steps, the messages and the children of workflows
-//   - history and deadletter: the records of ended jobs, dead letters and redrives
-//   - control: the JOB requests, such as info, list and cancel
+//	engine           the goroutine of each led group, the lifecycle of its streams, and leader changes
+//	jobqueue         the operations of a job queue on its leader; its comment follows a job from its enqueue to its record
+//	stream           publishing, consumers, mirrors and expiry, for every stream
+//	accounts         the two connections of each account, and the log of destructive actions
+//	ports            the configuration, and the interfaces to the rest of the node
+//	api              the handlers of API requests
+//	plan             batching changes into Raft entries, and the interfaces to the store and the term
+//	jobs             the rules of jobs and workflows, without I/O
+//	jsapi            the wire formats
+//	hub, conn, link  the embedded nats-server, and the connections to it
 //
-// # Streams and consumers
-//
-// The exported packages below this one serve every stream, including job queues:
-//
-//   - hub, conn and link: the embedded nats-server, and the connections to it
-//   - jsapi and api: the wire types, and the handlers of API requests
-//   - publish: validating a message, and replying to its publisher
-//   - plan: batching changes into Raft entries
-//   - deliver: the state machine of a consumer
-//
-// Package worker is a client, which runs a function for each job.
-//
-// # Parts
-//
-// This package assembles the parts in ingress/internal and routes API requests to them. Each part imports only those
-// listed before it:
-//
-//   - ports: the configuration and the interfaces to the hub and the replicas, exported here as aliases
-//   - trail: the log of destructive actions
-//   - accounts: the two connections of each account
-//   - request: an API call, and holding it for a leader
-//   - republish: copies of stored messages
-//   - pullwatch: the workers that are connected to this node
-//   - metaapi: the API of the metadata leader, and validation of stream configurations
-//   - engine: the goroutine of each led group, the lifecycle of its streams, and leader changes
+// The packages worker and jobclient are clients of the protocol, and import only jsapi.
 //
 // # Tests
 //
 // The tests of a whole Server are in ingress/scenarios, and those of job queues are in
-// ingress/jobqueue/scenarios.
+// ingress/jobqueue/scenarios. Both use the harness in ingress/ingresstest.
 package ingress

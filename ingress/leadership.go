@@ -3,12 +3,14 @@ package ingress
 import (
 	"context"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
 // Lead serves one leadership term of a group. It returns when ctx has ended and the term's goroutines have stopped. If
 // the engine fails, for example on a read error, Lead replies to the waiting requests and tries to transfer the
 // leadership. If no other node takes over, it serves the group again.
-func (s *Server) Lead(ctx context.Context, group uint32, term Term, store Store) {
+func (s *Server) Lead(ctx context.Context, group uint32, term plan.Term, store plan.Store) {
 	s.engines.Lead(ctx, group, term, store)
 }
 

@@ -29,7 +29,7 @@ type recentMove struct {
 // followMoves makes quotas, workers and held requests follow the streams that have moved since its last call.
 func (s *Server) followMoves() {
 	f := &s.moves
-	if l := s.cfg.Layout(); !l.Placed && (len(l.Groups) == 1 || s.cfg.CallMover == nil) {
+	if l := s.cfg.Layout(); !l.Placed && len(l.Groups) == 1 {
 		return
 	}
 	maps.DeleteFunc(f.recent, func(_ directory.Key, m recentMove) bool { return time.Since(m.seen) > rememberMoves })

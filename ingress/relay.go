@@ -13,7 +13,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/engine/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
@@ -50,18 +49,13 @@ type relay struct {
 	since  time.Time // gets that arrive later reach the leader directly; zero until it serves
 }
 
-func (s *Server) routesGets() bool { return ports.RoutesGets(&s.cfg) }
-
-// relaysGetsOf is false for an account without JetStream, whose requests the leader of group 0 rejects.
-func (s *Server) relaysGetsOf(a *accounts.Account) bool { return a.JetStream && s.cfg.RelayGets != nil }
-
 // attractGets subscribes to all gets of the other nodes while this node needs them. They are handled by the subscription
 // to ports.LocalGets, which receives every get that reaches this hub.
 func (s *Server) attractGets() {
 	r := &s.router
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if groups := s.cfg.Layout().Groups; s.routesGets() && (len(groups) > 1 || s.engines.Engine(groups[0]) == nil) {
+	if groups := s.cfg.Layout().Groups; s.cfg.RoutesGets() && (len(groups) > 1 || s.engines.Engine(groups[0]) == nil) {
 		if time.Since(r.led) >= attractAfter {
 			for _, cancel := range r.cancels {
 				cancel()
@@ -75,11 +69,11 @@ func (s *Server) attractGets() {
 		return
 	}
 	for _, a := range s.accounts.All() {
-		if a.Silent || !s.relaysGetsOf(a) {
+		if a.Silent || !a.JetStream {
 			continue
 		}
 		for _, prefix := range s.accounts.APIPrefixes() {
-			cancel, err := a.Conn.Subscribe(prefix+"."+ports.RoutedGets("*"), func(*Msg) {})
+			cancel, err := a.Conn.Subscribe(prefix+"."+ports.RoutedGets("*"), func(*ports.Msg) {})
 			if err != nil {
 				s.cfg.Logger.Warn("cannot subscribe to direct gets", zap.String("account", a.Name), zap.Error(err))
 				continue
@@ -92,7 +86,7 @@ func (s *Server) attractGets() {
 // relayedGet is a get on its way to a new leader.
 type relayedGet struct {
 	Account, Prefix string
-	Msg             *Msg
+	Msg             *ports.Msg
 }
 
 // relayHeld sends the next page of the held gets that the leader may have missed. It returns the time since which gets
@@ -184,7 +178,7 @@ func (s *Server) dispatchAbsentGet(c *request.Call) {
 		s.dispatchToGroup(c, groups[0])
 	case reachesEveryNode(c):
 		s.dispatchToMeta(c)
-	case c.Confirmed || s.cfg.ReadIndex == nil:
+	case c.Confirmed:
 		c.Account.NoResponders(c.Msg.Subject, c.Msg.Reply)
 	default:
 		c.Group = groups[0] // for any stream group, Submit calls confirmAbsent
@@ -212,7 +206,7 @@ func (s *Server) confirmAbsent(ctx context.Context, c *request.Call) {
 func (s *Server) retryGets() {
 	s.attractGets()
 	groups := s.held.GroupsWithGets()
-	if s.routesGets() {
+	if s.cfg.RoutesGets() {
 		groups = append(groups, s.cfg.Layout().Groups...) // also without gets, to follow the leaders
 		slices.Sort(groups)
 		groups = slices.Compact(groups)
@@ -237,7 +231,7 @@ func (s *Server) retryGroupGets(group uint32) {
 	leader, heard := s.meta.GroupLeader(group)
 	elsewhere, received := leader != "" && leader != s.cfg.Node, heard.Add(-request.SureAfter)
 	var since time.Time // earlier gets did not reach this leader
-	if s.routesGets() {
+	if s.cfg.RoutesGets() {
 		since, elsewhere = s.relayHeld(group, leader)
 	}
 	reached := func(c *request.Call) bool {

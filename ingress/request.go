@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 // replyPrefix begins the inboxes of Request. Many users may subscribe to _INBOX.>, and must not see these replies.
@@ -16,12 +17,12 @@ const replyPrefix = "$JSC.HOLDFAST."
 // Request calls the JetStream API of an account as a client would, so it reaches the leader on any node. subject follows
 // the API's prefix. It uses the account's own connection, which counts against no limit, and returns the first reply.
 func (s *Server) Request(ctx context.Context, account, subject string, body []byte) ([]byte, error) {
-	return s.RequestMsg(ctx, account, &Msg{Subject: jsapi.DefaultPrefix + "." + subject, Data: body})
+	return s.RequestMsg(ctx, account, &ports.Msg{Subject: jsapi.DefaultPrefix + "." + subject, Data: body})
 }
 
 // RequestMsg is like Request for a message with a whole subject and optional headers, such as a publish to a stream. It
 // ignores the message's reply subject.
-func (s *Server) RequestMsg(ctx context.Context, account string, request *Msg) ([]byte, error) {
+func (s *Server) RequestMsg(ctx context.Context, account string, request *ports.Msg) ([]byte, error) {
 	a, subject := s.accounts.Get(account), request.Subject
 	switch {
 	case a == nil || !a.JetStream:
@@ -32,7 +33,7 @@ func (s *Server) RequestMsg(ctx context.Context, account string, request *Msg) (
 			fmt.Sprintf("account %q imports %s from another account", account, subject))
 	}
 	inbox, replies := replyPrefix+rand.Text(), make(chan []byte, 1)
-	cancel, err := a.Conn.Subscribe(inbox, func(m *Msg) {
+	cancel, err := a.Conn.Subscribe(inbox, func(m *ports.Msg) {
 		select {
 		case replies <- m.Data:
 		default:

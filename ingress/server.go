@@ -10,7 +10,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/engine/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/engine/request"
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/history"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
 	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/ingress/stream/pace"
@@ -18,12 +20,12 @@ import (
 )
 
 // Reader returns this node's replica of a group, whether or not it leads, or nil if it holds none.
-type Reader func(group uint32) Store
+type Reader func(group uint32) plan.Store
 
-// Server is the NATS side of one node. It assembles the parts in ingress/internal and routes API requests to them.
+// Server is the NATS side of one node. It assembles the packages below this one and routes API requests to them.
 type Server struct {
-	cfg      Config
-	meta     Meta
+	cfg      ports.Config
+	meta     ports.Meta
 	scope    *scope.Scope
 	dir      *directory.Directory
 	quota    *quota.Ledger
@@ -45,7 +47,7 @@ type Server struct {
 }
 
 // New connects every account of the hub and begins to serve.
-func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
+func New(cfg ports.Config, meta ports.Meta, read Reader) (*Server, error) {
 	if err := setDefaults(&cfg); err != nil {
 		return nil, err
 	}
@@ -56,7 +58,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 		Read: func(group uint32) quota.Replica { return read(group) }, RateWindow: cfg.RateWindow,
 	}, cfg.Logger)
 	s.quota.SetLimits(cfg.Quotas)
-	s.accounts = accounts.NewSet(&s.cfg, s.scope, hub.Accounts(), s.dir)
+	s.accounts = accounts.NewSet(&s.cfg, s.scope, cfg.Accounts(), s.dir)
 	s.pacer = pace.New(s.accounts.MeasureBacklog)
 	s.copies = republish.New(s.pacer, cfg.QueueBytes, cfg.Logger)
 	s.held = request.NewHolder(&s.cfg, meta)
@@ -68,7 +70,7 @@ func New(cfg Config, hub Hub, meta Meta, read Reader) (*Server, error) {
 
 	s.scope.Go(func() { s.quota.Run(s.scope.Ctx) })
 	for _, a := range s.accounts.All() {
-		if err := s.openAccount(a, hub); err != nil {
+		if err := s.openAccount(a, cfg.Hub); err != nil {
 			s.Close()
 			return nil, fmt.Errorf("account %s: %w", a.Name, err)
 		}

@@ -47,10 +47,10 @@ func (s *Server) Stats() Stats {
 // DeliveryPauses counts how often the deliveries of a group waited for their receivers.
 func (s *Server) DeliveryPauses() uint64 { return s.pacer.Pauses() }
 
-// ConnStatus returns the state of each account's client connection. It omits a Conn without conn.Conn's Status method.
+// ConnStatus returns the state of each account's client connection.
 func (s *Server) ConnStatus() map[string]conn.Status { return s.accounts.ConnStatus() }
 
-// LinkLosses counts the links of all accounts that were lost. It omits a Link without link.Link's Status method.
+// LinkLosses counts the links of all accounts that were lost.
 func (s *Server) LinkLosses() (losses uint64) { return s.accounts.LinkLosses() }
 
 // LinkDown reports whether the link of any account is down, and since when.

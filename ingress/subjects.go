@@ -25,7 +25,7 @@ func controlSubjects() []string {
 
 // apiSubjects are controlSubjects, with subjects that the routes carry unless attractGets brings the direct gets here.
 func (s *Server) apiSubjects(a *accounts.Account) []string {
-	if s.relaysGetsOf(a) {
+	if a.JetStream {
 		return controlSubjects()
 	}
 	subjects := slices.DeleteFunc(controlSubjects(), func(s string) bool { return s == ports.LocalGets })
@@ -33,23 +33,23 @@ func (s *Server) apiSubjects(a *accounts.Account) []string {
 }
 
 // openAccount connects an account and subscribes to its API subjects.
-func (s *Server) openAccount(a *accounts.Account, hub Hub) error {
+func (s *Server) openAccount(a *accounts.Account, hub ports.Hub) error {
 	if err := a.Open(hub); err != nil || a.Silent {
 		return err
 	}
 	for _, prefix := range s.accounts.APIPrefixes() {
 		for _, verb := range s.apiSubjects(a) {
-			if _, err := a.Serve(prefix+"."+verb, func(m *Msg) { s.onAPI(a, prefix, m, time.Now()) }); err != nil {
+			if _, err := a.Serve(prefix+"."+verb, func(m *ports.Msg) { s.onAPI(a, prefix, m, time.Now()) }); err != nil {
 				return err
 			}
 		}
 		for _, verb := range unsupportedSubjects() {
-			if _, err := a.Serve(prefix+"."+verb, func(m *Msg) { s.onUnsupported(a, prefix, m) }); err != nil {
+			if _, err := a.Serve(prefix+"."+verb, func(m *ports.Msg) { s.onUnsupported(a, prefix, m) }); err != nil {
 				return err
 			}
 		}
-		if a.JetStream && s.cfg.CollectWorkers != nil {
-			watch := func(m *Msg) { s.watcher.WatchPull(a, prefix, m) }
+		if a.JetStream {
+			watch := func(m *ports.Msg) { s.watcher.WatchPull(a, prefix, m) }
 			if _, err := a.Serve(prefix+pullwatch.NextPrefix+">", watch); err != nil {
 				return err
 			}
@@ -65,12 +65,12 @@ func unsupportedSubjects() []string {
 }
 
 // onUnsupported handles a request on one of unsupportedSubjects, unless another subscription receives it too.
-func (s *Server) onUnsupported(a *accounts.Account, prefix string, m *Msg) {
+func (s *Server) onUnsupported(a *accounts.Account, prefix string, m *ports.Msg) {
 	verb := strings.TrimPrefix(m.Subject, prefix+".")
 	if strings.HasPrefix(verb, "$") {
 		return // PREFIX.$KV.> matches an import of the whole API as well as its own, and the stream replies
 	}
-	isWatchedPull := a.JetStream && s.cfg.CollectWorkers != nil && strings.HasPrefix(m.Subject, prefix+pullwatch.NextPrefix)
+	isWatchedPull := a.JetStream && strings.HasPrefix(m.Subject, prefix+pullwatch.NextPrefix)
 	matches := func(filter string) bool { return jsapi.SubjectMatches(filter, verb) }
 	if slices.ContainsFunc(controlSubjects(), matches) || isWatchedPull {
 		return

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -15,7 +16,7 @@ const unlistAtOnce = 64
 
 // UnlistStreams removes streams from the directory, which frees their names and subjects. It is for a group that no longer
 // exists: any other group's leader removes a stream itself, after deleting it.
-func UnlistStreams(ctx context.Context, meta Meta, streams []record.StreamRow) error {
+func UnlistStreams(ctx context.Context, meta ports.Meta, streams []record.StreamRow) error {
 	dir := directory.New(meta)
 	var all errgroup.Group
 	all.SetLimit(unlistAtOnce)

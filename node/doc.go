@@ -8,6 +8,15 @@
 // A node that must not run reports a ConfigError through Node.Failed: one with the ID of another live node, one that was
 // removed, and one that does not support the cluster's feature level.
 //
-// The parts are in internal/; this package holds their wiring, the health checks, and aliases of their public types.
-// The routes of the admin listener are listed in internal/admin.
+// This package holds the wiring of the parts, and the health checks. The parts are below it:
+//
+//	config, datadir   the settings, and the data directory with its lock
+//	cluster           the groups of a running node: bootstrap, membership, placement and calls between nodes
+//	frontend          the embedded NATS server and ingress, whose ports it implements
+//	admin             the admin listener, with its routes and the console
+//	metrics, monitor  the Prometheus metrics and the monitoring reports; sysreport serves those over NATS
+//	backup            backups, restores and the continuous archive
+//	verify, recovery  comparing replicas, and continuing without a majority
+//	secret, peerauth  the cluster secret, and the keys between nodes
+//	host              what a process needs of its machine, such as systemd and file limits
 package node

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
@@ -34,7 +34,7 @@ func TestANodeWithLittleMemoryUnloadsIdleStreams(t *testing.T) {
 	each := func(call func(ctx context.Context, name string) error) {
 		g, ctx := errgroup.WithContext(t.Context())
 		g.SetLimit(32)
-		for i := range groups*n.cfg.SizeBuffers(ingress.Config{}, 0, 0).MaxLoadedStreams + excess {
+		for i := range groups*n.cfg.SizeBuffers(ports.Config{}, 0, 0).MaxLoadedStreams + excess {
 			g.Go(func() error { return call(ctx, "Q"+strconv.Itoa(i)) })
 		}
 		if err := g.Wait(); err != nil {

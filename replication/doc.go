@@ -1,11 +1,11 @@
 // Package replication keeps each group's state identical on all replicas. A Host runs a node's Raft groups, each on a
-// segment log and a Pebble store. Only this package, its internal packages and transport import hashicorp/raft:
+// segment log and a Pebble store. Only this folder imports hashicorp/raft. These packages adapt it:
 //
-//	internal/fsm         applies entries
-//	internal/logstore    stores entries, term, vote and marks; bounds compaction
-//	internal/snapshot    takes, sends and installs snapshots
-//	internal/raftlogger  adapts Raft's log lines
-//	internal/planted     switches for injected bugs
+//	fsm         applies entries
+//	logstore    stores entries, term, vote and marks; bounds compaction
+//	snapshot    takes, sends and installs snapshots
+//	raftlogger  adapts Raft's log lines
+//	planted     switches for injected bugs
 //
 // docs/contributing/replication.md explains the repair of corrupt replicas and the workarounds for hashicorp/raft.
 //
@@ -46,7 +46,7 @@
 //     append, the transport returns the stored reply and sends nothing. A follower stores entries as in step 3.
 //  5. Once a majority has the entries, Raft calls fsm.Machine.ApplyBatch: at once on the leader, and on a follower when
 //     it learns the commit index. The machine checks each envelope's fence (record.Fence), turns its commands into row
-//     changes (internal/fsm/write.go) and commits one storage.Batch. A leader writes it to Pebble at once. A follower
+//     changes (fsm/write.go) and commits one storage.Batch. A leader writes it to Pebble at once. A follower
 //     of a stream group may defer that write, to combine several batches (storage.Batch.CommitDeferred).
 //  6. The collector takes the result from the future and calls Proposal.Done, in the order of the proposals.
 //

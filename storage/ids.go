@@ -24,7 +24,7 @@ func generationPrefix(dst []byte, stream record.StreamID, generation uint64) []b
 }
 
 // PutID stores a message ID in a generation of its stream. A generation is a set of IDs that are deleted together.
-func (b *Batch) PutID(stream record.StreamID, generation uint64, row DedupRow) {
+func (b *Batch) PutID(stream record.StreamID, generation uint64, row record.DedupRow) {
 	at := len(b.arena)
 	b.arena = append(generationPrefix(b.arena, stream, generation), row.ID...)
 	val := len(b.arena)

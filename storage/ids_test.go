@@ -23,14 +23,14 @@ func TestIDIsFoundInTheFirstGenerationThatHasIt(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, Config{FS: vfs.NewMem(), Dir: testDir})
 	commit(t, s, func(b *Batch) {
-		b.PutID(1, 1, DedupRow{ID: "old", Seq: 1, Time: -10})
-		b.PutID(1, 1, DedupRow{ID: "both", Seq: 2, Time: 20})
-		b.PutID(1, 3, DedupRow{ID: "both", Seq: 3, Time: 30})
-		b.PutID(1, 3, DedupRow{ID: "new\x00", Seq: 4, Time: 40})
-		b.PutID(2, 3, DedupRow{ID: "other", Seq: 5, Time: 50})
+		b.PutID(1, 1, record.DedupRow{ID: "old", Seq: 1, Time: -10})
+		b.PutID(1, 1, record.DedupRow{ID: "both", Seq: 2, Time: 20})
+		b.PutID(1, 3, record.DedupRow{ID: "both", Seq: 3, Time: 30})
+		b.PutID(1, 3, record.DedupRow{ID: "new\x00", Seq: 4, Time: 40})
+		b.PutID(2, 3, record.DedupRow{ID: "other", Seq: 5, Time: 50})
 	})
 	for _, place := range []string{"memtable", "last level"} {
-		for _, want := range []DedupRow{{"old", 1, -10}, {"both", 3, 30}, {"new\x00", 4, 40}, {ID: "new"}, {ID: "other"}} {
+		for _, want := range []record.DedupRow{{ID: "old", Seq: 1, Time: -10}, {ID: "both", Seq: 3, Time: 30}, {ID: "new\x00", Seq: 4, Time: 40}, {ID: "new"}, {ID: "other"}} {
 			if seq, at, err := s.FindID(1, []uint64{9, 3, 1}, want.ID); err != nil || seq != want.Seq || at != want.Time {
 				t.Errorf("%s: found %d at %d, %v, want %+v", place, seq, at, err, want)
 			}
@@ -45,11 +45,11 @@ func TestIDsAreDeletedWithTheirGenerationOrStream(t *testing.T) {
 		s := openStore(t, Config{FS: vfs.NewMem(), Dir: testDir})
 		commit(t, s, func(b *Batch) {
 			for i := range size {
-				b.PutID(1, 1, DedupRow{ID: strconv.Itoa(i), Seq: 1})
+				b.PutID(1, 1, record.DedupRow{ID: strconv.Itoa(i), Seq: 1})
 			}
-			b.PutID(1, 2, DedupRow{ID: "next", Seq: 2})
+			b.PutID(1, 2, record.DedupRow{ID: "next", Seq: 2})
 			b.PutIDIndex(1, []byte("index"))
-			b.PutID(2, 1, DedupRow{ID: "other", Seq: 1})
+			b.PutID(2, 1, record.DedupRow{ID: "other", Seq: 1})
 		})
 		commit(t, s, func(b *Batch) { b.DeleteIDs(1, 1) })
 		seq, _, err := s.FindID(1, []uint64{2, 1}, "7")

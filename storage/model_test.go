@@ -194,7 +194,7 @@ func (m model) deleteConsumer(stream record.StreamID, consumer record.ConsumerID
 func read(tb testing.TB, s *Store) []string {
 	tb.Helper()
 	m := model{}
-	must(tb, s.Streams(func(row StreamRow) bool {
+	must(tb, s.Streams(func(row record.StoredStream) bool {
 		if row.Description != nil {
 			m.set(fmt.Sprintf("stream %d description", row.ID), string(row.Description))
 		}
@@ -206,11 +206,11 @@ func read(tb testing.TB, s *Store) []string {
 	for _, stream := range modelStreams {
 		readStream(tb, s, m, stream)
 	}
-	must(tb, s.Due(0, func(d DueRow) bool {
+	must(tb, s.Due(0, func(d record.DueRow) bool {
 		m.set(fmt.Sprintf("due %d %d %d", d.Bucket, d.Stream, d.Ticket), fmt.Sprint(d.Kind))
 		return true
 	}))
-	must(tb, s.Sweeps(func(w SweepRow) bool {
+	must(tb, s.Sweeps(func(w record.SweepRow) bool {
 		m.set(fmt.Sprintf("sweep %d %d", w.Stream, w.Kind), string(w.Cursor))
 		return true
 	}))
@@ -253,11 +253,11 @@ func readStream(tb testing.TB, s *Store, m model, stream record.StreamID) {
 			m.set(fmt.Sprintf("dedup %d %q", stream, id), fmt.Sprint(row.Seq, row.Time))
 		}
 	}
-	must(tb, s.DedupUntil(stream, math.MinInt64, math.MaxInt64, func(row DedupRow) bool {
+	must(tb, s.DedupUntil(stream, math.MinInt64, math.MaxInt64, func(row record.DedupRow) bool {
 		m.set(keyOfDedupTime(stream, row.Time, row.ID), fmt.Sprint(row.Seq))
 		return true
 	}))
-	must(tb, s.Consumers(stream, func(row ConsumerRow) bool {
+	must(tb, s.Consumers(stream, func(row record.StoredConsumer) bool {
 		if row.Description != nil {
 			m.set(fmt.Sprintf("consumer %d %d description", stream, row.ID), string(row.Description))
 		}

@@ -40,7 +40,7 @@ func (a *appender) flush() (compacted bool) {
 	commit(a.t, a.s, func(b *Batch) {
 		for stream := range record.StreamID(maxBusyStreams) {
 			must(a.t, b.PutMessage(stream+1, a.seq, serialized("jobs", 100)))
-			b.PutID(stream+1, 1, DedupRow{ID: strconv.FormatUint(rng.Uint64(), 16), Seq: a.seq})
+			b.PutID(stream+1, 1, record.DedupRow{ID: strconv.FormatUint(rng.Uint64(), 16), Seq: a.seq})
 		}
 	})
 	must(a.t, a.s.Flush())

@@ -73,20 +73,13 @@ func (s *Store) get(key []byte, f func(val []byte) error) (ok bool, err error) {
 	return h.get(key, f)
 }
 
-// StreamRow is the stored description and state of a stream.
-type StreamRow struct {
-	ID          record.StreamID
-	Description []byte // opaque here
-	State       record.StreamState
-}
-
 // Stream returns the description and the counters of a stream, or an error that
 // wraps record.ErrNotFound.
-func (s *Store) Stream(stream record.StreamID) (StreamRow, error) {
-	var out StreamRow
+func (s *Store) Stream(stream record.StreamID) (record.StoredStream, error) {
+	var out record.StoredStream
 	found := false
 	lower := appendStream(nil, prefixStream, stream)
-	err := s.scanStreams(lower, appendSuccessor(nil, lower), func(row *StreamRow) bool {
+	err := s.scanStreams(lower, appendSuccessor(nil, lower), func(row *record.StoredStream) bool {
 		out, found = *row, true
 		return false
 	})
@@ -96,16 +89,22 @@ func (s *Store) Stream(stream record.StreamID) (StreamRow, error) {
 	return out, err
 }
 
+// StreamState returns the counters of a stream, or an error that wraps record.ErrNotFound.
+func (s *Store) StreamState(stream record.StreamID) (record.StreamState, error) {
+	row, err := s.Stream(stream)
+	return row.State, err
+}
+
 // Streams calls f for every stream in the order of their ids until it returns
 // false. The row may be kept.
-func (s *Store) Streams(f func(StreamRow) bool) error {
+func (s *Store) Streams(f func(record.StoredStream) bool) error {
 	lower := []byte{prefixStream}
-	return s.scanStreams(lower, appendSuccessor(nil, lower), func(row *StreamRow) bool { return f(*row) })
+	return s.scanStreams(lower, appendSuccessor(nil, lower), func(row *record.StoredStream) bool { return f(*row) })
 }
 
 // scanStreams combines the description row and the state row of each stream, and calls f with the result.
-func (s *Store) scanStreams(lower, upper []byte, f func(*StreamRow) bool) error {
-	var row *StreamRow
+func (s *Store) scanStreams(lower, upper []byte, f func(*record.StoredStream) bool) error {
+	var row *record.StoredStream
 	stopped := false
 	err := s.scan(lower, upper, func(it *pebble.Iterator) (more bool, err error) {
 		key := it.Key()
@@ -120,7 +119,7 @@ func (s *Store) scanStreams(lower, upper []byte, f func(*StreamRow) bool) error 
 			row = nil
 		}
 		if row == nil {
-			row = &StreamRow{ID: keyStream(key)}
+			row = &record.StoredStream{ID: keyStream(key)}
 		}
 		if key[streamKeySize-1] == partDescription {
 			row.Description = bytes.Clone(it.Value())
@@ -135,21 +134,13 @@ func (s *Store) scanStreams(lower, upper []byte, f func(*StreamRow) bool) error 
 	return err
 }
 
-// ConsumerRow is the stored description and state of a consumer.
-type ConsumerRow struct {
-	Stream      record.StreamID
-	ID          record.ConsumerID
-	Description []byte // opaque here
-	State       record.ConsumerState
-}
-
 // Consumer returns the description and the cursors of a consumer, or an error
 // that wraps record.ErrNotFound.
-func (s *Store) Consumer(stream record.StreamID, consumer record.ConsumerID) (ConsumerRow, error) {
-	var out ConsumerRow
+func (s *Store) Consumer(stream record.StreamID, consumer record.ConsumerID) (record.StoredConsumer, error) {
+	var out record.StoredConsumer
 	found := false
 	lower := consumerKey(nil, stream, consumer, partDescription)
-	err := s.scanConsumers(lower, appendSuccessor(nil, lower[:len(lower)-1]), func(row *ConsumerRow) bool {
+	err := s.scanConsumers(lower, appendSuccessor(nil, lower[:len(lower)-1]), func(row *record.StoredConsumer) bool {
 		out, found = *row, true
 		return false
 	})
@@ -161,21 +152,21 @@ func (s *Store) Consumer(stream record.StreamID, consumer record.ConsumerID) (Co
 
 // Consumers calls f for every consumer of a stream in the order of their ids
 // until it returns false. The row may be kept.
-func (s *Store) Consumers(stream record.StreamID, f func(ConsumerRow) bool) error {
+func (s *Store) Consumers(stream record.StreamID, f func(record.StoredConsumer) bool) error {
 	lower := appendStream(nil, prefixConsumer, stream)
-	return s.scanConsumers(lower, appendSuccessor(nil, lower), func(row *ConsumerRow) bool { return f(*row) })
+	return s.scanConsumers(lower, appendSuccessor(nil, lower), func(row *record.StoredConsumer) bool { return f(*row) })
 }
 
 // AllConsumers calls f for every consumer of every stream, in the order of streams and
 // ids, until it returns false. The row may be kept.
-func (s *Store) AllConsumers(f func(ConsumerRow) bool) error {
+func (s *Store) AllConsumers(f func(record.StoredConsumer) bool) error {
 	lower := []byte{prefixConsumer}
-	return s.scanConsumers(lower, appendSuccessor(nil, lower), func(row *ConsumerRow) bool { return f(*row) })
+	return s.scanConsumers(lower, appendSuccessor(nil, lower), func(row *record.StoredConsumer) bool { return f(*row) })
 }
 
 // scanConsumers combines the description row and the state row of each consumer, and calls f with the result.
-func (s *Store) scanConsumers(lower, upper []byte, f func(*ConsumerRow) bool) error {
-	var row *ConsumerRow
+func (s *Store) scanConsumers(lower, upper []byte, f func(*record.StoredConsumer) bool) error {
+	var row *record.StoredConsumer
 	stopped := false
 	err := s.scan(lower, upper, func(it *pebble.Iterator) (more bool, err error) {
 		key := it.Key()
@@ -191,7 +182,7 @@ func (s *Store) scanConsumers(lower, upper []byte, f func(*ConsumerRow) bool) er
 			row = nil
 		}
 		if row == nil {
-			row = &ConsumerRow{Stream: stream, ID: id}
+			row = &record.StoredConsumer{Stream: stream, ID: id}
 		}
 		if key[consumerKeySize-1] == partDescription {
 			row.Description = bytes.Clone(it.Value())
@@ -232,26 +223,17 @@ func (s *Store) Pending(
 	return p, ok, err
 }
 
-// DueRow records that an item of a stream is due in a time bucket; see Batch.PutDue. The rows of a deleted stream remain
-// until they are due.
-type DueRow struct {
-	Bucket uint64
-	Stream record.StreamID
-	Ticket uint64
-	Kind   uint8
-}
-
 // Due calls f for the due rows from a bucket on, in the order of bucket, stream
 // and ticket, until it returns false.
-func (s *Store) Due(from uint64, f func(DueRow) bool) error {
+func (s *Store) Due(from uint64, f func(record.DueRow) bool) error {
 	lower := dueKey(nil, from, 0, 0)
 	return s.scan(lower, []byte{prefixDue + 1}, func(it *pebble.Iterator) (bool, error) {
 		key, val := it.Key(), it.Value()
 		if len(key) != dueKeySize || len(val) != 1 {
 			return false, fmt.Errorf("%w: due row of %d and %d bytes", record.ErrFormat, len(key), len(val))
 		}
-		return f(DueRow{
-			Bucket: binary.BigEndian.Uint64(key[1:]),
+		return f(record.DueRow{
+			Bucket: int64(binary.BigEndian.Uint64(key[1:])),
 			Stream: record.StreamID(binary.BigEndian.Uint32(key[9:])),
 			Ticket: trailingUint64(key),
 			Kind:   val[0],
@@ -259,21 +241,14 @@ func (s *Store) Due(from uint64, f func(DueRow) bool) error {
 	})
 }
 
-// SweepRow is the cursor of an unfinished background task.
-type SweepRow struct {
-	Stream record.StreamID
-	Kind   uint8
-	Cursor []byte
-}
-
 // Sweeps calls f for every unfinished sweep until it returns false. The row may be kept.
-func (s *Store) Sweeps(f func(SweepRow) bool) error {
+func (s *Store) Sweeps(f func(record.SweepRow) bool) error {
 	return s.scan([]byte{prefixSweep}, []byte{prefixSweep + 1}, func(it *pebble.Iterator) (bool, error) {
 		key := it.Key()
 		if len(key) != sweepKeySize {
 			return false, fmt.Errorf("%w: key of %d bytes", record.ErrFormat, len(key))
 		}
-		row := SweepRow{Stream: keyStream(key), Kind: key[sweepKeySize-1], Cursor: bytes.Clone(it.Value())}
+		row := record.SweepRow{Stream: keyStream(key), Kind: key[sweepKeySize-1], Cursor: bytes.Clone(it.Value())}
 		return f(row), nil
 	})
 }

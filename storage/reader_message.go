@@ -192,21 +192,14 @@ func (s *Store) Subjects(
 	})
 }
 
-// DedupRow records the message that used a message ID, and its time.
-type DedupRow struct {
-	ID   string
-	Seq  uint64
-	Time int64 // nanoseconds of cluster time
-}
-
 // Dedup returns the row of a message ID. ok reports whether it exists. The caller checks whether its time is still within
 // the duplicate window.
-func (s *Store) Dedup(stream record.StreamID, id string) (row DedupRow, ok bool, err error) {
+func (s *Store) Dedup(stream record.StreamID, id string) (row record.DedupRow, ok bool, err error) {
 	ok, err = s.get(dedupKey(nil, stream, id), func(v []byte) error {
 		if len(v) != idValueSize {
 			return fmt.Errorf("%w: dedup row of %d bytes", record.ErrFormat, len(v))
 		}
-		row = DedupRow{ID: id, Seq: binary.BigEndian.Uint64(v), Time: int64(binary.BigEndian.Uint64(v[8:]))}
+		row = record.DedupRow{ID: id, Seq: binary.BigEndian.Uint64(v), Time: int64(binary.BigEndian.Uint64(v[8:]))}
 		return nil
 	})
 	return row, ok, err
@@ -214,7 +207,7 @@ func (s *Store) Dedup(stream record.StreamID, id string) (row DedupRow, ok bool,
 
 // DedupUntil calls f for the message IDs of a stream with times in [from, until], oldest first, until f returns false.
 // from should be the time of the oldest ID that may remain, because skipping the deleted rows before it is slow.
-func (s *Store) DedupUntil(stream record.StreamID, from, until int64, f func(DedupRow) bool) error {
+func (s *Store) DedupUntil(stream record.StreamID, from, until int64, f func(record.DedupRow) bool) error {
 	if from > until {
 		return nil
 	}
@@ -227,7 +220,7 @@ func (s *Store) DedupUntil(stream record.StreamID, from, until int64, f func(Ded
 			return false, fmt.Errorf("%w: dedup time row of %d and %d bytes",
 				record.ErrFormat, len(key), len(it.Value()))
 		}
-		return f(DedupRow{
+		return f(record.DedupRow{
 			ID:   string(key[idOffset:]),
 			Seq:  binary.BigEndian.Uint64(it.Value()),
 			Time: timeOf(binary.BigEndian.Uint64(key[streamPrefixSize:])),

@@ -146,23 +146,23 @@ func TestReaders(t *testing.T) {
 		}
 	})
 	t.Run("dedup", func(t *testing.T) {
-		var got []DedupRow
-		must(t, s.DedupUntil(1, math.MinInt64, 20, func(row DedupRow) bool {
+		var got []record.DedupRow
+		must(t, s.DedupUntil(1, math.MinInt64, 20, func(row record.DedupRow) bool {
 			got = append(got, row)
 			return true
 		}))
-		want := []DedupRow{{ID: "early", Seq: 1, Time: -10}, {ID: "mid", Seq: 2, Time: 20}}
+		want := []record.DedupRow{{ID: "early", Seq: 1, Time: -10}, {ID: "mid", Seq: 2, Time: 20}}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Error(diff)
 		}
-		last := DedupRow{ID: "late", Seq: 3, Time: 30}
+		last := record.DedupRow{ID: "late", Seq: 3, Time: 30}
 		if row, ok, err := s.Dedup(1, "late"); row != last || !ok || err != nil {
 			t.Errorf("%+v %v %v", row, ok, err)
 		}
 		if _, ok, err := s.Dedup(2, "late"); ok || err != nil {
 			t.Error("an id of another stream")
 		}
-		must(t, s.DedupUntil(1, 2, 1, func(row DedupRow) bool {
+		must(t, s.DedupUntil(1, 2, 1, func(row record.DedupRow) bool {
 			t.Errorf("an empty range has %+v", row)
 			return true
 		}))
@@ -213,10 +213,10 @@ func TestReaderStop(t *testing.T) {
 	calls := 0
 	stop := func() bool { calls++; return false }
 	for name, read := range map[string]func() error{
-		"streams":   func() error { return s.Streams(func(StreamRow) bool { return stop() }) },
-		"consumers": func() error { return s.Consumers(1, func(ConsumerRow) bool { return stop() }) },
-		"due":       func() error { return s.Due(0, func(DueRow) bool { return stop() }) },
-		"sweeps":    func() error { return s.Sweeps(func(SweepRow) bool { return stop() }) },
+		"streams":   func() error { return s.Streams(func(record.StoredStream) bool { return stop() }) },
+		"consumers": func() error { return s.Consumers(1, func(record.StoredConsumer) bool { return stop() }) },
+		"due":       func() error { return s.Due(0, func(record.DueRow) bool { return stop() }) },
+		"sweeps":    func() error { return s.Sweeps(func(record.SweepRow) bool { return stop() }) },
 		"subjects":  func() error { return s.SubjectRows(1, "", 0, 9, func(string, uint64) bool { return stop() }) },
 		"rows":      func() error { return s.ScanMeta("", func(record.MetaRow) bool { return stop() }) },
 	} {

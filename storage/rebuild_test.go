@@ -127,8 +127,8 @@ func TestRebuildBehindDamage(t *testing.T) {
 				must(t, flipBit(fs, table, int64(float64(size)*f)))
 			}
 			got, damage := rebuilt(t, fs)
-			var rows []StreamRow
-			must(t, got.Streams(func(r StreamRow) bool { rows = append(rows, r); return true }))
+			var rows []record.StoredStream
+			must(t, got.Streams(func(r record.StoredStream) bool { rows = append(rows, r); return true }))
 			n := 0
 			must(t, got.Scan(7, 0, func(seq uint64, b []byte) bool {
 				m, err := record.ParseMessage(seq, b)

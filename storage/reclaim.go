@@ -70,7 +70,7 @@ func (e boundary) key() []byte {
 // possible key.
 func (s *Store) streamBoundaries(prefix byte) ([]boundary, error) {
 	boundaries, live := []boundary{{prefix: prefix}}, uint64(0)
-	err := s.Streams(func(r StreamRow) bool {
+	err := s.Streams(func(r record.StoredStream) bool {
 		state := &r.State
 		if state.Messages == 0 {
 			return true

@@ -22,7 +22,7 @@ func putRows(b *Batch, rng *rand.Rand, id record.StreamID, seq uint64) {
 	b.PutStreamState(id, &record.StreamState{LastSeq: seq})
 	b.PutSubjectStat(id, name, record.SubjectStat{Count: n})
 	b.PutDedup(id, name, n, int64(n))
-	b.PutID(id, n%3, DedupRow{ID: name, Seq: n})
+	b.PutID(id, n%3, record.DedupRow{ID: name, Seq: n})
 	b.PutIDIndex(id, []byte(name))
 	b.PutDue(n, id, n%4, 1)
 	b.PutConsumer(id, record.ConsumerID(n%3), []byte(name))

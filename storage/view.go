@@ -56,17 +56,6 @@ func newView(m *meter) meteredView {
 // Used implements record.View.
 func (v meteredView) Used() int { return v.meter.used }
 
-// ReadStream is Stream for callers that cannot import this package.
-func (v meteredView) ReadStream(id record.StreamID) (description []byte, st record.StreamState, err error) {
-	row, err := v.Stream(id)
-	return row.Description, row.State, err
-}
-
-// ReadConsumers is Consumers for callers that cannot import this package.
-func (v meteredView) ReadConsumers(id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool) error {
-	return v.Consumers(id, func(c ConsumerRow) bool { return f(c.ID, c.Description, c.State) })
-}
-
 // Close implements record.View.
 func (v meteredView) Close() error {
 	m := v.meter

@@ -27,222 +27,32 @@ import (
 
 const modulePath = "github.com/holdfast-mq/holdfast"
 
-// An importRow says which packages of ours a package may import, in code that is not a test. Patterns are
-// relative to the module: "a/b" is that package, "a/..." is a and everything below it.
-type importRow struct {
-	pkg string
-	may []string
-	// planned marks a package of the design that need not exist yet. Every other row must match something,
-	// so that a renamed package cannot take its rule away unseen.
-	planned bool
-	// listsSiblings makes may apply to the other packages below the same internal directory too.
-	listsSiblings bool
+// importOrder is the import rule: outside tests, a package imports only its own folder, its parents, and the folders below
+// it in this list. A package belongs to the longest name that contains it.
+var importOrder = []string{
+	"testenv", "docs",
+	"cmd",
+	"node",
+	ingressTest, "ingress", "ingress/engine", "ingress/jobqueue", "ingress/stream",
+	"ingress/accounts", "ingress/ports", "ingress/api", "ingress/plan",
+	"ingress/jobs", "ingress/worker", "ingress/jobclient", "ingress/jsapi",
+	"ingress/hub", "ingress/conn", "ingress/link",
+	"replication",
+	"storage",
+	"discovery",
 }
 
-// ourImports is the table. A package of the tree that no row names is a failure: a new package states its
-// place. P/internal/... counts as part of P, here and in thirdParty, unless it has a row of its own.
-var ourImports = []importRow{
-	{pkg: "storage/record"},
-	{pkg: "storage/seglog", may: []string{"storage/record"}},
-	{pkg: "storage/disk"},
-	{pkg: "storage/pack", may: []string{"storage/record"}},
-	{pkg: "storage", may: []string{"storage/pack", "storage/record", "storage/seglog"}},
-	{pkg: "discovery"},
-	{pkg: timelinePkg},
-	{pkg: "replication/clock", may: []string{timelinePkg}},
-	{pkg: "replication/lease"},
-	{pkg: "replication/marks"},
-	{pkg: "replication/placement"},
-	{pkg: "replication/membership", may: []string{"replication/placement"}},
-	{pkg: "replication/command", may: []string{"storage/record"}},
-	{pkg: "replication/transport", may: transportParts},
-	{pkg: "replication/transport/memnet"},
-	{pkg: "replication/fsmtest", may: []string{"replication/command", "replication/fsm", "storage"}},
-	{pkg: "replication", may: []string{timelinePkg, "storage", "storage/seglog", "storage/record", "replication/..."}},
-	{pkg: "ingress/jsapi", may: []string{"ingress/jsapi/duration", "ingress/jsapi/subjecttree"}},
-	{pkg: "ingress/worker", may: []string{"ingress/jsapi"}},
-	{pkg: "ingress/jsapi/lineage", may: []string{"ingress/jsapi"}},
-	{pkg: "ingress/plan", may: []string{
-		"ingress/jsapi/lineage",
-		"ingress/jsapi", "ingress/plan/fair", "ingress/plan/groupcommit", "storage/pack", "storage/record",
-		"replication/command", timelinePkg,
-	}},
-	{pkg: "ingress/plan/groupcommit"},
-	{pkg: "ingress/plan/quota", may: []string{"ingress/jsapi", "ingress/plan", "storage/record"}},
-	{pkg: "ingress/link", may: []string{"ingress/jsapi", "storage/record"}},
-	{pkg: "ingress/conn", may: []string{"ingress/jsapi", "storage/record"}},
-	{pkg: "ingress/hub", may: []string{"ingress/jsapi", "storage/record"}},
-	{pkg: "ingress/stream/publish", may: ingressPart},
-	{pkg: "ingress/stream/deliver", may: ingressPart},
-	{pkg: "ingress/api", may: ingressPart},
-	{pkg: "ingress/jsapi/subjecttree"},
-	{pkg: "ingress/jsapi/duration"},
-	{pkg: "ingress/jsapi/reason", may: []string{"ingress/jsapi"}},
-	{pkg: "ingress/jsapi/schedule", may: []string{"ingress/jsapi", timelinePkg}},
-	{pkg: "ingress/jsapi/declare", may: []string{"ingress/jsapi"}},
-	{pkg: jobQueue + "/writeback", listsSiblings: true},
-	{pkg: jobQueue + "/coalesce", listsSiblings: true, may: []string{"ingress/jsapi/reason", "ingress/jsapi"}},
-	{pkg: jobQueue + "/stats", listsSiblings: true, may: []string{"ingress/jsapi"}},
-	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{
-		jobQueue + "/writeback", "ingress/jsapi/duration", "ingress/jsapi", "storage/record", timelinePkg,
-	}},
-	{pkg: jobQueue + "/steps", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
-	{pkg: jobQueue + "/batches", listsSiblings: true, may: []string{
-		jobQueue + "/steps", jobQueue + "/jobs", "ingress/jsapi", "storage/record",
-	}},
-	{pkg: "ingress/engine/directory", may: []string{"ingress/jsapi/subjecttree", "ingress/jsapi", "storage/record"}},
-	{pkg: "ingress/stream/leader", listsSiblings: true, may: append([]string{"ingress/plan/groupcommit"}, engineShared...)},
-	{pkg: "ingress/stream/maintenance", listsSiblings: true, may: append([]string{"ingress/stream/leader"}, engineShared...)},
-	{pkg: jobQueue + "/...", listsSiblings: true, may: append([]string{
-		jobQueue + "/...", "ingress/jsapi/schedule", "ingress/stream/leader", "ingress/stream/consumer", "ingress/stream/deliver",
-		"ingress/jsapi/declare",
-	}, engineShared...)},
-	{pkg: "ingress/stream/direct", listsSiblings: true, may: append([]string{
-		"ingress/stream/leader", "ingress/stream/pace", "ingress/link",
-	}, engineShared...)},
-	{pkg: "ingress/stream/consumer", listsSiblings: true, may: append([]string{
-		"ingress/stream/leader", "ingress/jsapi/subjecttree", "ingress/stream/pace", "ingress/stream/deliver", "ingress/link",
-		"ingress/jsapi/declare",
-		jobQueue + "/coalesce",
-	}, engineShared...)},
-	{pkg: "ingress/ports/scope"},
-	{pkg: "ingress/ports", may: []string{
-		"ingress/stream/leader", "ingress/plan/quota", "ingress/jsapi", "ingress/plan", "storage/record",
-	}},
-	{pkg: "ingress/accounts/trail", may: []string{"ingress/ports", "ingress/ports/scope", "ingress/jsapi"}},
-	{pkg: "ingress/accounts", may: serverShared},
-	{pkg: "ingress/stream/source", may: serverShared},
-	{pkg: "ingress/engine/request", may: append([]string{
-		"ingress/accounts",
-	}, serverShared...)},
-	{pkg: "ingress/stream/republish", may: append([]string{
-		"ingress/accounts",
-	}, serverShared...)},
-	{pkg: "ingress/engine/pullwatch", may: append([]string{
-		"ingress/accounts", "ingress/engine/inboxes",
-	}, serverShared...)},
-	{pkg: "ingress/stream/streamcopy", may: append([]string{
-		"ingress/accounts", "ingress/stream/consumer",
-	}, serverShared...)},
-	{pkg: "ingress/engine/metaapi", may: append([]string{
-		"ingress/accounts", "ingress/engine/request", "ingress/stream/consumer", "ingress/stream/source", "ingress/stream/streamcopy",
-		"ingress/jsapi/declare",
-	}, serverShared...)},
-	{pkg: "ingress/stream/staging", may: append([]string{"ingress/stream/handover"}, serverShared...)},
-	{pkg: "ingress/engine/move", may: append([]string{"ingress/engine/inboxes"}, serverShared...)},
-	{pkg: "ingress/engine/unload", may: []string{"ingress/stream/leader"}},
-	{pkg: "ingress/engine", may: append([]string{"ingress/internal/...", "ingress/stream/deliver"}, serverShared...)},
-	{pkg: ingressTest, may: []string{"ingress/...", "storage", "storage/record", "replication/command", "replication/fsmtest", timelinePkg}},
-	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
-	{pkg: "node/backup/archive"},
-	{pkg: "node/backup/shipping", may: []string{"storage/record", "storage/seglog"}},
-	{pkg: smallFile},
-	{pkg: jobClient, may: []string{"ingress/jsapi"}},
-	{pkg: "node/secret"},
-	{
-		pkg: "node/admin/console",
-		may: []string{"node/cluster", "node/monitor", jobClient, "ingress", "ingress/jsapi", "storage/record"},
-	},
-	{pkg: "node/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
-	nodePart("sysreport", "monitor", "ingress", "ingress/jsapi", "replication"),
-	nodePart("task", ""),
-	nodePart("reload", "", smallFile),
-	nodePart("systemd", ""),
-	nodePart("descriptors", ""),
-	nodePart("idle", "task"),
-	nodePart("slowdisk", "task", "storage"),
-	nodePart("outage", "task"),
-	nodePart("config", "secret task", smallFile, "discovery", "ingress/...", "replication/...", "storage/..."),
-	nodePart("datadir", "config task", "replication/...", "storage/..."),
-	nodePart("peerauth", "config secret", "discovery", "ingress/...", "replication/..."),
-	nodePart("cluster", "config task", "discovery", "replication/...", "storage/...", timelinePkg),
-	nodePart("bootstrap", "cluster config secret task", "discovery", "replication/...", "storage/..."),
-	nodePart("lifecycle", "bootstrap cluster config peerauth task", "discovery", "replication/...", "storage/..."),
-	nodePart("controller", "cluster config task", "discovery", "replication/...", "storage/..."),
-	nodePart("verify", "cluster config task", "replication/...", "storage/..."),
-	nodePart("backup", "cluster config datadir task verify", "node/backup/archive", "node/backup/shipping", "ingress/...", "replication/...", "storage/..."),
-	nodePart("cutoff", "config task", "ingress/..."),
-	nodePart("origins", "cluster", "ingress/..."),
-	nodePart("frontend", "cluster config cutoff monitor origins peerauth slowdisk task", "discovery", "ingress/...", "replication/...", "storage/..."),
-	nodePart("metrics", "cluster config secret verify", "ingress/...", "replication/...", "storage/..."),
-	nodePart("recovery", "cluster", "ingress/...", "replication/...", "storage/..."),
-	nodePart("admin", "backup cluster config console frontend monitor recovery task verify", smallFile, jobClient, "node/backup/shipping", "ingress/...", "replication/...", "storage/..."),
-	nodePart("nodetest", "config task", "replication/...", "storage/..."),
-	{pkg: "node", may: []string{"node/...", "ingress/...", "replication/...", "storage/..."}},
-	{pkg: "cmd/holdfast/shell"},
-	{pkg: "node/host/logbuffer"},
-	{pkg: "node/host/collector"},
-	{
-		pkg: "cmd/holdfast/operate",
-		may: []string{"cmd/holdfast/natsclient", smallFile, "node", "replication", "storage/record"},
-	},
-	{pkg: "cmd/holdfast/backup", may: []string{"node/backup/archive", "node", "ingress", "ingress/jsapi", "ingress/plan", "replication", "replication/clock", "storage/...", jobClient}},
-	{pkg: "node/backup/objectstore", may: []string{smallFile}},
-	{pkg: "node/backup/chain", may: []string{"node/backup/shipping", "replication", "storage", "storage/seglog"}},
-	{pkg: "cmd/holdfast/backup/archiver", may: []string{"node/backup/shipping"}},
-	{pkg: "cmd/holdfast/offline", may: []string{"node", "replication/...", "storage/..."}},
-	{pkg: "cmd/holdfast/demo", may: []string{"node", "replication"}},
-	{pkg: "cmd/holdfast/dev", may: []string{"node", "replication"}},
-	{pkg: "cmd/holdfast/natsclient", may: []string{smallFile, "ingress/jsapi", jobClient}},
-	{pkg: "cmd/holdfast/queue", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/natsclient"}},
-	{
-		pkg: "cmd/holdfast/job",
-		may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/natsclient"},
-	},
-	{pkg: "cmd/holdfast/tenant", may: []string{"ingress/jsapi", "cmd/holdfast/natsclient"}},
-	{pkg: "cmd/holdfast/work/supervisor"},
-	{pkg: "cmd/holdfast/work", may: []string{smallFile, "ingress/jsapi", "ingress/worker", jobClient, "cmd/holdfast/natsclient"}},
-	{pkg: "cmd/holdfast/outbox", may: []string{smallFile, "ingress/jsapi", jobClient, "cmd/holdfast/natsclient"}},
-	{pkg: "cmd/holdfast/gateway/signedlink", may: []string{smallFile}},
-	{pkg: "cmd/holdfast/gateway/natspool", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/natsclient"}},
-	{pkg: "cmd/holdfast/gateway", may: []string{
-		smallFile, "ingress/jsapi", jobClient,
-		"cmd/holdfast/natsclient", "cmd/holdfast/gateway/natspool", "cmd/holdfast/gateway/signedlink",
-	}},
-	{pkg: "cmd/holdfast/migrate", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/natsclient"}},
-	{pkg: "cmd/holdfast", may: []string{"cmd/holdfast/...", "node", "ingress/jsapi", "storage"}},
-	{pkg: "cmd/jsbench"},
-	{pkg: "docs/examples/...", may: []string{"ingress/worker"}},
-	{pkg: "testenv/...", may: []string{"..."}},
+// importsOnly narrows the rule for some folders.
+var importsOnly = map[string][]string{
+	"ingress/jobs":      {"ingress/jsapi", "storage"},
+	"ingress/worker":    {"ingress/jsapi"},
+	"ingress/jobclient": {"ingress/jsapi"},
+	"ingress/hub":       nil,
+	"ingress/conn":      nil,
+	"ingress/link":      nil,
 }
 
-const (
-	jobQueue    = "ingress/jobqueue"
-	timelinePkg = "storage/timeline"
-	smallFile   = "node/host/smallfile"
-	jobClient   = "ingress/jobclient"
-	ingressTest = "ingress/ingresstest"
-)
-
-// nodePart returns the row of a package in node. siblings names the others there that it may import.
-func nodePart(name, siblings string, others ...string) importRow {
-	const dir = "node/"
-	for sibling := range strings.FieldsSeq(siblings) {
-		others = append(others, dir+sibling)
-	}
-	return importRow{pkg: dir + name, may: others, listsSiblings: true}
-}
-
-// transportParts is what the transport may import: words, formats and what it must ask before it sends.
-var transportParts = []string{"storage/record", "replication/command", "replication/clock", "replication/lease"}
-
-// engineShared is what all parts of an engine may import. The consumer and maintenance packages never import each other.
-var engineShared = []string{
-	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/stream/publish", "ingress/plan/quota", "ingress/plan/fair",
-	"storage/pack", "storage/record", "replication/command", timelinePkg, "ingress/jsapi/lineage",
-}
-
-// serverShared is what all parts of ingress.Server may import. Among themselves they form layers, in the order of their rows.
-var serverShared = append([]string{
-	"ingress/ports", "ingress/ports/scope", "ingress/stream/leader", "ingress/engine/directory",
-	"ingress/stream/pace", "ingress/accounts/trail", "ingress/link", "ingress/conn",
-}, engineShared...)
-
-// ingressPart is what publish, deliver and api may import: never each other, they meet in ingress.
-var ingressPart = []string{
-	"ingress/jsapi", "ingress/plan", "ingress/link", "ingress/conn", "storage/record", "replication/command",
-	"ingress/internal/...", "storage/pack", timelinePkg,
-}
+const ingressTest = "ingress/ingresstest"
 
 // A thirdPartyRow says where a library may be imported directly, in code that is not a test.
 type thirdPartyRow struct {
@@ -269,19 +79,18 @@ var thirdParty = []thirdPartyRow{
 	},
 	{
 		library: "github.com/hashicorp/raft",
-		only:    []string{"replication", "replication/transport", "testenv/..."},
+		only:    []string{"replication/...", "testenv/..."},
 	},
 	{library: "github.com/hashicorp/serf", only: []string{"discovery"}},
 	{library: "github.com/hashicorp/memberlist", only: []string{"discovery"}},
 	{library: "github.com/minio/minio-go", only: []string{"node/backup/objectstore"}},
 	{library: "github.com/jackc", only: []string{"cmd/holdfast/outbox", "testenv/..."}},
-	{library: "github.com/prometheus", only: []string{"node", "cmd/holdfast/backup/archiver", "cmd/holdfast/gateway", "cmd/holdfast/outbox", "testenv/..."}},
+	{library: "github.com/prometheus", only: []string{"node/...", "cmd/holdfast/backup/archiver", "cmd/holdfast/gateway", "cmd/holdfast/outbox", "testenv/..."}},
 	{library: "github.com/alecthomas/kong", only: []string{"cmd/...", "testenv/..."}},
 }
 
-// standardOnly lists packages that import nothing but the standard library, apart from the packages of ours
-// in their row.
-var standardOnly = []string{"storage/record", "ingress/jsapi", "replication/command", jobClient}
+// standardOnly lists packages that import nothing but the standard library, apart from packages of ours.
+var standardOnly = []string{"storage/record", "ingress/jsapi", "replication/command", "ingress/jobclient"}
 
 // A reachRow says which libraries a package may not reach over any chain of imports.
 type reachRow struct {
@@ -310,25 +119,29 @@ type banRow struct {
 }
 
 var bans = []banRow{
-	{in: []string{"storage/..."}, paths: []string{"ingress", "replication", "discovery"}},
+	{in: []string{"storage/..."}, paths: []string{"ingress", "replication"}},
 	{in: []string{"discovery/..."}, paths: []string{"ingress", "replication", "storage", "testenv"}},
-	{in: []string{"replication/..."}, paths: []string{"ingress", "discovery"}},
-	{except: []string{"cmd/...", "testenv/...", "ingress/worker"}, paths: []string{"cmd"}},
-	{except: []string{"cmd/...", "testenv/..."}, paths: []string{"github.com/alecthomas/kong", "go.yaml.in/yaml/v3"}},
+	{in: []string{"replication/..."}, paths: []string{"ingress"}},
+	{except: []string{"node/...", "discovery/...", "testenv/..."}, paths: []string{"discovery"}},
+	{except: []string{"cmd/...", "testenv/..."}, paths: []string{"cmd"}},
+	{except: []string{"cmd/...", "node/...", "testenv/...", "ingress/worker"}, paths: []string{"node"}},
+	{except: []string{"cmd/...", "node/...", "testenv/..."}, paths: []string{"github.com/alecthomas/kong", "go.yaml.in/yaml/v3"}},
 	{except: []string{"replication/...", "testenv/..."}, paths: []string{"github.com/hashicorp/raft"}},
 	{except: []string{"discovery/..."}, paths: []string{"github.com/hashicorp/serf", "github.com/hashicorp/memberlist"}},
 }
 
 // topLevel is the fixed top level; names with a leading dot and what .gitignore names are free.
 var topLevel = []string{
-	"cmd", "ingress", "replication", "discovery", "storage", "clients", "testenv", "docs",
+	"cmd", "node", "ingress", "replication", "discovery", "storage", "clients", "testenv", "docs",
 	"go.mod", "go.sum", "Makefile", "README.md", "LICENSE", "CHANGELOG.md",
 }
 
-// TestArchImports checks the table of our own imports.
+// TestArchImports checks our own imports.
 func TestArchImports(t *testing.T) {
 	t.Parallel()
-	report(t, checkImports(loadGraph(t), ourImports))
+	g := loadGraph(t)
+	report(t, checkImports(g, importOrder, importsOnly))
+	report(t, checkSiblings(g))
 }
 
 // TestArchThirdParty checks that each library is imported in its one place.
@@ -418,22 +231,16 @@ func TestArchChecksCanFail(t *testing.T) {
 		"storage/record":         {"fmt", "example.com/lib"},
 		"ingress":                {"ingress/stream/publish"},
 		"ingress/stream/publish": {"storage"},
-		"stray":                  {},
+		"stray":                  {"storage"},
 
-		"storage/record/internal/a": {"storage/record/internal/b"},
-		"storage/record/internal/b": {"ingress"},
+		"storage/record/a": {"storage/record", "storage/record/b"},
+		"storage/record/b": {"ingress", "storage/record/a"},
 	}, map[string][]string{
 		"example.com/lib":           {"example.com/deep"},
 		"example.com/deep":          {"github.com/hashicorp/serf/serf"},
 		"github.com/hashicorp/raft": {},
 	})
-	rows := []importRow{
-		{pkg: "storage", may: []string{"storage/record"}},
-		{pkg: "storage/record"},
-		{pkg: "ingress/...", may: []string{"ingress/..."}},
-		{pkg: "gone"},
-		{pkg: "later", planned: true},
-	}
+	order, only := []string{"ingress", "storage"}, map[string][]string{"ingress": nil}
 	const document = "# A Title\n[ok](#a-title) [bad](#b) [gone](docs/x.md) [web](https://example.com)\n" +
 		"[ok](a.md#kept) [renamed](a.md#old) `storage/gone.go` `a/b`\n"
 	reach := []reachRow{{pkg: "ingress/...", never: []string{"github.com/hashicorp/serf"}}}
@@ -442,19 +249,22 @@ func TestArchChecksCanFail(t *testing.T) {
 		got  []string
 		want []string
 	}{
-		{"imports", checkImports(g, rows), []string{
-			"ingress/stream/publish imports storage; it may import: ingress/...",
-			"storage/record/internal/b imports ingress; it may import: ",
-			"stray is in no row of the import table: say what it may import",
-			"the import table names gone, which does not exist",
+		{"imports", checkImports(g, order, only), []string{
+			"ingress/stream/publish imports storage; it may import only []",
+			"storage/record/b imports ingress, which is above it",
+			"stray imports storage, and one of them is not in the import order",
+		}},
+		{"siblings", checkSiblings(g), []string{
+			"storage and ingress import each other: storage/record/b imports ingress",
+			"storage/record/b and storage/record/a import each other: storage/record/b imports storage/record/a",
 		}},
 		{"third party", checkThirdParty(g, thirdParty, []string{"storage/record"}), []string{
 			"storage imports github.com/hashicorp/raft, " +
-				"which belongs in replication, replication/transport, testenv/...",
+				"which belongs in replication/..., testenv/...",
 			"storage/record imports example.com/lib; it may import the standard library only",
 		}},
 		{"bans", checkBans(g, bans), []string{
-			"storage or its tests import github.com/hashicorp/raft", "storage/record/internal/b or its tests import ingress",
+			"storage or its tests import github.com/hashicorp/raft", "storage/record/b or its tests import ingress",
 		}},
 		{"reach", checkReach(g, reach), []string{
 			"ingress reaches github.com/hashicorp/serf: " +
@@ -590,12 +400,6 @@ func matches(pattern, name string) bool {
 	return pattern == name
 }
 
-// owner returns P for a package below P/internal, and any other name unchanged.
-func owner(name string) string {
-	parent, _, _ := strings.Cut(name+"/", "/internal/")
-	return strings.TrimSuffix(parent, "/")
-}
-
 func matchesAny(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return matches(p, name) })
 }
@@ -605,33 +409,64 @@ func within(library, path string) bool {
 	return path == library || strings.HasPrefix(path, library+"/")
 }
 
-func checkImports(g importGraph, rows []importRow) []string {
-	var problems []string
-	used := map[string]bool{}
+// folderOf returns the longest of the folders that contains a package, or "".
+func folderOf(folders []string, name string) (longest string) {
+	for _, folder := range folders {
+		if within(folder, name) && len(folder) > len(longest) {
+			longest = folder
+		}
+	}
+	return longest
+}
+
+// ourImports yields each import of one of our packages by another, with relative names. It leaves out imports of a parent.
+func (g importGraph) ourImports(yield func(name, imported string) bool) {
 	for _, p := range g.ours() {
 		name := display(p.ImportPath)
-		i := slices.IndexFunc(rows, func(r importRow) bool { return matches(r.pkg, name) })
-		if i < 0 {
-			i = slices.IndexFunc(rows, func(r importRow) bool { return matches(r.pkg, owner(name)) })
-		}
-		if i < 0 {
-			problems = append(problems, name+" is in no row of the import table: say what it may import")
-			continue
-		}
-		used[rows[i].pkg] = true
 		for _, path := range p.Imports {
 			imported, ok := relative(path)
-			sibling := !rows[i].listsSiblings && matches(owner(name)+"/internal/...", imported)
-			if ok && !sibling && !matchesAny(rows[i].may, imported) {
-				problems = append(problems, fmt.Sprintf("%s imports %s; it may import: %s",
-					name, imported, strings.Join(rows[i].may, " ")))
+			if ok && !within(imported, name) && !yield(name, imported) {
+				return
 			}
 		}
 	}
-	for _, r := range rows {
-		if !r.planned && !used[r.pkg] {
-			problems = append(problems, fmt.Sprintf("the import table names %s, which does not exist", r.pkg))
+}
+
+func checkImports(g importGraph, order []string, only map[string][]string) (problems []string) {
+	for name, imported := range g.ourImports {
+		from, to := folderOf(order, name), folderOf(order, imported)
+		allowed, narrowed := only[from]
+		switch {
+		case from == "" || to == "":
+			problems = append(problems, fmt.Sprintf("%s imports %s, and one of them is not in the import order", name, imported))
+		case slices.Index(order, to) < slices.Index(order, from):
+			problems = append(problems, fmt.Sprintf("%s imports %s, which is above it", name, imported))
+		case narrowed && to != from && !slices.Contains(allowed, to):
+			problems = append(problems, fmt.Sprintf("%s imports %s; it may import only %v", name, imported, allowed))
 		}
+	}
+	return problems
+}
+
+// checkSiblings reports the folders of one parent that import each other, through any of their packages.
+// The test harnesses are exempt.
+func checkSiblings(g importGraph) (problems []string) {
+	seen := map[[2]string]bool{}
+	for name, imported := range g.ourImports {
+		if within(name, imported) || within("testenv", name) {
+			continue
+		}
+		from, to := name, imported
+		for !within(filepath.Dir(from), imported) && filepath.Dir(from) != "." {
+			from = filepath.Dir(from)
+		}
+		for filepath.Dir(to) != filepath.Dir(from) {
+			to = filepath.Dir(to)
+		}
+		if seen[[2]string{to, from}] && !seen[[2]string{from, to}] {
+			problems = append(problems, fmt.Sprintf("%s and %s import each other: %s imports %s", from, to, name, imported))
+		}
+		seen[[2]string{from, to}] = true
 	}
 	return problems
 }
@@ -662,7 +497,7 @@ func checkThirdParty(g importGraph, rows []thirdPartyRow, standard []string) []s
 // refuses reports whether the row keeps the package name from importing path.
 func (r thirdPartyRow) refuses(name, path string) bool {
 	free := slices.ContainsFunc(r.but, func(b string) bool { return within(b, path) })
-	return within(r.library, path) && !free && !matchesAny(r.only, name) && !matchesAny(r.only, owner(name))
+	return within(r.library, path) && !free && !matchesAny(r.only, name)
 }
 
 func checkBans(g importGraph, rows []banRow) (problems []string) {

@@ -13,7 +13,7 @@ import (
 
 func TestReferenceHeaders(t *testing.T) {
 	t.Parallel()
-	page, s := openReference(t, "headers.md"), parseGoSource(t, "cmd/holdfast", "cmd/internal", "node", "ingress")
+	page, s := openReference(t, "headers.md"), parseGoSource(t, "cmd/holdfast", "node", "ingress")
 	pattern := regexp.MustCompile(`^(Holdfast|X-Holdfast|Nats|KV|Webhook)(-[A-Z]\w*)+$`)
 	names := map[string]bool{}
 	eachSyntaxNode(s, func(e ast.Expr) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/accounts/trail"
-	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
@@ -49,15 +48,6 @@ func (a *Account) Flush() {
 	ctx, cancel := context.WithTimeout(a.set.scope.Ctx, lastRequests)
 	defer cancel()
 	_ = a.Conn.Flush(ctx) // a connection that is down has nothing in flight
-}
-
-// ConnStatus returns the state of the client connection, and false if the connection does not report one.
-func (a *Account) ConnStatus() (conn.Status, bool) {
-	c, ok := a.Conn.(interface{ Status() conn.Status })
-	if !ok {
-		return conn.Status{}, false
-	}
-	return c.Status(), true
 }
 
 // Imports reports whether the account imports an API subject from another account, which then replies to it.

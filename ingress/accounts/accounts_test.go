@@ -34,8 +34,14 @@ func (l *smallLink) Flush(context.Context) error {
 	return nil
 }
 
+type idleHub struct{ ports.Hub }
+
+func (idleHub) Origins() ports.Origins                             { return nil }
+func (idleHub) Backlog(context.Context) (int, map[string][]string) { return 0, nil }
+
 func newAccount(domain string, a ports.Account) (*Account, *smallLink) {
-	account := NewSet(&ports.Config{Domain: domain, Logger: zap.NewNop()}, nil, []ports.Account{a}, nil).Get(a.Name)
+	cfg := &ports.Config{Hub: idleHub{}, Domain: domain, Logger: zap.NewNop()}
+	account := NewSet(cfg, nil, []ports.Account{a}, nil).Get(a.Name)
 	l := new(smallLink)
 	account.Link = l
 	return account, l

@@ -3,7 +3,6 @@ package accounts
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"strings"
 	"time"
@@ -66,10 +65,7 @@ func (a *Account) logUnsent(err error) {
 
 // ReplyLimit implements api.Call.Limit. A Link may offer more than MaxPayload.
 func (a *Account) ReplyLimit() (bytes int, text string) {
-	if l, ok := a.Link.(interface{ Limit() (int, string) }); ok {
-		return l.Limit()
-	}
-	return a.Link.MaxPayload(), fmt.Sprintf("max_payload is %d", a.Link.MaxPayload())
+	return a.Link.Limit()
 }
 
 // MaxPayload implements consumer.PushSender.

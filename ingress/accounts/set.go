@@ -7,7 +7,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/accounts/trail"
 	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
 )
@@ -33,7 +32,7 @@ func NewSet(cfg *ports.Config, tasks *scope.Scope, list []ports.Account, streams
 	if cfg.Domain != "" {
 		s.prefixes = append(s.prefixes, jsapi.DomainPrefix(cfg.Domain))
 	}
-	actions := trail.New(cfg.Logger, tasks, cfg.Origins)
+	actions := trail.New(cfg.Logger, tasks, cfg.Origins())
 	for _, a := range list {
 		s.byName[a.Name] = &Account{Account: a, Trail: actions, set: s, longAcks: newAckScope(cfg.Domain, a.Name)}
 	}
@@ -79,19 +78,15 @@ func (s *Set) CloseLinks() {
 func (s *Set) ConnStatus() map[string]conn.Status {
 	out := make(map[string]conn.Status, len(s.byName))
 	for name, a := range s.byName {
-		if status, ok := a.ConnStatus(); ok {
-			out[name] = status
-		}
+		out[name] = a.Conn.Status()
 	}
 	return out
 }
 
-// LinkLosses counts the links of all accounts that were lost. It omits a Link without link.Link's Status method.
+// LinkLosses counts the links of all accounts that were lost.
 func (s *Set) LinkLosses() (losses uint64) {
 	for _, a := range s.byName {
-		if l, ok := a.Link.(interface{ Status() link.Status }); ok {
-			losses += l.Status().Losses
-		}
+		losses += a.Link.Status().Losses
 	}
 	return losses
 }
@@ -122,8 +117,6 @@ func (s *Set) AnyDetached() bool {
 }
 
 const (
-	// defaultWindow is how many bytes of deliveries leave between two flushes of the links, without Config.Backlog.
-	defaultWindow = 4 << 20
 	// flushFor bounds how long one account's link holds up the deliveries of the others.
 	flushFor = time.Second
 )
@@ -133,12 +126,9 @@ func (s *Set) MeasureBacklog(ctx context.Context) (window int, slow map[string][
 	flush, cancel := context.WithTimeout(ctx, flushFor)
 	defer cancel()
 	for _, a := range s.byName {
-		if l, ok := a.Link.(ports.Flusher); ok && a.delivered.Swap(false) {
-			_ = l.Flush(flush) // a link that is down or full rejects deliveries itself
+		if a.delivered.Swap(false) {
+			_ = a.Link.Flush(flush) // a link that is down or full rejects deliveries itself
 		}
-	}
-	if s.cfg.Backlog == nil {
-		return defaultWindow, nil
 	}
 	return s.cfg.Backlog(ctx)
 }

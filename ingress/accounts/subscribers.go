@@ -3,8 +3,6 @@ package accounts
 import (
 	"context"
 	"time"
-
-	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 // Interest implements consumer.Sender.
@@ -18,71 +16,45 @@ func (a *Account) InterestIn(name, subject string, since time.Time) bool {
 	return other == nil || other.Interest(subject, since)
 }
 
-// subscriberTable is a Link that knows the subscriptions of its account; see link.Link. Without it, a push consumer
-// checks Link.Interest only when it is loaded or updated.
-type subscriberTable interface {
-	Subscribed(subject, queue string) bool
-	HasSubscriber(subject string) bool
-	WatchSubscribers(subject string, changed func()) (cancel func())
-}
-
 // Subscribed implements consumer.PushSender.
 func (a *Account) Subscribed(subject, queue string) bool {
-	if t, ok := a.Link.(subscriberTable); ok {
-		return t.Subscribed(subject, queue)
-	}
-	return a.Link.Interest(subject, time.Time{})
+	return a.Link.Subscribed(subject, queue)
 }
 
 // HasSubscriber implements consumer.PushSender.
 func (a *Account) HasSubscriber(subject string) bool {
-	if t, ok := a.Link.(subscriberTable); ok {
-		return t.HasSubscriber(subject)
-	}
-	return a.Link.Interest(subject, time.Time{})
+	return a.Link.HasSubscriber(subject)
 }
 
 // WatchSubscribers implements consumer.PushSender.
 func (a *Account) WatchSubscribers(subject string, changed func()) (cancel func()) {
-	if t, ok := a.Link.(subscriberTable); ok {
-		return t.WatchSubscribers(subject, changed)
-	}
-	return func() {}
+	return a.Link.WatchSubscribers(subject, changed)
 }
 
 // FindReceiver implements consumer.Receivers.
 func (a *Account) FindReceiver(inbox string) (subscription any, reachable bool) {
-	if a.set.cfg.Receivers == nil {
-		return nil, true
-	}
-	return a.set.cfg.Receivers.Find(a.Name, inbox)
+	return a.set.cfg.Receivers().Find(a.Name, inbox)
 }
 
 // Received implements consumer.Receivers.
 func (a *Account) Received(subscription any) uint64 {
-	return a.set.cfg.Receivers.Received(subscription)
+	return a.set.cfg.Receivers().Received(subscription)
 }
 
-// ReceiverName implements consumer.Receivers. It is empty unless the Receivers have a Name method like hub.Receivers.
+// ReceiverName implements consumer.Receivers.
 func (a *Account) ReceiverName(subscription any) string {
-	if r, ok := a.set.cfg.Receivers.(interface{ Name(subscription any) string }); ok {
-		return r.Name(subscription)
-	}
-	return ""
+	return a.set.cfg.Receivers().Name(subscription)
 }
 
-// ReceiverLanguage implements consumer.Receivers, as ReceiverName does.
+// ReceiverLanguage implements consumer.Receivers.
 func (a *Account) ReceiverLanguage(subscription any) string {
-	if r, ok := a.set.cfg.Receivers.(interface{ Language(subscription any) string }); ok {
-		return r.Language(subscription)
-	}
-	return ""
+	return a.set.cfg.Receivers().Language(subscription)
 }
 
 // Routed implements consumer.Receivers.
 func (a *Account) Routed(subscription any) bool {
-	_, routed := a.set.cfg.Receivers.Server(subscription)
-	return routed && a.set.cfg.AskReceived != nil
+	_, routed := a.set.cfg.Receivers().Server(subscription)
+	return routed
 }
 
 // AfterFlush implements consumer.Receivers.
@@ -90,8 +62,7 @@ func (a *Account) AfterFlush(since time.Time, done func(processed bool)) {
 	a.set.scope.Go(func() {
 		ctx, cancel := context.WithTimeout(a.set.scope.Ctx, flushFor)
 		defer cancel()
-		l, ok := a.Link.(ports.Flusher)
-		flushed := !ok || l.Flush(ctx) == nil
+		flushed := a.Link.Flush(ctx) == nil
 		changed, down := a.Link.Down()
 		done(flushed && !down && changed.Before(since))
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // asked is a call and what it was answered.
@@ -161,6 +162,9 @@ func TestState(t *testing.T) {
 // stage is a plan of one stream with nothing in its store: everything is in flight
 // until the test applies it.
 type stage struct {
+	plan.Term
+	plan.Store // the methods that no test reaches are missing
+
 	p     *plan.Planner
 	s     *plan.Stream
 	cfg   *jsapi.StreamConfig
@@ -222,17 +226,30 @@ func (g *stage) Subjects(record.StreamID, string, string, func(string, record.Su
 	return nil
 }
 
-func (g *stage) Dedup(record.StreamID, string) (seq uint64, at int64, ok bool, err error) {
-	return 0, 0, false, nil
+func (g *stage) Dedup(record.StreamID, string) (row record.DedupRow, ok bool, err error) {
+	return row, false, nil
 }
 
-func (g *stage) DedupUntil(record.StreamID, int64, int64, func(int64, string) bool) error { return nil }
-func (g *stage) Gather(uint64)                                                            {}
-func (g *stage) Applied(uint64)                                                           {}
-func (g *stage) Failed(uint64)                                                            {}
-func (g *stage) Rebuilt()                                                                 {}
-func (g *stage) Stored(*plan.Stream)                                                      {}
-func (g *stage) Removed(*plan.Stream, uint64, string)                                     {}
+func (g *stage) DedupUntil(record.StreamID, int64, int64, func(record.DedupRow) bool) error {
+	return nil
+}
+
+// wholeView is a view without a limit.
+type wholeView struct{ plan.Store }
+
+func (wholeView) Used() int    { return 0 }
+func (wholeView) Close() error { return nil }
+
+func (g *stage) ReadLimited(int) (record.View, error)              { return wholeView{g}, nil }
+func (g *stage) ReadSnapshot(<-chan struct{}) (record.View, error) { return wholeView{g}, nil }
+func (g *stage) Timeline() *timeline.Timeline                      { return nil }
+
+func (g *stage) Gather(uint64)                        {}
+func (g *stage) Applied(uint64)                       {}
+func (g *stage) Failed(uint64)                        {}
+func (g *stage) Rebuilt()                             {}
+func (g *stage) Stored(*plan.Stream)                  {}
+func (g *stage) Removed(*plan.Stream, uint64, string) {}
 
 func (g *stage) find() (*plan.Stream, *jsapi.StreamConfig) {
 	if g.s == nil {

@@ -12,13 +12,12 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Offer queues an API request about a live stream of the engine's group. It may be called from any goroutine.
 func (e *Engine) Offer(c *request.Call) {
-	switch e.events.offer(event{kind: evAPI, call: c}, len(c.Msg.Data)+leader.EventOverhead) {
+	switch e.events.offer(event{kind: evAPI, call: c}, len(c.Msg.Data)+plan.EventOverhead) {
 	case full:
 		c.RejectOverloaded()
 	case closed:
@@ -188,7 +187,7 @@ func (st *stream) answerInfo(ac *api.Call) {
 // runCallInBackground runs f for an API call on another goroutine. The call counts in the group's budget until f returns.
 // If the budget is used up, it rejects the call.
 func (e *Engine) runCallInBackground(ac *api.Call, f func()) {
-	size := len(ac.Body) + leader.EventOverhead
+	size := len(ac.Body) + plan.EventOverhead
 	if !e.Planner.Admit(size) {
 		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return

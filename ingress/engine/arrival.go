@@ -81,9 +81,7 @@ func (t *transit) arrive() *arrival {
 // wakeWorkers wakes the group's workers as after a crash, once the hub has the subscriptions of an account.
 func (t *transit) wakeWorkers(a *accounts.Account) {
 	a.Flush()
-	if t.e.mgr.cfg.CollectWorkers != nil {
-		t.e.collectWorkers()
-	}
+	t.e.collectWorkers()
 }
 
 // intercept passes an API request through the gate, once. a may be nil.
@@ -159,10 +157,6 @@ func (t *transit) Accept(ctx context.Context, id string, h *move.Handover) error
 
 // wakeMoved ends pulls that a move has dropped, even if this term has served their workers before.
 func (e *Engine) wakeMoved(workers []inboxes.Worker) {
-	if e.mgr.cfg.CollectWorkers == nil {
-		e.endPulls(workers)
-		return
-	}
 	for i := range workers {
 		workers[i].Pull.Stale = true
 	}

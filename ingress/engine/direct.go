@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/engine/request"
-	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/stream/direct"
 )
 
@@ -34,7 +33,7 @@ func (e *Engine) handleUnservedGet(st *stream, c *request.Call) {
 	switch {
 	case e.Term.Check() != nil || e.Planner.Err() != nil || (st == nil && e.transit.isElsewhere(c)):
 		e.mgr.Held.Hold(c)
-	case st == nil && !c.Confirmed && ports.RoutesGets(e.mgr.cfg) && e.mgr.cfg.ReadIndex != nil:
+	case st == nil && !c.Confirmed && e.mgr.cfg.RoutesGets():
 		e.mgr.MetaAPI.Submit(c)
 	default:
 		c.Account.NoResponders(c.Msg.Subject, c.Msg.Reply) // JetStream has no subscription for it

@@ -7,7 +7,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/engine/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
 	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -66,11 +65,8 @@ func (e *Engine) adviseNewTerm() {
 }
 
 func (e *Engine) adviseAccount(a *accounts.Account, group *jsapi.ClusterInfo) error {
-	link, ok := a.Link.(interface {
-		ports.Flusher
-		HasSubscriberUnder(prefix string) bool
-	})
-	if !ok || !a.JetStream {
+	link := a.Link
+	if !a.JetStream {
 		return nil
 	}
 	withConsumers := link.HasSubscriberUnder(consumerElected)
@@ -82,8 +78,9 @@ func (e *Engine) adviseAccount(a *accounts.Account, group *jsapi.ClusterInfo) er
 	for _, row := range e.mgr.Dir.Rows(a.Name, ours) {
 		names := []string{""} // the stream itself
 		if withConsumers {
-			err := e.rows.Consumers(row.ID, func(_ record.ConsumerID, description []byte, _ record.ConsumerState) bool {
-				if d, err := plan.ParseConsumerDescription(description); err == nil { // loading the stream reports an error
+			err := e.Store.Consumers(row.ID, func(found record.StoredConsumer) bool {
+				d, err := plan.ParseConsumerDescription(found.Description)
+				if err == nil { // loading the stream reports an error
 					names = append(names, d.Config.Name)
 				}
 				return true

@@ -84,19 +84,16 @@ type Engine struct {
 	// Push consumers and job queues: see preloadStreams and deferForInterest.
 	preload       map[record.StreamID]struct{} // the streams that are still to be loaded
 	interestWaits atomic.Int32
-	rows          ports.Rows
+	observeTurn   func(time.Duration)
 }
 
 // checkEvery is how often waiting operations are checked for their timeout.
 const checkEvery = 250 * time.Millisecond
 
-func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term, store ports.Store) *Engine {
+func newEngine(ctx context.Context, mgr *Manager, group uint32, term plan.Term, store plan.Store) *Engine {
 	ctx, cancel := context.WithCancel(ctx)
 	log := mgr.cfg.Logger.With(zap.Uint32("group", group), zap.Uint64("term", term.Number()))
-	cfg := *mgr.cfg
-	if cfg.ForTerm != nil {
-		cfg = cfg.ForTerm(group, cfg)
-	}
+	cfg := mgr.cfg.ForTerm(*mgr.cfg)
 	e := &Engine{
 		Group: leader.NewGroup(log, term, store), cfg: cfg,
 		mgr: mgr, cancel: cancel, serving: make(chan struct{}), group: group, ctx: ctx, events: newQueue(cfg.QueueBytes),
@@ -129,7 +126,7 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	e.sources = source.NewScheduler(e.Group, source.Config{Budget: cfg.QueueBytes, Go: e.tasks.Go})
 	e.Post = func(f func()) { e.events.push(event{kind: evRun, fn: func(*Engine) { f() }}) }
 	e.Quota = mgr.Quota
-	e.rows = store
+	e.observeTurn = cfg.TurnObserver(group)
 	e.Outages.Detached = mgr.cfg.Detached
 	e.Planner = plan.New(cfg.Plan, e.Clock, store, e, plan.Notify{
 		Ended: func(r plan.Result) { e.events.push(event{kind: evEnded, result: r}) },
@@ -168,7 +165,7 @@ func (e *Engine) run() error {
 	defer e.stop()
 	defer e.consumers.Stop()
 	e.BeginSlice()
-	e.dirMayLag = e.mgr.cfg.ReadIndex != nil && e.mgr.cfg.CollectWorkers != nil
+	e.dirMayLag = true
 	e.runner.Start(e.handleDueRow)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -242,9 +239,7 @@ func (e *Engine) runTurn(evs []event) {
 	e.notifyIfIdle()
 	e.checkDrained()
 	e.transit.departure.checkQuiet()
-	if observe := e.cfg.ObserveTurn; observe != nil {
-		observe(time.Since(began))
-	}
+	e.observeTurn(time.Since(began))
 }
 
 func (e *Engine) handleEvents(evs []event) {

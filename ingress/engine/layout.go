@@ -25,7 +25,7 @@ func newTermLayout(e *Engine) *termLayout {
 	cfg := e.mgr.cfg
 	l := cfg.Layout()
 	t := &termLayout{alone: len(l.Groups) == 1, full: func() bool { return cfg.GroupFull(e.group) }}
-	t.attractsGets.Store(l.Placed && !t.alone && ports.RoutesGets(cfg))
+	t.attractsGets.Store(l.Placed && !t.alone && cfg.RoutesGets())
 	return t
 }
 
@@ -52,17 +52,17 @@ func (mgr *Manager) FollowLayout() {
 		return
 	}
 	for _, e := range mgr.allEngines() {
-		if ports.RoutesGets(mgr.cfg) && !e.layout.attractsGets.Swap(true) {
+		if mgr.cfg.RoutesGets() && !e.layout.attractsGets.Swap(true) {
 			e.events.push(event{kind: evRun, fn: (*Engine).resubscribe})
 		}
 		if e.layout.resignAt.IsZero() {
 			e.layout.resignAt = time.Now().Add(layoutLag)
 		}
-		if !e.hasWildcards() || mgr.cfg.Resign == nil || time.Now().Before(e.layout.resignAt) {
+		if !e.hasWildcards() || time.Now().Before(e.layout.resignAt) {
 			continue
 		}
 		e.layout.resignAt = time.Now().Add(resignEvery)
-		if mgr.cfg.Voters != nil && mgr.cfg.Voters(e.group) == 1 {
+		if mgr.cfg.Voters(e.group) == 1 {
 			e.Post(func() { e.Planner.Fatal(errSecondGroup) })
 		} else {
 			e.Log.Info("the cluster has a second group; transferring leadership to end the wildcard subscriptions")

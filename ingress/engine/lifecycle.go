@@ -78,7 +78,7 @@ func (e *Engine) activateStream(st *stream) {
 		e.tasks.Go(func() { e.abortCreate(st, row, jsapi.ErrInvalidConfig(err.Error())) })
 		return
 	}
-	before, _ := st.account.ConnStatus()
+	before := st.account.Conn.Status()
 	if err := st.subscribe(); err != nil {
 		e.retryStepLater(st, "cannot subscribe to the subjects of a new stream", err)
 		return
@@ -92,7 +92,7 @@ func (e *Engine) activateStream(st *stream) {
 			e.retryStepLater(st, "cannot flush the subscriptions of a new stream", err)
 			return
 		}
-		if now, _ := acct.ConnStatus(); now.Rejections != before.Rejections {
+		if now := acct.Conn.Status(); now.Rejections != before.Rejections {
 			e.abortCreate(st, row, jsapi.WithText(jsapi.CodeInsufficientResources,
 				"the server rejected a subscription of the stream: "+now.Rejection))
 			return
@@ -157,7 +157,7 @@ func (e *Engine) deleteStream(st *stream, c *request.Call, ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	size := len(ac.Body) + leader.EventOverhead
+	size := len(ac.Body) + plan.EventOverhead
 	if !e.Planner.Admit(size) {
 		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return

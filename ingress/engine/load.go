@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"math"
 
@@ -90,7 +91,7 @@ func (e *Engine) loadStep(st *stream) bool {
 }
 
 func (e *Engine) loadDescription(st *stream) bool {
-	b, _, err := e.Store.Stream(st.Row.ID)
+	stored, err := e.Store.Stream(st.Row.ID)
 	if errors.Is(err, record.ErrNotFound) {
 		return false
 	}
@@ -98,7 +99,7 @@ func (e *Engine) loadDescription(st *stream) bool {
 		e.Planner.Fatal(err)
 		return false
 	}
-	d, err := plan.ParseStreamDescription(b)
+	d, err := plan.ParseStreamDescription(stored.Description)
 	if err != nil {
 		e.Planner.Fatal(&plan.RowError{Stream: st.Row.ID, Err: err})
 		return false
@@ -197,7 +198,7 @@ func (e *Engine) resumeTasks(st *stream) {
 	}
 }
 
-func (st *stream) resumeTask(r *leader.SweepRow) error {
+func (st *stream) resumeTask(r *record.SweepRow) error {
 	if r.Kind >= plan.SweepPurge && int(r.Kind) < int(plan.SweepPurge)+plan.SweepPurges {
 		c, err := plan.ParsePurgeCursor(r.Cursor)
 		if err != nil {
@@ -222,7 +223,7 @@ func (st *stream) resumeTask(r *leader.SweepRow) error {
 
 // handleDueRow runs the timer that a due row stands for. It returns false while the row's stream is loading or moving,
 // or may be missing only because the directory lags.
-func (e *Engine) handleDueRow(r *leader.DueRow) bool {
+func (e *Engine) handleDueRow(r *record.DueRow) bool {
 	if e.transit.moving[r.Stream] && r.Bucket != 0 { // without one it only asks for the load
 		return false
 	}
@@ -247,17 +248,21 @@ func (e *Engine) handleDueRow(r *leader.DueRow) bool {
 // the hub has the subscriptions for their acks.
 func (e *Engine) preloadStreams() {
 	found := make(map[record.StreamID]struct{})
-	err := e.rows.All(func(id record.StreamID, description []byte, _ *record.StreamState) {
+	streamsErr := e.Store.Streams(func(row record.StoredStream) bool {
 		for _, key := range [...]string{`"` + jsapi.MetaJobs + `":`, `"mirror":{`, `"sources":[`} {
-			if bytes.Contains(description, []byte(key)) {
-				found[id] = struct{}{}
+			if bytes.Contains(row.Description, []byte(key)) {
+				found[row.ID] = struct{}{}
 			}
 		}
-	}, func(id record.StreamID, description []byte) {
-		if bytes.Contains(description, []byte(`"deliver_subject":`)) { // a false match only loads a stream early
-			found[id] = struct{}{}
-		}
+		return true
 	})
+	consumersErr := e.Store.AllConsumers(func(row record.StoredConsumer) bool {
+		if bytes.Contains(row.Description, []byte(`"deliver_subject":`)) { // a false match only loads a stream early
+			found[row.Stream] = struct{}{}
+		}
+		return true
+	})
+	err := cmp.Or(streamsErr, consumersErr)
 	if err != nil {
 		e.Post(func() { e.Planner.Fatal(err) })
 		return

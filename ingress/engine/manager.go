@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/engine/move"
 	"github.com/holdfast-mq/holdfast/ingress/engine/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/engine/request"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
@@ -95,7 +96,7 @@ func (mgr *Manager) Engine(group uint32) *Engine {
 
 // Lead serves one leadership term of a group until ctx ends. If the engine fails and no other node takes over, it starts
 // a new engine for the same term.
-func (mgr *Manager) Lead(ctx context.Context, group uint32, term ports.Term, store ports.Store) {
+func (mgr *Manager) Lead(ctx context.Context, group uint32, term plan.Term, store plan.Store) {
 	if !move.AwaitDirectory(ctx, mgr.cfg, mgr.Meta, store) {
 		return
 	}
@@ -135,7 +136,7 @@ func (mgr *Manager) resignAfterFailure(ctx context.Context, e *Engine, why error
 	t := time.NewTicker(resignEvery)
 	defer t.Stop()
 	for {
-		if e.Term.Check() == nil && mgr.cfg.Resign != nil {
+		if e.Term.Check() == nil {
 			mgr.cfg.Resign(e.group)
 		}
 		select {

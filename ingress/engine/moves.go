@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
 	"github.com/holdfast-mq/holdfast/ingress/engine/move"
 	"github.com/holdfast-mq/holdfast/ingress/engine/request"
-	"github.com/holdfast-mq/holdfast/ingress/ports"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -32,11 +32,8 @@ type transit struct {
 }
 
 // newTransit returns the transit of a new term. An error ends the term.
-func newTransit(e *Engine, store ports.Store) *transit {
+func newTransit(e *Engine, store plan.Store) *transit {
 	t, mgr := &transit{e: e, arrivals: make(map[string]*arrival)}, e.mgr
-	if mgr.cfg.CallMover == nil {
-		return t
-	}
 	mover, err := move.New(move.Config{
 		Config: mgr.cfg, Group: e.group, Leader: e.Group, Store: store, Engine: t, Meta: mgr.Meta, Dir: mgr.Dir,
 		Ready: func() error {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue"
-	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 const (
@@ -48,9 +47,6 @@ func (p processPeers) ask(group uint32, query []byte) ([]byte, error) {
 	mgr := p.e.mgr
 	if local := mgr.Engine(group); local != nil {
 		return ServeProcessQuery(ctx, local, query)
-	}
-	if mgr.cfg.AskLeader == nil {
-		return nil, record.ErrNotLeader
 	}
 	return mgr.cfg.AskLeader(ctx, group, query)
 }

@@ -44,7 +44,7 @@ func (st *stream) rejectOversized(m *ports.Msg) bool {
 
 func (st *stream) enqueuePublish(m *ports.Msg) {
 	ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
-	switch st.e.events.offer(ev, ports.Size(m)) {
+	switch st.e.events.offer(ev, m.Size()) {
 	case full:
 		st.e.mgr.rejectOverloaded(st.e.Term, &ev)
 	case closed:
@@ -147,7 +147,7 @@ func (st *stream) Republish(subject string, header, body []byte) {
 // ackLatencies collects the PubAcks of a turn for Config.ObservePublish.
 type ackLatencies struct {
 	group   *leader.Group
-	observe func(jsapi.AckLevel, time.Duration) // may be nil
+	observe func(jsapi.AckLevel, time.Duration)
 	acked   []sentAck
 }
 
@@ -159,9 +159,7 @@ type sentAck struct {
 
 // noteAck implements publish.Target.Acked.
 func (l *ackLatencies) noteAck(level jsapi.AckLevel, arrived int64) {
-	if l.observe != nil {
-		l.acked = append(l.acked, sentAck{level, arrived})
-	}
+	l.acked = append(l.acked, sentAck{level, arrived})
 }
 
 // observeAcks reports the latency of the PubAcks sent since the last call, with one reading of the clock.

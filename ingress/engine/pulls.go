@@ -75,7 +75,7 @@ func (e *Engine) askReceived(asked []consumer.RoutedSubscription, done func(rece
 		// The other node knows the subscription of the last pull. Without a new pull, a later one is not the same.
 		in := inboxes.Inbox{Account: sub.Account, Subject: sub.Inbox}
 		if pulled, _ := mgr.Watcher.Registry(e.group).Tracked(in); pulled == sub.Subscription {
-			server, _ := mgr.cfg.Receivers.Server(sub.Subscription)
+			server, _ := mgr.cfg.Receivers().Server(sub.Subscription)
 			queries = append(queries, pullwatch.ReceivedQuery{ID: i, Inbox: in, Server: server, Open: sub.Open})
 		}
 	}
@@ -111,11 +111,6 @@ const (
 	// maxAwaitingBytes bounds the pulls that wait for a subscriber. Further ones are passed to their consumer.
 	maxAwaitingBytes = 4 << 20
 )
-
-// resubscriptions is a Link that notices reconnecting clients; see link.Link.
-type resubscriptions interface {
-	TakeResubscribed(subject string) bool
-}
 
 // pullGate holds back the pulls that would get a message which no worker is ready to process. It belongs to the engine's
 // goroutine.
@@ -226,8 +221,7 @@ func (g *pullGate) mergePull(in inboxes.Inbox, loop *wokenLoop, pull event) {
 func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
 	mgr := g.e.mgr
 	moved, known := mgr.Watcher.Registry(g.e.group).Moved(w, subscription, time.Now())
-	l, ok := mgr.Accounts.Get(w.Inbox.Account).Link.(resubscriptions)
-	newSubscription := ok && l.TakeResubscribed(w.Inbox.Subject) && !known
+	newSubscription := mgr.Accounts.Get(w.Inbox.Account).Link.TakeResubscribed(w.Inbox.Subject) && !known
 	return newSubscription || moved
 }
 
@@ -300,9 +294,6 @@ func (g *pullGate) addLoops(pulls pullwatch.OpenPulls) {
 		if _, open := pulls[in]; !open && loop.pull == nil && mgr.Watcher.MaySubscribe(in) {
 			pulls[in] = inboxes.Pull{Heartbeat: true}
 		}
-	}
-	if !mgr.Watcher.Enabled() {
-		return
 	}
 	for _, w := range mgr.Watcher.Registry(g.e.group).Led() {
 		if _, open := pulls[w.Inbox]; !open && mgr.Watcher.MaySubscribe(w.Inbox) {

@@ -79,13 +79,14 @@ func (st *stream) handleQuarantinedCall(c *request.Call, ac *api.Call) {
 
 // quarantineReport describes a quarantined stream without its consumers. It has no Config if that is unreadable.
 func (st *stream) quarantineReport() StreamReport {
-	encoded, state, readErr := st.e.Store.Stream(st.Row.ID)
-	d, err := plan.ParseStreamDescription(encoded)
+	stored, readErr := st.e.Store.Stream(st.Row.ID)
+	d, err := plan.ParseStreamDescription(stored.Description)
 	if readErr != nil || err != nil {
 		return StreamReport{}
 	}
 	return StreamReport{
-		StreamName: nameOf(&st.Row), Group: st.e.group, Config: d.Config, Created: d.Created, State: api.State(state, 0),
+		StreamName: nameOf(&st.Row), Group: st.e.group, Config: d.Config, Created: d.Created,
+		State: api.State(stored.State, 0),
 		Notes: &jsapi.StreamNotes{IgnoredHeaders: []string{}, Warnings: []string{"The " + st.quarantined + "."}},
 	}
 }

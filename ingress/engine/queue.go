@@ -39,9 +39,9 @@ type event struct {
 // size returns how many bytes a client's request counts in a queue.
 func (ev *event) size() int {
 	if ev.kind == evAPI {
-		return ports.Size(ev.call.Msg)
+		return ev.call.Msg.Size()
 	}
-	return ports.Size(ev.msg)
+	return ev.msg.Size()
 }
 
 // account returns the account of a client's request.
@@ -148,7 +148,7 @@ func (q *queue) close() []event {
 }
 
 // rejectOverloaded rejects a request that found the group's queue full.
-func (mgr *Manager) rejectOverloaded(term ports.Term, ev *event) {
+func (mgr *Manager) rejectOverloaded(term plan.Term, ev *event) {
 	ev.account().CountRejected()
 	st, m := ev.stream, ev.msg
 	leading := term.Check() == nil

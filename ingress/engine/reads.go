@@ -10,8 +10,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/fair"
-	"github.com/holdfast-mq/holdfast/ingress/ports"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/ingress/stream/pace"
 )
 
@@ -42,7 +40,7 @@ func (e *Engine) scheduleCall(c *request.Call) {
 	case q.Len() == 0 && !e.Overtime():
 		e.answerRead(c)
 	case q.Bytes(c.StreamKey()) < maxReads && q.Total() < e.cfg.QueueBytes:
-		q.Push(c.StreamKey(), c, ports.Size(c.Msg))
+		q.Push(c.StreamKey(), c, c.Msg.Size())
 	default:
 		e.mgr.rejectOverloaded(e.Term, &event{kind: evAPI, call: c})
 	}
@@ -72,7 +70,7 @@ func (e *Engine) answerRead(c *request.Call) {
 			r.pace.Wait()
 		}
 		r.paused = append(r.paused, c)
-		r.pausedBytes += ports.Size(c.Msg)
+		r.pausedBytes += c.Msg.Size()
 	default:
 		e.mgr.rejectOverloaded(e.Term, &event{kind: evAPI, call: c})
 	}
@@ -96,7 +94,7 @@ func (r *readQueue) paceReply(c *request.Call, ac *api.Call) {
 // resumePaused queues the paused requests again.
 func (r *readQueue) resumePaused() {
 	for _, c := range r.paused {
-		r.lanes.Push(c.StreamKey(), c, ports.Size(c.Msg))
+		r.lanes.Push(c.StreamKey(), c, c.Msg.Size())
 	}
 	r.paused, r.pausedBytes = nil, 0
 }
@@ -119,7 +117,7 @@ func (e *Engine) deferBehindUnacked(c *request.Call) bool {
 		return false
 	}
 	b := &readBarrier{st: st, c: c}
-	b.Lane, b.Size = st.Row.ID, ports.Size(c.Msg)+leader.EventOverhead
+	b.Lane, b.Size = st.Row.ID, c.Msg.Size()+plan.EventOverhead
 	b.Arrived = e.Arrived(time.Now().Add(maxBarrierWait)) - e.Planner.Config().Timeout // the planner's timeout ends the wait
 	if !e.Planner.Admit(b.Size) {
 		return false
@@ -150,7 +148,7 @@ func (b *readBarrier) requeueCall() {
 	}
 	b.c, c.PassedBarrier = nil, true
 	ev := event{kind: evAPI, call: c}
-	switch e.events.offer(ev, ports.Size(c.Msg)) {
+	switch e.events.offer(ev, c.Msg.Size()) {
 	case full:
 		e.mgr.rejectOverloaded(e.Term, &ev)
 	case closed:
@@ -170,20 +168,20 @@ const (
 // link. Subscriptions and requests arrive on different connections, and a client that unsubscribes and binds again must
 // not be told that the consumer is still bound. It returns false if the request is to be handled now.
 func (e *Engine) deferForInterest(st *stream, c *request.Call) bool {
-	l, ok := st.account.Link.(ports.Flusher)
 	asks := c.Req.Verb == jsapi.VerbConsumerInfo || c.Req.Verb == jsapi.VerbConsumerCreate ||
 		c.Req.Verb == jsapi.VerbConsumerDurableCreate
-	if !ok || !asks || c.InterestKnown || !st.consumers.IsPush(c.Req.Consumer) ||
+	if !asks || c.InterestKnown || !st.consumers.IsPush(c.Req.Consumer) ||
 		e.interestWaits.Load() >= maxInterestWaits {
 		return false
 	}
 	c.InterestKnown = true
 	e.interestWaits.Add(1)
+	link := st.account.Link
 	e.tasks.Go(func() {
 		defer e.interestWaits.Add(-1)
 		ctx, cancel := context.WithTimeout(e.ctx, interestWait)
 		defer cancel()
-		_ = l.Flush(ctx) // if the link is down or slow, use what it knows now
+		_ = link.Flush(ctx) // if the link is down or slow, use what it knows now
 		ev := event{kind: evAPI, call: c}
 		switch e.events.offer(ev, ev.size()) {
 		case full:

@@ -10,7 +10,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
-	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/stream/consumer"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -18,11 +17,11 @@ import (
 // Replicas reports streams as this node has stored them. It needs no leader, and does not use an engine.
 type Replicas struct {
 	mgr  *Manager
-	read func(group uint32) ports.Store
+	read func(group uint32) plan.Store
 }
 
 // NewReplicas returns the reports of the stores that read returns.
-func NewReplicas(mgr *Manager, read func(group uint32) ports.Store) *Replicas {
+func NewReplicas(mgr *Manager, read func(group uint32) plan.Store) *Replicas {
 	return &Replicas{mgr: mgr, read: read}
 }
 
@@ -71,21 +70,21 @@ func (r *Replicas) collect(
 }
 
 func readReplica(
-	store ports.Store, row *record.StreamRow, detail func(*consumer.Replica, *StreamReport) error,
+	store plan.Store, row *record.StreamRow, detail func(*consumer.Replica, *StreamReport) error,
 ) (StreamReport, error) {
-	b, state, err := store.Stream(row.ID)
+	stored, err := store.Stream(row.ID)
 	if err != nil {
 		return StreamReport{}, err
 	}
-	d, err := plan.ParseStreamDescription(b)
+	d, err := plan.ParseStreamDescription(stored.Description)
 	if err != nil {
 		return StreamReport{}, err
 	}
 	out := StreamReport{
-		StreamName: nameOf(row), Group: row.Group, Config: d.Config, Created: d.Created, State: api.State(state, 0),
+		StreamName: nameOf(row), Group: row.Group, Config: d.Config, Created: d.Created, State: api.State(stored.State, 0),
 	}
 	stream := &consumer.Replica{
-		Store: store, ID: row.ID, Config: d.Config, State: state, DescribeJobs: jobqueue.DescribeStored,
+		Store: store, ID: row.ID, Config: d.Config, State: stored.State, DescribeJobs: jobqueue.DescribeStored,
 	}
 	if err := detail(stream, &out); err != nil {
 		return StreamReport{}, err

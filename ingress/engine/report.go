@@ -402,20 +402,20 @@ func (c *collection) readStored(caches []*storedReport) {
 
 // readStoredStream reads a stream from its rows. The report of one that is gone has no Config.
 func (e *Engine) readStoredStream(id record.StreamID, name string) (*storedStream, error) {
-	b, state, err := e.Store.Stream(id)
+	stored, err := e.Store.Stream(id)
 	if errors.Is(err, record.ErrNotFound) {
 		return &storedStream{}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	d, err := plan.ParseStreamDescription(b)
+	d, err := plan.ParseStreamDescription(stored.Description)
 	if err != nil {
 		return nil, err
 	}
-	infos, err := consumer.StoredInfos(e.Store, id, state, e.ctx.Done())
+	infos, err := consumer.StoredInfos(e.Store, id, stored.State, e.ctx.Done())
 	for i := range infos {
 		infos[i].Info.Stream = name
 	}
-	return &storedStream{StreamReport{Config: d.Config, Created: d.Created, State: api.State(state, 0)}, infos}, err
+	return &storedStream{StreamReport{Config: d.Config, Created: d.Created, State: api.State(stored.State, 0)}, infos}, err
 }

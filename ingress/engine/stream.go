@@ -89,10 +89,10 @@ func (st *stream) useDescription(d *plan.StreamDescription) {
 		Needed: st.consumers.Needed,
 		Quota:  st.e.mgr.Quota.Meter(&st.Row),
 
-		Lineage: lineage.Lineage{Created: d.Created, Rewind: d.Rewind},
+		MaxPayload: st.account.MaxPayload,
+		Lineage:    lineage.Lineage{Created: d.Created, Rewind: d.Rewind},
 	}
 	st.Target.UseTransforms(st)
-	st.Target.UseJobs(st.account.MaxPayload)
 	if st.queue == nil {
 		st.queue = st.e.jobQueues.Open(&st.Stream, st.consumers, st.account)
 	}

@@ -33,9 +33,9 @@ func (st *stream) handleSnapshot(ac *api.Call) {
 func (st *stream) continueRestore(cfg *jsapi.StreamConfig) {
 	e, row := st.e, st.Row
 	var d *plan.StreamDescription
-	b, _, err := e.Store.Stream(row.ID)
+	stored, err := e.Store.Stream(row.ID)
 	if err == nil {
-		d, err = plan.ParseStreamDescription(b)
+		d, err = plan.ParseStreamDescription(stored.Description)
 	}
 	if st.restoring {
 		st.applied = nil // it has the open import

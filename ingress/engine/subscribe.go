@@ -178,7 +178,7 @@ func (e *Engine) routeWildcard(a *accounts.Account, w workerSubject, m *ports.Ms
 // onWorker passes an ack or a pull to the engine. It runs on the connection's goroutine.
 func (st *stream) onWorker(kind eventKind, m *ports.Msg) {
 	ev := event{kind: kind, stream: st, msg: m, at: time.Now()}
-	switch st.e.events.offer(ev, ports.Size(m)) {
+	switch st.e.events.offer(ev, m.Size()) {
 	case full:
 		st.e.mgr.rejectOverloaded(st.e.Term, &ev)
 	case closed:

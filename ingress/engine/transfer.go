@@ -40,7 +40,7 @@ type handoff struct {
 // ingress.Server.Transfer.
 func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(context.Context) error) error {
 	e := mgr.Engine(group)
-	if e == nil || mgr.cfg.AwaitSuccessor == nil {
+	if e == nil {
 		return transfer(ctx)
 	}
 	select {
@@ -49,9 +49,7 @@ func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(co
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if to := mgr.cfg.Successors; to != nil {
-		to.Announce(ctx, group, handover.Announcement(e.Term.Number()))
-	}
+	mgr.cfg.AnnounceHandover(ctx, group, handover.Announcement(e.Term.Number()))
 	drained := make(chan struct{})
 	e.events.push(event{kind: evRun, fn: func(e *Engine) {
 		e.handoff = &handoff{parked: newQueue(e.cfg.QueueBytes), drained: drained}
@@ -94,7 +92,7 @@ func (e *Engine) parkEvent(ev *event) bool {
 	if ev.kind != evPublish && ev.kind != evAck && ev.kind != evPull {
 		return false
 	}
-	if e.handoff.parked.offer(*ev, ports.Size(ev.msg)) != taken {
+	if e.handoff.parked.offer(*ev, ev.msg.Size()) != taken {
 		e.mgr.rejectOverloaded(e.Term, ev)
 	}
 	return true
@@ -273,11 +271,8 @@ func describePublish(st *stream, m *ports.Msg) handover.Publish {
 
 // passPublishes gives publishes to the successor of e's term, and returns those that it may not have taken.
 func passPublishes(ctx context.Context, e *Engine, publishes []handover.Publish) []handover.Publish {
-	to := e.mgr.cfg.Successors
-	if to == nil {
-		return publishes
-	}
-	n, err := handover.Pass(e.Term.Number(), publishes, func(page []byte) error { return to.Pass(ctx, e.group, page) })
+	pass := func(page []byte) error { return e.mgr.cfg.PassHandover(ctx, e.group, page) }
+	n, err := handover.Pass(e.Term.Number(), publishes, pass)
 	if n < len(publishes) {
 		e.Log.Info("publishes were not passed to the new leader; their outcome is unknown",
 			zap.Int("publishes", len(publishes)-n), zap.Error(err))

@@ -37,11 +37,9 @@ type uploads struct {
 
 func newUploads(e *Engine) uploads {
 	u := uploads{group: e.Group}
-	if pause := e.mgr.cfg.PauseClient; pause != nil {
-		u.pause = func(client uploader, d time.Duration) {
-			issued := time.Now()
-			e.tasks.Go(func() { pause(e.ctx, client.account, client.inbox, issued, d) })
-		}
+	u.pause = func(client uploader, d time.Duration) {
+		issued := time.Now()
+		e.tasks.Go(func() { e.mgr.cfg.PauseClient(e.ctx, client.account, client.inbox, issued, d) })
 	}
 	return u
 }

@@ -29,11 +29,9 @@ const (
 // recordPull notes a pull that this term has received. Its worker must not be woken: a fetch would end early and lose
 // the messages that are on their way to it.
 func (e *Engine) recordPull(a *accounts.Account, m *ports.Msg, q *jsapi.NextRequest) {
-	if e.mgr.cfg.CollectWorkers != nil {
-		inbox := inboxes.Inbox{Account: a.Name, Subject: m.Reply}
-		w := inboxes.Worker{Inbox: inbox, Pull: pullwatch.DescribeSent(q, m.Subject)}
-		e.mgr.Watcher.Registry(e.group).Receive(e.Term.Number(), w, time.Now())
-	}
+	inbox := inboxes.Inbox{Account: a.Name, Subject: m.Reply}
+	w := inboxes.Worker{Inbox: inbox, Pull: pullwatch.DescribeSent(q, m.Subject)}
+	e.mgr.Watcher.Registry(e.group).Receive(e.Term.Number(), w, time.Now())
 }
 
 // WakeWorkers is called on a new leader with a page of the workers whose pulls its predecessor held.
@@ -43,7 +41,7 @@ func (mgr *Manager) WakeWorkers(group uint32, page []byte) error {
 		return err
 	}
 	e := mgr.Engine(group)
-	if e == nil || mgr.cfg.CollectWorkers == nil {
+	if e == nil {
 		return record.ErrNotLeader
 	}
 	// Through the queue, so that the pulls which reached both leaders are received first.
@@ -65,10 +63,6 @@ func (mgr *Manager) WakeWorkers(group uint32, page []byte) error {
 // node. known is the dirPosition at the time of those subscriptions.
 func (e *Engine) wakeAfterLeaderChange(known int) {
 	mgr := e.mgr
-	if mgr.cfg.CollectWorkers == nil {
-		e.woken.Store(true)
-		return
-	}
 	// After a planned transfer, all workers pull again at once. A second transfer could lose the pulls that are in transit,
 	// so this term does not account for them until they have arrived.
 	refilled := time.Now().Add(collectFor)
@@ -108,9 +102,6 @@ func (e *Engine) collectWorkers() time.Time {
 // has changed since position known.
 func (e *Engine) catchUpDirectory(known int) bool {
 	mgr := e.mgr
-	if mgr.cfg.ReadIndex == nil {
-		return false
-	}
 	readIndex := func() error {
 		ctx, cancel := context.WithTimeout(e.ctx, mgr.cfg.HoldFor)
 		defer cancel()
@@ -187,9 +178,6 @@ func (e *Engine) extendWindows() {
 
 // Reattached wakes the workers behind an account's new uplink in every led group. See ingress.Server.Reattached.
 func (mgr *Manager) Reattached(account string, dialed time.Time) {
-	if mgr.cfg.CollectWorkers == nil {
-		return
-	}
 	for _, e := range mgr.allEngines() {
 		e.Post(func() { e.wakeAfterReattach(account, dialed) })
 	}

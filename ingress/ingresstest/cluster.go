@@ -11,10 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -28,7 +28,6 @@ type Cluster struct {
 	terms   uint64
 	Inboxes int
 
-	bare         bool // see RunBare
 	mu           sync.Mutex
 	nodes        []*Node // guarded by mu
 	workerRounds atomic.Uint64
@@ -49,23 +48,11 @@ type Node struct {
 	crashed atomic.Bool
 }
 
-// Run runs a test in virtual time with one node, n, that leads everything. The callbacks that cfg leaves nil, on this and
-// later nodes, are those of Node.Defaults.
-func Run(t *testing.T, cfg ingress.Config, f func(t *testing.T, n *Node)) {
-	t.Helper()
-	new(Cluster).run(t, cfg, f)
-}
-
-// RunBare is Run without the defaults, for tests of what a nil callback means.
-func RunBare(t *testing.T, cfg ingress.Config, f func(t *testing.T, n *Node)) {
-	t.Helper()
-	(&Cluster{bare: true}).run(t, cfg, f)
-}
-
-func (w *Cluster) run(t *testing.T, cfg ingress.Config, f func(t *testing.T, n *Node)) {
+// Run runs a test in virtual time with one node, n, that leads everything.
+func Run(t *testing.T, cfg Config, f func(t *testing.T, n *Node)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w.T, w.Meta, w.Group = t, newFakeMeta(), NewGroup(t)
+		w := &Cluster{T: t, Meta: newFakeMeta(), Group: NewGroup(t)}
 		n := w.AddNode("n1", cfg)
 		w.Meta.Set(func() { w.Meta.Leader = "n1" })
 		n.Lead()
@@ -76,14 +63,11 @@ func (w *Cluster) run(t *testing.T, cfg ingress.Config, f func(t *testing.T, n *
 func (n *Node) metaView() metaView { return metaView{n.Meta, n.Name, &n.DirectoryLags} }
 
 // AddNode starts a server; it is closed with the test.
-func (w *Cluster) AddNode(name string, cfg ingress.Config) *Node {
+func (w *Cluster) AddNode(name string, cfg Config) *Node {
 	w.T.Helper()
 	n := &Node{Cluster: w, Name: name, Hub: newFakeHub()}
-	cfg.Node, cfg.Logger, cfg.Version = name, zap.NewNop(), "2.15.2"
-	if !w.bare {
-		cfg = n.withDefaults(cfg)
-	}
-	srv, err := ingress.New(cfg, n.Hub, n.metaView(), func(uint32) ingress.Store { return Store{w.Group.Store} })
+	surroundings := member{Alone{Name: name, Client: n.Hub.Client, Leaf: n.Hub.Leaf}, n}
+	srv, err := ingress.New(cfg.For(name, surroundings), n.metaView(), func(uint32) plan.Store { return Store{w.Group.Store} })
 	if err != nil {
 		w.T.Fatal(err)
 	}
@@ -148,7 +132,7 @@ func (w *Cluster) NewInbox() string {
 // Send injects a message with a new reply subject, which it returns.
 func (n *Node) Send(subject, header, body string) string {
 	inbox := n.NewInbox()
-	n.Hub.Client.Inject(ingress.Msg{Subject: subject, Reply: inbox, Header: []byte(header), Data: []byte(body)})
+	n.Hub.Client.Inject(ports.Msg{Subject: subject, Reply: inbox, Header: []byte(header), Data: []byte(body)})
 	synctest.Wait()
 	return inbox
 }
@@ -157,7 +141,7 @@ func (n *Node) Send(subject, header, body string) string {
 func (n *Node) Publish(subject, header, body string) string {
 	n.T.Helper()
 	inbox := n.NewInbox()
-	m := ingress.Msg{Subject: subject, Reply: inbox, Header: []byte(header), Data: []byte(body)}
+	m := ports.Msg{Subject: subject, Reply: inbox, Header: []byte(header), Data: []byte(body)}
 	if got := n.Hub.Client.Inject(m); got != 1 {
 		n.T.Fatalf("%s reached %d subscriptions, want 1", subject, got)
 	}
@@ -315,7 +299,7 @@ func (n *Node) Seqs(msgs []Sent) []uint64 {
 
 // Ack sends an ack without asking for an answer.
 func (n *Node) Ack(reply, payload string) {
-	n.Hub.Client.Inject(ingress.Msg{Subject: reply, Data: []byte(payload)})
+	n.Hub.Client.Inject(ports.Msg{Subject: reply, Data: []byte(payload)})
 	synctest.Wait()
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
-	"github.com/holdfast-mq/holdfast/replication/fsmtest"
+	"github.com/holdfast-mq/holdfast/replication/fsm"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -63,7 +63,7 @@ func (g *Group) Apply(entry []byte, term uint64) error {
 	admitted := fence.Admits(e.Fence, e.Base, term)
 	if admitted {
 		fence = e.Fence
-		if err := fsmtest.Write(b, &e); err != nil {
+		if err := fsm.Write(b, &e); err != nil {
 			g.t.Errorf("entry: %v", err)
 		}
 		g.entries = append(g.entries, e)
@@ -280,14 +280,14 @@ func (g *Group) Rows(t *testing.T) (messages, ids, subjects, subjectRows, sweeps
 		}
 	}
 	check(g.Store.ScanKeys(1, 0, func(uint64) bool { messages++; return true }))
-	check(g.Store.DedupUntil(1, 0, 1<<62, func(storage.DedupRow) bool { ids++; return true }))
+	check(g.Store.DedupUntil(1, 0, 1<<62, func(record.DedupRow) bool { ids++; return true }))
 	check(g.Store.IDs(1, func(string) bool { ids++; return true }))
 	check(g.Store.Subjects(1, "", "", func(s string, _ record.SubjectStat) bool {
 		subjects++
 		return true
 	}))
-	check(g.Store.Sweeps(func(storage.SweepRow) bool { sweeps++; return true }))
-	check(g.Store.Due(0, func(storage.DueRow) bool { due++; return true }))
+	check(g.Store.Sweeps(func(record.SweepRow) bool { sweeps++; return true }))
+	check(g.Store.Due(0, func(record.DueRow) bool { due++; return true }))
 	for _, s := range []string{"s.a", "s.b"} {
 		check(g.Store.ScanSubject(1, s, 0, func(uint64) bool { subjectRows++; return true }))
 	}
@@ -318,7 +318,7 @@ func (g *Group) Census(t *testing.T) map[string]int {
 	}
 	count("applied", 1)
 	messages := map[record.StreamID]map[uint64]bool{}
-	check(g.Store.Streams(func(r storage.StreamRow) bool {
+	check(g.Store.Streams(func(r record.StoredStream) bool {
 		count("stream", 2)
 		known, subjects := map[uint64]bool{}, map[string]bool{}
 		messages[r.ID] = known
@@ -337,7 +337,7 @@ func (g *Group) Census(t *testing.T) map[string]int {
 			alive("subject", subjects[subject])
 			return true
 		}))
-		check(g.Store.DedupUntil(r.ID, 0, math.MaxInt64, func(storage.DedupRow) bool {
+		check(g.Store.DedupUntil(r.ID, 0, math.MaxInt64, func(record.DedupRow) bool {
 			count("id", 2)
 			return true
 		}))
@@ -350,7 +350,7 @@ func (g *Group) Census(t *testing.T) map[string]int {
 		count("id index", min(len(index), 1))
 		return true
 	}))
-	check(g.Store.AllConsumers(func(r storage.ConsumerRow) bool {
+	check(g.Store.AllConsumers(func(r record.StoredConsumer) bool {
 		count("consumer", 2)
 		check(g.Store.Pendings(r.Stream, r.ID, 0, func(p record.Pending) bool {
 			alive("pending", messages[r.Stream][p.Seq])
@@ -358,11 +358,11 @@ func (g *Group) Census(t *testing.T) map[string]int {
 		}))
 		return true
 	}))
-	check(g.Store.Sweeps(func(storage.SweepRow) bool {
+	check(g.Store.Sweeps(func(record.SweepRow) bool {
 		count("sweep", 1)
 		return true
 	}))
-	check(g.Store.Due(0, func(storage.DueRow) bool {
+	check(g.Store.Due(0, func(record.DueRow) bool {
 		count("due", 1)
 		return true
 	}))
@@ -376,7 +376,7 @@ func (g *Group) Census(t *testing.T) map[string]int {
 func (g *Group) Sweeps(t *testing.T) map[uint8][]byte {
 	t.Helper()
 	out := map[uint8][]byte{}
-	if err := g.Store.Sweeps(func(r storage.SweepRow) bool {
+	if err := g.Store.Sweeps(func(r record.SweepRow) bool {
 		out[r.Kind] = r.Cursor
 		return true
 	}); err != nil {

@@ -4,16 +4,18 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest/metatest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -36,17 +38,9 @@ func newFakeHub() *Hub {
 	return &Hub{Client: NewConn(), Leaf: &Link{received: make(map[string]uint64)}}
 }
 
-func (h *Hub) Accounts() []ingress.Account {
-	return []ingress.Account{{Name: "A", JetStream: true, Isolated: true}}
-}
-
-func (h *Hub) Conn(string) (ingress.Conn, error) { return h.Client, nil }
-
-func (h *Hub) Link(string) (ingress.Link, error) { return h.Leaf, nil }
-
 type fakeSub struct {
 	Subject string
-	Handler func(*ingress.Msg)
+	Handler func(*ports.Msg)
 }
 
 // Conn is a CLIENT connection whose messages are injected by the test.
@@ -60,12 +54,12 @@ type Conn struct {
 	// flushErr is what the next calls of Flush return.
 	flushErr  error
 	flushes   int
-	published []ingress.Msg
+	published []ports.Msg
 }
 
 func NewConn() *Conn { return &Conn{Subs: make(map[int]fakeSub)} }
 
-func (c *Conn) Subscribe(subject string, h func(*ingress.Msg)) (func(), error) {
+func (c *Conn) Subscribe(subject string, h func(*ports.Msg)) (func(), error) {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	if c.closed {
@@ -88,6 +82,8 @@ func (c *Conn) Flush(ctx context.Context) error {
 	return errors.Join(c.flushErr, ctx.Err())
 }
 
+func (c *Conn) Status() conn.Status { return conn.Status{Up: true} }
+
 // FailFlush makes Flush fail from now on, or not.
 func (c *Conn) FailFlush(err error) {
 	c.Mu.Lock()
@@ -104,12 +100,12 @@ func (c *Conn) Flushed() int {
 func (c *Conn) Publish(subject, reply string, header, body []byte) error {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
-	c.published = append(c.published, ingress.Msg{Subject: subject, Reply: reply, Header: header, Data: body})
+	c.published = append(c.published, ports.Msg{Subject: subject, Reply: reply, Header: header, Data: body})
 	return nil
 }
 
 // Forwarded returns what the node published as a client.
-func (c *Conn) Forwarded() []ingress.Msg {
+func (c *Conn) Forwarded() []ports.Msg {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	return slices.Clone(c.published)
@@ -124,9 +120,9 @@ func (c *Conn) Close() {
 }
 
 // Inject hands a message to everybody who subscribed its subject; it returns how many did.
-func (c *Conn) Inject(m ingress.Msg) int {
+func (c *Conn) Inject(m ports.Msg) int {
 	c.Mu.Lock()
-	var to []func(*ingress.Msg)
+	var to []func(*ports.Msg)
 	for _, s := range c.Subs {
 		if !c.closed && jsapi.SubjectMatches(s.Subject, m.Subject) {
 			to = append(to, s.Handler)
@@ -136,7 +132,7 @@ func (c *Conn) Inject(m ingress.Msg) int {
 	defer c.running.Done()
 	c.Mu.Unlock()
 	for _, h := range to {
-		got := ingress.Msg{
+		got := ports.Msg{
 			Subject: m.Subject, Reply: m.Reply, Header: bytes.Clone(m.Header), Data: bytes.Clone(m.Data),
 		}
 		h(&got)
@@ -145,7 +141,7 @@ func (c *Conn) Inject(m ingress.Msg) int {
 }
 
 // Handler returns the handler of a subscription, to pass it a message that was in transit when it ended.
-func (c *Conn) Handler(subject string) func(*ingress.Msg) {
+func (c *Conn) Handler(subject string) func(*ports.Msg) {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	for _, s := range c.Subs {
@@ -186,12 +182,13 @@ func (c *Conn) Subjects() []string {
 type Link struct {
 	Mu          sync.Mutex
 	Messages    []Sent
-	Gone        map[string]bool   // subjects that nobody listens on
-	received    map[string]uint64 // messages per subject while it was not Gone; nil = not counted
-	full        string            // Send overflows for this subject
-	down        bool              // for what is fenced: the rest is kept
-	bad         error             // what Deliver returns, if not nil
-	CountChecks func() int        // of checks; may be nil
+	gone        map[string]bool    // subjects that nobody listens on
+	watchers    map[*func()]string // the subject of each
+	received    map[string]uint64  // messages per subject while it had a subscriber; nil = not counted
+	full        string             // Send overflows for this subject
+	down        bool               // for what is fenced: the rest is kept
+	bad         error              // what Deliver returns, if not nil
+	CountChecks func() int         // of checks; may be nil
 }
 
 func (l *Link) add(m *Sent) {
@@ -200,7 +197,7 @@ func (l *Link) add(m *Sent) {
 	}
 	m.At = time.Now()
 	l.Messages = append(l.Messages, *m)
-	if l.received != nil && !l.Gone[m.To] {
+	if l.received != nil && !l.gone[m.To] {
 		l.received[m.To]++
 	}
 }
@@ -211,7 +208,7 @@ func (l *Link) countReceived(subject string) uint64 {
 	return l.received[subject]
 }
 
-func (l *Link) Send(m *ingress.Outgoing) error {
+func (l *Link) Send(m *ports.Outgoing) error {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	if l.full == m.Subject {
@@ -252,12 +249,57 @@ func (l *Link) Deliver(inbox string, ack []byte, subject string, header, body []
 func (l *Link) Interest(subject string, _ time.Time) bool {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
-	return !l.Gone[subject] && subject != jsapi.SubjectAPIAudit
+	return !l.gone[subject] && subject != jsapi.SubjectAPIAudit
 }
 
 func (l *Link) Down() (time.Time, bool) { return time.Time{}, false }
 
 func (l *Link) MaxPayload() int { return 1 << 20 }
+
+func (l *Link) Limit() (int, string) {
+	return l.MaxPayload(), fmt.Sprint("max_payload is ", l.MaxPayload())
+}
+
+func (l *Link) Status() link.Status { return link.Status{Up: true} }
+
+func (l *Link) Flush(ctx context.Context) error { return ctx.Err() }
+
+func (l *Link) Subscribed(subject, _ string) bool { return l.HasSubscriber(subject) }
+
+func (l *Link) HasSubscriber(subject string) bool { return l.Interest(subject, time.Time{}) }
+
+func (l *Link) HasSubscriberUnder(string) bool { return true }
+
+func (l *Link) TakeResubscribed(string) bool { return false }
+
+func (l *Link) WatchSubscribers(subject string, changed func()) (cancel func()) {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	if l.watchers == nil {
+		l.watchers = make(map[*func()]string)
+	}
+	l.watchers[&changed] = subject
+	return func() {
+		l.Mu.Lock()
+		defer l.Mu.Unlock()
+		delete(l.watchers, &changed)
+	}
+}
+
+// SetSubscribed adds or removes the subscriber of a subject. At first, every subject has one.
+func (l *Link) SetSubscribed(subject string, subscribed bool) {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	if l.gone == nil {
+		l.gone = make(map[string]bool)
+	}
+	l.gone[subject] = !subscribed
+	for changed, watched := range l.watchers {
+		if watched == subject {
+			(*changed)()
+		}
+	}
+}
 
 func (l *Link) Close() {}
 

@@ -3,11 +3,11 @@ package ingresstest
 import (
 	"reflect"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
 	"github.com/holdfast-mq/holdfast/ingress/engine/unload"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/stream/consumer"
 )
 
@@ -15,7 +15,7 @@ import (
 func (n *Node) Engine() *engine.Engine { return Field[*engine.Manager](n.Server, "engines").Engine(1) }
 
 func (n *Node) Accounts() *accounts.Set { return Field[*accounts.Set](n.Server, "accounts") }
-func (n *Node) Config() ingress.Config  { return Field[ingress.Config](n.Server, "cfg") }
+func (n *Node) Config() ports.Config    { return Field[ports.Config](n.Server, "cfg") }
 
 func (n *Node) Directory() *directory.Directory { return Field[*directory.Directory](n.Server, "dir") }
 

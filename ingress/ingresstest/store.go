@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -110,69 +109,15 @@ func (v Store) ReadSnapshot(cancel <-chan struct{}) (record.View, error) {
 	return probedView{view, &p.Snapshot, p.Gate.Load(), cancel}, err
 }
 
-// Store shows a store as ingress reads it, as node does.
+// Store is a store whose reads a ReadProbe counts.
 type Store struct{ *storage.Store }
 
-func (v Store) StreamState(id record.StreamID) (record.StreamState, error) {
-	row, err := v.Store.Stream(id)
-	return row.State, err
-}
-
-func (v Store) Stream(id record.StreamID) ([]byte, record.StreamState, error) {
-	row, err := v.Store.Stream(id)
-	return row.Description, row.State, err
-}
-
-func (v Store) All(
-	stream func(record.StreamID, []byte, *record.StreamState), consumer func(record.StreamID, []byte),
-) error {
-	err := v.Streams(func(row storage.StreamRow) bool {
-		stream(row.ID, row.Description, &row.State)
-		return true
-	})
-	if err != nil {
-		return err
-	}
-	return v.AllConsumers(func(row storage.ConsumerRow) bool {
-		consumer(row.Stream, row.Description)
-		return true
-	})
-}
-
-func (v Store) Dedup(id record.StreamID, msgID string) (seq uint64, at int64, ok bool, err error) {
-	row, ok, err := v.Store.Dedup(id, msgID)
-	return row.Seq, row.Time, ok, err
-}
-
-func (v Store) DedupUntil(id record.StreamID, from, until int64, f func(int64, string) bool) error {
-	return v.Store.DedupUntil(id, from, until, func(d storage.DedupRow) bool { return f(d.Time, d.ID) })
-}
-
-func (v Store) Consumers(
-	id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool,
-) error {
+func (v Store) Consumers(id record.StreamID, f func(record.StoredConsumer) bool) error {
 	rows := 0
-	return v.Store.Consumers(id, func(r storage.ConsumerRow) bool {
+	return v.Store.Consumers(id, func(r record.StoredConsumer) bool {
 		rows++
 		readSlowly(rows, r.Description)
-		return f(r.ID, r.Description, r.State)
-	})
-}
-
-func (v Store) Pendings(id record.StreamID, c record.ConsumerID, f func(record.Pending) bool) error {
-	return v.Store.Pendings(id, c, 0, f)
-}
-
-func (v Store) Sweeps(f func(ingress.SweepRow) bool) error {
-	return v.Store.Sweeps(func(w storage.SweepRow) bool { return f(ingress.SweepRow(w)) })
-}
-
-func (v Store) Due(until int64, f func(ingress.DueRow) bool) error {
-	return v.Store.Due(0, func(d storage.DueRow) bool {
-		if int64(d.Bucket) > until {
-			return false
-		}
-		return f(ingress.DueRow{Bucket: int64(d.Bucket), Stream: d.Stream, Ticket: d.Ticket, Kind: d.Kind})
+		return f(r)
 	})
 }
 
@@ -183,28 +128,4 @@ func readSlowly(row int, description []byte) {
 	if row == ManyConsumers && strings.Contains(string(description), "slow to read") {
 		<-time.After(time.Second)
 	}
-}
-
-// backupView is what a stream backup needs of a storage view.
-type backupView interface {
-	ReadStream(id record.StreamID) ([]byte, record.StreamState, error)
-	ReadConsumers(id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool) error
-	Pendings(id record.StreamID, c record.ConsumerID, from uint64, f func(record.Pending) bool) error
-}
-
-func (v probedView) inner() backupView {
-	inner, _ := v.View.(backupView)
-	return inner
-}
-
-func (v probedView) ReadStream(id record.StreamID) ([]byte, record.StreamState, error) {
-	return v.inner().ReadStream(id)
-}
-
-func (v probedView) ReadConsumers(id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool) error {
-	return v.inner().ReadConsumers(id, f)
-}
-
-func (v probedView) Pendings(id record.StreamID, c record.ConsumerID, from uint64, f func(record.Pending) bool) error {
-	return v.inner().Pendings(id, c, from, f)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 func AtomicHeader(id string, seq int, kv ...string) string {
@@ -20,7 +21,7 @@ func AtomicHeader(id string, seq int, kv ...string) string {
 
 // Stage sends a message of an atomic batch without a reply subject.
 func (n *Node) Stage(id string, seq int, body string, kv ...string) {
-	n.Hub.Client.Inject(ingress.Msg{Subject: "s.a", Header: []byte(AtomicHeader(id, seq, kv...)), Data: []byte(body)})
+	n.Hub.Client.Inject(ports.Msg{Subject: "s.a", Header: []byte(AtomicHeader(id, seq, kv...)), Data: []byte(body)})
 	Wait()
 }
 
@@ -76,7 +77,7 @@ func (n *Node) Burst(count int, each func(i int) (subject, header string)) {
 	goOn := n.Stall()
 	for i := range count {
 		subject, h := each(i)
-		n.Hub.Client.Inject(ingress.Msg{Subject: subject, Header: []byte(h), Data: []byte("x")})
+		n.Hub.Client.Inject(ports.Msg{Subject: subject, Header: []byte(h), Data: []byte("x")})
 	}
 	goOn()
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 // maxAckBytes bounds the workers' replies that wait for their commit in one group. They do not share the budget of
@@ -30,7 +29,7 @@ func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string
 		o.rejectReply(rejection)
 		return
 	}
-	o.size = leader.EventOverhead + len(reply) + len(header) + len(body)
+	o.size = plan.EventOverhead + len(reply) + len(header) + len(body)
 	switch {
 	case g.ackBytes+o.size > maxAckBytes:
 		if reply != "" {

@@ -40,11 +40,8 @@ func newBatchCoordinator(q *Queue) *batchCoordinator {
 	return c
 }
 
-// applyConfig takes the limits from the queue's planned configuration, and installs the hooks for publishes.
+// applyConfig takes the limits from the queue's planned configuration.
 func (c *batchCoordinator) applyConfig() {
-	c.queue.stream.Target.UseBatches(c.admitJob)
-	c.queue.stream.Target.UseBatchPreview(c.previewAdmission)
-	c.queue.stream.Target.UseMembers(members{c})
 	keep := c.set.Keep
 	c.set.Keep, c.set.Max = c.queue.stream.Config().BatchLimits()
 	if keep != c.set.Keep {
@@ -89,8 +86,8 @@ func (c *batchCoordinator) linksOf(m *record.Message) jobs.Links {
 	return c.linkReader.Read(m.Subject, m.Header)
 }
 
-// admitJob returns an error if its parent or its batches reject a new job.
-func (c *batchCoordinator) admitJob(subject string, header []byte) *jsapi.Error {
+// AdmitJob returns an error if its parent or its batches reject a new job.
+func (c *batchCoordinator) AdmitJob(subject string, header []byte) *jsapi.Error {
 	links := c.linkReader.Read(subject, header)
 	if err := c.queue.checkParent(links.Parent); err != nil {
 		return err
@@ -98,8 +95,8 @@ func (c *batchCoordinator) admitJob(subject string, header []byte) *jsapi.Error 
 	return c.set.Admit(links)
 }
 
-// previewAdmission returns an admitJob for the jobs of an atomic publish. Each call takes the earlier ones into account.
-func (c *batchCoordinator) previewAdmission() func(subject string, header []byte) *jsapi.Error {
+// PreviewAdmission returns an AdmitJob for the jobs of an atomic publish. Each call takes the earlier ones into account.
+func (c *batchCoordinator) PreviewAdmission() func(subject string, header []byte) *jsapi.Error {
 	p := c.set.Preview()
 	return func(subject string, header []byte) *jsapi.Error {
 		links := c.linkReader.Read(subject, header)

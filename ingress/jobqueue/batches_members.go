@@ -14,7 +14,7 @@ import (
 // maxRejectOps bounds the rejectOps of a queue that wait for the planner. An overload can cause any number.
 const maxRejectOps = 4096
 
-// members implements the argument of publish.Target.UseMembers. A member is a job in a batch. A publish that names a batch
+// members implements publish.JobBatches. A member is a job in a batch. A publish that names a batch
 // must count there even if it is not stored: the original of a duplicate joins in its place, and a rejected job leaves the
 // batch incomplete until it is published again.
 type members struct{ *batchCoordinator }

@@ -7,8 +7,8 @@
 //
 // # A job from enqueue to ack
 //
-//  1. Package publish validates the job with jobs.Rules, and checks it for duplicates, replacements and batches through the
-//     hooks that Queue.Configure installs.
+//  1. Package publish validates the job with jobs.Rules, and checks it for duplicates, replacements and batches through
+//     publish.JobQueue, which publishHook implements.
 //  2. The stream stores the message and calls Queue.Stored (store.go). That claims the job's ID and unique name, adds the
 //     job to its batches and to its consumer's scheduler, and requests a dispatch.
 //  3. consumer.Scheduler.WakeReady calls jobConsumer.Dispatch (dispatch.go), which submits a dispatchOp. That usually
@@ -63,19 +63,10 @@
 //
 // # Packages
 //
-//	jobs        headers, and which job runs next; no I/O
-//	batches     batches, their waiters and results, and the children of jobs; no I/O
-//	steps       checkpoints, signals and the earlier sequences of redriven jobs; no I/O
-//	failure     failure tasks, and the jobs that run them; no I/O
-//	kept        the jobs that are cancelled for a dead ancestor, until its redrive; no I/O
-//	saved       the size of all saved state, and which jobs may save more at a full quota
-//	journal     the entries, waits and restarts of workflows; no I/O
-//	mailbox     the messages of one job; no I/O
-//	output      the lines that jobs emit, and the pages that followers read; no I/O
-//	history     records of ended jobs, and the errors and progress of stored ones
-//	stats       outcomes and durations by task, for 24 hours; no I/O
-//	deadletter  dead letters and redrive
 //	control     the JOB requests
-//	coalesce    the format of messages with many jobs or replies; no I/O
-//	writeback   the buffer and redo log of a busy index
+//	deadletter  dead letters and redrive
+//	history     records of ended jobs, and the errors and progress of stored ones
+//	saved       the size of all saved state, and which jobs may save more at a full quota
+//
+// The rules without I/O are in ingress/jobs.
 package jobqueue

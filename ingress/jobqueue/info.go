@@ -3,7 +3,6 @@ package jobqueue
 import (
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"math"
 	"slices"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/consumer"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -91,7 +89,7 @@ func (j *jobConsumer) WhenCounted(ac *api.Call, consumers []consumer.Jobs, reply
 
 func (q *Queue) whenCounted(ac *api.Call, consumers []consumer.Jobs, deadline time.Time, reply func()) {
 	o := &countOp{queue: q, call: ac, consumers: consumers, deadline: deadline, reply: reply}
-	o.Size, o.Query = leader.EventOverhead, true
+	o.Size, o.Query = plan.EventOverhead, true
 	countsAreCurrent := q.unplannedAcks == 0 && o.indexingConsumer() == nil
 	if countsAreCurrent || !q.group.Planner.Admit(o.Size) {
 		reply()
@@ -152,24 +150,15 @@ func describePosition(out *jsapi.ConsumerInfo, in *jobs.Info, first uint64) {
 // DescribeStored adds the positions and counts of a queue's consumer to its info. It reads a replica that need not be led
 // by this node, and may run on any goroutine.
 func DescribeStored(r *consumer.Replica, id record.ConsumerID, out *jsapi.ConsumerInfo) error {
-	store, ok := r.Store.(jobStore)
-	if !ok {
-		return errors.New("the store cannot hold the index of a job queue")
-	}
-	rows := &indexReader{store: store, stream: r.ID, prefix: binary.BigEndian.AppendUint32(nil, uint32(id))}
+	rows := &indexReader{store: r.Store, stream: r.ID, prefix: binary.BigEndian.AppendUint32(nil, uint32(id))}
 	in, err := jobs.PeekInfo(rows)
 	describePosition(out, &in, r.State.FirstSeq)
 	return cmp.Or(rows.err, err)
 }
 
-type jobStore interface {
-	JobRow(stream record.StreamID, key []byte) (value []byte, ok bool, err error)
-	JobRows(stream record.StreamID, from, to []byte, rows int, f func(key, value []byte) bool) (resume []byte, err error)
-}
-
 // indexReader implements writeback.Reader for the index of one consumer, and keeps the first error.
 type indexReader struct {
-	store  jobStore
+	store  plan.Store
 	stream record.StreamID
 	prefix []byte
 	err    error

@@ -50,10 +50,7 @@ func (u *outputs) limit() uint64 {
 	if st.Target.Quota.On() {
 		_, space = st.Target.Quota.Free(st.Config())
 	}
-	if spare := u.queue.group.cfg.DiskSpare; spare != nil {
-		space = min(space, spare())
-	}
-	return output.Limit(space)
+	return output.Limit(min(space, u.queue.group.cfg.DiskSpare()))
 }
 
 // attemptBefore returns the attempt of a reply that is about to be planned, if the reply holds the lease and matters for the

@@ -106,10 +106,7 @@ func (q *Queue) Configure() {
 	}
 	q.history.Configure()
 	q.batches.applyConfig()
-	q.stream.Target.UseIDs(q.history.SeqOfID)
-	q.stream.Target.UseReplacer(replacer{q})
-	q.stream.Target.UseRejections(q)
-	q.stream.Target.UseTenants(q.tenants)
+	q.stream.Target.UseJobs(&publishHook{replacer{q}, members{q.batches}})
 	q.stats.table.SetNamer(stats.NewNamer(q.stream.Config().Subjects, q.stream.Config().JobQueue()))
 	deadLetter := q.deadLetters.TargetName() != ""
 	keyPriority := q.stream.Config().JobQueue().KeyPriority

@@ -9,7 +9,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 // saveEvery is how often the statistics of a queue are stored while they change, and so the most that a crash loses of
@@ -155,8 +154,8 @@ func (r *recorder) submitSave() {
 	r.cancelSave()
 	op := &saveStatsOp{recorder: r}
 	op.Lane = r.queue.plannerLane()
-	if r.queue.group.Planner.Admit(leader.EventOverhead) {
-		op.Size = leader.EventOverhead
+	if r.queue.group.Planner.Admit(plan.EventOverhead) {
+		op.Size = plan.EventOverhead
 	}
 	r.queue.stream.SubmitReply(op)
 }

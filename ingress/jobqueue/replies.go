@@ -6,7 +6,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/coalesce"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 // repliesOp is a coalesced message with many replies of one worker. It plans an ackOp for each, and sends all their answers
@@ -41,7 +40,7 @@ func (j *jobConsumer) AckMany(prefix string, header, body []byte, reply string) 
 	g := j.queue.group
 	count, _ := coalesce.Count(header)
 	fields, err := coalesce.Parse(body, count, coalesce.ReplyFields)
-	size := leader.EventOverhead + len(reply) + len(header) + len(body) + count*replyOverhead
+	size := plan.EventOverhead + len(reply) + len(header) + len(body) + count*replyOverhead
 	switch {
 	case err != nil:
 		j.rejectMany(reply, err.Error())

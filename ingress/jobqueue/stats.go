@@ -25,8 +25,7 @@ func (q *Queue) PrepareStats(ac *api.Call) (reply func()) {
 		return nil
 	}
 	report.Capture(q.rows, q.stats.peekUnsaved(), q.sumJobCounts())
-	store, _ := q.group.Store.(jobStore) // any other store cannot hold a job queue
-	rows := &indexReader{store: store, stream: q.stream.Row.ID, prefix: []byte{0, 0, 0, wholeQueue}}
+	rows := &indexReader{store: q.group.Store, stream: q.stream.Row.ID, prefix: []byte{0, 0, 0, wholeQueue}}
 	return func() {
 		if out := report.Build(rows.Each); rows.err == nil {
 			ac.Answer(out)

@@ -85,7 +85,7 @@ func (q *Queue) Seal() {
 	q.unflushed = q.unflushed[:0]
 }
 
-// replacer implements publish.Replacer, through which a publish inspects, retries or replaces the job that it duplicates.
+// replacer is the part of publishHook through which a publish inspects, retries or replaces the job that it duplicates.
 type replacer struct{ queue *Queue }
 
 func (r replacer) Running(subject string, seq uint64) bool {

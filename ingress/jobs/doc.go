@@ -87,4 +87,19 @@
 // that has jobs.
 //
 // Memory grows with the leases and holds, not with the waiting jobs, except for a few dozen bytes per lane in the Census.
+//
+// # Packages
+//
+// The packages below this one hold further rules, also without I/O:
+//
+//	batches     batches, their waiters and results, and the children of jobs
+//	steps       checkpoints, signals and the earlier sequences of redriven jobs
+//	failure     failure tasks, and the jobs that run them
+//	kept        the jobs that are cancelled for a dead ancestor, until its redrive
+//	journal     the entries, waits and restarts of workflows
+//	mailbox     the messages of one job
+//	output      the lines that jobs emit, and the pages that followers read
+//	stats       outcomes and durations by task, for 24 hours
+//	tenants     the settings and counts of single tenants
+//	writeback   the buffer and redo log of a busy index
 package jobs

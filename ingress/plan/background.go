@@ -23,12 +23,6 @@ const (
 // ErrBusy rejects an optional Read of a stream that has MaxQueuedReads queued.
 var ErrBusy = errors.New("too many long reads of the stream are queued")
 
-// viewer is a Store that can bound reads and take snapshots, as storage.Store does. Any other Store is read directly.
-type viewer interface {
-	ReadLimited(rows int) (record.View, error)
-	ReadSnapshot(cancel <-chan struct{}) (record.View, error)
-}
-
 // viewStore is a Store that reads through a view. The underlying Store is embedded one level deeper, in unviewed, so that
 // Go selects the view's method where both have one.
 type viewStore struct {
@@ -49,8 +43,8 @@ func (s *Stream) fatalIf(err error) bool {
 // scanLimited runs one scan of the store, and interrupts it after about this many rows, deleted ones included. It returns
 // the position of the last row that was passed, or nil if the scan was not interrupted.
 func (s *Stream) scanLimited(rows int, scan func(Store) error) (stoppedAt *record.LimitError) {
-	store, ok := s.planner.store.(viewer)
-	if !ok {
+	store := s.planner.store
+	if _, inView := store.(viewStore); inView {
 		s.fatalIf(scan(s.planner.store))
 		return nil
 	}
@@ -108,12 +102,11 @@ func (s *Stream) AfterReads(done func(err error)) {
 // results are invalid.
 func (s *Stream) TryRead(run func(*Stream)) bool {
 	p := s.planner
-	store, ok := p.store.(viewer)
-	if !ok || p.notify.Background == nil {
+	if p.notify.Background == nil {
 		run(s)
 		return true
 	}
-	view, err := store.ReadLimited(min(max(turnRows-p.inlineRows, minRows), stepRows))
+	view, err := p.store.ReadLimited(min(max(turnRows-p.inlineRows, minRows), stepRows))
 	if s.fatalIf(err) {
 		return true
 	}
@@ -208,8 +201,7 @@ func (s *Stream) popRead() *Read {
 
 // startRead runs r in the background, and continues with the queue afterwards. It returns false if it got no snapshot.
 func (s *Stream) startRead(r *Read) bool {
-	store, _ := s.planner.store.(viewer) // TryRead has run the Read otherwise
-	view, err := store.ReadSnapshot(s.planner.stopped)
+	view, err := s.planner.store.ReadSnapshot(s.planner.stopped)
 	if s.fatalIf(err) {
 		return false
 	}

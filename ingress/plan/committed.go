@@ -29,7 +29,7 @@ func (s *Stream) CommittedLast(subject string) *record.Message {
 
 // ReadCommitted is Read on a snapshot whose state stands in for the applied one, so all that Run reads is of one moment.
 func (s *Stream) ReadCommitted(r *Read) {
-	if _, ok := s.planner.store.(viewer); !ok || s.planner.notify.Background == nil {
+	if s.planner.notify.Background == nil {
 		s.Read(r)
 		return
 	}
@@ -40,14 +40,7 @@ func (s *Stream) ReadCommitted(r *Read) {
 
 // committedCopy takes a frozen copy, and returns a stream whose counters are those in the copy's snapshot.
 func (s *Stream) committedCopy() *Stream {
-	store, _ := s.planner.store.(viewStore)
-	view, ok := store.View.(interface {
-		StreamState(record.StreamID) (record.StreamState, error)
-	})
-	if !ok {
-		return s
-	}
-	st, err := view.StreamState(s.ID)
+	st, err := s.planner.store.StreamState(s.ID)
 	if errors.Is(err, record.ErrNotFound) || s.fatalIf(err) { // its deletion is committed
 		st = record.StreamState{FirstSeq: s.applied.LastSeq + 1, LastSeq: s.applied.LastSeq}
 	}

@@ -8,12 +8,14 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // world is a group with one replica in memory: it applies envelopes as the state
 // machine does, when the test says so.
 type world struct {
 	fakeIDs
+	unreached
 
 	t      *testing.T
 	term   uint64
@@ -43,6 +45,22 @@ type world struct {
 	rebuilt  int
 	passed   uint64 // sequences that PrevBySubject went over: some are deleted rows in a real store
 }
+
+// unreached stands for the methods that no test of this package calls.
+type unreached struct {
+	Term
+	Store
+}
+
+// wholeView is a view without a limit.
+type wholeView struct{ Store }
+
+func (wholeView) Used() int    { return 0 }
+func (wholeView) Close() error { return nil }
+
+func (w *world) ReadLimited(int) (record.View, error)              { return wholeView{w}, nil }
+func (w *world) ReadSnapshot(<-chan struct{}) (record.View, error) { return wholeView{w}, nil }
+func (w *world) Timeline() *timeline.Timeline                      { return nil }
 
 func newWorld(t *testing.T, cfg Config) *world {
 	t.Helper()
@@ -293,12 +311,12 @@ func (w *world) Subjects(id record.StreamID, prefix, after string, f func(string
 	return nil
 }
 
-func (w *world) Dedup(id record.StreamID, msg string) (uint64, int64, bool, error) {
+func (w *world) Dedup(id record.StreamID, msg string) (record.DedupRow, bool, error) {
 	e, ok := w.ids2[id][msg]
-	return e.seq, e.at, ok, nil
+	return record.DedupRow{ID: msg, Seq: e.seq, Time: e.at}, ok, nil
 }
 
-func (w *world) DedupUntil(id record.StreamID, from, until int64, f func(int64, string) bool) error {
+func (w *world) DedupUntil(id record.StreamID, from, until int64, f func(record.DedupRow) bool) error {
 	type row struct {
 		at int64
 		id string
@@ -311,7 +329,7 @@ func (w *world) DedupUntil(id record.StreamID, from, until int64, f func(int64, 
 	}
 	slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.at, b.at) })
 	for _, r := range rows {
-		if !f(r.at, r.id) {
+		if !f(record.DedupRow{ID: r.id, Time: r.at}) {
 			break
 		}
 	}

@@ -11,12 +11,7 @@ import (
 func Inspect(store Store, id record.StreamID, state record.StreamState, cancel <-chan struct{}, read func(*Stream)) error {
 	s := &Stream{ID: id, planner: &Planner{store: store}, applied: state, state: state, frozen: true}
 	s.tail.Start(state.LastSeq + 1)
-	snapshots, ok := store.(viewer)
-	if !ok {
-		read(s)
-		return s.planner.err
-	}
-	view, err := snapshots.ReadSnapshot(cancel)
+	view, err := store.ReadSnapshot(cancel)
 	if err != nil {
 		return err
 	}

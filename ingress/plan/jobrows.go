@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"slices"
 
 	"github.com/google/btree"
@@ -52,14 +51,6 @@ func (s *Stream) JobRows(consumer record.ConsumerID) *JobRows {
 // Touch marks the stream as changed by the open envelope. Sealing that envelope then calls Indexer.Seal, and if the envelope
 // fails, the stream is rebuilt.
 func (s *Stream) Touch() { s.planner.markChanged(s) }
-
-// jobStore is a Store that holds the indexes of job queues, as storage.Store does.
-type jobStore interface {
-	JobRow(stream record.StreamID, key []byte) (value []byte, ok bool, err error)
-	JobRows(stream record.StreamID, from, to []byte, rows int, f func(key, value []byte) bool) (resume []byte, err error)
-}
-
-var errNoJobStore = errors.New("the store cannot hold the index of a job queue")
 
 // JobRows is an ordered map: the planned rows of one part of a job queue's index. It copies its arguments, and its results
 // must not be modified. A failed read ends the term.
@@ -181,15 +172,10 @@ const maxMemoValue = 1 << 10
 // getApplied reads a row that has no change in flight.
 func (r *jobIndex) getApplied(key string) (value []byte, ok bool) {
 	s := r.stream
-	store, isJobStore := s.planner.store.(jobStore)
-	if !isJobStore {
-		s.fatalIf(errNoJobStore)
-		return nil, false
-	}
 	filter, filtered := &s.filters.jobRows, s.filters.filtersJobRow(key)
 	if !filtered || !filter.excludes(s.planner, key) {
 		var err error
-		value, ok, err = store.JobRow(s.ID, []byte(key))
+		value, ok, err = s.planner.store.JobRow(s.ID, []byte(key))
 		if s.fatalIf(err) {
 			return nil, false
 		}
@@ -201,7 +187,7 @@ func (r *jobIndex) getApplied(key string) (value []byte, ok bool) {
 		}
 	}
 	if !ok && filtered && filter.countMiss(int(s.state.Messages)) {
-		s.loadFilter(filter, s.jobRowKeys(store))
+		s.loadFilter(filter, s.jobRowKeys())
 	}
 	return value, ok
 }
@@ -303,12 +289,8 @@ func (r *jobIndex) readApplied(from, to string, limit int) (rows []jobRow, end s
 			to = min(to, d.from)
 		}
 	}
-	store, ok := r.stream.planner.store.(jobStore)
-	if !ok {
-		r.stream.fatalIf(errNoJobStore)
-		return nil, to
-	}
 	end = to
+	store := r.stream.planner.store
 	resume, err := store.JobRows(r.stream.ID, []byte(from), []byte(to), limit+minRows, func(key, value []byte) bool {
 		if len(rows) == limit { // a seek from anywhere behind the last row then continues this window
 			end = string(key)

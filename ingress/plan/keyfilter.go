@@ -143,10 +143,8 @@ func (s *Stream) loadFilter(f *keyFilter, source keySource) {
 
 // openSnapshot returns the store for a long read on another goroutine.
 func (s *Stream) openSnapshot() (store Store, release func() error) { //nolint:ireturn // a view, or the store itself
-	if v, ok := s.planner.store.(viewer); ok {
-		if view, err := v.ReadSnapshot(s.planner.stopped); !s.fatalIf(err) {
-			return viewStore{view, unviewed{s.planner.store}}, view.Close
-		}
+	if view, err := s.planner.store.ReadSnapshot(s.planner.stopped); !s.fatalIf(err) {
+		return viewStore{view, unviewed{s.planner.store}}, view.Close
 	}
 	return s.planner.store, func() error { return nil }
 }
@@ -186,11 +184,12 @@ func (s *Stream) idKeys() keySource {
 			s.dedup.All(func(id string, _ dedupEntry) bool { return each(id) })
 		},
 		stored: func(store Store, each func(string) bool) error {
-			err := store.DedupUntil(s.ID, math.MinInt64, math.MaxInt64, func(_ int64, id string) bool { return each(id) })
-			if err != nil || g.store == nil {
+			eachRow := func(row record.DedupRow) bool { return each(row.ID) }
+			err := store.DedupUntil(s.ID, math.MinInt64, math.MaxInt64, eachRow)
+			if err != nil {
 				return err
 			}
-			return g.store.IDs(s.ID, each)
+			return store.IDs(s.ID, each)
 		},
 	}
 }
@@ -213,7 +212,7 @@ func (f *keyFilters) filtersJobRow(key string) bool {
 }
 
 // jobRowKeys lists the rows of JobRows.Filter. It reads the store itself, which is at least as new as the snapshot.
-func (s *Stream) jobRowKeys(store jobStore) keySource {
+func (s *Stream) jobRowKeys() keySource {
 	const page = 1 << 14
 	prefixes := s.filters.jobPrefixes
 	return keySource{
@@ -221,7 +220,7 @@ func (s *Stream) jobRowKeys(store jobStore) keySource {
 		planned: func(each func(string) bool) {
 			s.jobIndex.points.All(func(key string, _ []byte) bool { return !s.filters.filtersJobRow(key) || each(key) })
 		},
-		stored: func(_ Store, each func(string) bool) (err error) {
+		stored: func(store Store, each func(string) bool) (err error) {
 			more := true
 			for _, prefix := range prefixes {
 				from, to := []byte(prefix), []byte(prefix)

@@ -16,7 +16,7 @@ type lookups struct {
 	ids, subjects int
 }
 
-func (l *lookups) Dedup(id record.StreamID, msg string) (uint64, int64, bool, error) {
+func (l *lookups) Dedup(id record.StreamID, msg string) (record.DedupRow, bool, error) {
 	l.ids++
 	return l.world.Dedup(id, msg)
 }

@@ -3,7 +3,6 @@ package plan
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"math"
 	"slices"
 
@@ -24,11 +23,6 @@ const (
 	// maxPackReaders is how many streams of a group keep the packs that they have read ahead.
 	maxPackReaders = 16
 )
-
-// packStore is a Store that holds packs, as storage.Store does.
-type packStore interface {
-	ScanRows(stream record.StreamID, first, last uint64, f func(key uint64, row []byte) bool) error
-}
 
 // packs is the planned state of a stream's packs. A pack is one row that holds many consecutive messages, and its key is
 // the last of their sequences. The store expands packs for all reads, so only changes need this state.
@@ -193,18 +187,13 @@ func (c *packs) packAt(seq uint64) *plannedPack {
 // readPacks reads the pack at from, and at the start of the stream also the following ones. It stops at a known pack, whose
 // row may be outdated.
 func (s *Stream) readPacks(from uint64) {
-	store, ok := s.planner.store.(packStore)
-	if !ok {
-		s.fatalIf(errors.New("the store cannot hold packs"))
-		return
-	}
 	s.planner.notePackReader(s)
 	s.packs.dropUnchanged(s.planner.appliedNumber, 0)
 	c := s.packs
 	left := packReadBytes
 	ahead := from <= s.state.FirstSeq+pack.MaxRecords
 	var plain *plannedPack // stands for the current run of ordinary messages
-	s.fatalIf(store.ScanRows(s.ID, from, from+packReadSeqs, func(key uint64, row []byte) bool {
+	s.fatalIf(s.planner.store.ScanRows(s.ID, from, from+packReadSeqs, func(key uint64, row []byte) bool {
 		switch {
 		case c.packAt(key) != nil:
 			return false

@@ -1,7 +1,10 @@
 package plan
 
 import (
+	"context"
+
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // Term is the leadership term of a group that a Planner works for.
@@ -16,49 +19,47 @@ type Term interface {
 	Propose(p *record.Proposal)
 	// Now is the cluster time in nanoseconds.
 	Now() int64
+	timeline.Source
+	// Barrier returns when everything proposed before has ended and is applied.
+	Barrier(ctx context.Context) error
+	// Check returns nil while effects of the term may leave this node.
+	Check() error
 }
 
-// Messages reads the applied messages of a stream.
-type Messages interface {
-	// Message returns a message that the caller may keep, or record.ErrNotFound.
-	Message(stream record.StreamID, seq uint64) (record.Message, error)
-	// Scan calls f for the stored messages from seq on, in order, until f returns
-	// false. body is valid during the call only.
-	Scan(stream record.StreamID, from uint64, f func(seq uint64, body []byte) bool) error
-	// ScanKeys is Scan without reading the messages.
-	ScanKeys(stream record.StreamID, from uint64, f func(seq uint64) bool) error
-	// ScanSubject calls f for the stored sequences of exactly this subject from seq on, in order.
-	ScanSubject(stream record.StreamID, subject string, from uint64, f func(seq uint64) bool) error
-	// NextBySubject returns the first stored sequence at or above from of exactly this subject.
-	NextBySubject(stream record.StreamID, subject string, from uint64) (seq uint64, ok bool, err error)
-	// PrevBySubject returns the last stored sequence from floor to upTo of exactly this subject.
-	PrevBySubject(stream record.StreamID, subject string, floor, upTo uint64) (seq uint64, ok bool, err error)
-}
-
-// Index reads the applied rows of a stream other than its messages.
-type Index interface {
-	// StreamState returns the counters of a stream, or record.ErrNotFound.
-	StreamState(stream record.StreamID) (record.StreamState, error)
-	// SubjectStat returns the row of a subject; ok is false if it has none.
-	SubjectStat(stream record.StreamID, subject string) (st record.SubjectStat, ok bool, err error)
-	// Subjects calls f for the subject rows whose subject starts with prefix and
-	// is greater than after, in order, until f returns false.
-	Subjects(stream record.StreamID, prefix, after string, f func(string, record.SubjectStat) bool) error
-	// SubjectRows calls f for the rows of the subject index, dead ones included, until f returns false. It starts at subject
-	// and from, and continues in the order of subject and sequence. Of each subject it visits the rows with a sequence less
-	// than below, and the first row after those.
-	SubjectRows(stream record.StreamID, subject string, from, below uint64, f func(subject string, seq uint64) bool) error
-	// Dedup returns sequence and time of a message id; ok is false if it has none.
-	Dedup(stream record.StreamID, id string) (seq uint64, at int64, ok bool, err error)
-	// DedupUntil calls f for the IDs used between two times, oldest first, until f returns false. The caller knows that no
-	// ID older than from is left.
-	DedupUntil(stream record.StreamID, from, until int64, f func(at int64, id string) bool) error
-}
-
-// Store is the applied state of a group as a Planner reads it.
+// Store is the applied state of one group on this node. storage.Store implements it, and describes the methods.
 type Store interface {
-	Messages
-	Index
+	record.StreamView
+	record.MessageView
+	record.SubjectView
+
+	// ReadLimited and ReadSnapshot open views, for reads that may be long.
+	ReadLimited(rows int) (record.View, error)
+	ReadSnapshot(cancel <-chan struct{}) (record.View, error)
+
+	// These list what all streams have.
+	Streams(f func(record.StoredStream) bool) error
+	AllConsumers(f func(record.StoredConsumer) bool) error
+	TakeChangedStreams() (ids []record.StreamID, known bool)
+	Sweeps(f func(record.SweepRow) bool) error
+	Due(from uint64, f func(record.DueRow) bool) error
+
+	// These read message IDs. Dedup and DedupUntil read those that release 0.1.0 has stored.
+	IDIndex(stream record.StreamID) ([]byte, error)
+	FindID(stream record.StreamID, generations []uint64, id string) (seq uint64, at int64, err error)
+	IDs(stream record.StreamID, f func(id string) bool) error
+	Dedup(stream record.StreamID, id string) (row record.DedupRow, ok bool, err error)
+	DedupUntil(stream record.StreamID, from, until int64, f func(record.DedupRow) bool) error
+
+	// These read the job index, packs, timers and background tasks.
+	JobRow(stream record.StreamID, key []byte) (value []byte, ok bool, err error)
+	JobRows(stream record.StreamID, from, to []byte, rows int, f func(key, value []byte) bool) (resume []byte, err error)
+	ScanRows(stream record.StreamID, first, last uint64, f func(key uint64, row []byte) bool) error
+	Timers(stream record.StreamID, from record.Timer, rows int, f func(record.Timer) bool) (*record.Timer, error)
+	SweepCursor(stream record.StreamID, kind uint8) (cursor []byte, ok bool, err error)
+
+	// These serve a move of streams to another group.
+	CopyRows(streams []record.StreamID, maxUnsent int) record.RowCopy
+	RenumberRow(key []byte, ids map[record.StreamID]record.StreamID) bool
 }
 
 // Listener is notified of the progress of envelopes. It serves the planned state that is kept outside this package, such as
@@ -94,6 +95,9 @@ type Op interface {
 	// Base returns the bookkeeping of the operation.
 	Base() *OpBase
 }
+
+// EventOverhead is the size that a request counts in queues and budgets in addition to its own bytes.
+const EventOverhead = 256
 
 // OpBase is embedded in every operation.
 type OpBase struct {

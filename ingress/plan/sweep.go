@@ -2,7 +2,6 @@ package plan
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
@@ -52,12 +51,7 @@ func (s *Stream) PutSweep(kind uint8, cursor []byte) {
 
 // SweepCursor returns the applied cursor of a kind, or nil.
 func (s *Stream) SweepCursor(kind uint8) []byte {
-	store, ok := s.planner.store.(timerStore)
-	if !ok {
-		s.fatalIf(errors.New("the store cannot read the cursor of a background task"))
-		return nil
-	}
-	cursor, _, err := store.SweepCursor(s.ID, kind)
+	cursor, _, err := s.planner.store.SweepCursor(s.ID, kind)
 	s.fatalIf(err)
 	return cursor
 }

@@ -2,7 +2,6 @@ package plan
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -11,12 +10,6 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
-
-// timerStore is a Store that holds timers, as storage.Store does.
-type timerStore interface {
-	Timers(stream record.StreamID, from record.Timer, rows int, f func(record.Timer) bool) (*record.Timer, error)
-	SweepCursor(stream record.StreamID, kind uint8) (cursor []byte, ok bool, err error)
-}
 
 // noTimer is the floor of a stream without timers.
 func noTimer() record.Timer { return record.Timer{At: math.MaxInt64, Seq: math.MaxUint64} }
@@ -68,12 +61,7 @@ func (s *Stream) timerFloor() record.Timer {
 		return t.floor
 	}
 	t.loaded, t.floor = true, noTimer()
-	store, ok := s.planner.store.(timerStore)
-	if !ok {
-		s.fatalIf(errors.New("the store cannot hold the timers of messages"))
-		return t.floor
-	}
-	cursor, ok, err := store.SweepCursor(s.ID, SweepTimers)
+	cursor, ok, err := s.planner.store.SweepCursor(s.ID, SweepTimers)
 	if ok {
 		t.floor = record.Timer{}
 		t.floor.At, err = ParseTimerCursor(cursor)
@@ -124,13 +112,8 @@ func (s *Stream) ReplaceTimer(old, timer record.Timer) {
 	s.MoveTimer(timer)
 }
 
-// Timeline returns the corrections of the cluster clock, or nil if the planner's Term has none.
-func (s *Stream) Timeline() *timeline.Timeline {
-	if source, ok := s.planner.term.(timeline.Source); ok {
-		return source.Timeline()
-	}
-	return nil
-}
+// Timeline returns the corrections of the cluster clock.
+func (s *Stream) Timeline() *timeline.Timeline { return s.planner.term.Timeline() }
 
 // dropTimer plans the removal of a timer. It skips a repetition of the previous call, which happens when FireTimers drops a
 // timer and its handler then removes the message.
@@ -158,12 +141,11 @@ func (s *Stream) resetTimers(keep []*record.Message) {
 // the changes of fire. It stops when spent returns true, and after a bounded number of rows; NextTimer reports whether any
 // are left. The envelope of one call must be applied before the next call.
 func (s *Stream) FireTimers(now int64, spent func() bool, fire func(record.Timer, *record.Message)) {
-	store, ok := s.planner.store.(timerStore)
-	if next := s.NextTimer(); !ok || next == 0 || next > now {
+	if next := s.NextTimer(); next == 0 || next > now {
 		return
 	}
 	next := noTimer()
-	resume, err := store.Timers(s.ID, s.timers.floor, stepRows, func(timer record.Timer) bool {
+	resume, err := s.planner.store.Timers(s.ID, s.timers.floor, stepRows, func(timer record.Timer) bool {
 		if timer.At > now || spent() {
 			next = timer
 			return false
@@ -192,14 +174,13 @@ func (s *Stream) FireTimers(now int64, spent func() bool, fire func(record.Timer
 // ScanTimers calls f for a bounded number of the applied timers at or after from, in order. If more is true, the scan
 // continues at next.
 func (s *Stream) ScanTimers(from record.Timer, f func(record.Timer)) (next record.Timer, more bool) {
-	store, ok := s.planner.store.(timerStore)
-	if !ok || s.NextTimer() == 0 {
+	if s.NextTimer() == 0 {
 		return from, false
 	}
 	if from.Compare(s.timers.floor) < 0 {
 		from = s.timers.floor
 	}
-	resume, err := store.Timers(s.ID, from, stepRows, func(timer record.Timer) bool {
+	resume, err := s.planner.store.Timers(s.ID, from, stepRows, func(timer record.Timer) bool {
 		f(timer)
 		return true
 	})

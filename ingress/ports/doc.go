@@ -1,4 +1,4 @@
-// Package ports declares what ingress needs from the rest of a node: the configuration, the hub and its connections,
-// leadership terms, and the applied state of the groups. Package ingress exports these types under the same names, and
-// node implements them.
+// Package ports declares what ingress needs from the rest of a node: the configuration, the cluster, the other nodes,
+// and the hub with its connections. Package node/frontend implements these interfaces. Terms and stores are declared in
+// package plan.
 package ports

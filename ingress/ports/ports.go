@@ -6,8 +6,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/conn"
+	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -17,9 +18,9 @@ type Msg struct {
 	Header, Data   []byte
 }
 
-// Size returns how many bytes a message counts in a queue. It is not a method, because package ingress exports Msg.
-func Size(m *Msg) int {
-	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Data) + leader.EventOverhead
+// Size returns how many bytes a message counts in a queue.
+func (m *Msg) Size() int {
+	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Data) + plan.EventOverhead
 }
 
 // Conn is the CLIENT connection of an account on this node.
@@ -31,6 +32,8 @@ type Conn interface {
 	Flush(ctx context.Context) error
 	// Publish sends a message as a client.
 	Publish(subject, reply string, header, body []byte) error
+	// Status returns the state of the connection.
+	Status() conn.Status
 	// Close ends the connection.
 	Close()
 }
@@ -45,7 +48,7 @@ type Outgoing struct {
 	Reply string
 }
 
-// Link is the LEAF link of an account on this node. Its calls do not block.
+// Link is the LEAF link of an account on this node; see link.Link. Only Flush blocks.
 type Link interface {
 	// Send sends a message.
 	Send(m *Outgoing) error
@@ -58,23 +61,24 @@ type Link interface {
 	Down() (since time.Time, down bool)
 	// MaxPayload is the largest header and body together, in bytes.
 	MaxPayload() int
+	// Limit returns the size limit of a reply, which may exceed MaxPayload, and a clause that names its setting.
+	Limit() (bytes int, text string)
+	// Status returns the state of the link.
+	Status() link.Status
+	// Flush returns when the server has processed all that was sent before.
+	Flush(ctx context.Context) error
+	// Subscribed reports whether the queue group, or else a plain subscriber, is subscribed to exactly this subject.
+	Subscribed(subject, queue string) bool
+	// WatchSubscribers calls changed whenever the result of Subscribed may have changed. changed must not block.
+	WatchSubscribers(subject string, changed func()) (cancel func())
+	// HasSubscriber reports whether a known subscription matches a subject.
+	HasSubscriber(subject string) bool
+	// HasSubscriberUnder reports whether a known subscription may match a subject that continues prefix.
+	HasSubscriberUnder(prefix string) bool
+	// TakeResubscribed reports, once, that a subscription to exactly this subject has ended recently.
+	TakeResubscribed(subject string) bool
 	// Close ends the link.
 	Close()
-}
-
-// Flusher is a Link that can wait until the server has processed what was sent.
-type Flusher interface {
-	Flush(ctx context.Context) error
-}
-
-// Hub opens connections to the NATS server.
-type Hub interface {
-	// Accounts returns the accounts to serve.
-	Accounts() []Account
-	// Conn opens the CLIENT connection of an account.
-	Conn(account string) (Conn, error)
-	// Link opens the LEAF link of an account.
-	Link(account string) (Link, error)
 }
 
 // Account is an account of the hub.
@@ -102,41 +106,9 @@ type Receivers interface {
 	Received(subscription any) uint64
 	// Server returns the ID of the hub of a subscription's client, and whether that is behind a route.
 	Server(subscription any) (id string, routed bool)
-}
-
-// Term is one leadership term of a group on this node.
-type Term interface {
-	plan.Term
-	// Barrier returns when everything proposed before has ended and is applied.
-	Barrier(ctx context.Context) error
-	// Check returns nil while effects of the term may leave this node.
-	Check() error
-}
-
-// Rows reads the applied rows that describe streams and consumers.
-type Rows interface {
-	// Stream returns the description and the counters of a stream, or record.ErrNotFound.
-	Stream(id record.StreamID) (description []byte, st record.StreamState, err error)
-	// All calls stream for every stream, then consumer for every consumer, in stream order. It is much cheaper than
-	// reading many streams one by one.
-	All(
-		stream func(id record.StreamID, description []byte, st *record.StreamState),
-		consumer func(id record.StreamID, description []byte),
-	) error
-	// Consumers calls f for every consumer of a stream.
-	Consumers(id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool) error
-	// Pendings calls f for the pending rows of a consumer, in order of sequence.
-	Pendings(id record.StreamID, c record.ConsumerID, f func(record.Pending) bool) error
-	// Sweeps calls f for each unfinished background task.
-	Sweeps(f func(leader.SweepRow) bool) error
-	// Due calls f for the due rows up to a time, in order.
-	Due(until int64, f func(leader.DueRow) bool) error
-}
-
-// Store is the applied state of one group on this node.
-type Store interface {
-	plan.Store
-	Rows
+	// Name and Language describe the client of a subscription. They are empty unless it is connected to this hub.
+	Name(subscription any) string
+	Language(subscription any) string
 }
 
 // Meta is this node's replica of the metadata group, group 0.
@@ -155,15 +127,6 @@ type Meta interface {
 	// GroupLeader returns the ID of a group's leader, or "" if none is known. For another node, heard is the time of its
 	// last contact as the leader.
 	GroupLeader(group uint32) (node string, heard time.Time)
-}
-
-// Successors carries the publishes of a planned transfer to the next leader. Both methods call Server.Handover with the
-// page on other nodes.
-type Successors interface {
-	// Announce sends a page to the other voters of a group. It waits only briefly for them.
-	Announce(ctx context.Context, group uint32, page []byte)
-	// Pass sends a page to the leader of a group.
-	Pass(ctx context.Context, group uint32, page []byte) error
 }
 
 // Origins finds the client of a request by its reply subject.

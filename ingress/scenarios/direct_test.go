@@ -181,8 +181,8 @@ func TestClusterIsListedAndPlacementRejected(t *testing.T) {
 	t.Parallel()
 	cluster := &jsapi.ClusterInfo{Name: "c", Leader: "n1", Replicas: []jsapi.PeerInfo{{Name: "n2"}}}
 	inWorld(t, Config{
-		Cluster:       func(uint32) *jsapi.ClusterInfo { return cluster },
-		LeaderCluster: func(context.Context, uint32) *jsapi.ClusterInfo { return cluster },
+		DescribeGroup:      func(uint32) *jsapi.ClusterInfo { return cluster },
+		DescribeFromLeader: func(context.Context, uint32) *jsapi.ClusterInfo { return cluster },
 	}, func(t *testing.T, n *node) {
 		shown := []*jsapi.ClusterInfo{
 			must[jsapi.StreamCreateResponse](n, "STREAM.CREATE.S", m{"name": "S"}).Cluster,
@@ -202,7 +202,7 @@ func TestClusterIsListedAndPlacementRejected(t *testing.T) {
 func TestASingleNodeReportsNoClusterOfAConsumer(t *testing.T) {
 	t.Parallel()
 	alone := func(uint32) *jsapi.ClusterInfo { return &jsapi.ClusterInfo{Leader: "n1"} }
-	inWorld(t, Config{Cluster: alone}, func(t *testing.T, n *node) {
+	inWorld(t, Config{DescribeGroup: alone}, func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		n.CreateConsumer("C", nil)
 		if cluster := n.ConsumerInfo("C").Cluster; cluster != nil {

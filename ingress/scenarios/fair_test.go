@@ -86,7 +86,7 @@ func TestManyReadsDelayOnlyTheirOwnStream(t *testing.T) {
 	t.Parallel()
 	var longest atomic.Int64
 	observe := func(d time.Duration) { longest.Store(max(longest.Load(), int64(d))) }
-	inWorld(t, Config{ObserveTurn: observe}, func(t *testing.T, n *node) {
+	inWorld(t, Config{TurnObserver: func(uint32) func(time.Duration) { return observe }}, func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		n.otherStream()
 		const reads, each = 200, time.Millisecond

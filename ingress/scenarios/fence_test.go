@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
 // effects are what only a leader may say about a group: do returns where it goes to,
@@ -199,7 +199,7 @@ func TestCallsInGroupZeroCountInTheBudget(t *testing.T) {
 			inWorld(t, Config{}, func(t *testing.T, n *node) {
 				n.CreateStream(nil)
 				e := n.Engine()
-				cost := len(body) + leader.EventOverhead
+				cost := len(body) + plan.EventOverhead
 				held := func() (held int) {
 					goOn := n.Stall()
 					held = e.Planner.Held()

@@ -13,7 +13,7 @@ import (
 func TestFullNodeRefuses(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
-	inWorld(t, Config{Full: full.Load}, func(t *testing.T, n *node) {
+	inWorld(t, Config{GroupFull: func(uint32) bool { return full.Load() }}, func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		id := "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n"
 		n.WantAck(n.Publish("s.a", id, "x"), `{"stream":"S","seq":1}`)
@@ -38,7 +38,7 @@ func TestFullNodeRefuses(t *testing.T) {
 func TestFullNodeKeepsWhatItAcked(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
-	inWorld(t, Config{Full: full.Load}, func(t *testing.T, n *node) {
+	inWorld(t, Config{GroupFull: func(uint32) bool { return full.Load() }}, func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		n.Term.Hold()
 		a := n.Publish("s.a", withAck("leader"), "a")

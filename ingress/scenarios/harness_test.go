@@ -8,13 +8,14 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 // Short names for the parts of the harness that most tests use.
 type (
-	Config       = ingress.Config
-	Layout       = ingress.Layout
-	Msg          = ingress.Msg
+	Config       = ingresstest.Config
+	Layout       = ports.Layout
+	Msg          = ports.Msg
 	Quotas       = ingress.Quotas
 	ReportQuery  = ingress.ReportQuery
 	engineStream = ingresstest.EngineStream
@@ -55,12 +56,6 @@ func pipelined() Config { return Config{Plan: plan.Config{InFlight: plan.Default
 func inWorld(t *testing.T, cfg Config, f func(t *testing.T, n *node)) {
 	t.Helper()
 	ingresstest.Run(t, cfg, func(t *testing.T, n *ingresstest.Node) { f(t, &node{n}) })
-}
-
-// inBareWorld is inWorld with only the callbacks of cfg.
-func inBareWorld(t *testing.T, cfg Config, f func(t *testing.T, n *node)) {
-	t.Helper()
-	ingresstest.RunBare(t, cfg, func(t *testing.T, n *ingresstest.Node) { f(t, &node{n}) })
 }
 
 func (n *node) addNode(name string, cfg Config) *node { return &node{n.AddNode(name, cfg)} }

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/stream/consumer"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -87,7 +86,7 @@ func TestNextLeaderContinuesInterestSweep(t *testing.T) {
 		n.WantMessages(consumer.SweepStep+2, "after the first step")
 		n.FailOver()
 		n.WantMessages(1, "under the next leader")
-		err := storeView{Store: n.Group.Store}.Sweeps(func(r ingress.SweepRow) bool {
+		err := storeView{Store: n.Group.Store}.Sweeps(func(r record.SweepRow) bool {
 			t.Errorf("sweep row %+v is left", r)
 			return true
 		})

@@ -14,7 +14,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/stream/maintenance"
-	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -295,7 +294,7 @@ func TestLoweredLimitsInSteps(t *testing.T) {
 					t.Fatalf("%d messages under the next leader, want 10", st.Msgs)
 				}
 				left := 0
-				if err := n.Group.Store.Sweeps(func(storage.SweepRow) bool {
+				if err := n.Group.Store.Sweeps(func(record.SweepRow) bool {
 					left++
 					return true
 				}); err != nil || left != 0 {

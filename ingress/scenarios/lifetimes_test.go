@@ -326,12 +326,7 @@ func (l *lifetimes) hangUp() {
 	if len(all) == 0 {
 		return
 	}
-	link.Mu.Lock()
-	defer link.Mu.Unlock()
-	if link.Gone == nil {
-		link.Gone = map[string]bool{}
-	}
-	link.Gone[all[len(all)-1].To] = true
+	link.SetSubscribed(all[len(all)-1].To, false)
 }
 
 // mend ends the faults that last.

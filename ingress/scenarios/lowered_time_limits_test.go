@@ -31,7 +31,8 @@ func TestLoweredTimesHoldUnderTheNextLeader(t *testing.T) {
 			t.Errorf("%d messages past the lowered max_age", messages)
 		}
 		consumers := 0
-		if err := (storeView{Store: n.Group.Store}).All(nothing, func(record.StreamID, []byte) { consumers++ }); err != nil || consumers != 0 {
+		err := n.Group.Store.AllConsumers(func(record.StoredConsumer) bool { consumers++; return true })
+		if err != nil || consumers != 0 {
 			t.Errorf("%d consumers past the lowered threshold, %v", consumers, err)
 		}
 		pass(long)
@@ -40,5 +41,3 @@ func TestLoweredTimesHoldUnderTheNextLeader(t *testing.T) {
 		}
 	})
 }
-
-func nothing(record.StreamID, []byte, *record.StreamState) {}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/stream/maintenance"
-	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -304,7 +303,7 @@ func TestDueRows(t *testing.T) {
 		}
 		pass(9 * time.Minute)
 		consumers := func() (n int) {
-			_ = b.Group.Store.Consumers(1, func(storage.ConsumerRow) bool { n++; return true })
+			_ = b.Group.Store.Consumers(1, func(record.StoredConsumer) bool { n++; return true })
 			return n
 		}
 		if consumers() != 1 {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -16,14 +15,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest/metatest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -203,7 +202,7 @@ func (w *moveWorld) rows(group uint32, ids ...record.StreamID) map[string]string
 	return rows
 }
 
-// moveNode is one process. It implements Hub, Conn, Link and Meta.
+// moveNode is one process. It implements Link and Meta.
 type moveNode struct {
 	fakeLink
 	w    *moveWorld
@@ -233,15 +232,15 @@ func (w *moveWorld) start(old map[string]record.MetaRow) *moveNode {
 	n.name, w.nodes = fmt.Sprint("n", len(w.nodes)), append(w.nodes, n)
 	w.mu.Unlock()
 	cfg := Config{
-		Node: n.name, Logger: zap.NewNop(), Version: "2.15.2", Groups: 2, Layout: w.layout.Load,
-		FeatureLevel: func() int { return math.MaxInt }, CallMover: n.callMover, MoveRate: 1 << 20,
+		Layout: w.layout.Load, CallMover: n.callMover, MoveRate: 1 << 20,
 		ReadIndex: func(ctx context.Context, _ uint32) error { return n.catchUp(ctx) },
 	}
 	if w.change != nil {
 		w.change(&cfg)
 	}
 	var err error
-	n.srv, err = ingress.New(cfg, n, n, func(group uint32) ingress.Store { return storeView{Store: w.groups[group].Store} })
+	alone := ingresstest.Alone{Name: n.name, Client: moveConn{n}, Leaf: n}
+	n.srv, err = ingress.New(cfg.For(n.name, alone), n, func(group uint32) plan.Store { return storeView{Store: w.groups[group].Store} })
 	if err != nil {
 		w.t.Error(err)
 	}
@@ -274,13 +273,10 @@ func (n *moveNode) close() {
 
 var errPowerOff = errors.New("the node is off")
 
-func (n *moveNode) Accounts() []ingress.Account {
-	return []ingress.Account{{Name: "A", JetStream: true, Isolated: true}}
-}
+// moveConn is the Conn of a node.
+type moveConn struct{ *moveNode }
 
-func (n *moveNode) Conn(string) (ingress.Conn, error) { return n, nil }
-
-func (n *moveNode) Link(string) (ingress.Link, error) { return n, nil }
+func (moveConn) Status() conn.Status { return conn.Status{Up: true} }
 
 func (n *moveNode) Leading() bool { return n.name == "n0" }
 
@@ -299,7 +295,7 @@ func (n *moveNode) Publish(subject, reply string, header, body []byte) error {
 	return n.Deliver(subject, []byte(reply), subject, header, body)
 }
 
-func (n *moveNode) Send(o *ingress.Outgoing) error {
+func (n *moveNode) Send(o *ports.Outgoing) error {
 	return n.Publish(o.Subject, o.Reply, o.Header, o.Body)
 }
 

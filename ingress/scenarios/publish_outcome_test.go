@@ -9,7 +9,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/ingress/stream/publish"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -91,7 +90,7 @@ func TestTimeoutThenLateApply(t *testing.T) {
 
 func TestOverloadByQueue(t *testing.T) {
 	t.Parallel()
-	const msg = len("s.a") + len("_INBOX.99") + leader.EventOverhead
+	const msg = len("s.a") + len("_INBOX.99") + plan.EventOverhead
 	inWorld(t, Config{QueueBytes: 3 * msg}, func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		n.Term.Hold()
@@ -142,7 +141,7 @@ func TestOverloadByBudget(t *testing.T) {
 
 func TestAnswersOfTheAPICountInTheBudget(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{Plan: plan.Config{Budget: 3 * leader.EventOverhead}}, func(t *testing.T, n *node) {
+	inWorld(t, Config{Plan: plan.Config{Budget: 3 * plan.EventOverhead}}, func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		n.Term.Hold()
 		var inboxes []string

@@ -155,3 +155,21 @@ func TestStreamCannotCaptureItsOwnDeliveries(t *testing.T) {
 		n.WantError(inbox, jsapi.CodeConsumerDeliverCycle, "consumer C")
 	})
 }
+
+func TestPushConsumerFollowsItsSubscriber(t *testing.T) {
+	t.Parallel()
+	pushWorld(t, m{}, 0, 0, func(t *testing.T, n *node) {
+		for delivered, subscribed := range []bool{false, true} {
+			n.Hub.Leaf.SetSubscribed(pushTo, subscribed)
+			wait()
+			if !subscribed {
+				n.Publish("s.a", "", "x")
+			}
+			pass(10 * time.Millisecond)
+			if bound := n.ConsumerInfo("C").PushBound; bound != subscribed {
+				t.Fatalf("push_bound is %t, want %t", bound, subscribed)
+			}
+			n.wantPushed(delivered)
+		}
+	})
+}

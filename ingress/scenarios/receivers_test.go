@@ -8,9 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/engine/inboxes"
+	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -19,6 +20,8 @@ const loopPull = `{"batch":1,"expires":30000000000,"idle_heartbeat":15000000000}
 
 // fakeReceivers has a subscription for every inbox until it is ended, with the count that the test sets.
 type fakeReceivers struct {
+	ingresstest.UncountedReceivers
+
 	ended, counts sync.Map
 	moved         sync.Map // inboxes that have their second subscription
 	routes        sync.Map // subscriptions that are routed, if not all are
@@ -268,7 +271,7 @@ func onTwoNodes(t *testing.T, routeTo string, f func(n1, n2 *node, route, client
 
 // resubscribingLink reports the inboxes in again as subscribed again, once.
 type resubscribingLink struct {
-	ingress.Link
+	ports.Link
 	again sync.Map
 }
 

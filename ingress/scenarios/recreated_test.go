@@ -7,7 +7,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/stream/publish"
-	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -67,7 +66,7 @@ func TestRefusedSuccessorOfAConsumer(t *testing.T) {
 				pass(time.Second)
 				wantSeqs(t, n, n.Pull("C", `{"batch":1,"expires":2000000000}`), 1)
 				rows := 0
-				err := n.Group.Store.AllConsumers(func(storage.ConsumerRow) bool { rows++; return true })
+				err := n.Group.Store.AllConsumers(func(record.StoredConsumer) bool { rows++; return true })
 				if err != nil || rows != 1 {
 					t.Errorf("%d consumers are stored, want 1; %v", rows, err)
 				}

@@ -79,7 +79,7 @@ func TestAFiringIsSkippedWhileItsJobIsStoredOrTheQueueIsFull(t *testing.T) {
 func TestAOneTimeScheduleWaitsForDiskSpace(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
-	inWorld(t, Config{Full: full.Load}, func(_ *testing.T, n *node) {
+	inWorld(t, Config{GroupFull: func(uint32) bool { return full.Load() }}, func(_ *testing.T, n *node) {
 		n.recurringQueue(-1, m{})
 		n.Publish("s.once", scheduled("@at 2000-01-01T00:00:05Z"), "x")
 		full.Store(true)

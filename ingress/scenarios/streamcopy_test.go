@@ -3,6 +3,7 @@ package scenarios_test
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -119,12 +120,18 @@ func (n *node) wantRestored(inbox string, messages uint64) {
 // wantNothingRestored checks the directory, the store and the subscriptions.
 func (n *node) wantNothingRestored() {
 	n.T.Helper()
-	if row, version := n.Directory().Row(n.Hub.Accounts()[0].Name, "S"); version != 0 {
+	if row, version := n.Directory().Row("A", "S"); version != 0 {
 		n.T.Fatalf("the directory has %+v", row)
 	}
-	err := storeView{Store: n.Group.Store}.All(
-		func(id record.StreamID, _ []byte, _ *record.StreamState) { n.T.Errorf("stream %d is stored", id) },
-		func(id record.StreamID, _ []byte) { n.T.Errorf("a consumer of stream %d is stored", id) })
+	err := errors.Join(
+		n.Group.Store.Streams(func(s record.StoredStream) bool {
+			n.T.Errorf("stream %d is stored", s.ID)
+			return true
+		}),
+		n.Group.Store.AllConsumers(func(c record.StoredConsumer) bool {
+			n.T.Errorf("a consumer of stream %d is stored", c.Stream)
+			return true
+		}))
 	if err != nil {
 		n.T.Fatal(err)
 	}

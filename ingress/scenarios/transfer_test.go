@@ -35,7 +35,13 @@ func inTransfer(t *testing.T, f func(t *testing.T, x *transferTest)) {
 	inTransferTo(t, unreachableSuccessors{}, f)
 }
 
-// unreachableSuccessors take no publishes, like the nodes of an early release.
+// successors are the nodes that may take the publishes of a transfer.
+type successors interface {
+	Announce(ctx context.Context, group uint32, page []byte)
+	Pass(ctx context.Context, group uint32, page []byte) error
+}
+
+// unreachableSuccessors take no publishes.
 type unreachableSuccessors struct{}
 
 func (unreachableSuccessors) Announce(context.Context, uint32, []byte) {}
@@ -44,10 +50,10 @@ func (unreachableSuccessors) Pass(context.Context, uint32, []byte) error {
 	return errors.ErrUnsupported
 }
 
-func inTransferTo(t *testing.T, to ingress.Successors, f func(t *testing.T, x *transferTest)) {
+func inTransferTo(t *testing.T, to successors, f func(t *testing.T, x *transferTest)) {
 	t.Helper()
 	x := &transferTest{}
-	cfg := Config{Successors: to}
+	cfg := Config{AnnounceHandover: to.Announce, PassHandover: to.Pass}
 	cfg.PassWorkers = func(_ context.Context, group uint32, page []byte) error {
 		if !x.passWorkers {
 			return errors.ErrUnsupported

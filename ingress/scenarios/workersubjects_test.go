@@ -19,7 +19,8 @@ func workerRequests(stream string) []string {
 func TestSubscriptionsPerStream(t *testing.T) {
 	t.Parallel()
 	for groups, want := range map[uint32]int{1: 1, 2: 4} {
-		inWorld(t, Config{Groups: groups}, func(t *testing.T, n *node) {
+		all := []uint32{1, 2}[:groups]
+		inWorld(t, Config{Layout: func() *Layout { return &Layout{Groups: all, Open: all} }}, func(t *testing.T, n *node) {
 			before := n.Hub.Client.Count()
 			n.CreateStream(nil)
 			if got := n.Hub.Client.Count() - before; got != want {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/node/admin/console"
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/node/config"
@@ -54,7 +55,7 @@ func (b consoleBackend) Request(ctx context.Context, account, subject string, bo
 	return b.s.node.Frontend.Server.Request(ctx, account, subject, body)
 }
 
-func (b consoleBackend) Publish(ctx context.Context, account string, m *ingress.Msg) ([]byte, error) {
+func (b consoleBackend) Publish(ctx context.Context, account string, m *ports.Msg) ([]byte, error) {
 	// The node's own connection is exempt from this limit.
 	if size, limit := len(m.Header)+len(m.Data), b.s.node.Frontend.Hub.MaxPayload(); size > limit {
 		return nil, jsapi.WithText(jsapi.CodeBadRequest,

@@ -19,7 +19,7 @@ func readStreams(s *storage.Store) ([]streamCopy, error) {
 	}
 	var streams []streamCopy
 	var invalid error
-	err = s.Streams(func(row storage.StreamRow) bool {
+	err = s.Streams(func(row record.StoredStream) bool {
 		stream, err := describeStream(&row)
 		if err != nil {
 			invalid = fmt.Errorf("stream %d: %w", row.ID, err)
@@ -38,7 +38,7 @@ func readStreams(s *storage.Store) ([]streamCopy, error) {
 	return streams, errors.Join(err, invalid)
 }
 
-func describeStream(row *storage.StreamRow) (streamCopy, error) {
+func describeStream(row *record.StoredStream) (streamCopy, error) {
 	d, err := plan.ParseStreamDescription(row.Description)
 	if err != nil {
 		return streamCopy{}, err
@@ -68,7 +68,7 @@ func readMoveMarker(s *storage.Store) (map[record.StreamID]bool, error) {
 		} `json:"streams"`
 	}
 	var invalid error
-	err := s.Sweeps(func(row storage.SweepRow) bool {
+	err := s.Sweeps(func(row record.SweepRow) bool {
 		if row.Stream == 0 && row.Kind == plan.SweepMove {
 			invalid = json.Unmarshal(row.Cursor, &marker)
 		}

@@ -23,7 +23,7 @@ const (
 	RestoredKey = "restored"
 )
 
-// Meta implements ingress.Meta on the metadata group.
+// Meta implements ports.Meta on the metadata group.
 type Meta struct {
 	host *replication.Host
 	log  *zap.Logger

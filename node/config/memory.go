@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
@@ -144,7 +145,7 @@ func loadedStreams(memory int64, groups int) int {
 
 // SizeBuffers scales the buffers of cfg down for a node with little memory or many groups. An operator may have set more
 // groups than the flags say.
-func (s *Settings) SizeBuffers(cfg ingress.Config, maxPayload, wantedGroups int) ingress.Config {
+func (s *Settings) SizeBuffers(cfg ports.Config, maxPayload, wantedGroups int) ports.Config {
 	groups := max(s.plannedReplicas(), wantedGroups)
 	size := bufferBytes(s.MemoryBudget(), groups, maxPayload)
 	cfg.QueueBytes, cfg.MaxLoadedStreams = size, loadedStreams(s.MemoryBudget(), groups)

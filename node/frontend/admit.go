@@ -165,5 +165,5 @@ func (l gatedHandler) Lead(ctx context.Context, t *replication.Term) {
 	}
 	l.gate.announcer.Wake()
 	l.gate.ledSince.Store(l.group, time.Unix(0, t.Now()).UTC())
-	l.gate.server.Lead(ctx, l.group, t, storeAdapter{t.Group().Reader()})
+	l.gate.server.Lead(ctx, l.group, t, t.Group().Reader())
 }

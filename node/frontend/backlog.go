@@ -31,8 +31,8 @@ type backlogMeter struct {
 	sentWhenClear map[string]int64
 }
 
-// measureBacklog implements ingress.Config.Backlog.
-func (m *backlogMeter) measureBacklog(ctx context.Context) (window int, slow map[string][]string) {
+// Backlog implements ports.Hub.
+func (m *backlogMeter) Backlog(ctx context.Context) (window int, slow map[string][]string) {
 	routed, sent := m.routes.Measure()
 	remote := make(map[string]*hub.Backlog)
 	var wg sync.WaitGroup

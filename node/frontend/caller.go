@@ -22,7 +22,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-// A caller makes the calls to other nodes that ingress needs. It implements ingress.Successors.
+// A caller makes the calls to other nodes that ingress needs. It implements ports.Peers.
 type caller struct {
 	cfg   *config.Settings
 	host  *replication.Host
@@ -44,8 +44,8 @@ type claimRequest struct {
 	Pulls bool   `json:"pulls"`
 }
 
-// awaitSuccessor implements ingress.Config.AwaitSuccessor.
-func (c *caller) awaitSuccessor(ctx context.Context, group uint32, term uint64, pulls bool) error {
+// AwaitSuccessor implements ports.Peers.
+func (c *caller) AwaitSuccessor(ctx context.Context, group uint32, term uint64, pulls bool) error {
 	payload, err := json.Marshal(claimRequest{Term: term, Pulls: pulls})
 	if err != nil {
 		return err
@@ -75,8 +75,8 @@ var errNoSuccessor = errors.New("no leader can be reached")
 // announceTimeout bounds the delay that an unreachable voter adds to a transfer. The leader still serves meanwhile.
 const announceTimeout = 200 * time.Millisecond
 
-// Announce implements ingress.Successors. A voter that misses the announcement rejects the publishes later.
-func (c *caller) Announce(ctx context.Context, group uint32, page []byte) {
+// AnnounceHandover implements ports.Peers. A voter that misses the announcement rejects the publishes later.
+func (c *caller) AnnounceHandover(ctx context.Context, group uint32, page []byte) {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -88,8 +88,8 @@ func (c *caller) Announce(ctx context.Context, group uint32, page []byte) {
 	wg.Wait()
 }
 
-// Pass implements ingress.Successors.
-func (c *caller) Pass(ctx context.Context, group uint32, page []byte) error {
+// PassHandover implements ports.Peers.
+func (c *caller) PassHandover(ctx context.Context, group uint32, page []byte) error {
 	return c.callLeader(ctx, group, cluster.CallHandover, page)
 }
 
@@ -122,8 +122,8 @@ func (c *caller) clientNodes(group uint32) []replication.Member {
 	return c.view.Members(group)
 }
 
-// askLeader implements ingress.Config.AskLeader.
-func (c *caller) askLeader(ctx context.Context, group uint32, query []byte) ([]byte, error) {
+// AskLeader implements ports.Peers.
+func (c *caller) AskLeader(ctx context.Context, group uint32, query []byte) ([]byte, error) {
 	leader, _ := c.view.Leader(group)
 	if leader == "" {
 		return nil, errNoSuccessor
@@ -131,9 +131,9 @@ func (c *caller) askLeader(ctx context.Context, group uint32, query []byte) ([]b
 	return c.host.Transport().Call(ctx, leader, group, cluster.CallQuery, query)
 }
 
-// collectWorkers implements ingress.Config.CollectWorkers. A partitioned node is retried until it is back or is no
+// CollectWorkers implements ports.Peers. A partitioned node is retried until it is back or is no
 // longer a member, because its clients have lost their pulls too.
-func (c *caller) collectWorkers(ctx context.Context, group uint32, page func([]byte)) {
+func (c *caller) CollectWorkers(ctx context.Context, group uint32, page func([]byte)) {
 	ask := func(id string) error {
 		// Each attempt is a new round, so a page whose reply was lost is sent again.
 		payload := binary.BigEndian.AppendUint64(nil, rand.Uint64()) //nolint:gosec // not a secret
@@ -159,8 +159,8 @@ func (c *caller) collectWorkers(ctx context.Context, group uint32, page func([]b
 	wg.Wait()
 }
 
-// askReceived implements ingress.Config.AskReceived.
-func (c *caller) askReceived(ctx context.Context, group uint32, page []byte) [][]byte {
+// AskReceived implements ports.Peers.
+func (c *caller) AskReceived(ctx context.Context, group uint32, page []byte) [][]byte {
 	ctx, cancel := context.WithTimeout(ctx, receivedTimeout)
 	defer cancel()
 	members := c.clientNodes(group)
@@ -176,13 +176,18 @@ func (c *caller) askReceived(ctx context.Context, group uint32, page []byte) [][
 	return slices.DeleteFunc(replies, func(reply []byte) bool { return len(reply) == 0 })
 }
 
-// passWorkers implements ingress.Config.PassWorkers.
-func (c *caller) passWorkers(ctx context.Context, group uint32, page []byte) error {
+// CallMover implements ports.Peers.
+func (c *caller) CallMover(ctx context.Context, group uint32, step []byte) ([]byte, error) {
+	return c.view.CallMover(ctx, group, cluster.CallMoveStep, step)
+}
+
+// PassWorkers implements ports.Peers.
+func (c *caller) PassWorkers(ctx context.Context, group uint32, page []byte) error {
 	return c.callLeader(ctx, group, cluster.CallWake, page)
 }
 
-// relayGets implements ingress.Config.RelayGets.
-func (c *caller) relayGets(ctx context.Context, leader string, group uint32, page []byte) error {
+// RelayGets implements ports.Peers.
+func (c *caller) RelayGets(ctx context.Context, leader string, group uint32, page []byte) error {
 	_, err := c.host.Transport().Call(ctx, leader, group, cluster.CallGets, page)
 	return err
 }
@@ -190,9 +195,9 @@ func (c *caller) relayGets(ctx context.Context, leader string, group uint32, pag
 // apiStatsTimeout bounds how long account info waits for another node's counts.
 const apiStatsTimeout = 250 * time.Millisecond
 
-// peerAPIStats implements ingress.Config.PeerAPIStats. It runs on the metadata leader, and leaves out the nodes that
+// PeerAPIStats implements ports.Peers. It runs on the metadata leader, and leaves out the nodes that
 // are not in contact or do not reply.
-func (c *caller) peerAPIStats(ctx context.Context, account string) jsapi.APIStats {
+func (c *caller) PeerAPIStats(ctx context.Context, account string) jsapi.APIStats {
 	ctx, cancel := context.WithTimeout(ctx, apiStatsTimeout)
 	defer cancel()
 	peers := make(map[string]*jsapi.APIStats)
@@ -220,9 +225,9 @@ func (c *caller) peerAPIStats(ctx context.Context, account string) jsapi.APIStat
 	return sum
 }
 
-// pauseClient implements ingress.Config.PauseClient. It notifies every hub, because the client may be connected to any.
+// PauseClient implements ports.Peers. It notifies every hub, because the client may be connected to any.
 // If a node misses the call, its client's publishes are rejected for overload instead.
-func (c *caller) pauseClient(ctx context.Context, account, inbox string, issued time.Time, d time.Duration) {
+func (c *caller) PauseClient(ctx context.Context, account, inbox string, issued time.Time, d time.Duration) {
 	p := hub.ClientPause{Account: account, Inbox: inbox, From: c.cfg.NodeID, Issued: issued.UnixNano(), For: d}
 	c.hub.PauseClient(p)
 	peers, err := c.hub.RouteNames()

@@ -3,29 +3,52 @@ package frontend
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/ingress/link"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
+	"github.com/holdfast-mq/holdfast/node/frontend/origins"
 )
 
-// natsHub opens the connections of ingress to the embedded server.
+// natsHub implements ports.Hub on the embedded server.
 type natsHub struct {
-	hub  *hub.Hub
-	node string
-	log  *zap.Logger
+	*backlogMeter
+
+	hub       *hub.Hub
+	node      string
+	log       *zap.Logger
+	receivers *hub.Receivers
+	origins   *origins.Finder
+}
+
+func (h natsHub) Receivers() ports.Receivers { return h.receivers } //nolint:ireturn // required by the interface
+func (h natsHub) Origins() ports.Origins     { return h.origins }   //nolint:ireturn // required by the interface
+
+func (h natsHub) Subscribed(account, subject string) bool { return h.hub.Subscribed(account, subject) }
+
+func (h natsHub) CheckSubject(subject string) error { return h.hub.CheckSubscription(subject) }
+
+func (h natsHub) Imported(account, subject string) bool { return h.hub.Imported(account, subject) }
+
+func (h natsHub) BehindUplink(account, subject string) bool {
+	return h.hub.BehindUplink(account, subject)
+}
+
+func (h natsHub) Detached(account string) bool {
+	return slices.ContainsFunc(missingUplinks(h.hub), func(u hub.Uplink) bool { return u.Account == account })
 }
 
 // Accounts implements ingress.Hub.
-func (h natsHub) Accounts() []ingress.Account {
-	var out []ingress.Account
+func (h natsHub) Accounts() []ports.Account {
+	var out []ports.Account
 	for _, a := range h.hub.Accounts() {
-		out = append(out, ingress.Account{
+		out = append(out, ports.Account{
 			Name: a.Name, JetStream: a.JetStream, Silent: h.hub.Delegates(a.Name), LongAcks: h.hub.LongAcks(a.Name),
 			Uplink: h.hub.HasUplink(a.Name), Isolated: h.hub.Isolated(a.Name),
 		})
@@ -37,7 +60,7 @@ func (h natsHub) Accounts() []ingress.Account {
 const connectTimeout = 10 * time.Second
 
 // Conn implements ingress.Hub.
-func (h natsHub) Conn(account string) (ingress.Conn, error) { //nolint:ireturn // required by the interface
+func (h natsHub) Conn(account string) (ports.Conn, error) { //nolint:ireturn // required by the interface
 	access, err := h.hub.Client(account)
 	if err != nil {
 		return nil, err
@@ -59,14 +82,14 @@ func (h natsHub) Conn(account string) (ingress.Conn, error) { //nolint:ireturn /
 type clientConn struct{ *conn.Conn }
 
 // Subscribe implements ingress.Conn.
-func (c clientConn) Subscribe(subject string, f func(*ingress.Msg)) (func(), error) {
+func (c clientConn) Subscribe(subject string, f func(*ports.Msg)) (func(), error) {
 	return c.Conn.Subscribe(subject, func(subject, reply string, header, data []byte) {
-		f(&ingress.Msg{Subject: subject, Reply: reply, Header: header, Data: data})
+		f(&ports.Msg{Subject: subject, Reply: reply, Header: header, Data: data})
 	})
 }
 
 // Link implements ingress.Hub.
-func (h natsHub) Link(account string) (ingress.Link, error) { //nolint:ireturn // required by the interface
+func (h natsHub) Link(account string) (ports.Link, error) { //nolint:ireturn // required by the interface
 	access, err := h.hub.Leaf(account)
 	if err != nil {
 		return nil, err
@@ -100,7 +123,7 @@ type leafLink struct {
 }
 
 // Send implements ingress.Link.
-func (l *leafLink) Send(m *ingress.Outgoing) error {
+func (l *leafLink) Send(m *ports.Outgoing) error {
 	return l.Link.Send(link.Msg{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Body: m.Body, Fenced: m.Fenced})
 }
 

@@ -27,5 +27,5 @@ func (f *Frontend) Describe() *monitor.Server {
 
 // LocalClusterInfo describes a group as this node sees it. Only the leader knows the state of the replicas.
 func (f *Frontend) LocalClusterInfo(group uint32) *jsapi.ClusterInfo {
-	return cmp.Or(f.groups.describeLocal(group), &jsapi.ClusterInfo{})
+	return cmp.Or(f.groups.DescribeGroup(group), &jsapi.ClusterInfo{})
 }

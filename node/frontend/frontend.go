@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/node/frontend/cutoff"
@@ -31,7 +32,7 @@ type Node struct {
 	Release string
 	// Open reports whether streams may be created, and DiskFull whether publishes must be rejected.
 	Open, DiskFull func() bool
-	// DiskSpare is ingress.Config.DiskSpare.
+	// DiskSpare is ports.Cluster.DiskSpare.
 	DiskSpare func() int64
 	// DiskSpeed returns how fast this node's disk is.
 	DiskSpeed func() slowdisk.Reading
@@ -115,30 +116,23 @@ func (f *Frontend) StartIngress(context.Context) error {
 	if err != nil {
 		return err
 	}
-	calls := &caller{cfg: f.cfg, host: f.host, view: f.view, hub: f.Hub, tasks: f.tasks}
-	announcer, layouts := cluster.NewAnnouncer(f.view, f.node.DiskFull), &layoutAdapter{view: f.view}
+	announcer := cluster.NewAnnouncer(f.view, f.node.DiskFull)
 	backlog := &backlogMeter{
 		hub: f.Hub, host: f.host, routes: f.Hub.NewRouteMeter(), sentWhenClear: make(map[string]int64),
 	}
-	f.Server, err = ingress.New(f.cfg.SizeBuffers(ingress.Config{
-		Node: f.cfg.NodeID, Domain: f.Hub.Domain(), Version: f.node.Release, MinAck: minAck, Groups: uint32(f.cfg.Groups),
-		CallMover: f.callMover, MoveRate: int64(f.cfg.MoveBytesPerSecond()),
-		Layout: layouts.currentLayout, AskLeader: calls.askLeader, RateWindow: f.cfg.PlacementRules().Window,
-		GroupsOpening: f.view.GroupsOpening,
-		Voters:        f.lastingVoters, ReadIndex: f.view.ReadIndex, FeatureLevel: f.view.Level,
-		FeatureLevelHold: f.view.LevelHold,
-		Cluster:          f.groups.describeLocal, LeaderCluster: f.groups.describeFromLeader,
-		RepliesWithoutLeader: f.routes.repliesWithoutLeader, Resign: f.Transfers.resignGroup, StepDown: f.Transfers.stepDown,
-		AwaitSuccessor: calls.awaitSuccessor, Successors: calls,
-		CollectWorkers: calls.collectWorkers, PassWorkers: calls.passWorkers, RelayGets: calls.relayGets,
-		AskReceived: calls.askReceived, PeerAPIStats: calls.peerAPIStats, PauseClient: calls.pauseClient,
-		CheckSubject: f.Hub.CheckSubscription, Subscribed: f.Hub.Subscribed, Imported: f.Hub.Imported,
-		BehindUplink: f.Hub.BehindUplink, Detached: f.isDetached, Receivers: receivers,
-		Origins: origins.Start(f.cfg.NodeID, f.view, f.Hub, receivers),
-		Quotas:  f.Quotas(), Backlog: backlog.measureBacklog, Open: f.node.Open, GroupFull: announcer.GroupFull,
-		AgesTrusted: f.node.Clocks.AgesTrusted, Now: f.node.Clocks.Now, DiskSpare: f.node.DiskSpare,
-		ForTerm: f.configureTerm, ObservePublish: f.node.ObservePublish, Logger: f.log.Named("ingress"),
-	}, f.Hub.MaxPayload(), 0), natsHub{f.Hub, f.cfg.NodeID, f.log}, f.view.Meta, f.readReplica)
+	f.Server, err = ingress.New(f.cfg.SizeBuffers(ports.Config{
+		Cluster: &clusterPort{
+			layoutAdapter: layoutAdapter{view: f.view}, groupInfo: f.groups, front: f, announcer: announcer,
+		},
+		Peers: &caller{cfg: f.cfg, host: f.host, view: f.view, hub: f.Hub, tasks: f.tasks},
+		Hub: natsHub{
+			backlogMeter: backlog, hub: f.Hub, node: f.cfg.NodeID, log: f.log, receivers: receivers,
+			origins: origins.Start(f.cfg.NodeID, f.view, f.Hub, receivers),
+		},
+		Node: f.cfg.NodeID, Domain: f.Hub.Domain(), Version: f.node.Release, MinAck: minAck, Quotas: f.Quotas(),
+		MoveRate: int64(f.cfg.MoveBytesPerSecond()), RateWindow: f.cfg.PlacementRules().Window,
+		Logger: f.log.Named("ingress"),
+	}, f.Hub.MaxPayload(), 0), f.view.Meta, f.readReplica)
 	if err != nil {
 		return err
 	}

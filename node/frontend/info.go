@@ -29,14 +29,15 @@ type groupInfo struct {
 
 // ClusterInfo describes a group as its leader sees it, or as this node does if the leader does not reply.
 func (f *Frontend) ClusterInfo(ctx context.Context, group uint32) *jsapi.ClusterInfo {
-	return f.groups.describeFromLeader(ctx, group)
+	return f.groups.DescribeFromLeader(ctx, group)
 }
 
-// describeLocal describes a group that this node leads, for stream and consumer info. A single node shows only its name.
+// DescribeGroup describes a group that this node leads, for stream and consumer info. A single node shows only its name.
 //
 // A replica is current if it replies and is close enough to the leader to be given a vote. Under load a healthy replica
 // always lacks the few entries that are in flight, so a lag of zero would flicker.
-func (i *groupInfo) describeLocal(group uint32) *jsapi.ClusterInfo {
+// DescribeGroup implements ports.Cluster.
+func (i *groupInfo) DescribeGroup(group uint32) *jsapi.ClusterInfo {
 	g := i.host.Group(group)
 	var st replication.Status
 	if g != nil {
@@ -101,10 +102,10 @@ func (i *groupInfo) isOffline(m *membership.Member, s membership.Settings) bool 
 // clusterInfoTimeout bounds how long a stream list waits for another leader.
 const clusterInfoTimeout = time.Second
 
-// describeFromLeader implements ingress.Config.LeaderCluster. If the leader does not reply, the result is this node's own
+// DescribeFromLeader implements ports.Cluster. If the leader does not reply, the result is this node's own
 // view, in which no replica is known to be current.
-func (i *groupInfo) describeFromLeader(ctx context.Context, group uint32) *jsapi.ClusterInfo {
-	own := i.describeLocal(group)
+func (i *groupInfo) DescribeFromLeader(ctx context.Context, group uint32) *jsapi.ClusterInfo {
+	own := i.DescribeGroup(group)
 	if own == nil || own.Leader == "" || own.Leader == i.cfg.NodeID {
 		return own
 	}
@@ -120,7 +121,7 @@ func (i *groupInfo) describeFromLeader(ctx context.Context, group uint32) *jsapi
 
 // onClusterInfo serves CallClusterInfo.
 func (i *groupInfo) onClusterInfo(_ context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
-	return json.Marshal(i.describeLocal(group))
+	return json.Marshal(i.DescribeGroup(group))
 }
 
 // Quotas returns the limits of the NATS configuration file, as last loaded.

@@ -4,7 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
@@ -18,18 +19,18 @@ type layoutAdapter struct {
 }
 
 type convertedLayout struct {
-	ingress.Layout
+	ports.Layout
 
 	from *cluster.Layout
 }
 
-// currentLayout implements ingress.Config.Layout.
-func (a *layoutAdapter) currentLayout() *ingress.Layout {
+// Layout implements ports.Cluster.
+func (a *layoutAdapter) Layout() *ports.Layout {
 	l := a.view.Layout()
 	if last := a.last.Load(); last != nil && last.from == l {
 		return &last.Layout
 	}
-	out := &convertedLayout{Layout: ingress.Layout{Groups: l.Groups, Open: l.Open, Placed: l.Placed}, from: l}
+	out := &convertedLayout{Layout: ports.Layout{Groups: l.Groups, Open: l.Open, Placed: l.Placed}, from: l}
 	if len(l.Groups) == 0 { // as during a restore in parts
 		out.Groups = []uint32{1}
 	}
@@ -41,12 +42,6 @@ func (a *layoutAdapter) currentLayout() *ingress.Layout {
 	}
 	a.last.Store(out)
 	return &out.Layout
-}
-
-// configureTerm implements ingress.Config.ForTerm.
-func (f *Frontend) configureTerm(group uint32, cfg ingress.Config) ingress.Config {
-	cfg.ObserveTurn = f.node.TurnObserver(group)
-	return f.cfg.SizeBuffers(cfg, f.Hub.MaxPayload(), f.view.Layout().Wanted)
 }
 
 // servingGroups returns the stream groups that may have streams.
@@ -65,19 +60,11 @@ func (f *Frontend) heldGroups() (ids []uint32) {
 }
 
 // readReplica implements ingress.Reader.
-func (f *Frontend) readReplica(group uint32) ingress.Store { //nolint:ireturn // required by ingress.Reader
+func (f *Frontend) readReplica(group uint32) plan.Store { //nolint:ireturn // required by ingress.Reader
 	if g := f.host.Group(group); g != nil {
-		return storeAdapter{g.Reader()}
+		return g.Reader()
 	}
 	return nil
-}
-
-// lastingVoters implements ingress.Config.Voters. It does not count the extra voter of a replica that is moving.
-func (f *Frontend) lastingVoters(group uint32) int {
-	if copies := f.view.Layout().Copies; copies > 0 && group != replication.Metadata {
-		return min(f.view.Voters(group), copies)
-	}
-	return f.view.Voters(group)
 }
 
 // Load implements cluster.Gauges.Load. It may be called before StartIngress.

@@ -8,11 +8,6 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// callMover implements ingress.Config.CallMover.
-func (f *Frontend) callMover(ctx context.Context, group uint32, step []byte) ([]byte, error) {
-	return f.view.CallMover(ctx, group, cluster.CallMoveStep, step)
-}
-
 // handleMoves passes the calls of stream moves to the movers of the groups that this node leads.
 func (h *callHandler) handleMoves() {
 	t := h.host.Transport()

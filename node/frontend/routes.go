@@ -80,9 +80,9 @@ func (k *routeKeeper) routeAddrs() map[string]string {
 	return peers
 }
 
-// repliesWithoutLeader implements ingress.Config.RepliesWithoutLeader: of the nodes that share a request through their
+// RepliesWithoutLeader implements ports.Cluster: of the nodes that share a request through their
 // routes, the one with the lowest ID replies.
-func (k *routeKeeper) repliesWithoutLeader() bool {
+func (k *routeKeeper) RepliesWithoutLeader() bool {
 	routes, _ := k.hub.RouteNames() // without them, this node replies
 	peers := k.routeAddrs()
 	return !slices.ContainsFunc(routes, func(name string) bool { return name < k.cfg.NodeID && peers[name] != "" })

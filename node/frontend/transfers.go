@@ -196,7 +196,7 @@ func (t *Transfers) TransferAll(ctx context.Context) {
 	transferIfLeading(t.host.Group(replication.Metadata)) // last, because it records the other groups' new leaders
 }
 
-// resignGroup implements ingress.Config.Resign. It transfers the group in the background.
+// resignGroup implements ports.Cluster.Resign. It transfers the group in the background.
 func (t *Transfers) resignGroup(group uint32) {
 	t.tasks.Go(func(ctx context.Context) {
 		if err := t.stepDown(ctx, group, ""); err != nil {
@@ -205,7 +205,7 @@ func (t *Transfers) resignGroup(group uint32) {
 	})
 }
 
-// stepDown implements ingress.Config.StepDown.
+// stepDown implements ports.Cluster.StepDown.
 func (t *Transfers) stepDown(ctx context.Context, group uint32, to string) error {
 	g := t.host.Group(group)
 	if g == nil {

@@ -44,11 +44,6 @@ func describeDown(uplinks []hub.Uplink) []string {
 	return lines
 }
 
-// isDetached implements ingress.Config.Detached.
-func (f *Frontend) isDetached(account string) bool {
-	return slices.ContainsFunc(missingUplinks(f.Hub), func(u hub.Uplink) bool { return u.Account == account })
-}
-
 // startUplinkWatch starts the loops that wake workers and transfer groups when an uplink changes. A reload may enable an
 // uplink, but cannot add one.
 func (f *Frontend) startUplinkWatch() {

@@ -179,7 +179,7 @@ func writeMessageIDs(b *storage.Batch, body []byte) error {
 		b.DeleteIDs(c.Stream, generation)
 	}
 	for _, use := range c.Puts {
-		b.PutID(c.Stream, c.Generation, storage.DedupRow(use))
+		b.PutID(c.Stream, c.Generation, record.DedupRow(use))
 	}
 	b.PutIDIndex(c.Stream, c.Index)
 	return nil

@@ -2,15 +2,24 @@ package record
 
 import "fmt"
 
-// View reads the messages and the subject index of a store. Its methods are those of storage.Store. It is not safe
+// View reads the streams of a store. Its methods are those of storage.Store. It is not safe
 // for concurrent use, but a callback may use the View that calls it.
 type View interface {
+	StreamView
 	MessageView
 	SubjectView
 	// Used returns the cost of the reads so far, in rows.
 	Used() int
 	// Close releases the view.
 	Close() error
+}
+
+// StreamView is the part of a View that reads the rows of a stream and of its consumers.
+type StreamView interface {
+	Stream(stream StreamID) (StoredStream, error)
+	StreamState(stream StreamID) (StreamState, error)
+	Consumers(stream StreamID, f func(StoredConsumer) bool) error
+	Pendings(stream StreamID, consumer ConsumerID, from uint64, f func(Pending) bool) error
 }
 
 // MessageView is the part of a View that reads messages.

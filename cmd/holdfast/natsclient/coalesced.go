@@ -2,7 +2,6 @@ package natsclient
 
 import (
 	"crypto/rand"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,22 +9,19 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/coalesce"
 )
-
-// CoalescedHeader has the number of jobs in a coalesced message.
-const CoalescedHeader = "Holdfast-Jobs"
 
 // NewCoalesced returns a message for a number of jobs, without its body. It is safe to repeat for two minutes.
 func NewCoalesced(subject string, count int) *nats.Msg {
 	return &nats.Msg{Subject: subject, Header: nats.Header{
-		CoalescedHeader: {strconv.Itoa(count)}, jsapi.HdrMsgID: {rand.Text()},
+		coalesce.Header: {strconv.Itoa(count)}, jsapi.HdrMsgID: {rand.Text()},
 	}}
 }
 
 // AppendJob adds a job to the body of a coalesced message. Each line of headers ends in CRLF.
 func AppendJob(body []byte, headers string, payload []byte) []byte {
-	body = append(binary.BigEndian.AppendUint32(body, uint32(len(headers))), headers...)
-	return append(binary.BigEndian.AppendUint32(body, uint32(len(payload))), payload...)
+	return coalesce.AppendField(coalesce.AppendField(body, headers), payload)
 }
 
 // CoalescedReply is the reply to a coalesced enqueue.

@@ -51,8 +51,8 @@ func (s *dataDir) dumpState(env *shell.Env, group int) error {
 		env.Line("row %s, version %d: %s", row.Key, row.Version, row.Value)
 		return true
 	})
-	var streams []storage.StreamRow
-	err = errors.Join(err, store.Streams(func(row storage.StreamRow) bool {
+	var streams []record.StoredStream
+	err = errors.Join(err, store.Streams(func(row record.StoredStream) bool {
 		streams = append(streams, row)
 		return true
 	}))
@@ -60,7 +60,7 @@ func (s *dataDir) dumpState(env *shell.Env, group int) error {
 		env.Line("stream %d: %d messages (%d bytes), sequences %d to %d, %d subjects: %s", row.ID,
 			row.State.Messages,
 			row.State.Bytes, row.State.FirstSeq, row.State.LastSeq, row.State.Subjects, row.Description)
-		err = errors.Join(err, store.Consumers(row.ID, func(c storage.ConsumerRow) bool {
+		err = errors.Join(err, store.Consumers(row.ID, func(c record.StoredConsumer) bool {
 			env.Line("  consumer %d: next %d, floor %d: %s", c.ID, c.State.Next, c.State.AckFloorStream,
 				c.Description)
 			return true

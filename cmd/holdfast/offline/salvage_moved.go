@@ -26,10 +26,10 @@ func (w *salvager) noteRow(c record.RowChange) error {
 }
 
 // withMovedIn adds the streams that the state holds in part, and so does not list.
-func (w *salvager) withMovedIn(rows []storage.StreamRow) []storage.StreamRow {
+func (w *salvager) withMovedIn(rows []record.StoredStream) []record.StoredStream {
 	for id := range w.movedIn {
-		if !slices.ContainsFunc(rows, func(row storage.StreamRow) bool { return row.ID == id }) {
-			rows = append(rows, storage.StreamRow{ID: id})
+		if !slices.ContainsFunc(rows, func(row record.StoredStream) bool { return row.ID == id }) {
+			rows = append(rows, record.StoredStream{ID: id})
 		}
 	}
 	return rows

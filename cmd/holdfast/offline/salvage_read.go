@@ -103,8 +103,8 @@ func scanStreamRows(dir string, take func(value []byte)) error {
 
 // copyState copies the messages that the state holds and the log does not delete.
 func (w *salvager) copyState(store *storage.Store) error {
-	var rows []storage.StreamRow
-	if err := store.Streams(func(row storage.StreamRow) bool {
+	var rows []record.StoredStream
+	if err := store.Streams(func(row record.StoredStream) bool {
 		row.Description = slices.Clone(row.Description)
 		rows = append(rows, row)
 		return true
@@ -123,7 +123,7 @@ func (w *salvager) copyState(store *storage.Store) error {
 	return nil
 }
 
-func (w *salvager) copyStream(store *storage.Store, row *storage.StreamRow) error {
+func (w *salvager) copyStream(store *storage.Store, row *record.StoredStream) error {
 	f, err := w.outputFile(row.ID)
 	if err != nil {
 		return err

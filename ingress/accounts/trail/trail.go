@@ -62,9 +62,7 @@ func (t *Trail) Record(r *Request) {
 	}
 	account, inbox := r.Account, r.Inbox
 	t.tasks.Go(func() {
-		if t.origins != nil {
-			fields = append(fields, t.origins.Describe(t.tasks.Ctx, account, inbox)...)
-		}
+		fields = append(fields, t.origins.Describe(t.tasks.Ctx, account, inbox)...)
 		t.log.Info(Message, fields...)
 	})
 }

@@ -1,6 +1,7 @@
 package trail
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -47,7 +48,7 @@ func TestLines(t *testing.T) {
 	} {
 		core, logs := observer.New(zap.InfoLevel)
 		tasks := scope.New()
-		New(zap.New(core), tasks, nil).Record(c.request)
+		New(zap.New(core), tasks, noOrigins{}).Record(c.request)
 		tasks.Close()
 		var got string
 		for _, line := range logs.All() {
@@ -68,7 +69,7 @@ func TestAFloodIsSummarizedAndHidesNoOtherAction(t *testing.T) {
 		core, logs := observer.New(zap.InfoLevel)
 		tasks := scope.New()
 		defer tasks.Close()
-		trail := New(zap.New(core), tasks, nil)
+		trail := New(zap.New(core), tasks, noOrigins{})
 		for i := range 1000 {
 			trail.Record(request("STREAM.PURGE.S", "", `{"purged":2}`, nil))
 			trail.Record(request(fmt.Sprint("STREAM.PURGE.S", i), "", `{"purged":2}`, nil))
@@ -93,3 +94,8 @@ func TestAFloodIsSummarizedAndHidesNoOtherAction(t *testing.T) {
 		}
 	})
 }
+
+type noOrigins struct{}
+
+func (noOrigins) Note(_, _ string)                                     {}
+func (noOrigins) Describe(context.Context, string, string) []zap.Field { return nil }

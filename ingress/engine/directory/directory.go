@@ -29,7 +29,7 @@ func streamKey(account, name string) string {
 
 func accountKey(account string) string { return accountPrefix + account }
 
-// Meta is the part of group 0 that a Directory uses. See ingress.Meta for the methods.
+// Meta is the part of group 0 that a Directory uses. See ports.Meta for the methods.
 type Meta interface {
 	Get(key string) (record.MetaRow, bool)
 	Scan(prefix string, f func(record.MetaRow) bool)

@@ -60,17 +60,15 @@ func (s *Service) fetchReservations(ctx context.Context, tally *quota.Tally) err
 
 // catchUpLedger brings the ledger to what the leaders of all groups have applied.
 func (s *Service) catchUpLedger(ctx context.Context) error {
-	if s.cfg.ReadIndex != nil {
-		groups := s.cfg.Layout().Groups
-		errs := make([]error, len(groups))
-		var reads sync.WaitGroup
-		for i, group := range groups {
-			reads.Go(func() { errs[i] = s.cfg.ReadIndex(ctx, group) })
-		}
-		reads.Wait()
-		if err := errors.Join(errs...); err != nil {
-			return err
-		}
+	groups := s.cfg.Layout().Groups
+	errs := make([]error, len(groups))
+	var reads sync.WaitGroup
+	for i, group := range groups {
+		reads.Go(func() { errs[i] = s.cfg.ReadIndex(ctx, group) })
+	}
+	reads.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return err
 	}
 	return s.cfg.Quota.Sync()
 }

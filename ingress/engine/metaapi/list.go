@@ -76,9 +76,6 @@ func (s *Service) listPage(ac *api.Call, c *request.Call, limit int) ([]record.S
 
 // awaitReplicas waits until this node's replicas have caught up with the leaders of the rows' groups.
 func (s *Service) awaitReplicas(ctx context.Context, rows []record.StreamRow) error {
-	if s.cfg.ReadIndex == nil {
-		return nil
-	}
 	seen := make(map[uint32]bool)
 	for _, r := range rows {
 		if seen[r.Group] {
@@ -133,13 +130,13 @@ func (s *Service) readStream(group uint32, id record.StreamID) (st storedStream,
 	if store == nil {
 		return st, errNotHeld
 	}
-	st.ID = id
-	st.Description, st.State, err = store.Stream(id)
+	stored, err := store.Stream(id)
+	st.ID, st.Description, st.State = id, stored.Description, stored.State
 	if err != nil {
 		return st, err
 	}
-	err = store.Consumers(id, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool {
-		if cd, err := plan.ParseConsumerDescription(b); err == nil && !cd.Config.Direct {
+	err = store.Consumers(id, func(found record.StoredConsumer) bool {
+		if cd, err := plan.ParseConsumerDescription(found.Description); err == nil && !cd.Config.Direct {
 			st.Consumers++
 		}
 		return true
@@ -167,12 +164,12 @@ func (s *Service) leaderClusters(ctx context.Context, rows ...record.StreamRow) 
 	var calls sync.WaitGroup
 	out, asked := make(map[uint32]*jsapi.ClusterInfo), make(map[uint32]bool)
 	for _, r := range rows {
-		if s.cfg.LeaderCluster == nil || asked[r.Group] {
+		if asked[r.Group] {
 			continue
 		}
 		asked[r.Group] = true
 		calls.Go(func() {
-			c := Clustered(s.cfg.LeaderCluster(ctx, r.Group))
+			c := Clustered(s.cfg.DescribeFromLeader(ctx, r.Group))
 			mu.Lock()
 			defer mu.Unlock()
 			out[r.Group] = c

@@ -84,9 +84,7 @@ func (s *Service) fetchOrigins(ctx context.Context, c *request.Call) error {
 	if len(names) == 0 {
 		return nil
 	}
-	if s.cfg.ReadIndex != nil {
-		_ = s.cfg.ReadIndex(ctx, 0) // an origin is often new; without a metadata leader, the directory is used as it is
-	}
+	_ = s.cfg.ReadIndex(ctx, 0) // an origin is often new; without a metadata leader, the directory is used as it is
 	fetched, seen := make(map[record.StreamID]fetchedOrigin), make(map[string]bool)
 	for len(names) > 0 {
 		var rows []record.StreamRow

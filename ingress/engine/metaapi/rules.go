@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
 	"github.com/holdfast-mq/holdfast/ingress/engine/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
@@ -23,21 +24,18 @@ type Rules struct {
 	Dir      *directory.Directory
 	Quota    *quota.Ledger
 	// Read returns this node's replica of a group, or nil.
-	Read func(group uint32) ports.Store
+	Read func(group uint32) plan.Store
 
 	origins originCache
 }
 
 // Voters returns the number of voters of a group, at least 1.
 func (r *Rules) Voters(group uint32) int {
-	if r.Config.Voters == nil {
-		return 1
-	}
 	return max(r.Config.Voters(group), 1)
 }
 
 // Cluster describes the leader and replicas of a group.
-func (r *Rules) Cluster(group uint32) *jsapi.ClusterInfo { return r.Config.Cluster(group) }
+func (r *Rules) Cluster(group uint32) *jsapi.ClusterInfo { return r.Config.DescribeGroup(group) }
 
 // Clustered returns c unless it describes a single node. Replies other than infos show only that, as in JetStream.
 func Clustered(c *jsapi.ClusterInfo) *jsapi.ClusterInfo {
@@ -49,7 +47,7 @@ func Clustered(c *jsapi.ClusterInfo) *jsapi.ClusterInfo {
 
 // Precheck is api.Precheck, except that a group with several voters accepts step-downs.
 func (r *Rules) Precheck(ac *api.Call, group uint32) *jsapi.Error {
-	if request.IsStepDown(ac.Req.Verb) && r.Config.StepDown != nil && r.Voters(group) > 1 {
+	if request.IsStepDown(ac.Req.Verb) && r.Voters(group) > 1 {
 		return ac.CheckLevel()
 	}
 	return api.Precheck(ac)

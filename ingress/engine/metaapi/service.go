@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
 	"github.com/holdfast-mq/holdfast/ingress/engine/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
@@ -26,7 +27,7 @@ type Config struct {
 	// Dispatch takes a call of an event group back, once its origins are fetched; see NeedsOrigins.
 	Dispatch func(c *request.Call)
 	// Read returns this node's replica of a group, or nil.
-	Read func(group uint32) ports.Store
+	Read func(group uint32) plan.Store
 
 	Meta  ports.Meta
 	Dir   *directory.Directory
@@ -62,7 +63,7 @@ const (
 
 // Submit works on a call of group 0 on its own goroutine: it waits for commits.
 func (s *Service) Submit(c *request.Call) {
-	size := int64(ports.Size(c.Msg))
+	size := int64(c.Msg.Size())
 	release := func() {
 		s.calls.Add(-1)
 		s.bytes.Add(-size)

@@ -27,11 +27,11 @@ func (r *Rules) lookup(account string) func(name string) *jsapi.StreamConfig {
 		if cfg := r.origins.get(row.ID); cfg != nil || store == nil {
 			return cfg
 		}
-		b, _, err := store.Stream(row.ID)
+		stored, err := store.Stream(row.ID)
 		if err != nil {
 			return nil
 		}
-		d, err := plan.ParseStreamDescription(b)
+		d, err := plan.ParseStreamDescription(stored.Description)
 		if err != nil {
 			return nil
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
-	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -63,7 +62,7 @@ type usage struct {
 	ReservedMemory, ReservedStore uint64
 }
 
-func (u *usage) add(store ports.Store, id record.StreamID, f fact, size uint64) {
+func (u *usage) add(store plan.Store, id record.StreamID, f fact, size uint64) {
 	u.Streams++
 	if f.hasSaved {
 		size += quota.SavedBytes(store, id)
@@ -123,18 +122,18 @@ func (s *Service) usageIn(group uint32, ids []record.StreamID) (u usage, err err
 		return s.scanUsage(store, ids)
 	}
 	for _, id := range ids {
-		b, state, err := store.Stream(id)
+		stored, err := store.Stream(id)
 		if err != nil {
 			continue
 		}
-		f, err := s.facts.lookup(id, b)
+		f, err := s.facts.lookup(id, stored.Description)
 		if err != nil {
 			continue
 		}
-		u.add(store, id, f, state.Bytes)
+		u.add(store, id, f, stored.State.Bytes)
 		// On an error, Stream would have failed too.
-		_ = store.Consumers(id, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool {
-			if isVisibleConsumer(b) {
+		_ = store.Consumers(id, func(found record.StoredConsumer) bool {
+			if isVisibleConsumer(found.Description) {
 				u.Consumers++
 			}
 			return true
@@ -144,22 +143,28 @@ func (s *Service) usageIn(group uint32, ids []record.StreamID) (u usage, err err
 }
 
 // scanUsage is usageIn that reads all streams of the store, once.
-func (s *Service) scanUsage(store ports.Store, ids []record.StreamID) (u usage, err error) {
+func (s *Service) scanUsage(store plan.Store, ids []record.StreamID) (u usage, err error) {
 	ours := make(map[record.StreamID]bool, len(ids))
 	for _, id := range ids {
 		ours[id] = true
 	}
-	err = store.All(func(id record.StreamID, b []byte, st *record.StreamState) {
-		if !ours[id] {
-			return
+	err = store.Streams(func(row record.StoredStream) bool {
+		if !ours[row.ID] {
+			return true
 		}
-		if f, err := s.facts.lookup(id, b); err == nil {
-			u.add(store, id, f, st.Bytes)
+		if f, err := s.facts.lookup(row.ID, row.Description); err == nil {
+			u.add(store, row.ID, f, row.State.Bytes)
 		}
-	}, func(id record.StreamID, b []byte) {
-		if ours[id] && isVisibleConsumer(b) {
+		return true
+	})
+	if err != nil {
+		return u, err
+	}
+	err = store.AllConsumers(func(row record.StoredConsumer) bool {
+		if ours[row.Stream] && isVisibleConsumer(row.Description) {
 			u.Consumers++
 		}
+		return true
 	})
 	return u, err
 }

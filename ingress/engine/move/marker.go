@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -32,7 +30,7 @@ const (
 	stateSealed   state = "sealed"
 )
 
-func readMarker(rows store) (*marker, error) {
+func readMarker(rows plan.Store) (*marker, error) {
 	value, found, err := rows.SweepCursor(0, plan.SweepMove)
 	if err != nil || !found {
 		return nil, err
@@ -119,8 +117,8 @@ func (m *Mover) cleanUp(ctx context.Context, s *Streams, o outcome) {
 
 // deleteStreams commits the removal of all rows of streams that the engine does not serve, and what also writes.
 func (m *Mover) deleteStreams(ctx context.Context, ids []record.StreamID, also func(*plan.Planner)) error {
-	var due []leader.DueRow
-	err := m.cfg.Store.Due(math.MaxInt64, func(r leader.DueRow) bool {
+	var due []record.DueRow
+	err := m.cfg.Store.Due(0, func(r record.DueRow) bool {
 		if slices.Contains(ids, r.Stream) {
 			due = append(due, r)
 		}
@@ -149,13 +147,12 @@ func moveCount(meta ports.Meta) (uint64, record.MetaCond) {
 
 // AwaitDirectory returns once this node's directory has the last move of a group, or false if ctx ends first. An older
 // directory could make a leader create a stream again that has left. It waits for no other node unless this one lags.
-func AwaitDirectory(ctx context.Context, cfg *ports.Config, meta ports.Meta, group ports.Store) bool {
-	rows, ok := group.(store)
-	if !ok || cfg.ReadIndex == nil || plantedOldDirectory {
+func AwaitDirectory(ctx context.Context, cfg *ports.Config, meta ports.Meta, group plan.Store) bool {
+	if plantedOldDirectory {
 		return true
 	}
 	for {
-		value, _, err := rows.SweepCursor(0, plan.SweepMoveCount)
+		value, _, err := group.SweepCursor(0, plan.SweepMoveCount)
 		needed, _ := strconv.ParseUint(string(value), 10, 64)
 		if err == nil && needed == 0 {
 			return true

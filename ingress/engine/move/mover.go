@@ -76,7 +76,7 @@ type Config struct {
 	// Group is the number of the group that Leader leads.
 	Group  uint32
 	Leader *leader.Group
-	Store  ports.Store
+	Store  plan.Store
 	Engine Engine
 	Meta   ports.Meta
 	Dir    *directory.Directory
@@ -84,17 +84,9 @@ type Config struct {
 	Ready func() error
 }
 
-// store is a ports.Store that can take part in a move, as storage.Store can.
-type store interface {
-	CopyRows(streams []record.StreamID, maxUnsent int) record.RowCopy
-	RenumberRow(key []byte, ids map[record.StreamID]record.StreamID) bool
-	SweepCursor(stream record.StreamID, kind uint8) (cursor []byte, ok bool, err error)
-}
-
 // Mover moves streams to and from a group during one term. It is safe for concurrent use.
 type Mover struct {
 	cfg   Config
-	rows  store
 	found *marker                    // of an earlier term, or nil
 	jobs  chan func(context.Context) // to the goroutine of Run, which takes one when it is in no move
 	ended <-chan struct{}
@@ -107,12 +99,8 @@ type Mover struct {
 
 // New reads the marker of a term that ends when ended is closed. The caller must call Run.
 func New(cfg Config, ended <-chan struct{}) (*Mover, error) {
-	rows, ok := cfg.Store.(store)
-	if !ok {
-		return nil, errors.New("the store cannot move streams")
-	}
-	found, err := readMarker(rows)
-	return &Mover{cfg: cfg, rows: rows, found: found, jobs: make(chan func(context.Context)), ended: ended}, err
+	found, err := readMarker(cfg.Store)
+	return &Mover{cfg: cfg, found: found, jobs: make(chan func(context.Context)), ended: ended}, err
 }
 
 // Unresolved returns the streams of a move that an earlier term has left, or nil. The engine must neither serve them nor
@@ -264,9 +252,6 @@ func (m *Mover) writeMeta(ctx context.Context, conds []record.MetaCond, writes [
 
 // catchUp returns when this node's directory is current.
 func (m *Mover) catchUp(ctx context.Context) error {
-	if m.cfg.ReadIndex == nil {
-		return nil
-	}
 	return m.cfg.ReadIndex(ctx, 0)
 }
 

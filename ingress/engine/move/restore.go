@@ -165,7 +165,7 @@ func (r *restore) takeStep(ctx context.Context, s *RestoreStep, number uint64) e
 
 // renumber gives a row of the backup its new key. Any other change could stop the replicas or harm another stream.
 func (r *restore) renumber(c record.RowChange) error {
-	if c.Op != record.RowPut || !r.m.rows.RenumberRow(c.Key, r.ids) {
+	if c.Op != record.RowPut || !r.m.cfg.Store.RenumberRow(c.Key, r.ids) {
 		return fmt.Errorf("%w: the row %.64q does not belong to the queue", record.ErrFormat, c.Key)
 	}
 	return nil

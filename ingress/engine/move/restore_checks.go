@@ -98,11 +98,11 @@ func (r *restore) findReplaced() (*Streams, error) {
 
 // readEmpty reads a stream that may be replaced: a part of the queue without jobs, schedules or dead letters.
 func (r *restore) readEmpty(row *record.StreamRow) (existingStream, error) {
-	stored, state, err := r.m.cfg.Store.Stream(row.ID)
+	stored, err := r.m.cfg.Store.Stream(row.ID)
 	if err != nil {
 		return existingStream{}, fmt.Errorf("reading stream %q: %w", row.Name, err)
 	}
-	d, err := plan.ParseStreamDescription(stored)
+	d, err := plan.ParseStreamDescription(stored.Description)
 	if err != nil {
 		return existingStream{}, err
 	}
@@ -110,7 +110,7 @@ func (r *restore) readEmpty(row *record.StreamRow) (existingStream, error) {
 	switch {
 	case isQueue != d.Config.IsJobQueue() || unitName(row.Name, d.Config) != r.queue.Name:
 		err = rejectf("stream %q exists and is not a part of a job queue %q; delete it first", row.Name, r.queue.Name)
-	case state.Messages == 0 || d.Config.HistoryFor() != "":
+	case stored.State.Messages == 0 || d.Config.HistoryFor() != "":
 	case isQueue:
 		err = waitError(fmt.Sprintf("the existing queue %q has jobs or schedules; stop its producers and let its workers "+
 			"finish, or restore into a temporary node with --into", row.Name))
@@ -118,7 +118,7 @@ func (r *restore) readEmpty(row *record.StreamRow) (existingStream, error) {
 		err = waitError(fmt.Sprintf(`the existing stream %q has dead letters; run "holdfast queue redrive" or `+
 			`"holdfast queue purge --dead"`, row.Name))
 	}
-	return existingStream{row.ID, d.Config, state.Bytes}, err
+	return existingStream{row.ID, d.Config, stored.State.Bytes}, err
 }
 
 // admit checks the quotas and the subjects, and returns the write of group 0 that makes the streams live.

@@ -151,7 +151,7 @@ func (o *outgoing) run(ctx context.Context, begun chan<- error) {
 	}
 	begun <- nil
 	o.log.Info("moving streams to another group", zap.Uint64("bytes", o.status.Load.Bytes))
-	o.rows = o.m.rows.CopyRows(o.IDs(), maxUnsent)
+	o.rows = o.m.cfg.Store.CopyRows(o.IDs(), maxUnsent)
 	err = o.copyRows(ctx)
 	if err == nil {
 		err = o.switchOver(ctx)

@@ -48,14 +48,14 @@ func (m *Mover) readConfig(row *record.StreamRow) (*jsapi.StreamConfig, error) {
 		cfg := new(jsapi.StreamConfig)
 		return cfg, json.Unmarshal(row.Request.Body, cfg)
 	}
-	b, _, err := m.cfg.Store.Stream(row.ID)
+	stored, err := m.cfg.Store.Stream(row.ID)
 	if errors.Is(err, record.ErrNotFound) {
 		return nil, nil //nolint:nilnil // see above
 	}
 	if err != nil {
 		return nil, err
 	}
-	d, err := plan.ParseStreamDescription(b)
+	d, err := plan.ParseStreamDescription(stored.Description)
 	if err != nil {
 		return nil, err
 	}
@@ -98,17 +98,18 @@ func (m *Mover) readUnits() ([]*unit, error) {
 func (m *Mover) readSpecial() (map[record.StreamID]plan.StreamDescription, error) {
 	special := make(map[record.StreamID]plan.StreamDescription)
 	var invalid error
-	err := m.cfg.Store.All(func(id record.StreamID, b []byte, _ *record.StreamState) {
-		has := func(key string) bool { return bytes.Contains(b, []byte(`"`+key+`":`)) }
+	err := m.cfg.Store.Streams(func(row record.StoredStream) bool {
+		has := func(key string) bool { return bytes.Contains(row.Description, []byte(`"`+key+`":`)) }
 		if !has(jsapi.MetaDeadLetterFor) && !has(jsapi.MetaHistoryFor) && !has("import") {
-			return
+			return true
 		}
-		d, err := plan.ParseStreamDescription(b)
+		d, err := plan.ParseStreamDescription(row.Description)
 		invalid = cmp.Or(invalid, err)
 		if err == nil {
-			special[id] = *d
+			special[row.ID] = *d
 		}
-	}, func(record.StreamID, []byte) {})
+		return true
+	})
 	return special, cmp.Or(err, invalid)
 }
 

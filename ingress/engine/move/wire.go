@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/storage/record"
-	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // stepKind is what the source asks of the target.
@@ -68,10 +67,7 @@ func (m *Mover) call(ctx context.Context, to uint32, s *step) error {
 
 // offset returns how far the group's clock is known to be ahead of wall time.
 func (m *Mover) offset() int64 {
-	if source, ok := m.cfg.Leader.Term.(timeline.Source); ok {
-		return source.Timeline().Ahead()
-	}
-	return 0
+	return m.cfg.Leader.Term.Timeline().Ahead()
 }
 
 // checkOffset rejects the streams of a group with another offset, whose set times would change their meaning.

@@ -61,7 +61,7 @@ const watchMoveFor = 10 * time.Second
 
 // Follow makes the workers of a stream that has moved known in its new group.
 func (w *Watcher) Follow(m directory.Move) {
-	if !w.enabled() || w.cfg.Accounts.Get(m.Account) == nil {
+	if w.cfg.Accounts.Get(m.Account) == nil {
 		return
 	}
 	from, to := w.watched.get(m.From), w.watched.get(m.To)

@@ -12,7 +12,7 @@ import (
 // Workers returns the next page of this node's workers in a group, or nil after the last. A new round starts
 // again with the first page. If a worker may be missing, an error follows the last page, so that the leader asks again.
 func (w *Watcher) Workers(group uint32, round uint64) ([]byte, error) {
-	if !w.mayExist(group) || !w.enabled() {
+	if !w.mayExist(group) {
 		return nil, record.ErrNotFound
 	}
 	lagging := w.deferred.lagging() // first, so that a pull which is noted meanwhile is not missed
@@ -51,8 +51,8 @@ type ReceivedQuery struct {
 
 // CountReceived tells a group's leader how many messages the ended subscriptions of this node's workers received.
 func (w *Watcher) CountReceived(group uint32, page []byte) ([]byte, error) {
-	r := w.cfg.Receivers
-	if !w.mayExist(group) || r == nil {
+	r := w.cfg.Receivers()
+	if !w.mayExist(group) {
 		return nil, record.ErrNotFound
 	}
 	var queries []ReceivedQuery

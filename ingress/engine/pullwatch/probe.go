@@ -90,15 +90,14 @@ func (w *Watcher) probeLeader(group uint32) {
 // expect their next pulls; see pullGate.
 func (w *Watcher) wakeLocalWorkers(group uint32, workers []inboxes.Worker) {
 	loops := make(OpenPulls)
-	viaLeader := w.enabled()
 	for _, worker := range workers {
 		if subscription, _ := w.Registry(group).Tracked(worker.Inbox); subscription != nil {
-			if _, routed := w.cfg.Receivers.Server(subscription); routed {
+			if _, routed := w.cfg.Receivers().Server(subscription); routed {
 				continue // seen while this node led; its own node wakes it
 			}
 		}
 		worker.Pull.Stale = true
-		if viaLeader && IsLoop(worker.Pull) {
+		if IsLoop(worker.Pull) {
 			loops[worker.Inbox] = worker.Pull
 		} else {
 			w.EndPulls(worker.Inbox, worker.Pull)
@@ -113,7 +112,7 @@ func (w *Watcher) wakeLocalWorkers(group uint32, workers []inboxes.Worker) {
 // A new route announces the accounts one by one, on several connections.
 func (w *Watcher) LeadersSubscribe() bool {
 	for name, a := range w.cfg.Accounts.All() {
-		if !a.JetStream || w.cfg.Subscribed == nil {
+		if !a.JetStream {
 			continue
 		}
 		rows, _ := w.cfg.Dir.Page(name, nil, 0, 1)

@@ -72,7 +72,7 @@ func (w *Watcher) EndPulls(in inboxes.Inbox, p inboxes.Pull) {
 // EndOpenPulls has the successor end the pulls, because only it knows which of them reached it too. If it cannot,
 // this node ends them.
 func (w *Watcher) EndOpenPulls(ctx context.Context, group uint32, pulls OpenPulls) {
-	passing := w.cfg.PassWorkers != nil
+	passing := true
 	for some := range slices.Chunk(pulls.Workers(), PageSize) {
 		if passing {
 			page, err := encodeWorkers(some)
@@ -86,6 +86,3 @@ func (w *Watcher) EndOpenPulls(ctx context.Context, group uint32, pulls OpenPull
 		}
 	}
 }
-
-// Enabled reports whether pulls are watched.
-func (w *Watcher) Enabled() bool { return w.enabled() }

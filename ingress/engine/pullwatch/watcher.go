@@ -55,16 +55,11 @@ func New(cfg Config) *Watcher {
 	}
 }
 
-// enabled reports whether new leaders collect the workers.
-func (w *Watcher) enabled() bool { return w.cfg.CollectWorkers != nil }
-
-// Start starts the background tasks of an enabled watcher. Call it once the accounts are open.
+// Start starts the background tasks. Call it once the accounts are open.
 func (w *Watcher) Start() {
-	if w.enabled() {
-		w.cfg.Scope.Go(w.sweepInboxes)
-		w.cfg.Scope.Go(w.watchLeaders)
-		w.cfg.Scope.Go(w.noteDeferredPulls)
-	}
+	w.cfg.Scope.Go(w.sweepInboxes)
+	w.cfg.Scope.Go(w.watchLeaders)
+	w.cfg.Scope.Go(w.noteDeferredPulls)
 }
 
 // Registry returns the workers of a group that this node knows.
@@ -91,7 +86,7 @@ func (w *Watcher) WatchPull(a *accounts.Account, prefix string, m *ports.Msg) {
 	if missingStream || unroutable {
 		a.NoResponders(m.Subject, m.Reply)
 	}
-	if valid && !known && !missingStream && w.cfg.ReadIndex != nil {
+	if valid && !known && !missingStream {
 		w.deferred.add(deferredPull{account: a, inbox: in, pull: p, seen: time.Now()})
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 // getHolder is the holder of the direct gets of event groups. They follow the same rules, but come by the hundred
@@ -32,7 +30,7 @@ func (h *getHolder) add(c *Call) bool {
 		h.groups = make(map[uint32][]*Call)
 	}
 	h.groups[c.Group] = append(h.groups[c.Group], c)
-	h.bytes += ports.Size(c.Msg)
+	h.bytes += c.Msg.Size()
 	return true
 }
 
@@ -68,7 +66,7 @@ func (h *getHolder) takeLocked(group uint32, pick func(*Call) bool) (picked []*C
 			return false
 		}
 		picked = append(picked, c)
-		h.bytes -= ports.Size(c.Msg)
+		h.bytes -= c.Msg.Size()
 		return true
 	})
 	if len(calls) == 0 {

@@ -138,11 +138,11 @@ func (h *Holder) add(c *Call) (out []*Call) {
 			return append(out, c)
 		}
 		out = append(out, h.calls[i])
-		h.bytes -= ports.Size(h.calls[i].Msg)
+		h.bytes -= h.calls[i].Msg.Size()
 		h.calls = slices.Delete(h.calls, i, i+1)
 	}
 	h.calls = append(h.calls, c)
-	h.bytes += ports.Size(c.Msg)
+	h.bytes += c.Msg.Size()
 	return out
 }
 

@@ -42,7 +42,7 @@ func (h *Holder) addOverflow(c *Call) {
 	fits := h.overflowBytes < maxOverflowBytes
 	if fits {
 		h.overflow = append(h.overflow, o)
-		h.overflowBytes += ports.Size(o.Msg)
+		h.overflowBytes += o.Msg.Size()
 	}
 	h.mu.Unlock()
 	if !fits && o.leader == "" { // otherwise an immediate error would overtake the leader's reply
@@ -67,7 +67,7 @@ func (h *Holder) SweepOverflow() {
 		default:
 			return false
 		}
-		freed += ports.Size(o.Msg)
+		freed += o.Msg.Size()
 		return true
 	})
 	h.mu.Lock()
@@ -93,14 +93,11 @@ func (h *Holder) rejectLeaderless(calls []*Call, reason string) {
 	for _, c := range calls {
 		c.Account.CountRejected()
 	}
-	if h.cfg.RepliesWithoutLeader == nil {
-		return
-	}
 	replies := h.cfg.RepliesWithoutLeader()
 	e := jsapi.WithText(jsapi.CodeClusterNotAvail,
 		reason+"; the request may or may not have been executed, check the result and retry")
 	for _, c := range calls {
-		isRoutedGet := c.Req.Verb == jsapi.VerbDirectGet && ports.RoutesGets(h.cfg) && c.Account.JetStream
+		isRoutedGet := c.Req.Verb == jsapi.VerbDirectGet && h.cfg.RoutesGets() && c.Account.JetStream
 		if replies || c.Mine || isRoutedGet {
 			c.API().Error(e)
 		}

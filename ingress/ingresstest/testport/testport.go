@@ -19,7 +19,7 @@ func Reserve(tb testing.TB) string {
 	tb.Helper()
 	var listen net.ListenConfig
 	for range 100 {
-		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(first+rand.IntN(count))) //nolint:gosec // any port will do
+		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(first+rand.IntN(count)))
 		lock, err := listen.ListenPacket(tb.Context(), "udp", addr)
 		if err != nil {
 			continue

@@ -19,7 +19,7 @@ func Pick(tb testing.TB) uint64 {
 			tb.Fatalf("SEED=%q is not a number", text)
 		}
 	} else if os.Getenv("SOAK") == "1" {
-		seed = rand.Uint64N(1 << 48) //nolint:gosec // not a secret
+		seed = rand.Uint64N(1 << 48)
 	}
 	tb.Logf("replay with SEED=%d", seed)
 	return seed

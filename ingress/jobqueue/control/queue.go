@@ -194,7 +194,7 @@ func badRequest(format string, args ...any) *jsapi.Error {
 func (q *Queue) submitRead(op plan.Op, call *api.Call) *jsapi.Error {
 	b := op.Base()
 	b.Lane = ^q.stream.Row.ID
-	b.Size = len(call.Body) + leader.EventOverhead
+	b.Size = len(call.Body) + plan.EventOverhead
 	b.Query = true
 	if !q.stream.Group.Planner.AdmitOp(b, jsapi.DefaultPrefix) {
 		return jsapi.NewError(jsapi.CodeStreamTooManyRequests)

@@ -68,10 +68,8 @@ func (w *Watcher) Run(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if w.DiskSpare != nil {
-			w.checkDisk(ctx)
-			w.crowded.Store(w.shortage.isOpen())
-		}
+		w.checkDisk(ctx)
+		w.crowded.Store(w.shortage.isOpen())
 		for _, s := range w.Ledger.Crowded() { // every node sees the quotas, so each acts only as a leader
 			groups, requests := planShrink(s.Histories, excessBytes(s.Histories, s.Free), keptUnder(s.Limit))
 			if len(groups) > 0 {
@@ -137,7 +135,7 @@ func (w *Watcher) extendShortage(spare, stored int64) {
 // sendRequest sends a request to the leader of a group, and reports whether that accepted it. This node accepts
 // all its own requests, also the early ones.
 func (w *Watcher) sendRequest(ctx context.Context, group uint32, r *Request) bool {
-	if taken := w.Local(group, r); taken || w.Remote == nil {
+	if taken := w.Local(group, r); taken {
 		return taken
 	}
 	ctx, cancel := context.WithTimeout(ctx, watchEvery)

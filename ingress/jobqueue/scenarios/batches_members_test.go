@@ -151,7 +151,7 @@ func TestABatchTakesNoCallbackWhileItLacksARejectedMember(t *testing.T) {
 		"bad TTL":        func(n *node) { n.wantRejected("TTL", append(member, jsapi.HdrTTL, "1h")...) },
 	} {
 		t.Log(cause)
-		withHistory(t, Config{Full: full.Load}, m{"max_msgs": 3, "discard": "new"}, func(t *testing.T, n *node) {
+		withHistory(t, Config{GroupFull: func(uint32) bool { return full.Load() }}, m{"max_msgs": 3, "discard": "new"}, func(t *testing.T, n *node) {
 			n.PublishJob("s.a", hdrBatch, "a")
 			reject(n)
 			n.FailOver()
@@ -202,7 +202,7 @@ func TestASecondRunWithTheSameBatchNameGetsNoCallback(t *testing.T) {
 func TestARejectedAtomicBatchLeavesItsBatchesIncomplete(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
-	withHistory(t, Config{Full: full.Load}, m{"allow_atomic": true}, func(t *testing.T, n *node) {
+	withHistory(t, Config{GroupFull: func(uint32) bool { return full.Load() }}, m{"allow_atomic": true}, func(t *testing.T, n *node) {
 		sends := 0
 		send := func(want string, all ...[]string) {
 			t.Helper()

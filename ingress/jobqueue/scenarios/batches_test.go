@@ -352,7 +352,7 @@ func TestACancelEndsMembersThatWaitForEachOtherAsCancelled(t *testing.T) {
 func TestWorkflowsContinueWithoutRecordsOrFreeSpace(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
-	withHistory(t, Config{Full: full.Load}, nil, func(_ *testing.T, n *node) {
+	withHistory(t, Config{GroupFull: func(uint32) bool { return full.Load() }}, nil, func(_ *testing.T, n *node) {
 		n.PublishJob("s.a", hdrBatch, "a")
 		n.PublishJob("s.a", hdrBatch, "a")
 		n.PublishJob("s.b", hdrAfter, "a", hdrBatch, "b")

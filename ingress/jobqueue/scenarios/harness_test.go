@@ -10,12 +10,13 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/engine/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/engine/request"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 // Short names for the parts of the harness that most tests use.
 type (
-	Config       = ingress.Config
-	Msg          = ingress.Msg
+	Config       = ingresstest.Config
+	Msg          = ports.Msg
 	Quotas       = ingress.Quotas
 	engineStream = ingresstest.EngineStream
 	m            = ingresstest.M

@@ -57,7 +57,7 @@ func TestDrainingKeepsIDsAndOutcomesWhenSpaceHasRunOut(t *testing.T) {
 		cfg Config
 		set func(bool)
 	}{
-		"disk":  {Config{Full: full.Load}, full.Store},
+		"disk":  {Config{GroupFull: func(uint32) bool { return full.Load() }}, full.Store},
 		"quota": {Config{Quotas: maxFile(count * 4070)}, func(bool) {}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -92,7 +92,7 @@ func TestDrainingKeepsIDsAndOutcomesWhenSpaceHasRunOut(t *testing.T) {
 func TestJobsDieAndBatchesEndOnALowDisk(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
-	withHistory(t, Config{Full: full.Load}, nil, func(t *testing.T, n *node) {
+	withHistory(t, Config{GroupFull: func(uint32) bool { return full.Load() }}, nil, func(t *testing.T, n *node) {
 		n.wantID("a", 1, false, hdrBatch, "b")
 		n.wantID("b", 2, false, hdrBatch, "b")
 		n.wantID("callback", 3, false, hdrAfter, "b", jsapi.HdrJobOnFailure, "run")

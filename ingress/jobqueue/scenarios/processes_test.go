@@ -8,16 +8,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 func TestLeadersExchangeReportsWhileASuspectRuns(t *testing.T) {
 	t.Parallel()
 	const prefix = "\x00processes"
 	var lastQuery atomic.Value
-	layout := &ingress.Layout{Groups: []uint32{1, 2}, Open: []uint32{1}}
+	layout := &ports.Layout{Groups: []uint32{1, 2}, Open: []uint32{1}}
 	cfg := Config{
-		Layout: func() *ingress.Layout { return layout },
+		Layout: func() *ports.Layout { return layout },
 		AskLeader: func(_ context.Context, _ uint32, query []byte) ([]byte, error) {
 			lastQuery.Store(string(query))
 			return []byte(`{"group":2,"accounts":{"A":{"2":{"running":1}}}}`), nil

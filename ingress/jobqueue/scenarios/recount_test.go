@@ -14,7 +14,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -269,7 +268,7 @@ func (n *node) recount() *recount {
 		return true
 	})
 	check(err)
-	check(store.Consumers(entry.ID, func(c storage.ConsumerRow) bool {
+	check(store.Consumers(entry.ID, func(c record.StoredConsumer) bool {
 		d, err := plan.ParseConsumerDescription(c.Description)
 		check(err)
 		x := &storedIndex{queue: r, name: d.Config.Name, filters: d.Config.Filters(), jobs: map[uint64]*indexedJob{}}

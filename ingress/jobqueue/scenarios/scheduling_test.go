@@ -449,9 +449,7 @@ func TestUnsentJobIsTakenBackUncounted(t *testing.T) {
 
 		n.Term.Hold()
 		left := n.Pull("W", `{"batch":2}`)
-		n.Hub.Leaf.Mu.Lock()
-		n.Hub.Leaf.Gone = map[string]bool{left: true}
-		n.Hub.Leaf.Mu.Unlock()
+		n.Hub.Leaf.SetSubscribed(left, false)
 		n.Term.Release()
 		n.WantNoReply(left, "the worker has left")
 		n.WantCounts(jsapi.JobCounts{Ready: 2})

@@ -19,18 +19,12 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Replica is this node's applied state of a group. See ingress.Rows for the methods.
+// Replica is the part of plan.Store that a Ledger reads.
 type Replica interface {
-	Stream(id record.StreamID) (description []byte, st record.StreamState, err error)
-	All(
-		stream func(id record.StreamID, description []byte, st *record.StreamState),
-		consumer func(id record.StreamID, description []byte),
-	) error
-}
-
-// changeTracker is a Replica that knows which streams changed since the previous call. Any other is read in full.
-type changeTracker interface {
+	Stream(id record.StreamID) (record.StoredStream, error)
+	Streams(f func(record.StoredStream) bool) error
 	TakeChangedStreams() (ids []record.StreamID, known bool)
+	JobRow(stream record.StreamID, key []byte) (value []byte, ok bool, err error)
 }
 
 // kind is the storage setting of a stream.
@@ -294,12 +288,7 @@ func (l *Ledger) syncGroup(group uint32) (err error) {
 		l.retain(g, nil)
 		return nil
 	}
-	var ids []record.StreamID
-	known := false
-	if t, ok := replica.(changeTracker); ok {
-		ids, known = t.TakeChangedStreams()
-	}
-	if known && g.complete {
+	if ids, known := replica.TakeChangedStreams(); known && g.complete {
 		err = l.readStreams(g, replica, ids)
 	} else {
 		err = l.readAll(g, replica)
@@ -310,7 +299,7 @@ func (l *Ledger) syncGroup(group uint32) (err error) {
 
 func (l *Ledger) readStreams(g *groupBooks, replica Replica, ids []record.StreamID) error {
 	for _, id := range ids {
-		description, state, err := replica.Stream(id)
+		row, err := replica.Stream(id)
 		switch {
 		case errors.Is(err, record.ErrNotFound):
 			l.mu.Lock()
@@ -319,7 +308,7 @@ func (l *Ledger) readStreams(g *groupBooks, replica Replica, ids []record.Stream
 		case err != nil:
 			return err
 		default:
-			l.store(g, id, description, &state)
+			l.store(g, id, row.Description, &row.State)
 			l.readSaved(g, replica, id)
 		}
 	}
@@ -328,11 +317,12 @@ func (l *Ledger) readStreams(g *groupBooks, replica Replica, ids []record.Stream
 
 func (l *Ledger) readAll(g *groupBooks, replica Replica) error {
 	seen := make(map[record.StreamID]bool)
-	err := replica.All(func(id record.StreamID, description []byte, state *record.StreamState) {
-		seen[id] = true
-		l.store(g, id, description, state)
-		l.readSaved(g, replica, id)
-	}, func(record.StreamID, []byte) {})
+	err := replica.Streams(func(row record.StoredStream) bool {
+		seen[row.ID] = true
+		l.store(g, row.ID, row.Description, &row.State)
+		l.readSaved(g, replica, row.ID)
+		return true
+	})
 	if err == nil {
 		l.retain(g, seen)
 	}

@@ -27,19 +27,19 @@ type fakeReplica struct {
 	err     error
 }
 
-func (r *fakeReplica) Stream(id record.StreamID) ([]byte, record.StreamState, error) {
+func (r *fakeReplica) Stream(id record.StreamID) (record.StoredStream, error) {
 	r.reads++
 	s, ok := r.streams[id]
 	if !ok {
-		return nil, record.StreamState{}, record.ErrNotFound
+		return record.StoredStream{}, record.ErrNotFound
 	}
-	return s.description, record.StreamState{Bytes: s.bytes}, r.err
+	return record.StoredStream{ID: id, Description: s.description, State: record.StreamState{Bytes: s.bytes}}, r.err
 }
 
-func (r *fakeReplica) All(f func(record.StreamID, []byte, *record.StreamState), _ func(record.StreamID, []byte)) error {
-	for id, s := range r.streams {
-		r.reads++
-		f(id, s.description, &record.StreamState{Bytes: s.bytes})
+func (r *fakeReplica) Streams(f func(record.StoredStream) bool) error {
+	for id := range r.streams {
+		stream, _ := r.Stream(id)
+		f(stream)
 	}
 	return r.err
 }

@@ -20,13 +20,7 @@ func HasSaved(cfg *jsapi.StreamConfig) bool { return cfg.IsJobQueue() || cfg.Dea
 
 // SavedBytes returns the size of the saved state of a stream in a replica.
 func SavedBytes(replica Replica, id record.StreamID) uint64 {
-	rows, ok := replica.(interface {
-		JobRow(stream record.StreamID, key []byte) (value []byte, ok bool, err error)
-	})
-	if !ok {
-		return 0
-	}
-	value, _, _ := rows.JobRow(id, []byte{0, 0, 0, 0, SavedKind}) // the node reports a replica that it cannot read
+	value, _, _ := replica.JobRow(id, []byte{0, 0, 0, 0, SavedKind}) // the node reports a replica that it cannot read
 	size, _ := binary.Uvarint(value)
 	return size
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/deliver"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -27,12 +26,12 @@ const descriptionCost = 64
 
 // ReadRows reads the consumers of a stream, within a budget of pending rows. It may run on any goroutine: the rows do
 // not change before the stream is loaded.
-func ReadRows(store leader.Store, stream record.StreamID, budget int) ([]Row, error) {
+func ReadRows(store plan.Store, stream record.StreamID, budget int) ([]Row, error) {
 	var rows []Row
 	var bad error
-	err := store.Consumers(stream, func(id record.ConsumerID, b []byte, state record.ConsumerState) bool {
-		row := Row{id: id, state: state}
-		row.d, bad = plan.ParseConsumerDescription(b)
+	err := store.Consumers(stream, func(found record.StoredConsumer) bool {
+		row := Row{id: found.ID, state: found.State}
+		row.d, bad = plan.ParseConsumerDescription(found.Description)
 		rows = append(rows, row)
 		budget -= descriptionCost
 		return bad == nil && budget >= 0
@@ -42,7 +41,7 @@ func ReadRows(store leader.Store, stream record.StreamID, budget int) ([]Row, er
 	}
 	for i := 0; i < len(rows) && err == nil && budget >= 0; i++ {
 		r := &rows[i]
-		err = store.Pendings(stream, r.id, func(p record.Pending) bool {
+		err = store.Pendings(stream, r.id, 0, func(p record.Pending) bool {
 			r.pending = append(r.pending, p)
 			budget--
 			return budget >= 0

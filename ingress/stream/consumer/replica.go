@@ -8,13 +8,12 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/deliver"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // A Replica is one stream in the store of a node that need not lead it. Its methods may run on any goroutine.
 type Replica struct {
-	Store  leader.Store
+	Store  plan.Store
 	ID     record.StreamID
 	Config *jsapi.StreamConfig
 	State  record.StreamState
@@ -25,9 +24,9 @@ type Replica struct {
 // Count returns the number of consumers that lists show.
 func (r *Replica) Count() (n int, err error) {
 	var bad error
-	err = r.Store.Consumers(r.ID, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool {
+	err = r.Store.Consumers(r.ID, func(found record.StoredConsumer) bool {
 		var d *plan.ConsumerDescription
-		d, bad = plan.ParseConsumerDescription(b)
+		d, bad = plan.ParseConsumerDescription(found.Description)
 		if bad == nil && !d.Config.Direct {
 			n++
 		}

@@ -6,7 +6,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/deliver"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -96,7 +95,7 @@ func summarize(in *deliver.Info) jsapi.ConsumerInfo {
 // StoredInfos returns what Probe.Read would for the consumers of a stream that is not loaded, except for the stream's
 // name and the counts of jobs. It may run on any goroutine.
 func StoredInfos(
-	store leader.Store, id record.StreamID, state record.StreamState, cancel <-chan struct{},
+	store plan.Store, id record.StreamID, state record.StreamState, cancel <-chan struct{},
 ) (infos []Stored, err error) {
 	rows, err := ReadRows(store, id, math.MaxInt)
 	if err != nil || len(rows) == 0 {

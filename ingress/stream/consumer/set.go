@@ -96,7 +96,7 @@ func (st *Set) ConfigOf(name string) *jsapi.ConsumerConfig {
 }
 
 // InactiveRowDue is called when the due row of a consumer has come due.
-func (st *Set) InactiveRowDue(r *leader.DueRow) {
+func (st *Set) InactiveRowDue(r *record.DueRow) {
 	c := st.byID[record.ConsumerID(r.Ticket)]
 	if c == nil {
 		return

@@ -5,7 +5,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // SweepStep bounds the messages that one step of an interest sweep checks.
@@ -54,7 +54,7 @@ func (st *Set) removeUnneeded(from, to uint64) {
 }
 
 // ResumeSweep continues the sweep that an earlier leader left.
-func (st *Set) ResumeSweep(r *leader.SweepRow) error {
+func (st *Set) ResumeSweep(r *record.SweepRow) error {
 	at, err := plan.ParseSweepCursor(r.Cursor)
 	if err == nil {
 		from := max(at.Seq, 1)

@@ -16,6 +16,10 @@ type JobSource interface {
 	Take(a *Action, now int64)
 	// Return undoes a delivery that was recorded but not sent. It must not call the Consumer.
 	Return(seq, consumerSeq uint64)
+	// UsePulls lets the source choose the worker of a delivery. It is called once, before any other method.
+	UsePulls(all workerPulls, supporting workflowPulls)
+	// Pulled reports the arrival of a pull that names its worker.
+	Pulled(worker uint64, now int64)
 }
 
 // dispatcher holds the deliveries of jobs until their record is applied.
@@ -24,8 +28,7 @@ type dispatcher struct {
 	outbox     []jobDelivery
 	unreleased int // size of the deliveries in outbox
 
-	workers workerSource // source, if it implements workerSource
-	chosen  uint64       // ID of the request that the source chose during Peek, or 0
+	chosen uint64 // ID of the request that the source chose during Peek, or 0
 
 	// Scratch space of sendJobs.
 	actions []Action
@@ -39,21 +42,11 @@ type jobDelivery struct {
 	sent   bool    // already sent, coalesced with an earlier delivery
 }
 
-// jobsOutlet is an Outlet that knows the fields that Holdfast adds to a pull request.
-type jobsOutlet interface {
-	// SendJobs is Send for jobs[0]. It may coalesce further jobs, which belong to the same request, into the same
-	// message, and returns how many it sent.
-	SendJobs(earlier, jobs []Action, pull *jsapi.NextRequest) (sent int, err error)
-}
-
 // ServeJobs makes this a consumer of a job queue, which needs an Outlet. It then keeps only requests, the pause and the
 // inactive threshold. The owner calls Dispatch instead of Wake, and does not report acks or stored messages.
 func (c *Consumer) ServeJobs(source JobSource) {
 	c.jobs = &dispatcher{source: source}
-	if workers, ok := source.(workerSource); ok {
-		c.jobs.workers = workers
-		workers.UsePulls(jobPulls{Consumer: c}, jobPulls{Consumer: c, workflows: true})
-	}
+	source.UsePulls(jobPulls{Consumer: c}, jobPulls{Consumer: c, workflows: true})
 }
 
 // JobsChanged makes the consumer Ready if a request waits.
@@ -184,9 +177,8 @@ func (c *Consumer) ReleaseJobs(out []Action, tag uint64, now int64) []Action {
 func (c *Consumer) sendJobs(earlier []Action, outbox []jobDelivery, tag uint64) error {
 	jobs, first := c.jobs, &outbox[0]
 	r := &first.before
-	outlet, ok := c.outlet.(jobsOutlet)
 	isPlainPull := !r.coalesce && r.worker == ""
-	if !ok || isPlainPull {
+	if isPlainPull {
 		return c.outlet.Send(earlier, first.toAction(first.to))
 	}
 	actions := jobs.actions[:0]
@@ -197,7 +189,7 @@ func (c *Consumer) sendJobs(earlier []Action, outbox []jobDelivery, tag uint64) 
 		}
 	}
 	jobs.pull = jsapi.NextRequest{Coalesce: r.coalesce, Worker: r.worker, MaxAttempts: r.maxAttempts}
-	sent, err := outlet.SendJobs(earlier, actions, &jobs.pull)
+	sent, err := c.outlet.SendJobs(earlier, actions, &jobs.pull)
 	for i := 0; sent > 0; i++ {
 		if d := &outbox[i]; d.before.id == r.id && d.status == nil {
 			d.sent = true

@@ -26,6 +26,9 @@ type Outlet interface {
 	// After ErrNoRoom the request keeps waiting, and ErrNoReceiver drops it. Any other error ends the request with a
 	// status that holds the error's text.
 	Send(earlier []Action, a Action) error
+	// SendJobs is Send for jobs[0]. It may coalesce further jobs, which belong to the same request, into the same
+	// message, and returns how many it sent.
+	SendJobs(earlier, jobs []Action, pull *jsapi.NextRequest) (sent int, err error)
 }
 
 // SetOutlet makes Wake send through o instead of returning ActDeliver. Deliveries that are recorded before they are

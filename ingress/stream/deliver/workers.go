@@ -5,15 +5,7 @@ import (
 	"strings"
 )
 
-// workerSource is a JobSource that chooses the worker of a delivery.
-type workerSource interface {
-	// UsePulls is called once, before any other method.
-	UsePulls(all workerPulls, supporting workflowPulls)
-	// Pulled reports the arrival of a pull that names its worker.
-	Pulled(worker uint64, now int64)
-}
-
-// workerPulls gives a workerSource the waiting pulls by worker. Pulls without a name have the worker 0.
+// workerPulls gives a JobSource the waiting pulls by worker. Pulls without a name have the worker 0.
 type workerPulls = interface {
 	// Choose gives the next delivery to the first pull of an accepted worker, and reports whether there is such a pull.
 	Choose(accept func(worker uint64) bool, now int64) bool
@@ -53,9 +45,9 @@ func workerID(r *request) uint64 {
 
 // identifyWorker sets the worker ID of a new request. d may be nil.
 func (d *dispatcher) identifyWorker(r *request) {
-	if d != nil && d.workers != nil && r.worker != "" {
+	if d != nil && r.worker != "" {
 		r.workerID = workerID(r)
-		d.workers.Pulled(r.workerID, r.received)
+		d.source.Pulled(r.workerID, r.received)
 	}
 }
 

@@ -1,6 +1,9 @@
 package leader
 
-import "github.com/holdfast-mq/holdfast/storage/timeline"
+import (
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
+)
 
 // turnReads is how many calls of Clock.Now share one reading of the cluster clock.
 const turnReads = 64
@@ -9,37 +12,20 @@ const turnReads = 64
 // system call, because it runs on CLOCK_BOOTTIME. At one reading per message that takes 5 to 7 % of a leader's time. The
 // lease and the leadership are never cached.
 type Clock struct {
-	Term
+	plan.Term
 
 	now  int64
 	left int // calls of Now until the next reading
 
-	source   timeline.Source // nil if the term has no corrections
 	timeline *timeline.Timeline
-}
-
-func newClock(term Term) *Clock {
-	source, _ := term.(timeline.Source)
-	return &Clock{Term: term, source: source}
 }
 
 // Timeline returns the corrections of the cluster clock. Call it after Now, so that it covers every jump in that time.
 func (c *Clock) Timeline() *timeline.Timeline {
-	if c.source == nil {
-		return nil
-	}
-	if current := c.source.Timeline(); current != c.timeline {
+	if current := c.Term.Timeline(); current != c.timeline {
 		c.timeline, c.left = current, 0
 	}
 	return c.timeline
-}
-
-// TimelineChanged receives a value after the Timeline has changed.
-func (c *Clock) TimelineChanged() <-chan struct{} {
-	if c.source == nil {
-		return nil
-	}
-	return c.source.TimelineChanged()
 }
 
 // Now implements Term: the cluster time of at most turnReads reads ago, in this turn.

@@ -1,9 +1,13 @@
 package leader
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
 
 type tickingTerm struct {
-	Term
+	plan.Term
 
 	reads int64
 }

@@ -12,15 +12,12 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 )
 
-// EventOverhead is the size that a request counts in queues and budgets in addition to its own bytes.
-const EventOverhead = 256
-
 // Group is one leadership term of one group on this node.
 type Group struct {
 	Log      *zap.Logger
-	Term     Term
+	Term     plan.Term
 	Clock    *Clock // Term with a cached time, for use within a turn
-	Store    Store
+	Store    plan.Store
 	Planner  *plan.Planner
 	Acks     *groupcommit.Acks
 	Timers   *Timers
@@ -38,9 +35,9 @@ type Group struct {
 }
 
 // NewGroup returns a group whose term begins now. The caller sets Planner, Acks and Post.
-func NewGroup(log *zap.Logger, term Term, store Store) *Group {
+func NewGroup(log *zap.Logger, term plan.Term, store plan.Store) *Group {
 	return &Group{
-		Log: log, Term: term, Clock: newClock(term), Store: store,
+		Log: log, Term: term, Clock: &Clock{Term: term}, Store: store,
 		Timers: &Timers{at: make(map[Timer]int)}, Began: time.Now(),
 	}
 }

@@ -82,7 +82,7 @@ func (st *Stream) Submit(op plan.Op) {
 // that wait for a commit.
 func (st *Stream) SubmitCall(op plan.Op, ac *api.Call) {
 	b := op.Base()
-	b.Lane, b.Size = st.Row.ID, len(ac.Body)+EventOverhead
+	b.Lane, b.Size = st.Row.ID, len(ac.Body)+plan.EventOverhead
 	if !st.Group.Planner.AdmitOp(b, apiClient) {
 		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return

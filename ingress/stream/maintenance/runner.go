@@ -1,7 +1,6 @@
 package maintenance
 
 import (
-	"math"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -15,10 +14,10 @@ type Runner struct {
 	// agesTrusted reports whether messages may be deleted by age now.
 	agesTrusted func() bool
 	// unfinished is the work that earlier leaders left, of streams not seen yet.
-	unfinished map[record.StreamID][]leader.SweepRow
+	unfinished map[record.StreamID][]record.SweepRow
 	// firstTimers says when the streams that have timers of messages, and were not seen yet, must be loaded.
 	firstTimers map[record.StreamID]int64
-	look        func(*leader.DueRow) bool // see Start
+	look        func(*record.DueRow) bool // see Start
 	firings     *Firings
 	offset      int64 // see FollowOffset
 }
@@ -26,14 +25,14 @@ type Runner struct {
 // NewRunner returns the runner of a term.
 func NewRunner(g *leader.Group, agesTrusted func() bool, firings *Firings) *Runner {
 	return &Runner{
-		g: g, agesTrusted: agesTrusted, unfinished: make(map[record.StreamID][]leader.SweepRow),
+		g: g, agesTrusted: agesTrusted, unfinished: make(map[record.StreamID][]record.SweepRow),
 		firstTimers: make(map[record.StreamID]int64), firings: firings,
 	}
 }
 
 // Start reads the work that earlier leaders did not finish, and from now on calls look for each row that falls due.
 // If look returns false, the row stays and is looked at again soon.
-func (r *Runner) Start(look func(*leader.DueRow) bool) {
+func (r *Runner) Start(look func(*record.DueRow) bool) {
 	r.look = look
 	r.g.Timers.Set(&dueScan{g: r.g, look: look}, r.g.Term.Now())
 	r.readSweeps(func(id record.StreamID) bool { return id != 0 })
@@ -49,7 +48,7 @@ func (r *Runner) Reread(streams map[record.StreamID]bool) {
 }
 
 func (r *Runner) readSweeps(wanted func(record.StreamID) bool) {
-	err := r.g.Store.Sweeps(func(row leader.SweepRow) bool {
+	err := r.g.Store.Sweeps(func(row record.SweepRow) bool {
 		if !wanted(row.Stream) {
 			return true
 		}
@@ -70,7 +69,7 @@ func (r *Runner) readSweeps(wanted func(record.StreamID) bool) {
 func (r *Runner) HasUnfinished(id record.StreamID) bool { return len(r.unfinished[id]) > 0 }
 
 // TakeUnfinished returns that work, once.
-func (r *Runner) TakeUnfinished(id record.StreamID) []leader.SweepRow {
+func (r *Runner) TakeUnfinished(id record.StreamID) []record.SweepRow {
 	rows := r.unfinished[id]
 	delete(r.unfinished, id)
 	return rows
@@ -80,7 +79,7 @@ func (r *Runner) TakeUnfinished(id record.StreamID) []leader.SweepRow {
 // ahead, after a minute at the latest.
 type dueScan struct {
 	g    *leader.Group
-	look func(*leader.DueRow) bool
+	look func(*record.DueRow) bool
 	open int // rows of the last look whose removal is not applied
 }
 
@@ -96,8 +95,8 @@ func (d *dueScan) Due(now int64) {
 		g.Timers.Set(d, now+dueScanPause)
 		return
 	}
-	var rows []leader.DueRow
-	err := g.Store.Due(math.MaxInt64, func(r leader.DueRow) bool {
+	var rows []record.DueRow
+	err := g.Store.Due(0, func(r record.DueRow) bool {
 		if r.Bucket > now || len(rows) == expireStep {
 			next = min(next, max(r.Bucket, now+dueScanPause))
 			return false
@@ -124,7 +123,7 @@ func (d *dueScan) Due(now int64) {
 type dropDueOp struct {
 	plan.OpBase
 	scan *dueScan
-	row  leader.DueRow
+	row  record.DueRow
 }
 
 // Plan implements plan.Op.

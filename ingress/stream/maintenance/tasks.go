@@ -78,7 +78,7 @@ func (t *Tasks) Idle() bool {
 func (t *Tasks) Unload() { t.loaded, t.withoutIDs = false, !t.st.Plan().HasIDs() }
 
 // load starts to load the stream, which ends in Watch.
-func (t *Tasks) load() { t.runner.look(&leader.DueRow{Stream: t.st.Row.ID}) }
+func (t *Tasks) load() { t.runner.look(&record.DueRow{Stream: t.st.Row.ID}) }
 
 // Stop removes the timers of a stream that is gone.
 func (t *Tasks) Stop() {
@@ -88,7 +88,7 @@ func (t *Tasks) Stop() {
 }
 
 // Resume continues a sweep, or lowered limits, that an earlier leader left.
-func (t *Tasks) Resume(r *leader.SweepRow) error {
+func (t *Tasks) Resume(r *record.SweepRow) error {
 	at, err := plan.ParseSweepCursor(r.Cursor)
 	switch {
 	case err != nil:

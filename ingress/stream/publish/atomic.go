@@ -156,7 +156,7 @@ type batchPreview struct {
 	// tenantJobs counts the jobs by tenant.
 	tenantJobs map[string]uint64
 
-	checkBatches func(subject string, header []byte) *jsapi.Error // see UseBatchPreview; may be nil
+	checkBatches func(subject string, header []byte) *jsapi.Error // nil without job batches
 }
 
 // previewSubject describes the batch's messages on one subject.
@@ -171,8 +171,8 @@ func newBatchPreview(t *Target, s *plan.Stream) *batchPreview {
 		subjects: make(map[string]previewSubject), ids: make(map[string]struct{}), names: make(map[jobs.Name]uint64),
 		tenantJobs: make(map[string]uint64),
 	}
-	if t.jobs != nil && t.jobs.newAtomicCheck != nil && t.jobs.rules.History {
-		v.checkBatches = t.jobs.newAtomicCheck()
+	if t.jobs != nil && t.jobs.rules.History {
+		v.checkBatches = t.jobs.PreviewAdmission()
 	}
 	return v
 }

@@ -83,7 +83,7 @@ func (o *Op) setCounter(c counter) *jsapi.Error {
 		sources, _ := json.Marshal(c.sources) // maps of strings cannot fail
 		o.header = jsapi.HeaderSet(o.header, jsapi.HdrCounterSources, string(sources))
 	}
-	if limit := o.target.maxPayload; limit != nil && limit() > 0 && len(o.header)+len(o.payload) > limit() {
+	if limit := o.target.MaxPayload; limit() > 0 && len(o.header)+len(o.payload) > limit() {
 		return jsapi.NewError(jsapi.CodeStreamMessageExceedsMaximum)
 	}
 	return o.checkSize()

@@ -41,10 +41,8 @@ func (o *Op) findID(s *plan.Stream) (seq uint64, at int64, ok bool) {
 		return 0, 0, false
 	}
 	queue := o.target.jobs
-	if queue.earlier != nil {
-		if owner, known := queue.earlier.TenantOf(seq); known {
-			return seq, at, owner == tenant
-		}
+	if owner, known := queue.TenantOf(seq); known {
+		return seq, at, owner == tenant
 	}
 	return seq, at, queue.rules.TenantToken > 0 // with a tenant in every subject, no recent job can have written the row
 }

@@ -12,56 +12,12 @@ import (
 // deadLetterReserve is how many bytes a job leaves for the headers that it gets as a dead letter.
 const deadLetterReserve = 1 << 10
 
-// jobTarget is the part of a Target that only a job queue has: its rules, and callbacks into package jobqueue.
-type jobTarget struct {
-	rules          jobs.Rules
-	seqOfID        func(jobs.Name) uint64                                  // see UseIDs
-	checkBatches   func(subject string, header []byte) *jsapi.Error        // see UseBatches
-	newAtomicCheck func() func(subject string, header []byte) *jsapi.Error // see UseBatchPreview
-	replacer       Replacer                                                // see UseReplacer
-	members        members                                                 // see UseMembers
-	earlier        earlierJobs                                             // see UseReplacer; may be nil
-
-	rejections rejections   // see UseRejections
-	tenants    tenantLimits // see UseTenants
-
-	rejectedFanOuts rejectedFanOuts
-}
-
-// UseJobs prepares the checks of a job queue, if t.Config describes one. Its plan.Stream must have an Indexer.
-// maxPayload returns the account's largest message in bytes.
-func (t *Target) UseJobs(maxPayload func() int) {
-	t.maxPayload = maxPayload
-	if q := t.Config.JobQueue(); q != nil {
-		t.jobs = &jobTarget{rules: jobs.Rules{
-			KeyFromSubject: q.KeyFromSubject, TenantToken: q.TenantToken, MaxPriority: q.MaxPriority,
-			History: t.Config.History() != "", MaxAge: t.Config.MaxAge,
-		}}
-	}
-}
-
-// UseIDs sets the lookup of job IDs. seqOfID returns the sequence of the stored or recorded job with an ID, or 0.
-// Call it after UseJobs, and only on a job queue.
-func (t *Target) UseIDs(seqOfID func(jobs.Name) uint64) { t.jobs.seqOfID = seqOfID }
-
-// UseBatches sets the check of job batches. admit returns an error if the batches that a valid job names reject it.
-// Call it after UseJobs, and only on a job queue.
-func (t *Target) UseBatches(admit func(subject string, header []byte) *jsapi.Error) {
-	t.jobs.checkBatches = admit
-}
-
-// UseBatchPreview is UseBatches for atomic batches. preview returns an admit function for the jobs of one atomic batch,
-// which counts the earlier jobs as stored. Call it after UseBatches.
-func (t *Target) UseBatchPreview(preview func() func(subject string, header []byte) *jsapi.Error) {
-	t.jobs.newAtomicCheck = preview
-}
-
 // checkBatches returns an error if the job batches that a valid, new job names reject it.
 func (t *Target) checkBatches(subject string, header []byte) *jsapi.Error {
-	if t.jobs == nil || t.jobs.checkBatches == nil || !t.jobs.rules.History || len(header) == 0 {
+	if t.jobs == nil || !t.jobs.rules.History || len(header) == 0 {
 		return nil
 	}
-	return t.jobs.checkBatches(subject, header)
+	return t.jobs.AdmitJob(subject, header)
 }
 
 // idOf returns the ID of a valid job, which is zero if it has none.
@@ -103,7 +59,7 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 			"header size exceeds the maximum of %d bytes for a job, which leaves room for dead-letter headers",
 			jsapi.MaxHeaderLen-deadLetterReserve))
 	}
-	if limit := t.maxPayload(); limit > 0 && len(header)+len(payload)+deadLetterReserve > limit {
+	if limit := t.MaxPayload(); limit > 0 && len(header)+len(payload)+deadLetterReserve > limit {
 		return 0, jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(
 			"message size exceeds the maximum of %d bytes for a job, which is max_payload less %d for dead-letter headers",
 			max(limit-deadLetterReserve, 0), deadLetterReserve))
@@ -137,7 +93,7 @@ func (o *Op) resolveJob(s *plan.Stream) (stop bool) {
 // unique name, which Holdfast-Replace clears. The holder of the job's ID, or an equal schedule, then takes precedence.
 func (o *Op) resolveJobIdentity(s *plan.Stream) {
 	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
-	if m, ok := o.target.batchMembers().(childAdapter); ok && o.err == nil && len(o.header) > 0 {
+	if m := o.target.batchMembers(); m != nil && o.err == nil && len(o.header) > 0 {
 		o.header, o.err = m.AdaptChild(o.subject, o.header)
 	}
 	o.replacedSeq = 0

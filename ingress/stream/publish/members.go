@@ -2,57 +2,21 @@ package publish
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// childAdapter is an optional extension of members. It is separate because the methods of members are released API.
-type childAdapter interface {
-	// AdaptChild returns the job's header block with the priority that it inherits from its parent, or an error if it
-	// cannot have that parent.
-	AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error)
-}
-
-// batchFinder is another optional extension of members.
-type batchFinder interface {
-	// ContinuesBatch reports whether a job joins or awaits a job batch that has begun.
-	ContinuesBatch(m record.Message) bool
-}
-
-// members notifies the job batches of a queue of the publishes that are not stored: duplicates and rejected jobs. A batch
-// needs them to know whether all its members have arrived.
-type members interface {
-	// Check adds a publish to its job batches if it is a duplicate: its original joins them in its place. It returns that
-	// original, which the batches may find even if duplicateOf is 0, and an error if they reject the publish.
-	Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error)
-	// FreesID reports whether a publish may take the ID of the job seq.
-	FreesID(header []byte, seq uint64) bool
-	// CheckAtomic returns an error if the job batches reject the jobs of an atomic batch.
-	CheckAtomic(messages []record.Message) *jsapi.Error
-	// Retried reports whether an atomic batch is stored already, given that its message m duplicates the job seq. If so, it
-	// clears the rejections that earlier repeats of these messages have recorded.
-	Retried(messages []record.Message, m record.Message, seq uint64) bool
-	// Rejected records jobs that were rejected during Plan, and reports whether any of them was a member of a job batch.
-	Rejected(messages ...record.Message) bool
-	// Refused is Rejected for a job that never reached the planner.
-	Refused(m record.Message)
-}
-
-// UseMembers connects the queue's job batches. Call it after UseBatches. Only the server can call it.
-func (t *Target) UseMembers(m members) { t.jobs.members = m }
-
 // batchMembers returns nil unless the stream is a job queue that can have job batches.
-func (t *Target) batchMembers() members { //nolint:ireturn // the server supplies it
+func (t *Target) batchMembers() JobBatches { //nolint:ireturn // the job queue supplies it
 	if t.jobs == nil || !t.jobs.rules.History {
 		return nil
 	}
-	return t.jobs.members
+	return t.jobs.JobQueue
 }
 
 // holderOfID returns the sequence of the job that has the ID, or 0 if the ID is free or the publish may take it over.
 func (o *Op) holderOfID(id jobs.Name) uint64 {
-	seq := o.target.jobs.seqOfID(id)
+	seq := o.target.jobs.SeqOfID(id)
 	if m := o.target.batchMembers(); seq != 0 && m != nil && m.FreesID(o.header, seq) {
 		return 0
 	}

@@ -12,11 +12,15 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // stage is a plan of one empty stream whose envelopes the test ends. Nothing is
 // ever in its store: everything is in flight.
 type stage struct {
+	plan.Term
+	plan.Store // the methods that no test reaches are missing
+
 	t       *testing.T
 	p       *plan.Planner
 	s       *plan.Stream
@@ -93,8 +97,8 @@ func (g *stage) Subjects(record.StreamID, string, string, func(string, record.Su
 	return nil
 }
 
-func (g *stage) Dedup(record.StreamID, string) (seq uint64, at int64, ok bool, err error) {
-	return 0, 0, false, nil
+func (g *stage) Dedup(record.StreamID, string) (row record.DedupRow, ok bool, err error) {
+	return row, false, nil
 }
 
 func (g *stage) IDIndex(record.StreamID) ([]byte, error)      { return nil, nil }
@@ -104,7 +108,19 @@ func (g *stage) FindID(record.StreamID, []uint64, string) (seq uint64, at int64,
 	return 0, 0, nil
 }
 
-func (g *stage) DedupUntil(record.StreamID, int64, int64, func(int64, string) bool) error { return nil }
+func (g *stage) DedupUntil(record.StreamID, int64, int64, func(record.DedupRow) bool) error {
+	return nil
+}
+
+// wholeView is a view without a limit.
+type wholeView struct{ plan.Store }
+
+func (wholeView) Used() int    { return 0 }
+func (wholeView) Close() error { return nil }
+
+func (g *stage) ReadLimited(int) (record.View, error)              { return wholeView{g}, nil }
+func (g *stage) ReadSnapshot(<-chan struct{}) (record.View, error) { return wholeView{g}, nil }
+func (g *stage) Timeline() *timeline.Timeline                      { return nil }
 
 // plan.Listener.
 func (g *stage) Gather(uint64)                        {}

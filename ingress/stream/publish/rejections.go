@@ -2,20 +2,11 @@ package publish
 
 import "github.com/holdfast-mq/holdfast/ingress/jsapi"
 
-// rejections counts the publishes that a job queue has rejected.
-type rejections interface {
-	CountRejected(count int, subject string, err *jsapi.Error)
-}
-
-// UseRejections sets the counter of rejected jobs. Call it after UseJobs, and only on a job queue. Only the server can
-// call it.
-func (t *Target) UseRejections(r rejections) { t.jobs.rejections = r }
-
 // countRejected counts publishes that ended with err, whether or not they get a reply. It ignores a nil err, and the error
 // of a publish that has timed out and may be stored.
 func (t *Target) countRejected(count int, subject string, err *jsapi.Error) {
-	if err != nil && t.jobs != nil && t.jobs.rejections != nil && err.Description != TextUnknown {
-		t.jobs.rejections.CountRejected(count, subject, err)
+	if err != nil && t.jobs != nil && err.Description != TextUnknown {
+		t.jobs.CountRejected(count, subject, err)
 	}
 }
 

@@ -213,5 +213,5 @@ func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
 // retry, it runs the job now: its backoff would otherwise suppress the schedule for hours. It reports whether it did.
 func (a *Appender) retryDuplicate(outcome Firing, seq uint64) bool {
 	queue := a.target.jobs
-	return outcome == FiringDuplicate && queue != nil && queue.earlier != nil && queue.earlier.RetryNow(seq)
+	return outcome == FiringDuplicate && queue != nil && queue.RetryNow(seq)
 }

@@ -10,7 +10,7 @@ import (
 // replaced job, evictions, the quota and the expiry time. It sets o.ack.Seq.
 func (o *Op) planMessage(p *plan.Planner, s *plan.Stream) {
 	if o.replacedSeq != 0 {
-		o.target.jobs.replacer.Replace(o.replacedSeq)
+		o.target.jobs.Replace(o.replacedSeq)
 	}
 	if rule := o.target.republishRule; rule != nil {
 		o.toRepublish = &pendingRepublish{rule: rule, previousSeq: s.SubjectStat(o.subject).Last}

@@ -39,14 +39,14 @@ type Target struct {
 	Needed func(seq uint64, subject string) bool
 	// Acked is called with the level and OpBase.Arrived of each successful PubAck. May be nil.
 	Acked func(level jsapi.AckLevel, arrived int64)
+	// MaxPayload returns the size of the account's largest message in bytes.
+	MaxPayload func() int
 
 	// See UseTransforms.
 	transform     *jsapi.Transform
 	republishRule *republishRule
 
-	// See UseJobs.
-	jobs       *jobTarget
-	maxPayload func() int
+	jobs *jobTarget // see UseJobs; nil on a plain stream
 }
 
 // lowOnDisk reports whether disk space is too low for new messages.

@@ -9,8 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// hdrNoTenant states that a publisher has put no tenant into the subject. It lacks the prefix of the other job headers,
-// because release 0.4.0 would then reject it.
+// hdrNoTenant states that a publisher has put no tenant into the subject.
 const hdrNoTenant = "X-Holdfast-No-Tenant"
 
 // checkAndRemoveNoTenant rejects a job with hdrNoTenant if the queue would mistake a token of its task name for a tenant.
@@ -36,23 +35,11 @@ func (t *Target) checkTenantOptional() *jsapi.Error {
 			"enqueue it with one, and give the client this tenant token", t.Config.Name, t.jobs.rules.TenantToken))
 }
 
-// tenantLimits holds the limits on the stored jobs of a queue's tenants.
-type tenantLimits interface {
-	// MayLimit reports whether any tenant may have a limit.
-	MayLimit() bool
-	// Admit returns an error if a tenant has no space for one more job after a number of others.
-	Admit(tenant string, others uint64) *jsapi.Error
-}
-
-// UseTenants sets the limits on the stored jobs of tenants. Call it after UseJobs, and only on a job queue. Only the server
-// can call it.
-func (t *Target) UseTenants(limits tenantLimits) { t.jobs.tenants = limits }
-
 // addsJobUnderLimit reports whether the message may raise a count that has a limit. A replacement does not, and a message
 // that was planned before may have been acknowledged.
 func (o *Op) addsJobUnderLimit() bool {
 	t := o.target.jobs
-	return t != nil && t.tenants != nil && t.tenants.MayLimit() && !o.wasPlanned && o.replacedSeq == 0 &&
+	return t != nil && t.MayLimitTenants() && !o.wasPlanned && o.replacedSeq == 0 &&
 		len(o.parsed.Schedule) == 0
 }
 
@@ -65,7 +52,7 @@ func (o *Op) checkTenantLimit(earlier map[string]uint64) *jsapi.Error {
 	t := o.target.jobs
 	tenant := t.rules.TenantText(o.subject, o.header)
 	isAtomic := earlier != nil
-	err := t.tenants.Admit(tenant, earlier[tenant])
+	err := t.AdmitTenant(tenant, earlier[tenant])
 	if !isAtomic {
 		err = cmp.Or(err, t.rejectedFanOuts.take(tenant, o.header))
 	}
@@ -84,8 +71,8 @@ func (o *Op) checkTenantLimit(earlier map[string]uint64) *jsapi.Error {
 // continuesWork reports whether a job is a child, whose parent could otherwise never finish, or the rest of a fan-out. If
 // a fan-out failed halfway, each retry of its publisher would run the first half again.
 func (o *Op) continuesWork() bool {
-	finder, ok := o.target.batchMembers().(batchFinder)
-	return isChild(o.header) || (ok && finder.ContinuesBatch(record.Message{Subject: o.subject, Header: o.header}))
+	batches, job := o.target.batchMembers(), record.Message{Subject: o.subject, Header: o.header}
+	return isChild(o.header) || (batches != nil && batches.ContinuesBatch(job))
 }
 
 // idScope returns the tenant within which a message's ID must be unique, or the zero Name if that is the whole stream.

@@ -14,9 +14,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/fair"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/ingress/stream/pace"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -47,7 +47,7 @@ type Copy struct {
 }
 
 func (c *Copy) size() int {
-	return len(c.Subject) + len(c.Header) + len(c.Body) + leader.EventOverhead
+	return len(c.Subject) + len(c.Header) + len(c.Body) + plan.EventOverhead
 }
 
 var (

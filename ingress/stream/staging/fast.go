@@ -7,7 +7,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/handover"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/ingress/stream/publish"
 )
 
@@ -76,7 +75,7 @@ func (s *Stream) openFast(state handover.FastBatch) *fastBatch {
 	if !s.countBatch(&s.env.Totals.fast, len(s.fast), fastPerStream, fastAll) {
 		return nil
 	}
-	if !s.group.Planner.Stage(leader.EventOverhead) {
+	if !s.group.Planner.Stage(plan.EventOverhead) {
 		s.env.Totals.fast.Add(-1)
 		return nil
 	}
@@ -165,7 +164,7 @@ func (b *fastBatch) forget() {
 	if s := b.s; s.fast[b.ID] == b {
 		delete(s.fast, b.ID)
 		s.env.Totals.fast.Add(-1)
-		s.group.Planner.Unstage(leader.EventOverhead)
+		s.group.Planner.Unstage(plan.EventOverhead)
 		s.group.Timers.Set(b, 0)
 	}
 }

@@ -15,22 +15,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// snapshotter is a store that takes snapshots, as storage.Store does.
-type snapshotter interface {
-	ReadSnapshot(cancel <-chan struct{}) (record.View, error)
-}
-
-// streamView is a view of such a store.
-type streamView interface {
-	record.View
-	ReadStream(id record.StreamID) (description []byte, st record.StreamState, err error)
-	ReadConsumers(id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool) error
-	Pendings(id record.StreamID, c record.ConsumerID, from uint64, f func(record.Pending) bool) error
-}
-
 // capture is a stream in a snapshot of its store.
 type capture struct {
-	view      streamView
+	view      record.View
 	id        record.StreamID
 	config    *jsapi.StreamConfig
 	state     jsapi.StreamState
@@ -111,19 +98,11 @@ func (s *Session) takeSnapshot(ctx context.Context) (*capture, error) {
 	if err != nil {
 		return nil, err
 	}
-	errNoSnapshots := errors.New("the store takes no snapshots")
-	store, ok := group.Store.(snapshotter)
-	if !ok {
-		return nil, errNoSnapshots
-	}
-	view, err := store.ReadSnapshot(ctx.Done())
+	view, err := group.Store.ReadSnapshot(ctx.Done())
 	if err != nil {
 		return nil, err
 	}
-	c.view, ok = view.(streamView)
-	if !ok {
-		return nil, errors.Join(errNoSnapshots, view.Close())
-	}
+	c.view = view
 	if group.Term.Check() != nil { // the snapshot may lack changes of a newer leader
 		return nil, errors.Join(errLeaderChanged, view.Close())
 	}
@@ -131,30 +110,30 @@ func (s *Session) takeSnapshot(ctx context.Context) (*capture, error) {
 }
 
 func (c *capture) readStream() error {
-	b, state, err := c.view.ReadStream(c.id)
+	stored, err := c.view.Stream(c.id)
 	if errors.Is(err, record.ErrNotFound) {
 		return jsapi.NewError(jsapi.CodeStreamNotFound)
 	} else if err != nil {
 		return err
 	}
-	d, err := plan.ParseStreamDescription(b)
+	d, err := plan.ParseStreamDescription(stored.Description)
 	if err != nil {
 		return err
 	}
 	if d.Import.Open() {
 		return jsapi.ErrImporting()
 	}
-	c.config, c.state = d.Config, api.State(state, 0)
+	c.config, c.state = d.Config, api.State(stored.State, 0)
 	return nil
 }
 
 func (c *capture) readConsumers() error {
 	var invalid error
-	err := c.view.ReadConsumers(c.id, func(id record.ConsumerID, b []byte, cursor record.ConsumerState) bool {
+	err := c.view.Consumers(c.id, func(found record.StoredConsumer) bool {
 		var d *plan.ConsumerDescription
-		d, invalid = plan.ParseConsumerDescription(b)
+		d, invalid = plan.ParseConsumerDescription(found.Description)
 		if invalid == nil && !d.Config.Direct {
-			c.consumers = append(c.consumers, storedConsumer{id, d, cursor})
+			c.consumers = append(c.consumers, storedConsumer{found.ID, d, found.State})
 		}
 		return invalid == nil
 	})

@@ -66,7 +66,7 @@ func (u *upload) receive(m *ports.Msg) {
 				u.ack(c)
 			}
 		})
-		u.mu.chunks, u.mu.bytes = append(u.mu.chunks, c), u.mu.bytes+ports.Size(m)
+		u.mu.chunks, u.mu.bytes = append(u.mu.chunks, c), u.mu.bytes+m.Size()
 	}
 }
 
@@ -87,7 +87,7 @@ func (u *upload) take() (*chunk, error) {
 		return nil, u.mu.err
 	}
 	c := u.mu.chunks[0]
-	u.mu.chunks[0], u.mu.chunks, u.mu.bytes = nil, u.mu.chunks[1:], u.mu.bytes-ports.Size(c.Msg)
+	u.mu.chunks[0], u.mu.chunks, u.mu.bytes = nil, u.mu.chunks[1:], u.mu.bytes-c.Size()
 	c.timer.Stop()
 	u.ack(c)
 	return c, nil

@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 // maxNewJobBytes bounds the JSON of a job that is added by hand.
@@ -47,7 +47,7 @@ func (a *api) addJob(r *http.Request) (any, error) {
 	if err := readAction(r, maxNewJobBytes, &j); err != nil {
 		return nil, err
 	}
-	return a.enqueueJob(r, "add", j.target, func(_ context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error) {
+	return a.enqueueJob(r, "add", j.target, func(_ context.Context, queue *jsapi.StreamConfig) (*ports.Msg, error) {
 		subject, err := j.subject(queue)
 		if err != nil {
 			return nil, err
@@ -70,7 +70,7 @@ func (a *api) rerunJob(r *http.Request) (any, error) {
 	if err := readAction(r, maxActionBytes, &j); err != nil {
 		return nil, err
 	}
-	return a.enqueueJob(r, "rerun", j.target, func(ctx context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error) {
+	return a.enqueueJob(r, "rerun", j.target, func(ctx context.Context, queue *jsapi.StreamConfig) (*ports.Msg, error) {
 		info, err := a.client(j.Account).RequestJob(ctx, jsapi.VerbJobInfo, j.Stream, jsapi.JobRef{Seq: j.Seq})
 		if err != nil {
 			return nil, err
@@ -85,7 +85,7 @@ func (a *api) rerunJob(r *http.Request) (any, error) {
 }
 
 // jobBuilder returns the message of a new job for a queue.
-type jobBuilder func(ctx context.Context, queue *jsapi.StreamConfig) (*ingress.Msg, error)
+type jobBuilder func(ctx context.Context, queue *jsapi.StreamConfig) (*ports.Msg, error)
 
 // enqueueJob publishes a job, and logs that as an action.
 func (a *api) enqueueJob(r *http.Request, action string, t target, build jobBuilder) (result added, err error) {
@@ -135,7 +135,7 @@ func (j *newJob) subject(queue *jsapi.StreamConfig) (string, error) {
 }
 
 // newMessage leaves out the headers whose value is empty.
-func newMessage(subject string, payload []byte, headers map[string]string) (*ingress.Msg, error) {
+func newMessage(subject string, payload []byte, headers map[string]string) (*ports.Msg, error) {
 	block := jsapi.BeginHeader(nil, nil)
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
 		value := headers[name]
@@ -146,5 +146,5 @@ func newMessage(subject string, payload []byte, headers map[string]string) (*ing
 			block = jsapi.AppendHeader(block, name, value)
 		}
 	}
-	return &ingress.Msg{Subject: subject, Header: jsapi.EndHeader(block), Data: payload}, nil
+	return &ports.Msg{Subject: subject, Header: jsapi.EndHeader(block), Data: payload}, nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/node/monitor"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -21,7 +22,7 @@ type Backend interface {
 	// Request calls the JetStream API of an account. subject follows the API's prefix.
 	Request(ctx context.Context, account, subject string, body []byte) ([]byte, error)
 	// Publish sends a message in an account, and returns the reply.
-	Publish(ctx context.Context, account string, m *ingress.Msg) ([]byte, error)
+	Publish(ctx context.Context, account string, m *ports.Msg) ([]byte, error)
 }
 
 // Session describes the node that serves the console.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 type readOnlyKey struct{}
@@ -41,7 +41,7 @@ func (g readOnlyGuard) Request(ctx context.Context, account, subject string, bod
 }
 
 // Publish implements Backend.
-func (g readOnlyGuard) Publish(ctx context.Context, account string, m *ingress.Msg) ([]byte, error) {
+func (g readOnlyGuard) Publish(ctx context.Context, account string, m *ports.Msg) ([]byte, error) {
 	if isReadOnly(ctx) {
 		return nil, errReadOnly()
 	}

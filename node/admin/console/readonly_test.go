@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
 // recordingBackend has the job queue Q with its companions, and records the calls that reach it.
@@ -41,7 +41,7 @@ func (b *recordingBackend) Request(_ context.Context, _, subject string, _ []byt
 	return []byte("{}"), nil
 }
 
-func (b *recordingBackend) Publish(_ context.Context, _ string, m *ingress.Msg) ([]byte, error) {
+func (b *recordingBackend) Publish(_ context.Context, _ string, m *ports.Msg) ([]byte, error) {
 	b.subjects = append(b.subjects, m.Subject)
 	return []byte(`{"stream":"Q","seq":7}`), nil
 }
@@ -70,7 +70,7 @@ func TestSecurityReadOnlyRequestsChangeNothingByAnyRoute(t *testing.T) {
 	// This is what a GET endpoint with an effect would do.
 	b := newRecordingBackend()
 	_, purgeErr := readOnlyGuard{b}.Request(ctx, "A", "STREAM.PURGE.Q", nil)
-	_, publishErr := readOnlyGuard{b}.Publish(ctx, "A", &ingress.Msg{Subject: "on.Q"})
+	_, publishErr := readOnlyGuard{b}.Publish(ctx, "A", &ports.Msg{Subject: "on.Q"})
 	if purgeErr == nil || publishErr == nil || len(b.subjects) > 0 {
 		t.Errorf("purge: %v; publish: %v; calls: %v", purgeErr, publishErr, b.subjects)
 	}

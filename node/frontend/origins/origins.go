@@ -35,7 +35,7 @@ type origin struct {
 	Node    string `json:"node"`
 }
 
-// Finder implements ingress.Config.Origins.
+// Finder implements ports.Origins.
 type Finder struct {
 	node      string
 	view      *cluster.View

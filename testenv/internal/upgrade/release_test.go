@@ -87,9 +87,11 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	defer os.RemoveAll(dir)
 	builds.dir, builds.done = dir, map[string]bool{}
 	m.Run()
+	if err := os.RemoveAll(dir); err != nil {
+		panic(err)
+	}
 }
 
 // buildOnce returns the directory of a name, which build fills for the first test that needs it.

@@ -1,2 +1,0 @@
-// Package fsmtest lets tests outside replication apply commands with the code of the real state machine.
-package fsmtest
