@@ -177,7 +177,11 @@ func (q *Queue) Counts(ctx context.Context) (Counts, error) {
 }
 
 // A Filter selects the jobs that match each of its fields that is not empty. State is one of those of [Info].
-type Filter struct{ State, Task, Tenant string }
+type Filter struct {
+	State, Task, Tenant string
+	// AllTenants lets [Queue.Purge] run without a Tenant, also in a queue that has no tenants.
+	AllTenants bool
+}
 
 // requests returns one request for each place that may hold the jobs: the queue itself, and the view of ended jobs.
 // A dead job stays in the queue until its dead letter is stored, so it may be in either.
@@ -308,11 +312,10 @@ func (q *Queue) RedriveWith(ctx context.Context, task string, options RedriveOpt
 // Purge cancels jobs, or deletes dead ones, and returns their number. Without a state, it leaves running and dead jobs.
 // Schedules stay, and so do the jobs that are enqueued meanwhile.
 //
-// An empty field selects every job, so check a Tenant or Task that comes from a variable. The first Purge of a queue without
-// either logs a warning.
+// The filter needs a Tenant or AllTenants, so that an empty variable cannot select the jobs of every tenant.
 func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
-	if f.Task == "" && f.Tenant == "" {
-		q.warnOfEmptyFilter()
+	if f.AllTenants == (f.Tenant != "") {
+		return 0, invalidf("the filter of Purge needs either a Tenant, or AllTenants for the jobs of the whole queue")
 	}
 	searches := f.requests()
 	for i := range searches {
@@ -362,16 +365,6 @@ func (q *Queue) search(ctx context.Context, request apiRequest) (found [][]uint6
 type bulkReply struct {
 	Changed            int
 	UnfinishedChildren int `json:"unfinished_children"`
-}
-
-// warnOfEmptyFilter can only warn, because a field that was left out looks the same as an empty variable.
-func (q *Queue) warnOfEmptyFilter() {
-	type purgedQueue string
-	if _, repeated := q.client.warnedOnce.LoadOrStore(purgedQueue(q.name), true); !repeated {
-		q.client.log().Warn(
-			"holdfast: the filter of Purge has an empty Tenant and Task, so it selects the jobs of all tenants",
-			"queue", q.name)
-	}
 }
 
 // call sends a management request. If the queue does not exist, it declares the queue and repeats the request.

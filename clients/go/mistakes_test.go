@@ -168,15 +168,17 @@ func TestPanicAtALargeIntegerIsExplained(t *testing.T) {
 	equal(t, strings.Contains(run("text").Error(), "keeps its value"), false)
 }
 
-func TestPurgeWarnsOnceOfAnEmptyFilter(t *testing.T) {
-	c, log := loggingClient(NewTestClient)
-	for _, step := range []struct {
-		filter   Filter
-		warnings int
-	}{{Filter{Tenant: "acme"}, 0}, {Filter{Task: "number"}, 0}, {Filter{Tenant: ""}, 1}, {Filter{}, 1}} {
-		must(c.Queue("Q").Purge(t.Context(), step.filter))
-		equal(t, strings.Count(log.String(), "all tenants"), step.warnings)
+func TestPurgeNeedsATenantOrAllTenants(t *testing.T) {
+	c := NewTestClient()
+	for _, tenant := range []string{"acme", "bolt", "bolt"} {
+		must(numberTask.Enqueue(t.Context(), c.Client, 1, Tenant(tenant)))
 	}
+	for _, filter := range []Filter{{}, {Task: "number"}, {State: "ready"}, {Tenant: "acme", AllTenants: true}} {
+		_, err := c.Queue("Q").Purge(t.Context(), filter)
+		wantError(t, err, ErrInvalid, "AllTenants")
+	}
+	equal(t, must(c.Queue("Q").Purge(t.Context(), Filter{Tenant: "acme"})), 1)
+	equal(t, must(c.Queue("Q").Purge(t.Context(), Filter{AllTenants: true})), 2)
 }
 
 func TestErrorsAreRecognizedByReason(t *testing.T) {

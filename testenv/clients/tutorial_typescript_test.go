@@ -76,7 +76,7 @@ const request = new Request("http://localhost/", { method: "POST", body: "eve@ex
 const response = await edge.fetch(request, { NATS_URL: process.argv[2] });
 const { seq } = await response.json();
 const { mail } = await import("./mail.js");
-console.log(response.status, await mail.job(seq).result());
+console.log(response.status, await mail.job({ seq }).result());
 `
 
 const typeScriptWorkflowsOutput = `flight T1, hotel in Lisbon

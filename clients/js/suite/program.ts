@@ -37,7 +37,7 @@ interface Command extends FollowCommand {
   job_id?: string;
   tenant?: string;
   seq: number;
-  number?: number;
+  number?: never;
   strict?: boolean;
   health?: string;
   linger?: boolean;
@@ -376,7 +376,8 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
   const queue = () => holdfast.queue(command.queue, { tenantToken: command.tenant_token });
   const task = (name = command.task) => queue().task<unknown>(name);
   const ref = command.number ?? (command.job_id === undefined ? { seq: command.seq } : { id: command.job_id });
-  const job = () => handles.get(command.handle ?? NaN) ?? queue().job(ref, { tenant: command.tenant });
+  const job = () =>
+    handles.get(command.handle ?? NaN) ?? queue().job(ref, "tenant" in command ? { tenant: command.tenant } : {});
   const keep = (stored: EnqueuedJob) => {
     handles.set(command.id, stored);
     return receipt(stored);

@@ -156,7 +156,7 @@ test("the timeout of a result says what the job is doing", async () => {
     const reply = { data: toBytes(JSON.stringify({ subject: "q.t", ...info })), coalesced: false };
     holdfast.client.fake!.request = ({ data }, signal) =>
       toText(data).includes("wait") ? abortable(new Promise<never>(() => {}), signal) : Promise.resolve(reply);
-    await assert.rejects(queue.job(1).result({ timeout: 1 }), { code: "timeout", message });
+    await assert.rejects(queue.job({ seq: 1 }).result({ timeout: 1 }), { code: "timeout", message });
   }
 });
 

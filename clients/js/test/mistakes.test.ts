@@ -69,22 +69,6 @@ test("an option overrides its NATS variable", (t) => {
   assert.deepEqual(read(true, "leaf"), ["$JS.leaf.API.", true, "mine"]);
 });
 
-for (const strict of [false, true]) {
-  test(`an undefined condition of a filter ${strict ? "is rejected" : "gets a warning"}`, async () => {
-    const { queue, warnings } = setUp(strict);
-    await queue.task("t").enqueue(undefined, { tenant: "acme" });
-    await queue.purge({ tenant: "other" });
-    await queue.jobs({ state: undefined })[Symbol.asyncIterator]().next();
-    const calls = [
-      () => queue.jobs({ tenant: undefined })[Symbol.asyncIterator]().next(),
-      () => queue.redrive({ task: undefined }),
-      ...["tenant", "task", "state"].map((name) => () => queue.purge({ [name]: undefined })),
-    ];
-    for (const call of calls) await (strict ? assert.rejects(call, { code: "invalid", message: /: undefined/ }) : call());
-    assert.deepEqual([(await queue.counts()).ready, warnings.length], strict ? [1, 0] : [0, calls.length]);
-  });
-}
-
 test("an error is recognized by its reason", () => {
   const classify = (err_code: number, reason?: string) => {
     const error = toError({ err_code, description: "it has failed", reason }, "Q");

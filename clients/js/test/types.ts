@@ -27,7 +27,7 @@ export async function producers(error: JobFailedError): Promise<void> {
   typeOf(await remote.job("id").result()).is<string>();
   typeOf(await (await parsed.enqueue({ when: "2030-01-01" })).result()).is<number>();
   typeOf(await (await ship.fanOut([{ number: 1 }], remote, { url: "u" })).result()).is<string>();
-  typeOf(await queue.job(17).result()).is<unknown>();
+  typeOf(await queue.job({ seq: 17 }).result()).is<unknown>();
   typeOf(new TestClient(holdfast).enqueued(remote)[0]!.args).is<{ url: string }>();
   typeOf(error.code).is<"dead" | "cancelled">();
   await ship.fanOut([], ping);

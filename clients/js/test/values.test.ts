@@ -89,20 +89,15 @@ test("a handler may return a Response in passing", async () => {
   assert.deepEqual(await (await task.enqueue()).result(), {});
 });
 
-test("a number that names two jobs is rejected, unless the client has returned it", async (t) => {
-  const { holdfast, queue } = setUp();
+test("a bare number names no job", async () => {
+  const { queue } = setUp();
   await queue.task("t").enqueue(undefined, { id: "2" });
   const { seq } = await queue.task("t").enqueue();
-  assert.equal((await queue.job(seq).info()).seq, 2);
-  t.mock.method(holdfast.client.queues.get("Q")!.sequences, "has", () => false);
-  await assert.rejects(queue.job(2).cancel(), {
-    code: "invalid",
-    message: /2 is ambiguous.*\{ seq: 2 \}/,
-  });
-  const found = await Promise.all([1, "2", { id: 2 }, { seq: 2 }].map((ref) => queue.job(ref).info()));
+  assert.throws(() => queue.job(seq as never), { code: "invalid", message: /\{ id: "2" \}.*\{ seq: 2 \}/ });
+  const found = await Promise.all(["2", { id: 2 }, { seq: 2 }].map((ref) => queue.job(ref).info()));
   assert.deepEqual(
-    found.map(({ seq, state }) => `${seq} ${state}`),
-    ["1 ready", "1 ready", "1 ready", "2 ready"],
+    found.map(({ seq }) => seq),
+    [1, 1, 2],
   );
   assert.throws(() => queue.job({ id: "1", seq: 1 } as never), { code: "invalid" });
 });

@@ -277,7 +277,7 @@ test("a step that finishes after a cancel reaches the failure task, and no catch
   const { queue, jobs, ran } = setUp();
   const onFailure = queue.workflow("undo", (_: void, job) => job.step("refund", () => ran.push(job.failure?.steps)));
   const order = queue.workflow("order", { onFailure }, (_: void, job) =>
-    job.step("charge", async () => (await queue.job(job.seq).cancel()) ?? 5).finally(() => ran.push("continued")),
+    job.step("charge", async () => (await queue.job({ seq: job.seq }).cancel()) ?? 5).finally(() => ran.push("continued")),
   );
   await order.enqueue();
   await jobs.drain();

@@ -659,9 +659,11 @@ def execute(command: Command) -> Any:
     if command.get("handle"):
         handle = handles[command["handle"]]
     elif "number" in command:
-        handle = jobs.handle(command["number"], tenant=command.get("tenant"))
+        handle = jobs.handle(command["number"])
     elif command.get("job_id"):
         handle = jobs.handle(id=command["job_id"], tenant=command.get("tenant"))
+    elif "tenant" in command:
+        handle = jobs.handle(seq=command["seq"], tenant=command["tenant"])
     else:
         handle = jobs.handle(seq=command["seq"])
     if command["do"] == "follow":

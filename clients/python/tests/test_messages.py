@@ -34,7 +34,7 @@ def answer_with(monkeypatch: pytest.MonkeyPatch, *replies: dict[str, Any]) -> No
 def test_a_timeout_says_why(queue: Queue, monkeypatch: pytest.MonkeyPatch, info: dict[str, Any], message: str) -> None:
     answer_with(monkeypatch, info)
     with pytest.raises(TimeoutError, match=message):
-        queue.handle(1).result(timeout=0)
+        queue.handle(seq=1).result(timeout=0)
 
 
 def test_a_wait_without_a_worker_warns_once(
@@ -42,7 +42,7 @@ def test_a_wait_without_a_worker_warns_once(
 ) -> None:
     idle = {"state": "ready", "held_by": "no_worker"}
     answer_with(monkeypatch, idle, idle, {"state": "done", "result": "Nw=="})
-    assert queue.handle(1).result() == 7
+    assert queue.handle(seq=1).result() == 7
     assert caplog.text.count("no worker takes it") == 1
 
 

@@ -213,21 +213,6 @@ def test_a_long_error_keeps_its_type_and_innermost_frame() -> None:
     assert text.startswith("ValueError: é".encode()) and b"raise ValueError" in text
 
 
-def test_a_number_never_reaches_the_wrong_job(queue: Queue) -> None:
-    task = queue.task("order")(lambda: None)
-    first, second, _, _ = (task.using(id=id).enqueue() for id in ("2", "other", "3", "17"))
-    with pytest.raises(errors.InvalidError, match=r"2 is ambiguous.*handle\(id=2\) or handle\(seq=2\)"):
-        task.handle(2).cancel()
-    with pytest.raises(errors.UnknownJobError, match=r"handle\(id=17\)"):
-        task.handle(17).cancel()
-    assert first.info().state == second.info().state == "ready"
-    assert [handle.info().seq for handle in (task.handle(id=2), queue.handle("2"), queue.handle(1))] == [1, 1, 1]
-    assert [handle.info().seq for handle in (task.handle(seq=2), task.handle(second.seq), task.handle(3))] == [2, 2, 3]
-    assert queue.handle(second.info().seq).info().id == "other"
-    with pytest.raises(errors.InvalidError, match="name one job"):
-        queue.handle(id=1, seq=1)
-
-
 def test_a_bulk_enqueue_warns_or_raises(queue: Queue, caplog: pytest.LogCaptureFixture) -> None:
     task = queue.task("note")(lambda text: None)
     calls = [task.call("short"), task.call("x" * 2_000_000)]

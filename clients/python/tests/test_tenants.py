@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 
 from holdfast_mq import Call, Holdfast, Job, Middleware, Queue, errors
-from holdfast_mq._runtime import _io
 from holdfast_mq.testing import TestClient
 
 
@@ -43,34 +42,12 @@ def test_a_map_warns_of_the_tenant_it_replaces(queue: Queue, memory: TestClient,
     assert handle.result() == ["globex", "globex"] and caplog.text.count("ignores the tenant 'acme'") == 1
 
 
-def test_a_sequence_warns_of_its_tenant(memory: TestClient, caplog: pytest.LogCaptureFixture) -> None:
-    queue = Holdfast().queue("TENANTS")
-    queue.handle(id=1, tenant="acme")
-    assert not caplog.messages
-    queue.handle(seq=1, tenant="acme")
-    assert "ignores its tenant" in caplog.text
-
-
 @pytest.mark.parametrize(
     ("call", "name"), [("purge", "tenant"), ("purge", "task"), ("purge", "state"), ("redrive", "task"), ("jobs", "tenant")]
 )
-def test_a_filter_that_is_none_is_reported(call: str, name: str, caplog: pytest.LogCaptureFixture) -> None:
-    _io.warn_once.cache_clear()
-    queue = Holdfast().queue("Q")
-    task = queue.task("t", tenant="acme")(lambda: None)
-
-    def use(**filters: None) -> None:
-        outcome = getattr(queue, call)(**filters)
-        assert len(list(outcome)) == 1 if call == "jobs" else outcome in (1, (0, 0))
-
-    with TestClient(strict=True):
-        task.enqueue()
-        with pytest.raises(errors.InvalidError, match=rf"{call}\({name}=None\)"):
-            use(**{name: None})
-        use()
-    assert not caplog.messages
-    with TestClient():
-        task.enqueue()
-        use(**{name: None})
-    [warning] = caplog.messages
-    assert f"{call}({name}=None)" in warning
+def test_a_filter_that_is_none_is_rejected(queue: Queue, call: str, name: str) -> None:
+    handle = queue.task("t", tenant="acme")(lambda: None).enqueue()
+    with pytest.raises(errors.InvalidError, match=rf"{call}\({name}=None\)"):
+        list(getattr(queue, call)(**{name: None}))
+    assert handle.info().state == "ready"
+    assert queue.purge() == 1

@@ -11,7 +11,8 @@ func TestMistakes(t *testing.T) {
 	together(t, libraries(), func(t *testing.T, l language) {
 		p := newQueue(t).launch(l)
 		for _, scenario := range []func(queue, *program){
-			numericID, forgottenTenant, sameIDInTwoTenants, queueInAnotherCase, ambiguousPatterns, unsendableJobs, hostileText,
+			numericID, forgottenTenant, sameIDInTwoTenants, jobOfAnotherTenant, queueInAnotherCase, ambiguousPatterns,
+			unsendableJobs, hostileText,
 		} {
 			q := newQueue(t)
 			p.queue = q.name
@@ -21,14 +22,12 @@ func TestMistakes(t *testing.T) {
 }
 
 func numericID(q queue, p *program) {
-	named, second, third := p.enqueue("echo", 1, object{"id": "3"}), p.enqueue("echo", 2, nil), p.enqueue("echo", 3, nil)
+	named, _, third := p.enqueue("echo", 1, object{"id": "3"}), p.enqueue("echo", 2, nil), p.enqueue("echo", 3, nil)
 	find := func(by object) uint64 { return p.send("info", by).job().Seq }
 	equal(q.t, "the job with the ID 3", find(object{"job_id": "3"}), named.Seq)
 	equal(q.t, "the job with the sequence 3", find(object{"seq": 3}), third.Seq)
 	if p.name != "go" { // Go has only the explicit forms
-		equal(q.t, "the only job that 2 matches", find(object{"number": 2}), second.Seq)
-		other := q.launch(p.language) // it has returned no sequence
-		other.send("cancel", object{"number": 3}).fails("invalid", "ID", "sequence")
+		p.send("cancel", object{"number": 3}).fails("invalid", "ID", "sequence")
 		equal(q.t, "stored jobs", q.state("").Messages, 3)
 	}
 }
@@ -47,6 +46,19 @@ func sameIDInTwoTenants(q queue, p *program) {
 		j := p.enqueue("echo", tenant, object{"tenant": tenant, "id": "invoice", "batches": list{"month"}})
 		equal(q.t, "the tenant", q.info(j.Seq).Tenant, tenant)
 	}
+}
+
+func jobOfAnotherTenant(q queue, p *program) {
+	j := p.enqueue("echo", 1, object{"tenant": "bolt"})
+	p.manage("purge", object{"tenant": ""}).fails("invalid")
+	if p.name != "go" { // it has no null, and BySeq takes no tenant
+		p.manage("purge", object{"tenant": nil}).fails("invalid")
+		for _, do := range []string{"info", "result", "cancel"} {
+			p.send(do, object{"seq": j.Seq, "tenant": "acme"}).fails("unknown_job", "acme")
+		}
+		equal(q.t, "the tenant's own job", p.send("info", object{"seq": j.Seq, "tenant": "bolt"}).job().Seq, j.Seq)
+	}
+	equal(q.t, "stored jobs", q.state("").Messages, 1)
 }
 
 func queueInAnotherCase(q queue, p *program) {

@@ -21,15 +21,27 @@ import type { OutputEvent } from "./transcript.js";
 /** How long a wait that has timed out asks for the job's state, to explain the timeout. */
 const EXPLAIN_TIME = 250;
 
+/** Names a job by its ID or its sequence number. A bare string is an ID. */
+export type JobRef = string | { id: string | number; seq?: undefined } | { seq: number; id?: undefined };
+
 /**
- * Names a job by its ID or its sequence number. A bare string is an ID. A bare number is a sequence number, but is
- * rejected if it is also the ID of another job, unless this client has returned it as a `seq`.
+ * Returns the tenant to which a handle is confined: "" for the jobs without one, or nothing for any job. A key without a
+ * value is usually a mistake, so it must not reach the jobs of every tenant.
+ *
+ * @internal
  */
-export type JobRef = string | number | { id: string | number; seq?: undefined } | { seq: number; id?: undefined };
+export function readTenant(options: { tenant?: string | undefined }, ofTask?: string): string | undefined {
+  checkOptions(options, ["tenant"]);
+  const tenant = String(options.tenant ?? "") || ofTask;
+  return "tenant" in options ? (tenant ?? "") : tenant;
+}
 
 /** Returns an ID as a string, and a sequence number as a number. */
-function readRef(ref: JobRef): string | number {
-  if (typeof ref === "string" || typeof ref === "number") return ref;
+function readRef(ref: JobRef | number): string | number {
+  if (typeof ref === "string") return ref;
+  if (typeof ref === "number") {
+    throw invalid(`${ref} may be an ID or a sequence number; write job({ id: "${ref}" }) or job({ seq: ${ref} })`);
+  }
   const { id, seq } = ref ?? {};
   if (id === undefined && typeof seq === "number") return seq;
   if (seq === undefined && (typeof id === "string" || typeof id === "number")) return String(id);
@@ -94,7 +106,7 @@ const toDate = (time: string | undefined) => (time === undefined ? undefined : n
 export function toInfo<Args, Result>(queue: RemoteQueue, job: WireInfo, tenantToken: number): JobInfo<Args, Result> {
   const whole = atob(job.data ?? "").length === (job.size ?? 0);
   return {
-    seq: queue.sequences.add(job.seq),
+    seq: job.seq,
     id: job.id,
     task: taskOf(job.subject, tenantToken),
     state: job.state,
@@ -139,8 +151,8 @@ export class JobHandle<Args = unknown, Result = unknown> {
   /** While it is set, `#id` is a unique name of this task. */
   #uniqueIn: string | undefined;
   readonly #tenant: string | undefined;
-  /** The job was named by a number that may have been meant as an ID. */
-  #doubtful: boolean;
+  /** The server looks for an ID only within a tenant, but for a sequence number in the whole queue. */
+  #mustCheckTenant: boolean;
   #origin: Origin | undefined;
 
   /** @internal */
@@ -151,8 +163,8 @@ export class JobHandle<Args = unknown, Result = unknown> {
     }
     this.#queue = queue;
     this.#id = readRef(ref as JobRef);
-    this.#doubtful = typeof ref === "number" && !queue.sequences.has(ref);
-    this.#tenant = tenant;
+    this.#mustCheckTenant = typeof this.#id === "number" && tenant !== undefined;
+    this.#tenant = tenant || undefined;
   }
 
   /** @internal */
@@ -194,7 +206,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
       const job = await this.#end(stop?.signal);
       if (job.state === "dead" || job.state === "cancelled") {
         throw new JobFailedError(job.state, {
-          seq: this.#queue.sequences.add(job.seq),
+          seq: job.seq,
           reason: job.reason,
           lastError: job.errors?.at(-1)?.text,
           fields: job.errors?.at(-1)?.fields,
@@ -317,7 +329,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
     const { waits, client } = this.#queue;
     if (waits.shouldShare && !client.fake) {
       const id = this.#id;
-      const isKnown = typeof id === "number" && !this.#doubtful;
+      const isKnown = typeof id === "number" && !this.#mustCheckTenant;
       const origin: Origin = isKnown ? (this.#origin ?? { seq: id }) : await this.#call("INFO", {}, { signal });
       const ending = await waits.share(origin.seq, signal, origin.queue_id);
       if (ending) return ending;
@@ -341,28 +353,22 @@ export class JobHandle<Args = unknown, Result = unknown> {
     }
   }
 
-  #find(job: object, signal: AbortSignal | undefined): Promise<WireInfo | undefined> {
-    return this.#queue.call<WireInfo>("INFO", job, { signal }).catch((error: unknown) => {
-      if (hasCode(error, "unknown_job") || hasCode(error, "rejected") || hasCode(error, "permission")) return undefined;
-      throw error;
+  /** Its error does not reveal whether another tenant has the job. */
+  async #checkTenant(signal: AbortSignal | undefined): Promise<void> {
+    const request = { seq: this.#id, follow: true };
+    const job = await this.#queue.call<WireInfo & Origin>("INFO", request, { signal }).catch((error: unknown) => {
+      if (!hasCode(error, "unknown_job")) throw error;
     });
-  }
-
-  /** Rejects a number that is the sequence number of one job and the ID of another. */
-  async #checkNumber(signal: AbortSignal | undefined): Promise<void> {
-    const number = this.#id;
-    const byId = await this.#find({ id: String(number), tenant: this.#tenant }, signal);
-    const bySeq = byId && (await this.#find({ seq: number, follow: true }, signal));
-    if (bySeq && bySeq.seq !== byId.seq) {
-      const cause = `${number} is ambiguous: it is a sequence number, and the ID of job ${byId.seq}`;
-      const remedy = `use job({ seq: ${number} }) or job({ id: "${number}" })`;
-      throw invalid(`queue ${this.#queue.name}: ${cause}; ${remedy}`);
+    if (!job || (job.tenant || undefined) !== this.#tenant) {
+      const owner = this.#tenant ? `of the tenant "${this.#tenant}"` : "without a tenant";
+      throw new HoldfastError("unknown_job", `queue ${this.#queue.name} has no job ${this.#id} ${owner}`);
     }
-    this.#doubtful = byId !== undefined && !bySeq;
+    this.#origin = { seq: job.seq, queue_id: job.queue_id };
+    this.#mustCheckTenant = false;
   }
 
   async #call<Body = WireInfo>(verb: string, fields?: object, options?: CallOptions): Promise<NoInfer<Body>> {
-    if (this.#doubtful) await this.#checkNumber(options?.signal);
+    if (this.#mustCheckTenant) await this.#checkTenant(options?.signal);
     if (this.#uniqueIn) {
       const name = { unique: this.#id, task: this.#uniqueIn, tenant: this.#tenant };
       this.#origin = await this.#queue.call<Origin>("INFO", name, { signal: options?.signal });
@@ -386,7 +392,7 @@ export class EnqueuedJob<Args = unknown, Result = unknown> extends JobHandle<Arg
     const { seq, duplicate } = receipt;
     super(queue, { seq });
     this.bind(receipt);
-    this.seq = queue.sequences.add(seq);
+    this.seq = seq;
     this.duplicate = duplicate;
   }
 }

@@ -43,7 +43,7 @@ export class Job {
 
   /** The job's sequence number in its queue. A redrive gives it a new one. */
   get seq(): number {
-    return this.#run.queue.sequences.add(parseAck(this.#run.delivery.ack).seq);
+    return parseAck(this.#run.delivery.ack).seq;
   }
 
   /** The number of this attempt, from 1. */

@@ -46,7 +46,7 @@ export interface BacklogSettings {
   tenantMaxJobs?: number | null | undefined;
 }
 
-/** Selects the jobs that meet every condition. An undefined one is none, so check a value that may be missing. */
+/** Selects the jobs that meet every condition. To select all, leave a key out; one without a value is an error. */
 export interface JobFilter<State = JobInfo["state"]> {
   state?: State | undefined;
   /** A task or its name. */
@@ -222,14 +222,12 @@ export class Manager {
     return found;
   }
 
-  /** An undefined condition is none, so a value that is missing by mistake widens the call to other tenants' jobs. */
+  /** A value that is missing by mistake would widen the call, for example to the jobs of other tenants. */
   #checkDefined(call: string, filter: JobFilter, conditions: (keyof JobFilter)[]): void {
-    for (const name of conditions.filter((name) => name in filter && filter[name] === undefined)) {
-      const cause = `${call} got { ${name}: undefined }, which does not restrict it to any ${name}`;
-      const message = `queue ${this.queue.name}: ${cause}; check the value first, or leave the key out`;
-      if (this.queue.strict) throw invalid(message);
-      this.queue.log.once(message);
-    }
+    const name = conditions.find((name) => name in filter && filter[name] === undefined);
+    if (name === undefined) return;
+    const cause = `${call} got { ${name}: undefined }, which would select the jobs of every ${name}`;
+    throw invalid(`queue ${this.queue.name}: ${cause}; give a value, or leave the key out to mean all`);
   }
 
   /** Yields each entry of a list with the queue's tenant token. */

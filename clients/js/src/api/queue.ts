@@ -8,7 +8,7 @@ import type { QueueState } from "../worker/queue.js";
 import { Worker } from "../worker/worker.js";
 import type { WorkflowOptions } from "../workflow/options.js";
 import { type AroundEnqueue, Enqueuer } from "./enqueuer.js";
-import { JobHandle, type JobInfo, type JobRef } from "./handle.js";
+import { JobHandle, type JobInfo, type JobRef, readTenant } from "./handle.js";
 import type { Job } from "./job.js";
 import {
   type BacklogSettings,
@@ -24,7 +24,6 @@ import {
 import type { RedriveOptions } from "./redrive.js";
 import { type Handler, Task } from "./task.js";
 import { TenantHandle } from "./tenant-handle.js";
-import { warnOfUnusedTenant } from "./tenants.js";
 
 /** A task with any result that takes these arguments. The compiler checks options once before it has inferred them. */
 type Taking<Args> = { name: string; enqueue: (args: Args) => unknown };
@@ -121,10 +120,12 @@ export class Queue {
     return handler ? task.handle(handler) : task;
   }
 
-  /** Returns the handle of a job of any task, by `{ id }` or `{ seq }`. `Task.job` has the task's types. */
+  /**
+   * Returns the handle of a job of any task, by `{ id }` or `{ seq }`. `Task.job` has the task's types. With `tenant`, the jobs
+   * of other tenants are unknown to the handle, and `undefined` stands for the jobs without a tenant.
+   */
   job(ref: JobRef, options: { tenant?: string | undefined } = {}): JobHandle {
-    warnOfUnusedTenant(this.#state, ref, options.tenant);
-    return new JobHandle(this.#state, ref, options.tenant);
+    return new JobHandle(this.#state, ref, readTenant(options));
   }
 
   /** Changes some settings at once, and keeps the others, also if another process changes those meanwhile. */

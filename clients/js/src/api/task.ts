@@ -5,9 +5,8 @@ import { randomUUID } from "../runtime/globals.js";
 import type { Definition } from "../worker/definition.js";
 import { MAX_DECLARED } from "../worker/leftovers.js";
 import type { Enqueuer } from "./enqueuer.js";
-import { type EnqueuedJob, JobHandle, type JobRef } from "./handle.js";
+import { type EnqueuedJob, JobHandle, type JobRef, readTenant } from "./handle.js";
 import type { Job } from "./job.js";
-import { warnOfUnusedTenant } from "./tenants.js";
 
 export type Handler<Args, Result> = (args: Args, job: Job) => Result | Promise<Result>;
 
@@ -150,13 +149,8 @@ export class Task<Args, Result, Parsed = Args> {
    * running job that has this unique name or debounce at the handle's first use.
    */
   job(ref: JobRef | { unique: string }, options: { tenant?: string | undefined } = {}): JobHandle<Args, Result> {
-    warnOfUnusedTenant(this.definition.queue, ref, options.tenant);
-    return new JobHandle(
-      this.definition.queue,
-      ref,
-      options.tenant ?? this.definition.defaults["Holdfast-Tenant"],
-      this.name,
-    );
+    const { queue, defaults } = this.definition;
+    return new JobHandle(queue, ref, readTenant(options, defaults["Holdfast-Tenant"]), this.name);
   }
 }
 

@@ -5,7 +5,6 @@ import { hasCode, invalid } from "../errors.js";
 import type { Log } from "../runtime/log.js";
 import { Producer } from "./producer.js";
 import { call, type CallOptions, type Declared } from "./requests.js";
-import { Sequences } from "./sequences.js";
 import { Setup } from "./setup.js";
 import type { Transport } from "./transport.js";
 import { Waits } from "./waits.js";
@@ -22,7 +21,6 @@ export interface Connection {
 
 export class RemoteQueue<Client extends Connection = Connection> {
   readonly producer = new Producer(this);
-  readonly sequences = new Sequences();
   readonly setup = new Setup();
   readonly signalValues = new Values(this, "a signal or message");
   readonly waits = new Waits((body, options) => this.call("INFO", body, options));

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, Literal, ParamSpec
 from . import _codec
 from ._codec._changes import Guard
 from ._codec._redaction import FieldOptions
-from ._handle import Handle, reference
+from ._handle import ANY_TENANT, Handle, reference
 from ._job import Job
 from ._manage import Management
 from ._options import Options
@@ -30,7 +30,6 @@ from ._tenant import TenantHandle
 from ._transport._connection import Connection
 from ._transport._endpoint import TENANT, Endpoint
 from ._transport._producer import Outcome, Outgoing, Producer
-from ._transport._sequences import Sequences
 from ._transport._settings import DEFAULT_TIMEOUT, Settings
 from ._transport._wire import Duration, check_token, seconds
 from ._worker import Worker
@@ -198,7 +197,6 @@ class Queue(Management):
         self._crons: dict[str, tuple[str, str | None]] = {}
         self._schedules: set[str] = set()
         self._cached: Producer | None = None
-        self._own_sequences = Sequences()
         self._guard = Guard(f"the queue {name}", self._is_strict)
 
     def __repr__(self) -> str:
@@ -355,15 +353,14 @@ class Queue(Management):
         _io.call(self._endpoint.request("SCHEDULE", {"action": "delete", "name": name}))
 
     def handle(
-        self, job: str | int | None = None, *, id: str | int | None = None, seq: int | None = None, tenant: str | None = None
+        self, job: str | None = None, *, id: str | int | None = None, seq: int | None = None, tenant: str | None = ANY_TENANT
     ) -> Handle[Any]:
         """Return the handle of a job by its ID or its sequence. Its result is plain JSON; `Task.handle` decodes it.
 
-        As the first argument, text is an ID and a number is a sequence. The handle's methods raise InvalidError if that
-        number is also the ID of another job, unless this client has returned it as a `seq`.
+        Text as the first argument is an ID. With `tenant`, the jobs of other tenants are unknown to the handle, and None
+        stands for the jobs without a tenant.
         """
-        self._warn_of_unused_tenant(tenant, job if seq is None else seq)
-        return Handle(self, _codec.loads, reference(job, id, seq), tenant, is_seq=seq is not None)
+        return Handle(self, _codec.loads, reference(job, id, seq), tenant)
 
     def on_start(self, hook: H) -> H:
         """A decorator for a function that each worker process calls before its first job. An exception prevents the start.
@@ -394,21 +391,15 @@ class Queue(Management):
     def _producer(self) -> Producer:
         connection, producer = self._client._connection(), self._cached
         if producer is None or producer.endpoint.connection is not connection:
-            token, sequences = self._tenant_token, self._own_sequences
+            token = self._tenant_token
             if memory := self._client._stand_in:
                 memory.queues[self], token = None, None  # the test client keeps tenants in headers
-                sequences = Sequences()  # and has its own numbers
-            producer = self._cached = Producer(Endpoint(connection, self.name, token, sequences))
+            producer = self._cached = Producer(Endpoint(connection, self.name, token))
         return producer
 
     @property
     def _endpoint(self) -> Endpoint:
         return self._producer.endpoint
-
-    @property
-    def _sequences(self) -> Sequences:
-        """Those of the endpoint, but without creating a connection, as after `close` or a fork."""
-        return self._endpoint.sequences if self._client._stand_in else self._own_sequences
 
     def _is_strict(self) -> bool:
         """Report whether a strict test client has the jobs."""
@@ -429,11 +420,6 @@ class Queue(Management):
         if len(results) > 1:
             error.args, error.not_stored = (summary,), sum(e.not_stored for e in errors) == len(results)
         raise error
-
-    def _warn_of_unused_tenant(self, tenant: str | None, job: str | int | None) -> None:
-        if tenant and isinstance(job, int):
-            problem = "a handle that is made from a sequence ignores its tenant, and reaches the job of any tenant"
-            _io.warn_once(f"queue {self.name}: {problem}; use the job's ID, or check the tenant in its info")
 
     def _check_own(self, call: Call[object]) -> None:
         if not isinstance(call, Call) or call.task.queue.name != self.name:
@@ -517,7 +503,7 @@ class _Batch(contextlib.ExitStack):
                 results.append(outcome)
             else:
                 read, guard = call.task._signature.read_result, call.task._signature.guard
-                handle: Handle[Any] = Handle(self._queue, read, outcome.seq, guard=guard, is_seq=True)
+                handle: Handle[Any] = Handle(self._queue, read, outcome.seq, guard=guard)
                 handle._bind(outcome)
                 results.append(handle)
         return results

@@ -6,6 +6,7 @@ import asyncio
 import base64
 import contextlib
 import math
+import numbers
 import secrets
 from collections.abc import AsyncGenerator, Generator, Iterable
 from dataclasses import dataclass, field
@@ -29,8 +30,6 @@ from ._transport._wire import Duration, duration, seconds
 from ._workflow._journal import Journal
 from .errors import (
     InvalidError,
-    PermissionDeniedError,
-    RejectedError,
     UnconfirmedError,
     UnknownJobError,
 )
@@ -39,6 +38,8 @@ if TYPE_CHECKING:
     from ._client import Queue
 
 R_co = TypeVar("R_co", covariant=True)
+ANY_TENANT: Any = ...
+"""The default of a handle's `tenant`. None differs from it, because that is usually a missing value."""
 _NO_WORKER = ("no_worker", "no_consumer")
 
 
@@ -108,7 +109,7 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
     if "held_until" in reply:
         optional["due"] = _codec.parse_time(reply["held_until"])
     return Info(
-        seq=endpoint.sequences.add(reply["seq"]) if endpoint else reply["seq"],
+        seq=reply["seq"],
         subject=reply["subject"],
         task=endpoint.task_of(reply["subject"]) if endpoint else reply["subject"].partition(".")[2],
         state=reply["state"],
@@ -126,25 +127,19 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
 class Handle(Generic[R_co]):
     """A stored job, which it follows through redrives. `Task.enqueue`, `Task.handle` and `Queue.handle` return one."""
 
-    __slots__ = ("_guard", "_origin", "_queue", "_read", "_seq", "_tenant", "_unchecked", "duplicate", "id")
+    __slots__ = ("_guard", "_origin", "_queue", "_read", "_seq", "_tenant", "_tenant_checked", "duplicate", "id")
     _step_remedy = "return the job's number, as in lambda: task.enqueue(...).seq"  # for a step that returns a handle
 
     def __init__(
-        self,
-        queue: Queue,
-        read: Reader,
-        job: str | int,
-        tenant: str | None = None,
-        *,
-        guard: Guard | None = None,
-        is_seq: bool = False,
+        self, queue: Queue, read: Reader, job: str | int, tenant: str | None = ANY_TENANT, *, guard: Guard | None = None
     ) -> None:
-        self._queue, self._read, self._tenant = queue, read, None if tenant is None else str(tenant)
+        self._queue, self._read = queue, read
+        self._tenant = None if tenant is ANY_TENANT else "" if tenant is None else str(tenant)
         self._guard = guard or queue._guard
         self._seq = job if isinstance(job, int) else None
         self.id = None if isinstance(job, int) else job
         """The ID that this handle was made from, if any."""
-        self._unchecked = self._seq is not None and not is_seq
+        self._tenant_checked = False
         self.duplicate = False
         """Whether the enqueue stored nothing, because this job had its ID or unique name already."""
         self._origin = ANY_QUEUE
@@ -160,13 +155,11 @@ class Handle(Generic[R_co]):
     @property
     def seq(self) -> int | None:
         """The job's number in its queue. It is None in a handle that was made from an ID."""
-        if self._seq is None or self._unchecked:
-            return self._seq
-        return self._queue._sequences.add(self._seq)
+        return self._seq
 
     @seq.setter
     def seq(self, seq: int | None) -> None:
-        self._seq, self._origin = seq, ANY_QUEUE
+        self._seq, self._origin, self._tenant_checked = seq, ANY_QUEUE, False
 
     @seq.deleter
     def seq(self) -> None:  # unittest.mock deletes an attribute before it restores it
@@ -307,50 +300,30 @@ class Handle(Generic[R_co]):
         return job
 
     async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
-        if self._may_be_id():
-            await self._check_not_an_id()
-        elif self._unchecked and self._seq is not None:
-            await self._warn_if_also_an_id()
         job: dict[str, object] = {"id": self.id} if self._seq is None else {"seq": self._seq, "follow": True}
         if self._seq is None and self._tenant:
             job["tenant"] = self._tenant
         try:
+            if self._must_check_tenant:
+                await self._check_tenant(job)
             return await self._queue._endpoint.request(verb, job | fields, hold, origin=self._origin)
         except UnknownJobError as error:
             hint = "a job that has ended is known only while the queue's history has its record"
+            if self._must_check_tenant:  # the text must not reveal whether another tenant has the job
+                owner = f"of the tenant {self._tenant!r}" if self._tenant else "without a tenant"
+                raise UnknownJobError(f"{self._queue.name} has no job {self._seq} {owner}; {hint}") from None
             raise UnknownJobError(f"{self._queue.name} has no job {self._seq or self.id!r} ({error}); {hint}") from None
 
-    def _may_be_id(self) -> bool:
-        return self._unchecked and self._seq is not None and self._seq not in self._queue._sequences
+    @property
+    def _must_check_tenant(self) -> bool:
+        """The server looks for an ID only within a tenant, but for a sequence in the whole queue."""
+        return self._seq is not None and self._tenant is not None and not self._tenant_checked
 
-    async def _check_not_an_id(self) -> None:
-        """Raise an error if the number that this handle was made from is also the ID of another job."""
-        number, remedy = self._seq, f"use handle(id={self._seq}) or handle(seq={self._seq})"
-        by_seq = await self._find(seq=number, follow=True)
-        for tenant in dict.fromkeys([self._tenant or "", by_seq.get("tenant", "")]):
-            by_id = await self._find(id=str(number), tenant=tenant)
-            if by_id and not by_seq:
-                raise UnknownJobError(f"no job has the sequence {number}, but job {by_id['seq']} has it as its ID; {remedy}")
-            if by_id and by_id["seq"] != by_seq["seq"]:
-                raise InvalidError(f"{number} is ambiguous: it is a sequence, and the ID of job {by_id['seq']}; {remedy}")
-        self._unchecked = False
-
-    async def _warn_if_also_an_id(self) -> None:
-        """The client has returned this number as a sequence, but the application may mean an ID."""
-        try:
-            await self._check_not_an_id()
-        except (InvalidError, UnknownJobError):
-            self._unchecked = False
-            _io.warn_once(
-                f"queue {self._queue.name}: a number in handle() is read as a sequence, although another job has it as "
-                "its ID; use handle(id=...) or handle(seq=...)"
-            )
-
-    async def _find(self, **job: object) -> dict[str, Any]:
-        try:
-            return await self._queue._endpoint.request("INFO", job)
-        except (UnknownJobError, RejectedError, PermissionDeniedError):  # without a history, or the right to read jobs
-            return {}
+    async def _check_tenant(self, job: dict[str, object]) -> None:
+        found = await self._queue._endpoint.request("INFO", job)
+        if (found.get("tenant") or "") != self._tenant:
+            raise UnknownJobError
+        self._origin, self._tenant_checked = Origin.of(found), True
 
     async def _ended(self, timeout: Duration | None) -> dict[str, Any]:
         """Return the info of the job once it is done."""
@@ -364,7 +337,7 @@ class Handle(Generic[R_co]):
             finally:
                 waits.alone -= 1
         if job["state"] != "done":
-            raise failure(job, self._queue._sequences)
+            raise failure(job)
         if "result" not in job and not (endpoint := self._queue._endpoint).has_history:
             try:  # a result of None looks like one that was dropped, but then the job has no record either
                 await self._request("INFO")
@@ -376,7 +349,7 @@ class Handle(Generic[R_co]):
 
     async def _wait_shared(self, waits: Waits, deadline: float) -> dict[str, Any]:
         queue_id, seq = self._origin.queue_id, self._seq
-        if seq is None or self._may_be_id():
+        if seq is None or self._must_check_tenant:
             try:
                 limit = None if deadline == math.inf else deadline - time.monotonic()
                 queue_id, seq = Origin.of(await asyncio.wait_for(self._request("INFO"), limit))
@@ -438,7 +411,7 @@ class UniqueHandle(Handle[R_co]):
     async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
         if self._seq is None:
             self._origin = Origin.of(await self._queue._endpoint.request("INFO", self._name))
-            self._seq = self._origin.seq
+            self._seq, self._tenant_checked = self._origin.seq, True
         return await super()._request(verb, hold, **fields)
 
 
@@ -449,4 +422,6 @@ def reference(job: object, id: object, seq: int | None) -> str | int:
         raise InvalidError(f'name one job, as in handle(id="order-17") or handle(seq=17), not {given!r}')
     if seq is not None:
         return seq
-    return job if isinstance(job, int | str) else str(given[0])
+    if isinstance(job, numbers.Number):
+        raise InvalidError(f"{job} may be an ID or a sequence; write handle(id={job}) or handle(seq={job})")
+    return str(given[0])

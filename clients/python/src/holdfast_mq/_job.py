@@ -278,7 +278,7 @@ class Job(Run):
             raise HoldfastError("some jobs of the fan-out have not ended")
         for member in members:
             if member["state"] != "done":
-                error = failure(member, endpoint.sequences)
+                error = failure(member)
                 error._permanent = True
                 raise error
         return members
@@ -330,7 +330,7 @@ class Job(Run):
         children = list(calls)
         if any(child.task.queue.name != self.task.queue.name for child in children):
             raise self._misuse(f"the children of the map {name!r} must be tasks of the queue {self.task.queue.name}")
-        return Map(name, children, settled, self.task.queue._sequences)
+        return Map(name, children, settled)
 
     def _restart(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Restart:
         try:

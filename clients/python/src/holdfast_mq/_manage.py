@@ -97,9 +97,6 @@ class Management(abc.ABC):
     @abc.abstractmethod
     def _endpoint(self) -> Endpoint: ...
 
-    @abc.abstractmethod
-    def _is_strict(self) -> bool: ...
-
     def configure(self, **settings: Unpack[QueueSettings]) -> None:
         """Change some settings at once, and keep the others, also if another process changes those meanwhile.
 
@@ -137,7 +134,7 @@ class Management(abc.ABC):
         return await _io.acall(_count(self._endpoint))
 
     def jobs(
-        self, *, state: State | None = _OMITTED, task: Task[..., Any] | str | None = _OMITTED, tenant: str | None = _OMITTED
+        self, *, state: State | None = _OMITTED, task: Task[..., Any] | str | None = _OMITTED, tenant: str = _OMITTED
     ) -> Iterator[Info]:
         """List jobs, oldest first and without their steps and results. Without a state, list those that have not ended.
 
@@ -148,7 +145,7 @@ class Management(abc.ABC):
             yield from _io.call(listing.jobs())
 
     async def ajobs(
-        self, *, state: State | None = _OMITTED, task: Task[..., Any] | str | None = _OMITTED, tenant: str | None = _OMITTED
+        self, *, state: State | None = _OMITTED, task: Task[..., Any] | str | None = _OMITTED, tenant: str = _OMITTED
     ) -> AsyncIterator[Info]:
         """Like `jobs`, for `async for`."""
         listing = _Listing(self._endpoint, self._conditions("jobs", state=state, task=task, tenant=tenant))
@@ -170,7 +167,7 @@ class Management(abc.ABC):
                 yield info
 
     def redrive(
-        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool = True
+        self, *, task: Task[..., Any] | str = _OMITTED, retry_failed: bool = False, relatives: bool = True
     ) -> Redriven:
         """Give dead jobs new attempts. Skip those whose failure was handled, or whose ID or unique name another job has.
 
@@ -181,49 +178,36 @@ class Management(abc.ABC):
         )
 
     async def aredrive(
-        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool = True
+        self, *, task: Task[..., Any] | str = _OMITTED, retry_failed: bool = False, relatives: bool = True
     ) -> Redriven:
         """Like `redrive`, for asyncio."""
         return await _io.acall(
             _redrive(self._endpoint, self._conditions("redrive", task=task), request_fields(retry_failed, relatives))
         )
 
-    def purge(
-        self,
-        *,
-        state: StoredState | None = _OMITTED,
-        task: Task[..., Any] | str | None = _OMITTED,
-        tenant: str | None = _OMITTED,
-    ) -> int:
+    def purge(self, *, state: StoredState = _OMITTED, task: Task[..., Any] | str = _OMITTED, tenant: str = _OMITTED) -> int:
         """Cancel jobs, or delete dead ones, and return their number. Without a state, leave running and dead jobs.
 
-        Schedules stay, and so do the jobs that are enqueued meanwhile. A filter that is None is ignored, with a warning.
+        Schedules stay, and so do the jobs that are enqueued meanwhile. A filter that is None is an error.
         """
         return _io.call(_purge(self._endpoint, self._conditions("purge", state=state, task=task, tenant=tenant)))
 
     async def apurge(
-        self,
-        *,
-        state: StoredState | None = _OMITTED,
-        task: Task[..., Any] | str | None = _OMITTED,
-        tenant: str | None = _OMITTED,
+        self, *, state: StoredState = _OMITTED, task: Task[..., Any] | str = _OMITTED, tenant: str = _OMITTED
     ) -> int:
         """Like `purge`, for asyncio."""
         return await _io.acall(_purge(self._endpoint, self._conditions("purge", state=state, task=task, tenant=tenant)))
 
     def _conditions(self, call: str, **filters: object) -> Json:
-        """Return the filters of a request. One that is None is usually a missing value, so it is reported."""
+        """Return the filters of a request. One that is None is usually a missing value, so it is rejected."""
         given = {name: value.name if isinstance(value, Task) else value for name, value in filters.items()}
         if "" in given.values():  # the server would read it as no condition, and select all jobs
             raise InvalidError("state, task and tenant must not be empty")
         for name in [name for name, value in given.items() if value is None]:
             if call == "jobs" and name != "tenant":  # a longer list of the same tenant's jobs does no harm
                 continue
-            problem = f"{call}({name}=None) on {self._endpoint.name} does not filter by {name}, so it selects more jobs"
-            problem += "; check the value first, or leave the argument out"
-            if self._is_strict():
-                raise InvalidError(problem)
-            _io.warn_once(problem)
+            problem = f"{call}({name}=None) on {self._endpoint.name} would select the jobs of every {name}"
+            raise InvalidError(f"{problem}; give a value, or leave the argument out to mean all")
         return {name: str(value) for name, value in given.items() if value is not None and value is not _OMITTED}
 
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 from . import _codec
 from ._codec._changes import Guard
 from ._codec._signature import Signature
-from ._handle import Handle, UniqueHandle, reference
+from ._handle import ANY_TENANT, Handle, UniqueHandle, reference
 from ._job import Job
 from ._options import Options, to_headers
 from ._runtime import _io
@@ -95,22 +95,22 @@ class Task(Handler, Generic[P, R_co]):
 
     def handle(
         self,
-        job: str | int | None = None,
+        job: str | None = None,
         *,
         id: str | int | None = None,
         seq: int | None = None,
         unique: str | None = None,
-        tenant: str | None = None,
+        tenant: str | None = ANY_TENANT,
     ) -> Handle[R_co]:
         """Return the handle of a job of this task, by its ID or its sequence. See `Queue.handle`.
 
         With `unique`, it is the waiting or running job that has this unique name or debounce at the handle's first use.
         """
         read, guard = self._signature.read_result, self._signature.guard
-        self.queue._warn_of_unused_tenant(tenant, job if seq is None else seq)
-        tenant = tenant or self._options.get("tenant")
+        if tenant in (ANY_TENANT, None, "") and "tenant" in self._options:
+            tenant = self._options["tenant"]
         if unique is None:
-            return Handle(self.queue, read, reference(job, id, seq), tenant, guard=guard, is_seq=seq is not None)
+            return Handle(self.queue, read, reference(job, id, seq), tenant, guard=guard)
         if (job, id, seq) != (None, None, None):
             raise InvalidError("name the job by only one of id, seq and unique")
         return UniqueHandle(self.queue, read, guard, self.name, str(unique), tenant)

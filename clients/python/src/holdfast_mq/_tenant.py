@@ -106,7 +106,7 @@ class TenantHandle:
         return await _io.acall(self._info())
 
     def redrive(
-        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool = True
+        self, *, task: Task[..., Any] | str = _OMITTED, retry_failed: bool = False, relatives: bool = True
     ) -> Redriven:
         """Like the queue's `redrive`, for the dead jobs of this tenant."""
         return _io.call(
@@ -114,7 +114,7 @@ class TenantHandle:
         )
 
     async def aredrive(
-        self, *, task: Task[..., Any] | str | None = _OMITTED, retry_failed: bool = False, relatives: bool = True
+        self, *, task: Task[..., Any] | str = _OMITTED, retry_failed: bool = False, relatives: bool = True
     ) -> Redriven:
         """Like `redrive`, for asyncio."""
         conditions = self._queue._conditions("redrive", task=task)

@@ -21,4 +21,4 @@ with queue.worker():
     handle = order.using(id="wanted").enqueue()
     handle.result(timeout=60)
 print(marshal.loads(marshal.dumps([handle.seq, handle.info().seq, seen[0]])))
-print(order.handle(seen[0]).info().id)
+print(order.handle(seq=seen[0]).info().id)

@@ -59,6 +59,8 @@ func manage(ctx context.Context, client *holdfast.Client, c *command) (any, erro
 		redriven, skipped, err := queue.Redrive(ctx, filter.Task)
 		return object{"redriven": redriven, "skipped": skipped}, err
 	case "purge":
+		_, hasTenant := with["tenant"]
+		filter.AllTenants = !hasTenant
 		return queue.Purge(ctx, filter)
 	case "cancel_unique":
 		task := newRawTask(c.Queue, filter.Task)

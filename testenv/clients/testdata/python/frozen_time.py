@@ -33,7 +33,7 @@ with freeze_time("2020-01-01") as clock:
     with queue.worker():
         assert handle.result() == (date(2020, 1, 3), b"\xff", 1)
     try:
-        Holdfast(request_timeout=0.05, js_domain="missing").queue("FROZEN").handle(1).info()
+        Holdfast(request_timeout=0.05, js_domain="missing").queue("FROZEN").handle(seq=1).info()
     except errors.UnconfirmedError:
         pass
     else:

@@ -26,7 +26,6 @@ from ..errors import (
 )
 from ._connection import Connection, Unavailable, backoff
 from ._origin import ANY_QUEUE, Origin
-from ._sequences import Sequences
 from ._setup import Setup
 from ._waits import Waits
 from ._window import SMALL_MESSAGE
@@ -70,16 +69,13 @@ class Handlers:
 
 
 class Endpoint:
-    def __init__(
-        self, connection: Connection, name: str, tenant_token: int | None = None, sequences: Sequences | None = None
-    ) -> None:
+    def __init__(self, connection: Connection, name: str, tenant_token: int | None = None) -> None:
         self.connection = connection
         self.name = name
         self.tenant_token = tenant_token
         """The tenant's position in subjects, 0 if it is a header, or None if that is not known yet."""
         self.has_history = False
         """Set once a job's record has been seen."""
-        self.sequences = sequences or Sequences()
         self.waits = Waits(self.request)
         self.setup = Setup()
         self._wanted_token = tenant_token

@@ -7,14 +7,13 @@ from typing import Any
 
 from .._codec import Reader
 from ..errors import HoldfastError, JobCancelledError, JobDeadError, JobFailedError
-from ._sequences import Sequences
 
 
-def failure(job: dict[str, Any], sequences: Sequences) -> JobFailedError:
+def failure(job: dict[str, Any]) -> JobFailedError:
     """Return the error for a job that has ended without a result, from its info or its place in a batch."""
     last = (job.get("errors") or [{"text": job.get("error", ""), "fields": job.get("error_fields")}])[-1]
     last_error = last.get("text", "")
-    seq, state, reason = sequences.add(job.get("seq", 0)), job["state"], job.get("reason", "")
+    seq, state, reason = job.get("seq", 0), job["state"], job.get("reason", "")
     message = f"job {seq} is {state}" + (f" ({reason})" if reason else "") + (f": {last_error}" if last_error else "")
     error = (JobDeadError if state == "dead" else JobCancelledError)(message, seq, reason, last_error)
     error.fields = last.get("fields") or {}

@@ -16,7 +16,6 @@ from .._runtime import _io
 from .._transport._endings import NeedsWorkflow
 from .._transport._endpoint import Endpoint
 from .._transport._lease import Lease
-from .._transport._sequences import Sequences
 from .._workflow._channel import Channel
 from .._workflow._children import Enqueuer
 from .._workflow._fields import ErrorFields
@@ -59,8 +58,6 @@ class Registry(Enqueuer, Protocol):
 
     @property
     def _endpoint(self) -> Endpoint: ...
-    @property
-    def _sequences(self) -> Sequences: ...
     async def _declare_cron(self, name: str) -> None: ...
 
 
@@ -122,7 +119,7 @@ class Run:
     @property
     def seq(self) -> int:
         """The job's number in its queue."""
-        return self.task.queue._sequences.add(self._lease.seq)
+        return self._lease.seq
 
     @property
     def attempt(self) -> int:

@@ -15,7 +15,6 @@ from .._codec._changes import Guard
 from .._codec._shapes import is_record, shape_of
 from .._transport._lease import Lease
 from .._transport._results import failure, result_of
-from .._transport._sequences import Sequences
 from ..errors import HoldfastError, JobFailedError, PermanentError, RetryAfter, StepFailedError
 from ._channel import Channel
 from ._fields import ErrorFields
@@ -126,7 +125,6 @@ class Map:
     name: str
     children: Sequence[Child]
     settled: bool
-    sequences: Sequences
     members: list[dict[str, Any]] | None = None
     """The children that have ended, as RESULTS lists them."""
 
@@ -146,7 +144,7 @@ class Map:
         return self.children[min(position, len(self.children) - 1)]._read_result
 
     def _error(self, member: dict[str, Any]) -> ChildFailedError:
-        cause = failure(member, self.sequences)
+        cause = failure(member)
         place = {key: value for key, value in member.items() if key != "error_fields"}
         error = ChildFailedError(self.name, type(cause).__name__, str(cause), cause.fields | place)
         error.seq, error.reason, error.last_error, error.__cause__ = cause.seq, cause.reason, cause.last_error, cause

@@ -135,7 +135,7 @@ class JournalLink:
             elif entry.state != "done" or entry.is_failure:  # else its results are gone, and it stays None
                 children[entry.name] = done  # a settled map also keeps its list of failures in the steps
         state, reason, error = (job.get(name, "") for name in ("state", "reason", "error"))
-        seq = self._endpoint.sequences.add(job["seq"])
+        seq = job["seq"]
         return Failure(
             job["task"], seq, job.get("id") or None, state, reason, error, steps, children, bool(job.get("succeeded"))
         )
