@@ -337,10 +337,6 @@ func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
 				return purged, err
 			}
 			purged += reply.Changed
-			if reply.UnfinishedChildren > 0 {
-				q.client.log().Warn("holdfast: Purge has left the unfinished children of its jobs in the queue; Ref.Cancel "+
-					"includes them", "queue", q.name, "children", reply.UnfinishedChildren)
-			}
 		}
 	}
 	return purged, nil
@@ -362,10 +358,7 @@ func (q *Queue) search(ctx context.Context, request apiRequest) (found [][]uint6
 	return found, nil
 }
 
-type bulkReply struct {
-	Changed            int
-	UnfinishedChildren int `json:"unfinished_children"`
-}
+type bulkReply struct{ Changed int }
 
 // call sends a management request. If the queue does not exist, it declares the queue and repeats the request.
 func (q *Queue) call(ctx context.Context, verb string, request apiRequest, reply any) error {

@@ -53,18 +53,14 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 	return found, nil
 }
 
-// cancelAll cancels jobs without their children, or deletes their dead letters.
+// cancelAll cancels jobs, or deletes their dead letters.
 func (q memoryQueue) cancelAll(seqs []uint64) bulkReply {
-	reply := bulkReply{Changed: len(seqs)}
 	for _, seq := range slices.Backward(seqs) {
 		job := q.jobs[seq-1]
 		job.letterDeleted = job.State == stateDead
 		q.cancelOne(job, "")
-		if !job.letterDeleted {
-			reply.UnfinishedChildren += len(slices.DeleteFunc(q.childrenOf(job), (*memoryJob).ended))
-		}
 	}
-	return reply
+	return bulkReply{Changed: len(seqs)}
 }
 
 func (q memoryQueue) configure(request *apiRequest) error {

@@ -11,7 +11,7 @@ import (
 func TestATestClientRedrivesAJobWithItsRelatives(t *testing.T) {
 	ctx, c := t.Context(), NewTestClient()
 	ship := NewWorkflow[int, int]("Q", "ship")
-	order := NewWorkflow[int, []int]("Q", "order", Children("cancel"))
+	order := NewWorkflow[int, []int]("Q", "order")
 	var labels []int
 	bug := Permanent(errors.New("bug"))
 	handlers := []Handler{

@@ -119,7 +119,7 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 		Args: slices.Clone(stored.Data), client: m.client, owner: run, headers: string(lines.appendLines(nil)),
 		ackSubject: strconv.FormatUint(stored.Seq, 10), queueAttempts: testAttempts,
 	}
-	run.job.readFailure(handlers[stored.queue])
+	run.job.readFailure()
 	run.job.prepareRun(ctx, handler, run.began)
 	stored.stop = run.job.stop
 	return run

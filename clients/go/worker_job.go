@@ -62,8 +62,6 @@ type Job struct {
 	queueAttempts int // see [Job.MaxAttempts]
 	// lacksHistory is true if the queue had no history, and so stored no output, when the worker last declared it.
 	lacksHistory bool
-	// failedOptions are those of the workflow whose failure this job handles.
-	failedOptions workflowOptions
 }
 
 // A jobOwner runs jobs: it is a worker, or a [TestClient].
@@ -156,7 +154,7 @@ func (j *Job) findHandler(handlers map[string]*Handler) *Handler {
 	if handler == nil || j.headers == "" {
 		return handler
 	}
-	j.readFailure(handlers)
+	j.readFailure()
 	if j.Failure != nil && j.Failure.Task == j.Task {
 		// The job failed before any worker had declared its failure task.
 		if handler.task.onFailure == nil {

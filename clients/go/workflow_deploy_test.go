@@ -122,7 +122,7 @@ func TestRunNowLetsAWaitGainASignal(t *testing.T) {
 }
 
 func TestFailureTaskSeesTheChildrenOfAParentThatDies(t *testing.T) {
-	for rule, want := range map[string]string{"cancel": stateCancelled, "keep": stateDone, "": stateDone} {
+	for rule, want := range map[string]string{"cancel": stateCancelled, "keep": stateDone, "": stateCancelled} {
 		withFlow(t, func(t *testing.T, f *flow) {
 			var options []Option
 			if rule != "" {
@@ -147,7 +147,25 @@ func TestFailureTaskSeesTheChildrenOfAParentThatDies(t *testing.T) {
 			f.wantDeath("broken")
 			equal(t, f.effects, []string{"pay", `undo {"flights":[2,4]}{"cars":{},"hotels":{"1":6}}false`})
 			equal(t, numberTask.Enqueued(f.TestClient)[4].State, want)
-			equal(t, f.log.logged("were unfinished") > 0, rule == "")
+		})
+	}
+}
+
+func TestAJobThatBeganWithoutTheRuleCancelsItsChildrenOnlyWithTheOption(t *testing.T) {
+	for want, options := range map[string][]Option{"delayed": nil, stateCancelled: {Children("cancel")}} {
+		withFlow(t, func(t *testing.T, f *flow) {
+			handler := func(ctx context.Context, job *Job, _ int) (any, error) {
+				if err := Sleep(ctx, job, "rest", time.Minute); err != nil {
+					return nil, err
+				}
+				return MapWith(ctx, job, "cars", numberTask, []int{4}, Delay(time.Hour))
+			}
+			f.deployWith(handler, Children("keep"))
+			f.advance(time.Second)
+			f.deployWith(handler, options...)
+			f.advance(2 * time.Minute)
+			f.memory.cancelOne(f.memory.jobs[0], "")
+			equal(t, must(numberTask.BySeq(f.Client, 2).Info(t.Context())).State, want)
 		})
 	}
 }

@@ -162,12 +162,6 @@ type adviceError struct {
 	topic string
 }
 
-func openMapAdvice(name string) error {
-	return adviceError{fmt.Errorf("a job has ended or restarted while children of its map %q were unfinished, "+
-		`and they continue; set the option Children to "cancel" to stop them when the job ends, or to "keep"`,
-		name), "children"}
-}
-
 func replaceAdvice(task string) error {
 	return adviceError{fmt.Errorf("task %s: a debounced job is dropped halfway if it is enqueued again, and nothing undoes "+
 		`its saved steps; set the option OnReplace to "finish" to let it finish, or to "cancel"`, task), "replace"}

@@ -194,9 +194,6 @@ func (e *engine) endRun(err error) error {
 	if errors.As(err, new(*StepFailedError)) {
 		err = Permanent(err)
 	}
-	if succeeded || errors.As(err, new(permanentError)) {
-		e.warnOfOpenMap()
-	}
 	switch {
 	case succeeded && e.actedEntry != nil && e.actedEntry.err != nil:
 		return e.actedEntry.err
@@ -204,13 +201,6 @@ func (e *engine) endRun(err error) error {
 		return e.sendRestart()
 	}
 	return err
-}
-
-func (e *engine) warnOfOpenMap() {
-	open := e.journal.newestCall(func(entry *journalEntry) bool { return entry.Kind == kindMap && !entry.isOutcome() })
-	if open != "" && e.options.children == "" {
-		e.withoutLock(func() { e.host.warn(openMapAdvice(open)) })
-	}
 }
 
 func (e *engine) warnf(format string, args ...any) {

@@ -103,7 +103,8 @@ func (e *engine) writeLoop() {
 // nextAppend returns as many pending entries as fit one reply.
 func (e *engine) nextAppend() (options appendOptions, lines []byte) {
 	options.At, options.Version = e.journal.length, e.options.version
-	if e.options.children == childrenCancel {
+	// The server remembers the option. The default goes only with a job's first call, so a job keeps its rule.
+	if e.options.children == childrenCancel || e.options.children == "" && len(e.journal.calls) == 0 {
 		options.Children = childrenCancel
 	}
 	if e.options.onReplace == onReplaceFinish {

@@ -61,15 +61,12 @@ type Failure struct {
 }
 
 // readFailure sets [Job.Failure] if the job is a failure job.
-func (j *Job) readFailure(handlers map[string]*Handler) {
+func (j *Job) readFailure() {
 	data, _ := base64.StdEncoding.DecodeString(j.Header(hdrFailure)) // only the server sets it
 	if len(data) == 0 {
 		return
 	}
 	j.Failure, _ = decode[*Failure](data)
-	if j.Failure != nil && handlers[j.Failure.Task] != nil {
-		j.failedOptions = handlers[j.Failure.Task].options
-	}
 }
 
 // readSteps fills in Steps and Children from the failed job's journal.
@@ -104,9 +101,6 @@ func (f *Failure) readMap(host jobHost, saved *journal, call *savedCall) (err er
 	page := resultsPage{Results: saved.savedResults(call.Batch)}
 	if page.Results == nil && call.Count > 0 {
 		page, err = host.readFailedBatch(call.Batch)
-	}
-	if page.Pending > 0 && host.failedOptions.children == "" {
-		host.warn(openMapAdvice(call.Name))
 	}
 	finished, list := map[int]json.RawMessage{}, []json.RawMessage{}
 	for _, member := range page.Results {

@@ -35,8 +35,8 @@ func Version(version int) Option {
 	return &workflowOption{"Version", func(o *workflowOptions) { o.version = version }}
 }
 
-// Children is an option of [NewWorkflow]. With "cancel", any end of a job cancels its unfinished descendants, and its
-// failure task waits until they have stopped. With "keep", the default, only its expiry and [Ref.Cancel] cancel them.
+// Children is an option of [NewWorkflow]. With "cancel", the default, any end of a job cancels its unfinished descendants,
+// and its failure task waits until they have stopped. With "keep", only its expiry and [Ref.Cancel] cancel them.
 func Children(rule string) Option {
 	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.
 	return &workflowOption{"Children", func(o *workflowOptions) { o.children = cmp.Or(rule, `""`) }}

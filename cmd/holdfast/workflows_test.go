@@ -253,61 +253,34 @@ func TestCommandsWarnOfTheRelativesThatTheyLeave(t *testing.T) {
 	j.killFamily("")
 	j.want(shell.ExitOK, "redrive Q --seq 1", "Warning: job 1, an ancestor of a redriven job, is still dead")
 	j.want(shell.ExitOK, "redrive Q --seq 2", "Dead letter 2 is now job 5")
-	j.job(shell.ExitOK, "cancel Q 5", "Warning: job 5 leaves 2 unfinished child jobs", "holdfast job cancel Q 5")
+	j.job(shell.ExitOK, "cancel Q 5")
 	j.job(shell.ExitOK, "cancel Q 5 --children")
 	j.job(6, "wait Q 3")
 }
 
-func TestEachCancelWarnsOfTheChildrenThatItLeaves(t *testing.T) {
+func TestEachCancelOfAWorkflowEndsItsChildren(t *testing.T) {
 	t.Parallel()
-	const bySeq = "cancel Q 1 --by-seq --children"
-	for _, c := range []struct{ command, options, remedy string }{
-		{command: "job cancel Q --batch orders", remedy: "cancel Q --batch orders --children"},
-		{command: "queue cancel Q -f --seq 1", remedy: bySeq},
-		{command: "queue cancel Q -f --filter q.parent", remedy: bySeq},
-		{command: "queue purge Q -f --filter q.parent", remedy: bySeq},
-		{command: "job cancel Q --batch orders --children"},
-		{command: "queue cancel Q -f --seq 1,2"},
-		{command: "queue purge Q -f --filter q.*"},
-		{command: "queue cancel Q -f --seq 1", options: `,"children":"cancel"`},
+	for _, command := range []string{
+		"job cancel Q 1",
+		"job cancel Q --batch orders",
+		"job cancel Q --all -f --subject q.parent",
+		"queue cancel Q -f --seq 1",
+		"queue cancel Q -f --filter q.parent",
+		"queue purge Q -f --filter q.parent",
 	} {
-		t.Run(c.command+c.options, func(t *testing.T) {
+		t.Run(command, func(t *testing.T) {
 			t.Parallel()
 			j := newJobTest(startQueueTest(t, ""), "")
 			j.add("q.parent", "Holdfast-Batch:orders")
 			parent := j.take()
 			j.add("q.child", "Holdfast-Batch:b", "Holdfast-Position:0", "Holdfast-Parent:"+parent, "Holdfast-Delay:1h")
-			j.reply(parent, `+JOURNAL {"at":0,"count":1`+c.options+"}\n"+chargeDone+"\n+WAIT b")
+			j.reply(parent, `+JOURNAL {"at":0,"count":1,"children":"cancel"}`+"\n"+chargeDone+"\n+WAIT b")
 
-			code, stdout, stderr := try(t, strings.Fields(c.command+" --server "+j.url)...)
-			if code != shell.ExitOK || strings.Contains(stdout, "Warning") || (stderr == "") != (c.remedy == "") {
+			code, stdout, stderr := try(t, strings.Fields(command+" --server "+j.url)...)
+			if code != shell.ExitOK || stderr != "" {
 				t.Fatalf("exit code %d, output %q, errors %q", code, stdout, stderr)
 			}
-			if c.remedy == "" {
-				return
-			}
-			if !strings.Contains(stderr, "leave 1 unfinished child job") || !strings.Contains(stderr, "job "+c.remedy) {
-				t.Fatalf("the warning is %q", stderr)
-			}
-			j.job(shell.ExitOK, c.remedy)
 			j.job(6, "wait Q 2 --timeout 30s")
 		})
-	}
-}
-
-func TestARemovalNeedsNoPermissionToLookForChildren(t *testing.T) {
-	t.Parallel()
-	q := startQueueTest(t, `authorization { users: [
-		{user: admin, password: s3cret},
-		{user: remover, password: s3cret, permissions: {publish: {deny: "$JS.API.JOB.>"}}},
-	] }`)
-	url := q.url
-	q.url = strings.Replace(url, "//", "//admin:s3cret@", 1)
-	j := newJobTest(q, "")
-	j.add("q.a")
-	j.add("q.b")
-	q.url = strings.Replace(url, "//", "//remover:s3cret@", 1)
-	for _, command := range []string{"cancel Q -f --seq 1", "purge Q -f --filter q.b"} {
-		q.want(shell.ExitOK, command, "Removed 1 job", "not all cancelled jobs were checked")
 	}
 }

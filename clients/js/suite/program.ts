@@ -70,7 +70,7 @@ interface Command extends FollowCommand {
   workflow?: boolean;
   on_failure?: boolean;
   version?: number;
-  children?: "cancel" | "keep";
+  children?: "cancel" | "keep" | null;
   on_unread?: "restart";
   on_replace?: "finish" | "cancel";
   message_id?: string;
@@ -334,7 +334,8 @@ async function define(queue: Queue, names: string[], command: Command): Promise<
   const handler = (args: { value?: unknown } | undefined, job: Job) => remote(queue, args?.value, job);
   const onFailure = command.on_failure ? queue[kind](command.as ? `undo-${command.as}` : "undo", handler) : undefined;
   const { as = "remote", version, children, on_unread: onUnread, on_replace: onReplace } = command;
-  if (names.includes("remote")) queue[kind](as, { onFailure, version, children, onUnread, onReplace }, handler);
+  if (names.includes("remote"))
+    queue[kind](as, { onFailure, version, children: children ?? undefined, onUnread, onReplace }, handler);
   if (names.includes("stream")) queue[kind]("stream", stream);
   for (const variant of command.variants ?? []) await define(queue, ["remote"], variant);
   for (const [name, handler] of Object.entries(HANDLERS)) {

@@ -147,7 +147,7 @@ test("runNow lets a job wait for a signal that a deploy has added", async () => 
   assert.deepEqual(await order.result(), { name: "no", value: 1 });
 });
 
-test("with children: cancel, any end cancels all descendants, also those from before a restart", async () => {
+test("unless a workflow keeps its children, any end cancels all descendants, also those from before a restart", async () => {
   const endings: Record<string, (job: Job) => unknown> = {
     death: (job) => job.step("pay", fail),
     success: () => 1,
@@ -155,7 +155,7 @@ test("with children: cancel, any end cancels all descendants, also those from be
   };
   for (const [name, ending] of Object.entries(endings)) {
     for (const children of ["cancel", "keep", undefined] as const) {
-      const { start, queue, jobs, effect, ran, count } = setUp();
+      const { start, queue, jobs, effect, ran } = setUp();
       const ship = queue.workflow("ship", (_: number, job) => job.sleep("pack", "1d").then(() => effect(job, "ship")));
       const parcel = queue.workflow("parcel", (_: number, job) => job.map("ship", ship, [0]));
       const handler = async (job: Job) => {
@@ -166,18 +166,22 @@ test("with children: cancel, any end cancels all descendants, also those from be
       await jobs.advance("3h").catch(() => {});
       await queue.purge({ task: "w" });
       await jobs.drain();
-      assert.equal(ran.length, children === "cancel" ? 0 : 2, `${name}, ${children}`);
-      assert.equal(count(/map "parcels" were unfinished.*option children/), children ? 0 : 1);
+      assert.equal(ran.length, children === "keep" ? 2 : 0, `${name}, ${children}`);
     }
   }
 });
 
-test("the failure job of a purged parent names the option children", async () => {
-  const { start, queue, jobs, count } = setUp();
-  await start((job) => job.map("parcels", queue.task<number>("ship"), [0]));
-  await queue.purge({ task: "w" });
-  await jobs.drain();
-  assert.equal(count(/task w in queue Q: .*map "parcels" were unfinished/), 1);
+test("a job that began without the rule cancels its children only with the option", async () => {
+  for (const children of [undefined, "cancel"] as const) {
+    const { deploy, queue, jobs } = setUp();
+    const handler = (job: Job) => job.sleep("rest", "1m").then(() => job.map("parcels", queue.task<number>("ship"), [0]));
+    await deploy(handler, { children: "keep" }).enqueue(0);
+    await jobs.advance("1s");
+    deploy(handler, { children });
+    await jobs.advance("2m");
+    await queue.purge({ task: "w" });
+    assert.equal((await queue.job({ seq: 2 }).info()).state, children ? "cancelled" : "ready");
+  }
 });
 
 test("the failure job waits until a cancelled child has stopped", async () => {
@@ -187,7 +191,7 @@ test("the failure job waits until a cancelled child has stopped", async () => {
     await job.step("pack", () => (started.open(), packed.opened));
     await effect(job, "ship");
   });
-  await deploy((job) => job.map("parcels", ship, [0]), { children: "cancel" }).enqueue(0);
+  await deploy((job) => job.map("parcels", ship, [0])).enqueue(0);
   const draining = jobs.drain();
   await started.opened;
   await queue.purge({ task: "w" });

@@ -21,7 +21,7 @@ async function killOrder(withFailureTask: boolean) {
     if (n === 2 && !fixed) throw new PermanentError("bug");
     return n;
   });
-  const order = queue.workflow("order", { children: "cancel" }, async (_: number, job) => {
+  const order = queue.workflow("order", async (_: number, job) => {
     const invoice = async () => {
       await job.sleep("invoice", "1m");
       if (!fixed) throw new PermanentError("bug");

@@ -25,7 +25,7 @@ def test_a_redrive_resumes_the_dead_and_the_cancelled_children(
             raise PermanentError("bug")
         return number
 
-    @queue.workflow("order", children="cancel")
+    @queue.workflow("order")
     async def order(job: Job) -> list[int]:
         async def invoice() -> None:
             await job.asleep("invoice", timedelta(minutes=1))

@@ -197,8 +197,8 @@ def test_run_now_lets_a_wait_gain_a_signal(h: Harness) -> None:
 
 
 @pytest.mark.parametrize("children", ["cancel", "keep", None])
-def test_the_end_of_a_job_cancels_its_descendants_only_with_the_option(
-    h: Harness, children: Any, ship: Any, undo: Any, failures: list[Failure], caplog: pytest.LogCaptureFixture
+def test_the_end_of_a_job_cancels_its_descendants_unless_it_keeps_them(
+    h: Harness, children: Any, ship: Any, undo: Any, failures: list[Failure]
 ) -> None:
     @h.queue.workflow("pack")
     def pack(job: Job) -> None:
@@ -213,12 +213,11 @@ def test_the_end_of_a_job_cancels_its_descendants_only_with_the_option(
     h.client.advance("1s")
     h.server._cancel_one(h.server.jobs[0])
     h.client.drain()
-    assert h.effects == ["flight", "book", "lamp"][: 2 if children == "cancel" else 3]
+    assert h.effects == ["flight", "book", "lamp"][: 3 if children == "keep" else 2]
     assert (failures[0].steps, failures[0].children) == ({"first": ["flight"], "none": []}, {"parcels": {1: "book"}})
-    assert caplog.text.count("set the option children") == (children is None)
 
 
-def test_a_job_that_ends_with_an_open_map_gets_a_warning(queue: Queue, memory: TestClient, caplog: Any) -> None:
+def test_a_map_that_loses_a_race_is_cancelled(queue: Queue, memory: TestClient) -> None:
     child = queue.task("child", delay="1h")(lambda: None)
 
     @queue.workflow("flow")
@@ -229,7 +228,24 @@ def test_a_job_that_ends_with_an_open_map_gets_a_warning(queue: Queue, memory: T
 
     flow.enqueue()
     memory.drain()
-    assert "children of its map 'parcels' were unfinished" in caplog.text
+    assert [queue.handle(seq=seq).info().state for seq in (1, 2)] == ["done", "cancelled"]
+
+
+@pytest.mark.parametrize(("children", "shipped"), [(None, ["book"]), ("cancel", [])])
+def test_a_job_that_began_without_the_rule_gets_it_only_from_the_option(
+    h: Harness, ship: Any, children: Any, shipped: list[str]
+) -> None:
+    def flow(job: Job) -> None:
+        job.sleep("rest", "1m")
+        job.map("parcels", [ship.using(delay="1h").call("book")])
+
+    h.deploy(flow, children="keep").enqueue()
+    h.client.advance("1s")
+    h.deploy(flow, children=children)
+    h.client.advance("2m")
+    h.server._cancel_one(h.server.jobs[0])
+    h.client.drain()
+    assert h.effects == shipped
 
 
 def test_the_fields_of_an_error_pass_up_without_credentials(

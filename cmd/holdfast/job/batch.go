@@ -42,16 +42,6 @@ func (q *queue) explainBatchError(batch string, err error) error {
 	return err
 }
 
-// warnOfBatchChildren warns of the unfinished children of a cancelled batch's members.
-func (q *queue) warnOfBatchChildren(ctx context.Context, b *jsapi.BatchInfo) {
-	check := natsclient.ChildCheck{Queue: q.name, Arguments: []string{"--batch", b.Batch}}
-	if b.Tenant != "" {
-		check.Arguments = append(check.Arguments, "--tenant", b.Tenant)
-	}
-	check.Select(ctx, q.Client, jsapi.JobListRequest{Batch: b.Batch, Tenant: b.Tenant})
-	check.Warn(ctx, q.Client)
-}
-
 // showBatch prints the info of a batch.
 func (q *queue) showBatch(ctx context.Context, req jsapi.JobInfoRequest) error {
 	batch, err := q.requestBatch(ctx, req)

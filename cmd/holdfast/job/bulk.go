@@ -111,10 +111,6 @@ func (q *queue) changeSelected(
 		result.Why = cmp.Or(result.Why, reply.Why)
 		result.UnfinishedChildren += reply.UnfinishedChildren
 	}
-	if result.UnfinishedChildren > 0 {
-		natsclient.Line(q.Stderr, "Warning: the cancelled jobs leave %s in the queue. To include them, add --children.",
-			natsclient.Count(result.UnfinishedChildren, "unfinished child job"))
-	}
 	if result.Skipped > 0 {
 		err = fmt.Errorf("skipped %s; the first because %s", natsclient.Count(result.Skipped, "job"), result.Why)
 	}

@@ -45,9 +45,6 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 			if err != nil {
 				return q.explainBatchError(req.Batch, err)
 			}
-			if !c.Children {
-				q.warnOfBatchChildren(ctx, batch)
-			}
 			return q.printBatch(batch)
 		})
 	}
@@ -72,10 +69,6 @@ func (c *cancelCmd) cancelOne(q *queue) change {
 		}
 		if job.State != jsapi.JobCancelled && !c.Children {
 			return nil, fmt.Errorf("it has already ended as %s", job.State)
-		}
-		if job.UnfinishedChildren > 0 {
-			natsclient.Line(q.Stderr, "Warning: job %d leaves %s in the queue. To cancel them too: %s --children", job.Seq,
-				natsclient.Count(job.UnfinishedChildren, "unfinished child job"), q.jobCommand("cancel", job.Seq))
 		}
 		return job, nil
 	}

@@ -39,11 +39,6 @@ func contents(stream *jsapi.StreamInfo) string {
 	return count(stream.State.Msgs, noun(stream))
 }
 
-// mayHaveChildren reports whether a stream is a queue with a history, which children need.
-func mayHaveChildren(stream *jsapi.StreamInfo) bool {
-	return stream.Config.IsJobQueue() && stream.Config.Metadata[jsapi.MetaHistory] != ""
-}
-
 // Run removes the selected jobs or dead letters.
 func (k *cancelCmd) Run(p *natsclient.Process) error {
 	purge := &purgeCmd{Name: k.Name, Filter: k.Filter, Dead: k.Dead, Force: k.Force}
@@ -78,7 +73,6 @@ func (k *cancelCmd) removeSequences(ctx context.Context, c *client, stream *jsap
 		missing []uint64
 		err     error
 	)
-	check := natsclient.ChildCheck{Queue: name}
 	for _, seq := range k.Seq {
 		_, failed := natsclient.Request[jsapi.Response](ctx, c.Client, c.Subject(jsapi.VerbStreamMsgDelete, name),
 			jsapi.MsgDeleteRequest{Seq: seq, NoErase: true})
@@ -91,10 +85,6 @@ func (k *cancelCmd) removeSequences(ctx context.Context, c *client, stream *jsap
 			break
 		}
 		n++
-		check.Seqs = append(check.Seqs, seq)
-	}
-	if mayHaveChildren(stream) {
-		check.Warn(ctx, c.Client)
 	}
 	if err == nil && len(missing) > 0 {
 		err = fmt.Errorf("%s in %s", notFound(noun(stream), missing), name)
@@ -158,14 +148,7 @@ func (k *purgeCmd) remove(ctx context.Context, c *client, stream *jsapi.StreamIn
 		}
 		body.Sequence = stream.State.LastSeq + 1 // messages that were published during the prompt stay
 	}
-	check := natsclient.ChildCheck{Queue: name}
-	if k.Filter != nil && mayHaveChildren(stream) {
-		check.Select(ctx, c.Client, jsapi.JobListRequest{Filter: *k.Filter})
-	}
 	reply, err := natsclient.Request[jsapi.PurgeResponse](ctx, c.Client, c.Subject(jsapi.VerbStreamPurge, name), body)
-	if reply.Purged > 0 {
-		check.Warn(ctx, c.Client)
-	}
 	if _, replied := errors.AsType[*jsapi.Error](err); err != nil && !replied {
 		err = fmt.Errorf("%w; the removal may still take effect, so check the queue before you repeat it", err)
 	}

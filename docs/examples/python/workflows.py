@@ -97,7 +97,7 @@ def undo_order(job: Job, id: str, items: list[str]) -> None:
         refund(id)
 
 
-@queue.workflow("order", version=1, children="cancel", on_failure=undo_order)
+@queue.workflow("order", version=1, on_failure=undo_order)
 def order(job: Job, id: str, items: list[str]) -> list[str]:
     if job.version >= 1:  # version 1 added this step
         job.step("screen", screen_for_fraud, id)

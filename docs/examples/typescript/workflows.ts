@@ -61,7 +61,7 @@ const undoOrder = flows.task("undo-order", async ({ id }: Order, { failure }) =>
 
 export const order = flows.workflow(
   "order",
-  { version: 1, children: "cancel", onFailure: undoOrder },
+  { version: 1, onFailure: undoOrder },
   async ({ id, items }: Order, job) => {
     if (job.version >= 1) await job.step("screen", () => screenForFraud(id)); // version 1 added this step
     await job.step("charge", () => charge(id));

@@ -87,7 +87,7 @@ const (
 // taskVariants returns the declarations of these tasks for the command work.
 func taskVariants() list {
 	variants := list{object{"as": plainTask}}
-	for task, children := range map[string]string{keepsTask: "keep", cancelsTask: "cancel"} {
+	for task, children := range map[string]any{keepsTask: "keep", cancelsTask: nil} {
 		variants = append(variants,
 			object{"as": task + finishingWord, "workflow": true, "children": children, "on_replace": "finish"},
 			object{"as": task, "workflow": true, "children": children},

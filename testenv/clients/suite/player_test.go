@@ -83,7 +83,7 @@ func (p *player) update(name string, change func(*role)) role {
 
 // deploy starts a worker, and returns the function that shuts it down.
 func (p *player) deploy(code release) (stop func()) {
-	options := object{"version": code.version, "children": "cancel", "on_unread": "restart", "concurrency": 20}
+	options := object{"version": code.version, "on_unread": "restart", "concurrency": 20}
 	worker := p.start(p.language).readyWork(withFailureTask, options).program
 	var steps sync.Map // a channel for the step events of each run
 	p.playing.Go(func() {

@@ -11,7 +11,7 @@ func TestWorkflowOptions(t *testing.T) {
 	t.Parallel()
 	together(t, languages, func(t *testing.T, l language) {
 		q := newQueue(t)
-		p := q.worker(l, withFailureTask, object{"version": 2, "children": "cancel", "on_unread": "restart"})
+		p := q.worker(l, withFailureTask, object{"version": 2, "on_unread": "restart"})
 		unreadableJobContinuesAfterARollback(q, p)
 		lateMessageRestartsTheJob(p)
 		failureJobWaitsForRunningChildren(q, p)

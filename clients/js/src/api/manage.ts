@@ -202,12 +202,8 @@ export class Manager {
       // The newest go first, so that no job is released from behind its key.
       for (const seqs of found.reverse()) {
         const request = { action: "cancel", seqs, state, view };
-        const reply = await this.call<{ changed: number; unfinished_children?: number }>("BULK", request, LONG);
+        const reply = await this.call<{ changed: number }>("BULK", request, LONG);
         purged += reply.changed;
-        if (reply.unfinished_children) {
-          const left = `purge has left ${reply.unfinished_children} unfinished children of its jobs in the queue`;
-          this.queue.log.write("warn", `queue ${this.queue.name}: ${left}; a handle's cancel includes them`);
-        }
       }
     }
     return purged;

@@ -56,10 +56,8 @@ export class FakeManagement {
     if (verb !== "BULK") return undefined;
     const jobs = request.seqs!.map((seq) => this.store.jobs[seq - 1]!).reverse();
     if (request.erase) return { changed: jobs.map((job) => this.erase(job)).length };
-    const stored = jobs.filter(({ end }) => !end);
     jobs.forEach((job) => (job.end ? this.#deletedLetters.add(job) : this.store.cancel(job)));
-    const left = stored.flatMap(({ children }) => children).filter(({ end }) => !end);
-    return { changed: jobs.length, unfinished_children: left.length };
+    return { changed: jobs.length };
   }
 
   /** Hides a job from all requests. Its batches see it as cancelled. */

@@ -20,7 +20,7 @@ import {
   usesNoAttempt,
 } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
-import { describeOpenMap, putOff, putOffPlainTask, REPLACEABLE_WORKFLOW, SUCCEEDED } from "../workflow/ending.js";
+import { putOff, putOffPlainTask, REPLACEABLE_WORKFLOW, SUCCEEDED } from "../workflow/ending.js";
 import { readFailedWork } from "../workflow/failed.js";
 import { fieldsHeader } from "../workflow/failures.js";
 import { ErrorFields } from "../workflow/fields.js";
@@ -320,8 +320,8 @@ export class Run implements Host {
     this.leases.replyLate(this.delivery.ack, `+WAKE ${busy}`);
   }
 
-  warn(message: string, kind = message, task = this.task): void {
-    const owner = `task ${task} in queue ${this.queue.name}`;
+  warn(message: string, kind = message): void {
+    const owner = `task ${this.task} in queue ${this.queue.name}`;
     this.queue.log.onceFor(`${owner}: ${kind}`, `${owner}: ${message}`);
   }
 
@@ -411,11 +411,7 @@ export class Run implements Host {
   }
 
   async #readFailure({ task, seq, id, state, reason, error, succeeded = false }: FailureHeader): Promise<JobFailure> {
-    const { steps, children, openMap } = await readFailedWork(this);
-    const parent = this.queue.tasks.get(task);
-    if (openMap !== undefined && parent?.isWorkflow && !parent.workflowOptions.children) {
-      this.warn(describeOpenMap(openMap), undefined, task);
-    }
+    const { steps, children } = await readFailedWork(this);
     return { task, seq, id, state, reason, error, succeeded, steps, children };
   }
 

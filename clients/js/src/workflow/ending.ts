@@ -27,10 +27,6 @@ export const describePutOff = (job: string, why: string) =>
   `${job} is put off, because this code cannot read it: ${why}; it continues after a rollback or a fix; ` +
   "if its data is bad, cancel it, which runs its failure task";
 
-export const describeOpenMap = (map: string) =>
-  `a job has ended or restarted while children of its map "${map}" were unfinished, and they continue; ` +
-  'set the option children to "cancel" to stop them when the job ends, or to "keep"';
-
 export const REPLACEABLE_WORKFLOW =
   "a debounced job is dropped halfway if it is enqueued again, and nothing undoes its saved steps; " +
   'set the option onReplace to "finish" to let it finish, or to "cancel"';

@@ -7,8 +7,6 @@ import { readPage } from "./journal.js";
 interface FailedWork {
   steps: Record<string, unknown>;
   children: Record<string, Record<number, unknown>>;
-  /** The name of a map whose children have not all ended. */
-  openMap?: string;
 }
 
 export async function readFailedWork(host: Host): Promise<FailedWork> {
@@ -16,23 +14,21 @@ export async function readFailedWork(host: Host): Promise<FailedWork> {
   for (let from = 0, added = 1; added > 0; from += added) added = await readPage(host, history, `+READ ${from} failure`);
   const steps = Object.entries(history.values());
   const children: [string, Record<number, unknown>][] = [];
-  let openMap: string | undefined;
   for (const map of history.maps()) {
-    const { pending, members } = await readChildren(host, history, map);
+    const { members } = await readChildren(host, history, map);
     const done = members.filter(({ state }) => state === "done");
-    if (pending) openMap ??= map.name;
     if (done.length === map.count) {
       steps.push([map.name, done.map(resultOrNull)]);
     } else {
       children.push([map.name, Object.fromEntries(done.map((member) => [member.position, resultOrNull(member)]))]);
     }
   }
-  return { steps: Object.fromEntries(steps), children: Object.fromEntries(children), openMap };
+  return { steps: Object.fromEntries(steps), children: Object.fromEntries(children) };
 }
 
 async function readChildren(host: Host, history: History, { batch = "", count }: Saved) {
   const saved = history.members(batch);
-  if (saved || !count) return { pending: false, members: saved ?? [] };
+  if (saved || !count) return { members: saved ?? [] };
   return readBatch(async (from) => {
     const answer = await host.ask(`+RESULTS ${from} ${batch}`);
     if (answer.startsWith("+RESULTS ")) return JSON.parse(answer.slice("+RESULTS ".length)) as ResultPage;

@@ -161,9 +161,11 @@ export class Journal {
       for (const name in effects) (lists[name] ??= []).push(...effects[name as keyof Effects]!);
     }
     const { version, children, onReplace } = this.options;
+    // The server remembers the option. The default goes only with a job's first call, so a job keeps its rule.
+    const cancelsChildren = children ? children === "cancel" : this.history.calls.size === 0;
     const declared = {
       version: version || undefined,
-      children: children === "cancel" ? children : undefined,
+      children: cancelsChildren ? "cancel" : undefined,
       on_replace: onReplace === "finish" ? onReplace : undefined,
     };
     const options = { at: this.length, count: entries.length, progress: progress || undefined, ...lists, ...declared };

@@ -10,8 +10,8 @@ export interface WorkflowOptions {
    */
   version?: number | undefined;
   /**
-   * With `"cancel"`, any end of a workflow's job cancels its unfinished descendants, and its failure task waits until they have
-   * stopped. With `"keep"`, the default, only its expiry and a cancel through its handle cancel them.
+   * With `"cancel"`, the default, any end of a workflow's job cancels its unfinished descendants, and its failure task waits
+   * until they have stopped. With `"keep"`, only its expiry and a cancel through its handle cancel them.
    */
   children?: "cancel" | "keep" | undefined;
   /** With `"restart"`, a workflow whose handler returns while it has unread messages starts again with its arguments. */
@@ -24,7 +24,7 @@ export interface WorkflowOptions {
 }
 
 export function checkWorkflowOptions(task: string, isWorkflow: boolean, options: WorkflowOptions): WorkflowOptions {
-  const { version = 0, children = "keep", onUnread = "restart", onReplace = "cancel" } = options;
+  const { version = 0, children = "cancel", onUnread = "restart", onReplace = "cancel" } = options;
   const given = Object.entries(options).find(([, value]) => value !== undefined)?.[0];
   if (given && !isWorkflow) throw invalid(`the option ${given} needs a workflow; declare ${task} with queue.workflow`);
   if (!Number.isInteger(version) || version < 0 || version > MAX_VERSION) {

@@ -14,10 +14,9 @@ import {
   StepFailedError,
 } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
-import { describeOpenMap } from "./ending.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
 import { decodeError, encodeError, isPermanent, type Policy, type Tries, retryDelay, toPolicy } from "./failures.js";
-import { type Head, isOutcome, type Kind, type Saved } from "./history.js";
+import { type Head, type Kind, type Saved } from "./history.js";
 import type { ChildTask, Host, TaskDefinition } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
 import { MapCall } from "./map.js";
@@ -76,7 +75,6 @@ export class Workflow {
       (error: unknown) => this.#engine.end({ error: this.#explainUnsavedFailure(error) }),
     );
     const ending = await this.#engine.run();
-    if ("error" in ending ? isPermanent(ending.error) : !("reply" in ending)) this.#warnOfChildren();
     const reply =
       "restart" in ending
         ? `+RESTART ${JSON.stringify(this.#nextRound())}\n${ending.restart}`
@@ -160,12 +158,6 @@ export class Workflow {
   #nextRound(): object {
     const consumed = new Set(this.journal.history.outcomes().flatMap(({ signal }) => signal ?? []));
     return { signals: [...consumed], version: this.definition.workflowOptions.version || undefined };
-  }
-
-  #warnOfChildren(): void {
-    if (this.definition.workflowOptions.children) return;
-    const open = this.journal.history.maps().find((map) => !isOutcome(map));
-    if (open) this.host.warn(describeOpenMap(open.name));
   }
 
   /** At the end of a step's first try, the steps inside it have been reached too. */

@@ -241,9 +241,9 @@ class Queue(Management):
         Each run sees the same values and failures in the same order. `max_attempts` and `backoff` apply to each step.
 
         A job saves the code's `version` with its first step or wait, and code of a lower version does not run it; see
-        `Job.version`. With `children="cancel"`, any end of a job cancels its descendants, and `on_failure` waits until
-        they have stopped. With `on_unread="restart"`, a job whose handler returns while it has unread messages starts
-        again.
+        `Job.version`. Any end of a job cancels its descendants, and `on_failure` waits until they have stopped. With
+        `children="keep"`, they outlive the job. With `on_unread="restart"`, a job whose handler returns while it has unread
+        messages starts again.
 
         With `on_replace="finish"`, a job that has saved a step or a wait runs to its end although a debounce replaces it,
         and the new job runs as well. With "cancel", the default, it is cancelled where it stands.

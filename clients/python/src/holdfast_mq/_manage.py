@@ -297,9 +297,6 @@ async def _purge(endpoint: Endpoint, conditions: Json) -> int:
         for seqs in reversed(pages):  # so that no job is released from behind its key
             reply = await _request(endpoint, "BULK", {"action": "cancel", "seqs": seqs, "state": state, "view": view}, LONG)
             purged += reply["changed"]
-            if left := reply.get("unfinished_children"):
-                problem = f"purge has left {left} unfinished children of its jobs in the queue"
-                _io.log.warning("queue %s: %s; a handle's cancel includes them", endpoint.name, problem)
     return purged
 
 

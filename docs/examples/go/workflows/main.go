@@ -119,7 +119,7 @@ var (
 	Ship      = holdfast.NewTask[string, string]("FLOWS", "ship")
 	UndoOrder = holdfast.NewTask[Purchase, any]("FLOWS", "undo-order")
 	Order     = holdfast.NewWorkflow[Purchase, []string]("FLOWS", "order",
-		holdfast.Version(1), holdfast.Children("cancel"), holdfast.OnFailure(UndoOrder))
+		holdfast.Version(1), holdfast.OnFailure(UndoOrder))
 )
 
 func ship(_ context.Context, _ *holdfast.Job, item string) (string, error) { return sendParcel(item) }

@@ -1,4 +1,4 @@
-// By default, the children of a workflow continue after `holdfast job cancel`, and end with a cancel through its handle.
+// With `children: "keep"`, the children of a workflow continue after `holdfast job cancel`, and end with a cancel through its handle.
 // Output:
 // after the command: done
 // after the handle: cancelled
@@ -12,7 +12,7 @@ const ship = queue.workflow("ship", async (_, job) => {
   started(ship.job({ seq: job.seq }));
   await job.waitFor("go");
 });
-const order = queue.workflow("order", (_, job) => job.map("parcels", ship, [1]));
+const order = queue.workflow("order", { children: "keep" }, (_, job) => job.map("parcels", ship, [1]));
 const stop = new AbortController();
 const working = queue.work({ signal: stop.signal });
 

@@ -79,14 +79,12 @@ class MemoryManagement:
         return {"seqs": [0] * len(found)}
 
     def _cancel_all(self, jobs: list[Record]) -> Json:
-        """Cancel jobs without their children, or delete their dead letters."""
-        left = 0
+        """Cancel jobs, or delete their dead letters."""
         for job in jobs:
             job.letter_deleted = job.state == "dead"
             if not job.ended:
                 self.cancel(job)
-                left += sum(not child.ended for child in job.children)
-        return {"changed": len(jobs), "unfinished_children": left}
+        return {"changed": len(jobs)}
 
     def _list(self, queue: str, request: Json) -> Json:
         if request.get("state") == "schedule":

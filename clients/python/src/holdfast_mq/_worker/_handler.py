@@ -84,12 +84,6 @@ class Handler:
             self._warned.add(kind)
             _io.log.warning("task %s in queue %s: %s", self.name, self.queue.name, text)
 
-    def _warn_of_children(self, map_name: str) -> None:
-        if self._is_workflow and not self._workflow_options.children:
-            problem = f"a job has ended or restarted while children of its map {map_name!r} were unfinished"
-            remedy = 'set the option children to "cancel" to stop them when the job ends, or to "keep"'
-            self._warn_once("children", f"{problem}, and they continue; {remedy}")
-
     def _warn_if_replaceable(self, headers: Mapping[str, str]) -> None:
         if "Holdfast-Replace" not in headers or self._workflow_options.on_replace:
             return

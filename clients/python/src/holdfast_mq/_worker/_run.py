@@ -192,7 +192,7 @@ async def _load_journals(job: Run) -> WorkflowRun | None:
     task, lease = job.task, job._lease
     link = JournalLink(lease, job._channel, task.queue._endpoint, task)
     if FAILURE in job.headers:
-        job.failure = await link.load_failure(task.queue._handlers)
+        job.failure = await link.load_failure()
     if task._is_workflow:
         task._warn_if_replaceable(job.headers)
         await link.load()
@@ -205,7 +205,6 @@ async def _load_journals(job: Run) -> WorkflowRun | None:
 
 def _succeeded(job: Run, result: bytes) -> Ending:
     if job._link:
-        job._link.warn_of_open_map()
         return Ending(job._link.done(result))
     return Ending(b"+ACK " + result) if result else _DONE
 
@@ -256,8 +255,6 @@ def _failed(job: Run, error: BaseException) -> Ending:
     except InvalidError as invalid:
         error, headers = invalid, ""
     permanent = is_permanent(error) or follows_failed_step(error)
-    if permanent and job._link:
-        job._link.warn_of_open_map()
     marks = fields_header(error, job.task._error_fields) + (SUCCEEDED if permanent and job._succeeded else b"")
     text = describe(error, mask)
     if (advice := hold_advice(error)) and job.attempt == job._attempt_limit:

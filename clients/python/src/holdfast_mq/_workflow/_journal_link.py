@@ -7,7 +7,7 @@ import base64
 import contextlib
 import json
 import math
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Coroutine, Sequence
 from typing import Any, Protocol, TypeVar
 
 from .._codec._json import loads
@@ -50,7 +50,6 @@ class WorkflowTask(Protocol):
     @property
     def _error_fields(self) -> ErrorFields: ...
     def _warn_once(self, kind: str, text: str) -> None: ...
-    def _warn_of_children(self, map_name: str) -> None: ...
 
 
 class JournalLink:
@@ -89,12 +88,6 @@ class JournalLink:
     def error_fields(self) -> ErrorFields:
         return self._task._error_fields
 
-    def warn_of_open_map(self) -> None:
-        """Call it when the job ends or restarts."""
-        for entry in self.journal.maps():
-            if not entry.is_outcome:
-                self._task._warn_of_children(entry.name)
-
     def note_stop_outside_calls(self) -> None:
         if self._lease.cause is Cause.TIMEOUT:
             self._lease.timeout_detail = OUTSIDE_CALLS
@@ -118,17 +111,15 @@ class JournalLink:
         except (ValueError, TypeError, KeyError) as error:
             raise Unreadable(f"the job's saved steps are not readable; redrive it with a restart: {error!r}") from None
 
-    async def load_failure(self, tasks: Mapping[str, WorkflowTask]) -> Failure:
-        """Read the job that has failed. `tasks` are those of the queue, by name."""
+    async def load_failure(self) -> Failure:
+        """Read the job that has failed."""
         job, journal = failed_job(self._lease), Journal()
         with contextlib.suppress(ValueError, TypeError, KeyError):  # another kind of worker may save anything
             while page := await self._read(b"+READ %d failure" % journal.length):
                 journal.read(page)
         steps, children = journal.values(), {}
         for entry in journal.maps():
-            members, pending = await self._failed_children(journal, entry)
-            if pending and (parent := tasks.get(job["task"])):
-                parent._warn_of_children(entry.name)
+            members = await self._failed_children(journal, entry)
             done = {member.get("position", 0): _result_or_none(member) for member in members if member["state"] == "done"}
             if len(done) == entry.head.get("count", 0):
                 steps[entry.name] = list(done.values())
@@ -140,22 +131,21 @@ class JournalLink:
             job["task"], seq, job.get("id") or None, state, reason, error, steps, children, bool(job.get("succeeded"))
         )
 
-    async def _failed_children(self, journal: Journal, entry: Entry) -> tuple[list[dict[str, Any]], bool]:
+    async def _failed_children(self, journal: Journal, entry: Entry) -> list[dict[str, Any]]:
         """Like `results`, for a map of the failed job. It needs no permission beyond the ack subject."""
-        members, pending, position = journal.members(entry.head["batch"]) or [], False, 0
+        members, position = journal.members(entry.head["batch"]) or [], 0
         if members or not entry.head.get("count"):
-            return members, False
+            return members
         while True:
             answer = await _on_io_loop(self._send(b"+RESULTS %d %b" % (position, entry.head["batch"].encode()), False))
             if answer.startswith(b"-ERR bad batch"):  # no results are kept
-                return [], False
+                return []
             if not answer.startswith(b"+RESULTS "):
                 raise HoldfastError(f"the children of the map {entry.name!r} were not read: {answer!r}")
             page = json.loads(answer.partition(b" ")[2])
             members += page.get("results") or ()
-            pending = pending or bool(page.get("pending"))
             if not (position := page.get("next", 0)):
-                return members, pending
+                return members
 
     async def append(
         self, entries: list[Entry], progress: bool, waits: list[dict[str, Any]], suspend: bool
@@ -164,7 +154,7 @@ class JournalLink:
         body = b"+AWAIT " + dump({"suspend": suspend, "waits": waits}) if waits else b""
         if entries:
             options: dict[str, Any] = {"at": self.journal.length, "count": len(entries), "progress": progress}
-            options |= self._version() | ({"children": "cancel"} if self.options.children == "cancel" else {})
+            options |= self._version() | ({"children": "cancel"} if self._cancels_children() else {})
             if self.options.on_replace == "finish":
                 options["on_replace"] = "finish"
             for entry in entries:
@@ -194,7 +184,6 @@ class JournalLink:
         return await _on_io_loop(self._endpoint.results(batch, self._lease.headers.get(TENANT)))
 
     async def restart(self, payload: bytes) -> None:
-        self.warn_of_open_map()
         await self._ask(b"+RESTART %b\n%b" % (dump(self._next_round()), payload), "the job was not restarted", True, ())
 
     def done(self, result: bytes) -> bytes:
@@ -204,6 +193,10 @@ class JournalLink:
 
     async def wake(self, busy_time: float) -> None:
         await _on_io_loop(self._channel.ask(self._lease, b"+WAKE %d" % max(math.ceil(1000 * busy_time), 1)))
+
+    def _cancels_children(self) -> bool:
+        """The server remembers the option. The default goes only with a job's first call, so a job keeps its rule."""
+        return self.options.children == "cancel" if self.options.children else not self.journal.calls
 
     def _version(self) -> dict[str, Any]:
         return {"version": self.options.version} if self.options.version else {}
