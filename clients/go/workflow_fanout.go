@@ -34,7 +34,6 @@ func (t *Task[A, R]) prepareChildren(parent *Job, step *journalEntry, items []A,
 			step.Name, t.template.Queue, parent.Queue)
 	}
 	setParent := optionFunc(func(child *Request) {
-		parent.client.warnOfIgnoredTenant(child, parent.Tenant, "the children of a map have their parent's tenant")
 		child.headers = child.headers.with(hdrParent, parent.ackSubject).without(hdrTenant)
 		if parent.Tenant != "" {
 			child.SetHeader(hdrTenant, parent.Tenant)
@@ -45,19 +44,6 @@ func (t *Task[A, R]) prepareChildren(parent *Job, step *journalEntry, items []A,
 		return nil, permanentf("step %q: %w", step.Name, err)
 	}
 	return children, nil
-}
-
-// warnOfIgnoredTenant warns once per task if a job's own tenant is about to be replaced.
-func (c *Client) warnOfIgnoredTenant(job *Request, tenant, cause string) {
-	type ignoredTenant struct{ queue, task string }
-	own := job.Header(hdrTenant)
-	if own == "" || own == tenant {
-		return
-	}
-	if _, repeated := c.warnedOnce.LoadOrStore(ignoredTenant{job.Queue, job.Task}, true); !repeated {
-		c.log().Warn("holdfast: a job's tenant is ignored, because "+cause,
-			"queue", job.Queue, "task", job.Task, "ignored", own, "tenant", tenant)
-	}
 }
 
 // storeChildren rejects the children whose tenant middleware has changed, which the server would report as a lost lease.
@@ -120,8 +106,8 @@ func (t *Task[A, R]) FanOut(ctx context.Context, c *Client, items []A, options .
 		return nil, err
 	}
 	return optionFunc(func(job *Request) {
-		if tenant := join.get(hdrTenant); tenant != "" {
-			c.warnOfIgnoredTenant(job, tenant, "a join has the tenant of its fan-out")
+		if own := job.Header(hdrTenant); own != "" && own != join.get(hdrTenant) {
+			job.err = invalidf("the join has the tenant %q, but its fan-out has %q; give both the same", own, join.get(hdrTenant))
 		}
 		join.apply(job)
 		if job.Queue != t.template.Queue {

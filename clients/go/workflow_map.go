@@ -133,10 +133,13 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 			child.err = invalidf("a child with its parent's key %q could never run; give it another key", m.job.Key)
 		}
 	})
-	asked := new(Task[A, R]).templateWith(m.options)
-	if asked.Header(hdrTenant) != "" && asked.Header(hdrTenant) != m.job.Tenant {
-		return permanentf("step %q: children have their parent's tenant; remove the option Tenant", c.name)
+	// A map that an earlier release has begun may name another tenant, which its parent's then replaces.
+	tenant := m.task.templateWith(m.options).Header(hdrTenant)
+	if tenant != "" && tenant != m.job.Tenant && c.saved().State == "" {
+		return permanentf("step %q: a child has the tenant %q, but its parent has %q; remove the option Tenant, "+
+			"or enqueue the jobs of other tenants in a step", c.name, tenant, m.job.Tenant)
 	}
+	asked := new(Task[A, R]).templateWith(m.options)
 	if asked.Header(hdrID)+asked.Header(hdrUnique) != "" && len(m.items) > 1 {
 		return permanentf("step %q: children cannot share an ID or a unique name; remove that option", c.name)
 	}

@@ -2,25 +2,57 @@ package holdfast
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 )
 
-// mapChildrenOfAcme runs a workflow without a tenant, whose children's task has one.
-func mapChildrenOfAcme(ctx context.Context, c *TestClient) error {
-	child, parent := NewTask[int, int]("Q", "child", Tenant("acme")), NewWorkflow[int, []int]("Q", "parent")
-	must(parent.Enqueue(ctx, c.Client, 0))
+// mapChildren runs a workflow that returns the tenants of its children, whose task has these options.
+func mapChildren(ctx context.Context, c *TestClient, options ...Option) error {
+	child := NewTask[int, string]("Q", "child", options...)
 	return c.Drain(ctx,
-		child.Handle(func(_ context.Context, _ *Job, n int) (int, error) { return n, nil }),
-		parent.Handle(func(ctx context.Context, job *Job, _ int) ([]int, error) {
+		child.Handle(func(_ context.Context, job *Job, _ int) (string, error) { return job.Tenant, nil }),
+		tenantsParent.Handle(func(ctx context.Context, job *Job, _ int) ([]string, error) {
 			return Map(ctx, job, "children", child, []int{1, 2})
 		}))
 }
 
-func TestAMapWarnsOfTheTenantThatItIgnores(t *testing.T) {
-	c, log := loggingClient(NewTestClient)
-	equal(t, mapChildrenOfAcme(t.Context(), c), nil)
-	equal(t, strings.Count(log.String(), "ignored=acme"), 1)
+var tenantsParent = NewWorkflow[int, []string]("Q", "parent")
+
+func TestAChildOfAnotherTenantIsRejectedAlsoAfterARedrive(t *testing.T) {
+	for _, options := range [][]Option{nil, {Tenant("globex")}} {
+		c := NewTestClient()
+		parent := must(tenantsParent.Enqueue(t.Context(), c.Client, 0, options...))
+		for range 2 {
+			equal(t, strings.Contains(fmt.Sprint(mapChildren(t.Context(), c, Tenant("acme"))), `tenant "acme"`), true)
+			equal(t, parent.Redrive(t.Context()), nil)
+		}
+		equal(t, len(NewTask[int, string]("Q", "child").Enqueued(c)), 0)
+	}
+}
+
+func TestAMapThatHasBegunGivesItsChildrenTheParentsTenant(t *testing.T) {
+	failure := Permanent(errors.New("the map is starting"))
+	failChildren := func(ctx context.Context, jobs []*Request, next func(context.Context) error) error {
+		if jobs[0].Task == "child" && failure != nil {
+			return failure
+		}
+		return next(ctx)
+	}
+	c := NewTestClient(WithMiddleware(Middleware{Enqueue: failChildren}))
+	parent := must(tenantsParent.Enqueue(t.Context(), c.Client, 0, Tenant("globex")))
+	wantError(t, mapChildren(t.Context(), c), failure, "starting")
+	failure = nil
+	equal(t, errors.Join(parent.Redrive(t.Context()), mapChildren(t.Context(), c, Tenant("acme"))), nil)
+	equal(t, must(parent.Result(t.Context())), []string{"globex", "globex"})
+}
+
+func TestAJoinOfAnotherTenantIsRejected(t *testing.T) {
+	c := NewTestClient()
+	after := must(numberTask.FanOut(t.Context(), c.Client, []int{1}, Tenant("acme")))
+	_, err := numberTask.Enqueue(t.Context(), c.Client, 0, Tenant("globex"), after)
+	wantError(t, err, ErrInvalid, `tenant "globex"`)
 }
 
 func TestAParentDiesIfMiddlewareChangesTheTenantOfAChild(t *testing.T) {
@@ -31,5 +63,6 @@ func TestAParentDiesIfMiddlewareChangesTheTenantOfAChild(t *testing.T) {
 		return next(ctx)
 	}
 	c := NewTestClient(WithMiddleware(Middleware{Enqueue: setTenant}))
-	wantError(t, mapChildrenOfAcme(t.Context(), c), ErrInvalid, `tenant "globex"`)
+	must(tenantsParent.Enqueue(t.Context(), c.Client, 0))
+	wantError(t, mapChildren(t.Context(), c), ErrInvalid, `tenant "globex"`)
 }

@@ -1,24 +1,46 @@
-// A tenant that a call cannot use is reported.
+// A tenant that a call cannot use is rejected.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Holdfast, type Middleware } from "../src/index.js";
+import { Holdfast, type Middleware, PermanentError } from "../src/index.js";
 import { TestClient } from "../src/testing.js";
 
 function setUp(...middleware: Middleware[]) {
-  const warnings: string[] = [];
-  const holdfast = new Holdfast({ middleware, logger: { warn: (text) => warnings.push(text), error() {} } });
+  const holdfast = new Holdfast({ middleware, logger: { warn() {}, error() {} } });
   new TestClient(holdfast);
   const queue = holdfast.queue("Q");
   const child = queue.task("child", { tenant: "acme" }, (_: number, job) => job.tenant);
   const parent = queue.workflow("parent", (_: void, job) => job.map("children", child, [1, 2]));
-  return { warnings, queue, child, parent };
+  return { queue, child, parent };
 }
 
-test("a map warns of the tenant that it ignores", async () => {
-  const { warnings, parent } = setUp();
-  const handle = await parent.enqueue(undefined, { tenant: "globex" });
+test("a child of another tenant is rejected, also after a redrive", async () => {
+  const { queue, parent } = setUp();
+  for (const tenant of ["globex", undefined]) {
+    const handle = await parent.enqueue(undefined, { tenant });
+    await assert.rejects(handle.result(), /tenant "acme", but its parent has/);
+    await handle.redrive();
+    await assert.rejects(handle.result(), /tenant "acme", but its parent has/);
+  }
+  assert.equal((await queue.jobs({ task: "child", state: "done" })[Symbol.asyncIterator]().next()).done, true);
+  assert.deepEqual(await (await parent.enqueue(undefined, { tenant: "acme" })).result(), ["acme", "acme"]);
+});
+
+test("a map that has begun gives its children the parent's tenant", async () => {
+  const { queue, parent } = setUp({
+    enqueue: (job, next) => (job.task === "first" ? Promise.reject(new PermanentError("the map is starting")) : next()),
+  });
+  const before = queue.workflow("parent", (_: void, job) => job.map("children", queue.task<number>("first"), [1, 2]));
+  const handle = await before.enqueue(undefined, { tenant: "globex" });
+  await assert.rejects(handle.result(), /the map is starting/);
+  queue.workflow("parent", parent.definition.handler!);
+  await handle.redrive();
   assert.deepEqual(await handle.result(), ["globex", "globex"]);
-  assert.match(warnings.join(), /tenant "acme" of task child is ignored/);
+});
+
+test("a fan-out rejects members of another tenant than its join", async () => {
+  const { queue, child } = setUp();
+  await assert.rejects(child.fanOut([1], queue.task("join"), undefined, { tenant: "globex" }), { code: "invalid" });
+  assert.equal((await queue.counts()).ready, 0);
 });
 
 test("the job of another tenant is unknown to a handle", async () => {
@@ -55,5 +77,5 @@ test("a parent dies if middleware changes the tenant of its children", async () 
       return next();
     },
   });
-  await assert.rejects((await parent.enqueue()).result(), /tenant "globex"/);
+  await assert.rejects((await parent.enqueue(undefined, { tenant: "acme" })).result(), /tenant "globex"/);
 });

@@ -1,4 +1,4 @@
-"""A tenant that a call cannot use is reported."""
+"""A tenant that a call cannot use is rejected."""
 
 import contextlib
 from typing import Any
@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from holdfast_mq import Call, Holdfast, Job, Middleware, Queue, errors
+from holdfast_mq._workflow._children import Children
 from holdfast_mq.testing import TestClient
 
 
@@ -36,10 +37,34 @@ def test_a_parent_without_its_childrens_tenant_dies_at_once(memory: TestClient, 
     assert handle.info().state == "dead"
 
 
-def test_a_map_warns_of_the_tenant_it_replaces(queue: Queue, memory: TestClient, caplog: pytest.LogCaptureFixture) -> None:
-    handle = declare_parent(queue, "acme").using(tenant="globex").enqueue()
+def test_a_child_of_another_tenant_is_rejected_also_after_a_redrive(queue: Queue, memory: TestClient) -> None:
+    parent = declare_parent(queue, "acme")
+    handle = parent.using(tenant="globex").enqueue()
+    for _ in range(2):
+        with pytest.raises(errors.PermanentError, match="tenant 'acme', but its parent has 'globex'"):
+            memory.drain()
+        assert not list(queue.jobs(task="child", state="done"))
+        handle.redrive()
+    handle.cancel()
+    handle = parent.using(tenant="acme").enqueue()
     memory.drain()
-    assert handle.result() == ["globex", "globex"] and caplog.text.count("ignores the tenant 'acme'") == 1
+    assert handle.result() == ["acme", "acme"]
+
+
+def test_a_map_that_has_begun_gives_its_children_the_parents_tenant(
+    queue: Queue, memory: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*_: object) -> None:
+        raise errors.PermanentError("the map is saved as starting")
+
+    handle = declare_parent(queue, None).using(tenant="globex").enqueue()
+    with monkeypatch.context() as patch, pytest.raises(errors.PermanentError):
+        patch.setattr(Children, "enqueue", fail)
+        memory.drain()
+    declare_parent(queue, "acme")
+    handle.redrive()
+    memory.drain()
+    assert handle.result() == ["globex", "globex"]
 
 
 @pytest.mark.parametrize(

@@ -4,9 +4,8 @@ import { encodeHeaders } from "../codec/wire.js";
 import { invalid, unsent } from "../errors.js";
 import { type Layer, through } from "../runtime/middleware.js";
 import type { Definition, Draft } from "../worker/definition.js";
-import type { ChildTask } from "../workflow/host.js";
+import type { BatchOptions, ChildTask, StartBatch } from "../workflow/host.js";
 import { EnqueuedJob } from "./handle.js";
-import { warnOfReplacedTenant } from "./tenants.js";
 
 export type AroundEnqueue = readonly Layer<Draft, EnqueuedJob>[];
 
@@ -55,10 +54,20 @@ export class Enqueuer implements ChildTask {
     return Promise.allSettled(stored as Promise<EnqueuedJob<Args, Result>>[]);
   }
 
-  /** Stores the members of a batch that keeps their results. Invalid arguments of one store none. */
-  async submitBatch(batch: string, items: readonly unknown[], tenant: string | undefined, parent?: string): Promise<void> {
-    warnOfReplacedTenant(this.definition, tenant);
+  /** Checks the members of a batch that keeps their results, and returns the function that stores them. */
+  async prepareBatch(items: readonly unknown[], { tenant, parent, begun }: BatchOptions): Promise<StartBatch> {
+    const { name, defaults } = this.definition;
+    const own = defaults["Holdfast-Tenant"];
+    if (own && own !== tenant && !begun) {
+      const other = `${parent ? "its parent" : "the join"} has ${tenant ? `"${tenant}"` : "none"}`;
+      const remedy = parent ? "enqueue the jobs of other tenants in a step" : "give the join the same";
+      throw invalid(`task ${name} has the tenant "${own}", but ${other}; remove that tenant, or ${remedy}`);
+    }
     const drafts = await Promise.all(items.map(async (item) => this.definition.draft(item)));
+    return (batch) => this.#submitBatch(batch, drafts, tenant, parent);
+  }
+
+  async #submitBatch(batch: string, drafts: Draft[], tenant: string | undefined, parent?: string): Promise<void> {
     const submit = this.inOrder();
     const stored = drafts.map((draft, position) => {
       const { headers } = draft;

@@ -102,7 +102,8 @@ export class Task<Args, Result, Parsed = Args> {
     const batch = randomUUID();
     const last = await join.definition.draft(args, { ...options, after: [batch] });
     if (items.length === 0) last.headers["Holdfast-Empty"] = batch;
-    await this.enqueuer.submitBatch(batch, items, last.headers["Holdfast-Tenant"]);
+    const start = await this.enqueuer.prepareBatch(items, { tenant: last.headers["Holdfast-Tenant"] });
+    await start(batch);
     return (await join.enqueuer.submit(last)) as EnqueuedJob<JoinArgs, JoinResult>;
   }
 

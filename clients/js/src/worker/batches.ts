@@ -2,7 +2,7 @@
 import { decodeResult, readBatch, toJobError } from "../codec/results.js";
 import { HoldfastError, invalid, orPermanent, PermanentError } from "../errors.js";
 import { ParentLost } from "../transport/requests.js";
-import type { Children, ChildTask, TaskDefinition } from "../workflow/host.js";
+import type { Children, ChildTask, StartBatch, TaskDefinition } from "../workflow/host.js";
 import type { Run } from "./run.js";
 
 export class Batches implements Children {
@@ -11,24 +11,24 @@ export class Batches implements Children {
 
   constructor(private readonly run: Run) {}
 
-  async startChildren(name: string, child: ChildTask, batch: string, items: readonly unknown[]): Promise<void> {
+  async prepareChildren(name: string, child: ChildTask, items: readonly unknown[], begun: boolean): Promise<StartBatch> {
     const { job, delivery } = this.run;
     const { key, tenant } = job;
-    try {
-      if (key !== undefined && key === child.definition.defaults["Holdfast-Key"]) {
-        throw invalid(
-          `its children have their parent's key "${key}", and would wait for it for ever; give them another key`,
-        );
-      }
-      await child.submitBatch(batch, items, tenant, delivery.ack);
-    } catch (error) {
-      if (!(error instanceof HoldfastError)) throw error;
-      if (error instanceof ParentLost) {
-        this.run.stop("lost");
-        this.run.check();
-      }
-      throw error.code === "invalid" ? new PermanentError(`map "${name}": ${error.message}`) : error;
+    const fail = (error: unknown) => this.#failMap(name, error);
+    if (key !== undefined && key === child.definition.defaults["Holdfast-Key"]) {
+      fail(invalid(`its children have their parent's key "${key}", and would wait for it for ever; give them another key`));
     }
+    const start = await child.prepareBatch(items, { tenant, parent: delivery.ack, begun }).catch(fail);
+    return (batch) => start(batch).catch(fail);
+  }
+
+  #failMap(name: string, error: unknown): never {
+    if (!(error instanceof HoldfastError)) throw error;
+    if (error instanceof ParentLost) {
+      this.run.stop("lost");
+      this.run.check();
+    }
+    throw error.code === "invalid" ? new PermanentError(`map "${name}": ${error.message}`) : error;
   }
 
   read(batch: string) {

@@ -38,15 +38,25 @@ export interface TaskDefinition {
   draft(args: unknown): { payload: string } | Promise<{ payload: string }>;
 }
 
+export interface BatchOptions {
+  tenant: string | undefined;
+  /** The ack subject of the job whose map this is. */
+  parent?: string;
+  /** The map is saved already, perhaps by an earlier release, whose rules it then keeps. */
+  begun?: boolean;
+}
+
+export type StartBatch = (batch: string) => Promise<void>;
+
 /** The task that a map runs for each item. */
 export interface ChildTask {
   readonly definition: TaskDefinition;
-  submitBatch(batch: string, items: readonly unknown[], tenant: string | undefined, parent: string): Promise<void>;
+  prepareBatch(items: readonly unknown[], options: BatchOptions): Promise<StartBatch>;
 }
 
 /** Starts the children of maps, and reads their results. */
 export interface Children {
-  startChildren(name: string, child: ChildTask, batch: string, items: readonly unknown[]): Promise<void>;
+  prepareChildren(name: string, child: ChildTask, items: readonly unknown[], begun: boolean): Promise<StartBatch>;
   read(batch: string): Promise<BatchResults>;
 }
 

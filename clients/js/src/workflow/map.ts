@@ -54,8 +54,10 @@ export class MapCall {
       throw new Unreadable(`it began with ${count} items and now has ${items.length}; get them in a step`);
     engine.prepare(name, async () => {
       if (count === 0) return engine.save({ head: { ...head, state: "done" } });
+      // A map that is rejected saves nothing, so that a redrive checks it again.
+      const start = await this.batches.prepareChildren(name, child, items, saved !== undefined);
       if (!saved) await engine.saveAndWait({ ...head, state: "starting" });
-      await this.batches.startChildren(name, child, batch, items);
+      await start(batch);
       this.#wait(head, true);
     })();
   }

@@ -197,7 +197,7 @@ async def _load_journals(job: Run) -> WorkflowRun | None:
         task._warn_if_replaceable(job.headers)
         await link.load()
         job._link = link
-        children = Children(task.queue, lease, task._warn_once)
+        children = Children(task.queue, lease)
         job._calls = WorkflowRun(link, children, asyncio.get_running_loop(), _loop.adopt)
         return job._calls
     return None

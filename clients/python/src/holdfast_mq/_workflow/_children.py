@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, Protocol
 
 from .._runtime import _io
@@ -25,9 +25,24 @@ class Enqueuer(Protocol):
     async def aenqueue_many(self, calls: Iterable[Any], *, strict: bool) -> object: ...
 
 
+def check_new_map(call: Map, lease: Lease) -> None:
+    """Raise an error for a map that must not begin. It precedes the map's first entry, so that a redrive meets it again."""
+    try:
+        for child in call.children:
+            _check_tenant(child, lease.headers.get(TENANT))
+    except InvalidError as error:
+        raise PermanentError(f"a child job of the map {call.name!r} is not valid: {error}") from None
+
+
+def _check_tenant(child: Child, tenant: str | None) -> None:
+    if (wanted := child.headers.get(TENANT)) and wanted != tenant:
+        problem = f"it has the tenant {wanted!r}, but its parent has {repr(tenant) if tenant else 'none'}"
+        raise InvalidError(f"{problem}; remove its tenant, or enqueue the jobs of other tenants in a step")
+
+
 class Children:
-    def __init__(self, queue: Enqueuer, lease: Lease, warn_once: Callable[[str, str], None]) -> None:
-        self._queue, self._lease, self._warn_once = queue, lease, warn_once
+    def __init__(self, queue: Enqueuer, lease: Lease) -> None:
+        self._queue, self._lease = queue, lease
 
     def enqueue(self, call: Map, saved: dict[str, Any]) -> None:
         with self._translating_errors():
@@ -44,23 +59,15 @@ class Children:
         parent = self._lease.headers
         for position, child in enumerate(call.children):
             headers = {"Holdfast-Parent": self._lease.ack.decode()}
-            self._check_tenant(call.name, child.headers.get(TENANT))
             if tenant := parent.get(TENANT):
-                headers[TENANT] = tenant
+                headers[TENANT] = tenant  # a map that an earlier release has begun may name another
+            else:
+                _check_tenant(child, None)
             if PRIORITY in parent and PRIORITY not in child.headers:
                 headers[PRIORITY] = parent[PRIORITY]
             if KEY in parent and child.headers.get(KEY) == parent[KEY]:
                 raise InvalidError(f"it has its parent's key {parent[KEY]!r}, and so could never start; give it another")
             yield child._member(saved["batch"], position, headers)
-
-    def _check_tenant(self, map_name: str, wanted: str | None) -> None:
-        tenant = self._lease.headers.get(TENANT)
-        if not wanted or wanted == tenant:
-            return
-        remedy = "children have their parent's tenant, so enqueue the jobs of other tenants in a step"
-        if not tenant:
-            raise InvalidError(f"it has the tenant {wanted!r}, but its parent has none; {remedy}")
-        self._warn_once("tenant", f"the map {map_name!r} ignores the tenant {wanted!r}, and uses {tenant!r}; {remedy}")
 
     @contextlib.contextmanager
     def _translating_errors(self) -> Iterator[None]:

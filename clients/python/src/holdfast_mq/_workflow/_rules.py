@@ -23,6 +23,7 @@ from .._transport._endings import Unreadable
 from .._transport._wire import milliseconds, or_now
 from ..errors import Interrupted, PermanentError, Snooze
 from ._calls import Durable, Map, Restart, Saved, Step, Wait, encode_error
+from ._children import check_new_map
 from ._failures import describe, is_permanent, message_of
 from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
@@ -157,6 +158,8 @@ class Workflow:
             return
         try:
             saved = self.reach(call) or self._infer_task_failure(call)
+            if not saved and isinstance(call, Map):
+                check_new_map(call, self._link.lease)
         except (PermanentError, Unreadable) as error:
             self.fail(error)
             return
