@@ -51,7 +51,7 @@ async function holdfast() {
       return "";
     },
     enqueue: (payload) => app.task.enqueue(payload),
-    enqueueMany: (all) => app.task.enqueueMany(all.map((args) => ({ args }))), // The benchmark's count finds a failure.
+    enqueueMany: (all) => app.task.enqueueMany(all.map((args) => ({ args }))),
     bulk: { jobsPerCall: 1000, callers: 4 },
     async work(concurrency, handle) {
       handler = handle;

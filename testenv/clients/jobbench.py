@@ -42,7 +42,7 @@ class HoldfastSystem:
     def fill(self, jobs: int, payload: str) -> None:
         call = self.task.call(payload)
         for first in range(0, jobs, BULK_SIZE):
-            self.queue.enqueue_many([call] * min(BULK_SIZE, jobs - first))  # the benchmark's count finds a failure
+            self.queue.enqueue_many([call] * min(BULK_SIZE, jobs - first))
 
     def run(self, jobs: int, concurrency: int) -> None:
         self.jobs = jobs

@@ -391,7 +391,7 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
     case "enqueue_many": {
       const jobs = (command.jobs ?? []).map(({ args, options }) => ({ args, options: toOptions(options) }));
       if (command.strict) return (await task().enqueueAll(jobs)).map(receipt);
-      const outcomes = await task().enqueueMany(jobs);
+      const outcomes = await task().enqueueMany(jobs, { strict: false });
       return outcomes.map((outcome) => (outcome.status === "fulfilled" ? receipt(outcome.value) : failure(outcome.reason)));
     }
     case "fan_out":

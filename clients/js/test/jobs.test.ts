@@ -195,7 +195,12 @@ test("middleware wraps enqueues and runs, and cannot reorder the jobs of one cal
       },
     ],
   });
-  const outcomes = await queue.task("t", (n: number) => -n).enqueueMany([1, 2, 3].map((args) => ({ args })));
+  const outcomes = await queue
+    .task("t", (n: number) => -n)
+    .enqueueMany(
+      [1, 2, 3].map((args) => ({ args })),
+      { strict: false },
+    );
   await jobs.drain();
   assert.deepEqual(
     outcomes.map(({ status }) => status),

@@ -108,15 +108,17 @@ test("a task name has at most 255 bytes", async () => {
   await assert.rejects(queue.task("é".repeat(128), () => {}).enqueue(), { code: "invalid", message: /255/ });
 });
 
-test("the failures of a bulk enqueue are logged or thrown", async () => {
-  const { queue, logged } = setUp();
+test("the failures of a bulk enqueue are thrown, or returned on request", async () => {
+  const { queue } = setUp();
   const task = queue.task<number>("t");
   const jobs = [1, NaN, NaN].map((args) => ({ args }));
   const message = /^.*2 of 3 jobs of task t were not enqueued.*NaN.*$/;
-  await task.enqueueMany(jobs);
+  const statuses = (outcomes: unknown) => (outcomes as { status: string }[]).map(({ status }) => status);
+  const wanted = ["fulfilled", "rejected", "rejected"];
+  assert.deepEqual(statuses(await task.enqueueMany(jobs, { strict: false })), wanted);
+  assert.deepEqual(await task.enqueueMany(jobs).catch((error: Error) => statuses(error.cause).join()), wanted.join());
   await assert.rejects(task.enqueueAll(jobs), { code: "invalid", message });
-  assert.match(logged.join("\n"), message);
-  assert.equal((await task.enqueueAll([{ args: 1 }]))[0]?.seq, 3);
+  assert.equal((await task.enqueueAll([{ args: 1 }]))[0]?.seq, 4);
 });
 
 test("text in a log entry cannot control a terminal or forge an entry", () => {

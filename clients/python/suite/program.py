@@ -545,7 +545,7 @@ def enqueue_many(jobs: Queue, task: str, specs: list[Command]) -> list[Any]:
             calls.append(to_call(jobs, task, spec))
         except errors.InvalidError as error:
             calls.append(error)
-    outcomes = iter(invoke(jobs, "enqueue_many", [call for call in calls if isinstance(call, Call)]))
+    outcomes = iter(invoke(jobs, "enqueue_many", [call for call in calls if isinstance(call, Call)], strict=False))
     return [next(outcomes) if isinstance(call, Call) else call for call in calls]
 
 
@@ -633,7 +633,7 @@ def execute(command: Command) -> Any:
             return stored(handles.setdefault(command["id"], outcome))
         case "enqueue_many" if command.get("strict"):
             calls = [to_call(jobs, command["task"], spec) for spec in command["jobs"]]
-            return [stored(outcome) for outcome in invoke(jobs, "enqueue_many", calls, strict=True)]
+            return [stored(outcome) for outcome in invoke(jobs, "enqueue_many", calls)]
         case "enqueue_many":
             return [stored(outcome) for outcome in enqueue_many(jobs, command["task"], command["jobs"])]
         case "fan_out":

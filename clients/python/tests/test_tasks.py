@@ -1,5 +1,6 @@
 import asyncio
 import json
+import pickle
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -189,7 +190,7 @@ def test_middleware_and_traces(memory: TestClient) -> None:
     provider.add_span_processor(SimpleSpanProcessor(spans))
     queue = Holdfast(middleware=[Tracing(provider), Stamp()]).queue("Q")
     task = queue.task("who")(lambda job, pad="": job.headers["User"])
-    too_large, handle = queue.enqueue_many([task.call("x" * 2_000_000), task.call()])
+    too_large, handle = queue.enqueue_many([task.call("x" * 2_000_000), task.call()], strict=False)
     memory.drain()
     assert (handle.result(), seen) == ("ada", [type(too_large)])
     stored, failed, run = spans.get_finished_spans()
@@ -213,15 +214,16 @@ def test_a_long_error_keeps_its_type_and_innermost_frame() -> None:
     assert text.startswith("ValueError: é".encode()) and b"raise ValueError" in text
 
 
-def test_a_bulk_enqueue_warns_or_raises(queue: Queue, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_bulk_enqueue_raises_with_all_outcomes(queue: Queue) -> None:
     task = queue.task("note")(lambda text: None)
     calls = [task.call("short"), task.call("x" * 2_000_000)]
-    with pytest.raises(errors.InvalidError, match="1 of 2 jobs were not enqueued") as caught:
-        queue.enqueue_many(calls, strict=True)
-    assert not caught.value.not_stored and not caplog.messages
-    queue.enqueue_many(calls)
-    [warning] = caplog.messages
-    assert "1 of 2 jobs were not enqueued" in warning and "max_payload" in warning
+    for enqueue in (queue.enqueue_many, lambda calls: asyncio.run(queue.aenqueue_many(calls))):
+        with pytest.raises(errors.InvalidError, match="1 of 2 jobs were not enqueued") as caught:
+            enqueue(calls)
+        handle, error = caught.value.outcomes
+        assert handle.info().state == "ready" and error.not_stored and not caught.value.not_stored
+    assert str(pickle.loads(pickle.dumps(caught.value))) == str(caught.value)
+    assert [type(outcome) for outcome in queue.enqueue_many(calls, strict=False)] == [type(handle), errors.InvalidError]
 
 
 def test_a_task_name_has_at_most_255_bytes(queue: Queue) -> None:

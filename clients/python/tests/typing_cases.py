@@ -48,8 +48,8 @@ async def producers() -> None:
     assert_type(with_job.enqueue(order=Order(1)).result(), Order)
     assert_type(await (await coroutine.aenqueue("x")).aresult(), int)
     assert_type(elsewhere.handle("id").result(), list[int])
-    assert_type(queue.enqueue_many([plain.call(1)]), list[Handle[str] | HoldfastError])
-    assert_type(queue.enqueue_many([plain.call(1)], strict=True), list[Handle[str]])
+    assert_type(queue.enqueue_many([plain.call(1)], strict=False), list[Handle[str] | HoldfastError])
+    assert_type(queue.enqueue_many([plain.call(1)]), list[Handle[str]])
     assert_type(queue.fan_out([plain.call(1), with_job.call(Order(1))], then=coroutine.call("x")), Handle[int])
 
     plain.enqueue("1")  # type: ignore[arg-type]

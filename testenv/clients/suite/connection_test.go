@@ -253,10 +253,6 @@ func TestBulkEnqueueDuringAnOutage(t *testing.T) {
 		for _, o := range outcomes {
 			equal(t, o.Error.Message, fmt.Sprint(o.Error.Kind, " ", o.Error.NotStored), "unconfirmed true")
 		}
-		if l.name != "go" { // Go's only form returns an error
-			p.awaitLog("not enqueued", "37", "not stored")
-			equal(t, "warnings", strings.Count(p.logged(), "not enqueued"), 1)
-		}
 
 		link.Redirect(shared.Nodes[0].Client)
 		equal(t, "the next sequence", p.enqueue("echo", "after", nil).Seq, 2)

@@ -1,4 +1,4 @@
-import type { EnqueueOptions, TaskOptions } from "../codec/options.js";
+import { checkOptions, type EnqueueOptions, type TaskOptions } from "../codec/options.js";
 import { encodeHeaders, NO_TENANT, toBase64 } from "../codec/wire.js";
 import { HoldfastError, messageOf } from "../errors.js";
 import { randomUUID } from "../runtime/globals.js";
@@ -58,29 +58,27 @@ export class Task<Args, Result, Parsed = Args> {
   }
 
   /**
-   * Stores many jobs. Like `Promise.allSettled` it returns one outcome for each and does not throw, so check them.
-   * It logs a warning if any has failed. Jobs with the same key keep their order.
+   * Stores many jobs, and returns an outcome for each, like `Promise.allSettled`. Jobs with the same key keep their order.
+   *
+   * @throws {HoldfastError} If any job has failed, unless `strict` is false. The other jobs stay stored. The error has the code
+   * of the first failure, and its `cause` is the list of outcomes.
    */
   async enqueueMany(
     jobs: Iterable<{ args: Args; options?: EnqueueOptions | undefined }>,
+    options: { strict?: boolean | undefined } = {},
   ): Promise<PromiseSettledResult<EnqueuedJob<Args, Result>>[]> {
+    checkOptions(options, ["strict"]);
     const outcomes = await this.enqueuer.submitEach<Args, Result>(jobs);
-    const error = bulkError(this.name, outcomes);
-    if (error) this.definition.queue.log.write("warn", error.message);
+    const error = options.strict === false ? undefined : bulkError(this.name, outcomes);
+    if (error) throw error;
     return outcomes;
   }
 
-  /**
-   * Stores many jobs like `enqueueMany`, but throws if any has failed. The others stay stored.
-   *
-   * @throws {HoldfastError} With the code of the first failure. Its `cause` is the list that `enqueueMany` would return.
-   */
+  /** Stores many jobs and throws like `enqueueMany`, but returns their handles. */
   async enqueueAll(
     jobs: Iterable<{ args: Args; options?: EnqueueOptions | undefined }>,
   ): Promise<EnqueuedJob<Args, Result>[]> {
-    const outcomes = await this.enqueuer.submitEach<Args, Result>(jobs);
-    const error = bulkError(this.name, outcomes);
-    if (error) throw error;
+    const outcomes = await this.enqueueMany(jobs);
     return outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? outcome.value : []));
   }
 

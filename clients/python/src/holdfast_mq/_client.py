@@ -301,27 +301,28 @@ class Queue(Management):
         return make
 
     @overload
-    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: Literal[True]) -> list[Handle[R]]: ...
+    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: Literal[True] = True) -> list[Handle[R]]: ...
     @overload
-    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = False) -> list[Handle[R] | HoldfastError]: ...
-    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = False) -> list[Any]:
-        """Store many jobs, and return a handle or an error for each. Jobs with the same key keep their order.
+    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: bool) -> list[Handle[R] | HoldfastError]: ...
+    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = True) -> list[Any]:
+        """Store many jobs, and return their handles. Jobs with the same key keep their order.
 
-        Failures are also logged. With `strict`, the first one is raised instead; the other jobs may be stored.
+        If any is not stored, this raises the first error, whose `outcomes` has a handle or an error for each call. The
+        other jobs stay stored. With `strict=False`, it returns that list instead.
         """
         with _Batch(self, calls) as batch:
             results = batch.finish(_io.call(self._producer.enqueue(batch.jobs)))
-        return self._report_failures(results, strict)
+        return self._check_outcomes(results) if strict else results
 
     @overload
-    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: Literal[True]) -> list[Handle[R]]: ...
+    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: Literal[True] = True) -> list[Handle[R]]: ...
     @overload
-    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = False) -> list[Handle[R] | HoldfastError]: ...
-    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = False) -> list[Any]:
+    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: bool) -> list[Handle[R] | HoldfastError]: ...
+    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = True) -> list[Any]:
         """Like `enqueue_many`, for asyncio."""
         with _Batch(self, calls) as batch:
             results = batch.finish(await _io.acall(self._producer.enqueue(batch.jobs)))
-        return self._report_failures(results, strict)
+        return self._check_outcomes(results) if strict else results
 
     def fan_out(self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
         """Store jobs, and the job `then`, which runs when they are done and reads their results with `Job.results`.
@@ -329,14 +330,14 @@ class Queue(Management):
         If one cannot be stored, this raises its error without storing `then`; the others still run.
         """
         members, join = self._fan_out(calls, then)
-        self.enqueue_many(members, strict=True)
-        return self.enqueue_many([join], strict=True)[0]
+        self.enqueue_many(members)
+        return self.enqueue_many([join])[0]
 
     async def afan_out(self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
         """Like `fan_out`, for asyncio."""
         members, join = self._fan_out(calls, then)
-        await self.aenqueue_many(members, strict=True)
-        return (await self.aenqueue_many([join], strict=True))[0]
+        await self.aenqueue_many(members)
+        return (await self.aenqueue_many([join]))[0]
 
     def schedule(
         self, name: str, pattern: str, call: Call[object], *, time_zone: str | None = None, overlap: bool = False
@@ -409,16 +410,15 @@ class Queue(Management):
         """Return a handle that gives one tenant limits of its own, pauses it or erases it. It sends nothing."""
         return TenantHandle(self, name)
 
-    def _report_failures(self, results: list[R], strict: bool) -> list[R]:
-        if not (errors := [result for result in results if isinstance(result, HoldfastError)]):
-            return results
-        summary = f"{len(errors)} of {len(results)} jobs were not enqueued in {self.name}; the first error: {errors[0]}"
-        if not strict:
-            _io.log.warning("%s", summary)
-            return results
+    def _check_outcomes(self, outcomes: list[R]) -> list[R]:
+        if not (errors := [outcome for outcome in outcomes if isinstance(outcome, HoldfastError)]):
+            return outcomes
         error = copy.copy(errors[0])  # the jobs of several callers may share one
-        if len(results) > 1:
-            error.args, error.not_stored = (summary,), sum(e.not_stored for e in errors) == len(results)
+        error._outcomes = outcomes
+        if len(outcomes) > 1:
+            count = f"{len(errors)} of {len(outcomes)} jobs were not enqueued in {self.name}"
+            error.args = (f"{count}; the first error: {errors[0]}",)
+            error.not_stored = sum(e.not_stored for e in errors) == len(outcomes)
         raise error
 
     def _check_own(self, call: Call[object]) -> None:

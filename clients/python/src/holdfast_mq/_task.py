@@ -77,11 +77,11 @@ class Task(Handler, Generic[P, R_co]):
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R_co]:
         """Store a job, and return when it is durable. It is stored once, also if that takes retries."""
-        return self.queue.enqueue_many([self.call(*args, **kwargs)], strict=True)[0]
+        return self.queue.enqueue_many([self.call(*args, **kwargs)])[0]
 
     async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R_co]:
         """Like `enqueue`, for asyncio. If it is cancelled, the job may be stored."""
-        return (await self.queue.aenqueue_many([self.call(*args, **kwargs)], strict=True))[0]
+        return (await self.queue.aenqueue_many([self.call(*args, **kwargs)]))[0]
 
     def call(self, /, *args: P.args, **kwargs: P.kwargs) -> Call[R_co]:
         """Describe a job without storing it, for `Queue.enqueue_many`, `fan_out`, `schedule` or `Job.map`."""

@@ -9,6 +9,16 @@ class HoldfastError(Exception):
 
     not_stored = False
     """True if an enqueue has certainly stored nothing, so that it is safe to repeat."""
+    _outcomes: _typing.Sequence[_typing.Any] = ()
+
+    @property
+    def outcomes(self) -> list[_typing.Any]:
+        """If an enqueue has raised this error, the handle or the error of each of its jobs, in the order of the calls."""
+        return list(self._outcomes)
+
+    def __reduce__(self) -> tuple[_typing.Any, ...]:
+        # A handle belongs to a connection, and cannot be pickled.
+        return type(self), self.args, {name: value for name, value in vars(self).items() if name != "_outcomes"}
 
 
 class InvalidError(HoldfastError, ValueError):

@@ -21,8 +21,8 @@ PRIORITY = "Holdfast-Priority"
 class Enqueuer(Protocol):
     """Stores children, with the application's middleware around each."""
 
-    def enqueue_many(self, calls: Iterable[Any], *, strict: bool) -> object: ...
-    async def aenqueue_many(self, calls: Iterable[Any], *, strict: bool) -> object: ...
+    def enqueue_many(self, calls: Iterable[Any]) -> object: ...
+    async def aenqueue_many(self, calls: Iterable[Any]) -> object: ...
 
 
 def check_new_map(call: Map, lease: Lease) -> None:
@@ -46,11 +46,11 @@ class Children:
 
     def enqueue(self, call: Map, saved: dict[str, Any]) -> None:
         with self._translating_errors():
-            self._queue.enqueue_many(self._members(call, saved), strict=True)
+            self._queue.enqueue_many(self._members(call, saved))
 
     async def aenqueue(self, call: Map, saved: dict[str, Any]) -> None:
         with self._translating_errors():
-            await self._queue.aenqueue_many(self._members(call, saved), strict=True)
+            await self._queue.aenqueue_many(self._members(call, saved))
 
     def _members(self, call: Map, saved: dict[str, Any]) -> Iterator[Child]:
         if (count := len(call.children)) != saved["count"]:

@@ -86,7 +86,7 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
         )
         announce = functools.partial(task_enqueued.send, type(self), task_result=result)
         if not connections[self._database].in_atomic_block:
-            queue.enqueue_many([call], strict=True)
+            queue.enqueue_many([call])
             announce()
             return result
         if self.options.get("outbox"):
@@ -97,7 +97,7 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
                     [row_id, row["subject"], row["headers"], row["payload_text"]],
                 )
         else:
-            transaction.on_commit(lambda: queue.enqueue_many([call], strict=True), self._database)
+            transaction.on_commit(lambda: queue.enqueue_many([call]), self._database)
         transaction.on_commit(announce, self._database)
         return result
 
