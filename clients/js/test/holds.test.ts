@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import "../src/runtime/context.js";
+import { delayOf } from "../src/codec/retries.js";
 import { Holdfast, RetryError } from "../src/index.js";
 import { TestClient } from "../src/testing.js";
 
@@ -63,4 +64,26 @@ test("the holds of a step lengthen its backoff, and use no try", async () => {
   await jobs.advance("1h");
   assert.ok(calls >= 12 && calls <= 13, `${calls} calls`);
   assert.equal((await job.info()).state, "delayed");
+});
+
+test("the date of a Retry-After does not depend on the local time zone", (t) => {
+  const zone = process.env.TZ;
+  t.after(() => (zone === undefined ? delete process.env.TZ : (process.env.TZ = zone)));
+  t.mock.method(Date, "now", () => Date.UTC(2027, 0, 5, 8));
+  for (const local of ["America/Los_Angeles", "Asia/Tokyo"]) {
+    process.env.TZ = local;
+    for (const after of [
+      "Tue Jan  5 08:00:30 2027",
+      "Tue, 05 Jan 2027 08:00:30 GMT",
+      "Tuesday, 05-Jan-27 08:00:30 GMT",
+      "Tue, 05 Jan 2027 08:00:30",
+      "Tue, 05 Jan 2027 09:00:30 +0100",
+      "2027-01-05T08:00:30",
+      "2027-01-05 08:00:30",
+      "2027-01-05T08:00:30.000Z",
+      "2027-01-05T07:00:30-01:00",
+    ]) {
+      assert.equal(delayOf(new RetryError("busy", { after, hold: "queue" })), 30_000, `${after} in ${local}`);
+    }
+  }
 });

@@ -19,9 +19,16 @@ export function delayOf(error: RetryError, warn?: Warn): number | undefined {
 /** Reads seconds, a date or a duration. It returns NaN for any other text. */
 function parseRetryAfter(text: string, warn?: Warn): number {
   if (!Number.isNaN(Number(text))) return Number(text) * 1000;
-  const millis = text.includes(":") ? Date.parse(text) - Date.now() : parseDuration(text, warn);
+  const millis = text.includes(":") ? parseDate(text) - Date.now() : parseDuration(text, warn);
   if (Number.isNaN(millis)) warn?.("the delay of a hold is not a number, a duration or a date, so the hold lasts 1 s");
   return millis;
+}
+
+/** The dates of HTTP are in UTC, but the form of asctime names no zone, and `Date.parse` would take the local one. */
+function parseDate(text: string): number {
+  const date = text.trim();
+  if (/\d:\d\d(\.\d+)?\s*(?![ap]m\b)([a-z]|[+-]\d)/i.test(date)) return Date.parse(date);
+  return Date.parse(/\dT\d/.test(date) ? `${date}Z` : `${date} GMT`);
 }
 
 /** Returns the line that follows the report of a last attempt or try. It is empty unless the error has a hold. */
