@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/json"
@@ -13,7 +14,22 @@ import (
 	"time"
 )
 
-const minLinkSecret = 32
+const (
+	minLinkSecret   = 32
+	replyParameters = " reply reply_type echo_field redirect"
+)
+
+// linkParameters has the parameters of each route of the gateway.
+var linkParameters = map[string]string{
+	"POST tasks/*": "tenant wait id_header id_field id_prefix key_field headers fixed_headers body_field time_field decode " +
+		"after backoff batch delay deliver_at failure_task key max_attempts max_delay on_failure priority " +
+		"replace reuse_id timeout ttl unique" + replyParameters,
+	"GET jobs/*":             "tenant wait",
+	"DELETE jobs/*":          "tenant",
+	"POST jobs/*/signals/*":  "tenant value decode" + replyParameters,
+	"POST jobs/*/messages/*": "tenant value decode id_header id_field id_prefix" + replyParameters,
+	"GET jobs/*/events":      "tenant topics after",
+}
 
 // A LinkSigner makes signed links for `holdfast http`, without a connection. Anyone who has a link can make its request
 // until it expires. A LinkSigner is safe for concurrent use.
@@ -63,12 +79,35 @@ func (s *LinkSigner) Sign(method string, path []string, lifetime time.Duration, 
 		target.WriteString("/" + escapeForLink(segment))
 	}
 	parameters, err := encodeLinkQuery(query)
-	if err != nil {
+	if err := cmp.Or(err, checkLinkRoute(method, path, query)); err != nil {
 		return "", err
 	}
 	now := time.Now().Unix()
 	fmt.Fprintf(&target, "?%sissued=%d&expires=%d", parameters, now, now+int64(lifetime/time.Second))
 	return fmt.Sprintf("%s%s&signature=%x", s.base, &target, s.mac(method+" "+target.String())), nil
+}
+
+// checkLinkRoute rejects a link that the gateway would reject, because that would show only when somebody uses it.
+func checkLinkRoute(method string, path []string, query url.Values) error {
+	parts := slices.Clone(path[1:])
+	for i := 1; i < len(parts); i += 2 {
+		parts[i] = "*"
+	}
+	if parts[0] == "ids" {
+		parts[0] = "jobs"
+	}
+	route := method + " " + strings.Join(parts, "/")
+	if linkParameters[route] == "" {
+		return invalidf("the gateway has no route %.100s; its routes are %s", route,
+			strings.Join(slices.Sorted(maps.Keys(linkParameters)), ", "))
+	}
+	known := append(strings.Fields(linkParameters[route]), "ignore_parameters")
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if !slices.Contains(known, name) {
+			return invalidf("a link for %s has no parameter %.100s; it takes %s", route, name, strings.Join(known, ", "))
+		}
+	}
+	return nil
 }
 
 // optionHeader captures the part of a header that names its parameter, such as max_attempts for Holdfast-Max-Attempts.

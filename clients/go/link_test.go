@@ -2,8 +2,10 @@ package holdfast
 
 import (
 	"errors"
+	"maps"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -73,4 +75,24 @@ func TestTheLinkOfATaskHasItsOptions(t *testing.T) {
 	}
 	_, err := NewTask[int, any]("PAY", "once", ID("a")).SignLink(signer, time.Hour, nil)
 	wantError(t, err, ErrInvalid, "id_field")
+}
+
+func TestALinkHasOnlyTheRoutesAndParametersOfTheGateway(t *testing.T) {
+	routes := must(decode[map[string][]string](must(os.ReadFile("../../testenv/cases/link_routes.json"))))
+	signer := must(NewLinkSigner("https://jobs.example.com", strings.Repeat("s", minLinkSecret)))
+	sign := func(route string, query url.Values) error {
+		method, path, _ := strings.Cut(route, " ")
+		_, err := signer.Sign(method, strings.Split("Q/"+path, "/"), time.Hour, query)
+		return err
+	}
+	for route, known := range routes {
+		for _, name := range slices.Concat(slices.Collect(maps.Values(routes))...) {
+			equal(t, sign(route, url.Values{name: {"true"}}) == nil, slices.Contains(known, name))
+		}
+	}
+	for _, route := range []string{"GET tasks/t", "POST jobs/1", "POST ids/a/signal/go"} {
+		wantError(t, sign(route, nil), ErrInvalid, "no route")
+	}
+	_, err := numberTask.SignLink(signer, time.Hour, url.Values{"id_feild": {"id"}})
+	wantError(t, err, ErrInvalid, "no parameter id_feild")
 }

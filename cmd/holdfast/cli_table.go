@@ -4,7 +4,6 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/backup"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/demo"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/gateway"
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/gateway/signedlink"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/job"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/offline"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
@@ -26,7 +25,7 @@ type cli struct {
 	Tenant   tenant.Command        `cmd:"" help:"List the tenants of a queue, give them limits of their own, pause them and erase them."`
 	Outbox   outbox.Command        `cmd:"" help:"Publish the jobs that applications insert into a PostgreSQL table."`
 	HTTP     gateway.Command       `cmd:"" name:"http" help:"Serve the HTTP API, with which any program can enqueue, await, signal and follow jobs."`
-	Link     signedlink.Command    `cmd:"" help:"Print a signed link, which permits one kind of request to the HTTP API without a login."`
+	Link     gateway.LinkCommand   `cmd:"" help:"Print a signed link, which permits one kind of request to the HTTP API without a login."`
 	Import   importCmd             `cmd:"" help:"Copy streams and their consumers from a JetStream server. Safe to repeat."`
 	Demo     demo.Cmd              `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
 	Cluster  clusterCmd            `cmd:"" help:"Inspect and manage a cluster."`

@@ -67,3 +67,22 @@ test("the link of a task has its options", async () => {
   assert.ok(link.includes(`${path}&key=other&max_attempts=1&reuse_id=true&ttl=30s&issued=`), link);
   await assert.rejects(signer.signTask(charge, "1h", { idField: "id" }), /id_field/);
 });
+
+test("a link has only the routes and parameters of the gateway", async () => {
+  const routes = JSON.parse(readFileSync("../../testenv/cases/link_routes.json", "utf8")) as Record<string, string[]>;
+  const links = new LinkSigner("https://jobs.example.com", "s".repeat(32));
+  const sign = (route: string, query = {}) => {
+    const [method, ...path] = route.split(/[ /]/);
+    return links.sign(method as "GET", ["Q", ...path] as never, "1h", query);
+  };
+  for (const [route, known] of Object.entries(routes)) {
+    for (const name of new Set(["id_feild", ...Object.values(routes).flat()])) {
+      const link = sign(route, { [name]: "true" });
+      if (known.includes(name)) assert.ok((await link).includes(`?${name}=`));
+      else await assert.rejects(link, /no parameter/);
+    }
+  }
+  for (const route of ["GET tasks/t", "POST jobs/1", "POST ids/a/signal/go"]) await assert.rejects(sign(route), /no route/);
+  const task = new Holdfast().queue("Q").task("t");
+  for (const value of ["id", false]) await assert.rejects(links.signTask(task, "1h", { id_feild: value }), /id_feild/);
+});

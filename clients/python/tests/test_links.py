@@ -1,3 +1,4 @@
+import contextlib
 import json
 import time
 from pathlib import Path
@@ -67,3 +68,20 @@ def test_the_link_of_a_task_has_its_options() -> None:
     assert path + "&key=other&max_attempts=1&reuse_id=true&ttl=30s&issued=" in link
     with pytest.raises(InvalidError, match="id_field"):
         signer.sign_task(charge.using(id="a"), "1h")
+
+
+def test_a_link_has_only_the_routes_and_parameters_of_the_gateway() -> None:
+    routes = json.loads((Path(__file__).parents[3] / "testenv/cases/link_routes.json").read_text())
+    links = LinkSigner("https://jobs.example.com", "s" * 32)
+    names = {"id_feild", *(name for known in routes.values() for name in known)}
+    for route, known in routes.items():
+        method, path = route.split()
+        for name in names:
+            with contextlib.nullcontext() if name in known else pytest.raises(InvalidError, match="no parameter"):
+                assert f"?{name}=" in links.sign(method, ["Q", *path.split("/")], "1h", **{name: "true"})
+    for method, path in [("GET", "tasks/t"), ("POST", "jobs/1"), ("POST", "ids/a/signal/go")]:
+        with pytest.raises(InvalidError, match="no route"):
+            links.sign(method, ["Q", *path.split("/")], "1h")
+    for value in ("id", False):
+        with pytest.raises(InvalidError, match="no parameter id_feild"):
+            links.sign_task(Holdfast().queue("Q").task("t")(lambda: None), "1h", id_feild=value)

@@ -14,6 +14,19 @@ export type LinkPath =
 /** A longer lifetime is most likely a point in time, and would make a link that never expires. */
 const MAX_SECONDS = 20 * 366 * 86_400;
 
+const OF_REPLY = "reply reply_type echo_field redirect";
+const PARAMETERS: Record<string, string> = {
+  "POST tasks/*":
+    "tenant wait id_header id_field id_prefix key_field headers fixed_headers body_field time_field decode " +
+    "after backoff batch delay deliver_at failure_task key max_attempts max_delay on_failure priority " +
+    `replace reuse_id timeout ttl unique ${OF_REPLY}`,
+  "GET jobs/*": "tenant wait",
+  "DELETE jobs/*": "tenant",
+  "POST jobs/*/signals/*": `tenant value decode ${OF_REPLY}`,
+  "POST jobs/*/messages/*": `tenant value decode id_header id_field id_prefix ${OF_REPLY}`,
+  "GET jobs/*/events": "tenant topics after",
+};
+
 /** Makes signed links for `holdfast http`, without a connection. Anyone who has a link can make its request until it expires. */
 export class LinkSigner {
   readonly #base: string;
@@ -60,6 +73,7 @@ export class LinkSigner {
     if (Symbol.iterator in Object(query)) throw invalid("a link's query must be a plain object");
     const names = Object.keys(query).sort();
     const parameters = names.map((name) => encodeParameter(name, query[name])).join("");
+    checkRoute(method, path, names);
     const now = Math.floor(Date.now() / 1000);
     const target = `/v1/queues/${path.map(encodeSegment).join("/")}?${parameters}issued=${now}&expires=${now + seconds}`;
 
@@ -84,13 +98,24 @@ export class LinkSigner {
     if (!("definition" in Object(task))) throw invalid("signTask takes a task from queue.task or queue.workflow");
     if (Symbol.iterator in Object(query)) throw invalid("a link's query must be a plain object");
     const parameters = toParameters(task.definition.defaults);
+    const path = [task.definition.queue.name, "tasks", task.name] as const;
+    checkRoute("POST", path, Object.keys(query)); // This includes the names that are false.
     for (const [name, value] of Object.entries(query)) {
-      if (/[A-Z]/.test(name)) throw invalid(`a link has no parameter ${name}; write its name like id_field`);
       if (value === false) parameters.delete(name);
       else parameters.set(name, value === true || typeof value === "number" ? String(value) : value);
     }
-    return this.sign("POST", [task.definition.queue.name, "tasks", task.name], lifetime, Object.fromEntries(parameters));
+    return this.sign("POST", path, lifetime, Object.fromEntries(parameters));
   }
+}
+
+/** Rejects a link that the gateway would reject, because that would show only when somebody uses it. */
+function checkRoute(method: string, path: LinkPath, names: string[]): void {
+  const parts = path.slice(1).map((part, i) => (i % 2 ? "*" : i === 0 && part === "ids" ? "jobs" : part));
+  const route = `${method} ${parts.join("/")}`;
+  const known = PARAMETERS[route]?.split(" ").concat("ignore_parameters");
+  if (!known) throw invalid(`the gateway has no route ${route}; its routes are ${Object.keys(PARAMETERS).join(", ")}`);
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined) throw invalid(`a link for ${route} has no parameter ${unknown}; it takes ${known.join(", ")}`);
 }
 
 /** Returns the parameters with which the gateway sets these headers, such as max_attempts for Holdfast-Max-Attempts. */

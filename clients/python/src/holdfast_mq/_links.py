@@ -4,7 +4,7 @@ import hmac
 import json
 import re
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Literal
 from urllib.parse import quote
 
@@ -14,6 +14,19 @@ from .errors import InvalidError
 
 # A longer lifetime is most likely a point in time, and would make a link that never expires.
 _MAX_SECONDS = 20 * 366 * 86400
+_OF_REPLY = "reply reply_type echo_field redirect"
+_PARAMETERS = {
+    "POST tasks/*": (
+        "tenant wait id_header id_field id_prefix key_field headers fixed_headers body_field time_field decode "
+        "after backoff batch delay deliver_at failure_task key max_attempts max_delay on_failure priority "
+        f"replace reuse_id timeout ttl unique {_OF_REPLY}"
+    ),
+    "GET jobs/*": "tenant wait",
+    "DELETE jobs/*": "tenant",
+    "POST jobs/*/signals/*": f"tenant value decode {_OF_REPLY}",
+    "POST jobs/*/messages/*": f"tenant value decode id_header id_field id_prefix {_OF_REPLY}",
+    "GET jobs/*/events": "tenant topics after",
+}
 
 
 class LinkSigner:
@@ -57,6 +70,7 @@ class LinkSigner:
         if not 1 <= span <= _MAX_SECONDS:
             raise InvalidError(f"a link's lifetime must be from a second to 20 years, such as '1h', not {lifetime!r}")
         parameters = "".join(_encode_parameter(name, query[name]) for name in sorted(query))
+        _check_route(method, path, query)
         now = int(time.time())
         target = f"/v1/queues/{'/'.join(map(_encode_segment, path))}?{parameters}issued={now}&expires={now + span}"
         signature = hmac.digest(self._secret, f"{method} {target}".encode(), "sha256")
@@ -72,12 +86,24 @@ class LinkSigner:
         if not isinstance(task, Task):
             raise InvalidError(f"sign_task takes a function that has @queue.task or @queue.workflow, not {task!r}")
         parameters = _to_parameters(task._headers | HAS_FAILURE_TASK if task._on_failure else task._headers)
+        path = [task.queue.name, "tasks", task.name]
+        _check_route("POST", path, query)  # including the names that are False
         for name, value in query.items():
             if value is False:
                 parameters.pop(name, None)
             else:
                 parameters[name] = str(value).lower() if isinstance(value, int) else value
-        return self.sign("POST", [task.queue.name, "tasks", task.name], lifetime, **parameters)
+        return self.sign("POST", path, lifetime, **parameters)
+
+
+def _check_route(method: str, path: Sequence[object], names: Iterable[str]) -> None:
+    """Reject a link that the gateway would reject, because that would show only when somebody uses it."""
+    parts = ["*" if i % 2 else "jobs" if (i, part) == (0, "ids") else str(part) for i, part in enumerate(path[1:])]
+    if (route := f"{method} {'/'.join(parts)}") not in _PARAMETERS:
+        raise InvalidError(f"the gateway has no route {route}; its routes are {', '.join(_PARAMETERS)}")
+    known = [*_PARAMETERS[route].split(), "ignore_parameters"]
+    if unknown := sorted(set(names).difference(known)):
+        raise InvalidError(f"a link for {route} has no parameter {unknown[0]}; it takes {', '.join(known)}")
 
 
 def _to_parameters(headers: Mapping[str, str]) -> dict[str, str | Sequence[str]]:
