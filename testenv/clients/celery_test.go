@@ -76,7 +76,7 @@ func TestCelery(t *testing.T) {
 		"Kills": celeryTest.kills, "Features": celeryTest.features, "Outage": celeryTest.outage, "Logins": celeryTest.logins,
 		"Network": celeryTest.network, "Crash": celeryTest.crash, "Results": celeryTest.results,
 		"Sharing": celeryTest.sharing, "ResultsOfRelease": celeryTest.resultsOfRelease,
-		"FailedChord": celeryTest.failedChord,
+		"FailedChord": celeryTest.failedChord, "Priorities": celeryCase("priorities()"),
 	}
 	if os.Getenv("SOAK") == "1" {
 		tests["LargeChord"] = celeryTest.largeChord

@@ -19,7 +19,7 @@ BACKEND_ALIASES["holdfast"] = f"{__name__}._backend:Backend"
 # Workers exchange clocks and revoked tasks only on the transports that these steps list.
 Mingle.compatible_transports.add("holdfast")
 Gossip.compatible_transports.add("holdfast")
-signals.worker_init.connect(_startup.check_pool)
+signals.worker_init.connect(_startup.check_worker)
 signals.worker_init.connect(_probe.start)
 signals.worker_ready.connect(_startup.warn_of_settings)
 signals.task_received.connect(_outcomes.observe)

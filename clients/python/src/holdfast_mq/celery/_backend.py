@@ -25,7 +25,7 @@ from ._chords import Chord, Completed, Part
 from ._store import Store, token
 from ._watch import Watch
 
-MIN_CHORD_TTL = 30 * 86400  # of an unfinished chord, which may take much longer than result_expires
+MIN_CHORD_TTL = 30 * 86400  # by default, of an unfinished chord, which may take much longer than result_expires
 
 # While get() waits, Celery keeps checking the earlier tasks of a chain for failures. The watch answers those reads.
 _watched: contextvars.ContextVar[dict[str, bytes | None]] = contextvars.ContextVar("holdfast_watched")
@@ -40,8 +40,12 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
         settings, self._stream, self._timeout = _startup.backend_settings(app, self.url)
         self._broker, self.thread_safe = _broker.shared(settings), True
         self._failure_ttl = self.prepare_expires(app.conf.get("result_failure_expires"))
-        chord_ttl = self.prepare_expires(app.conf.get("result_chord_expires"))
-        self._chord_ttl = chord_ttl and max(chord_ttl, MIN_CHORD_TTL)
+        self._chord_ttl = self.prepare_expires(app.conf.get("result_chord_expires"))
+        for name, ttl in {"": self.expires, "failure_": self._failure_ttl, "chord_": self._chord_ttl}.items():
+            if ttl and ttl < 0:
+                raise exceptions.ImproperlyConfigured(f"result_{name}expires is negative; use None or 0 for no expiry")
+        if self._chord_ttl and app.conf.get("result_chord_expires") is None:
+            self._chord_ttl = max(self._chord_ttl, MIN_CHORD_TTL)
 
     def __reduce__(self) -> Any:
         return super().__reduce__((), {"url": self.url})

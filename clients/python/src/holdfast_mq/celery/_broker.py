@@ -21,8 +21,9 @@ from .._transport._producer import NOT_STORED, Outgoing, Producer
 from .._transport._settings import Settings
 from ..errors import HoldfastError, InvalidError, UnconfirmedError
 from ._messages import Fields, subject_part
+from ._priorities import maximum_of
 from ._sources import Feed, Mailbox
-from ._startup import uses_holdfast
+from ._startup import check_queue_names, uses_holdfast
 
 PREFIX = "_CELERY"  # no job queue takes it, because their subjects are in lower case
 RECONNECT_WAIT = 0.3  # kombu's four tries then span the longest pause between two reconnects
@@ -60,12 +61,8 @@ class Link:
 
     def producer(self, queue: str) -> Producer:
         if queue not in self._producers:
-            name = _wire.queue_for(queue)
-            if others := [other for other in list(self._producers) if _wire.queue_for(other) == name]:
-                log.warning(
-                    "the queues %s and %s share the job queue %s; rename one to separate them", others[0], queue, name
-                )
-            self._producers[queue] = Producer(Endpoint(self.connection, name))
+            check_queue_names([*self._producers, queue])
+            self._producers[queue] = Producer(Endpoint(self.connection, _wire.queue_for(queue)))
         return self._producers[queue]
 
     async def connect(self, timeout: float) -> None:
@@ -115,6 +112,8 @@ class Broker:
         self.exchanges: dict[str, str] = {}
         """The type of each exchange."""
         self.job_queues: set[str] = set()
+        self.max_priorities: dict[str, int | None] = {}
+        """The highest priority that each job queue declares."""
         self.bindings: defaultdict[str, set[tuple[str, str]]] = defaultdict(set)
         """The routing keys and job queues of each exchange."""
         self._link = Link(settings)
@@ -169,6 +168,7 @@ class Broker:
                         self.exchanges[exchange] = binding.exchange.type
                         if not queue.auto_delete and not queue.exclusive:
                             found.add((binding.routing_key, queue.name))
+                            self.max_priorities[queue.name] = maximum_of(queue)
         return found
 
 

@@ -20,6 +20,7 @@ from kombu.utils import json as kombu_json
 from .. import _codec
 from .._transport._lease import Lease
 from .._transport._producer import Outgoing
+from ._priorities import HIGHEST
 
 Fields = dict[str, Any]
 """The arguments of kombu's Message: body, content_type, content_encoding, headers and properties."""
@@ -84,11 +85,10 @@ def decode(payload: bytes) -> Fields:
         raise ValueError(f"the payload is not a Celery message ({type(error).__name__}: {error})") from None
 
 
-def to_job(fields: Fields, message_id: str, *, zero_first: bool = False) -> Outgoing:
+def to_job(fields: Fields, message_id: str, priority: int) -> Outgoing:
     """Return a message's job. The task's ID is only its alias, because retries and `Task.replace` use that again."""
     headers = fields["headers"]
-    priority = min(max(int(fields["properties"]["priority"]), 0), 9)
-    job = {"Nats-Msg-Id": message_id, "Holdfast-Priority": str(9 - priority if zero_first else priority)}
+    job = {"Nats-Msg-Id": message_id, "Holdfast-Priority": str(priority)}
     if task_id := headers.get("id") or fields["properties"].get("correlation_id"):
         alias = _CONTROL.sub("_", str(task_id))
         job["Nats-Msg-Id"], job["X-Holdfast-Alias"] = f"{alias}/{message_id}", alias
@@ -103,6 +103,8 @@ def to_job(fields: Fields, message_id: str, *, zero_first: bool = False) -> Outg
 def from_job(lease: Lease) -> Fields:
     fields = decode(lease.payload)
     fields["delivery_info"]["redelivered"] = lease.attempt > 1
+    if isinstance(priority := fields["properties"].get("priority"), int):  # a retry must be able to inherit it
+        fields["properties"]["priority"] = min(max(priority, 0), HIGHEST)
     eta = _eta(fields["headers"])
     if eta and (eta - datetime.now(timezone.utc)).total_seconds() > _CLOCK_SKEW:
         fields["headers"]["eta"] = None  # an operator has run the job early, so the worker must not wait

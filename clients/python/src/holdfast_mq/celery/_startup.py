@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import ssl
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from celery.exceptions import ImproperlyConfigured
@@ -13,8 +14,11 @@ from kombu.utils.url import parse_url
 
 from .._runtime._environment import check_variables
 from .._runtime._io import log, warn_once
+from .._transport import _wire
 from .._transport._settings import Settings
 from ..errors import InvalidError
+from . import _priorities
+from ._prefetch import MAX_PREFETCH
 
 PROBE_OPTION = "health_listen"
 PREFIX_OPTION = "queue_prefix"
@@ -103,11 +107,59 @@ def uses_holdfast(app: Any) -> bool:
     return "holdfast://" in f"{app.conf.broker_read_url} {app.conf.broker_write_url} {app.conf.broker_transport}://"
 
 
-def check_pool(sender: Any, **_: object) -> None:
+def check_queue_names(queues: Iterable[str]) -> None:
+    """Reject two queues that would have the same job queue, because the workers of each would run the tasks of both."""
+    owners: dict[str, str] = {}
+    for queue in queues:
+        name = _wire.queue_for(queue)
+        if owners.setdefault(name, queue) != queue:
+            raise InvalidError(f"the queues {owners[name]} and {queue} would share the job queue {name}; rename one of them")
+
+
+def durable_queues(app: Any) -> list[Any]:
+    return [queue for queue in list(app.amqp.queues.values()) if not queue.auto_delete and not queue.exclusive]
+
+
+def configured_options(app: Any) -> Iterator[tuple[str, Mapping[str, Any]]]:
+    """Yield the options for sending tasks that are known without a call, each with the name of its setting."""
+    yield "task_default_priority", {"priority": app.conf.task_default_priority}
+    for name, task in list(app.tasks.items()):
+        yield f"the task {name}", {option: getattr(task, option, None) for option in ("queue", "priority")}
+    for name, entry in (app.conf.beat_schedule or {}).items():
+        yield f"the entry {name} of beat_schedule", entry.get("options") or {}
+    for router in app.amqp.routes:
+        for route in [*getattr(router, "map", {}).values(), *getattr(router, "patterns", {}).values()]:
+            yield "task_routes", route if isinstance(route, Mapping) else {"queue": route}
+
+
+def _check_priorities(app: Any) -> None:
+    """Reject the priorities that no queue accepts, before a task fails to send them."""
+    zero_first = has_redis_priorities(app.conf.broker_transport_options)
+    maxima = [app.conf.task_queue_max_priority, *map(_priorities.maximum_of, durable_queues(app))]
+    lowest = min((int(maximum) for maximum in maxima if maximum is not None), default=None)
+    for setting, options in configured_options(app):
+        try:
+            _priorities.to_job_priority(options.get("priority") or 0, lowest, zero_first=zero_first)
+        except InvalidError as error:
+            raise ImproperlyConfigured(f"{setting}: {error}") from None
+
+
+def _check_prefetch(worker: Any) -> None:
+    if not worker.prefetch_multiplier and worker.concurrency > MAX_PREFETCH:
+        raise ImproperlyConfigured(
+            f"with worker_prefetch_multiplier = 0, a worker holds at most {MAX_PREFETCH} tasks, "
+            f"which cannot fill a concurrency of {worker.concurrency}; set the multiplier to 1 or more"
+        )
+
+
+def check_worker(sender: Any, **_: object) -> None:
     try:
         if uses_holdfast(sender.app):
             check_environment()
-    except ImproperlyConfigured as error:
+            check_queue_names(queue.name for queue in durable_queues(sender.app))
+            _check_priorities(sender.app)
+            _check_prefetch(sender)
+    except (ImproperlyConfigured, InvalidError) as error:
         raise SystemExit(str(error)) from None  # Celery only logs other exceptions of a signal's receiver
 
 

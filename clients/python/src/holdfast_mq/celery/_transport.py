@@ -29,7 +29,7 @@ from .._transport._endpoint import Endpoint
 from .._transport._lease import RETURN
 from .._transport._settings import DEFAULT_TIMEOUT
 from ..errors import HoldfastError, NoQueueError, RejectedError, UnconfirmedError
-from . import _broker, _keys, _messages, _quota, _startup
+from . import _broker, _keys, _messages, _priorities, _quota, _startup
 from ._messages import Fields
 from ._outcomes import Message
 from ._prefetch import MAX_PREFETCH, Prefetch
@@ -70,8 +70,11 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             raise exceptions.ChannelError(f"the exchange {exchange} must be direct, topic or fanout, not {type}")
         self._broker.exchanges[exchange] = type
 
+    def prepare_queue_arguments(self, arguments: dict[str, Any], max_priority: int | None = None, **_: object) -> Any:
+        return {_priorities.MAXIMUM_ARGUMENT: max_priority, **arguments}
+
     def queue_declare(
-        self, queue: str = "", passive: bool = False, exclusive: bool = False, auto_delete: bool = False, **_: object
+        self, queue: str = "", passive: bool = False, exclusive: bool = False, auto_delete: bool = False, **options: Any
     ) -> Any:
         queue, link = queue or f"amq.gen-{secrets.token_hex(16)}", self._broker.link
         if mailbox := link.mailboxes.get(queue):
@@ -83,6 +86,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             self.queue_bind(queue, "", queue)
         else:
             self._broker.job_queues.add(queue)
+            self._broker.max_priorities[queue] = (options.get("arguments") or {}).get(_priorities.MAXIMUM_ARGUMENT)
         return queue_declare_ok_t(queue, 0, 0)
 
     def queue_bind(self, queue: str, exchange: str, routing_key: str = "", **_: object) -> None:
@@ -151,7 +155,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         link.publishing.add(task_id := str(headers.get("id")))
         try:
             for queue in queues:
-                self._store(self._transport.prefix + queue, message, message_id, timeout)
+                self._store(queue, message, message_id, timeout)
         except exceptions.ConnectionError:
             if "task" in headers:  # Celery's own retries, as for the next task of a chain, keep only the headers
                 headers[PUBLISH_ID] = message_id
@@ -162,13 +166,15 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             _call(link.broadcast(subject, _messages.encode(message), timeout))
 
     def _store(self, queue: str, message: Fields, message_id: str, timeout: float) -> None:
-        request = _quota.running_task()
+        request, maximum = _quota.running_task(), self._broker.max_priorities.get(queue)
+        zero_first = self._transport.has_redis_priorities
+        priority = _priorities.to_job_priority(message["properties"]["priority"], maximum, zero_first=zero_first)
+        job = _messages.to_job(message, message_id, priority)
+        if request:
+            job.headers["X-Holdfast-Follow-Up"] = "true"
 
         def send() -> None:
-            job = _messages.to_job(message, message_id, zero_first=self._transport.has_redis_priorities)
-            if request:
-                job.headers["X-Holdfast-Follow-Up"] = "true"
-            _call(self._broker.link.store(queue, job, timeout))
+            _call(self._broker.link.store(self._transport.prefix + queue, job, timeout))
 
         # A retry takes the place of its task. Other tasks must not wait, because they may hold the slots that free space.
         if request and request.id == message["headers"].get("id"):
