@@ -77,6 +77,8 @@ func TestCelery(t *testing.T) {
 		"Network": celeryTest.network, "Crash": celeryTest.crash, "Results": celeryTest.results,
 		"Sharing": celeryTest.sharing, "ResultsOfRelease": celeryTest.resultsOfRelease,
 		"FailedChord": celeryTest.failedChord, "Priorities": celeryCase("priorities()"),
+		"CancelledResults": celeryCase("cancelled_results()"), "LostResults": celeryCase("lost_results()"),
+		"DuplicateResults": celeryCase("duplicate_results()"),
 	}
 	if os.Getenv("SOAK") == "1" {
 		tests["LargeChord"] = celeryTest.largeChord

@@ -6,10 +6,19 @@ import contextlib
 import os
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
-from celery_app import app, note, rejected, until
+from celery import Celery, chord, group
+from celery_app import app, divide, fails, hold, note, rejected, repeat, until
+
+
+@app.task(name="early", acks_late=False, ignore_result=False, track_started=True)
+def early(name: str) -> str:
+    hold(name)
+    return name
 
 
 @contextlib.contextmanager
@@ -30,6 +39,15 @@ def runs(event: str) -> list[str]:
     return [line.split()[1] for line in Path("runs").read_text().splitlines() if line.startswith(f"{event} ")]
 
 
+def holdfast(*args: str) -> str:
+    return subprocess.check_output(["holdfast", *args], text=True)
+
+
+def elsewhere(code: str) -> None:
+    """Run code in a process that has not sent any task."""
+    subprocess.run([sys.executable, "-c", f"from celery_cases import *; {code}"], check=True)
+
+
 def priorities() -> None:
     rejected("0 to 9, not 10", priority=10)
     app.amqp.queues.add("capped", max_priority=5)
@@ -38,3 +56,81 @@ def priorities() -> None:
     with worker("-P", "solo", "-Q", "capped"):
         until(lambda: len(runs("end")) == 3)
     assert runs("start")[:2] == ["5", "200"], runs("start")
+
+
+def cancelled_results() -> None:
+    """No worker runs, so only the jobs show what has become of the tasks."""
+    places: dict[str, Any] = {"plain": {}, "adhoc": {"queue": "adhoc"}, "tenant": {"headers": {"holdfast_tenant": "acme"}}}
+    results = [divide.apply_async([1, 1], task_id=name, **options) for name, options in places.items()]
+    assert [result.state for result in results] == ["PENDING"] * 3
+    holdfast("job", "cancel", "CELERY", "1")
+    holdfast("job", "cancel", "CELERY", "2")
+    holdfast("job", "cancel", "ADHOC", "1")
+    elsewhere(f"assert [app.AsyncResult(name).state for name in {list(places)}] == ['REVOKED'] * 3")
+    fails(results[0], "TaskRevokedError", 0.01)
+    results[1].forget()
+    assert app.AsyncResult("adhoc").state == "PENDING"
+    expiring = Celery(backend="holdfast://", set_as_current=False, changes={"result_expires": 1})
+    until(lambda: expiring.AsyncResult("plain").state == "PENDING")
+
+    other = Celery(set_as_current=False, changes={"broker_transport_options": {"queue_prefix": "shop-"}})
+    other.send_task("divide", task_id="foreign")
+    holdfast("job", "cancel", "SHOP-CELERY", "foreign")
+    assert app.AsyncResult("foreign").state == "PENDING"
+
+    canvases = {
+        "head": divide.s(1, 1).set(task_id="head") | divide.s(1),
+        "member": group(divide.s(1, 1).set(task_id="member")),
+        "part": chord([divide.s(1, 1).set(task_id="part"), divide.s(1, 1)], repeat.s(1)),
+    }
+    for name, canvas in canvases.items():
+        result = canvas.delay()
+        cancel = threading.Timer(0.1, holdfast, ["job", "cancel", "CELERY", name])
+        cancel.start()
+        fails(result, "TaskRevokedError")
+        cancel.join()
+
+
+def lost_results() -> None:
+    holdfast("queue", "add", "CELERY", "--ack-wait", "2s", "--max-attempts", "2")
+    holdfast("queue", "add", "ONCE", "--ack-wait", "2s", "--max-attempts", "1")
+    results = [early.delay("early"), hold.apply_async(["late"], queue="once", ignore_result=False)]
+    with worker("-P", "threads", "-c", "2", "-Q", "celery,once") as victim:
+        until(lambda: len(runs("start")) == 2 and "without acks_late" in holdfast("job", "info", "CELERY", "1"))
+        victim.kill()
+    with worker("-P", "threads", "-c", "3", "-Q", "celery,once"):
+        for result in results:
+            fails(result, "WorkerLostError")
+        holdfast("queue", "redrive", "CELERY")
+        running = early.apply_async(["running"], task_id="running")
+        until(lambda: len(runs("start")) == 4)
+        holdfast("job", "cancel", "CELERY", "running")
+        assert running.state == "STARTED"
+        Path("release").touch()
+        assert app.AsyncResult(results[0].id).get(timeout=60) == "early"
+        assert running.get(timeout=60) == "running"
+
+
+def duplicate_results() -> None:
+    def unique(name: str, task_id: str, number: int = 0) -> Any:
+        return divide.s(number, 1).set(task_id=task_id, headers={"holdfast_unique": name})
+
+    results = [unique("a", name, number).delay() for number, name in enumerate(["first", "second", "first"], 1)]
+    assert results[1].state == "PENDING"
+    fails((unique("a", "head") | divide.s(1)).delay(), "head is a duplicate of first")
+    joined = chord([unique("a", "part"), divide.s(1, 1)])(repeat.s(1))
+    dropped = [unique("b", name).delay() for name in ("cancelled", "dropped")][1]
+    holdfast("job", "cancel", "CELERY", "cancelled")
+    fails(dropped, "TaskRevokedError")
+    elsewhere(
+        "app.conf.result_backend = 'cache+memory://'; "
+        "fails(divide.apply_async([0, 1], headers={'holdfast_unique': 'a'}), 'is a duplicate of first')"
+    )
+    with worker("-P", "solo"):
+        assert app.ResultSet(results[:2]).get(timeout=60) == [1, 1]
+        assert results[2].get(timeout=60) == 1
+        fails(app.AsyncResult(joined.id), "part is a duplicate of first")
+    for name, original in ("ping", "pong"), ("pong", "ping"):  # as after both IDs were used twice
+        app.backend.store_duplicate(name, original, 0)
+    fails(app.AsyncResult("ping"), "TimeoutError", 0.01)
+    elsewhere("assert app.AsyncResult('second').result == app.AsyncResult('second').get(timeout=0.01) == 1")

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import contextvars
+import functools
 import math
 from collections.abc import Callable, Iterator, Sequence
+from datetime import datetime, timezone
 from typing import Any
 
 from celery import exceptions, states
@@ -20,12 +23,14 @@ from .._runtime import _clock as time
 from .._runtime import _io
 from .._runtime._io import log
 from ..errors import UnconfirmedError
-from . import _broker, _messages, _quota, _startup
+from . import _apps, _broker, _failures, _messages, _quota, _startup
 from ._chords import Chord, Completed, Part
+from ._jobs import Job
 from ._store import Store, token
 from ._watch import Watch
 
 MIN_CHORD_TTL = 30 * 86400  # by default, of an unfinished chord, which may take much longer than result_expires
+_DUPLICATE_OF = "duplicate_of"  # in the PENDING result of a dropped task, the ID of the task that runs in its place
 
 # While get() waits, Celery keeps checking the earlier tasks of a chain for failures. The watch answers those reads.
 _watched: contextvars.ContextVar[dict[str, bytes | None]] = contextvars.ContextVar("holdfast_watched")
@@ -91,6 +96,68 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
     def _shorten(self, error: BaseException) -> Any:
         return self.prepare_exception(EncodeError(f"the failure cannot be stored in full: {repr(error)[:2000]}"))
 
+    def store_duplicate(self, task_id: str, original: str, delay: float) -> None:
+        """Let a dropped task have the result of another one, which is due after a delay."""
+        meta = {"status": states.PENDING, "result": None, "task_id": task_id, _DUPLICATE_OF: original}
+        ttl = self.expires and self.expires + max(delay, 0)
+        _io.call(self._store().put(self._key_of(task_id), ensure_bytes(self.encode(meta)), ttl))
+
+    def get_task_meta(self, task_id: str, cache: bool = True) -> Any:
+        meta = super().get_task_meta(task_id, cache)
+        if original := meta.get(_DUPLICATE_OF):
+            return self._complete(original, super().get_task_meta(original, cache)) | {"task_id": task_id}
+        return self._complete(task_id, meta)
+
+    def _complete(self, task_id: str, meta: Any) -> Any:
+        """Return the failure of a task's job in place of a state that would never change."""
+        if meta["status"] in states.READY_STATES or self._key_of(task_id) in _watched.get({}):
+            return meta
+        job = self._failed_job(task_id)
+        failure = job and self._failure_of(task_id, job)
+        return self.decode_result(failure) if failure else meta
+
+    def _forget(self, task_id: str) -> None:
+        super()._forget(task_id)
+        if job := self._failed_job(task_id):
+            _io.call(self._store().put(self._forgotten_key(task_id, job), b"1", self._ttl_of(job)))
+
+    def _failed_job(self, task_id: str) -> Job | None:
+        return _failures.Searches(self._find_failed).poll(lambda: [task_id], is_last=True).get(task_id)
+
+    def _find_failed(self, task_ids: list[str]) -> _failures.Search:
+        if not (transport := self._transport):
+            return asyncio.sleep(0, {})
+        search: _failures.Search = transport.broker.link.jobs.find_failed(_apps.scope_of(self.app, transport), task_ids)
+        return search
+
+    def _failure_of(self, task_id: str, job: Job) -> bytes | None:
+        """Return the result of a task whose job is dead or cancelled. It is not stored, because a redrive may follow."""
+        stored = _io.call(self._store().get(self._key_of(task_id)))  # a worker stores it just before the job ends
+        if stored and self.decode(stored)["status"] in states.READY_STATES:
+            return stored
+        ended, ttl = _messages.end_of(job.info), self._ttl_of(job)
+        if ttl and (datetime.now(timezone.utc) - ended).total_seconds() > ttl:
+            return None
+        if _io.call(self._store().get(self._forgotten_key(task_id, job))):
+            return None
+        state, error = _failures.outcome_of(job)
+        meta = {"status": state, "result": self.prepare_exception(error), "task_id": task_id, "date_done": ended.isoformat()}
+        return bytes(ensure_bytes(self.encode(meta | {"traceback": None, "children": []})))
+
+    def _ttl_of(self, job: Job) -> float | None:
+        ttl: float | None = self._failure_ttl if job.info["state"] == "dead" else self.expires
+        return ttl
+
+    def _key_of(self, task_id: str) -> str:
+        return token(self.get_key_for_task(task_id))
+
+    def _forgotten_key(self, task_id: str, job: Job) -> str:
+        return f"forgotten.{self._key_of(task_id)}.{job.info['seq']}"
+
+    @functools.cached_property
+    def _transport(self) -> Any:
+        return _apps.transport_of(self.app)
+
     def wait_for_pending(self, result: Any, callback: Any = None, propagate: bool = True, **options: Any) -> Any:
         parents = list(_ancestors(result.parent)) if propagate else []
         list(self._await_results([result], parents, **options))
@@ -115,33 +182,59 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
         """Yield the ID and the metadata of each result when it is ready."""
         self._ensure_not_eager()
         waiting: dict[str, list[Any]] = {}
+        ids: dict[str, str] = {}
         for result in results:
             if result._cache:
                 yield result.id, result._cache
             else:
-                waiting.setdefault(token(self.get_key_for_task(result.id)), []).append(result)
-        known: dict[str, bytes | None] = {token(self.get_key_for_task(p.id)): None for p in parents if not p._cache}
-        tick, finished = time.monotonic(), list[str]()
+                ids[key := self._key_of(result.id)] = result.id
+                waiting.setdefault(key, []).append(result)
+        known: dict[str, bytes | None] = {self._key_of(parent.id): None for parent in parents if not parent._cache}
+        originals: set[str] = set()  # the keys to which a duplicate has led, and which lead no further
+        tick, finished, added = time.monotonic(), list[str](), list[str]()
         deadline = math.inf if timeout is None else tick + timeout
-        with contextlib.closing(Watch(self._store(), [*waiting, *known])) as watch:
+
+        def unready() -> list[str]:
+            return [ids[key] for key in waiting] + [parent.id for parent in parents if not parent._cache]
+
+        def take(key: str, value: bytes) -> Iterator[tuple[str, Any]]:
+            if key in known:
+                known[key] = value
+            if key not in waiting:
+                return
+            meta = self.decode_result(value)
+            if (original := meta.get(_DUPLICATE_OF)) and key not in originals:
+                original_key = self._key_of(original)
+                originals.add(original_key)
+                added.append(original_key)
+                ids[original_key] = original
+                waiting.setdefault(original_key, []).extend(waiting.pop(key))
+                return
+            if on_message:
+                on_message(meta)
+            if meta["status"] in states.READY_STATES:
+                finished.append(key)
+                yield from ((one.id, one._maybe_set_cache(meta | {"task_id": one.id})) for one in waiting.pop(key))
+
+        watch, searches = Watch(self._store(), [*waiting, *known]), _failures.Searches(self._find_failed)
+        with contextlib.closing(watch), contextlib.closing(searches):
             while waiting:
-                changes, finished = _io.call(watch.changes(min(tick, deadline) - time.monotonic(), finished)), []
+                pause = _failures.SEARCH_TIME if added else min(tick, deadline) - time.monotonic()
+                changes = _io.call(watch.changes(pause, finished, added))
+                finished.clear()
+                added.clear()
                 for key, value in changes:
-                    if key not in waiting:
-                        known[key] = value
-                        continue
-                    meta = self.decode_result(value)
-                    if on_message:
-                        on_message(meta)
-                    if meta["status"] in states.READY_STATES:
-                        finished.append(key)
-                        yield from ((result.id, result._maybe_set_cache(dict(meta))) for result in waiting.pop(key))
-                if waiting and (now := time.monotonic()) >= min(tick, deadline):
-                    if on_interval:
-                        _call_with(_watched, known, on_interval)
-                    if now >= deadline:
-                        raise exceptions.TimeoutError("The operation timed out.")
-                    tick = time.monotonic() + (interval or 0.5)
+                    yield from take(key, value)
+                if not waiting or added or (now := time.monotonic()) < min(tick, deadline):
+                    continue
+                for task_id, job in searches.poll(unready, is_last=now >= deadline).items():
+                    if failure := self._failure_of(task_id, job):
+                        yield from take(self._key_of(task_id), failure)
+                if waiting and on_interval:
+                    _call_with(_watched, known, on_interval)
+                if waiting and now >= deadline:
+                    raise exceptions.TimeoutError("The operation timed out.")
+                tick = time.monotonic() + (interval or 0.5)
 
     def _chord(self, group_id: str) -> Chord:
         return Chord(self._store(math.inf if self.always_retry else 0), self.get_key_for_chord(group_id), self._chord_ttl)

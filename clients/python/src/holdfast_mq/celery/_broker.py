@@ -16,11 +16,12 @@ from .._runtime import _io
 from .._runtime._io import log
 from .._transport import _wire
 from .._transport._connection import Connection, Unavailable
-from .._transport._endpoint import Endpoint
-from .._transport._producer import NOT_STORED, Outgoing, Producer
+from .._transport._endpoint import TENANT, Endpoint
+from .._transport._producer import NOT_STORED, Outgoing, Producer, Stored
 from .._transport._settings import Settings
 from ..errors import HoldfastError, InvalidError, UnconfirmedError
-from ._messages import Fields, subject_part
+from ._jobs import Jobs
+from ._messages import ALIAS, Fields, subject_part
 from ._priorities import maximum_of
 from ._sources import Feed, Mailbox
 from ._startup import check_queue_names, uses_holdfast
@@ -55,6 +56,7 @@ class Link:
         """Those that are being consumed."""
         self.publishing: set[str] = set()
         """The IDs of the tasks whose publishers are waiting for the confirmation."""
+        self.jobs = Jobs(self.connection)
         self._producers: dict[str, Producer] = {}
         self.connection.on_connected.add(self._subscribe)
         self.connection.on_denied.add(self._denied)
@@ -82,14 +84,18 @@ class Link:
                 if time.monotonic() >= deadline:  # the credentials may be about to be renewed, so kombu should retry
                     raise Unavailable(f"no connection: {error}") from None
 
-    async def store(self, queue: str, job: Outgoing, timeout: float) -> None:
+    async def store(self, prefix: str, queue: str, job: Outgoing, timeout: float) -> Stored:
         await self.connect(timeout)
-        [outcome] = await self.producer(queue).enqueue([job], timeout)
+        producer = self.producer(prefix + queue)
+        [outcome] = await producer.enqueue([job], timeout)
         if isinstance(outcome, HoldfastError):
             if isinstance(outcome, UnconfirmedError) or not self.connection.connected:
                 # kombu repeats the call, so one try cannot tell that the task is not stored.
                 raise Unavailable(str(outcome).removeprefix(NOT_STORED))
             raise outcome
+        if alias := job.headers.get(ALIAS):
+            self.jobs.remember(prefix, alias, producer.endpoint.name, job.headers.get(TENANT), outcome.seq)
+        return outcome
 
     async def broadcast(self, subject: str, payload: bytes, timeout: float) -> None:
         await self.connect(timeout)

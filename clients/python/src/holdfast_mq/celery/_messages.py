@@ -25,6 +25,8 @@ from ._priorities import HIGHEST
 Fields = dict[str, Any]
 """The arguments of kombu's Message: body, content_type, content_encoding, headers and properties."""
 
+ALIAS = "X-Holdfast-Alias"
+
 _BODY = '{"body":'
 _NOT_IN_TOKEN = re.compile(r"[\s*>\x00-\x1f\x7f-\x9f]")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f]")
@@ -85,19 +87,37 @@ def decode(payload: bytes) -> Fields:
         raise ValueError(f"the payload is not a Celery message ({type(error).__name__}: {error})") from None
 
 
-def to_job(fields: Fields, message_id: str, priority: int) -> Outgoing:
+def to_job(fields: Fields, message_id: str, priority: int, prefix: str) -> Outgoing:
     """Return a message's job. The task's ID is only its alias, because retries and `Task.replace` use that again."""
     headers = fields["headers"]
     job = {"Nats-Msg-Id": message_id, "Holdfast-Priority": str(priority)}
     if task_id := headers.get("id") or fields["properties"].get("correlation_id"):
-        alias = _CONTROL.sub("_", str(task_id))
-        job["Nats-Msg-Id"], job["X-Holdfast-Alias"] = f"{alias}/{message_id}", alias
+        job[ALIAS] = alias_of(task_id)
+        job["Nats-Msg-Id"] = f"{job[ALIAS]}/{message_id}{_mark_of(prefix)}"
     job.update((name, str(headers[source])) for source, name in _JOB_HEADERS.items() if headers.get(source) is not None)
     if headers.get("retries"):
         job.pop("Holdfast-Unique", None)  # the failed attempt still has the name, so the retry would be dropped
     if eta := _eta(headers):
         job["Holdfast-Deliver-At"] = eta.isoformat()
     return Outgoing(_task_name(str(headers.get("task") or "message")), job, encode(fields))
+
+
+def alias_of(task_id: object) -> str:
+    return _CONTROL.sub("_", str(task_id))
+
+
+def _mark_of(prefix: str) -> str:
+    return f"/{subject_part(prefix)}" if prefix else ""
+
+
+def was_sent_with(info: dict[str, Any], prefix: str) -> bool:
+    """Report whether Celery has sent a job with this queue_prefix. Another application's job may have the same ID."""
+    return bool(re.fullmatch(rf"{re.escape(info['id'])}/\w+{re.escape(_mark_of(prefix))}", info.get("msg_id", "")))
+
+
+def end_of(info: dict[str, Any]) -> datetime:
+    """Return when a job has ended. A job that has just died has no such time until its dead letter is stored."""
+    return _codec.parse_time(info["ended"]) if "ended" in info else datetime.now(timezone.utc)
 
 
 def from_job(lease: Lease) -> Fields:

@@ -27,9 +27,10 @@ from .._runtime._secrets import Mask
 from .._transport._connection import Unavailable
 from .._transport._endpoint import Endpoint
 from .._transport._lease import RETURN
+from .._transport._producer import Stored
 from .._transport._settings import DEFAULT_TIMEOUT
 from ..errors import HoldfastError, NoQueueError, RejectedError, UnconfirmedError
-from . import _broker, _keys, _messages, _priorities, _quota, _startup
+from . import _broker, _duplicates, _keys, _messages, _priorities, _quota, _startup
 from ._messages import Fields
 from ._outcomes import Message
 from ._prefetch import MAX_PREFETCH, Prefetch
@@ -169,18 +170,17 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         request, maximum = _quota.running_task(), self._broker.max_priorities.get(queue)
         zero_first = self._transport.has_redis_priorities
         priority = _priorities.to_job_priority(message["properties"]["priority"], maximum, zero_first=zero_first)
-        job = _messages.to_job(message, message_id, priority)
+        job = _messages.to_job(message, message_id, priority, self._transport.prefix)
         if request:
             job.headers["X-Holdfast-Follow-Up"] = "true"
 
-        def send() -> None:
-            _call(self._broker.link.store(self._transport.prefix + queue, job, timeout))
+        def send() -> Stored:
+            return _call(self._broker.link.store(self._transport.prefix, queue, job, timeout))
 
         # A retry takes the place of its task. Other tasks must not wait, because they may hold the slots that free space.
-        if request and request.id == message["headers"].get("id"):
-            _quota.write_patiently(send)
-        else:
-            send()
+        stored = _quota.write_patiently(send) if request and request.id == message["headers"].get("id") else send()
+        if stored.duplicate and "Holdfast-Unique" in job.headers:
+            _duplicates.resolve(self._transport, self._endpoint(queue).name, stored.seq, message)
 
     def basic_consume(
         self, queue: str, no_ack: bool, callback: Callable[[Any], object], consumer_tag: str, **_: object

@@ -25,14 +25,17 @@ class Watch:
         self._sequences = dict.fromkeys(keys, 0)
         self._subscriptions: dict[str, Subscription] = {}
         self._changes: list[tuple[str, bytes]] = []
-        self._changed, self._reconnected = asyncio.Event(), asyncio.Event()
+        self._changed, self._stale = asyncio.Event(), asyncio.Event()
         self._error: Exception | None = None
         self._task: asyncio.Task[None] | None = None
 
-    async def changes(self, timeout: float, finished: Iterable[str]) -> list[tuple[str, bytes]]:
+    async def changes(self, timeout: float, finished: Iterable[str], added: Iterable[str]) -> list[tuple[str, bytes]]:
         """Wait for new values, beginning with the current ones. The finished keys are no longer followed."""
         for key in finished:
             self._sequences.pop(key, None)
+        for key in added:
+            self._sequences[key] = 0
+            self._stale.set()
         if not self._task:
             self._task, timeout = _io.spawn(self._run()), max(timeout, FIRST_READ_TIME)
         await _io.wait(self._changed, timeout)
@@ -58,7 +61,7 @@ class Watch:
             while self._sequences:
                 try:
                     await self._catch_up()
-                    await _io.wait(self._reconnected, max(RECHECK_TIME, len(self._sequences) / 200))
+                    await _io.wait(self._stale, max(RECHECK_TIME, len(self._sequences) / 200))
                 except (Unavailable, UnconfirmedError, nats.errors.Error):
                     await asyncio.sleep(0.1)
         except Exception as error:
@@ -73,7 +76,7 @@ class Watch:
     async def _catch_up(self) -> None:
         """Subscribe and then read, so that no write falls between the two."""
         await self._connection.ready(RECHECK_TIME)
-        self._reconnected.clear()
+        self._stale.clear()
         for key in (keys := list(self._sequences)):
             if key not in self._subscriptions:
                 self._subscriptions[key] = await self._connection.subscribe(self._store.changes + key, self._receive)
@@ -90,7 +93,7 @@ class Watch:
 
     def _on_connected(self) -> None:
         self._subscriptions.clear()
-        self._reconnected.set()
+        self._stale.set()
 
     def _on_denied(self, lowered: str) -> None:
         if lowered.startswith(self._store.changes.lower()):
