@@ -78,7 +78,9 @@ func TestCelery(t *testing.T) {
 		"Sharing": celeryTest.sharing, "ResultsOfRelease": celeryTest.resultsOfRelease,
 		"FailedChord": celeryTest.failedChord, "Priorities": celeryCase("priorities()"),
 		"CancelledResults": celeryCase("cancelled_results()"), "LostResults": celeryCase("lost_results()"),
-		"DuplicateResults": celeryCase("duplicate_results()"),
+		"DuplicateResults": celeryCase("duplicate_results()"), "Revokes": celeryCase("revokes()"),
+		"RunningRevokes": celeryCase("revokes_of_running_tasks()"),
+		"Permissions":    celeryCase("permissions()", "--nats-config", "testdata/celery.conf"),
 	}
 	if os.Getenv("SOAK") == "1" {
 		tests["LargeChord"] = celeryTest.largeChord

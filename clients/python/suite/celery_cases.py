@@ -3,6 +3,7 @@
 # mypy: disable-error-code="untyped-decorator"
 
 import contextlib
+import json
 import os
 import subprocess
 import sys
@@ -13,12 +14,19 @@ from typing import Any
 
 from celery import Celery, chord, group
 from celery_app import app, divide, fails, hold, note, rejected, repeat, until
+from kombu.exceptions import OperationalError
 
 
 @app.task(name="early", acks_late=False, ignore_result=False, track_started=True)
 def early(name: str) -> str:
     hold(name)
     return name
+
+
+@app.task(name="hesitate", bind=True, ignore_result=False)
+def hesitate(self: Any, name: str) -> None:
+    hold(name)
+    raise self.retry(countdown=3600)
 
 
 @contextlib.contextmanager
@@ -41,6 +49,10 @@ def runs(event: str) -> list[str]:
 
 def holdfast(*args: str) -> str:
     return subprocess.check_output(["holdfast", *args], text=True)
+
+
+def stored(queue: str = "CELERY") -> int:
+    return len(json.loads(holdfast("job", "ls", queue, "--json"))["jobs"])
 
 
 def elsewhere(code: str) -> None:
@@ -134,3 +146,76 @@ def duplicate_results() -> None:
         app.backend.store_duplicate(name, original, 0)
     fails(app.AsyncResult("ping"), "TimeoutError", 0.01)
     elsewhere("assert app.AsyncResult('second').result == app.AsyncResult('second').get(timeout=0.01) == 1")
+
+
+def revokes() -> None:
+    """No worker runs while another process revokes the tasks."""
+    later = divide.s(1, 1).set(countdown=3600)
+    later.apply_async(task_id="plain")
+    later.apply_async(task_id="adhoc", queue="adhoc")
+    later.apply_async(task_id="tenant", headers={"holdfast_tenant": "acme"})
+    later.apply_async(task_id="command")
+    later.apply_async(task_id="kept")
+    for name in ("spring", "spring-2"):
+        stamped = later.clone().set(task_id=name)
+        stamped.stamp(campaign=name)
+        stamped.delay()
+    joined = chord([repeat.s("x" * 5000, 1).set(task_id="large"), divide.s(1, 1)])(repeat.s(1))
+    chained = (later.clone().set(task_id="head") | divide.s(1)).delay()
+    elsewhere(
+        "app.control.revoke(['plain', 'adhoc', 'tenant', 'unknown', 'large', 'head']); "
+        "app.control.revoke_by_stamped_headers({'campaign': 'spring'})"
+    )
+    subprocess.run([sys.executable, "-m", "celery", "-A", "celery_cases", "control", "-t", "0.1", "revoke", "command"])
+    assert (stored(), stored("ADHOC")) == (3, 0)
+    assert [app.AsyncResult(name).state for name in ("kept", "spring-2", "spring")] == ["PENDING", "PENDING", "REVOKED"]
+    fails(app.AsyncResult(chained.id), "TaskRevokedError")
+    with worker("-P", "solo"):
+        fails(app.AsyncResult(joined.id), "ChordError")
+
+    holdfast("queue", "add", "BARE", "--no-history")
+    later.apply_async(queue="bare").revoke()
+    assert stored("BARE") == 0
+
+
+def revokes_of_running_tasks() -> None:
+    """Workers forget these revokes: the first is killed, and the second only has to store its retries."""
+    holdfast("queue", "add", "CELERY", "--ack-wait", "2s")
+    interrupted = hold.apply_async(["interrupted"], ignore_result=False)
+    with worker("-P", "solo") as victim:
+        until(lambda: runs("start"))
+        victim.kill()
+    interrupted.revoke()
+    with worker("-c", "3"):
+        results = [hesitate.delay("plain"), hesitate.apply_async(["keyed"], headers={"holdfast_key": "k"})]
+        finishing = early.delay("finishing")
+        until(lambda: len(runs("start")) == 4)
+        app.ResultSet([*results, finishing]).revoke()
+        Path("release").touch()
+        for result in [interrupted, *results]:
+            fails(result, "TaskRevokedError")
+        assert finishing.get(timeout=60) == "finishing"
+    assert stored() == 0 and runs("start").count("interrupted") == 1
+
+
+def permissions() -> None:
+    """The users are those of testdata/celery.conf. `old` lacks the subjects for jobs, and `new` has those of the guide."""
+    url = os.environ["CELERY_BROKER_URL"]
+    for name in ("first", "second"):
+        divide.apply_async([1, 1], task_id=name)
+    app.backend.mark_as_done("creates the stream", None)
+    holdfast("job", "cancel", "CELERY", "first")
+    os.environ["CELERY_BROKER_URL"] = url.replace("//", "//old:old@")
+    elsewhere("assert app.AsyncResult('first').state == 'PENDING'; revoke_is_denied()")
+    os.environ["CELERY_BROKER_URL"] = url.replace("//", "//new:new@")
+    elsewhere("assert app.AsyncResult('first').state == 'REVOKED'; app.control.revoke(['unknown', 'second'])")
+    assert stored() == 0
+
+
+def revoke_is_denied() -> None:
+    try:
+        app.control.revoke("second")
+    except OperationalError as error:
+        assert "allow this user to publish to $JS.API.JOB.INFO.CELERY" in str(error), error
+    else:
+        raise AssertionError("the revoke has cancelled nothing, and has not failed")

@@ -27,7 +27,7 @@ DENIED_TIME = 60.0  # how long a denied request is not repeated, because the ser
 PARALLEL_TASKS = 32
 
 _ENDED = ("done", "dead", "cancelled")
-_NO_JOB = (NoQueueError, UnknownJobError, RejectedError)  # the last is the reply of a stream that is no queue with history
+NO_JOB = (NoQueueError, UnknownJobError, RejectedError)  # the last is the reply of a stream that is no queue with history
 
 
 class Scope(NamedTuple):
@@ -131,7 +131,10 @@ class Jobs:
         if not await finds_unfinished(first) and not await finds_unfinished(scope.queues - first):
             await finds_unfinished(await self.other_queues(scope) - first)
         if denials and not jobs:
-            raise denials[0]
+            denial = min(denials, key=str)
+            if len(denials) == len(scope.queues | first):
+                raise denial
+            _io.warn_once(f"a queue is not searched for the jobs of tasks: {denial}")
         return jobs
 
     async def _infos(self, location: _Location, alias: str) -> list[dict[str, Any]]:
@@ -144,12 +147,12 @@ class Jobs:
             seqs = [seq] if seq else []
         infos = []
         for seq in seqs:
-            with contextlib.suppress(*_NO_JOB):
+            with contextlib.suppress(*NO_JOB):
                 infos.append(await self.request(queue, "INFO", {"seq": seq}))
         return [info for info in infos if info.get("id") == alias]
 
     async def _seqs_of_tenants(self, queue: str, alias: str) -> list[int]:
-        with contextlib.suppress(PermissionDeniedError, *_NO_JOB):
+        with contextlib.suppress(PermissionDeniedError, *NO_JOB):
             return [job["seq"] for job in (await self.request(queue, "LIST", {"view": "id", "id": alias})).get("jobs") or ()]
         return []
 

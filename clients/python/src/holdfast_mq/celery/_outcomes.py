@@ -13,6 +13,7 @@ from kombu.transport import base
 
 from .._runtime._secrets import Mask
 from .._workflow._failures import describe
+from . import _retries
 from ._sources import JobReceipt, Receipt
 
 _REPLACED = b"X-Holdfast-Outcome: replaced\r\n"
@@ -48,6 +49,9 @@ def observe(request: Any, **_: object) -> None:
     """Extend a request that a worker has received. Celery's other signals are sent in the processes of the pool."""
     if isinstance(getattr(request.message, "receipt", None), JobReceipt):
         request.__class__ = _observed(request.__class__)
+        request.request_dict["properties"][_retries.PROPERTY] = request.message.receipt.place(
+            acks_late=request.task.acks_late
+        )
 
 
 def report_internal_error(task_id: str, exception: BaseException, **_: object) -> None:
@@ -95,9 +99,11 @@ def _observed(request_class: Any) -> Any:
 
         def on_failure(self, exc_info: Any, *args: Any, **kwargs: Any) -> Any:
             self.message.observed, self._holdfast_events = True, (events := dict[str, Any]())
+            previous = _retries.failing_request.set(self._context)
             try:
                 return super().on_failure(exc_info, *args, **kwargs)
             finally:
+                _retries.failing_request.reset(previous)
                 _report_failure(self, exc_info, events)
 
         def _announce_revoked(self, *args: Any, **kwargs: Any) -> None:

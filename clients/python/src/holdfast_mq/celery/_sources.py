@@ -20,7 +20,7 @@ from .._transport._endpoint import Endpoint
 from .._transport._lease import RETURN, Cause, Lease
 from .._worker import _collisions
 from .._worker._leases import LeaseLoop
-from . import _messages
+from . import _messages, _retries
 from ._messages import Fields
 from ._prefetch import Prefetch, Share
 
@@ -47,12 +47,15 @@ class JobReceipt:
     def cancelled(self) -> bool:
         return self._lease.cause is Cause.CANCELLED
 
+    def place(self, *, acks_late: bool) -> _retries.Place | None:
+        """Return None if the job ends as soon as its task starts."""
+        if not acks_late and not self._can_mark():
+            return None
+        return _retries.Place(self._feed.leases.connection.settings.url or "", self._lease.ack.decode())
+
     def forbid_rerun(self) -> bool:
         """Mark the job as started, in place of an early acknowledgement. Return False if the job needs a real one."""
-        leases = self._feed.leases
-        if self._finished or not leases.layout or not leases.layout.history:
-            return False
-        if "Holdfast-Unique" in self._lease.headers:  # the name must be free from the start, as for a task that sends itself
+        if self._finished or not self._can_mark():
             return False
         self._lease.progress = self._lease.progress_sent = _STARTED
         _io.loop().call_soon_threadsafe(self._send_mark)
@@ -64,6 +67,10 @@ class JobReceipt:
             if self._lease.progress:
                 self._lease.progress = self._lease.progress_sent = ""
             self._feed.finish(self._lease, outcome, headers)
+
+    def _can_mark(self) -> bool:
+        """A unique name must be free from the start of the task, as for a task that sends itself."""
+        return self._feed.has_history and "Holdfast-Unique" not in self._lease.headers
 
     def _send_mark(self) -> None:
         if not self._finished:
@@ -82,6 +89,10 @@ class Feed:
         self._share = Share(self.leases.flush)
         self.ended = _io.submit(self._run())
         self.ended.add_done_callback(lambda _: wake())
+
+    @property
+    def has_history(self) -> bool:
+        return bool(self.leases.layout and self.leases.layout.history)
 
     def capacity(self) -> int:
         return self._share.wanted

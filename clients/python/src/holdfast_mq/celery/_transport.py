@@ -13,7 +13,7 @@ import os
 import secrets
 import socket
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, NamedTuple, TypeVar
 
 from amqp.protocol import queue_declare_ok_t
@@ -30,7 +30,7 @@ from .._transport._lease import RETURN
 from .._transport._producer import Stored
 from .._transport._settings import DEFAULT_TIMEOUT
 from ..errors import HoldfastError, NoQueueError, RejectedError, UnconfirmedError
-from . import _broker, _duplicates, _keys, _messages, _priorities, _quota, _startup
+from . import _broker, _duplicates, _keys, _messages, _priorities, _quota, _retries, _revokes, _startup
 from ._messages import Fields
 from ._outcomes import Message
 from ._prefetch import MAX_PREFETCH, Prefetch
@@ -165,6 +165,9 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             link.publishing.discard(task_id)
         if subject:
             _call(link.broadcast(subject, _messages.encode(message), timeout))
+        if exchange.endswith(".pidbox") and not exchange.startswith("reply."):
+            with _kombu_errors():
+                _revokes.follow_command(self._transport, message)
 
     def _store(self, queue: str, message: Fields, message_id: str, timeout: float) -> None:
         request, maximum = _quota.running_task(), self._broker.max_priorities.get(queue)
@@ -173,13 +176,18 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         job = _messages.to_job(message, message_id, priority, self._transport.prefix)
         if request:
             job.headers["X-Holdfast-Follow-Up"] = "true"
+        link, sender = self._broker.link, request or _retries.failing_request.get(None)
+        is_retry = sender is not None and sender.id == message["headers"].get("id")
+        place = _retries.place_of(sender, link.connection) if is_retry else None
 
-        def send() -> Stored:
-            return _call(self._broker.link.store(self._transport.prefix, queue, job, timeout))
+        def send() -> Stored | None:
+            if place and not _retries.needs_job(sender, _call(_retries.offer(link.connection, place, timeout))):
+                return None
+            return _call(link.store(self._transport.prefix, queue, job, timeout))
 
         # A retry takes the place of its task. Other tasks must not wait, because they may hold the slots that free space.
-        stored = _quota.write_patiently(send) if request and request.id == message["headers"].get("id") else send()
-        if stored.duplicate and "Holdfast-Unique" in job.headers:
+        stored = _quota.write_patiently(send) if is_retry else send()
+        if stored and stored.duplicate and "Holdfast-Unique" in job.headers:
             _duplicates.resolve(self._transport, self._endpoint(queue).name, stored.seq, message)
 
     def basic_consume(
@@ -381,9 +389,15 @@ class Transport(base.Transport):  # type: ignore[misc]
 
 
 def _call(work: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine, and raise an error that kombu retries only if a retry can help."""
-    try:
+    with _kombu_errors():
         return _io.call(work)
+
+
+@contextlib.contextmanager
+def _kombu_errors() -> Iterator[None]:
+    """Raise an error that kombu retries only if a retry can help."""
+    try:
+        yield
     except (Unavailable, UnconfirmedError) as error:
         raise exceptions.ConnectionError(str(error)) from None
     except HoldfastError as error:
