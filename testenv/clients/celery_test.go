@@ -79,8 +79,11 @@ func TestCelery(t *testing.T) {
 		"FailedChord": celeryTest.failedChord, "Priorities": celeryCase("priorities()"),
 		"CancelledResults": celeryCase("cancelled_results()"), "LostResults": celeryCase("lost_results()"),
 		"DuplicateResults": celeryCase("duplicate_results()"), "Revokes": celeryCase("revokes()"),
-		"RunningRevokes": celeryCase("revokes_of_running_tasks()"),
-		"Permissions":    celeryCase("permissions()", "--nats-config", "testdata/celery.conf"),
+		"RunningRevokes":         celeryCase("revokes_of_running_tasks()"),
+		"KeyedRetries":           celeryCase("keyed_retries('prefork', acks_late=True)"),
+		"KeyedRetriesInThreads":  celeryCase("keyed_retries('threads', acks_late=False)"),
+		"KeyedRetryOfLostWorker": celeryCase("keyed_retry_of_a_lost_worker()"),
+		"Permissions":            celeryCase("permissions()", "--nats-config", "testdata/celery.conf"),
 	}
 	if os.Getenv("SOAK") == "1" {
 		tests["LargeChord"] = celeryTest.largeChord

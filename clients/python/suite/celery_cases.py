@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from celery import Celery, chord, group
-from celery_app import app, divide, fails, hold, note, rejected, repeat, until
+from celery_app import app, crash, divide, fails, hold, note, record, rejected, repeat, until
 from kombu.exceptions import OperationalError
 
 
@@ -27,6 +27,43 @@ def early(name: str) -> str:
 def hesitate(self: Any, name: str) -> None:
     hold(name)
     raise self.retry(countdown=3600)
+
+
+@app.task(
+    name="confirm",
+    bind=True,
+    ignore_result=False,
+    max_retries=None,
+    autoretry_for=(KeyError,),
+    retry_on_worker_lost=True,
+    default_retry_delay=0.1,
+)
+def confirm(self: Any, name: str, left: int = 2, padding: str = "") -> int:
+    """Retry in the way that the name asks for."""
+    record("start", name)
+    again = {"args": [name, left - 1, padding], "countdown": 0.2}
+    if name == "auto" and not self.request.retries:
+        raise KeyError(name)
+    if name == "killed" and not self.request.retries:
+        crash()
+    if not left or name in ("auto", "killed"):
+        record("end", name)
+        return len(padding)
+    if name == "replace":
+        raise self.replace(confirm.s(name, left - 1).set(headers=self.request.headers))
+    if name == "quiet":
+        self.retry(throw=False, **again)
+        return -1
+    raise self.retry(exc=ValueError(f"{left} left"), **again | {"countdown": 0 if name == "often" else 0.2})
+
+
+@app.task(name="retry_and_hold", bind=True, acks_late=False)
+def retry_and_hold(self: Any) -> None:
+    if self.request.retries:
+        record("end", "retried")
+    else:
+        self.retry(countdown=3600, throw=False)
+        hold("first")
 
 
 @contextlib.contextmanager
@@ -219,3 +256,41 @@ def revoke_is_denied() -> None:
         assert "allow this user to publish to $JS.API.JOB.INFO.CELERY" in str(error), error
     else:
         raise AssertionError("the revoke has cancelled nothing, and has not failed")
+
+
+def keyed_retries(pool: str, acks_late: bool) -> None:
+    """Each key has a task that retries, and then one that must not pass it. `often` exceeds the queue's attempts."""
+    holdfast("queue", "add", "CELERY", "--max-attempts", "3")
+    os.environ["SETTINGS"] = json.dumps({"task_acks_late": acks_late, "worker_lost_wait": 0.1})
+    padding = "ü\n" * 80_000
+    cases: dict[str, list[Any]] = {"plain": [], "auto": [], "quiet": [], "replace": [], "often": [5], "large": [2, padding]}
+    if pool == "prefork":
+        cases["killed"] = []
+    for name, args in cases.items():
+        headers = {"holdfast_key": name, "holdfast_tenant": "acme"}
+        confirm.apply_async([name, *args], task_id=name, headers=headers)
+        note.apply_async([f"{name}-shipped"], headers=headers)
+    with worker("-P", pool, "-c", "2"):
+        until(lambda: len(runs("end")) == 2 * len(cases))
+    for name in cases:
+        assert [run for run in runs("end") if run.startswith(name)] == [name, f"{name}-shipped"], runs("end")
+    assert (runs("start").count("plain"), runs("start").count("often")) == (3, 6), runs("start")
+    assert app.AsyncResult("large").get(timeout=60) == len(padding)
+    info = holdfast("job", "info", "CELERY", "1")
+    assert all(text in info for text in ("done", "ValueError: 2 left", "ValueError: 1 left")), info
+    assert stored() == 0
+
+
+def keyed_retry_of_a_lost_worker() -> None:
+    holdfast("queue", "add", "CELERY", "--ack-wait", "2s")
+    retry_and_hold.apply_async(headers={"holdfast_key": "k"})
+    note.apply_async(["shipped"], headers={"holdfast_key": "k"})
+    with worker("-P", "solo") as victim:
+        until(lambda: runs("start"))
+        victim.kill()
+    with worker("-P", "solo"):
+        until(lambda: "the retry waits" in holdfast("job", "info", "CELERY", "1"))
+        assert runs("start") == ["first"]
+        holdfast("job", "run", "CELERY", "1")
+        until(lambda: len(runs("end")) == 2)
+    assert runs("end") == ["retried", "shipped"]

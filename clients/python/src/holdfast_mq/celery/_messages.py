@@ -94,7 +94,7 @@ def to_job(fields: Fields, message_id: str, priority: int, prefix: str) -> Outgo
     if task_id := headers.get("id") or fields["properties"].get("correlation_id"):
         job[ALIAS] = alias_of(task_id)
         job["Nats-Msg-Id"] = f"{job[ALIAS]}/{message_id}{_mark_of(prefix)}"
-    job.update((name, str(headers[source])) for source, name in _JOB_HEADERS.items() if headers.get(source) is not None)
+    job.update(names_of(headers))
     if headers.get("retries"):
         job.pop("Holdfast-Unique", None)  # the failed attempt still has the name, so the retry would be dropped
     if eta := _eta(headers):
@@ -125,10 +125,20 @@ def from_job(lease: Lease) -> Fields:
     fields["delivery_info"]["redelivered"] = lease.attempt > 1
     if isinstance(priority := fields["properties"].get("priority"), int):  # a retry must be able to inherit it
         fields["properties"]["priority"] = min(max(priority, 0), HIGHEST)
-    eta = _eta(fields["headers"])
-    if eta and (eta - datetime.now(timezone.utc)).total_seconds() > _CLOCK_SKEW:
+    if delay_of(fields) > _CLOCK_SKEW:
         fields["headers"]["eta"] = None  # an operator has run the job early, so the worker must not wait
     return fields
+
+
+def delay_of(fields: Fields) -> float:
+    """Return the seconds until a message's `eta`."""
+    eta = _eta(fields["headers"])
+    return (eta - datetime.now(timezone.utc)).total_seconds() if eta else 0
+
+
+def names_of(headers: Any) -> dict[str, str]:
+    """Return the key, the tenant and the unique name that a task's headers set, as the headers of a job."""
+    return {name: str(headers.get(source)) for source, name in _JOB_HEADERS.items() if headers.get(source) is not None}
 
 
 def _eta(headers: dict[str, Any]) -> datetime | None:

@@ -14,10 +14,9 @@ from kombu.transport import base
 from .._runtime._secrets import Mask
 from .._workflow._failures import describe
 from . import _retries
-from ._sources import JobReceipt, Receipt
+from ._sources import CANCELLED_OUTCOME, JobReceipt, Receipt
 
 _REPLACED = b"X-Holdfast-Outcome: replaced\r\n"
-_CANCELLED = b"X-Holdfast-Outcome: cancelled\r\n"
 
 
 class Message(base.Message):  # type: ignore[misc]
@@ -34,7 +33,7 @@ class Message(base.Message):  # type: ignore[misc]
         if isinstance(error := sys.exc_info()[1], DecodeError):
             self.receipt.finish(b"+TERM " + describe(error, self.mask))
         else:
-            self.receipt.finish(b"+ACK", _CANCELLED if str(self.headers.get("id")) in state.revoked else b"")
+            self.receipt.finish(b"+ACK", CANCELLED_OUTCOME if str(self.headers.get("id")) in state.revoked else b"")
 
     def on_reject(self, requeue: bool) -> None:
         error = sys.exc_info()[1]  # Celery rejects a message that it cannot run while it handles the cause
@@ -86,6 +85,7 @@ def _observed(request_class: Any) -> Any:
             ):  # pools without processes report sys.exit() like this, and Celery cannot read it
                 return self.on_failure(result)
             if not result[0]:
+                self.message.receipt.has_returned = True
                 self.message.receipt.finish(b"+ACK")
             return super().on_success(result, **kwargs)
 
@@ -111,7 +111,7 @@ def _observed(request_class: Any) -> Any:
             try:
                 super()._announce_revoked(*args, **kwargs)
             finally:
-                self.message.receipt.finish(b"+ACK", _CANCELLED)
+                self.message.receipt.finish(b"+ACK", CANCELLED_OUTCOME)
 
     return Request
 

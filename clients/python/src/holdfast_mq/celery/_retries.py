@@ -1,6 +1,7 @@
 """Ties the retry of a task to the job that runs the task. A replacement with the task's ID counts as a retry.
 
-The retry of a cancelled job is dropped, because a new job would outlive the cancel.
+The retry of a cancelled job is dropped, because a new job would outlive the cancel. The retry of a task with a key
+stays in its job; see `_in_place`. Any other retry is a new job.
 """
 
 from __future__ import annotations
@@ -16,7 +17,9 @@ from .._runtime import _clock as time
 from .._transport._connection import Connection, Unavailable, backoff
 from .._transport._endpoint import try_timeout
 from .._transport._lease import CANCELLED
-from . import _apps
+from ..errors import RejectedError
+from . import _apps, _in_place, _messages, _quota
+from ._messages import Fields
 
 PROPERTY = "holdfast_job"
 """The member of a request's properties that has its `Place`, because the task may run in another process."""
@@ -30,6 +33,9 @@ class Place(NamedTuple):
 
     cluster: str
     ack: str
+    queue: str
+    entries: int | None
+    """The length of the job's journal, if the job has a key and can keep its retry."""
 
 
 def place_of(request: Any, connection: Connection) -> Place | None:
@@ -37,17 +43,29 @@ def place_of(request: Any, connection: Connection) -> Place | None:
     return place if isinstance(place, Place) and place.cluster == (connection.settings.url or "") else None
 
 
-async def offer(connection: Connection, place: Place, timeout: float) -> bytes:
-    """Offer a retry to its task's job, and return the server's answer."""
+def offer_of(request: Any, place: Place, queue: str, retry: Fields) -> bytes:
+    """Return the reply that saves a retry in its task's job, or else one that only shows whether the job is cancelled."""
+    same_order = queue == place.queue and _messages.names_of(retry["headers"]) == _messages.names_of(request)
+    if place.entries is None or not same_order or _messages.delay_of(retry) > _in_place.MAX_DELAY:
+        return b"+WPI"
+    return _in_place.save_command(place.entries, _messages.encode(retry))
+
+
+async def send_offer(connection: Connection, place: Place, offer: bytes, timeout: float) -> bytes:
+    """Return the server's answer."""
     deadline = time.monotonic() + timeout
     for tries in itertools.count():
         try:
             await connection.ready(deadline - time.monotonic())
-            return (await connection.request(place.ack, b"+WPI", try_timeout(tries, deadline))).data
+            answer = (await connection.request(place.ack, offer, try_timeout(tries, deadline))).data
         except Unavailable:
             if time.monotonic() >= deadline:
                 raise
             await asyncio.sleep(backoff(tries))
+        else:
+            if answer.startswith(_in_place.QUOTA):
+                raise RejectedError(answer.decode(errors="replace").removeprefix("-ERR "), _quota.ACCOUNT_LIMIT)
+            return answer
     raise AssertionError
 
 
@@ -56,7 +74,7 @@ def needs_job(request: Any, answer: bytes) -> bool:
     if answer == CANCELLED:
         request.holdfast_revoked = True
         signals.task_postrun.connect(_store_revoked)  # only now, because every task pays for a receiver
-    return answer != CANCELLED
+    return answer != CANCELLED and not answer.startswith(b"+SAVED")
 
 
 def _store_revoked(task: Any, state: str, **_: object) -> None:

@@ -16,15 +16,16 @@ from nats.aio.subscription import Subscription
 from .._runtime import _io
 from .._runtime._io import log
 from .._transport._connection import Connection, Unavailable, finishes
-from .._transport._endpoint import Endpoint
+from .._transport._endpoint import Endpoint, Handlers
 from .._transport._lease import RETURN, Cause, Lease
 from .._worker import _collisions
-from .._worker._leases import LeaseLoop
-from . import _messages, _retries
+from .._worker._leases import CONFIRM_TIME, LeaseLoop
+from . import _in_place, _messages, _retries
 from ._messages import Fields
 from ._prefetch import Prefetch, Share
 
 MAX_BUFFERED = 100_000
+CANCELLED_OUTCOME = b"X-Holdfast-Outcome: cancelled\r\n"
 
 _STARTED = "started without acks_late"
 _NOT_REPEATED = b"WorkerLostError: the worker was lost or stopped during the task; set task_acks_late to run it again"
@@ -41,6 +42,7 @@ Delivery = tuple[Fields, Receipt]
 class JobReceipt:
     def __init__(self, feed: Feed, lease: Lease) -> None:
         self._feed, self._lease, self._finished = feed, lease, False
+        self._keeps_retry = self.has_returned = False
         lease.started = True  # from here on, Celery may start it at any time
 
     @property
@@ -51,7 +53,10 @@ class JobReceipt:
         """Return None if the job ends as soon as its task starts."""
         if not acks_late and not self._can_mark():
             return None
-        return _retries.Place(self._feed.leases.connection.settings.url or "", self._lease.ack.decode())
+        self._keeps_retry = self._feed.has_history and "Holdfast-Key" in self._lease.headers
+        entries = _in_place.entries_of(self._lease) if self._keeps_retry else None
+        cluster = self._feed.leases.connection.settings.url or ""
+        return _retries.Place(cluster, self._lease.ack.decode(), self._feed.name, entries)
 
     def forbid_rerun(self) -> bool:
         """Mark the job as started, in place of an early acknowledgement. Return False if the job needs a real one."""
@@ -62,11 +67,15 @@ class JobReceipt:
         return True
 
     def finish(self, outcome: bytes, headers: bytes = b"") -> None:
-        if not self._finished:
-            self._finished = True
-            if self._lease.progress:
-                self._lease.progress = self._lease.progress_sent = ""
-            self._feed.finish(self._lease, outcome, headers)
+        if self._finished:
+            return
+        self._finished = True
+        if self._keeps_retry and outcome.startswith((b"+ACK", b"+TERM")) and headers != CANCELLED_OUTCOME:
+            self._feed.finish_or_restart(self._lease, (outcome, headers), has_returned=self.has_returned)
+            return
+        if self._lease.progress:
+            self._lease.progress = self._lease.progress_sent = ""
+        self._feed.finish(self._lease, outcome, headers)
 
     def _can_mark(self) -> bool:
         """A unique name must be free from the start of the task, as for a task that sends itself."""
@@ -81,11 +90,15 @@ class Feed:
     """The leased jobs of a job queue. Each lease is renewed until it has an outcome."""
 
     def __init__(self, endpoint: Endpoint, prefetch: Prefetch, wake: Callable[[], None]) -> None:
-        self._name, self._prefetch, self._wake = endpoint.name, prefetch, wake
+        self.name, self._prefetch, self._wake = endpoint.name, prefetch, wake
         self._waiting: deque[Lease] = deque()
         self._held: set[Lease] = set()
         self._release_due = False
-        self.leases = LeaseLoop(endpoint, self._receive, self._report, concurrency=prefetch.limit, runner=self)
+        self._finishing: set[concurrent.futures.Future[None]] = set()
+        handlers = Handlers({})  # the server then delivers jobs with a journal, which older workers would misread
+        self.leases = LeaseLoop(
+            endpoint, self._receive, self._report, concurrency=prefetch.limit, handlers=handlers, runner=self
+        )
         self._share = Share(self.leases.flush)
         self.ended = _io.submit(self._run())
         self.ended.add_done_callback(lambda _: wake())
@@ -127,6 +140,13 @@ class Feed:
             self._release_due = True
             _io.loop().call_soon_threadsafe(self._release)
 
+    def finish_or_restart(self, lease: Lease, outcome: _in_place.Outcome, *, has_returned: bool) -> None:
+        async def finish() -> None:
+            self.finish(lease, *await _in_place.after_run(self.leases, lease, outcome, has_returned=has_returned))
+
+        self._finishing.add(future := _io.submit(finish()))
+        future.add_done_callback(self._finishing.discard)
+
     def cancel(self) -> None:
         """Stop pulling. The jobs that were taken keep their leases."""
 
@@ -140,6 +160,7 @@ class Feed:
 
     def close(self) -> None:
         """Return the jobs that have no outcome, and wait for the server's confirmation."""
+        concurrent.futures.wait(self._finishing.copy(), CONFIRM_TIME)
         for lease in self._held.copy():
             self.finish(lease, b"+TERM " + _NOT_REPEATED if lease.progress else RETURN)
         _io.loop().call_soon_threadsafe(self.leases.stop, 0)
@@ -154,10 +175,22 @@ class Feed:
             return
         taken = self._prefetch.admit(self._share, len(leases), backlog=int(leases[-1].ack.rpartition(b".")[2]))
         self._held.update(leases[:taken])
-        self._waiting.extend(leases[:taken])
+        for lease in leases[:taken]:
+            if _in_place.JOURNAL in lease.headers:
+                _io.spawn(self._resume(lease))
+            else:
+                self._waiting.append(lease)
         for lease in leases[taken:]:
             self.finish(lease, RETURN)
         self._wake()
+
+    async def _resume(self, lease: Lease) -> None:
+        outcome = await _in_place.before_run(self.leases, lease)
+        if outcome or self.leases.stopping:
+            self.finish(lease, outcome or RETURN)
+        else:
+            self._waiting.append(lease)
+            self._wake()
 
     def _release(self) -> None:
         self._release_due = False
@@ -167,12 +200,12 @@ class Feed:
 
     def _reject_foreign(self, lease: Lease, error: ValueError) -> bytes:
         if _collisions.is_library_job(lease.payload):
-            return _collisions.put_off(self._name)
+            return _collisions.put_off(self.name)
         log.error("%s becomes a dead letter: %s", lease, error)
         return f"+TERM {error}".encode()
 
     def _report(self, error: Exception) -> None:
-        log.error("consumer of %s: %s", self._name, error)
+        log.error("consumer of %s: %s", self.name, error)
 
 
 class _MailReceipt(NamedTuple):

@@ -181,8 +181,10 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         place = _retries.place_of(sender, link.connection) if is_retry else None
 
         def send() -> Stored | None:
-            if place and not _retries.needs_job(sender, _call(_retries.offer(link.connection, place, timeout))):
-                return None
+            if place:
+                offer = _retries.offer_of(sender, place, self._endpoint(queue).name, message)
+                if not _retries.needs_job(sender, _call(_retries.send_offer(link.connection, place, offer, timeout))):
+                    return None
             return _call(link.store(self._transport.prefix, queue, job, timeout))
 
         # A retry takes the place of its task. Other tasks must not wait, because they may hold the slots that free space.
