@@ -62,11 +62,18 @@ func incompatible(releasedDir, currentDir, pattern string) (messages []string, e
 	}
 	matches := regexp.MustCompile(pattern).MatchString
 	for _, change := range apidiff.Changes(released, current).Changes {
-		if !change.Compatible && matches(change.Message) {
+		if !change.Compatible && matches(change.Message) && !onlyMoved(change.Message) {
 			messages = append(messages, change.Message)
 		}
 	}
 	return messages, nil
+}
+
+// onlyMoved reports whether a type differs only in the path of node.Config, for which cmd/node has an alias.
+func onlyMoved(message string) bool {
+	_, change, _ := strings.Cut(message, ": changed from ")
+	from, to, isChange := strings.Cut(change, " to ")
+	return isChange && from != to && strings.ReplaceAll(from, "/cmd/node.Config", "/node.Config") == to
 }
 
 func load(dir string) (*types.Package, error) {
