@@ -166,6 +166,7 @@ def duplicate_results() -> None:
 
     results = [unique("a", name, number).delay() for number, name in enumerate(["first", "second", "first"], 1)]
     assert results[1].state == "PENDING"
+    results.append(unique("a", "pickled").apply_async(serializer="pickle"))
     fails((unique("a", "head") | divide.s(1)).delay(), "head is a duplicate of first")
     joined = chord([unique("a", "part"), divide.s(1, 1)])(repeat.s(1))
     dropped = [unique("b", name).delay() for name in ("cancelled", "dropped")][1]
@@ -177,7 +178,7 @@ def duplicate_results() -> None:
     )
     with worker("-P", "solo"):
         assert app.ResultSet(results[:2]).get(timeout=60) == [1, 1]
-        assert results[2].get(timeout=60) == 1
+        assert [result.get(timeout=60) for result in results[2:]] == [1, 1]
         fails(app.AsyncResult(joined.id), "part is a duplicate of first")
     for name, original in ("ping", "pong"), ("pong", "ping"):  # as after both IDs were used twice
         app.backend.store_duplicate(name, original, 0)

@@ -5,12 +5,14 @@ import kombu.pools
 import pytest
 from celery import Celery
 from celery.exceptions import ImproperlyConfigured
+from kombu.exceptions import OperationalError
 
 from holdfast_mq._transport._producer import Outgoing, Stored
 from holdfast_mq.celery import _startup
 from holdfast_mq.celery._backend import MIN_CHORD_TTL
 from holdfast_mq.celery._broker import Link
-from holdfast_mq.errors import InvalidError
+from holdfast_mq.celery._jobs import Jobs
+from holdfast_mq.errors import InvalidError, UnconfirmedError
 
 
 @pytest.fixture
@@ -101,6 +103,19 @@ def test_a_producer_rejects_two_names_of_one_job_queue() -> None:
     link.producer("eu.mail")
     with pytest.raises(InvalidError, match="would share the job queue EU_MAIL"):
         link.producer("eu_mail")
+
+
+@pytest.mark.usefixtures("stored")
+def test_a_revoke_does_not_outwait_an_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def broadcast(*_: Any) -> None: ...
+
+    async def find(*_: Any) -> None:
+        raise UnconfirmedError("the queue has no leader")
+
+    monkeypatch.setattr(Link, "broadcast", broadcast)
+    monkeypatch.setattr(Jobs, "find", find)
+    with pytest.raises(OperationalError, match="may not be cancelled: the queue has no leader"):
+        new_app().control.revoke("any")
 
 
 def test_an_unlimited_prefetch_must_fill_the_pool() -> None:

@@ -54,9 +54,14 @@ def has_backend(app: Any) -> bool:
     return app is not None and not isinstance(app.backend, DisabledBackend)
 
 
-def request_of(app: Any, fields: Fields) -> Context:
-    """Return what a worker would know of a task, including its chord and the rest of its chain."""
-    accepted = prepare_accept_content([*app.conf.accept_content, app.conf.task_serializer])
+def request_of(app: Any, fields: Fields, *, is_own: bool = False) -> Context:
+    """Return what a worker would know of a task, including its chord and the rest of its chain.
+
+    Only a message of this process may have a serializer that the application does not accept.
+    """
+    accepted = prepare_accept_content(
+        [*app.conf.accept_content, fields["content_type"] if is_own else app.conf.task_serializer]
+    )
     body = Message(accept=accepted, **fields).decode()
     canvas = body if isinstance(body, dict) else body[2]  # the former in version 1 of Celery's protocol
     return Context({**fields["properties"], **fields["headers"], **(canvas or {})})

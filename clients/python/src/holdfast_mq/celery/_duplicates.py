@@ -18,7 +18,7 @@ def resolve(transport: Any, queue: str, seq: int, message: Fields) -> None:
     app = _apps.app_of(transport, message["headers"].get("task", ""))
     if "id" not in message["headers"] or not _apps.has_backend(app):
         return
-    request = _apps.request_of(app, message)
+    request = _apps.request_of(app, message, is_own=True)
     if request.ignore_result and not request.chord:
         return
     try:

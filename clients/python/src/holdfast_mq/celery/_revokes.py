@@ -9,10 +9,10 @@ from typing import Any
 
 from celery.utils.functional import maybe_list
 from kombu import serialization
-from kombu.exceptions import ContentDisallowed, DecodeError
+from kombu.exceptions import ContentDisallowed, DecodeError, OperationalError
 
 from .._runtime import _io
-from ..errors import NoQueueError, PermissionDeniedError, UnknownJobError
+from ..errors import HoldfastError, NoQueueError, PermissionDeniedError, UnknownJobError
 from . import _apps, _messages
 from ._jobs import NO_JOB, Job, Jobs
 from ._messages import Fields
@@ -29,11 +29,14 @@ def follow_command(transport: Any, message: Fields) -> None:
     if not isinstance(command, dict):
         return
     method, arguments = command.get("method"), command.get("arguments") or {}
-    if method in ("revoke", "terminate"):
-        _Revocation(transport).cancel(maybe_list(arguments.get("task_id")) or [])
-    elif method == "revoke_by_stamped_headers":
-        revocation = _Revocation(transport)
-        revocation.cancel(list(revocation.find_stamped(arguments.get("headers") or {})))
+    try:
+        if method in ("revoke", "terminate"):
+            _Revocation(transport).cancel(maybe_list(arguments.get("task_id")) or [])
+        elif method == "revoke_by_stamped_headers":
+            revocation = _Revocation(transport)
+            revocation.cancel(list(revocation.find_stamped(arguments.get("headers") or {})))
+    except HoldfastError as error:  # kombu would retry a connection error without an end
+        raise OperationalError(f"the workers have got the revoke, but its jobs may not be cancelled: {error}") from error
 
 
 class _Revocation:

@@ -13,7 +13,7 @@ import os
 import secrets
 import socket
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine
 from typing import Any, NamedTuple, TypeVar
 
 from amqp.protocol import queue_declare_ok_t
@@ -166,8 +166,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         if subject:
             _call(link.broadcast(subject, _messages.encode(message), timeout))
         if exchange.endswith(".pidbox") and not exchange.startswith("reply."):
-            with _kombu_errors():
-                _revokes.follow_command(self._transport, message)
+            _revokes.follow_command(self._transport, message)
 
     def _store(self, queue: str, message: Fields, message_id: str, timeout: float) -> None:
         request, maximum = _quota.running_task(), self._broker.max_priorities.get(queue)
@@ -391,15 +390,9 @@ class Transport(base.Transport):  # type: ignore[misc]
 
 
 def _call(work: Coroutine[Any, Any, T]) -> T:
-    with _kombu_errors():
-        return _io.call(work)
-
-
-@contextlib.contextmanager
-def _kombu_errors() -> Iterator[None]:
-    """Raise an error that kombu retries only if a retry can help."""
+    """Run a coroutine, and raise an error that kombu retries only if a retry can help."""
     try:
-        yield
+        return _io.call(work)
     except (Unavailable, UnconfirmedError) as error:
         raise exceptions.ConnectionError(str(error)) from None
     except HoldfastError as error:
