@@ -87,6 +87,7 @@ type ackOp struct {
 	cancelled   bool         // the job has left the queue, so the answer tells the worker to stop
 	diesUnread  bool         // the reply would finish the job, which dies instead because of its unread messages
 	restarted   bool         // the reply has restarted its workflow
+	lastHold    bool         // the job has been held for too long, and dies
 	attempt     jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
 }
 
@@ -99,6 +100,7 @@ func (o *ackOp) resetResult() {
 	o.cancelled = false
 	o.diesUnread = false
 	o.restarted = false
+	o.lastHold = false
 }
 
 // holdsLease reports whether the reply belongs to the job's current attempt.
@@ -159,11 +161,11 @@ func (o *ackOp) applyOutcome() {
 	case jobs.Finished:
 		j.queue.endJob(o.seq, o.endCause())
 	case jobs.Died:
-		if (o.kind == replyNak || o.timedOut) && o.report.Error != "" {
-			j.scheduler.SetDeathDetail(o.seq, o.report.Error)
+		if detail := o.failure().Error; (o.kind == replyNak || o.timedOut) && detail != "" {
+			j.scheduler.SetDeathDetail(o.seq, detail)
 		}
 		j.noteDeath(o.seq)
-		j.queue.processDeath(o.seq, o.diesAfterHandlerReturned())
+		j.queue.processDeath(o.seq, o.deathMarks())
 	case jobs.Unknown:
 		o.resolveUnknownJob()
 	default:
@@ -189,6 +191,7 @@ func (o *ackOp) planOrdinary(now int64) jobs.Result {
 	if o.kind == replyWait && !o.timedOut {
 		return o.waitForBatches(now)
 	}
+	o.lastHold = o.held && !o.timedOut && sched.IsLastHold(o.seq, o.consumerSeq, now)
 	o.saveReport()
 	if o.unstarted {
 		sched.RefundRate(o.seq, o.consumerSeq, now)
@@ -198,6 +201,9 @@ func (o *ackOp) planOrdinary(now int64) jobs.Result {
 	}
 	switch o.kind {
 	case replyNak:
+		if o.held {
+			return sched.Hold(o.seq, o.consumerSeq, o.delay, now)
+		}
 		return sched.Nak(o.seq, o.consumerSeq, o.delay, now)
 	case replyTerm:
 		return sched.Term(o.seq, o.consumerSeq, o.report.Error, now)

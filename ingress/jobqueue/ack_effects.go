@@ -1,6 +1,11 @@
 package jobqueue
 
 import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/stream/deliver"
@@ -33,7 +38,7 @@ func (o *ackOp) saveReport() {
 	}
 	switch {
 	case o.kind == replyNak, o.kind.statesOutcome() && o.report.Error != "":
-		h.AddReplyError(o.seq, jsapi.JobReasonNak, &o.report)
+		h.AddReplyError(o.seq, jsapi.JobReasonNak, o.failure())
 	case o.kind == replyTerm:
 		h.AddReplyError(o.seq, jsapi.JobReasonTerm, &o.report)
 	default:
@@ -48,10 +53,7 @@ func (o *ackOp) endCause() endCause {
 	case o.kind == replyReplace:
 		return endCause{state: jsapi.JobCancelled, attempt: o.attempt, reason: jsapi.JobReasonReplaced, retried: true}
 	case o.kind == replyTerm || o.diesUnread:
-		return endCause{
-			state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm,
-			handlerReturned: o.diesAfterHandlerReturned(),
-		}
+		return endCause{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm, deathMarks: o.deathMarks()}
 	}
 	return endCause{
 		state: jsapi.JobDone, attempt: o.attempt, result: o.report.Result, truncated: o.report.Truncated,
@@ -59,8 +61,22 @@ func (o *ackOp) endCause() endCause {
 	}
 }
 
-// diesAfterHandlerReturned reports whether the job dies although its handler has returned a result.
-func (o *ackOp) diesAfterHandlerReturned() bool { return o.report.Succeeded || o.diesUnread }
+// deathMarks describes the death that the reply causes.
+func (o *ackOp) deathMarks() deathMarks {
+	return deathMarks{handlerReturned: o.report.Succeeded || o.diesUnread, noFailureJob: o.noFailureJob}
+}
+
+// failure returns the report of a nak. After the last hold, its error also says why the job dies with attempts left.
+func (o *ackOp) failure() *history.Reply {
+	if !o.lastHold {
+		return &o.report
+	}
+	report := o.report
+	summary, stack, _ := strings.Cut(report.Error, "\n")
+	text := fmt.Sprintf("%s (the job has been held for %d days)\n%s", summary, jobs.MaxHeldTime/(24*time.Hour), stack)
+	report.Error = jobs.CutText(strings.TrimSpace(text), jsapi.MaxJobErrorBytes)
+	return &report
+}
 
 // lateReply returns the part of a planned reply that matters for a job which was kept during its run.
 func (o *ackOp) lateReply() lateReply {

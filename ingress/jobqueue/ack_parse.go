@@ -19,6 +19,12 @@ const hdrBlocked = "X-Holdfast-Blocked"
 // hdrUnstarted marks the snooze of a job whose handler was never called. Its delivery does not count against the rate limit.
 const hdrUnstarted = "X-Holdfast-Unstarted"
 
+// hdrHeld marks the nak of a run that an upstream has turned away. It uses no attempt; see jobs.Scheduler.Hold.
+const hdrHeld = "X-Holdfast-Held"
+
+// hdrNoFailureJob marks the term of a job whose work must not be undone, because only its value could not be stored.
+const hdrNoFailureJob = "X-Holdfast-No-Failure-Job"
+
 // replyKind is what a worker asks the queue to do with its job.
 type replyKind uint8
 
@@ -62,6 +68,8 @@ type workerReply struct {
 	delay          time.Duration // nak, snooze and renewal: the argument of the scheduler's Nak, Snooze or Extend
 	nextPull       []byte        // next: the pull request
 	termReason     string        // term: the reason in the advisory
+	held           bool          // nak: see hdrHeld
+	noFailureJob   bool          // term: see hdrNoFailureJob
 	blocked        bool          // snooze and put-off: see hdrBlocked
 	unstarted      bool          // snooze and put-off: see hdrUnstarted
 	unreadable     string        // put-off: see hdrUnreadable
@@ -116,13 +124,20 @@ func (r *workerReply) parseKind(q *Queue, header, body []byte) (text []byte, rej
 		r.kind, r.nextPull = replyNext, ack.Next
 	case jsapi.AckTerm:
 		r.kind, r.termReason = replyTerm, ack.Reason
+		r.noFailureJob = q.hasSafeDefaultsMark(header, hdrNoFailureJob)
 		return []byte(ack.Reason), ""
 	case jsapi.AckNak:
+		r.held = q.hasSafeDefaultsMark(header, hdrHeld)
 		return r.parseNak(&ack, header, bytes.TrimSpace(body[len(jsapi.ReplyNak):]))
 	default:
 		return r.parseJobVerb(q, header, body)
 	}
 	return nil, ""
+}
+
+// hasSafeDefaultsMark reports whether a reply has a header that 0.8.0 ignores, and the feature level gives it an effect.
+func (q *Queue) hasSafeDefaultsMark(header []byte, name string) bool {
+	return string(jobs.HeaderValue(header, name)) == "true" && q.group.Features.SafeDefaults()
 }
 
 // parseJobVerb reads the verbs that JetStream does not have, and those to which a job queue adds an argument.

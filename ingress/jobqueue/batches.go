@@ -325,7 +325,7 @@ func (c *batchCoordinator) killJob(job *jobs.Job, j *jobConsumer) {
 		c.killIndexed(job, j, detail)
 		j.recordAndRequestDispatch()
 	}
-	c.queue.processDeath(job.Seq, false)
+	c.queue.processDeath(job.Seq, deathMarks{})
 }
 
 // Done implements plan.Op.

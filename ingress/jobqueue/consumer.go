@@ -64,7 +64,7 @@ func (j *jobConsumer) schedulerEnv() jobs.Env {
 		Expired: j.noteExpiry, Stopped: j.noteStopped, MustStopAfterDeath: j.chargeFailureJob, Requeued: j.noteRequeued,
 		Job: j.queue.readJob, Pulls: j.pulls, WorkflowPulls: j.workflowPulls, Tenants: &j.tenants,
 		Processes: j.queue.group.Processes.forAccount(j.queue.stream.Row.Account),
-		Timeline:  j.queue.group.Clock.Timeline,
+		Timeline:  j.queue.group.Clock.Timeline, RetriesUndelivered: j.queue.group.Features.SafeDefaults,
 	}
 }
 
@@ -256,7 +256,7 @@ func (o *expireLeasesOp) Plan(p *plan.Planner) uint64 {
 		o.died = j.scheduler.ProcessDue(nil, p.Now())
 		for _, d := range o.died {
 			j.noteDeath(d.Seq)
-			j.queue.processDeath(d.Seq, false)
+			j.queue.processDeath(d.Seq, deathMarks{})
 		}
 		j.recordAndRequestDispatch()
 		j.handle.ExecuteActions(nil) // updates the timers, also those of the pulls that ProcessDue has ended

@@ -23,6 +23,8 @@ import (
 
 // An endCause describes why a job leaves its queue.
 type endCause struct {
+	deathMarks
+
 	state     jsapi.JobState
 	reason    string
 	attempt   jobs.Attempt // the attempt whose reply has ended the job; if empty, reportFinalInfo asks the job's consumer
@@ -34,14 +36,19 @@ type endCause struct {
 	countedAsDead bool          // the statistics have counted the job as dead
 	retried       bool          // the statistics have counted a failed attempt, and another job is the retry
 
-	expired         bool   // by its TTL or by max_age
-	removed         bool   // by a limit, a purge or a delete request
-	cascaded        bool   // it is cancelled with its descendants, because an ancestor has ended
-	keptFor         uint64 // that ancestor, if it is dead and the job is kept for its redrive; see keptJobs
-	diesInQueue     bool   // it has just died, and stays in the queue until it is moved to the dead letters
-	handlerReturned bool   // only for a dead job: it has died although its handler had returned a result
-	restarted       bool   // its arguments are not the payload of its message; Queue.planEffectsOfRemoval sets it
-	failureSeq      uint64 // its failure job, or 0; Queue.planEffectsOfRemoval sets it
+	expired     bool   // by its TTL or by max_age
+	removed     bool   // by a limit, a purge or a delete request
+	cascaded    bool   // it is cancelled with its descendants, because an ancestor has ended
+	keptFor     uint64 // that ancestor, if it is dead and the job is kept for its redrive; see keptJobs
+	diesInQueue bool   // it has just died, and stays in the queue until it is moved to the dead letters
+	restarted   bool   // its arguments are not the payload of its message; Queue.planEffectsOfRemoval sets it
+	failureSeq  uint64 // its failure job, or 0; Queue.planEffectsOfRemoval sets it
+}
+
+// deathMarks are what the last reply of a dead job says about its work.
+type deathMarks struct {
+	handlerReturned bool // it has died although its handler had returned a result
+	noFailureJob    bool // its work must not be undone
 }
 
 // doneByWorker reports whether the ack of a running attempt has finished the job. Such a job cannot have a failure job.
@@ -53,7 +60,8 @@ func (c *endCause) leavesForLetter() bool { return c.letterSeq != 0 }
 // needsFailureJob reports whether the cause starts the job's failure task. A job that leaves for its dead letter has started
 // that already, when it died.
 func (c *endCause) needsFailureJob() bool {
-	return c.state != jsapi.JobDone && c.reason != jsapi.JobReasonReplaced && !c.removed && !c.leavesForLetter()
+	failed := c.state != jsapi.JobDone && c.reason != jsapi.JobReasonReplaced && !c.removed
+	return failed && !c.leavesForLetter() && !c.noFailureJob
 }
 
 // endJob removes a job from the stream, and plans all that follows from that.
@@ -80,10 +88,10 @@ func (q *Queue) expireJob(seq uint64) (stored uint64) {
 }
 
 // processDeath stores the failure job of a job that has just died. The dead job stays in the queue until it is moved to the
-// dead letters. For handlerReturned, see endCause.
-func (q *Queue) processDeath(seq uint64, handlerReturned bool) {
+// dead letters.
+func (q *Queue) processDeath(seq uint64, marks deathMarks) {
 	if m := q.plannedMessage(seq); m != nil {
-		why := endCause{state: jsapi.JobDead, diesInQueue: true, handlerReturned: handlerReturned}
+		why := endCause{state: jsapi.JobDead, diesInQueue: true, deathMarks: marks}
 		q.failures.storeFailureJob(q.prepareFailureAndCascade(m, &why))
 	}
 }

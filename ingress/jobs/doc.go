@@ -62,6 +62,7 @@
 //   - A lane is listed while its turn is stored in a row, and resident while it is kept in memory instead (laneset.go).
 //   - A slot is the earliest time of a delivery under a rate, and a pace is a tenant's state under its rate (rate.go).
 //   - A hold stops the deliveries of a consumer or a tenant for a time, at a worker's request (holds.go).
+//   - A held run has failed without using an attempt, usually together with a hold (held.go).
 //   - A tenant may have limits of its own, a weight and a pause, which the owner supplies (tenants.go).
 //   - A kept row saves a job's entry while a Rebuild replaces the index (kept.go).
 //   - A grace prolongs a lease whose worker could not renew it during an outage (grace.go).
@@ -72,6 +73,7 @@
 //   - A holder (leaseHolder) is a worker with leases as one consumer sees it. A process (workerProcess) is the same worker,
 //     with the same ID, across all consumers of the Raft group and account.
 //   - A loss is a lease that has expired. Its job is a suspect until a worker next replies for it.
+//   - A lost delivery has never reached its worker, and is no loss (undelivered.go).
 //   - A trial starts a suspect alone on an idle process, which takes no other job during the trial window. That window is
 //     the ack wait, up to maxTrialWindow. A long job is one that has run for longer than the window.
 //   - A suspect's share is the highest number of suspects that its process may run at a time.

@@ -17,6 +17,7 @@ type entry struct {
 	deliveries        uint64 // the attempts used; see jobIndex.refundAttempt
 	limits            Limits
 	wait              requestedWait
+	held              heldRuns
 	resumed           bool  // it belongs in the resumed list of its lane, where it has a job row
 	delayed           bool  // at was in the future when the entry was made
 	dead              bool  // it is in the dead list
@@ -46,6 +47,8 @@ const (
 	flagSuspect
 	flagReserved
 	flagWait
+	flagHeld
+	flagUndelivered
 )
 
 // newEntry returns the entry that a job has until it is first delivered or moved.
@@ -77,7 +80,9 @@ func (e *entry) appendTo(b []byte) []byte {
 		valueIf(e.raisedBy > 0, flagRaised) |
 		valueIf(e.suspect(), flagSuspect) |
 		valueIf(e.lane.reserved, flagReserved) |
-		valueIf(e.wait != requestedWait{}, flagWait)
+		valueIf(e.wait != requestedWait{}, flagWait) |
+		valueIf(e.held.count > 0, flagHeld) |
+		valueIf(e.undelivered > 0, flagUndelivered)
 	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
 		if name != none {
@@ -98,6 +103,12 @@ func (e *entry) appendTo(b []byte) []byte {
 	}
 	if flags&flagWait != 0 {
 		b = appendUints(b, uint64(e.wait.since), uint64(e.wait.until-e.wait.since))
+	}
+	if e.held.count > 0 {
+		b = appendUints(b, e.held.count, uint64(e.held.since))
+	}
+	if e.undelivered > 0 {
+		b = appendUints(b, uint64(e.undelivered))
 	}
 	return b
 }
@@ -141,6 +152,12 @@ func (d *decoder) entry() (e entry) {
 	if flags&flagWait != 0 {
 		e.wait.since = d.time()
 		e.wait.until = e.wait.since + d.time()
+	}
+	if flags&flagHeld != 0 {
+		e.held = heldRuns{count: d.number(), since: d.time()}
+	}
+	if flags&flagUndelivered != 0 {
+		e.undelivered = uint8(d.upTo(maxUndelivered))
 	}
 	return e
 }

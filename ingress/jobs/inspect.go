@@ -78,6 +78,7 @@ func describeWait(info *jsapi.JobInfo, due, now int64) {
 func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
 	e, where := s.index.locate(job)
 	info.Attempts, info.MaxAttempts = e.deliveries, s.policy.maxAttempts(job.Limits)
+	info.HeldRuns = e.held.count
 	switch where {
 	case inLease:
 		l := s.leases.bySeq[job.Seq]

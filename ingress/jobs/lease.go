@@ -25,7 +25,8 @@ type lease struct {
 	onTrial     bool        // the job is a suspect that started alone; see lost.go
 	renewed     bool        // the worker has extended it at least once
 	loaded      bool        // it was made before Load
-	probes      uint8       // see Scheduler.handleLostDelivery
+	probes      uint8       // see Scheduler.handleLossInElection
+	probedSince int64       // see Scheduler.handleLossOnConnection
 
 	heapIndex    int
 	older, newer *lease

@@ -35,8 +35,6 @@ const (
 	// shareDivisor is the factor by which each loss shrinks a suspect's share.
 	shareDivisor   = 4
 	maxTrialWindow = 30 * time.Second
-	// A worker gets maxProbes times probePause to pull again; see handleLostDelivery.
-	probePause, maxProbes = 250 * time.Millisecond, 12
 
 	// WithheldPause is how long the owner waits after the status Withheld before it calls Peek again, unless something
 	// changes first.
@@ -47,6 +45,8 @@ const (
 type suspicion struct {
 	losses uint32 // how many leases in a row have expired
 	share  uint32 // how many suspects its worker may run, including this job; 0 means no limit
+
+	undelivered uint8 // how many deliveries were lost on a connection since a worker last replied; see undelivered.go
 }
 
 func (s suspicion) suspect() bool { return s.losses > 0 }
@@ -97,7 +97,7 @@ func (l workerLoss) usesAttempt() bool {
 
 // nextSuspicion returns the suspicion of the job after the loss.
 func (l workerLoss) nextSuspicion() suspicion {
-	next := suspicion{losses: min(l.losses, math.MaxUint32-1) + 1}
+	next := suspicion{losses: min(l.losses, math.MaxUint32-1) + 1, undelivered: l.undelivered}
 	if l.named && next.losses >= limitShareLosses {
 		suspects := min(l.suspects+1, uint64(cmp.Or(l.share, math.MaxUint32)))
 		next.share = uint32(max(suspects/shareDivisor, 1))
@@ -267,34 +267,4 @@ func (s *Scheduler) chooseWorker(e *entry, draining *workerProcess) Status {
 // suspectRetryAt returns a random time at which a suspect that no worker admits is offered again.
 func (s *Scheduler) suspectRetryAt() int64 {
 	return s.policy.clock + int64(WithheldPause) + s.policy.random(s.roster.trialWindow/2+1)
-}
-
-// handleLostDelivery handles an expired lease whose delivery may never have left an earlier leader, and reports whether it
-// did. A named worker renews every job that it has. If it has been in contact with this leader for a while without renewing
-// this job, the job never started, and is retried without using an attempt. An idle worker sends nothing, so its pulls are
-// ended to make it pull again, and the lease is prolonged meanwhile.
-func (s *Scheduler) handleLostDelivery(l *lease) bool {
-	h := l.holder
-	unconfirmedSinceFailover := l.loaded && l.graces > 0 && !l.renewed
-	workerHasMadeContact := h.named() && h.firstHeard != 0
-	switch {
-	case !unconfirmedSinceFailover || !workerHasMadeContact:
-		return false
-	case h.lastHeard-h.firstHeard >= s.roster.trialWindow/2: // it would have renewed the job by now
-		e := l.entry
-		if s.endAttempt(l) {
-			s.index.refundAttempt(&e)
-			s.index.resume(e, s.policy.clock)
-			s.index.offerKey(e.key)
-		}
-	case l.probes == maxProbes:
-		return false
-	default:
-		s.roster.pulls.Expire(h.id, s.policy.clock)
-		l.probes++
-		l.end = jsapi.After(s.policy.clock, int64(probePause))
-		s.leases.expiries.fix(l.heapIndex)
-		s.leases.putRow(l)
-	}
-	return true
 }

@@ -37,10 +37,13 @@ func (p *policy) retryRange(l Limits) (base, longest time.Duration) {
 	}
 }
 
-// randomBackoff returns a random time from d/2 to d, where d doubles with each delivery up to RetryMax.
-func (p *policy) randomBackoff(e *entry) time.Duration {
-	base, d := p.retryRange(e.limits)
-	if doublings := max(e.deliveries, 1) - 1; base <= d>>doublings {
+// randomBackoff returns the wait of a job after a failed attempt.
+func (p *policy) randomBackoff(e *entry) time.Duration { return p.backoffAfter(e.deliveries, e.limits) }
+
+// backoffAfter returns a random time from d/2 to d, where d doubles with each failure up to RetryMax.
+func (p *policy) backoffAfter(failures uint64, l Limits) time.Duration {
+	base, d := p.retryRange(l)
+	if doublings := max(failures, 1) - 1; base <= d>>doublings {
 		d = base << doublings
 	}
 	return d - time.Duration(p.random(int64(d/2)+1))

@@ -3,18 +3,20 @@ package jobs
 import "time"
 
 // RestartAttempts makes the current attempt of a running job its first, which also restarts its backoff, and clears its
-// suspicion. The owner calls it when a workflow has made progress, so that failures which are far apart do not add up.
+// suspicion and its held runs. The owner calls it when a workflow has made progress, so that failures which are far apart
+// do not add up.
 func (s *Scheduler) RestartAttempts(seq uint64) {
 	l := s.leases.bySeq[seq]
 	if l == nil || l.gone {
 		return
 	}
-	if l.deliveries == 1 && !l.suspect() {
+	if l.deliveries == 1 && l.suspicion == (suspicion{}) && l.held.count == 0 {
 		return
 	}
 	s.index.uncountRedelivered(&l.entry)
 	s.roster.processes.removeSuspect(l.holder.process, l)
 	l.deliveries = 1
+	l.held = heldRuns{}
 	l.suspicion, l.onTrial = suspicion{}, false
 	s.leases.putRow(l)
 }

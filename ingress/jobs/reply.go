@@ -130,6 +130,9 @@ func (s *Scheduler) Snooze(seq, consumerSeq uint64, delay time.Duration, now int
 	e := l.entry
 	s.index.refundAttempt(&e)
 	e.suspicion, e.backoff = suspicion{}, false
+	if delay > 0 { // otherwise the worker may only be shutting down
+		e.held = heldRuns{}
+	}
 	s.index.resumeAfter(e, int64(delay))
 	s.index.offerKey(e.key)
 	return s.leases.resultOf(l, Retrying)

@@ -8,8 +8,8 @@ import (
 // The methods in this file change nothing, and their cost does not grow with the number of waiting jobs.
 
 // NextRetry returns the first job at or above a sequence that has a job row, or 0. retry reports whether that job is
-// delayed after a failed attempt. If the search stops after many deleted rows, seq is the last sequence that was searched,
-// and retry is false.
+// delayed after a failed or held run. If the search stops after many deleted rows, seq is the last sequence that was
+// searched, and retry is false.
 func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 	key, value, found := s.rows.newSeeker(kindJob).seek(s.rows.numberKey(kindJob, from))
 	if key == nil {
@@ -21,7 +21,7 @@ func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 	d := decoder{rest: value}
 	e := d.entry()
 	delayed := e.at > max(now, s.policy.clock) && e.at < WaitingDueTime
-	return e.seq, e.deliveries > 0 && !e.dead && !e.parked && delayed
+	return e.seq, e.deliveries+e.held.count > 0 && !e.dead && !e.parked && delayed
 }
 
 // NextTenant returns the first tenant above a name that has a lane row. ActiveTenants returns the tenants that may have

@@ -158,6 +158,8 @@ type JobInfo struct {
 
 	// Attempts counts the deliveries, including a running one, except those that ended in a snooze.
 	Attempts uint64 `json:"attempts"`
+	// HeldRuns counts the runs of a stored job that have failed without using an attempt.
+	HeldRuns uint64 `json:"held_runs,omitempty"`
 	// MaxAttempts comes from HdrJobMaxAttempts or the consumer's max_deliver. 0 means no limit.
 	MaxAttempts int `json:"max_attempts,omitempty"`
 	// Backoff is the value of HdrJobBackoff, and Timeout that of HdrJobTimeout.
@@ -241,5 +243,8 @@ func (j *JobInfo) Retrying() bool {
 	if len(j.Waits) > 0 {
 		return j.State == JobDelayed && slices.ContainsFunc(j.Waits, func(w JobWait) bool { return w.Retry })
 	}
-	return j.State == JobDelayed && j.Attempts > 0 && !j.Sleeping && !j.Forever && j.WaitingForSignal == "" && j.PutOff == ""
+	return j.State == JobDelayed && j.HasFailed() && !j.Sleeping && !j.Forever && j.WaitingForSignal == "" && j.PutOff == ""
 }
+
+// HasFailed reports whether a run of a waiting job has failed, with or without using an attempt.
+func (j *JobInfo) HasFailed() bool { return j.Attempts+j.HeldRuns > 0 }

@@ -161,7 +161,7 @@ func isFailing(job *jsapi.JobInfo) bool {
 	case jsapi.JobCancelled: // a framework ends a failed try like this
 		return job.Journal == nil
 	case jsapi.JobReady, jsapi.JobBlocked: // a workflow may be ready because one of its waits has ended
-		return job.Journal == nil && job.Attempts > 0
+		return job.Journal == nil && job.HasFailed()
 	default:
 		return job.Retrying()
 	}
@@ -184,6 +184,9 @@ func describeError(e jsapi.JobError, now time.Time, row func(name, value string)
 
 func describeAttempts(job *jsapi.JobInfo, row func(name, value string)) {
 	row("Attempts", attempts(job))
+	if job.HeldRuns > 0 {
+		row("Held runs", fmt.Sprint(job.HeldRuns, ", which used no attempt"))
+	}
 	if job.Journal != nil {
 		row("", "Attempts restart with each saved value. The timeline has the tries of each step.")
 	}
@@ -299,7 +302,7 @@ func (q *queue) describeDelay(job *jsapi.JobInfo) string {
 		return "It waits to be finished, run or cancelled. To finish it: " + command("finish")
 	case job.Sleeping:
 		cause = "It sleeps"
-	case job.Attempts > 0:
+	case job.HasFailed():
 		cause = "It waits for a retry"
 	}
 	due := natsclient.Relative(job.Due, q.now().Add(-job.ClockOffset))

@@ -99,7 +99,7 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 		len(r.Signals) + len(r.Waits) + len(r.Unread) + len(r.UnreadMessages)
 	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated || r.CancelsChildren
 	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf | uint64(r.Version) |
-		r.RedrivenWith | r.KeptFor | r.UnfinishedChildren
+		r.RedrivenWith | r.KeptFor | r.UnfinishedChildren | r.HeldRuns
 	return required && texts+lists == 0 && !flags && !describesSchedule(r) && seqs == 0 && r.Position == nil &&
 		!hasDeadline(r) && r.Journal == nil && r.ClockOffset == 0
 }

@@ -145,7 +145,7 @@ export function situation(queue, job) {
   if (job.sleeping && job.due) return ["Sleeps, and continues ", moment(job.due)];
   if (job.forever) return ["Waits until it is finished, run or cancelled"];
   if (job.due && (job.held_by === "time" || job.state === "schedule")) {
-    return [job.state === "schedule" ? "Fires " : job.attempts > 0 ? "Retries " : "Due ", moment(job.due)];
+    return [job.state === "schedule" ? "Fires " : job.attempts > 0 || job.held_runs ? "Retries " : "Due ", moment(job.due)];
   }
   return [holds.get(job.held_by ?? "") ?? job.held_by, job.tenant_limit && ` (the tenant's own limit is ${job.tenant_limit})`];
 }

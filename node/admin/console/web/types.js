@@ -68,7 +68,7 @@
  *   tenant_limit?: string, lease_end?: string, ended?: string, worker?: string, attempts: number, max_attempts?: number, errors?: Failure[],
  *   reason?: string, dead_seq?: string, progress?: string, traceparent?: string, result?: Content, pattern?: string,
  *   time_zone?: string, target?: string, last_fired?: string, batches?: string[], after?: string[], steps?: string[],
- *   waiting_for?: string[], on_failure?: string, forever?: boolean, result_truncated?: boolean, backoff?: string,
+ *   held_runs?: number, waiting_for?: string[], on_failure?: string, forever?: boolean, result_truncated?: boolean, backoff?: string,
  *   waiting_for_signal?: string, sleeping?: boolean, saved?: Saved[], checkpoint_truncated?: boolean,
  *   redriven_from?: string[], redrive_warnings?: string[], redriven_as?: string, payload_cut?: boolean, parent?: string, failure_seq?: string, failure_of?: string,
  *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
