@@ -239,7 +239,7 @@ def test_a_value_that_its_annotation_would_change_fails(route: str, kind: Any, v
         (
             Order,
             Order(order=7, notes={"id": ID}),
-            f'{{"order":7,"other":0,"notes":{{"id":"{ID}"}},"url":null}}',
+            f'{{"order":7,"notes":{{"id":"{ID}"}}}}',
             Order(order=7, notes={"id": str(ID)}),
         ),
     ],

@@ -16,11 +16,12 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from typing import Any
 
+from . import _unset
 from ._changes import Change, Guard, Harm, cost
+from ._json import Simplify, simplify, to_plain
 from ._json import encode as encode
 from ._json import loads as loads
 from ._json import parse_time as parse_time
-from ._json import to_plain
 from ._shapes import ANY, Shape, Union, is_record, shape_of
 from ._shapes import UnknownArgument as UnknownArgument
 
@@ -92,7 +93,7 @@ def read(shape: Shape, guard: Guard, what: str, data: bytes) -> Any:
 
 def encode_arguments(shape: Shape, guard: Guard, named: dict[str, Any]) -> bytes:
     """Return arguments as JSON, or raise ValueError, so that the producer fails instead of making a dead letter."""
-    data, extended = _dump(named)
+    data, extended = _dump_set_fields(shape, named)
     changes = _secrets(named, data)
     try:
         changes += _compare(shape, named, data, extended)
@@ -113,7 +114,7 @@ def encode_work(shape: Shape, guard: Guard, what: str, value: object, *, subclas
 
     With `subclasses`, even a strict guard lets an instance arrive as the base class that its reader was promised.
     """
-    data, extended = _dump(value)
+    data, extended = _dump_set_fields(shape, value)
     changes = _secrets(value, data)
     if extended or not shape.plain:
         changes += _compare_readable(shape, value, data, extended)
@@ -127,8 +128,13 @@ def encode_work(shape: Shape, guard: Guard, what: str, value: object, *, subclas
 
 
 def encode_signal(value: object, guard: Guard | None = None, what: str = "a signal") -> bytes:
-    """Return a value as JSON for a reader whose annotation is not known."""
+    """Return a value as JSON for a reader whose annotation is not known.
+
+    The reader may need unset fields to tell the members of a union apart, so they are marked instead of omitted.
+    """
     data, extended = _dump(value)
+    if (sparse := _dump_set_fields(ANY, value)[0]) != data:
+        data = _unset.mark(loads(data), loads(sparse))
     changes = list(_compare_records(value))
     if changes and not extended:
         data, changes = _choose_reading(data, changes, list(_compare_records(value, loose=True)))
@@ -140,16 +146,50 @@ def read_signal(kind: Any, guard: Guard, what: str, data: bytes, *, exact: bool)
     """Return the value of a signal or message. With `exact`, only its sender can ask for a loose reading."""
     if isinstance(shape := shape_of(kind), Union):
         guard.check(what, list(shape.ambiguity(loads(data))))  # which the sender could not check
+    if (sparse := _unset.without_marked(data)) != data and _restores(shape, sparse, data):
+        data = sparse
     return shape.decode(loads(data)) if exact and not data.endswith(LOOSE) else read(shape, guard, what, data)
 
 
-def _dump(value: object) -> tuple[bytes, bool]:
+def _dump_set_fields(shape: Shape, value: object) -> tuple[bytes, bool]:
+    """Like `_dump`, without the unset fields of models, unless the reader needs them, as to choose from a union."""
+    for keeps_literals in (False, True):
+        omitter = _unset.Omitter(keeps_literals=keeps_literals)
+        data, extended = _dump(value, omitter)
+        if not omitter.has_omitted or _reads_alike(shape, data, _dump(value)[0]):
+            return data, extended
+    return _dump(value)
+
+
+def _reads_alike(shape: Shape, sparse: bytes, whole: bytes) -> bool:
+    """Report whether the JSON without unset fields gives a value, and the same one as the whole JSON does, if any."""
+    try:
+        got = shape.decode(loads(sparse))
+    except Exception:
+        return False
+    try:
+        wanted = shape.decode(loads(whole))
+    except Exception:
+        return True
+    return not list(shape.compare(wanted, got, False))
+
+
+def _restores(shape: Shape, sparse: bytes, whole: bytes) -> bool:
+    """Like `_reads_alike`, but also for the parts that stay plain JSON, where no class would restore a field."""
+    try:
+        restored = to_plain(shape.decode(loads(sparse))) == to_plain(shape.decode(loads(whole)))
+    except Exception:
+        restored = True  # `_reads_alike` decides
+    return restored and _reads_alike(shape, sparse, whole)
+
+
+def _dump(value: object, simplify: Simplify = simplify) -> tuple[bytes, bool]:
     """Return a value as JSON, and the argument `extended` of `Shape.compare`."""
     try:
-        return encode(value), False
+        return encode(value, simplify), False
     except ValueError:
         try:
-            return encode(to_plain(value)), True
+            return encode(to_plain(value, simplify)), True
         except RecursionError:
             raise ValueError("the value contains itself, or is nested too deeply") from None
 

@@ -8,7 +8,7 @@ import enum
 import json
 import re
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import PurePath
@@ -21,7 +21,11 @@ SECRET_REMEDY = "a job is stored as readable JSON, so pass a reference to the se
 _PERIOD = re.compile(r"(-?)P(?=.*\d)(?:(\d+)Y)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+)(?:\.(\d+))?S)?)?")
 
 
-def _simplify(value: Any) -> Any:
+Simplify = Callable[[Any], Any]
+
+
+def simplify(value: Any) -> Any:
+    """Return an object as a value that is closer to JSON, or raise ValueError."""
     if hasattr(value, "model_dump"):
         return value.model_dump(mode="json", by_alias=True)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
@@ -39,32 +43,32 @@ def _simplify(value: Any) -> Any:
 
 
 _decoder = json.JSONDecoder()
-_encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_simplify)
 
 
-def encode(value: object) -> bytes:
+def encode(value: object, simplify: Simplify = simplify) -> bytes:
     """Return a value as JSON that is usable without an annotation, or raise ValueError."""
+    encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=simplify)
     try:
-        return _encoder.encode(value).encode()
+        return encoder.encode(value).encode()
     except (TypeError, RecursionError) as error:
         raise ValueError(str(error)) from None
 
 
-def to_plain(value: Any) -> Any:
+def to_plain(value: Any, simplify: Simplify = simplify) -> Any:
     """Return a value as lists, dicts and scalars. Unlike `encode`, it takes values that only an annotation restores."""
     if value is None or (isinstance(value, str | int | float) and not isinstance(value, enum.Enum)):
         return value
     if isinstance(value, list | tuple | deque):
-        return [to_plain(item) for item in value]
+        return [to_plain(item, simplify) for item in value]
     if isinstance(value, Mapping):
-        return {_key(key): to_plain(item) for key, item in value.items()}
+        return {_key(key): to_plain(item, simplify) for key, item in value.items()}
     if isinstance(value, bytes | bytearray):
         return base64.b64encode(value).decode()
     if isinstance(value, timedelta):
         size = abs(value)
         decimals = f".{size.microseconds:06}".rstrip(".0")
         return f"{'-' if value.days < 0 else ''}P{size.days}DT{size.seconds}{decimals}S"
-    return to_plain(_simplify(value))
+    return to_plain(simplify(value), simplify)
 
 
 def _key(key: object) -> str:
