@@ -27,14 +27,12 @@ test("HOLDFAST_COMPAT fails a client, unless it is blank", (t) => {
 
 test("a task gets one warning, which names what has changed", async () => {
   const { queue, warnings } = setUp();
-  const define = (name: string) => queue.workflow(name, (_: unknown, job) => job.step("s", () => new Blob([])));
-  const args = { cause: new Error("secret"), list: [new Uint8Array(1), new Uint8Array(1)] };
-  for (const [name, value] of [
-    ["a", args],
-    ["a", args],
-    ["b", null],
-  ] as const)
-    await (await define(name).enqueue(value)).result();
+  const define = (name: string) => queue.workflow(name, (_: void, job) => job.step("s", () => values[name]));
+  const values: Record<string, unknown> = {
+    a: { cause: new Error("secret"), list: [new Uint8Array(1), new Uint8Array(1)] },
+    b: new Blob([]),
+  };
+  for (const name of ["a", "a", "b"]) await (await define(name).enqueue()).result();
   assert.equal(warnings.length, 2);
   assert.match(
     warnings[0]!,

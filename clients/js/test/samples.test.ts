@@ -41,7 +41,7 @@ const GROUPS: { name: string; rejected: readonly Place[]; strictly: readonly Pla
   },
   {
     name: "values that change",
-    rejected: [],
+    rejected: INPUTS,
     strictly: PLACES,
     samples: [
       [new Date(NaN), null],
@@ -53,7 +53,7 @@ const GROUPS: { name: string; rejected: readonly Place[]; strictly: readonly Pla
   },
   {
     name: "objects that hold no data",
-    rejected: [],
+    rejected: INPUTS,
     strictly: INPUTS,
     samples: emptied([
       ...[new Error("e"), new AggregateError([]), new DOMException("e")],

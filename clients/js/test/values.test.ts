@@ -6,7 +6,7 @@ import { test } from "node:test";
 import "../src/runtime/context.js";
 import { fromJson, toJson } from "../src/codec/json.js";
 import { toMillis } from "../src/codec/options.js";
-import { Holdfast } from "../src/index.js";
+import { Holdfast, PermanentError } from "../src/index.js";
 import { toLogEntry } from "../src/runtime/log.js";
 import { TestClient } from "../src/testing.js";
 
@@ -82,6 +82,36 @@ test("the 64-bit integers of other languages are not rounded", () => {
   const text = '{"id":9007199254740993,"ratio":0.12345678901234568}';
   assert.deepEqual(fromJson(text, "it"), { id: 9007199254740993n, ratio: 0.12345678901234568 });
   assert.equal(toJson(fromJson(text, "it"), "it"), text);
+});
+
+test("new input that JSON would change is rejected", async () => {
+  const { queue } = setUp();
+  const task = queue.task<unknown>("t");
+  const parent = queue.workflow("parent", (_: void, job) => job.map("children", task, [Uint8Array.of(1)]));
+  const job = await task.enqueue(1);
+  for (const value of [Uint8Array.of(1), new Float32Array(0), new Date(NaN), new Error("e"), new Response()]) {
+    await assert.rejects(task.enqueue({ value }), { code: "invalid", message: /"value" is an? \w+/ });
+    await assert.rejects(task.outboxRow({ value }), { code: "invalid" });
+    await assert.rejects(job.signal("go", { value }), { code: "invalid" });
+    await assert.rejects(job.send("chat", { value }), { code: "invalid" });
+  }
+  await assert.rejects((await parent.enqueue()).result(), /Uint8Array/);
+});
+
+test("a map that has begun still sends a typed array", async () => {
+  let item: unknown = "refused";
+  const holdfast = new Holdfast({
+    logger: { warn() {}, error() {} },
+    middleware: [{ enqueue: (job, next) => (job.args === "refused" ? Promise.reject(new PermanentError("no")) : next()) }],
+  });
+  new TestClient(holdfast);
+  const echo = holdfast.queue("Q").task("echo", (value: unknown) => value);
+  const parent = holdfast.queue("Q").workflow("parent", (_: void, job) => job.map("children", echo, [item]));
+  const job = await parent.enqueue();
+  await assert.rejects(job.result(), { code: "dead" });
+  item = Uint8Array.of(7);
+  await job.redrive();
+  assert.deepEqual(await job.result(), [{ 0: 7 }]);
 });
 
 test("a handler may return a Response in passing", async () => {

@@ -9,7 +9,7 @@ from collections import OrderedDict, defaultdict, deque
 from collections.abc import Iterator, Mapping, MutableSequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta
-from typing import Any, Protocol
+from typing import Any, Protocol, TypedDict
 from uuid import UUID
 
 import pydantic
@@ -91,23 +91,19 @@ def cached() -> Cached:
 @pytest.mark.parametrize(
     ("kind", "sent", "got", "change"),
     [
-        (Row, REPLY, {"order": 7}, "Row would lose cents"),
-        (Row, Refund(7, 500), {"order": 7}, "Row would lose cents"),
         (UUID | str, ID, str(ID), "UUID would arrive as str"),
         (dict[str, str | date], {"a": NOON.date()}, {"a": "2030-01-02"}, "a: a value of the type date"),
         (list[Charge], [Fee(7)], [Charge(7)], "Fee would arrive as Charge"),
         (Order, Order(order=7, hidden=1), Order(order=7), "Order.hidden"),
         (Account, Account(token=LOGIN.password, **{"pass": "s3cret"}), Account(), "Account.password"),
         (Cached, cached(), Cached(), "hits: a field with init=False"),
-        (Cents, Cents(1), Cents(100), "amount: the int"),
+        (Cents, Cents(1), Cents(100), "amount: "),
         (defaultdict[str, int], defaultdict(int, a=1), {"a": 1}, "defaultdict would arrive as dict"),
         (HasOrder, Charge(7), {"order": 7}, "Charge would arrive as dict"),
         (float, 2**60 + 1, float(2**60), "int would arrive as float"),
         (bytes, "text", "text", "stays plain JSON"),
         (bytes, "no base64", "no base64", "expected bytes; the value stays plain JSON"),
         (timedelta, None, None, "expected timedelta"),
-        (Box[Row], Box([REPLY]), Box([REPLY]), "stays plain JSON"),
-        (tuple[bytes, Row], (b"\xff", REPLY), (b"\xff", {"order": 7}), "Row would lose cents"),
     ],
 )
 def test_a_changed_value_travels(
@@ -115,6 +111,11 @@ def test_a_changed_value_travels(
 ) -> None:
     if sent is None and route == "result":
         sent = got = "soon"
+    if route == "argument" and kind in (list[Charge], Cached, Cents, float):
+        with pytest.raises(InvalidError, match=change):
+            carry(route, kind, sent, strict=False)
+        assert not caplog.messages
+        return
     assert exact(carry(route, kind, sent, strict=False)) == exact(got)
     [warning] = caplog.messages
     assert "the task t of Q" in warning and change in warning and "s3cret" not in warning
@@ -125,7 +126,6 @@ def test_a_changed_value_travels(
     ("kind", "sent", "got"),
     [
         (Order, Order(order=7, hidden=1), Order(order=7)),
-        (Cents, Cents(1), Cents(100)),
         (Charge | Fee, Fee(7), Charge(7)),
         (Upload, Upload("text"), Upload("text")),
     ],
@@ -143,6 +143,8 @@ def test_a_changed_signal_travels(route: str, kind: Any, sent: Any, got: Any, ca
         (CHECKED_ROUTES, Envelope, Envelope(REPLY, Void(7))),
         (["argument", "step"], Charge | Void, LateVoid(7)),
         (["argument"], Charge, Refund(7, 500)),
+        (["argument", *SIGNAL_ROUTES], Cents, Cents(1)),
+        (["argument", *SIGNAL_ROUTES], Envelope, Envelope(REPLY, Fee(7))),
         (["argument", *SIGNAL_ROUTES], Order, Order(order=7, hidden=1, renamed=1)),
         (["argument", *SIGNAL_ROUTES], Any, [LOGIN]),
         (["argument"], tuple[Row, Login], (REPLY, LOGIN)),
@@ -191,11 +193,51 @@ def test_a_workflow_quarantines_a_signal_of_an_ambiguous_union(strict: bool, cap
     assert "Charge and Void have the same JSON" in caplog.text
 
 
+class Dated(TypedDict):
+    order: int
+    day: date
+
+
+@pytest.mark.parametrize("route", [*CHECKED_ROUTES, *SIGNAL_ROUTES])
+def test_a_typed_dict_keeps_its_other_keys(route: str) -> None:
+    dated = {"order": 7, "day": NOON.date()}
+    assert carry(route, Row, REPLY) == REPLY
+    assert carry(route, Row | Dated, dated) == dated
+    assert carry(route, list[Row] | list[Dated], [dated]) == [dated]
+
+
+def test_a_subclass_is_rejected_in_each_new_job(memory: TestClient, queue: Queue) -> None:
+    task = queue.task("t")(annotated(lambda charge: None, {"charge": Charge}))
+    call = task.call(Fee(7))
+    for enqueue in (
+        call.outbox_row,
+        lambda: queue.enqueue_many([task.call(Charge(7)), call], strict=False),
+        lambda: queue.fan_out([call], then=task.call(Charge(7))),
+        lambda: queue.schedule("daily", "@daily", call),
+    ):
+        with pytest.raises(InvalidError, match="Fee would arrive as Charge"):
+            enqueue()
+    queue.workflow("parent")(lambda job: job.map("children", [task.call(Fee(7))])).enqueue()
+    with pytest.raises(PermanentError, match="Fee would arrive as Charge"):
+        memory.drain()
+    assert not memory.enqueued(task)
+
+
+def test_a_subclass_is_accepted_in_the_replay_of_a_map(memory: TestClient, queue: Queue) -> None:
+    task = queue.task("t", delay="1h")(annotated(lambda charge: charge.order, {"charge": Charge}))
+    charges = [Charge(7)]
+    handle = queue.workflow("parent")(lambda job: job.map("children", [task.call(charges[-1])])).enqueue()
+    memory.advance("1s")
+    charges.append(Fee(7))
+    memory.drain()
+    assert handle.result() == [7]
+
+
 def test_each_task_warns_once(memory: TestClient, queue: Queue, caplog: pytest.LogCaptureFixture) -> None:
     for name in "ab":
-        task = queue.task(name)(annotated(lambda rows: REPLY, {"rows": list[Row], "return": Row}))
+        task = queue.task(name)(annotated(lambda ids: ID, {"ids": list[UUID | str], "return": UUID | str}))
         for count in range(1, 4):
-            task.using(priority=count).enqueue([REPLY] * count)
+            task.using(priority=count).enqueue([ID] * count)
     memory.drain()
     assert [message.partition(":")[0] for message in caplog.messages] == ["the task a of Q", "the task b of Q"]
 
@@ -206,6 +248,7 @@ CHANGING: dict[Any, list[Any]] = {
     Void: [LateVoid(7)],
     Order: [Order(order=7, hidden=1), Order(order=7, renamed=1)],
     Login: [LOGIN],
+    Account: [Account(token=LOGIN.password)],
     Cents: [Cents(1)],
     Cached: [cached()],
     Shade: [Shade.RED],

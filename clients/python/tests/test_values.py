@@ -208,7 +208,6 @@ def test_a_value_that_would_change_fails(route: str, kind: Any, value: Any, mess
     [
         (Charge | Void, Void(7), "Literal"),
         (Charge, Refund(7, 500), "would lose cents"),
-        (Row, {"order": 7, "cents": 500}, "would lose cents"),
         (str | UUID, ID, "UUID would arrive as str"),
         (dict[int | str, int], {1: 1}, "int would arrive as str"),
         (defaultdict[str, int], defaultdict(int), "would arrive as dict"),
@@ -245,7 +244,9 @@ def test_a_value_that_its_annotation_would_change_fails(route: str, kind: Any, v
     ],
 )
 def test_released_payloads_and_conversions_stay(kind: Any, sent: Any, stored: str, got: Any) -> None:
-    assert Signature(annotated(lambda value: None, {"value": kind})).encode((sent,), {}) == f'{{"value":{stored}}}'.encode()
+    assert (
+        Signature(annotated(lambda value: None, {"value": kind})).encode((sent,), {})[0] == f'{{"value":{stored}}}'.encode()
+    )
     for route in CHECKED_ROUTES:
         assert exact(carry(route, kind, sent)) == exact(got)
 

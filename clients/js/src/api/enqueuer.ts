@@ -63,7 +63,7 @@ export class Enqueuer implements ChildTask {
       const remedy = parent ? "enqueue the jobs of other tenants in a step" : "give the join the same";
       throw invalid(`task ${name} has the tenant "${own}", but ${other}; remove that tenant, or ${remedy}`);
     }
-    const drafts = await Promise.all(items.map(async (item) => this.definition.draft(item)));
+    const drafts = await Promise.all(items.map(async (item) => this.definition.draft(item, undefined, begun)));
     return (batch) => this.#submitBatch(batch, drafts, tenant, parent);
   }
 

@@ -19,9 +19,17 @@ export class Values {
     private readonly owner: string,
   ) {}
 
-  /** Encodes arguments, a signal or a message. Their sender can still react, so a loss of content is an error. */
-  encodeInput(value: unknown, what: string): string {
-    return this.#encode(value, what, what, true);
+  /**
+   * Encodes arguments, a signal or a message. Their sender can still react, so any change is an error.
+   *
+   * @param replayed They belong to a map that has begun, and must stay acceptable unless they lose all their content.
+   */
+  encodeInput(value: unknown, what: string, replayed = false): string {
+    if (replayed) return this.#encode(value, what, what, true);
+    return toJson(value, what, (key, item, original) => {
+      const change = describeChange(item, original, true);
+      if (change) throw rejection(key, change.name);
+    });
   }
 
   /** Encodes the value of finished work, which a rejection would only repeat. `subject` replaces `what` in an error. */

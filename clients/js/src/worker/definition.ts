@@ -84,11 +84,11 @@ export class Definition implements TaskDefinition {
     throw invalid(`a workflow stays within one queue, but task ${this.name} is in ${this.queue.name}, not ${other.name}`);
   }
 
-  draft(args: unknown, options?: EnqueueOptions): Draft | Promise<Draft> {
+  draft(args: unknown, options?: EnqueueOptions, replayed = false): Draft | Promise<Draft> {
     // A worker may still define such a task, for the jobs that are stored.
     if (this.#nameSize > MAX_NAME)
       throw invalid(`the task name has ${this.#nameSize} bytes; shorten it to at most ${MAX_NAME}`);
-    const payload = this.values.encodeInput(args, this.what);
+    const payload = this.values.encodeInput(args, this.what, replayed);
     const headers = toHeaders(options, this.queue.log.once, this.defaults);
     const draft = { queue: this.queue.name, task: this.name, args, headers, payload };
     // The schema checks what a worker will decode, in which a Date has become a string.

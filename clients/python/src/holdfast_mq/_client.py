@@ -424,6 +424,7 @@ class Queue(Management):
     def _check_own(self, call: Call[object]) -> None:
         if not isinstance(call, Call) or call.task.queue.name != self.name:
             raise InvalidError(f"expected task.call(...) for a task of the queue {self.name}, not {call!r:.80}")
+        call._check_new()
 
     @contextlib.contextmanager
     def _enqueueing(self, call: Call[R]) -> Iterator[Call[R]]:

@@ -334,7 +334,9 @@ class Job(Run):
 
     def _restart(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Restart:
         try:
-            return Restart(self.task.call(*args, **kwargs).payload)
+            call = self.task.call(*args, **kwargs)
+            call._check_new()
+            return Restart(call.payload)
         except InvalidError as error:
             raise self._misuse(f"the job was not restarted: {error}") from None
 

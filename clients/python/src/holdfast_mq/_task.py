@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import json
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
 from . import _codec
@@ -87,7 +87,7 @@ class Task(Handler, Generic[P, R_co]):
         """Describe a job without storing it, for `Queue.enqueue_many`, `fan_out`, `schedule` or `Job.map`."""
         try:
             headers = self._headers | HAS_FAILURE_TASK if self._on_failure else dict(self._headers)
-            return Call(self, headers, self._signature.encode(args, kwargs))
+            return Call(self, headers, *self._signature.encode(args, kwargs))
         except ValueError as error:
             misplaced = (kwargs.keys() & Options.__annotations__.keys()) - self._signature._signature.parameters.keys()
             hint = f"; a job's options go into .using({min(misplaced)}=...)" if misplaced else ""
@@ -134,9 +134,12 @@ class Call(Generic[R_co]):
     """The job's headers, which middleware may change."""
     payload: bytes
     """The arguments as JSON."""
+    _problem: str = field(default="", repr=False)
+    """Why no new job may have these arguments. `Task.call` does not raise it, because each replay of a map calls that."""
 
     def outbox_row(self) -> dict[str, str]:
         """Return the columns `subject`, `headers` (JSON text) and `payload_text` for an INSERT into the outbox table."""
+        self._check_new()
         queue = self.task.queue
         with queue._enqueueing(self) as call:
             endpoint = queue._endpoint
@@ -150,9 +153,14 @@ class Call(Generic[R_co]):
     def _read_result(self) -> _codec.Reader:
         return self.task._signature.read_result
 
+    def _check_new(self) -> None:
+        if self._problem:
+            raise InvalidError(f"invalid arguments for {self.task.name}: {self._problem}")
+
     def _with(self, headers: dict[str, str]) -> Call[R_co]:
         return replace(self, headers=self.headers | headers)
 
     def _member(self, batch: str, position: int, headers: dict[str, str]) -> Call[R_co]:
         batches = ",".join(filter(None, [batch, self.headers.get("Holdfast-Batch")]))
-        return self._with({**headers, "Holdfast-Batch": batches, "Holdfast-Position": str(position)})
+        member = {**self.headers, **headers, "Holdfast-Batch": batches, "Holdfast-Position": str(position)}
+        return replace(self, headers=member, _problem="")  # a batch is checked before it begins

@@ -1,18 +1,15 @@
-// Arguments and signals may hold an Error, a typed array or an invalid Date beside the data that the handler reads.
+// Arguments with an Error, a typed array or an invalid Date are rejected, and travel once they are plain data.
 // Output:
-// {"order":7,"cause":{},"digest":{"0":1,"1":2},"due":null} {"by":"ada","response":{}}
+// invalid invalid invalid
+// {"order":7,"cause":"declined","digest":[1,2],"due":null}
 import { Holdfast } from "@holdfast-mq/client";
 
 const holdfast = new Holdfast();
 const queue = holdfast.queue(process.env.QUEUE);
-const report = queue.workflow("report", async (args, job) => [args, await job.waitFor("seen")]);
-const job = await report.enqueue({
-  order: 7,
-  cause: new Error("declined"),
-  digest: Uint8Array.of(1, 2),
-  due: new Date(NaN),
-});
-await job.signal("seen", { by: "ada", response: new Response() });
+const report = queue.task("report", (args) => args);
+const [cause, digest, due] = [new Error("declined"), Uint8Array.of(1, 2), new Date(NaN)];
+console.log(...(await Promise.all([{ cause }, { digest }, { due }].map((args) => report.enqueue(args).catch((error) => error.code)))));
+const job = await report.enqueue({ order: 7, cause: cause.message, digest: [...digest], due: due.toJSON() });
 const working = queue.work();
-console.log(...(await job.result()).map((value) => JSON.stringify(value)));
+console.log(JSON.stringify(await job.result()));
 await Promise.all([holdfast.close(), working]);

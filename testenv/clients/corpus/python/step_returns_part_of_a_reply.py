@@ -1,7 +1,7 @@
 # A step may describe part of a reply with a TypedDict. It is saved, so a retry does not charge again.
 # Output:
 # charged
-# {'id': 'ch_1'}
+# {'id': 'ch_1', 'amount': 500}
 import os
 from typing import Any, TypedDict
 

@@ -1,12 +1,12 @@
-# Values that JSON changes travel as arguments, as a step's value and as a result.
+# Values that JSON changes travel as arguments, as a step's value and as a result, unless the arguments would lose content.
 # Output:
 # '00000000-0000-0000-0000-000000000007'
 # {'day': '2030-01-02'}
-# Event(order=7)
+# rejected
 # User(name='ada', session='')
-# Page(number=1, hits=0)
+# rejected
 # {'a': 1}
-# 1.152921504606847e+18
+# rejected
 # 'text'
 import os
 from collections import defaultdict
@@ -17,7 +17,7 @@ from uuid import UUID
 
 import pydantic
 
-from holdfast_mq import Holdfast, Job
+from holdfast_mq import Holdfast, Job, errors
 
 queue = Holdfast().queue(os.environ["QUEUE"])
 
@@ -69,4 +69,7 @@ cases = [
     (bytes, "text"),
 ]
 for number, (kind, sent) in enumerate(cases):
-    print(repr(carry(f"echo{number}", kind, sent)))
+    try:
+        print(repr(carry(f"echo{number}", kind, sent)))
+    except errors.InvalidError:
+        print("rejected")

@@ -91,8 +91,11 @@ def read(shape: Shape, guard: Guard, what: str, data: bytes) -> Any:
         raise
 
 
-def encode_arguments(shape: Shape, guard: Guard, named: dict[str, Any]) -> bytes:
-    """Return arguments as JSON, or raise ValueError, so that the producer fails instead of making a dead letter."""
+def encode_arguments(shape: Shape, guard: Guard, named: dict[str, Any]) -> tuple[bytes, str]:
+    """Return arguments as JSON, or raise ValueError, so that the producer fails instead of making a dead letter.
+
+    The second result is that of `Guard.check_input`.
+    """
     data, extended = _dump_set_fields(shape, named)
     changes = _secrets(named, data)
     try:
@@ -105,8 +108,7 @@ def encode_arguments(shape: Shape, guard: Guard, named: dict[str, Any]) -> bytes
     else:
         if changes and not extended:
             data, changes = _choose_reading(data, changes, _compare_loosely(shape, named, data))
-    guard.check("the arguments", changes)
-    return data
+    return data, guard.check_input("the arguments", changes)
 
 
 def encode_work(shape: Shape, guard: Guard, what: str, value: object, *, subclasses: bool = False) -> bytes:
@@ -138,7 +140,8 @@ def encode_signal(value: object, guard: Guard | None = None, what: str = "a sign
     changes = list(_compare_records(value))
     if changes and not extended:
         data, changes = _choose_reading(data, changes, list(_compare_records(value, loose=True)))
-    (guard or Guard()).check(what, changes)
+    if problem := (guard or Guard()).check_input(what, changes):
+        raise ValueError(problem)
     return data
 
 

@@ -33,6 +33,8 @@ class Change(NamedTuple):
     """Replaces the summary in an error."""
     path: str = ""
     is_subclass: bool = False
+    falsifies: bool = False
+    """The receiver would get less, or another value. New input is rejected for that, but a replay is not."""
 
     def within(self, name: object) -> Change:
         return self._replace(path=f"{name}: {self.path}")
@@ -47,6 +49,7 @@ def changed(sent: Any, got: Any, extended: bool) -> Change:
         return Change(Harm.LOST, f"a {type(sent).__name__} would arrive as asterisks; {_json.SECRET_REMEDY}")
     harm = Harm.ALTERED
     is_base = type(sent) is not type(got) and isinstance(sent, type(got)) and not _is_plain(got)
+    falsifies = is_base or (type(sent) in _json.SCALARS and type(got) in _json.SCALARS and sent != got)
     if extended and not is_base and without_json(sent):
         harm = Harm.NO_JSON
     elif not (_is_plain(sent) or _is_plain(got) or are_related(type(sent), type(got))):
@@ -54,10 +57,10 @@ def changed(sent: Any, got: Any, extended: bool) -> Change:
     if type(sent) is type(got) or got is None:
         remedy = "check the annotation, and the class's validators, aliases and excluded fields"
         detail = f"{reprlib.repr(sent)} would arrive as {reprlib.repr(got)}; {remedy}"
-        return Change(harm, f"the {type(sent).__name__} would arrive with another value", detail)
+        return Change(harm, f"the {type(sent).__name__} would arrive with another value", detail, falsifies=falsifies)
     summary = f"a value of the type {type(sent).__name__} would arrive as {type(got).__name__}"
     remedy = "convert it, or annotate its exact type. The members of a union must differ in JSON, as classes do by a field"
-    return Change(harm, summary, f"{summary}; {remedy} with a Literal")
+    return Change(harm, summary, f"{summary}; {remedy} with a Literal", falsifies=falsifies)
 
 
 def without_json(value: object) -> Change | None:
@@ -100,6 +103,14 @@ class Guard:
         if worst.harm > tolerated:
             raise ValueError(str(worst))
         self.warn(what, changes)
+
+    def check_input(self, what: str, changes: Sequence[Change]) -> str:
+        """Like `check`, but return the problem for which the value must not be sent as new input, if it has one."""
+        falsified = next((change for change in changes if change.falsifies), None)
+        if falsified and not self.is_strict() and all(change.harm is Harm.ALTERED for change in changes):
+            return str(falsified)
+        self.check(what, changes)
+        return ""
 
     def warn(self, what: str, changes: Sequence[Change]) -> None:
         if self._warned:

@@ -75,6 +75,10 @@ class Shape:
         except ValueError as error:
             raise located(name, error) from None
 
+    def undeclared(self, value: Any) -> int:
+        """Return how many parts of parsed JSON the type keeps although it does not declare them."""
+        return 0
+
     def accepts(self, value: Any) -> bool:
         """Report whether a value has this type, whatever its parts are."""
         return False
@@ -180,6 +184,9 @@ class _Alias(Shape):
     def decode(self, value: Any, loose: bool = False) -> Any:
         return value if loose and self._newer else self._target.decode(value, loose)
 
+    def undeclared(self, value: Any) -> int:
+        return self._target.undeclared(value)
+
     def accepts(self, value: Any) -> bool:
         return self._target.accepts(value)
 
@@ -208,6 +215,9 @@ class _Collection(_Instance):
             return self._make([shapes[i].decode_part(i, item, loose) for i, item in enumerate(value)])
         except TypeError as error:  # an item of a set is not hashable
             raise ValueError(str(error)) from None
+
+    def undeclared(self, value: Any) -> int:
+        return sum(shape.undeclared(item) for shape, item in zip(self._shapes(len(value)), value, strict=False))
 
     def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         if not isinstance(sent, _COLLECTIONS):
@@ -248,6 +258,9 @@ class _Mapping(_Instance):
         if self.plain and self._item is ANY:
             return self._make(value)
         return self._make({self._decode_key(k, loose): self._item.decode_part(k, item, loose) for k, item in value.items()})
+
+    def undeclared(self, value: Any) -> int:
+        return sum(map(self._item.undeclared, value.values()))
 
     def _decode_key(self, text: str, loose: bool) -> Any:
         try:
@@ -313,7 +326,7 @@ class _Record(_Instance):
     def _unknown(self, names: Iterable[object], harm: Harm) -> Iterator[Change]:
         if lost := [str(name) for name in names if name not in self._fields]:
             summary = f"{self.kind.__name__} would lose {', '.join(lost)}"
-            yield Change(harm, summary, f"{summary}; annotate a type that has every field")
+            yield Change(harm, summary, f"{summary}; annotate a type that has every field", falsifies=True)
 
     def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         if type(sent) is not type(got):
@@ -325,7 +338,8 @@ class _Record(_Instance):
         for name in self._unstored:
             if not _equal(getattr(sent, name, None), getattr(got, name, None)):
                 summary = "a field with init=False is not stored"
-                yield Change(Harm.ALTERED, summary, f"{summary}; remove that, or add compare=False").within(name)
+                detail = f"{summary}; remove that, or add compare=False"
+                yield Change(Harm.ALTERED, summary, detail, falsifies=True).within(name)
 
     def _compare_field(self, name: str, sent: Any, got: Any, extended: bool) -> Iterable[Change]:
         return self._fields[name].compare_part(name, getattr(sent, name, None), getattr(got, name, None), extended)
@@ -339,10 +353,16 @@ class _NamedTuple(_Record):
 
 
 class _TypedDict(_Record):
+    """It keeps the keys that it does not declare, as plain JSON."""
+
     def decode(self, value: Any, loose: bool = False) -> Any:
         if isinstance(value, dict) and (missing := self.kind.__required_keys__ - value.keys()):
             raise ValueError(f"{self.kind.__name__} needs {', '.join(sorted(missing))}")
-        return super().decode(value, loose)
+        declared = super().decode(value, loose)
+        return value | declared
+
+    def undeclared(self, value: Any) -> int:
+        return len(value.keys() - self._fields.keys())
 
     def accepts(self, value: Any) -> bool:
         return isinstance(value, dict)
@@ -352,9 +372,8 @@ class _TypedDict(_Record):
             yield changed(sent, got, extended)
             return
         yield from self._unknown((name for name in sent if name not in got), Harm.ALTERED)
-        for name, shape in self._fields.items():
-            if name in sent:
-                yield from shape.compare_part(name, sent[name], got.get(name), extended)
+        for name, item in sent.items():
+            yield from self._fields.get(name, ANY).compare_part(name, item, got.get(name), extended)
 
 
 class _Model(_Record):
@@ -431,7 +450,10 @@ class Union(Shape):
             except ValueError as error:
                 problems.append(error)
                 continue
-            if loose or not self._has_rivals or not any(misfit := _misfit(value, decoded)):
+            if loose or not self._has_rivals:
+                return decoded
+            lost, altered = _misfit(value, decoded)
+            if not any(misfit := (lost + member.undeclared(value), altered)):
                 return decoded
             fits.append((misfit, decoded))
         if fits:

@@ -63,16 +63,17 @@ class Signature:
         names = other._signature.parameters.keys()
         return self._required <= other._required and (bool(self._rest) or names <= self._signature.parameters.keys())
 
-    def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+    def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[bytes, str]:
+        """See `encode_arguments`."""
         try:
             named = self._signature.bind(*args, **kwargs).arguments if args else kwargs
         except TypeError as error:
             raise ValueError(str(error)) from None
         if args and self._rest:
             named.update(named.pop(self._rest, {}))
-        payload = _codec.encode_arguments(self._arguments, self.guard, named)
+        encoded = _codec.encode_arguments(self._arguments, self.guard, named)
         _ = self.read_result  # fail for a bad annotation before the job is stored
-        return payload
+        return encoded
 
     def decode(self, payload: bytes) -> dict[str, Any]:
         return _codec.read(self._arguments, self.guard, "the arguments", payload)  # type: ignore[no-any-return]

@@ -29,6 +29,7 @@ def check_new_map(call: Map, lease: Lease) -> None:
     """Raise an error for a map that must not begin. It precedes the map's first entry, so that a redrive meets it again."""
     try:
         for child in call.children:
+            child._check_new()
             _check_tenant(child, lease.headers.get(TENANT))
     except InvalidError as error:
         raise PermanentError(f"a child job of the map {call.name!r} is not valid: {error}") from None
