@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from typing import Any
 
-from . import _unset
+from . import _generics, _unset
 from ._changes import Change, Guard, Harm, cost
 from ._json import Simplify, simplify, to_plain
 from ._json import encode as encode
@@ -29,6 +29,11 @@ Reader = Callable[[bytes], Any]
 
 LOOSE = b" \t "
 """Follows JSON that must be decoded with `loose`, such as text that would pass for base64. Other readers see whitespace."""
+
+UNCHECKED = b"\t  \t"
+"""Follows the JSON of a step's value that its own annotation rejects, so that it is read with `Shape.rebuild`."""
+PLAIN = b"\t   \t"
+"""Like `UNCHECKED`, for a value that is plain JSON, although its annotation names a class."""
 
 _MASK = b'"**********"'  # Pydantic's JSON for a secret
 
@@ -51,15 +56,47 @@ def resolve(annotation: Any, function: Any, fallback: dict[str, Any] | None = No
 
 def return_type(function: Any) -> Any:
     """Return the type that a callable is annotated to return, or Any."""
+    args: tuple[Any, ...] = ()
+    kwargs: dict[str, Any] = {}
     while isinstance(function, functools.partial):
-        function = function.func
+        function, args, kwargs = function.func, function.args + args, function.keywords | kwargs
     if isinstance(function, type):
         return function
+    if any(map(_is_class, [*args, *kwargs.values()])) and (kind := _specialized_return_type(function, args, kwargs)):
+        return kind
+    return _declared_return_type(function)
+
+
+def _declared_return_type(function: Any) -> Any:
     try:
         kind = resolve(_return_annotation(function), function)
     except (AttributeError, KeyError, NameError):
         return Any
     return (Any, *typing.get_args(kind))[-1] if typing.get_origin(kind) in (Awaitable, Coroutine) else kind
+
+
+def _is_class(value: object) -> bool:
+    return isinstance(value, type) or typing.get_origin(value) is not None
+
+
+def _specialized_return_type(function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    """Return the type that the first fitting overload returns for the classes among the arguments, if it is generic."""
+    if inspect.ismethod(function):
+        function, args = function.__func__, (function.__self__, *args)
+    if not inspect.isfunction(function):
+        return None
+    for candidate in [*_generics.overloads(function), function]:
+        with contextlib.suppress(AttributeError, NameError, TypeError):  # it does not fit, or cannot be evaluated
+            signature = signature_of(candidate)
+            classes = {
+                variable: value
+                for name, value in signature.bind(*args, **kwargs).arguments.items()
+                if _is_class(value)
+                for variable in _generics.class_variables(resolve(signature.parameters[name].annotation, candidate))
+            }
+            if kind := _generics.specialize(_declared_return_type(candidate), classes):
+                return kind
+    return None
 
 
 def _return_annotation(function: Any) -> Any:
@@ -78,6 +115,10 @@ def read(shape: Shape, guard: Guard, what: str, data: bytes) -> Any:
     """Return the value of stored JSON, or raise ValueError if not even a loose reading fits."""
     if data.endswith(LOOSE):
         return shape.decode(loads(data), True)
+    if data.endswith(PLAIN):
+        return loads(data)
+    if data.endswith(UNCHECKED):
+        return shape.rebuild(loads(data))
     try:
         return shape.decode(loads(data))
     except UnknownArgument:
@@ -127,6 +168,33 @@ def encode_work(shape: Shape, guard: Guard, what: str, value: object, *, subclas
         data, changes = _choose_reading(data, changes, _compare_loosely(shape, value, data))
     guard.check(what, changes, Harm.LOST)
     return data
+
+
+def encode_step(shape: Shape, guard: Guard, what: str, value: object) -> bytes:
+    """Like `encode_work`, but it returns only JSON that `read` accepts. Otherwise a misfit would pass for a bad deploy."""
+    data = encode_work(shape, guard, what, value)
+    try:
+        if shape is not ANY:
+            read(shape, guard, what, data)
+        return data
+    except Exception as error:
+        problem = f"it does not fit its annotation: {error}"
+    mark = UNCHECKED if _is_rebuilt(shape, value, data) else PLAIN if _is_rebuilt(ANY, value, data) else None
+    if mark is None or guard.is_strict():
+        raise ValueError(problem)
+    guard.warn(what, [Change(Harm.ALTERED, "it does not fit its annotation, so it is restored without validation")])
+    return data + mark
+
+
+def _is_rebuilt(shape: Shape, value: object, data: bytes) -> bool:
+    """Report whether `Shape.rebuild` gives a value's class and content back."""
+    try:
+        got = shape.rebuild(loads(data))
+        has_content = to_plain(got) == to_plain(value)
+        has_classes = all(change.harm <= Harm.LOST for change in shape.compare(value, got, False))
+    except Exception:
+        return False
+    return _generics.class_of(got) is _generics.class_of(value) and has_content and has_classes
 
 
 def encode_signal(value: object, guard: Guard | None = None, what: str = "a signal") -> bytes:

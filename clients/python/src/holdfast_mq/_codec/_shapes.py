@@ -69,11 +69,26 @@ class Shape:
         """
         return value
 
+    def rebuild(self, value: Any) -> Any:
+        """Like `decode`, but skip the validation of models, and leave the parts that do not fit as plain JSON."""
+        try:
+            return self.decode(value)
+        except Exception:
+            return self._construct(value)
+
+    def _construct(self, value: Any) -> Any:
+        """Return the value itself if the JSON has not even the outline of this type."""
+        return value
+
     def decode_part(self, name: object, value: Any, loose: bool) -> Any:
         try:
             return self.decode(value, loose)
         except ValueError as error:
             raise located(name, error) from None
+
+    def has_other_tag(self, value: Any) -> bool:
+        """Report whether a JSON object names another member of a union than this type."""
+        return False
 
     def undeclared(self, value: Any) -> int:
         """Return how many parts of parsed JSON the type keeps although it does not declare them."""
@@ -184,6 +199,9 @@ class _Alias(Shape):
     def decode(self, value: Any, loose: bool = False) -> Any:
         return value if loose and self._newer else self._target.decode(value, loose)
 
+    def _construct(self, value: Any) -> Any:
+        return self._target.rebuild(value)
+
     def undeclared(self, value: Any) -> int:
         return self._target.undeclared(value)
 
@@ -215,6 +233,11 @@ class _Collection(_Instance):
             return self._make([shapes[i].decode_part(i, item, loose) for i, item in enumerate(value)])
         except TypeError as error:  # an item of a set is not hashable
             raise ValueError(str(error)) from None
+
+    def _construct(self, value: Any) -> Any:
+        if not isinstance(value, list) or len(shapes := self._shapes(len(value))) != len(value):
+            return value
+        return self._make([shape.rebuild(item) for shape, item in zip(shapes, value, strict=True)])
 
     def undeclared(self, value: Any) -> int:
         return sum(shape.undeclared(item) for shape, item in zip(self._shapes(len(value)), value, strict=False))
@@ -258,6 +281,11 @@ class _Mapping(_Instance):
         if self.plain and self._item is ANY:
             return self._make(value)
         return self._make({self._decode_key(k, loose): self._item.decode_part(k, item, loose) for k, item in value.items()})
+
+    def _construct(self, value: Any) -> Any:
+        if not isinstance(value, dict):
+            return value
+        return self._make({self._decode_key(key, False): self._item.rebuild(item) for key, item in value.items()})
 
     def undeclared(self, value: Any) -> int:
         return sum(map(self._item.undeclared, value.values()))
@@ -316,6 +344,16 @@ class _Record(_Instance):
             return self.kind(**{n: shape.decode_part(n, value[n], loose) for n, shape in fields.items() if n in value})
         except TypeError as error:  # a missing field
             raise ValueError(str(error)) from None
+
+    def _construct(self, value: Any) -> Any:
+        if not isinstance(value, dict):
+            return value
+        with contextlib.suppress(TypeError):  # a missing field
+            return self.kind(**self._rebuild_fields(value))
+        return value
+
+    def _rebuild_fields(self, value: dict[str, Any]) -> dict[str, Any]:
+        return {name: self._fields.get(name, ANY).rebuild(item) for name, item in value.items()}
 
     def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         if self.accepts(got) and not self.accepts(sent):
@@ -383,6 +421,18 @@ class _Model(_Record):
     def _fields(self) -> dict[str, Shape]:
         return {name: shape_of(field.annotation) for name, field in self.kind.model_fields.items()}
 
+    def _construct(self, value: Any) -> Any:
+        """Some clients of APIs, such as OpenAI's, build their models without validation."""
+        if not isinstance(value, dict):
+            return value
+        names = {field.serialization_alias or name: name for name, field in self.kind.model_fields.items()}
+        fields = self._rebuild_fields({str(names.get(key, key)): item for key, item in value.items()})
+        return self.kind.model_construct(**fields)
+
+    def has_other_tag(self, value: Any) -> bool:
+        tags = {name: typing.get_args(shape.kind) for name, shape in self._fields.items() if isinstance(shape, _Literal)}
+        return any(len(choices) == 1 and value.get(name, choices[0]) != choices[0] for name, choices in tags.items())
+
     def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         try:
             yield from super()._compare_accepted(sent, got, False)  # Pydantic has encoded the fields
@@ -422,6 +472,12 @@ class _Validated(Shape):
                 raise UnknownArgument(".".join(map(str, error.errors()[0]["loc"]))) from None
             raise
 
+    def _construct(self, value: Any) -> Any:
+        return self._inner._construct(value)
+
+    def has_other_tag(self, value: Any) -> bool:
+        return self._inner.has_other_tag(value)
+
     def accepts(self, value: Any) -> bool:
         return self._inner.accepts(value)
 
@@ -460,6 +516,11 @@ class Union(Shape):
             return min(fits, key=lambda fit: fit[0])[1]
         unknown = [problem for problem in problems if isinstance(problem, UnknownArgument)]
         raise unknown[0] if unknown else ValueError("; or ".join(map(str, problems)))
+
+    def _construct(self, value: Any) -> Any:
+        members = [member for member in self._members if not (isinstance(value, dict) and member.has_other_tag(value))]
+        built = [candidate for member in members if (candidate := member._construct(value)) is not value]
+        return min(built, key=lambda candidate: _misfit(value, candidate), default=value)
 
     def ambiguity(self, value: Any) -> Iterator[Change]:
         """Yield a change if the JSON is exactly that of several classes."""

@@ -66,7 +66,7 @@ class Step:
 
     def encode(self, value: object) -> bytes:
         try:
-            data = _codec.encode_work(shape_of(self._type), self.guard, self._what, value)
+            data = _codec.encode_step(shape_of(self._type), self.guard, self._what, value)
         except ValueError as error:
             problem = f"its value is not JSON that restores it: {error}"
             if remedy := getattr(type(value), "_step_remedy", ""):
