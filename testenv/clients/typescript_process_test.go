@@ -205,7 +205,7 @@ const jobs = [
   await wait.enqueue(0, { id: "b", maxAttempts: 1, timeout: "2s" }),
   await hang.enqueue(0, { id: "c", maxAttempts: 1, timeout: "2s" }),
 ];
-queue.work({ killSubprocesses: true });
+queue.work();
 for (const job of jobs) console.log(await job.result().catch((error) => error.lastError));
 await holdfast.close();
 `

@@ -77,6 +77,7 @@ async function setUp(t: TestContext, exitOnHang = true) {
     keepHealthPort: false,
     exitOnHang,
     killSubprocesses: false,
+    earlierSubprocesses: [],
     worker: 1,
     exchange: exchange.memory,
     loop: loop.cells,

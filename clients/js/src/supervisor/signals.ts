@@ -4,7 +4,7 @@
 // therefore ends it, if it does not end by itself.
 import { processWide } from "../runtime/globals.js";
 import { platform } from "../runtime/platform.js";
-import { handleSubprocesses } from "../worker/subprocesses.js";
+import { endSubprocesses } from "../worker/subprocesses.js";
 import type { Drainable, Supervisor } from "../worker/worker.js";
 import { Cleanup } from "./cleanup.js";
 import { PendingWork } from "./pending.js";
@@ -150,8 +150,7 @@ function onSignal(signal: NodeJS.Signals): void {
 ownListeners.add(onSignal);
 
 function onExit(): void {
-  const interrupted = unfinished.filter((worker) => worker.hasHandlers());
-  if (interrupted[0]) handleSubprocesses(interrupted, interrupted[0].warn);
+  endSubprocesses(unfinished.filter((worker) => worker.hasHandlers()));
   shutdown?.raiseSignal();
 }
 

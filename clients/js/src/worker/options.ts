@@ -29,8 +29,8 @@ export interface WorkerOptions {
    */
   exitOnHang?: boolean | undefined;
   /**
-   * If the process exits while handlers are still running, it kills its subprocesses, except those started with
-   * `detached: true`. This needs Linux and Node 20.16. By default it only warns of them.
+   * If the process exits while handlers are still running, it kills the subprocesses that began after the worker's start,
+   * except those with `detached: true`. This needs Linux and Node 20.16. The default is true.
    */
   killSubprocesses?: boolean | undefined;
 }

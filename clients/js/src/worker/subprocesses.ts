@@ -1,5 +1,4 @@
-// Finds the subprocesses that unfinished handlers would leave behind. It needs Linux's /proc, and does nothing elsewhere.
-import type { Warn } from "../runtime/log.js";
+// Ends the subprocesses that unfinished handlers would leave behind. It needs Linux's /proc, and does nothing elsewhere.
 
 /** The module is loaded on demand, because edge runtimes import this file. */
 const loadFileSystem = () => process.getBuiltinModule?.("node:fs");
@@ -26,13 +25,17 @@ function listProcesses(): Process[] {
   });
 }
 
-/** Returns the descendants of this process, except those in a session of their own, as with `detached: true`. */
-function findSubprocesses(): number[] {
+/**
+ * Returns the descendants of this process, except those in a session of their own, as with `detached: true`.
+ *
+ * @param spared Further processes to leave out, with their descendants.
+ */
+export function findSubprocesses(spared: (pid: number) => boolean = () => false): number[] {
   try {
     const processes = listProcesses();
     const family = processes.filter(({ pid }) => pid === process.pid);
     for (const { pid, session } of family) {
-      family.push(...processes.filter((other) => other.parent === pid && other.session === session));
+      family.push(...processes.filter((other) => other.parent === pid && other.session === session && !spared(other.pid)));
     }
     return family.slice(1).map(({ pid }) => pid);
   } catch {
@@ -40,16 +43,20 @@ function findSubprocesses(): number[] {
   }
 }
 
+/** The rule of one worker. */
+export interface SubprocessRule {
+  readonly killSubprocesses: boolean;
+  /** Those that ran before its start, and so belong to no handler. */
+  readonly earlierSubprocesses: readonly number[];
+}
+
 /**
- * Kills the subprocesses if a worker has that option, and otherwise warns of them.
+ * Kills the subprocesses that the handlers of these workers may have started, unless a worker forbids that.
  * Call it just before the exit, so that no handler takes their end for the end of their work.
  */
-export function handleSubprocesses(workers: { readonly killSubprocesses: boolean }[], warn: Warn): void {
-  const pids = findSubprocesses();
-  if (workers.some((worker) => worker.killSubprocesses)) return pids.forEach(kill);
-  if (pids.length === 0) return;
-  const risk = `its subprocesses (${pids.join(", ")}) may run beside the retries of their jobs`;
-  warn(`the process exits with unfinished handlers, and ${risk}; the option killSubprocesses ends them`);
+export function endSubprocesses(workers: SubprocessRule[]): void {
+  if (workers.length === 0 || workers.some((worker) => !worker.killSubprocesses)) return;
+  findSubprocesses((pid) => workers.every((worker) => worker.earlierSubprocesses.includes(pid))).forEach(kill);
 }
 
 function kill(pid: number): void {

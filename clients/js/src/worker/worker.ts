@@ -12,6 +12,7 @@ import { reportLeftovers } from "./leftovers.js";
 import type { WorkerOptions } from "./options.js";
 import type { QueueState } from "./queue.js";
 import { type Delivery, findHandler, hasJournal, type JobView, type Leases, type Outcome, Run } from "./run.js";
+import { findSubprocesses, type SubprocessRule } from "./subprocesses.js";
 import { Exchange } from "./thread/exchange.js";
 import { LoopReporter } from "./thread/loop.js";
 import type { ConsumerConfig, ConsumerEvent, WorkerThread } from "./thread/protocol.js";
@@ -25,12 +26,11 @@ export interface Supervisor {
 }
 
 /** A running worker, as its supervisor sees it. */
-export interface Drainable {
+export interface Drainable extends SubprocessRule {
   readonly queue: object;
   readonly grace: number;
   /** It has its own abort signal. */
   readonly ignoresSignals: boolean;
-  readonly killSubprocesses: boolean;
   readonly warn: Warn;
   /** Takes no more jobs, and with `now` ends the grace period. */
   drain(now: boolean): void;
@@ -110,7 +110,7 @@ export class Worker implements Leases {
       name,
       keepHealthPort = false,
       exitOnHang = true,
-      killSubprocesses = false,
+      killSubprocesses = true,
     } = options;
     checkConcurrency(concurrency);
     if (queue.tasks.size === 0) throw invalid(`queue ${queue.name} has no task with a handler; import them before work()`);
@@ -136,6 +136,7 @@ export class Worker implements Leases {
       keepHealthPort,
       exitOnHang,
       killSubprocesses,
+      earlierSubprocesses: killSubprocesses ? findSubprocesses() : [],
       worker: this.#id,
       exchange: this.#exchange.memory,
       loop: this.#loop.cells,
@@ -175,6 +176,7 @@ export class Worker implements Leases {
       grace: this.#config.grace,
       ignoresSignals: Boolean(signal),
       killSubprocesses: this.#config.killSubprocesses,
+      earlierSubprocesses: this.#config.earlierSubprocesses,
       warn: queue.log.once,
       drain,
       hasHandlers: () => this.#runs.size > 0,

@@ -1,4 +1,4 @@
-// On request, the subprocesses of a handler that outlasts the grace period end with the worker, unless they are detached.
+// The subprocesses of a handler that outlasts the grace period end with the worker, unless they are detached.
 // Output:
 // ordinary: ended
 // detached: runs
@@ -18,7 +18,7 @@ if (process.argv[2] === "worker") {
     await once(shell, "exit");
   });
   await task.enqueue();
-  await queue.work({ grace: 0, killSubprocesses: true });
+  await queue.work({ grace: 0 });
 } else {
   const [ordinary, detached] = execFileSync("node", [process.argv[1], "worker"], { encoding: "utf8" })
     .split(" ")

@@ -1,4 +1,4 @@
-# A handler starts a long export, and then watches it. The export continues while the worker is replaced.
+# A handler starts a long export, and then watches it. On request, the export continues while the worker is replaced.
 # Output:
 # command: the export has finished
 # program: the export has finished
@@ -43,7 +43,7 @@ def observe(case: str, command: list[str]) -> None:
 
 
 if __name__ == "__main__" and sys.argv[1:]:
-    queue.work(grace=0)
+    queue.work(grace=0, kill_subprocesses=False)
 elif __name__ == "__main__":
-    observe("command", ["holdfast-mq", Path(__file__).stem, "--grace", "0"])
+    observe("command", ["holdfast-mq", Path(__file__).stem, "--grace", "0", "--no-kill-subprocesses"])
     observe("program", [sys.executable, __file__, "work"])

@@ -1,4 +1,4 @@
-# On request, the subprocess of an unfinished handler ends when its worker process crashes or stops.
+# The subprocess of an unfinished handler ends when its worker process crashes or stops.
 # One in a new session survives.
 # Output:
 # crash: plain ended, detached runs
@@ -56,8 +56,8 @@ def observe(case: str, command: list[str]) -> None:
 
 
 if __name__ == "__main__" and sys.argv[1:]:
-    queue.work(grace=0, kill_subprocesses=True)
+    queue.work(grace=0)
 elif __name__ == "__main__":
-    observe("crash", ["holdfast-mq", Path(__file__).stem, "--kill-subprocesses"])
+    observe("crash", ["holdfast-mq", Path(__file__).stem])
     observe("command", ["holdfast-mq", Path(__file__).stem, "--grace", "0", "--kill-subprocesses"])
     observe("program", [sys.executable, __file__, "work"])

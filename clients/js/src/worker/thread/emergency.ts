@@ -1,7 +1,7 @@
 // Logs and exits without the application's event loop, which `console` and `process.exit` of a thread depend on.
 import { writeSync } from "node:fs";
 import { toLogEntry } from "../../runtime/log.js";
-import { handleSubprocesses } from "../subprocesses.js";
+import { endSubprocesses } from "../subprocesses.js";
 import type { Emergency } from "./hangs.js";
 
 export const emergency: Emergency = {
@@ -13,7 +13,7 @@ export const emergency: Emergency = {
     }
   },
   exit(worker) {
-    handleSubprocesses([worker], (message) => this.log(message));
+    endSubprocesses([worker]);
     process.kill(process.pid, "SIGKILL");
     // The first process of a container is immune to its own signals, but the inspector can interrupt its JavaScript.
     import("node:inspector")

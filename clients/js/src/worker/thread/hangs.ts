@@ -1,4 +1,5 @@
 // Keeps track of handlers that do not stop, and decides when only a new process can help.
+import type { SubprocessRule } from "../subprocesses.js";
 import type { LoopMonitor } from "./loop.js";
 import type { ConsumerConfig } from "./protocol.js";
 
@@ -24,7 +25,7 @@ interface Abandoned {
 /** The effects on the process that work while its event loop is blocked. */
 export interface Emergency {
   log(message: string): void;
-  exit(worker: Pick<ConsumerConfig, "killSubprocesses">): void;
+  exit(worker: SubprocessRule): void;
 }
 
 export class Hangs {

@@ -32,6 +32,7 @@ export interface ConsumerConfig {
   keepHealthPort: boolean;
   exitOnHang: boolean;
   killSubprocesses: boolean;
+  earlierSubprocesses: number[];
   /** The worker's number in this process. */
   worker: number;
   /** The memory of its `Exchange`, and the cells of the `LoopReporter`. */

@@ -24,7 +24,7 @@ class Flags:
     max_memory: int | None = None
     max_draining: int | None = None
     health_listen: str | None = None
-    kill_subprocesses: bool = False
+    kill_subprocesses: bool = True
     reload: bool = False
     burst: bool = False
 
@@ -61,7 +61,8 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
     )
     add(
         "--kill-subprocesses",
-        action="store_true",
+        action=argparse.BooleanOptionalAction,
+        default=True,
         help="on Linux, end the subprocesses of a process that crashes or leaves handlers unfinished",
     )
     add = parser.add_mutually_exclusive_group().add_argument

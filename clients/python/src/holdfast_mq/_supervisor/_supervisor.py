@@ -344,9 +344,7 @@ class Supervisor:
         status = child.status
         if not status.mark or (status.drained and not status.unfinished):
             return
-        if not self._flags.kill_subprocesses:
-            _subprocesses.warn_of_survivors(status.mark, "--kill-subprocesses")
-        elif count := _subprocesses.terminate(status.mark):
+        if count := _subprocesses.terminate(status.mark):
             log.warning("ended the subprocesses (%d) that %s left behind with unfinished handlers", count, child)
 
     def _handle_exit(self, child: Child, code: int) -> None:

@@ -29,8 +29,9 @@ class Worker:
     def __init__(self, queue: Registry, *, on_error: ErrorHook | None = None, **options: Unpack[WorkerOptions]) -> None:
         engine = Engine(queue, options, on_error=on_error)
         kept_probes = queue._probes if options.get("keep_health_port") else None
-        self._kills = options.get("kill_subprocesses", False)
-        self._group = Group([engine], options.get("health_listen"), kept_probes, kill_subprocesses=self._kills)
+        self._needs_process = options.get("kill_subprocesses", False)  # the default applies only where it can
+        kills = options.get("kill_subprocesses", True)
+        self._group = Group([engine], options.get("health_listen"), kept_probes, kill_subprocesses=kills)
         self._leases = engine.leases
 
     @property
@@ -81,5 +82,5 @@ class Worker:
         await self._group.aclose()
 
     def _check_background_options(self) -> None:
-        if self._kills:
+        if self._needs_process:
             raise InvalidError("kill_subprocesses needs a worker that owns its process; use queue.work() in the main thread")

@@ -1,4 +1,4 @@
-"""Finds the subprocesses that unfinished handlers leave behind. It needs Linux, and does nothing elsewhere.
+"""Ends the subprocesses that unfinished handlers leave behind. It needs Linux, and does nothing elsewhere.
 
 A process group would cut the worker off from its terminal, and from a service manager that signals the command's group.
 So the worker marks itself with a value of RLIMIT_LOCKS, which Linux ignores. Every descendant inherits it, also with an
@@ -17,12 +17,10 @@ import sys
 import time
 from pathlib import Path
 
-from .._runtime._io import log
-
 TERM_TIME = 2.0  # between SIGTERM and SIGKILL
 
 _RLIMIT_LOCKS = 10
-_marks_at_exit: list[tuple[int, int, bool]] = []  # each with the ID of its process, since a fork copies them
+_marks_at_exit: list[tuple[int, int]] = []  # each with the ID of its process, since a fork copies them
 
 
 def mark() -> int | None:
@@ -51,30 +49,16 @@ def terminate(mark: int) -> int:
     return len(found)
 
 
-def warn_of_survivors(mark: int, option: str) -> None:
-    if pids := _find(mark):
-        log.warning(
-            "the worker has ended with unfinished handlers, and its subprocesses %s may run beside the retries of "
-            "their jobs; to end them with the worker, use %s",
-            pids,
-            option,
-        )
-
-
-def check_at_exit(mark: int, *, kill: bool) -> None:
-    """Kill or report the marked processes at the last moment, so that no handler takes their end for that of their work."""
-    _marks_at_exit.append((os.getpid(), mark, kill))
+def kill_at_exit(mark: int) -> None:
+    """Kill the marked processes at the last moment, so that no handler takes their end for that of their work."""
+    _marks_at_exit.append((os.getpid(), mark))
 
 
 @atexit.register
-def _check_marked() -> None:
-    for owner, mark, kill in _marks_at_exit:
-        if owner != os.getpid():
-            continue
-        if kill:
+def _kill_marked() -> None:
+    for owner, mark in _marks_at_exit:
+        if owner == os.getpid():
             _send(_find(mark), signal.SIGKILL)
-        else:
-            warn_of_survivors(mark, "kill_subprocesses=True or --kill-subprocesses")
 
 
 def _find(mark: int) -> list[int]:
