@@ -14,12 +14,22 @@ import (
 )
 
 func TestSecretsAreMaskedByTheSharedRules(t *testing.T) {
-	for _, c := range must(decode[[]struct{ Text, Masked string }](must(os.ReadFile("../../testenv/cases/secrets.json")))) {
-		equal(t, secretPatterns{}.mask(c.Text), c.Masked)
-		equal(t, secretPatterns{}.mask(c.Masked), c.Masked)
+	for _, table := range []string{"secrets.json", "secrets_in_text.json"} {
+		for _, c := range must(decode[[]struct{ Text, Masked string }](must(os.ReadFile("../../testenv/cases/" + table)))) {
+			equal(t, secretPatterns{}.mask(c.Text), c.Masked)
+			equal(t, secretPatterns{}.mask(c.Masked), c.Masked)
+		}
 	}
 	_, err := numberTask.Enqueue(t.Context(), NewTestClient(WithSecretPatterns(nil)).Client, 1)
 	equal(t, errors.Is(err, ErrInvalid), true)
+}
+
+func TestTheValuesOfCredentialVariablesAreMasked(t *testing.T) {
+	t.Setenv("BOT_TOKEN", "123:ab")
+	t.Setenv("db_password", "123:abcd\n")
+	t.Setenv("USE_AUTH", "false")
+	t.Setenv("SHOP_REGION", "europe")
+	equal(t, secretPatterns{}.mask("/bot123:ab/send -p123:abcd false europe"), "/bot***/send -p*** false europe")
 }
 
 func TestOnlyStoredCopiesOfAnErrorAreMasked(t *testing.T) {

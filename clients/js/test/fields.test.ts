@@ -90,9 +90,19 @@ test("a dependency's error stays one inside the application's, and options overr
 });
 
 test("secrets are masked by the shared rules", () => {
-  const cases = JSON.parse(readFileSync("../../testenv/cases/secrets.json", "utf8")) as { text: string; masked: string }[];
+  const cases = ["secrets", "secrets_in_text"].flatMap(
+    (table) => JSON.parse(readFileSync(`../../testenv/cases/${table}.json`, "utf8")) as { text: string; masked: string }[],
+  );
   for (const { text, masked } of cases) assert.deepEqual([text, masked].map(createMask([])), [masked, masked]);
   assert.throws(() => new Holdfast({ secretPatterns: [/x*/] }), /secretPatterns must be/);
+});
+
+test("the values of credential variables are masked", (t) => {
+  const mask = createMask([]);
+  const variables = { BOT_TOKEN: "123:ab", db_password: "123:abcd\n", USE_AUTH: "false", SHOP_REGION: "europe" };
+  t.after(() => Object.keys(variables).forEach((name) => delete process.env[name]));
+  Object.assign(process.env, variables);
+  assert.equal(mask("/bot123:ab/send -p123:abcd false europe"), "/bot***/send -p*** false europe");
 });
 
 test("the test client stores a masked error, and throws the original", async () => {

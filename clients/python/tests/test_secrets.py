@@ -13,13 +13,22 @@ from holdfast_mq._runtime._secrets import Mask
 from holdfast_mq._workflow._failures import describe
 from holdfast_mq.testing import TestClient
 
-SHARED = json.loads((Path(__file__).parents[3] / "testenv/cases/secrets.json").read_bytes())
+TABLES = [Path(__file__).parents[3] / f"testenv/cases/{name}.json" for name in ("secrets", "secrets_in_text")]
+SHARED = [case for table in TABLES for case in json.loads(table.read_bytes())]
 PLANTED = "hunter2"
 
 
 @pytest.mark.parametrize("case", SHARED, ids=lambda case: ascii(case["text"]))
 def test_the_shared_rules(case: dict[str, str]) -> None:
     assert Mask()(case["text"]) == Mask()(case["masked"]) == case["masked"]
+
+
+def test_the_values_of_credential_variables_are_masked(monkeypatch: pytest.MonkeyPatch) -> None:
+    mask = Mask()
+    variables = {"BOT_TOKEN": "123:ab", "db_password": "123:abcd\n", "USE_AUTH": "false", "SHOP_REGION": "europe"}
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    assert mask("/bot123:ab/send -p123:abcd false europe") == "/bot***/send -p*** false europe"
 
 
 @pytest.mark.parametrize("patterns", ["sk_", ["("], ["x*"], [b"x"], [1], None])
