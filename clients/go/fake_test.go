@@ -232,10 +232,12 @@ func (s *fakeServer) enqueues() (messages []string) {
 }
 
 // deliver sends jobs of a task, whose payloads are their sequences, to the oldest pull.
-func (s *fakeServer) deliver(task string, seqs ...int) {
+func (s *fakeServer) deliver(task string, seqs ...int) { s.deliverWith("", task, seqs...) }
+
+func (s *fakeServer) deliverWith(headers, task string, seqs ...int) {
 	m := &nats.Msg{Subject: locked(s, &s.pulls)[0].Reply, Header: nats.Header{hdrJobs: {strconv.Itoa(len(seqs))}}}
 	for _, seq := range seqs {
-		for _, field := range []string{"q." + task, fmt.Sprintf("$JS.ACK.Q.workers.1.%d.%[1]d.0.0", seq), "", strconv.Itoa(seq)} {
+		for _, field := range []string{"q." + task, fmt.Sprintf("$JS.ACK.Q.workers.1.%d.%[1]d.0.0", seq), headers, strconv.Itoa(seq)} {
 			m.Data = appendField(m.Data, field)
 		}
 	}

@@ -16,6 +16,8 @@ const (
 	// maxErasePasses bounds the passes that find something. The end of a job can store a failure job or a dead letter.
 	maxErasePasses = 10
 	erasePoll      = 250 * time.Millisecond
+	// maxEraseWait bounds the wait for handlers. A worker keeps the lease of an abandoned one for a little longer.
+	maxEraseWait = time.Minute
 )
 
 // A TenantHandle manages one tenant of a queue. Its calls need the permissions of a [Queue].
@@ -195,8 +197,8 @@ func (t *TenantHandle) RedriveWith(
 	return reply.Redriven, reply.Skipped, err
 }
 
-// Erase deletes the tenant's schedules, jobs, dead letters, records and settings, and runs no failure task. It waits
-// until the workers have stopped its running jobs, so do not call it from one of those. Stop the tenant's producers first.
+// Erase deletes the tenant's schedules, jobs, dead letters, records and settings, and runs no failure task. It waits up to
+// a minute for the handlers of its running jobs, so do not call it from one of those. Stop the tenant's producers first.
 //
 // After an error the tenant stays paused, and the call can be repeated. Earlier backups and the nodes' logs keep the data.
 func (t *TenantHandle) Erase(ctx context.Context) error {
@@ -204,9 +206,13 @@ func (t *TenantHandle) Erase(ctx context.Context) error {
 		return err
 	}
 	for pass := range maxErasePasses {
+		running, err := t.queue.search(ctx, apiRequest{State: "running", Tenant: t.name})
+		if err != nil {
+			return err
+		}
 		found, err := t.erasePass(ctx)
 		if err == nil {
-			err = t.awaitWorkers(ctx)
+			err = t.awaitWorkers(ctx, slices.Concat(running...))
 		}
 		if err != nil {
 			return err
@@ -243,12 +249,17 @@ func (t *TenantHandle) erasePass(ctx context.Context) (found bool, _ error) {
 	return found, nil
 }
 
-// awaitWorkers returns once no worker runs a job of the tenant.
-func (t *TenantHandle) awaitWorkers(ctx context.Context) error {
+// awaitWorkers returns once no worker runs a job of the tenant. seqs are the jobs that ran when they were erased.
+func (t *TenantHandle) awaitWorkers(ctx context.Context, seqs []uint64) error {
+	deadline := time.Now().Add(maxEraseWait)
 	for announced := false; ; announced = true {
 		info, err := t.Info(ctx)
 		if err != nil || info.Running == 0 {
 			return err
+		}
+		if !time.Now().Before(deadline) {
+			return rejectedf("%d handlers among the jobs %v still run after a minute, so tenant %q stays paused; "+
+				"restart their workers, and erase it again", info.Running, seqs[:min(len(seqs), 20)], t.name)
 		}
 		if !announced {
 			t.queue.client.log().WarnContext(ctx, "holdfast: Erase waits for the workers to stop the tenant's jobs",

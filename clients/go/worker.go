@@ -53,8 +53,8 @@ type Worker struct {
 // period it ends their contexts, returns them to the queue without using an attempt, and returns nil.
 //
 // A handler that has not returned 15 seconds after a timeout, a cancellation or the loss of its lease is abandoned: its
-// attempt fails, and its slot is free again. While as many abandoned handlers of a queue are running as the concurrency,
-// and at least 10, that queue gets no slots.
+// attempt fails, and its slot is free again. It keeps the key of its job for up to another minute. While as many abandoned
+// handlers of a queue are running as the concurrency, and at least 10, that queue gets no slots.
 //
 // Work keeps running through outages. It returns an error if its login or its queue is rejected at the start, it lacks
 // a permission, or the connection is closed. It also does after a minute with too many abandoned handlers that are past
@@ -236,13 +236,16 @@ func (w *worker) shutDown(unsubscribe func(time.Duration)) {
 	unsubscribe(max(w.Grace, answerTimeout))
 
 	idle := func() bool { return len(w.runningJobs()) == 0 }
-	w.waitUntil(graceEnd, func() bool { return idle() || w.isConnClosed() })
+	w.waitUntil(graceEnd, func() bool { return idle() && len(w.keptJobs()) == 0 || w.isConnClosed() })
 	for _, job := range w.runningJobs() {
 		job.stop(ErrShutdown)
 	}
 	w.waitUntil(time.Now().Add(stopWait), idle)
 	for _, job := range w.runningJobs() {
 		job.sendOutcome(nil, ErrShutdown)
+	}
+	for _, job := range w.keptJobs() {
+		job.sendPendingNak()
 	}
 	w.waitUntil(laterOf(graceEnd, time.Now().Add(confirmWait)), func() bool { return w.unanswered.Load() == 0 })
 	if count := w.unanswered.Load(); count > 0 {
@@ -321,6 +324,7 @@ func (w *worker) runJob(job *Job) {
 			w.setAbandoned(slices.DeleteFunc(w.abandoned, func(other *Job) bool { return other == job }))
 		}
 		w.mu.Unlock()
+		job.sendPendingNak()
 		if !w.hasFewSlots() || !job.lease.replies.others.aboutToSend() { // otherwise that sender pulls for the slot
 			w.signalWake()
 		}

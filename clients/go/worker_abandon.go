@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 )
 
 const (
 	// abandonAfter is how long a handler gets to return after its context has ended.
 	abandonAfter = 15 * time.Second
+	// keepFor is how much longer an abandoned handler keeps its lease, if others wait for it.
+	keepFor = time.Minute
 	// minAbandoned is how many abandoned handlers a worker with few slots tolerates.
 	minAbandoned = 10
 	// giveUpAfter is how long a worker waits at its limit of abandoned handlers before Work returns.
@@ -31,30 +34,71 @@ func (j *Job) ignoresStop(now time.Time) bool {
 	return now.Sub(l.stopped) >= abandonAfter
 }
 
-// abandonJob frees the slot of a job whose handler does not return, and fails the job. Go cannot end the goroutine.
+// abandonJob frees the slot of a job whose handler does not return, and prepares its nak. Go cannot end the goroutine.
 func (w *worker) abandonJob(job *Job) {
-	w.mu.Lock()
-	_, running := w.running[job]
-	if running {
-		delete(w.running, job)
-		job.lease.abandoned = true
-		w.setAbandoned(append(w.abandoned, job))
-	}
-	w.mu.Unlock()
-	if !running {
-		return
-	}
 	cause, event := context.Cause(&job.ctx), "was stopped"
 	if errors.Is(cause, errTimeout) {
 		event = "timed out"
 	}
 	err := fmt.Errorf("the job %s, and its handler did not stop within %s, so it is abandoned; "+
 		"make it return when its context ends (%w)", event, abandonAfter, cause)
-	if !job.ended.Swap(true) {
-		job.sendReply("-NAK "+errorText(err, job.secrets()), nil, job.checkOutcome)
+	nak := &pendingNak{body: "-NAK " + errorText(err, job.secrets()), due: time.Now()}
+	if job.isAwaited(cause) {
+		nak.due = nak.due.Add(keepFor)
+	}
+	w.mu.Lock()
+	_, running := w.running[job]
+	if running {
+		delete(w.running, job)
+		job.lease.abandoned = true
+		w.setAbandoned(append(w.abandoned, job))
+		if !job.ended.Swap(true) {
+			job.lease.nak.Store(nak)
+		}
+	}
+	w.mu.Unlock()
+	if !running {
+		return
 	}
 	w.signalWake()
 	go w.logFailure(slog.LevelError, "job failed", job, err) // the application's logger must not delay renewals
+}
+
+// A pendingNak fails the job of an abandoned handler, when that returns or the nak is due.
+type pendingNak struct {
+	body string
+	due  time.Time
+}
+
+// isAwaited reports whether the end of the lease may start the key's next job, or let the erase of a tenant return.
+func (j *Job) isAwaited(cause error) bool {
+	isCancelled := errors.Is(cause, ErrCancelled)
+	return j.Key != "" && (isCancelled || errors.Is(cause, errTimeout)) || j.Tenant != "" && isCancelled
+}
+
+// sendPendingNak ends the lease of an abandoned handler, if it still has one.
+func (j *Job) sendPendingNak() {
+	if nak := j.lease.nak.Swap(nil); nak != nil {
+		j.sendReply(nak.body, nil, j.checkOutcome)
+	}
+}
+
+// keptJobs returns the jobs of abandoned handlers that still have their leases.
+func (w *worker) keptJobs() []*Job {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(w.abandoned), func(job *Job) bool { return job.lease.nak.Load() == nil })
+}
+
+// keepAbandonedLeases renews those leases until their naks are due.
+func (w *worker) keepAbandonedLeases(ackWait time.Duration) {
+	for _, job := range w.keptJobs() {
+		if nak := job.lease.nak.Load(); nak != nil && time.Now().Before(nak.due) {
+			w.renewIfDue(job, ackWait)
+		} else {
+			job.sendPendingNak()
+		}
+	}
 }
 
 func (w *worker) maxAbandoned() int { return max(w.slots(), minAbandoned) }

@@ -103,6 +103,38 @@ func TestHandlerThatIgnoresACancelOrALostLeaseIsAbandoned(t *testing.T) {
 	}
 }
 
+func TestAnAbandonedHandlerKeepsAnAwaitedLeaseForUpToAMinute(t *testing.T) {
+	for _, test := range []struct {
+		header, task, answer string
+		returns              bool
+	}{
+		{header: "Holdfast-Key: k", task: "brief"},
+		{header: "Holdfast-Key: k", task: "number", answer: answerCancelled, returns: true},
+		{header: "Holdfast-Tenant: acme", task: "number", answer: answerCancelled},
+	} {
+		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+			s.answers["+WPI"] = test.answer
+			release := make(chan struct{})
+			defer close(release)
+			handler := map[string]*Task[int, int]{"brief": briefTask, "number": numberTask}[test.task].Handle(hangUntil(release))
+			defer startHandler(t, c, Worker{Concurrency: 1}, handler)()
+			s.deliverWith(test.header+"\r\n", test.task, 1)
+			pass(maxRenewEvery + abandonAfter + time.Second)
+			s.wantReplies()
+			equal(t, s.logged("abandoned"), 1)
+			pass(keepFor - maxRenewEvery)
+			equal(t, len(locked(s, &s.replies)) >= 10, true)
+			s.wantReplies()
+			if test.returns {
+				release <- struct{}{}
+			} else {
+				pass(maxRenewEvery)
+			}
+			s.wantReplies("1 -NAK")
+		})
+	}
+}
+
 func TestOutageAbandonsNoHandler(t *testing.T) {
 	release := func(context.Context, *Job, int) (int, error) {
 		<-time.After(2 * time.Minute)

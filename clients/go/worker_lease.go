@@ -28,6 +28,8 @@ type lease struct {
 	revoked atomic.Bool
 	// stopped is when keepLeases saw that the handler must stop.
 	stopped time.Time
+	// nak is set while an abandoned handler keeps the lease.
+	nak atomic.Pointer[pendingNak]
 
 	// The worker's mutex guards the rest.
 	abandoned     bool
@@ -58,6 +60,7 @@ func (w *worker) keepLeases() {
 				w.keepLease(job, ackWait)
 			}
 		}
+		w.keepAbandonedLeases(ackWait)
 		// On a slow link, an outcome may wait for longer than a lease.
 		waiting, _ := w.replyBacklog()
 		for _, r := range waiting {

@@ -101,11 +101,11 @@ async function setUp(t: TestContext, exitOnHang = true) {
   });
   const done = consumer.run();
   await advance(0);
-  const deliver = (count: number, task = "t") => {
+  const deliver = (count: number, task = "t", header = "") => {
     const fields = Array.from({ length: count }, (_, i) => [
       `q.${task}`,
       `$JS.ACK.Q.workers.1.${i}.${i}.0.0`,
-      "",
+      header,
       "",
     ]).flat();
     const coalesced = headers();
@@ -196,6 +196,26 @@ test("a handler that ignores its timeout is abandoned 15 s later", async (t) => 
   await finish(0);
   assert.equal(server.replies.length, count);
 });
+
+for (const [header, task, returns] of [
+  ["Holdfast-Key: k", "slow", false],
+  ["Holdfast-Key: k", "slow", true],
+  ["Holdfast-Tenant: acme", "t", false],
+] as const) {
+  test(`an abandoned handler with ${header} keeps its lease ${returns ? "until it returns" : "for a minute"}`, async (t) => {
+    const { server, consumer, deliver, finish, advance, outcomes } = await setUp(t);
+    await deliver(1, task, `${header}\r\n`);
+    await advance(task === "slow" ? 0 : 5000);
+    if (task !== "slow") server.answer = () => "-ERR cancelled";
+    await advance(task === "slow" ? 26_000 : 20_000);
+    const renewals = server.replies.length;
+    await advance(57_000);
+    assert.deepEqual([outcomes(), consumer.leases.running], [[], 0]);
+    assert.ok(server.replies.length - renewals >= 11);
+    await (returns ? finish(0) : advance(3000));
+    assert.match(outcomes().join(), /^-NAK [^,]*, and its handler did not stop within 15 s$/);
+  });
+}
 
 test("a job whose lease cannot be renewed is stopped before the lease ends", async (t) => {
   const { server, deliver, advance } = await setUp(t);

@@ -79,3 +79,17 @@ test("a parent dies if middleware changes the tenant of its children", async () 
   });
   await assert.rejects((await parent.enqueue(undefined, { tenant: "acme" })).result(), /tenant "globex"/);
 });
+
+test("an erase names the jobs whose handlers do not stop", async (t) => {
+  const { queue } = setUp();
+  const tenant = queue.tenant("acme");
+  const times = [59_900, 60_000];
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  t.mock.method(tenant, "info", () => ((now = times.shift()!), Promise.resolve({ running: 1 })));
+  let failure: unknown;
+  const stuck = queue.task("stuck", { tenant: "acme" }, () => tenant.erase().catch((error: unknown) => (failure = error)));
+  await assert.rejects((await stuck.enqueue()).result());
+  assert.match(String(failure), /among the jobs 1 still run/);
+  assert.deepEqual([times, (await queue.tenant("acme").info()).paused], [[], true]);
+});

@@ -15,7 +15,7 @@ from holdfast_mq._transport._connection import Connection, Settings
 from holdfast_mq._transport._endpoint import Endpoint
 from holdfast_mq._transport._lease import Cause, Lease
 from holdfast_mq._worker._engine import _timeout, _UnknownJobs
-from holdfast_mq._worker._leases import LeaseLoop
+from holdfast_mq._worker._leases import LeaseLoop, _until
 
 
 class Scripted(Connection):
@@ -42,8 +42,8 @@ class Scripted(Connection):
         with patch.object(self.leases._pulls, "tick"):
             self.leases._tick(time.monotonic())
 
-    def deliver(self) -> Lease:
-        self.leases._deliver([("q.t", b"$JS.ACK.Q.workers.1.7.1.0.0", {}, b"")])
+    def deliver(self, headers: dict[str, str] | None = None) -> Lease:
+        self.leases._deliver([("q.t", b"$JS.ACK.Q.workers.1.7.1.0.0", headers or {}, b"")])
         return self.started[-1]
 
 
@@ -81,6 +81,31 @@ async def test_abandoned_handlers_free_their_slots_up_to_a_limit(server: Scripte
     server.tick()
     assert not server.leases.health.dead and server.deliver() is not lease
     assert lease.outcome != b"+ACK"
+
+
+@scripted
+async def test_an_abandoned_handler_keeps_an_awaited_lease_for_up_to_a_minute(server: Scripted) -> None:
+    key, tenant = {"Holdfast-Key": "k"}, {"Holdfast-Tenant": "acme"}
+    for headers, cause, returns in [
+        (key, Cause.TIMEOUT, False),
+        (key, Cause.CANCELLED, True),
+        (tenant, Cause.CANCELLED, False),
+    ]:
+        lease = server.deliver(headers)
+        lease.timeout, lease.revoked, lease.cause = 3600, (0, cause), cause
+        for now in (15, 74.9):
+            server.leases._enforce_timeouts(now, ack_wait=30)
+        assert lease.abandoned and lease.outcome is None and not server.leases.full
+        server.leases._renew(lease.renewed + 5, every=5)
+        assert await server.sent.get() == [b"+WPI"]
+        if returns:
+            server.leases.finish(lease, b"+ACK")
+            server.leases.flush()
+        else:
+            server.leases._enforce_timeouts(75, ack_wait=30)
+        [nak] = await server.sent.get()
+        assert nak.startswith(b"-NAK") and (lease in server.leases._abandoned) is not returns
+        await _until(lambda: not server.leases._held)
 
 
 @scripted

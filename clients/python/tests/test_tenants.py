@@ -1,11 +1,13 @@
 """A tenant that a call cannot use is rejected."""
 
 import contextlib
+from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
-from holdfast_mq import Call, Holdfast, Job, Middleware, Queue, errors
+from holdfast_mq import Call, Holdfast, Job, Middleware, Queue, TenantInfo, _tenant, errors
 from holdfast_mq._workflow._children import Children
 from holdfast_mq.testing import TestClient
 
@@ -76,3 +78,20 @@ def test_a_filter_that_is_none_is_rejected(queue: Queue, call: str, name: str) -
         list(getattr(queue, call)(**{name: None}))
     assert handle.info().state == "ready"
     assert queue.purge() == 1
+
+
+def test_an_erase_names_the_jobs_whose_handlers_do_not_stop(
+    queue: Queue, memory: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    tenant, seconds = queue.tenant("acme"), iter([0, 59.9, 60])
+    monkeypatch.setattr(_tenant, "time", SimpleNamespace(monotonic=lambda: next(seconds)))
+    monkeypatch.setattr(tenant, "_info", AsyncMock(return_value=TenantInfo(running=1)))
+
+    @queue.task("stuck", tenant="acme")
+    def stuck() -> None:
+        with pytest.raises(errors.RejectedError, match="among the jobs 1 still run"):
+            tenant.erase()
+
+    stuck.enqueue()
+    memory.drain()
+    assert not list(seconds) and queue.tenant("acme").info().paused

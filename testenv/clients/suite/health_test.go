@@ -149,6 +149,31 @@ func TestBusyOrPausedWorkerStaysReady(t *testing.T) {
 	})
 }
 
+// A run of the task remote ignores its cancel until the suite ends it.
+func TestAbandonedHandlerKeepsItsKeyAndDelaysAnErase(t *testing.T) {
+	t.Parallel()
+	together(t, libraries(), func(t *testing.T, l language) {
+		q := newQueue(t)
+		w := q.launch(l).readyWork()
+		first := w.enqueue("remote", nil, object{"key": "k"})
+		keyed := w.attempt(1)
+		next := w.enqueue("echo", "next", object{"key": "k"})
+		w.enqueue("remote", nil, object{"tenant": "acme"})
+		erased := w.attempt(1)
+		first.send("cancel").ok()
+		erase := w.manage("erase", object{"of_tenant": "acme"})
+		eventually(t, func() error { return w.logs("(?s)abandoned.*abandoned") })
+		throughout(t, 2*time.Second, func() error { return expect(q.info(next.Seq).State, "blocked") })
+		info := decode[struct{ Running int }](t, w.manage("info", object{"of_tenant": "acme"}).ok())
+		equal(t, "the tenant's running jobs", info.Running, 1)
+
+		keyed.finish("too late")
+		erased.finish("too late")
+		next.result().is("next")
+		erase.ok()
+	})
+}
+
 func TestAbandonedHandlersAreBounded(t *testing.T) {
 	t.Parallel()
 	const limit = 10

@@ -2,6 +2,7 @@
 import { checkOptions } from "../codec/options.js";
 import { toBytes } from "../codec/wire.js";
 import { HoldfastError, invalid } from "../errors.js";
+import { performance } from "../runtime/globals.js";
 import type { RemoteQueue } from "../transport/queue.js";
 import { type JobFilter, LONG, Manager } from "./manage.js";
 import type { RedriveOptions } from "./redrive.js";
@@ -55,6 +56,8 @@ type WireTenant = WireLimits &
 
 /** Bounds the passes that find something. The end of a job can store a failure job or a dead letter. */
 const MAX_PASSES = 10;
+/** How long an erase waits for handlers. A worker keeps the lease of an abandoned one for a little longer. */
+const MAX_WAIT = 60_000;
 const POLL = 250;
 const PARTS = [{ state: "schedule" }, {}, { state: "dead", view: "ended" }, { view: "records" }];
 
@@ -141,6 +144,7 @@ export class TenantHandle {
   async erase(): Promise<void> {
     await this.pause();
     for (let pass = 0; pass < MAX_PASSES; pass++) {
+      const running = await this.#manager.search({ state: "running", tenant: this.name });
       let found = false;
       for (const part of PARTS) {
         const selection = { ...part, tenant: this.name };
@@ -149,7 +153,7 @@ export class TenantHandle {
           found = true;
         }
       }
-      await this.#awaitWorkers();
+      await this.#awaitWorkers(running.flat());
       if (found) continue;
       if (pass === 0) {
         const text = `erase found no data of the tenant "${this.name}"; check both names, unless it was erased before`;
@@ -161,8 +165,15 @@ export class TenantHandle {
     throw new HoldfastError("rejected", `tenant "${this.name}" still gets new jobs, and stays paused: ${remedy}`);
   }
 
-  async #awaitWorkers(): Promise<void> {
+  /** `seqs` are the jobs that ran when they were erased. */
+  async #awaitWorkers(seqs: number[]): Promise<void> {
+    const deadline = performance.now() + MAX_WAIT;
     for (let polls = 0, running; (running = (await this.info()).running) > 0; polls++) {
+      if (performance.now() >= deadline) {
+        const jobs = seqs.length > 0 ? ` among the jobs ${seqs.slice(0, 20).join(", ")}` : "";
+        const problem = `${running} handlers${jobs} still run after a minute, so tenant "${this.name}" stays paused`;
+        throw new HoldfastError("rejected", `${problem}; restart their workers, and erase it again`);
+      }
       const text = `erase waits for the workers to stop ${running} running jobs of the tenant "${this.name}"`;
       if (polls === 0) this.#queue.log.write("warn", `queue ${this.#queue.name}: ${text}`);
       await new Promise((resolve) => setTimeout(resolve, POLL));

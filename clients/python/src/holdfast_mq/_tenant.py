@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 from ._manage import _OMITTED, LONG, Json, Management, Redriven, _configure, _redrive, _request, _search
+from ._runtime import _clock as time
 from ._runtime import _io
 from ._task import Task
 from ._transport._redrive import request_fields
@@ -19,6 +20,7 @@ Limit = int | Literal["unlimited"] | None
 
 _MAX_PASSES = 10  # that find something; the end of a job can store a failure job or a dead letter
 _POLL = 0.25
+_MAX_WAIT = 60.0  # for handlers; a worker keeps the lease of an abandoned one for a little longer
 _PARTS: tuple[Json, ...] = ({"state": "schedule"}, {"view": ""}, {"state": "dead", "view": "ended"}, {"view": "records"})
 _HIGHEST = {"max_running": 10**6, "burst": 10_000, "weight": 100, "max_jobs": 10**9}
 
@@ -123,7 +125,7 @@ class TenantHandle:
     def erase(self) -> None:
         """Delete its schedules, jobs, dead letters, records and settings, and run no failure task.
 
-        It waits until the workers have stopped the tenant's running jobs, so do not call it from one of those. Stop the
+        It waits up to a minute for the handlers of the tenant's running jobs, so do not call it from one of those. Stop the
         tenant's producers first. After an error the tenant stays paused, and the call can be repeated. Earlier backups and
         the nodes' logs keep the data.
         """
@@ -149,12 +151,12 @@ class TenantHandle:
         endpoint = self._queue._endpoint
         await self._change({"paused": True})
         for passes in range(_MAX_PASSES):
-            found = False
+            found, running = False, await _search(endpoint, {"state": "running", "view": "", "tenant": self.name})
             for selection in (part | {"tenant": self.name} for part in _PARTS):
                 for seqs in reversed(await _search(endpoint, selection)):
                     await _request(endpoint, "BULK", selection | {"action": "cancel", "erase": True, "seqs": seqs}, LONG)
                     found = True
-            await self._await_workers()
+            await self._await_workers([seq for page in running for seq in page])
             if found:
                 continue
             if passes == 0:
@@ -165,11 +167,17 @@ class TenantHandle:
             f"tenant {self.name!r} still gets new jobs, and stays paused: stop its producers, and erase it again"
         )
 
-    async def _await_workers(self) -> None:
+    async def _await_workers(self, seqs: list[int]) -> None:
+        """`seqs` are the jobs that ran when they were erased."""
+        deadline = time.monotonic() + _MAX_WAIT
         if running := (await self._info()).running:
             text = "queue %s: erase waits for the workers to stop %d running jobs of the tenant %r"
             _io.log.warning(text, self._queue._endpoint.name, running, self.name)
         while running:
+            if time.monotonic() >= deadline:
+                jobs = f" among the jobs {', '.join(map(str, seqs[:20]))}" if seqs else ""
+                problem = f"{running} handlers{jobs} still run after a minute, so tenant {self.name!r} stays paused"
+                raise RejectedError(f"{problem}; restart their workers, and erase it again")
             await asyncio.sleep(_POLL)
             running = (await self._info()).running
 

@@ -100,7 +100,7 @@ export class Consumer {
     void this.#declare(0);
     await this.#until(() => this.#stopping.signal.aborted);
     await this.#inbox?.close();
-    const drained = () => (leases.running === 0 && !leases.replies.congested) || performance.now() >= this.#graceEnd;
+    const drained = () => (leases.held === 0 && !leases.replies.congested) || performance.now() >= this.#graceEnd;
     await this.#until(drained, QUIET_TIME);
     if (!drained()) this.emit({ op: "draining" });
     await this.#until(drained);

@@ -32,6 +32,8 @@ const ENDINGS: Partial<Record<StopCause, string>> = {
 };
 /** How long a job continues without renewals, whatever its ack_wait, while a server answers pings. */
 const ELECTION_TIME = 15_000;
+/** How much longer an abandoned handler keeps its lease, if others wait for it. */
+const KEEP_TIME = 60_000;
 
 interface Lease {
   readonly id: number;
@@ -76,6 +78,8 @@ export class Leases {
   readonly #running = new Map<number, Lease>();
   /** Finished jobs whose outcomes may be waiting for a slow link. */
   readonly #uploading = new Map<object, Lease>();
+  /** The leases of abandoned handlers that are still held, each with its nak and the time of that. */
+  readonly #kept = new Map<number, { lease: Lease; nak: string; until: number }>();
   readonly #exchange: Exchange;
   #nextId = 0;
   #pinging = false;
@@ -98,6 +102,11 @@ export class Leases {
   /** The number of slots in use. */
   get running(): number {
     return this.#running.size;
+  }
+
+  /** The number of leases that a shutdown waits for. */
+  get held(): number {
+    return this.#running.size + this.#kept.size;
   }
 
   /** The number of jobs whose handlers have yet to start. */
@@ -192,6 +201,7 @@ export class Leases {
   returnAll(): void {
     this.collect();
     for (const lease of this.#running.values()) this.#end(lease, "", RETURN);
+    for (const id of this.#kept.keys()) this.#release(id);
   }
 
   /** Does everything that depends on time, for all leases. */
@@ -223,6 +233,10 @@ export class Leases {
       if (now - lease.renewed >= ELECTION_TIME) this.#stop(lease, "unrenewed");
       else void this.#ping();
     }
+    for (const [id, { lease, until }] of this.#kept) {
+      if (now >= until) this.#release(id);
+      else this.#renewIfDue(lease, now);
+    }
   }
 
   #returnUnstarted(): void {
@@ -247,13 +261,30 @@ export class Leases {
       deadline: lease.deadline ?? Infinity,
     });
     this.#problem(lease, `${task} ${event}; the handler is abandoned, and its slot is free`);
-    this.#end(lease, "", `-NAK HoldfastError: ${lease.ending?.error ?? `the job ${event}`}`);
+    const nak = `-NAK HoldfastError: ${lease.ending?.error ?? `the job ${event}`}`;
+    if (this.#isAwaited(lease, ending)) this.#kept.set(lease.id, { lease, nak, until: performance.now() + KEEP_TIME });
+    else this.#end(lease, "", nak);
+  }
+
+  /** Reports whether the end of the lease may start the key's next job, or let the erase of a tenant return. */
+  #isAwaited(lease: Lease, ending: string): boolean {
+    if (lease.ended || ending === ENDINGS.lost) return false;
+    const headers = decodeHeaders(lease.headers);
+    const hasTenant = "Holdfast-Tenant" in headers || this.tenantToken > 0;
+    return "Holdfast-Key" in headers || (hasTenant && ending === ENDINGS.cancelled);
+  }
+
+  #release(id: number): void {
+    const kept = this.#kept.get(id);
+    this.#kept.delete(id);
+    if (kept) this.#end(kept.lease, "", kept.nak);
   }
 
   /** Handles the return of an abandoned handler. */
   #finishLate(id: number, headers: string, body: string): void {
     const { ack, subject } = this.hangs.abandoned.get(id) ?? {};
     this.hangs.abandoned.delete(id);
+    this.#release(id);
     if (!ack || !splitSuccess(body)) return;
     this.replies.add({ lease: { ack, subject, progress: "" }, headers, body, answered: this.#confirmed });
   }

@@ -14,7 +14,7 @@ from .._runtime._io import log
 from .._transport import _wire
 from .._transport._connection import Connection
 from .._transport._endings import LARGE_RESULT_REMEDY, SUCCEEDED, UNREAD, describe_job, log_unread, split_success
-from .._transport._endpoint import Endpoint, Handlers, Layout
+from .._transport._endpoint import TENANT, Endpoint, Handlers, Layout
 from .._transport._lease import CANCELLED, LEASE_LOST, NO_HISTORY, RETURN, Cause, Delivery, Lease
 from .._transport._replies import AGAIN, TOO_LARGE, Replies, Reply
 from ..errors import HoldfastError, InvalidError, PermanentError
@@ -24,6 +24,7 @@ from ._pulls import Pulls
 TICK = 0.1
 ELECTION_TIME = 15.0  # how long a job runs without renewals while a server answers pings
 STOP_TIME = 15.0  # how long a handler may take to return after it was told to stop
+KEEP_TIME = 60.0  # how much longer an abandoned handler keeps its lease, if others wait for it
 UNWIND_TIME = 2.0  # the same after the grace period of a shutdown
 CONFIRM_TIME = 10.0  # how long a shutdown waits for the server to confirm outcomes
 STALL_TIME = 25.0  # how long the connection's thread may miss its ticks
@@ -66,7 +67,7 @@ class LeaseLoop:
         name = _wire.check_text("a worker's name", name or self._connection.settings.worker_name())
         name = name.encode()[:255].decode(errors="ignore")
         self._replies = Replies(self._connection, name, self.fail)
-        self._task_of = endpoint.task_of
+        self._endpoint, self._task_of = endpoint, endpoint.task_of
         self._pulls = Pulls(
             endpoint,
             lambda: endpoint.declare(service, handlers),
@@ -80,6 +81,7 @@ class LeaseLoop:
         self._running: set[Lease] = set()  # those that use a slot
         self._held: set[Lease] = set()  # those that are renewed, until their outcome is confirmed
         self._abandoned: set[Lease] = set()  # those whose handlers did not stop, and still run
+        self._kept: dict[Lease, tuple[float, bytes]] = {}  # those of them that are still held, with the time of their nak
         self._stuck, self._unconfirmed = Obstacle(endpoint.name), Obstacle(endpoint.name)
         self._renewing_since = math.inf  # the time of the first renewal since the server's last answer
         self._ticked = math.inf
@@ -148,7 +150,7 @@ class LeaseLoop:
             await self._pulls.close()
             if self._running and 0 < (left := self.grace_end - time.monotonic()) < math.inf:
                 _io.log.info("shutting down: waiting up to %.0f s for running jobs (%d)", left, len(self._running))
-            await _until(lambda: not self._running or time.monotonic() >= self.grace_end)
+            await _until(lambda: not (self._running or self._kept) or time.monotonic() >= self.grace_end)
             self.unfinished = bool(self._running or self._abandoned)
             if self._running:
                 _io.log.info("shutting down: returning unfinished jobs (%d) to the queue", len(self._running))
@@ -156,6 +158,7 @@ class LeaseLoop:
                 lease.stop(Cause.SHUTDOWN)
             await _until(lambda: not self._running, UNWIND_TIME)
             self._replies.send([self._end(lease, RETURN) for lease in self._running if lease.outcome is None])
+            self._release_kept(list(self._kept))
             await _until(lambda: not self._unanswered, 1 if self._error else CONFIRM_TIME)
             if self._unanswered:
                 self._report(HoldfastError(f"{self._unanswered} outcomes were not confirmed; those jobs may run again"))
@@ -246,6 +249,8 @@ class LeaseLoop:
             lease, body, headers = self._finished.popleft()
             self._running.discard(lease)
             lease.on_stop = None
+            if lease in self._kept:
+                self._release_kept([lease])
             if lease.outcome is None:
                 replies.append(self._end(lease, body, headers))
             elif lease.abandoned:
@@ -338,17 +343,28 @@ class LeaseLoop:
                 # With a short ack_wait, the server would end the lease just before the nak that explains it.
                 lease_ends = lease.is_near_timeout(now - max(ack_wait, STOP_TIME))
                 if lease_ends or now >= since + STOP_TIME:
-                    self._abandon(lease, cause)
+                    self._abandon(lease, cause, now)
+        if self._kept:
+            self._release_kept([lease for lease, (until, _) in self._kept.items() if now >= until])
 
-    def _abandon(self, lease: Lease, cause: Cause) -> None:
+    def _abandon(self, lease: Lease, cause: Cause, now: float) -> None:
         lease.abandoned = True
         self._running.discard(lease)
         self._abandoned.add(lease)
         kind, event = (TimeoutError, "the job timed out") if cause is Cause.TIMEOUT else (HoldfastError, cause.value)
         text = f"{event}{lease.timeout_detail}, and its handler did not stop within {STOP_TIME:.0f} s"
         self._report(kind(f"{lease}: {text}; the handler is abandoned, and its slot is free"))
-        if lease.outcome is None:
-            self._replies.send([self._end(lease, f"-NAK {kind.__name__}: {text}".encode())])
+        keep_time = KEEP_TIME if self._is_awaited(lease, cause) else 0
+        self._kept[lease] = now + keep_time, f"-NAK {kind.__name__}: {text}".encode()
+
+    def _is_awaited(self, lease: Lease, cause: Cause) -> bool:
+        """Report whether the end of the lease may start the key's next job, or let the erase of a tenant return."""
+        has_tenant = TENANT in lease.headers or bool(self._endpoint.tenant_token)
+        return cause is not Cause.LOST and ("Holdfast-Key" in lease.headers or (has_tenant and cause is Cause.CANCELLED))
+
+    def _release_kept(self, leases: list[Lease]) -> None:
+        naks = [(lease, self._kept.pop(lease)[1]) for lease in leases]
+        self._replies.send([self._end(lease, nak) for lease, nak in naks if lease.outcome is None])
 
     def _renew(self, now: float, every: float) -> None:
         due = [
