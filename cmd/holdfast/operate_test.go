@@ -58,13 +58,17 @@ func TestStatus(t *testing.T) {
 	addr, _ := fakeAdmin(t, map[string]any{
 		"/raft":   groups,
 		"/readyz": node.Health{Reasons: []string{"group 1 has no leader"}},
+		"/availability": node.Availability{
+			Majority: true, Nodes: []node.Reachability{{ID: "n1", Reachable: true}, {ID: "n2", Reachable: true}},
+			Groups: []node.GroupAvailability{{Healthy: 2, Needed: 2}},
+		},
 	})
 	code, out, errs := try(t, "cluster", "status", "--admin", addr)
 	want := "" +
 		"GROUP  ROLE       LEADER  TERM  COMMIT  APPLIED  LAST  MEMBERS\n" +
 		"0      follower   n2      3     10      9        11    n1 n2 n3(non-voter)\n" +
 		"1      candidate  -       7     0       0        0     -\n" +
-		"\nReachable nodes: 0 of 0.\n" +
+		"\nReachable nodes: 2 of 2.\nNo more nodes may fail.\n" +
 		"The node at " + addr + " does not serve: group 1 has no leader.\n"
 	if diff := cmp.Diff(want, out); diff != "" || code != shell.ExitOK {
 		t.Errorf("code %d, %s (-want +got):\n%s", code, errs, diff)
