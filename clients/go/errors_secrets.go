@@ -43,7 +43,8 @@ var (
 	secretInList = regexp.MustCompile(`(?i)(["']--` + namesAnywhere + `["'], ?["'])[^"'\n]+`)
 	// An assignment, a flag, or a header whose name cannot be a word of a sentence.
 	assignedSecret = regexp.MustCompile(
-		`(?i)((?:^|[^\w.-])(?:-{0,2}` + namesAnywhere + `=|--` + namesAnywhere + ` +|x-[\w-]{0,64}?(?:key|token|secret): ?))` +
+		`(?i)((?:^|[^\w.-])(?:-{0,2}` + namesAnywhere + `=|--` + namesAnywhere +
+			` +|x-[\w-]{0,64}?(?:key|token|secret): ?))` +
 			`-?[^\s&;"'<>\\-][^\s&;"'<>\\]*[^\s&;"'<>\\),.:\]]`)
 	secretVariable = regexp.MustCompile(`(\b[A-Z][A-Z0-9_]{0,64}_TOKEN=)[^\s&;"'<>\\]*[^\s&;"'<>\\),.:\]]`)
 	secretOfScheme = regexp.MustCompile(

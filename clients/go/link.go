@@ -19,16 +19,18 @@ const (
 	replyParameters = " reply reply_type echo_field redirect"
 )
 
-// linkParameters has the parameters of each route of the gateway.
-var linkParameters = map[string]string{
-	"POST tasks/*": "tenant wait id_header id_field id_prefix key_field headers fixed_headers body_field time_field decode " +
-		"after backoff batch delay deliver_at failure_task key max_attempts max_delay on_failure priority " +
-		"replace reuse_id timeout ttl unique" + replyParameters,
-	"GET jobs/*":             "tenant wait",
-	"DELETE jobs/*":          "tenant",
-	"POST jobs/*/signals/*":  "tenant value decode" + replyParameters,
-	"POST jobs/*/messages/*": "tenant value decode id_header id_field id_prefix" + replyParameters,
-	"GET jobs/*/events":      "tenant topics after",
+// linkRoutes returns the parameters of each route of the gateway.
+func linkRoutes() map[string]string {
+	return map[string]string{
+		"POST tasks/*": "tenant wait id_header id_field id_prefix key_field headers fixed_headers body_field " +
+			"time_field decode after backoff batch delay deliver_at failure_task key max_attempts max_delay " +
+			"on_failure priority replace reuse_id timeout ttl unique" + replyParameters,
+		"GET jobs/*":             "tenant wait",
+		"DELETE jobs/*":          "tenant",
+		"POST jobs/*/signals/*":  "tenant value decode" + replyParameters,
+		"POST jobs/*/messages/*": "tenant value decode id_header id_field id_prefix" + replyParameters,
+		"GET jobs/*/events":      "tenant topics after",
+	}
 }
 
 // A LinkSigner makes signed links for `holdfast http`, without a connection. Anyone who has a link can make its request
@@ -97,11 +99,12 @@ func checkLinkRoute(method string, path []string, query url.Values) error {
 		parts[0] = "jobs"
 	}
 	route := method + " " + strings.Join(parts, "/")
-	if linkParameters[route] == "" {
+	routes := linkRoutes()
+	if routes[route] == "" {
 		return invalidf("the gateway has no route %.100s; its routes are %s", route,
-			strings.Join(slices.Sorted(maps.Keys(linkParameters)), ", "))
+			strings.Join(slices.Sorted(maps.Keys(routes)), ", "))
 	}
-	known := append(strings.Fields(linkParameters[route]), "ignore_parameters")
+	known := append(strings.Fields(routes[route]), "ignore_parameters")
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		if !slices.Contains(known, name) {
 			return invalidf("a link for %s has no parameter %.100s; it takes %s", route, name, strings.Join(known, ", "))

@@ -106,8 +106,8 @@ func (t *Task[A, R]) FanOut(ctx context.Context, c *Client, items []A, options .
 		return nil, err
 	}
 	return optionFunc(func(job *Request) {
-		if own := job.Header(hdrTenant); own != "" && own != join.get(hdrTenant) {
-			job.err = invalidf("the join has the tenant %q, but its fan-out has %q; give both the same", own, join.get(hdrTenant))
+		if own, tenant := job.Header(hdrTenant), join.get(hdrTenant); own != "" && own != tenant {
+			job.err = invalidf("the join has the tenant %q, but its fan-out has %q; give both the same", own, tenant)
 		}
 		join.apply(job)
 		if job.Queue != t.template.Queue {
