@@ -6,7 +6,7 @@ import (
 )
 
 // Config is the whole configuration of a node. Its fields are the flags of holdfast serve, and are described in
-// internal/config/config_table.go. Start from DefaultConfig, and set Logger.
+// node/config/config_table.go. Start from DefaultConfig, and set Logger.
 type Config = config.Config
 
 // A ConfigError is one setting that cannot be used as it is: its flag, the problem and the remedy.

@@ -16,7 +16,7 @@ func PlacementKey(group uint32) string {
 
 type (
 	// A PlacementRow says which nodes should hold a stream group. Once ClusterRow.LastGroup is set, these rows are the list
-	// of stream groups. Its fields are described in internal/placement.
+	// of stream groups. Its fields are described in package placement.
 	PlacementRow = placement.Row
 	// A ReplicaMove is a copy in progress, in a PlacementRow.
 	ReplicaMove = placement.Move

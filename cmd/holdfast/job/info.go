@@ -280,7 +280,8 @@ func explainOtherHold(job *jsapi.JobInfo) string {
 	case jsapi.HeldByVersion:
 		return "It is put off until a worker with its version is free. After a rollback, deploy at least that version."
 	case jsapi.HeldByUnreadable:
-		return "It is put off, because a worker's code cannot read it. It continues soon after a rollback or a fix. " +
+		return "It is put off, because a worker's code cannot continue it. After a rollback or a fix, it continues at its " +
+			`due time, or at once with "holdfast job run". ` +
 			"If its data is bad, cancel it, which runs its failure task."
 	case jsapi.HeldByQuota:
 		if job.State == jsapi.JobDelayed {
