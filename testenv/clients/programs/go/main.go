@@ -57,6 +57,7 @@ type command struct {
 	Run            int
 	Catch, Invalid bool
 	MS             millis
+	Forever        bool
 	RetryMS        *millis `json:"retry_ms"`
 	RetryAfter     string  `json:"retry_after"`
 	UsesAttempt    *bool   `json:"uses_attempt"`

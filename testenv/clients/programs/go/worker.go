@@ -309,7 +309,11 @@ func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep remoteF
 	case "sleep":
 		return nil, holdfast.Sleep(ctx, job, c.Name, c.MS.duration())
 	case "wait_for":
-		value, received, err := holdfast.WaitFor[json.RawMessage](ctx, job, c.Name, c.MS.duration())
+		timeout := c.MS.duration()
+		if c.Forever {
+			timeout = holdfast.Forever
+		}
+		value, received, err := holdfast.WaitFor[json.RawMessage](ctx, job, c.Name, timeout)
 		return object{"received": received, "value": value}, err
 	case "map":
 		if unique := c.Options.Unique; unique != nil {
