@@ -28,6 +28,8 @@ type RedriveOptions struct {
 	// RetryFailed tries the step that a workflow died of again, even if other calls began after its failure. Of a map, only
 	// the dead children run again. Do not set it if those calls have undone earlier work.
 	RetryFailed bool
+	// Replay keeps that failure instead, for code that now catches it. Without either option, such a job is not redriven.
+	Replay bool
 	// Relatives is whether the dead children and dependencies that a job needs come back too. If it is nil they do.
 	Relatives *bool
 }
@@ -107,7 +109,11 @@ func (q *Queue) tryRedrive(ctx context.Context, job *jobInfo, options RedriveOpt
 
 // sendRedrive sends a request with its options, and logs the reply's warnings.
 func (q *Queue) sendRedrive(ctx context.Context, request *apiRequest, how RedriveOptions) (reply redriveReply, err error) {
+	if how.RetryFailed && how.Replay {
+		return reply, invalidf("Replay keeps the failure that RetryFailed tries again: set only one of them")
+	}
 	relatives := true
+	request.Replay = how.Replay
 	request.RetryFailed, request.Relatives = how.RetryFailed, cmp.Or(how.Relatives, &relatives)
 	err = q.call(ctx, "REDRIVE", *request, &reply)
 	for _, warning := range reply.Warnings {
@@ -136,6 +142,7 @@ const (
 	skippedDuplicate   = "duplicate"
 	skippedFailureTask = "failure_task"
 	skippedHandled     = "handled"
+	skippedReplay      = "replay"
 )
 
 type redriveReply struct {
@@ -159,6 +166,7 @@ func describeSkip(reason string) string {
 		skippedDuplicate:   "another job has its ID or unique name",
 		skippedFailureTask: "its failure task may have undone its steps",
 		skippedHandled:     "its parent has handled the failure",
+		skippedReplay:      "it would die of a saved failure again, so choose RetryFailed, Replay or a restart",
 	}
 	return cmp.Or(causes[reason], reason)
 }

@@ -107,8 +107,25 @@ func (q memoryQueue) redriveTree(root *memoryJob, request *apiRequest, reply *re
 			}
 		}
 	}
+	if !request.RetryFailed && !request.Replay && reply.warnOfReplays(tree) {
+		return skippedReplay
+	}
 	q.reviveTree(tree, request, reply)
 	return ""
+}
+
+// warnOfReplays reports whether any of the dead jobs would die of a saved failure again.
+func (r *redriveReply) warnOfReplays(jobs []*memoryJob) (found bool) {
+	for _, job := range jobs {
+		fatal, later := job.replayedFailures()
+		for i := 0; i < len(fatal) && job.State == stateDead; i++ {
+			found = true
+			r.addWarning("job %d died of the failure of %s %q, and would die of it again. "+
+				"Saved after the failure: %q. Unless one of those has undone earlier work, redrive with RetryFailed",
+				job.Seq, fatal[i].Kind, fatal[i].Name, later)
+		}
+	}
+	return found
 }
 
 func (q memoryQueue) reviveTree(tree []*memoryJob, request *apiRequest, reply *redriveReply) {
@@ -117,16 +134,10 @@ func (q memoryQueue) reviveTree(tree []*memoryJob, request *apiRequest, reply *r
 		if job.State == stateDead {
 			reply.Redriven++
 		}
-		fatal, later := job.replayedFailures()
+		fatal, _ := job.replayedFailures()
 		q.revive(job)
-		for i := range fatal {
-			if request.RetryFailed {
-				job.retryCall(q.now, &fatal[i])
-				continue
-			}
-			reply.addWarning("job %d died of the failure of %s %q, and a plain redrive replays that failure. "+
-				"Saved after the failure: %q. Unless one of those has undone earlier work, redrive with RetryFailed",
-				job.Seq, fatal[i].Kind, fatal[i].Name, later)
+		for i := 0; i < len(fatal) && request.RetryFailed; i++ {
+			job.retryCall(q.now, &fatal[i])
 		}
 		job.RedrivenWith = root.Seq
 	}

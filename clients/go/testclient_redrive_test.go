@@ -79,7 +79,8 @@ func TestRetryFailedRepeatsOnlyWhatAJobDiesOf(t *testing.T) {
 		equal(t, c.Drain(ctx, handlers...) != nil, true)
 	}
 	bug, ran = nil, nil
-	equal(t, ref.Redrive(ctx), nil)
+	equal(t, errors.Is(ref.Redrive(ctx), ErrRejected), true)
+	equal(t, ref.RedriveWith(ctx, RedriveOptions{Replay: true}), nil)
 	equal(t, errors.As(c.Drain(ctx, handlers...), new(*StepFailedError)), true)
 	equal(t, errors.Join(ref.RedriveWith(ctx, RedriveOptions{RetryFailed: true}), c.Drain(ctx, handlers...)), nil)
 	equal(t, must(ref.Info(ctx)).State, stateDone)

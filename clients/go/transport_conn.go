@@ -252,6 +252,7 @@ type apiRequest struct {
 
 	Relatives   *bool  `json:"relatives,omitempty"`
 	RetryFailed bool   `json:"retry_failed,omitempty"`
+	Replay      bool   `json:"replay,omitempty"`
 	Topic       string `json:"topic,omitempty"`
 	MessageID   string `json:"message_id,omitempty"`
 	JournalFrom *int   `json:"journal_from,omitempty"`

@@ -32,6 +32,8 @@ type RedriveRequest struct {
 	Relatives *bool `json:"relatives,omitempty"`
 	// RetryFailed tries the calls again that the jobs died of, even if they have acted on those failures.
 	RetryFailed bool `json:"retry_failed,omitempty"`
+	// Replay keeps those failures, for code that catches them now. Without it or RetryFailed, such jobs are skipped.
+	Replay bool `json:"replay,omitempty"`
 }
 
 // RedriveResponse is the reply to STREAM.REDRIVE. If an error ended the run, the counts are those reached until then.
@@ -71,6 +73,9 @@ type RedriveSkips struct {
 	// Children means that its death has cancelled descendants which cannot continue. A RedriveWarning says why. Restart
 	// or Force overrides that.
 	Children uint64 `json:"children,omitempty"`
+	// Replay means that it, or a relative that it needs, would die of a saved failure again. A RedriveWarning says which.
+	// RetryFailed, Restart or Replay overrides that.
+	Replay uint64 `json:"replay,omitempty"`
 }
 
 // RedriveWarning is an element of "warnings" in the reply to STREAM.REDRIVE: something that the redrive has left undone.

@@ -89,8 +89,9 @@ test("retryFailed repeats only what a job dies of", async () => {
   const handle = await order.enqueue(0);
   while ((await handle.info()).state !== "dead") await assert.rejects(jobs.drain());
   fixed = true;
-  await handle.redrive();
+  await assert.rejects(handle.redrive(), /retryFailed, replay or a restart/);
   assert.match(logged.join(), /died of the failure of map "parcels".*\["mail"\].*retryFailed/);
+  await handle.redrive({ replay: true });
   await assert.rejects(jobs.drain(), /no order/);
   assert.deepEqual(await queue.redrive({ task: order, retryFailed: true }), { redriven: 2, skipped: 0 });
   await handle.result();

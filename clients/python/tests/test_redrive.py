@@ -6,6 +6,7 @@ from datetime import timedelta
 import pytest
 
 from holdfast_mq import Job, PermanentError, Queue, StepFailedError
+from holdfast_mq.errors import RejectedError
 from holdfast_mq.testing import TestClient
 
 
@@ -81,8 +82,10 @@ def test_retry_failed_repeats_only_what_a_job_dies_of(
         with pytest.raises(PermanentError):
             memory.drain()
     fixed = True
-    handle.redrive()
-    assert "map 'parcels', and a plain redrive replays that failure. Saved after the failure: ['mail']" in caplog.text
+    with pytest.raises(RejectedError, match="retry_failed=True, replay=True or a restart"):
+        handle.redrive()
+    assert "map 'parcels', and would die of it again. Saved after the failure: ['mail']" in caplog.text
+    handle.redrive(replay=True)
     with pytest.raises(PermanentError, match="no order"):
         memory.drain()
     handle.redrive(retry_failed=True)

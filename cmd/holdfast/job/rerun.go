@@ -82,9 +82,9 @@ func (q *queue) rerun(ctx context.Context, job *jsapi.JobInfo, redrive jsapi.Red
 			job.Seq, latest.RedrivenWith, latest.State)
 		return 0, nil
 	}
-	if redrive.RetryFailed {
-		return 0, errors.New("--retry-failed needs a dead letter, and the job has none. " +
-			"Without that flag, a copy of the job runs all its steps")
+	if redrive.RetryFailed || redrive.Replay {
+		return 0, errors.New("each of --retry-failed and --replay needs a dead letter, and the job has none. " +
+			"Without the flag, a copy of the job runs all its steps")
 	}
 	again, err := jobclient.NewRerun(&q.info.Config, job)
 	if err != nil {

@@ -141,6 +141,8 @@ func (r *redriven) describeSkipped(w io.Writer, queue string) {
 		"Add --restart to run all steps again, or --force to continue after the saved ones")
 	explain(r.SkippedFor.Children, "the job's death cancelled children that cannot continue. "+
 		"Add --forget with the name of their map to start them again, --restart, or --force")
+	explain(r.SkippedFor.Replay, "the job, or one that it needs, would die of a saved failure again. "+
+		"Add --retry-failed, --restart or --replay, as the warning explains")
 	explain(r.WithoutStep, "the job lacks a step of --forget. Correct the name, or redrive it without that flag")
 	explain(rest, "the server did not report the cause. If the leader has changed, redrive again to see it")
 }
@@ -156,6 +158,7 @@ func (r *redriven) add(one *redriven) {
 	r.SkippedFor.Handled += one.SkippedFor.Handled
 	r.SkippedFor.FailureTask += one.SkippedFor.FailureTask
 	r.SkippedFor.Children += one.SkippedFor.Children
+	r.SkippedFor.Replay += one.SkippedFor.Replay
 	r.WithoutStep, r.stepErr = r.WithoutStep+one.WithoutStep, cmp.Or(r.stepErr, one.stepErr)
 	r.Relatives += one.Relatives
 	r.Resumed += one.Resumed

@@ -14,9 +14,9 @@ import (
 
 // options control how a redrive treats each letter. They are the request's fields of the same names.
 type options struct {
-	restart, force bool
-	retryFailed    bool
-	forget         []string
+	restart, force      bool
+	retryFailed, replay bool
+	forget              []string
 
 	// alone is set if the request has declined "relatives". Its letters then bring no others along, and are never skipped
 	// because of their children.
@@ -28,7 +28,7 @@ type options struct {
 // forRelatives returns the options for a job that the request has not selected. The children of a job with a failure job
 // count as handled, so force must reach them.
 func (o options) forRelatives() options {
-	return options{force: o.force, retryFailed: o.retryFailed, alone: o.alone}
+	return options{force: o.force, retryFailed: o.retryFailed, replay: o.replay, alone: o.alone}
 }
 
 // cursor holds the parameters and the progress of a redrive. Purged counts the letters that were moved.
@@ -116,6 +116,7 @@ const (
 	flagTenant  = 1 << 60
 	flagRetry   = 1 << 61
 	flagAlone   = 1 << 62
+	flagReplay  = 1 << 63
 )
 
 // encode returns the value of the sweep row: the stream ID with the flags, the limit and the number skipped as
@@ -137,6 +138,9 @@ func (c *cursor) encode() []byte {
 	}
 	if c.alone {
 		source |= flagAlone
+	}
+	if c.replay {
+		source |= flagReplay
 	}
 	for _, n := range []uint64{source, c.limit, c.skipped} {
 		b = binary.AppendUvarint(b, n)
@@ -160,11 +164,12 @@ func parseCursor(b []byte) (c cursor, err error) {
 		*field, b = n, b[size:]
 	}
 	c.alone = c.letterStreamID&flagAlone != 0
+	c.replay = c.letterStreamID&flagReplay != 0
 	c.retryFailed = c.letterStreamID&flagRetry != 0
 	if c.letterStreamID&flagTenant != 0 {
 		b = b[copy(c.tenant[:], b):]
 	}
-	c.letterStreamID &^= flagAlone | flagRetry | flagTenant
+	c.letterStreamID &^= flagReplay | flagAlone | flagRetry | flagTenant
 	for range c.letterStreamID >> forgetShift {
 		n, size := binary.Uvarint(b)
 		if size <= 0 || n > uint64(len(b)-size) {

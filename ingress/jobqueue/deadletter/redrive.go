@@ -28,6 +28,8 @@ func parseOptions(r *jsapi.RedriveRequest) (options, *jsapi.Error) {
 	switch {
 	case r.RetryFailed && r.Restart:
 		return options{}, badRequest(`"restart" runs all steps again: send it without "retry_failed"`)
+	case r.Replay && (r.RetryFailed || r.Restart):
+		return options{}, badRequest(`"replay" keeps the saved failures: send it without "retry_failed" and "restart"`)
 	case len(r.Forget) == 0:
 	case r.Restart:
 		return options{}, badRequest(`"restart" forgets all steps: send it without "forget"`)
@@ -35,7 +37,9 @@ func parseOptions(r *jsapi.RedriveRequest) (options, *jsapi.Error) {
 		return options{}, badRequest(`invalid "forget": use names of steps, with up to %d bytes in all`, maxForget)
 	}
 	alone := r.Relatives != nil && !*r.Relatives
-	return options{restart: r.Restart, force: r.Force, retryFailed: r.RetryFailed, forget: r.Forget, alone: alone}, nil
+	return options{
+		restart: r.Restart, force: r.Force, retryFailed: r.RetryFailed, replay: r.Replay, forget: r.Forget, alone: alone,
+	}, nil
 }
 
 // Redrive serves STREAM.REDRIVE. The dead-letter stream must have loaded. reply and deadline tell another leader where
@@ -52,6 +56,7 @@ func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
 		return
 	}
 	how, err := parseOptions(&req)
+	how.replay = how.replay && q.stream.Group.Features.SafeDefaults() // an earlier level always replays, and lacks the flag
 	if req.Task != "" && req.Filter != "" {
 		err = badRequest(`send only one of "task" and "filter"`)
 	} else if req.Task != "" && err == nil {

@@ -12,7 +12,8 @@ import (
 )
 
 // A redrive keeps a failure after which the workflow has begun another call, even if the job then died of that failure. Only
-// the operator knows whether such a call has undone earlier work. So the server lists the calls, and names both remedies.
+// the operator knows whether such a call has undone earlier work. So the server skips such a job, lists the calls, and names
+// the three choices.
 
 // maxListedCalls bounds each list of names in a warning.
 const maxListedCalls = 20
@@ -49,20 +50,39 @@ type replaySearch struct {
 	cut      bool   // it has left out descendants
 }
 
+// noteReplay is called in the first pass for each letter that would move.
+func (t *tree) noteReplay(s *step, letter *record.Message, how options) {
+	hasChosen := how.restart || how.retryFailed || how.replay
+	if t.moving || hasChosen || len(t.replays) >= maxWarnings || !t.queue.stream.Group.Features.SafeDefaults() {
+		return
+	}
+	search := replaySearch{queue: t.queue}
+	replay := t.queue.replayOf(letter, &search.bytes)
+	replay.Fatal = slices.DeleteFunc(replay.Fatal, how.forgets)
+	if len(replay.Fatal) > 0 {
+		search.visitReplay(letter, &replay)
+		search.noteCut()
+	}
+	t.replays = append(t.replays, search.warnings...)
+	s.bytes += search.bytes
+	s.read += uint64(search.letters)
+}
+
+func (o options) forgets(c *journal.Call) bool { return slices.Contains(o.forget, c.Name) }
+
 // visitRedriven visits a letter that is about to move. Its relatives have moved before it.
 func (r *replaySearch) visitRedriven(letter *record.Message, how options) {
 	if how.restart {
 		return
 	}
 	replay := r.queue.replayOf(letter, &r.bytes)
-	isForgotten := func(c *journal.Call) bool { return slices.Contains(how.forget, c.Name) }
-	replay.Fatal = slices.DeleteFunc(replay.Fatal, isForgotten)
-	replay.Suspects = slices.DeleteFunc(replay.Suspects, isForgotten)
-	if how.retryFailed {
+	replay.Fatal = slices.DeleteFunc(replay.Fatal, how.forgets)
+	replay.Suspects = slices.DeleteFunc(replay.Suspects, how.forgets)
+	if how.retryFailed || how.replay {
 		replay.Fatal = nil
 	}
 	// A pool throws only one of its failures, and the others look like those that the handler has survived.
-	if others := slices.DeleteFunc(replay.Others, isForgotten); len(others) > 0 && len(replay.Fatal) == 0 {
+	if others := slices.DeleteFunc(replay.Others, how.forgets); len(others) > 0 && len(replay.Fatal) == 0 {
 		r.warnings = append(r.warnings, fmt.Sprintf(`job %d keeps the saved failure of %s, which it did not die of. Only `+
 			`if it dies of that next, check the later steps with "holdfast job info", and use --retry-failed`,
 			headerNumber(letter.Header, jsapi.HdrDeadSequence), listCalls(others)))
@@ -122,9 +142,10 @@ func (r *replaySearch) visitDead(letter *record.Message) {
 func describeReplay(seq uint64, replay *journal.Replay) string {
 	switch {
 	case len(replay.Fatal) > 0:
-		return fmt.Sprintf("job %d died of the failure of %s, and a plain redrive replays that failure, because another "+
+		return fmt.Sprintf("job %d died of the failure of %s, and would die of it again, because another "+
 			"call began after it. Saved after the failure: %s. To try what failed again, redrive the dead job with "+
-			"--retry-failed. If a later step has undone earlier work, use --restart instead",
+			"--retry-failed. If a later step has undone earlier work, use --restart. If the code now catches the failure, "+
+			"use --replay",
 			seq, listCalls(replay.Fatal), listCalls(replay.Later))
 	case len(replay.Suspects) > 0:
 		return fmt.Sprintf("job %d keeps the saved failure of %s, which its error does not name as a cause. If the job "+

@@ -96,7 +96,7 @@ func (q *Queue) RedriveOne(p *plan.Planner, out *publish.Appender, l *Letter) (j
 		return 0, false, nil
 	}
 	if t == nil || t.letter != l.Seq {
-		how := options{alone: true}
+		how := options{alone: true, replay: true}
 		m, cause := q.jobOf(l.Message, l.Job, how)
 		if cause != skipNone {
 			return 0, false, nil

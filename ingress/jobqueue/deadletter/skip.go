@@ -28,6 +28,7 @@ const (
 	skipHandled
 	skipFailureTask
 	skipChildren
+	skipReplay
 	skipCauses // the number of causes
 )
 
@@ -39,7 +40,7 @@ func (c *skipCounts) toResponse() jsapi.RedriveSkips {
 	return jsapi.RedriveSkips{
 		NotAccepted: c[skipNotAccepted], Duplicate: c[skipDuplicate],
 		BatchForgotten: c[skipForgotten], BatchCancelled: c[skipCancelled],
-		Handled: c[skipHandled], FailureTask: c[skipFailureTask], Children: c[skipChildren],
+		Handled: c[skipHandled], FailureTask: c[skipFailureTask], Children: c[skipChildren], Replay: c[skipReplay],
 	}
 }
 

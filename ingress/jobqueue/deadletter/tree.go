@@ -21,7 +21,8 @@ import (
 //   - and in turn the relatives that these need, and those that its unfinished children need.
 //
 // A tree is walked depth first, in steps, and twice. The first pass changes nothing, and looks for an obstacle: a cancelled
-// child that cannot continue. The second pass stores each job after its relatives, so that no job sees a failure that is
+// child that cannot continue, or a job that would die of a saved failure again.
+// The second pass stores each job after its relatives, so that no job sees a failure that is
 // about to be undone. The letter itself comes last, and a new leader therefore simply walks the rest of the tree again.
 type tree struct {
 	queue  *Queue
@@ -33,6 +34,7 @@ type tree struct {
 	checked  map[jobs.Name]bool // the batches that the first pass has entered
 	left     map[uint64]bool    // the kept jobs that stay, because the redrive forgets their map
 	obstacle string
+	replays  []string // the warnings about the letters that would die of a saved failure again
 	stack    []frame
 }
 
@@ -98,7 +100,7 @@ func (q *Queue) newTree(s *step, w *walk, letter, job *record.Message, how optio
 	t := &tree{queue: q, walk: w, letter: letter.Seq, how: how}
 	t.enterLetter(s, letter, job, how)
 	top := &t.stack[0]
-	t.moving = t.obstacle == "" && len(top.open) == 0 && top.nextOwn == 0
+	t.moving = t.obstacle == "" && len(t.replays) == 0 && len(top.open) == 0 && top.nextOwn == 0
 	return t
 }
 
@@ -145,6 +147,12 @@ func (t *tree) beginMoving(s *step, p progress) {
 	const remedy = `Redrive it with "forget" and the name of the map to start all its children again, with "restart" to ` +
 		`repeat all its steps, or with "force" to continue what can be continued`
 	switch {
+	case len(t.replays) > 0 && (t.obstacle == "" || t.how.force || t.how.alone):
+		p.countSkipped(skipReplay)
+		for _, text := range t.replays {
+			p.warnOfReplay(text)
+		}
+		return
 	case t.obstacle == "":
 	case t.how.force || t.how.alone:
 		p.warn(fmt.Sprintf("job %d was redriven, but may fail again: %s", seq, t.obstacle))
@@ -194,6 +202,7 @@ func (t *tree) enterLetter(s *step, letter, job *record.Message, how options) {
 	if how.retryFailed {
 		f.retried = t.queue.replayOf(letter, &s.bytes).Fatal
 	}
+	t.noteReplay(s, letter, how)
 	f.open = t.branchesOf(s, &f, job, journals)
 	if !how.restart && t.resumesKept() && t.queue.stores.Kept.LetterOf(f.seq) == letter.Seq {
 		f.nextOwn = 1

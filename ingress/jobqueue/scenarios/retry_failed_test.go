@@ -24,7 +24,7 @@ func tripEntries(more ...string) []string {
 
 func TestARedriveRetriesOnlyTheFailureThatAJobDiedOf(t *testing.T) {
 	t.Parallel()
-	const replays = `died of the failure of step "hotel", and a plain redrive replays that failure, because another call ` +
+	const replays = `died of the failure of step "hotel", and would die of it again, because another call ` +
 		`began after it. Saved after the failure: step "refund". To`
 	retries := []string{`{"kind":"retry","name":"hotel"}`, `{"kind":"forget","name":"hotel"}`}
 	for name, c := range map[string]struct {
@@ -54,11 +54,13 @@ func TestARedriveRetriesOnlyTheFailureThatAJobDiedOf(t *testing.T) {
 				if c.warnings == nil {
 					c.warnings = []string{`step "coupon", step "hotel", which it did not die of`}
 				}
-				n.wantTree(m{"seq": 1}, "1 0 0", c.warnings...)
-				n.wantJournalLines(3, entries...)
 				if c.notes != nil {
+					n.wantTree(m{"seq": 1}, "0 0 1", c.warnings...)
+					n.wantTree(m{"seq": 1, "force": true}, "0 0 1", c.warnings...)
 					c.warnings = []string{`step "coupon", which it did not die of`}
 				}
+				n.wantTree(m{"seq": 1, "replay": c.notes != nil}, "1 0 0", c.warnings...)
+				n.wantJournalLines(3, entries...)
 				n.wantTree(m{"retry_failed": true}, "1 0 0", c.warnings...)
 				n.wantJournalLines(4, append(entries, c.notes...)...)
 			})
@@ -83,7 +85,8 @@ func TestRetryingAMapRunsOnlyItsDeadChildren(t *testing.T) {
 				acted := `,"acted":[{"batch":"trips","failed":1}]`
 				n.confirm(order, appending(0, acted, mapEntry("trips", "failed"), noteAbout("acted", "trips"))+cause, "")
 				disturb()
-				n.wantTree(m{}, "1 0 1", `job 1 died of the failure of map "trips"`, `job 3 died of the failure of step "hotel"`)
+				n.wantTree(m{}, "0 0 2", `job 1 died of the failure of map "trips"`, `job 3 died of the failure of step "hotel"`)
+				n.wantTree(m{"replay": true}, "1 0 1")
 				n.confirm(n.wantWorkflows(4)[0], cause, "")
 				n.wantTree(req, "2 0 0", `step "coupon", which it did not die of`)
 				disturb()
@@ -104,5 +107,23 @@ func TestARetryIsRejectedWithARestart(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		n.WantError(n.Send(redriveS, "", `{"retry_failed":true,"restart":true}`), jsapi.CodeBadRequest, "runs all steps")
+		n.WantError(n.Send(redriveS, "", `{"retry_failed":true,"replay":true}`), jsapi.CodeBadRequest, "keeps the saved")
 	})
+}
+
+func TestARedriveChangesNothingIfAChildWouldDieAgain(t *testing.T) {
+	t.Parallel()
+	for want, cfg := range map[string]Config{"1 0 2": {}, "3 0 0": {FeatureLevel: func() int { return 15 }}} {
+		withHistory(t, cfg, nil, func(_ *testing.T, n *node) {
+			n.PublishJob("s.order")
+			order := n.wantWorkflows(1)[0]
+			n.PublishJob("s.a", child(order, "trips", 0)...)
+			n.PublishJob("s.other")
+			jobs := n.wantWorkflows(2, 3)
+			n.confirm(jobs[0], appending(0, "", tripEntries(noteAbout("escaped", "hotel"))...)+"+TERM", "")
+			n.confirm(jobs[1], "+TERM", "")
+			n.confirm(order, appending(0, "", mapEntry("trips", "waiting"))+"+TERM", "")
+			n.wantTree(m{}, want, `job 2 died of the failure of step "hotel"`)
+		})
+	}
 }

@@ -46,10 +46,11 @@ type action struct {
 	Children bool `json:"children"`
 	// Result is that of a finished or skipped job.
 	Result string `json:"result"`
-	// These four are options of a redrive. Relatives is true by default.
+	// These five are options of a redrive. Relatives is true by default.
 	Restart     bool  `json:"restart"`
 	Force       bool  `json:"force"`
 	RetryFailed bool  `json:"retry_failed"`
+	Replay      bool  `json:"replay"`
 	Relatives   *bool `json:"relatives"`
 	// Forget is a step to run again. In a redrive, Job is then the job in the dead letter.
 	Forget string `json:"forget"`
@@ -187,6 +188,7 @@ func (act *action) redriveRequest() jsapi.RedriveRequest {
 	request := jobclient.NewRedriveRequest(act.Relatives)
 	request.Seq, request.Filter = act.Seq, act.Filter
 	request.Restart, request.Force, request.RetryFailed = act.Restart, act.Force, act.RetryFailed
+	request.Replay = act.Replay
 	if act.Forget != "" {
 		request.Forget = []string{act.Forget}
 	}

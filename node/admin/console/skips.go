@@ -24,5 +24,6 @@ func whySkipped(skips jsapi.RedriveSkips) string {
 	add(skips.FailureTask, "a failure task may have undone the job's steps (redrive with the option Restart, or Force)")
 	add(skips.Children, "its death cancelled children that cannot continue "+
 		"(redrive with their map as the step to forget, or with the option Restart or Force)")
+	add(skips.Replay, "the job would die of a saved failure again (redrive with the option Retry failed, Restart or Replay)")
 	return strings.Join(causes, "; ")
 }

@@ -6,8 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 var (
@@ -17,16 +15,8 @@ var (
 
 // fatalCall returns the place of the call that a dead job's error names, or "".
 func (m *member) fatalCall() string {
-	if !m.hasLetter() {
-		return ""
-	}
-	return fatalCallOf(m.JobInfo)
-}
-
-// fatalCallOf is fatalCall for any life of a job, also one that a redrive has followed.
-func fatalCallOf(life *jsapi.JobInfo) string {
-	if life.State == jsapi.JobDead && len(life.Errors) > 0 {
-		if found := failedCall.FindStringSubmatch(life.Errors[len(life.Errors)-1].Text); found != nil {
+	if m.hasLetter() && len(m.Errors) > 0 {
+		if found := failedCall.FindStringSubmatch(m.Errors[len(m.Errors)-1].Text); found != nil {
 			return found[1]
 		}
 	}
@@ -83,7 +73,10 @@ func (o *operator) checkWarned(m *member, targets, before family) {
 		if was.id() != m.id() || was.Seq == m.Seq || !o.hasActed(was, m.fatalCall()) {
 			continue
 		}
-		warning := cause(fmt.Sprintf("job %d (died of|keeps) .*--(retry-failed|forget)|more jobs keep saved failures", was.Seq))
+		if was.fatalCall() == m.fatalCall() {
+			o.violate("a redrive replays the failure that the job had died of", "%v", m)
+		}
+		warning := cause(fmt.Sprintf("job %d keeps .*--(retry-failed|forget)|more jobs keep saved failures", was.Seq))
 		if !slices.ContainsFunc(targets, func(target *member) bool { return target.answer.names(warning) }) {
 			o.violate("a redrive replays a failure without naming a remedy", "%v", m)
 		}
@@ -92,8 +85,12 @@ func (o *operator) checkWarned(m *member, targets, before family) {
 
 // followRemedy decides only by the warnings: it restarts the jobs whose listed steps include a refund, and retries the others.
 func (o *operator) followRemedy(retry way, top *member, read func(*member) string) {
-	advice := read(top)
-	warnings := replayWarning.FindAllStringSubmatch(advice, -1)
+	warnings := replayWarning.FindAllStringSubmatch(read(top), -1)
+	if warnings == nil { // the redrive itself may find one, below a job that is not dead
+		top.answer = o.command("queue redrive", "--seq", top.DeadSeq)
+		o.note("no remedy is named for %v: %s", top, top.answer.text)
+		warnings = replayWarning.FindAllStringSubmatch(top.answer.text, -1)
+	}
 	for _, m := range top.withDescendants() {
 		listsRefund := func(w []string) bool { return w[1] == fmt.Sprint(m.Seq) && strings.Contains(w[2], refundSuffix) }
 		if !slices.ContainsFunc(warnings, listsRefund) || o.abandoned[m.id()] {
@@ -107,12 +104,9 @@ func (o *operator) followRemedy(retry way, top *member, read func(*member) strin
 			return
 		}
 	}
-	if warnings == nil {
-		top.answer = o.command("queue redrive", "--seq", top.DeadSeq)
-		o.note("no remedy is named for %v: %s", top, top.answer.text)
-		return
+	if warnings != nil {
+		o.use("remedy", retry, top)
 	}
-	o.use("remedy", retry, top)
 }
 
 func (o *operator) restart(m *member) answer {

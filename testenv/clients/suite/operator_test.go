@@ -365,9 +365,6 @@ func (o *operator) repair() {
 	}
 	o.approving = true
 	o.settle()
-	if len(targets) > 1 && (scope != "all" || w.name == bySelection) { // the repair has taken several requests
-		o.repeatIfAdvised(pick(random, singleRedrives()...), targets, before)
-	}
 	o.checkRepair(o.followRemedies(w, targets, before))
 }
 

@@ -17,6 +17,8 @@ export interface RedriveOptions {
    * children run again. Do not set it if those calls have undone earlier work.
    */
   retryFailed?: boolean | undefined;
+  /** Keeps that failure instead, for code that now catches it. Without either option, such a job is not redriven. */
+  replay?: boolean | undefined;
   /** Whether the dead children and dependencies that a job needs come back too. The default is true. */
   relatives?: boolean | undefined;
 }
@@ -27,10 +29,11 @@ export function logWarnings(queue: RemoteQueue, reply: RedriveReply): void {
 }
 
 /** Returns the fields of a request for the options. */
-export function toRedriveFields({ retryFailed = false, relatives = true }: RedriveOptions): object {
-  if (typeof retryFailed !== "boolean" || typeof relatives !== "boolean")
-    throw invalid("retryFailed and relatives must be true or false");
-  return { relatives, retry_failed: retryFailed || undefined };
+export function toRedriveFields({ retryFailed = false, replay = false, relatives = true }: RedriveOptions): object {
+  if ([retryFailed, replay, relatives].some((option) => typeof option !== "boolean"))
+    throw invalid("retryFailed, replay and relatives must be true or false");
+  if (retryFailed && replay) throw invalid("replay keeps the failure that retryFailed tries again: set only one of them");
+  return { relatives, retry_failed: retryFailed || undefined, replay: replay || undefined };
 }
 
 /** The last redrive that was requested in each queue. The server runs one at a time, so a client sends them in turn. */

@@ -20,6 +20,7 @@ export interface ManageRequest
   erase?: boolean;
   relatives?: boolean;
   retry_failed?: boolean;
+  replay?: boolean;
   consumer?: Record<string, unknown>;
 }
 
@@ -133,7 +134,7 @@ export class FakeManagement {
   }
 
   #redrive(queue: QueueState, request: ManageRequest): object {
-    const { task, tenant, seq, relatives = true, retry_failed: retryFailed = false } = request;
+    const { task, tenant, seq, relatives = true, retry_failed: retryFailed = false, replay = false } = request;
     const letters = this.#select(queue, { state: "dead", view: "ended", task, tenant }).filter(
       (job) => !seq || seq === job.seq,
     );
@@ -141,6 +142,7 @@ export class FakeManagement {
       ...this.store,
       alone: !relatives,
       retryFailed,
+      replay,
       hasLetter: (job) => job.end?.state === "dead" && !this.#deletedLetters.has(job),
       reasonToSkip: (job) => this.#reasonToSkip(job),
       revive: (job) => {

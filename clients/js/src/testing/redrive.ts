@@ -8,6 +8,7 @@ export interface Relatives {
   /** The options of the request. */
   alone: boolean;
   retryFailed: boolean;
+  replay: boolean;
   hasLetter(job: FakeJob): boolean;
   /** Returns why a job that has failed cannot run again. */
   reasonToSkip(job: FakeJob): string | undefined;
@@ -25,6 +26,16 @@ function replayedFailures({ journal }: FakeJob): { fatal: Saved[]; later: string
   const fatal = history.outcomes().filter(({ acted, name }) => acted && history.escaped.includes(name));
   const later = history.outcomes().filter(({ state, order }) => state === "done" && order > (fatal[0]?.order ?? Infinity));
   return { fatal, later: later.map(({ name }) => name) };
+}
+
+/** Returns a warning for each failure that a job would die of again. */
+function describeReplays(job: FakeJob): string[] {
+  const { fatal, later } = replayedFailures(job);
+  const remedy = "Unless one of those has undone earlier work, redrive with retryFailed";
+  return fatal.map(({ kind, name }) => {
+    const problem = `job ${job.seq} died of the failure of ${kind} "${name}", and would die of it again`;
+    return `${problem}. Saved after the failure: ${JSON.stringify(later)}. ${remedy}`;
+  });
 }
 
 /** Makes a job that has just been revived try a call again. */
@@ -77,16 +88,15 @@ export function redrive(letters: FakeJob[], relatives: Relatives): object {
         else warnings.add(`job ${job.seq} may fail again, because job ${other.seq} did not come back`);
       }
     }
+    const hasChosen = relatives.retryFailed || relatives.replay;
+    const replays = hasChosen ? [] : [...tree].filter(({ keptFor }) => !keptFor).flatMap(describeReplays);
+    for (const text of replays) warnings.add(text);
+    if (replays.length > 0) return "replay";
     for (const job of [...tree].reverse()) {
       if (!job.keptFor) reply.redriven++;
-      const { fatal, later } = replayedFailures(job);
+      const retried = relatives.retryFailed ? replayedFailures(job).fatal : [];
       relatives.revive(job);
-      for (const call of fatal) {
-        const problem = `job ${job.seq} died of the failure of ${call.kind} "${call.name}", and a plain redrive replays that failure`;
-        const remedy = "Unless one of those has undone earlier work, redrive with retryFailed";
-        if (relatives.retryFailed) retryCall(job, call);
-        else warnings.add(`${problem}. Saved after the failure: ${JSON.stringify(later)}. ${remedy}`);
-      }
+      for (const call of retried) retryCall(job, call);
       Object.assign(job, { keptFor: undefined, redrivenWith: job === root ? undefined : root.seq });
     }
     return undefined;

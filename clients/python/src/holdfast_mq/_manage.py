@@ -167,22 +167,32 @@ class Management(abc.ABC):
                 yield info
 
     def redrive(
-        self, *, task: Task[..., Any] | str = _OMITTED, retry_failed: bool = False, relatives: bool = True
+        self,
+        *,
+        task: Task[..., Any] | str = _OMITTED,
+        retry_failed: bool = False,
+        replay: bool = False,
+        relatives: bool = True,
     ) -> Redriven:
         """Give dead jobs new attempts. Skip those whose failure was handled, or whose ID or unique name another job has.
 
         The options are those of a handle's `redrive`.
         """
         return _io.call(
-            _redrive(self._endpoint, self._conditions("redrive", task=task), request_fields(retry_failed, relatives))
+            _redrive(self._endpoint, self._conditions("redrive", task=task), request_fields(retry_failed, replay, relatives))
         )
 
     async def aredrive(
-        self, *, task: Task[..., Any] | str = _OMITTED, retry_failed: bool = False, relatives: bool = True
+        self,
+        *,
+        task: Task[..., Any] | str = _OMITTED,
+        retry_failed: bool = False,
+        replay: bool = False,
+        relatives: bool = True,
     ) -> Redriven:
         """Like `redrive`, for asyncio."""
         return await _io.acall(
-            _redrive(self._endpoint, self._conditions("redrive", task=task), request_fields(retry_failed, relatives))
+            _redrive(self._endpoint, self._conditions("redrive", task=task), request_fields(retry_failed, replay, relatives))
         )
 
     def purge(self, *, state: StoredState = _OMITTED, task: Task[..., Any] | str = _OMITTED, tenant: str = _OMITTED) -> int:

@@ -108,19 +108,29 @@ class TenantHandle:
         return await _io.acall(self._info())
 
     def redrive(
-        self, *, task: Task[..., Any] | str = _OMITTED, retry_failed: bool = False, relatives: bool = True
+        self,
+        *,
+        task: Task[..., Any] | str = _OMITTED,
+        retry_failed: bool = False,
+        replay: bool = False,
+        relatives: bool = True,
     ) -> Redriven:
         """Like the queue's `redrive`, for the dead jobs of this tenant."""
         return _io.call(
-            self._redrive(self._queue._conditions("redrive", task=task), request_fields(retry_failed, relatives))
+            self._redrive(self._queue._conditions("redrive", task=task), request_fields(retry_failed, replay, relatives))
         )
 
     async def aredrive(
-        self, *, task: Task[..., Any] | str = _OMITTED, retry_failed: bool = False, relatives: bool = True
+        self,
+        *,
+        task: Task[..., Any] | str = _OMITTED,
+        retry_failed: bool = False,
+        replay: bool = False,
+        relatives: bool = True,
     ) -> Redriven:
         """Like `redrive`, for asyncio."""
         conditions = self._queue._conditions("redrive", task=task)
-        return await _io.acall(self._redrive(conditions, request_fields(retry_failed, relatives)))
+        return await _io.acall(self._redrive(conditions, request_fields(retry_failed, replay, relatives)))
 
     def erase(self) -> None:
         """Delete its schedules, jobs, dead letters, records and settings, and run no failure task.

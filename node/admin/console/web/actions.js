@@ -55,7 +55,7 @@ const subject = (seqs, noun) => (seqs.length === 1 ? `${noun} ${seqs[0]}` : plur
 const skips = ({ skipped, why }) => (skipped > 0 ? ` Skipped ${integer(skipped)}: ${why}.` : "");
 
 /** The labels of the options that the server's warnings name as flags. */
-const optionLabels = new Map([["--retry-failed", "Retry failed"], ["--restart", "Restart"], ["--forget", "Step to forget"]]);
+const optionLabels = new Map([["--retry-failed", "Retry failed"], ["--restart", "Restart"], ["--replay", "Replay"], ["--forget", "Step to forget"]]);
 
 /**
  * Words a warning for the console. The quoted names of steps stay as they are.
@@ -96,13 +96,13 @@ function describeRedrive({ redriven, skipped, relatives = 0, resumed = 0, alread
  */
 export function redrive(queue, seqs, note, job) {
   const [restart, force] = [h("input", { type: "checkbox" }), h("input", { type: "checkbox" })];
-  const retry = h("input", { type: "checkbox" });
+  const [retry, replay] = [h("input", { type: "checkbox" }), h("input", { type: "checkbox" })];
   const relatives = h("input", { type: "checkbox", checked: true });
   const withTop = h("input", { type: "checkbox", checked: true });
   const step = h("input", { autocomplete: "off", spellcheck: "false", placeholder: "Optional", value: job?.step });
   /** @param {(text: string) => void} report */
   function request(report) {
-    const action = { ...queue, restart: restart.checked, force: force.checked, retry_failed: retry.checked, relatives: relatives.checked };
+    const action = { ...queue, restart: restart.checked, force: force.checked, retry_failed: retry.checked, replay: replay.checked, relatives: relatives.checked };
     if (step.value) return post("redrive", { ...action, seq: seqs?.[0], job: job?.seq, forget: step.value });
     return seqs ? apply("redrive", action, seqs, report) : post("redrive", action);
   }
@@ -119,6 +119,7 @@ export function redrive(queue, seqs, note, job) {
       h("details", { class: "options", open: Boolean(job?.warnings) }, h("summary", {}, "Options"),
         h("label", { class: "check" }, retry, "Retry failed: try the step that the job died of again"),
         h("label", { class: "check" }, restart, "Restart: run all steps again"),
+        h("label", { class: "check" }, replay, "Replay: keep the failure, because the code now catches it"),
         h("label", { class: "check" }, force, "Force: even if a parent or a failure task has handled the failure"),
         h("label", { class: "check" }, relatives, "Relatives: include the dead children and dependencies"),
         job?.steps && h("label", {}, "Step to forget and run again", step)),

@@ -101,7 +101,7 @@
  * @typedef {"redrive" | "cancel" | "cancel-job" | "cancel-batch" | "run" | "finish" | "purge" | "pause" | "resume" |
  *   "lift" | "skip" | "send" | "forget" | "matches" | "schedule" | "pause-tenant" | "resume-tenant"} Verb
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
- *   tenant?: string, result?: string, restart?: boolean, force?: boolean, retry_failed?: boolean, relatives?: boolean, forget?: string, job?: string, value?: string,
+ *   tenant?: string, result?: string, restart?: boolean, force?: boolean, retry_failed?: boolean, replay?: boolean, relatives?: boolean, forget?: string, job?: string, value?: string,
  *   signal?: string, topic?: string, message_id?: string, action?: string, state?: string, name?: string,
  *   children?: boolean }} Action
  * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,

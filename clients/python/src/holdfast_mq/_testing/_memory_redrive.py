@@ -58,21 +58,30 @@ class MemoryRedrive:
                     self._warn(f"job {job.seq} may fail again, because job {other.seq} did not come back")
                 elif other not in tree:
                     tree.append(other)
+        if self._would_die_again(tree):
+            return "replay"
         for job in reversed(tree):
             self._redriven += job.has_letter
             self._revive_and_retry(job)
             job.kept_for, job.redriven_with = None, 0 if job is root else root.seq
         return None
 
-    def _revive_and_retry(self, job: Record) -> None:
-        fatal, later = _replayed_failures(job)
-        self.revive(job)
-        for call in fatal:
-            if not self.request.get("retry_failed"):
-                problem = f"died of the failure of {call.kind} {call.name!r}, and a plain redrive replays that failure"
+    def _would_die_again(self, tree: list[Record]) -> bool:
+        """Report whether a job died of a failure that it has acted on, unless the request has chosen a remedy."""
+        if self.request.get("retry_failed") or self.request.get("replay"):
+            return False
+        replays = [(job, *_replayed_failures(job)) for job in tree if job.has_letter]
+        for job, fatal, later in replays:
+            for call in fatal:
+                problem = f"died of the failure of {call.kind} {call.name!r}, and would die of it again"
                 remedy = "Unless one of those has undone earlier work, redrive with retry_failed=True"
                 self._warn(f"job {job.seq} {problem}. Saved after the failure: {later}. {remedy}")
-                continue
+        return any(fatal for _, fatal, _ in replays)
+
+    def _revive_and_retry(self, job: Record) -> None:
+        retried = _replayed_failures(job)[0] if self.request.get("retry_failed") else []
+        self.revive(job)
+        for call in retried:
             job.journal.note(self.now, kind="retry", name=call.name)
             job.journal.note(self.now, kind="forget", name=call.name)
             if call.kind == "map":

@@ -17,14 +17,17 @@ SKIP_CAUSES = {
     "duplicate": "another job has its ID or unique name",
     "failure_task": "its failure task may have undone its steps",
     "handled": "its parent has handled the failure",
+    "replay": "it would die of a saved failure again, so choose retry_failed=True, replay=True or a restart",
 }
 
 
-def request_fields(retry_failed: bool, relatives: bool) -> dict[str, bool]:
+def request_fields(retry_failed: bool, replay: bool, relatives: bool) -> dict[str, bool]:
     """Return the options of a redrive as the server takes them."""
-    if not isinstance(retry_failed, bool) or not isinstance(relatives, bool):
-        raise InvalidError("retry_failed and relatives must be True or False")
-    return {"relatives": relatives} | ({"retry_failed": True} if retry_failed else {})
+    if not all(isinstance(option, bool) for option in (retry_failed, replay, relatives)):
+        raise InvalidError("retry_failed, replay and relatives must be True or False")
+    if retry_failed and replay:
+        raise InvalidError("replay keeps the failure that retry_failed tries again: set only one of them")
+    return {"relatives": relatives} | ({"retry_failed": True} if retry_failed else {}) | ({"replay": True} if replay else {})
 
 
 def log_warnings(endpoint: Endpoint, reply: dict[str, Any]) -> None:
