@@ -20,6 +20,8 @@ type policy struct {
 
 	timeline     *timeline.Timeline        // as of the last jobIndex.advanceClock
 	readTimeline func() *timeline.Timeline // may be nil
+
+	safeDefaults func() bool // see Env
 }
 
 // maxAttempts returns the number of deliveries at which a failure kills a job, or 0 for no limit.
@@ -53,8 +55,15 @@ func (p *policy) backoffAfter(failures uint64, l Limits) time.Duration {
 // "holdfast work" kills a process after 10 s.
 const minStopTime = 15 * time.Second
 
+// keyStopTime is the further time for which a worker keeps the key of a handler that it has abandoned.
+const keyStopTime = time.Minute
+
 // latestEnd returns the time beyond which a lease cannot be extended. It outlasts the timeout, so that neither the retry
 // nor the next job of the key runs beside a job that is still stopping.
 func (p *policy) latestEnd(l *lease) int64 {
-	return jsapi.After(l.timeoutAt(), int64(max(p.cfg.AckWait, minStopTime)))
+	stopTime := max(p.cfg.AckWait, minStopTime)
+	if l.hasKey() && p.safeDefaults() {
+		stopTime += keyStopTime
+	}
+	return jsapi.After(l.timeoutAt(), int64(stopTime))
 }

@@ -89,9 +89,9 @@ type Env struct {
 	Job func(seq uint64) Job
 	// Timeline, if set, returns the corrections of the clock.
 	Timeline func() *timeline.Timeline
-	// RetriesUndelivered, if set, reports whether a delivery that was lost on a connection uses no attempt. That needs
-	// feature level 16.
-	RetriesUndelivered func() bool
+	// SafeDefaults, if set, reports whether the cluster has feature level 16. A delivery that was lost on a connection then
+	// uses no attempt, and a job with a key gets more time to stop.
+	SafeDefaults func() bool
 }
 
 // Scheduler decides which job a consumer delivers next. It is not safe for concurrent use.
@@ -121,16 +121,14 @@ type Scheduler struct {
 	onExpired          func(seq uint64, reason Reason, text string)
 	onRequeued         func(seq uint64)
 	mustStopAfterDeath func(seq uint64) bool
-
-	retriesUndelivered func() bool
 }
 
 func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 	s := &Scheduler{onExpired: env.Expired, onRequeued: env.Requeued, mustStopAfterDeath: env.MustStopAfterDeath}
 	s.policy = policy{cfg: cfg, owner: env.Owner, random: env.Rand, readTimeline: env.Timeline, tenants: env.Tenants}
-	s.retriesUndelivered = env.RetriesUndelivered
-	if env.RetriesUndelivered == nil {
-		s.retriesUndelivered = func() bool { return false }
+	s.policy.safeDefaults = env.SafeDefaults
+	if env.SafeDefaults == nil {
+		s.policy.safeDefaults = func() bool { return false }
 	}
 	s.rows = rowStore{buffer: buffer, store: env.Rows}
 	s.roster = roster{

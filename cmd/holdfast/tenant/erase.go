@@ -16,6 +16,9 @@ const (
 	// maxPasses bounds the passes that find something. The end of a job can store a failure job or a dead letter.
 	maxPasses   = 10
 	runningPoll = 250 * time.Millisecond
+	// maxWait bounds the wait for handlers. A worker keeps the lease of an abandoned one for a little longer.
+	maxWait   = time.Minute
+	maxListed = 20
 )
 
 // erased counts what the command has deleted. A request that is repeated after a leader change lowers the counts.
@@ -67,9 +70,20 @@ func (e *eraseCmd) Run(p *natsclient.Process) error {
 
 func (r *ref) eraseAll(ctx context.Context, c *natsclient.Client, total *erased) error {
 	for range maxPasses {
+		selection := jsapi.JobListRequest{Tenant: string(r.Tenant), State: jsapi.JobRunning}
+		running, err := c.Jobs.SearchAll(ctx, r.Queue, jsapi.JobSearchRequest{JobListRequest: selection})
+		if err != nil {
+			return err
+		}
 		found, err := r.erasePass(ctx, c, total)
 		if err == nil {
-			err = r.awaitWorkers(ctx, c)
+			err = awaitWorkers(ctx, c.Stderr, running, func() (uint64, error) {
+				info, _, err := r.read(ctx, c)
+				if err != nil {
+					return 0, err
+				}
+				return info.Running, nil
+			})
 		}
 		if err != nil {
 			return err
@@ -113,15 +127,20 @@ func (r *ref) erasePass(ctx context.Context, c *natsclient.Client, total *erased
 	return found, nil
 }
 
-// awaitWorkers returns once no worker runs a job of the tenant.
-func (r *ref) awaitWorkers(ctx context.Context, c *natsclient.Client) error {
+// awaitWorkers returns once no worker runs a job of the tenant. seqs are the jobs that ran when they were erased.
+func awaitWorkers(ctx context.Context, progress io.Writer, seqs []uint64, countRunning func() (uint64, error)) error {
+	deadline := time.Now().Add(maxWait)
 	for announced := false; ; announced = true {
-		info, _, err := r.read(ctx, c)
-		if err != nil || info.Running == 0 {
+		running, err := countRunning()
+		if err != nil || running == 0 {
 			return err
 		}
+		if !time.Now().Before(deadline) {
+			return fmt.Errorf("after a minute, workers still run %s among the jobs %v, so restart those workers",
+				natsclient.Count(running, "handler"), seqs[:min(len(seqs), maxListed)])
+		}
 		if !announced {
-			natsclient.Line(c.Stderr, "Waiting for the workers to stop %s.", natsclient.Count(info.Running, "running job"))
+			natsclient.Line(progress, "Waiting for the workers to stop %s.", natsclient.Count(running, "running job"))
 		}
 		select {
 		case <-ctx.Done():
