@@ -125,7 +125,8 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 func readsDeadLetters(ac *api.Call) bool {
 	switch ac.Req.Verb {
 	case jsapi.VerbJobInfo:
-		return bytes.Contains(ac.Body, []byte(`"journal_from"`)) || bytes.Contains(ac.Body, []byte(`"output_after"`))
+		has := func(field string) bool { return bytes.Contains(ac.Body, []byte(field)) }
+		return has(`"journal_from"`) || has(`"output_after"`) || has(`"data"`)
 	case jsapi.VerbJobList, jsapi.VerbJobSearch, jsapi.VerbJobBulk:
 		return bytes.Contains(ac.Body, []byte(`"ended"`)) || bytes.Contains(ac.Body, []byte(`"summary"`))
 	default:

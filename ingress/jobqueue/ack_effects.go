@@ -52,6 +52,8 @@ func (o *ackOp) endCause() endCause {
 		return endCause{state: jsapi.JobCancelled, attempt: o.attempt}
 	case o.kind == replyReplace:
 		return endCause{state: jsapi.JobCancelled, attempt: o.attempt, reason: jsapi.JobReasonReplaced, retried: true}
+	case o.cancelsSuperseded():
+		return endCause{state: jsapi.JobCancelled, attempt: o.attempt, reason: jsapi.JobReasonReplaced, superseded: true}
 	case o.kind == replyTerm || o.diesUnread:
 		return endCause{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm, deathMarks: o.deathMarks()}
 	}

@@ -85,7 +85,7 @@ func (a *journalAck) planWithoutLease() jobs.Result {
 			a.queue.suspensions.wakeWithNote(m, journal.Note{Kind: "busy", MS: int64(a.journal.Number)})
 		}
 	case suspended && repeats && a.journal.Await.Suspend: // confirm the repeat of the reply that has suspended the job
-	case a.journal.RestartsIfUnread:
+	case a.journal.RestartsIfUnread || a.mayLoseMessages():
 		return a.confirmEnded()
 	case repeats || a.jobAndJournalAreGone():
 		return a.planLate()
@@ -152,13 +152,14 @@ func (a *journalAck) saveAppend(entries *journal.Append) {
 	if startsJournal && !a.gone && q.steps.CheckpointSize(a.seq) == 0 {
 		q.journals.SetVersion(a.seq, entries.Version)
 	}
+	if q.group.Features.SafeDefaults() {
+		q.journals.ReturnMessages(a.seq, entries, a.now)
+	}
 	a.savedAt = a.now
 	if a.gone {
 		return
 	}
-	if entries.OnReplace != "" && q.journals.FinishesIfReplaced(a.seq) {
-		a.scheduler.UndoReplace(a.seq) // it may have been replaced while its first step ran
-	}
+	a.protectFromReplacement(entries)
 	q.steps.Discard(a.seq, entries.Discard)
 	q.batches.markActed(a.seq, entries)
 	if entries.Progress {
@@ -273,6 +274,9 @@ func (a *journalAck) awaitEvents() jobs.Result {
 		a.answer = answer
 		return a.planOrdinary(a.now)
 	}
+	if waits.Endless() && q.isSuperseded(a.seq) {
+		return a.cancelSuperseded()
+	}
 	a.saveReport()
 	if awaitedMap != nil {
 		// The worker would report progress with the outcome. Attempts can be restarted only while there is a lease.
@@ -291,6 +295,9 @@ func (a *journalAck) awaitEvents() jobs.Result {
 // restartJob ends the lease, and makes the job ready with a new journal and fresh attempts.
 func (a *journalAck) restartJob() jobs.Result {
 	q := a.queue
+	if q.isSuperseded(a.seq) {
+		return a.cancelSuperseded()
+	}
 	a.saveReport()
 	a.scheduler.RestartAttempts(a.seq)
 	result := a.scheduler.Snooze(a.seq, a.consumerSeq, 0, a.now)

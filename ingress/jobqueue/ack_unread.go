@@ -3,32 +3,89 @@ package jobqueue
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// finishWorkflow handles +DONE. If the job's mailbox has unread messages, they restart the job, kill it, or are reported to
-// its worker. A message that is sent after this commit is rejected, because the job has ended.
+// unreadAnswer reports to a worker what its +DONE has done with the job's unread messages.
+type unreadAnswer struct {
+	Outcome string         `json:"outcome"`
+	Topics  map[string]int `json:"topics"`
+	// DeadJob is the job whose dead letter has the messages.
+	DeadJob uint64 `json:"dead_job,omitempty"`
+}
+
+// finishWorkflow handles +DONE. If the job's mailbox has unread messages, they make the job run again, become a dead letter,
+// or kill the job. A message that is sent after the commit that ends the job is rejected.
 func (a *journalAck) finishWorkflow() (result jobs.Result) {
-	unread := a.queue.journals.Mailbox(a.seq).Unread()
-	outcome := "done"
+	q := a.queue
+	answer := unreadAnswer{Outcome: "done", Topics: q.journals.Mailbox(a.seq).Unread()}
 	switch {
-	case unread == nil || !a.journal.RestartsIfUnread:
-		result = a.planOrdinary(a.now)
-	case a.queue.journals.IgnoredUnread(a.seq):
-		result = a.killForUnread(unread)
-		outcome = "dead"
+	case answer.Topics == nil:
+		return a.planOrdinary(a.now)
+	case !a.journal.RestartsIfUnread || q.isSuperseded(a.seq): // a restart would undo the finished work of such a job
+		result = a.finishWithUnread(&answer)
+	case q.journals.IgnoredUnread(a.seq):
+		result = a.killForUnread(answer.Topics)
+		answer.Outcome = "dead"
 	default:
 		result = a.restartJob()
-		outcome = "restarted"
+		answer.Outcome = "restarted"
 	}
-	if unread != nil && result.Outcome != jobs.Gone {
-		topics, _ := json.Marshal(unread) // texts and numbers
-		a.answer = fmt.Appendf(nil, `+UNREAD {"outcome":%q,"topics":%s}`, outcome, topics)
+	if result.Outcome != jobs.Gone {
+		text, _ := json.Marshal(answer) // texts and numbers
+		a.answer = append([]byte("+UNREAD "), text...)
 	}
 	return result
+}
+
+// finishWithUnread lets the job run again if its last call has just missed a message. That cannot loop, because each such
+// run takes a message. Otherwise the job is done, and the messages of the topics that it has awaited become a dead letter.
+func (a *journalAck) finishWithUnread(answer *unreadAnswer) jobs.Result {
+	q := a.queue
+	if !q.group.Features.SafeDefaults() || !a.holdsLease(a.scheduler.Attempt(a.seq)) {
+		return a.planOrdinary(a.now)
+	}
+	receives := q.journals.Receives(a.seq)
+	if !a.canWithdraw(receives.TimedOut, answer.Topics) {
+		answer.DeadJob = q.storeUnreadLetter(a.seq, receives.Unread(q.journals.Mailbox(a.seq)))
+		return a.planOrdinary(a.now)
+	}
+	a.saveReport()
+	q.journals.Withdraw(a.seq, receives.TimedOut, a.now)
+	answer.Outcome = "restarted" // the only outcome of a job that continues which workers of 0.8.0 know
+	return a.scheduler.Snooze(a.seq, a.consumerSeq, 0, a.now)
+}
+
+// canWithdraw reports whether the job can repeat a wait that has timed out, and would then get a message. wait may be nil.
+func (a *journalAck) canWithdraw(wait *journal.MessageWait, unread map[string]int) bool {
+	q := a.queue
+	if wait == nil || !slices.ContainsFunc(wait.Topics, func(topic string) bool { return unread[topic] > 0 }) {
+		return false
+	}
+	// A signal's deadline is strict, so a late one must not get a second chance.
+	hasLateSignal := slices.ContainsFunc(q.steps.Signals(a.seq), func(signal steps.Signal) bool {
+		return slices.Contains(wait.Signals, signal.Name)
+	})
+	return !hasLateSignal && q.journals.CanWithdraw(a.seq) && !q.isInLastAttempt(a.seq)
+}
+
+// mayLoseMessages reports whether a reply without a lease is a +DONE that must not finish its job. The job has messages that
+// its next run or its dead letter must get, or the reply may be the repeat of one that has withdrawn a timeout.
+func (a *journalAck) mayLoseMessages() bool {
+	q := a.queue
+	if a.journal.Verb != journal.VerbDone || !q.group.Features.SafeDefaults() {
+		return false
+	}
+	if q.plannedMessage(a.seq) != nil {
+		return q.journals.HasWithdrawn(a.seq) || q.journals.Mailbox(a.seq).Unread() != nil
+	}
+	dead := q.history.RecordIf(a.seq, jsapi.JobDead)
+	return dead != nil && dead.Unread != nil
 }
 
 // killForUnread kills a job that was restarted for its messages and has received none, because it would restart for ever.
@@ -50,7 +107,7 @@ func (a *journalAck) planLate() jobs.Result {
 	return a.planOrdinary(a.now)
 }
 
-// confirmEnded handles a late +DONE with the option on_unread, and confirms it only if the job has ended without dying.
+// confirmEnded handles a late +DONE that could lose messages, and confirms it only if the job has ended without dying.
 // Unlike a late ack it changes nothing: it may repeat a reply that has restarted the job, and a dead letter may hold unread
 // messages.
 func (a *journalAck) confirmEnded() jobs.Result {

@@ -38,6 +38,7 @@ type endCause struct {
 
 	expired     bool   // by its TTL or by max_age
 	removed     bool   // by a limit, a purge or a delete request
+	superseded  bool   // it was replaced after it had begun its work, which its failure task must undo
 	cascaded    bool   // it is cancelled with its descendants, because an ancestor has ended
 	keptFor     uint64 // that ancestor, if it is dead and the job is kept for its redrive; see keptJobs
 	diesInQueue bool   // it has just died, and stays in the queue until it is moved to the dead letters
@@ -60,7 +61,8 @@ func (c *endCause) leavesForLetter() bool { return c.letterSeq != 0 }
 // needsFailureJob reports whether the cause starts the job's failure task. A job that leaves for its dead letter has started
 // that already, when it died.
 func (c *endCause) needsFailureJob() bool {
-	failed := c.state != jsapi.JobDone && c.reason != jsapi.JobReasonReplaced && !c.removed
+	dropped := c.reason == jsapi.JobReasonReplaced && !c.superseded
+	failed := c.state != jsapi.JobDone && !dropped && !c.removed
 	return failed && !c.leavesForLetter() && !c.noFailureJob
 }
 
@@ -101,6 +103,9 @@ func (q *Queue) processDeath(seq uint64, marks deathMarks) {
 func (q *Queue) prepareFailureAndCascade(m *record.Message, why *endCause) (failureJob *record.Message) {
 	if why.needsFailureJob() {
 		failureJob = q.failures.prepareFailureJob(m, why)
+	}
+	if failureJob != nil && why.superseded {
+		q.failures.links.SetReason(m.Seq, why.reason)
 	}
 	cascades := !why.leavesForLetter() && q.journals.CancelsChildren(m.Seq)
 	if why.cascaded { // the ancestor's cascade cancels them, but a failure job needs a cascade of its own to wait for

@@ -103,7 +103,7 @@ func (o *ackOp) effectOnOutput() output.Effect {
 		return output.Restarted
 	case o.kind.isFailure() || o.kind == replyReplace || o.voidedByTimeout() || o.diesUnread:
 		return output.Failed
-	case o.result.Outcome == jobs.Finished && o.kind != replyCancel:
+	case o.result.Outcome == jobs.Finished && o.kind != replyCancel && !o.cancelsSuperseded():
 		return output.Finished
 	}
 	return output.Continued

@@ -166,7 +166,11 @@ func (q *Queue) endReplaced(seq uint64, attempt jobs.Attempt) {
 // exists at that point is running or must finish, because replacer.Replace has removed any other.
 func (q *Queue) replaceRunning(subject string, name jobs.Name) {
 	holder, ok := q.unique.Lookup(name)
-	if ok && !q.journals.FinishesIfReplaced(holder) {
+	switch {
+	case !ok:
+	case q.journals.FinishesIfReplaced(holder):
+		q.wakeIfEndless(holder)
+	default:
 		j := q.consumerWithLease(subject, holder)
 		j.scheduler.Replace(holder)
 		j.recordChanges()

@@ -21,10 +21,14 @@ type infoRequest struct {
 	// OutputAfter asks for the job's output after a position, in place of its info.
 	OutputAfter  *uint64  `json:"output_after"`
 	OutputTopics []string `json:"output_topics"`
+	// Data asks for the whole payload, in place of its start.
+	Data bool `json:"data"`
 }
 
 func (q *Queue) checkInfo(req *infoRequest) *jsapi.Error {
 	switch page := req.JournalFrom; {
+	case req.Data && (req.Batch != "" || req.Seqs != nil || req.OutputAfter != nil):
+		return badRequest(`"data" needs the info of one job`)
 	case req.OutputAfter != nil || req.OutputTopics != nil:
 		return q.checkFollow(req)
 	case page != nil && (*page < 0 || req.Batch != "" || req.Seqs != nil):
@@ -42,7 +46,7 @@ func (q *Queue) getInfo(call *api.Call, age time.Duration) *jsapi.Error {
 	if err := cmp.Or(jsapi.DecodeStrict(call.Body, &req), q.checkInfo(&req)); err != nil {
 		return err
 	}
-	o := &infoOp{jobOp: jobOp{queue: q, call: call, ref: req.JobRef, journalFrom: req.JournalFrom}}
+	o := &infoOp{jobOp: jobOp{queue: q, call: call, ref: req.JobRef, journalFrom: req.JournalFrom}, wholeData: req.Data}
 	if req.Seqs != nil {
 		o.search = &outcomeSearch{queue: q, asked: req.Seqs, limit: replySpace(call), watch: o.addWatch}
 	}
@@ -76,6 +80,7 @@ type infoOp struct {
 	until           int64          // when the wait expires
 	cancels         bool           // the request is the CANCEL of a batch, and that is not yet applied
 	withDescendants bool           // that CANCEL includes the descendants
+	wholeData       bool           // see infoRequest.Data
 	search          *outcomeSearch // for a request with "seqs"
 	follower        *follower      // for a request with "output_after"
 
@@ -110,18 +115,30 @@ func (o *infoOp) Plan(p *plan.Planner) uint64 {
 		}
 		o.enforceLimit()
 	}
-	if o.journalFrom == nil || o.planAgain || q.planned() == nil {
+	if (o.journalFrom == nil && !o.wholeData) || o.planAgain || q.planned() == nil {
 		return q.env.History.DependsOn()
 	}
-	if l := o.findLetter(); l != nil {
+	o.addRequestedParts()
+	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
+}
+
+// addRequestedParts adds the whole payload and a page of the journal to the info, as far as the request asks for them.
+func (o *infoOp) addRequestedParts() {
+	q := o.queue
+	l := o.findLetter()
+	if o.wholeData && o.err == nil {
+		o.addWholeData(l)
+	}
+	switch {
+	case o.journalFrom == nil:
+	case l != nil:
 		o.addJournalPage(q.env.Letters.Journals(), l.Seq)
 		if j := o.info.Journal; j != nil && *o.journalFrom >= j.Entries { // not for each page, because this reads them all
 			o.redriveWarnings = q.env.Letters.ReplayWarnings(l)
 		}
-	} else if o.err == nil {
+	case o.err == nil:
 		o.addJournalPage(q.env.Journals, o.info.Seq)
 	}
-	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
 }
 
 // planOutcomes takes one step of a request with "seqs". Only the last step waits until the state that was read is
@@ -160,9 +177,11 @@ func (o *infoOp) findLetter() *deadletter.Letter {
 	return l
 }
 
+// otherFields is the space in a reply for the fields around a job's info.
+const otherFields = 1 << 10
+
 // addJournalPage adds as many lines of the journal as the reply has space for.
 func (o *infoOp) addJournalPage(journals *journal.Store, seq uint64) {
-	const otherFields = 1 << 10
 	env, info := &o.queue.env, *o.info // other requests may share it
 	rest, _ := json.Marshal(&info)     // only to measure the rest of the reply
 	journals.Page(seq, &info, *o.journalFrom, env.MaxPayload()-len(rest)-otherFields)

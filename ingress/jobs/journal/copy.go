@@ -14,8 +14,8 @@ func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 		return 0
 	}
 	h := head{
-		flags: from.flags & (flagSplit | flagCancelsChildren | flagFinishes), version: from.version,
-		entries: from.entries, bytes: from.bytes, mailBytes: from.mailBytes,
+		flags:   from.flags & (flagSplit | flagCancelsChildren | flagFinishes | flagBegun | flagPassedOn),
+		version: from.version, entries: from.entries, bytes: from.bytes, mailBytes: from.mailBytes,
 	}
 	h.journalID = s.copyRows(to, kindLine, from.journalID)
 	h.mailboxID = s.copyRows(to, mailbox.Kind, from.mailboxID)

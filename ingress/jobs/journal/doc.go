@@ -12,6 +12,8 @@
 //	Deliver, Read                a run gets its journal
 //	Events, Suspend, Resume      a run waits
 //	Mailbox, Send                a client sends a message
+//	Receives, Withdraw           a workflow ends with unread messages
+//	BeginsWork, MarkBegun        a workflow outlasts its replacement
 //	Restart, WithArguments       a workflow begins again
 //	Version, PutOff, Routing     a job waits for code that can run it
 //	Describe, Page, Summarize    inspect

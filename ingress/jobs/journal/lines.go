@@ -78,6 +78,8 @@ type Note struct {
 	Count int    `json:"count,omitempty"`
 	Until int64  `json:"until,omitempty"`
 	MS    int64  `json:"ms,omitempty"`
+	// Topics are those that a job has waited for before its restart.
+	Topics []string `json:"topics,omitempty"`
 }
 
 // Note appends to the journal of a job that is not running, even if that is full.

@@ -12,8 +12,7 @@ import (
 
 // A map is a call of a workflow that starts children and waits for their batch. A worker needs a commit of its own to save
 // the map's outcome. If all children are done and the job waits for nothing else, that outcome is certain, so the server can
-// save it in the commit that resumes the job. The worker asks for that in the map's last entry, which is the only kind of
-// entry that the server parses.
+// save it in the commit that resumes the job. The worker asks for that in the map's last entry.
 
 // The limits of an outcome that the server saves. Beyond them the worker saves it, by its own rules.
 const (

@@ -35,9 +35,6 @@ func (s *Store) CancelsChildren(seq uint64) bool {
 	return s.readHead(seq).flags&flagCancelsChildren != 0
 }
 
-// FinishesIfReplaced reports whether a job continues when another job takes its unique name.
-func (s *Store) FinishesIfReplaced(seq uint64) bool { return s.readHead(seq).flags&flagFinishes != 0 }
-
 // RestartForUnread is Restart with the same arguments, for a job that would end with unread messages.
 func (s *Store) RestartForUnread(seq uint64, version uint32, now int64) {
 	h := s.readHead(seq)

@@ -41,6 +41,11 @@ const (
 	flagUnreadable                  // a worker has put the job off, and it has not been delivered since
 	flagNoVersion                   // likewise, because no free worker had its version
 	flagFinishes                    // a replacement takes only the job's unique name (feature level 14)
+
+	// From feature level 16.
+	flagBegun     // like flagFinishes, until the job restarts or waits without an end
+	flagWithdrawn // a late message has withdrawn a timeout after the handler had returned
+	flagPassedOn  // the job was made for the unread messages of another one
 )
 
 // head is the row of a job that has any state. It names and sums up the job's other rows.
@@ -237,11 +242,13 @@ func (s *Store) Restart(seq uint64, arguments []byte, version uint32, now int64)
 
 // beginRound replaces the journal by the note of a restart, and stores the head.
 func (s *Store) beginRound(seq uint64, h *head, version uint32, now int64) {
+	topics := s.earlierTopics(h)
 	s.dropLines(h)
+	h.flags &^= flagBegun
 	h.endSeries()
 	h.version = max(h.version, uint64(version))
 	s.putHead(seq, h)
-	s.Note(seq, Note{Kind: "restart"}, now)
+	s.Note(seq, Note{Kind: "restart", Topics: topics}, now)
 }
 
 // WithArguments returns m itself, or a copy with the payload of the job's latest restart.

@@ -145,10 +145,8 @@ func (b *Box) Add(topic, id string, value []byte, now int64) error {
 	if !ok {
 		unread.First = b.index.Sent
 	}
-	row := append(binary.BigEndian.AppendUint64(nil, uint64(now)), value...)
-	b.rows.Put(b.messageKey(topic, unread.First+unread.Count), row)
+	b.putMessage(topic, Message{Seq: unread.First + unread.Count, Time: now, Value: value})
 	b.index.Topics[topic] = span{unread.First, unread.Count + 1}
-	b.index.Bytes += rowOverhead + len(topic) + len(value)
 	b.saveIndex()
 	return nil
 }
