@@ -269,11 +269,16 @@ type Info[A, R any] struct {
 	// Errors has the errors of the last ten failed attempts, oldest first.
 	Errors []string
 	Steps  []StepInfo
+	// StepsTruncated is true if the record of a job that has ended lacks some of its steps.
+	StepsTruncated bool
 	// Unread counts the messages in a workflow's mailbox by topic, also after its end.
 	Unread map[string]int
-	// Args and Result are zero if they do not decode. The server reports only arguments of up to 4 KiB.
+	// Args and Result are zero if they do not decode.
 	Args   A
 	Result R
+	// ArgsOmitted is true if Args is zero because the arguments are too large to report. Lists, and jobs that are done or
+	// cancelled, have only up to 4 KiB.
+	ArgsOmitted bool
 	// Task is set by [Queue.Jobs].
 	Task string
 	// ScheduledAt is the time of the schedule's firing that has enqueued the job.
@@ -289,8 +294,9 @@ type StepInfo struct {
 	// it is "waiting", "received" or "timeout" for a signal, and "starting" or "waiting" for a map.
 	State string
 	// Value is the error of a step that has failed.
-	// It may be missing after the job has ended: its record keeps 16 KiB of steps.
 	Value json.RawMessage
+	// Omitted is true if Value is missing because it was too large for the record of a job that has ended.
+	Omitted bool
 }
 
 // Info returns the job's current state, or its record after it has ended.
@@ -299,12 +305,22 @@ func (r *Ref[A, R]) Info(ctx context.Context) (*Info[A, R], error) {
 	if err := r.call(ctx, "INFO", apiRequest{}, &info); err != nil {
 		return nil, err
 	}
+	if len(info.Data) < info.Size && info.State != stateDone && info.State != stateCancelled {
+		var whole jobInfo
+		switch err := r.call(ctx, "INFO", apiRequest{withData: true}, &whole); {
+		case err == nil:
+			info = whole
+		case !errors.Is(err, ErrTooOld):
+			return nil, err
+		}
+	}
 	for from := new(int); from != nil && info.Journal.Entries > 0; {
 		var page jobInfo
 		if err := r.call(ctx, "INFO", apiRequest{JournalFrom: from}, &page); err != nil {
 			return nil, err
 		}
 		info.Journal.Lines += page.Journal.Lines
+		info.Journal.Omitted = page.Journal.Omitted
 		from = page.Journal.Next
 	}
 	return typedInfo[A, R](&info), nil
@@ -326,6 +342,7 @@ type jobInfo struct {
 	Data, Result, Checkpoint       []byte
 	Size                           int
 	ResultTruncated                bool `json:"result_truncated"`
+	CheckpointTruncated            bool `json:"checkpoint_truncated"`
 
 	ScheduledAt time.Time `json:"scheduled_at"`
 	HeldUntil   time.Time `json:"held_until"`
@@ -345,6 +362,7 @@ type journalPage struct {
 	Entries int
 	Lines   string
 	Next    *int
+	Omitted int // the entries that a record lacks
 }
 
 func (j *jobInfo) lacksWorker() bool { return j.HeldBy == "no_worker" || j.HeldBy == "no_consumer" }
@@ -386,7 +404,8 @@ func typedInfo[A, R any](job *jobInfo) *Info[A, R] {
 		Seq: job.Seq, ID: job.ID, Tenant: job.Tenant, Key: job.Key, Priority: job.Priority, State: job.State,
 		HeldBy: job.HeldBy, Attempts: job.Attempts, MaxAttempts: job.MaxAttempts, Enqueued: job.Published, Due: job.Due,
 		Started: job.Started, Ended: job.Ended, Worker: job.Worker, Progress: job.Progress, Unread: job.Unread,
-		ScheduledAt: job.ScheduledAt,
+		ScheduledAt: job.ScheduledAt, ArgsOmitted: len(job.Data) < job.Size,
+		StepsTruncated: job.CheckpointTruncated || job.Journal.Omitted > 0,
 	}
 	if !job.HeldUntil.IsZero() {
 		info.Due = job.HeldUntil

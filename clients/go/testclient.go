@@ -162,7 +162,12 @@ type memoryJob struct {
 }
 
 // isInLastRun reports whether a job was replaced while it ran, and so neither runs again nor dies.
-func (j *memoryJob) isInLastRun() bool { return j.replaced && !j.finishes }
+func (j *memoryJob) isInLastRun() bool { return j.replaced && !j.finishes() }
+
+// isSuperseded reports whether a job has lost its unique name, and may only finish its round.
+func (j *memoryJob) isSuperseded() bool {
+	return j.hasBegun && !j.alwaysFinishes && j.headers.get(hdrUnique) == ""
+}
 
 func (j *memoryJob) ended() bool { return j.State != "" && j.State != "running" }
 
@@ -227,9 +232,12 @@ func (m *memory) storeJob(request *Request) {
 func (m *memory) addJob(job, replaced *memoryJob) {
 	switch {
 	case replaced == nil:
-	case replaced.finishes, m.strict && replaced.State == "running":
+	case replaced.finishes(), m.strict && replaced.State == "running":
 		replaced.replaced = true
 		replaced.headers = slices.Clone(replaced.headers).without(hdrUnique)
+		if replaced.isSuperseded() && replaced.waitsEndlessly() {
+			m.makeReady(replaced) // it is cancelled when it waits again
+		}
 	case replaced.State == "":
 		if replaced.runs == 0 && !replaced.latestDue.IsZero() && replaced.latestDue.Before(job.latestDue) {
 			job.latestDue = replaced.latestDue
@@ -341,7 +349,8 @@ func (m *memory) endJob(job *memoryJob, state, reason string) {
 			m.cancelDescendants(job, nil)
 		}
 		m.wakeWorkflows()
-		if job.onFailure != nil && job.failureOf == nil && state != stateDone && reason != "replaced" {
+		isDropped := reason == "replaced" && !job.hasBegun
+		if job.onFailure != nil && job.failureOf == nil && state != stateDone && !isDropped {
 			m.enqueueFailureTask(job)
 		}
 	}

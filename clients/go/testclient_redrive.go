@@ -229,7 +229,7 @@ func (q memoryQueue) revive(job *memoryJob) {
 // reasonToSkip returns why a job that has failed cannot be redriven, or "".
 func (q memoryQueue) reasonToSkip(job *memoryJob) string {
 	sameID := q.findJob(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
-	needsName := !job.finishes || job.headers.get(hdrReplace) == ""
+	needsName := !job.finishes() || job.headers.get(hdrReplace) == ""
 	nameTaken := needsName && q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil
 	switch {
 	case slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failureOf == job }):

@@ -75,7 +75,7 @@ func (m *memory) countJob(job *memoryJob) {
 // checkTenantLimit rejects a new job of a full tenant, unless it continues work or takes the place of the job replaced.
 func (m *memory) checkTenantLimit(job, replaced *memoryJob) error {
 	limit := m.tenants.maxJobs(job.tenantName())
-	takesPlace := replaced != nil && replaced.State == "" && !replaced.finishes
+	takesPlace := replaced != nil && replaced.State == "" && !replaced.finishes()
 	continuesWork := job.headers.get(hdrParent) != "" || m.batchRules.isContinuedBy(job)
 	if limit < 1 || takesPlace || continuesWork || m.countedJobs(job.tenantName()) < limit {
 		return nil

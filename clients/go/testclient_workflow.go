@@ -29,10 +29,20 @@ type memoryWorkflow struct {
 	version         int
 	putOff          string // why the handlers of this Drain or Advance cannot run the job
 	cancelsChildren bool
-	finishes        bool // a replacement takes only its unique name
+	alwaysFinishes  bool // it has the option OnReplace("finish")
+	hasBegun        bool // it has saved work in this round, which it finishes although it is replaced
 	succeeded       bool // although it is dead
 	// ignoresMessages is true if the job has restarted for unread messages, and has received none since.
 	ignoresMessages bool
+}
+
+// finishes reports whether a replacement takes only the job's unique name.
+func (w *memoryWorkflow) finishes() bool { return w.alwaysFinishes || w.hasBegun }
+
+// waitsEndlessly reports whether the job is suspended, and only a signal or a message can end that.
+func (w *memoryWorkflow) waitsEndlessly() bool {
+	ends := func(wait waitSpec) bool { return wait.Until != 0 || wait.Batch != "" }
+	return w.waits != nil && !slices.ContainsFunc(w.waits, ends)
 }
 
 func (w *memoryWorkflow) appendLine(now time.Time, line string) {
@@ -205,6 +215,10 @@ func (r *memoryRun) applyToWorkflow(sent *reply) string {
 			r.makeReady(job)
 		}
 	case "+RESTART":
+		if job.isSuperseded() {
+			r.endJob(job, stateCancelled, "replaced")
+			break
+		}
 		head, args, _ := strings.Cut(text, "\n")
 		round, _ := decode[roundOptions]([]byte(head))
 		job.Data = []byte(args)
@@ -224,9 +238,12 @@ func (r *memoryRun) applyToWorkflow(sent *reply) string {
 func (r *memoryRun) restart(round roundOptions) {
 	job := r.stored
 	job.removeInputs(round.Signals, nil)
+	topics := job.topics()
+	topics = topics[max(len(topics)-maxEarlierTopics, 0):]
 	job.lines = nil
+	job.hasBegun = false
 	clear(job.output.keys)
-	job.appendLine(r.now, (&journalEntry{Kind: kindRestart}).formatLine())
+	job.appendLine(r.now, (&journalEntry{Kind: kindRestart, Topics: topics}).formatLine())
 	job.State = ""
 	job.Attempts = 0
 	job.attemptsAtProgress = 0
@@ -240,8 +257,16 @@ func (r *memoryRun) finishWorkflow(text string) string {
 	head, result, _ := strings.Cut(text, "\n")
 	round, _ := decode[roundOptions]([]byte(head))
 	answer := unreadAnswer{Outcome: stateDone, Topics: job.countUnread()}
+	restarts := round.OnUnread != "" && !job.isSuperseded()
 	switch {
-	case answer.Topics == nil || round.OnUnread == "":
+	case answer.Topics != nil && !restarts && !job.isInLastRun() && job.withdrawTimeout(r.now):
+		answer.Outcome = "restarted"
+		job.State = ""
+		job.Attempts--
+	case answer.Topics == nil || !restarts:
+		if answer.Topics != nil {
+			answer.DeadJob = r.storeUnreadLetter(job)
+		}
 		job.Result = []byte(result)
 		r.endJob(job, stateDone, "")
 	case job.ignoresMessages:
@@ -267,7 +292,7 @@ func (r *memoryRun) appendEntries(text string) string {
 		job.version = options.Version
 	}
 	job.cancelsChildren = job.cancelsChildren || options.Children != ""
-	job.finishes = job.finishes || options.OnReplace != ""
+	job.alwaysFinishes = job.alwaysFinishes || options.OnReplace != ""
 	for _, acted := range options.Acted {
 		job.actedBatches = append(job.actedBatches, acted.Batch)
 	}
@@ -275,6 +300,11 @@ func (r *memoryRun) appendEntries(text string) string {
 	for range options.Count {
 		line, text, _ = strings.Cut(text, "\n")
 		job.appendLine(r.now, line+"\n")
+		entry := parseEntry(line)
+		job.hasBegun = job.hasBegun || (entry.AutoFinish && entry.State != stepRetrying)
+		if entry.Kind == kindForget && entry.Topic != "" {
+			job.returnMessage(r.now, &entry)
+		}
 	}
 	for _, failure := range options.Errors {
 		job.Errors = append(job.Errors, attemptError{Reason: "step", Text: failure})
@@ -308,6 +338,10 @@ func (r *memoryRun) awaitEvents(text string) string {
 		job.Due = time.UnixMilli(until)
 	} else {
 		r.setDelay(job, "forever")
+	}
+	if job.waitsEndlessly() && job.isSuperseded() {
+		job.waits = nil
+		r.endJob(job, stateCancelled, "replaced")
 	}
 	return ""
 }

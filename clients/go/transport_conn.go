@@ -294,7 +294,7 @@ type apiRequest struct {
 
 	origin    origin
 	requestID string        // lets the server recognize a repeat, which would otherwise fail or take effect again
-	withData  bool          // sends "data":true, which a list takes in place of Data
+	withData  bool          // sends "data":true, which a list and an info take in place of Data
 	extraTime time.Duration // how much longer than usual the reply may take
 	flight    *flight       // of the current try, if the request carries the application's data
 }

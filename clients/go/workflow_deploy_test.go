@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -279,4 +280,31 @@ func TestWorkflowOptionsAreChecked(t *testing.T) {
 		_, err := task.Enqueue(t.Context(), c, 1)
 		wantError(t, err, ErrInvalid, part)
 	}
+}
+
+func TestMessageThatIsTakenWhileTheHandlerReturnsIsUnreadAgain(t *testing.T) {
+	withFlow(t, func(t *testing.T, f *flow) {
+		must(f.Send(t.Context(), "chat", "one"))
+		must(f.Send(t.Context(), "chat", "two"))
+		taking := make(chan struct{})
+		f.intercept = func(body string) string {
+			if strings.Contains(body, `"take"`) {
+				close(taking)
+				synctest.Wait() // until the handler has returned
+			}
+			return ""
+		}
+		f.deploy(func(ctx context.Context, job *Job, _ int) (any, error) {
+			go func() {
+				if text, _, err := Receive[string](ctx, job, "question", "chat", time.Hour); err == nil {
+					f.note(text)
+				}
+			}()
+			<-taking
+			return "ended", nil
+		})
+		equal(t, f.finish(), any("ended"))
+		equal(t, len(f.effects), 0)
+		equal(t, flowTask.Enqueued(f.TestClient)[1].Unread, map[string]int{"chat": 2})
+	})
 }

@@ -108,6 +108,17 @@ func (e *engine) saveEscaped(err error) error {
 	return Snooze(0)
 }
 
+// returnMessages puts the messages back that were taken for calls which have outlasted the handler. The oldest must be last.
+func (e *engine) returnMessages() error {
+	slices.SortFunc(e.unseen, func(a, b *savedCall) int { return b.order - a.order })
+	for _, c := range e.unseen {
+		if err := e.saveEntry(&journalEntry{Kind: kindForget, Name: c.Name, Topic: c.Topic, value: c.value}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // maxEscaped bounds the names in an entry of kindEscaped.
 const maxEscaped = 256
 
@@ -137,6 +148,8 @@ type roundOptions struct {
 type unreadAnswer struct {
 	Outcome string         `json:"outcome"`
 	Topics  map[string]int `json:"topics"`
+	// DeadJob is the job whose dead letter has the messages.
+	DeadJob uint64 `json:"dead_job,omitempty"`
 }
 
 func (j *Job) reportUnread(text string) {
@@ -145,11 +158,13 @@ func (j *Job) reportUnread(text string) {
 	for _, topic := range slices.Sorted(maps.Keys(answer.Topics)) {
 		counts = append(counts, fmt.Sprintf("%s: %d", topic, answer.Topics[topic]))
 	}
-	switch list := strings.Join(counts, ", "); answer.Outcome {
-	case stateDone:
-		j.owner.warn(j, fmt.Errorf("job %d has ended with unread messages (%s), which its record keeps; "+
-			`to receive them, set the option OnUnread to "restart"`, j.Seq, list))
-	case stateDead:
+	switch list := strings.Join(counts, ", "); {
+	case answer.DeadJob != 0:
+		j.owner.warn(j, fmt.Errorf("job %d is done, and the dead letter of job %d has its unread messages (%s)",
+			j.Seq, answer.DeadJob, list))
+	case answer.Outcome == stateDone:
+		j.owner.warn(j, fmt.Errorf("job %d has ended with unread messages (%s), which its record keeps", j.Seq, list))
+	case answer.Outcome == stateDead:
 		j.owner.report(j, fmt.Errorf("the job is dead, because it restarted for unread messages (%s) "+
 			"and received none of them", list))
 	}
@@ -160,11 +175,6 @@ type adviceError struct {
 	error
 
 	topic string
-}
-
-func replaceAdvice(task string) error {
-	return adviceError{fmt.Errorf("task %s: a debounced job is dropped halfway if it is enqueued again, and nothing undoes "+
-		`its saved steps; set the option OnReplace to "finish" to let it finish, or to "cancel"`, task), "replace"}
 }
 
 func passedStepAdvice(step, saved string) error {

@@ -56,6 +56,8 @@ type engine struct {
 	host    engineHost
 	ctx     context.Context //nolint:containedctx // the run's
 	options workflowOptions
+	// finishesByDefault is set if the job's steps and maps ask the server to let it finish although it is replaced.
+	finishesByDefault bool
 
 	mu sync.Mutex
 	// changed is broadcast after each change of the fields below, and when a context or a timer ends.
@@ -79,6 +81,8 @@ type engine struct {
 	// and a redrive must not undo them. actedEntry is the latest entry that saves this.
 	unacted    []string
 	actedEntry *pendingEntry
+	// unseen has the calls whose messages were saved only after the handler's end.
+	unseen []*savedCall
 
 	activeCalls int // the calls that have not returned, including those in waits
 	waits       []*openWait
@@ -187,6 +191,9 @@ func (e *engine) endRun(err error) error {
 		graceIsOver := succeeded && !time.Now().Before(deadline)
 		return len(e.pending) == 0 && (e.activeCalls == 0 || graceIsOver)
 	})
+	if succeeded {
+		err = cmp.Or(e.returnMessages(), err)
+	}
 	e.closed = true
 	if e.activeCalls > 0 {
 		e.warnf("the handler has returned while a step runs, whose value is not saved; wait for its goroutine")
@@ -337,6 +344,11 @@ func (e *engine) runCall(ctx context.Context, name, kind string, perform func(*d
 		return err
 	case err != nil:
 		return c.haltRun(err)
+	}
+	handlerHasEnded := errors.Is(e.haltCause, errReturned) || errors.Is(e.haltCause, errRestarting)
+	if saved := c.saved(); saved.Topic != "" && handlerHasEnded {
+		e.unseen = append(e.unseen, saved)
+		return c.haltRun(e.haltCause)
 	}
 	e.noteFailure(name)
 	if saved := c.saved(); saved.State == stepFailed {

@@ -43,6 +43,7 @@ type openWait struct {
 
 // queueEntry queues an entry for writeLoop. effects are the options that the append must carry for it.
 func (e *engine) queueEntry(entry *journalEntry, effects appendOptions) *pendingEntry {
+	entry.AutoFinish = e.finishesByDefault && (entry.Kind == kindStep || entry.Kind == kindMap)
 	p := &pendingEntry{journalEntry: entry, line: entry.formatLine(), effects: effects}
 	if size := len(p.line) - 1; size > maxJournalEntryBytes {
 		p.answered = true
@@ -104,7 +105,7 @@ func (e *engine) writeLoop() {
 func (e *engine) nextAppend() (options appendOptions, lines []byte) {
 	options.At, options.Version = e.journal.length, e.options.version
 	// The server remembers the option. The default goes only with a job's first call, so a job keeps its rule.
-	if e.options.children == childrenCancel || e.options.children == "" && len(e.journal.calls) == 0 {
+	if e.options.children == childrenCancel || (e.options.children == "" && len(e.journal.calls) == 0) {
 		options.Children = childrenCancel
 	}
 	if e.options.onReplace == onReplaceFinish {

@@ -39,9 +39,7 @@ func (h jobHost) runWorkflow(ctx context.Context) (result []byte, err error) {
 	}
 	h.engine = newEngine(&h.ctx, h, saved, linger)
 	h.engine.options = h.handler.options
-	if h.handler.options.onReplace == "" && h.Header(hdrReplace) != "" {
-		h.warn(replaceAdvice(h.Task))
-	}
+	h.engine.finishesByDefault = h.handler.options.onReplace == "" && h.Header(hdrUnique) != ""
 	err = h.engine.runHandler(func() (err error) {
 		result, err = h.handler.run(ctx, h.Job)
 		return err

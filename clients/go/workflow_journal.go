@@ -59,8 +59,11 @@ type journalEntry struct {
 
 	// AutoDone lets the server save the outcome of a waiting map whose children all succeed.
 	AutoDone bool `json:"auto_done,omitempty"`
+	// AutoFinish lets the job finish its round although it is replaced.
+	AutoFinish bool `json:"auto_finish,omitempty"`
 
-	value json.RawMessage
+	value   json.RawMessage
+	omitted bool // a job's record has only the size of the value
 }
 
 func (e *journalEntry) isOutcome() bool {
@@ -166,7 +169,8 @@ func (j *journal) addLines(lines string) {
 		head, value, _ := strings.Cut(rest, "\t")
 		var e journalEntry
 		_ = json.Unmarshal([]byte(head), &e) // an entry of an unknown form is ignored
-		if value != "" && value[0] != '#' {  // a job's record has only the sizes of large values
+		e.omitted = strings.HasPrefix(value, "#")
+		if value != "" && !e.omitted {
 			e.value = json.RawMessage(value)
 		}
 		at, _ := strconv.ParseInt(stamp, 10, 64)
@@ -289,7 +293,7 @@ func (j *journal) savedResults(batch string) (members []outcome) {
 
 func (j *journal) listSteps() (steps []StepInfo) {
 	for _, c := range slices.SortedFunc(maps.Values(j.calls), func(a, b savedCall) int { return a.order - b.order }) {
-		steps = append(steps, StepInfo{Name: c.Name, Kind: c.Kind, State: c.State, Value: c.value})
+		steps = append(steps, StepInfo{Name: c.Name, Kind: c.Kind, State: c.State, Value: c.value, Omitted: c.omitted})
 	}
 	return steps
 }

@@ -43,14 +43,16 @@ func Children(rule string) Option {
 }
 
 // OnUnread is an option of [NewWorkflow]. With "restart", a job whose handler succeeds while it has unread messages starts
-// again with its arguments. If that round receives none, the job becomes a dead letter.
+// again with its arguments. If that round receives none, the job becomes a dead letter. Without the option, a message that
+// just misses the last [Receive] withdraws its timeout, and other unread messages become a dead letter of their own.
 func OnUnread(rule string) Option {
 	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.
 	return &workflowOption{"OnUnread", func(o *workflowOptions) { o.onUnread = cmp.Or(rule, `""`) }}
 }
 
-// OnReplace is an option of [NewWorkflow]: what a [Debounce] does to a job that has saved a durable call. With "finish",
-// that job runs to its end, and the new one runs as well. With "cancel", the default, it is cancelled where it stands,
+// OnReplace is an option of [NewWorkflow]: what a [Debounce] does to the older job. By default, a job that has saved a step
+// continues beside the new one. If it restarts or waits without a deadline, it is cancelled, and its failure task runs.
+// With "finish", a job that has saved any durable call runs to its end. With "cancel", it is cancelled where it stands,
 // without its failure task.
 func OnReplace(rule string) Option {
 	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.

@@ -273,7 +273,7 @@ test("children in sequence need one request each for their results", async (t) =
   assert.equal(request.mock.calls.filter((call) => call.arguments[0].subject.includes(".RESULTS.")).length, 30);
 });
 
-test("messages that arrive after the last receive restart the job, or are logged", async () => {
+test("messages that arrive after the last receive are received", async () => {
   for (const onUnread of ["restart", undefined] as const) {
     const { start, server, jobs, ran, count } = setUp();
     const handler = async (job: Job) => {
@@ -285,11 +285,11 @@ test("messages that arrive after the last receive restart the job, or are logged
     for (const text of ["", false]) {
       server.now += 2 * 3_600_000;
       await chat.send("chat", text);
-      if (onUnread) await jobs.advance(0);
+      await jobs.advance(0);
     }
     await chat.result();
-    assert.deepEqual(ran, onUnread ? ["", false] : []);
-    assert.equal(count(/job 1 of task w in queue Q has ended with unread messages \(chat: 2\).*onUnread/), onUnread ? 0 : 1);
+    assert.deepEqual(ran, ["", false]);
+    assert.equal(count(/unread/), 0);
   }
 });
 

@@ -297,9 +297,7 @@ def test_children_in_sequence_need_one_request_each_if_their_results_are_small(
 
 
 @pytest.mark.parametrize("on_unread", ["restart", None])
-def test_a_message_after_the_last_wait_restarts_the_job_or_is_logged(
-    h: Harness, on_unread: Any, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_message_after_the_last_wait_is_received(h: Harness, on_unread: Any, caplog: pytest.LogCaptureFixture) -> None:
     async def chat(job: Job, user: str) -> None:
         h.do((user, await job.areceive("question", "chat", "1h")))
 
@@ -308,8 +306,8 @@ def test_a_message_after_the_last_wait_restarts_the_job_or_is_logged(
     h.server.now += 3_600_001
     handle.send("chat", "late")
     h.client.drain()
-    assert (handle.result(), h.effects) == (None, [("ada", None), ("ada", "late")][: 2 if on_unread else 1])
-    assert caplog.text.count("unread messages (chat: 1), which its record keeps") == (on_unread is None)
+    assert (handle.result(), h.effects) == (None, [("ada", None), ("ada", "late")])
+    assert "unread" not in caplog.text
 
 
 def test_a_round_that_takes_no_message_makes_a_dead_letter(h: Harness, undo: Any, failures: list[Failure]) -> None:

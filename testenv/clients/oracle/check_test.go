@@ -73,10 +73,13 @@ func checkAgainstReference(r *reference, t trace) error {
 	return nil
 }
 
-// checkSaved requires that an outcome is saved before the handler sees it, and is final.
+// checkSaved requires that an outcome is saved before the handler sees it, and is final unless the handler never sees it.
 func checkSaved(t trace) error {
-	saved := map[string]string{}
+	saved, seen := map[string]string{}, map[string]bool{}
 	for _, e := range t.Events {
+		if e.Type == "see" {
+			seen[e.Name] = true
+		}
 		if e.Type == "see" && saved[e.Name] != e.Text {
 			return fmt.Errorf("the handler sees %s=%s, and the journal has %q", e.Name, e.Text, saved[e.Name])
 		}
@@ -84,6 +87,9 @@ func checkSaved(t trace) error {
 			return fmt.Errorf("the saved step %s runs again", e.Name)
 		}
 		for _, entry := range e.entries {
+			if returnsMessage := entry.Kind == "forget" && entry.Topic != ""; returnsMessage && !seen[entry.Name] {
+				delete(saved, entry.Name)
+			}
 			if saved[entry.Name] != "" {
 				return fmt.Errorf("%s gets an entry after its outcome", entry.Name)
 			}

@@ -145,9 +145,22 @@ func (o *operator) markCancelled(w way, target *member) {
 func (o *operator) markReplaced(target *member, all family) {
 	for _, m := range all {
 		if _, known := o.mustFinish[m.id()]; !known && m.unique == target.unique {
-			o.mustFinish[m.id()] = strings.HasSuffix(m.task, finishingWord) && m.Journal != nil
+			o.mustFinish[m.id()] = o.outlastsReplacement(m)
 		}
 	}
+}
+
+// outlastsReplacement reports whether a job has saved enough to continue if it is replaced.
+func (o *operator) outlastsReplacement(m *member) bool {
+	switch {
+	case m.Journal == nil || strings.HasSuffix(m.task, droppedWord):
+		return false
+	case strings.HasSuffix(m.task, finishingWord):
+		return true
+	}
+	return m.unique != "" && slices.ContainsFunc(o.journal(m.Seq), func(e entry) bool {
+		return e.Kind == "map" || (e.Kind == "step" && e.State != "retrying")
+	})
 }
 
 // checkEffect requires that an action on a tree at rest has done what it is for.
@@ -160,7 +173,7 @@ func (o *operator) checkEffect(verb string, w way, target *member) {
 		o.violate("an action fails", "%s by %s: %v", verb, w.name, now)
 	case verb == "skip" && now.State != jsapi.JobDone, verb == "cancel" && now.isLive():
 		o.violate("an action has no effect", "%s by %s: %v", verb, w.name, now)
-	case verb == "replace" && !strings.HasSuffix(now.task, finishingWord) && now.isLive():
+	case verb == "replace" && now.isLive() && !o.outlastsReplacement(now):
 		o.violate("an action has no effect", "%s by %s: %v", verb, w.name, now)
 	case w.children && target.isLive() && slices.ContainsFunc(now.children, (*member).isLive):
 		o.violate("a cancel leaves children", "%s: %v", w.name, now.children)

@@ -82,6 +82,7 @@ const (
 	cancelsTask   = "cancels"
 	undoneWord    = "-undone"    // it has a failure task
 	finishingWord = "-finishing" // it finishes if it is replaced
+	droppedWord   = "-dropped"   // it is cancelled if it is replaced
 )
 
 // taskVariants returns the declarations of these tasks for the command work.
@@ -90,6 +91,7 @@ func taskVariants() list {
 	for task, children := range map[string]any{keepsTask: "keep", cancelsTask: nil} {
 		variants = append(variants,
 			object{"as": task + finishingWord, "workflow": true, "children": children, "on_replace": "finish"},
+			object{"as": task + droppedWord, "workflow": true, "children": children, "on_replace": "cancel"},
 			object{"as": task, "workflow": true, "children": children},
 			object{"as": task + undoneWord, "workflow": true, "children": children, "on_failure": true})
 	}
@@ -99,7 +101,7 @@ func taskVariants() list {
 func pick[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
 
 func generateTask(random *rand.Rand) string {
-	options := pick(random, undoneWord, finishingWord, finishingWord, finishingWord, "", "", "", "", "")
+	options := pick(random, undoneWord, finishingWord, finishingWord, droppedWord, droppedWord, "", "", "", "")
 	return pick(random, keepsTask, cancelsTask, cancelsTask) + options
 }
 
@@ -213,7 +215,7 @@ type operator struct {
 	reached    map[uint64]bool // by a cancel, which may have had no effect
 	cancelled  map[uint64]bool // by the operator, and not by the end of an ancestor
 	skipped    map[uint64]bool
-	mustFinish map[uint64]bool // it has the option for that, and had saved a step before a replacement
+	mustFinish map[uint64]bool // it had saved enough for that before a replacement
 	restarted  map[uint64]bool // as a remedy
 	abandoned  map[uint64]bool // by such a restart of an ancestor
 	// overridden is set after --force, --restart, or --forget of a map, which suspend the rules about relatives.

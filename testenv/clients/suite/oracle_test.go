@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // TestOracle is the part of the workflow oracle in which the server decides; see ../oracle/README.md.
@@ -76,15 +78,21 @@ func playGenerated(p *player, programs int) []string {
 	return p.judge(jobs)
 }
 
-// startGenerated enqueues a plot, and sends it messages and perhaps a cancel at random times.
+// startGenerated enqueues a plot, and sends it messages and perhaps a cancel or a replacement at random times.
 func (p *player) startGenerated(name string, random *rand.Rand, events *sync.WaitGroup) job {
 	options, end := object{}, random.IntN(10)
 	if end == 0 {
 		options["ttl_ms"] = 1000
 	}
 	p.cast(name, generatePlot(random, 0))
-	p.update(name, func(r *role) { r.cancelled = end < 3 })
-	j := p.caller.enqueue("remote", name, options)
+	task := pick(random, "remote", defaultsTask, defaultsTask)
+	replaced := task == defaultsTask && end > 6
+	debounce := object{"debounce": object{"name": name, "delay_ms": 1}}
+	if replaced {
+		options = debounce
+	}
+	p.update(name, func(r *role) { r.cancelled, r.debounced, r.usesDefaults = end < 3, replaced, task == defaultsTask })
+	j := p.caller.enqueue(task, name, options)
 	later := func(event func()) {
 		delay := time.Duration(random.IntN(800)) * time.Millisecond
 		events.Go(func() {
@@ -94,6 +102,14 @@ func (p *player) startGenerated(name string, random *rand.Rand, events *sync.Wai
 	}
 	for i := range random.IntN(4) {
 		later(func() { p.say(name, j, fmt.Sprint("message ", i)) })
+	}
+	if replaced {
+		successor := name + " again"
+		p.cast(successor, plot{{do: "step"}})
+		p.update(successor, func(r *role) { r.usesDefaults, r.replaces = true, true })
+		later(func() {
+			p.caller.try("enqueue", object{"task": task, "args": object{"value": successor}, "options": debounce})
+		})
 	}
 	switch end {
 	case 1:
@@ -109,6 +125,7 @@ func (p *player) startGenerated(name string, random *rand.Rand, events *sync.Wai
 // judge waits until all jobs have ended, and returns the violations.
 func (p *player) judge(jobs map[string]job) (violations []string) {
 	within(p.t, time.Now(), 2*patience, func() error { return expect(p.state("").Messages, 0) })
+	p.readUnreadLetters()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	states := map[string]int{}
@@ -118,6 +135,9 @@ func (p *player) judge(jobs map[string]job) (violations []string) {
 			info := p.info(j.Seq)
 			states[info.State]++
 			found = r.checkEnd(&info)
+		}
+		if r.replaces && len(r.starts) == 0 {
+			found = append(found, "the replacement never ran")
 		}
 		for effect, count := range r.starts {
 			if count > 1 {
@@ -138,6 +158,42 @@ func (p *player) judge(jobs map[string]job) (violations []string) {
 	return violations
 }
 
+// readUnreadLetters notes the messages of each job that have become a dead letter.
+func (p *player) readUnreadLetters() {
+	for from, more := uint64(0), true; more; more = from != 0 {
+		request := encode(p.t, object{"view": "ended", "state": "dead", "from": from})
+		page := decode[jsapi.JobListResponse](p.t, p.request("$JS.API.JOB.LIST."+p.name, request))
+		for i := range page.Jobs {
+			letter := &page.Jobs[i]
+			if !strings.Contains(letter.Errors[0].Text, "is done, but has not received") {
+				continue
+			}
+			record := decode[jsapi.JobInfo](p.t, p.request("$JS.API.JOB.INFO."+p.name, fmt.Sprintf(`{"seq":%d}`, letter.Seq)))
+			p.update(decode[struct{ Value string }](p.t, record.Data).Value, func(r *role) {
+				for _, message := range record.UnreadMessages {
+					r.inLetter = append(r.inLetter, decode[string](p.t, message.Value))
+				}
+			})
+		}
+		from = page.Next
+	}
+}
+
+// checkMessages requires that a job which is done has answered each confirmed message, or has left it in a dead letter. By
+// default, a chat at the end of a plot answers them all, and a plot without a chat leaves them in its record.
+func (r *role) checkMessages(chats bool) (violations []string) {
+	mayLeaveLetter := r.usesDefaults && chats && r.plot[len(r.plot)-1].do != "chat"
+	for _, message := range r.confirmed {
+		switch answered, inLetter := r.starts[message] > 0, slices.Contains(r.inLetter, message); {
+		case inLetter && (answered || !mayLeaveLetter):
+			violations = append(violations, message+" is a dead letter without need")
+		case !inLetter && !answered && (chats || !r.usesDefaults):
+			violations = append(violations, message+" was confirmed, and not answered")
+		}
+	}
+	return violations
+}
+
 func (r *role) checkEnd(info *jobInfo) (violations []string) {
 	var lastError string
 	if len(info.Errors) > 0 {
@@ -146,20 +202,20 @@ func (r *role) checkEnd(info *jobInfo) (violations []string) {
 	chats := slices.ContainsFunc(r.plot, func(s scene) bool { return s.do == "chat" })
 	switch {
 	case info.State == "done":
-		for _, message := range r.confirmed {
-			if r.starts[message] == 0 {
-				violations = append(violations, message+" was confirmed, and not answered")
-			}
-		}
+		violations = r.checkMessages(chats)
 		for i, s := range r.plot {
 			if s.do == "step" && r.starts[fmt.Sprint("round 0, step ", i)] == 0 {
 				violations = append(violations, fmt.Sprintf("step %d never ran", i))
 			}
 		}
+	case r.debounced && info.Reason == "replaced":
+		if len(r.starts) > 0 {
+			violations = append(violations, "a replacement has dropped it after a step")
+		}
 	case r.undone.IsZero():
 		violations = append(violations, "it is "+info.State+" without a failure job")
 	case info.State == "cancelled" && r.cancelled, strings.Contains(lastError, "injected failure"):
-	case !chats && strings.Contains(lastError, "unread messages"):
+	case !chats && !r.usesDefaults && strings.Contains(lastError, "unread messages"):
 	default:
 		violations = append(violations, fmt.Sprintf("it is %s: %.200s", info.State, lastError))
 	}

@@ -66,6 +66,26 @@ func replacedWhileItRuns(state, do string, fields object, settings ...object) fu
 	}
 }
 
+// finishesIfReplaced requires that a replaced workflow continues, also after a redrive, and that its successor runs too.
+func finishesIfReplaced(settings ...object) func(*trial) {
+	return func(c *trial) {
+		sleeping, next := replaceSleepingWorkflow(c, settings...)
+		sleeping.send("run_now").ok()
+		r := c.runOf(sleeping, 1)
+		r.savedStep("reserve", "stock")
+		r.send("permanent", object{"text": "broken"})
+		c.becomes(sleeping, "dead")
+		sleeping.send("redrive").ok()
+		c.next().finish("shipped")
+		c.becomes(sleeping, "done")
+		c.becomes(next, "delayed")
+		next.send("run_now").ok()
+		c.finishInOrder(next)
+	}
+}
+
+var cancelsIfReplaced = object{"on_replace": "cancel"}
+
 type parityCase struct {
 	name string
 	play func(c *trial)
@@ -295,26 +315,20 @@ var parityCases = []parityCase{
 		c.finishInOrder(second)
 	}},
 	{"a replaced workflow is cancelled", func(c *trial) {
-		sleeping, _ := replaceSleepingWorkflow(c)
+		sleeping, _ := replaceSleepingWorkflow(c, cancelsIfReplaced)
 		c.ends(sleeping, "cancelled", "replaced")
-		c.awaitLog("dropped halfway")
 	}},
-	{"a replaced workflow finishes", func(c *trial) {
-		sleeping, next := replaceSleepingWorkflow(c, object{"on_replace": "finish"})
-		sleeping.send("run_now").ok()
-		r := c.runOf(sleeping, 1)
-		r.savedStep("reserve", "stock")
-		r.send("permanent", object{"text": "broken"})
-		c.becomes(sleeping, "dead")
-		sleeping.send("redrive").ok()
-		c.next().finish("shipped")
-		c.becomes(sleeping, "done")
-		c.becomes(next, "delayed")
-		next.send("run_now").ok()
-		c.finishInOrder(next)
-	}},
-	{"a workflow that is replaced in its first run sleeps", replacedWhileItRuns("cancelled", "sleep", forAnHour("packing"))},
-	{"a workflow that is replaced in its first run fails", replacedWhileItRuns("cancelled", "permanent", object{"text": "x"})},
+	{"a replaced workflow finishes", finishesIfReplaced()},
+	{"a replaced workflow finishes with the option", finishesIfReplaced(object{"on_replace": "finish"})},
+	{
+		"a workflow that is replaced in its first run sleeps",
+		replacedWhileItRuns("cancelled", "sleep", forAnHour("packing"), cancelsIfReplaced),
+	},
+	{
+		"a workflow that is replaced in its first run fails",
+		replacedWhileItRuns("cancelled", "permanent", object{"text": "x"}, cancelsIfReplaced),
+	},
+	{"a workflow that is replaced in its first step continues", replacedWhileItRuns("delayed", "sleep", forAnHour("packing"))},
 	{
 		"a workflow that is replaced in its first run finishes",
 		replacedWhileItRuns("delayed", "sleep", forAnHour("packing"), object{"on_replace": "finish"}),

@@ -48,6 +48,8 @@ type player struct {
 // A role is what one job is to do, and what it has done.
 type role struct {
 	plot plot
+	// usesDefaults is set for a job of defaultsTask.
+	usesDefaults bool
 	// round counts the handler's successes, each of which an unread message may turn into a restart.
 	round     int
 	firstStep bool           // is saved in this round
@@ -56,6 +58,9 @@ type role struct {
 	undone    time.Time // when its failure job started
 	confirmed []string  // messages
 	cancelled bool
+	debounced bool     // a later job replaces it
+	replaces  bool     // it is such a later job
+	inLetter  []string // the messages in its dead letter
 }
 
 func (q queue) newPlayer(l language) *player {
@@ -81,9 +86,13 @@ func (p *player) update(name string, change func(*role)) role {
 	return *p.roles[name]
 }
 
+// defaultsTask is like remote, but has neither the option on_unread nor on_replace.
+const defaultsTask = "defaults"
+
 // deploy starts a worker, and returns the function that shuts it down.
 func (p *player) deploy(code release) (stop func()) {
 	options := object{"version": code.version, "on_unread": "restart", "concurrency": 20}
+	options["variants"] = list{object{"as": defaultsTask, "workflow": true, "on_failure": true, "version": code.version}}
 	worker := p.start(p.language).readyWork(withFailureTask, options).program
 	var steps sync.Map // a channel for the step events of each run
 	p.playing.Go(func() {
@@ -133,7 +142,9 @@ func (a *actor) play() {
 		}
 		a.update(a.name, func(r *role) { r.firstStep = true })
 	}
-	a.update(a.name, func(r *role) { r.round, r.firstStep = r.round+1, false })
+	if !r.usesDefaults {
+		a.update(a.name, func(r *role) { r.round, r.firstStep = r.round+1, false })
+	}
 	a.try("return", nil)
 }
 

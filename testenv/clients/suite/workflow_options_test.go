@@ -87,31 +87,6 @@ func failureJobKnowsOfASuccess(p *program) {
 	j.result().fails("dead", "too large")
 }
 
-func TestDebouncedJobsWithStepsWarnOnce(t *testing.T) {
-	t.Parallel()
-	together(t, libraries(), func(t *testing.T, l language) {
-		for _, c := range []struct {
-			settings object
-			remedy   string
-			warnings int
-		}{
-			{asWorkflow, "set the option", 1},
-			{object{"workflow": true, "on_replace": "cancel"}, "", 0},
-		} {
-			p := newQueue(t).worker(l, c.settings)
-			for range 2 {
-				j := p.enqueue("remote", nil, object{"debounce": object{"name": "d", "delay_ms": 1}})
-				r := p.nextRun()
-				r.runStep("reserve", "stock")
-				r.finish(nil)
-				j.result().ok()
-			}
-			p.awaitLog(c.remedy)
-			equal(t, "the warnings", strings.Count(p.logged(), "dropped halfway"), c.warnings)
-		}
-	})
-}
-
 func TestRequestWhoseReplyIsLostSucceedsAfterTheEnd(t *testing.T) {
 	t.Parallel()
 	together(t, libraries(), func(t *testing.T, l language) {

@@ -57,8 +57,10 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   state: "blocked" | "waiting" | "delayed" | "ready" | "running" | "done" | "dead" | "cancelled";
   /** Why it is not running, such as `time`, `key`, `signal`, `hold`, `no_worker` or `unreadable`. */
   heldBy: string | undefined;
-  /** Missing if they are longer than 4 KiB, or not JSON. */
+  /** Missing if they are not JSON, or with `argsOmitted`. */
   args: Json<Args> | undefined;
+  /** Set if the arguments are too large to report. Lists, and jobs that are done or cancelled, have only up to 4 KiB. */
+  argsOmitted?: boolean | undefined;
   /** Missing until the job is done, or if it is not JSON. */
   result: Stored<Result> | undefined;
   tenant: string | undefined;
@@ -72,7 +74,16 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   reason: string | undefined;
   progress: string | undefined;
   /** The saved steps, sleeps, waits and maps. A `receive` and a `waitForAny` have the kind `signal`. */
-  steps: { name: string; kind: "step" | "sleep" | "signal" | "map"; state?: string; value?: unknown }[];
+  steps: {
+    name: string;
+    kind: "step" | "sleep" | "signal" | "map";
+    state?: string;
+    value?: unknown;
+    /** Set if the value was too large for the record of a job that has ended. */
+    omitted?: boolean;
+  }[];
+  /** Set if that record lacks some of the steps. */
+  stepsTruncated?: boolean | undefined;
   /** The number of messages that it has not received, by topic. */
   unread?: Record<string, number> | undefined;
   worker: string | undefined;
@@ -96,6 +107,8 @@ function orUndefined<T>(decode: () => T): T | undefined {
   }
 }
 
+const hasAllData = ({ data = "", size = 0 }: WireInfo) => atob(data).length === size;
+
 const toDate = (time: string | undefined) => (time === undefined ? undefined : new Date(time));
 
 /**
@@ -104,7 +117,7 @@ const toDate = (time: string | undefined) => (time === undefined ? undefined : n
  * @internal
  */
 export function toInfo<Args, Result>(queue: RemoteQueue, job: WireInfo, tenantToken: number): JobInfo<Args, Result> {
-  const whole = atob(job.data ?? "").length === (job.size ?? 0);
+  const whole = hasAllData(job);
   return {
     seq: job.seq,
     id: job.id,
@@ -112,6 +125,7 @@ export function toInfo<Args, Result>(queue: RemoteQueue, job: WireInfo, tenantTo
     state: job.state,
     heldBy: job.held_by,
     args: orUndefined(() => (whole ? fromJson(fromBase64(job.data), "") : undefined)) as Json<Args>,
+    ...(!whole && { argsOmitted: true }),
     result: undefined,
     tenant: job.tenant,
     key: job.key,
@@ -122,6 +136,7 @@ export function toInfo<Args, Result>(queue: RemoteQueue, job: WireInfo, tenantTo
     reason: job.reason,
     progress: job.progress,
     steps: [],
+    ...(job.checkpoint_truncated && { stepsTruncated: true }),
     unread: job.unread,
     worker: job.worker,
     enqueuedAt: new Date(job.published),
@@ -174,14 +189,15 @@ export class JobHandle<Args = unknown, Result = unknown> {
 
   /** Returns the job's current state. */
   async info(): Promise<JobInfo<Args, Result>> {
-    const job = await this.#call("INFO");
+    const job = await this.#withAllData(await this.#call("INFO"));
     // The task's name depends on whether the subject holds the tenant.
     if (this.#queue.tenantToken === undefined && job.subject.split(".").includes(job.tenant ?? ""))
       await this.#queue.describe();
     return {
       ...toInfo<Args, Result>(this.#queue, job, this.#queue.tenantToken ?? 0),
       result: orUndefined(() => (job.state === "done" ? decodeResult(job) : undefined)) as Stored<Result>,
-      steps: job.journal ? await this.#readSteps(job) : (orUndefined(() => decodeCheckpoint(job.checkpoint)) ?? []),
+      steps: orUndefined(() => decodeCheckpoint(job.checkpoint)) ?? [],
+      ...(job.journal && (await this.#readSteps(job))),
     };
   }
 
@@ -304,14 +320,27 @@ export class JobHandle<Args = unknown, Result = unknown> {
     return { duplicate: options.id !== undefined && sent.duplicate === true };
   }
 
-  async #readSteps(job: WireInfo): Promise<JobInfo["steps"]> {
+  /** Asks again for a job whose arguments were cut, if the server may have all of them. */
+  async #withAllData(job: WireInfo): Promise<WireInfo> {
+    if (hasAllData(job) || job.state === "done" || job.state === "cancelled") return job;
+    try {
+      return await this.#call("INFO", { data: true });
+    } catch (error) {
+      if (hasCode(error, "too_old")) return job;
+      throw error;
+    }
+  }
+
+  async #readSteps(job: WireInfo): Promise<Pick<JobInfo, "steps" | "stepsTruncated">> {
+    let truncated = job.checkpoint_truncated ?? false;
     const history = orUndefined(() => new History(job.checkpoint)) ?? new History();
     for (let from: number | undefined = 0; from !== undefined;) {
       const { journal }: WireInfo = await this.#call("INFO", { journal_from: from });
       orUndefined(() => history.addLines(journal?.lines ?? ""));
       from = journal?.next;
+      truncated ||= Boolean(journal?.omitted);
     }
-    return orUndefined(() => history.list()) ?? [];
+    return { steps: orUndefined(() => history.list()) ?? [], ...(truncated && { stepsTruncated: true }) };
   }
 
   async #timeoutError(): Promise<HoldfastError> {

@@ -182,7 +182,7 @@ export class Job {
 
   /** Takes the oldest message that `JobHandle.send` has stored for `topic`, or waits for one. */
   receive<Value = unknown>(name: string, topic: string): Promise<Json<Value>>;
-  /** Returns `undefined` after the timeout. Do not race it, because a loser still takes a message; use `waitForAny`. */
+  /** Returns `undefined` after the timeout. After losing a race against a durable call, it takes no message. */
   receive<Value = unknown>(name: string, topic: string, timeout: Duration | undefined): Promise<Json<Value> | undefined>;
   receive(name: string, topic: string, timeout?: Duration): Promise<unknown> {
     return this.#run.durably("receive", (workflow) => workflow.receive(name, topic, timeout));

@@ -19,7 +19,8 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   redriven_with?: number | undefined;
   duplicate?: boolean;
   unread?: Record<string, number>;
-  journal?: { lines?: string; next?: number };
+  journal?: { lines?: string; next?: number; omitted?: number };
+  checkpoint_truncated?: boolean;
   errors?: { time: string; reason: string; text?: string; fields?: Record<string, unknown> }[];
 }
 

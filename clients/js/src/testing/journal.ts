@@ -1,5 +1,6 @@
 // The journal, signals and mailbox of one job in the test client's server.
-import { toBytes, TOO_LARGE } from "../codec/wire.js";
+import { toBase64, toBytes, TOO_LARGE } from "../codec/wire.js";
+import type { Head } from "../workflow/history.js";
 import type { Effects, Wait, WaitEvent } from "../workflow/journal.js";
 import { isName } from "./rules.js";
 
@@ -10,16 +11,23 @@ const MAX_BYTES = 16 << 20;
 const MAX_UNREAD = 1000;
 const MAX_SIGNALS = 64;
 const MAX_VALUE = 16 << 10;
+const MAX_EARLIER_TOPICS = 64;
 
 /** A signal or message. Its value is in base64. */
 type Input = Required<Omit<WaitEvent, "wait">>;
 
 const byArrival = (a: WaitEvent, b: WaitEvent) => a.time - b.time || (a.seq ?? Infinity) - (b.seq ?? Infinity) || 0;
 
+/** Whether a replacement takes only the unique name of a job. */
+export const finishes = (job: { alwaysFinishes?: boolean; journal: FakeJournal }) =>
+  job.alwaysFinishes ?? job.journal.hasBegun;
+
 export class FakeJournal {
   lines: string[] = [];
   /** The job has restarted for unread messages, and has taken none since. */
   ignoresMessages = false;
+  /** The job has saved work in this round, which it finishes although it is replaced. */
+  hasBegun = false;
   #bytes = 0;
   #inputs: Input[] = [];
   #arrivals = 0;
@@ -41,12 +49,55 @@ export class FakeJournal {
     this.#inputs = this.#inputs.filter(({ type, name, seq }) =>
       type === "signal" ? !discard.includes(name) : !take.some((taken) => taken.seq === seq),
     );
+    for (const entry of entries) {
+      const [head = "", ...value] = entry.split("\t");
+      const { kind, state, topic, auto_finish: marked } = JSON.parse(head) as Head;
+      if (marked && state !== "retrying") this.hasBegun = true;
+      if (kind === "forget" && topic !== undefined) this.#returnMessage(topic, value.join("\t"), now);
+    }
     return undefined;
   }
 
+  /** Makes a message the oldest of its topic. */
+  #returnMessage(topic: string, json: string, now: number): void {
+    const time = this.#messages().find(({ name }) => name === topic)?.time ?? now;
+    this.#inputs.unshift({ type: "message", name: topic, seq: ++this.#arrivals, time, value: toBase64(json) });
+  }
+
   restart(signals: string[], now: number): void {
-    [this.lines, this.#bytes, this.ignoresMessages] = [[], 0, false];
-    this.append(['{"kind":"restart"}'], now, { discard: signals });
+    const topics = this.#topics().slice(-MAX_EARLIER_TOPICS);
+    [this.lines, this.#bytes, this.ignoresMessages, this.hasBegun] = [[], 0, false, false];
+    this.append([JSON.stringify({ kind: "restart", topics: topics[0] && topics })], now, { discard: signals });
+  }
+
+  #heads(): Head[] {
+    return this.lines.map((line) => JSON.parse(line.split("\t")[1]!) as Head);
+  }
+
+  /** Returns the topics that the job has waited for. */
+  #topics(): string[] {
+    return [...new Set(this.#heads().flatMap(({ topics = [] }) => topics))];
+  }
+
+  /** Forgets the last call if it has timed out and would now get a message, and reports whether that is so. */
+  withdrawTimeout(now: number): boolean {
+    const calls = this.#heads().filter(({ kind, state }) => state ?? kind === "forget");
+    const last = calls.at(-1);
+    if (last?.state !== "timeout" || this.lines.length + 3 > MAX_ENTRIES) return false;
+    const { topics = [], signals = [] } =
+      calls.findLast(({ name, state }) => name === last.name && state === "waiting") ?? {};
+    const hasMessage = this.#messages().some(({ name }) => topics.includes(name));
+    if (!hasMessage || signals.some((name) => this.#signal(name))) return false;
+    return this.append([JSON.stringify({ kind: "forget", name: last.name })], now) === undefined;
+  }
+
+  /** Returns a new journal with the unread messages of the topics that the job has waited for. */
+  passOnMessages(): FakeJournal {
+    const topics = this.#topics();
+    const journal = new FakeJournal();
+    journal.#inputs = this.#messages().filter(({ name }) => topics.includes(name));
+    journal.#arrivals = this.#arrivals;
+    return journal;
   }
 
   #signal(name: string | undefined): Input | undefined {

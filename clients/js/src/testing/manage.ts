@@ -3,6 +3,7 @@ import type { WireInfo, WireSchedule } from "../codec/info.js";
 import { toMillis } from "../codec/options.js";
 import type { QueueState } from "../worker/queue.js";
 import { FakeHolds } from "./holds.js";
+import { finishes } from "./journal.js";
 import { redrive, type Relatives } from "./redrive.js";
 import type { FakeSchedules } from "./schedules.js";
 import { FakeSettings } from "./settings.js";
@@ -161,7 +162,7 @@ export class FakeManagement {
     const { "Holdfast-Tenant": tenant, "Holdfast-Id": id } = job.headers;
     const hasId = ({ headers }: FakeJob) => headers["Holdfast-Id"] === id && headers["Holdfast-Tenant"] === tenant;
     if (this.store.jobs.some(({ failed }) => failed === job)) return "failure_task";
-    const holder = job.finishes && "Holdfast-Replace" in job.headers ? undefined : this.#holderOfName(job);
+    const holder = finishes(job) && "Holdfast-Replace" in job.headers ? undefined : this.#holderOfName(job);
     return (holder ?? (id && this.#select(job.queue, {}).some(hasId))) ? "duplicate" : undefined;
   }
 }

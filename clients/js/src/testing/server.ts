@@ -15,7 +15,7 @@ import { describeJob, describePutOff, describeUnread, putOff, splitSuccess, type
 import { type Clock, systemClock } from "../workflow/host.js";
 import type { Effects, Wait } from "../workflow/journal.js";
 import { idleThread } from "./idle.js";
-import { FakeJournal } from "./journal.js";
+import { FakeJournal, finishes } from "./journal.js";
 import { FakeManagement } from "./manage.js";
 import { FakeOutput, type OutputRequest } from "./output.js";
 import { BatchRules, checkJob } from "./rules.js";
@@ -29,6 +29,9 @@ const MAX_WORKFLOW_RESULT = 256 << 10;
 const MAX_WAITS = 64;
 /** The headers that a failure job does not take from the failed job. */
 const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Priority$|Scheduled-At$)/;
+/** The headers that the dead letter of unread messages does not take from the job that is done. */
+const NOT_IN_UNREAD_LETTER =
+  /^(Nats|X-Holdfast|Holdfast)-(?!(Tenant|Key|Priority|Max-Attempts|Backoff|Timeout|Scheduled-At|Failure)$)/;
 
 export interface FakeJob {
   seq: number;
@@ -60,8 +63,8 @@ export interface FakeJob {
   parent?: FakeJob | undefined;
   /** Its end cancels its descendants, by its own option. */
   cancelsChildren?: boolean;
-  /** A replacement takes only its unique name. */
-  finishes?: boolean;
+  /** It has the option `onReplace: "finish"`. */
+  alwaysFinishes?: boolean;
   /** It has lost its unique name. Unless it `finishes`, its current run is its last. */
   replaced?: boolean;
   /** An ancestor with that option has ended. */
@@ -104,6 +107,10 @@ const isNewerThanCode = ({ queue, task, version = 0 }: FakeJob) =>
 const awaitsChildren = ({ failed }: FakeJob) =>
   (failed?.cancelsChildren ?? failed?.cascaded) && descendants(failed).some(({ run }) => run);
 const nameOf = ({ seq, task, queue }: FakeJob) => describeJob(seq, task, queue.name);
+/** Whether a job has lost its unique name, and may only finish its round. */
+const isSuperseded = ({ journal, alwaysFinishes, headers }: FakeJob) =>
+  journal.hasBegun && !alwaysFinishes && !("Holdfast-Unique" in headers);
+const areEndless = (waits: Wait[]) => waits.every(({ until, batch }) => until === Infinity && !batch);
 const refusal = (code: number, description: string) => ({ error: { err_code: code, description } });
 
 /** Counts the waits of a reply that are more than a timer. */
@@ -243,7 +250,8 @@ export class FakeServer implements Transport, Leases {
     if (verb === "+POLICY") return `+POLICY ${JSON.stringify(policy(job))}`;
     if (verb === "+RESULTS")
       return `+RESULTS ${JSON.stringify(this.#results(this.#sharing(job, "Holdfast-Batch", second)))}`;
-    if (verb === "+RESTART") {
+    if (verb === "+RESTART" && isSuperseded(job)) this.#end(job, { state: "cancelled", reason: "replaced" });
+    else if (verb === "+RESTART") {
       const [options = "", payload = ""] = body.slice("+RESTART ".length).split("\n");
       this.#restart(job, JSON.parse(options) as NextRound, payload);
     }
@@ -266,7 +274,7 @@ export class FakeServer implements Transport, Leases {
     const error = job.journal.append(lines.splice(0, options.count), this.now, options);
     if (!error && options.at === 0) job.version = options.version;
     if (!error && options.children) job.cancelsChildren = true;
-    if (!error && options.on_replace) job.finishes = true;
+    if (!error && options.on_replace) job.alwaysFinishes = true;
     if (!error && options.acted) job.acted = [...(job.acted ?? []), ...options.acted.map(({ batch }) => batch)];
     if (options.errors) job.errorFields = undefined;
     job.errors.push(...(options.errors ?? []));
@@ -280,7 +288,8 @@ export class FakeServer implements Transport, Leases {
     for (const wait of waits) wait.until ??= now + (wait.timeout ?? Infinity);
     const events = this.#events(job, waits).filter(({ time }) => time <= now);
     if (events.length > 0 || !suspend) return `+EVENTS ${JSON.stringify({ now, saved: now, events })}`;
-    job.waits = waits;
+    if (areEndless(waits) && isSuperseded(job)) this.#end(job, { state: "cancelled", reason: "replaced" });
+    else job.waits = waits;
     return "";
   }
 
@@ -387,7 +396,7 @@ export class FakeServer implements Transport, Leases {
       (other) => !other.end && other.task === job.task && "Holdfast-Unique" in other.headers,
     );
     const earlier = this.#sharing(job, "place", place)[0] ?? named ?? (headers["Holdfast-Replace"] ? undefined : unique);
-    const takesPlace = unique && !unique.finishes && !unique.run;
+    const takesPlace = unique && !finishes(unique) && !unique.run;
     const passes = earlier ?? job.failed ?? headers["Holdfast-Parent"] ?? takesPlace;
     const full = !passes && !this.#batches.isContinuedBy(job.queue.name, headers) && this.#management.tenants.check(job);
     if (full) return { problem: full, reason: "tenant_full" };
@@ -411,10 +420,12 @@ export class FakeServer implements Transport, Leases {
   }
 
   #replace(job: FakeJob): void {
-    if (!job.finishes && !job.run) return this.#end(job, { state: "cancelled", reason: "replaced" });
-    if (!job.finishes && !this.strict) return;
+    if (!finishes(job) && !job.run) return this.#end(job, { state: "cancelled", reason: "replaced" });
+    if (!finishes(job) && !this.strict) return;
     job.replaced = true;
     delete job.headers["Holdfast-Unique"];
+    // It runs once more, and is cancelled when it waits again.
+    if (job.waits && areEndless(job.waits) && isSuperseded(job)) job.waits = undefined;
   }
 
   async #answer(verb: string, queue: QueueState, body: Body): Promise<object> {
@@ -534,7 +545,8 @@ export class FakeServer implements Transport, Leases {
     if (end.state !== "cancelled") job.output.endRun(end.state === "done");
     job.endedAt = this.now;
     if (end.error) job.errors.push(end.error);
-    if (end.state !== "done" && end.reason !== "replaced" && !job.failed && !job.erased) this.#enqueueFailureTask(job);
+    const isDropped = end.reason === "replaced" && !job.journal.hasBegun;
+    if (end.state !== "done" && !isDropped && !job.failed && !job.erased) this.#enqueueFailureTask(job);
     if (!job.cancelsChildren) return;
     const unfinished = descendants(job).filter((descendant) => !descendant.end);
     for (const descendant of unfinished) {
@@ -553,6 +565,19 @@ export class FakeServer implements Transport, Leases {
     const headers = { ...Object.fromEntries(kept), ...onFailure.headers };
     headers["Holdfast-Failure"] = wire.toBase64(JSON.stringify({ task, seq, id, error: errors.at(-1), ...end }));
     this.#store({ ...this.#create(queue, queue.subject(onFailure.task, { ...headers }), headers, failed.payload), failed });
+  }
+
+  /** Returns the sequence of the dead job that gets the unread messages of a job that is done, if there is one. */
+  #storeUnreadLetter(done: FakeJob): number | undefined {
+    const journal = done.journal.passOnMessages();
+    if (!journal.unread()) return undefined;
+    const headers = Object.entries(done.headers).filter(([name]) => !NOT_IN_UNREAD_LETTER.test(name));
+    const job = this.#create(done.queue, done.subject, Object.fromEntries(headers), done.payload);
+    const error = `unread messages: job ${done.seq} is done. After a redrive, all of its steps will run again`;
+    const end = { state: "dead", reason: "term", error };
+    this.jobs.push(Object.assign(job, { journal, failed: done.failed, errors: [error], end, endedAt: this.now }));
+    this.#sharing(job, "Holdfast-Key").push(job);
+    return job.seq;
   }
 
   #members(job: FakeJob): FakeJob[] {
@@ -643,7 +668,7 @@ export class FakeServer implements Transport, Leases {
     job.output.apply(headers[OUTPUT]);
     const success = splitSuccess(outcome.body);
     if (success) return this.#succeed(job, ...success);
-    if (job.replaced && !job.finishes) return void this.#end(job, { state: "cancelled", reason: "replaced" });
+    if (job.replaced && !finishes(job)) return void this.#end(job, { state: "cancelled", reason: "replaced" });
     if (unreadable !== undefined) {
       job.putOff = unreadable;
       this.#putOff.add(job);
@@ -681,13 +706,17 @@ export class FakeServer implements Transport, Leases {
       return die(`the handler succeeded, but its result is too large; ${wire.LARGE_RESULT_REMEDY}`);
     }
     const topics = options && !job.end ? job.journal.unread() : undefined;
-    if (topics && options?.on_unread && !job.journal.ignoresMessages) {
+    const restarts = options?.on_unread && !isSuperseded(job);
+    const isLastRun = job.replaced && !finishes(job);
+    if (topics && !restarts && !isLastRun && job.journal.withdrawTimeout(this.now)) return undefined;
+    if (topics && restarts && !job.journal.ignoresMessages) {
       this.#restart(job, options, job.payload);
       job.journal.ignoresMessages = true;
       return undefined;
     }
-    const outcome: Unread["outcome"] = topics && options?.on_unread ? "dead" : "done";
-    const line = topics && describeUnread(nameOf(job), { outcome, topics });
+    const outcome: Unread["outcome"] = topics && restarts ? "dead" : "done";
+    const deadJob = topics && !restarts ? this.#storeUnreadLetter(job) : undefined;
+    const line = topics && describeUnread(nameOf(job), { outcome, topics, dead_job: deadJob });
     if (line) job.queue.log.write(...line);
     if (outcome === "dead") return die("unread messages: the job restarted for them, and received none");
     return void this.#end(job, { state: "done", result: wire.toBase64(result) });

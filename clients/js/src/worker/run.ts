@@ -20,7 +20,7 @@ import {
   usesNoAttempt,
 } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
-import { putOff, putOffPlainTask, REPLACEABLE_WORKFLOW, SUCCEEDED } from "../workflow/ending.js";
+import { putOff, putOffPlainTask, SUCCEEDED } from "../workflow/ending.js";
 import { readFailedWork } from "../workflow/failed.js";
 import { fieldsHeader } from "../workflow/failures.js";
 import { ErrorFields } from "../workflow/fields.js";
@@ -431,8 +431,6 @@ export class Run implements Host {
   /** The handler of a suspended workflow never returns, but the middleware around it must. */
   async #runWorkflow(journal: Journal, handler: () => unknown): Promise<unknown> {
     if (this.suspension) throw this.suspension;
-    const isDebounced = rareHeader(this.delivery, "Holdfast-Replace") !== undefined;
-    if (!this.definition.workflowOptions.onReplace && isDebounced) this.warn(REPLACEABLE_WORKFLOW);
     const ending = await (this.#workflow = new Workflow(this, journal, this.definition)).run(handler);
     if ("value" in ending) return ending.value;
     this.#interrupted = this.#stopped !== undefined;

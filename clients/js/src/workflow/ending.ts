@@ -27,21 +27,20 @@ export const describePutOff = (job: string, why: string) =>
   `${job} is put off, because this code cannot read it: ${why}; it continues after a rollback or a fix; ` +
   "if its data is bad, cancel it, which runs its failure task";
 
-export const REPLACEABLE_WORKFLOW =
-  "a debounced job is dropped halfway if it is enqueued again, and nothing undoes its saved steps; " +
-  'set the option onReplace to "finish" to let it finish, or to "cancel"';
-
 /** What the server has done with a job that had unread messages at its end. */
 export interface Unread {
   outcome: "done" | "restarted" | "dead";
   topics: Record<string, number>;
+  /** The job whose dead letter has the messages. */
+  dead_job?: number | undefined;
 }
 
-export function describeUnread(job: string, { outcome, topics }: Unread): ["warn" | "error", string] | undefined {
+export function describeUnread(job: string, unread: Unread): ["warn" | "error", string] | undefined {
+  const { outcome, topics, dead_job: deadJob } = unread;
   const counts = Object.entries(topics).map(([topic, count]) => `${topic}: ${count}`);
   const messages = `unread messages (${counts.join(", ")})`;
   if (outcome === "restarted") return undefined;
   if (outcome === "dead") return ["error", `${job} is dead, because it restarted for ${messages} and received none of them`];
-  const remedy = 'to receive them, set the option onUnread to "restart"';
-  return ["warn", `${job} has ended with ${messages}, which its record keeps; ${remedy}`];
+  if (deadJob) return ["warn", `${job} is done, and the dead letter of job ${deadJob} has its ${messages}`];
+  return ["warn", `${job} has ended with ${messages}, which its record keeps`];
 }

@@ -7,6 +7,7 @@ import { failedSteps } from "../errors.js";
 import { type Head, isFailure, isOutcome, type Saved } from "./history.js";
 import type { Host } from "./host.js";
 import { BATCH_CHANGED, type Entry, type Journal, parseEvents, type Wait, type WaitEvent } from "./journal.js";
+import { watchRaces } from "./races.js";
 
 /** How long a run stays before it suspends for waits that may only be the losers of a race. */
 const LINGER = 50;
@@ -41,6 +42,9 @@ export class Engine {
   readonly #startable = new Map<string, () => void>();
   readonly #running = new Set<string>();
   readonly #waits = new Map<string, OpenWait>();
+  /** For each open call that waits for messages, whether it has lost a race. The waits of those that have are paused. */
+  readonly #receiving = new Map<string, () => boolean>();
+  readonly #paused = new Map<string, OpenWait>();
   /** The unused events of the last poll. */
   #events: WaitEvent[] = [];
   #nextPoll = Infinity;
@@ -102,6 +106,12 @@ export class Engine {
     // In a replay, a parallel branch may reach its saved call only after a failure.
     if (!this.journal.history.calls.has(name)) this.#acted.push(...this.#seen.splice(0));
     return this.#offer(name);
+  }
+
+  /** Watches the promise of a call that waits for messages. While it has lost a race, the call takes none. */
+  watchReceive(name: string, promise: Promise<unknown>): void {
+    const hasLost = watchRaces(promise, () => this.#paused.has(name) && this.stir());
+    this.#receiving.set(name, hasLost);
   }
 
   save(entry: Entry): void {
@@ -176,6 +186,28 @@ export class Engine {
     await clock.turn();
     this.#stirred = false;
     this.#lastActive = clock.now();
+    for (const [name, hasLost] of this.#receiving) {
+      if (hasLost()) this.#pauseWait(name);
+      else this.#resumeWait(name);
+    }
+  }
+
+  #pauseWait(name: string): void {
+    const open = this.#waits.get(name);
+    if (!open) return;
+    if (open.head) this.save({ head: open.head });
+    open.head = undefined;
+    this.#waits.delete(name);
+    this.#paused.set(name, open);
+    // Another wait may now get its message.
+    this.#events = [];
+    this.#nextPoll = -Infinity;
+  }
+
+  #resumeWait(name: string): void {
+    const open = this.#paused.get(name);
+    this.#paused.delete(name);
+    if (open) this.wait(open);
   }
 
   async #idle(millis: number): Promise<void> {
@@ -206,6 +238,7 @@ export class Engine {
   #deliver(saved: Saved): void | Promise<void> {
     const deliver = this.#open.get(saved.name)!;
     this.#open.delete(saved.name);
+    this.#receiving.delete(saved.name);
     this.#recent.clear();
     this.#stirred = true;
     if (isFailure(saved) && !saved.acted) this.#seen.push(saved);
@@ -287,6 +320,13 @@ export class Engine {
     this.#ending = { reply: RETURN };
   }
 
+  /** Puts the messages back that were taken for calls which have never returned. The oldest one must be last. */
+  #returnMessages(): void {
+    for (const { name, topic, value } of [...this.#ready].reverse()) {
+      if (topic !== undefined) this.save({ head: { kind: "forget", name, topic }, value });
+    }
+  }
+
   async #finish(): Promise<void> {
     const { host, journal } = this;
     const abort = (error: unknown) => this.abort(error);
@@ -294,6 +334,7 @@ export class Engine {
     if (succeeded()) this.#acted.push(...this.#seen);
     if (succeeded() && this.#acted.length > 0) await this.#saveActed().catch(abort);
     if ("error" in this.#ending!) this.#saveEscaped(this.#ending.error);
+    if (succeeded()) this.#returnMessages();
     // A missing await must not skip a step.
     if (succeeded()) this.#startSteps(this.#recent);
     const deadline = succeeded() ? host.clock.now() + STRAGGLER_TIME : Infinity;

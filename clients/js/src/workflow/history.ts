@@ -25,6 +25,8 @@ export interface Head {
   failed?: number;
   /** Lets the server save the outcome of a waiting map whose children all succeed. */
   auto_done?: boolean;
+  /** Lets the job finish its round although it is replaced. */
+  auto_finish?: boolean;
   names?: string[];
   error?: string;
 }
@@ -123,7 +125,7 @@ export class History {
       name,
       kind: kind === "step" || kind === "sleep" || kind === "map" ? kind : "signal",
       state,
-      value: value.startsWith("#") ? undefined : fromJson(value, name),
+      ...(value.startsWith("#") ? { value: undefined, omitted: true } : { value: fromJson(value, name) }),
     }));
   }
 

@@ -77,6 +77,8 @@ export class Journal {
     readonly history: History,
     public length: number,
     private readonly options: WorkflowOptions,
+    /** Whether the job's steps and maps ask the server to let it finish although it is replaced. */
+    private readonly finishesByDefault: boolean,
   ) {
     this.unreached = history.outcomes().at(-1)?.name;
     this.#replayEnd = [...history.calls.keys()].at(-1);
@@ -98,7 +100,7 @@ export class Journal {
       if (added === 0) throw new Error(`the server returned only ${length} of the journal's ${count} entries`);
       length += added;
     }
-    return new Journal(host, history, length, options);
+    return new Journal(host, history, length, options, !options.onReplace && "Holdfast-Unique" in headers);
   }
 
   /** Whether an earlier run got further than this one has. */
@@ -157,6 +159,7 @@ export class Journal {
     const lists: Record<string, unknown[]> = {};
     let lines = "";
     for (const { head, value, effects } of entries) {
+      if (this.finishesByDefault && (head.kind === "step" || head.kind === "map")) head.auto_finish = true;
       lines += value ? `${JSON.stringify(head)}\t${value}\n` : `${JSON.stringify(head)}\n`;
       for (const name in effects) (lists[name] ??= []).push(...effects[name as keyof Effects]!);
     }

@@ -14,11 +14,15 @@ export interface WorkflowOptions {
    * until they have stopped. With `"keep"`, only its expiry and a cancel through its handle cancel them.
    */
   children?: "cancel" | "keep" | undefined;
-  /** With `"restart"`, a workflow whose handler returns while it has unread messages starts again with its arguments. */
+  /**
+   * With `"restart"`, a workflow whose handler returns while it has unread messages starts again with its arguments. By
+   * default, a message that just misses the last `receive` withdraws its timeout, and other messages become a dead letter.
+   */
   onUnread?: "restart" | undefined;
   /**
-   * What a debounce does to a workflow's job that has saved a step or a wait. With `"finish"`, that job runs to its end, and
-   * the new one runs as well. With `"cancel"`, the default, it is cancelled where it stands, without its failure task.
+   * What a debounce does to a workflow's older job. By default, a job that has saved a step continues beside the new one. If it
+   * restarts or waits without a deadline, it is cancelled, and its failure task runs. With `"finish"`, a job that has saved
+   * anything runs to its end. With `"cancel"`, it is cancelled where it stands, without its failure task.
    */
   onReplace?: "finish" | "cancel" | undefined;
 }

@@ -20,6 +20,7 @@ import { type Head, type Kind, type Saved } from "./history.js";
 import type { ChildTask, Host, TaskDefinition } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
 import { MapCall } from "./map.js";
+import { watchRaces } from "./races.js";
 import { stepScope, StepTry } from "./scope.js";
 import { orUnreadable, Unreadable } from "./unreadable.js";
 
@@ -235,8 +236,15 @@ export class Workflow {
     return saved;
   }
 
-  /** Opens a call. `begin` runs unless its outcome is saved, and `read` returns that outcome's value or error. */
+  /** Opens a call that takes no message. Its promise is watched, because it may win a race against one that does. */
   #call(kind: Kind, name: string, read: (saved: Saved) => unknown, begin: (saved?: Saved) => void): Promise<unknown> {
+    const promise = this.#open(kind, name, read, begin);
+    watchRaces(promise);
+    return promise;
+  }
+
+  /** Opens a call. `begin` runs unless its outcome is saved, and `read` returns that outcome's value or error. */
+  #open(kind: Kind, name: string, read: (saved: Saved) => unknown, begin: (saved?: Saved) => void): Promise<unknown> {
     const what = `${kind} "${name}"`;
     const promise: Promise<unknown> =
       this.#refuse(what) ??
@@ -355,7 +363,7 @@ export class Workflow {
   }
 
   #wait(kind: Kind, name: string, options: WaitOptions): Promise<unknown> {
-    return this.#call(kind, name, readWait, (saved) => {
+    const begin = (saved: Saved | undefined) => {
       checkOptions(options, ["signals", "topics", "timeout"]);
       const { signals, topics, timeout } = options;
       checkNames("signals", signals);
@@ -365,7 +373,11 @@ export class Workflow {
       if (saved?.state === "waiting") return this.#listen(kind, { name, signals, topics });
       const ms = saved ? 0 : timeout === undefined ? undefined : toMillis(orNow(timeout), "its time", this.#warn);
       this.#listen(kind, { name, signals, topics, timeout: ms }, { kind, name, state: "waiting", ms, signals, topics });
-    });
+    };
+    if (!options?.topics?.length) return this.#call(kind, name, readWait, begin);
+    const promise = this.#open(kind, name, readWait, begin);
+    this.#engine.watchReceive(name, promise);
+    return promise;
   }
 
   #listen(kind: Kind, wait: Wait, head?: Head): void {

@@ -17,7 +17,7 @@ A method that waits for the server has a twin for asyncio whose name starts with
 from ._calls import Received
 from ._client import Holdfast, Middleware, Queue
 from ._current import JobLogHandler, current_job
-from ._handle import Handle, Info
+from ._handle import Handle, Info, Omitted
 from ._job import Job
 from ._journal_link import Failure
 from ._links import LinkSigner
@@ -42,6 +42,7 @@ __all__ = [
     "JobLogHandler",
     "LinkSigner",
     "Middleware",
+    "Omitted",
     "Options",
     "OutputEvent",
     "PermanentError",

@@ -242,11 +242,12 @@ class Queue(Management):
 
         A job saves the code's `version` with its first step or wait, and code of a lower version does not run it; see
         `Job.version`. Any end of a job cancels its descendants, and `on_failure` waits until they have stopped. With
-        `children="keep"`, they outlive the job. With `on_unread="restart"`, a job whose handler returns while it has unread
-        messages starts again.
+        `children="keep"`, they outlive the job. A message that just misses the handler's last `receive` withdraws its
+        timeout, and other unread messages become a dead letter. With `on_unread="restart"`, the job starts again instead.
 
-        With `on_replace="finish"`, a job that has saved a step or a wait runs to its end although a debounce replaces it,
-        and the new job runs as well. With "cancel", the default, it is cancelled where it stands.
+        A job that has saved a step continues although a debounce replaces it, and the new job runs as well. If it restarts
+        or waits without a deadline, it is cancelled, and `on_failure` runs. With `on_replace="finish"`, a job that has saved
+        anything runs to its end. With "cancel", it is cancelled where it stands.
 
         With `suspend="always"`, a waiting job is suspended once no step runs, which cancels all other work of its handler.
         Use it for waits inside a Pydantic AI tool, `asyncio.shield` or `asyncio.wait_for`, which otherwise keep their slot.

@@ -30,6 +30,7 @@ from ._transport._wire import Duration, duration, seconds
 from ._workflow._journal import Journal
 from .errors import (
     InvalidError,
+    ServerTooOldError,
     UnconfirmedError,
     UnknownJobError,
 )
@@ -44,6 +45,14 @@ _NO_WORKER = ("no_worker", "no_consumer")
 
 
 @dataclass(frozen=True)
+class Omitted:
+    """Stands in an `Info` for a value that was too large for the server to keep or to report."""
+
+    size: int
+    """The length of its JSON in bytes."""
+
+
+@dataclass(frozen=True)
 class Info:
     """The state of a job."""
 
@@ -53,10 +62,10 @@ class Info:
     state: str
     """One of blocked, waiting, delayed, ready and running; after the job's end, done, dead or cancelled."""
     args: Any
-    """The arguments as plain JSON, or None if they exceed the 4 KiB that the server reports."""
+    """The arguments as plain JSON, or `Omitted`. Lists, and jobs that are done or cancelled, have only up to 4 KiB."""
     result: Any
     steps: dict[str, Any]
-    """The steps of a workflow that are done, by name, with their values."""
+    """The steps of a workflow that are done, by name, with their values or `Omitted`."""
     priority: int
     tenant: str | None
     key: str | None
@@ -81,18 +90,26 @@ class Info:
     task: str = field(default="", compare=False)
     scheduled_at: datetime | None = None
     """The time of the schedule's firing that has enqueued the job."""
+    steps_truncated: bool = False
+    """Whether the record of a job that has ended lacks some of its steps."""
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update({"unread": {}} | state)  # a pickle of release 0.4.0 lacks it
 
 
+def _lacks_data(reply: dict[str, Any]) -> bool:
+    return bool(len(base64.b64decode(reply.get("data") or "")) < reply.get("size", 0))
+
+
 def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
     def value(name: str) -> Any:
         data = base64.b64decode(reply.get(name) or "")
+        if name == "data" and _lacks_data(reply):
+            return Omitted(reply["size"])
         try:
             return _codec.loads(data)
         except ValueError:
-            return None if name == "data" and len(data) < reply.get("size", 0) else data.decode(errors="replace")
+            return data.decode(errors="replace")
 
     steps = {}
     with contextlib.suppress(TypeError, KeyError):  # another kind of worker may write any checkpoint
@@ -101,7 +118,7 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
         journal = Journal()
         with contextlib.suppress(ValueError, TypeError, KeyError):
             journal.read(reply["journal"].get("lines", "").encode())
-            steps |= journal.values()
+            steps |= journal.values(Omitted)
     plain = ("id", "tenant", "key", "max_attempts", "progress", "reason", "held_by", "waiting_for_signal", "worker")
     optional: dict[str, Any] = {name: reply.get(name) for name in plain}
     for name in ("published", "due", "started", "ended", "scheduled_at"):
@@ -116,6 +133,7 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
         args=value("data"),
         result=value("result"),
         steps=steps,
+        steps_truncated=bool(reply.get("checkpoint_truncated") or reply.get("journal", {}).get("omitted")),
         unread=reply.get("unread") or {},
         priority=reply.get("priority", 0),
         attempts=reply.get("attempts", 0),
@@ -287,7 +305,15 @@ class Handle(Generic[R_co]):
         return id is None or not reply.get("duplicate")  # only a retry repeats a random ID
 
     async def _info(self) -> dict[str, Any]:
-        """Return the job's info with all lines of its journal."""
+        """Return the job's info with all lines of its journal, and with all of its arguments that the server has."""
+        job = await self._info_with_journal()
+        if _lacks_data(job) and job["state"] not in ("done", "cancelled"):
+            with contextlib.suppress(ServerTooOldError):
+                whole = await self._request("INFO", data=True)
+                job |= {"data": whole.get("data"), "size": whole["size"]}
+        return job
+
+    async def _info_with_journal(self) -> dict[str, Any]:
         job = await self._request("INFO")
         if job.get("tenant") in job["subject"].split("."):  # the task's name depends on where the tenant is
             await self._queue._endpoint.learn_tenant_token()
@@ -297,7 +323,7 @@ class Handle(Generic[R_co]):
             page = job.get("journal", {})
             pages.append(page.get("lines", ""))
             if not (start := page.get("next", 0)):
-                return job | {"journal": {"lines": "".join(pages)}}
+                return job | {"journal": page | {"lines": "".join(pages)}}
         return job
 
     async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:

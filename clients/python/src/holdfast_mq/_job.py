@@ -209,7 +209,7 @@ class Job(Run):
     async def areceive(
         self, name: str, topic: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None
     ) -> Any:
-        """Like `receive`, for an `async def` handler. Race it only through `await_for_any`, or a loser takes a message."""
+        """Like `receive`, for an `async def` handler. As the loser of `asyncio.wait`, it takes no message."""
         return await self._acall(self._wait("receive", name, timeout, {}, {topic: type}, default))
 
     def wait_for_any(

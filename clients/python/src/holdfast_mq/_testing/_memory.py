@@ -6,6 +6,7 @@ import base64
 import contextlib
 import json
 import math
+import re
 from collections import defaultdict
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
@@ -37,6 +38,9 @@ from ._memory_tenants import TenantFull
 
 MAX_RESULT = 64 << 10
 MAX_WORKFLOW_RESULT = 256 << 10
+_NOT_IN_UNREAD_LETTER = re.compile(
+    r"(Nats|X-Holdfast|Holdfast)-(?!(Tenant|Key|Priority|Max-Attempts|Backoff|Timeout|Scheduled-At|Failure)$)"
+)
 
 
 @dataclass(eq=False)
@@ -68,8 +72,8 @@ class Record:
     children: list[Record] = field(default_factory=list)
     parent: Record | None = None
     cancels_children: bool = False
-    finishes: bool = False
-    """Whether a replacement takes only its unique name."""
+    always_finishes: bool = False
+    """Whether it has the option on_replace="finish"."""
     replaced_in_run: bool = False
     kept_for: Record | None = None
     """The dead ancestor whose redrive resumes this cancelled job."""
@@ -84,6 +88,11 @@ class Record:
     @property
     def ended(self) -> bool:
         return self.state in ("done", "dead", "cancelled")
+
+    @property
+    def finishes(self) -> bool:
+        """Whether a replacement takes only its unique name."""
+        return self.always_finishes or self.journal.has_begun
 
     @property
     def in_last_run(self) -> bool:
@@ -315,9 +324,14 @@ class Memory(Connection):
 
     def _finish_workflow(self, job: Record, options: dict[str, Any], result: bytes) -> bytes:
         outcome, topics = "done", job.journal.count_unread()
-        if not topics or "on_unread" not in options:
+        restarts = "on_unread" in options and not self._is_superseded(job)
+        if topics and not restarts and not job.in_last_run and job.journal.withdraw_timeout(self.now):
+            job.state, outcome = "ready", "restarted"
+        elif not topics or not restarts:
             job.result = result
             self._end(job, "done")
+            if topics and (letter := self._store_unread_letter(job)):
+                return UNREAD + dump({"outcome": outcome, "topics": topics, "dead_job": letter.seq})
         elif job.journal.ignores_messages:
             outcome, job.error_fields = "dead", {}
             job.errors.append("unread messages: the job restarted for them, and received none")
@@ -326,6 +340,22 @@ class Memory(Connection):
             self._restart(job, options, job.payload)
             outcome, job.journal.ignores_messages = "restarted", True
         return UNREAD + dump({"outcome": outcome, "topics": topics}) if topics else b""
+
+    def _store_unread_letter(self, done: Record) -> Record | None:
+        journal = done.journal.pass_on_messages()
+        if not journal.unread:
+            return None
+        headers = {name: value for name, value in done.headers.items() if not _NOT_IN_UNREAD_LETTER.match(name)}
+        job = Record(len(self.jobs) + 1, done.subject, headers, done.payload, self.now, [], "dead", reason="term")
+        job.journal, job.failure_of, job.end_time = journal, done.failure_of, self.now
+        job.errors.append(f"unread messages: job {done.seq} is done. After a redrive, all of its steps will run again")
+        self.jobs.append(job)
+        return job
+
+    def _is_superseded(self, job: Record) -> bool:
+        """Report whether a job has lost its unique name, and may only finish its round."""
+        unique = job.scoped("Holdfast-Unique") or ()
+        return job.journal.has_begun and not job.always_finishes and self._named.get((*unique, job.subject)) is not job
 
     def _restart(self, job: Record, options: dict[str, Any], payload: bytes) -> None:
         job.journal.restart(options["signals"], self.now)
@@ -350,7 +380,7 @@ class Memory(Connection):
         if not options["at"] and "Holdfast-Checkpoint" not in job.headers:
             job.version = options.get("version", 0)
         job.cancels_children |= "children" in options
-        job.finishes |= "on_replace" in options
+        job.always_finishes |= "on_replace" in options
         job.acted.update(acted["batch"] for acted in options.get("acted", ()))
         if errors := options.get("errors"):
             job.errors, job.error_fields = job.errors + errors, {}
@@ -377,9 +407,13 @@ class Memory(Connection):
                 journal.waits = []
                 return b"+EVENTS " + dump({"now": self.now, "saved": self.now, "events": events})
             job.state = "ready"
+            if journal.waits_endlessly() and self._is_superseded(job):
+                self._end(job, "cancelled", "replaced")
         elif verb == b"+WAKE" and journal.waits:
             journal.note(self.now, kind="busy", ms=int(text))
             journal.waits, job.due = [], self.now
+        elif verb == b"+RESTART" and self._is_superseded(job):
+            self._end(job, "cancelled", "replaced")
         elif verb == b"+RESTART":
             options, _, arguments = text.partition("\n")
             self._restart(job, json.loads(options), arguments.encode())
@@ -400,7 +434,8 @@ class Memory(Connection):
         job.state, job.reason, job.end_time, job.journal.waits = state, reason, self.now, []
         if key := job.scoped("Holdfast-Key"):
             self._keys[key].remove(job)
-        task = None if state == "done" or reason == "replaced" or job.failure_of or job.erased else self.handler(job)
+        is_dropped = reason == "replaced" and not job.journal.has_begun
+        task = None if state == "done" or is_dropped or job.failure_of or job.erased else self.handler(job)
         if task and (declared := declare_failure_task(task)):
             failed = {"task": task.name, "seq": job.seq, "id": job.headers.get("Holdfast-Id")}
             failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:]), "succeeded": succeeded}
@@ -515,6 +550,8 @@ class Memory(Connection):
             self._end(replaced, "cancelled", "replaced")
         elif replaced and replaced.state == "running":
             replaced.replaced_in_run = self.strict
+        elif replaced and not replaced.always_finishes and replaced.journal.waits_endlessly():
+            replaced.journal.waits, replaced.due = [], self.now  # it is cancelled when it waits again
         job.due = min(job.due, job.latest)
         self.jobs.append(job)
         self._management.tenants.add(job)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import itertools
+import json
 import math
 from collections import Counter
 from collections.abc import Callable
@@ -20,6 +21,7 @@ MAX_WAITS = 64
 MAX_UNREAD = 1000
 MAX_SIGNALS = 64
 MAX_MESSAGE = 16 << 10
+MAX_EARLIER_TOPICS = 64
 
 
 class Input(NamedTuple):
@@ -40,6 +42,8 @@ class MemoryJournal:
         self.unread: dict[int, Input] = {}
         self.ignores_messages = False
         """Whether the job has restarted for unread messages, and has taken none since."""
+        self.has_begun = False
+        """Whether the job has saved work in this round, which it finishes although it is replaced."""
         self._message_ids: set[str] = set()
         self._seqs = itertools.count(1)
 
@@ -57,11 +61,54 @@ class MemoryJournal:
             self.ignores_messages = False
         for name in options.get("discard", ()):
             self.signals.pop(name, None)
+        for entry in entries:
+            text, _, value = entry.partition(b"\t")
+            head = json.loads(text)
+            self.has_begun |= "auto_finish" in head and head["state"] != "retrying"
+            if head["kind"] == "forget" and "topic" in head:
+                self._return_message(head["topic"], value, now)
         return b""
 
+    def _return_message(self, topic: str, value: bytes, now: int) -> None:
+        """Make a message the oldest of its topic."""
+        time = min([now, *(message.time for message in self.unread.values() if message.name == topic)])
+        seq = -next(self._seqs)
+        self.unread[seq] = Input(time, seq, "message", topic, value)
+
     def restart(self, signals: list[str], now: int) -> None:
-        self.lines, self.ignores_messages = [], False
-        self.append([b'{"kind":"restart"}'], {"discard": signals}, now)
+        topics = self._topics()[-MAX_EARLIER_TOPICS:]
+        self.lines, self.ignores_messages, self.has_begun = [], False, False
+        self.append([dump({"kind": "restart"} | ({"topics": topics} if topics else {}))], {"discard": signals}, now)
+
+    def _heads(self) -> list[dict[str, Any]]:
+        return [json.loads(line.split(b"\t")[1]) for line in self.lines]
+
+    def _topics(self) -> list[str]:
+        """Return the topics that the job has waited for."""
+        return list(dict.fromkeys(topic for head in self._heads() for topic in head.get("topics", ())))
+
+    def withdraw_timeout(self, now: int) -> bool:
+        """Forget the last call if it has timed out and would now get a message, and report whether that is so."""
+        calls = [head for head in self._heads() if "state" in head or head["kind"] == "forget"]
+        if not calls or calls[-1].get("state") != "timeout" or len(self.lines) + 3 > MAX_ENTRIES:
+            return False
+        name = calls[-1]["name"]
+        wait = next((head for head in reversed(calls) if head["name"] == name and head.get("state") == "waiting"), {})
+        has_message = not self.count_unread().keys().isdisjoint(wait.get("topics", ()))
+        if not has_message or not self.signals.keys().isdisjoint(wait.get("signals", ())):
+            return False
+        self.note(now, kind="forget", name=name)
+        return True
+
+    def pass_on_messages(self) -> MemoryJournal:
+        """Return a new journal with the unread messages of the topics that the job has waited for."""
+        journal, topics = MemoryJournal(), self._topics()
+        journal.unread = {seq: message for seq, message in self.unread.items() if message.name in topics}
+        journal._seqs = self._seqs
+        return journal
+
+    def waits_endlessly(self) -> bool:
+        return bool(self.waits) and all(wait["until"] == math.inf and "batch" not in wait for wait in self.waits)
 
     def count_unread(self) -> dict[str, int]:
         return Counter(message.name for message in self.unread.values())

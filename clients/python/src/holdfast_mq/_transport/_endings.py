@@ -55,6 +55,7 @@ def log_unread(job: str, answer: bytes) -> None:
     counts = ", ".join(f"{topic}: {count}" for topic, count in unread["topics"].items())
     if unread["outcome"] == "dead":
         log.error("%s is dead, because it restarted for unread messages (%s) and received none of them", job, counts)
+    elif dead_job := unread.get("dead_job"):
+        log.warning("%s is done, and the dead letter of job %d has its unread messages (%s)", job, dead_job, counts)
     elif unread["outcome"] == "done":
-        remedy = 'to receive them, set the option on_unread to "restart"'
-        log.warning("%s has ended with unread messages (%s), which its record keeps; %s", job, counts, remedy)
+        log.warning("%s has ended with unread messages (%s), which its record keeps", job, counts)

@@ -84,13 +84,6 @@ class Handler:
             self._warned.add(kind)
             _io.log.warning("task %s in queue %s: %s", self.name, self.queue.name, text)
 
-    def _warn_if_replaceable(self, headers: Mapping[str, str]) -> None:
-        if "Holdfast-Replace" not in headers or self._workflow_options.on_replace:
-            return
-        problem = "a debounced job is dropped halfway if it is enqueued again, and nothing undoes its saved steps"
-        remedy = 'set the option on_replace to "finish" to let it finish, or to "cancel"'
-        self._warn_once("on_replace", f"{problem}; {remedy}")
-
 
 class Run:
     """The base of `Job`: the state of one run, which the worker and the handler's durable calls share."""

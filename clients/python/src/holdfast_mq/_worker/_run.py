@@ -194,7 +194,6 @@ async def _load_journals(job: Run) -> WorkflowRun | None:
     if FAILURE in job.headers:
         job.failure = await link.load_failure()
     if task._is_workflow:
-        task._warn_if_replaceable(job.headers)
         await link.load()
         job._link = link
         children = Children(task.queue, lease)

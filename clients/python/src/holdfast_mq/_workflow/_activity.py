@@ -81,3 +81,24 @@ class Activity:
                 self._awaited.append(owner)
         elif type(owner).__name__ != "TaskGroup":
             self._todo.append(task._fut_waiter)
+
+
+class RaceWatch:
+    """Finds out whether a task that only waits for a message has lost an `asyncio.wait`.
+
+    Nobody would read the result of such a task. One with other code gets its message in any case.
+    """
+
+    def __init__(self, task: Any) -> None:
+        frame = getattr(task.get_coro(), "cr_frame", None)
+        self._task = task if frame and frame.f_globals.get("__name__") == "holdfast_mq._job" else None
+        self._has_raced = False
+        self.has_lost()
+
+    def has_lost(self) -> bool:
+        """Call it whenever the handler has run, because a race shows only while it lasts."""
+        callbacks = self._task._callbacks if self._task else None
+        # The callback `discard` only removes the task from a set.
+        listeners = {getattr(callback, "__name__", "") for callback, _ in callbacks or ()} - {"discard"}
+        self._has_raced |= "_on_completion" in listeners
+        return self._has_raced and not listeners

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -127,9 +128,9 @@ class Journal:
                 self.escaped = []
                 self._drop_failures()
 
-    def values(self) -> dict[str, Any]:
-        """Return the values of the calls that are done, as plain JSON."""
-        return {name: _plain(entry.value) for name, entry in self.calls.items() if entry.state == "done"}
+    def values(self, omitted: Callable[[int], Any] = lambda _: None) -> dict[str, Any]:
+        """Return the values of the calls that are done, as plain JSON. `omitted` gets the size of a missing one."""
+        return {name: _plain(entry.value, omitted) for name, entry in self.calls.items() if entry.state == "done"}
 
     def maps(self) -> list[Entry]:
         return [entry for entry in self.calls.values() if entry.kind == "map"]
@@ -160,5 +161,6 @@ def dump(value: object) -> bytes:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="backslashreplace")
 
 
-def _plain(value: bytes) -> Any:
-    return None if value.startswith(b"#") else loads(value)  # a record keeps only the size of a large value
+def _plain(value: bytes, omitted: Callable[[int], Any] = lambda _: None) -> Any:
+    """A record keeps only the size of a large value."""
+    return omitted(int(value[1:])) if value.startswith(b"#") else loads(value)

@@ -58,6 +58,7 @@ class JournalLink:
         self._lease, self._channel, self._task, self._endpoint = lease, channel, task, endpoint
         self._policy: dict[str, int] = {}
         self._warned = False
+        self._finishes_by_default = not self.options.on_replace and "Holdfast-Unique" in lease.headers
 
     def __str__(self) -> str:
         return str(self._lease)
@@ -158,6 +159,8 @@ class JournalLink:
             if self.options.on_replace == "finish":
                 options["on_replace"] = "finish"
             for entry in entries:
+                if self._finishes_by_default and entry.kind in ("step", "map"):
+                    entry.head["auto_finish"] = True
                 for name, items in entry.options.items():
                     options.setdefault(name, []).extend(items)
             body = b"+JOURNAL %b\n%b%b" % (dump(options), b"".join([entry.encode() for entry in entries]), body)

@@ -57,6 +57,9 @@ class Caller(Protocol):
 
     def resolve(self, outcome: Entry) -> None: ...
 
+    def has_lost_race(self) -> bool:
+        """Report whether the call waits for a message that the handler would not get."""
+
 
 class Handler(Protocol):
     async def catch_up(self) -> None:
@@ -100,7 +103,10 @@ class Workflow:
         self._finished: deque[_Try] = deque()
         self._unsaved: deque[Entry] = deque()
         self._waiting: dict[str, Entry] = {}
+        self._paused: dict[str, Entry] = {}  # the waits for messages that have lost a race
         self._outcomes: list[tuple[int, str]] = []  # a heap
+        self._receiving: dict[str, Caller] = {}  # the open calls that wait for messages
+        self._dropped: set[str] = set()
 
         self._changed = asyncio.Event()
         self._moves = 0  # counts the handler's calls, and the outcomes that it has seen
@@ -111,6 +117,7 @@ class Workflow:
         self._ended = self._stop_noted = False
         self._steps_deadline = math.inf
         self._restart: Restart | None = None
+        self._must_return_messages = False
         self._error: BaseException | None = None
 
     @property
@@ -124,7 +131,7 @@ class Workflow:
             await self._serve()
         except (Exception, Interrupted) as error:
             self.fail(error)
-        while self._running or self._finished or self._unsaved or self._restart:
+        while self._running or self._finished or self._unsaved or self._must_return_messages or self._restart:
             try:
                 await self._wind_down()
             except (Exception, Interrupted) as error:
@@ -166,6 +173,8 @@ class Workflow:
         if not saved:  # in a replay, a parallel branch may reach its saved call only after a failure
             self._save_acted()
         self._open[call.name] = call, caller
+        if isinstance(call, Wait) and call.topics:
+            self._receiving[call.name] = caller
         if saved:
             self._place(saved)
         elif isinstance(call, Step):
@@ -180,7 +189,8 @@ class Workflow:
         """Close a call whose task was cancelled."""
         if not self._ended:
             self._note_move()
-        for calls in (self._open, self._startable, self._waiting):
+        self._dropped.add(name)
+        for calls in (self._open, self._startable, self._waiting, self._paused, self._receiving):
             calls.pop(name, None)
 
     def report(self, call: Saved, result: bytes | BaseException | None) -> None:
@@ -203,6 +213,7 @@ class Workflow:
             if failure is None:
                 self._save_acted()
                 self._steps_deadline = self._now() + PATIENCE
+                self._must_return_messages = True
             elif name := next((name for name in failure if name in self._task_failures), None):
                 problem = f"the step {name!r} precedes a wait that the job saved as a task, so it replays as failed"
                 self.fail(Unreadable(f"{problem}; catch its StepFailedError, or remove the step if it is new"))
@@ -212,6 +223,7 @@ class Workflow:
     def fail(self, error: BaseException) -> None:
         """End the run with an error that the handler does not get to catch."""
         self._error, self._restart, self._ended = self._error or error, None, True
+        self._must_return_messages = False
         self._changed.set()
 
     async def wake(self, *, certain: bool = False) -> None:
@@ -232,6 +244,7 @@ class Workflow:
             if cause := self._link.cause:
                 self._note_stop()
                 raise Interrupted(cause)
+            self._pause_losers()
             if caught_up != self._moves:
                 await self._handler.catch_up()
                 caught_up = self._moves
@@ -264,6 +277,8 @@ class Workflow:
         elif self._running:
             log.warning("%s has ended before its steps %s, which are not saved", self._link, list(self._running))
             self._running.clear()
+        elif self._must_return_messages:
+            self._return_messages()
         elif self._restart:
             await self._link.restart(self._restart.payload)
 
@@ -306,6 +321,23 @@ class Workflow:
         self._moves, self._moved = self._moves + 1, self._now()
         self._changed.set()
 
+    def _pause_losers(self) -> None:
+        """Take no message for the loser of a race, until the handler awaits that call again."""
+        for name, caller in self._receiving.items():
+            has_lost = caller.has_lost_race()
+            if has_lost and name in self._waiting:
+                self._paused[name] = self._waiting.pop(name)
+            elif not has_lost and name in self._paused:
+                self._waiting[name] = self._paused.pop(name)
+                self._poll_due = -math.inf
+
+    def _return_messages(self) -> None:
+        """Put the messages back that were taken for calls which have never returned. The oldest one must be last."""
+        self._must_return_messages = False
+        for name, entry in reversed(self._journal.calls.items()):
+            if "topic" in entry.head and (name in self._open or name in self._dropped):
+                self._save(Entry({"kind": "forget", "name": name, "topic": entry.head["topic"]}, entry.value))
+
     def _start_calls(self) -> None:
         for name, caller in self._startable.items():
             self._running[name] = self._now()
@@ -338,6 +370,7 @@ class Workflow:
             heapq.heappop(self._outcomes)
             self._note_move()
             del self._open[name]
+            self._receiving.pop(name, None)
             if outcome.is_failure and name not in self._journal.acted and name not in self._task_failures:
                 self._seen_failures.append(outcome)
             caller.resolve(outcome)
@@ -460,6 +493,7 @@ class Workflow:
     async def _take_events(self, events: list[dict[str, Any]]) -> None:
         """Take the first event, and timeouts that tie with it. Its branch may open a wait that precedes the others."""
         self._poll_due = -math.inf
+        self._pause_losers()
         ties = itertools.takewhile(lambda e: e["type"] == "timeout" and e["time"] == events[0]["time"], events[1:])
         for event in [events[0], *ties]:
             if (waiting := self._waiting.pop(event["wait"], None)) is None:

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from .._runtime import _io, _threads
 from .._transport._endings import Unreadable
 from ..errors import Interrupted, PermanentError, StepFailedError
-from ._activity import Activity, catch_up
+from ._activity import Activity, RaceWatch, catch_up
 from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit
 from ._children import Children
 from ._failures import failed_steps
@@ -57,6 +57,9 @@ class _Thread:
         self.resolved = True
         self.put(outcome)
 
+    def has_lost_race(self) -> bool:
+        return False
+
 
 class _Coroutine:
     """An awaited call. Its function has a task of its own, so that a cancellation takes as many turns as in a replay."""
@@ -65,6 +68,7 @@ class _Coroutine:
         self.call, self._spawn, self._context = call, spawn, contextvars.copy_context()
         self.outcome: asyncio.Future[Entry] = asyncio.get_running_loop().create_future()
         self.work: asyncio.Task[Any] | None = None
+        self._race = RaceWatch(asyncio.current_task()) if isinstance(call, Wait) and call.topics else None
 
     def start(self) -> None:
         self.work = self._context.run(self._spawn, self.call)
@@ -72,6 +76,9 @@ class _Coroutine:
     def resolve(self, outcome: Entry) -> None:
         if not self.outcome.done():
             self.outcome.set_result(outcome)
+
+    def has_lost_race(self) -> bool:
+        return self._race is not None and self._race.has_lost()
 
 
 class WorkflowRun:

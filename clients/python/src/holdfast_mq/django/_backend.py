@@ -23,7 +23,7 @@ from django.utils.module_loading import import_string
 
 from .. import _task
 from .._client import Holdfast, Queue
-from .._handle import Info, to_info
+from .._handle import Info, Omitted, to_info
 from .._options import to_headers
 from .._runtime._environment import check_variables
 from .._transport._wire import queue_for
@@ -110,7 +110,8 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
             info = self._row_info(row_id) or self._job_info(queue_name, result_id)  # the relay may have just moved it
         if not info:
             raise TaskResultDoesNotExist(result_id)
-        status, payload = TaskResultStatus(_STATUS.get(info.state, "READY")), info.args or {}
+        status = TaskResultStatus(_STATUS.get(info.state, "READY"))
+        payload = {} if isinstance(info.args, Omitted) else info.args or {}
         run_after = payload.get("run_after") and datetime.fromisoformat(payload["run_after"])
         errors = info.errors or ([info.reason or info.state] if status == TaskResultStatus.FAILED else [])
         result = self._result(
