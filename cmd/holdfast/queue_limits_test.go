@@ -49,20 +49,18 @@ func TestWorkKeepsALargeResultIfTheQueueAllowsIt(t *testing.T) {
 	}
 }
 
-func TestAScheduleThatReplacesAnotherTenantsWarns(t *testing.T) {
+func TestTenantsHaveSchedulesOfTheSameName(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
 	q.want(shell.ExitOK, "add Q")
 	q.want(shell.ExitOK, "add R --tenant-token 2")
 	for queue, flag := range map[string]string{"Q": "-H Holdfast-Tenant:", "R": "--subject r."} {
 		add := "add " + queue + " sync @yearly " + flag
-		for range 2 {
-			if output := q.wantOf("schedule", shell.ExitOK, add+"acme"); strings.Contains(output, "warning") {
-				t.Error(output)
-			}
-		}
-		q.wantOf("schedule", shell.ExitOK, add+"globex", `tenant "globex" has replaced that of the tenant "acme"`)
-		q.wantOf("schedule", shell.ExitOK, "ls "+queue, "TENANT", " globex")
+		q.wantOf("schedule", shell.ExitOK, add+"acme")
+		q.wantOf("schedule", shell.ExitOK, add+"globex")
+		q.wantOf("schedule", shell.ExitOK, "ls "+queue, "TENANT", " acme", " globex")
+		q.wantOf("schedule", shell.ExitFailed, "rm "+queue+" sync", "several tenants")
+		q.wantOf("schedule", shell.ExitOK, "rm "+queue+" sync --tenant acme", "is deleted")
 		q.want(shell.ExitOK, "schedules "+queue, "TENANT", " globex")
 	}
 }

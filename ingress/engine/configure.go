@@ -101,6 +101,9 @@ func (o *configureOp) prepareUpdate(st *stream, patch declare.Patch) *jsapi.Erro
 	case cfg.MaxAge != old.MaxAge:
 		cfg.Duplicates = 0 // the default fits into max_age
 	}
+	if patch["max_age"] != nil && patch["max_msgs"] == nil && o.e.Features.SafeDefaults() {
+		cfg.MaxMsgs = jsapi.HistoryCap(old, cfg.MaxAge)
+	}
 	body, _ := json.Marshal(&cfg) // it was decoded from JSON
 	ac := &api.Call{Req: jsapi.Request{Verb: jsapi.VerbStreamUpdate, Stream: cfg.Name}, Body: body, Reply: func([]byte) {}}
 	checked, bad := mgr.Rules.PrepareUpdate(ac, &st.Row, old)

@@ -46,7 +46,8 @@ func (c members) AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error
 	}
 	parent := q.readJob(lease.Seq)
 	child, _ := q.rules.Read(&record.Message{Subject: subject, Header: header})
-	if child.Key == parent.Key && child.Key != (jobs.Name{}) {
+	parentHoldsKey := child.Key == parent.Key || q.failures.links.KeyHolder(child.Key) == parent.Seq
+	if parentHoldsKey && child.Key != (jobs.Name{}) {
 		return header, jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf("the child has the key of its parent, job %d, "+
 			"so each would wait for the other: give it another key, or none", parent.Seq))
 	}

@@ -94,6 +94,7 @@ func (q *Queue) expireJob(seq uint64) (stored uint64) {
 func (q *Queue) processDeath(seq uint64, marks deathMarks) {
 	if m := q.plannedMessage(seq); m != nil {
 		why := endCause{state: jsapi.JobDead, diesInQueue: true, deathMarks: marks}
+		q.failures.releaseKey(seq)
 		q.failures.storeFailureJob(q.prepareFailureAndCascade(m, &why))
 	}
 }

@@ -114,6 +114,7 @@ func (f *failures) prepareFailureJob(m *record.Message, why *endCause) *record.M
 	}
 	failureSeq := q.planned.NextSeq()
 	f.links.Add(failureSeq, failed, checkpoint)
+	f.passKey(m, failureJob, failureSeq)
 	q.batches.set.ShareResults(m.Seq, failureSeq) // the failure job may read the results of m's children
 	f.storedBytes += uint64(len(failureJob.Header) + len(failureJob.Payload) + len(checkpoint))
 	if j := q.consumerWithLease(m.Subject, m.Seq); j != nil && j.scheduler.Running(m.Seq) {
@@ -150,6 +151,7 @@ func (f *failures) cleanUpJob(m *record.Message, why *endCause) {
 	if f.links.IsFailureJob(m) {
 		isStored := func(seq uint64) bool { return q.plannedMessage(seq) != nil || q.kept.has(seq) }
 		f.links.End(m.Seq, isStored)
+		f.releaseKey(m.Seq)
 	}
 }
 

@@ -32,6 +32,9 @@ func (q *Queue) sharesKeys() bool {
 
 // KeyHeld implements jobs.Owner.
 func (j *jobConsumer) KeyHeld(key jobs.Name, seq uint64) bool {
+	if j.queue.failures.links.KeyHolder(key) != 0 {
+		return true
+	}
 	for peer := range j.keyPeers() {
 		if peer.scheduler.Holds(key, seq) {
 			return true

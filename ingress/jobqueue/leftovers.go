@@ -69,8 +69,12 @@ func leftoverSchedules(q *Queue, j *jobConsumer, code *declare.Code) (warnings [
 		}
 		if own && !declared && !schedule.IsPaused(m.Subject, m.Header) &&
 			(known[string(entry)] || !slices.Contains(code.Tasks, task)) {
+			words := []string{queue.Name, name}
+			if tenant := q.rules.TenantText(string(target), m.Header); tenant != "" {
+				words = append(words, "--tenant", tenant)
+			}
 			warnings = append(warnings, fmt.Sprintf("schedule %q still enqueues task %q, but this worker does not declare "+
-				"it; if it is no longer wanted, run: holdfast schedule rm %s", name, task, shellWords(queue.Name, name)))
+				"it; if it is no longer wanted, run: holdfast schedule rm %s", name, task, shellWords(words...)))
 		}
 	}
 	if !bytes.Equal(before, after) {

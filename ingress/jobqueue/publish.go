@@ -1,8 +1,12 @@
 package jobqueue
 
 import (
+	"fmt"
+
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 // publishHook implements publish.JobQueue.
@@ -11,14 +15,50 @@ type publishHook struct {
 	members
 }
 
+func (h *publishHook) SafeDefaults() bool { return h.queue.group.Features.SafeDefaults() }
+
+func (h *publishHook) FillOptions(subject string, header []byte) []byte {
+	return h.queue.options.Fill(subject, header)
+}
+
+func (h *publishHook) CheckSameTask(seq uint64, subject string) *jsapi.Error {
+	var holder string
+	if m := h.queue.plannedMessage(seq); m != nil {
+		holder = m.Subject
+	} else if info := h.queue.history.Record(seq); info != nil {
+		holder = info.Subject
+	}
+	taskOf := h.queue.stats.table.Name
+	if holder == "" || holder == subject || taskOf(holder) == taskOf(subject) {
+		return nil
+	}
+	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
+		"the ID belongs to job %d of another task, %.64q: give the jobs of task %.64q their own IDs, for example with a prefix",
+		seq, taskOf(holder), taskOf(subject)))
+}
+
 func (h *publishHook) SeqOfID(id jobs.Name) uint64 { return h.queue.history.SeqOfID(id) }
 
 func (h *publishHook) MayLimitTenants() bool { return h.queue.tenants.MayLimit() }
 
-func (h *publishHook) AdmitTenant(tenant string, others uint64) *jsapi.Error {
-	return h.queue.tenants.Admit(tenant, others)
+func (h *publishHook) AdmitTenant(tenant string, others, multiple uint64) *jsapi.Error {
+	return h.queue.tenants.Admit(tenant, others, multiple)
 }
 
 func (h *publishHook) CountRejected(count int, subject string, err *jsapi.Error) {
 	h.queue.CountRejected(count, subject, err)
+}
+
+// declareOptions implements consumer.Set.DeclareOptions.
+func (q *Queue) declareOptions(changes declare.TaskOptions) *jsapi.Error {
+	if len(changes) == 0 {
+		return nil
+	}
+	if bad := q.group.Features.Require(leader.LevelSafeDefaults, "declaring the options of tasks"); bad != nil {
+		return bad
+	}
+	if err := q.options.Declare(changes); err != nil {
+		return jsapi.WithText(jsapi.CodeBadRequest, err.Error())
+	}
+	return nil
 }

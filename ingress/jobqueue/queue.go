@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/options"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/tenants"
@@ -30,6 +31,7 @@ type Queue struct {
 	rules       jobs.Rules
 	unique      jobs.Unique // unique names and IDs
 	tenants     *tenants.Store
+	options     *options.Store
 	steps       *steps.Store
 	journals    *journal.Store
 	suspensions suspensions
@@ -79,6 +81,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.rows = rows
 	q.unique.Rows = rows
 	q.tenants = tenants.Load(rows)
+	q.options = options.Load(rows, st.Config)
 	q.journals = journal.Load(rows)
 	q.suspensions.queue = q
 	q.journals.UseTimeline(g.Clock.Timeline)
@@ -95,6 +98,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters, Output: q.outputs.store,
 	})
 	st.ExpireJob, consumers.DeclareFailureTasks = q.expireJob, q.failures.declareTasks
+	consumers.DeclareOptions = q.declareOptions
 	consumers.NewJobs = func(c consumer.Handle) consumer.Jobs { return newJobConsumer(q, c) }
 	return q
 }
@@ -146,6 +150,7 @@ func (q *Queue) Reload() {
 	}
 	q.unflushed = nil
 	q.tenants.Reload()
+	q.options.Reload()
 	q.steps.Reload()
 	q.journals.Reload()
 	q.history.Reload()

@@ -78,3 +78,16 @@ func (x controlIndex) CancelKept(seq uint64) {
 	}
 	q.kept.drop(seq)
 }
+
+func (d deadJobs) HasEnded(seq uint64) (ended, known bool) {
+	q := d.queue
+	seq = cmp.Or(q.steps.Latest(seq), q.history.Latest(seq), seq)
+	if q.plannedMessage(seq) != nil {
+		return false, true
+	}
+	last := q.history.Record(seq)
+	if last == nil {
+		return false, false
+	}
+	return last.State != jsapi.JobDead || !q.deadLetters.Has(last.DeadSeq), true
+}

@@ -101,6 +101,9 @@ func (j *jobConsumer) keyHolder(job *jobs.Job) uint64 {
 	if seq, ok := j.scheduler.JobLeasingKey(job.Key); ok {
 		return seq
 	}
+	if seq := j.queue.failures.links.KeyHolder(job.Key); seq != 0 {
+		return seq
+	}
 	first, _ := j.scheduler.KeyOwner(job.Key)
 	for peer := range j.keyPeers() {
 		if seq, ok := peer.scheduler.JobLeasingKey(job.Key); ok {

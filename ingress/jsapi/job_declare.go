@@ -42,6 +42,25 @@ type JobQueueParts struct {
 	Consumer                    *ConsumerConfig
 }
 
+// recordsPerDay is the default cap of a history, for each day of its age.
+const recordsPerDay = 1_000_000
+
+// HistoryCap returns the max_msgs of a history whose max_age is set to age. A cap that was never set follows the age.
+func HistoryCap(history *StreamConfig, age time.Duration) int64 {
+	if history.MaxMsgs != recordsPerDay && history.MaxMsgs != defaultHistoryCap(history.MaxAge) {
+		return history.MaxMsgs
+	}
+	return defaultHistoryCap(age)
+}
+
+func defaultHistoryCap(age time.Duration) int64 {
+	const day = 24 * time.Hour
+	if age <= 0 {
+		return -1
+	}
+	return int64((age-1)/day+1) * recordsPerDay
+}
+
 // DefaultJobQueue returns the parts of a new job queue with default settings. If the account limits max_ack_pending to
 // less than the consumer has, the caller must lower or clear it.
 func DefaultJobQueue(name string) JobQueueParts {
@@ -60,7 +79,7 @@ func DefaultJobQueue(name string) JobQueueParts {
 		History: &StreamConfig{
 			Name: history, Retention: LimitsPolicy, Storage: FileStorage, Discard: DiscardOld,
 			AllowDirect: true, // for fast searches
-			MaxAge:      24 * time.Hour, MaxMsgs: 1_000_000, Metadata: map[string]string{MetaHistoryFor: name},
+			MaxAge:      24 * time.Hour, MaxMsgs: recordsPerDay, Metadata: map[string]string{MetaHistoryFor: name},
 		},
 		Consumer: &ConsumerConfig{
 			Durable: "workers", AckPolicy: AckExplicit, MaxDeliver: 10, MaxWaiting: workers, MaxAckPending: workers,

@@ -16,11 +16,13 @@ const (
 	ScheduleRun ScheduleAction = "run"
 )
 
-// ScheduleRequest is the body of JOB.SCHEDULE. Only SchedulePut takes the fields after Name.
+// ScheduleRequest is the body of JOB.SCHEDULE. Only SchedulePut takes the fields after Tenant.
 type ScheduleRequest struct {
 	Action ScheduleAction `json:"action,omitempty"`
-	// Name has 1 to 255 bytes, and is unique in the queue.
+	// Name has 1 to 255 bytes, and is unique for its tenant.
 	Name string `json:"name"`
+	// Tenant is needed if several tenants have the name. It is empty for the schedule without a tenant.
+	Tenant *string `json:"tenant,omitempty"`
 	// Pattern and TimeZone take the values of HdrSchedule and HdrScheduleTimeZone.
 	Pattern  string `json:"pattern,omitempty"`
 	TimeZone string `json:"time_zone,omitempty"`

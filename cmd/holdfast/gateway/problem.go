@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/gateway/natspool"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/reason"
 )
 
 // statusCallerLeft appears only in metrics. The number is that of nginx.
@@ -63,6 +64,9 @@ func problemOf(err error) *problemError {
 	}
 	if fromServer {
 		p.Detail, p.ErrCode, p.Reason = rejection.Description, rejection.ErrCode, cmp.Or(rejection.Reason, p.Reason)
+	}
+	if p.Reason == reason.IDTaken {
+		p.Status, p.Title = http.StatusConflict, http.StatusText(http.StatusConflict)
 	}
 	if p.Status == http.StatusGatewayTimeout {
 		p.Detail += "; repeat it with the same Idempotency-Key"

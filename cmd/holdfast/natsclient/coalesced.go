@@ -15,7 +15,7 @@ import (
 // NewCoalesced returns a message for a number of jobs, without its body. It is safe to repeat for two minutes.
 func NewCoalesced(subject string, count int) *nats.Msg {
 	return &nats.Msg{Subject: subject, Header: nats.Header{
-		coalesce.Header: {strconv.Itoa(count)}, jsapi.HdrMsgID: {rand.Text()},
+		coalesce.Header: {strconv.Itoa(count)}, jsapi.HdrMsgID: {rand.Text()}, coalesce.HeaderFillOptions: {"true"},
 	}}
 }
 

@@ -18,6 +18,7 @@ func (s *historySettings) apply(old *jsapi.StreamConfig) *jsapi.StreamConfig {
 	cfg := *old
 	if s.MaxAge != nil {
 		cfg.MaxAge, cfg.Duplicates = *s.MaxAge, 0 // the server picks a duplicate window within max_age
+		cfg.MaxMsgs = jsapi.HistoryCap(old, cfg.MaxAge)
 	}
 	cfg.MaxMsgs = cmp.Or(int64(orZero(s.MaxMsgs)), cfg.MaxMsgs)
 	cfg.MaxBytes = cmp.Or(int64(orZero(s.MaxBytes)), cfg.MaxBytes)

@@ -137,7 +137,7 @@ func (r *redriven) describeSkipped(w io.Writer, queue string) {
 	explain(r.SkippedFor.BatchForgotten, "their batch was forgotten, in a purge of the queue or after --batch-keep"+again)
 	explain(r.SkippedFor.Handled, "a parent workflow has handled the failure, and may have undone its other work. "+
 		`To run the job anyway, add --force. If the parent is dead, "holdfast job info" of the parent names its remedy`)
-	explain(r.SkippedFor.FailureTask, "a failure task was enqueued, and may have undone the job's steps. "+
+	explain(r.SkippedFor.FailureTask, "a failure task has not ended yet, or may have undone the job's steps. "+
 		"Add --restart to run all steps again, or --force to continue after the saved ones")
 	explain(r.SkippedFor.Children, "the job's death cancelled children that cannot continue. "+
 		"Add --forget with the name of their map to start them again, --restart, or --force")

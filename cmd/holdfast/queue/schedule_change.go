@@ -54,7 +54,7 @@ func tenantWarnings(queue *jsapi.StreamConfig, req *jsapi.ScheduleRequest) []str
 
 // Run enqueues the job of a schedule.
 func (r *scheduleRunCmd) Run(p *natsclient.Process) error {
-	req := jsapi.ScheduleRequest{Action: jsapi.ScheduleRun}
+	req := jsapi.ScheduleRequest{Action: jsapi.ScheduleRun, Tenant: r.Tenant}
 	return r.Ref.change(p, &req, func(reply *jsapi.ScheduleResponse) (string, error) {
 		if !reply.Changed {
 			return "", fmt.Errorf(`nothing was enqueued, because job %d of the schedule is still stored; `+
@@ -66,19 +66,19 @@ func (r *scheduleRunCmd) Run(p *natsclient.Process) error {
 
 // Run pauses a schedule.
 func (k *schedulePauseCmd) Run(p *natsclient.Process) error {
-	req := jsapi.ScheduleRequest{Action: jsapi.SchedulePause}
+	req := jsapi.ScheduleRequest{Action: jsapi.SchedulePause, Tenant: k.Tenant}
 	return k.Ref.change(p, &req, func(*jsapi.ScheduleResponse) (string, error) { return "is paused", nil })
 }
 
 // Run resumes a schedule.
 func (r *scheduleResumeCmd) Run(p *natsclient.Process) error {
-	req := jsapi.ScheduleRequest{Action: jsapi.ScheduleResume}
+	req := jsapi.ScheduleRequest{Action: jsapi.ScheduleResume, Tenant: r.Tenant}
 	return r.Ref.change(p, &req, func(*jsapi.ScheduleResponse) (string, error) { return "is active", nil })
 }
 
 // Run deletes a schedule.
 func (r *scheduleRmCmd) Run(p *natsclient.Process) error {
-	req := jsapi.ScheduleRequest{Action: jsapi.ScheduleDelete}
+	req := jsapi.ScheduleRequest{Action: jsapi.ScheduleDelete, Tenant: r.Tenant}
 	return r.Ref.change(p, &req, func(reply *jsapi.ScheduleResponse) (string, error) {
 		if !reply.Changed {
 			return "", fmt.Errorf(`queue %s has no schedule %.64q; "holdfast schedule ls" lists its schedules, and `+

@@ -19,6 +19,12 @@ type scheduleRef struct {
 	Client natsclient.ClientFlags `embed:""`
 }
 
+// storedSchedule names a schedule that exists.
+type storedSchedule struct {
+	Ref    scheduleRef `embed:""`
+	Tenant *string     `once:"" placeholder:"NAME" help:"Tenant of the schedule, which is needed if several tenants have its name. Give '' for the schedule without a tenant."`
+}
+
 type scheduleAddCmd struct {
 	Ref     scheduleRef         `embed:""`
 	Pattern string              `arg:"" help:"When it fires: a cron expression such as '0 8 * * *', @daily, '@every 5m' or '@at 2030-01-31T08:00:00Z'."`
@@ -35,18 +41,10 @@ type scheduleLsCmd struct {
 	Client natsclient.ClientFlags `embed:""`
 }
 
-type scheduleRunCmd struct {
-	Ref scheduleRef `embed:""`
-}
+type scheduleRunCmd storedSchedule
 
-type schedulePauseCmd struct {
-	Ref scheduleRef `embed:""`
-}
+type schedulePauseCmd storedSchedule
 
-type scheduleResumeCmd struct {
-	Ref scheduleRef `embed:""`
-}
+type scheduleResumeCmd storedSchedule
 
-type scheduleRmCmd struct {
-	Ref scheduleRef `embed:""`
-}
+type scheduleRmCmd storedSchedule

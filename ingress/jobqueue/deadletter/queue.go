@@ -47,6 +47,9 @@ type Jobs interface {
 	LatestWait(seq uint64) []jobs.Name
 	// State returns the state of a job, or "" if it is not in the queue.
 	State(seq uint64) jsapi.JobState
+	// HasEnded reports whether a job, or the last one that redrives have made of it, has left the queue without a letter.
+	// known is false if it has left the queue and has no record.
+	HasEnded(seq uint64) (ended, known bool)
 	// DeadAncestor follows the parents that have dead letters upwards, beginning with the given one. It returns the last
 	// of them and its letter, or zeros.
 	DeadAncestor(parent uint64) (seq, letter uint64)

@@ -52,7 +52,7 @@ func (c skipCause) explain() string {
 		skipForgotten:   "its batch was forgotten",
 		skipCancelled:   "its batch was cancelled",
 		skipHandled:     "its parent has handled the failure",
-		skipFailureTask: "its failure task may have undone its steps",
+		skipFailureTask: "its failure task has not ended, or may have undone its steps",
 	}[c]
 }
 
@@ -66,7 +66,7 @@ func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*reco
 		return nil, skipDuplicate
 	case !how.reopens && q.jobs.Handled(oldSeq, job):
 		return nil, skipHandled
-	case hasFailureJob(letter) && !how.restart:
+	case hasFailureJob(letter) && !how.restart && !q.canFollowFailureJob(letter):
 		return nil, skipFailureTask
 	}
 	revival := q.jobs.CanRedrive(oldSeq, job)
@@ -82,6 +82,21 @@ func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*reco
 	default:
 		return job, q.checkBesideReplacement(letter, job, how)
 	}
+}
+
+// canFollowFailureJob reports whether a letter's job can run again although it has a failure job. That needs a job without
+// saved steps, of which the failure job cannot have undone any, and a failure job that will not run later.
+func (q *Queue) canFollowFailureJob(letter *record.Message) bool {
+	hasSteps := hasSaved(letter) || q.Journals().Entries(letter.Seq) > 0
+	if hasSteps || !q.stream.Group.Features.SafeDefaults() {
+		return false
+	}
+	ended, known := q.jobs.HasEnded(headerNumber(letter.Header, hdrFailure))
+	if known {
+		return ended
+	}
+	from, _ := q.letterStream()
+	return !storesOf(from.Plan()).Failures.MayDescribe(headerNumber(letter.Header, jsapi.HdrDeadSequence))
 }
 
 // checkBesideReplacement is checkAccepted. But a debounced workflow that must finish continues beside a later job that has

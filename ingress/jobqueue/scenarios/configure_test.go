@@ -2,11 +2,13 @@ package scenarios_test
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 func (n *node) wantChangesRejected(body, text string) {
@@ -109,5 +111,61 @@ func TestOnlySchedulesOfWorkersAreMissed(t *testing.T) {
 		wantWarnings("b", "renamed", `'ada'\''s digest'`, "from-web")
 		must[jsapi.ScheduleResponse](n, "JOB.SCHEDULE.S", m{"action": "delete", "name": "ada's digest"})
 		wantWarnings("a", "renamed")
+	})
+}
+
+func TestAServiceKeepsItsOwnSettings(t *testing.T) {
+	t.Parallel()
+	want := func(n *node, consumer string, running, attempts int, burst string) {
+		n.T.Helper()
+		got := n.ConsumerInfo(consumer).Config
+		if got.MaxAckPending != running || got.MaxDeliver != attempts || got.Metadata[jsapi.MetaBurst] != burst {
+			n.T.Errorf("%s has %+v, want %d running, %d attempts and the burst %q", consumer, got, running, attempts, burst)
+		}
+	}
+	forAll := m{"consumer": m{"max_ack_pending": 50, "max_deliver": 9, jsapi.MetaRate: "9/s", jsapi.MetaBurst: "5"}}
+	var level atomic.Int64
+	level.Store(leader.LevelSafeDefaults - 1)
+	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
+		for _, service := range []string{"stored", "own", "plain"} {
+			n.declareService(service, service)
+		}
+		n.configureQueue(m{"service": "stored", "consumer": m{"max_ack_pending": 1}})
+		n.configureQueue(m{"consumer": m{"max_ack_pending": 2}})
+		want(n, "stored", 2, 3, "")
+		n.configureQueue(m{"service": "stored", "consumer": m{"max_ack_pending": 1}})
+
+		level.Store(leader.LevelSafeDefaults)
+		n.configureQueue(m{"service": "own", "consumer": m{"max_ack_pending": 2, jsapi.MetaRate: "1/s"}})
+		n.FailOver()
+		n.configureQueue(forAll)
+		want(n, "W", 50, 9, "5")
+		want(n, "plain", 50, 9, "5")
+		want(n, "stored", 1, 9, "5")
+		want(n, "own", 2, 9, "")
+	})
+}
+
+func TestTheCapOfAHistoryFollowsItsAgeUnlessItIsSet(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.setHistory("UPDATE", m{"max_age": 30 * day, "max_msgs": 1_000_000})
+		for _, step := range []struct {
+			change m
+			want   int64
+		}{
+			{m{"max_age": 30 * day}, 30_000_000},
+			{m{"max_age": day + time.Hour}, 2_000_000},
+			{m{"max_age": 0}, -1},
+			{m{"max_age": time.Hour}, 1_000_000},
+			{m{"max_age": 7 * day, "max_msgs": 50}, 50},
+			{m{"max_age": 30 * day}, 50},
+		} {
+			n.configureQueue(m{"history": step.change})
+			if got := must[jsapi.StreamInfoResponse](n, "STREAM.INFO.H", nil).Config.MaxMsgs; got != step.want {
+				t.Errorf("after %v, the cap is %d, want %d", step.change, got, step.want)
+			}
+		}
 	})
 }

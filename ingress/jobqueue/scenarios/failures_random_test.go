@@ -25,6 +25,15 @@ type sagaJob struct {
 	undo      *sagaJob       // its failure job
 	unmoved   bool           // it is dead and still in the queue
 	redriven  bool
+	next      *sagaJob // what its redrive has made of it
+}
+
+// hasEnded reports whether the job, or the last one that redrives have made of it, can never run again.
+func (j *sagaJob) hasEnded() bool {
+	if j.next != nil {
+		return j.next.hasEnded()
+	}
+	return j.state != "" && (j.state != jsapi.JobDead || j.redriven)
 }
 
 // sagaTrial ends and redrives jobs at random, and compares the queue with the model after each change.
@@ -98,13 +107,13 @@ func (r *sagaTrial) answer(j *sagaJob) {
 func (r *sagaTrial) redriveLetter(j *sagaJob) {
 	force, restart := r.rng.IntN(2) == 0, r.rng.IntN(3) == 0
 	body := fmt.Sprintf(`{"seq":%d,"force":%v,"restart":%v}`, r.jobCall("INFO", m{"seq": j.seq}).DeadSeq, force, restart)
-	if j.undo != nil && !force && !restart {
+	if j.undo != nil && !force && !restart && (len(j.entries) > 0 || !j.undo.hasEnded()) {
 		r.send(redriveS, body, `"failure_task":1`)
 		return
 	}
 	r.send(redriveS, body, `"redriven":1`)
 	next := r.add(&sagaJob{arguments: j.arguments, failed: j.failed})
-	j.redriven = true
+	j.redriven, j.next = true, next
 	if !restart && len(j.entries) > 0 {
 		next.entries = append(slices.Clone(j.entries), redriveEntry)
 	}

@@ -500,3 +500,83 @@ func TestOnlyTheChildrenOfAWorkflowFollowTheirParent(t *testing.T) {
 		}
 	})
 }
+
+func TestAJobWithoutStepsIsRedrivenOnceItsFailureJobHasEnded(t *testing.T) {
+	t.Parallel()
+	for _, recordsExpire := range []bool{false, true} {
+		withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+			redrive := func(task string, want uint64) {
+				t.Helper()
+				if recordsExpire {
+					n.Call("STREAM.PURGE.H", "")
+				}
+				if got := must[jsapi.RedriveResponse](n, "STREAM.REDRIVE.S", m{"task": task}); got.Redriven != want {
+					t.Fatalf("the redrive of %s replied %+v, want %d jobs", task, got, want)
+				}
+			}
+			n.declareUndo(nil)
+			n.PublishJob("s.trip")
+			n.confirm(n.fetchSupported("W")[0], "+TERM", "")
+			redrive("trip", 0) // its failure job is ready
+			n.confirm(n.fetchSupported("W")[0], "+TERM", "")
+			redrive("trip", 0) // it is dead
+			redrive("undo", 1)
+			redrive("trip", 0) // it is ready again
+			n.confirm(n.fetchSupported("W")[0], "+ACK", "")
+			redrive("trip", 1)
+		})
+	}
+}
+
+func TestAFailureJobTakesThePlaceOfAStartedJobInItsKey(t *testing.T) {
+	t.Parallel()
+	fails := map[string]func(n *node, job sent){
+		"dies": func(n *node, job sent) { n.confirm(job, "+TERM", "") },
+		"is cancelled between attempts": func(n *node, job sent) {
+			n.confirm(job, "-NAK 1h", "")
+			n.jobCall("CANCEL", m{"seq": 1})
+		},
+	}
+	for how, fail := range fails {
+		for _, end := range []string{"+ACK", "+TERM"} {
+			withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+				want := func(seq uint64) sent {
+					t.Helper()
+					got := n.fetchSupported("W")
+					if !slices.Equal(n.Seqs(got), []uint64{seq}) {
+						t.Fatalf("a job %s, its failure job replies %s: delivered %v, want %d", how, end, n.Seqs(got), seq)
+					}
+					return got[0]
+				}
+				n.declareUndo(nil)
+				n.PublishJob("s.trip", jsapi.HdrJobKey, "server")
+				n.PublishJob("s.trip", jsapi.HdrJobKey, "server")
+				fail(n, want(1))
+				n.confirm(want(3), "-NAK 0s", "")
+				n.FailOver()
+				undo := want(3)
+				if next := n.jobCall("INFO", m{"seq": 2}); next.HeldBy != jsapi.HeldByKey || next.Holder != 3 {
+					t.Errorf("the next job is held by %q and job %d", next.HeldBy, next.Holder)
+				}
+				n.Reply(n.Send(undo.Reply, "", withEntry(0, "step", "")))
+				n.WantError(n.Send("s.a", header(hdrParent, undo.Reply, jsapi.HdrJobKey, "server"), ""),
+					jsapi.CodeBadRequest, "key of its parent")
+				n.confirm(undo, end, "")
+				want(2)
+			})
+		}
+	}
+}
+
+func TestAFailureJobOfAnUnstartedJobHoldsNoKey(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.declareUndo(nil)
+		n.PublishJob("s.trip", jsapi.HdrJobKey, "server")
+		n.PublishJob("s.trip", jsapi.HdrJobKey, "server")
+		n.jobCall("CANCEL", m{"seq": 1})
+		if got := n.Seqs(n.fetchSupported("W")); len(got) != 2 {
+			t.Errorf("delivered %v, want the next job and the failure job", got)
+		}
+	})
+}

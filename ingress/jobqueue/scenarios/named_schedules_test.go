@@ -4,11 +4,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 // everyMinute returns a JOB.SCHEDULE request with some fields changed.
@@ -272,5 +274,61 @@ func TestAJobKeepsTheTimeOfItsFiring(t *testing.T) {
 				t.Errorf("%s was read as %v", value, info.ScheduledAt)
 			}
 		}
+	})
+}
+
+func scheduleOf(tenant string) m {
+	return everyMinute(m{"headers": m{jsapi.HdrJobTenant: tenant}})
+}
+
+func TestEachTenantHasItsOwnScheduleNames(t *testing.T) {
+	t.Parallel()
+	var level atomic.Int64
+	level.Store(leader.LevelSafeDefaults - 1)
+	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
+		act := func(action jsapi.ScheduleAction, tenant string) bool {
+			req := scheduleAction(action)
+			req["tenant"] = tenant
+			return n.changeSchedule(req).Changed
+		}
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
+		n.changeSchedule(scheduleOf("bolt"))
+		n.changeSchedule(scheduleOf("acme"))
+		n.WantMessages(1, "at the held level")
+
+		level.Store(leader.LevelSafeDefaults)
+		if n.changeSchedule(scheduleOf("acme")).Changed {
+			t.Fatal("the declaration has not adopted the stored schedule")
+		}
+		for range 2 {
+			n.changeSchedule(scheduleOf("bolt.eu"))
+			n.changeSchedule(everyMinute(nil))
+			n.FailOver()
+		}
+		pass(time.Minute + time.Second)
+		n.wantFirings(3)
+		for _, job := range must[jsapi.JobListResponse](n, "JOB.LIST.S", m{"state": "schedule"}).Jobs {
+			if job.Name != everyMinute(nil)["name"] {
+				t.Errorf("the schedule of %q is listed as %q", job.Tenant, job.Name)
+			}
+		}
+
+		for _, tenant := range []string{"acme", ""} {
+			ambiguous := ingresstest.Request[jsapi.ScheduleResponse](n.Node, "JOB.SCHEDULE.S", scheduleAction(jsapi.ScheduleDelete))
+			if ambiguous.Error == nil || !strings.Contains(ambiguous.Error.Description, "several tenants") {
+				t.Fatalf("a delete without a tenant got %+v", ambiguous)
+			}
+			if act(jsapi.ScheduleDelete, "other") || !act(jsapi.ScheduleDelete, tenant) || act(jsapi.ScheduleDelete, tenant) {
+				t.Fatalf("only the first delete for %q should change the queue", tenant)
+			}
+		}
+		if n.changeSchedule(scheduleOf("bolt.eu")).Changed {
+			t.Fatal("the last schedule was stored again after the first had gone")
+		}
+		pass(time.Minute)
+		n.wantFirings(1)
+		n.changeSchedule(scheduleAction(jsapi.ScheduleDelete))
+		n.WantMessages(0, "after the last delete")
 	})
 }

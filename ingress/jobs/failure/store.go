@@ -21,6 +21,8 @@ const (
 	kindCheckpoint              // by failure job: the failed job's checkpoint
 	kindFailed                  // by failed job: the sequence of its failure job
 	kindStopping                // by failed job: it has left the queue, but its worker still holds a lease
+	kindHolder                  // by key and failure job: that job holds the key
+	kindHeldKey                 // by failure job: the key that it holds
 	kindEnd
 )
 
@@ -58,6 +60,7 @@ type Store struct {
 	journals *journal.Store
 
 	mayHaveRows bool
+	holdsKeys   bool
 	stopping    map[uint64]bool // the failed jobs that still have a lease
 }
 
@@ -72,8 +75,12 @@ func Load(rows jobs.Rows, journals *journal.Store) *Store {
 func (s *Store) Reload() {
 	_, _, s.mayHaveRows = s.rows.Seek([]byte{kindRecord}, []byte{kindEnd})
 	s.stopping = map[uint64]bool{}
+	s.holdsKeys = false
+	if s.mayHaveRows {
+		s.reloadHeldKeys()
+	}
 	for seq := uint64(0); s.mayHaveRows; seq++ {
-		found, _, ok := s.rows.Seek(rowKey(kindStopping, seq), []byte{kindEnd})
+		found, _, ok := s.rows.Seek(rowKey(kindStopping, seq), []byte{kindStopping + 1})
 		if !ok {
 			return
 		}
@@ -197,9 +204,28 @@ func (s *Store) End(seq uint64, stored func(uint64) bool) {
 func (s *Store) Purge() {
 	if s.mayHaveRows {
 		s.rows.DeleteRange([]byte{kindRecord}, []byte{kindEnd})
-		s.mayHaveRows = false
+		s.mayHaveRows, s.holdsKeys = false, false
 		clear(s.stopping)
 	}
+}
+
+// maxSearched bounds the records that MayDescribe reads.
+const maxSearched = 256
+
+// MayDescribe reports whether the store may have a failure job of the job failed. It is true if there are too many to tell.
+func (s *Store) MayDescribe(failed uint64) bool {
+	var seq uint64
+	for range maxSearched + 1 {
+		key, _, ok := s.rows.Seek(rowKey(kindRecord, seq+1), []byte{kindRecord + 1})
+		if !ok {
+			return false
+		}
+		seq = binary.BigEndian.Uint64(key[1:])
+		if r := s.Record(seq); r != nil && r.Seq == failed {
+			return true
+		}
+	}
+	return true
 }
 
 // CopyTo copies the Record, checkpoint and journal of the failure job seq to the message next of another stream, and

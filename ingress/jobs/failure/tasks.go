@@ -8,10 +8,9 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
-	"unicode"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/options"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
@@ -89,17 +88,7 @@ func (t *Tasks) checkDeclaration(task string, onFailure *declare.FailureTask) er
 			return errors.New(err.Description)
 		}
 	}
-	accepted := []string{jsapi.HdrJobMaxAttempts, jsapi.HdrJobBackoff, jsapi.HdrJobTimeout, jsapi.HdrJobPriority}
-	for name, value := range onFailure.Headers {
-		if !slices.Contains(accepted, name) || strings.ContainsFunc(value, unicode.IsControl) {
-			return fmt.Errorf("header %.64q is not accepted: use %s, each on one line", name, strings.Join(accepted, ", "))
-		}
-	}
-	rules := jobs.Rules{History: true, MaxPriority: cfg.JobQueue().MaxPriority}
-	if _, err := rules.Check("", jsapi.EndHeader(beginHeader(onFailure.Headers)), 0); err != nil {
-		return errors.New(err.Description)
-	}
-	return nil
+	return options.Check(cfg, onFailure.Headers)
 }
 
 func beginHeader(headers map[string]string) []byte {

@@ -65,10 +65,11 @@ func (s *Store) isCounted(tenant jobs.Name) bool {
 func (s *Store) MayLimit() bool { return s.defaultMaxJobs > 0 || s.configured > 0 }
 
 // Admit returns an error if a tenant has no space for one more job after a number of others that are about to be stored.
-func (s *Store) Admit(tenant string, others uint64) *jsapi.Error {
+// The tenant may hold a multiple of its limit.
+func (s *Store) Admit(tenant string, others, multiple uint64) *jsapi.Error {
 	name := jobs.TenantName(tenant)
 	limit := s.maxJobs(name)
-	if limit == 0 || s.countOf(name).jobs+others < limit {
+	if limit == 0 || s.countOf(name).jobs+others < limit*multiple {
 		return nil
 	}
 	return jsapi.ErrStoreFailed(fmt.Sprintf("tenant %.255q has reached its limit of %d stored jobs: "+

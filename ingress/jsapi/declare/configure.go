@@ -83,6 +83,17 @@ func (p Patch) Apply(cfg any, metadata *map[string]string) *jsapi.Error {
 	return nil
 }
 
+// Setting returns the value that a consumer has for a key of a Patch, in a form that is only good for comparisons.
+func Setting(cfg *jsapi.ConsumerConfig, key string) []byte {
+	if strings.HasPrefix(key, "holdfast.") {
+		return []byte(cfg.Metadata[key])
+	}
+	var fields Patch
+	encoded, _ := json.Marshal(cfg) //nolint:errchkjson // it was decoded from JSON
+	_ = json.Unmarshal(encoded, &fields)
+	return fields[key]
+}
+
 // ReleaseTasks removes tasks from the configuration of a service, and returns their filters.
 func ReleaseTasks(queue *jsapi.StreamConfig, service *jsapi.ConsumerConfig, tasks []string) ([]string, *jsapi.Error) {
 	var released []string

@@ -15,10 +15,14 @@ type FailureTask struct {
 // FailureTasks maps tasks to their failure tasks. In a Request, nil removes one.
 type FailureTasks map[string]*FailureTask
 
+// TaskOptions maps tasks to the headers of the options that they set explicitly. A task without headers loses its options.
+type TaskOptions map[string]map[string]string
+
 // Request is the body of JOB.DECLARE.
 type Request struct {
 	jsapi.DeclareRequest
 	FailureTasks FailureTasks `json:"failure_tasks"`
+	TaskOptions  TaskOptions  `json:"task_options"`
 	Code         *Code        `json:"code"`
 }
 
@@ -42,6 +46,8 @@ type Response struct {
 	Output bool `json:"output,omitempty"`
 	// Holds is true if the cluster supports holds and bursts.
 	Holds bool `json:"holds,omitempty"`
+	// TaskOptions is true if the cluster accepts that field of a Request.
+	TaskOptions bool `json:"task_options,omitempty"`
 	// QueueCreated lets a worker notice that its queue was deleted, even if another client has declared it again.
 	QueueCreated time.Time `json:"queue_created"`
 	// Warnings describe the schedules and tasks that the request's Code lacks.

@@ -9,6 +9,9 @@ import (
 const (
 	tenantFull      = "tenant_full"
 	briefTenantFull = "the tenant is full"
+	// IDTaken is the reason of a job whose ID belongs to a job of another task.
+	IDTaken      = "id_taken"
+	briefIDTaken = "the ID belongs to another task"
 )
 
 // rules are anchored, so that a user's text in another error cannot match. docs/reference/job-protocol.md lists the reasons.
@@ -18,6 +21,7 @@ var rules = []struct { //nolint:gochecknoglobals // a constant table
 }{
 	{"tenant_required", regexp.MustCompile(`^queue \S+ takes the tenant from token`)},
 	{tenantFull, regexp.MustCompile(`^(tenant ".*" has reached its limit of \d+ stored jobs|` + briefTenantFull + `$)`)},
+	{IDTaken, regexp.MustCompile(`^(the ID belongs to job \d+ of another task, |` + briefIDTaken + `$)`)},
 	{"lease_lost", regexp.MustCompile(`^lease lost:`)},
 	{"queue_case", regexp.MustCompile(`^queue "\S+" differs only in case`)},
 	{"unique_not_held", regexp.MustCompile(`^no job of task ".*" and this tenant holds the unique name`)},
@@ -42,11 +46,8 @@ func Add(e *jsapi.Error) *jsapi.Error {
 	return e
 }
 
-// Brief returns what an error keeps of its description where there is no space for it. That is nothing, except for a full
-// tenant, whose jobs are rejected in great numbers and must keep their reason.
+// Brief returns what an error keeps of its description where there is no space for it. That is nothing, except for the
+// errors that reject jobs in great numbers, which must keep their reason.
 func Brief(e *jsapi.Error) string {
-	if Add(e).Reason == tenantFull {
-		return briefTenantFull
-	}
-	return ""
+	return map[string]string{tenantFull: briefTenantFull, IDTaken: briefIDTaken}[Add(e).Reason]
 }

@@ -24,17 +24,21 @@ const (
 // IsNamed reports whether a subject is reserved for named schedules.
 func IsNamed(subject string) bool { return strings.HasPrefix(subject, namedPrefix) }
 
-// SubjectOf returns the subject of the message that stores a named schedule.
-func SubjectOf(name string) string {
-	return namedPrefix + strings.ReplaceAll(url.QueryEscape(name), ".", "%2E")
-}
+// SubjectOf returns the subject of the message that stores the first schedule of a name.
+func SubjectOf(name string) string { return namedPrefix + escape(name) }
 
-// NameOf reverses SubjectOf. It returns "" for any other subject.
+// SubjectFor is SubjectOf for the schedule of a further tenant, which may be empty.
+func SubjectFor(name, tenant string) string { return SubjectOf(name) + ".t" + escape(tenant) }
+
+func escape(text string) string { return strings.ReplaceAll(url.QueryEscape(text), ".", "%2E") }
+
+// NameOf reverses SubjectOf and SubjectFor. It returns "" for any other subject.
 func NameOf(subject string) string {
 	escaped, ok := strings.CutPrefix(subject, namedPrefix)
 	if !ok {
 		return ""
 	}
+	escaped, _, _ = strings.Cut(escaped, ".")
 	name, _ := url.QueryUnescape(escaped)
 	return name
 }
@@ -64,7 +68,7 @@ func CheckRequest(req *jsapi.ScheduleRequest) *jsapi.Error {
 		return checkDefinition(req)
 	case jsapi.ScheduleDelete, jsapi.SchedulePause, jsapi.ScheduleResume, jsapi.ScheduleRun:
 		if req.Pattern+req.TimeZone+req.Subject != "" || len(req.Headers)+len(req.Data) > 0 || req.Overlap {
-			return badRequest(`the action %s takes only "name": remove the other fields`, req.Action)
+			return badRequest(`the action %s takes only "name" and "tenant": remove the other fields`, req.Action)
 		}
 		return nil
 	}
@@ -73,6 +77,8 @@ func CheckRequest(req *jsapi.ScheduleRequest) *jsapi.Error {
 
 func checkDefinition(req *jsapi.ScheduleRequest) *jsapi.Error {
 	switch {
+	case req.Tenant != nil:
+		return badRequest(`a schedule has the tenant of its jobs: remove "tenant", and set it in "subject" or "headers"`)
 	case strings.TrimSpace(req.Pattern) == "" || hasControl(req.Pattern):
 		return badRequest(`invalid "pattern" %.64q: use a cron expression such as "0 8 * * *", or "@every 5m"`, req.Pattern)
 	case hasControl(req.TimeZone):

@@ -20,7 +20,6 @@ type Edit struct {
 	cfg      *jsapi.ConsumerConfig
 	changes  *declare.Changes
 	moveJobs func() // those of the released tasks, or nil
-	warnings []string
 }
 
 // PrepareEdits merges changes into the planned configurations of a job queue's consumers. It plans nothing.
@@ -35,9 +34,6 @@ func (st *Set) PrepareEdits(changes *declare.Changes) (edits []Edit, bad *jsapi.
 		edit := Edit{c: c, cfg: c.cfg.Clone(), changes: changes}
 		if bad := edit.merge(st, changes); bad != nil {
 			return nil, bad
-		}
-		if changes.Service == "" {
-			edit.warnings = st.replacedLimits(c.cfg, edit.cfg)
 		}
 		edits = append(edits, edit)
 	}
@@ -57,9 +53,10 @@ func ErrNoService(name string) *jsapi.Error {
 }
 
 func (e *Edit) merge(st *Set, changes *declare.Changes) (bad *jsapi.Error) {
-	if bad := changes.Consumer.Apply(e.cfg, &e.cfg.Metadata); bad != nil {
+	if bad := st.patchFor(e.cfg, changes).Apply(e.cfg, &e.cfg.Metadata); bad != nil {
 		return bad
 	}
+	st.markOwnSettings(e.cfg, changes)
 	if len(changes.Release) > 0 {
 		filters, bad := declare.ReleaseTasks(st.Config(), e.cfg, changes.Release)
 		if bad == nil {
@@ -121,7 +118,7 @@ func (e *Edit) Done() {
 }
 
 // Warnings describes the likely mistakes in the changed configuration.
-func (e *Edit) Warnings() []string { return append(SettingWarnings(e.cfg), e.warnings...) }
+func (e *Edit) Warnings() []string { return SettingWarnings(e.cfg) }
 
 // SettingWarnings describes the likely mistakes in the configuration of a job queue's consumer. A burst without its rate is
 // no error, because a program that does not know of bursts must still be able to remove a rate.

@@ -58,6 +58,9 @@ func (o *declareOp) Plan(p *plan.Planner) uint64 {
 	if o.err == nil {
 		o.failureTasks, o.err = st.DeclareFailureTasks(o.req.FailureTasks)
 	}
+	if o.err == nil {
+		o.err = st.DeclareOptions(o.req.TaskOptions)
+	}
 	if o.err == nil && o.req.Code != nil {
 		o.warnings = o.consumer.jobs.FindLeftovers(o.req.Code)
 	}
@@ -150,6 +153,7 @@ func (o *declareOp) Done(*plan.Planner) {
 	}
 	// Libraries of 0.8.0 read these.
 	reply.WorkflowOptions, reply.OnReplace, reply.Output, reply.Holds = true, true, reply.History, true
+	reply.TaskOptions = o.set.Group.Features.SafeDefaults()
 	reply.QueueCreated = o.set.Created
 	o.ac.Answer(reply)
 }

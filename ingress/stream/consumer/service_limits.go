@@ -1,51 +1,51 @@
 package consumer
 
 import (
-	"cmp"
-	"fmt"
-	"strconv"
+	"bytes"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
 )
 
-// keyMaxRunning is the libraries' name for max_ack_pending.
-const keyMaxRunning = "max_running"
-
-// replacedLimits warns of each limit of a service that a change for the whole queue replaces. A limit that the service
-// shares with the queue's other jobs is not its own, so raising both from 10 to 50 causes no warning.
-func (st *Set) replacedLimits(old, changed *jsapi.ConsumerConfig) (warnings []string) {
-	for _, key := range []string{
-		keyMaxRunning, jsapi.MetaRate, jsapi.MetaBurst,
-		jsapi.MetaTenantMaxRunning, jsapi.MetaTenantRate, jsapi.MetaTenantBurst,
-	} {
-		before, after := limitOf(old, key), limitOf(changed, key)
-		if before == "" || before == after || st.isQueueLimit(key, before) {
-			continue
-		}
-		warnings = append(warnings, fmt.Sprintf("The setting for the whole queue has changed %s of the service %q from %s "+
-			"to %s. To keep the service's own limit, configure the service after the queue.",
-			key, old.Name, before, cmp.Or(after, "none")))
+// patchFor returns the changes of a JOB.CONFIGURE that apply to one consumer. A change for the whole queue leaves the
+// settings that a service has of its own.
+func (st *Set) patchFor(cfg *jsapi.ConsumerConfig, changes *declare.Changes) declare.Patch {
+	if changes.Service != "" || !cfg.IsService() || !st.Group.Features.SafeDefaults() {
+		return changes.Consumer
 	}
-	return warnings
-}
-
-// isQueueLimit reports whether a consumer that is not a service has a limit with this value.
-func (st *Set) isQueueLimit(key, value string) bool {
-	for _, c := range st.consumers {
-		if !c.gone && !c.cfg.IsService() && limitOf(c.cfg, key) == value {
-			return true
+	rateOf := map[string]string{jsapi.MetaBurst: jsapi.MetaRate, jsapi.MetaTenantBurst: jsapi.MetaTenantRate}
+	patch := maps.Clone(changes.Consumer)
+	for key := range patch {
+		rate, isBurst := rateOf[key]
+		if st.hasOwn(cfg, key) || (isBurst && st.hasOwn(cfg, rate)) {
+			delete(patch, key)
 		}
 	}
-	return false
+	return patch
 }
 
-// limitOf returns "" for no limit.
-func limitOf(cfg *jsapi.ConsumerConfig, key string) string {
-	switch {
-	case key != keyMaxRunning:
-		return cfg.Metadata[key]
-	case cfg.MaxAckPending > 0:
-		return strconv.Itoa(cfg.MaxAckPending)
+// hasOwn reports whether a setting was configured for a service, or differs from that of the default consumer.
+func (st *Set) hasOwn(service *jsapi.ConsumerConfig, key string) bool {
+	if slices.Contains(ownSettings(service), key) {
+		return true
 	}
-	return ""
+	common := st.defaultConsumer()
+	return common != nil && !bytes.Equal(declare.Setting(service, key), declare.Setting(common.cfg, key))
+}
+
+func ownSettings(service *jsapi.ConsumerConfig) []string {
+	return strings.Fields(service.Metadata[jsapi.MetaOwnSettings])
+}
+
+// markOwnSettings records the settings that a request has configured for this service alone.
+func (st *Set) markOwnSettings(cfg *jsapi.ConsumerConfig, changes *declare.Changes) {
+	if changes.Service == "" || len(changes.Consumer) == 0 || !cfg.IsService() || !st.Group.Features.SafeDefaults() {
+		return
+	}
+	keys := slices.AppendSeq(ownSettings(cfg), maps.Keys(changes.Consumer))
+	slices.Sort(keys)
+	cfg.Metadata[jsapi.MetaOwnSettings] = strings.Join(slices.Compact(keys), " ")
 }

@@ -49,6 +49,8 @@ type Set struct {
 	NewJobs func(Handle) Jobs
 	// DeclareFailureTasks is set with it. It plans the changes, and returns all failure tasks of the queue.
 	DeclareFailureTasks func(changes declare.FailureTasks) (declare.FailureTasks, *jsapi.Error)
+	// DeclareOptions is set with it too. It plans the changes.
+	DeclareOptions func(changes declare.TaskOptions) *jsapi.Error
 
 	scheduler  *Scheduler
 	out        Sender

@@ -16,7 +16,7 @@ const MaxRecord = 32 << 20
 const hdrTraceDest = "Nats-Trace-Dest"
 
 // prepareMessage runs the checks that need only the message and the configuration. It also applies the subject transform,
-// removes the headers that are never stored, and resolves the ack level.
+// fills in the options of a job's task, removes the headers that are never stored, and resolves the ack level.
 func (o *Op) prepareMessage() *jsapi.Error {
 	if o.target.Import.Open() {
 		return jsapi.ErrImporting()
@@ -25,6 +25,9 @@ func (o *Op) prepareMessage() *jsapi.Error {
 		if e := o.transformSubject(); e != nil {
 			return e
 		}
+	}
+	if o.target.jobs != nil && !o.fromLibrary {
+		o.header = o.target.jobs.FillOptions(o.subject, o.header)
 	}
 	return o.prepareSubjectAndHeaders()
 }

@@ -86,6 +86,18 @@ func (o *Op) resolveJob(s *plan.Stream) (stop bool) {
 	return o.ack.Duplicate || o.err != nil
 }
 
+// resolveID makes the job a duplicate of the holder of its ID, or rejects it if that holder has another task.
+func (o *Op) resolveID(id jobs.Name) {
+	holder, queue := o.holderOfID(id), o.target.jobs
+	o.ack.Seq = cmp.Or(holder, o.ack.Seq)
+	if holder != 0 && queue.SafeDefaults() {
+		o.err = queue.CheckSameTask(holder, o.subject)
+	}
+	if o.err != nil {
+		o.ack.Seq = 0
+	}
+}
+
 // resolveJobIdentity is resolveJob without the job batches. It sets o.err if the job is invalid, o.ack if it duplicates a
 // job or a schedule, and o.replacedSeq if it replaces a job.
 //
@@ -101,7 +113,7 @@ func (o *Op) resolveJobIdentity(s *plan.Stream) {
 		o.resolveReplacement()
 	}
 	if id := o.target.idOf(o.subject, o.header); o.err == nil && id != (jobs.Name{}) {
-		o.ack.Seq = cmp.Or(o.holderOfID(id), o.ack.Seq)
+		o.resolveID(id)
 	}
 	if o.err == nil && len(o.parsed.Schedule) > 0 {
 		o.ack.Seq = o.seqOfEqualSchedule(s)

@@ -8,13 +8,19 @@ import (
 
 // JobQueue is what a publish needs of a job queue. Its parts are listed in the order in which an enqueue uses them.
 type JobQueue interface {
+	// SafeDefaults reports whether the cluster has reached leader.LevelSafeDefaults.
+	SafeDefaults() bool
+	// FillOptions returns the header block of a job with the declared options of its task that it lacks.
+	FillOptions(subject string, header []byte) []byte
+
 	EarlierJobs
 	JobBatches
 
 	// MayLimitTenants reports whether any tenant may have a limit on its stored jobs.
 	MayLimitTenants() bool
-	// AdmitTenant returns an error if a tenant has no space for one more job after a number of others.
-	AdmitTenant(tenant string, others uint64) *jsapi.Error
+	// AdmitTenant returns an error if a tenant has no space for one more job after a number of others, under a
+	// multiple of its limit.
+	AdmitTenant(tenant string, others, multiple uint64) *jsapi.Error
 	// CountRejected counts jobs that were not stored.
 	CountRejected(count int, subject string, err *jsapi.Error)
 }
@@ -23,6 +29,8 @@ type JobQueue interface {
 type EarlierJobs interface {
 	// SeqOfID returns the sequence of the stored or recorded job with an ID, or 0.
 	SeqOfID(id jobs.Name) uint64
+	// CheckSameTask returns an error unless the job seq, which has the ID of a publish, has the task of its subject.
+	CheckSameTask(seq uint64, subject string) *jsapi.Error
 	// TenantOf returns the tenant of a job that is stored or has a record.
 	TenantOf(seq uint64) (tenant jobs.Name, known bool)
 	// RetryNow ends the backoff of a stored job, and reports whether it had one.

@@ -163,6 +163,9 @@ func (a *Appender) composeFiring(s *plan.Stream, m *record.Message, next int64, 
 		header = jsapi.AppendHeader(header, jsapi.HdrRollup, jsapi.RollupSubject)
 	}
 	o := &Op{target: a.target, subject: string(h.ScheduleTarget), header: jsapi.EndHeader(header), payload: payload}
+	if a.target.jobs != nil {
+		o.header = a.target.jobs.FillOptions(o.subject, o.header)
+	}
 	o.parsed = new(jsapi.PublishHeaders)
 	ttl, _ := jsapi.ParseTTL(h.ScheduleTTL) // checked before the schedule was stored
 	o.raiseTTL(ttl)

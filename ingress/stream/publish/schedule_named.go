@@ -14,16 +14,18 @@ import (
 // Schedule plans a JOB.SCHEDULE request, which puts, deletes, runs, pauses or resumes a named schedule. The stream must be
 // a job queue, and the caller has validated the form of the request.
 func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply jsapi.ScheduleResponse, err *jsapi.Error) {
-	subject := schedule.SubjectOf(req.Name)
+	subject, err := a.target.findSchedule(s, req)
 	lastSeqBefore := s.State().LastSeq
 	old := lastMessage(s, subject)
 	switch {
+	case err != nil:
+		return reply, err
 	case a.target.Import.Open():
 		err = jsapi.ErrImporting()
 	case a.target.Config.Sealed:
 		err = jsapi.NewError(jsapi.CodeStreamSealed)
 	case cmp.Or(req.Action, jsapi.SchedulePut) == jsapi.SchedulePut:
-		reply.Warnings = append(schedule.Warnings(req.Pattern), a.tenantWarnings(req, old)...)
+		reply.Warnings = schedule.Warnings(req.Pattern)
 		err = a.putSchedule(s, a.newSchedule(subject, schedule.Header(req), req.Data), old)
 	case req.Action == jsapi.ScheduleDelete:
 		reply.Changed = old != nil && s.Remove(old.Seq)
@@ -48,21 +50,6 @@ func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply j
 		reply.Paused, reply.Next = info.Paused, info.Next
 	}
 	return reply, err
-}
-
-// tenantWarnings reports that a request replaces the schedule of another tenant. old may be nil.
-func (a *Appender) tenantWarnings(req *jsapi.ScheduleRequest, old *record.Message) []string {
-	if old == nil {
-		return nil
-	}
-	rules := a.target.jobs.rules
-	before := rules.TenantText(string(parseHeaders(old.Header).ScheduleTarget), old.Header)
-	after := rules.TenantText(req.Subject, schedule.Header(req))
-	if before == after {
-		return nil
-	}
-	return []string{fmt.Sprintf("the schedule of the tenant %q has replaced that of the tenant %q, which no longer fires; "+
-		"all tenants of a queue share the names of schedules, so put the tenant into the name", after, before)}
 }
 
 func (a *Appender) newSchedule(subject string, header, payload []byte) *Op {

@@ -52,7 +52,7 @@ func (o *Op) checkTenantLimit(earlier map[string]uint64) *jsapi.Error {
 	t := o.target.jobs
 	tenant := t.rules.TenantText(o.subject, o.header)
 	isAtomic := earlier != nil
-	err := t.AdmitTenant(tenant, earlier[tenant])
+	err := t.AdmitTenant(tenant, earlier[tenant], o.limitMultiple())
 	if !isAtomic {
 		err = cmp.Or(err, t.rejectedFanOuts.take(tenant, o.header))
 	}
@@ -66,6 +66,22 @@ func (o *Op) checkTenantLimit(earlier map[string]uint64) *jsapi.Error {
 		t.rejectedFanOuts.add(tenant, o.header, err)
 	}
 	return err
+}
+
+const (
+	// hdrFromHandler marks a job that a running job of the same tenant enqueues.
+	hdrFromHandler = "X-Holdfast-From-Handler"
+	// handlerMultiple is how many times its limit a tenant may hold through such jobs.
+	handlerMultiple = 10
+)
+
+// limitMultiple returns by what factor the job may exceed its tenant's limit. Without one, the running jobs of a full tenant
+// could not enqueue, and so could never finish.
+func (o *Op) limitMultiple() uint64 {
+	if string(jobs.HeaderValue(o.header, hdrFromHandler)) == "true" && o.target.jobs.SafeDefaults() {
+		return handlerMultiple
+	}
+	return 1
 }
 
 // continuesWork reports whether a job is a child, whose parent could otherwise never finish, or the rest of a fan-out. If

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"go.uber.org/zap"
@@ -15,6 +16,7 @@ func (a *api) changeSchedule(r *http.Request) (any, error) {
 		target
 		Action jsapi.ScheduleAction `json:"action"`
 		Name   string               `json:"name"`
+		Tenant *string              `json:"tenant"`
 	}
 	if err := readAction(r, maxActionBytes, &act); err != nil {
 		return nil, err
@@ -25,8 +27,13 @@ func (a *api) changeSchedule(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), actionTimeout)
 	defer cancel()
 	var reply jsapi.ScheduleResponse
-	err := a.client(act.Account).Call(ctx, jsapi.VerbJobSchedule.String()+"."+act.Stream,
-		jsapi.ScheduleRequest{Action: act.Action, Name: act.Name}, &reply)
+	client, subject := a.client(act.Account), jsapi.VerbJobSchedule.String()+"."+act.Stream
+	req := jsapi.ScheduleRequest{Action: act.Action, Name: act.Name, Tenant: act.Tenant}
+	err := client.Call(ctx, subject, req, &reply)
+	if rejection, ok := errors.AsType[*jsapi.Error](err); ok && rejection.Reason == "unsupported" {
+		req.Tenant = nil // during an upgrade, the leader may still have one schedule for each name
+		err = client.Call(ctx, subject, req, &reply)
+	}
 	if err == nil && act.Action == jsapi.ScheduleRun && !reply.Changed {
 		err = fail(http.StatusConflict, "its job %d has not finished; wait for that job, or cancel it", reply.Seq)
 	}

@@ -25,7 +25,8 @@ export function scheduleButtons({ account, stream }, job, after) {
   return /** @type {const} */ (["run", job.paused ? "resume" : "pause"]).map((action) => {
     const { verb, title, effect } = actions[action];
     async function run() {
-      const { first_seq: seq } = await post("schedule", { account, stream, action, name: schedule });
+      const tenant = job?.tenant ?? "";
+      const { first_seq: seq } = await post("schedule", { account, stream, action, name: schedule, tenant });
       return action === "run" ? linkJobs({ account, stream }, `Job ${seq} is due.`) : `${verb}d the schedule.`;
     }
     const ask = () => confirm({ title, body: [h("p", {}, h("strong", {}, name(schedule)), effect)], verb, run });

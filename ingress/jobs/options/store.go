@@ -1,0 +1,110 @@
+package options
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
+)
+
+const (
+	// kindOptions is the first byte of the keys. A purge keeps these rows.
+	kindOptions = 69
+	// MaxBytes bounds the JSON of a queue's declarations.
+	MaxBytes = 1 << 20
+)
+
+// names returns the headers that are options of a task.
+func names() []string {
+	return []string{jsapi.HdrJobMaxAttempts, jsapi.HdrJobBackoff, jsapi.HdrJobTimeout, jsapi.HdrJobPriority}
+}
+
+// Store holds the declared options of a queue's tasks.
+type Store struct {
+	blob     steps.Blob
+	config   func() *jsapi.StreamConfig
+	declared declare.TaskOptions
+}
+
+// Load returns the Store in a queue's rows. config returns the queue's planned configuration.
+func Load(rows jobs.Rows, config func() *jsapi.StreamConfig) *Store {
+	s := &Store{blob: steps.Blob{Rows: rows, Key: []byte{kindOptions}}, config: config}
+	s.Reload()
+	return s
+}
+
+// Reload reads the declarations from the rows again.
+func (s *Store) Reload() {
+	s.declared = declare.TaskOptions{}
+	_ = json.Unmarshal(s.blob.Get(), &s.declared) // it is empty if there are none
+}
+
+// Declare replaces the options of the given tasks. It applies all changes or none.
+func (s *Store) Declare(changes declare.TaskOptions) error {
+	next := maps.Clone(s.declared)
+	for task, headers := range changes {
+		if bad := declare.CheckTask(task); bad != nil {
+			return errors.New(bad.Description)
+		}
+		if err := Check(s.config(), headers); err != nil {
+			return fmt.Errorf("invalid options for task %.64q: %w", task, err)
+		}
+		next[task] = headers
+		if len(headers) == 0 {
+			delete(next, task)
+		}
+	}
+	if maps.EqualFunc(next, s.declared, maps.Equal) {
+		return nil
+	}
+	value, _ := json.Marshal(next) //nolint:errchkjson // strings always encode
+	if len(value) > MaxBytes {
+		return fmt.Errorf("the options of a queue's tasks may take %d bytes: remove unused tasks with null", MaxBytes)
+	}
+	s.blob.Put(value)
+	s.declared = next
+	return nil
+}
+
+// Fill returns the header block of a new job with the options of its task that it lacks.
+func (s *Store) Fill(subject string, header []byte) []byte {
+	if len(s.declared) == 0 {
+		return header
+	}
+	task, _, isTask := declare.SplitSubject(s.config(), subject)
+	declared := s.declared[task]
+	if !isTask || declared == nil {
+		return header
+	}
+	block := jsapi.BeginHeader(nil, header)
+	for _, name := range names() {
+		if value, ok := declared[name]; ok && jobs.HeaderValue(header, name) == nil {
+			block = jsapi.AppendHeader(block, name, value)
+		}
+	}
+	return jsapi.EndHeader(block)
+}
+
+// Check returns an error unless all headers are options that a job of the queue can have.
+func Check(queue *jsapi.StreamConfig, headers map[string]string) error {
+	block := jsapi.BeginHeader(nil, nil)
+	for name, value := range headers {
+		if !slices.Contains(names(), name) || strings.ContainsFunc(value, unicode.IsControl) {
+			return fmt.Errorf("header %.64q is not accepted: use %s, each on one line", name, strings.Join(names(), ", "))
+		}
+		block = jsapi.AppendHeader(block, name, value)
+	}
+	rules := jobs.Rules{MaxPriority: queue.JobQueue().MaxPriority}
+	if _, bad := rules.Check("", jsapi.EndHeader(block), 0); bad != nil {
+		return errors.New(bad.Description)
+	}
+	return nil
+}
