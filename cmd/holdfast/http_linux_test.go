@@ -26,6 +26,7 @@ func TestHTTPJobs(t *testing.T) {
 		key, "Holdfast-Priority: 9", "Holdfast-TTL: 1d", "traceparent: 00-a", "Cookie: c", "X-Other: o")
 	shop.wantStored("SHOP", 1, `shop.bill.run {"n": 1} map[Holdfast-Id:[a/b ü?%] Holdfast-Priority:[9] Nats-TTL:[24h0m0s] traceparent:[00-a]]`)
 	g.expect("POST /tasks/bill.run?wait=10ms", "", `202 {"seq":1,"duplicate":true,"state":"ready".*no_worker`, key)
+	g.expect("POST /tasks/ship", "", `409.*of another task.*"id_taken"`, key)
 	g.expect("POST "+job+"/signals/ok", "yes", "400.*quotes")
 	for _, duplicate := range []string{"false", "true"} {
 		g.expect("POST "+job+"/signals/ok", `"yes"`, `200.*"duplicate":`+duplicate)

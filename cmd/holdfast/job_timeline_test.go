@@ -103,7 +103,19 @@ func TestRedriveNeedsForceAfterAFailureTask(t *testing.T) {
 	j.await("Q", "1 in Q_DEAD")
 	j.job(shell.ExitOK, "info Q 1", "Failure task job 2. See: holdfast job info Q 2", "--restart")
 	j.job(shell.ExitOK, "info Q 2", "Failure of job 1")
-	j.want(shell.ExitOK, "redrive Q --seq 1", "Skipped and kept 1: a failure task was enqueued", "--force to continue")
+	j.want(shell.ExitOK, "redrive Q --seq 1", "Skipped and kept 1: a failure task has not ended yet", "--force to continue")
 	j.want(shell.ExitOK, "redrive Q --force", "It is now job 3")
 	j.job(shell.ExitOK, "info Q 3", "step charge")
+}
+
+func TestAJobWithoutStepsNeedsNoForceAfterItsFailureJob(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	j.add("q.order", "X-Holdfast-Failure-Task:true")
+	j.reply(j.take(), "+TERM")
+	j.await("Q", "1 in Q_DEAD")
+	j.job(shell.ExitOK, "info Q 1", "To retry the job once its failure job has ended")
+	j.want(shell.ExitOK, "redrive Q --seq 1", "Skipped and kept 1")
+	j.job(shell.ExitOK, "cancel Q 2")
+	j.want(shell.ExitOK, "redrive Q --seq 1", "Dead letter 1 is now job 3")
 }

@@ -18,8 +18,8 @@ func (f *failures) passKey(m, failureJob *record.Message, seq uint64) {
 		return
 	}
 	j := q.consumerWithJob(m.Subject, &failed)
-	hasAttempts := j != nil && j.scheduler.Attempt(m.Seq).Number > 0
-	if hasAttempts || q.hasSaved(m.Seq) {
+	wasDelivered := j != nil && j.scheduler.WasDelivered(m.Seq)
+	if wasDelivered || q.hasSaved(m.Seq) {
 		f.links.HoldKey(seq, failed.Key)
 	}
 }

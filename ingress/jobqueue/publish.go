@@ -29,7 +29,9 @@ func (h *publishHook) CheckSameTask(seq uint64, subject string) *jsapi.Error {
 		holder = info.Subject
 	}
 	taskOf := h.queue.stats.table.Name
-	if holder == "" || holder == subject || taskOf(holder) == taskOf(subject) {
+	// Both jobs have one tenant, so only a key can make their subjects differ. The names of long tasks are truncated.
+	differsInKey := h.queue.stream.Config().JobQueue().KeyFromSubject && taskOf(holder) == taskOf(subject)
+	if holder == "" || holder == subject || differsInKey {
 		return nil
 	}
 	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(

@@ -79,6 +79,8 @@ func (x controlIndex) CancelKept(seq uint64) {
 	q.kept.drop(seq)
 }
 
+func (d deadJobs) HasSaved(seq uint64) bool { return d.queue.hasSaved(seq) }
+
 func (d deadJobs) HasEnded(seq uint64) (ended, known bool) {
 	q := d.queue
 	seq = cmp.Or(q.steps.Latest(seq), q.history.Latest(seq), seq)

@@ -161,6 +161,12 @@ func (s *Scheduler) Attempt(seq uint64) Attempt {
 	return Attempt{Number: e.deliveries, Limit: s.policy.maxAttempts(e.limits)}
 }
 
+// WasDelivered reports whether a job has had a delivery, also one that used no attempt.
+func (s *Scheduler) WasDelivered(seq uint64) bool {
+	e, _ := s.rows.jobRow(seq)
+	return e.snoozed || s.Attempt(seq).Number > 0
+}
+
 // SetDeathDetail sets the Detail of a job that has just died.
 func (s *Scheduler) SetDeathDetail(seq uint64, detail string) {
 	e, ok := s.rows.jobRow(seq)

@@ -27,3 +27,18 @@ func TestOutboxRelaysOtherTenantsPastAFullOne(t *testing.T) {
 		t.Errorf("%d of 2011 jobs are stored", stored)
 	}
 }
+
+func TestOutboxKeepsARowWhoseIDBelongsToAnotherTask(t *testing.T) {
+	t.Parallel()
+	x := startOutboxTest(t, 1)
+	for _, task := range []string{"charge", "ship", "charge"} {
+		x.insert("q."+task, `{"Holdfast-Id": "order-17"}`, task)
+	}
+	x.relay()
+	x.awaitRows(0)
+	x.wantStored("Q", "charge")
+	const kept = " WHERE subject = 'q.ship' AND error LIKE '%of another task%'"
+	if rows := x.number("SELECT count(*) FROM " + outboxSQL + kept); rows != 1 {
+		t.Errorf("%d rows have the error, want 1", rows)
+	}
+}

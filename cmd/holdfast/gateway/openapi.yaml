@@ -83,6 +83,7 @@ paths:
           headers:
             Location: {schema: {type: string}, description: The job's path. A link does not get it.}
           content: *job
+        "409": {$ref: "#/components/responses/Problem"}
         <<: &problems
           "400": {$ref: "#/components/responses/Problem"}
           "401": {$ref: "#/components/responses/Problem"}

@@ -387,6 +387,10 @@ func (q *queue) describeLetter(ctx context.Context, job *jsapi.JobInfo) string {
 		return fmt.Sprint(job.DeadSeq, ", which has been redriven or removed")
 	}
 	redrive := q.CommandLine("holdfast", "queue", "redrive", q.name, "--seq", strconv.FormatUint(job.DeadSeq, 10))
+	hasSaved := job.Journal != nil || len(job.Checkpoint) > 0
+	if job.FailureSeq != 0 && !hasSaved {
+		return fmt.Sprintf("%d in %s. To retry the job once its failure job has ended: %s", job.DeadSeq, stream, redrive)
+	}
 	if job.FailureSeq != 0 {
 		return fmt.Sprintf("%d in %s. Its failure task may have undone its steps. To start it over: %s --restart",
 			job.DeadSeq, stream, redrive)

@@ -47,6 +47,8 @@ type Jobs interface {
 	LatestWait(seq uint64) []jobs.Name
 	// State returns the state of a job, or "" if it is not in the queue.
 	State(seq uint64) jsapi.JobState
+	// HasSaved reports whether a job that is stored or kept has a journal or a checkpoint.
+	HasSaved(seq uint64) bool
 	// HasEnded reports whether a job, or the last one that redrives have made of it, has left the queue without a letter.
 	// known is false if it has left the queue and has no record.
 	HasEnded(seq uint64) (ended, known bool)

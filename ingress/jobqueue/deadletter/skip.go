@@ -88,15 +88,26 @@ func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*reco
 // saved steps, of which the failure job cannot have undone any, and a failure job that will not run later.
 func (q *Queue) canFollowFailureJob(letter *record.Message) bool {
 	hasSteps := hasSaved(letter) || q.Journals().Entries(letter.Seq) > 0
-	if hasSteps || !q.stream.Group.Features.SafeDefaults() {
+	failed, failureJob := headerNumber(letter.Header, jsapi.HdrDeadSequence), headerNumber(letter.Header, hdrFailure)
+	return !hasSteps && q.isPastFailureJob(failed, failureJob)
+}
+
+// mayBeUndone reports whether the kept job seq has a failure job that may have undone its steps, or may still run.
+func (q *Queue) mayBeUndone(seq uint64) bool {
+	failureJob := q.stores.Failures.FailureSeq(seq)
+	return failureJob != 0 && (q.jobs.HasSaved(seq) || !q.isPastFailureJob(seq, failureJob))
+}
+
+// isPastFailureJob reports whether the failure job of the job failed will not run again. It is false at the level of 0.8.0.
+func (q *Queue) isPastFailureJob(failed, failureJob uint64) bool {
+	if !q.stream.Group.Features.SafeDefaults() {
 		return false
 	}
-	ended, known := q.jobs.HasEnded(headerNumber(letter.Header, hdrFailure))
-	if known {
+	if ended, known := q.jobs.HasEnded(failureJob); known {
 		return ended
 	}
 	from, _ := q.letterStream()
-	return !storesOf(from.Plan()).Failures.MayDescribe(headerNumber(letter.Header, jsapi.HdrDeadSequence))
+	return !storesOf(from.Plan()).Failures.MayDescribe(failed)
 }
 
 // checkBesideReplacement is checkAccepted. But a debounced workflow that must finish continues beside a later job that has

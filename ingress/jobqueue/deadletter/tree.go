@@ -231,8 +231,8 @@ func (t *tree) enterKept(s *step, seq uint64, parent *frame) {
 		t.left[seq] = true
 	case q.jobs.CanRedrive(seq, job) != batches.Revivable: // somebody has cancelled its batch
 		return
-	case q.stores.Failures.FailureSeq(seq) != 0 && !t.how.force:
-		t.noteObstacle("its death cancelled job %d, whose failure task may have undone that job's steps", seq)
+	case !t.how.force && q.mayBeUndone(seq):
+		t.noteObstacle("its death cancelled job %d, whose failure task has not ended, or may have undone that job's steps", seq)
 		return
 	case checkAccepted(q.stream, job) != skipNone:
 		t.noteObstacle("its death cancelled job %d, which cannot continue: %s", seq, checkAccepted(q.stream, job).explain())

@@ -532,6 +532,10 @@ func TestAFailureJobTakesThePlaceOfAStartedJobInItsKey(t *testing.T) {
 	t.Parallel()
 	fails := map[string]func(n *node, job sent){
 		"dies": func(n *node, job sent) { n.confirm(job, "+TERM", "") },
+		"is cancelled in a snooze": func(n *node, job sent) {
+			n.confirm(job, "+SNOOZE 1h", "")
+			n.jobCall("CANCEL", m{"seq": 1})
+		},
 		"is cancelled between attempts": func(n *node, job sent) {
 			n.confirm(job, "-NAK 1h", "")
 			n.jobCall("CANCEL", m{"seq": 1})

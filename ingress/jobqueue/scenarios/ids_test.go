@@ -58,3 +58,12 @@ func TestTasksMayShareSomeIDs(t *testing.T) {
 		}
 	})
 }
+
+func TestAnIDDistinguishesTasksWithLongNames(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		prefix := "s." + strings.Repeat("t", 200)
+		n.PublishJob(prefix+"a", jsapi.HdrJobID, "order-17")
+		n.WantError(n.Send(prefix+"b", header(jsapi.HdrJobID, "order-17"), ""), jsapi.CodeBadRequest, "another task")
+	})
+}

@@ -135,6 +135,24 @@ func TestAChildThatSomebodyHasCancelledStaysCancelled(t *testing.T) {
 	}
 }
 
+func TestAChildWithoutStepsContinuesOnceItsFailureJobHasEnded(t *testing.T) {
+	t.Parallel()
+	disturbed(t, func(_ *testing.T, n *node, disturb func()) {
+		n.declareUndo(nil)
+		n.PublishJob("s.order")
+		order := n.wantWorkflows(1)[0]
+		n.wantAnswer(order, appending(0, cancelsChildren, mapEntry("parcels", "waiting")), "+SAVED")
+		n.PublishJob("s.trip", child(order, "parcels", 0)...)
+		n.confirm(order, "+TERM", "")
+		n.wantHeld(2, jsapi.JobCancelled, "")
+		n.wantTree(m{}, "0 0 1", "job 2, whose failure task has not ended")
+		n.confirm(n.wantWorkflows(3)[0], "+ACK", "")
+		disturb()
+		n.wantTree(m{}, "1 1 0")
+		n.wantWorkflows(5, 4)
+	})
+}
+
 func TestARedriveSkipsAParentWhoseChildrenCannotContinue(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -80,3 +80,15 @@ func TestInvalidTaskOptionsChangeNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestAWorkerDeclaresATaskWhoseNewJobsWouldBeRejected(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.configureQueue(m{"queue": m{jsapi.MetaMaxPriority: "5"}})
+		urgent := m{jsapi.HdrJobPriority: "9"}
+		if err := n.declareOptions(m{"a": urgent, strings.Repeat("t", 256): urgent}).Error; err != nil {
+			t.Fatal(err)
+		}
+		n.WantError(n.Send("s.a", "", "x"), jsapi.CodeBadRequest, "max_priority")
+	})
+}

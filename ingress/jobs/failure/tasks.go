@@ -88,7 +88,7 @@ func (t *Tasks) checkDeclaration(task string, onFailure *declare.FailureTask) er
 			return errors.New(err.Description)
 		}
 	}
-	return options.Check(cfg, onFailure.Headers)
+	return options.Check(onFailure.Headers, cfg.JobQueue().MaxPriority)
 }
 
 func beginHeader(headers map[string]string) []byte {

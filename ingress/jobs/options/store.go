@@ -20,6 +20,8 @@ const (
 	kindOptions = 69
 	// MaxBytes bounds the JSON of a queue's declarations.
 	MaxBytes = 1 << 20
+	// maxPriority is that of any queue. A task above its own queue's maximum must not keep a worker from starting.
+	maxPriority = 9
 )
 
 // names returns the headers that are options of a task.
@@ -51,10 +53,10 @@ func (s *Store) Reload() {
 func (s *Store) Declare(changes declare.TaskOptions) error {
 	next := maps.Clone(s.declared)
 	for task, headers := range changes {
-		if bad := declare.CheckTask(task); bad != nil {
-			return errors.New(bad.Description)
+		if !jsapi.ValidLiteral(task) { // a long name is valid, because a worker may keep such a task for its stored jobs
+			return fmt.Errorf("invalid task %.64q: use a name without spaces, wildcards or empty tokens", task)
 		}
-		if err := Check(s.config(), headers); err != nil {
+		if err := Check(headers, maxPriority); err != nil {
 			return fmt.Errorf("invalid options for task %.64q: %w", task, err)
 		}
 		next[task] = headers
@@ -93,8 +95,8 @@ func (s *Store) Fill(subject string, header []byte) []byte {
 	return jsapi.EndHeader(block)
 }
 
-// Check returns an error unless all headers are options that a job of the queue can have.
-func Check(queue *jsapi.StreamConfig, headers map[string]string) error {
+// Check returns an error unless all headers are valid options of a task.
+func Check(headers map[string]string, highestPriority int) error {
 	block := jsapi.BeginHeader(nil, nil)
 	for name, value := range headers {
 		if !slices.Contains(names(), name) || strings.ContainsFunc(value, unicode.IsControl) {
@@ -102,7 +104,7 @@ func Check(queue *jsapi.StreamConfig, headers map[string]string) error {
 		}
 		block = jsapi.AppendHeader(block, name, value)
 	}
-	rules := jobs.Rules{MaxPriority: queue.JobQueue().MaxPriority}
+	rules := jobs.Rules{MaxPriority: highestPriority}
 	if _, bad := rules.Check("", jsapi.EndHeader(block), 0); bad != nil {
 		return errors.New(bad.Description)
 	}

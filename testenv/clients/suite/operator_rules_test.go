@@ -197,7 +197,9 @@ func (o *operator) checkHistory(all family) {
 			o.violate("a cancelled job runs again", "%v", m)
 		}
 		for _, undone := range append(m.ancestors(), m) {
-			isEarlier := func(life *jsapi.JobInfo) bool { return life.FailureSeq != 0 && life.FailureSeq < m.Seq }
+			isEarlier := func(life *jsapi.JobInfo) bool { // a life that has saved nothing has no step to undo
+				return life.FailureSeq != 0 && life.FailureSeq < m.Seq && life.Journal != nil
+			}
 			if len(m.lives) > 1 && !o.restarted[undone.id()] && slices.ContainsFunc(undone.lives, isEarlier) {
 				o.violate("a job is redriven after a failure job", "%v, after that of %v", m, undone)
 			}
