@@ -47,6 +47,7 @@ const (
 	hdrVersion     = "Holdfast-Journal-Version"
 	hdrNoTenant    = "X-Holdfast-No-Tenant"
 	hdrRequestID   = "X-Holdfast-Request-Id"
+	hdrFromHandler = "X-Holdfast-From-Handler"
 	hdrScheduledAt = "X-Holdfast-Scheduled-At"
 	hdrTTL         = "Nats-TTL"
 )

@@ -17,6 +17,7 @@ type Request struct {
 	Args        json.RawMessage
 
 	subject         string
+	tenant          string // set by assignSubjects, which may remove it from the headers
 	headers         headers
 	onFailure       *Request // the template of the failure task
 	seq             uint64
@@ -35,7 +36,10 @@ func (r *Request) SetHeader(name, value string) { r.headers = r.headers.with(nam
 // Enqueue stores a job durably. It retries through leader changes and overload for the time of [WithRequestTimeout], and
 // stores the job once.
 //
-// If the job is a duplicate by its [ID] or [Unique] name, there is no error, and the Ref is that of the stored job.
+// If the job is a duplicate by its [ID] or [Unique] name, there is no error, and the Ref is that of the stored job. If a
+// job of another task has the ID, the error matches [ErrIDTaken].
+//
+// In a handler, pass its context, so that a job for the handler's own tenant can pass that tenant's limit.
 func (t *Task[A, R]) Enqueue(ctx context.Context, c *Client, args A, options ...Option) (*Ref[A, R], error) {
 	job := &Request{}
 	t.prepareJob(c, job, &args, options)
@@ -139,6 +143,7 @@ func (c *Client) submitJobs(ctx context.Context, jobs []*Request, store func(con
 func (c *Client) assignSubjects(ctx context.Context, jobs []*Request) {
 	for _, job := range jobs {
 		job.err = job.headers.validate()
+		job.tenant = job.Header(hdrTenant)
 	}
 	jobs = withoutFailed(jobs)
 	if len(jobs) == 0 {
@@ -149,7 +154,7 @@ func (c *Client) assignSubjects(ctx context.Context, jobs []*Request) {
 		failAll(jobs, withConsequence(err, jobNotStored))
 	} else if token != 0 {
 		for _, job := range jobs {
-			job.subject, job.err = insertTenant(job.subject, job.Header(hdrTenant), token)
+			job.subject, job.err = insertTenant(job.subject, job.tenant, token)
 			job.headers = job.headers.without(hdrTenant)
 			job.tenantInSubject = true
 		}
@@ -161,6 +166,7 @@ func (c *Client) storeJobs(ctx context.Context, jobs []*Request) {
 	if len(jobs) == 0 {
 		return
 	}
+	markFromHandler(ctx, jobs)
 	if !slices.ContainsFunc(jobs, func(job *Request) bool { return job.subject != jobs[0].subject }) {
 		c.backend.publish(ctx, jobs)
 		return
@@ -187,6 +193,23 @@ func (c *Client) storeJobs(ctx context.Context, jobs []*Request) {
 		slots <- struct{}{}
 	}
 }
+
+// markFromHandler lets jobs pass their tenant's limit if ctx is that of a running job of the same tenant, which could
+// otherwise never finish.
+func markFromHandler(ctx context.Context, jobs []*Request) {
+	caller, _ := ctx.Value(callerKey{}).(*Job)
+	if caller == nil || caller.ended.Load() {
+		return
+	}
+	for _, job := range jobs {
+		if job.tenant == caller.Tenant {
+			job.SetHeader(hdrFromHandler, "true")
+		}
+	}
+}
+
+// callerKey finds the Job in the context of a handler whose job has a tenant.
+type callerKey struct{}
 
 // maxSubjects is how many subjects of one call are published at once.
 const maxSubjects = 32

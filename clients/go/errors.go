@@ -18,6 +18,9 @@ var (
 	// ErrTenantFull accompanies [ErrRejected] if a job was not stored because its tenant has as many stored jobs as it may.
 	// The enqueue can succeed once some of those have ended.
 	ErrTenantFull = errors.New("holdfast: the tenant is full")
+	// ErrIDTaken accompanies [ErrRejected] if a job was not stored because its [ID] belongs to a job of another task. It is
+	// [Permanent], so a handler or a step that returns it is not retried.
+	ErrIDTaken = errors.New("holdfast: the ID belongs to another task")
 	// ErrUnconfirmed means that there was no answer for the time of [WithRequestTimeout], or until the context ended. Unless
 	// the error also matches [ErrNotStored], the job may be stored; with an [ID], it is safe to enqueue it again.
 	ErrUnconfirmed = errors.New("holdfast: the server did not answer")
@@ -206,11 +209,14 @@ type parentEndedError string
 
 func (e parentEndedError) Error() string { return string(e) }
 
-// A tenantFullError has the server's description, and matches [ErrTenantFull].
-type tenantFullError string
+// A reasonError has the server's description, and matches the error that stands for its reason.
+type reasonError struct {
+	description string
+	reason      error
+}
 
-func (e tenantFullError) Error() string      { return string(e) }
-func (tenantFullError) Is(target error) bool { return target == ErrTenantFull }
+func (e reasonError) Error() string { return e.description }
+func (e reasonError) Unwrap() error { return e.reason }
 
 const (
 	codeUnavailable     = 10008
@@ -233,7 +239,9 @@ func (e *apiError) classify(queue string) error {
 	case e.Reason == "lease_lost":
 		return fmt.Errorf("%w: %w", ErrRejected, parentEndedError(e.Description))
 	case e.Reason == "tenant_full":
-		return fmt.Errorf("%w: %w", ErrRejected, tenantFullError(e.Description))
+		return fmt.Errorf("%w: %w", ErrRejected, reasonError{e.Description, ErrTenantFull})
+	case e.Reason == "id_taken":
+		return permanentf("%w: %w", ErrRejected, reasonError{e.Description, ErrIDTaken})
 	case e.Code == codeNoStream && e.Reason == "queue_case":
 		return fmt.Errorf("%w: %s", ErrNoQueue, e.Description)
 	case e.Code == codeNoStream:

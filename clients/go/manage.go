@@ -43,7 +43,8 @@ type QueueSettings struct {
 	MaxRunning, TenantMaxRunning int
 	// History is how long the records and results of ended jobs are kept.
 	History time.Duration
-	// Each service counts towards the limits separately. With Service, only those of that one change.
+	// Each service counts towards the limits separately. With Service, that one gets its own, which the queue's do not
+	// replace.
 	Service string
 }
 
@@ -104,7 +105,8 @@ func (q *Queue) ConfigureBursts(ctx context.Context, s BurstSettings) error {
 type HistorySettings struct {
 	_ struct{}
 
-	// MaxRecords is how many records are kept, however young they are. A new queue has 1,000,000. -1 removes the limit.
+	// MaxRecords is how many records are kept, however young they are. Unless it is set, it is 1,000,000 for each day of
+	// the history. -1 removes the limit.
 	MaxRecords int
 	// LargeResults says whether a task may return 256 KiB, as a workflow may, instead of 64 KiB.
 	LargeResults *bool

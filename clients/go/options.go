@@ -51,7 +51,7 @@ func formatWait(d time.Duration) string {
 }
 
 // ID names a job within its tenant, for [Task.ByID]. While the job or its record exists, which by default is until a day
-// after its end, another job with that ID is a duplicate and is not stored.
+// after its end, another job with that ID is a duplicate and is not stored. One of another task gets [ErrIDTaken].
 func ID(id string) Option { return header{hdrID, id} }
 
 // ReuseID lets the job take the [ID] of a dead or cancelled job.

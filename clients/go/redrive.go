@@ -164,7 +164,7 @@ func (r *redriveReply) skipCause() string {
 func describeSkip(reason string) string {
 	causes := map[string]string{
 		skippedDuplicate:   "another job has its ID or unique name",
-		skippedFailureTask: "its failure task may have undone its steps",
+		skippedFailureTask: "its failure task has not ended, or may have undone its steps",
 		skippedHandled:     "its parent has handled the failure",
 		skippedReplay:      "it would die of a saved failure again, so choose RetryFailed, Replay or a restart",
 	}

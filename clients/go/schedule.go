@@ -7,7 +7,7 @@ import (
 
 // A Schedule defines when a job is repeated.
 type Schedule struct {
-	// Name is unique within the queue.
+	// Name is unique within the queue and the tenant of the jobs.
 	Name string
 	// Pattern is a cron pattern such as "0 8 * * *", or "@every 90s", "@hourly", "@daily" and the like.
 	Pattern string
@@ -49,11 +49,24 @@ func (t *Task[A, R]) Schedule(ctx context.Context, c *Client, s Schedule, args A
 }
 
 // Unschedule removes the schedule with this name from the task's queue, if there is one. Its jobs stay.
+//
+// If the task has a default [Tenant], it removes that tenant's schedule. Otherwise it is rejected if several tenants have
+// the name; see [Task.UnscheduleFor].
 func (t *Task[A, R]) Unschedule(ctx context.Context, c *Client, name string) error {
+	return t.unschedule(ctx, c, &apiRequest{Name: name, Tenant: t.template.Header(hdrTenant)})
+}
+
+// UnscheduleFor is [Task.Unschedule] for the schedule of a tenant. An empty tenant stands for the schedule without one.
+func (t *Task[A, R]) UnscheduleFor(ctx context.Context, c *Client, name, tenant string) error {
+	return t.unschedule(ctx, c, &apiRequest{Name: name, Tenant: tenant, withoutTenant: tenant == ""})
+}
+
+func (t *Task[A, R]) unschedule(ctx context.Context, c *Client, request *apiRequest) error {
 	if t.template.err != nil {
 		return t.template.err
 	}
-	err := c.callAPI(ctx, "SCHEDULE", t.template.Queue, &apiRequest{Action: "delete", Name: name}, nil)
+	request.Action = "delete"
+	err := c.callAPI(ctx, "SCHEDULE", t.template.Queue, request, nil)
 	if errors.Is(err, ErrUnknownJob) || errors.Is(err, ErrNoQueue) {
 		return nil
 	}

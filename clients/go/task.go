@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -146,6 +147,21 @@ func indexHandlers(handlers []Handler) (map[string]map[string]*Handler, error) {
 		queues[h.task.Queue][h.task.Task] = &h
 	}
 	return queues, nil
+}
+
+// isDeclarable reports whether a header is an option that the server can give to the jobs of a task.
+func isDeclarable(name string) bool {
+	return name == hdrMaxAttempts || name == hdrBackoff || name == hdrTimeout || name == hdrPriority
+}
+
+// declaredOptions returns for each task the headers that the server fills in for jobs that do not come from a library.
+func declaredOptions(handlers map[string]*Handler) map[string]map[string]string {
+	tasks := map[string]map[string]string{}
+	for name, h := range handlers {
+		tasks[name] = h.task.headers.asMap()
+		maps.DeleteFunc(tasks[name], func(name, _ string) bool { return !isDeclarable(name) })
+	}
+	return tasks
 }
 
 // validatorOf returns a function that calls the Validate method of A or *A, if there is one.

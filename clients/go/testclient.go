@@ -153,6 +153,7 @@ type memoryJob struct {
 	stop               context.CancelCauseFunc // of its last run
 	onFailure          *Request
 	failureOf          *memoryJob // whose failure task this is
+	heldKey            string     // in whose order this failure job has the place of the failed job
 
 	output        memoryOutput
 	letterDeleted bool
@@ -202,6 +203,10 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 func (m *memory) storeJob(request *Request) {
 	job := m.newJob(request)
 	original, replaced := m.findDuplicate(job)
+	if err := m.checkNames(job, original); err != nil {
+		request.err = err
+		return
+	}
 	if err := m.checkTenantLimit(job, replaced); err != nil && original == nil {
 		request.err = err
 		return
@@ -225,6 +230,18 @@ func (m *memory) storeJob(request *Request) {
 		name := batchName{job.queue, job.Tenant, batch}
 		m.batches[name] = append(m.batches[name], member{job, position})
 	}
+}
+
+// checkNames rejects a job that has the ID of another task's job, or the key that its parent holds. original may be nil.
+func (m *memory) checkNames(job, original *memoryJob) error {
+	if original != nil && original.task != job.task {
+		text := fmt.Sprintf("the ID belongs to job %d of another task, %q: give each task its own IDs", original.Seq, original.task)
+		return (&apiError{Reason: "id_taken", Description: text}).classify(job.queue)
+	}
+	if parent := m.parentOf(job); parent != nil && job.Key != "" && parent.heldKey == job.Key {
+		return rejectedf("the child has the key of its parent, job %d: give it another key, or none", parent.Seq)
+	}
+	return nil
 }
 
 // addJob stores a job. If replaced is not nil, the job takes its unique name, and cancels it unless it is running or
@@ -342,6 +359,7 @@ func (m *memory) endJob(job *memoryJob, state, reason string) {
 		job.Ended = m.now
 		job.output.end(state)
 		job.HeldBy = ""
+		job.heldKey = ""
 		m.open = slices.DeleteFunc(slices.Clone(m.open), (*memoryJob).ended)
 		if job.cancelsChildren && state == stateDead {
 			m.cancelDescendants(job, job)
@@ -373,7 +391,8 @@ func (m *memory) describeJob(job *memoryJob) *jobInfo {
 		info.DeadSeq = job.Seq
 	case info.State != "":
 	case job.Key != "" && slices.ContainsFunc(m.open, func(other *memoryJob) bool {
-		return other.Seq < job.Seq && other.queue == job.queue && other.Tenant == job.Tenant && other.Key == job.Key
+		isAhead := other.heldKey == job.Key || (other.Seq < job.Seq && other.Key == job.Key)
+		return isAhead && other.queue == job.queue && other.Tenant == job.Tenant
 	}):
 		info.State, info.HeldBy = "blocked", "key"
 	case slices.ContainsFunc(m.awaitedMembers(job), func(other member) bool { return !other.ended() }),
@@ -408,7 +427,6 @@ func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest
 	case "DECLARE":
 		answer = queueInfo{Subjects: []string{">"}, TenantToken: request.TenantToken, History: true}
 	case "SCHEDULE":
-		answer = m.schedules.tenantWarnings(queue, m.client.tenantTokens[queue], request)
 		if err := m.schedules.apply(queue, m.client.tenantTokens[queue], request, m.now); err != nil {
 			return err
 		}

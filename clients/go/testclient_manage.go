@@ -26,7 +26,8 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 		if err := q.configure(request); err != nil {
 			return nil, err
 		}
-		return q.settings.apply(q.name, request), nil
+		q.settings.apply(q.name, request)
+		return struct{}{}, nil
 	case verb == "REDRIVE":
 		return q.redrive(request), nil
 	case request.Erase:

@@ -231,8 +231,11 @@ func (q memoryQueue) reasonToSkip(job *memoryJob) string {
 	sameID := q.findJob(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
 	needsName := !job.finishes() || job.headers.get(hdrReplace) == ""
 	nameTaken := needsName && q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil
+	mayUndo := func(other *memoryJob) bool {
+		return other.failureOf == job && (len(job.lines) > 0 || !other.ended() || other.hasLetter())
+	}
 	switch {
-	case slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failureOf == job }):
+	case slices.ContainsFunc(q.jobs, mayUndo):
 		return skippedFailureTask
 	case sameID != nil && !sameID.ended(), nameTaken:
 		return skippedDuplicate

@@ -1,7 +1,6 @@
 package holdfast
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -21,14 +20,14 @@ type memorySchedules struct{ stored []*memorySchedule }
 
 // apply serves a SCHEDULE request, which stores or deletes a schedule. An unchanged schedule keeps its next firing.
 func (s *memorySchedules) apply(queue string, tenantToken int, request *apiRequest, now time.Time) error {
-	same := func(other *memorySchedule) bool { return other.job.Queue == queue && other.Name == request.Name }
 	if isBadName(request.Name) {
 		return rejectedf("invalid name of a schedule: use 1 to 255 bytes")
 	}
 	if request.Action == "delete" {
-		s.stored = slices.DeleteFunc(s.stored, same)
-		return nil
+		return s.remove(queue, request)
 	}
+	tenant := scheduledTenant(tenantToken, request)
+	same := func(other *memorySchedule) bool { return other.isNamed(queue, request.Name) && other.tenant == tenant }
 	job, err := scheduledJob(queue, tenantToken, request)
 	if err != nil {
 		return err
@@ -44,24 +43,26 @@ func (s *memorySchedules) apply(queue string, tenantToken int, request *apiReque
 	if next.IsZero() {
 		return rejectedf("%.64q never fires: use a date that exists and is in the future", request.Pattern)
 	}
-	tenant := scheduledTenant(tenantToken, request)
 	s.stored = append(slices.DeleteFunc(s.stored, same), &memorySchedule{schedule, job, tenant, firings, next})
 	return nil
 }
 
-// tenantWarnings reports that a request is about to replace the schedule of another tenant.
-func (s *memorySchedules) tenantWarnings(queue string, tenantToken int, request *apiRequest) (reply warningsReply) {
-	for _, old := range s.stored {
-		if request.Action == "delete" || old.job.Queue != queue || old.Name != request.Name {
-			continue
-		}
-		if tenant := scheduledTenant(tenantToken, request); tenant != old.tenant {
-			reply.Warnings = []string{fmt.Sprintf("the schedule of the tenant %q has replaced that of the tenant %q, "+
-				"which no longer fires; all tenants of a queue share the names of schedules, so put the tenant into "+
-				"the name", tenant, old.tenant)}
-		}
+func (s *memorySchedule) isNamed(queue, name string) bool {
+	return s.job.Queue == queue && s.Name == name
+}
+
+// remove deletes the schedule of a request. It rejects a request without a tenant if several tenants have the name.
+func (s *memorySchedules) remove(queue string, request *apiRequest) error {
+	anyTenant := request.Tenant == "" && !request.withoutTenant
+	others := slices.DeleteFunc(slices.Clone(s.stored), func(other *memorySchedule) bool {
+		return other.isNamed(queue, request.Name) && (anyTenant || other.tenant == request.Tenant)
+	})
+	if len(s.stored)-len(others) > 1 {
+		return rejectedf("several tenants of queue %s have a schedule %.64q: "+
+			"name the tenant, or an empty one for the schedule without", queue, request.Name)
 	}
-	return reply
+	s.stored = others
+	return nil
 }
 
 func scheduledTenant(tenantToken int, request *apiRequest) string {

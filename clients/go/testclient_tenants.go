@@ -8,6 +8,9 @@ import (
 	"slices"
 )
 
+// handlerMultiple is how many times its limit a tenant may hold through the enqueues of its running jobs.
+const handlerMultiple = 10
+
 // A tenantName without a tenant stands for the defaults of its queue.
 type tenantName struct{ queue, tenant string }
 
@@ -77,7 +80,11 @@ func (m *memory) checkTenantLimit(job, replaced *memoryJob) error {
 	limit := m.tenants.maxJobs(job.tenantName())
 	takesPlace := replaced != nil && replaced.State == "" && !replaced.finishes()
 	continuesWork := job.headers.get(hdrParent) != "" || m.batchRules.isContinuedBy(job)
-	if limit < 1 || takesPlace || continuesWork || m.countedJobs(job.tenantName()) < limit {
+	allowed := limit
+	if job.headers.get(hdrFromHandler) == "true" {
+		allowed *= handlerMultiple
+	}
+	if limit < 1 || takesPlace || continuesWork || m.countedJobs(job.tenantName()) < allowed {
 		return nil
 	}
 	description := fmt.Sprintf("tenant %q has reached its limit of %d stored jobs", job.Tenant, limit)

@@ -170,6 +170,9 @@ func (m *memory) enqueueFailureTask(failed *memoryJob) {
 		header{hdrFailure, base64.StdEncoding.EncodeToString([]byte(toJSON(failure)))})
 	job := m.newJob(&request)
 	job.failureOf = failed
+	if failed.runs > 0 {
+		job.heldKey = failed.Key
+	}
 	job.ScheduledAt = failed.ScheduledAt
 	if request.Header(hdrPriority) == "" {
 		job.Priority = failed.Priority

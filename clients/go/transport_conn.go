@@ -203,6 +203,12 @@ func (c *conn) call(ctx context.Context, verb, queue string, request *apiRequest
 
 			Data bool `json:"data"`
 		}{request, true}
+	} else if request.withoutTenant {
+		fields = struct {
+			*apiRequest
+
+			Tenant string `json:"tenant"`
+		}{request, ""}
 	}
 	body, err := json.Marshal(fields)
 	if err != nil {
@@ -260,7 +266,8 @@ type apiRequest struct {
 	OutputAfter  *uint64  `json:"output_after,omitempty"`
 	OutputTopics []string `json:"output_topics,omitempty"`
 
-	FailureTasks map[string]*failureTask `json:"failure_tasks,omitempty"`
+	FailureTasks map[string]*failureTask      `json:"failure_tasks,omitempty"`
+	TaskOptions  map[string]map[string]string `json:"task_options,omitempty"`
 
 	TenantToken int      `json:"tenant_token,omitempty"`
 	Service     string   `json:"service,omitempty"`
@@ -292,11 +299,12 @@ type apiRequest struct {
 	TenantMaxJobs int                       `json:"tenant_max_jobs,omitempty"`
 	Erase         bool                      `json:"erase,omitempty"`
 
-	origin    origin
-	requestID string        // lets the server recognize a repeat, which would otherwise fail or take effect again
-	withData  bool          // sends "data":true, which a list and an info take in place of Data
-	extraTime time.Duration // how much longer than usual the reply may take
-	flight    *flight       // of the current try, if the request carries the application's data
+	origin        origin
+	requestID     string        // lets the server recognize a repeat, which would otherwise fail or take effect again
+	withData      bool          // sends "data":true, which a list and an info take in place of Data
+	withoutTenant bool          // sends an empty tenant, which stands for the schedule without one
+	extraTime     time.Duration // how much longer than usual the reply may take
+	flight        *flight       // of the current try, if the request carries the application's data
 }
 
 // backoff returns the pause after a failed try, which counts from 0.

@@ -200,7 +200,7 @@ func (w *worker) declareAtStart(ctx context.Context) error {
 	}
 }
 
-// declareQueue declares the queue and any changed failure tasks.
+// declareQueue declares the queue, the options of its tasks, and any changed failure tasks.
 func (w *worker) declareQueue(ctx context.Context) error {
 	request := apiRequest{Service: w.Service}
 	if w.Service != "" {
@@ -212,7 +212,10 @@ func (w *worker) declareQueue(ctx context.Context) error {
 	}
 	w.warnOfLostSetup(ctx, info)
 	request.FailureTasks = changedFailureTasks(w.handlers, info.FailureTasks)
-	if len(request.FailureTasks) > 0 {
+	if info.TaskOptions {
+		request.TaskOptions = declaredOptions(w.handlers)
+	}
+	if len(request.FailureTasks)+len(request.TaskOptions) > 0 {
 		info, err = w.client.declareQueue(ctx, w.queue, request)
 	}
 	if err == nil {

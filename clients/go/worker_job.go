@@ -188,6 +188,9 @@ func (j *Job) prepareRun(ctx context.Context, handler *Handler, now time.Time) {
 	}
 	j.handler = handler
 	j.ctx.deadline = now.Add(timeout)
+	if j.Tenant != "" {
+		ctx = context.WithValue(ctx, callerKey{}, j)
+	}
 	j.ctx.Context, j.stop = context.WithCancelCause(ctx) //nolint:fatcontext // each job has its own
 }
 

@@ -27,7 +27,7 @@ func (o *failureOption) applyToTask(template *Request) {
 	template.onFailure = o.task
 	template.SetHeader(hdrFailureTask, "true")
 	for _, h := range o.task.headers {
-		if h.name != hdrMaxAttempts && h.name != hdrBackoff && h.name != hdrTimeout && h.name != hdrPriority {
+		if !isDeclarable(h.name) {
 			template.err = invalidf("the failure task %s takes no options but MaxAttempts, Backoff, Timeout and Priority",
 				o.task.Task)
 		}

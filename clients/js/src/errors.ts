@@ -48,12 +48,19 @@ export class HoldfastError extends Error {
   declare readonly notStored?: true;
   /** The job was `rejected` because its tenant has as many stored jobs as it may. It can succeed once some have ended. */
   declare readonly tenantFull?: true;
+  /** The job was `rejected` because its ID belongs to a job of another task. A handler or step that throws this is not retried. */
+  declare readonly idTaken?: true;
 
-  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; notStored?: boolean; tenantFull?: boolean }) {
+  constructor(
+    code: ErrorCode,
+    message: string,
+    options?: { cause?: unknown; notStored?: boolean; tenantFull?: boolean; idTaken?: boolean },
+  ) {
     super(message, options);
     this.code = code;
     if (options?.notStored) this.notStored = true;
     if (options?.tenantFull) this.tenantFull = true;
+    if (options?.idTaken) this.idTaken = true;
   }
 }
 
@@ -166,6 +173,12 @@ export function failedSteps(error: unknown, depth = 0): string[] {
 }
 
 export const hasFailedStep = (error: unknown): boolean => failedSteps(error).length > 0;
+
+export const isIdTaken = (error: unknown): boolean => error instanceof HoldfastError && error.idTaken === true;
+
+/** Reports whether an error ends the attempts of a job, or the tries of a step. */
+export const isPermanent = (error: unknown): boolean =>
+  error instanceof PermanentError || isIdTaken(error) || hasFailedStep(error);
 
 /** Runs `convert`, whose error another attempt would only repeat. */
 export function orPermanent<T>(convert: () => T, prefix = ""): T {

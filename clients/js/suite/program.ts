@@ -31,6 +31,7 @@ interface Command extends FollowCommand {
   task: string;
   args: unknown;
   options?: Options;
+  defaults?: Options;
   jobs?: { args: unknown; options?: Options }[];
   items?: unknown[];
   handle?: number;
@@ -116,7 +117,10 @@ function failure(error: unknown) {
   const kind = error instanceof HoldfastError && KINDS.includes(error.code) ? error.code : other;
   const not_stored = error instanceof HoldfastError ? error.notStored : undefined;
   const tenant_full = error instanceof HoldfastError ? error.tenantFull : undefined;
-  return { error: { kind, not_stored, tenant_full, message: error instanceof Error ? error.message : String(error) } };
+  const id_taken = error instanceof HoldfastError ? error.idTaken : undefined;
+  return {
+    error: { kind, not_stored, tenant_full, id_taken, message: error instanceof Error ? error.message : String(error) },
+  };
 }
 
 async function tracing(): Promise<Middleware> {
@@ -249,6 +253,8 @@ async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
     }
     case "map":
       return job.map(command.name, queue.task<unknown>(command.task), command.items ?? []);
+    case "enqueue":
+      return receipt(await queue.task<unknown>(command.task).enqueue(command.args, toOptions(command.options)));
     case "attempts":
       return { max: job.maxAttempts, last: job.lastAttempt, enqueued: job.enqueuedAt };
     case "scheduled_at":
@@ -335,7 +341,11 @@ async function define(queue: Queue, names: string[], command: Command): Promise<
   const onFailure = command.on_failure ? queue[kind](command.as ? `undo-${command.as}` : "undo", handler) : undefined;
   const { as = "remote", version, children, on_unread: onUnread, on_replace: onReplace } = command;
   if (names.includes("remote"))
-    queue[kind](as, { onFailure, version, children: children ?? undefined, onUnread, onReplace }, handler);
+    queue[kind](
+      as,
+      { ...toOptions(command.defaults), onFailure, version, children: children ?? undefined, onUnread, onReplace },
+      handler,
+    );
   if (names.includes("stream")) queue[kind]("stream", stream);
   for (const variant of command.variants ?? []) await define(queue, ["remote"], variant);
   for (const [name, handler] of Object.entries(HANDLERS)) {
@@ -424,6 +434,8 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
         ...toOptions(command.options),
         timeZone: command.time_zone,
       }));
+    case "unschedule":
+      return queue().unschedule(command.name, command.options);
     case "manage":
       return manage(queue(), command.call, command.with ?? {});
     case "outbox_row":

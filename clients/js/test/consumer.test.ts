@@ -70,6 +70,7 @@ async function setUp(t: TestContext, exitOnHang = true) {
     service: undefined,
     timeouts,
     failureTasks: new Map(),
+    taskOptions: new Map(),
     concurrency: 4,
     grace: 25_000,
     name: "w",

@@ -79,6 +79,7 @@ def describe(error: BaseException) -> dict[str, Any]:
     kind = next((KINDS[base] for base in type(error).__mro__ if base in KINDS), "other")
     flags = {"not_stored": True} if isinstance(error, errors.HoldfastError) and error.not_stored else {}
     flags["tenant_full"] = isinstance(error, errors.TenantFullError)
+    flags["id_taken"] = isinstance(error, errors.IdTakenError)
     return {"error": {"kind": kind, "message": str(error) or type(error).__name__, **flags}}
 
 
@@ -104,9 +105,9 @@ def anything(**_: Any) -> Any:
     raise NotImplementedError
 
 
-def to_call(jobs: Queue, task: str, job: Command) -> Call[Any]:
+def to_options(given: Command | None) -> dict[str, Any]:
     options: dict[str, Any] = {}
-    for name, value in (job.get("options") or {}).items():
+    for name, value in (given or {}).items():
         if name.endswith("_ms"):
             options[name.removesuffix("_ms")] = value / 1000
         elif name == "at":
@@ -115,8 +116,12 @@ def to_call(jobs: Queue, task: str, job: Command) -> Call[Any]:
             options[name] = Debounce(value["name"], value["delay_ms"] / 1000, value.get("max_ms", 0) / 1000 or None)
         else:
             options[name] = value
+    return options
+
+
+def to_call(jobs: Queue, task: str, job: Command) -> Call[Any]:
     args = {"value": math.nan} if job.get("invalid") else job.get("args") or {}
-    return jobs.declare(task)(anything).using(**options).call(**args)
+    return jobs.declare(task)(anything).using(**to_options(job.get("options"))).call(**args)
 
 
 def children(job: Job, action: Command) -> list[Call[Any]]:
@@ -175,6 +180,9 @@ def act(job: Job, action: Command) -> Any:
             return received(job.wait_for(action["name"], wait_time(action), default=TIMED_OUT))
         case "map":
             return job.map(action["name"], children(job, action))
+        case "enqueue":
+            jobs = job.task.queue
+            return stored(jobs.enqueue_many([to_call(jobs, action["task"], action)])[0])
         case "receive":
             return received(job.receive(action["name"], action["topic"], wait_time(action), default=TIMED_OUT))
         case "wait_any":
@@ -214,6 +222,9 @@ async def aact(job: Job, action: Command) -> Any:
             return received(await job.await_for(action["name"], wait_time(action), default=TIMED_OUT))
         case "map":
             return await job.amap(action["name"], children(job, action))
+        case "enqueue":
+            jobs = job.task.queue
+            return stored((await jobs.aenqueue_many([to_call(jobs, action["task"], action)]))[0])
         case "receive":
             return received(await job.areceive(action["name"], action["topic"], wait_time(action), default=TIMED_OUT))
         case "wait_any":
@@ -522,6 +533,7 @@ def register(jobs: Queue, names: list[str], command: Command) -> None:
         undo = declare(undo_name)(handlers[name]) if name == "remote" and command.get("on_failure") else None
         of_workflows = ("version", "children", "on_unread", "on_replace")
         options = {key: command[key] for key in of_workflows if key in command and name == "remote"}
+        options |= to_options(command.get("defaults") if name == "remote" else None)
         declare(command.get("as", name), on_failure=undo, **options)(handlers[name])
     for variant in command.get("variants") or ():
         register(jobs, ["remote"], variant)
@@ -644,6 +656,8 @@ def execute(command: Command) -> Any:
         case "schedule":
             call = to_call(jobs, command["task"], command)
             return jobs.schedule(command["name"], command["pattern"], call, time_zone=command.get("time_zone"))
+        case "unschedule":
+            return jobs.unschedule(command["name"], **(command.get("options") or {}))
         case "manage":
             return manage(jobs, command["call"], command["with"] or {})
         case "outbox_row":

@@ -60,10 +60,11 @@ func TestManagement(t *testing.T) {
 		p, prefix := q.start(b.library, env...), q.name
 		cases := []func(*trial){
 			configuresAQueue, configuresBursts, listsAndPurges, findsAUniqueJob, pausesAndRedrives,
-			redrivesOneJob, redrivesAWorkflow, warnsOfAReplacedSchedule, warnsOfAReplacedLimit, configuresTheHistory,
+			redrivesOneJob, redrivesAWorkflow, keepsTheSchedulesOfTenantsApart, configuresTheHistory,
 		}
 		if !b.inMemory {
-			cases = append(cases, pagesThroughTenantsInSubjects, resizesAWorker, redrivesNoOtherJob)
+			cases = append(cases, pagesThroughTenantsInSubjects, resizesAWorker, redrivesNoOtherJob,
+				keepsTheLimitOfAService, raisesTheCapOfAHistoryWithItsAge)
 		}
 		for i, play := range cases {
 			q.name = fmt.Sprint(prefix, "_", i)

@@ -99,6 +99,7 @@ type failure struct {
 	Kind, Message string
 	NotStored     bool `json:"not_stored"`
 	TenantFull    bool `json:"tenant_full"`
+	IDTaken       bool `json:"id_taken"`
 }
 
 // A line is a reply or an event of a program.

@@ -1,28 +1,47 @@
 package suite
 
-import "strings"
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
 
 // The cases of TestManagement in which a setting or a name has an effect that its author may not expect.
 
-func warnsOfAReplacedSchedule(c *trial) {
-	for _, tenant := range []string{"acme", "acme", "globex"} {
-		c.schedule("@every 100h", object{"options": object{"tenant": tenant}}).ok()
+func keepsTheSchedulesOfTenantsApart(c *trial) {
+	hasTenants := func(want ...string) {
+		c.t.Helper()
+		tenants := decode[[]string](c.t, c.manage("schedule_tenants", nil).ok())
+		slices.Sort(tenants)
+		equal(c.t, "the tenants with a schedule", fmt.Sprintf("%q", tenants), fmt.Sprintf("%q", want))
 	}
-	c.awaitLog("has replaced that of the tenant", "acme", "globex")
-	equal(c.t, "warnings", strings.Count(c.logged(), "has replaced that of the tenant"), 1)
-	c.manage("schedule_tenants", nil).is(list{"globex"})
+	unschedule := func(fields ...object) call {
+		return c.send("unschedule", append(fields, object{"task": "remote", "name": "s"})...)
+	}
+	for _, options := range []object{ofAcme, ofAcme, ofOther, {}} {
+		c.schedule("@every 100h", object{"options": options}).ok()
+	}
+	unschedule().fails("rejected", "several tenants")
+	unschedule(object{"options": object{"tenant": "globex"}}).ok()
+	hasTenants("", "acme", "other")
+	unschedule(object{"options": object{"tenant": ""}}).ok()
+	hasTenants("acme", "other")
+	unschedule(object{"options": ofAcme}).ok()
+	hasTenants("other")
+	unschedule().ok()
+	hasTenants()
 }
 
-func warnsOfAReplacedLimit(c *trial) {
-	c.manage("configure", object{"max_running": 10}).ok()
-	if !c.inMemory {
-		c.server.request("$JS.API.JOB.DECLARE."+c.queue, `{"service":"pdf","tasks":["echo"]}`)
-	}
-	for _, settings := range []object{{"max_running": 20}, {"max_running": 2, "service": "pdf"}, {"max_running": 50}} {
-		c.manage("configure", settings).ok()
-	}
-	c.awaitLog("has changed max_running of the service", "pdf", "from 2")
-	equal(c.t, "warnings", strings.Count(c.logged(), "The setting for the whole queue"), 1)
+func keepsTheLimitOfAService(c *trial) {
+	c.server.request("$JS.API.JOB.DECLARE."+c.queue, `{"service":"pdf","tasks":["echo"]}`)
+	c.manage("configure", object{"max_running": 2, "service": "pdf"}).ok()
+	c.manage("configure", object{"max_running": 50}).ok()
+	contains(c.t, string(c.server.request("$JS.API.CONSUMER.INFO."+c.queue+".pdf", "")), `"max_ack_pending":2,`)
+}
+
+func raisesTheCapOfAHistoryWithItsAge(c *trial) {
+	c.manage("configure", object{"history_ms": 30 * 24 * hourMS}).ok()
+	contains(c.t, string(c.server.request("$JS.API.STREAM.INFO."+c.queue+"_HISTORY", "")), `"max_msgs":30000000,`)
 }
 
 func configuresTheHistory(c *trial) {

@@ -1,7 +1,8 @@
 // Stores the jobs of one task, through the client's middleware.
 import type { EnqueueOptions } from "../codec/options.js";
-import { encodeHeaders } from "../codec/wire.js";
+import { encodeHeaders, FROM_HANDLER } from "../codec/wire.js";
 import { invalid, unsent } from "../errors.js";
+import { tenantOfCaller } from "../runtime/caller.js";
 import { type Layer, through } from "../runtime/middleware.js";
 import type { Definition, Draft } from "../worker/definition.js";
 import type { BatchOptions, ChildTask, StartBatch } from "../workflow/host.js";
@@ -89,7 +90,10 @@ export class Enqueuer implements ChildTask {
         throw unsent(error, queue.name);
       });
     }
-    const headers = queue.tenantToken ? { ...draft.headers } : draft.headers;
+    const tenant = draft.headers["Holdfast-Tenant"];
+    const isFromHandler = tenant !== undefined && tenant === tenantOfCaller();
+    const headers = queue.tenantToken || isFromHandler ? { ...draft.headers } : draft.headers;
+    if (isFromHandler) headers[FROM_HANDLER] = "true";
     const subject = queue.subject(name, headers);
     const guessed = queue.tenantToken === undefined;
     const receipt = await queue.producer.store(subject, encodeHeaders(headers), draft.payload, guessed);

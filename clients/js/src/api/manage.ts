@@ -21,7 +21,7 @@ export interface QueueSettings {
   tenantMaxRunning?: number | null | undefined;
   /** How long the records and results of ended jobs are kept. */
   history?: Duration | undefined;
-  /** Each service counts towards the limits separately. With this, only those of one service change. */
+  /** Each service counts towards the limits separately. With this, a service gets its own, which the queue's do not replace. */
   service?: string | undefined;
 }
 
@@ -34,7 +34,7 @@ export interface BurstSettings {
 
 /** The settings of `configure` for what the history holds. */
 export interface HistorySettings {
-  /** How many records are kept, however young they are. A new queue has 1,000,000. */
+  /** How many records are kept, however young they are. Unless it is set, 1,000,000 for each day of `history`. */
   historyMaxRecords?: number | null | undefined;
   /** Whether a task may return 256 KiB, as a workflow may, instead of 64 KiB. */
   largeResults?: boolean | undefined;

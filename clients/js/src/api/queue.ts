@@ -182,9 +182,12 @@ export class Queue {
     return this.#manager.schedules();
   }
 
-  /** Removes a schedule that `Task.schedule` has declared. */
-  async unschedule(name: string): Promise<void> {
-    await this.#state.call("SCHEDULE", { action: "delete", name });
+  /**
+   * Removes a schedule that `Task.schedule` has declared. `tenant` is needed if several tenants have the name, and
+   * `undefined` stands for the schedule without a tenant.
+   */
+  async unschedule(name: string, options: { tenant?: string | undefined } = {}): Promise<void> {
+    await this.#state.call("SCHEDULE", { action: "delete", name, tenant: readTenant(options) });
   }
 
   /**

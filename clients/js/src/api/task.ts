@@ -1,6 +1,6 @@
 import { checkOptions, type EnqueueOptions, type TaskOptions } from "../codec/options.js";
 import { encodeHeaders, NO_TENANT, toBase64 } from "../codec/wire.js";
-import { HoldfastError, messageOf } from "../errors.js";
+import { HoldfastError, isIdTaken, messageOf } from "../errors.js";
 import { randomUUID } from "../runtime/globals.js";
 import type { Definition } from "../worker/definition.js";
 import { MAX_DECLARED } from "../worker/leftovers.js";
@@ -109,7 +109,7 @@ export class Task<Args, Result, Parsed = Args> {
    * Enqueues a job at each time of a pattern. Call it at every start, from any number of processes: an unchanged
    * schedule is left as it is, and fires once.
    *
-   * @param name Identifies the schedule in its queue.
+   * @param name Identifies the schedule among those of its queue and tenant.
    * @param pattern A cron pattern such as `0 8 * * *`, or `@every 90s`, `@hourly` or `@daily`.
    * @returns The next firings.
    */
@@ -166,5 +166,6 @@ function bulkError(task: string, outcomes: PromiseSettledResult<unknown>[]): Hol
     cause: outcomes,
     notStored,
     tenantFull,
+    idTaken: isIdTaken(first),
   });
 }

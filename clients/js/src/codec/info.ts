@@ -37,7 +37,7 @@ export interface WireSchedule {
 /** Explains the causes in the `skipped_for` of a redrive. */
 export const SKIP_CAUSES: Record<string, string> = {
   duplicate: "another job has its ID or unique name",
-  failure_task: "its failure task may have undone its steps",
+  failure_task: "its failure task has not ended, or may have undone its steps",
   handled: "its parent has handled the failure",
   replay: "it would die of a saved failure again, so choose retryFailed, replay or a restart",
 };

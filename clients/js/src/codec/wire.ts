@@ -13,6 +13,8 @@ export const HEADER_ROOM = 512;
 export const MAX_COALESCED = 1 << 20;
 /** Says that the subject holds no tenant, so that a queue which expects one there rejects the job. */
 export const NO_TENANT = "X-Holdfast-No-Tenant";
+/** Lets a job pass its tenant's limit, because a running job of that tenant could not finish without it. */
+export const FROM_HANDLER = "X-Holdfast-From-Handler";
 /** Has a scope and a duration, for which the server delivers no job of the reply's tenant or queue. */
 export const HOLD = "X-Holdfast-Hold";
 

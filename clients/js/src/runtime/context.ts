@@ -10,6 +10,7 @@ const contextKeys = (resource: object) =>
 function install(hooks: NonNullable<typeof platform.asyncHooks>): void {
   platform.asyncHooks = hooks;
   platform.stepScope = new hooks.AsyncLocalStorage();
+  platform.callerScope = new hooks.AsyncLocalStorage<object>();
   const root = new hooks.AsyncResource("holdfast");
   // If the library is first imported during a request, the resource has that context.
   for (const key of contextKeys(root)) Reflect.set(root, key, undefined);

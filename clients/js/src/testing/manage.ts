@@ -6,14 +6,17 @@ import { FakeHolds } from "./holds.js";
 import { finishes } from "./journal.js";
 import { redrive, type Relatives } from "./redrive.js";
 import type { FakeSchedules } from "./schedules.js";
-import { FakeSettings } from "./settings.js";
+import { FakeSettings, type SettingsRequest } from "./settings.js";
 import type { FakeJob } from "./server.js";
 import { FakeTenants, type TenantsRequest } from "./tenants.js";
 
 const PENDING = ["blocked", "waiting", "delayed", "ready"];
 
 export interface ManageRequest
-  extends Partial<Record<"state" | "view" | "task" | "tenant" | "unique", string | undefined>>, TenantsRequest {
+  extends
+    Partial<Record<"state" | "view" | "task" | "tenant" | "unique", string | undefined>>,
+    TenantsRequest,
+    SettingsRequest {
   seq?: number;
   seqs?: number[];
   from?: number;
@@ -93,7 +96,8 @@ export class FakeManagement {
     this.tenants.configure(queue, request);
     if (paused !== undefined) this.paused[paused ? "add" : "delete"](queue);
     if (paused === false) this.holds.lift(queue);
-    return { warnings: this.settings.apply(queue, request) };
+    this.settings.apply(queue, request);
+    return {};
   }
 
   #select(queue: QueueState, { state, view, task, tenant }: ManageRequest): FakeJob[] {
@@ -144,7 +148,7 @@ export class FakeManagement {
       alone: !relatives,
       retryFailed,
       replay,
-      hasLetter: (job) => job.end?.state === "dead" && !this.#deletedLetters.has(job),
+      hasLetter: (job) => this.#hasLetter(job),
       reasonToSkip: (job) => this.#reasonToSkip(job),
       revive: (job) => {
         if (this.#holderOfName(job)) delete job.headers["Holdfast-Unique"]; // It runs beside its replacement.
@@ -154,6 +158,10 @@ export class FakeManagement {
     });
   }
 
+  #hasLetter(job: FakeJob): boolean {
+    return job.end?.state === "dead" && !this.#deletedLetters.has(job);
+  }
+
   #holderOfName({ queue, task, headers }: FakeJob): FakeJob | undefined {
     return this.holder(queue, { task, tenant: headers["Holdfast-Tenant"], unique: headers["Holdfast-Unique"] });
   }
@@ -161,7 +169,8 @@ export class FakeManagement {
   #reasonToSkip(job: FakeJob): string | undefined {
     const { "Holdfast-Tenant": tenant, "Holdfast-Id": id } = job.headers;
     const hasId = ({ headers }: FakeJob) => headers["Holdfast-Id"] === id && headers["Holdfast-Tenant"] === tenant;
-    if (this.store.jobs.some(({ failed }) => failed === job)) return "failure_task";
+    const mayUndo = (failureJob: FakeJob) => job.journal.lines.length > 0 || !failureJob.end || this.#hasLetter(failureJob);
+    if (this.store.jobs.some((other) => other.failed === job && mayUndo(other))) return "failure_task";
     const holder = finishes(job) && "Holdfast-Replace" in job.headers ? undefined : this.#holderOfName(job);
     return (holder ?? (id && this.#select(job.queue, {}).some(hasId))) ? "duplicate" : undefined;
   }

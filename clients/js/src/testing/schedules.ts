@@ -7,6 +7,8 @@ import { checkJob, isName } from "./rules.js";
 export interface ScheduleRequest {
   action?: string;
   name: string;
+  /** Only a delete has it. */
+  tenant?: string;
   pattern: string;
   time_zone?: string;
   overlap?: boolean;
@@ -28,11 +30,10 @@ export class FakeSchedules {
   readonly stored = new Map<string, Schedule>();
 
   /** Answers a request. It throws if the server would reject that. */
-  apply(queue: QueueState, request: ScheduleRequest, now: number): { next?: Date[]; warnings?: string[] } {
-    const key = `${queue.name}.${request.name}`;
+  apply(queue: QueueState, request: ScheduleRequest, now: number): { next?: Date[] } {
     if (!isName(request.name)) throw new Error("invalid name of a schedule: use 1 to 255 bytes");
     if (request.action === "delete") {
-      this.stored.delete(key);
+      this.#delete(queue, request);
       return {};
     }
     const single = Object.keys(request.headers).find((name) => /^Holdfast-(Id|Delay|Deliver-At|Batch|After)$/.test(name));
@@ -40,18 +41,27 @@ export class FakeSchedules {
     const problem = checkJob(request.headers, fromBase64(request.data));
     if (problem) throw new Error(problem);
     const pattern = parsePattern(request.pattern.trim(), request.time_zone);
+    const tenant = request.headers["Holdfast-Tenant"] ?? request.subject.split(".")[(queue.tenantToken ?? 0) - 1] ?? "";
+    const key = JSON.stringify([queue.name, tenant, request.name]);
     const old = this.stored.get(key);
     const unchanged = old?.request.pattern === request.pattern && old.request.time_zone === request.time_zone;
     const first = unchanged ? old.next : pattern(now);
     if (first === Infinity) throw new Error(`"${request.pattern}" never fires: use a date that exists and is in the future`);
-    const tenant = request.headers["Holdfast-Tenant"] ?? request.subject.split(".")[(queue.tenantToken ?? 0) - 1] ?? "";
     this.stored.set(key, { queue, request, tenant, pattern, next: first });
     const next: Date[] = [];
     for (let at = first; at < Infinity && next.length < 3; at = pattern(at)) next.push(new Date(at));
-    if (!old || old.tenant === tenant) return { next };
-    const replaced = `the schedule of the tenant "${tenant}" has replaced that of the tenant "${old.tenant}"`;
-    const remedy = "all tenants of a queue share the names of schedules, so put the tenant into the name";
-    return { next, warnings: [`${replaced}, which no longer fires; ${remedy}`] };
+    return { next };
+  }
+
+  #delete(queue: QueueState, { name, tenant }: ScheduleRequest): void {
+    const found = [...this.stored].filter(
+      ([, other]) => other.queue === queue && other.request.name === name && (tenant ?? other.tenant) === other.tenant,
+    );
+    if (found.length > 1) {
+      const remedy = "name the tenant, or an empty one for the schedule without";
+      throw new Error(`several tenants of queue ${queue.name} have a schedule "${name}": ${remedy}`);
+    }
+    for (const [key] of found) this.stored.delete(key);
   }
 
   get nextFiring(): number {

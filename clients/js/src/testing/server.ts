@@ -56,6 +56,8 @@ export interface FakeJob {
   output: FakeOutput;
   /** The job whose failure it handles. */
   failed?: FakeJob;
+  /** The jobs with the key of that job, among which this one is first until it ends. */
+  heldKey?: FakeJob[] | undefined;
   version?: number;
   /** Why the code could not read it in its last run. */
   putOff?: string;
@@ -357,7 +359,7 @@ export class FakeServer implements Transport, Leases {
       seqs: receipts.map(({ seq }) => seq),
       duplicates: receipts.flatMap(({ duplicate }, i) => (duplicate ? [i] : [])),
       errors: receipts.flatMap(({ problem, reason }, index) =>
-        problem ? { index, reason, ...refusal(reason ? 10077 : 10003, problem).error } : [],
+        problem ? { index, reason, ...refusal(reason === "tenant_full" ? 10077 : 10003, problem).error } : [],
       ),
     };
   }
@@ -392,6 +394,14 @@ export class FakeServer implements Transport, Leases {
     const place = headers["Holdfast-Position"] && `${headers["Holdfast-Batch"]} ${headers["Holdfast-Position"]}`;
     let named = this.#sharing(job, "Holdfast-Id").at(-1);
     if (named?.erased ?? (headers["Holdfast-Reuse-Id"] && named?.end && named.end.state !== "done")) named = undefined;
+    if (named && named.task !== job.task) {
+      const problem = `the ID belongs to job ${named.seq} of another task, "${named.task}": give each task its own IDs`;
+      return { problem, reason: "id_taken" };
+    }
+    const parent = this.#parent(headers);
+    if (parent?.heldKey === this.#sharing(job, "Holdfast-Key")) {
+      return { problem: `the child has the key of its parent, job ${parent.seq}: give it another key, or none` };
+    }
     const unique = this.#sharing(job, "Holdfast-Unique").findLast(
       (other) => !other.end && other.task === job.task && "Holdfast-Unique" in other.headers,
     );
@@ -411,7 +421,7 @@ export class FakeServer implements Transport, Leases {
     if (unique) this.#replace(unique);
     for (const header of ["Holdfast-Id", "Holdfast-Unique", "Holdfast-Key"]) this.#sharing(job, header).push(job);
     this.#sharing(job, "place", place).push(job);
-    job.parent = this.#parent(headers);
+    job.parent = parent;
     job.parent?.children.push(job);
     this.jobs.push(job);
     this.#open.add(job);
@@ -542,6 +552,8 @@ export class FakeServer implements Transport, Leases {
   #end(job: FakeJob, end: NonNullable<FakeJob["end"]>): void {
     if (!this.#open.delete(job)) return;
     job.end = end;
+    job.heldKey?.splice(job.heldKey.indexOf(job), 1);
+    job.heldKey = undefined;
     if (end.state !== "cancelled") job.output.endRun(end.state === "done");
     job.endedAt = this.now;
     if (end.error) job.errors.push(end.error);
@@ -564,7 +576,11 @@ export class FakeServer implements Transport, Leases {
     const kept = Object.entries(failed.headers).filter(([name]) => !NOT_INHERITED.test(name));
     const headers = { ...Object.fromEntries(kept), ...onFailure.headers };
     headers["Holdfast-Failure"] = wire.toBase64(JSON.stringify({ task, seq, id, error: errors.at(-1), ...end }));
-    this.#store({ ...this.#create(queue, queue.subject(onFailure.task, { ...headers }), headers, failed.payload), failed });
+    const job = this.#create(queue, queue.subject(onFailure.task, { ...headers }), headers, failed.payload);
+    job.failed = failed;
+    this.#store(job);
+    if (failed.runs > 0) job.heldKey = this.#sharing(failed, "Holdfast-Key");
+    job.heldKey?.unshift(job);
   }
 
   /** Returns the sequence of the dead job that gets the unread messages of a job that is done, if there is one. */

@@ -1,6 +1,10 @@
 // The settings of the test client's tenants. It applies only pauses and the limits of stored jobs.
+import { FROM_HANDLER } from "../codec/wire.js";
 import type { QueueState } from "../worker/queue.js";
 import type { FakeJob } from "./server.js";
+
+/** How many times its limit a tenant may hold through the enqueues of its running jobs. */
+const HANDLER_MULTIPLE = 10;
 
 type Fields = Record<string, unknown>;
 
@@ -46,7 +50,8 @@ export class FakeTenants {
   check({ queue, headers }: FakeJob): string | undefined {
     const name = headers["Holdfast-Tenant"];
     const limit = this.#maxJobs(queue, name);
-    const full = limit > 0 && this.#count(queue, name) >= limit;
+    const multiple = headers[FROM_HANDLER] === "true" ? HANDLER_MULTIPLE : 1;
+    const full = limit > 0 && this.#count(queue, name) >= limit * multiple;
     return full ? `tenant "${name}" has reached its limit of ${limit} stored jobs` : undefined;
   }
 

@@ -32,6 +32,8 @@ export interface Declared {
   max_attempts?: number;
   history?: boolean;
   failure_tasks?: Record<string, FailureTask>;
+  /** The cluster accepts the options of tasks. */
+  task_options?: boolean;
 }
 
 export interface FailureTask {
@@ -58,6 +60,7 @@ export function toError(error: ApiError, queue: string): HoldfastError {
   }
   if (reason === "tenant_required") return new HoldfastError("invalid", description);
   if (reason === "tenant_full") return new HoldfastError("rejected", `queue ${queue}: ${description}`, { tenantFull: true });
+  if (reason === "id_taken") return new HoldfastError("rejected", `queue ${queue}: ${description}`, { idTaken: true });
   if (code === 10059) {
     if (reason === "queue_case") return new HoldfastError("no_queue", description);
     const remedy = `check the name, which is case-sensitive, or run "holdfast queue add ${queue}"`;

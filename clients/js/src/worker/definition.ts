@@ -11,7 +11,7 @@ import type { QueueState } from "./queue.js";
 import type { JobView } from "./run.js";
 
 const MAX_NAME = 255;
-const FAILURE_HEADERS = ["Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"];
+const DECLARED_HEADERS = ["Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"];
 
 export type DefinitionOptions = TaskOptions &
   WorkflowOptions & {
@@ -66,17 +66,21 @@ export class Definition implements TaskDefinition {
     this.onFailure = failureTask;
     this.onFailure.checkQueue(queue);
     this.defaults["X-Holdfast-Failure-Task"] = "true";
-    const other = Object.keys(this.onFailure.defaults).find((header) => !FAILURE_HEADERS.includes(header));
+    const other = Object.keys(this.onFailure.defaults).find((header) => !DECLARED_HEADERS.includes(header));
     if (other)
       queue.log.once(
         `as onFailure, task ${failureTask.name} uses only maxAttempts, backoff, timeout and priority, not ${other}`,
       );
   }
 
+  /** Returns the options that the server can give to a job of this task, as headers. */
+  declaredOptions(): Headers {
+    return Object.fromEntries(Object.entries(this.defaults).filter(([header]) => DECLARED_HEADERS.includes(header)));
+  }
+
   /** Returns how the server enqueues this task as another's `onFailure`. */
   asFailureTask(): Required<FailureTask> {
-    const headers = Object.entries(this.defaults).filter(([header]) => FAILURE_HEADERS.includes(header));
-    return { task: this.name, headers: Object.fromEntries(headers) };
+    return { task: this.name, headers: this.declaredOptions() };
   }
 
   checkQueue(other: { name: string }): void {

@@ -8,10 +8,10 @@ import { CANCELLED, decodeHeaders, fromBase64, type Headers, HOLD, LEASE_LOST, O
 import {
   describe,
   type ErrorCode,
-  hasFailedStep,
   hasHold,
   HoldfastError,
   holdOf,
+  isPermanent,
   messageOf,
   PermanentError,
   RetryError,
@@ -19,6 +19,7 @@ import {
   Suspension,
   usesNoAttempt,
 } from "../errors.js";
+import { asHandler } from "../runtime/caller.js";
 import type { Duration } from "../runtime/duration.js";
 import { putOff, putOffPlainTask, SUCCEEDED } from "../workflow/ending.js";
 import { readFailedWork } from "../workflow/failed.js";
@@ -347,7 +348,9 @@ export class Run implements Host {
 
   /** Runs the handler. It never rejects. */
   async execute(): Promise<Outcome> {
-    const outcome = await this.#runHandler();
+    const caller = { tenant: rareHeader(this.delivery, "Holdfast-Tenant") };
+    const outcome = await asHandler(caller, () => this.#runHandler());
+    caller.tenant = undefined;
     this.#over = true;
     if (!this.#output) return outcome;
     return { ...outcome, headers: outcome.headers + (await this.#output.buffer.finish(outcome.headers + outcome.body)) };
@@ -455,8 +458,7 @@ export class Run implements Host {
     } catch (badDelay) {
       error = new HoldfastError("invalid", messageOf(badDelay), { cause: error });
     }
-    const verb =
-      error instanceof PermanentError || this.#batches?.failures.has(error) || hasFailedStep(error) ? "+TERM" : "-NAK";
+    const verb = isPermanent(error) || this.#batches?.failures.has(error) ? "+TERM" : "-NAK";
     headers += fieldsHeader(error, this.errorFields);
     const advice = this.job.lastAttempt ? holdAdvice(error) : "";
     if (advice) this.warn(`a job is dead. ${advice.trim()}`, "last hold");

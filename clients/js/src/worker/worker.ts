@@ -129,6 +129,7 @@ export class Worker implements Leases {
       timeouts: new Map([...queue.tasks].map(([task, { defaults }]) => [task, defaults["Holdfast-Timeout"]])),
       versions: versionsOf(queue),
       failureTasks: new Map(tasks.flatMap((task) => (task.onFailure ? [[task.name, task.onFailure.asFailureTask()]] : []))),
+      taskOptions: new Map(tasks.map((task) => [task.name, task.declaredOptions()])),
       concurrency,
       grace: toMillis(grace, "grace", queue.log.once),
       name,

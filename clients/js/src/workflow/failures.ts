@@ -3,16 +3,7 @@ import { parse, stringify } from "../codec/json.js";
 import { checkOptions, type StepOptions, toMillis } from "../codec/options.js";
 import { delayOf } from "../codec/retries.js";
 import { cut, toBase64 } from "../codec/wire.js";
-import {
-  hasFailedStep,
-  HoldfastError,
-  JobFailedError,
-  PermanentError,
-  RetryError,
-  StepFailedError,
-  summarize,
-  usesNoAttempt,
-} from "../errors.js";
+import { HoldfastError, JobFailedError, RetryError, StepFailedError, summarize, usesNoAttempt } from "../errors.js";
 import type { Warn } from "../runtime/log.js";
 import type { ErrorFields } from "./fields.js";
 
@@ -43,8 +34,6 @@ export function toPolicy(options: StepOptions, warn: Warn): Partial<Policy> {
   const [base, max] = spans.map((span) => toMillis(span, "backoff", warn));
   return { attempts, base, max };
 }
-
-export const isPermanent = (error: unknown) => error instanceof PermanentError || hasFailedStep(error);
 
 /** Returns the pause after a failed try, or nothing if that was the last one. */
 export function retryDelay(error: unknown, step: Tries, job: Policy): number | undefined {

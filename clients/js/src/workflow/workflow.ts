@@ -8,6 +8,7 @@ import {
   failedSteps,
   hasHold,
   usesNoAttempt,
+  isPermanent,
   messageOf,
   orPermanent,
   PermanentError,
@@ -15,7 +16,7 @@ import {
 } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
-import { decodeError, encodeError, isPermanent, type Policy, type Tries, retryDelay, toPolicy } from "./failures.js";
+import { decodeError, encodeError, type Policy, type Tries, retryDelay, toPolicy } from "./failures.js";
 import { type Head, type Kind, type Saved } from "./history.js";
 import type { ChildTask, Host, TaskDefinition } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";

@@ -28,12 +28,13 @@ from ._runtime._secrets import Mask
 from ._task import Call, Task, check_failure_task
 from ._tenant import TenantHandle
 from ._transport._connection import Connection
-from ._transport._endpoint import TENANT, Endpoint
+from ._transport._endpoint import FROM_HANDLER, TENANT, Endpoint
 from ._transport._producer import Outcome, Outgoing, Producer
 from ._transport._settings import DEFAULT_TIMEOUT, Settings
 from ._transport._wire import Duration, check_token, seconds
 from ._worker import Worker
 from ._worker._engine import Engine, WorkerOptions
+from ._worker._handler import current_run
 from ._worker._health import KeptProbes
 from ._worker._hooks import Hook, Hooks, check_hook
 from ._workflow._workflow_options import WorkflowOptions
@@ -345,14 +346,18 @@ class Queue(Management):
     ) -> None:
         """Store a job at each time of a cron pattern, or of one such as "@every 90s". It is safe to repeat.
 
-        A firing is skipped while the previous job is stored, unless `overlap` is set.
+        Each tenant has its own names. A firing is skipped while the previous job is stored, unless `overlap` is set.
         """
         self._check_own(call)
         _io.call(self._put_schedule(name, pattern, call, time_zone, {"overlap": True} if overlap else {}))
 
-    def unschedule(self, name: str) -> None:
-        """Delete a schedule. Removing `cron` from a task does not."""
-        _io.call(self._endpoint.request("SCHEDULE", {"action": "delete", "name": name}))
+    def unschedule(self, name: str, *, tenant: str | None = ANY_TENANT) -> None:
+        """Delete a schedule. Removing `cron` from a task does not.
+
+        `tenant` is needed if several tenants have the name. None stands for the schedule without a tenant.
+        """
+        owner = {} if tenant is ANY_TENANT else {"tenant": "" if tenant is None else str(tenant)}
+        _io.call(self._endpoint.request("SCHEDULE", {"action": "delete", "name": name} | owner))
 
     def handle(
         self, job: str | None = None, *, id: str | int | None = None, seq: int | None = None, tenant: str | None = ANY_TENANT
@@ -482,7 +487,7 @@ class _Batch(contextlib.ExitStack):
                 if queue._middleware:
                     self._calls[i] = stack.enter_context(self._wrap(i, call))
             self.push(stack.pop_all())
-        self.jobs = [Outgoing(call.task.name, call.headers, call.payload) for call in self._calls]
+        self.jobs = [Outgoing(call.task.name, _mark_from_handler(call.headers), call.payload) for call in self._calls]
 
     @contextlib.contextmanager
     def _wrap(self, i: int, call: Call[Any]) -> Iterator[Call[Any]]:
@@ -509,6 +514,14 @@ class _Batch(contextlib.ExitStack):
                 handle._bind(outcome)
                 results.append(handle)
         return results
+
+
+def _mark_from_handler(headers: dict[str, str]) -> dict[str, str]:
+    """Return a job's headers, with a mark if the caller runs for a job of the same tenant."""
+    run = current_run.get()
+    if run and not run._over and run.tenant and run.tenant == headers.get(TENANT):
+        return headers | {FROM_HANDLER: "true"}
+    return headers
 
 
 def _disconnect(reference: weakref.ref[Connection], pid: int) -> None:

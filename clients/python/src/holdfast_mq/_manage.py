@@ -50,11 +50,11 @@ class QueueSettings(TypedDict, total=False):
     history: Duration
     """How long the records and results of ended jobs are kept."""
     history_max_records: int | None
-    """How many records are kept, however young they are. A new queue has 1,000,000."""
+    """How many records are kept, however young they are. Unless it is set, 1,000,000 for each day of `history`."""
     large_results: bool
     """Whether a task may return 256 KiB, as a workflow may, instead of 64 KiB."""
     service: str
-    """Each service counts towards the limits separately. With this, only those of one service change."""
+    """Each service counts towards the limits separately. With this, one service gets its own, which the queue's leave."""
 
 
 @dataclass(frozen=True)

@@ -30,7 +30,10 @@ class Options(TypedDict, total=False):
     """
 
     id: str | None
-    """The job's name. Another enqueue with it stores nothing while the job or its record exists."""
+    """The job's name. Another enqueue with it stores nothing while the job or its record exists.
+
+    If that enqueue is for another task, it raises `IdTakenError`.
+    """
     reuse_id: bool | None
     """Accept the ID of a dead or cancelled job."""
     priority: Literal["low", "normal", "high", "urgent"] | int | None

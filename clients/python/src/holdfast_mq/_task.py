@@ -17,7 +17,7 @@ from ._options import Options, to_headers
 from ._runtime import _io
 from ._transport._endpoint import NO_TENANT
 from ._transport._wire import check_token
-from ._worker._handler import FAILURE_HEADERS, Handler
+from ._worker._handler import DECLARED_HEADERS, Handler
 from .errors import InvalidError
 
 if TYPE_CHECKING:
@@ -121,7 +121,7 @@ def check_failure_task(task: Task[..., Any], other: object) -> None:
         raise InvalidError(f"on_failure must be another task of the queue {task.queue.name}, not {other!r}")
     if not other._signature.accepts_arguments_of(task._signature):
         raise InvalidError(f"{other.name} gets the arguments of {task.name}, so it needs the same parameters and defaults")
-    if other._headers.keys() - FAILURE_HEADERS:
+    if other._headers.keys() - DECLARED_HEADERS:
         _io.warn_once(f"as a failure task, {other.name} uses only its options max_attempts, backoff, timeout and priority")
 
 

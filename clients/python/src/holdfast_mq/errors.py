@@ -105,6 +105,10 @@ class PermanentError(Exception):
     """Raise it in a handler to make the job a dead letter without further attempts."""
 
 
+class IdTakenError(RejectedError, PermanentError):
+    """A job was not stored, because a job of another task has its ID. A handler or step that raises it is not retried."""
+
+
 class RetryAfter(Exception):
     """Raise it in a handler to fail the attempt, and retry after `delay` instead of the usual backoff.
 

@@ -48,6 +48,7 @@ type command struct {
 	With arguments
 
 	Tasks       []string
+	Defaults    *options
 	Concurrency int
 	Service     string
 	Health      string
@@ -206,7 +207,7 @@ func describe(err error) object {
 		if errors.Is(err, kind.err) {
 			return object{
 				"kind": kind.name, "message": err.Error(), "not_stored": errors.Is(err, holdfast.ErrNotStored),
-				"tenant_full": errors.Is(err, holdfast.ErrTenantFull),
+				"tenant_full": errors.Is(err, holdfast.ErrTenantFull), "id_taken": errors.Is(err, holdfast.ErrIDTaken),
 			}
 		}
 	}

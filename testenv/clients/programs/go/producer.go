@@ -107,6 +107,11 @@ func (p *program) execute(ctx context.Context, c *command) (any, error) {
 	case "schedule":
 		schedule := holdfast.Schedule{Name: c.Name, Pattern: c.Pattern, TimeZone: c.TimeZone}
 		return nil, task.Schedule(ctx, client, schedule, c.Args, c.Options.list()...)
+	case "unschedule":
+		if c.Options.Tenant != nil {
+			return nil, task.UnscheduleFor(ctx, client, c.Name, *c.Options.Tenant)
+		}
+		return nil, task.Unschedule(ctx, client, c.Name)
 	case "advance":
 		return nil, p.testClient(c).Advance(ctx, c.MS.duration(), p.handlers(c, c.Tasks)...)
 	case "enqueued":

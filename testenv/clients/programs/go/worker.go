@@ -69,6 +69,9 @@ func (p *program) handlers(c *command, tasks []string) (handlers []holdfast.Hand
 		declare = holdfast.NewWorkflow[valueArgs, any]
 	}
 	options := c.workflowOptions()
+	if c.Defaults != nil {
+		options = append(options, c.Defaults.list()...)
+	}
 	if undo := declare(queue, strings.TrimSuffix("undo-"+c.As, "-")); c.OnFailure {
 		options, handlers = append(options, holdfast.OnFailure(undo)), append(handlers, undo.Handle(p.remote))
 	}
@@ -172,7 +175,13 @@ func (p *program) obey(ctx context.Context, job *holdfast.Job, run int) (any, er
 			p.reply(c, nil, nil)
 			return c.end(ctx)
 		}
-		value, err := c.act(ctx, job, remoteStep)
+		var value any
+		var err error
+		if c.Do == "enqueue" {
+			value, err = p.execute(ctx, c)
+		} else {
+			value, err = c.act(ctx, job, remoteStep)
+		}
 		p.reply(c, value, err)
 		recovers := c.Recover && errors.As(err, new(*holdfast.StepFailedError))
 		if err != nil && !c.Catch && !recovers {

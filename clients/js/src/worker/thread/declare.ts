@@ -1,4 +1,4 @@
-// Declares a worker's queue and its failure tasks.
+// Declares a worker's queue, and the failure tasks and options of its tasks.
 import type { Declared, FailureTask } from "../../transport/requests.js";
 import type { ConsumerConfig } from "./protocol.js";
 
@@ -6,16 +6,17 @@ const fingerprint = (task: FailureTask | undefined) =>
   JSON.stringify([task?.task, Object.entries(task?.headers ?? {}).sort()]);
 
 export async function declare(config: ConsumerConfig, send: (request: object) => Promise<Declared>): Promise<Declared> {
-  const { tenantToken, service, timeouts, failureTasks } = config;
+  const { tenantToken, service, timeouts, failureTasks, taskOptions } = config;
   const tasks = [...timeouts.keys()];
   const request = { tenant_token: tenantToken || undefined, service, tasks: service && tasks };
   const declared = await send(request);
   const known = new Map(Object.entries(declared.failure_tasks ?? {}));
   const changed = tasks.filter((task) => fingerprint(known.get(task)) !== fingerprint(failureTasks.get(task)));
-  if (changed.length === 0) return declared;
+  if (changed.length === 0 && !declared.task_options) return declared;
   const updated = await send({
     ...request,
     failure_tasks: Object.fromEntries(changed.map((task) => [task, failureTasks.get(task) ?? null])),
+    task_options: declared.task_options ? Object.fromEntries(taskOptions) : undefined,
   });
   return { ...updated, created: declared.created === true };
 }

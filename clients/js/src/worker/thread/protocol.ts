@@ -25,6 +25,8 @@ export interface ConsumerConfig {
   versions?: Record<string, number> | undefined;
   /** The `onFailure` of the tasks that have one. */
   failureTasks: Map<string, FailureTask>;
+  /** Has each task, with the headers that the server fills in for jobs that do not come from a library. */
+  taskOptions: Map<string, Record<string, string>>;
   concurrency: number;
   grace: number;
   name: string | undefined;

@@ -32,7 +32,7 @@ from ._memory_journal import MemoryJournal
 from ._memory_manage import VERBS, MemoryManagement
 from ._memory_output import MemoryOutput
 from ._memory_redrive import MemoryRedrive
-from ._memory_rules import BatchRules, Rejection, check_job
+from ._memory_rules import BatchRules, IdTaken, Rejection, check_job
 from ._memory_schedules import MemorySchedules
 from ._memory_tenants import TenantFull
 
@@ -61,6 +61,8 @@ class Record:
     output: MemoryOutput = field(default_factory=MemoryOutput)
     end_time: float = math.inf
     failure_of: Record | None = None
+    held_key: tuple[str, ...] | None = None
+    """The key in whose order this failure job has the place of the failed job."""
     published: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
     expires: float = math.inf
     latest: float = math.inf
@@ -221,7 +223,8 @@ class Memory(Connection):
             jobs = self._unblocked()
             if ready := sorted((job for job in jobs if self.start_time(job) <= self.now), key=self._rank, reverse=True):
                 # The end of a job with others behind its key changes the order.
-                return ready[: next((i + 1 for i, job in enumerate(ready) if len(self._key_line(job)) > 1), None)]
+                holders = (i + 1 for i, job in enumerate(ready) if job.held_key or len(self._key_line(job)) > 1)
+                return ready[: next(holders, None)]
             times = [self.start_time(job) for job in jobs] + [job.expires for job in self.jobs if not job.ended]
             times += map(self._millis, self.schedules.firings() if fires else ())
             if not self.now < (time := min([until, *times])) < math.inf:
@@ -432,8 +435,9 @@ class Memory(Connection):
 
     def _end(self, job: Record, state: str, reason: str = "", succeeded: bool = False) -> None:
         job.state, job.reason, job.end_time, job.journal.waits = state, reason, self.now, []
-        if key := job.scoped("Holdfast-Key"):
+        if key := job.scoped("Holdfast-Key") or job.held_key:
             self._keys[key].remove(job)
+        job.held_key = None
         is_dropped = reason == "replaced" and not job.journal.has_begun
         task = None if state == "done" or is_dropped or job.failure_of or job.erased else self.handler(job)
         if task and (declared := declare_failure_task(task)):
@@ -442,7 +446,11 @@ class Memory(Connection):
             kept = ("Holdfast-Tenant", "Holdfast-Priority")
             headers = {k: v for k, v in job.headers.items() if k in kept or not k.startswith(("Holdfast-", "Nats-"))}
             headers |= declared.get("headers", {}) | {FAILURE: base64.b64encode(dump(failed)).decode()}
-            self._store(f"{task.queue.name.lower()}.{declared['task']}", headers, job.payload)[0].failure_of = job
+            failure_job, _ = self._store(f"{task.queue.name.lower()}.{declared['task']}", headers, job.payload)
+            failure_job.failure_of = job
+            if key and job.runs:
+                failure_job.held_key = key
+                self._keys[key].insert(0, failure_job)
         unfinished = [other for other in job.descendants() if not other.ended] if job.cancels_children else []
         for descendant in unfinished if state == "dead" else ():
             descendant.kept_for = job
@@ -514,19 +522,26 @@ class Memory(Connection):
             job.due = self._millis(_codec.parse_time(at))
         job.latest = self._after(headers.get("Holdfast-Max-Delay", "never"))
         job.expires = self._after(headers.get("Nats-TTL", "never")) if self.strict else math.inf
+        if parent := headers.get("Holdfast-Parent"):
+            job.parent = self.jobs[int(parent.split(".")[-4]) - 1]
+        if job.parent and job.parent.held_key and job.parent.held_key == job.scoped("Holdfast-Key"):
+            raise Rejection(f"the child has the key of its parent, job {job.parent.seq}: give it another key, or none")
         id_, unique = job.scoped("Holdfast-Id"), job.scoped("Holdfast-Unique")
         unique = unique and (*unique, subject)
         place = ("place", job.names("Holdfast-Batch")[0], at) if (at := headers.get("Holdfast-Position")) else None
         old = self._named.get(place or ()) or self._named.get(id_ or ())
         if old and (old.erased or "Holdfast-Reuse-Id" in headers) and old.state in ("dead", "cancelled"):
             old = None
+        if old and old is self._named.get(id_ or ()) and old.subject != subject:
+            task = old.subject.partition(".")[2]
+            raise IdTaken(f'the ID belongs to job {old.seq} of another task, "{task}": give each task its own IDs')
         same = None if old else self._named.get(unique or ())
         if same and not same.ended and "Holdfast-Replace" not in headers:
             old = same
         takes_place = same and same.state == "ready" and not same.finishes
         continues_work = "Holdfast-Parent" in headers or self._batch_rules[job.scope].is_continued_by(headers)
         if not (old or takes_place or continues_work or FAILURE in headers):
-            self._management.tenants.admit(job.scope)
+            self._management.tenants.admit(job)
         try:
             self._batch_rules[job.scope].admit(headers)
         except Rejection:
@@ -555,15 +570,15 @@ class Memory(Connection):
         job.due = min(job.due, job.latest)
         self.jobs.append(job)
         self._management.tenants.add(job)
-        if parent := job.headers.get("Holdfast-Parent"):
-            job.parent = self.jobs[int(parent.split(".")[-4]) - 1]
+        if job.parent:
             job.parent.children.append(job)
         if key := job.scoped("Holdfast-Key"):
             self._keys[key].append(job)
 
     def _api(self, verb: str, queue: str, request: dict[str, Any]) -> dict[str, Any]:
         if verb == "SCHEDULE":
-            return {"warnings": self.schedules.apply(queue, request, self._date(self.now))}
+            self.schedules.apply(queue, request, self._date(self.now))
+            return {}
         if verb == "DECLARE":
             return {}
         if verb in VERBS:
@@ -625,7 +640,8 @@ class Memory(Connection):
         return [name for name in (job.scoped("Holdfast-Id"), unique and (*unique, job.subject)) if name]
 
     def _reason_to_skip(self, job: Record) -> str | None:
-        if any(other.failure_of is job for other in self.jobs):
+        failure_jobs = (other for other in self.jobs if other.failure_of is job)
+        if any(job.saved_lines() or not other.ended or other.has_letter for other in failure_jobs):
             return "failure_task"
         return "duplicate" if any(not self._named[name].ended for name in self._names_to_claim(job)) else None
 

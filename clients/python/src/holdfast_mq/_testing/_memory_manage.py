@@ -48,7 +48,8 @@ class MemoryManagement:
                 self.paused[queue] = request.get("paused", self.paused.get(queue, False))
                 if request.get("paused") is False:
                     self.holds.lift(queue)
-                return {"warnings": self.settings.apply(queue, request)}
+                self.settings.apply(queue, request)
+                return {}
             case "SEARCH" | "BULK" if request.get("state") == "schedule" and "tenant" in request:
                 return self._erase_schedules(queue, request)
             case "BULK" if request.get("erase"):
@@ -73,7 +74,7 @@ class MemoryManagement:
     def _erase_schedules(self, queue: str, request: Json) -> Json:
         """Answer the SEARCH and the BULK with which a tenant's schedules are erased. The sequences mean nothing."""
         stored = self.schedules.stored
-        found = [key for key in stored if key[0] == queue and _describe(stored[key])["tenant"] == request["tenant"]]
+        found = [key for key in stored if key[:2] == (queue, request["tenant"])]
         for key in found if request.get("erase") else ():
             del stored[key]
         return {"seqs": [0] * len(found)}

@@ -23,6 +23,11 @@ class Rejection(Exception):
         return {"err_code": 10003, "description": str(self)}
 
 
+class IdTaken(Rejection):
+    def to_json(self) -> dict[str, object]:
+        return super().to_json() | {"reason": "id_taken"}
+
+
 def span(text: str) -> float:
     """Return seconds, or for other text NaN, which fails every comparison."""
     try:

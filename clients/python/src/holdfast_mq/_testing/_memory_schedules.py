@@ -23,30 +23,36 @@ class StoredSchedule:
 
 class MemorySchedules:
     def __init__(self) -> None:
-        self.stored: dict[tuple[str, str], StoredSchedule] = {}
-        """By queue and name."""
+        self.stored: dict[tuple[str, str, str], StoredSchedule] = {}
+        """By queue, tenant and name."""
 
-    def apply(self, queue: str, request: dict[str, Any], now: datetime) -> list[str]:
-        """Store or delete a schedule, and return the warnings."""
-        key = queue, request["name"]
+    def apply(self, queue: str, request: dict[str, Any], now: datetime) -> None:
+        """Store or delete a schedule."""
         if not is_name(request["name"]):
             raise Rejection("invalid name of a schedule: use 1 to 255 bytes")
         if request.get("action") == "delete":
-            self.stored.pop(key, None)
-            return []
+            self._delete(queue, request.get("tenant"), request["name"])
+            return
         if single := request["headers"].keys() & _FOR_SINGLE_JOBS:
             raise Rejection(f"{min(single)} cannot be combined with a schedule: remove that option")
         check_job(request["headers"], base64.b64decode(request["data"]))
         pattern = parse_pattern(request["pattern"].strip(), request.get("time_zone"))
+        key = queue, request["headers"].get("Holdfast-Tenant", ""), request["name"]
         old = self.stored.get(key)
-        warnings = _tenant_warnings(old.request, request) if old else []
         if old and all(old.request.get(f) == request.get(f) for f in ("pattern", "time_zone")):
             old.request = request
         elif first := pattern(now):
             self.stored[key] = StoredSchedule(request, pattern, first)
         else:
             raise Rejection(f'"{request["pattern"]}" never fires: use a date that exists and is in the future')
-        return warnings
+
+    def _delete(self, queue: str, tenant: str | None, name: str) -> None:
+        found = [key for key in self.stored if (key[0], key[2]) == (queue, name) and tenant in (None, key[1])]
+        if len(found) > 1:
+            remedy = "name the tenant, or an empty one for the schedule without"
+            raise Rejection(f'several tenants of queue {queue} have a schedule "{name}": {remedy}')
+        for key in found:
+            del self.stored[key]
 
     def firings(self) -> list[datetime]:
         return [schedule.next for schedule in self.stored.values()]
@@ -65,11 +71,3 @@ class MemorySchedules:
             unique = {} if request.get("overlap") else {"Holdfast-Unique": f"schedule-{request['name']}"}
             headers = unique | request["headers"] | {"X-Holdfast-Scheduled-At": at}
             yield request["subject"], headers, base64.b64decode(request["data"])
-
-
-def _tenant_warnings(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
-    before, after = (request["headers"].get("Holdfast-Tenant", "") for request in (old, new))
-    if before == after:
-        return []
-    problem = f'the schedule of the tenant "{after}" has replaced that of the tenant "{before}", which no longer fires'
-    return [f"{problem}; all tenants of a queue share the names of schedules, so put the tenant into the name"]

@@ -6,6 +6,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from .._transport._endpoint import FROM_HANDLER
 from ._memory_rules import Rejection
 
 if TYPE_CHECKING:
@@ -13,6 +14,9 @@ if TYPE_CHECKING:
 
 Json = dict[str, Any]
 Scope = tuple[str, str]
+
+HANDLER_MULTIPLE = 10
+"""How many times its limit a tenant may hold through the enqueues of its running jobs."""
 
 
 class TenantFull(Rejection):
@@ -50,9 +54,11 @@ class MemoryTenants:
     def is_paused(self, scope: Scope) -> bool:
         return bool(self._tenants[scope].own.get("paused"))
 
-    def admit(self, scope: Scope) -> None:
-        """Raise unless a tenant has space for a new job."""
-        if 0 < (limit := self._max_jobs(scope)) <= self._count(scope):
+    def admit(self, job: Record) -> None:
+        """Raise unless the tenant of a new job has space for it."""
+        scope, limit = job.scope, self._max_jobs(job.scope)
+        multiple = HANDLER_MULTIPLE if job.headers.get(FROM_HANDLER) == "true" else 1
+        if 0 < limit * multiple <= self._count(scope):
             raise TenantFull(f'tenant "{scope[1]}" has reached its limit of {limit} stored jobs')
 
     def add(self, job: Record) -> None:

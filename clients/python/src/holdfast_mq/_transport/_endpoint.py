@@ -15,6 +15,7 @@ from .._runtime import _clock as time
 from .._runtime._io import log
 from ..errors import (
     HoldfastError,
+    IdTakenError,
     InvalidError,
     NoQueueError,
     PermissionDeniedError,
@@ -35,7 +36,10 @@ TRANSIENT = {10008, 10023, 10167}
 TENANT = "Holdfast-Tenant"
 NO_TENANT = {"X-Holdfast-No-Tenant": "true"}
 """Has a queue with tenants in its subjects reject a job, instead of reading a part of the task's name as the tenant."""
+FROM_HANDLER = "X-Holdfast-From-Handler"
+"""Lets a job pass its tenant's limit, because a running job of that tenant could not finish without it."""
 
+_REJECTIONS: dict[str, type[RejectedError]] = {"tenant_full": TenantFullError, "id_taken": IdTakenError}
 _NEED_AN_ID = ("SIGNAL", "RUN")
 """The requests whose repeat would fail or take effect again, unless the server recognizes it by its ID."""
 
@@ -66,6 +70,8 @@ class Handlers:
     """Has each task, with its failure task or None."""
     versions: Mapping[str, int] = field(default_factory=dict)
     """Those of the workflows that have one. It follows the handlers that are added later."""
+    options: Mapping[str, dict[str, str]] = field(default_factory=dict)
+    """Has each task, with the headers that the server fills in for jobs that do not come from a library."""
 
 
 class Endpoint:
@@ -147,21 +153,25 @@ class Endpoint:
             return NoQueueError(f"there is no queue {self.name}; create it with `holdfast queue add {self.name}`")
         if code == 10037:
             return UnknownJobError(text)
-        rejection = (TenantFullError if reason == "tenant_full" else RejectedError)(text, code)
+        rejection = _REJECTIONS.get(reason, RejectedError)(text, code)
         rejection._reason = reason
         return rejection
 
     async def declare(self, service: str | None = None, handlers: Handlers | None = None, deadline: float = 0) -> Layout:
-        """Create the queue, and the consumer of a service, unless they exist. Bring failure tasks up to date."""
+        """Create the queue, and the consumer of a service, unless they exist. Update failure tasks and options."""
         tasks = handlers.failure_tasks if handlers else {}
         body: dict[str, Any] = {"service": service, "tasks": list(tasks)} if service else {}
         if self._wanted_token:
             body["tenant_token"] = self._wanted_token
         reply = await self.request("DECLARE", body, deadline=deadline)
         declared = reply.get("failure_tasks") or {}
-        changes = {name: wanted for name, wanted in tasks.items() if declared.get(name) != wanted}
+        changes: dict[str, Any] = {}
+        if changed := {name: wanted for name, wanted in tasks.items() if declared.get(name) != wanted}:
+            changes["failure_tasks"] = changed
+        if handlers and handlers.options and reply.get("task_options"):
+            changes["task_options"] = handlers.options
         if changes:
-            await self.request("DECLARE", body | {"failure_tasks": changes}, deadline=deadline)
+            await self.request("DECLARE", body | changes, deadline=deadline)
         token = reply.get("tenant_token", 0)
         if self._wanted_token not in (None, token):
             raise InvalidError(

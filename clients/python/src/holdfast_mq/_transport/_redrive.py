@@ -15,7 +15,7 @@ from ._origin import Origin
 
 SKIP_CAUSES = {
     "duplicate": "another job has its ID or unique name",
-    "failure_task": "its failure task may have undone its steps",
+    "failure_task": "its failure task has not ended, or may have undone its steps",
     "handled": "its parent has handled the failure",
     "replay": "it would die of a saved failure again, so choose retry_failed=True, replay=True or a restart",
 }

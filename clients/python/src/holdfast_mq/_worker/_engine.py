@@ -25,7 +25,7 @@ from ..errors import HoldfastError, InvalidError, UnconfirmedError
 from . import _collisions, _run
 from ._context import RunContexts
 from ._frameworks import Frameworks
-from ._handler import Handler, Registry, Run, declare_failure_task
+from ._handler import Handler, Registry, Run, declare_failure_task, declare_options
 from ._health import parse_address
 from ._leases import LeaseLoop
 from ._limits import Limits
@@ -96,6 +96,7 @@ class Engine:
             handlers=Handlers(
                 {name: declare_failure_task(task) for name, task in self._handlers.items()},
                 queue._versions,
+                {name: declare_options(task) for name, task in self._handlers.items()},
             ),
             runner=self,
         )

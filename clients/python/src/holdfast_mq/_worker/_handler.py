@@ -28,7 +28,7 @@ from ._health import KeptProbes
 from ._hooks import Hooks
 from ._output import Output
 
-FAILURE_HEADERS = {"Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"}
+DECLARED_HEADERS = {"Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"}
 
 current_run: ContextVar[Run | None] = ContextVar("holdfast_job", default=None)
 
@@ -184,9 +184,14 @@ class Run:
         raise error
 
 
+def declare_options(task: Handler) -> dict[str, str]:
+    """Return the options of a task that the server can give to a job, in the form of DECLARE."""
+    return {name: value for name, value in task._headers.items() if name in DECLARED_HEADERS}
+
+
 def declare_failure_task(task: Handler) -> dict[str, Any] | None:
     """Return a task's failure task in the form of DECLARE."""
     if not (other := task._on_failure):
         return None
-    headers = {name: value for name, value in other._headers.items() if name in FAILURE_HEADERS}
+    headers = declare_options(other)
     return {"task": other.name, "headers": headers} if headers else {"task": other.name}
