@@ -21,6 +21,7 @@ const (
 	hdrDeliverAt   = "Holdfast-Deliver-At"
 	hdrEmpty       = "Holdfast-Empty"
 	hdrFailure     = "Holdfast-Failure"
+	hdrAlias       = "X-Holdfast-Alias"
 	hdrID          = "Holdfast-Id"
 	hdrJobs        = "Holdfast-Jobs"
 	hdrJournal     = "Holdfast-Journal"

@@ -343,7 +343,7 @@ func (m *memory) findJob(queue string, request *apiRequest) *memoryJob {
 		return nil
 	}
 	for _, job := range slices.Backward(m.jobs) {
-		named := request.Seq == 0 && job.ID == request.ID && job.Tenant == request.Tenant
+		named := request.Seq == 0 && job.idOrDefault() == request.ID && job.Tenant == request.Tenant
 		if job.queue == queue && !job.erased && (named || job.Seq == request.Seq) {
 			return job
 		}

@@ -109,6 +109,9 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 	stored.Attempts++
 	stored.runs++
 	lines := append(slices.Clone(stored.headers), header{hdrProgress, stored.Progress})
+	if stored.ID == "" {
+		lines = append(lines, header{hdrAlias, stored.idOrDefault()})
+	}
 	if len(stored.lines) > 0 {
 		lines = append(lines, header{hdrJournal, strconv.Itoa(len(stored.lines))},
 			header{hdrVersion, strconv.Itoa(stored.version)})
@@ -239,3 +242,5 @@ func (r *memoryRun) failAttempt(failure attemptError, delay string) {
 		r.endJob(job, stateDead, failure.Reason)
 	}
 }
+
+func (j *memoryJob) idOrDefault() string { return cmp.Or(j.ID, fmt.Sprintf("job-%d-test", j.Seq)) }

@@ -161,7 +161,7 @@ func (m *memory) retryPutOff() {
 
 func (m *memory) enqueueFailureTask(failed *memoryJob) {
 	failure := Failure{
-		Task: failed.task, Seq: failed.Seq, ID: failed.ID, State: failed.State, Reason: failed.Reason,
+		Task: failed.task, Seq: failed.Seq, ID: failed.idOrDefault(), State: failed.State, Reason: failed.Reason,
 		Error: failed.outcome().Error, Succeeded: failed.succeeded && failed.State == stateDead,
 	}
 	request := *failed.onFailure

@@ -31,8 +31,10 @@ type Job struct {
 	Queue, Task string
 	// Seq is the job's sequence in its queue.
 	Seq uint64
-	// ID, Tenant and Key are empty unless the job has them.
-	ID, Tenant, Key string
+	// ID is the one that the job was enqueued with, or else one that the server has given it. It stays through a redrive.
+	ID string
+	// Tenant and Key are empty unless the job has them.
+	Tenant, Key string
 	// Attempt counts from 1. Runs that were suspended or snoozed do not count.
 	Attempt  int
 	Enqueued time.Time
@@ -173,7 +175,7 @@ func (j *Job) findHandler(handlers map[string]*Handler) *Handler {
 func (j *Job) prepareRun(ctx context.Context, handler *Handler, now time.Time) {
 	timeout := handler.timeout
 	if j.headers != "" {
-		j.ID = j.Header(hdrID)
+		j.ID = cmp.Or(j.Header(hdrID), j.Header(hdrAlias))
 		j.Tenant = j.Header(hdrTenant)
 		j.Key = j.Header(hdrKey)
 		if own := j.Header(hdrTimeout); own != "" {

@@ -225,6 +225,7 @@ func (q *Queue) forWorker(m *record.Message) *record.Message {
 		delivered.Header = header
 		m = &delivered
 	}
+	m = q.ids.Pin(m)
 	m = q.history.WithProgress(m)
 	m = q.steps.Deliver(m)
 	m = q.failures.links.Deliver(m, q.sender.MaxPayload)

@@ -144,7 +144,7 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 	}
 	j := q.consumerWithJob(m.Subject, &job)
 	if why.keptFor != 0 {
-		q.kept.keep(m, &job, j, why.keptFor)
+		q.kept.keep(q.ids.Pin(m), &job, j, why.keptFor)
 	} else {
 		q.kept.endRoot(m.Seq, why.letterSeq)
 	}

@@ -101,7 +101,7 @@ func (f *failures) prepareFailureJob(m *record.Message, why *endCause) *record.M
 		return nil
 	}
 	failed := &failure.Record{
-		Task: task, Seq: m.Seq, ID: string(jobs.HeaderValue(m.Header, jsapi.HdrJobID)), State: why.state,
+		Task: task, Seq: m.Seq, ID: q.ids.Of(m), State: why.state,
 		Version: q.journals.Version(m.Seq), Succeeded: why.handlerReturned,
 	}
 	if why.expired {

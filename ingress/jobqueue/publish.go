@@ -53,7 +53,7 @@ func (h *publishHook) CountRejected(count int, subject string, err *jsapi.Error)
 
 // declareOptions implements consumer.Set.DeclareOptions.
 func (q *Queue) declareOptions(changes declare.TaskOptions) *jsapi.Error {
-	if len(changes) == 0 {
+	if changes == nil {
 		return nil
 	}
 	if bad := q.group.Features.Require(leader.LevelSafeDefaults, "declaring the options of tasks"); bad != nil {
@@ -62,5 +62,14 @@ func (q *Queue) declareOptions(changes declare.TaskOptions) *jsapi.Error {
 	if err := q.options.Declare(changes); err != nil {
 		return jsapi.WithText(jsapi.CodeBadRequest, err.Error())
 	}
+	q.ids.Begin(q.lastStarted()) // the workers that declare options also read default IDs
 	return nil
+}
+
+// lastStarted returns the highest sequence that any consumer has delivered.
+func (q *Queue) lastStarted() (seq uint64) {
+	for j := range q.allConsumers {
+		seq = max(seq, j.scheduler.Info().DeliveredStream)
+	}
+	return seq
 }

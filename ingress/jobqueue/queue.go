@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/saved"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/defaultid"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/options"
@@ -32,6 +33,7 @@ type Queue struct {
 	unique      jobs.Unique // unique names and IDs
 	tenants     *tenants.Store
 	options     *options.Store
+	ids         *defaultid.Rule
 	steps       *steps.Store
 	journals    *journal.Store
 	suspensions suspensions
@@ -82,6 +84,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.unique.Rows = rows
 	q.tenants = tenants.Load(rows)
 	q.options = options.Load(rows, st.Config)
+	q.ids = defaultid.Load(rows)
 	q.journals = journal.Load(rows)
 	q.suspensions.queue = q
 	q.journals.UseTimeline(g.Clock.Timeline)
@@ -89,13 +92,14 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
 	q.failures = newFailures(q)
 	q.kept = &keptJobs{queue: q, store: kept.Load(rows)}
-	stores := deadletter.Stores{Journals: q.journals, Failures: q.failures.links, Kept: q.kept.store}
+	stores := deadletter.Stores{Journals: q.journals, Failures: q.failures.links, Kept: q.kept.store, IDs: q.ids}
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, stores, out.MaxPayload)
 	q.batches = newBatchCoordinator(q)
 	q.outputs = newOutputs(q)
 	q.control = control.New(control.Env{
 		Stream: st, Rules: q.rules, Index: controlIndex{q}, History: q.history, Waits: g.waits, Batches: q.batches.set,
 		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters, Output: q.outputs.store,
+		IDs: q.ids,
 	})
 	st.ExpireJob, consumers.DeclareFailureTasks = q.expireJob, q.failures.declareTasks
 	consumers.DeclareOptions = q.declareOptions
@@ -151,6 +155,7 @@ func (q *Queue) Reload() {
 	q.unflushed = nil
 	q.tenants.Reload()
 	q.options.Reload()
+	q.ids.Reload()
 	q.steps.Reload()
 	q.journals.Reload()
 	q.history.Reload()

@@ -102,6 +102,7 @@
 //	mailbox     the messages of one job
 //	output      the lines that jobs emit, and the pages that followers read
 //	stats       outcomes and durations by task, for 24 hours
+//	defaultid   the IDs of jobs that were enqueued without one
 //	options     the attempts, backoff, timeout and priority that workers declare for their tasks
 //	tenants     the settings and counts of single tenants
 //	writeback   the buffer and redo log of a busy index

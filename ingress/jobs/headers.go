@@ -37,7 +37,7 @@ func (h *headers) parse(header []byte) {
 			h.target = trimLeft(value)
 		case string(name) == jsapi.HdrTTL && h.ttl == nil:
 			h.ttl = trimLeft(value)
-		case string(name) == hdrAlias && h.alias == nil:
+		case string(name) == HdrAlias && h.alias == nil:
 			h.alias = trimLeft(value)
 		case string(name) == jsapi.HdrJobScheduledAt && h.scheduledAt == nil:
 			h.scheduledAt = trimLeft(value)

@@ -41,7 +41,7 @@ type Job struct {
 	Linked bool
 	// Replaces is set if it takes its unique name from an earlier job.
 	Replaces bool
-	// Aliased is set if ID comes from hdrAlias.
+	// Aliased is set if ID comes from HdrAlias.
 	Aliased bool
 	// Latest is Time plus the job's maximum delay, or 0 if it has none. See Debounces.
 	Latest int64

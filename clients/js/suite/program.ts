@@ -190,7 +190,7 @@ async function remoteStep(queue: Queue, { run }: Command, job: Job): Promise<unk
 async function remote(queue: Queue, value: unknown, job: Job): Promise<unknown> {
   const run = ++lastRun;
   const { seq, attempt, version } = job;
-  print({ event: "run", run, seq, attempt, version, value: value ?? null, failure: job.failure });
+  print({ event: "run", run, job_id: job.id, seq, attempt, version, value: value ?? null, failure: job.failure });
   return obey(queue, run, job).finally(() => runs.delete(run));
 }
 

@@ -332,7 +332,7 @@ def announce_step(action: Command, deliver: Deliver) -> None:
 def announce(job: Job, value: Any, deliver: Callable[[Command], object]) -> None:
     runs[run := next(run_numbers)] = deliver
     failure = {"failure": vars(job.failure)} if job.failure else {}
-    facts = {"seq": job.seq, "attempt": job.attempt, "version": job.version}
+    facts = {"job_id": job.id, "seq": job.seq, "attempt": job.attempt, "version": job.version}
     emit({"event": "run", "run": run, "value": value, **facts, **failure})
 
 

@@ -171,7 +171,7 @@ func (o *listOp) addStored(s *plan.Stream, m *record.Message) {
 	}
 	o.bytes += len(m.Header) + len(m.Payload)
 	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
-	labels := jsapi.JobInfo{Subject: m.Subject, MsgID: string(msgID)}
+	labels := jsapi.JobInfo{Seq: m.Seq, Published: time.Unix(0, m.Time), Subject: m.Subject, MsgID: string(msgID)}
 	o.queue.env.Rules.DescribeHeaders(&labels, m)
 	if o.selectsLabels(&labels) {
 		o.addInfo(o.queue.describeJob(s, m))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/defaultid"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -77,7 +78,7 @@ func (o *jobOp) lookupJob() *record.Message {
 		name := jobs.UniqueName(ref.Tenant, strings.Replace(filter, "*", ref.Tenant, 1), ref.Unique)
 		seq, _ = jobs.Unique{Rows: s.JobRows(0)}.Lookup(name)
 	case seq == 0:
-		seq = q.env.History.SeqOfID(jobs.IDName(ref.Tenant, ref.ID))
+		seq = q.seqOfID(s, jobs.TenantName(ref.Tenant), ref.ID)
 	case ref.Follow:
 		seq = q.followRedrives(s, seq)
 	}
@@ -94,6 +95,32 @@ func (o *jobOp) lookupJob() *record.Message {
 		o.info.HasOutput = o.info.HasOutput || q.env.Output.Has(seq) // a cancelled run may emit after its record
 	}
 	return nil
+}
+
+// seqOfID returns the sequence of a tenant's job or last record with an ID, which may be a default ID, or 0.
+func (q *Queue) seqOfID(s *plan.Stream, tenant jobs.Name, id string) uint64 {
+	if seq := q.env.History.SeqOfID(tenant.ID(id)); seq != 0 {
+		return seq
+	}
+	if seq, owner := q.findDefaultID(s, id); owner == tenant {
+		return seq
+	}
+	return 0
+}
+
+// findDefaultID returns the job that was stored with a default ID and its tenant, or zeros.
+func (q *Queue) findDefaultID(s *plan.Stream, id string) (seq uint64, tenant jobs.Name) {
+	seq = defaultid.SeqOf(id)
+	if seq == 0 {
+		return 0, tenant
+	}
+	if m := s.Planned(seq); m != nil && q.env.IDs.Of(m) == id {
+		return seq, q.env.Rules.Tenant(m.Subject, m.Header)
+	}
+	if r := q.env.History.Record(seq); r != nil && defaultid.Names(id, r) {
+		return seq, jobs.TenantName(r.Tenant)
+	}
+	return 0, tenant
 }
 
 // followRedrives returns the sequence of a redriven job's latest successor, or seq if there is none.

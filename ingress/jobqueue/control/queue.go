@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/batches"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/defaultid"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/output"
@@ -108,6 +109,7 @@ type Env struct {
 	Steps    *steps.Store
 	Journals *journal.Store
 	Output   *output.Store
+	IDs      *defaultid.Rule
 	// MaxPayload returns the account's largest message in bytes.
 	MaxPayload func() int
 	Waits      *Waits

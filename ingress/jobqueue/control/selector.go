@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/defaultid"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -61,7 +62,7 @@ func (s *selector) selectsLabels(job *jsapi.JobInfo) bool {
 	return (req.Filter == "" || jsapi.SubjectMatches(req.Filter, job.Subject)) &&
 		matchesIfSet(req.Tenant, job.Tenant) &&
 		matchesIfSet(req.Key, job.Key) &&
-		(matchesIfSet(req.ID, job.ID) || req.ID == job.MsgID) &&
+		(matchesIfSet(req.ID, job.ID) || req.ID == job.MsgID || defaultid.Names(req.ID, job)) &&
 		(req.Task == "" || req.Task == s.tasks.Name(job.Subject))
 }
 

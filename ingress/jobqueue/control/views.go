@@ -100,7 +100,8 @@ func (o *listOp) idSource(s *plan.Stream) source {
 	if o.req.Tenant != "" {
 		o.page.Partial, x.recorded = false, []string{o.req.Tenant}
 	} else {
-		x.walking, x.active = true, []jobs.Name{{}}
+		_, owner := o.queue.findDefaultID(x.planned, o.req.ID)
+		x.walking, x.active = true, []jobs.Name{{}, owner}
 		x.addActive()
 	}
 	return func(uint64) (uint64, int) {
@@ -148,7 +149,7 @@ func (x *idSearch) nextTenant() (tenant jobs.Name, ok bool) {
 func (x *idSearch) tryTenant(tenant jobs.Name) {
 	if _, tried := x.tried[tenant]; !tried {
 		x.tried[tenant] = struct{}{}
-		x.addJob(x.list.queue.env.History.SeqOfID(tenant.ID(x.list.req.ID)))
+		x.addJob(x.list.queue.seqOfID(x.planned, tenant, x.list.req.ID))
 		x.tryMsgID(tenant)
 	}
 }

@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/jobs/defaultid"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/failure"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
@@ -23,7 +24,8 @@ const (
 type Stores struct {
 	Journals *journal.Store
 	Failures *failure.Store
-	Kept     *kept.Store // only of the queue
+	Kept     *kept.Store     // only of the queue
+	IDs      *defaultid.Rule // likewise
 }
 
 // storesOf returns the Stores of a dead-letter stream. They are valid until a letter is removed.

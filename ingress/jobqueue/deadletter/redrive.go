@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
@@ -287,6 +288,8 @@ func (o *redriveOp) hasTenant(letter *record.Message) bool {
 // moveLetter stores the job that a letter becomes, sets its sequence, and removes the letter.
 func (q *Queue) moveLetter(s *step, letter, job *record.Message, how options) *jsapi.Error {
 	from := steps.Origin{Seq: headerNumber(letter.Header, jsapi.HdrDeadSequence), Restart: how.restart, Forget: how.forget}
+	published, _ := time.Parse(time.RFC3339Nano, headerText(letter.Header, jsapi.HdrDeadPublished))
+	job.Header = q.stores.IDs.Pin(&record.Message{Seq: from.Seq, Time: published.UnixNano(), Header: job.Header}).Header
 	if err := checkQueueLimits(s.to, letter, job.Header); err != nil {
 		return err
 	}

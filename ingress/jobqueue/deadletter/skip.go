@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/batches"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
@@ -87,7 +88,8 @@ func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*reco
 // canFollowFailureJob reports whether a letter's job can run again although it has a failure job. That needs a job without
 // saved steps, of which the failure job cannot have undone any, and a failure job that will not run later.
 func (q *Queue) canFollowFailureJob(letter *record.Message) bool {
-	hasSteps := hasSaved(letter) || q.Journals().Entries(letter.Seq) > 0
+	letters, _ := q.letterStream()
+	hasSteps := steps.HasCheckpoint(savedBlob(letters.Plan(), letter.Seq).Get()) || q.Journals().Entries(letter.Seq) > 0
 	failed, failureJob := headerNumber(letter.Header, jsapi.HdrDeadSequence), headerNumber(letter.Header, hdrFailure)
 	return !hasSteps && q.isPastFailureJob(failed, failureJob)
 }

@@ -28,6 +28,12 @@ type Origin struct {
 	Forget []string
 }
 
+// HasCheckpoint reports whether a result of Export has a checkpoint.
+func HasCheckpoint(saved []byte) bool {
+	r := reader(saved)
+	return decodeHead(r.nextBytes()).checkpointSize > 0
+}
+
 // Import gives a job that has just been stored the state of its origin.
 func (s *Store) Import(seq uint64, from Origin) {
 	r := reader(from.Saved)

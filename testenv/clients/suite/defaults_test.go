@@ -28,6 +28,7 @@ func TestJobsDoNotDropOrBlockEachOther(t *testing.T) {
 			{"the schedules of two tenants both fire", firesTheScheduleOfEachTenant},
 			{"a failure job holds the key of a job that had started", holdsTheKeyForAFailureJob},
 			{"a job without steps is redriven after its failure job", redrivesAfterAFailureJob},
+			{"a job without an ID gets one", givesEachJobAnID},
 		}
 		if !b.inMemory {
 			cases = append(cases, parityCase{"a tenant in subjects can be full too", func(c *trial) {
@@ -156,6 +157,25 @@ func redrivesAfterAFailureJob(c *trial) {
 	undo.finish(nil)
 	c.reaches(undo, "done")
 	withStep.send("redrive").fails("rejected", "failure task")
+}
+
+func givesEachJobAnID(c *trial) {
+	c.start(withFailureTask)
+	j := c.add(nil)
+	first := c.next()
+	first.send("permanent", object{"text": "no such address"}).ok()
+	undo := c.next()
+	equal(c.t, "the failed job's ID", undo.Failure.ID, first.JobID)
+	equal(c.t, "two jobs have one ID", undo.JobID == first.JobID, false)
+	equal(c.t, "the job with that ID", decode[job](c.t, c.send("info", object{"job_id": first.JobID}).ok()).Seq, first.Seq)
+	undo.finish(nil)
+	c.reaches(undo, "done")
+	j.send("redrive").ok()
+	again := c.next()
+	equal(c.t, "the ID after a redrive", again.JobID, first.JobID)
+	again.finish(7)
+	c.becomes(j, "done")
+	c.send("result", object{"job_id": first.JobID}).is(7)
 }
 
 // reaches is becomes for the job of a run, which need not have a handle.

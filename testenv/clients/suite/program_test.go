@@ -111,14 +111,15 @@ type line struct {
 	Event               string
 	Run, Attempt        int
 	Version             int
+	JobID               string `json:"job_id"`
 	Seq                 uint64
 	Value               json.RawMessage
 	Trace, Span, Parent string
 	read                time.Time // when the suite has read it
 	Failure             struct {
-		State, Reason   string
-		Steps, Children object
-		Succeeded       bool
+		ID, State, Reason string
+		Steps, Children   object
+		Succeeded         bool
 	}
 }
 

@@ -80,8 +80,10 @@ export class Job {
     return time === undefined ? undefined : new Date(time);
   }
 
+  /** The ID that the job was enqueued with, or else one that the server has given it. It stays through a redrive. */
   get id(): string | undefined {
-    return this.headers["Holdfast-Id"];
+    const id = this.headers["Holdfast-Id"] ?? this.headers["X-Holdfast-Alias"];
+    return id === "" ? undefined : id;
   }
 
   get tenant(): string | undefined {

@@ -100,6 +100,8 @@ type Body = Partial<Record<"id" | "tenant" | "batch" | "name" | "topic" | "messa
 type Admission = Partial<Receipt> & { problem?: string; reason?: string };
 
 const list = (names: string | undefined) => names?.split(",") ?? [];
+/** Returns the ID of a job, or else its default ID. */
+const idOf = ({ seq, headers }: FakeJob) => headers["Holdfast-Id"] ?? `job-${seq}-test`;
 const priority = (job: FakeJob) => Number(job.headers["Holdfast-Priority"] ?? 4);
 const ackOf = (job: FakeJob) =>
   `$JS.ACK.${job.queue.name}.workers.${job.failures + 1}.${job.seq}.${job.runs}.${Date.parse(job.published)}000000.0`;
@@ -215,7 +217,8 @@ export class FakeServer implements Transport, Leases {
     job.output.beginRun(job.failures + 1);
     const count = journal.lines.length > 0 ? `Holdfast-Journal: ${journal.lines.length}\r\n` : "";
     const version = job.version ? `Holdfast-Journal-Version: ${job.version}\r\n` : "";
-    return { lease: seq, ack: ackOf(job), headers: wire.encodeHeaders(headers) + count + version, payload };
+    const alias = "Holdfast-Id" in headers ? "" : `X-Holdfast-Alias: ${idOf(job)}\r\n`;
+    return { lease: seq, ack: ackOf(job), headers: wire.encodeHeaders(headers) + alias + count + version, payload };
   }
 
   replyLate(ack: string, body: string): void {
@@ -444,7 +447,9 @@ export class FakeServer implements Transport, Leases {
     if (managed) return managed;
     if (verb === "RESULTS") return this.#results(this.#find(queue, body.tenant, "Holdfast-Batch", body.batch));
     const named = this.#management.holder(queue, body) ?? this.#find(queue, body.tenant, "Holdfast-Id", body.id).at(-1);
-    const job = body.seq ? this.jobs[body.seq - 1] : named;
+    const hasDefaultId = (other: FakeJob) =>
+      idOf(other) === body.id && (other.headers["Holdfast-Tenant"] ?? "") === (body.tenant ?? "");
+    const job = body.seq ? this.jobs[body.seq - 1] : (named ?? this.jobs.find(hasDefaultId));
     if (job?.queue !== queue || job.erased) return refusal(10037, "job not found");
     if (verb === "ERASE") return this.#management.erase(job);
     if (job.end && verb === "SIGNAL" && job.journal.hasHadMessage(body.message_id)) return { duplicate: true };
@@ -570,7 +575,7 @@ export class FakeServer implements Transport, Leases {
 
   #enqueueFailureTask(failed: FakeJob): void {
     const { queue, task, seq, end, errors } = failed;
-    const id = failed.headers["Holdfast-Id"];
+    const id = idOf(failed);
     const onFailure = queue.tasks.get(task)?.onFailure?.asFailureTask();
     if (!onFailure) return;
     const kept = Object.entries(failed.headers).filter(([name]) => !NOT_INHERITED.test(name));

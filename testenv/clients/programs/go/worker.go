@@ -148,10 +148,10 @@ func (p *program) remote(ctx context.Context, job *holdfast.Job, args valueArgs)
 	run := p.lastRun
 	p.mu.Unlock()
 	event := object{"event": "run", "run": run, "seq": job.Seq, "attempt": job.Attempt, "value": args.Value}
-	event["version"] = job.Version
+	event["version"], event["job_id"] = job.Version, job.ID
 	if f := job.Failure; f != nil {
 		event["failure"] = object{
-			"state": f.State, "reason": f.Reason, "error": f.Error, "steps": f.Steps,
+			"id": f.ID, "state": f.State, "reason": f.Reason, "error": f.Error, "steps": f.Steps,
 			"children": f.Children, "succeeded": f.Succeeded,
 		}
 	}

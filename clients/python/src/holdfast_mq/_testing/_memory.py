@@ -123,6 +123,11 @@ class Record:
     def names(self, header: str) -> list[str]:
         return self.headers[header].split(",") if header in self.headers else []
 
+    @property
+    def id(self) -> str:
+        """Its own ID, or else the default one."""
+        return self.headers.get("Holdfast-Id") or f"job-{self.seq}-test"
+
     def scoped(self, header: str) -> tuple[str, ...] | None:
         """Return a header's value with the queue and tenant in which it is unique."""
         if header not in self.headers:
@@ -273,7 +278,8 @@ class Memory(Connection):
         ack = f"$JS.ACK.queue.workers.{job.failures + 1}.{job.seq}.{job.runs}.{job.published.timestamp() * 1e9:.0f}.0"
         journal = {JOURNAL: job.journal.header()} if job.journal.lines else {}
         journal |= {VERSION: str(job.version)} if job.version else {}
-        job.lease = Lease((job.subject, ack.encode(), job.headers | journal, job.payload), 0)
+        alias = {} if "Holdfast-Id" in job.headers else {"X-Holdfast-Alias": job.id}
+        job.lease = Lease((job.subject, ack.encode(), job.headers | alias | journal, job.payload), 0)
         return job.lease
 
     def release(self, lease: Lease) -> None:
@@ -441,7 +447,7 @@ class Memory(Connection):
         is_dropped = reason == "replaced" and not job.journal.has_begun
         task = None if state == "done" or is_dropped or job.failure_of or job.erased else self.handler(job)
         if task and (declared := declare_failure_task(task)):
-            failed = {"task": task.name, "seq": job.seq, "id": job.headers.get("Holdfast-Id")}
+            failed = {"task": task.name, "seq": job.seq, "id": job.id}
             failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:]), "succeeded": succeeded}
             kept = ("Holdfast-Tenant", "Holdfast-Priority")
             headers = {k: v for k, v in job.headers.items() if k in kept or not k.startswith(("Holdfast-", "Nats-"))}
@@ -586,6 +592,9 @@ class Memory(Connection):
         if verb == "RESULTS":
             return self._results((queue, request.get("tenant") or ""), request["batch"])
         job = self._named.get(("Holdfast-Id", queue, request.get("tenant", ""), request.get("id", "")))
+        if job is None and "id" in request:
+            scope = queue, request.get("tenant", "")
+            job = next((other for other in self.jobs if other.id == request["id"] and other.scope == scope), None)
         if "unique" in request:
             job = self._named.get(
                 ("Holdfast-Unique", queue, request["tenant"], request["unique"], f"{queue}.{request['task']}")

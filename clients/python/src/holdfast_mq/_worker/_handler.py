@@ -115,7 +115,8 @@ class Run:
 
     @property
     def id(self) -> str | None:
-        return self.headers.get("Holdfast-Id")
+        """The ID that the job was enqueued with, or else one that the server has given it. It stays through a redrive."""
+        return self.headers.get("Holdfast-Id") or self.headers.get("X-Holdfast-Alias") or None
 
     @property
     def tenant(self) -> str | None:
