@@ -45,10 +45,6 @@ func (c *Client) encodeValue(task *Request, what string, value any) ([]byte, err
 	return data, err
 }
 
-func (j *Job) encodeStep(name string, value any) ([]byte, error) {
-	return j.client.encodeValue(j.handler.task, "the value of step "+name, value)
-}
-
 func (c *Client) warnOfChange(task *Request, what string, changed *jsonChange) {
 	type changedTask struct{ queue, name string }
 	if _, repeated := c.warnedOnce.LoadOrStore(changedTask{task.Queue, task.Task}, true); !repeated {

@@ -37,6 +37,10 @@ var (
 	ErrUnknownJob = errors.New("holdfast: unknown job")
 	// ErrDead means that a job has failed and will not be retried. The error is a [*JobError].
 	ErrDead = errors.New("holdfast: the job is dead")
+	// ErrResultLost means that a job or a step has succeeded, but that its value was not stored, because that is too large
+	// or not JSON. If a handler returns it, also wrapped, its job becomes a dead letter. The job's failure task does not
+	// run, because it would undo finished work.
+	ErrResultLost = errors.New("holdfast: a result is lost")
 	// ErrCancelled means that a job was cancelled. From a call, the error is a [*JobError]. It is also the cause with
 	// which the context of the job's handler ends.
 	ErrCancelled = errors.New("holdfast: the job was cancelled")
@@ -123,15 +127,6 @@ type permanentError struct{ error }
 func (e permanentError) Unwrap() error { return e.error }
 
 func permanentf(format string, args ...any) error { return permanentError{fmt.Errorf(format, args...)} }
-
-// An unsavedResultError means that a handler has succeeded, but that its result cannot be saved.
-type unsavedResultError struct{ error }
-
-func (e unsavedResultError) Unwrap() error { return e.error }
-
-func unsavedResultf(format string, args ...any) error {
-	return unsavedResultError{permanentf("the handler succeeded, but its result "+format, args...)}
-}
 
 type retryError struct {
 	error

@@ -108,7 +108,7 @@ type HistorySettings struct {
 	// MaxRecords is how many records are kept, however young they are. Unless it is set, it is 1,000,000 for each day of
 	// the history. -1 removes the limit.
 	MaxRecords int
-	// LargeResults says whether a task may return 256 KiB, as a workflow may, instead of 64 KiB.
+	// LargeResults says whether a task's result may have 256 KiB, which is the default, or only 64 KiB.
 	LargeResults *bool
 }
 
@@ -122,10 +122,7 @@ func (q *Queue) ConfigureHistory(ctx context.Context, s HistorySettings) error {
 		request.History = map[string]any{"max_msgs": s.MaxRecords}
 	}
 	if s.LargeResults != nil {
-		request.Queue = map[string]any{keyLargeResults: nil}
-		if *s.LargeResults {
-			request.Queue[keyLargeResults] = "true"
-		}
+		request.Queue = map[string]any{keyLargeResults: strconv.FormatBool(*s.LargeResults)}
 	}
 	return q.configure(ctx, request)
 }

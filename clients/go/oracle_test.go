@@ -37,7 +37,7 @@ type oracleNode struct {
 	Of                     []*oracleNode
 	Attempts, Fails, Times int
 	MS                     int64
-	Permanent              bool
+	Permanent, Held        bool
 	Signals, Topics        []string
 }
 
@@ -288,6 +288,8 @@ func (r *oracleRun) executeStep(n *oracleNode, name string) (string, error) {
 	switch err := (oracleFailureError{fmt.Errorf("e%d", count)}); {
 	case count > n.Fails:
 		return fmt.Sprint("v", count), nil
+	case n.Held:
+		return "", HoldTenant(err, time.Millisecond)
 	case n.Permanent:
 		return "", Permanent(err)
 	default:

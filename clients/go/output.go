@@ -23,8 +23,8 @@ const (
 // task's value belongs to the run, and a workflow's is stored once, however often later runs emit it again. A goroutine that
 // a step's function starts does not count as inside the step, so give it the function from [Job.Emitter].
 //
-// The error matches [ErrInvalid], and means that the topic is invalid. A value never fails the job. If it is not JSON, has
-// over 64 KiB, or is more than the server can take, it is dropped with a warning, and followers get a gap.
+// A value never fails the job, so the error is nil for every job that a worker runs. If the topic is invalid, or the value is
+// not JSON, has over 64 KiB, or is more than the server can take, it is dropped with a warning, and followers get a gap.
 func (j *Job) Emit(topic string, value any) error {
 	try, ambiguous := j.tries.current()
 	if ambiguous {
@@ -49,12 +49,16 @@ func checkTopic(topic string) error {
 }
 
 func (j *Job) emit(try *stepTry, topic string, value any) error {
-	switch err := checkTopic(topic); {
-	case err != nil:
-		return err
-	case topic == topicLog:
-		return invalidf(`the topic "log" is reserved; use Job.Log`)
+	invalid := checkTopic(topic)
+	if topic == topicLog {
+		invalid = invalidf(`the topic "log" is reserved; use Job.Log`)
+	}
+	switch {
 	case j.owner == nil: // an application's test has built the job
+		return invalid
+	case invalid != nil:
+		jobHost{j}.warn(adviceError{fmt.Errorf("the job's output omits a value: %w", invalid), "output topic"})
+		j.openOutput().add(try, outputLine{Type: outputGap})
 		return nil
 	}
 	data, err := j.client.encodeValue(j.handler.task, "a value of the topic "+topic, value)

@@ -81,7 +81,8 @@ func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, r
 
 // Result waits until the job has ended, or ctx has, and returns the result. It waits through retries and outages. If the
 // job is dead or cancelled, the error is a [*JobError]. If ctx ends first, the error wraps that of ctx, and says what the
-// job was waiting for. A queue without a worker is also logged, once.
+// job was waiting for. A queue without a worker is also logged, once. If the job is done, but its result was too large or
+// not JSON, the error matches [ErrResultLost].
 func (r *Ref[A, R]) Result(ctx context.Context) (R, error) {
 	var none R
 	info, err := r.awaitEnd(ctx)
@@ -279,6 +280,8 @@ type Info[A, R any] struct {
 	// ArgsOmitted is true if Args is zero because the arguments are too large to report. Lists, and jobs that are done or
 	// cancelled, have only up to 4 KiB.
 	ArgsOmitted bool
+	// ResultError says why the result of a job that is done was not stored.
+	ResultError string
 	// Task is set by [Queue.Jobs].
 	Task string
 	// ScheduledAt is the time of the schedule's firing that has enqueued the job.
@@ -426,7 +429,9 @@ func typedInfo[A, R any](job *jobInfo) *Info[A, R] {
 	if args, err := decode[A](job.Data); err == nil && len(job.Data) == job.Size {
 		info.Args = args
 	}
-	if result, err := resultOf[R](job.outcome()); err == nil {
+	ended := job.outcome()
+	info.ResultError = ended.lostResult()
+	if result, err := resultOf[R](ended); err == nil {
 		info.Result = result
 	}
 	return info
@@ -451,6 +456,17 @@ func (j *jobInfo) outcome() outcome {
 	return o
 }
 
+// lostResult returns why a job that is done has no result, or "".
+func (o *outcome) lostResult() string {
+	switch {
+	case isLost(o.Result):
+		return causeOfLoss(o.Result)
+	case o.Truncated:
+		return "its worker has truncated it"
+	}
+	return ""
+}
+
 // resultOf decodes the result of a job that is done, and returns a [*JobError] for any other outcome.
 func resultOf[R any](o outcome) (R, error) {
 	var none R
@@ -459,8 +475,8 @@ func resultOf[R any](o outcome) (R, error) {
 			Seq: o.Seq, State: o.State, Reason: o.Reason, LastError: o.Error, fields: string(o.ErrorFields),
 		}
 	}
-	if o.Truncated {
-		return none, fmt.Errorf("holdfast: job %d is done, but its worker has cut the result", o.Seq)
+	if cause := o.lostResult(); cause != "" {
+		return none, permanentf("%w: job %d is done, but its result was not stored: %s", ErrResultLost, o.Seq, cause)
 	}
 	result, err := decode[R](o.Result)
 	if err != nil {

@@ -117,17 +117,9 @@ func (t *Task[A, R]) Handle(run func(ctx context.Context, job *Job, args A) (R, 
 		if err != nil || any(result) == nil || any(result) == struct{}{} {
 			return nil, err
 		}
-		return encodeResult(job, result)
+		return job.encodeWork("the result", &result), nil
 	}
 	return h
-}
-
-func encodeResult[R any](job *Job, result R) ([]byte, error) {
-	data, err := job.client.encodeValue(job.handler.task, "the result", &result)
-	if err != nil {
-		return nil, unsavedResultf("is not JSON: %w", err)
-	}
-	return data, nil
 }
 
 // indexHandlers returns handlers by queue and task.

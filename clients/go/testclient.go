@@ -148,6 +148,7 @@ type memoryJob struct {
 	awaitedBatches     []string // the batches that it waits for
 	runs               int
 	attemptsAtProgress int                     // the attempts before a workflow's last progress
+	held               []time.Time             // its runs that have failed without using an attempt
 	expires            time.Time               // zero without a TTL
 	latestDue          time.Time               // when a chain of debounced jobs runs at the latest, or zero
 	stop               context.CancelCauseFunc // of its last run
@@ -368,7 +369,9 @@ func (m *memory) endJob(job *memoryJob, state, reason string) {
 		}
 		m.wakeWorkflows()
 		isDropped := reason == "replaced" && !job.hasBegun
-		if job.onFailure != nil && job.failureOf == nil && state != stateDone && !isDropped {
+		hasFailed := state != stateDone && !isDropped && !job.keepsWork
+		job.keepsWork = false
+		if hasFailed && job.onFailure != nil && job.failureOf == nil {
 			m.enqueueFailureTask(job)
 		}
 	}

@@ -219,6 +219,7 @@ func (q memoryQueue) revive(job *memoryJob) {
 	job.State, job.Reason = "", ""
 	job.Ended, job.keptFor = time.Time{}, nil
 	job.Attempts, job.attemptsAtProgress = 0, 0
+	job.held = nil
 	q.countJob(job)
 	q.open = append(q.open, job)
 	if len(job.lines) > 0 {

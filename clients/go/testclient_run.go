@@ -209,11 +209,19 @@ func (r *memoryRun) applyReply(sent *reply) string {
 		return ""
 	case "-NAK", "+TERM":
 		fields, _ := base64.StdEncoding.DecodeString(sent.headers.get(hdrErrorFields))
-		job.succeeded = sent.headers.get(hdrSucceeded) != ""
-		r.failAttempt(attemptError{strings.ToLower(verb[1:]), text, fields}, sent.headers.get(hdrRetryAfter))
+		job.keepsWork = sent.headers.get(hdrNoFailureJob) != ""
+		failure, delay := attemptError{strings.ToLower(verb[1:]), text, fields}, sent.headers.get(hdrRetryAfter)
+		if sent.headers.get(hdrHeld) != "" && !errors.Is(context.Cause(&r.job.ctx), errTimeout) {
+			r.holdRun(failure, delay)
+		} else {
+			r.failAttempt(failure, delay)
+		}
 		return ""
 	default:
 		r.setDelay(job, text)
+		if job.Due.After(r.now) {
+			job.held = nil
+		}
 		job.putOff = sent.headers.get(hdrUnreadable)
 		if job.putOff != "" {
 			job.Due, job.HeldBy = r.now, "unreadable"
@@ -222,6 +230,23 @@ func (r *memoryRun) applyReply(sent *reply) string {
 	job.State = ""
 	job.Attempts--
 	return ""
+}
+
+// holdRun is failAttempt for a run that uses no attempt.
+func (r *memoryRun) holdRun(failure attemptError, delay string) {
+	job, policy := r.stored, r.stored.policy()
+	job.State = ""
+	job.Errors = append(job.Errors, failure)
+	job.output.voidOpenScopes()
+	job.held = append(job.held, r.now)
+	if len(job.held) >= policy.Attempts && r.now.Sub(job.held[0]) >= maxHeldTime && !job.isInLastRun() {
+		r.endJob(job, stateDead, failure.Reason)
+		return
+	}
+	job.Attempts--
+	doublings := min(job.Attempts-job.attemptsAtProgress+len(job.held)-1, 27)
+	r.setDelay(job, cmp.Or(delay, fmt.Sprint(min(policy.Base<<doublings, policy.Max), "ms")))
+	r.err = nil
 }
 
 // failAttempt records a failed attempt, and schedules the retry or ends the job. delay is that of [RetryAfter], or "".

@@ -7,7 +7,7 @@ type memorySettings map[settingName]any
 
 // resultLimit returns the most bytes that a plain task may return.
 func (s memorySettings) resultLimit(queue string) int {
-	if s[settingName{queue, keyLargeResults}] != nil {
+	if s[settingName{queue, keyLargeResults}] != "false" {
 		return testMaxEntry
 	}
 	return testMaxResult

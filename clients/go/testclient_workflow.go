@@ -31,7 +31,7 @@ type memoryWorkflow struct {
 	cancelsChildren bool
 	alwaysFinishes  bool // it has the option OnReplace("finish")
 	hasBegun        bool // it has saved work in this round, which it finishes although it is replaced
-	succeeded       bool // although it is dead
+	keepsWork       bool // its death starts no failure task
 	// ignoresMessages is true if the job has restarted for unread messages, and has received none since.
 	ignoresMessages bool
 }
@@ -162,7 +162,7 @@ func (m *memory) retryPutOff() {
 func (m *memory) enqueueFailureTask(failed *memoryJob) {
 	failure := Failure{
 		Task: failed.task, Seq: failed.Seq, ID: failed.idOrDefault(), State: failed.State, Reason: failed.Reason,
-		Error: failed.outcome().Error, Succeeded: failed.succeeded && failed.State == stateDead,
+		Error: failed.outcome().Error,
 	}
 	request := *failed.onFailure
 	request.Args = failed.Data
@@ -250,6 +250,7 @@ func (r *memoryRun) restart(round roundOptions) {
 	job.State = ""
 	job.Attempts = 0
 	job.attemptsAtProgress = 0
+	job.held = nil
 	job.version = max(job.version, round.Version)
 	job.ignoresMessages = round.OnUnread != ""
 }
@@ -273,7 +274,7 @@ func (r *memoryRun) finishWorkflow(text string) string {
 		job.Result = []byte(result)
 		r.endJob(job, stateDone, "")
 	case job.ignoresMessages:
-		answer.Outcome, job.succeeded = stateDead, true
+		answer.Outcome, job.keepsWork = stateDead, true
 		const cause = "unread messages: the job has restarted for them, and received none"
 		r.failAttempt(attemptError{Reason: "term", Text: cause}, "")
 	default:
@@ -315,6 +316,7 @@ func (r *memoryRun) appendEntries(text string) string {
 	job.removeInputs(options.Discard, options.Take)
 	if options.Progress {
 		job.attemptsAtProgress = job.Attempts - 1
+		job.held = nil
 	}
 	return text
 }

@@ -2,7 +2,6 @@ package holdfast
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -11,17 +10,25 @@ import (
 
 const (
 	hdrHold = "X-Holdfast-Hold"
+	hdrHeld = "X-Holdfast-Held"
 
 	scopeTenant = "tenant"
 	scopeQueue  = "queue"
 
 	// defaultHold is the length of a hold without a positive delay.
 	defaultHold = time.Second
+	// maxHeldTime is how long a job or a step may be held.
+	maxHeldTime = 72 * time.Hour
+	// After quickHolds, each hold of a step adds a second to its shortest pause, so that maxHeldTime fits into a journal.
+	quickHolds = 100
 )
 
 // HoldTenant is like [RetryAfter], and also keeps the other jobs of this job's tenant from starting for delay, but for at
 // most an hour. It works inside a step and in a last attempt too. Jobs without a tenant count as one tenant. If delay
-// is not positive, the hold lasts one second, and the job waits for its usual backoff.
+// is not positive, the hold lasts one second, and the job backs off.
+//
+// A hold uses no attempt, and in a step no try. The job or step fails for good once it has been held for three days, and at
+// least as often as it has attempts. [UseAttempt] and [UseNoAttempt] change that.
 func HoldTenant(err error, delay time.Duration) error { return withHold(err, scopeTenant, delay) }
 
 // HoldQueue is like [HoldTenant], for all jobs of the queue, or of the worker's service.
@@ -37,7 +44,16 @@ func withHold(err error, scope string, delay time.Duration) error {
 	return holdError{RetryAfter(err, delay), scope + " " + formatDelay(delay)}
 }
 
-// UseNoAttempt marks the error of [HoldTenant] or [HoldQueue], so that its job uses no attempt, and a step uses no try.
+// UseAttempt marks the error of [HoldTenant] or [HoldQueue], so that its job uses an attempt, and a step uses a try.
+// UseAttempt(nil) is nil.
+func UseAttempt(err error) error {
+	if err == nil {
+		return nil
+	}
+	return attemptUsedError{err}
+}
+
+// UseNoAttempt marks the error of [HoldTenant] or [HoldQueue], so that its job or step may be held without a bound.
 // An upstream's limit then never kills the job. UseNoAttempt(nil) is nil.
 func UseNoAttempt(err error) error {
 	if err == nil {
@@ -61,15 +77,23 @@ type noAttemptError struct{ error }
 
 func (e noAttemptError) Unwrap() error { return e.error }
 
+type attemptUsedError struct{ error }
+
+func (e attemptUsedError) Unwrap() error { return e.error }
+
 func usesNoAttempt(err error) bool {
-	return errors.As(err, new(noAttemptError)) && !errors.As(err, new(permanentError))
+	return isHeld(err) || (errors.As(err, new(noAttemptError)) && !errors.As(err, new(permanentError)))
 }
 
-// postpone sends the outcome for a retry that uses no attempt. The server stores no error for it, so the worker logs the
-// first one.
+// isHeld reports whether an error uses no attempt only within the bound of holds.
+func isHeld(err error) bool {
+	_, found := findHold(err)
+	return found && !errors.As(err, new(noAttemptError)) && !errors.As(err, new(attemptUsedError)) &&
+		!errors.As(err, new(permanentError))
+}
+
+// postpone sends the outcome for an error of [UseNoAttempt].
 func (j *Job) postpone(err error) {
-	const problem = "a job is retried without using an attempt, which is logged only once"
-	jobHost{j}.warn(adviceError{fmt.Errorf("%s: %w", problem, err), "no attempt"})
 	delay := defaultHold
 	if retry := (retryError{}); errors.As(err, &retry) && retry.delay > 0 {
 		delay = retry.delay
@@ -77,23 +101,20 @@ func (j *Job) postpone(err error) {
 	j.sendReply("+SNOOZE "+formatDelay(delay), nil, j.checkOutcome)
 }
 
-const holdAdvice = "This hold has used the last attempt. With holdfast.UseNoAttempt, a hold uses none."
-
-// warnOfLastHold logs holdAdvice if the error of a last attempt has a hold. Programs compare the stored error, so that
-// stays as it is.
-func (j *Job) warnOfLastHold(err error) {
-	if _, found := findHold(err); found {
-		jobHost{j}.warn(adviceError{fmt.Errorf("a job is dead. %s", holdAdvice), "last hold"})
-	}
+// countHold adds a held try to a step's entry, given the step's previous entry. It reports whether that was the last one.
+func (e *journalEntry) countHold(previous *savedCall, attempts int) (isLast bool) {
+	e.Tries--
+	e.Held++
+	heldLongEnough := e.HeldSince != 0 && fromMillis(previous.Until-e.HeldSince) >= maxHeldTime
+	return heldLongEnough && attempts > 0 && e.Held >= attempts
 }
 
-// withHoldAdvice adds a line to the report of a step's last try, if its error has a hold.
-func withHoldAdvice(text string, err error) string {
-	const advice = "\n" + holdAdvice
-	if _, found := findHold(err); !found {
-		return text
+// firstHold returns the server's time of a step's first hold, or 0.
+func (c *savedCall) firstHold() int64 {
+	if c.HeldSince != 0 || c.Held == 0 || c.MS == nil {
+		return c.HeldSince
 	}
-	return cutText(text, maxErrorText-len(advice)) + advice
+	return c.Until - *c.MS
 }
 
 type holdError struct {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
 )
 
 const (
@@ -140,13 +141,16 @@ func (j *Job) Progress() string {
 	return j.Header(hdrProgress)
 }
 
-// SetProgress reports how far the job is, in one line of up to 512 bytes. It does not block: the latest text is sent in
-// the background, and with the job's outcome.
+// SetProgress reports how far the job is. The text is cut to one line of 512 bytes. It does not block: the latest text is
+// sent in the background, and with the job's outcome. The error is always nil.
 func (j *Job) SetProgress(text string) error {
-	if len(text) > maxProgress || !isPrintable(text) {
-		return invalidf("progress must be one line of at most %d bytes, without control characters", maxProgress)
-	}
-	j.progress.Store(&text)
+	line := strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, cutText(text, maxProgress))
+	j.progress.Store(&line)
 	return nil
 }
 
@@ -287,7 +291,7 @@ func (j *Job) sendOutcome(result []byte, err error) {
 		j.putOffUnreadable(unreadable)
 	case errors.Is(cause, ErrShutdown), cause == nil && snoozed:
 		j.sendReply("+SNOOZE "+formatDelay(snooze.delay), nil, j.checkOutcome)
-	case cause == nil && usesNoAttempt(err):
+	case cause == nil && usesNoAttempt(err) && !isHeld(err):
 		j.postpone(err)
 	case errors.Is(cause, errNotRenewed): // after an outage of the cluster, the lease is still valid
 		j.owner.report(j, cause)
@@ -303,17 +307,26 @@ func (j *Job) sendOutcome(result []byte, err error) {
 
 var errNoHistory = errors.New(`the queue has no history; add one with "holdfast queue edit --history"`)
 
+// sendAck finishes the job, also if its result cannot be stored.
 func (j *Job) sendAck(result []byte) {
+	var marks headers
 	if string(result) == "null" {
 		result = nil
+	} else if len(result) > maxResult {
+		result = tooLargeToStore(len(result))
+	}
+	if isLost(result) {
+		marks = headers{{hdrTruncated, "true"}}
+		cause := fmt.Errorf("job %d is done, but its result was %s; its readers get an error", j.Seq, result)
+		jobHost{j}.warn(adviceError{cause, "result"})
 	}
 	switch {
 	case j.engine != nil:
-		j.sendReply("+DONE "+toJSON(j.engine.doneOptions())+"\n"+string(result), nil, checkAck)
+		j.sendReply("+DONE "+toJSON(j.engine.doneOptions())+"\n"+string(result), marks, checkAck)
 	case len(result) == 0:
 		j.sendReply("+ACK", nil, checkAck)
 	default:
-		j.sendReply("+ACK "+string(result), nil, checkAck)
+		j.sendReply("+ACK "+string(result), marks, checkAck)
 	}
 }
 
@@ -336,9 +349,8 @@ func checkAck(r *reply) {
 			j.owner.report(j, fmt.Errorf("the job is done, but its result is dropped: %w", errNoHistory))
 		}
 		j.sendReply("+ACK", nil, checkAck)
-	case strings.HasPrefix(r.answer, answerTooLarge):
-		j.sendFailure(unsavedResultf("of %d bytes is too large; return a reference to it, or let tasks return 256 KiB "+
-			"with the queue's setting LargeResults", len(ackedResult(r.body))))
+	case strings.HasPrefix(r.answer, answerTooLarge) && r.headers.get(hdrTruncated) == "":
+		j.sendAck(tooLargeToStore(len(ackedResult(r.body))))
 	case strings.HasPrefix(r.answer, answerUnread):
 		j.reportUnread(strings.TrimPrefix(r.answer, answerUnread))
 	case r.answer == answerLeaseLost && !r.repeated:
@@ -352,15 +364,16 @@ func checkAck(r *reply) {
 func (j *Job) sendFailure(err error) {
 	j.owner.report(j, err)
 	var details headers
-	if errors.As(err, new(unsavedResultError)) {
-		details = details.with(hdrSucceeded, "true")
-	} else if fields := (jobHost{j}).jobErrorFields(err); fields != nil {
+	if fields := (jobHost{j}).jobErrorFields(err); fields != nil {
 		details = details.with(hdrErrorFields, base64.StdEncoding.EncodeToString(fields))
 	}
 	text := errorText(err, j.secrets())
 	permanent := errors.As(err, new(permanentError))
-	if j.LastAttempt() && !permanent {
-		j.warnOfLastHold(err)
+	if errors.Is(err, ErrResultLost) { // below feature level 16, only the second header has an effect
+		permanent = true
+		details = details.with(hdrNoFailureJob, "true").with(hdrSucceeded, "true")
+	} else if isHeld(err) {
+		details = details.with(hdrHeld, "true")
 	}
 	var retry retryError
 	switch {

@@ -70,7 +70,7 @@ func TestOutcomes(t *testing.T) {
 		}
 		s.wantReplies("1 +ACK 1", "2 -NAK fs.PathError: reading: open a", "3 +TERM error: paying: declined", "4 +SNOOZE 1m0s",
 			"5 -NAK panic: boom\ngoroutine", "6 -NAK error: the handler called runtime.Goexit", "7 +ACK 7", "7 +ACK",
-			"8 +ACK 8", "8 +TERM error: the handler succeeded")
+			"8 +ACK 8", "8 +ACK not stored: its 1 bytes are too large")
 		equal(t, len(reported), 6)
 	})
 }

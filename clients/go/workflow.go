@@ -55,7 +55,7 @@ type StepFailedError struct {
 
 func (e *StepFailedError) Error() string { return fmt.Sprintf("step %q failed: %s", e.Step, e.Message) }
 
-// Unwrap returns the [*JobError] of a map's failed child, or nil.
+// Unwrap returns the [*JobError] of a map's failed child, [ErrResultLost] if the step has failed with that, or nil.
 func (e *StepFailedError) Unwrap() error { return e.child }
 
 const maxShortError = 512
@@ -68,6 +68,9 @@ type savedError struct {
 
 func encodeError(err error, fields json.RawMessage, secrets secretPatterns) json.RawMessage {
 	name, _ := errorType(err)
+	if errors.Is(err, ErrResultLost) {
+		name = lostErrorType
+	}
 	return json.RawMessage(toJSON(savedError{name, cutText(secrets.mask(fmt.Sprint(err)), maxErrorText/2), fields}))
 }
 
@@ -81,7 +84,11 @@ func (c *savedCall) stepError() error {
 		}
 	}
 	cause, _ := decode[savedError](c.value)
-	return &StepFailedError{Step: c.Name, Type: cause.Type, Message: cause.Message, Fields: cause.Fields}
+	failed := &StepFailedError{Step: c.Name, Type: cause.Type, Message: cause.Message, Fields: cause.Fields}
+	if cause.Type == lostErrorType {
+		failed.child = ErrResultLost
+	}
+	return failed
 }
 
 // StepWith is [Step] with its own [MaxAttempts] or [Backoff] in place of the job's.
@@ -101,7 +108,7 @@ func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, 
 		}
 		replayed := c.saved().isOutcome()
 		for err == nil && !c.saved().isOutcome() {
-			err = c.tryStep(policy, job.encodeStep, func() (any, error) {
+			err = c.tryStep(policy, job.encodeWork, func() (any, error) {
 				value, err := callInScope(job, name, run)
 				return &value, err
 			})
@@ -110,7 +117,7 @@ func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, 
 		if err == nil && c.saved().State == stepDone {
 			result, err = stepValue[T](name, c.saved().value)
 		}
-		if replayed {
+		if replayed && !errors.Is(err, ErrResultLost) {
 			return asUnreadable(err)
 		}
 		return err
@@ -175,9 +182,7 @@ func (e *engine) completePolicy(own retryPolicy) (retryPolicy, error) {
 }
 
 // tryStep waits for the step's backoff, calls its function once, and saves the result.
-func (c *durableCall) tryStep(
-	policy retryPolicy, encodeStep func(name string, value any) ([]byte, error), run func() (any, error),
-) error {
+func (c *durableCall) tryStep(policy retryPolicy, encode func(what string, value any) []byte, run func() (any, error)) error {
 	err := c.stopCause()
 	if err == nil && c.saved().State == stepRetrying {
 		err = c.awaitEvent(&openWait{waitSpec: waitSpec{Retry: true}}, nil)
@@ -189,13 +194,12 @@ func (c *durableCall) tryStep(
 	}
 	entry := &journalEntry{Kind: kindStep, Name: c.name, State: stepDone, Tries: c.saved().Tries + 1}
 	started := time.Now()
-	var invalid error
 	inner := len(c.steps)
 	c.withoutLock(func() {
 		err = callStepFunction(func() error {
 			value, err := run()
 			if err == nil {
-				entry.value, invalid = encodeStep(c.name, value)
+				entry.value = encode("the value of step "+c.name, value)
 			}
 			return err
 		})
@@ -207,8 +211,6 @@ func (c *durableCall) tryStep(
 		c.withoutLock(func() { c.host.warn(passed) })
 	}
 	switch {
-	case invalid != nil:
-		return permanentf("step %q succeeded, but its value is not JSON: %w", c.name, invalid)
 	case err != nil && c.origin == fromStep:
 		c.innerFailed = true
 		return err
@@ -243,22 +245,36 @@ func (c *durableCall) saveFailedTry(entry *journalEntry, policy retryPolicy, cau
 		if err != nil {
 			return err
 		}
-		entry.Held = c.saved().Held
-		isFree := usesNoAttempt(cause)
-		if isFree {
-			entry.Tries--
-			entry.Held++
-		}
-		if isFree || policy.Attempts <= 0 || entry.Tries < policy.Attempts {
-			entry.State = stepRetrying
-			entry.MS = toMillis(policy.pauseAfter(entry.Tries+entry.Held, cause))
-		} else {
-			text = withHoldAdvice(text, cause)
+		entry.planRetry(c.saved(), policy, cause)
+		if entry.State == stepFailed && isHeld(cause) {
+			const note = "\nThe step has been held for 3 days."
+			text = cutText(text, maxErrorText-len(note)) + note
 		}
 	}
 	pending := c.queueEntry(entry, appendOptions{Errors: []string{text}})
 	c.withoutLock(func() { c.host.warn(failure) })
 	return c.awaitSave(pending)
+}
+
+// planRetry turns the entry of a failed try into "retrying", with its pause, unless that try was the last.
+func (e *journalEntry) planRetry(previous *savedCall, policy retryPolicy, cause error) {
+	e.Held, e.HeldSince = previous.Held, previous.firstHold()
+	var isLast bool
+	var shortest time.Duration
+	switch {
+	case isHeld(cause):
+		isLast = e.countHold(previous, policy.Attempts)
+		shortest = time.Duration(e.Held-quickHolds) * time.Second
+	case usesNoAttempt(cause):
+		e.HeldSince = 0
+		isLast = e.countHold(previous, policy.Attempts)
+	default:
+		isLast = policy.Attempts > 0 && e.Tries >= policy.Attempts
+	}
+	if !isLast {
+		e.State = stepRetrying
+		e.MS = toMillis(max(policy.pauseAfter(e.Tries+e.Held, cause), shortest))
+	}
 }
 
 // A failedTryError is logged each time, unlike other warnings.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -224,7 +223,7 @@ func TestUnreadMessages(t *testing.T) {
 	}{
 		"default":    {nil, true, "[]", "unread messages (chat: 1)"},
 		"restart":    {[]Option{OnUnread("restart")}, true, "[late]", ""},
-		"never read": {[]Option{OnUnread("restart")}, false, "[undo {}{}true]", ""},
+		"never read": {[]Option{OnUnread("restart")}, false, "[]", ""},
 	} {
 		withFlow(t, func(t *testing.T, f *flow) {
 			sent := false
@@ -241,18 +240,6 @@ func TestUnreadMessages(t *testing.T) {
 			_, failed := f.finish().(error)
 			equal(t, fmt.Sprint(name, failed, f.effects), fmt.Sprint(name, !c.reads, " ", c.effects))
 			equal(t, c.logs == "" || f.log.logged(c.logs) == 1, true)
-		})
-	}
-}
-
-func TestResultOfAWorkflowMayBeAsLargeAsAStep(t *testing.T) {
-	for size, want := range map[int][]string{70_000: nil, 300_000: {"undo {}{}true"}} {
-		withFlow(t, func(t *testing.T, f *flow) {
-			f.memory.strict = true
-			f.deployWith(func(context.Context, *Job, int) (any, error) { return strings.Repeat("x", size), nil })
-			_, failed := f.finish().(error)
-			equal(t, failed, want != nil)
-			equal(t, slices.Clone(f.effects), want)
 		})
 	}
 }

@@ -30,6 +30,13 @@ type pendingEntry struct {
 	err      error
 }
 
+// dropValue is journalEntry.dropValue for an entry whose line is already formatted.
+func (p *pendingEntry) dropValue() bool {
+	changed := p.journalEntry.dropValue()
+	p.line = p.formatLine()
+	return changed
+}
+
 // An openWait is a durable call that is blocked until an event.
 type openWait struct {
 	waitSpec
@@ -45,7 +52,7 @@ type openWait struct {
 func (e *engine) queueEntry(entry *journalEntry, effects appendOptions) *pendingEntry {
 	entry.AutoFinish = e.finishesByDefault && (entry.Kind == kindStep || entry.Kind == kindMap)
 	p := &pendingEntry{journalEntry: entry, line: entry.formatLine(), effects: effects}
-	if size := len(p.line) - 1; size > maxJournalEntryBytes {
+	if size := len(p.line) - 1; size > maxJournalEntryBytes && !p.dropValue() {
 		p.answered = true
 		p.err = permanentf("step %q is too large: it has %d bytes, and the limit is 256 KiB; "+
 			"store large values elsewhere, and return a reference", entry.Name, size)
@@ -166,6 +173,7 @@ func (e *engine) sendAppend(await *awaitRequest) {
 	case verb == answerEvents && json.Unmarshal([]byte(text), &found) == nil:
 		e.confirmEntries(options.Count, found.Saved, nil)
 		e.applyEvents(asked, &found)
+	case options.Count == 1 && strings.HasPrefix(answer, answerTooLarge) && e.pending[0].dropValue(): // it is sent again
 	case options.Count > 0:
 		e.removeEntries(options.Count, cmp.Or(err, errForAnswer(fmt.Sprintf("step %q", e.pending[0].Name), answer)))
 	default:

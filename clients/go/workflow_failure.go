@@ -55,8 +55,8 @@ type Failure struct {
 	Steps map[string]json.RawMessage
 	// Children has the other maps, each with the results of its finished children by position.
 	Children map[string]map[int]json.RawMessage
-	// Succeeded is true if the handler had succeeded, and the job died only because its result could not be saved, or
-	// because of unread messages.
+	// Succeeded is true if the job's work must not be undone. Only workers of 0.8.0 and feature levels below 16 start the
+	// failure task of such a job.
 	Succeeded bool
 }
 

@@ -57,6 +57,8 @@ type journalEntry struct {
 	Names   []string `json:"names,omitempty"`
 	Error   string   `json:"error,omitempty"`
 
+	// HeldSince is the server's time of a step's first hold.
+	HeldSince int64 `json:"held_since,omitempty"`
 	// AutoDone lets the server save the outcome of a waiting map whose children all succeed.
 	AutoDone bool `json:"auto_done,omitempty"`
 	// AutoFinish lets the job finish its round although it is replaced.
@@ -73,6 +75,15 @@ func (e *journalEntry) isOutcome() bool {
 func (e *journalEntry) isFailure() bool {
 	doneWithFailures := e.State == stepDone && e.Failed > 0
 	return e.State == stepFailed || doneWithFailures
+}
+
+// dropValue replaces the value of a step that has run, so that the step can be saved. It reports whether the entry has changed.
+func (e *journalEntry) dropValue() bool {
+	if e.Kind != kindStep || e.State != stepDone || isLost(e.value) {
+		return false
+	}
+	e.value = tooLargeToStore(len(e.value))
+	return true
 }
 
 func (e *journalEntry) formatLine() string {
@@ -293,6 +304,9 @@ func (j *journal) savedResults(batch string) (members []outcome) {
 
 func (j *journal) listSteps() (steps []StepInfo) {
 	for _, c := range slices.SortedFunc(maps.Values(j.calls), func(a, b savedCall) int { return a.order - b.order }) {
+		if isLost(c.value) {
+			c.value, c.omitted = nil, true
+		}
 		steps = append(steps, StepInfo{Name: c.Name, Kind: c.Kind, State: c.State, Value: c.value, Omitted: c.omitted})
 	}
 	return steps

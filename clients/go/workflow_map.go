@@ -42,7 +42,7 @@ func MapWith[A, R any](
 	return results, nil
 }
 
-// Settled has the result of a child job, or its [*JobError].
+// Settled has the result of a child job, or else its [*JobError] or [ErrResultLost].
 type Settled[R any] struct {
 	Value R
 	Err   error
@@ -102,7 +102,7 @@ func (m *mapCall[A, R]) run(ctx context.Context, name string) (results []Settled
 		}
 		saved = c.saved()
 		if err == nil && saved.State == stepDone {
-			results, err = settleChildren[R](saved, page.Results)
+			results, err = m.settleChildren(saved, page.Results)
 		}
 		return err
 	})
@@ -234,7 +234,7 @@ func (c *durableCall) queueResults(members []outcome) {
 	var results []string
 	for _, o := range members {
 		free -= base64.StdEncoding.EncodedLen(len(o.Result)) + len(`"",`)
-		if free <= 0 || o.Truncated {
+		if free <= 0 || o.lostResult() != "" {
 			return
 		}
 		results = append(results, base64.StdEncoding.EncodeToString(o.Result))
@@ -244,7 +244,7 @@ func (c *durableCall) queueResults(members []outcome) {
 }
 
 // settleChildren combines a map's saved failures with the results of its other children. Both are sorted by position.
-func settleChildren[R any](saved *savedCall, members []outcome) ([]Settled[R], error) {
+func (m *mapCall[A, R]) settleChildren(saved *savedCall, members []outcome) ([]Settled[R], error) {
 	results, failures := make([]Settled[R], saved.Count), saved.children
 	for i := range results {
 		var err error
@@ -253,7 +253,10 @@ func settleChildren[R any](saved *savedCall, members []outcome) ([]Settled[R], e
 			results[i].Err, failures = failures[0].jobError(), failures[1:]
 		case found:
 			results[i].Value, err = resultOf[R](members[at])
-			if err != nil && members[at].State == stateDone && !members[at].Truncated {
+			lost := errors.Is(err, ErrResultLost)
+			if lost && m.settled {
+				results[i].Err, err = err, nil
+			} else if err != nil && members[at].State == stateDone && !lost {
 				return nil, unreadablef("step %q, item %d: %w", saved.Name, i, err)
 			}
 		default:

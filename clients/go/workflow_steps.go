@@ -18,7 +18,8 @@ import (
 // An error or a panic of run is retried with the job's [MaxAttempts] and [Backoff]. After the last try, or a [Permanent]
 // error, Step returns a [*StepFailedError]. Each value may have 256 KiB.
 //
-// The job becomes a dead letter if the name was used before in this run, or if the value is too large or not JSON.
+// The job becomes a dead letter if the name was used before in this run. If the value is too large or not JSON, the step
+// is saved as having run, and the job dies with [ErrResultLost].
 // Like all durable calls, Step needs a workflow; see [NewWorkflow].
 func Step[T any](ctx context.Context, job *Job, name string, run func() (T, error)) (T, error) {
 	if job.engine == nil {
@@ -84,6 +85,10 @@ func (j *Job) refuseCall(call string) error {
 }
 
 func stepValue[T any](name string, saved []byte) (T, error) {
+	if isLost(saved) {
+		return *new(T), permanentf("%w: step %q ran, but its value was not stored: %s; a redrive repeats the step only if it "+
+			"forgets it", ErrResultLost, name, causeOfLoss(saved))
+	}
 	value, err := decode[T](saved)
 	if err != nil {
 		return value, permanentf("the saved value of step %q does not decode: %w", name, err)

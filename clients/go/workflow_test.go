@@ -519,7 +519,7 @@ func TestMisuseKillsAWorkflowWithoutCompensation(t *testing.T) {
 			_, _, again := WaitFor[any](ctx, job, "a", 0)
 			return errors.Join(first, again)
 		},
-		"256 KiB": func(ctx context.Context, job *Job) error {
+		"too large": func(ctx context.Context, job *Job) error {
 			return second(Step(ctx, job, "a", value(make([]byte, maxJournalEntryBytes))))
 		},
 		"not JSON":   func(ctx context.Context, job *Job) error { return second(Step(ctx, job, "a", value(second))) },

@@ -227,6 +227,17 @@ func TestJobWaitSurvivesARestartOfTheLeader(t *testing.T) {
 	}
 }
 
+func TestResultThatIsNotStoredIsAnError(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	j.add("q.a")
+	j.reply(j.take(), "+ACK "+strings.Repeat("1", 300_000))
+	if got := j.job(9, "wait Q 1 --result", "job 1 is done, but its result was not stored: it has 300000 bytes"); got != "" {
+		t.Errorf("printed %q", got)
+	}
+	j.job(shell.ExitOK, "info Q 1", "State done", "Result not stored: it has 300000 bytes")
+}
+
 func TestTruncatedResultIsReported(t *testing.T) {
 	t.Parallel()
 	j := newJobTest(startQueueTest(t, ""), "--max-deliver 1")

@@ -44,7 +44,7 @@ func TestWorkKeepsALargeResultIfTheQueueAllowsIt(t *testing.T) {
 		}
 	}
 	p.stop()
-	if strings.Count(p.log(), "--large-results") != 2 {
+	if strings.Count(p.log(), "large-results") != 2 {
 		t.Error("the log does not name the setting once for each truncation")
 	}
 }

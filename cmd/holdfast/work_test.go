@@ -152,7 +152,7 @@ func TestWorkTurnsExitCodesIntoOutcomes(t *testing.T) {
 		"<flaky 1 q.run 3 00-1-2-01>", "<typo 3 q.run 3 >", "<unread 6 q.run 1 >",
 		"failed: exit status 1", "failed: signal: killed", "failed permanently: exit status 65",
 		`"snoze 1h" starts with none of`, `cannot snooze for "soon"`,
-		"its result of 3000000 bytes was cut to 65536", "its progress was cut to 512 bytes",
+		"its result of 3000000 bytes was cut to 262144", "its progress was cut to 512 bytes",
 	} {
 		if !strings.Contains(p.log(), text) {
 			t.Errorf("the log lacks %q", text)

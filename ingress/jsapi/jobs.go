@@ -103,17 +103,6 @@ func (c *ConsumerConfig) JobBursts() (burst, tenantBurst int) {
 	return max(readSetting(c.Metadata, MetaBurst).count, 1), max(readSetting(c.Metadata, MetaTenantBurst).count, 1)
 }
 
-// MaxLargeJobResult is the most bytes of a result in a queue that has MetaLargeResults.
-const MaxLargeJobResult = 256 << 10
-
-// ResultLimit returns the most bytes that a job queue accepts as the result of a plain task.
-func (c *StreamConfig) ResultLimit() int {
-	if c.Metadata[MetaLargeResults] == "true" {
-		return MaxLargeJobResult
-	}
-	return MaxJobResult
-}
-
 // JobCounts are the jobs of one consumer by state.
 type JobCounts struct {
 	Blocked uint64 `json:"blocked"`

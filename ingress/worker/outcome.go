@@ -34,8 +34,8 @@ func (l *lease) ack(jobs context.Context, result []byte) error {
 	return rejection(reply, err)
 }
 
-// sendResult sends as much of a result as the queue accepts. Only a rejection tells the worker that the queue lacks
-// jsapi.MetaLargeResults.
+// sendResult sends as much of a result as the queue accepts. Only a rejection tells the worker that the queue has no
+// large results.
 func (l *lease) sendResult(jobs context.Context, result []byte) (reply string, err error) {
 	if len(result) == 0 || l.w.plainStream.Load() {
 		return l.confirm(jobs, l.message(jsapi.ReplyAck))
@@ -69,6 +69,9 @@ func (e truncationError) ResultSize() int { return e.size }
 // resultMessage returns an ack with as many bytes of the result as fit the limit and the server's max_payload.
 func (l *lease) resultMessage(result []byte, limit int) (m *nats.Msg, kept int) {
 	m = l.message(jsapi.ReplyAck + " ")
+	if min(len(result), limit) > jsapi.MaxJobResult {
+		m.Header.Set(jsapi.HdrJobCanTruncate, "true")
+	}
 	room := func() int { return max(min(limit, int(l.w.nc.MaxPayload())-m.Size()+len(m.Subject)), 0) }
 	if len(result) > room() {
 		m.Header.Set(jsapi.HdrJobResultTruncated, "true")
@@ -100,6 +103,9 @@ func (l *lease) fail(jobs context.Context, failure error) error {
 		// Only here, because a header loses line breaks, and is ignored without history.
 		m = l.message(jsapi.ReplyNak)
 		m.Header.Set(jsapi.HdrJobError, text)
+	}
+	if isHeld(failure) {
+		m.Header.Set(hdrHeld, "true")
 	}
 	return rejection(l.confirm(jobs, m))
 }

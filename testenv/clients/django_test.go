@@ -91,9 +91,14 @@ failed = finished(flaky.enqueue(failures=1))
 assert failed.status == "FAILED" and error.exception_class is KeyError and "shop/tasks.py" in error.traceback, failed
 assert (fetched := flaky.get_result(failed.id)).kwargs == {"failures": 1} and fetched.task.priority == 100, fetched
 
-for size, status in (70_000, "FAILED"), (0, "FAILED"), (65_000, "SUCCESSFUL"):
+from holdfast_mq.errors import ResultLostError
+for size, is_lost in (300_000, True), (0, True), (70_000, False):
     result = finished(padded.enqueue(size))
-    assert result.status == open(result.id).read() == status, result.errors
+    assert result.status == open(result.id).read() == "SUCCESSFUL", result.errors
+    try:
+        assert result.return_value and not is_lost, size
+    except ResultLostError:
+        assert is_lost, size
 assert abs(result.return_value[0] - result.enqueued_at.timestamp()) < 0.002, result.enqueued_at
 
 tomorrow = timezone.now() + datetime.timedelta(days=1)

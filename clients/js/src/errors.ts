@@ -9,6 +9,7 @@ export type ErrorCode =
   | "too_old"
   | "dead"
   | "cancelled"
+  | "result_lost"
   | "unknown_job"
   | "timeout"
   | "lease_lost"
@@ -38,6 +39,7 @@ export class HoldfastError extends Error {
    * - `permission`: the server denied the user or a subject.
    * - `too_old`: the server must be upgraded.
    * - `dead`, `cancelled`: the job ended without a result; see {@link JobFailedError}.
+   * - `result_lost`: the job or step has succeeded, but its value was not stored; see {@link ResultLostError}.
    * - `unknown_job`: the job does not exist, or its record is gone.
    * - `timeout`: a run, or a wait for a result, exceeded its time.
    * - `lease_lost`: the job may be running on another worker.
@@ -90,6 +92,19 @@ export class JobFailedError extends HoldfastError {
   }
 }
 
+/**
+ * A job or a step has succeeded, but its value was not stored, because that is too large or not JSON. If this error ends a
+ * handler, that job becomes a dead letter. Its failure task does not run, because it would undo finished work.
+ */
+export class ResultLostError extends HoldfastError {
+  override name = "ResultLostError";
+  declare readonly code: "result_lost";
+
+  constructor(message: string) {
+    super("result_lost", message);
+  }
+}
+
 /** Throw this from a handler to make the job a dead letter without further attempts. */
 export class PermanentError extends Error {
   override name = "PermanentError";
@@ -98,6 +113,7 @@ export class PermanentError extends Error {
 // The keys of a `RetryError`'s options. A name could collide with a member of a subclass.
 const HOLD = Symbol.for("holdfast.hold");
 const NO_ATTEMPT = Symbol.for("holdfast.noAttempt");
+const USES_ATTEMPT = Symbol.for("holdfast.usesAttempt");
 
 /** Throw this from a handler to fail the attempt and choose the time of the next one. */
 export class RetryError extends Error {
@@ -107,7 +123,9 @@ export class RetryError extends Error {
   /**
    * With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour.
    * `after` may then also be a date, or the value of the header `Retry-After`. If it is missing or not in the future, the hold lasts 1 s.
-   * With `usesAttempt: false`, the job uses no attempt, and a step uses no try.
+   *
+   * A hold uses no attempt, and in a step no try. The job or step fails for good once it has been held for three days, and at
+   * least as often as it has attempts. `usesAttempt: false` removes that bound, and with `true` each hold is an attempt.
    */
   constructor(
     message: string,
@@ -127,6 +145,7 @@ export class RetryError extends Error {
     this.after = (hold && after instanceof Date ? after.getTime() - Date.now() : after) as Duration;
     if (hold !== undefined) Object.defineProperty(this, HOLD, { value: hold });
     if (options.usesAttempt === false) Object.defineProperty(this, NO_ATTEMPT, { value: true });
+    if (options.usesAttempt === true) Object.defineProperty(this, USES_ATTEMPT, { value: true });
   }
 }
 
@@ -135,7 +154,14 @@ export const holdOf = (error: unknown): unknown => (error instanceof RetryError 
 
 export const hasHold = (error: unknown): error is RetryError => holdOf(error) !== undefined;
 
-export const usesNoAttempt = (error: unknown): boolean => error instanceof RetryError && NO_ATTEMPT in error;
+export const isHoldScope = (scope: unknown) => scope === "tenant" || scope === "queue";
+
+/** Whether an error uses no attempt only within the bound of holds. */
+export const isHeld = (error: unknown): boolean =>
+  hasHold(error) && isHoldScope(holdOf(error)) && !(NO_ATTEMPT in error) && !(USES_ATTEMPT in error);
+
+export const usesNoAttempt = (error: unknown): boolean =>
+  (error instanceof RetryError && NO_ATTEMPT in error) || isHeld(error);
 
 /** A workflow's step, or a child of its map, has failed for good. Every run gets the same error. Unless caught, it kills the job. */
 export class StepFailedError extends Error {
@@ -154,7 +180,14 @@ export class StepFailedError extends Error {
   }
 }
 
-for (const [name, type] of Object.entries({ HoldfastError, JobFailedError, PermanentError, RetryError, StepFailedError })) {
+for (const [name, type] of Object.entries({
+  HoldfastError,
+  JobFailedError,
+  PermanentError,
+  ResultLostError,
+  RetryError,
+  StepFailedError,
+})) {
   matchAcrossCopies(type, name);
 }
 
@@ -178,14 +211,21 @@ export const isIdTaken = (error: unknown): boolean => error instanceof HoldfastE
 
 /** Reports whether an error ends the attempts of a job, or the tries of a step. */
 export const isPermanent = (error: unknown): boolean =>
-  error instanceof PermanentError || isIdTaken(error) || hasFailedStep(error);
+  error instanceof PermanentError || error instanceof ResultLostError || isIdTaken(error) || hasFailedStep(error);
+
+/** Whether an error or one of its causes is a `ResultLostError`. A step's saved error keeps only that name. */
+export function followsLostResult(error: unknown, depth = 0): boolean {
+  if (!(error instanceof Error) || depth === 10) return false;
+  const causes: unknown[] = error instanceof AggregateError ? error.errors : [error.cause];
+  return error.name === "ResultLostError" || causes.some((cause) => followsLostResult(cause, depth + 1));
+}
 
 /** Runs `convert`, whose error another attempt would only repeat. */
 export function orPermanent<T>(convert: () => T, prefix = ""): T {
   try {
     return convert();
   } catch (error) {
-    throw new PermanentError(prefix + messageOf(error));
+    throw error instanceof ResultLostError ? error : new PermanentError(prefix + messageOf(error));
   }
 }
 

@@ -1,7 +1,7 @@
 // The driver of testenv/clients/oracle. It runs each case on the engine and the test client's server, in virtual time.
 import { createInterface } from "node:readline";
 import "../src/runtime/context.js";
-import { Holdfast, type Job, PermanentError, StepFailedError, Transcript } from "../src/index.js";
+import { Holdfast, type Job, PermanentError, RetryError, StepFailedError, Transcript } from "../src/index.js";
 import { FakeServer } from "../src/testing/server.js";
 import { type Leases, Run } from "../src/worker/run.js";
 import type { Clock } from "../src/workflow/host.js";
@@ -16,6 +16,7 @@ interface Node {
   attempts?: number;
   fails?: number;
   permanent?: boolean;
+  held?: boolean;
   times?: number;
   signals?: string[];
   topics?: string[];
@@ -189,13 +190,14 @@ class Simulation implements Clock {
   #handle(job: Job): Promise<string> {
     const record = (e: string, fields: object) => this.#run?.job === job && this.#record(e, fields);
     const emit = (topic: string, value: string) => this.input.emit && job.emit(topic, value);
-    const work = async (name: string, { ms, fails = 0, permanent }: Node) => {
+    const work = async (name: string, { ms, fails = 0, permanent, held }: Node) => {
       if (this.#run?.job !== job) return "";
       const count = (this.#executions.get(name) ?? 0) + 1;
       this.#executions.set(name, count);
       record("start", { name });
       emit("try", `${name}=v${count}`);
       if (ms) await new Promise<void>((resolve) => this.after(ms, resolve));
+      if (count <= fails && held) throw new RetryError(`e${count}`, { after: 1, hold: "tenant" });
       if (count <= fails) throw new (permanent ? PermanentError : Error)(`e${count}`);
       return `v${count}`;
     };

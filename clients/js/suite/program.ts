@@ -92,6 +92,7 @@ const KINDS = [
   "too_old",
   "dead",
   "cancelled",
+  "result_lost",
   "unknown_job",
 ];
 const NOT_JSON = 1n;
@@ -301,7 +302,7 @@ async function end(command: Command, job: Job): Promise<unknown> {
       }
       throw command.retry_ms === undefined
         ? new Error(command.text)
-        : new RetryError(command.text, { after: command.retry_ms, hold: command.hold });
+        : new RetryError(command.text, { after: command.retry_ms, hold: command.hold!, usesAttempt: command.uses_attempt });
     case "permanent":
       throw new PermanentError(command.text);
     case "snooze":

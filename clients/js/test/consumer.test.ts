@@ -150,7 +150,7 @@ test("an outcome is repeated until it is answered, and replaced if its result is
   await deliver(1);
   await finish(0, "+ACK 1");
   await advance(1000);
-  assert.match(outcomes().join("|"), /^\+ACK 1\|\+ACK 1\|\+TERM .*handler succeeded[^|]*$/);
+  assert.match(outcomes().join("|"), /^\+ACK 1\|\+ACK 1\|\+ACK not stored: its 1 bytes[^|]*$/);
 });
 
 test("a workflow's success reports its unread messages, or is replaced if its result is too large", async (t) => {
@@ -161,7 +161,7 @@ test("a workflow's success reports its unread messages, or is replaced if its re
   await finish(0, "+DONE {}");
   assert.deepEqual(server.warnings, ["q.t: done"]);
   await finish(1, "+DONE {}\n123");
-  assert.match(outcomes().slice(2).join("|"), /^\+TERM .*handler succeeded, but its result of 3 bytes[^|]*$/);
+  assert.match(outcomes().slice(2).join("|"), /^\+DONE {}\nnot stored: its 3 bytes[^|]*$/);
 });
 
 test("a lost lease is no failure for a repeated snooze", async (t) => {

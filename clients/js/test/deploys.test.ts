@@ -293,27 +293,14 @@ test("messages that arrive after the last receive are received", async () => {
   }
 });
 
-test("a job that restarts for unread messages and takes none is dead, but has succeeded", async () => {
+test("a job that restarts for unread messages and takes none is dead, and has no failure job", async () => {
   const { deploy, jobs, ran, failures, count } = setUp();
   const chat = await deploy(() => ran.push("round"), { onUnread: "restart" }).enqueue(0);
   await chat.send("other", 1);
   await assert.rejects(jobs.drain(), /unread messages/);
   await jobs.drain();
-  assert.deepEqual([ran.length, failures[0]?.succeeded, (await chat.info()).unread], [2, true, { other: 1 }]);
+  assert.deepEqual([ran.length, failures, (await chat.info()).unread], [2, [], { other: 1 }]);
   assert.equal(count(/is dead, because it restarted for unread messages \(other: 1\)/), 1);
-});
-
-test("a result may be as large as a step's value, and a failure task can tell a success", async () => {
-  const { deploy, jobs, failures } = setUp();
-  assert.equal(await (await deploy(() => "x".repeat(250_000)).enqueue(0)).result(), "x".repeat(250_000));
-  for (const handler of [() => "x".repeat(270_000), () => NaN, () => fail()]) {
-    await assert.rejects((await deploy(handler).enqueue(0)).result(), { reason: "term" });
-    await jobs.drain();
-  }
-  assert.deepEqual(
-    failures.map(({ succeeded }) => succeeded),
-    [true, true, false],
-  );
 });
 
 test("a run that times out outside any durable call names the cause", async () => {

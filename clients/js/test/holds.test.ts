@@ -5,6 +5,7 @@ import "../src/runtime/context.js";
 import { delayOf } from "../src/codec/retries.js";
 import { Holdfast, RetryError } from "../src/index.js";
 import { TestClient } from "../src/testing.js";
+import { retryDelay } from "../src/workflow/failures.js";
 
 test("a hold is no field of its error", () => {
   assert.deepEqual(Object.keys(new RetryError("busy", { after: 1, hold: "queue" })).sort(), ["after", "name"]);
@@ -58,7 +59,7 @@ test("the holds of a step lengthen its backoff, and use no try", async () => {
   const holdfast = new Holdfast({ logger: { error() {}, warn() {} } });
   const jobs = new TestClient(holdfast, { strict: true });
   let calls = 0;
-  const call = () => Promise.reject(new RetryError(`call ${++calls}`, { hold: "queue", usesAttempt: false }));
+  const call = () => Promise.reject(new RetryError(`call ${++calls}`, { hold: "queue" }));
   const sync = holdfast.queue("Q").workflow("sync", (_, job) => job.step("call", call, { attempts: 1 }));
   const job = await sync.enqueue();
   await jobs.advance("1h");
@@ -86,4 +87,33 @@ test("the date of a Retry-After does not depend on the local time zone", (t) => 
       assert.equal(delayOf(new RetryError("busy", { after, hold: "queue" })), 30_000, `${after} in ${local}`);
     }
   }
+});
+
+test("holds end after three days, and as many as there are attempts", async () => {
+  const cases = [
+    { after: "1h", maxAttempts: 2, alive: "71h", want: 73 },
+    { after: "2d", maxAttempts: 4, alive: "143h", want: 4 },
+  ] as const;
+  for (const inStep of [false, true]) {
+    for (const { after, maxAttempts, alive, want } of cases) {
+      const holdfast = new Holdfast({ logger: { error() {}, warn() {} } });
+      const jobs = new TestClient(holdfast, { strict: true });
+      let calls = 0;
+      const call = () => Promise.reject(new RetryError(`call ${++calls}`, { after, hold: "queue" }));
+      const sync = holdfast
+        .queue("Q")
+        .workflow("sync", { maxAttempts }, (_, job) => (inStep ? job.step("call", call) : call()));
+      const job = await sync.enqueue();
+      await jobs.advance(alive);
+      assert.equal((await job.info()).state, "delayed");
+      await assert.rejects(jobs.advance("1h"), /call \d+/);
+      assert.deepEqual([(await job.info()).state, calls], ["dead", want]);
+    }
+  }
+});
+
+test("a step's shortest pause grows after its 100th hold", () => {
+  const error = new RetryError("busy", { after: 1, hold: "queue" });
+  const pause = (held: number) => retryDelay(error, { policy: {}, tries: 0, held }, { attempts: 1, base: 1, max: 1 }, 0);
+  assert.deepEqual([100, 101, 800].map(pause), [1, 1000, 700_000]);
 });

@@ -105,12 +105,37 @@ test("a task's snooze cannot be swallowed, and need not be awaited", async () =>
   assert.deepEqual([result, seen], [4, [1, true, 1, 1]]);
 });
 
-test("mistakes in results are permanent", async () => {
-  const cases: [RegExp, (job: Job) => unknown][] = [
-    [/handler succeeded.*not JSON/, () => 1n],
-    [/handler succeeded.*too large/, () => "x".repeat(70_000)],
-  ];
-  for (const [lastError, handler] of cases) await assert.rejects(resultOf(handler), { reason: "term", lastError });
+test("a job is done although its result or its progress is circular", async () => {
+  const reply: Record<string, unknown> = {};
+  reply.self = reply;
+  const job = await setUp()
+    .queue.task("charge", (_: void, job) => (job.progress(reply), reply))
+    .enqueue();
+  await assert.rejects(job.result(), { code: "result_lost", message: /is not JSON/ });
+  const { state, result, resultError } = await job.info();
+  assert.deepEqual([state, result], ["done", undefined]);
+  assert.match(resultError!, /is not JSON/);
+});
+
+test("a settled map and an inner step pass a lost value on without a failure job", async () => {
+  const { queue } = setUp();
+  const effects: string[] = [];
+  const onFailure = queue.task("undo", () => void effects.push("undo"));
+  const render = queue.task("render", (size: number) => "x".repeat(size));
+  const settled = queue.workflow("settled", { onFailure }, async (_: void, job) => {
+    const [small, large] = await job.map("pages", render, [1, 300_000], { settled: true });
+    if (small?.status === "fulfilled" && large?.status === "rejected") throw large.reason;
+  });
+  const nested = queue.workflow("nested", { onFailure }, (_: void, job) =>
+    job.step("outer", () => job.step("charge", () => (effects.push("charge"), "x".repeat(300_000)))),
+  );
+  for (const flow of [settled, nested]) {
+    const job = await flow.enqueue();
+    await assert.rejects(job.result(), { reason: "term", lastError: /not stored/ });
+    await job.redrive();
+    await assert.rejects(job.result(), { reason: "term", lastError: /not stored/ });
+  }
+  assert.deepEqual(effects, ["charge"]);
 });
 
 test("a suspension inside a step is permanent, before and after an await", async () => {

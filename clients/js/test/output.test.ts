@@ -92,10 +92,10 @@ test("a large backlog precedes the save and the outcome", async () => {
   assert.deepEqual((await read(handle)).values("row"), [...rows, ...rows]);
 });
 
-test("bad values become gaps, and bad names are errors", async () => {
+test("bad values and bad names become gaps", async () => {
   let ended: Job | undefined;
   const { handle, warnings } = await start((job) => {
-    for (const topic of ["", "a b", "log", "é".repeat(128)]) assert.throws(() => job.emit(topic, 1), { code: "invalid" });
+    for (const topic of ["", "a b", "log", "é".repeat(128)]) job.emit(topic, 1);
     for (const value of [NaN, "x".repeat(65_535), "x".repeat(65_534)]) job.emit("value", value);
     job.log("\0".repeat(100_000));
     ended = job;
@@ -103,9 +103,9 @@ test("bad values become gaps, and bad names are errors", async () => {
   await handle.result();
   ended!.log("after the end");
   const all = await read(handle);
-  assert.equal(all.events.map(({ kind }) => kind).join(), "gap,gap,line,line,end");
+  assert.equal(all.events.map(({ kind }) => kind).join(), `${"gap,".repeat(6)}line,line,end`);
   assert.ok(all.incomplete && all.text("log").endsWith("\0…"));
-  assert.match(warnings.join(), /not JSON.*64 KiB/);
+  assert.match(warnings.join(), /topic.*not JSON.*64 KiB/);
   for (const options of [{ after: "1" }, { after: NaN }, { topics: "token" }, { topics: [] }, { topic: "token" }]) {
     await assert.rejects(read(handle, options), { code: "invalid" });
   }

@@ -18,7 +18,7 @@ from concurrent.futures import Future
 from typing import Any
 from unittest.mock import patch
 
-from holdfast_mq import Holdfast, Job, PermanentError, StepFailedError, Transcript
+from holdfast_mq import Holdfast, Job, PermanentError, RetryAfter, StepFailedError, Transcript
 from holdfast_mq._runtime import _io
 from holdfast_mq._testing._memory import Memory
 from holdfast_mq._transport._lease import LEASE_LOST, Cause, Lease
@@ -256,6 +256,8 @@ class Run:
         self.emit("try", f"{name}=v{count}")
         if node.get("ms"):
             await asyncio.sleep(node["ms"] / 1000)
+        if count <= node.get("fails", 0) and node.get("held"):
+            raise RetryAfter(0.001, f"e{count}", hold="tenant")
         if count <= node.get("fails", 0):
             raise (PermanentError if node.get("permanent") else OSError)(f"e{count}")
         return f"v{count}"

@@ -53,6 +53,7 @@ KINDS: dict[type, str] = {
     errors.ServerTooOldError: "too_old",
     errors.JobDeadError: "dead",
     errors.JobCancelledError: "cancelled",
+    errors.ResultLostError: "result_lost",
     errors.UnknownJobError: "unknown_job",
 }
 ENDINGS = ("return", "fail", "permanent", "snooze", "panic")
@@ -145,10 +146,12 @@ def end(action: Command) -> Any:
     emit({"id": action["id"], "ok": None})
     match action["do"]:
         case "fail" if "retry_after" in action:
-            uses_attempt = action.get("uses_attempt", True)
+            uses_attempt = action.get("uses_attempt")
             raise RetryAfter(action["retry_after"], action["text"], hold=action["hold"], uses_attempt=uses_attempt)
         case "fail" if action.get("retry_ms"):
-            raise RetryAfter(action["retry_ms"] / 1000, action["text"], hold=action.get("hold"))
+            raise RetryAfter(
+                action["retry_ms"] / 1000, action["text"], hold=action.get("hold"), uses_attempt=action.get("uses_attempt")
+            )
         case "fail":
             raise RuntimeError(action["text"])
         case "permanent":

@@ -6,7 +6,12 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from holdfast_mq import Holdfast, RetryAfter
+from holdfast_mq import Holdfast, Job, RetryAfter, StepFailedError
+from holdfast_mq._codec._changes import Guard
+from holdfast_mq._workflow._calls import Step
+from holdfast_mq._workflow._fields import ErrorFields
+from holdfast_mq._workflow._journal import Entry
+from holdfast_mq._workflow._rules import _failed_try
 from holdfast_mq.errors import InvalidError
 from holdfast_mq.testing import TestClient
 
@@ -45,7 +50,7 @@ def test_a_hold_lasts_until_a_datetime_or_an_http_date(pattern: str | None) -> N
     @Holdfast().queue("Q").task("sync", max_attempts=1)
     def sync() -> None:
         calls.append(1)
-        raise RetryAfter(until.strftime(pattern) if pattern else until, hold="queue", uses_attempt=False)
+        raise RetryAfter(until.strftime(pattern) if pattern else until, hold="queue")
 
     with TestClient(strict=True) as jobs:
         sync.enqueue()
@@ -58,7 +63,7 @@ def test_a_hold_lasts_until_a_datetime_or_an_http_date(pattern: str | None) -> N
 @pytest.mark.parametrize(("other", "state"), [(RetryAfter(1, uses_attempt=False), "delayed"), (ValueError(), "dead")])
 def test_a_task_group_uses_no_attempt_only_if_none_of_its_errors_does(other: Exception, state: str) -> None:
     group = ExceptionGroup()
-    group.exceptions = other, RetryAfter(None, hold="queue", uses_attempt=False)
+    group.exceptions = other, RetryAfter(None, hold="queue")
 
     @Holdfast().queue("Q").task("sync", max_attempts=1)
     def sync() -> None:
@@ -69,3 +74,52 @@ def test_a_task_group_uses_no_attempt_only_if_none_of_its_errors_does(other: Exc
         with contextlib.suppress(ExceptionGroup):
             jobs.advance(0.5)
         assert job.info().state == state
+
+
+@pytest.mark.parametrize("in_step", [False, True])
+@pytest.mark.parametrize(("delay", "attempts", "alive", "calls"), [("1h", 2, "71h", 73), ("2d", 4, "143h", 4)])
+def test_holds_end_after_three_days_and_as_many_as_attempts(
+    in_step: bool, delay: str, attempts: int, alive: str, calls: int
+) -> None:
+    made = []
+
+    def call() -> None:
+        made.append(1)
+        raise RetryAfter(delay, "HTTP 429", hold="queue")
+
+    @Holdfast().queue("Q").workflow("sync", max_attempts=attempts)
+    def sync(job: Job) -> None:
+        return job.step("call", call) if in_step else call()
+
+    with TestClient(strict=True) as jobs:
+        job = sync.enqueue()
+        jobs.advance(alive)
+        assert job.info().state == "delayed" and "HTTP 429" in job.info().errors[-1]
+        with pytest.raises(StepFailedError if in_step else RetryAfter):
+            jobs.advance("1h")
+        assert (job.info().state, len(made)) == ("dead", calls)
+
+
+def test_three_days_of_short_holds_fit_into_a_journal() -> None:
+    previous, now = Entry({}), 0
+    step, fields = Step("call", int, Guard()), ErrorFields(Holdfast()._field_options, "", lambda *_: None)
+    while previous.state != "failed":
+        previous = _failed_try(step, RetryAfter(1, hold="queue"), previous, {"attempts": 30, "base": 1, "max": 1}, fields)
+        previous.time = now
+        now += previous.head.get("ms", 0)
+    assert previous.head["held"] < 1000 and 72 <= now / 3_600_000 < 73
+
+
+@pytest.mark.parametrize(("uses_attempt", "calls"), [(None, 7), (False, 101)])
+def test_a_hold_without_a_delay_backs_off_unless_it_has_no_bound(uses_attempt: bool | None, calls: int) -> None:
+    made = []
+
+    @Holdfast().queue("Q").task("sync", max_attempts=1)
+    def sync() -> None:
+        made.append(1)
+        raise RetryAfter(None, hold="queue", uses_attempt=uses_attempt)
+
+    with TestClient() as jobs:
+        sync.enqueue()
+        jobs.advance(100)
+        assert len(made) == calls

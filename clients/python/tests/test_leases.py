@@ -132,13 +132,13 @@ async def test_an_outcome_is_repeated_and_corrected(server: Scripted) -> None:
 
 
 @scripted
-async def test_a_result_that_is_too_large_is_reported_as_a_success_of_the_handler(server: Scripted) -> None:
+async def test_a_result_that_is_too_large_is_replaced_by_the_cause(server: Scripted) -> None:
     server.answers = [b"-ERR too large"]
     server.leases.finish(server.deliver(), b"+DONE {}\n123")
     server.leases.wake()
     await server.sent.get()
-    assert (await server.sent.get())[0].startswith(b"+TERM PermanentError: the handler succeeded, but its result of 3 bytes")
-    assert server.headers == [b"", b"X-Holdfast-Succeeded: true\r\n"]
+    assert (await server.sent.get())[0].startswith(b"+DONE {}\nnot stored: its 3 bytes are too large")
+    assert server.headers == [b"", b"Holdfast-Result-Truncated: true\r\n"]
 
 
 def test_unread_messages_are_logged_and_need_no_other_reply(caplog: pytest.LogCaptureFixture) -> None:

@@ -104,11 +104,10 @@ def test_a_large_backlog_precedes_the_save_and_the_outcome(flow: Harness) -> Non
     assert not transcript.incomplete and _output_buffer._process.size == 0
 
 
-def test_bad_values_become_gaps_and_bad_names_are_errors(flow: Harness, caplog: pytest.LogCaptureFixture) -> None:
+def test_bad_values_and_bad_names_become_gaps(flow: Harness, caplog: pytest.LogCaptureFixture) -> None:
     async def handler(job: Job) -> int:
         for topic in ("", "a b", "log", "é" * 128):
-            with pytest.raises(InvalidError, match="topic"):
-                job.emit(topic, 1)
+            job.emit(topic, 1)
         for value in (object(), "x" * 65_535, "x" * 65_534):
             job.emit("value", value)
         job.log("\0" * 100_000)
@@ -117,9 +116,9 @@ def test_bad_values_become_gaps_and_bad_names_are_errors(flow: Harness, caplog: 
 
     handle = flow.run(handler)
     flow.effects[0].log("after the end")
-    assert [event.kind for event in handle.follow()] == ["gap", "gap", "line", "line", "end"]
+    assert [event.kind for event in handle.follow()] == ["gap"] * 6 + ["line", "line", "end"]
     assert handle.result() == 1 and read(handle).incomplete and read(handle).text("log").endswith("\0…")
-    assert "not JSON" in caplog.messages[0] and "64 KiB" in caplog.messages[1]
+    assert "topic" in caplog.messages[0] and "not JSON" in caplog.messages[1] and "64 KiB" in caplog.messages[2]
     for options in ({"after": "1"}, {"after": -1}, {"topics": "token"}, {"topics": []}):
         with pytest.raises(InvalidError):
             handle.follow(**options)

@@ -11,7 +11,7 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from holdfast_mq import Call, Debounce, Holdfast, HoldfastError, Job, Middleware, PermanentError, Queue, errors
+from holdfast_mq import Call, Debounce, Holdfast, HoldfastError, Job, Middleware, Queue, errors
 from holdfast_mq._runtime import _io
 from holdfast_mq._worker import _run
 from holdfast_mq.otel import Tracing
@@ -136,21 +136,6 @@ def test_concurrent_steps_are_saved_before_the_run_ends(queue: Queue, memory: Te
         asyncio.run(memory.adrain())
     memory.drain()
     assert (handle.info().state, sorted(ran)) == ("done", [0, 1, 2])
-
-
-@pytest.mark.parametrize(
-    ("handler", "message"),
-    [
-        (lambda job: object(), "succeeded, but its result is not JSON"),
-        (lambda job: "x" * 70_000, "succeeded, but its result .* too large"),
-    ],
-)
-def test_permanent_errors(queue: Queue, memory: TestClient, handler: Any, message: str) -> None:
-    handle = queue.task("bad")(handler).enqueue()
-    with pytest.raises(PermanentError, match=message):
-        memory.drain()
-    with pytest.raises(errors.JobDeadError, match=message):
-        handle.result()
 
 
 def test_a_lambda_step_warns_that_its_class_is_lost(queue: Queue, memory: TestClient) -> None:

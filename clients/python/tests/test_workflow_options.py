@@ -319,26 +319,7 @@ def test_a_round_that_takes_no_message_makes_a_dead_letter(h: Harness, undo: Any
     with pytest.raises(PermanentError, match="unread messages"):
         h.client.drain()
     h.client.drain()
-    assert (h.effects, handle.info().unread, failures[0].succeeded) == (["run", "run"], {"chat": 1}, True)
-
-
-@pytest.mark.parametrize(
-    ("result", "succeeded"),
-    [("x" * 70_000, []), ("x" * 270_000, [True]), (object(), [True]), (Declined(1), [False])],
-    ids=["large", "too large", "not JSON", "error"],
-)
-def test_a_failure_task_can_tell_that_the_handler_had_succeeded(
-    h: Harness, result: Any, succeeded: list[bool], undo: Any, failures: list[Failure]
-) -> None:
-    async def flow(job: Job) -> Any:
-        if isinstance(result, Exception):
-            raise result
-        return result
-
-    handle = h.deploy(flow, on_failure=undo).enqueue()
-    h.drain_through(PermanentError)
-    assert [failure.succeeded for failure in failures] == succeeded
-    assert succeeded or handle.result() == result
+    assert (h.effects, handle.info().unread, failures) == (["run", "run"], {"chat": 1}, [])
 
 
 @pytest.mark.parametrize("in_step", [False, True])

@@ -259,6 +259,7 @@ components:
         result: {description: "The result, if it is JSON."}
         result_base64: {type: string, format: byte, description: Any other result.}
         result_truncated: {type: boolean}
+        result_error: {type: string, description: Why a job that is done has no result.}
         incomplete: {type: boolean, description: "In the event end: lines are missing, so use the result."}
         warning: {type: string, description: Why an enqueue could not wait.}
         error: {type: string, description: The last error of a job that is not done.}

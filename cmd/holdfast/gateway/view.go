@@ -17,6 +17,7 @@ type jobView struct {
 	Result          json.RawMessage `json:"result,omitempty"`
 	ResultBase64    []byte          `json:"result_base64,omitempty"`
 	ResultTruncated bool            `json:"result_truncated,omitempty"`
+	ResultError     string          `json:"result_error,omitempty"`
 	Incomplete      bool            `json:"incomplete,omitempty"`
 	Warning         string          `json:"warning,omitempty"`
 	*jobDetails                     //nolint:embeddedstructfieldcheck // the order of the JSON
@@ -38,10 +39,12 @@ type jobDetails struct {
 }
 
 func (x *exchange) viewOf(job *jsapi.JobInfo) *jobView {
-	view := &jobView{Seq: job.Seq, State: job.State, ResultTruncated: job.ResultTruncated}
-	if isJSON(job.Result) && !job.ResultTruncated {
+	view := &jobView{Seq: job.Seq, State: job.State, ResultTruncated: job.ResultTruncated, ResultError: job.ResultError()}
+	switch {
+	case view.ResultError != "":
+	case isJSON(job.Result) && !job.ResultTruncated:
 		view.Result = job.Result
-	} else {
+	default:
 		view.ResultBase64 = job.Result
 	}
 	if x.link != nil {

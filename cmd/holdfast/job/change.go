@@ -141,8 +141,7 @@ func (c *finishCmd) Validate() error { return c.checkResult(jsapi.MaxLargeJobRes
 
 func (c *finishCmd) checkResult(limit int) error {
 	if len(c.Result.Text) > limit {
-		return fmt.Errorf("--result has %d bytes; the limit is %d, or %d if the queue has --large-results",
-			len(c.Result.Text), jsapi.MaxJobResult, jsapi.MaxLargeJobResult)
+		return fmt.Errorf("--result has %d bytes; the limit is %d", len(c.Result.Text), limit)
 	}
 	return nil
 }
@@ -169,7 +168,7 @@ func (c *finishCmd) Run(p *natsclient.Process) error {
 	}
 	finish.describe = func(job *jsapi.JobInfo) string { return fmt.Sprintf("Job %d is done.", job.Seq) }
 	return q.run(p, &c.Client, func(ctx context.Context) error {
-		if err := c.checkResult(q.info.Config.ResultLimit()); err != nil {
+		if err := c.checkResult(q.info.Config.ResultLimit(true)); err != nil {
 			return shell.Usage(err)
 		}
 		return q.changeEach(ctx, c.Jobs, &c.Lookup, finish)

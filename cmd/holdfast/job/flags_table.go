@@ -88,7 +88,7 @@ type waitCmd struct {
 	Timeout *time.Duration   `placeholder:"DURATION" help:"Stop waiting after this long (default: never)."`
 	Lookup  lookupFlags      `embed:""`
 	JSON    bool             `name:"json" xor:"form" help:"Print the result as JSON."`
-	Result  bool             `xor:"form" help:"Print only the job's result, byte for byte. Exits with 9 if its worker truncated it."`
+	Result  bool             `xor:"form" help:"Print only the job's result, byte for byte. Exits with 9 if it was truncated or not stored."`
 
 	Server string           `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)." group:"Connection"`
 	Access natsclient.Flags `embed:"" group:"Connection"`
@@ -137,7 +137,7 @@ type rerunCmd struct {
 type finishCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
-	Result natsclient.Verbatim    `once:"" placeholder:"TEXT" help:"The result to record, up to 64 KiB, or 256 KiB if the queue has --large-results."`
+	Result natsclient.Verbatim    `once:"" placeholder:"TEXT" help:"The result to record, up to 256 KiB, or 64 KiB if the queue has --no-large-results."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }

@@ -118,7 +118,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 		row("Output", q.jobCommand("logs", job.Seq))
 	}
 	row("Result", string(job.Result))
-	if job.ResultTruncated {
+	if job.ResultTruncated && job.ResultError() == "" {
 		row("Result truncated", fmt.Sprintf("yes; its worker kept only the first %d bytes", len(job.Result)))
 	}
 	row("Trace", job.TraceParent)
@@ -455,7 +455,7 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 // summarizeOutcome returns a job's result or last error.
 func summarizeOutcome(job *jsapi.JobInfo) (label, value string) {
 	switch {
-	case job.ResultTruncated:
+	case job.ResultTruncated && job.ResultError() == "":
 		return "truncated result", string(job.Result)
 	case job.State == jsapi.JobDone:
 		return "result", string(job.Result)

@@ -22,7 +22,7 @@ const (
 	exitCancelled = 6
 	exitTimeout   = 7
 	exitUnknown   = 8
-	// exitTruncated is for a job that is done, if --result could print only the start of its result.
+	// exitTruncated is for a job that is done, if --result could not print its whole result.
 	exitTruncated = 9
 )
 
@@ -70,6 +70,9 @@ func (c *waitCmd) awaitJob(ctx context.Context, q *queue, client *natsclient.Cli
 		return shell.Exit(exitUnknown, err)
 	case err != nil:
 		return err
+	case c.Result && job.ResultError() != "":
+		err = shell.Exit(exitTruncated,
+			fmt.Errorf("job %d is done, but its result was not stored: %s", job.Seq, job.ResultError()))
 	case c.Result:
 		_, err = q.Stdout.Write(job.Result)
 		if err == nil && job.ResultTruncated {

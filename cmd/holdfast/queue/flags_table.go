@@ -43,7 +43,7 @@ type queueSettings struct {
 	BatchKeep   *time.Duration `placeholder:"DURATION" help:"How long a batch is remembered after its last job, 1m to 366d. A new queue has 7d."`
 	MaxBatches  *int           `placeholder:"N" help:"Reject new batches while this many are remembered. A new queue has 10000000."`
 
-	LargeResults *bool `negatable:"" help:"Let a task return 256 KiB, as a workflow can, instead of 64 KiB. Off for a new queue."`
+	LargeResults *bool `negatable:"" help:"Store a task's results of up to 256 KiB instead of 64 KiB. On by default."`
 }
 
 // historySettings are the settings of the stream that records the jobs that have ended.

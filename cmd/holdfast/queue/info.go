@@ -298,8 +298,8 @@ func (s *summary) describe(w io.Writer) {
 	if keep, most := cfg.BatchLimits(); keep != jsapi.DefaultBatchKeep || most != jsapi.DefaultMaxBatches {
 		line(w, "Batches\tat most %d, kept for %s", most, natsclient.Duration(keep))
 	}
-	if hasLargeResults(cfg) {
-		line(w, "Large results\tup to 256 KiB")
+	if !hasLargeResults(cfg) {
+		line(w, "Large results\toff; a task's result may have 64 KiB")
 	}
 	if cfg.AllowSchedules {
 		line(w, "Schedules\tallowed; \"holdfast queue schedules\" lists them")

@@ -34,7 +34,9 @@ func (s *queueSettings) apply(old *jsapi.StreamConfig) *jsapi.StreamConfig {
 	setNumber(cfg.Metadata, jsapi.MetaMaxPriority, s.MaxPriority)
 	setNumber(cfg.Metadata, jsapi.MetaMaxBatches, s.MaxBatches)
 	setSwitch(cfg.Metadata, jsapi.MetaKeyPriority, s.KeyPriority)
-	setSwitch(cfg.Metadata, jsapi.MetaLargeResults, s.LargeResults)
+	if s.LargeResults != nil {
+		cfg.Metadata[jsapi.MetaLargeResults] = strconv.FormatBool(*s.LargeResults)
+	}
 	if s.BatchKeep != nil {
 		cfg.Metadata[jsapi.MetaBatchKeep] = s.BatchKeep.String()
 	}
@@ -216,4 +218,6 @@ func setSwitch(metadata map[string]string, key string, on *bool) {
 	}
 }
 
-func hasLargeResults(queue *jsapi.StreamConfig) bool { return queue.ResultLimit() > jsapi.MaxJobResult }
+func hasLargeResults(queue *jsapi.StreamConfig) bool {
+	return queue.ResultLimit(true) > jsapi.MaxJobResult
+}

@@ -33,7 +33,7 @@ def sync(contact: str) -> None:
     try:
         crm.update(contact)
     except TooManyRequests as error:
-        raise RetryAfter(error.retry_after, hold="tenant", uses_attempt=False) from error
+        raise RetryAfter(error.retry_after, hold="tenant") from error
 
 
 def on_change(contact: str) -> None:

@@ -42,10 +42,9 @@ def test_a_failed_order_is_recalled_and_refunded(holdfast: TestClient, capsys: p
 
 
 def test_a_trip_whose_result_is_too_large_keeps_its_flight(holdfast: TestClient, capsys: pytest.CaptureFixture[str]) -> None:
-    trip.enqueue("4" * 140_000, "x" * 140_000)
-    with pytest.raises(PermanentError, match="too large"):
-        holdfast.drain()
+    handle = trip.enqueue("4" * 140_000, "x" * 140_000)
     holdfast.drain()
+    assert handle.info().state == "done"
     assert "cancelling" not in capsys.readouterr().out
 
 

@@ -63,7 +63,7 @@ async def ask_model(history: list[str]) -> AsyncIterator[str]:
 
 @queue.task("undo-trip")
 def undo_trip(job: Job, id: str, city: str) -> None:
-    if job.failure is None or job.failure.succeeded:
+    if job.failure is None:
         return
     steps = job.failure.steps
     if "flight" in steps and "cancel-flight" not in steps:
@@ -88,7 +88,7 @@ def ship(item: str) -> str:
 
 @queue.task("undo-order")
 def undo_order(job: Job, id: str, items: list[str]) -> None:
-    if job.failure is None or job.failure.succeeded:
+    if job.failure is None:
         return
     steps, children = job.failure.steps, job.failure.children
     for parcel in steps.get("parcels") or children.get("parcels", {}).values():  # all of them, or the finished ones
@@ -136,7 +136,7 @@ async def agent(job: Job) -> list[str]:
         text = ""
         async for word in ask_model(history):
             text += word
-            job.set_progress("".join(filter(str.isprintable, text[-120:])))  # one line of at most 512 bytes
+            job.set_progress(text[-120:])
         return text
 
     for turn in itertools.count():

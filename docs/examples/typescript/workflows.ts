@@ -31,7 +31,7 @@ export const flows = holdfast.queue("FLOWS");
 type Trip = { id: string; city: string };
 
 const undoTrip = flows.task("undo-trip", async (_: Trip, { failure }) => {
-  if (!failure || failure.succeeded) return;
+  if (!failure) return;
   const { steps } = failure;
   if ("flight" in steps && !("cancel-flight" in steps)) await cancelFlight(steps.flight as string);
 });
@@ -53,7 +53,7 @@ type Order = { id: string; items: string[] };
 const ship = flows.task("ship", (item: string) => sendParcel(item));
 
 const undoOrder = flows.task("undo-order", async ({ id }: Order, { failure }) => {
-  if (!failure || failure.succeeded) return;
+  if (!failure) return;
   const parcels = failure.steps.parcels ?? failure.children.parcels ?? []; // all of them, or the finished ones
   for (const parcel of Object.values(parcels)) await recall(parcel as string);
   if ("charge" in failure.steps) await refund(id);
@@ -100,7 +100,7 @@ export const agent = flows.workflow("agent", { onUnread: "restart" }, async (_: 
       let text = "";
       for await (const word of askModel([...history, question])) {
         text += word;
-        job.progress(text.slice(-150).replace(/[\s\p{Cc}]/gu, " ")); // one line of up to 512 bytes
+        job.progress(text.slice(-150));
       }
       return text;
     });

@@ -9,7 +9,7 @@ const model = openai.chat("gpt-4o-mini");
 function withHold(error: unknown): unknown {
   if (!APICallError.isInstance(error) || error.statusCode !== 429) return error;
   const after = error.responseHeaders?.["retry-after"];
-  return new RetryError(error.message, { after, hold: "queue", usesAttempt: false });
+  return new RetryError(error.message, { after, hold: "queue" });
 }
 
 agents.workflow("answer", ({ question }: { question: string }, job) =>

@@ -14,5 +14,5 @@ def sync(contact: str) -> None:
     response = crm.post("/contacts", json={"name": contact})
     if response.status_code == 429:
         delay = response.headers.get("Retry-After")
-        raise RetryAfter(delay, "the CRM is busy", hold="tenant", uses_attempt=False)
+        raise RetryAfter(delay, "the CRM is busy", hold="tenant")
     response.raise_for_status()

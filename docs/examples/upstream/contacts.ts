@@ -10,7 +10,7 @@ queue.task("sync", async ({ contact }: { contact: string }) => {
   });
   if (response.status === 429) {
     const after = response.headers.get("Retry-After");
-    throw new RetryError("the CRM is busy", { after, hold: "tenant", usesAttempt: false });
+    throw new RetryError("the CRM is busy", { after, hold: "tenant" });
   }
   if (!response.ok) throw new Error(`the CRM replied ${response.status}`);
 });

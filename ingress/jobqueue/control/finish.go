@@ -27,9 +27,8 @@ func (q *Queue) decodeFinish(call *api.Call, o *finishOp) *jsapi.Error {
 	if err := q.decodeJobRequest(call, &req, &req.JobRef); err != nil {
 		return err
 	}
-	if limit := q.stream.Config().ResultLimit(); len(req.Result) > limit {
-		return badRequest(`"result" has %d bytes: use at most %d; a queue with %s takes %d`,
-			len(req.Result), limit, jsapi.MetaLargeResults, jsapi.MaxLargeJobResult)
+	if limit := q.stream.Config().ResultLimit(q.stream.Group.Features.SafeDefaults()); len(req.Result) > limit {
+		return badRequest(`"result" has %d bytes: use at most %d`, len(req.Result), limit)
 	}
 	if req.Force && call.Req.Verb != jsapi.VerbJobFinish {
 		return badRequest(`"force" is only for JOB.FINISH: leave it out`)

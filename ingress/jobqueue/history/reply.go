@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"unicode/utf8"
 
@@ -39,21 +40,45 @@ type Reply struct {
 // empty, the reply must have no effect, and the worker gets that text.
 func (q *Queue) ParseReply(header, result []byte) (r Reply, rejection string) {
 	r.Result = result
-	if !q.On() {
-		header = nil
-	}
 	r.Truncated = bytes.EqualFold(jobs.HeaderValue(header, jsapi.HdrJobResultTruncated), []byte("true"))
-	r.Progress = jobs.HeaderValue(header, jsapi.HdrJobProgress)
-	switch {
-	case len(r.Result) > 0 && !q.On():
-		return Reply{}, jsapi.ReplyErrNoHistory
-	case len(r.Result) > jsapi.MaxJobResult && len(r.Result) > q.stream.Config().ResultLimit(),
-		len(r.Progress) > jsapi.MaxJobProgress:
-		return Reply{}, jsapi.ReplyErrTooLarge
-	case bytes.ContainsAny(r.Progress, crlf): // a client would read what follows as another header of the next delivery
+	if q.On() {
+		r.Progress = jobs.HeaderValue(header, jsapi.HdrJobProgress)
+	}
+	mayNotFit := len(result) > jsapi.MaxJobResult || len(r.Progress) > jsapi.MaxJobProgress || !q.On()
+	if mayNotFit {
+		rejection = q.applyLimits(&r, header)
+	}
+	if rejection != "" {
+		return Reply{}, rejection
+	}
+	if bytes.ContainsAny(r.Progress, crlf) { // a client would read what follows as another header of the next delivery
 		r.Progress = []byte(strings.NewReplacer("\r", " ", "\n", " ").Replace(string(r.Progress)))
 	}
 	return r, ""
+}
+
+// applyLimits shortens the reports that exceed their limits, because the work that they describe is done. Below feature
+// level 16, it rejects the reply instead.
+func (q *Queue) applyLimits(r *Reply, header []byte) (rejection string) {
+	shortens := q.stream.Group.Features.SafeDefaults()
+	limit := q.stream.Config().ResultLimit(shortens)
+	tooLarge := len(r.Result) > limit
+	switch {
+	case !shortens && len(r.Result) > 0 && !q.On():
+		return jsapi.ReplyErrNoHistory
+	case !shortens && (tooLarge || len(r.Progress) > jsapi.MaxJobProgress):
+		return jsapi.ReplyErrTooLarge
+	case tooLarge && string(jobs.HeaderValue(header, jsapi.HdrJobCanTruncate)) == "true":
+		return jsapi.ReplyErrTooLarge
+	case tooLarge:
+		const cause = "it has %d bytes, and the queue's limit is %d; store it elsewhere, and return a reference"
+		r.Result = fmt.Appendf(nil, jsapi.NotStoredPrefix+cause, len(r.Result), limit)
+		r.Truncated = true
+	}
+	if len(r.Progress) > jsapi.MaxJobProgress {
+		r.Progress = []byte(jobs.CutText(string(r.Progress), jsapi.MaxJobProgress))
+	}
+	return ""
 }
 
 // ParseFailure is ParseReply for a nak or term, whose body has the given error text.

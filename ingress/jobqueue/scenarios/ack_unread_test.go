@@ -45,21 +45,16 @@ func TestUnreadMessagesRestartAJobUntilARoundTakesNone(t *testing.T) {
 		disturb()
 		n.confirm(pull(1), "-NAK", "")
 		n.confirm(pull(1), doneOrRestart, unreadAnswer("dead", 1))
-		undo := pull(2)
-		if r := failureOf(undo); !r.Succeeded || r.Reason != jsapi.JobReasonTerm || !strings.HasPrefix(r.Error, "unread messages") {
-			t.Fatalf("the failure is %+v", r)
-		}
-		n.confirm(undo, "+ACK", "")
 		n.confirm(first, doneOrRestart, jsapi.ReplyErrLeaseLost)
 
-		n.wantRedrive(m{"force": true}, 1, jsapi.RedriveSkips{})
-		n.confirm(pull(3), doneOrRestart, unreadAnswer("restarted", 1))
-		job = pull(3)
+		n.wantRedrive(m{}, 1, jsapi.RedriveSkips{})
+		n.confirm(pull(2), doneOrRestart, unreadAnswer("restarted", 1))
+		job = pull(2)
 		n.wantEvents(job, awaiting(`{"name":"w","topics":["chat"]}`), "w message two")
 		last := appending(1, `,"take":[{"topic":"chat","seq":2}]`, "two") + doneOrRestart
 		n.confirm(job, last, "")
 		n.confirm(job, last, "")
-		n.wantRecords("1 dead", "2 done", "3 done result")
+		n.wantRecords("1 dead", "2 done result")
 		if job.Body != "y" {
 			t.Errorf("the arguments are %q", job.Body)
 		}

@@ -46,9 +46,9 @@ func TestHeldRunsWithoutADelayBackOff(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.PublishJob("s.a", jsapi.HdrJobBackoff, "1s,10s")
-		for _, seconds := range []time.Duration{1, 2, 4, 8, 10, 10} {
+		for _, seconds := range []int{1, 2, 4, 8, 10, 10} {
 			n.holdRun(1)
-			longest := seconds * time.Second
+			longest := time.Duration(seconds) * time.Second
 			left := time.Until(n.jobCall("INFO", m{"seq": 1}).Due)
 			if left < longest/2 || left > longest+time.Millisecond {
 				t.Fatalf("the job waits for %v, want up to %v", left, longest)

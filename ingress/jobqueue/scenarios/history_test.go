@@ -321,9 +321,9 @@ func TestAJobKeepsItsLastTenErrors(t *testing.T) {
 	})
 }
 
-func TestOversizedRepliesHaveNoEffect(t *testing.T) {
+func TestOversizedRepliesHaveNoEffectAtLevel15(t *testing.T) {
 	t.Parallel()
-	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(t *testing.T, n *node) {
 		n.PublishJob("s.a")
 		job := n.WantJobs(1)[0]
 		result, progress := strings.Repeat("r", jsapi.MaxJobResult), strings.Repeat("p", jsapi.MaxJobProgress)
@@ -473,7 +473,6 @@ func TestHistoryCanBeAddedToAQueueWithJobs(t *testing.T) {
 			n.PublishJob("s.a")
 		}
 		running := n.WantJobs(1, 2, 3, 4)
-		n.confirm(running[0], "+ACK result", jsapi.ReplyErrNoHistory)
 		n.replyWith(running[0], "+WPI", "", jsapi.HdrJobProgress, strings.Repeat("ignored", 100))
 		n.wantJobRows(5) // state and leases
 		n.replyWith(running[1], "-NAK from the body", "", jsapi.HdrJobError, "ignored")

@@ -1,6 +1,9 @@
 package scenarios_test
 
 import (
+	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -21,4 +24,81 @@ func TestATermCanLeaveOutTheFailureJob(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAJobIsDoneWhateverTheSizeOfItsResult(t *testing.T) {
+	t.Parallel()
+	for setting, limit := range map[string]int{"": jsapi.MaxLargeJobResult, "false": jsapi.MaxJobResult} {
+		withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+			if setting != "" {
+				must[m](n, "JOB.CONFIGURE.S", m{"queue": m{jsapi.MetaLargeResults: setting}})
+			}
+			n.declareUndo(nil)
+			n.PublishJob("s.trip", hdrBatch, "b", hdrPosition, "0")
+			n.PublishJob("s.trip", hdrBatch, "b", hdrPosition, "1")
+			running, result := n.WantJobs(1, 2), strings.Repeat("1", limit)
+			n.confirm(running[0], "+ACK "+result, "")
+			n.replyWith(running[1], "+ACK 1"+result, jsapi.ReplyErrTooLarge, jsapi.HdrJobCanTruncate, "true")
+			n.confirm(running[1], "+ACK 1"+result, "")
+			n.wantSupported()
+			cause := fmt.Sprintf("it has %d bytes, and the queue's limit is %d", limit+1, limit)
+			if info := n.jobCall("INFO", m{"seq": 2}); info.State != jsapi.JobDone || !strings.HasPrefix(info.ResultError(), cause) {
+				t.Errorf("the job is %s, with the result %.100q", info.State, info.Result)
+			}
+			results, _, _ := n.results("b")
+			if string(results[0].Result) != result || results[0].ResultTruncated {
+				t.Error("the result at the limit has changed")
+			}
+			if got := results[1]; !got.ResultTruncated || !strings.HasPrefix(string(got.Result), jsapi.NotStoredPrefix+cause) {
+				t.Errorf("the batch has the result %.100q", got.Result)
+			}
+		})
+	}
+}
+
+func TestLongProgressIsTruncated(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.PublishJob("s.a")
+		kept := strings.Repeat("p", jsapi.MaxJobProgress-1)
+		n.replyWith(n.WantJobs(1)[0], "+ACK", "", jsapi.HdrJobProgress, kept+"é")
+		if got := n.wantRecords("1 done")[0].Progress; got != kept {
+			t.Errorf("the progress is %q", got)
+		}
+	})
+}
+
+func TestWithoutHistoryOnlyAWaitingRequestGetsTheResult(t *testing.T) {
+	t.Parallel()
+	var level atomic.Int64
+	level.Store(15)
+	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
+		n.PublishJob("s.a")
+		job := n.WantJobs(1)[0]
+		waiting := n.sendJobCall("INFO", `{"seq":1,"wait":"5s"}`)
+		n.confirm(job, "+ACK 42", jsapi.ReplyErrNoHistory)
+		level.Store(16)
+		n.confirm(job, "+ACK 42", "")
+		if got := n.Reply(waiting).Body; !strings.Contains(got, `"result":"NDI="`) {
+			t.Errorf("the request got %s", got)
+		}
+		n.WantError(n.sendJobCall("INFO", `{"seq":1}`), jsapi.CodeNoMessageFound, "keeps no history")
+	})
+}
+
+func TestADeathOfUnreadMessagesStartsAFailureJobAtLevel15(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(t *testing.T, n *node) {
+		n.declareUndo(nil)
+		n.PublishJob("s.trip")
+		n.Reply(n.sendMessage(1, "chat", "a", "one"))
+		n.confirm(n.wantWorkflows(1)[0], doneOrRestart, unreadAnswer("restarted", 1))
+		n.confirm(n.wantWithVersions(`"trip":2`, 1)[0], doneOrRestart, unreadAnswer("dead", 1))
+		r := failureOf(n.wantWithVersions(`"trip":2`, 2)[0])
+		if !r.Succeeded || r.Reason != jsapi.JobReasonTerm || !strings.HasPrefix(r.Error, "unread messages") {
+			t.Errorf("the failure is %+v", r)
+		}
+	})
 }

@@ -148,7 +148,7 @@ func (n node) describeTry(execution, try int) string {
 	switch {
 	case execution > n.Fails:
 		return fmt.Sprint("done v", execution)
-	case n.Permanent || try >= n.Attempts:
+	case n.Permanent || (try >= n.Attempts && !n.Held):
 		return fmt.Sprint("failed e", execution)
 	default:
 		return fmt.Sprint("retrying e", execution)

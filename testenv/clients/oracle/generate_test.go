@@ -15,6 +15,7 @@ type node struct {
 	Attempts  int      `json:"attempts,omitempty"`
 	Fails     int      `json:"fails,omitempty"`
 	Permanent bool     `json:"permanent,omitempty"`
+	Held      bool     `json:"held,omitempty"`
 	Signals   []string `json:"signals,omitempty"`
 	Topics    []string `json:"topics,omitempty"`
 	Times     int      `json:"times,omitempty"`
@@ -109,6 +110,7 @@ func (g *generator) newCall(suffixes []string) node {
 	g.names++
 	if n.Op == "step" {
 		n.Attempts, n.Fails, n.Permanent = pick(g, 1, 1, 2, 2, 3), pick(g, 0, 0, 0, 0, 1, 1, 2, 9), pick(g, false, false, true)
+		n.Held = !n.Permanent && n.Fails < 9 && pick(g, false, true)
 		if !g.instantSteps {
 			n.MS = pick(g, 0, 0, 0, 1, 7, 7, 60, 170, 610) * (9 + g.random.IntN(3))
 		}

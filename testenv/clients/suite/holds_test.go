@@ -19,9 +19,12 @@ func holding(scope string, ms int64) object {
 	return object{"text": "HTTP 429", "hold": scope, "retry_ms": ms}
 }
 
+// usingAnAttempt and withoutBound are further fields of such an error.
+var usingAnAttempt, withoutBound = object{"uses_attempt": true}, object{"uses_attempt": false}
+
 // rejectedWith returns the fields of the command fail for a 429 with this value of Retry-After, which may be nil.
-func rejectedWith(retryAfter any, usesAttempt bool) object {
-	return object{"text": "HTTP 429", "hold": "tenant", "retry_after": retryAfter, "uses_attempt": usesAttempt}
+func rejectedWith(retryAfter any) object {
+	return object{"text": "HTTP 429", "hold": "tenant", "retry_after": retryAfter}
 }
 
 // holdsForAnHour returns a case in which Retry-After names a time in an hour.
@@ -29,23 +32,10 @@ func holdsForAnHour(retryAfter func() string) func(*trial) {
 	return func(c *trial) {
 		first, held := c.add(object{"max_attempts": 1}), c.add(nil)
 		c.start()
-		c.runOf(first, 1).send("fail", rejectedWith(retryAfter(), false)).ok()
+		c.runOf(first, 1).send("fail", rejectedWith(retryAfter())).ok()
 		c.becomes(first, "delayed")
 		c.isHeld(held)
 	}
-}
-
-// namesTheOption requires that a stored error of a job names the option with which a hold uses no attempt.
-func (c *trial) namesTheOption(j job) {
-	c.t.Helper()
-	if c.inMemory {
-		return
-	}
-	var texts []string
-	for _, failure := range c.server.info(j.Seq).Errors {
-		texts = append(texts, failure.Text)
-	}
-	contains(c.t, strings.Join(texts, "\n"), "\nThis hold has used the last attempt. With ")
 }
 
 // isHeld requires that a job is held for about an hour, and has used no attempt.
@@ -56,12 +46,12 @@ func (c *trial) isHeld(j job) {
 	equal(c.t, "the held job", fmt.Sprint(info.State, " ", info.HeldBy, " ", info.Attempts, left), "ready hold 0 1h0m0s")
 }
 
-// holdInStep fails the next try of a step with a hold.
+// holdInStep fails the next try of a step with a hold that uses a try.
 func (r run) holdInStep(name string, ms int64, options object) call {
 	r.p.t.Helper()
 	step := r.send("step", object{"name": name, "remote": true}, options)
 	r.p.receive(r.p.tries, "a try of "+name)
-	r.send("fail", holding("tenant", ms)).ok()
+	r.send("fail", holding("tenant", ms), usingAnAttempt).ok()
 	return step
 }
 
@@ -86,11 +76,8 @@ var holdCases = []parityCase{
 	{"a last attempt holds its tenant, for at most an hour or until a resume", func(c *trial) {
 		first, held := c.add(object{"tenant": "acme", "max_attempts": 1}), c.add(ofAcme)
 		c.start()
-		c.runOf(first, 1).send("fail", holding("tenant", 5*hourMS)).ok()
+		c.runOf(first, 1).send("fail", holding("tenant", 5*hourMS), usingAnAttempt).ok()
 		c.ends(first, "dead", "HTTP 429")
-		if !c.inMemory {
-			c.awaitLog("This hold has used the last attempt. With ")
-		}
 		c.finishInOrder(c.add(ofOther))
 		c.finishInOrder(c.add(nil))
 		c.isHeld(held)
@@ -109,7 +96,7 @@ var holdCases = []parityCase{
 	{"a hold ends with its time", func(c *trial) {
 		first, held := c.add(object{"max_attempts": 1}), c.add(nil)
 		c.start()
-		c.runOf(first, 1).send("fail", holding("tenant", 200)).ok()
+		c.runOf(first, 1).send("fail", holding("tenant", 200), usingAnAttempt).ok()
 		c.finishInOrder(held)
 	}},
 	{"a step holds although its error is caught, and no later hold shortens that", func(c *trial) {
@@ -127,7 +114,6 @@ var holdCases = []parityCase{
 		c.start(asWorkflow)
 		c.runOf(first, 1).holdInStep("call", hourMS, object{"attempts": 1})
 		c.ends(first, "dead", "HTTP 429")
-		c.namesTheOption(first)
 		c.isHeld(held)
 	}},
 	{"Retry-After has seconds", holdsForAnHour(func() string { return "3600" })},
@@ -141,7 +127,7 @@ var holdCases = []parityCase{
 		c.start()
 		began := time.Now()
 		for i, retryAfter := range unusable {
-			c.runOf(jobs[i], 1).send("fail", rejectedWith(retryAfter, true)).ok()
+			c.runOf(jobs[i], 1).send("fail", rejectedWith(retryAfter)).ok()
 		}
 		c.finishInOrder(c.add(nil))
 		passed := max(time.Since(began), time.Duration(c.seconds)*time.Second)
@@ -150,18 +136,22 @@ var holdCases = []parityCase{
 			c.becomes(j, "delayed")
 		}
 	}},
-	{"a hold can use no attempt", func(c *trial) {
-		j := c.add(object{"max_attempts": 1})
+	{"a hold uses no attempt", func(c *trial) {
+		j := c.add(object{"max_attempts": 1, "backoff_ms": 1})
 		c.start()
-		c.runOf(j, 1).send("fail", rejectedWith(nil, false)).ok()
-		c.runOf(j, 1).send("fail", rejectedWith("0.01", false)).ok()
+		c.runOf(j, 1).send("fail", rejectedWith(nil)).ok()
+		c.runOf(j, 1).send("fail", rejectedWith("0.01")).ok()
+		c.runOf(j, 1).send("fail", rejectedWith("0.01"), withoutBound).ok()
 		c.finishInOrder(j)
+		if !c.inMemory {
+			equal(c.t, "the stored errors", len(c.server.info(j.Seq).Errors), 2)
+		}
 	}},
-	{"a hold can use no try, and the step keeps its other tries", func(c *trial) {
+	{"a hold uses no try, and the step keeps its other tries", func(c *trial) {
 		j := c.add(object{"max_attempts": 1, "backoff_ms": 1})
 		c.start(asWorkflow)
 		c.failTries(object{"attempts": 2},
-			rejectedWith("0.01", false), object{"text": "HTTP 500"}, rejectedWith("0.01", false), object{"text": "HTTP 503"})
+			rejectedWith("0.01"), object{"text": "HTTP 500"}, rejectedWith("0.01"), object{"text": "HTTP 503"})
 		c.ends(j, "dead", "HTTP 503")
 	}},
 }

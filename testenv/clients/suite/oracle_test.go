@@ -212,10 +212,13 @@ func (r *role) checkEnd(info *jobInfo) (violations []string) {
 		if len(r.starts) > 0 {
 			violations = append(violations, "a replacement has dropped it after a step")
 		}
+	case info.State == "dead" && !chats && !r.usesDefaults && strings.Contains(lastError, "unread messages"):
+		if !r.undone.IsZero() {
+			violations = append(violations, "its handler has returned, but it has a failure job")
+		}
 	case r.undone.IsZero():
 		violations = append(violations, "it is "+info.State+" without a failure job")
 	case info.State == "cancelled" && r.cancelled, strings.Contains(lastError, "injected failure"):
-	case !chats && !r.usesDefaults && strings.Contains(lastError, "unread messages"):
 	default:
 		violations = append(violations, fmt.Sprintf("it is %s: %.200s", info.State, lastError))
 	}

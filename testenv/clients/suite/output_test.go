@@ -146,12 +146,12 @@ var outputCases = []parityCase{
 		r.finish(nil)
 		c.endsWithOutput(j, "done", "info#1:bug fixed")
 	}},
-	{"a bad topic is an error, and a bad value a gap", func(c *trial) {
+	{"a bad topic or value is a gap", func(c *trial) {
 		j := c.add(nil)
 		c.start()
 		r := c.runOf(j, 1)
 		for _, topic := range []string{"", "two words", "log", filler(256)} {
-			r.send("emit", object{"topic": topic, "value": 1, "catch": true}).fails("invalid", "topic")
+			r.send("emit", object{"topic": topic, "value": 1}).ok()
 		}
 		r.send("emit", object{"topic": "token", "invalid": true}).ok()
 		r.emit(filler(70_000), "next")

@@ -22,13 +22,6 @@ func startsAs(state string, options object) func(*trial) {
 	return func(c *trial) { c.becomes(c.add(options), state) }
 }
 
-func rejectsLargeStep(c *trial) {
-	j := c.add(nil)
-	c.start(asWorkflow)
-	c.runOf(j, 1).send("step", object{"name": "large", "value": filler(300_000)})
-	c.ends(j, "dead")
-}
-
 func waitCheckApprove(c *trial) {
 	j := c.add(nil)
 	c.start(asWorkflow)
@@ -116,12 +109,12 @@ var parityCases = []parityCase{
 
 	{"oversized arguments", func(c *trial) { c.tryEnqueue("remote", filler(1<<20), nil).fails(refused, "max_payload") }},
 	{"the largest result, and one byte more", func(c *trial) {
-		fits, exceeds := c.enqueue("echo", filler(64<<10-2), nil), c.enqueue("echo", filler(64<<10-1), nil)
+		fits, exceeds := c.enqueue("echo", filler(256<<10-2), nil), c.enqueue("echo", filler(256<<10-1), nil)
 		c.start()
 		c.becomes(fits, "done")
-		c.ends(exceeds, "dead", "too large")
+		fits.result().ok()
+		c.losesResult(exceeds, "too large")
 	}},
-	{"an oversized step", rejectsLargeStep},
 	{"bad signals and messages", func(c *trial) {
 		j := c.add(nil)
 		for _, do := range []string{"signal", "send"} {

@@ -22,7 +22,8 @@ func TestTestClientsAgreeWithTheServer(t *testing.T) {
 		if b.inMemory {
 			env = []string{"TEST_CLIENT=1", "NATS_URL=not a URL"}
 		}
-		playCases(q, q.start(b.library, env...), b.inMemory, slices.Concat(parityCases, outputCases, holdCases, workflowCases))
+		cases := slices.Concat(parityCases, outputCases, holdCases, workflowCases, lostResultCases)
+		playCases(q, q.start(b.library, env...), b.inMemory, cases)
 	})
 }
 

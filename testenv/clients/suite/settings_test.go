@@ -46,7 +46,7 @@ func raisesTheCapOfAHistoryWithItsAge(c *trial) {
 
 func configuresTheHistory(c *trial) {
 	c.manage("configure", object{"history_max_records": -2}).fails("invalid", "1 or more")
-	c.manage("configure", object{"history_max_records": 5_000_000, "large_results": true}).ok()
+	c.manage("configure", object{"history_max_records": 5_000_000}).ok()
 	if !c.inMemory {
 		contains(c.t, string(c.server.request("$JS.API.STREAM.INFO."+c.queue+"_HISTORY", "")), `"max_msgs":5000000,`)
 	}
@@ -60,7 +60,11 @@ func configuresTheHistory(c *trial) {
 	j := returns(largest)
 	c.becomes(j, "done")
 	j.result().is(strings.Repeat("x", largest))
-	c.ends(returns(largest+1), "dead", "too large")
+	c.losesResult(returns(largest+1), "262145 bytes")
 	c.manage("configure", object{"large_results": false}).ok()
-	c.ends(returns(70_000), "dead", "256 KiB with the queue's setting")
+	c.losesResult(returns(70_000), "70002 bytes")
+	c.manage("configure", object{"large_results": true}).ok()
+	j = returns(70_000)
+	c.becomes(j, "done")
+	j.result().ok()
 }

@@ -52,13 +52,6 @@ func TestJobsThatCannotSucceedBecomeDeadLetters(t *testing.T) {
 		check(t, err)
 		p.send("result", object{"seq": decode[job](t, notJSON.Data).Seq}).fails("dead")
 
-		unstorable := []object{{"value": filler(400_000)}, {"value": filler(2 << 20)}, {"invalid": true}}
-		for _, value := range append(unstorable, object{"value": filler(100_000)}) {
-			j := p.enqueue("remote", nil, nil)
-			p.attempt(1).send("return", value).ok()
-			j.result().fails("dead", "succeeded")
-		}
-
 		q = newQueue(t)
 		p = q.worker(l, asWorkflow)
 		for _, value := range unstorable {

@@ -15,7 +15,7 @@ func TestWorkflowOptions(t *testing.T) {
 		unreadableJobContinuesAfterARollback(q, p)
 		lateMessageRestartsTheJob(p)
 		failureJobWaitsForRunningChildren(q, p)
-		failureJobKnowsOfASuccess(p)
+		returnsALargeResult(p)
 	})
 }
 
@@ -42,10 +42,8 @@ func lateMessageRestartsTheJob(p *program) {
 	r.runStep("greet", "again")
 	j.deliver("send", "chat", "never read")
 	r.finish("idle")
-	r = p.nextRun()
-	equal(p.t, "the failure", fmt.Sprint(r.Failure.State, r.Failure.Succeeded), "deadtrue")
-	r.finish(nil)
 	j.result().fails("dead", "unread messages")
+	equal(p.t, "the next sequence, which a failure job would have", p.enqueue("echo", nil, nil).Seq, j.Seq+1)
 }
 
 func failureJobWaitsForRunningChildren(q queue, p *program) {
@@ -73,18 +71,11 @@ func failureJobWaitsForRunningChildren(q queue, p *program) {
 	}
 }
 
-func failureJobKnowsOfASuccess(p *program) {
+func returnsALargeResult(p *program) {
 	large := strings.Repeat("x", 70_000)
 	j := p.enqueue("remote", nil, nil)
 	p.nextRun().finish(large)
 	j.result().is(large)
-
-	j = p.enqueue("remote", nil, nil)
-	p.nextRun().finish(strings.Repeat(large, 4))
-	r := p.nextRun()
-	equal(p.t, "the handler had succeeded", r.Failure.Succeeded, true)
-	r.finish(nil)
-	j.result().fails("dead", "too large")
 }
 
 func TestRequestWhoseReplyIsLostSucceedsAfterTheEnd(t *testing.T) {

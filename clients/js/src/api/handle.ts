@@ -3,7 +3,7 @@ import type { WireInfo } from "../codec/info.js";
 import { fromJson, type Json, type Stored } from "../codec/json.js";
 import { checkOptions, toMillis } from "../codec/options.js";
 import type { OutputPage } from "../codec/output.js";
-import { decodeResult } from "../codec/results.js";
+import { decodeResult, lostResult } from "../codec/results.js";
 import { fromBase64, taskOf, toBase64 } from "../codec/wire.js";
 import { hasCode, HoldfastError, invalid, JobFailedError } from "../errors.js";
 import { onAbort } from "../runtime/abort.js";
@@ -63,6 +63,8 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   argsOmitted?: boolean | undefined;
   /** Missing until the job is done, or if it is not JSON. */
   result: Stored<Result> | undefined;
+  /** Why the result of a job that is done was not stored. */
+  resultError?: string;
   tenant: string | undefined;
   key: string | undefined;
   priority: number;
@@ -193,9 +195,11 @@ export class JobHandle<Args = unknown, Result = unknown> {
     // The task's name depends on whether the subject holds the tenant.
     if (this.#queue.tenantToken === undefined && job.subject.split(".").includes(job.tenant ?? ""))
       await this.#queue.describe();
+    const resultError = lostResult(job);
     return {
       ...toInfo<Args, Result>(this.#queue, job, this.#queue.tenantToken ?? 0),
       result: orUndefined(() => (job.state === "done" ? decodeResult(job) : undefined)) as Stored<Result>,
+      ...(resultError !== undefined && { resultError }),
       steps: orUndefined(() => decodeCheckpoint(job.checkpoint)) ?? [],
       ...(job.journal && (await this.#readSteps(job))),
     };
@@ -207,6 +211,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
    * takes up to 250 ms more.
    *
    * @throws {JobFailedError} If the job is dead or was cancelled.
+   * @throws {ResultLostError} If the job is done, but its result was too large or not JSON.
    */
   async result(options: { timeout?: Duration | undefined; signal?: AbortSignal | undefined } = {}): Promise<Stored<Result>> {
     const { timeout, signal } = options;

@@ -2,8 +2,8 @@ import type { Json, Stored } from "../codec/json.js";
 import type { StepOptions, WaitOptions } from "../codec/options.js";
 import type { LogLevel } from "../codec/output.js";
 import type { JobFailure } from "../codec/results.js";
-import { encodeHeaders, parseAck, toBytes } from "../codec/wire.js";
-import { invalid, type StepFailedError } from "../errors.js";
+import { cut, encodeHeaders, parseAck } from "../codec/wire.js";
+import { messageOf, type StepFailedError } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import type { Run } from "../worker/run.js";
 import type { Task } from "./task.js";
@@ -149,12 +149,17 @@ export class Job {
   }
 
   /**
-   * Reports up to 512 bytes of progress, which job info and the console show. A number or an object becomes its JSON.
-   * It is cheap to call often.
+   * Reports progress, which job info and the console show. A number or an object becomes its JSON, and the text is cut to
+   * one line of 512 bytes. It is cheap to call often.
    */
   progress(value: string | number | object): void {
-    const text = typeof value === "object" ? this.#run.values.encodeOutput(value, "progress") : String(value);
-    if (toBytes(text).length > 512) throw invalid("progress must not be longer than 512 bytes");
+    let text: string;
+    try {
+      text = typeof value === "object" ? this.#run.values.encodeOutput(value, "progress") : String(value);
+    } catch (error) {
+      return this.#run.warn(`a report of progress is dropped: ${messageOf(error)}`, "progress");
+    }
+    text = cut(text, 512).replace(/\p{Cc}/gu, " ");
     this.#run.leases.progress(this.#run.delivery.lease, encodeHeaders({ "Holdfast-Progress": text.trim() }));
   }
 

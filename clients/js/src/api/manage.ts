@@ -87,7 +87,7 @@ function toBurst(name: string, jobs: number | null | undefined): string | null |
 function toQueueChanges(largeResults: boolean | undefined) {
   if (largeResults === undefined) return undefined;
   if (typeof largeResults !== "boolean") throw invalid("largeResults must be true or false");
-  return { "holdfast.large_results": largeResults ? "true" : null };
+  return { "holdfast.large_results": String(largeResults) };
 }
 
 function toConditions({ state, task, tenant }: JobFilter) {

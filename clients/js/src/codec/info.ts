@@ -18,6 +18,7 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   /** The job whose redrive has brought this one back. */
   redriven_with?: number | undefined;
   duplicate?: boolean;
+  result_truncated?: boolean;
   unread?: Record<string, number>;
   journal?: { lines?: string; next?: number; omitted?: number };
   checkpoint_truncated?: boolean;

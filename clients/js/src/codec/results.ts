@@ -1,7 +1,28 @@
 // The results of jobs and batches.
-import { JobFailedError } from "../errors.js";
+import { JobFailedError, ResultLostError } from "../errors.js";
 import { fromJson } from "./json.js";
-import { fromBase64 } from "./wire.js";
+import { byteLength, cut, fromBase64 } from "./wire.js";
+
+/** With a cause, it takes the place of a result or a step's value. It is not JSON, so no reader takes it for a value. */
+const NOT_STORED = "not stored: ";
+
+/** Returns what is stored in place of a value. */
+export const notStored = (cause: string) => NOT_STORED + cut(cause.replace(/\s+/g, " "), 1024);
+
+export const tooLarge = (value: string) =>
+  notStored(`its ${byteLength(value)} bytes are too large; store it elsewhere, and return a reference`);
+
+export const causeOfLoss = (stored: string) => (stored.startsWith(NOT_STORED) ? stored.slice(NOT_STORED.length) : undefined);
+
+interface EndedJob {
+  seq: number;
+  result?: string;
+  result_truncated?: boolean;
+}
+
+/** Returns why a job that is done has no result, if it has none. */
+export const lostResult = (job: EndedJob) =>
+  causeOfLoss(fromBase64(job.result)) ?? (job.result_truncated ? "its worker has truncated it" : undefined);
 
 /** A member of a batch that has ended. */
 export interface Member {
@@ -9,6 +30,7 @@ export interface Member {
   seq: number;
   state: string;
   result?: string;
+  result_truncated?: boolean;
   reason?: string;
   error?: string;
   error_fields?: Record<string, unknown>;
@@ -37,7 +59,7 @@ export interface JobFailure {
   reason?: string;
   /** Its last error. */
   error?: string;
-  /** Its handler had returned, so its work is complete. It died of its result, or of messages that it did not receive. */
+  /** Its work must not be undone. Only workers of 0.8.0 and feature levels below 16 start the failure task of such a job. */
   succeeded: boolean;
   /**
    * The values of its finished steps, the signals and messages that it has received, and the results of each map whose
@@ -60,8 +82,11 @@ export async function readBatch(readPage: (from: number) => Promise<ResultPage>)
   return found;
 }
 
-export const decodeResult = (job: { seq: number; result?: string }) =>
-  fromJson(fromBase64(job.result), `the result of job ${job.seq}`) ?? null;
+export function decodeResult(job: EndedJob): unknown {
+  const cause = lostResult(job);
+  if (cause === undefined) return fromJson(fromBase64(job.result), `the result of job ${job.seq}`) ?? null;
+  throw new ResultLostError(`${job.seq ? `job ${job.seq}` : "the job"} is done, but its result was not stored: ${cause}`);
+}
 
 export const toJobError = (member: Member) =>
   new JobFailedError(member.state === "dead" ? "dead" : "cancelled", {

@@ -1,13 +1,13 @@
 // Reads the delay of a RetryError. The delay of a hold usually comes from an upstream's reply, so any value must work.
-import { holdOf, type RetryError, usesNoAttempt } from "../errors.js";
+import { holdOf, isHoldScope, type RetryError, usesNoAttempt } from "../errors.js";
 import type { Warn } from "../runtime/log.js";
 import { orNow, parseDuration, toMillis } from "./options.js";
 
 /** The milliseconds of a hold without a usable delay. */
 export const DEFAULT_HOLD = 1000;
+/** The milliseconds for which a job or a step may be held. */
+export const MAX_HELD_TIME = 3 * 864e5;
 const MAX_DELAY = 366 * 864e5;
-
-export const isHoldScope = (scope: unknown) => scope === "tenant" || scope === "queue";
 
 /** Returns the milliseconds until the retry, or nothing if the usual backoff applies. */
 export function delayOf(error: RetryError, warn?: Warn): number | undefined {
@@ -29,10 +29,4 @@ function parseDate(text: string): number {
   const date = text.trim();
   if (/\d:\d\d(\.\d+)?\s*(?![ap]m\b)([a-z]|[+-]\d)/i.test(date)) return Date.parse(date);
   return Date.parse(/\dT\d/.test(date) ? `${date}Z` : `${date} GMT`);
-}
-
-/** Returns the line that follows the report of a last attempt or try. It is empty unless the error has a hold. */
-export function holdAdvice(error: unknown): string {
-  if (!isHoldScope(holdOf(error))) return "";
-  return "\nThis hold has used the last attempt. With usesAttempt: false, a hold uses none.";
 }

@@ -21,8 +21,6 @@ export const HOLD = "X-Holdfast-Hold";
 export const LEASE_LOST = "-ERR lease lost";
 export const CANCELLED = "-ERR cancelled";
 export const TOO_LARGE = "-ERR too large";
-export const LARGE_RESULT_REMEDY =
-  "return a reference to it, or let tasks return 256 KiB with the queue's setting largeResults";
 export const OVER_QUOTA = "-ERR quota";
 export const NO_HISTORY = "-ERR no history";
 /** Returns a job to its queue without using an attempt. */

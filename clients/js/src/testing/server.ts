@@ -3,7 +3,8 @@ import type { WireInfo } from "../codec/info.js";
 import { stringify } from "../codec/json.js";
 import { toMillis } from "../codec/options.js";
 import { OUTPUT } from "../codec/output.js";
-import type { ResultPage } from "../codec/results.js";
+import { type ResultPage, tooLarge } from "../codec/results.js";
+import { MAX_HELD_TIME } from "../codec/retries.js";
 import * as wire from "../codec/wire.js";
 import { describe, hasCode, invalid, messageOf } from "../errors.js";
 import { platform } from "../runtime/platform.js";
@@ -24,8 +25,7 @@ import { FakeSchedules, type ScheduleRequest } from "./schedules.js";
 /** Ends a test whose job snoozes for ever. */
 const MAX_RUNS = 10_000;
 /** The server's limits, so that a test finds a value that is too large. */
-const MAX_RESULT = 64 << 10;
-const MAX_WORKFLOW_RESULT = 256 << 10;
+const MAX_SMALL_RESULT = 64 << 10;
 const MAX_WAITS = 64;
 /** The headers that a failure job does not take from the failed job. */
 const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Priority$|Scheduled-At$)/;
@@ -48,6 +48,8 @@ export interface FakeJob {
   runs: number;
   /** The failed attempts since its last progress. */
   failures: number;
+  /** The times of its runs that have failed without using an attempt. */
+  held?: number[] | undefined;
   /** The batches that it waits for. */
   after: string[];
   /** The open waits of a suspended workflow. */
@@ -83,7 +85,7 @@ export interface FakeJob {
   expires: number;
   endedAt?: number;
   run?: Run;
-  end?: { state: "done" | "dead" | "cancelled"; result?: string; reason?: string; error?: string; succeeded?: boolean };
+  end?: { state: "done" | "dead" | "cancelled"; result?: string; reason?: string; error?: string; keepsWork?: boolean };
 }
 
 /** The options of `+RESTART` and `+DONE`. */
@@ -150,7 +152,9 @@ export class FakeServer implements Transport, Leases {
       const isWorkflow = job.journal.lines.length > 0;
       if (isWorkflow) job.journal.append(['{"kind":"redrive"}'], this.now);
       if (isWorkflow || !job.keptFor) Object.assign(job, { due: this.now, waits: undefined });
-      this.#open.add(Object.assign(job, { end: undefined, endedAt: undefined, failures: 0, cascaded: false }));
+      this.#open.add(
+        Object.assign(job, { end: undefined, endedAt: undefined, failures: 0, held: undefined, cascaded: false }),
+      );
     },
   });
   readonly #epoch = Date.now();
@@ -261,6 +265,7 @@ export class FakeServer implements Transport, Leases {
       this.#restart(job, JSON.parse(options) as NextRound, payload);
     }
     if (verb === "+SNOOZE") job.due = this.#after(first);
+    if (verb === "+SNOOZE" && job.due > this.now) job.held = undefined;
     if (verb === "+WAIT") job.after = [first];
     return "";
   }
@@ -283,7 +288,7 @@ export class FakeServer implements Transport, Leases {
     if (!error && options.acted) job.acted = [...(job.acted ?? []), ...options.acted.map(({ batch }) => batch)];
     if (options.errors) job.errorFields = undefined;
     job.errors.push(...(options.errors ?? []));
-    if (options.progress) job.failures = 0;
+    if (options.progress) Object.assign(job, { failures: 0, held: undefined });
     return error ?? (lines[0] || job.end ? this.#reply(job, {}, lines.join("\n")) : `+SAVED ${this.now}`);
   }
 
@@ -315,7 +320,7 @@ export class FakeServer implements Transport, Leases {
   #restart(job: FakeJob, { signals = [], version = 0 }: NextRound, payload: string): void {
     job.journal.restart(signals, this.now);
     job.output.restarted = true;
-    Object.assign(job, { payload, failures: 0, version: Math.max(job.version ?? 0, version) });
+    Object.assign(job, { payload, failures: 0, held: undefined, version: Math.max(job.version ?? 0, version) });
   }
 
   #runNow(job: FakeJob): object {
@@ -563,7 +568,8 @@ export class FakeServer implements Transport, Leases {
     job.endedAt = this.now;
     if (end.error) job.errors.push(end.error);
     const isDropped = end.reason === "replaced" && !job.journal.hasBegun;
-    if (end.state !== "done" && !isDropped && !job.failed && !job.erased) this.#enqueueFailureTask(job);
+    const hasFailed = end.state !== "done" && !isDropped && !end.keepsWork;
+    if (hasFailed && !job.failed && !job.erased) this.#enqueueFailureTask(job);
     if (!job.cancelsChildren) return;
     const unfinished = descendants(job).filter((descendant) => !descendant.end);
     for (const descendant of unfinished) {
@@ -702,15 +708,19 @@ export class FakeServer implements Transport, Leases {
     job.errorFields = JSON.parse(wire.fromBase64(headers["X-Holdfast-Error-Fields"]) || "{}") as Record<string, unknown>;
     const reason = outcome.body.startsWith("+TERM") ? "term" : timedOut ? "timeout" : "nak";
     const { attempts, base, max } = policy(job);
-    job.failures++;
+    const held = reason === "nak" && "X-Holdfast-Held" in headers ? (job.held ??= []) : undefined;
+    held?.push(this.now);
+    const staysHeld = held && (held.length < attempts || this.now - held[0]! < MAX_HELD_TIME);
+    if (!staysHeld) job.failures++;
     const error = describe(failure.error, job.queue.client.fieldOptions.mask);
-    if (job.failures < attempts && reason !== "term" && this.strict) {
+    if (held ? staysHeld : job.failures < attempts && reason !== "term" && this.strict) {
+      const doublings = Math.min(job.failures + (held?.length ?? 0) - 1, 60);
       const delay = headers["Holdfast-Retry-After"];
-      job.due = delay ? this.#after(delay) : this.now + Math.min(base * 2 ** Math.min(job.failures - 1, 60), max);
+      job.due = delay ? this.#after(delay) : this.now + Math.min(base * 2 ** doublings, max);
       job.errors.push(error);
       return undefined;
     }
-    this.#end(job, { state: "dead", reason, error, succeeded: "X-Holdfast-Succeeded" in headers });
+    this.#end(job, { state: "dead", reason, error, keepsWork: "X-Holdfast-No-Failure-Job" in headers });
     return failure;
   }
 
@@ -718,14 +728,12 @@ export class FakeServer implements Transport, Leases {
     const die = (cause: string) => {
       const error = invalid(cause);
       job.errorFields = undefined;
-      this.#end(job, { state: "dead", reason: "term", error: describe(error), succeeded: true });
+      this.#end(job, { state: "dead", reason: "term", error: describe(error), keepsWork: true });
       return { error };
     };
     const options = reply === "+ACK" ? undefined : (JSON.parse(reply.slice("+DONE ".length)) as NextRound);
-    const mayBeLarge = options !== undefined || this.#management.settings.largeResults.has(job.queue);
-    if (wire.toBytes(result).length > (mayBeLarge ? MAX_WORKFLOW_RESULT : MAX_RESULT)) {
-      return die(`the handler succeeded, but its result is too large; ${wire.LARGE_RESULT_REMEDY}`);
-    }
+    const mustBeSmall = options === undefined && this.#management.settings.smallResults.has(job.queue);
+    if (mustBeSmall && wire.byteLength(result) > MAX_SMALL_RESULT) result = tooLarge(result);
     const topics = options && !job.end ? job.journal.unread() : undefined;
     const restarts = options?.on_unread && !isSuperseded(job);
     const isLastRun = job.replaced && !finishes(job);

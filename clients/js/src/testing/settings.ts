@@ -6,10 +6,10 @@ export interface SettingsRequest {
 }
 
 export class FakeSettings {
-  readonly largeResults = new Set<QueueState>();
+  readonly smallResults = new Set<QueueState>();
 
   /** Stores the settings of a CONFIGURE request. */
   apply(queue: QueueState, { queue: changes }: SettingsRequest): void {
-    if (changes) this.largeResults[changes["holdfast.large_results"] ? "add" : "delete"](queue);
+    if (changes) this.smallResults[changes["holdfast.large_results"] === "false" ? "add" : "delete"](queue);
   }
 }

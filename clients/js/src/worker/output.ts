@@ -56,8 +56,6 @@ export class Output {
   }
 
   emit(topic: string, value: unknown): void {
-    checkTopic(topic);
-    if (topic === LOG_TOPIC) throw invalid('the topic "log" is reserved; use job.log, or another topic');
     if (this.buffer.closed) return;
     const step = StepTry.current(this.run);
     if (step?.ended) {
@@ -91,6 +89,12 @@ export class Output {
   }
 
   #encode(topic: string, value: unknown): string | undefined {
+    try {
+      checkTopic(topic);
+      if (topic === LOG_TOPIC) throw invalid('the topic "log" is reserved; use job.log, or another topic');
+    } catch (error) {
+      return void this.#drop("topic", messageOf(error));
+    }
     const what = `a value of the topic "${topic}"`;
     try {
       const json = this.run.values.encodeOutput(value ?? null, what);

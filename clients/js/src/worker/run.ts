@@ -1,16 +1,29 @@
 // One run of a handler, from its delivery to its outcome. Workers and the test client share it.
 import { fromJson, hasBigInts, UndeclaredKeys, validate } from "../codec/json.js";
 import { orNow, toSpan } from "../codec/options.js";
-import type { JobFailure } from "../codec/results.js";
-import { DEFAULT_HOLD, delayOf, holdAdvice, isHoldScope } from "../codec/retries.js";
+import { causeOfLoss, type JobFailure, notStored, tooLarge } from "../codec/results.js";
+import { DEFAULT_HOLD, delayOf } from "../codec/retries.js";
 import type { Values } from "../codec/values.js";
-import { CANCELLED, decodeHeaders, fromBase64, type Headers, HOLD, LEASE_LOST, OVER_QUOTA, RETURN } from "../codec/wire.js";
+import {
+  byteLength,
+  CANCELLED,
+  decodeHeaders,
+  fromBase64,
+  type Headers,
+  HOLD,
+  LEASE_LOST,
+  OVER_QUOTA,
+  RETURN,
+} from "../codec/wire.js";
 import {
   describe,
   type ErrorCode,
+  followsLostResult,
   hasHold,
   HoldfastError,
   holdOf,
+  isHeld,
+  isHoldScope,
   isPermanent,
   messageOf,
   PermanentError,
@@ -21,7 +34,16 @@ import {
 } from "../errors.js";
 import { asHandler } from "../runtime/caller.js";
 import type { Duration } from "../runtime/duration.js";
-import { putOff, putOffPlainTask, SUCCEEDED } from "../workflow/ending.js";
+import {
+  putOff,
+  putOffPlainTask,
+  describeLostResult,
+  HELD,
+  joinSuccess,
+  MAX_RESULT,
+  NO_FAILURE_JOB,
+  TRUNCATED,
+} from "../workflow/ending.js";
 import { readFailedWork } from "../workflow/failed.js";
 import { fieldsHeader } from "../workflow/failures.js";
 import { ErrorFields } from "../workflow/fields.js";
@@ -99,7 +121,7 @@ export interface Outcome {
   unreadable?: string;
   /** That is because a plain task has made a durable call. */
   needsWorkflow?: boolean;
-  /** The milliseconds until a retry that uses no attempt. */
+  /** The milliseconds until a retry with `usesAttempt: false`. */
   postponed?: number;
 }
 
@@ -393,18 +415,24 @@ export class Run implements Host {
       return this.#stopped ? this.#fail(this.#stopped.error) : putOff(this.errorFields.mask(this.#unreadable));
     if (this.suspension) return { headers: "", body: "" };
     if (failure || this.#interrupted) return this.#fail(failure ? failure.error : this.#stopped?.error);
+    return this.#succeed(this.definition.discardResult ? "" : this.#encodeResult(value));
+  }
+
+  #encodeResult(value: unknown): string {
     try {
-      const result = this.definition.discardResult
-        ? ""
-        : this.values.encodeOutput(value ?? undefined, "its result", "the handler succeeded, but its result");
-      if (!isWorkflow) return { headers: "", body: result === "" ? "+ACK" : `+ACK ${result}` };
-      return { headers: "", body: `+DONE ${JSON.stringify(this.#workflow?.doneOptions() ?? {})}${result && `\n${result}`}` };
+      const json = this.values.encodeOutput(value ?? undefined, "its result", "it");
+      return json.length > MAX_RESULT / 3 && byteLength(json) > MAX_RESULT ? tooLarge(json) : json;
     } catch (error) {
-      const outcome = this.#fail(
-        new PermanentError(`${messageOf(error)}; if nobody reads it, give the task the option discardResult`),
-      );
-      return outcome.body.startsWith("+TERM") ? { ...outcome, headers: SUCCEEDED } : outcome;
+      return notStored(this.errorFields.mask(messageOf(error)));
     }
+  }
+
+  /** Returns the outcome of a handler that has returned, also if its result cannot be stored. */
+  #succeed(result: string): Outcome {
+    const bare = this.definition.isWorkflow ? `+DONE ${JSON.stringify(this.#workflow?.doneOptions() ?? {})}` : "+ACK";
+    const isLost = causeOfLoss(result) !== undefined;
+    if (isLost) this.warn(`job ${this.job.seq} ${describeLostResult(result)}`, "result");
+    return { headers: isLost ? TRUNCATED : "", body: joinSuccess(bare, result) };
   }
 
   /** Returns why this workflow must not run the job. A worker meets that only if it got the handler after its start. */
@@ -453,23 +481,19 @@ export class Run implements Host {
     let headers = "";
     try {
       const delay = error instanceof RetryError ? delayOf(error, this.queue.log.once) : undefined;
-      if (usesNoAttempt(error)) return this.#postpone(error, delay ?? DEFAULT_HOLD);
+      if (usesNoAttempt(error) && !isHeld(error)) return this.#postpone(delay ?? DEFAULT_HOLD);
       if (delay !== undefined) headers = `Holdfast-Retry-After: ${this.#span(delay)}\r\n`;
     } catch (badDelay) {
       error = new HoldfastError("invalid", messageOf(badDelay), { cause: error });
     }
-    const verb = isPermanent(error) || this.#batches?.failures.has(error) ? "+TERM" : "-NAK";
-    headers += fieldsHeader(error, this.errorFields);
-    const advice = this.job.lastAttempt ? holdAdvice(error) : "";
-    if (advice) this.warn(`a job is dead. ${advice.trim()}`, "last hold");
+    const keepsWork = !isHeld(error) && followsLostResult(error);
+    const verb = keepsWork || isPermanent(error) || this.#batches?.failures.has(error) ? "+TERM" : "-NAK";
+    headers += fieldsHeader(error, this.errorFields) + (keepsWork ? NO_FAILURE_JOB : isHeld(error) ? HELD : "");
     const text = describe(error, this.errorFields.mask).slice(0, 8192);
     return { headers, body: `${verb} ${text}`, failure: { error } };
   }
 
-  /** Returns the outcome for a retry that uses no attempt. The server stores no error for it, so the worker logs the first. */
-  #postpone(error: unknown, millis: number): Outcome {
-    const cause = this.errorFields.mask(messageOf(error));
-    this.warn(`a job is retried without using an attempt, which is logged only once: ${cause}`, "no attempt");
+  #postpone(millis: number): Outcome {
     return { headers: "", body: `+SNOOZE ${this.#span(millis)}`, postponed: millis };
   }
 }

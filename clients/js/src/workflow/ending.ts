@@ -1,8 +1,17 @@
 // The replies that finish a job or put it off, and the log lines about them.
 import { cut, encodeHeaders, UNSTARTED } from "../codec/wire.js";
 
-/** Marks the `+TERM` of a job whose handler has returned. */
-export const SUCCEEDED = "X-Holdfast-Succeeded: true\r\n";
+/** Marks a `-NAK` that uses no attempt. */
+export const HELD = "X-Holdfast-Held: true\r\n";
+/** Marks the `+TERM` of a job whose work must not be undone. Below feature level 16, only the second header has an effect. */
+export const NO_FAILURE_JOB = "X-Holdfast-No-Failure-Job: true\r\nX-Holdfast-Succeeded: true\r\n";
+export const TRUNCATED = "Holdfast-Result-Truncated: true\r\n";
+export const MAX_RESULT = 256 << 10;
+
+/** Reverses `splitSuccess`. */
+export const joinSuccess = (bare: string, result: string) => bare + (result && (bare === "+ACK" ? " " : "\n") + result);
+
+export const describeLostResult = (stored: string) => `is done, but its result was ${stored}; its readers get an error`;
 
 /** Splits the reply of a successful run into the reply without its result, and that result. */
 export function splitSuccess(body: string): [bare: string, result: string] | undefined {

@@ -1,13 +1,15 @@
 // Converts between errors and their saved form, and decides about a step's next try.
 import { parse, stringify } from "../codec/json.js";
 import { checkOptions, type StepOptions, toMillis } from "../codec/options.js";
-import { delayOf } from "../codec/retries.js";
+import { delayOf, MAX_HELD_TIME } from "../codec/retries.js";
 import { cut, toBase64 } from "../codec/wire.js";
-import { HoldfastError, JobFailedError, RetryError, StepFailedError, summarize, usesNoAttempt } from "../errors.js";
+import { HoldfastError, isHeld, JobFailedError, RetryError, StepFailedError, summarize, usesNoAttempt } from "../errors.js";
 import type { Warn } from "../runtime/log.js";
 import type { ErrorFields } from "./fields.js";
 
 const MAX_MESSAGE = 4096;
+/** Each further hold of a step adds a second to its shortest pause, so that three days of holds fit into a journal. */
+const QUICK_HOLDS = 100;
 
 /** Retry settings in milliseconds. With `attempts` 0 there is no limit. */
 export interface Policy {
@@ -35,13 +37,15 @@ export function toPolicy(options: StepOptions, warn: Warn): Partial<Policy> {
   return { attempts, base, max };
 }
 
-/** Returns the pause after a failed try, or nothing if that was the last one. */
-export function retryDelay(error: unknown, step: Tries, job: Policy): number | undefined {
+/** Returns the pause after a failed try, or nothing if that was the last one. `heldFor` is the time since its first hold. */
+export function retryDelay(error: unknown, step: Tries, job: Policy, heldFor: number): number | undefined {
   const { tries, held, policy } = step;
   const { attempts = job.attempts, base = job.base, max = Math.max(job.max, policy.base ?? 0) } = policy;
-  if (attempts > 0 && tries >= attempts && !usesNoAttempt(error)) return undefined;
+  const isLast = isHeld(error) ? held >= attempts && heldFor >= MAX_HELD_TIME : tries >= attempts && !usesNoAttempt(error);
+  if (attempts > 0 && isLast) return undefined;
   const own = error instanceof RetryError ? delayOf(error) : undefined;
-  return own ?? Math.ceil((Math.min(base * 2 ** Math.min(tries + held - 1, 60), max) * (1 + Math.random())) / 2);
+  const pause = own ?? Math.ceil((Math.min(base * 2 ** Math.min(tries + held - 1, 60), max) * (1 + Math.random())) / 2);
+  return isHeld(error) ? Math.max(pause, 1000 * (held - QUICK_HOLDS)) : pause;
 }
 
 export function encodeError(error: unknown, fields: ErrorFields): string {

@@ -1,7 +1,7 @@
 // The entries of a journal, and the state that they add up to.
 import { decodeCheckpoint, type Step } from "../codec/checkpoint.js";
 import { fromJson, parse, stringify } from "../codec/json.js";
-import type { Member } from "../codec/results.js";
+import { causeOfLoss, type Member } from "../codec/results.js";
 
 const KINDS = ["step", "sleep", "signal", "receive", "any", "map"] as const;
 export type Kind = (typeof KINDS)[number];
@@ -13,6 +13,8 @@ export interface Head {
   state?: string;
   tries?: number;
   held?: number;
+  /** The server's time of a step's first hold. */
+  held_since?: number;
   took?: number;
   ms?: number;
   until?: number;
@@ -116,7 +118,7 @@ export class History {
   /** Returns the values of the finished steps and waits. */
   values(): Record<string, unknown> {
     const done = this.outcomes().filter(({ kind, state }) => state === "done" && kind !== "map" && kind !== "sleep");
-    return Object.fromEntries(done.map(({ name, value }) => [name, fromJson(value, name)]));
+    return Object.fromEntries(done.map(({ name, value }) => [name, causeOfLoss(value) ? null : fromJson(value, name)]));
   }
 
   /** Lists the calls for job info. A finished job's record has `#` and a size in place of a large value. */
@@ -125,7 +127,9 @@ export class History {
       name,
       kind: kind === "step" || kind === "sleep" || kind === "map" ? kind : "signal",
       state,
-      ...(value.startsWith("#") ? { value: undefined, omitted: true } : { value: fromJson(value, name) }),
+      ...(value.startsWith("#") || causeOfLoss(value)
+        ? { value: undefined, omitted: true }
+        : { value: fromJson(value, name) }),
     }));
   }
 

@@ -1,4 +1,5 @@
 // Reads a job's journal, and appends to it.
+import { causeOfLoss, tooLarge } from "../codec/results.js";
 import { CANCELLED, fromBase64, type Headers, LEASE_LOST, NO_HISTORY, TOO_LARGE } from "../codec/wire.js";
 import { orPermanent, PermanentError } from "../errors.js";
 import { type Head, History, isOutcome } from "./history.js";
@@ -58,6 +59,13 @@ export async function readPage(host: Host, history: History, request: string): P
   const answer = await host.ask(request);
   if (!answer.startsWith("+LINES")) throw host.stopped ?? new Error(`the server replied "${answer}" to ${request}`);
   return orPermanent(() => history.addLines(answer.slice("+LINES\n".length)), FOREIGN);
+}
+
+/** Replaces the value of a step that has run, so that the step can be saved. It reports whether the entry has changed. */
+function dropValue(entry: Entry | undefined): boolean {
+  if (entry?.head.kind !== "step" || entry.head.state !== "done" || !entry.value || causeOfLoss(entry.value)) return false;
+  entry.value = tooLarge(entry.value);
+  return true;
 }
 
 export class Journal {
@@ -136,6 +144,10 @@ export class Journal {
       const answer = await this.#send(entries, last ? reply() : "", last && suspends);
       if (answer.startsWith(TOO_LARGE) && entries.length > 1) {
         this.#appendSize /= 2;
+        list.unshift(...entries);
+        continue;
+      }
+      if (answer.startsWith(TOO_LARGE) && dropValue(entries[0])) {
         list.unshift(...entries);
         continue;
       }

@@ -1,7 +1,7 @@
 // One call of `job.map` in a workflow.
-import { decodeResult, type Member, toJobError } from "../codec/results.js";
+import { decodeResult, lostResult, type Member, toJobError } from "../codec/results.js";
 import { cut, toBytes } from "../codec/wire.js";
-import { PermanentError, StepFailedError } from "../errors.js";
+import { PermanentError, ResultLostError, StepFailedError } from "../errors.js";
 import { randomUUID } from "../runtime/globals.js";
 import type { Engine } from "./engine.js";
 import type { Head, Saved } from "./history.js";
@@ -74,6 +74,14 @@ export class MapCall {
       const member = byPosition.get(position);
       if (!member) throw new PermanentError(`map "${this.name}": batch ${batch} has no result for item ${position}`);
       if (member.state !== "done") return { status: "rejected", reason: toError(member) };
+      const cause = lostResult(member);
+      if (cause !== undefined) {
+        const lost = new ResultLostError(
+          `map "${this.name}": item ${position} is done, but its result was not stored: ${cause}`,
+        );
+        if (this.settled) return { status: "rejected", reason: new StepFailedError(this.name, lost) };
+        throw lost;
+      }
       const value = orUnreadable(() => decodeResult(member));
       return this.settled ? { status: "fulfilled", value } : value;
     });
@@ -107,8 +115,7 @@ export class MapCall {
     const { history, length } = this.journal;
     const value = JSON.stringify(members.map(({ result = "" }) => result));
     const fits = value.length <= Math.min(RESULTS.bytes, RESULTS.totalBytes - history.resultBytes);
-    return fits && length < RESULTS.journalLength && members.length === count
-      ? [{ head: { kind: "results", name, batch }, value }]
-      : [];
+    const complete = members.length === count && members.every((member) => lostResult(member) === undefined);
+    return fits && length < RESULTS.journalLength && complete ? [{ head: { kind: "results", name, batch }, value }] : [];
   }
 }

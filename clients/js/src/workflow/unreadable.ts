@@ -1,5 +1,5 @@
 // What happens if the code cannot read the data that a workflow's job has saved.
-import { messageOf } from "../errors.js";
+import { messageOf, ResultLostError } from "../errors.js";
 
 /** The job is put off, and the handler never sees this error. */
 export class Unreadable extends Error {}
@@ -9,6 +9,6 @@ export function orUnreadable<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw new Unreadable(messageOf(error));
+    throw error instanceof ResultLostError ? error : new Unreadable(messageOf(error));
   }
 }

@@ -1,17 +1,18 @@
 // The durable calls of a workflow's handler: what each saves, waits for and returns.
 import { fromJson } from "../codec/json.js";
 import { checkOptions, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../codec/options.js";
-import { holdAdvice } from "../codec/retries.js";
+import { causeOfLoss, notStored } from "../codec/results.js";
 import { fromBase64, toBase64 } from "../codec/wire.js";
 import {
   describe,
   failedSteps,
   hasHold,
+  isHeld,
   usesNoAttempt,
   isPermanent,
   messageOf,
-  orPermanent,
   PermanentError,
+  ResultLostError,
   StepFailedError,
 } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
@@ -38,7 +39,13 @@ const never = () => new Promise<never>(ignore);
 export const outsideHandler = () =>
   new PermanentError("only the handler of a workflow can make durable calls, not middleware");
 
-const readStep = ({ name, state, value }: Saved) => (state === "failed" ? decodeError(name, value) : fromJson(value, name));
+function readStep({ name, state, value }: Saved): unknown {
+  if (state === "failed") return decodeError(name, value);
+  const cause = causeOfLoss(value);
+  if (cause === undefined) return fromJson(value, name);
+  const remedy = "a redrive repeats the step only if it forgets it";
+  throw new ResultLostError(`step "${name}" ran, but its value was not stored: ${cause}; ${remedy}`);
+}
 
 function readWait({ name, kind, state, signal, topic, value: json }: Saved): unknown {
   if (kind === "sleep" || state === "timeout") return undefined;
@@ -190,7 +197,8 @@ export class Workflow {
 
   /** Kills the job for a mistake in a call, or puts it off if the call does not match what is saved. */
   #misuse(what: string, cause: unknown): Error {
-    const error = new (cause instanceof Unreadable ? Unreadable : PermanentError)(`${what}: ${messageOf(cause)}`);
+    const type = cause instanceof Unreadable ? Unreadable : PermanentError;
+    const error = cause instanceof ResultLostError ? cause : new type(`${what}: ${messageOf(cause)}`);
     this.#unreadable ||= error instanceof Unreadable;
     this.#engine.abort(error);
     return error;
@@ -295,8 +303,17 @@ export class Workflow {
     const took = elapsed();
     this.#engine.save({
       head: { kind: "step", name, state: "done", tries: step.tries > 1 ? step.tries : undefined, took },
-      value: orPermanent(() => this.definition.values.encodeOutput(result, `the value of step "${name}"`)),
+      value: this.#encodeValue(name, result),
     });
+  }
+
+  /** A step whose value is not JSON has still run, so the cause is saved in place of the value. */
+  #encodeValue(name: string, value: unknown): string {
+    try {
+      return this.definition.values.encodeOutput(value, `the value of step "${name}"`, "it");
+    } catch (error) {
+      return notStored(this.host.errorFields.mask(messageOf(error)));
+    }
   }
 
   async #saveFailure(step: StepCall, error: unknown, took: number | undefined): Promise<void> {
@@ -313,12 +330,15 @@ export class Workflow {
     const answer = final ? undefined : await (this.#policy ??= host.ask("+POLICY"));
     if (host.stopped) return;
     const policy = answer && (JSON.parse(answer.slice("+POLICY ".length)) as Policy);
-    const ms = policy ? retryDelay(error, step, policy) : undefined;
-    const advice = ms === undefined ? holdAdvice(error) : "";
+    const { until = 0, ms: paused = 0, ...previous }: Partial<Saved> = this.journal.history.calls.get(name) ?? {};
+    const isUnbounded = usesNoAttempt(error) && !isHeld(error);
+    const since = isUnbounded ? undefined : (previous.held_since ?? (previous.held ? until - paused : undefined));
+    const ms = policy ? retryDelay(error, step, policy, until - (since ?? until)) : undefined;
+    const advice = ms === undefined && isHeld(error) ? "\nThe step has been held for 3 days." : "";
     const text = `${heading}: ${describe(error, host.errorFields.mask)}`.slice(0, 8192 - advice.length) + advice;
     host.reportTry(text, error);
     const state = ms === undefined ? "failed" : "retrying";
-    const head: Head = { kind: "step", name, state, tries, held: held || undefined, ms, took };
+    const head: Head = { kind: "step", name, state, tries, held: held || undefined, held_since: since, ms, took };
     const backoff = ms === undefined ? undefined : this.#backoff(step);
     const settled = backoff && (() => this.#engine.wait(backoff));
     this.#engine.save({ head, value: encodeError(error, host.errorFields), effects: { errors: [text] }, settled });
@@ -358,9 +378,8 @@ export class Workflow {
     } finally {
       scope.ended = true;
     }
-    const value = orAbort(() => this.definition.values.encodeOutput(result, `the value of step "${name}"`, "its value"));
-    await this.#engine.saveAndWait({ kind: "step", name, state: "done" }, value);
-    return fromJson(value, name);
+    await this.#engine.saveAndWait({ kind: "step", name, state: "done" }, this.#encodeValue(name, result));
+    return orAbort(() => readStep(this.journal.history.calls.get(name)!));
   }
 
   #wait(kind: Kind, name: string, options: WaitOptions): Promise<unknown> {

@@ -24,7 +24,7 @@ from ._transport._endpoint import Endpoint
 from ._transport._origin import ANY_QUEUE, Origin
 from ._transport._producer import Stored
 from ._transport._redrive import redrive_job, request_fields
-from ._transport._results import failure, result_of
+from ._transport._results import cause_of_loss, failure, lost_result, result_of
 from ._transport._waits import POLL, Waits
 from ._transport._wire import Duration, duration, seconds
 from ._workflow._journal import Journal
@@ -92,6 +92,8 @@ class Info:
     """The time of the schedule's firing that has enqueued the job."""
     steps_truncated: bool = False
     """Whether the record of a job that has ended lacks some of its steps."""
+    result_error: str | None = None
+    """Why the result of a job that is done was not stored. `result` is then None."""
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update({"unread": {}} | state)  # a pickle of release 0.4.0 lacks it
@@ -131,7 +133,8 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
         task=endpoint.task_of(reply["subject"]) if endpoint else reply["subject"].partition(".")[2],
         state=reply["state"],
         args=value("data"),
-        result=value("result"),
+        result=None if cause_of_loss(base64.b64decode(reply.get("result") or "")) else value("result"),
+        result_error=lost_result(reply),
         steps=steps,
         steps_truncated=bool(reply.get("checkpoint_truncated") or reply.get("journal", {}).get("omitted")),
         unread=reply.get("unread") or {},
@@ -186,7 +189,7 @@ class Handle(Generic[R_co]):
     def result(self, timeout: Duration | None = None) -> R_co:
         """Wait until the job has ended, also through outages, and return its result.
 
-        Raises JobDeadError, JobCancelledError or UnknownJobError, or TimeoutError after `timeout`.
+        Raises JobDeadError, JobCancelledError, ResultLostError or UnknownJobError, or TimeoutError after `timeout`.
         """
         return cast(R_co, result_of(_io.call(self._ended(timeout)), self._read))
 

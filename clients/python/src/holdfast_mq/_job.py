@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import json
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
@@ -18,9 +17,9 @@ from ._runtime import _io, _threads
 from ._transport._results import failure, result_of
 from ._transport._wire import Duration, check_text, milliseconds, or_now, seconds
 from ._worker._handler import Run, current_run
-from ._worker._log_arguments import join_line, read_level
+from ._worker._log_arguments import join_line, progress_line, read_level
 from ._workflow._calls import Durable, Map, Restart, Step, Wait
-from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError
+from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError, ResultLostError
 
 if TYPE_CHECKING:
     from ._task import Call, Task
@@ -28,7 +27,6 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 T = TypeVar("T")
 
-MAX_PROGRESS = 512
 MAX_WAIT = 366 * 86_400_000
 _METHODS = {"signal": "wait_for", "any": "wait_for_any"}  # the kinds of calls that are not named like their methods
 
@@ -87,12 +85,8 @@ class Job(Run):
         return self.headers.get("Holdfast-Progress") if self._lease.progress is None else self._lease.progress
 
     def set_progress(self, text: str | float | dict[str, Any]) -> None:
-        """Report progress in up to 512 bytes. A number or a dict becomes its JSON. It does not wait for the server."""
-        if isinstance(text, int | float | dict):
-            text = json.dumps(text, separators=(",", ":"), default=str)
-        if len(check_text("progress", text).encode()) > MAX_PROGRESS:
-            raise InvalidError(f"progress may have at most {MAX_PROGRESS} bytes")
-        self._lease.progress = text
+        """Report progress, without waiting. A number or a dict becomes its JSON. The text becomes one line of 512 bytes."""
+        self._lease.progress = progress_line(text)
 
     def emit(self, topic: str, value: object) -> None:
         """Stream a value to the callers of `Handle.follow`. It never waits, so `async def` handlers call it too.
@@ -368,5 +362,7 @@ class Retrying:
 def _results(members: list[dict[str, Any]], task: Task[..., T]) -> list[T]:
     try:
         return [result_of(member, task._signature.read_result) for member in members]
+    except ResultLostError:
+        raise
     except HoldfastError as error:
         raise PermanentError(str(error)) from None

@@ -272,7 +272,7 @@ def _to_changes(settings: QueueSettings) -> Json:
         elif name == "large_results":
             if not isinstance(value, bool):
                 raise InvalidError(f"large_results must be True or False, not {value!r}")
-            changes["queue"] = {"holdfast.large_results": "true" if value else None}
+            changes["queue"] = {"holdfast.large_results": "true" if value else "false"}
         elif name == "tenant_max_jobs":
             changes[name] = value
         elif name == "max_running":

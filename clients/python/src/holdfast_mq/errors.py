@@ -109,17 +109,27 @@ class IdTakenError(RejectedError, PermanentError):
     """A job was not stored, because a job of another task has its ID. A handler or step that raises it is not retried."""
 
 
+class ResultLostError(HoldfastError, PermanentError):
+    """A job or a step has succeeded, but its value was not stored, because that is too large or not JSON.
+
+    If it ends a handler, that job becomes a dead letter. Its failure task does not run, because it would undo finished work.
+    """
+
+
 class RetryAfter(Exception):
     """Raise it in a handler to fail the attempt, and retry after `delay` instead of the usual backoff.
 
     With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour.
     `delay` may then also be a date, or the value of the header `Retry-After`. If it is None or not in the future, the hold
-    lasts 1 s. With `uses_attempt=False`, the job uses no attempt, and a step uses no try.
+    lasts 1 s, and the job backs off.
+
+    A hold uses no attempt, and in a step no try. The job or step fails for good once it has been held for three days, and
+    at least as often as it has attempts. `uses_attempt=False` removes that bound, and with True each hold is an attempt.
     """
 
     # Plainer names could collide with the attributes of a subclass.
     _holdfast_hold = ""
-    _holdfast_uses_attempt = True
+    _holdfast_uses_attempt: bool | None = None
 
     def __init__(
         self,
@@ -127,7 +137,7 @@ class RetryAfter(Exception):
         message: str = "",
         *,
         hold: _typing.Literal["tenant", "queue"] | None = None,
-        uses_attempt: bool = True,
+        uses_attempt: bool | None = None,
     ) -> None:
         if hold not in (None, "tenant", "queue"):
             raise InvalidError(f'hold must be "tenant" or "queue", not {hold!r}')
@@ -135,8 +145,8 @@ class RetryAfter(Exception):
         self.delay = _typing.cast("float | str | _datetime.timedelta", delay)
         if hold:
             self._holdfast_hold = hold
-        if not uses_attempt:
-            self._holdfast_uses_attempt = False
+        if uses_attempt is not None:
+            self._holdfast_uses_attempt = bool(uses_attempt)
 
 
 class Snooze(Exception):

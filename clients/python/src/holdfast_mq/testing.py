@@ -24,23 +24,19 @@ from ._testing._memory import Memory
 from ._testing._node import DevNode
 from ._transport._connection import Connection
 from ._transport._endings import (
-    LARGE_RESULT_REMEDY,
-    SUCCEEDED,
+    HELD,
     UNREAD,
     NeedsWorkflow,
     Unreadable,
     describe_job,
     describe_put_off,
     log_unread,
-    split_success,
 )
 from ._transport._lease import Cause
-from ._transport._replies import TOO_LARGE
 from ._transport._settings import VARIABLES, Settings
 from ._transport._wire import Duration, milliseconds, seconds
 from ._worker import _run
 from ._worker._handler import Handler, Run
-from ._workflow._failures import describe
 from .errors import HoldfastError, PermanentError
 
 __all__ = ["TestClient", "TestNode"]
@@ -172,20 +168,14 @@ class TestClient:
         memory, lease, error = self._memory, job._lease, ending.error
         record, name = memory.jobs[job.seq - 1], describe_job(job.seq, job.task.name, job.task.queue.name)
         answer = _io.call(memory.ask(lease, ending.body, ending.headers)) if lease.outcome is None else b""
-        if answer == TOO_LARGE:
-            size = len(split_success(ending.body)[1])
-            error = PermanentError(
-                f"the handler succeeded, but its result of {size} bytes is too large; {LARGE_RESULT_REMEDY}"
-            )
-            _io.call(memory.ask(lease, b"+TERM " + describe(error, job.task.queue._field_options.mask), SUCCEEDED))
-        elif answer.startswith(UNREAD):
+        if answer.startswith(UNREAD):
             log_unread(name, answer)
             error = PermanentError(record.errors[-1]) if record.state == "dead" else None
         if isinstance(error, NeedsWorkflow):
             raise HoldfastError(str(error)) from error
         if isinstance(error, Unreadable):
             _io.log.warning("%s", describe_put_off(name, error))
-        elif error and (not memory.strict or record.state == "dead"):
+        elif error and (record.state == "dead" or not (memory.strict or HELD in ending.headers)):
             raise error
 
 

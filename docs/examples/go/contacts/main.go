@@ -33,7 +33,7 @@ func syncContact(ctx context.Context, _ *holdfast.Job, change Change) (any, erro
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode == http.StatusTooManyRequests {
 		delay := holdfast.ParseRetryAfter(response.Header.Get("Retry-After"))
-		return nil, holdfast.UseNoAttempt(holdfast.HoldTenant(errors.New("the CRM is busy"), delay))
+		return nil, holdfast.HoldTenant(errors.New("the CRM is busy"), delay)
 	}
 	if response.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("the CRM replied %s", response.Status)

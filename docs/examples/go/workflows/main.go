@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
 )
@@ -61,12 +60,6 @@ func sendParcel(item string) (string, error) {
 	return "parcel with " + item, nil
 }
 
-// lastLine returns the end of a text as one line of up to 512 bytes.
-func lastLine(text string) string {
-	line := []rune(strings.Join(strings.FieldsFunc(text, unicode.IsControl), " "))
-	return strings.TrimSpace(string(line[max(len(line)-120, 0):]))
-}
-
 func askModel(question string) iter.Seq[string] {
 	return strings.SplitAfterSeq("you said "+question, " ")
 }
@@ -100,7 +93,7 @@ func trip(ctx context.Context, job *holdfast.Job, b Booking) (string, error) {
 
 func undoTrip(_ context.Context, job *holdfast.Job, _ Booking) (any, error) {
 	failure := job.Failure
-	if failure == nil || failure.Succeeded || failure.Steps["flight"] == nil || failure.Steps["cancel-flight"] != nil {
+	if failure == nil || failure.Steps["flight"] == nil || failure.Steps["cancel-flight"] != nil {
 		return nil, nil
 	}
 	var flight string
@@ -138,7 +131,7 @@ func order(ctx context.Context, job *holdfast.Job, p Purchase) ([]string, error)
 
 func undoOrder(_ context.Context, job *holdfast.Job, p Purchase) (any, error) {
 	failure := job.Failure
-	if failure == nil || failure.Succeeded || failure.Steps["charge"] == nil {
+	if failure == nil || failure.Steps["charge"] == nil {
 		return nil, nil
 	}
 	list := failure.Steps["parcels"] // all of them, or else the finished ones
@@ -218,7 +211,7 @@ func agent(ctx context.Context, job *holdfast.Job, _ struct{}) ([]string, error)
 			var text strings.Builder
 			for word := range askModel(question) {
 				text.WriteString(word)
-				_ = job.SetProgress(lastLine(text.String())) // takes one line of up to 512 bytes
+				_ = job.SetProgress(text.String()[max(text.Len()-500, 0):])
 			}
 			return text.String(), nil
 		})

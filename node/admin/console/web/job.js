@@ -115,7 +115,7 @@ const errorSteps = (queue, job) => (job.errors ?? []).toReversed().map(({ time, 
 /** @param {Job} job */
 const resultView = ({ result, result_truncated: truncated }) => (result ? [
   dump(result), h("p", { class: "muted small" }, `Result: ${extent(result)}`),
-  truncated && h("p", { class: "failure" }, "The worker truncated the result. The rest was not kept."),
+  truncated && h("p", { class: "failure" }, "The job is done, but its result was not stored in full."),
 ] : []);
 
 /**

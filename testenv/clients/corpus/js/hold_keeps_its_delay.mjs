@@ -7,7 +7,7 @@ import { Holdfast, RetryError } from "@holdfast-mq/client";
 
 class RateLimited extends RetryError {
   constructor(seconds) {
-    super("too many requests", { after: seconds * 1000, hold: "queue" });
+    super("too many requests", { after: seconds * 1000, hold: "queue", usesAttempt: true });
   }
 }
 

@@ -1,4 +1,4 @@
-# A hold uses its job's attempt, and stops only its tenant until the queue is resumed.
+# A hold can use its job's attempt. It stops only its tenant until the queue is resumed.
 # Output:
 # job is dead: RetryAfter: too many requests
 # other
@@ -15,7 +15,7 @@ queue = Holdfast().queue(os.environ["QUEUE"])
 @queue.task("sync", max_attempts=1)
 def sync(job: Job, rejected: bool) -> str | None:
     if rejected:
-        raise RetryAfter(3600, "too many requests", hold="tenant")
+        raise RetryAfter(3600, "too many requests", hold="tenant", uses_attempt=True)
     return job.tenant
 
 

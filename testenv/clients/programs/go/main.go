@@ -202,6 +202,7 @@ func describe(err error) object {
 		{"too_old", holdfast.ErrTooOld},
 		{"dead", holdfast.ErrDead},
 		{"cancelled", holdfast.ErrCancelled},
+		{"result_lost", holdfast.ErrResultLost},
 		{"unknown_job", holdfast.ErrUnknownJob},
 	} {
 		if errors.Is(err, kind.err) {

@@ -228,10 +228,14 @@ func (c *command) withHold(err error) error {
 	if c.Hold == "queue" {
 		hold = holdfast.HoldQueue
 	}
-	if c.UsesAttempt != nil && !*c.UsesAttempt {
+	switch {
+	case c.UsesAttempt == nil:
+		return hold(err, delay)
+	case *c.UsesAttempt:
+		return holdfast.UseAttempt(hold(err, delay))
+	default:
 		return holdfast.UseNoAttempt(hold(err, delay))
 	}
-	return hold(err, delay)
 }
 
 // A remoteFunc is the function of a step that the suite controls with the next commands for a run.

@@ -1,10 +1,10 @@
 // Holds the leases of a worker: renews them, enforces their timeouts, and reports their outcomes.
 import { toMillis } from "../../codec/options.js";
 import { withoutOutput } from "../../codec/output.js";
+import { causeOfLoss, tooLarge } from "../../codec/results.js";
 import {
   CANCELLED,
   decodeHeaders,
-  LARGE_RESULT_REMEDY,
   LEASE_LOST,
   NO_HISTORY,
   parseAck,
@@ -14,7 +14,7 @@ import {
   UNSTARTED,
 } from "../../codec/wire.js";
 import type { Link } from "../../transport/link.js";
-import { splitSuccess, SUCCEEDED, type Unread } from "../../workflow/ending.js";
+import { describeLostResult, joinSuccess, splitSuccess, TRUNCATED, type Unread } from "../../workflow/ending.js";
 import { Exchange } from "./exchange.js";
 import { type Hangs, OVERRUN } from "./hangs.js";
 import { BLOCK_TIME, type LoopMonitor } from "./loop.js";
@@ -369,11 +369,9 @@ export class Leases {
       instead(bare);
     } else if (answer === TOO_LARGE && headers !== withoutOutput(headers)) {
       instead(body, withoutOutput(headers)); // A large outcome has no lines, but even their empty header takes space.
-    } else if (answer.startsWith(TOO_LARGE) && result) {
-      const size = Buffer.byteLength(result);
-      const text = `the handler succeeded, but its result of ${size} bytes is too large; ${LARGE_RESULT_REMEDY}`;
-      this.#problem(lease, `is dead: ${text}`);
-      instead(`+TERM PermanentError: ${text}`, SUCCEEDED);
+    } else if (answer.startsWith(TOO_LARGE) && result && causeOfLoss(result) === undefined) {
+      this.#problem(lease, describeLostResult(tooLarge(result)));
+      instead(joinSuccess(bare, tooLarge(result)), TRUNCATED);
     } else {
       this.#problem(lease, `got "${answer}" for its outcome ${body.split(" ", 1)[0]}`);
       if (bare.startsWith("+DONE")) return; // A part of it would be invalid, or finish the job with a part of its result.

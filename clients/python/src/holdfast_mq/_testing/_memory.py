@@ -21,12 +21,13 @@ from .._transport._connection import Connection
 from .._transport._endings import UNREAD, UNREADABLE, describe_job, describe_put_off, split_success
 from .._transport._lease import CANCELLED, LEASE_LOST, Cause, Lease
 from .._transport._output_buffer import OUTPUT, is_accepted
-from .._transport._replies import TOO_LARGE
+from .._transport._results import too_large
 from .._transport._settings import Settings
 from .._worker._handler import Handler, Registry, declare_failure_task
 from .._workflow._holds import HOLD
 from .._workflow._journal import dump
 from .._workflow._journal_link import FAILURE, JOURNAL, VERSION
+from .._workflow._retries import MAX_HELD_TIME
 from ..errors import HoldfastError
 from ._memory_journal import MemoryJournal
 from ._memory_manage import VERBS, MemoryManagement
@@ -36,8 +37,7 @@ from ._memory_rules import BatchRules, IdTaken, Rejection, check_job
 from ._memory_schedules import MemorySchedules
 from ._memory_tenants import TenantFull
 
-MAX_RESULT = 64 << 10
-MAX_WORKFLOW_RESULT = 256 << 10
+MAX_SMALL_RESULT = 64 << 10
 _NOT_IN_UNREAD_LETTER = re.compile(
     r"(Nats|X-Holdfast|Holdfast)-(?!(Tenant|Key|Priority|Max-Attempts|Backoff|Timeout|Scheduled-At|Failure)$)"
 )
@@ -53,6 +53,8 @@ class Record:
     awaited: list[str]
     state: str = "ready"
     failures: int = 0
+    held: list[int] = field(default_factory=list)
+    """The times of its runs that have failed without using an attempt."""
     runs: int = 0
     reason: str = ""
     result: bytes = b""
@@ -309,26 +311,33 @@ class Memory(Connection):
         if job.ended:
             return CANCELLED
         success, result = split_success(body)
-        may_be_large = verb != b"+ACK" or self._management.settings.has_large_results(job.scope[0])
-        if len(result) > (MAX_WORKFLOW_RESULT if may_be_large else MAX_RESULT):
-            return TOO_LARGE
+        if (
+            verb == b"+ACK"
+            and len(result) > MAX_SMALL_RESULT
+            and not self._management.settings.has_large_results(job.scope[0])
+        ):
+            result = too_large(result)
         if lease.progress is not None:
             job.headers["Holdfast-Progress"] = lease.progress
         if verb == b"+DONE":
             return self._finish_workflow(job, json.loads(success.partition(b" ")[2]), result)
         if verb == b"+ACK":
-            job.result = rest
+            job.result = result
             self._end(job, "done")
         elif verb in (b"-NAK", b"+TERM"):
             job.errors.append(text)
             job.error_fields = json.loads(base64.b64decode(given.get("X-Holdfast-Error-Fields", "")) or "{}")
             reason = "timeout" if lease.cause is Cause.TIMEOUT else verb[1:].decode().lower()
-            self._fail(job, reason, given.get("Holdfast-Retry-After"), "X-Holdfast-Succeeded" in given)
+            if reason == "nak" and "X-Holdfast-Held" in given:
+                self._hold(job, given.get("Holdfast-Retry-After"))
+            else:
+                self._fail(job, reason, given.get("Holdfast-Retry-After"), "X-Holdfast-No-Failure-Job" in given)
         elif UNREADABLE in given:
             job.state, job.put_off = "ready", given[UNREADABLE]
             self.put_off.add(job)
         elif verb == b"+SNOOZE":
             job.state, job.due = "ready", self._after(text)
+            job.held = [] if job.due > self.now else job.held
         return self._answer_workflow(job, verb, text)
 
     def _finish_workflow(self, job: Record, options: dict[str, Any], result: bytes) -> bytes:
@@ -344,7 +353,7 @@ class Memory(Connection):
         elif job.journal.ignores_messages:
             outcome, job.error_fields = "dead", {}
             job.errors.append("unread messages: the job restarted for them, and received none")
-            self._fail(job, "term", None, succeeded=True)
+            self._fail(job, "term", None, keeps_work=True)
         else:
             self._restart(job, options, job.payload)
             outcome, job.journal.ignores_messages = "restarted", True
@@ -369,15 +378,27 @@ class Memory(Connection):
     def _restart(self, job: Record, options: dict[str, Any], payload: bytes) -> None:
         job.journal.restart(options["signals"], self.now)
         job.output.restarted = True
+        job.held = []
         job.state, job.failures, job.payload = "ready", 0, payload
         job.version = max(job.version, options.get("version", 0))
         job.headers.pop("Holdfast-Checkpoint", None)
 
-    def _fail(self, job: Record, reason: str, delay: str | None, succeeded: bool) -> None:
+    def _hold(self, job: Record, delay: str | None) -> None:
+        policy = job.policy()
+        job.state = "ready"
+        job.held.append(self.now)
+        if self.now - job.held[0] >= MAX_HELD_TIME and len(job.held) >= policy["attempts"] and not job.in_last_run:
+            job.failures += 1
+            self._end(job, "dead", "nak")
+        else:
+            backoff = min(policy["base"] << min(job.failures + len(job.held) - 1, 40), policy["max"])
+            job.due = self._after(delay) if delay else self.now + backoff
+
+    def _fail(self, job: Record, reason: str, delay: str | None, keeps_work: bool) -> None:
         policy = job.policy()
         job.state, job.failures = "ready", job.failures + 1
         if (reason == "term" or job.failures >= policy["attempts"]) and not job.in_last_run:
-            self._end(job, "dead", reason, succeeded)
+            self._end(job, "dead", reason, keeps_work)
         elif self.strict:
             job.due = self._after(delay) if delay else self.now + min(policy["base"] << (job.failures - 1), policy["max"])
 
@@ -393,7 +414,8 @@ class Memory(Connection):
         job.acted.update(acted["batch"] for acted in options.get("acted", ()))
         if errors := options.get("errors"):
             job.errors, job.error_fields = job.errors + errors, {}
-        job.failures = 0 if options["progress"] else job.failures
+        if options["progress"]:
+            job.failures, job.held = 0, []
         answer = self._answer(lease, reply or b"+WPI", b"")
         return answer if answer or reply else b"+SAVED %d" % self.now
 
@@ -439,16 +461,16 @@ class Memory(Connection):
     def _events(self, job: Record) -> list[dict[str, Any]]:
         return job.journal.events(lambda batch: max(member.end_time for member in self._batches[job.scope, batch]))
 
-    def _end(self, job: Record, state: str, reason: str = "", succeeded: bool = False) -> None:
+    def _end(self, job: Record, state: str, reason: str = "", keeps_work: bool = False) -> None:
         job.state, job.reason, job.end_time, job.journal.waits = state, reason, self.now, []
         if key := job.scoped("Holdfast-Key") or job.held_key:
             self._keys[key].remove(job)
         job.held_key = None
         is_dropped = reason == "replaced" and not job.journal.has_begun
         task = None if state == "done" or is_dropped or job.failure_of or job.erased else self.handler(job)
-        if task and (declared := declare_failure_task(task)):
+        if task and not keeps_work and (declared := declare_failure_task(task)):
             failed = {"task": task.name, "seq": job.seq, "id": job.id}
-            failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:]), "succeeded": succeeded}
+            failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:])}
             kept = ("Holdfast-Tenant", "Holdfast-Priority")
             headers = {k: v for k, v in job.headers.items() if k in kept or not k.startswith(("Holdfast-", "Nats-"))}
             headers |= declared.get("headers", {}) | {FAILURE: base64.b64encode(dump(failed)).decode()}
@@ -660,6 +682,7 @@ class Memory(Connection):
             job.due = self.now
         self._named.update(dict.fromkeys(self._names_to_claim(job), job))
         job.state, job.reason, job.failures, job.end_time = "ready", "", 0, math.inf
+        job.held = []
         self._management.tenants.add(job)
         if key := job.scoped("Holdfast-Key"):
             self._keys[key].append(job)

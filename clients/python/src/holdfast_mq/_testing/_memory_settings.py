@@ -11,7 +11,7 @@ class MemorySettings:
         """By queue and key."""
 
     def has_large_results(self, queue: str) -> bool:
-        return self._values.get((queue, "holdfast.large_results")) == "true"
+        return self._values.get((queue, "holdfast.large_results")) != "false"
 
     def apply(self, queue: str, request: dict[str, Any]) -> None:
         """Store the settings of a CONFIGURE request."""

@@ -9,9 +9,12 @@ from .._runtime._logs import escape
 from .._runtime._secrets import Mask
 from ..errors import Interrupted
 
-SUCCEEDED = b"X-Holdfast-Succeeded: true\r\n"
-"""Marks the +TERM of a job whose handler has returned."""
-LARGE_RESULT_REMEDY = "return a reference to it, or let tasks return 256 KiB with the queue's setting large_results"
+HELD = b"X-Holdfast-Held: true\r\n"
+"""Marks a -NAK that uses no attempt."""
+NO_FAILURE_JOB = b"X-Holdfast-No-Failure-Job: true\r\nX-Holdfast-Succeeded: true\r\n"
+"""Marks the +TERM of a job whose work must not be undone. Below feature level 16, only the second header has an effect."""
+TRUNCATED = b"Holdfast-Result-Truncated: true\r\n"
+MAX_RESULT = 256 << 10
 UNREAD = b"+UNREAD "
 UNREADABLE = "X-Holdfast-Unreadable"
 
@@ -47,6 +50,15 @@ def split_success(body: bytes) -> tuple[bytes, bytes]:
         return b"", b""
     bare, _, result = body.partition(b" " if body.startswith(b"+ACK") else b"\n")
     return bare, result
+
+
+def join_success(bare: bytes, result: bytes) -> bytes:
+    """Reverse `split_success`."""
+    return bare + (result and (b" " if bare == b"+ACK" else b"\n") + result)
+
+
+def describe_lost_result(stored: bytes) -> str:
+    return f"is done, but its result was {stored.decode()}; its readers get an error"
 
 
 def log_unread(job: str, answer: bytes) -> None:

@@ -6,7 +6,30 @@ import base64
 from typing import Any
 
 from .._codec import Reader
-from ..errors import HoldfastError, JobCancelledError, JobDeadError, JobFailedError
+from ..errors import HoldfastError, JobCancelledError, JobDeadError, JobFailedError, ResultLostError
+
+NOT_STORED = b"not stored: "
+"""With a cause, it takes the place of a result or a step's value. It is not JSON, so no reader takes it for a value."""
+
+
+def not_stored(cause: str) -> bytes:
+    """Return what is stored in place of a value."""
+    line = " ".join(cause.split()).encode(errors="backslashreplace")
+    return NOT_STORED + line[:1024].decode(errors="ignore").encode()
+
+
+def too_large(value: bytes) -> bytes:
+    return not_stored(f"its {len(value)} bytes are too large; store it elsewhere, and return a reference")
+
+
+def cause_of_loss(stored: bytes) -> str | None:
+    return stored.removeprefix(NOT_STORED).decode(errors="replace") if stored.startswith(NOT_STORED) else None
+
+
+def lost_result(job: dict[str, Any]) -> str | None:
+    """Return why a job that is done has no result, if it has none."""
+    cause = cause_of_loss(base64.b64decode(job.get("result") or ""))
+    return "its worker has truncated it" if cause is None and job.get("result_truncated") else cause
 
 
 def failure(job: dict[str, Any]) -> JobFailedError:
@@ -21,9 +44,10 @@ def failure(job: dict[str, Any]) -> JobFailedError:
 
 
 def result_of(job: dict[str, Any], read: Reader) -> Any:
+    if (cause := lost_result(job)) is not None:
+        name = f"job {job['seq']}" if job.get("seq") else "the job"
+        raise ResultLostError(f"{name} is done, but its result was not stored: {cause}")
     try:
-        if job.get("result_truncated"):
-            raise ValueError("its worker has cut it")
         return read(base64.b64decode(job.get("result") or ""))
     except ValueError as error:
         raise HoldfastError(f"job {job.get('seq')} is done, but its result does not decode: {error}") from None

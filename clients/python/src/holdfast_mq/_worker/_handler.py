@@ -92,7 +92,6 @@ class Run:
     """The job that has failed, if this one runs as its `on_failure`."""
     _calls: WorkflowRun | None = None  # of a workflow
     _link: JournalLink | None = None  # of a workflow
-    _succeeded = False  # the handler has returned a result that cannot be saved
     _needs_workflow: NeedsWorkflow | None = None  # the outcome, whatever the handler does afterwards
     _root: asyncio.Task[Any] | None = None  # while an `async def` handler runs
     _stop_event: threading.Event | None = None

@@ -13,11 +13,20 @@ from .._runtime import _io
 from .._runtime._io import log
 from .._transport import _wire
 from .._transport._connection import Connection
-from .._transport._endings import LARGE_RESULT_REMEDY, SUCCEEDED, UNREAD, describe_job, log_unread, split_success
+from .._transport._endings import (
+    TRUNCATED,
+    UNREAD,
+    describe_job,
+    describe_lost_result,
+    join_success,
+    log_unread,
+    split_success,
+)
 from .._transport._endpoint import TENANT, Endpoint, Handlers, Layout
 from .._transport._lease import CANCELLED, LEASE_LOST, NO_HISTORY, RETURN, Cause, Delivery, Lease
 from .._transport._replies import AGAIN, TOO_LARGE, Replies, Reply
-from ..errors import HoldfastError, InvalidError, PermanentError
+from .._transport._results import NOT_STORED, too_large
+from ..errors import HoldfastError, InvalidError
 from ._health import Health, Obstacle
 from ._pulls import Pulls
 
@@ -294,10 +303,9 @@ class LeaseLoop:
         if answer == TOO_LARGE and result and lease.output:
             lease.output = None
             return outcome, b""  # a large outcome has no lines, but even their empty header takes space
-        if answer.startswith(TOO_LARGE) and result:
-            text = f"the handler succeeded, but its result of {len(result)} bytes is too large; {LARGE_RESULT_REMEDY}"
-            self._report(PermanentError(f"{job}: {text}"))
-            return f"+TERM PermanentError: {text}".encode(), SUCCEEDED
+        if answer.startswith(TOO_LARGE) and result and not result.startswith(NOT_STORED):
+            log.warning("%s %s", job, describe_lost_result(too_large(result)))
+            return join_success(bare, too_large(result)), TRUNCATED
         text = f"the server answered {answer.decode(errors='replace')!r} to {outcome[:40].decode(errors='replace')!r}"
         self._report(InvalidError(f"{job}: {text}"))
         return None if outcome.startswith(b"-NAK InvalidError: the server") else (f"-NAK InvalidError: {text}".encode(), b"")

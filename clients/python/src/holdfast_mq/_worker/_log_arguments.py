@@ -1,10 +1,13 @@
-"""Reads the arguments of `job.log`. It accepts anything, because an error would make the job repeat its effects."""
+"""Reads the arguments of `job.log` and `job.set_progress`. It accepts anything, because an error would repeat the job."""
 
 from __future__ import annotations
 
+import json
 import logging
+import re
 from collections.abc import Mapping, Sequence
 
+MAX_PROGRESS = 512
 _SPELLINGS = {
     "debug": ("debug", "trace", logging.DEBUG),
     "info": ("info", None, logging.INFO),
@@ -30,3 +33,13 @@ def _to_text(value: object) -> str:
         return str(value)
     except Exception:
         return f"<unprintable {type(value).__name__}>"
+
+
+def progress_line(value: object) -> str:
+    """Return any value as the text of a header."""
+    try:
+        text = json.dumps(value, separators=(",", ":"), default=str) if isinstance(value, int | float | dict) else str(value)
+    except Exception:
+        text = f"<{type(value).__name__}>"
+    line = re.sub(r"[\x00-\x1f\x7f-\x9f]", " ", text[:MAX_PROGRESS])
+    return line.encode(errors="replace")[:MAX_PROGRESS].decode(errors="ignore")

@@ -40,8 +40,6 @@ class Output:
         self._repeats: dict[bytes, Iterator[int]] = {}  # counts equal values, by the key of the first
 
     def emit(self, topic: str, value: object, *, in_workflow: bool) -> None:
-        if check_topic(topic) == LOG_TOPIC:
-            raise InvalidError("the topic 'log' is reserved; use job.log, or another topic")
         if self.buffer.closed or not (data := self._encode(topic, value)):
             return
         fields = b'"topic":%b,"value":%b' % (_codec.encode(topic), data)
@@ -60,6 +58,12 @@ class Output:
 
     def _encode(self, topic: str, value: object) -> bytes:
         """Return a value as JSON, or drop it and return no bytes."""
+        try:
+            if check_topic(topic) == LOG_TOPIC:
+                raise InvalidError("the topic 'log' is reserved; use job.log, or another topic")
+        except InvalidError as error:
+            self._drop("topic", str(error))
+            return b""
         try:
             data = _codec.encode(value)
         except Exception as error:

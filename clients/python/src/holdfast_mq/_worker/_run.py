@@ -12,16 +12,17 @@ from typing import Any, NamedTuple
 from .. import _codec
 from .._journal_link import Released
 from .._runtime import _io
-from .._transport._endings import SUCCEEDED, Unreadable
+from .._transport._endings import HELD, MAX_RESULT, NO_FAILURE_JOB, TRUNCATED, Unreadable, describe_lost_result
 from .._transport._lease import RETURN, Cause
 from .._transport._output_buffer import OutputBuffer
+from .._transport._results import NOT_STORED, not_stored, too_large
 from .._transport._wire import duration, or_now
 from .._workflow._calls import fields_header
 from .._workflow._children import Children
-from .._workflow._failures import describe, follows_failed_step, is_permanent, message_of
+from .._workflow._failures import describe, follows_failed_step, follows_lost_result, is_permanent, message_of
 from .._workflow._holds import ahold, hold
 from .._workflow._journal_link import FAILURE, JOURNAL, JournalLink
-from .._workflow._retries import DEFAULT_HOLD, delay_of, hold_advice, uses_no_attempt
+from .._workflow._retries import DEFAULT_HOLD, delay_of, is_held, uses_no_attempt
 from .._workflow._workflow_run import WorkflowRun
 from ..errors import Interrupted, InvalidError, PermanentError, Snooze
 from . import _loop
@@ -34,7 +35,7 @@ class Ending(NamedTuple):
     error: BaseException | None = None
     """Set if the attempt has failed, or the job is `Unreadable`."""
     postponed_by: BaseException | None = None
-    """The error of a retry that uses no attempt."""
+    """The error of a retry with `uses_attempt=False`."""
 
     @property
     def size(self) -> int:
@@ -114,7 +115,7 @@ def _run_handler(job: Run) -> Ending:
             result = _encode_result(job, _call(job))
     except BaseException as error:
         return _put_off_for_workflow(job) or _failed(job, error)
-    return _put_off_for_workflow(job) or _succeeded(job, result)
+    return _put_off_for_workflow(job) or succeeded(job, result)
 
 
 async def _arun_handler(job: Run) -> Ending:
@@ -127,7 +128,7 @@ async def _arun_handler(job: Run) -> Ending:
         return _put_off_for_workflow(job) or _failed(job, error)
     finally:
         job._root = None
-    return _put_off_for_workflow(job) or _succeeded(job, result)
+    return _put_off_for_workflow(job) or succeeded(job, result)
 
 
 def _put_off_for_workflow(job: Run) -> Ending | None:
@@ -202,26 +203,29 @@ async def _load_journals(job: Run) -> WorkflowRun | None:
     return None
 
 
-def _succeeded(job: Run, result: bytes) -> Ending:
+def succeeded(job: Run, result: bytes) -> Ending:
+    """Return the outcome of a handler that has returned, also if its result cannot be stored."""
+    if len(result) > MAX_RESULT:
+        result = too_large(result)
+    headers = b""
+    if result.startswith(NOT_STORED):
+        job.task._warn_once("result", f"job {job.seq} {describe_lost_result(result)}")
+        headers = TRUNCATED
     if job._link:
-        return Ending(job._link.done(result))
-    return Ending(b"+ACK " + result) if result else _DONE
+        return Ending(job._link.done(result), headers)
+    return Ending(b"+ACK " + result, headers) if result else _DONE
 
 
 def _encode_result(job: Run, result: object) -> bytes:
-    if result is None:
-        return b""
-    if job.task._signature.discard_result and not inspect.iscoroutine(result):
+    if inspect.iscoroutine(result):
+        result.close()
+        raise PermanentError("the handler returned a coroutine; await it in an `async def` handler")
+    if result is None or job.task._signature.discard_result:
         return b""
     try:
         return job.task._signature.encode_result(result)
-    except ValueError as error:
-        if inspect.iscoroutine(result):
-            result.close()
-            raise PermanentError("the handler returned a coroutine; await it in an `async def` handler") from None
-        job._succeeded = True
-        cause = f"the handler succeeded, but its result is not JSON that restores it: {error}"
-        raise PermanentError(f"{cause}; if nobody reads it, give the task discard_result=True") from None
+    except Exception as error:
+        return not_stored(f"it is not JSON that restores it: {job.task.queue._field_options.mask(message_of(error))}")
 
 
 def _failed(job: Run, error: BaseException) -> Ending:
@@ -246,16 +250,15 @@ def _failed(job: Run, error: BaseException) -> Ending:
         if isinstance(error, Snooze):
             return Ending(f"+SNOOZE {duration(or_now(error.delay))}".encode())
         delay = delay_of(error)
-        if uses_no_attempt(error):  # the server stores no error for it
-            problem = "a job is retried without using an attempt, which is logged only once"
-            job.task._warn_once("no attempt", f"{problem}: {mask(message_of(error))}")
+        if uses_no_attempt(error) and not is_held(error):
             return Ending(f"+SNOOZE {duration(delay or DEFAULT_HOLD)}".encode(), postponed_by=error)
         headers = "" if delay is None else f"Holdfast-Retry-After: {duration(delay)}\r\n"
     except InvalidError as invalid:
         error, headers = invalid, ""
     permanent = is_permanent(error) or follows_failed_step(error)
-    marks = fields_header(error, job.task._error_fields) + (SUCCEEDED if permanent and job._succeeded else b"")
-    text = describe(error, mask)
-    if (advice := hold_advice(error)) and job.attempt == job._attempt_limit:
-        job.task._warn_once("last hold", f"a job is dead. {advice.decode().strip()}")
-    return Ending((b"+TERM " if permanent else b"-NAK ") + text, headers.encode() + marks, error)
+    marks = fields_header(error, job.task._error_fields)
+    if is_held(error):
+        marks += HELD
+    elif follows_lost_result(error):
+        permanent, marks = True, marks + NO_FAILURE_JOB
+    return Ending((b"+TERM " if permanent else b"-NAK ") + describe(error, mask), headers.encode() + marks, error)

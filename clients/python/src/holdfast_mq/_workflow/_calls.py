@@ -13,10 +13,12 @@ from .. import _codec
 from .._calls import ChildFailedError, Received
 from .._codec._changes import Guard
 from .._codec._shapes import is_record, shape_of
+from .._runtime._secrets import Mask
 from .._transport._lease import Lease
-from .._transport._results import failure, result_of
-from ..errors import HoldfastError, JobFailedError, PermanentError, RetryAfter, StepFailedError
+from .._transport._results import cause_of_loss, failure, not_stored, result_of
+from ..errors import HoldfastError, JobFailedError, PermanentError, ResultLostError, RetryAfter, StepFailedError
 from ._channel import Channel
+from ._failures import message_of
 from ._fields import ErrorFields
 from ._holds import ahold, hold
 from ._journal import Entry, dump
@@ -64,14 +66,12 @@ class Step:
             await ahold(run.channel, run.lease, error)
             raise
 
-    def encode(self, value: object) -> bytes:
+    def encode(self, value: object, mask: Mask) -> bytes:
         try:
             data = _codec.encode_step(shape_of(self._type), self.guard, self._what, value)
-        except ValueError as error:
-            problem = f"its value is not JSON that restores it: {error}"
-            if remedy := getattr(type(value), "_step_remedy", ""):
-                problem += f"; {remedy}"
-            raise PermanentError(f"the step {self.name!r} ran, but {problem}") from None
+        except Exception as error:
+            remedy = getattr(type(value), "_step_remedy", "")
+            return not_stored(f"it is not JSON that restores it: {mask(message_of(error))}" + (remedy and f"; {remedy}"))
         if self._type is Any and is_record(value):
             remedy = f"for a {type(value).__name__}, pass a function with a return annotation"
             warnings.warn(f"the step {self.name!r} returns a dict; {remedy}", stacklevel=5)
@@ -81,6 +81,9 @@ class Step:
         if entry.state == "failed":
             value = _codec.loads(entry.value)
             raise StepFailedError(self.name, value["type"], value["message"], value.get("fields"))
+        if (cause := cause_of_loss(entry.value)) is not None:
+            remedy = "a redrive repeats the step only if it forgets it"
+            raise ResultLostError(f"the step {self.name!r} ran, but its value was not stored: {cause}; {remedy}")
         return _codec.read(shape_of(self._type), self.guard, self._what, _marked(entry))
 
 
@@ -136,8 +139,18 @@ class Map:
             raise results[min(results)]
         for member in self.members or ():
             if (position := member.get("position", 0)) not in results:
-                results[position] = result_of(member, self._reader(position))
+                results[position] = self._result(member, position)
         return [results[position] for position in sorted(results)]
+
+    def _result(self, member: dict[str, Any], position: int) -> Any:
+        try:
+            return result_of(member, self._reader(position))
+        except ResultLostError as cause:
+            if not self.settled:
+                raise ResultLostError(f"the map {self.name!r}, item {position}: {cause}") from None
+            error = ChildFailedError(self.name, type(cause).__name__, str(cause), {"position": position})
+            error.seq, error.reason, error.last_error, error.__cause__ = member.get("seq", 0), "", "", cause
+            return error
 
     def _reader(self, position: int) -> _codec.Reader:
         if not self.children:  # the list has changed since the map was saved

@@ -5,7 +5,7 @@ from __future__ import annotations
 import traceback
 
 from .._runtime._secrets import Mask
-from ..errors import JobFailedError, PermanentError, StepFailedError
+from ..errors import JobFailedError, PermanentError, ResultLostError, StepFailedError
 
 
 def is_permanent(error: BaseException) -> bool:
@@ -18,6 +18,16 @@ def follows_failed_step(error: BaseException, depth: int = 20) -> bool:
     """Report whether an error is a StepFailedError, was raised from one, or is a group that has one."""
     causes = [error.__cause__, *(getattr(error, "exceptions", ()) if type(error).__name__ == "ExceptionGroup" else ())]
     return isinstance(error, StepFailedError) or any(follows_failed_step(c, depth - 1) for c in causes if c and depth)
+
+
+def follows_lost_result(error: BaseException, depth: int = 20) -> bool:
+    """Like `follows_failed_step`, for a ResultLostError and for the failure of a step that has raised one."""
+    if isinstance(error, ResultLostError):
+        return True
+    if isinstance(error, StepFailedError):
+        return error.type == ResultLostError.__name__
+    causes = [error.__cause__, *(getattr(error, "exceptions", ()) if type(error).__name__ == "ExceptionGroup" else ())]
+    return any(follows_lost_result(cause, depth - 1) for cause in causes if cause and depth)
 
 
 def failed_steps(error: BaseException | None, depth: int = 20) -> list[str]:

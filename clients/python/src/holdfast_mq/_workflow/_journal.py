@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from .._codec._json import loads
+from .._transport._results import NOT_STORED
 
 _CALLS = ("step", "sleep", "signal", "receive", "any", "map")
 
@@ -162,5 +163,7 @@ def dump(value: object) -> bytes:
 
 
 def _plain(value: bytes, omitted: Callable[[int], Any] = lambda _: None) -> Any:
-    """A record keeps only the size of a large value."""
+    """A record keeps only the size of a large value, and a value that was not stored has the size 0."""
+    if value.startswith(NOT_STORED):
+        return omitted(0)
     return omitted(int(value[1:])) if value.startswith(b"#") else loads(value)

@@ -17,6 +17,7 @@ from .._transport._endings import Unreadable
 from .._transport._endpoint import TENANT, Endpoint
 from .._transport._lease import LEASE_LOST, NO_HISTORY, Cause, Lease
 from .._transport._replies import TOO_LARGE
+from .._transport._results import NOT_STORED, too_large
 from ..errors import HoldfastError, Interrupted, PermanentError
 from ._channel import STOPS, Channel, ask_within_quota
 from ._fields import ErrorFields
@@ -36,6 +37,10 @@ OUTSIDE_CALLS = (
 
 class BatchChanged(Exception):
     """A failed child was redriven before the handler acted on its failure."""
+
+
+class _TooLarge(PermanentError):
+    """An append with a step's value exceeds a limit of the server or the connection."""
 
 
 def failed_job(lease: Lease) -> dict[str, Any]:
@@ -171,6 +176,11 @@ class JournalLink:
         except Interrupted:
             self.journal.length += len(entries)  # the server keeps them for a failure task
             raise
+        except _TooLarge as error:
+            if len(entries) != 1 or entries[0].value.startswith(NOT_STORED):
+                raise PermanentError(str(error)) from None
+            entries[0].value = too_large(entries[0].value)  # the step has run, and must not run again
+            return await self.append(entries, progress, waits, suspend)
         parsed = json.loads(answer.partition(b" ")[2])
         events: dict[str, Any] = parsed if waits else {"saved": parsed}
         for entry in entries:
@@ -220,7 +230,8 @@ class JournalLink:
             TOO_LARGE: f"{len(body)} bytes are too large for the connection's max_payload; save a reference instead",
             NO_HISTORY: f"the queue has no history; run `holdfast queue edit {self._endpoint.name} --history`",
         }.get(answer, answer.decode(errors="replace").removeprefix("-ERR "))
-        raise PermanentError(f"{failure}: {problem}")
+        kind = _TooLarge if keep and answer.startswith(TOO_LARGE) else PermanentError
+        raise kind(f"{failure}: {problem}")
 
     async def _send(self, body: bytes, releases: bool, keep: Sequence[str] | None = None) -> bytes:
         lease = self._lease

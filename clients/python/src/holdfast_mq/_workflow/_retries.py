@@ -14,6 +14,8 @@ from ..errors import RetryAfter
 
 DEFAULT_HOLD = 1.0
 """The seconds of a hold without a usable delay."""
+MAX_HELD_TIME = 3 * 86_400_000
+"""The milliseconds for which a job or a step may be held."""
 _MAX_DELAY = 366 * 86400
 
 
@@ -26,7 +28,14 @@ def find_hold(error: BaseException) -> RetryAfter | None:
 def uses_no_attempt(error: BaseException) -> bool:
     if type(error).__name__ == "ExceptionGroup":
         return all(map(uses_no_attempt, getattr(error, "exceptions", ())))
-    return isinstance(error, RetryAfter) and not error._holdfast_uses_attempt
+    return is_held(error) or (isinstance(error, RetryAfter) and error._holdfast_uses_attempt is False)
+
+
+def is_held(error: BaseException) -> bool:
+    """Report whether an error uses no attempt only within the bound of holds."""
+    if type(error).__name__ == "ExceptionGroup":
+        return uses_no_attempt(error) and any(map(is_held, getattr(error, "exceptions", ())))
+    return isinstance(error, RetryAfter) and bool(error._holdfast_hold) and error._holdfast_uses_attempt is None
 
 
 def delay_of(error: BaseException) -> float | None:
@@ -34,17 +43,10 @@ def delay_of(error: BaseException) -> float | None:
     if not isinstance(error, RetryAfter):
         delays = map(delay_of, getattr(error, "exceptions", ())) if uses_no_attempt(error) else ()
         return max(filter(None, delays), default=None)
-    if not error._holdfast_hold and error._holdfast_uses_attempt:
+    if not error._holdfast_hold and error._holdfast_uses_attempt is not False:
         return seconds(or_now(error.delay))
     delay = _upstream_seconds(error.delay)
     return min(max(delay, 0.001), _MAX_DELAY) if 0 < delay < math.inf else None
-
-
-def hold_advice(error: BaseException) -> bytes:
-    """Return the line that follows the report of a last attempt or try. It is empty unless the error has a hold."""
-    if find_hold(error) is None:
-        return b""
-    return b"\nThis hold has used the last attempt. With uses_attempt=False, a hold uses none."
 
 
 def _upstream_seconds(value: object) -> float:

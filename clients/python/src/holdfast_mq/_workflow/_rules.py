@@ -20,6 +20,7 @@ from .._journal_link import Released
 from .._runtime import _io, _sentry
 from .._runtime._io import log
 from .._transport._endings import Unreadable
+from .._transport._results import lost_result
 from .._transport._wire import milliseconds, or_now
 from ..errors import Interrupted, PermanentError, Snooze
 from ._calls import Durable, Map, Restart, Saved, Step, Wait, encode_error
@@ -28,7 +29,7 @@ from ._failures import describe, is_permanent, message_of
 from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
 from ._journal_link import BatchChanged, JournalLink
-from ._retries import delay_of, hold_advice, uses_no_attempt
+from ._retries import MAX_HELD_TIME, delay_of, is_held, uses_no_attempt
 
 MAX_ESCAPED = 256
 """The most names in an entry of the kind escaped."""
@@ -39,6 +40,8 @@ BUSY = "is busy outside a step while a wait is open, which delays its suspension
 UNSAVED_ERROR = dump(
     {"type": "UnsavedError", "message": "the step failed before the task became a workflow, and its error was not saved"}
 )
+QUICK_HOLDS = 100
+"""Each further hold of a step adds a second to its shortest pause, so that three days of holds fit into a journal."""
 MAX_APPEND = 64 << 10
 MAX_TIMERS = 100  # later ones cannot end a suspension
 FAILURES_PER_ENTRY = 64
@@ -441,8 +444,7 @@ class Workflow:
                 self._save(_entry(call, "done", result, tries=tries if tries > 1 else None, took=took or None))
             else:
                 policy = {**await self._link.policy(), **call.policy}
-                held = saved.head.get("held", 0) if saved else 0
-                entry = _failed_try(call, result, tries, held, policy, self._link.error_fields)
+                entry = _failed_try(call, result, saved or Entry({}), policy, self._link.error_fields)
                 if took:
                     entry.head["took"] = took
                 if not isinstance(result, Snooze):
@@ -515,7 +517,7 @@ class Workflow:
 
     def _save_results(self, waiting: Entry, members: list[dict[str, Any]]) -> None:
         """Spare later runs their requests for the results of a map without failures, if those fit."""
-        results = [m.get("result") or "" for m in members if m["state"] == "done" and not m.get("result_truncated")]
+        results = [m.get("result") or "" for m in members if m["state"] == "done" and lost_result(m) is None]
         journal, value = self._journal, dump(results)
         room = min(MAX_RESULTS, MAX_ALL_RESULTS - journal.result_bytes, self._link.max_payload // 2)
         if len(results) == waiting.head["count"] and len(value) <= room and journal.length < MAX_ENTRIES_WITH_RESULTS:
@@ -554,26 +556,34 @@ def _take_append(unsaved: deque[Entry]) -> list[Entry]:
     return entries
 
 
-def _failed_try(
-    step: Step, error: BaseException, tries: int, held: int, policy: dict[str, int], fields: ErrorFields
-) -> Entry:
-    """`held` counts the earlier tries whose errors use no attempt. They are not in `tries`, but lengthen the backoff."""
+def _failed_try(step: Step, error: BaseException, previous: Entry, policy: dict[str, int], fields: ErrorFields) -> Entry:
+    """`held` counts the tries whose errors use no attempt. They are not in `tries`, but lengthen the backoff."""
     value = encode_error(error, fields.options.mask(message_of(error)), fields)
+    tries, held = previous.head.get("tries", 0), previous.head.get("held", 0)
     if isinstance(error, Snooze):
-        return _entry(step, "retrying", value, tries=tries - 1, held=held or None, ms=milliseconds(or_now(error.delay)))
-    text = describe(error, fields.options.mask)
-    if is_free := uses_no_attempt(error):
-        tries, held = tries - 1, held + 1
-    is_last = 0 < policy["attempts"] <= tries and not is_free
+        return _entry(step, "retrying", value, tries=tries, held=held or None, ms=milliseconds(or_now(error.delay)))
+    text = describe(error, fields.options.mask).decode()
+    since = previous.head.get("held_since", previous.time if held else None)
+    if is_held(error):
+        held += 1
+        due = previous.head.get("until", (previous.time or 0) + previous.head.get("ms", 0))
+        is_last = since is not None and due - since >= MAX_HELD_TIME and 0 < policy["attempts"] <= held
+        text += "\nThe step has been held for 3 days." if is_last else ""
+    elif uses_no_attempt(error):
+        held, since, is_last = held + 1, None, False
+    else:
+        tries += 1
+        is_last = 0 < policy["attempts"] <= tries
     if is_permanent(error) or is_last:
-        entry = _entry(step, "failed", value, tries=tries)
-        text += hold_advice(error)
+        entry = _entry(step, "failed", value, tries=tries, held=held or None)
     else:
         longest = min(policy["base"] << min(tries + held - 1, 40), max(policy["max"], policy["base"]))
         delay = delay_of(error)
         ms = random.randint(longest // 2, longest) if delay is None else milliseconds(delay)
-        entry = _entry(step, "retrying", value, tries=tries, held=held or None, ms=ms)
-    entry.options = {"errors": [f"step {step.name!r}: {text.decode()}"]}
+        if is_held(error):
+            ms = max(ms, 1000 * (held - QUICK_HOLDS))
+        entry = _entry(step, "retrying", value, tries=tries, held=held or None, held_since=since, ms=ms)
+    entry.options = {"errors": [f"step {step.name!r}: {text}"]}
     return entry
 
 

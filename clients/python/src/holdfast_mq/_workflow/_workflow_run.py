@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from .._runtime import _io, _threads
 from .._transport._endings import Unreadable
-from ..errors import Interrupted, PermanentError, StepFailedError
+from ..errors import Interrupted, PermanentError, ResultLostError, StepFailedError
 from ._activity import Activity, RaceWatch, catch_up
 from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit
 from ._children import Children
@@ -310,7 +310,7 @@ class WorkflowRun:
 
     def _encode(self, step: Step, value: object) -> bytes:
         with self._aborting():
-            return step.encode(value)
+            return step.encode(value, self._link.error_fields.options.mask)
 
     def _decode(self, call: Durable, outcome: Entry) -> Any:
         assert not isinstance(call, Restart)
@@ -318,6 +318,8 @@ class WorkflowRun:
             return call.decode(outcome)
         except StepFailedError:
             raise
+        except ResultLostError as error:  # an `except` block might undo the finished work
+            raise self.abort(error) from None
         except Exception as error:
             raise self.abort(Unreadable(str(misfit(call.name, error)))) from None
 

@@ -27,7 +27,7 @@ from .._handle import Info, Omitted, to_info
 from .._options import to_headers
 from .._runtime._environment import check_variables
 from .._transport._wire import queue_for
-from ..errors import InvalidError, NoQueueError, UnknownJobError
+from ..errors import InvalidError, NoQueueError, ResultLostError, UnknownJobError
 
 _CLIENT_OPTIONS = tuple(inspect.signature(Holdfast).parameters)
 _JOB_OPTIONS = ("max_attempts", "backoff", "timeout")
@@ -127,7 +127,10 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
             errors=[_error(text) for text in errors],
             worker_ids=[info.worker or ""] * info.attempts,
         )
-        object.__setattr__(result, "_return_value", info.result)
+        value = info.result
+        if info.result_error is not None:
+            value = ResultLostError(f"the task has succeeded, but its return value was not stored: {info.result_error}")
+        object.__setattr__(result, "_return_value", value)
         return result
 
     def _job_info(self, queue_name: str, result_id: str) -> Info | None:
@@ -158,7 +161,17 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
     def _result(self, task: Any, result_id: str, args: Any, kwargs: Any, **fields: Any) -> Any:
         times = dict.fromkeys(["enqueued_at", "started_at", "last_attempted_at", "finished_at"])
         fields = {"status": TaskResultStatus.READY, "errors": [], "worker_ids": [], **times, **fields}
-        return TaskResult(task=task, id=result_id, args=args, kwargs=kwargs, backend=self.alias, **fields)
+        return HoldfastTaskResult(task=task, id=result_id, args=args, kwargs=kwargs, backend=self.alias, **fields)
+
+
+class HoldfastTaskResult(TaskResult):  # type: ignore[misc]
+    """Its `return_value` raises an error if that was not stored. `refresh` copies the error like a value."""
+
+    @property
+    def return_value(self) -> Any:
+        if isinstance(value := super().return_value, ResultLostError):
+            raise value
+        return value
 
 
 @functools.cache

@@ -18,22 +18,17 @@ from django.utils.module_loading import import_string
 
 from .. import _codec
 from .._job import Job
-from .._runtime import _io
-from .._transport._endings import LARGE_RESULT_REMEDY
 from .._transport._lease import RETURN, Cause, Lease
-from .._transport._replies import TOO_LARGE
-from .._transport._wire import MESSAGE_OVERHEAD
+from .._transport._results import not_stored
 from .._worker._engine import Engine, WorkerOptions
 from .._worker._hooks import Hook, Hooks, check_hook
-from .._worker._run import Ended, Ending, NotDeployed
-from .._workflow._channel import ask_with_output
-from .._workflow._failures import describe
+from .._worker._run import Ended, Ending, NotDeployed, succeeded
+from .._workflow._failures import describe, message_of
 from .._workflow._retries import uses_no_attempt
 from ..errors import InvalidError, JobCancelledError, PermanentError
 from ._backend import HoldfastBackend, _error
 
 _FAIL = "+TERM PermanentError"
-_SAFE_RESULT = 64 << 10  # every server accepts this many bytes
 
 
 class Runner:
@@ -79,7 +74,8 @@ class Runner:
                 value = task.call(*args, **result.kwargs)
             if job._needs_workflow:  # the task has caught it
                 raise job._needs_workflow
-            value = self._check_result(lease, value)
+            if lease.cause is Cause.CANCELLED:  # before Django announces a success
+                raise JobCancelledError(lease.cause.value)
         except BaseException as error:
             if isinstance(error, Ended) or (lease.cause and isinstance(error, asyncio.CancelledError)):
                 raise
@@ -94,22 +90,17 @@ class Runner:
                 raise Ended(Ending(b"-NAK " + text, error=error)) from None
             self._finish(result, status=TaskResultStatus.FAILED, errors=[_error(text.decode())])
             raise Ended(Ending(b"+TERM " + text, error=error)) from None
-        self._finish(result, status=TaskResultStatus.SUCCESSFUL, _return_value=value)
-        return value
+        return self._succeed(job, result, value)
 
-    def _check_result(self, lease: Lease, value: Any) -> Any:
-        """Return a task's value as JSON. Raise an error if its job will not be done, before Django announces a success."""
-        if lease.cause is Cause.CANCELLED:
-            raise JobCancelledError(lease.cause.value)
+    def _succeed(self, job: Job, result: Any, value: Any) -> Any:
+        """Announce the success of a task that has returned, and return its value as JSON."""
         try:
-            data = _codec.encode(value := normalize_json(value))
-        except ValueError as error:
-            raise PermanentError(f"the task succeeded, but its return value is not JSON: {error}") from None
-        safe = min(_SAFE_RESULT, self.engine.endpoint.connection.max_payload - 2 * MESSAGE_OVERHEAD)
-        if len(data) > safe and _io.call(ask_with_output(self.engine.leases, lease, b"+ACK " + data, b"", ())) == TOO_LARGE:
-            raise PermanentError(
-                f"the task succeeded, but its result of {len(data)} bytes is too large; {LARGE_RESULT_REMEDY}"
-            )
+            value = normalize_json(value)
+        except Exception as error:
+            cause = f"it is not JSON: {self._backend._client._field_options.mask(message_of(error))}"
+            raise Ended(succeeded(job, not_stored(cause))) from None
+        finally:
+            self._finish(result, status=TaskResultStatus.SUCCESSFUL, _return_value=value)
         return value
 
     def _call_on_loop(self, lease: Lease, function: Callable[[], Any]) -> Any:

@@ -28,7 +28,7 @@ func main() {
 		run := runs.Add(1)
 		err := job.Emit("token", fmt.Sprint("run ", run))
 		if run == 1 {
-			err = holdfast.HoldQueue(errors.New("too many requests"), 100*time.Millisecond)
+			err = holdfast.UseAttempt(holdfast.HoldQueue(errors.New("too many requests"), 100*time.Millisecond))
 		}
 		return nil, err
 	})

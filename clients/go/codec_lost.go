@@ -1,0 +1,46 @@
+package holdfast
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+)
+
+const (
+	// notStoredPrefix and a cause take the place of a result or a step's value. That is not JSON, so no reader takes it for
+	// a value.
+	notStoredPrefix = "not stored: "
+	// lostErrorType is the type with which all libraries save a step's [ErrResultLost].
+	lostErrorType = "ResultLostError"
+
+	maxResult = 256 << 10
+
+	hdrNoFailureJob = "X-Holdfast-No-Failure-Job"
+	hdrTruncated    = "Holdfast-Result-Truncated"
+)
+
+// notStored returns what is stored in place of a value.
+func notStored(cause string) []byte {
+	return []byte(notStoredPrefix + cutText(strings.Join(strings.Fields(cause), " "), 1<<10))
+}
+
+func tooLargeToStore(size int) []byte {
+	return notStored(fmt.Sprintf("its %d bytes are too large; store it elsewhere, and return a reference", size))
+}
+
+func isLost(stored []byte) bool { return bytes.HasPrefix(stored, []byte(notStoredPrefix)) }
+
+func causeOfLoss(stored []byte) string { return string(stored[len(notStoredPrefix):]) }
+
+// encodeWork returns the JSON of a result or a step's value, or else what is stored in its place. The work is done, so
+// nothing here may fail it.
+func (j *Job) encodeWork(what string, value any) (data []byte) {
+	err := catchPanic(func() (err error) {
+		data, err = j.client.encodeValue(j.handler.task, what, value)
+		return err
+	})
+	if err != nil {
+		return notStored("it is not JSON: " + j.secrets().mask(err.Error()))
+	}
+	return data
+}
