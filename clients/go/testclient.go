@@ -236,7 +236,8 @@ func (m *memory) storeJob(request *Request) {
 // checkNames rejects a job that has the ID of another task's job, or the key that its parent holds. original may be nil.
 func (m *memory) checkNames(job, original *memoryJob) error {
 	if original != nil && original.task != job.task {
-		text := fmt.Sprintf("the ID belongs to job %d of another task, %q: give each task its own IDs", original.Seq, original.task)
+		text := fmt.Sprintf("the ID belongs to job %d of another task, %q: give each task its own IDs",
+			original.Seq, original.task)
 		return (&apiError{Reason: "id_taken", Description: text}).classify(job.queue)
 	}
 	if parent := m.parentOf(job); parent != nil && job.Key != "" && parent.heldKey == job.Key {

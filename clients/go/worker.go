@@ -239,7 +239,7 @@ func (w *worker) shutDown(unsubscribe func(time.Duration)) {
 	unsubscribe(max(w.Grace, answerTimeout))
 
 	idle := func() bool { return len(w.runningJobs()) == 0 }
-	w.waitUntil(graceEnd, func() bool { return idle() && len(w.keptJobs()) == 0 || w.isConnClosed() })
+	w.waitUntil(graceEnd, func() bool { return (idle() && len(w.keptJobs()) == 0) || w.isConnClosed() })
 	for _, job := range w.runningJobs() {
 		job.stop(ErrShutdown)
 	}

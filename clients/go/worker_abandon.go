@@ -73,7 +73,8 @@ type pendingNak struct {
 // isAwaited reports whether the end of the lease may start the key's next job, or let the erase of a tenant return.
 func (j *Job) isAwaited(cause error) bool {
 	isCancelled := errors.Is(cause, ErrCancelled)
-	return j.Key != "" && (isCancelled || errors.Is(cause, errTimeout)) || j.Tenant != "" && isCancelled
+	holdsKey := j.Key != "" && (isCancelled || errors.Is(cause, errTimeout))
+	return holdsKey || (j.Tenant != "" && isCancelled)
 }
 
 // sendPendingNak ends the lease of an abandoned handler, if it still has one.

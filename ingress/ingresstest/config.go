@@ -84,6 +84,7 @@ func (o *overridden) Layout() *ports.Layout { return or(o.cfg.Layout, o.Surround
 func (o *overridden) AgesTrusted(group uint32) bool {
 	return or(o.cfg.AgesTrusted, o.Surroundings.AgesTrusted)(group)
 }
+
 func (o *overridden) FeatureLevel() int { return or(o.cfg.FeatureLevel, o.Surroundings.FeatureLevel)() }
 func (o *overridden) Open() bool        { return or(o.cfg.Open, o.Surroundings.Open)() }
 func (o *overridden) GroupFull(group uint32) bool {

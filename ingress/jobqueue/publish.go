@@ -35,7 +35,7 @@ func (h *publishHook) CheckSameTask(seq uint64, subject string) *jsapi.Error {
 		return nil
 	}
 	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
-		"the ID belongs to job %d of another task, %.64q: give the jobs of task %.64q their own IDs, for example with a prefix",
+		"the ID belongs to job %d of another task, %.64q: give the jobs of task %.64q their own IDs, such as with a prefix",
 		seq, taskOf(holder), taskOf(subject)))
 }
 

@@ -22,7 +22,7 @@ func TestTheLinkCommandRejectsWhatTheGatewayWould(t *testing.T) {
 		"GET /v1/queues/Q/tasks/push":                                               "no route GET tasks/*",
 	} {
 		method, address, _ := strings.Cut(request, " ")
-		if err := checkLink(method, address); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := checkLink(method, address); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: got %v, want %q", request, err, want)
 		}
 	}

@@ -232,7 +232,8 @@ func (t *tree) enterKept(s *step, seq uint64, parent *frame) {
 	case q.jobs.CanRedrive(seq, job) != batches.Revivable: // somebody has cancelled its batch
 		return
 	case !t.how.force && q.mayBeUndone(seq):
-		t.noteObstacle("its death cancelled job %d, whose failure task has not ended, or may have undone that job's steps", seq)
+		t.noteObstacle("its death cancelled job %d, whose failure task has not ended, or may have undone that job's steps",
+			seq)
 		return
 	case checkAccepted(q.stream, job) != skipNone:
 		t.noteObstacle("its death cancelled job %d, which cannot continue: %s", seq, checkAccepted(q.stream, job).explain())

@@ -23,7 +23,7 @@ func TestJobsGetTheDeclaredOptionsOfTheirTask(t *testing.T) {
 		want := func(what string, attempts, priority int) {
 			t.Helper()
 			info := n.jobCall("INFO", m{"seq": n.StreamState().LastSeq})
-			if int(info.MaxAttempts) != attempts || info.Priority != priority {
+			if info.MaxAttempts != attempts || info.Priority != priority {
 				t.Errorf("%s has %d attempts and priority %d, want %d and %d", what, info.MaxAttempts, info.Priority, attempts, priority)
 			}
 		}

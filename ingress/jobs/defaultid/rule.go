@@ -77,8 +77,8 @@ func isNamed(header []byte) bool {
 	return jobs.HeaderValue(header, jsapi.HdrJobID) != nil || jobs.HeaderValue(header, jobs.HdrAlias) != nil
 }
 
-// Pin returns a job with the default ID as its alias, unless it has an ID or an alias. For a job that is too old, the alias is
-// empty, so that a redrive does not give it an ID.
+// Pin returns a job with the default ID as its alias, unless it has an ID or an alias. For a job that is too old, the
+// alias is empty, so that a redrive does not give it an ID.
 func (r *Rule) Pin(m *record.Message) *record.Message {
 	if r.first == 0 || isNamed(m.Header) {
 		return m

@@ -12,8 +12,8 @@ import (
 
 // findSchedule returns the subject that stores the schedule of a request, or would store it.
 //
-// Each tenant has its own names. The first schedule of a name takes the subject of that name alone, and only those of further
-// tenants add the tenant. A schedule of 0.8.0 therefore keeps its subject, and with it its next firing.
+// Each tenant has its own names. The first schedule of a name takes the subject of that name alone, and only those of
+// further tenants add the tenant. A schedule of 0.8.0 therefore keeps its subject, and with it its next firing.
 func (t *Target) findSchedule(s *plan.Stream, req *jsapi.ScheduleRequest) (subject string, err *jsapi.Error) {
 	first := schedule.SubjectOf(req.Name)
 	tenant := req.Tenant

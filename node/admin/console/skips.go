@@ -21,7 +21,8 @@ func whySkipped(skips jsapi.RedriveSkips) string {
 	add(skips.BatchCancelled, "the batch was cancelled"+again)
 	add(skips.BatchForgotten, "the batch was forgotten"+again)
 	add(skips.Handled, "a parent workflow has handled the failure (to run the job anyway, redrive with the option Force)")
-	add(skips.FailureTask, "a failure task has not ended, or may have undone the job's steps (redrive with the option Restart, or Force)")
+	add(skips.FailureTask, "a failure task has not ended, or may have undone the job's steps "+
+		"(redrive with the option Restart, or Force)")
 	add(skips.Children, "its death cancelled children that cannot continue "+
 		"(redrive with their map as the step to forget, or with the option Restart or Force)")
 	add(skips.Replay, "the job would die of a saved failure again (redrive with the option Retry failed, Restart or Replay)")
