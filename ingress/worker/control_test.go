@@ -61,6 +61,19 @@ func TestHistoryKeepsResultsErrorsAndProgress(t *testing.T) {
 	}
 }
 
+func TestAHoldUsesAnAttemptOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	q := startQueue(t, jetstream.ConsumerConfig{}).addHistory()
+	q.publish("job")
+	hold := worker.HoldQueue(errors.New("busy"), time.Millisecond)
+	for attempts, outcome := range []error{hold, worker.UseAttempt(hold)} {
+		err := q.runOne(func(context.Context, *worker.Job) ([]byte, error) { return nil, outcome })
+		if info := q.job(jsapi.VerbJobInfo, 1); err == nil || info.Attempts != uint64(attempts) || info.HeldRuns != 1 {
+			t.Errorf("after %v, the job is %+v", err, info)
+		}
+	}
+}
+
 func TestRetryAfterDelaysAndUsesAnAttempt(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, jetstream.ConsumerConfig{}).addHistory()
