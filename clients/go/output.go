@@ -23,7 +23,8 @@ const (
 // task's value belongs to the run, and a workflow's is stored once, however often later runs emit it again. A goroutine that
 // a step's function starts does not count as inside the step, so give it the function from [Job.Emitter].
 //
-// A value never fails the job, so the error is nil for every job that a worker runs. If the topic is invalid, or the value is
+// A value never fails the job, so the error is nil for every job that a worker runs.
+// If the topic is invalid, or the value is
 // not JSON, has over 64 KiB, or is more than the server can take, it is dropped with a warning, and followers get a gap.
 func (j *Job) Emit(topic string, value any) error {
 	try, ambiguous := j.tries.current()

@@ -182,7 +182,9 @@ func (e *engine) completePolicy(own retryPolicy) (retryPolicy, error) {
 }
 
 // tryStep waits for the step's backoff, calls its function once, and saves the result.
-func (c *durableCall) tryStep(policy retryPolicy, encode func(what string, value any) []byte, run func() (any, error)) error {
+func (c *durableCall) tryStep(
+	policy retryPolicy, encode func(what string, value any) []byte, run func() (any, error),
+) error {
 	err := c.stopCause()
 	if err == nil && c.saved().State == stepRetrying {
 		err = c.awaitEvent(&openWait{waitSpec: waitSpec{Retry: true}}, nil)

@@ -77,7 +77,7 @@ func (e *journalEntry) isFailure() bool {
 	return e.State == stepFailed || doneWithFailures
 }
 
-// dropValue replaces the value of a step that has run, so that the step can be saved. It reports whether the entry has changed.
+// dropValue replaces the value of a step that has run, so that the step can be saved. It reports whether it did.
 func (e *journalEntry) dropValue() bool {
 	if e.Kind != kindStep || e.State != stepDone || isLost(e.value) {
 		return false
