@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv/proxy"
 )
 
@@ -53,7 +54,7 @@ func TestJobAddKeepsEveryByte(t *testing.T) {
 	}
 	j.job(shell.ExitOK, `add Q --subject q.a.b {"a":1}`)
 	j.wantStored(7, "q.a.b", `{"a":1}`)
-	j.pipe(shell.ExitUsage, "", "finish", "Q", "1", "--result", strings.Repeat("1", 70_000))
+	j.pipe(shell.ExitUsage, "", "finish", "Q", "1", "--result", strings.Repeat("1", jsapi.MaxLargeJobResult+1))
 	j.pipe(shell.ExitOK, "", "finish", "Q", "1", "--result", `"yes"`)
 	if result, _ := j.pipe(shell.ExitOK, "", "wait", "Q", "1", "--result"); result != `"yes"` {
 		t.Errorf("the result is %s", result)
