@@ -21,17 +21,32 @@ func (t *Task[A, R]) encodeArgs(c *Client, args *A) ([]byte, error) {
 	if err := t.checkDecodes(data); err != nil {
 		changed = &jsonChange{cause: err, losesContent: true}
 	}
+	return data, c.checkInput(&t.template, "the arguments", changed)
+}
+
+// encodeInput returns the JSON of a signal or a message. The parameter what names it in a warning.
+func (c *Client) encodeInput(task *Request, what string, value any) ([]byte, error) {
+	data, changed, err := encodeAndInspect(value)
+	if err != nil {
+		return nil, err
+	}
+	return data, c.checkInput(task, what, changed)
+}
+
+// checkInput rejects a change that loses content, because the sender can still react. It warns of any other. changed may
+// be nil.
+func (c *Client) checkInput(task *Request, what string, changed *jsonChange) error {
 	switch {
 	case changed == nil:
 	case c.strict, changed.losesContent:
-		return nil, changed.explain()
+		return changed.explain()
 	default:
-		c.warnOfChange(&t.template, "the arguments", changed)
+		c.warnOfChange(task, what, changed)
 	}
-	return data, nil
+	return nil
 }
 
-// encodeValue returns the JSON of a task's result, step, signal or message. The parameter what names it in a warning. Only a
+// encodeValue returns the JSON of a task's result, step or output. The parameter what names it in a warning. Only a
 // strict test client rejects a value that JSON changes, because a job must not fail and repeat its work for that reason.
 func (c *Client) encodeValue(task *Request, what string, value any) ([]byte, error) {
 	data, changed, err := encodeAndInspect(value)

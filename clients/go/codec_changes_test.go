@@ -108,7 +108,7 @@ func TestValuesArriveAsEncodingJSONWritesThem(t *testing.T) {
 		c, log := loggingClient(NewTestClient)
 		for range 2 {
 			got, err := travel(t.Context(), c, way, value)
-			if way == "arguments" && m.losesContent {
+			if way != "result" && way != "step" && m.losesContent {
 				wantError(t, err, ErrInvalid, "has no exported field")
 				continue
 			}

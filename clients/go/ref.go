@@ -233,7 +233,7 @@ func (r *Ref[A, R]) Send(ctx context.Context, topic string, value any, id ...Opt
 
 func (r *Ref[A, R]) sendValue(ctx context.Context, request apiRequest, value any) (duplicate bool, err error) {
 	name := request.Name + request.Topic
-	request.Value, err = r.client.encodeValue(&r.task.template, "the value for "+name, value)
+	request.Value, err = r.client.encodeInput(&r.task.template, "the value for "+name, value)
 	if err != nil {
 		return false, invalidf("the value for %q: %w", name, err)
 	}

@@ -45,7 +45,7 @@ type ScheduleResponse struct {
 	Next []time.Time `json:"next,omitempty"`
 	// Seq is the job that ScheduleRun has stored or retried or, if Changed is false, the stored job that prevented that.
 	Seq uint64 `json:"seq,omitempty"`
-	// Warnings describe how the ambiguous parts of a SchedulePut's pattern are read, and a change of the tenant.
+	// Warnings describe how the ambiguous parts of a SchedulePut's pattern are read.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

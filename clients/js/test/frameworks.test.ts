@@ -11,13 +11,16 @@ function setUp() {
   return { holdfast, warnings, jobs: new TestClient(holdfast, { strict: true }), queue: holdfast.queue("Q") };
 }
 
-test("the latest handler wins, and only two at once get a warning", async () => {
+test("the latest handler wins, and only two different definitions at once are rejected", async () => {
   const { queue, warnings } = setUp();
   const job = await queue.task("t", () => "old").enqueue();
   queue.task("t", () => "new");
   assert.deepEqual([await job.result(), warnings.length], ["new", 0]);
-  for (const result of [1, 2]) queue.task("u", () => result);
-  assert.match(warnings.join(), /task u of queue Q got two handlers/);
+  const define = () => queue.task("u", () => "first");
+  define();
+  const task = define();
+  assert.throws(() => queue.task("u", () => "second"), { code: "invalid", message: /task u of queue Q got two handlers/ });
+  assert.equal(await (await task.handle(() => "mock").enqueue()).result(), "mock");
 });
 
 test("workers stay idle under the test client, and share a listener of their signal", async () => {

@@ -29,10 +29,11 @@ test("a map that has begun gives its children the parent's tenant", async () => 
   const { queue, parent } = setUp({
     enqueue: (job, next) => (job.task === "first" ? Promise.reject(new PermanentError("the map is starting")) : next()),
   });
-  const before = queue.workflow("parent", (_: void, job) => job.map("children", queue.task<number>("first"), [1, 2]));
+  const deployed = parent.definition.handler!;
+  const before = parent.handle((_, job) => job.map("children", queue.task<number>("first"), [1, 2]) as never);
   const handle = await before.enqueue(undefined, { tenant: "globex" });
   await assert.rejects(handle.result(), /the map is starting/);
-  queue.workflow("parent", parent.definition.handler!);
+  queue.workflow("parent", deployed);
   await handle.redrive();
   assert.deepEqual(await handle.result(), ["globex", "globex"]);
 });

@@ -1,5 +1,6 @@
 // The handlers and schedules that this process has declared for a queue.
 import type { FieldOptions } from "../codec/redaction.js";
+import { invalid } from "../errors.js";
 import { type Connection, RemoteQueue } from "../transport/queue.js";
 import type { Definition } from "./definition.js";
 import type { JobView, Run } from "./run.js";
@@ -35,10 +36,16 @@ export class QueueState extends RemoteQueue<WorkerClient> {
   readonly schedules = new Set<string>();
   readonly #justDefined = new Set<string>();
 
-  /** Replaces any earlier handler, as a hot reload needs. Two in one turn of the event loop are probably a mistake. */
+  /**
+   * Replaces any earlier handler, as a hot reload needs. Two different definitions in one turn of the event loop are a
+   * mistake, after which the jobs of one task would run the other's code. A bundler may load the same one twice.
+   */
   setHandler(task: Definition): void {
-    if (this.#justDefined.has(task.name)) {
-      this.log.once(`task ${task.name} of queue ${this.name} got two handlers, and the last one runs; rename one task`);
+    const other = this.#justDefined.has(task.name) ? this.tasks.get(task.name) : undefined;
+    if (other && String(other.handler) !== String(task.handler)) {
+      throw invalid(
+        `task ${task.name} of queue ${this.name} got two handlers; rename one task, or call handle() on the first`,
+      );
     }
     if (this.#justDefined.add(task.name).size === 1) void Promise.resolve().then(() => this.#justDefined.clear());
     this.tasks.set(task.name, task);
