@@ -160,22 +160,27 @@ func (e *engine) sendAppend(await *awaitRequest) {
 	answer, err := e.sendWithinQuota(send, body, doneSteps(e.pending[:options.Count])...)
 	e.suspended = e.suspending && answer == ""
 	e.suspending = false
+	e.applyAnswer(options.Count, asked, answer, err)
+}
+
+// applyAnswer handles the answer to an append of count entries, which may have asked for the events of some waits.
+func (e *engine) applyAnswer(count int, asked []*openWait, answer string, err error) {
 	verb, text, _ := strings.Cut(answer, " ")
 	var found awaitAnswer
 	switch {
 	case answer == answerBatchChanged:
 		e.reopenMaps()
 	case e.suspended, answer == answerCancelled, answer == answerLeaseLost: // a failure task may still get the entries
-		e.confirmEntries(options.Count, 0, cmp.Or(err, ErrSuspended))
+		e.confirmEntries(count, 0, cmp.Or(err, ErrSuspended))
 	case verb == answerSaved:
 		at, _ := strconv.ParseInt(text, 10, 64)
-		e.confirmEntries(options.Count, at, nil)
+		e.confirmEntries(count, at, nil)
 	case verb == answerEvents && json.Unmarshal([]byte(text), &found) == nil:
-		e.confirmEntries(options.Count, found.Saved, nil)
+		e.confirmEntries(count, found.Saved, nil)
 		e.applyEvents(asked, &found)
-	case options.Count == 1 && strings.HasPrefix(answer, answerTooLarge) && e.pending[0].dropValue(): // it is sent again
-	case options.Count > 0:
-		e.removeEntries(options.Count, cmp.Or(err, errForAnswer(fmt.Sprintf("step %q", e.pending[0].Name), answer)))
+	case count == 1 && strings.HasPrefix(answer, answerTooLarge) && e.pending[0].dropValue(): // it is sent again
+	case count > 0:
+		e.removeEntries(count, cmp.Or(err, errForAnswer(fmt.Sprintf("step %q", e.pending[0].Name), answer)))
 	default:
 		e.removeEntries(0, cmp.Or(err, errForAnswer("a wait", answer)))
 	}
