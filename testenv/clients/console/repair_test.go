@@ -25,7 +25,7 @@ func newShop() *shop {
 	refund := holdfast.NewTask[[]string, any]("SHOP", "refund")
 	return &shop{
 		order:      holdfast.NewWorkflow[[]string, []string]("SHOP", "order"),
-		refundable: holdfast.NewWorkflow[[]string, []string]("SHOP", "refundable", holdfast.OnFailure(refund)),
+		refundable: holdfast.NewWorkflow[[]string, []string]("SHOP", "refundable", holdfast.OnFailure(refund), holdfast.Children("keep")),
 		parcel:     holdfast.NewWorkflow[string, string]("SHOP", "parcel"),
 		label:      holdfast.NewTask[string, string]("SHOP", "label"),
 		refund:     refund,
