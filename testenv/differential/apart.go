@@ -56,35 +56,6 @@ func (r *runner) shownOf(d *Diff, op *Op) (was *jsapi.ConsumerInfo, path string)
 
 const stateOf = "consumers of "
 
-// removedUnderAckAll matches the state of a consumer with ack all of which a message was removed that was not the
-// only one to wait for an ack.
-func removedUnderAckAll(r *runner, d *Diff, op *Op) bool {
-	if s := r.interestStream(d, op); s != nil { // JetStream removes what it takes for acked
-		return !pathEnds(d, "state.last_seq") && (!pathEnds(d, "state.messages") || above(d.Got, d.Want)) &&
-			r.lostUnderAckAll(s.info.Config.Name)
-	}
-	c, path := r.shownOf(d, op)
-	if c == nil || c.Config.AckPolicy != jsapi.AckAll || c.NumAckPending < 2 {
-		return false
-	}
-	switch path {
-	case "ack_floor.consumer_seq", "ack_floor.stream_seq", "num_ack_pending", "num_redelivered":
-		return r.terminated(c.Stream, c.Name)
-	default:
-		return false
-	}
-}
-
-// lostUnderAckAll reports whether a stream has such a consumer.
-func (r *runner) lostUnderAckAll(stream string) bool {
-	for at, c := range r.before.consumers {
-		if at.Stream == stream && c.Config.AckPolicy == jsapi.AckAll && c.NumAckPending > 1 && r.terminated(stream, c.Name) {
-			return true
-		}
-	}
-	return false
-}
-
 // earlierStream matches what comes of the ack of a delivery that was made before the stream was created.
 func earlierStream(r *runner, _ *Diff, op *Op) bool {
 	if op.Ack == nil || r.w.streams[op.Ack.Stream] == nil {
@@ -92,18 +63,6 @@ func earlierStream(r *runner, _ *Diff, op *Op) bool {
 	}
 	tok, ok := jsapi.ParseAckReply(r.p.want.ackSubject(*op.Ack))
 	return ok && tok.Timestamp < r.w.streams[op.Ack.Stream].seen.UnixNano()
-}
-
-// terminated reports whether JetStream has told in this step that a message of a consumer was removed.
-func (r *runner) terminated(stream, consumer string) bool {
-	box := r.p.want.expand(jsapi.SubjectMsgTerminated+stream+"."+consumer, time.Now())
-	got, _ := r.p.want.box(box)
-	for i := range got[min(r.doneW[box], len(got)):] {
-		if strings.Contains(string(got[r.doneW[box]+i].data), `"reason":"`+deliver.ReasonDeleted+`"`) {
-			return true
-		}
-	}
-	return false
 }
 
 // purgedFull matches what a consumer delivers, because a purge made room, whose window was full while a request

@@ -40,12 +40,12 @@ func apartRunner(was *jsapi.ConsumerInfo, op Op, reason, answer string) *runner 
 func TestExplainedApart(t *testing.T) {
 	t.Parallel()
 	const (
-		all, full, one = "removed under ack all", "purge of a full window", "purge of one message"
-		term           = "advisory ADVISORY.CONSUMER.MSG_TERMINATED.F.c"
-		sampled        = "sampling that was switched off"
-		metric         = "advisory METRIC.CONSUMER.ACK."
-		termM          = "advisory ADVISORY.CONSUMER.MSG_TERMINATED.M.c"
-		advice         = `{"reason":"` + deliver.ReasonDeleted + `"}`
+		full, one = "purge of a full window", "purge of one message"
+		term      = "advisory ADVISORY.CONSUMER.MSG_TERMINATED.F.c"
+		sampled   = "sampling that was switched off"
+		metric    = "advisory METRIC.CONSUMER.ACK."
+		termM     = "advisory ADVISORY.CONSUMER.MSG_TERMINATED.M.c"
+		advice    = `{"reason":"` + deliver.ReasonDeleted + `"}`
 	)
 	info := func(policy jsapi.AckPolicy, unacked, window, waiting int) *jsapi.ConsumerInfo {
 		return &jsapi.ConsumerInfo{
@@ -70,8 +70,8 @@ func TestExplainedApart(t *testing.T) {
 		reason string
 		answer string
 	}{
-		{all, floor, publish, info(jsapi.AckAll, 2, 0, 0), deliver.ReasonDeleted, ""},
-		{all, shown("num_redelivered", "0", "1"), publish, info(jsapi.AckAll, 2, 0, 0), deliver.ReasonDeleted, ""},
+		{"", floor, publish, info(jsapi.AckAll, 2, 0, 0), deliver.ReasonDeleted, ""},
+		{"", shown("num_redelivered", "0", "1"), publish, info(jsapi.AckAll, 2, 0, 0), deliver.ReasonDeleted, ""},
 		{"", floor, publish, info(jsapi.AckExplicit, 2, 0, 0), deliver.ReasonDeleted, ""},
 		{"", floor, publish, info(jsapi.AckAll, 1, 0, 0), deliver.ReasonDeleted, ""},
 		{"", floor, publish, info(jsapi.AckAll, 2, 0, 0), "", ""},
@@ -178,17 +178,17 @@ func TestReplacedReceiver(t *testing.T) {
 
 func TestDifferenceIsTracedToItsConsumerBesideAGeneratedName(t *testing.T) {
 	t.Parallel()
-	was := &jsapi.ConsumerInfo{NumAckPending: 2, Config: &jsapi.ConsumerConfig{AckPolicy: jsapi.AckAll}}
-	r := apartRunner(was, Op{Subject: "f.a"}, deliver.ReasonDeleted, "")
+	was := &jsapi.ConsumerInfo{NumAckPending: 1, NumWaiting: 1, Config: &jsapi.ConsumerConfig{AckPolicy: jsapi.AckExplicit, MaxAckPending: 1}}
+	r := apartRunner(was, Op{Subject: api("STREAM.PURGE", "F"), Body: `{"keep":2}`}, "", "")
 	generated := genPrefix + "0"
 	r.w.streams["F"].consumers[generated] = &jsapi.ConsumerInfo{Stream: "F", Name: generated, Config: &jsapi.ConsumerConfig{}}
-	list := func(floor string) string {
-		return `{"consumers":[{"ack_floor":{"stream_seq":` + floor + `},"name":"c"},` +
-			`{"ack_floor":{"stream_seq":5},"name":"` + generated + `"}]}`
+	list := func(seq string) string {
+		return `{"consumers":[{"delivered":{"stream_seq":` + seq + `},"name":"c"},` +
+			`{"delivered":{"stream_seq":5},"name":"` + generated + `"}]}`
 	}
 	diffs := r.explain(compareText(stateOf+"F", list("6"), list("4")))
-	if len(diffs) != 1 || diffs[0].Explained != "removed under ack all" {
-		t.Errorf("got %+v, want one difference that the removal explains", diffs)
+	if len(diffs) != 1 || diffs[0].Explained != "purge of a full window" {
+		t.Errorf("got %+v, want one difference that the purge explains", diffs)
 	}
 }
 

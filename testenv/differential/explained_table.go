@@ -72,13 +72,6 @@ var explanations = []explanation{
 		optional: true,
 	},
 	{
-		name: "removed under ack all",
-		reason: "JetStream takes the removal of a message for an ack of all before it; here they stay unacked, because " +
-			"nobody acked them",
-		match: removedUnderAckAll,
-		apart: true,
-	},
-	{
 		name:   "purge of a full window",
 		reason: "a purge makes room for the request that waits; JetStream goes on when the next thing happens",
 		match:  purgedFull,
