@@ -103,16 +103,40 @@ const (
 // errNoAccept says that the product has no such constant there any more.
 var errNoAccept = errors.New("jepsen: " + acceptFile + " does not say " + acceptsAfter)
 
-// Overlay writes, below dir, what makes go build -overlay compile a program whose wall
-// clock can be moved, and returns the file to name. The program's own source is untouched,
-// except that its boot ID can be changed. accept replaces the module's time after which wall clocks are believed, unless
-// it is 0.
-func Overlay(ctx context.Context, dir, module string, accept time.Duration) (string, error) {
-	root, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
+// A SkewedBuild compiles programs whose wall clock can be moved.
+type SkewedBuild struct{ root, overlay string }
+
+// Command returns the go build with these further arguments. Everything is compiled again, once; without C that takes
+// half as long.
+func (b SkewedBuild) Command(ctx context.Context, args ...string) *exec.Cmd {
+	args = append([]string{"build", "-overlay", b.overlay}, args...)
+	cmd := exec.CommandContext(ctx, filepath.Join(b.root, "bin", "go"), args...)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOTOOLCHAIN=local", "GOROOT="+b.root)
+	return cmd
+}
+
+// Overlay prepares a SkewedBuild below dir. The program's own source is untouched, except that its boot ID can be changed.
+// accept replaces the module's time after which wall clocks are believed, unless it is 0.
+func Overlay(ctx context.Context, dir, module string, accept time.Duration) (SkewedBuild, error) {
+	goroot, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
-		return "", fmt.Errorf("go env GOROOT: %w", err)
+		return SkewedBuild{}, fmt.Errorf("go env GOROOT: %w", err)
 	}
-	lib := filepath.Join(strings.TrimSpace(string(root)), "src", "time")
+	// A downloaded toolchain lies in the module cache, whose paths an overlay must not name.
+	root, err := filepath.Abs(filepath.Join(dir, "goroot"))
+	if err == nil {
+		err = errors.Join(os.RemoveAll(root), os.Symlink(strings.TrimSpace(string(goroot)), root))
+	}
+	if err != nil {
+		return SkewedBuild{}, err
+	}
+	overlay, err := writeOverlay(dir, root, module, accept)
+	return SkewedBuild{root, overlay}, err
+}
+
+// writeOverlay returns the file for go build -overlay.
+func writeOverlay(dir, root, module string, accept time.Duration) (string, error) {
+	lib := filepath.Join(root, "src", "time")
 	old, err := os.ReadFile(filepath.Join(lib, "time.go"))
 	if err != nil {
 		return "", err

@@ -43,7 +43,7 @@ func build(t *testing.T, source string) string {
 	overlay, err := jepsen.Overlay(t.Context(), dir, source, 0)
 	must(t, err)
 	bin := filepath.Join(dir, "holdfast")
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-overlay", overlay, "-o", bin, "./cmd/holdfast")
+	cmd := overlay.Command(t.Context(), "-o", bin, "./cmd/holdfast")
 	cmd.Dir = source
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("building %s: %v\n%s", source, err, out)

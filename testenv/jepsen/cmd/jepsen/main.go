@@ -198,14 +198,14 @@ func (c *cli) one(ctx context.Context, out io.Writer, what run) (*jepsen.Report,
 
 // build makes the programs of a run; skewed: the wall clock of the system's can be moved.
 func (c *cli) build(ctx context.Context, cfg *jepsen.Config, skewed bool) (err error) { //nolint:revive // as said
-	var flags, env []string
+	var flags []string
+	goBuild := func(ctx context.Context, args ...string) *exec.Cmd {
+		return exec.CommandContext(ctx, "go", append([]string{"build"}, args...)...)
+	}
 	compile := func(module, pkg string) (string, error) {
 		file := filepath.Join(cfg.Dir, filepath.Base(pkg))
-		cmd := exec.CommandContext(ctx, "go", append(append([]string{"build", "-o", file}, flags...), ".")...)
+		cmd := goBuild(ctx, append(append([]string{"-o", file}, flags...), ".")...)
 		cmd.Dir = filepath.Join(c.Root, module, pkg)
-		if len(env) > 0 {
-			cmd.Env = append(os.Environ(), env...)
-		}
 		if text, err := cmd.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("building %s: %w: %s", pkg, err, text)
 		}
@@ -227,8 +227,8 @@ func (c *cli) build(ctx context.Context, cfg *jepsen.Config, skewed bool) (err e
 		overlay, err := jepsen.Overlay(ctx, cfg.Dir, c.Root, c.Accept)
 		if err != nil {
 			cfg.Log("%v", err)
-		} else { // everything is compiled anew, once; without C that takes half as long
-			cfg.Skewed, flags, env = true, []string{"-overlay", overlay}, []string{"CGO_ENABLED=0"}
+		} else {
+			cfg.Skewed, goBuild = true, overlay.Command
 		}
 	}
 	if !cfg.Kind.Ours() {
