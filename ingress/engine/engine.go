@@ -394,8 +394,14 @@ func (e *Engine) Rebuilt() {
 // Stored implements plan.Listener.
 func (e *Engine) Stored(s *plan.Stream) {
 	if st := e.streams[s.ID]; st != nil {
-		st.reportSize(s)
 		st.notifyStored(s)
+	}
+}
+
+// Resized implements plan.Listener. A client that has the reply to a purge must find that space free in other groups too.
+func (e *Engine) Resized(s *plan.Stream) {
+	if st := e.streams[s.ID]; st != nil {
+		st.reportSize(s)
 	}
 }
 

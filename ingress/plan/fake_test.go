@@ -104,6 +104,7 @@ func (w *world) Stored(s *Stream) {
 		w.stored(s)
 	}
 }
+func (w *world) Resized(*Stream)                         {}
 func (w *world) Rebuilt()                                { w.rebuilt++ }
 func (w *world) Removed(_ *Stream, seq uint64, _ string) { w.removed = append(w.removed, seq) }
 

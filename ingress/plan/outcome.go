@@ -85,6 +85,7 @@ func (p *Planner) applyEnvelope(e *envelope) {
 	}
 	for _, changed := range e.streams {
 		changed.stream.applyEnvelope(p, e.number, &changed.state)
+		p.listener.Resized(changed.stream)
 	}
 	p.listener.Applied(e.number)
 	for _, op := range e.ops {

@@ -72,6 +72,8 @@ type Listener interface {
 	Applied(envelopeNumber uint64)
 	// Failed is called for an envelope that no replica will ever apply. Its changes have to be proposed again.
 	Failed(envelopeNumber uint64)
+	// Resized is called for each stream of an applied envelope, before the envelope's operations reply.
+	Resized(s *Stream)
 	// Stored is called when the applied state of a stream has changed.
 	Stored(s *Stream)
 	// Rebuilt is called when all planned state has been discarded, and the Listener must discard its own. The operations

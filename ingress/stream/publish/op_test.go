@@ -126,6 +126,7 @@ func (g *stage) Timeline() *timeline.Timeline                      { return nil 
 func (g *stage) Gather(uint64)                        {}
 func (g *stage) Applied(uint64)                       {}
 func (g *stage) Failed(uint64)                        {}
+func (g *stage) Resized(*plan.Stream)                 {}
 func (g *stage) Rebuilt()                             {}
 func (g *stage) Stored(*plan.Stream)                  {}
 func (g *stage) Removed(*plan.Stream, uint64, string) {}
