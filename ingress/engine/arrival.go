@@ -124,6 +124,9 @@ func (t *transit) Serving(ctx context.Context, s *move.Streams) error {
 		if !slices.ContainsFunc(s.List, func(st move.Stream) bool { return e.streams[st.ID] != nil }) {
 			return fmt.Errorf("group %d does not serve the streams yet", e.group)
 		}
+		if a := t.arrivals[s.Move]; a != nil {
+			a.gate.Serving()
+		}
 		return nil
 	})
 	if err != nil {

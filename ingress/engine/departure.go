@@ -280,7 +280,7 @@ func (d *departure) stop() []event {
 
 // Leave implements move.Engine.
 func (t *transit) Leave(pass func(*move.Handover) error) {
-	e := t.e
+	e, graceEnded := t.e, time.Now()
 	var d *departure
 	err := t.runOnEngine(e.ctx, func() error {
 		d = t.departure
@@ -302,7 +302,7 @@ func (t *transit) Leave(pass func(*move.Handover) error) {
 			e.dropStream(st)
 		}
 		e.tasks.Go(func() {
-			d.passOn(pass)
+			d.passOn(pass, graceEnded)
 			passed <- nil
 		})
 	})
@@ -310,12 +310,12 @@ func (t *transit) Leave(pass func(*move.Handover) error) {
 }
 
 // passOn gives the parked requests to the new owner, and answers those that it may not have taken.
-func (d *departure) passOn(pass func(*move.Handover) error) {
+func (d *departure) passOn(pass func(*move.Handover) error, graceEnded time.Time) {
 	e, requests := d.transit.e, d.staged
 	for _, ev := range d.parked {
 		switch ev.kind {
 		case evPublish:
-			requests = append(requests, describePublish(ev.stream, ev.msg))
+			requests = append(requests, describeParked(&ev, graceEnded))
 		case evAPI:
 			requests = append(requests, describeCall(ev.call))
 		case evAck:

@@ -188,14 +188,15 @@ func (e *Engine) finishHandoff(pulls pullwatch.OpenPulls, publishes []handover.P
 	if err := mgr.cfg.AwaitSuccessor(ctx, e.group, e.Term.Number(), knowsAllPulls); err != nil {
 		e.Log.Info("no successor serves after the leadership transfer", zap.Error(err))
 	} else {
-		scope.Sleep(ctx, routeGrace)
+		scope.Sleep(ctx, handover.Grace)
 	}
+	graceEnded := time.Now()
 	e.unsubscribe()
 	mgr.Accounts.Flush() // afterwards, every message that the hub had sent is in the queue
 	for _, ev := range append(e.handoff.parked.close(), e.events.close()...) {
 		switch ev.kind {
 		case evPublish:
-			publishes = append(publishes, describePublish(ev.stream, ev.msg))
+			publishes = append(publishes, describeParked(&ev, graceEnded))
 		case evAck:
 			ev.stream.account.ForwardAck(ev.msg)
 		case evPull:
@@ -267,6 +268,12 @@ func describePublish(st *stream, m *ports.Msg) handover.Publish {
 	return handover.Publish{
 		Account: st.account.Name, Stream: st.name, Subject: m.Subject, Reply: m.Reply, Header: m.Header, Data: m.Data,
 	}
+}
+
+func describeParked(ev *event, graceEnded time.Time) handover.Publish {
+	p := describePublish(ev.stream, ev.msg)
+	p.Shared = handover.IsShared(ev.at, graceEnded)
+	return p
 }
 
 // passPublishes gives publishes to the successor of e's term, and returns those that it may not have taken.

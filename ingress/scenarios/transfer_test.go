@@ -3,6 +3,7 @@ package scenarios_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -242,6 +243,48 @@ func TestTransferPassesPublishesOnInOrderWithOneReplyEach(t *testing.T) {
 			t.Fatalf("%d messages, want 5", st.Msgs)
 		}
 	})
+}
+
+func TestTransferLosesNoPublishWithoutAReplySubject(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		identical bool
+		repeats   uint64
+	}{"distinct": {false, 0}, "identical": {true, 3}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			to := &directSuccessor{}
+			inTransferTo(t, to, func(t *testing.T, x *transferTest) {
+				to.srv = x.next.Server
+				var sent uint64
+				publishTen := func(leaders ...*node) { // within the time that both leaders are subscribed
+					for range 10 {
+						sent++
+						data := "same"
+						if !tc.identical {
+							data = fmt.Sprint(sent)
+						}
+						for _, n := range leaders {
+							n.Hub.Client.Inject(Msg{Subject: "s.a", Data: []byte(data)})
+						}
+						pass(routeGrace / 10)
+					}
+				}
+				x.start()
+				publishTen(x.old)
+				x.stepDown()
+				publishTen(x.old)
+				x.next.Lead()
+				publishTen(x.old, x.next)
+				publishTen(x.next)
+				pass(time.Second)
+				publishTen(x.next)
+				if stored := x.next.StreamState().Msgs; stored < sent || stored > sent+tc.repeats {
+					t.Fatalf("%d of %d publishes are stored", stored, sent)
+				}
+			})
+		})
+	}
 }
 
 func TestSuccessorThatMissedTheAnnouncementStoresNothingTwice(t *testing.T) {

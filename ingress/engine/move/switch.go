@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
+	"github.com/holdfast-mq/holdfast/ingress/stream/handover"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -19,8 +20,6 @@ const (
 	maxPause = 2 * time.Second
 	// serveWait is how long the source keeps its subscriptions for a target that does not serve.
 	serveWait = 3 * time.Second
-	// routeGrace lets the target's subscriptions reach every server before the source's end.
-	routeGrace = 50 * time.Millisecond
 )
 
 // switchOver sends changes until few are left, and then freezes the streams and commits the move.
@@ -195,7 +194,7 @@ func (o *outgoing) handOver(ctx context.Context) {
 			break
 		}
 	}
-	scope.Sleep(wait, routeGrace)
+	scope.Sleep(wait, handover.Grace)
 	m.cfg.Engine.Leave(func(h *Handover) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()

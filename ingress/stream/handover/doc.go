@@ -16,4 +16,7 @@
 // NATS messages have no identity. Two publishes count as copies if they have the same account, subject, reply subject
 // and payload; without a reply subject, the headers must be equal too. Clients use a new reply subject for each
 // request. Each passed publish cancels at most one copy, for CopyWindow.
+//
+// A publish without a reply subject may equal an earlier one without being its copy. It is dropped only if one of the two
+// arrived while both leaders were certainly subscribed. In doubt it is stored, which can repeat it but never loses it.
 package handover

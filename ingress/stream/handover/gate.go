@@ -15,6 +15,12 @@ const (
 	// CopyWindow is how long the new leader drops duplicates of the publishes that the old leader has passed on. It exceeds
 	// the longest delay of a duplicate, because NATS closes a route that is blocked for 10 s.
 	CopyWindow = 30 * time.Second
+	// Grace is how long the old leader stays subscribed after it has learned that the new leader serves, so that the new
+	// subscriptions reach every server.
+	Grace = 50 * time.Millisecond
+	// overlap is the part of Grace in which a leader takes it that the other has received a publish too. That is the first
+	// part for the new leader, and the last part for the old one. The rest is for the delay of routes.
+	overlap = 35 * time.Millisecond
 )
 
 // ErrTooLate means that the successor already stores its own publishes.
@@ -38,17 +44,30 @@ type Gate struct {
 	released chan struct{} // closed when the gate stops holding
 	idle     atomic.Bool   // nothing is held and no copy is expected
 
-	mu        sync.Mutex
-	held      []Publish
-	heldBytes int
-	copies    map[uint64]int // how many copies of each fingerprint may still arrive
+	mu          sync.Mutex
+	held        []heldPublish
+	heldBytes   int
+	sharedUntil time.Time         // the old leader has received every publish that has arrived before this time
+	copies      map[uint64]copies // by fingerprint
+}
+
+type heldPublish struct {
+	Publish
+
+	arrived time.Time
+}
+
+// copies counts the passed publishes with one fingerprint whose copy has not arrived.
+type copies struct {
+	possible int
+	certain  int // those among them whose next equal publish must be the copy
 }
 
 // NewGate returns a gate that holds up to limit bytes. It calls submit for each publish that it lets through, in order
 // and under its lock. The caller must call Run.
 func NewGate(limit int, submit func(Publish)) *Gate {
 	return &Gate{
-		limit: limit, submit: submit, seed: maphash.MakeSeed(), released: make(chan struct{}), copies: make(map[uint64]int),
+		limit: limit, submit: submit, seed: maphash.MakeSeed(), released: make(chan struct{}), copies: make(map[uint64]copies),
 	}
 }
 
@@ -58,6 +77,7 @@ func NewGate(limit int, submit func(Publish)) *Gate {
 func (g *Gate) Run(ctx context.Context, serving <-chan struct{}) {
 	select {
 	case <-serving:
+		g.Serving()
 	case <-ctx.Done():
 	}
 	select {
@@ -78,6 +98,13 @@ func (g *Gate) Run(ctx context.Context, serving <-chan struct{}) {
 	}
 }
 
+// Serving notes that the old leader cannot have learned before now that this leader serves.
+func (g *Gate) Serving() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.sharedUntil = time.Now().Add(overlap)
+}
+
 // Active reports whether Intercept may return true. It takes no lock.
 func (g *Gate) Active() bool { return g != nil && !g.idle.Load() }
 
@@ -89,9 +116,9 @@ func (g *Gate) Intercept(p Publish) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.holding() {
-		return g.dropCopy(&p)
+		return g.dropCopy(&p, false)
 	}
-	g.held = append(g.held, p)
+	g.held = append(g.held, heldPublish{p, time.Now()})
 	g.heldBytes += p.size()
 	if g.heldBytes > g.limit {
 		g.release()
@@ -111,7 +138,7 @@ func (g *Gate) Accept(page Page) error {
 	}
 	for _, p := range page.Publishes {
 		if !p.Staged {
-			g.copies[p.fingerprint(g.seed)]++
+			g.expectCopy(&p)
 		}
 		g.submit(p)
 	}
@@ -135,8 +162,8 @@ func (g *Gate) release() {
 		return
 	}
 	for _, p := range g.held {
-		if !g.dropCopy(&p) {
-			g.submit(p)
+		if !g.dropCopy(&p.Publish, p.arrived.Before(g.sharedUntil)) {
+			g.submit(p.Publish)
 		}
 	}
 	g.held = nil
@@ -144,13 +171,26 @@ func (g *Gate) release() {
 	g.idle.Store(len(g.copies) == 0)
 }
 
-func (g *Gate) dropCopy(p *Publish) bool {
+func (g *Gate) expectCopy(p *Publish) {
 	id := p.fingerprint(g.seed)
-	n := g.copies[id]
-	if n > 1 {
-		g.copies[id] = n - 1
-	} else {
+	expected := g.copies[id]
+	expected.possible++
+	if p.Reply != "" || p.Shared {
+		expected.certain++
+	}
+	g.copies[id] = expected
+}
+
+// dropCopy reports whether p is the copy of a passed publish. shared says that the old leader has received p too.
+func (g *Gate) dropCopy(p *Publish, shared bool) bool {
+	id := p.fingerprint(g.seed)
+	expected := g.copies[id]
+	if expected.possible == 0 || (expected.certain == 0 && !shared) {
+		return false
+	}
+	g.copies[id] = copies{possible: expected.possible - 1, certain: max(expected.certain-1, 0)}
+	if expected.possible == 1 {
 		delete(g.copies, id)
 	}
-	return n > 0
+	return true
 }

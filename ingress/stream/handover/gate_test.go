@@ -86,7 +86,7 @@ func TestEachPublishIsSubmittedOnceAndInOrder(t *testing.T) {
 func TestPassedPublishCancelsOneCopyWithinTheWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSuccessor(t, 1<<20)
-		event := Publish{Subject: "e", Header: []byte("a")}
+		event := Publish{Subject: "e", Header: []byte("a"), Shared: true}
 		if _, err := Pass(1, []Publish{request(1), request(2), event}, s.send); err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/gob"
 	"hash/maphash"
+	"time"
 )
 
 // pageBytes is the size from which a page takes no further publish.
@@ -16,11 +17,17 @@ type Publish struct {
 	Header, Data    []byte
 	// Staged marks a part of an open batch. It came before the transfer, so the successor has no copy of it.
 	Staged bool
+	// Shared marks a publish that the successor must have received too; see IsShared.
+	Shared bool
 	// FastBatch, if set, takes the place of a message.
 	FastBatch *FastBatch
 	// Call marks an API request about the stream. Only the move of a stream passes those on.
 	Call bool
 }
+
+// IsShared reports whether a publish that has reached the old leader has also reached the successor. graceEnded is when the
+// old leader began to unsubscribe.
+func IsShared(arrived, graceEnded time.Time) bool { return graceEnded.Sub(arrived) <= overlap }
 
 // FastBatch is the progress of a fast batch publish.
 type FastBatch struct {
