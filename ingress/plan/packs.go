@@ -40,7 +40,7 @@ type plannedPack struct {
 	bytes      int
 	changedIn  uint64 // number of the envelope with its last change
 	changed    bool   // it is in packs.changed
-	holes      bool   // the open envelope removes a record other than the stream's first
+	rewrite    bool   // the open envelope shortens a record, or removes one other than the stream's first
 }
 
 // UsePacks declares that the stream may have packed messages (see package pack). It must precede any change of the
@@ -78,13 +78,17 @@ func (s *Stream) StorePacked(r pack.Record) {
 	k.key = r.Seq
 	k.records = append(k.records, r)
 	k.bytes += size
-	s.tail.Append(&record.Message{Seq: unrendered, Time: r.Time, Subject: r.Subject, Header: r.Template, Payload: r.Values})
+	s.tail.Append(tailEntry(&r))
 	s.countStored(s.withoutPayload(&r), PackedSize(&r))
 }
 
 // unrendered is the Seq of a tail entry that stands for a packed message. The entry's Header holds the record's template,
 // and its Payload the record's values.
 const unrendered = math.MaxUint64
+
+func tailEntry(r *pack.Record) *record.Message {
+	return &record.Message{Seq: unrendered, Time: r.Time, Subject: r.Subject, Header: r.Template, Payload: r.Values}
+}
 
 // renderEntry returns the message that an entry of the tail stands for.
 func renderEntry(seq uint64, entry *record.Message) *record.Message {
@@ -126,6 +130,14 @@ func (s *Stream) removePacked(seq uint64) (m *record.Message, size uint64) {
 	if r == nil || r.Seq != seq || s.planner.phase != planning {
 		return nil, 0
 	}
+	s.changePack(k, seq != s.state.FirstSeq)
+	m = s.withoutPayload(r)
+	r.Template = nil
+	return m, PackedSize(r)
+}
+
+// changePack must precede a change of a pack's records.
+func (s *Stream) changePack(k *plannedPack, rewrite bool) {
 	if k == s.packs.open {
 		s.closePack()
 	}
@@ -134,10 +146,41 @@ func (s *Stream) removePacked(seq uint64) (m *record.Message, size uint64) {
 	}
 	k.changedIn = s.planner.openNumber
 	k.changed = true
-	k.holes = k.holes || seq != s.state.FirstSeq
-	m = s.withoutPayload(r)
-	r.Template = nil
-	return m, PackedSize(r)
+	k.rewrite = k.rewrite || rewrite
+}
+
+// ShortenPacked replaces the payload of the packed message seq with that of short, which has the same subject and header.
+// It returns false if the message is not packed, or short is no smaller. Reads may still return the longer message for a while.
+func (s *Stream) ShortenPacked(seq uint64, short pack.Record) bool {
+	k, r := s.nextPacked(seq)
+	if r == nil || r.Seq != seq || short.Size >= r.Size || s.planner.phase != planning {
+		return false
+	}
+	s.planner.markChanged(s)
+	s.changePack(k, true)
+	s.state.Bytes -= uint64(r.Size - short.Size)
+	short.Seq, short.Time = seq, r.Time
+	*r = short
+	s.tail.replace(seq, tailEntry(r))
+	s.planner.recentJobs.drop(messageKey{s.ID, seq})
+	return true
+}
+
+// Peek returns the first planned message at or above from and its stored size, or nil. A packed message comes without its
+// payload, and is valid until the next call on the stream.
+func (s *Stream) Peek(from uint64) (m *record.Message, size uint64) {
+	_, r := s.nextPacked(max(from, s.state.FirstSeq))
+	if r == nil {
+		m = s.Next(from)
+		if m == nil {
+			return nil, 0
+		}
+		_, r = s.nextPacked(m.Seq)
+	}
+	if r == nil {
+		return m, StoredSize(m.Subject, m.Header, m.Payload)
+	}
+	return s.withoutPayload(r), PackedSize(r)
 }
 
 // nextPacked returns the first planned message at or above from if the pack at from has it.
@@ -256,7 +299,7 @@ func (s *Stream) applyPacks(envelopeNumber uint64) {
 	})
 }
 
-// sealPacks adds to d the rows that the removals from packs make obsolete. A pack with new holes has to be written again
+// sealPacks adds to d the rows that the removals from packs make obsolete. A pack with other changes has to be written again
 // after d, so its remaining records are returned. A pack that only loses the stream's first messages stays as it is.
 func (s *Stream) sealPacks(d *command.Deletes) (remainders []plannedPack) {
 	if s.packs == nil {
@@ -265,9 +308,9 @@ func (s *Stream) sealPacks(d *command.Deletes) (remainders []plannedPack) {
 	s.closePack()
 	remains := func(r pack.Record) bool { return r.Template != nil && r.Seq >= s.state.FirstSeq }
 	for _, k := range s.packs.changed {
-		holes := k.holes
-		k.changed, k.holes = false, false
-		if !holes && slices.ContainsFunc(k.records, remains) {
+		rewrite := k.rewrite
+		k.changed, k.rewrite = false, false
+		if !rewrite && slices.ContainsFunc(k.records, remains) {
 			continue
 		}
 		rest := plannedPack{key: k.key}

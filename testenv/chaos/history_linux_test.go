@@ -241,18 +241,18 @@ func (r *historyRig) wantReported(ctx context.Context, queue string) {
 
 func TestTmpfsHistoryGivesWayToItsQueue(t *testing.T) {
 	for name, c := range map[string]struct {
-		disks               []int
-		jobs, result, known int
+		disks        []int
+		jobs, result int
 	}{
-		"one node":      {[]int{tightDisk}, 200_000, 0, 1000},
-		"three nodes":   {[]int{tightDisk, tightDisk, tightDisk}, 200_000, 0, 1000},
-		"large results": {[]int{tightDisk}, 10_000, jsapi.MaxJobResult, 300},
+		"one node":      {[]int{tightDisk}, 200_000, 0},
+		"three nodes":   {[]int{tightDisk, tightDisk, tightDisk}, 200_000, 0},
+		"large results": {[]int{tightDisk}, 10_000, jsapi.MaxJobResult},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, r := newHistoryRig(t, nil, c.disks...)
 			r.queue(ctx, "add", "Q")
 			r.carry(ctx, "Q", c.jobs, c.result)
-			r.wantKnown(ctx, "Q", c.known)
+			r.wantKnown(ctx, "Q", c.jobs)
 			r.wantReported(ctx, "Q")
 		})
 	}
@@ -268,7 +268,7 @@ func TestTmpfsHistoryGivesWayOnAFollower(t *testing.T) {
 		must(t, "waiting for the cluster", r.WaitReady(ctx))
 	}
 	r.carry(ctx, "Q", jobs, 0)
-	r.wantKnown(ctx, "Q", chunk)
+	r.wantKnown(ctx, "Q", jobs)
 	if r.metric(ctx, "job_records_evicted_total", r.Nodes[:2]...) == 0 {
 		t.Error("the nodes with large disks have removed no record")
 	}

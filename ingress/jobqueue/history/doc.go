@@ -16,7 +16,8 @@
 //	tenants.go   lists the tenants that have records
 //	watch.go     Watcher, on every node, compares the histories with the free space of its disk and of the quotas
 //	shortage.go  decides when the disk of a replica that does not lead has been short of space for long enough
-//	evict.go     Evictor, on a group's leader, removes the oldest records when a Watcher asks for it
+//	evict.go     Evictor, on a group's leader, shrinks histories when a Watcher asks for it
+//	shrink.go    removes the oldest records without an ID, and then shortens the others
 //
 // # Storage
 //
@@ -27,6 +28,6 @@
 // From feature level 11, records are packed: those of one envelope share a compact row (see storage/pack). Every reader
 // still gets one JSON message per job.
 //
-// When space is short, old records are evicted so that jobs can still be stored. Low disk space does not keep a new
-// record from being written.
+// When space is short, old records give way so that jobs can still be stored. A job with an ID always keeps a short
+// record. Low disk space does not keep a new record from being written.
 package history

@@ -19,7 +19,7 @@ import (
 
 // Request is a Watcher's request to a group's leader to evict records. Repeating it removes nothing more.
 type Request struct {
-	// Streams lose their oldest records until they hold Size bytes together. A stream of at most Keep bytes loses none.
+	// Streams shrink until they hold Size bytes together. Each keeps its newest Keep bytes whole.
 	Streams []record.StreamID `json:"streams,omitempty"`
 	Size    int64             `json:"size,omitempty"`
 	Keep    int64             `json:"keep,omitempty"`
@@ -67,7 +67,7 @@ func (c cause) problemAndRemedy() (problem, remedy string) {
 	return "disk space is running out", "add disk space"
 }
 
-// Evictor removes records before their stream's limits would, for one leadership term of a group.
+// Evictor removes and shortens records before their stream's limits would, for one leadership term of a group.
 type Evictor struct {
 	group   *leader.Group
 	find    func(record.StreamID) *leader.Stream
@@ -78,7 +78,7 @@ type Evictor struct {
 }
 
 // NewEvictor returns the Evictor of a term. find returns a history stream if it is loaded and may change, and is called
-// during Op.Plan. evicted counts the removed records.
+// during Op.Plan. evicted counts those records.
 func NewEvictor(g *leader.Group, find func(record.StreamID) *leader.Stream, evicted *atomic.Uint64) *Evictor {
 	return &Evictor{group: g, find: find, evicted: evicted, warnedAt: make(map[record.StreamID]int64)}
 }
@@ -110,7 +110,7 @@ func (v *Evictor) logEviction(st *leader.Stream, records uint64, why cause) {
 	if now := v.group.Clock.Now(); now-v.warnedAt[st.Row.ID] >= warnEvery {
 		v.warnedAt[st.Row.ID] = now
 		problem, remedy := why.problemAndRemedy()
-		v.group.Log.Warn(problem+"; removing the oldest records of a history early, which frees their job IDs",
+		v.group.Log.Warn(problem+"; removing the oldest records of a history early, or shortening those with a job ID",
 			zap.String("account", st.Row.Account), zap.String("history", st.Row.Name),
 			zap.String("remedy", remedy+", or lower the history's limits"))
 	}
@@ -131,11 +131,8 @@ func Warning(st *leader.Stream) string {
 	}
 	problem, remedy := cause(value[n+m]).problemAndRemedy()
 	return fmt.Sprintf("The oldest records are removed early to leave space for jobs, because %s (%d so far, last at %s). "+
-		"Their job IDs are free again. To keep them, %s.", problem, records, last.Format(time.RFC3339), remedy)
+		"The record of a job with an ID loses only its payload and its result. To keep whole records, %s.", problem, records, last.Format(time.RFC3339), remedy)
 }
-
-// evictStep bounds the records that one step removes.
-const evictStep = 1024
 
 // evictOp is one step of a Request.
 type evictOp struct {
@@ -149,53 +146,24 @@ type evictOp struct {
 	more    bool // the step reached its limit
 }
 
-// A victim is a stream of a Request.
-type victim struct {
-	stream  *leader.Stream
-	planned *plan.Stream
-	state   record.StreamState
-	removed uint64
-}
-
 // Plan implements plan.Op.
 func (o *evictOp) Plan(*plan.Planner) (dependsOn uint64) {
-	o.victims, o.more = nil, false
-	excess, limit := -o.request.Size, uint64(evictStep)
+	o.victims = nil
+	excess, limit := -o.request.Size, uint64(shrinkStep)
 	for _, id := range o.request.Streams {
 		if st := o.evictor.find(id); st != nil {
-			s := st.Plan()
-			o.victims = append(o.victims, &victim{stream: st, planned: s, state: s.State()})
-			excess += int64(s.State().Bytes)
-			limit = min(limit, s.StepLimit(evictStep))
+			o.victims = append(o.victims, newVictim(st))
+			excess += int64(st.Plan().State().Bytes)
+			limit = min(limit, st.Plan().StepLimit(shrinkStep))
 		}
 	}
-	o.removeOldest(excess, limit)
-	o.victims = slices.DeleteFunc(o.victims, func(x *victim) bool { return x.removed == 0 })
+	o.more = shrink(o.victims, excess, o.request.Keep, limit)
+	o.victims = slices.DeleteFunc(o.victims, func(x *victim) bool { return x.changed == 0 })
 	for _, x := range o.victims {
-		o.evictor.recordEviction(x.planned, x.removed, o.cause())
+		o.evictor.recordEviction(x.planned, x.changed, o.cause())
 		dependsOn = max(dependsOn, x.planned.Rests())
 	}
 	return dependsOn
-}
-
-// removeOldest removes the oldest records across the victims until excess bytes are freed, or the step has reached
-// limit records or plan.StepBytes.
-func (o *evictOp) removeOldest(excess int64, limit uint64) {
-	for records, freed := uint64(0), int64(0); freed < excess; records++ {
-		var oldest *victim
-		for _, x := range o.victims {
-			if int64(x.state.Bytes) > o.request.Keep && (oldest == nil || x.state.FirstTime < oldest.state.FirstTime) {
-				oldest = x
-			}
-		}
-		o.more = records >= limit || freed >= plan.StepBytes
-		if o.more || oldest == nil || !oldest.planned.Remove(oldest.state.FirstSeq) {
-			return
-		}
-		freed += int64(oldest.state.Bytes - oldest.planned.State().Bytes)
-		oldest.state = oldest.planned.State()
-		oldest.removed++
-	}
 }
 
 func (o *evictOp) cause() cause {
@@ -208,7 +176,7 @@ func (o *evictOp) cause() cause {
 // Done implements plan.Op.
 func (o *evictOp) Done(*plan.Planner) {
 	for _, x := range o.victims {
-		o.evictor.logEviction(x.stream, x.removed, o.cause())
+		o.evictor.logEviction(x.stream, x.changed, o.cause())
 	}
 	if o.more && o.evictor.group.Clock.Now() < o.until {
 		o.evictor.group.Yield(&evictOp{evictor: o.evictor, request: o.request, until: o.until})

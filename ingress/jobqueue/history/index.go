@@ -22,7 +22,7 @@ const hdrReference = "Holdfast-Job"
 const (
 	kindBySeq   = iota + 1 // the sequence of a job's record, unless that is packed
 	kindByID               // the sequence of the last recorded job with an ID
-	kindEvicted            // how many records were removed early, when last, and why
+	kindEvicted            // how many records were removed or shortened early, when last, and why
 	kindLatest             // the sequence of a redriven job's last recorded successor
 	kindRun                // see segments
 	kindBucket
@@ -111,7 +111,7 @@ func Index(s *plan.Stream) {
 	if _, ok := s.Indexer().(*index); ok {
 		return
 	}
-	x := new(index)
+	x := &index{planned: s}
 	s.UsePacks()
 	s.SetIndexer(x)
 	x.rows = s.JobRows(0)
@@ -127,14 +127,17 @@ func Rebuilt(s *plan.Stream) {
 	if x, ok := s.Indexer().(*index); ok {
 		x.packed.reset()
 		x.tenants.reset()
+		x.progress = progress{}
 	}
 }
 
 // index implements plan.Indexer for a history stream.
 type index struct {
-	rows    *plan.JobRows
-	packed  segments
-	tenants tenants
+	planned  *plan.Stream
+	rows     *plan.JobRows
+	packed   segments
+	tenants  tenants
+	progress progress
 }
 
 // isPacked reports whether a record that is passed to the Indexer is packed. Such a record comes without its payload.
@@ -150,6 +153,7 @@ func (x *index) findRecord(r reference) uint64 {
 
 // Stored implements plan.Indexer.
 func (x *index) Stored(m *record.Message) {
+	x.progress.resized(x.planned, m.Seq)
 	r := referenceOf(m)
 	if isPacked(m) {
 		x.packed.addRecord(r.queue, r.seq, m.Seq)
@@ -167,6 +171,7 @@ func (x *index) Stored(m *record.Message) {
 // Removed implements plan.Indexer. It deletes only the rows that still point to this record. A later record may have
 // taken over the ID row of a redriven job, or all rows of a dead job (see Queue.Finish).
 func (x *index) Removed(m *record.Message) {
+	x.progress.resized(x.planned, m.Seq)
 	r, dead := referenceOf(m), strings.HasPrefix(m.Subject, string(jsapi.JobDead))
 	named := r.id != (jobs.Name{}) || len(r.earlier) > 0
 	replaced := named && dead && x.findRecord(r) != m.Seq
@@ -193,12 +198,13 @@ func (x *index) Purged() {
 	x.rows.DeleteRange([]byte{kindBySeq}, []byte{kindTenant + 1})
 	x.packed.reset()
 	x.tenants.reset()
+	x.progress = progress{}
 }
 
 // Seal implements plan.Indexer.
 func (x *index) Seal() {
 	x.packed.seal()
-	if x.tenants.planned.State().Messages == 0 { // segments.seal has deleted the tenants' rows too
+	if x.planned.State().Messages == 0 { // segments.seal has deleted the tenants' rows too
 		x.tenants.reset()
 	}
 }

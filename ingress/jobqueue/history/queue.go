@@ -1,7 +1,9 @@
 package history
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -160,30 +162,41 @@ func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name, receipts mailbox
 	ref := reference{queue: q.stream.LastingID(), seq: info.Seq, id: id, earlier: info.RedrivenFrom, receipts: receipts}
 	ref.payloadIn = source
 	r, err := q.encodeToFit(history, subject, ref, info)
+	if err == nil {
+		err = q.makeRoom(history, &r, free, quota)
+	}
+	if err != nil && id != (jobs.Name{}) && q.stream.Group.Features.SafeDefaults() {
+		r, err = q.encodeShort(history, subject, ref, info) // it may exceed any quota, or the job could run again
+	}
 	if err != nil {
 		return q.dropRecord(err.Error())
 	}
-	size := int64(plan.PackedSize(&r))
-	if limit := history.Config().MaxBytes; limit > 0 && size > limit {
-		return q.dropRecord("the record exceeds the stream's max_bytes") // it would evict all others, and then itself
-	}
-	if free < math.MaxInt64 && !q.fitQuota(history, s, size, free, quota) {
-		return q.dropRecord("the record does not fit the storage quota")
-	}
-	if err := q.storeRecord(history, s, r); err != nil {
-		return q.dropRecord(err.Description)
-	}
+	var out publish.Appender
+	out.Begin(q.stream.Group.Planner, history.Target)
+	out.MovePacked(s, r)
 	if info.Tenant != "" && (info.ID != "" || info.MsgID != "") {
 		q.noteTenant(s, info.Tenant)
 	}
 	return true
 }
 
-// storeRecord plans a packed record.
-func (q *Queue) storeRecord(history *leader.Stream, s *plan.Stream, r pack.Record) *jsapi.Error {
-	var out publish.Appender
-	out.Begin(q.stream.Group.Planner, history.Target)
-	return out.MovePacked(s, r)
+// checkMaxBytes rejects a record that would evict all others, and then itself.
+func checkMaxBytes(history *leader.Stream, r *pack.Record) error {
+	if limit := history.Config().MaxBytes; limit > 0 && int64(plan.PackedSize(r)) > limit {
+		return errors.New("the record exceeds the stream's max_bytes")
+	}
+	return nil
+}
+
+// encodeShort returns the short form of a record.
+func (q *Queue) encodeShort(
+	history *leader.Stream, subject string, ref reference, info *jsapi.JobInfo,
+) (pack.Record, error) {
+	short := *info
+	shortenRecord(&short)
+	ref.receipts = ref.receipts.Few()
+	r, err := q.encoder.encode(subject, ref, &short)
+	return r, cmp.Or(err, checkMaxBytes(history, &r))
 }
 
 // encodeToFit returns a record. It abridges one that is too large for the history stream or for a delivery from it.
@@ -191,9 +204,7 @@ func (q *Queue) encodeToFit(
 	history *leader.Stream, subject string, ref reference, info *jsapi.JobInfo,
 ) (pack.Record, error) {
 	r, err := q.encoder.encode(subject, ref, info)
-	size, limit := int64(plan.PackedSize(&r)), history.Config().MaxBytes
-	exceedsMaxBytes := limit > 0 && size > limit
-	if size > int64(q.maxPayload()) || exceedsMaxBytes {
+	if int(plan.PackedSize(&r)) > q.maxPayload() || checkMaxBytes(history, &r) != nil {
 		abridgeRecord(info)
 		ref.receipts = ref.receipts.Few()
 		return q.encoder.encode(subject, ref, info)
@@ -220,29 +231,40 @@ func (q *Queue) freeQuota(history *leader.Stream) (free, limit int64) {
 	return history.Target.Quota.Free(history.Config())
 }
 
-// fitQuota removes the oldest records if a new record of size bytes would not fit a quota, and reports whether it fits
-// then. It also applies the Watcher's rule to a history without max_bytes, because a small quota can fill between two
-// of the Watcher's checks. The newest records stay even above the limit, because callers read outcomes from them.
-func (q *Queue) fitQuota(history *leader.Stream, s *plan.Stream, size, free, quota int64) bool {
+// makeRoom shrinks the history if a new record would not fit a quota, and returns an error if the record cannot be stored.
+// It also applies the Watcher's rule to a history without max_bytes, because a small quota can fill between two of the
+// Watcher's checks. The newest records stay even above the limit, because callers read outcomes from them.
+func (q *Queue) makeRoom(history *leader.Stream, r *pack.Record, free, quota int64) error {
+	if err := checkMaxBytes(history, r); err != nil || free == math.MaxInt64 {
+		return err
+	}
+	s, size, kept := history.Plan(), int64(plan.PackedSize(r)), keptUnder(quota)
 	before := int64(s.State().Bytes)
-	free = max(free, keptUnder(quota)-before)
-	if size > free+before {
-		return false // even an empty history would have no space, so remove nothing
+	free = max(free, kept-before)
+	if size > free+before { // even an empty history would have no space, so remove nothing
+		return errors.New("the record does not fit the storage quota")
 	}
 	need := size - free
-	if history.Config().MaxBytes <= 0 && before+size > max(free-size, keptUnder(quota)) {
+	if history.Config().MaxBytes <= 0 && before+size > max(free-size, kept) {
 		need = max(need, size)
 	}
-	var removed uint64
-	for before-int64(s.State().Bytes) < need && s.Remove(s.State().FirstSeq) {
-		removed++
+	if need > 0 {
+		q.shrinkForQuota(history, need, max(kept-size, 0))
 	}
-	if removed > 0 {
-		history.Target.Quota.Set(s.State().Bytes)
-		q.env.Evictor.recordEviction(s, removed, causeQuota)
-		q.env.Evictor.logEviction(history, removed, causeQuota)
+	if err := history.Target.Quota.AdmitFollowUp(history.Config(), s.State().Bytes, uint64(size)); err != nil {
+		return errors.New(err.Description)
 	}
-	return true
+	return nil
+}
+
+func (q *Queue) shrinkForQuota(history *leader.Stream, excess, keep int64) {
+	v := newVictim(history)
+	shrink([]*victim{v}, excess, keep, shrinkStep)
+	if v.changed > 0 {
+		history.Target.Quota.Set(v.planned.State().Bytes)
+		q.env.Evictor.recordEviction(v.planned, v.changed, causeQuota)
+		q.env.Evictor.logEviction(history, v.changed, causeQuota)
+	}
 }
 
 // warnEvery is how often a queue logs that it loses records.

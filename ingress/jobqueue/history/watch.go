@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -71,15 +72,14 @@ func (w *Watcher) Run(ctx context.Context) {
 		w.checkDisk(ctx)
 		w.crowded.Store(w.shortage.isOpen())
 		for _, s := range w.Ledger.Crowded() { // every node sees the quotas, so each acts only as a leader
-			groups, requests := planShrink(s.Histories, excessBytes(s.Histories, s.Free), keptUnder(s.Limit))
-			if len(groups) > 0 {
-				w.Local(groups[0], requests[groups[0]])
+			for group, r := range planShrink(s.Histories, excessBytes(s.Histories, s.Free), keptUnder(s.Limit)) {
+				w.Local(group, r)
 			}
 		}
 	}
 }
 
-// checkDisk asks the leader with the oldest records to evict some if this node's disk is short of space. If it is very
+// checkDisk asks the leaders to shrink their histories if this node's disk is short of space. If it is very
 // short, it also asks all leaders to abridge new records.
 func (w *Watcher) checkDisk(ctx context.Context) {
 	spare := w.DiskSpare()
@@ -104,13 +104,9 @@ func (w *Watcher) checkDisk(ctx context.Context) {
 	}
 	// Within a round, every byte stored above the target size evicts a byte of records, and finished jobs reduce the
 	// excess.
-	groups, requests := planShrink(histories, min(remove, stored-w.roundSize), maxKept)
-	for _, group := range groups {
-		r := requests[group]
+	for group, r := range planShrink(histories, min(remove, stored-w.roundSize), maxKept) {
 		r.Disk, r.Low, r.Early = true, low, early
-		if w.sendRequest(ctx, group, r) {
-			break
-		}
+		w.sendRequest(ctx, group, r)
 	}
 	told := make(map[uint32]bool)
 	for _, h := range histories {
@@ -124,7 +120,7 @@ func (w *Watcher) checkDisk(ctx context.Context) {
 func (w *Watcher) extendShortage(spare, stored int64) {
 	wasDue := w.shortage.due
 	if w.shortage.extend(spare, stored) {
-		w.Log.Warn("disk space is running out; unless space is freed, job histories lose their oldest records on every node",
+		w.Log.Warn("disk space is running out; unless space is freed, job histories shrink on every node",
 			zap.Duration("wait_unless_leader", replicaWait))
 	}
 	if w.shortage.due && !wasDue {
@@ -132,16 +128,14 @@ func (w *Watcher) extendShortage(spare, stored int64) {
 	}
 }
 
-// sendRequest sends a request to the leader of a group, and reports whether that accepted it. This node accepts
-// all its own requests, also the early ones.
-func (w *Watcher) sendRequest(ctx context.Context, group uint32, r *Request) bool {
-	if taken := w.Local(group, r); taken {
-		return taken
+// sendRequest sends a request to the leader of a group. This node accepts all its own requests, also the early ones.
+func (w *Watcher) sendRequest(ctx context.Context, group uint32, r *Request) {
+	if w.Local(group, r) {
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, watchEvery)
 	defer cancel()
-	_, err := w.Remote(ctx, group, r.encode())
-	return err == nil
+	_, _ = w.Remote(ctx, group, r.encode()) // the next check asks again
 }
 
 // keptUnder returns how many bytes of records a quota always allows.
@@ -159,37 +153,35 @@ func totalBytes(histories []quota.History) (bytes int64) {
 	return bytes
 }
 
-// planShrink returns the groups that can remove records, ordered by their oldest record, and for each a request to
-// remove the given bytes. The histories together keep at least kept bytes. It reorders histories.
-func planShrink(histories []quota.History, remove, kept int64) (groups []uint32, requests map[uint32]*Request) {
+// planShrink returns a request for each group that can shrink, which together remove the given bytes. The histories keep
+// at least kept bytes. It reorders histories.
+//
+// Every group gets a share in proportion to its records, because only its leader knows which records can still shrink.
+// What a group cannot free is shared out again at the next check.
+func planShrink(histories []quota.History, remove, kept int64) map[uint32]*Request {
 	if remove <= 0 {
-		return nil, nil
+		return nil
 	}
 	each := fairShare(histories, kept)
-	slices.SortFunc(histories, func(a, b quota.History) int {
-		return cmp.Or(cmp.Compare(a.Oldest, b.Oldest), cmp.Compare(a.ID, b.ID))
-	})
-	requests = make(map[uint32]*Request)
-	for _, h := range histories {
-		if h.Bytes <= each {
-			continue
+	requests, above := make(map[uint32]*Request), totalBytes(histories)-kept
+	for _, h := range slices.Backward(histories) {
+		if h.Bytes <= each || above <= 0 {
+			break
 		}
-		r := requests[h.Group]
-		if r == nil {
-			r = &Request{Keep: each, Size: -remove}
-			groups = append(groups, h.Group)
-			requests[h.Group] = r
+		if requests[h.Group] == nil {
+			requests[h.Group] = &Request{Keep: each}
 		}
-		if len(r.Streams) < maxStreams {
+		if r := requests[h.Group]; len(r.Streams) < maxStreams {
+			share := float64(h.Bytes-each) / float64(above)
 			r.Streams = append(r.Streams, h.ID)
-			r.Size += h.Bytes
+			r.Size += h.Bytes - int64(math.Round(share*float64(remove)))
 		}
 	}
-	return groups, requests
+	return requests
 }
 
 // fairShare returns the size to which the larger histories must shrink so that all together take kept bytes. It
-// reorders histories.
+// sorts histories by size.
 func fairShare(histories []quota.History, kept int64) int64 {
 	slices.SortFunc(histories, func(a, b quota.History) int { return cmp.Compare(a.Bytes, b.Bytes) })
 	var each int64

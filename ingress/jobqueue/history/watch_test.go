@@ -37,20 +37,17 @@ func TestAShortageIsDueEarlyOnADiskThatItsOwnStreamsFill(t *testing.T) {
 	}
 }
 
-func TestTheGroupWithTheOldestRecordShrinksFirst(t *testing.T) {
+func TestGroupsShrinkInProportionToTheirRecords(t *testing.T) {
 	t.Parallel()
-	groups, requests := planShrink([]quota.History{
-		{Group: 1, ID: 1, Bytes: 900, Oldest: 30},
-		{Group: 2, ID: 2, Bytes: 500, Oldest: 40},
-		{Group: 2, ID: 3, Bytes: 200, Oldest: 20},
-		{Group: 3, ID: 4, Bytes: 10, Oldest: 10}, // too small to lose any
-	}, 50, 310)
-	if diff := cmp.Diff([]uint32{2, 1}, groups); diff != "" {
-		t.Errorf("groups (-want +got):\n%s", diff)
-	}
+	requests := planShrink([]quota.History{
+		{Group: 1, ID: 1, Bytes: 900},
+		{Group: 2, ID: 2, Bytes: 500},
+		{Group: 2, ID: 3, Bytes: 200},
+		{Group: 3, ID: 4, Bytes: 10}, // too small to lose any
+	}, 130, 310)
 	want := map[uint32]*Request{
-		1: {Streams: []record.StreamID{1}, Size: 850, Keep: 100},
-		2: {Streams: []record.StreamID{3, 2}, Size: 650, Keep: 100},
+		1: {Streams: []record.StreamID{1}, Size: 820, Keep: 100},
+		2: {Streams: []record.StreamID{2, 3}, Size: 650, Keep: 100},
 	}
 	if diff := cmp.Diff(want, requests); diff != "" {
 		t.Errorf("requests (-want +got):\n%s", diff)

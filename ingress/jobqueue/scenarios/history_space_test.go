@@ -36,17 +36,88 @@ func (n *node) historyInfo() *jsapi.StreamInfo {
 	return must[jsapi.StreamInfoResponse](n, "STREAM.INFO.H", nil).StreamInfo
 }
 
-// wantEvicted checks that H has lost its oldest records, and that the counter and the stream's info say so.
+// wantEvicted checks that the counter and the info of H say that it has given way.
 func (n *node) wantEvicted(cause string) {
 	n.T.Helper()
-	info := n.historyInfo()
-	lost := info.State.FirstSeq - 1
-	if lost == 0 || info.State.NumDeleted != 0 || n.Server.JobRecordsEvicted() != lost {
-		n.T.Fatalf("the history has the state %+v; %d records are counted", info.State, n.Server.JobRecordsEvicted())
+	count, notes := n.Server.JobRecordsEvicted(), n.historyInfo().Holdfast
+	if want := fmt.Sprintf("%s is running out (%d so far", cause, count); count == 0 || !strings.Contains(fmt.Sprint(notes), want) {
+		n.T.Errorf("the notes are %+v, want %q", notes, want)
 	}
-	if want := fmt.Sprintf("%s is running out (%d so far", cause, lost); !strings.Contains(fmt.Sprint(info.Holdfast), want) {
-		n.T.Errorf("the notes are %+v, want %q", info.Holdfast, want)
+}
+
+// wantShortRecord checks that a job which had a large result keeps its ID, and that a reader of the result gets an error.
+func (n *node) wantShortRecord(seq uint64) {
+	n.T.Helper()
+	n.wantID(fmt.Sprint(seq), seq, true)
+	info := n.jobCall("INFO", m{"id": fmt.Sprint(seq)})
+	if info.State != jsapi.JobDone || info.Ended.IsZero() || info.Data != nil || info.Size != 4000 ||
+		info.ResultError() != "it was removed to free space" {
+		n.T.Fatalf("job %d has the record %+v", seq, info)
 	}
+}
+
+// carryWithoutID passes a job of 4 kB without an ID through S.
+func (n *node) carryWithoutID() {
+	n.T.Helper()
+	seq := n.StreamState().LastSeq + 1
+	n.WantAck(n.Publish("s.a", "", fourKB), fmt.Sprintf(`{"stream":"S","seq":%d}`, seq))
+	n.drain(1, "ok")
+}
+
+func TestRecordsWithoutAnIDGiveWayBeforeTheBodiesOfOthers(t *testing.T) {
+	t.Parallel()
+	result := strings.Repeat("r", 100)
+	withHistory(t, Config{Quotas: maxFile(400_000)}, nil, func(t *testing.T, n *node) {
+		n.storeJobs(10)
+		n.drain(10, result)
+		for range 200 { // twice the quota, and no publish is rejected
+			n.carryWithoutID()
+		}
+		if info := n.jobCall("INFO", m{"seq": 1}); string(info.Result) != result || string(info.Data) != fourKB {
+			t.Fatalf("a record with an ID has shrunk before the others: %+v", info)
+		}
+		for range 60 {
+			n.storeJobs(1)
+			n.drain(1, result)
+		}
+		for range 2 {
+			n.wantShortRecord(1)
+			n.wantShortRecord(211)
+			if info := n.jobCall("INFO", m{"seq": 270}); string(info.Result) != result {
+				t.Fatalf("the newest record is %+v", info)
+			}
+			if state := n.historyInfo().State; state.Msgs != 70 || state.Bytes > 200_000 {
+				t.Fatalf("the history has the state %+v", state)
+			}
+			n.EndTerm()
+			n.Lead()
+			pass(time.Minute)
+		}
+		// The counted bytes are exact, or some would remain.
+		must[jsapi.Response](n, "STREAM.PURGE.H", m{"filter": "done.s.a", "keep": 1})
+		if state := n.historyInfo().State; state.Msgs != 1 || state.Bytes < 5500 || state.Bytes > 6000 {
+			t.Errorf("the last record has the state %+v", state)
+		}
+	})
+}
+
+func TestIDsOutlastAFullQuotaAndThenPublishesAreRejected(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{Quotas: maxFile(20_000)}, nil, func(t *testing.T, n *node) {
+		var count uint64
+		publish := func() string { return n.Publish("s.a", header(jsapi.HdrJobID, fmt.Sprint(count+1)), "") }
+		for !strings.Contains(n.Reply(publish()).Body, "error") {
+			count++
+		}
+		n.drain(int(count), "ok") // the records are several times as large as the quota
+		pass(time.Minute)
+		for seq := uint64(1); seq <= count; seq++ {
+			n.wantID(fmt.Sprint(seq), seq, true)
+		}
+		n.WantError(publish(), jsapi.CodeAccountResourcesExceeded, "lower --history-max-age or run holdfast queue purge --history")
+		must[jsapi.Response](n, "STREAM.PURGE.H", nil)
+		n.wantID("new", count+1, false)
+	})
 }
 
 func TestDrainingKeepsIDsAndOutcomesWhenSpaceHasRunOut(t *testing.T) {
@@ -143,7 +214,11 @@ func withFollowerDisk(t *testing.T, f func(t *testing.T, d *followerDisk)) {
 func (d *followerDisk) wantBytes(after time.Duration, want uint64) {
 	d.T.Helper()
 	pass(after)
-	if got := d.historyInfo().State.Bytes; got > want || got < want-2*d.before/followerRecords {
+	got := d.historyInfo().State.Bytes
+	if want == keptRecordBytes { // the short records come on top
+		got -= d.Server.JobRecordsEvicted() * 300
+	}
+	if got > want+d.before/followerRecords/4 || got < want-2*d.before/followerRecords {
 		d.T.Fatalf("the history has %d bytes, want %d", got, want)
 	}
 }
@@ -204,7 +279,7 @@ func TestHistoryGivesWayOnAFollowersDisk(t *testing.T) {
 		d.wantBytes(40*time.Second, keptRecordBytes)
 		n.wantEvicted("disk space")
 		n.wantID(fmt.Sprint(count), count, true)
-		n.wantID("1", count+1, false)
+		n.wantShortRecord(1)
 
 		n.EndTerm()
 		n.Lead()
@@ -231,6 +306,7 @@ func TestAnIdleHistoryLeavesAQuotaToOtherStreams(t *testing.T) {
 					pass(time.Second)
 				}
 				n.wantEvicted("a storage quota")
+				n.wantID("1", 1, true)
 				n.wantID("30", 30, true)
 			})
 		})
@@ -245,8 +321,7 @@ func TestTheOldestRecordsOfAllHistoriesGoFirst(t *testing.T) {
 			m{"metadata": m{jsapi.MetaJobs: "true", jsapi.MetaHistory: "TH"}})
 		set("CREATE", m{"name": "TH", "metadata": m{jsapi.MetaHistoryFor: "T"}}, nil)
 		for seq := 1; seq <= 20; seq++ { // the queues take turns
-			n.storeJobs(1)
-			n.drain(1, "ok")
+			n.carryWithoutID()
 			pass(time.Second)
 			n.Publish("t", "", fourKB)
 			must[jsapi.Response](n, "JOB.CANCEL.T", m{"seq": seq})

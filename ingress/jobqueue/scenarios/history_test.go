@@ -404,16 +404,19 @@ func TestHistoryNeverBlocksAnAck(t *testing.T) {
 	t.Parallel()
 	const count = 100
 	for name, tc := range map[string]struct {
-		cfg   Config
-		block func(n *node)
+		cfg      Config
+		block    func(n *node)
+		keepsIDs bool
 	}{
-		"deleted": {Config{}, func(n *node) { must[jsapi.SuccessResponse](n, "STREAM.DELETE.H", nil) }},
+		"deleted": {Config{}, func(n *node) { must[jsapi.SuccessResponse](n, "STREAM.DELETE.H", nil) }, false},
 		"replaced by a plain stream": {Config{}, func(n *node) {
 			must[jsapi.SuccessResponse](n, "STREAM.DELETE.H", nil)
 			n.setHistory("CREATE", m{"metadata": nil})
-		}},
-		"max_bytes": {Config{}, func(n *node) { n.setHistory("UPDATE", m{"max_bytes": 1000}) }},
-		"quota":     {Config{Quotas: maxFile(10_000)}, func(*node) {}},
+		}, false},
+		"max_bytes":                        {Config{}, func(n *node) { n.setHistory("UPDATE", m{"max_bytes": 100}) }, false},
+		"max_bytes that short records fit": {Config{}, func(n *node) { n.setHistory("UPDATE", m{"max_bytes": 1000}) }, true},
+		"quota":                            {Config{Quotas: maxFile(10_000)}, func(*node) {}, true},
+		"quota at level 15":                {Config{Quotas: maxFile(10_000), FeatureLevel: heldLevel().FeatureLevel}, func(*node) {}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -423,11 +426,15 @@ func TestHistoryNeverBlocksAnAck(t *testing.T) {
 				for _, job := range n.Fetch(count) {
 					n.confirm(job, "+ACK "+strings.Repeat("r", 10_000), "")
 				}
-				if dropped := n.Server.JobRecordsDropped(); dropped != count || n.StreamState().Msgs != 0 {
+				wantDropped, holder := uint64(count), uint64(count+1)
+				if tc.keepsIDs {
+					wantDropped, holder = 0, count
+				}
+				if dropped := n.Server.JobRecordsDropped(); dropped != wantDropped || n.StreamState().Msgs != 0 {
 					t.Errorf("%d records were dropped and %d jobs are left", dropped, n.StreamState().Msgs)
 				}
 				n.wantJobRows(1)
-				n.wantID("0", count+1, false)
+				n.wantID(fmt.Sprint(count-1), holder, tc.keepsIDs)
 			})
 		})
 	}
@@ -441,16 +448,15 @@ func TestHistoryLeavesQuotaForJobs(t *testing.T) {
 			t.Parallel()
 			withHistory(t, Config{Quotas: quotas}, nil, func(t *testing.T, n *node) {
 				for seq := uint64(1); seq <= count; seq++ {
-					n.wantID(fmt.Sprint(seq), seq, false)
+					n.WantAck(n.Publish("s.a", "", "job"), fmt.Sprintf(`{"stream":"S","seq":%d}`, seq))
 					n.confirm(n.WantJobs(seq)[0], "+ACK", "")
 				}
 				kept := n.records()
 				if len(kept) < count/5 || kept[0].Seq == 1 || kept[len(kept)-1].Seq != count {
 					t.Fatalf("kept %d records, of the jobs %d to %d", len(kept), kept[0].Seq, kept[len(kept)-1].Seq)
 				}
-				n.wantHistoryRows(2*len(kept) + 1)
+				n.wantHistoryRows(len(kept) + 1)
 				n.wantEvicted("a storage quota")
-				n.wantID(fmt.Sprint(count), count, true)
 				for range quota * 2 / 5 / 100 {
 					if got := n.Reply(n.Publish("s.a", "", ingresstest.HundredBytes)).Body; strings.Contains(got, "error") {
 						t.Fatalf("the history has left no room for jobs: %s", got)

@@ -90,7 +90,6 @@ type entry struct {
 	foreign  bool // the stream is moving, and another group owns it
 	partner  bool // a dead-letter or history stream
 	history  bool
-	oldest   int64 // the time of the first stored message
 	rate     rate
 
 	hasSaved                  bool // never changes
@@ -347,7 +346,7 @@ func (l *Ledger) store(g *groupBooks, id record.StreamID, description []byte, st
 	l.mu.Lock()
 	if e := g.streams[id]; e != nil && e.hash == hash {
 		l.change(e, func() {
-			e.stored, e.oldest, e.rate.lastSeq = int64(state.Bytes), state.FirstTime, max(e.rate.lastSeq, state.LastSeq)
+			e.stored, e.rate.lastSeq = int64(state.Bytes), max(e.rate.lastSeq, state.LastSeq)
 		})
 		l.mu.Unlock()
 		return
@@ -366,7 +365,7 @@ func (l *Ledger) store(g *groupBooks, id record.StreamID, description []byte, st
 	e := l.entry(d.Account, g, id, d.Config)
 	l.change(e, func() {
 		e.hash, e.stored, e.replicas, e.maxBytes = hash, int64(state.Bytes), d.Config.Replicas, d.Config.MaxBytes
-		e.history, e.oldest = d.Config.HistoryFor() != "", state.FirstTime
+		e.history = d.Config.HistoryFor() != ""
 		e.partner = d.Config.DeadLetterFor() != "" || e.history
 		e.foreign, e.rate.lastSeq = owner != 0 && owner != g.id, max(state.LastSeq, d.Skipped.Last) // a skip is no load
 	})

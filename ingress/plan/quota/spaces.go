@@ -4,10 +4,9 @@ import "github.com/holdfast-mq/holdfast/storage/record"
 
 // History is a history stream that has records, as this node's replica has it.
 type History struct {
-	Group  uint32
-	ID     record.StreamID
-	Bytes  int64
-	Oldest int64 // the time of its first record
+	Group uint32
+	ID    record.StreamID
+	Bytes int64
 }
 
 // Space is a byte limit and the histories that count against it. Its sizes are in bytes of one replica.
@@ -18,7 +17,7 @@ type Space struct {
 }
 
 func (e *entry) asHistory(id record.StreamID) History {
-	return History{Group: e.group.id, ID: id, Bytes: e.stored, Oldest: e.oldest}
+	return History{Group: e.group.id, ID: id, Bytes: e.stored}
 }
 
 // Stored returns the bytes of all streams in this node's replicas, and the histories among them.

@@ -31,14 +31,9 @@ func (a *Appender) MoveOnLowDisk(s *plan.Stream, subject string, header, payload
 }
 
 // MovePacked is MoveOnLowDisk for a record that is stored in a pack; see plan.Stream.StorePacked. The stream must have
-// discard old and no limit per subject.
-func (a *Appender) MovePacked(s *plan.Stream, r pack.Record) *jsapi.Error {
+// discard old and no limit per subject. The caller has checked the quotas.
+func (a *Appender) MovePacked(s *plan.Stream, r pack.Record) {
 	t, before := a.target, s.State()
-	if t.Quota.On() {
-		if err := t.Quota.AdmitFollowUp(t.Config, before.Bytes, plan.PackedSize(&r)); err != nil {
-			return err
-		}
-	}
 	s.StorePacked(r)
 	l := limits{
 		discard:  jsapi.DiscardOld,
@@ -52,5 +47,4 @@ func (a *Appender) MovePacked(s *plan.Stream, r pack.Record) *jsapi.Error {
 	if t.Ages != nil {
 		a.expiryDue = t.Ages.Age(s, a.expiryDue)
 	}
-	return nil
 }

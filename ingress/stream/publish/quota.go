@@ -26,7 +26,11 @@ func (o *Op) chargeQuota(streamBytes, size uint64) *jsapi.Error {
 	case strings.HasPrefix(o.subject, celeryResults):
 		return meter.AdmitResult(cfg, streamBytes, size)
 	}
-	return meter.Admit(cfg, streamBytes, size)
+	err := meter.Admit(cfg, streamBytes, size)
+	if err != nil && o.target.batchMembers() != nil {
+		return jsapi.WithText(err.ErrCode, err.Description+jsapi.HistoryAdvice)
+	}
+	return err
 }
 
 func isChild(header []byte) bool {
