@@ -13,10 +13,13 @@ import (
 
 // encodeArgs returns the JSON of a job's arguments. It rejects those whose content would be lost, or that a worker could
 // not decode.
-func (t *Task[A, R]) encodeArgs(c *Client, args *A) ([]byte, error) {
+func (t *Task[A, R]) encodeArgs(c *Client, job *Request, args *A) ([]byte, error) {
 	data, changed, err := encodeAndInspect(args)
 	if err != nil {
 		return nil, err
+	}
+	if changed != nil && job.resumed { // the map's other children may have run
+		changed.losesContent = false
 	}
 	if err := t.checkDecodes(data); err != nil {
 		changed = &jsonChange{cause: err, losesContent: true}
@@ -165,7 +168,7 @@ func changeOfString(text string) *jsonChange {
 		return nil
 	}
 	return &jsonChange{cause: fmt.Errorf("a string of %d bytes is not UTF-8, so its invalid bytes become U+FFFD; "+
-		"use []byte, or strings.ToValidUTF8", len(text))}
+		"use []byte, or strings.ToValidUTF8", len(text)), losesContent: true}
 }
 
 func changeOfStruct(v reflect.Value) *jsonChange {

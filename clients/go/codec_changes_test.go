@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"reflect"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -40,14 +41,14 @@ func (m *valueMaker) value(depth int) any {
 		locked := &sync.Mutex{}
 		locked.Lock()
 		return []any{
-			"caf\xe9",
-			map[string]int{"\xff": 1},
 			errors.New("a"), fmt.Errorf("b: %w", fs.ErrExist),
 			&fs.PathError{Op: "open", Err: errors.New("c")}, locked, slog.Default(),
-		}[m.IntN(7)]
+		}[m.IntN(5)]
 	case kind == 7 && m.IntN(2) == 0:
 		m.changed, m.losesContent = true, true
-		return []any{struct{ password string }{"a"}, strings.NewReader("content")}[m.IntN(2)]
+		return []any{
+			struct{ password string }{"a"}, strings.NewReader("content"), "caf\xe9", map[string]int{"\xff": 1},
+		}[m.IntN(4)]
 	}
 	return []any{
 		nil, true, "\ufffd {}", m.Float64(), m.Int64() >> m.IntN(64), m.Uint64(),
@@ -109,7 +110,8 @@ func TestValuesArriveAsEncodingJSONWritesThem(t *testing.T) {
 		for range 2 {
 			got, err := travel(t.Context(), c, way, value)
 			if way != "result" && way != "step" && m.losesContent {
-				wantError(t, err, ErrInvalid, "has no exported field")
+				wantError(t, err, ErrInvalid, "")
+				equal(t, regexp.MustCompile("has no exported field|is not UTF-8").MatchString(err.Error()), true)
 				continue
 			}
 			warnings := strings.Count(log.String(), "JSON changes")
@@ -153,4 +155,29 @@ func TestInvalidUTF8IsFound(t *testing.T) {
 			equal(t, []any{changed != nil, err}, []any{invalid, nil})
 		}
 	}
+}
+
+func TestOnlyAMapThatHasBegunAcceptsInvalidUTF8(t *testing.T) {
+	failure := Permanent(errors.New("the map is starting"))
+	failChildren := func(ctx context.Context, jobs []*Request, next func(context.Context) error) error {
+		if jobs[0].Task == "child" && failure != nil {
+			return failure
+		}
+		return next(ctx)
+	}
+	c := NewTestClient(WithMiddleware(Middleware{Enqueue: failChildren}))
+	parent, child := NewWorkflow[int, []string]("Q", "parent"), NewTask[string, string]("Q", "child")
+	run := func(item string) error {
+		return c.Drain(t.Context(), child.Handle(func(_ context.Context, _ *Job, text string) (string, error) { return text, nil }),
+			parent.Handle(func(ctx context.Context, job *Job, _ int) ([]string, error) {
+				return Map(ctx, job, "children", child, []string{item})
+			}))
+	}
+	job := must(parent.Enqueue(t.Context(), c.Client, 0))
+	wantError(t, run("caf\xe9"), ErrInvalid, "is not UTF-8")
+	equal(t, job.Redrive(t.Context()), nil)
+	wantError(t, run("valid"), failure, "starting")
+	failure = nil
+	equal(t, errors.Join(job.Redrive(t.Context()), run("caf\xe9")), nil)
+	equal(t, must(job.Result(t.Context())), []string{"caf\ufffd"})
 }

@@ -24,6 +24,7 @@ type Request struct {
 	queueID         string
 	duplicate       bool
 	tenantInSubject bool
+	resumed         bool // a child of a map that an earlier run has begun
 	err             error
 }
 

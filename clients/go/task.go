@@ -200,7 +200,7 @@ func (t *Task[A, R]) prepareJob(c *Client, job *Request, args *A, options ...[]O
 	}
 	err := t.validate(args)
 	if err == nil {
-		job.Args, err = t.encodeArgs(c, args)
+		job.Args, err = t.encodeArgs(c, job, args)
 	}
 	if err != nil {
 		job.err = fmt.Errorf("%w: the arguments of %s: %w", ErrInvalid, job.Task, err)

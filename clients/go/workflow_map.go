@@ -128,7 +128,8 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 		return unreadablef("step %q began with %d items, and now has %d; compute them in a Step",
 			c.name, entry.Count, len(m.items))
 	}
-	checkKey := optionFunc(func(child *Request) {
+	checkChild := optionFunc(func(child *Request) {
+		child.resumed = c.saved().State != ""
 		if m.job.Key != "" && child.Header(hdrKey) == m.job.Key {
 			child.err = invalidf("a child with its parent's key %q could never run; give it another key", m.job.Key)
 		}
@@ -143,7 +144,7 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 	if asked.Header(hdrID)+asked.Header(hdrUnique) != "" && len(m.items) > 1 {
 		return permanentf("step %q: children cannot share an ID or a unique name; remove that option", c.name)
 	}
-	children, err := m.task.prepareChildren(m.job, entry, m.items, append(slices.Clone(m.options), checkKey))
+	children, err := m.task.prepareChildren(m.job, entry, m.items, append(slices.Clone(m.options), checkChild))
 	if err == nil && c.saved().State == "" {
 		err = c.saveEntry(entry)
 	}

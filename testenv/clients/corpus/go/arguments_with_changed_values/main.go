@@ -1,4 +1,4 @@
-// Arguments and signals may hold an error, or text that is not UTF-8.
+// Arguments and signals may hold an error. Text that is not UTF-8 is converted first.
 // Output:
 // "map[agent:M\ufffdller cause:map[]] map[]"
 
@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -24,7 +25,8 @@ func main() {
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	defer stop()
 	report := holdfast.NewWorkflow[map[string]any, string](os.Getenv("QUEUE"), "report")
-	ref := must(report.Enqueue(ctx, c, map[string]any{"agent": "M\xfcller", "cause": errors.New("refused")}))
+	agent := strings.ToValidUTF8("M\xfcller", "\ufffd")
+	ref := must(report.Enqueue(ctx, c, map[string]any{"agent": agent, "cause": errors.New("refused")}))
 	must(0, ref.Signal(ctx, "retried", errors.New("refused again")))
 	handler := report.Handle(func(ctx context.Context, job *holdfast.Job, args map[string]any) (string, error) {
 		retried, _, err := holdfast.WaitFor[any](ctx, job, "retried", time.Minute)
