@@ -283,7 +283,7 @@ async function actInPool(queue: Queue, { calls, limit, style }: Command, job: Jo
   const errors = (await Promise.allSettled(branches)).flatMap((end) =>
     end.status === "rejected" ? (end.reason as Error) : [],
   );
-  if (errors[0]) throw style === "group" ? new AggregateError(errors, errors[0].message) : errors[0];
+  if (errors[0]) throw style === "group" ? new AggregateError(errors, errors.join(" | ")) : errors[0];
   return null;
 }
 

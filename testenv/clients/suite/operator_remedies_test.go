@@ -13,14 +13,27 @@ var (
 	replayWarning = regexp.MustCompile(`job (\d+) died of the failure .*?Saved after the failure: (.*?)--retry-failed.*?--restart`)
 )
 
-// fatalCall returns the place of the call that a dead job's error names, or "".
-func (m *member) fatalCall() string {
-	if m.hasLetter() && len(m.Errors) > 0 {
-		if found := failedCall.FindStringSubmatch(m.Errors[len(m.Errors)-1].Text); found != nil {
-			return found[1]
+// replayedCall returns the place of a call that a dead job's error names, and whose failure a redrive would replay, or "".
+func (o *operator) replayedCall(m *member) string {
+	for _, place := range m.fatalCalls() {
+		if o.hasActed(m, place) {
+			return place
 		}
 	}
 	return ""
+}
+
+// fatalCalls returns the places of the calls that a dead job's error names. A group of errors has several.
+func (m *member) fatalCalls() (places []string) {
+	if !m.hasLetter() || len(m.Errors) == 0 {
+		return nil
+	}
+	for text := range strings.SplitSeq(m.Errors[len(m.Errors)-1].Text, " | ") {
+		if found := failedCall.FindStringSubmatch(text); found != nil {
+			places = append(places, found[1])
+		}
+	}
+	return places
 }
 
 // hasActed reports whether a job has begun another call after the failure at a place, so that a redrive replays that failure.
@@ -47,10 +60,11 @@ func (o *operator) followRemedies(w way, targets, before family) (way, family, f
 	for round := 1; ; round++ {
 		now, found := o.snapshot(), false
 		for _, m := range now {
-			failure := fmt.Sprint(m.id(), " ", m.fatalCall())
-			if m.fatalCall() != "" && !remedied[failure] && !o.abandoned[m.id()] && o.hasActed(m, m.fatalCall()) {
+			call := o.replayedCall(m)
+			failure := fmt.Sprint(m.id(), " ", call)
+			if call != "" && !remedied[failure] && !o.abandoned[m.id()] {
 				remedied[failure], found = true, true
-				o.checkWarned(m, targets, before)
+				o.checkWarned(m, call, targets, before)
 			}
 		}
 		if !found {
@@ -68,12 +82,12 @@ func (o *operator) followRemedies(w way, targets, before family) (way, family, f
 }
 
 // checkWarned requires a warning from the redrive after which a job has died of a failure that its dead letter had saved.
-func (o *operator) checkWarned(m *member, targets, before family) {
+func (o *operator) checkWarned(m *member, call string, targets, before family) {
 	for _, was := range before.filter((*member).hasLetter) {
-		if was.id() != m.id() || was.Seq == m.Seq || !o.hasActed(was, m.fatalCall()) {
+		if was.id() != m.id() || was.Seq == m.Seq || !o.hasActed(was, call) {
 			continue
 		}
-		if was.fatalCall() == m.fatalCall() {
+		if slices.Contains(was.fatalCalls(), call) {
 			o.violate("a redrive replays the failure that the job had died of", "%v", m)
 		}
 		warning := cause(fmt.Sprintf("job %d keeps .*--(retry-failed|forget)|more jobs keep saved failures", was.Seq))
