@@ -23,8 +23,19 @@ func TestTestClientsAgreeWithTheServer(t *testing.T) {
 			env = []string{"TEST_CLIENT=1", "NATS_URL=not a URL"}
 		}
 		cases := slices.Concat(parityCases, outputCases, holdCases, workflowCases, lostResultCases)
+		if !hasLevel16 && !b.inMemory {
+			cases = slices.DeleteFunc(cases, func(c parityCase) bool { return slices.Contains(needLevel16, c.name) })
+		}
 		playCases(q, q.start(b.library, env...), b.inMemory, cases)
 	})
+}
+
+var needLevel16 = []string{
+	"a replaced workflow that restarts is cancelled and undone",
+	"a replaced workflow that waits without a deadline is cancelled and undone",
+	"late messages withdraw the last timeout",
+	"messages before a later step become a dead letter",
+	"a hold uses no attempt",
 }
 
 func playCases(q queue, p *program, inMemory bool, cases []parityCase) {
