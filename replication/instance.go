@@ -32,9 +32,12 @@ type instance struct {
 	collector     *collector
 	maxInFlight   int64
 	catchUp       catchUp
+	patience      *patience
+	reloadMu      sync.Mutex // serializes changes of Raft's configuration
 	// term is the term that is being served, nil without one.
 	term     atomic.Pointer[Term]
 	inFlight atomic.Int64
+	started  atomic.Bool // raft is set
 	resigned atomic.Bool // the replica is corrupt
 	routines sync.WaitGroup
 	cancel   context.CancelFunc
@@ -63,11 +66,14 @@ func (g *Group) newInstance(ctx context.Context, r *replica) (*instance, error) 
 	conf := raftConfig(raft.ServerID(r.server), g.cfg.raftTimeouts(), g.cfg.Retention, logger)
 	conf.NotifyCh = in.leaderChanges
 	logs := &logstore.Lazy{Store: r.logStore}
-	send := sender{trans, logs, cmp.Or(g.host.cfg.Transport.AppendBytes, transport.DefaultAppendBytes)}
-	in.raft, err = raft.NewRaft(conf, r.fsm, logs, r.logStore, r.snapshots, send)
+	in.patience = newPatience(in)
+	appendBytes := cmp.Or(g.host.cfg.Transport.AppendBytes, transport.DefaultAppendBytes)
+	send := sender{trans, logs, appendBytes, in.patience, new(sync.Map)}
+	in.raft, err = raft.NewRaft(conf, r.fsm, logs, timedTerms{r.logStore, in.patience}, r.snapshots, send)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("group %d: start Raft: %w", g.id, err), trans.Close())
 	}
+	in.started.Store(true)
 	logs.Start()
 	in.setVoters(in.raft.GetConfiguration().Configuration())
 	in.collector = newCollector(in.watchForStuckTransfer)
@@ -189,6 +195,13 @@ func (in *instance) barrier(done func(error)) {
 	}})
 }
 
+// afterProposals calls done when every earlier proposal has been applied or has failed.
+func (in *instance) afterProposals(done func()) {
+	in.mu.Lock() // a proposal may be durable before it has reached the collector
+	defer in.mu.Unlock()
+	in.collector.add(pendingProposal{done: func(error) { done() }})
+}
+
 // barrierFuture adapts the future of a barrier, which has no index or response, to raft.ApplyFuture.
 type barrierFuture struct{ raft.Future }
 
@@ -222,11 +235,17 @@ func (in *instance) electIfOnlyVoter() {
 // expireFollowerTimer makes a follower campaign now, unless it has heard from a leader within the heartbeat timeout.
 // Raft checks that whenever the timeout is shortened.
 func (in *instance) expireFollowerTimer() {
-	r := in.raft.ReloadableConfig()
-	r.HeartbeatTimeout--
-	if err := in.raft.ReloadConfig(r); err != nil {
+	if err := in.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout-- }); err != nil {
 		in.group.log.Debug("cannot start the election early", zap.Error(err))
 	}
+}
+
+func (in *instance) reload(change func(*raft.ReloadableConfig)) error {
+	in.reloadMu.Lock()
+	defer in.reloadMu.Unlock()
+	c := in.raft.ReloadableConfig()
+	change(&c)
+	return in.raft.ReloadConfig(c)
 }
 
 func all[T any](list []T, f func(T) bool) bool {
@@ -247,15 +266,14 @@ func (in *instance) isLeader() bool { return in.raft.State() == raft.Leader }
 // takeSnapshot takes a snapshot, after which Raft compacts the log to the trailing entries that Retention allows.
 func (in *instance) takeSnapshot() error {
 	keep, _ := in.group.currentRetention()
-	r := in.raft.ReloadableConfig()
-	r.TrailingLogs = in.replica.trailingEntries(keep)
-	if err := in.raft.ReloadConfig(r); err != nil {
+	trailing := in.replica.trailingEntries(keep)
+	if err := in.reload(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing }); err != nil {
 		return err
 	}
 	err := in.raft.Snapshot().Error()
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil
 	}
-	in.group.log.Debug("snapshot", zap.Uint64("trailing", r.TrailingLogs), zap.Error(err))
+	in.group.log.Debug("snapshot", zap.Uint64("trailing", trailing), zap.Error(err))
 	return err
 }

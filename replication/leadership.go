@@ -67,6 +67,7 @@ func (in *instance) watchKnownLeader(ctx context.Context) {
 	for {
 		select {
 		case <-seen:
+			in.patience.leaderChanged()
 			in.group.notifyChanged()
 		case <-ctx.Done():
 			return

@@ -89,8 +89,18 @@ func (t *Term) Propose(p *record.Proposal) {
 	t.instance.propose(p)
 }
 
-// Busy reports whether any proposal waits for its Done. Without one, every durable proposal has been applied or has failed.
-func (t *Term) Busy() bool { return t.instance.inFlight.Load() > 0 }
+// Settle waits until every earlier proposal has been applied or has failed, or until ctx ends. Unlike Barrier, it writes
+// nothing.
+func (t *Term) Settle(ctx context.Context) error {
+	settled := make(chan struct{})
+	t.instance.afterProposals(func() { close(settled) })
+	select {
+	case <-settled:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
 
 // Barrier returns nil when every entry dispatched before the call has been applied on this node or can never be. It
 // retries while a leadership transfer or a full queue rejects it, until ctx or the term ends. Errors wrap

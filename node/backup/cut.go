@@ -95,13 +95,10 @@ func replyPosition(ctx context.Context, g *replication.Group) ([]byte, error) {
 	if term == nil {
 		return nil, record.ErrNotLeader
 	}
-	// The ack level "leader" confirms a message before it is applied. An idle group gets no barrier, which would be a write.
-	lagging := false
-	if term.Busy() {
-		ctx, cancel := context.WithTimeout(ctx, applyTimeout)
-		defer cancel()
-		lagging = term.Barrier(ctx) != nil // Check reports the end of the term
-	}
+	// The ack level "leader" confirms a message before it is applied. A barrier would add an fsync to the group's commits.
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	lagging := term.Settle(ctx) != nil
 	applied := g.Reader().Applied()
 	if err := term.Check(); err != nil { // after the read, so that no other leader has confirmed anything before it
 		return nil, err

@@ -278,6 +278,9 @@ func (g *GroupTransport) sendAppend(
 	return x, nil
 }
 
+// SlowElection is how many times its normal timeout an election may take on slow disks.
+const SlowElection = 10
+
 // RequestVote asks for a vote, unless the embargo forbids it (ErrEmbargo).
 func (g *GroupTransport) RequestVote(
 	id raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
@@ -341,10 +344,12 @@ func (g *GroupTransport) requestBallot(id raft.ServerID, term uint64, own logEnd
 	if !ok || promised {
 		return ballot{}, fmt.Errorf("%w: this replica does not request votes yet", ErrEmbargo)
 	}
+	timeout := g.transport.cfg.HeartbeatTimeout
 	if q.typ == frameVote {
 		g.recordVote(term, skipped)
+		timeout *= SlowElection
 	}
-	w, stop := newWait(g.transport.cfg.HeartbeatTimeout, g.closed)
+	w, stop := newWait(timeout, g.closed)
 	defer stop()
 	body, c, err := g.sendRequest(q, w)
 	connectionFailed := errors.Is(err, ErrUnreachable) && !errors.Is(err, ErrTimeout)
