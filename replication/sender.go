@@ -46,7 +46,7 @@ func (s sender) greet(id raft.ServerID, addr raft.ServerAddress, args *raft.Appe
 	}
 	s.greeted.Store(id, args.Term)
 	heartbeat := &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Term: args.Term}
-	_ = s.GroupTransport.AppendEntries(id, addr, heartbeat, new(raft.AppendEntriesResponse)) // the append reports any failure
+	_ = s.GroupTransport.AppendEntries(id, addr, heartbeat, new(raft.AppendEntriesResponse)) // the append reports a failure
 }
 
 // RequestPreVote implements raft.WithPreVote.

@@ -150,7 +150,7 @@ func (s *Stream) changePack(k *plannedPack, rewrite bool) {
 }
 
 // ShortenPacked replaces the payload of the packed message seq with that of short, which has the same subject and header.
-// It returns false if the message is not packed, or short is no smaller. Reads may still return the longer message for a while.
+// It returns false if the message is not packed, or short is no smaller. Reads may return the longer one for a while.
 func (s *Stream) ShortenPacked(seq uint64, short pack.Record) bool {
 	k, r := s.nextPacked(seq)
 	if r == nil || r.Seq != seq || short.Size >= r.Size || s.planner.phase != planning {

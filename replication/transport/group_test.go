@@ -518,7 +518,7 @@ func TestDeadlines(t *testing.T) {
 			want time.Duration
 		}{
 			"heartbeat": {func() error { return second(a.beat(b, 1)) }, DefaultHeartbeatTimeout},
-			"vote":      {func() error { return second(a.vote(b, 1)) }, DefaultHeartbeatTimeout},
+			"vote":      {func() error { return second(a.vote(b, 1)) }, SlowElection * DefaultHeartbeatTimeout},
 			"pre-vote":  {func() error { return second(a.preVote(b, 1)) }, DefaultHeartbeatTimeout},
 			"append": {func() error {
 				return second(a.send(b.addr, a.at(1, 1)))

@@ -131,7 +131,8 @@ func Warning(st *leader.Stream) string {
 	}
 	problem, remedy := cause(value[n+m]).problemAndRemedy()
 	return fmt.Sprintf("The oldest records are removed early to leave space for jobs, because %s (%d so far, last at %s). "+
-		"The record of a job with an ID loses only its payload and its result. To keep whole records, %s.", problem, records, last.Format(time.RFC3339), remedy)
+		"The record of a job with an ID loses only its payload and its result. To keep whole records, %s.",
+		problem, records, last.Format(time.RFC3339), remedy)
 }
 
 // evictOp is one step of a Request.

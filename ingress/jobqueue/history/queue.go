@@ -1,7 +1,6 @@
 package history
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -196,7 +195,10 @@ func (q *Queue) encodeShort(
 	shortenRecord(&short)
 	ref.receipts = ref.receipts.Few()
 	r, err := q.encoder.encode(subject, ref, &short)
-	return r, cmp.Or(err, checkMaxBytes(history, &r))
+	if err == nil {
+		err = checkMaxBytes(history, &r)
+	}
+	return r, err
 }
 
 // encodeToFit returns a record. It abridges one that is too large for the history stream or for a delivery from it.

@@ -67,7 +67,8 @@ type copies struct {
 // and under its lock. The caller must call Run.
 func NewGate(limit int, submit func(Publish)) *Gate {
 	return &Gate{
-		limit: limit, submit: submit, seed: maphash.MakeSeed(), released: make(chan struct{}), copies: make(map[uint64]copies),
+		limit: limit, submit: submit, seed: maphash.MakeSeed(), released: make(chan struct{}),
+		copies: make(map[uint64]copies),
 	}
 }
 
@@ -116,7 +117,7 @@ func (g *Gate) Intercept(p Publish) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.holding() {
-		return g.dropCopy(&p, false)
+		return g.dropCopy(&p, time.Now())
 	}
 	g.held = append(g.held, heldPublish{p, time.Now()})
 	g.heldBytes += p.size()
@@ -162,11 +163,11 @@ func (g *Gate) release() {
 		return
 	}
 	for _, p := range g.held {
-		if !g.dropCopy(&p.Publish, p.arrived.Before(g.sharedUntil)) {
+		if !g.dropCopy(&p.Publish, p.arrived) {
 			g.submit(p.Publish)
 		}
 	}
-	g.held = nil
+	g.held, g.sharedUntil = nil, time.Time{} // the old leader has unsubscribed
 	close(g.released)
 	g.idle.Store(len(g.copies) == 0)
 }
@@ -181,11 +182,11 @@ func (g *Gate) expectCopy(p *Publish) {
 	g.copies[id] = expected
 }
 
-// dropCopy reports whether p is the copy of a passed publish. shared says that the old leader has received p too.
-func (g *Gate) dropCopy(p *Publish, shared bool) bool {
+// dropCopy reports whether p is the copy of a passed publish.
+func (g *Gate) dropCopy(p *Publish, arrived time.Time) bool {
 	id := p.fingerprint(g.seed)
 	expected := g.copies[id]
-	if expected.possible == 0 || (expected.certain == 0 && !shared) {
+	if expected.possible == 0 || (expected.certain == 0 && !arrived.Before(g.sharedUntil)) {
 		return false
 	}
 	g.copies[id] = copies{possible: expected.possible - 1, certain: max(expected.certain-1, 0)}

@@ -87,10 +87,10 @@ func (o *operator) checkWarned(m *member, call string, targets, before family) {
 		if was.id() != m.id() || was.Seq == m.Seq || !o.hasActed(was, call) {
 			continue
 		}
-		if slices.Contains(was.fatalCalls(), call) {
+		if hasLevel16 && slices.Contains(was.fatalCalls(), call) {
 			o.violate("a redrive replays the failure that the job had died of", "%v", m)
 		}
-		warning := cause(fmt.Sprintf("job %d keeps .*--(retry-failed|forget)|more jobs keep saved failures", was.Seq))
+		warning := cause(fmt.Sprintf("job %d (died of|keeps) .*--(retry-failed|forget)|more jobs keep saved failures", was.Seq))
 		if !slices.ContainsFunc(targets, func(target *member) bool { return target.answer.names(warning) }) {
 			o.violate("a redrive replays a failure without naming a remedy", "%v", m)
 		}

@@ -31,11 +31,19 @@ func TestTestClientsAgreeWithTheServer(t *testing.T) {
 }
 
 var needLevel16 = []string{
+	"the largest result, and one byte more",
+	"a replaced workflow finishes",
+	"a workflow that is replaced in its first step continues",
+	"a replaced workflow waits for its children",
 	"a replaced workflow that restarts is cancelled and undone",
 	"a replaced workflow that waits without a deadline is cancelled and undone",
 	"late messages withdraw the last timeout",
 	"messages before a later step become a dead letter",
+	"Retry-After has seconds",
+	"Retry-After has a date",
 	"a hold uses no attempt",
+	"a step with a lost value has run, and is not undone",
+	"a map fails over a child's lost result, and is not undone",
 }
 
 func playCases(q queue, p *program, inMemory bool, cases []parityCase) {

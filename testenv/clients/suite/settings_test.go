@@ -56,6 +56,9 @@ func configuresTheHistory(c *trial) {
 		c.next().finish(strings.Repeat("x", size))
 		return j
 	}
+	if !hasLevel16 && !c.inMemory {
+		c.manage("configure", object{"large_results": true}).ok()
+	}
 	const largest = 256<<10 - len(`""`)
 	j := returns(largest)
 	c.becomes(j, "done")
