@@ -36,8 +36,15 @@ func TestSecurityBackupNeedsATokenWhereClientsAuthenticate(t *testing.T) {
 				t.Fatal(err)
 			}
 			open := startNode(t, func(c *Config) { c.NATSConfig, c.AdminTokenFile = file, "" })
-			if status, _ := ask(t, open, "POST", "/restore-queue"); status != http.StatusForbidden {
-				t.Errorf("the restore of a queue without a token: status %d", status)
+			for _, path := range []string{
+				"/restore-queue", "/remove?node=n2", "/leave", "/transfer", "/groups", "/move", "/accept-clock", "/recover",
+			} {
+				if status, _ := ask(t, open, "POST", path); status != http.StatusForbidden {
+					t.Errorf("%s without a token: status %d", path, status)
+				}
+			}
+			if status, _ := ask(t, open, "GET", "/members"); status != http.StatusOK {
+				t.Errorf("/members without a token: status %d", status)
 			}
 			if status, body := ask(t, open, "POST", "/backup"); status != http.StatusForbidden || !strings.Contains(body, config.TokenFlag) {
 				t.Errorf("a node without a token: %d %q", status, body)

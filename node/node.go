@@ -96,6 +96,8 @@ type ClientListener struct {
 	Addr string
 	// Open is true if clients from the network need no credentials.
 	Open bool
+	// Token is true if clients log in with the client token.
+	Token bool
 }
 
 // ClientListener describes the node's client listener.
@@ -103,6 +105,7 @@ func (n *Node) ClientListener() ClientListener {
 	scheme, _, _ := strings.Cut(n.ClientURL(), "://")
 	l := ClientListener{URL: scheme + "://" + n.front.Hub.AdvertisedClientAddr(), Addr: n.front.Hub.ListenAddr()}
 	l.Open = !config.IsLoopback(l.Addr) && n.front.Hub.AcceptsAnonymous()
+	l.Token = n.cfg.ClientToken != "" || n.cfg.ClientTokenFile != ""
 	return l
 }
 

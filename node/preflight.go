@@ -53,13 +53,9 @@ func Check(ctx context.Context, cfg Config) (Config, error) {
 			n.log.Warn("the advertised name does not resolve; a start would wait for it", zap.Error(err))
 		}
 	}
-	clients, anonymous, err := hub.ClientListener(n.cfg.HubConfig(zap.NewNop(), n.auth.Keyring))
+	clients, _, err := hub.ClientListener(n.cfg.HubConfig(zap.NewNop(), n.auth.Keyring))
 	if err != nil {
 		return Config{}, err
-	}
-	if anonymous && !config.IsLoopback(clients) {
-		n.log.Warn("anybody who can reach the client port may connect; configure users with --nats-config",
-			zap.String("listen", clients))
 	}
 	n.cfg.Listen = clients
 	_, err = disk.New(disk.Config{ // warns of low disk space

@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/node/host/reload"
 )
 
-// Reload reads the cluster secret file, the admin tokens and certificate, and the NATS configuration file again. Each is
+// Reload reads the cluster secret file, the tokens, the admin certificate and the NATS configuration file again. Each is
 // applied on its own: an invalid one keeps its previous settings and is named in the error. A node also does this
 // automatically when one of the files changes.
 func (n *Node) Reload() error { return n.files.Load() }
@@ -15,7 +15,8 @@ func (n *Node) Reload() error { return n.files.Load() }
 // fingerprintFiles identifies the contents of the files that Reload reads.
 func fingerprintFiles(c *Config) string {
 	return hub.Fingerprint(c.NATSConfig) +
-		reload.Fingerprint(c.ClusterSecretFile, c.AdminTokenFile, c.AdminReadOnlyTokenFile, c.AdminTLSCert, c.AdminTLSKey)
+		reload.Fingerprint(c.ClusterSecretFile, c.ClientTokenFile) +
+		reload.Fingerprint(c.AdminTokenFile, c.AdminReadOnlyTokenFile, c.AdminTLSCert, c.AdminTLSKey)
 }
 
 func (n *Node) loadFiles() error {

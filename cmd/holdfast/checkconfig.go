@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/config"
 )
 
 // checkConfig validates the settings, and prints the effective ones in the form of a configuration file.
@@ -19,7 +20,7 @@ func (c *serveCmd) checkConfig(env *shell.Env, cfg node.Config) error {
 	}
 	for _, path := range []*string{
 		&cfg.NATSConfig, &cfg.NATSCreds, &cfg.ClusterSecretFile, &cfg.AdminTokenFile, &cfg.AdminTLSCert, &cfg.AdminTLSKey,
-		&cfg.AdminReadOnlyTokenFile,
+		&cfg.AdminReadOnlyTokenFile, &cfg.ClientTokenFile,
 	} {
 		*path = shell.Absolute(*path)
 	}
@@ -45,6 +46,9 @@ func (c *serveCmd) checkConfig(env *shell.Env, cfg node.Config) error {
 	}
 	if cfg.ClusterSecret != "" {
 		out.WriteString("# The cluster secret comes from " + secretVariable + ".\n")
+	}
+	if cfg.ClientToken != "" {
+		out.WriteString("# The client token comes from " + config.ClientTokenVariable + ".\n")
 	}
 	_, err = fmt.Fprint(env.Stdout, out.String())
 	return err

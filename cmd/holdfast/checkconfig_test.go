@@ -120,6 +120,7 @@ func TestCheckConfigPrintsWarningsAndSettingsButNoSecret(t *testing.T) {
 	t.Setenv("HOLDFAST_MINACK", "quorum")
 	args := []string{
 		"serve", "--check-config", "--node-id", "n1", "--data-dir", filepath.Join(dir, "data"), "--bootstrap-expect", "2",
+		"--allow-anonymous",
 		"--admin-listen", busy.Addr().String(), "--admin-token-file", writeSettings(t, dir, "token", token),
 		"--nats-config", writeSettings(t, dir, "nats.conf", "port: 4333\nlog_file: x\ncluster { listen: 127.0.0.1:6333 }"),
 	}
@@ -128,7 +129,7 @@ func TestCheckConfigPrintsWarningsAndSettingsButNoSecret(t *testing.T) {
 	if code != shell.ExitOK || strings.Contains(stdout+stderr, secret) || strings.Contains(stdout+stderr, token) {
 		t.Fatalf("code %d, %q, %q", code, stdout, stderr)
 	}
-	for _, want := range []string{"HOLDFAST_MIN_ACK", `"voters_that_may_fail":0`, "log_file", "anybody who can reach"} {
+	for _, want := range []string{"HOLDFAST_MIN_ACK", `"voters_that_may_fail":0`, "log_file"} {
 		if strings.Count(stderr, want) != 1 {
 			t.Errorf("want one warning with %q in %s", want, stderr)
 		}

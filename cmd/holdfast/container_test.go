@@ -25,6 +25,9 @@ func TestImageDefaultsSurviveFlagsAndYieldToSettings(t *testing.T) {
 		t.Helper()
 		return wantRun(t, code, []string{"serve", "--check-config", "--data-dir", t.TempDir(), flag}, want...)
 	}
+	check(shell.ExitUsage, "--memory=512MiB", "HOLDFAST_CLIENT_TOKEN", "--allow-anonymous")
+	check(shell.ExitOK, "--allow-anonymous", "\nlisten: 0.0.0.0:4222")
+	t.Setenv("HOLDFAST_CLIENT_TOKEN", node.NewClusterSecret())
 	check(shell.ExitOK, "--memory=512MiB", "node-id: n1\n", "\nlisten: 0.0.0.0:4222", "admin-listen: 127.0.0.1:8222")
 	check(shell.ExitOK, "--bind=127.0.0.2", "\nlisten: 127.0.0.2:4222")
 	t.Setenv(operate.TokenVariable, "short")

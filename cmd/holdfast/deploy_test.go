@@ -16,7 +16,9 @@ import (
 	"go.uber.org/zap"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/config"
 )
 
 // A deployment is how a file under docs/deploy starts a node.
@@ -56,6 +58,8 @@ func variables(text string) map[string]string {
 	return env
 }
 
+var credentialVariables = []string{secretVariable, config.ClientTokenVariable, operate.TokenVariable}
+
 // config checks the deployment with the real parser and returns the node's configuration.
 func (d deployment) config(t *testing.T) node.Config {
 	t.Helper()
@@ -66,7 +70,7 @@ func (d deployment) config(t *testing.T) node.Config {
 	_, probeFlags, _ := try(t, "health", "--help")
 	flags += probeFlags
 	for name, value := range d.env {
-		if name != secretVariable && !strings.Contains(flags, "($"+name+")") {
+		if !slices.Contains(credentialVariables, name) && !strings.Contains(flags, "($"+name+")") {
 			t.Errorf("%s is not a setting", name)
 		}
 		t.Setenv(name, value)
@@ -77,7 +81,7 @@ func (d deployment) config(t *testing.T) node.Config {
 	}
 	usable := cfg
 	usable.Logger = zap.NewNop()
-	for _, path := range []*string{&usable.ClusterSecretFile, &usable.AdminTokenFile} {
+	for _, path := range []*string{&usable.ClusterSecretFile, &usable.AdminTokenFile, &usable.ClientTokenFile} {
 		if *path != "" {
 			*path = filepath.Join(t.TempDir(), "credential")
 			if err := os.WriteFile(*path, []byte(node.NewClusterSecret()), 0o600); err != nil {
@@ -87,6 +91,10 @@ func (d deployment) config(t *testing.T) node.Config {
 	}
 	if err := usable.Validate(); err != nil {
 		t.Error(err)
+	}
+	hasTokens := cfg.ClientToken+cfg.ClientTokenFile != "" && config.HasAdminToken(&cfg)
+	if isCluster := len(cfg.Join) > 0; cfg.AllowAnonymous || (isCluster && !hasTokens) {
+		t.Error("the nodes lack a client token or an admin token, or allow anonymous clients")
 	}
 	if grace, _ := time.ParseDuration(d.grace); d.grace != "" && (grace < time.Hour || cfg.Copies != 3) {
 		t.Errorf("%d copies, and a kill after %s; want 3, and an hour to pass them on", cfg.Copies, d.grace)
@@ -142,8 +150,10 @@ func TestComposeFileStartsACluster(t *testing.T) {
 	for name, service := range file.Services {
 		env := variables(deployFile(t, "Dockerfile"))
 		for key, value := range service.Environment {
-			if strings.HasPrefix(value, "${"+secretVariable) {
+			if slices.Contains(credentialVariables, key) {
 				value = node.NewClusterSecret()
+			} else if _, fallback, ok := strings.Cut(value, ":-"); ok {
+				value = strings.TrimSuffix(fallback, "}")
 			}
 			env[key] = value
 		}
@@ -204,6 +214,9 @@ func TestStatefulSetStartsACluster(t *testing.T) {
 	for _, v := range container.Env {
 		if strings.HasPrefix(v.Name, "HOLDFAST_") {
 			d.env[v.Name] = v.Value
+		}
+		if slices.Contains(credentialVariables, v.Name) {
+			d.env[v.Name] = node.NewClusterSecret()
 		}
 		for i, arg := range d.args {
 			d.args[i] = strings.ReplaceAll(arg, "$("+v.Name+")", downward[v.Name])

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/node/host/collector"
 	"github.com/holdfast-mq/holdfast/node/host/logbuffer"
 )
@@ -59,6 +60,7 @@ func (c *serveCmd) givenConfig() node.Config {
 		cfg.ClusterSecret = secret
 	}
 	cfg.AdminToken = trimValue(os.Getenv(operate.TokenVariable))
+	cfg.ClientToken = trimValue(os.Getenv(config.ClientTokenVariable))
 	cfg.NotifySocket = os.Getenv("NOTIFY_SOCKET")
 	return cfg
 }
@@ -86,18 +88,7 @@ func (c *serveCmd) Run(env *shell.Env) error {
 	if err != nil || n == nil {
 		return err
 	}
-	if l := n.ClientListener(); isOpenByDefault(&cfg, l) {
-		log.Warn("clients need no login, and in a container the node listens on every interface by default; "+
-			"configure users with --nats-config, or choose an interface with --listen", zap.String("address", l.Addr))
-	}
 	return superviseNode(env, n, log, cfg.DataDir)
-}
-
-// isOpenByDefault reports whether a container's default, and no flag, lets anonymous clients in from every interface.
-func isOpenByDefault(cfg *node.Config, l node.ClientListener) bool {
-	bound, _, _ := net.SplitHostPort(l.Addr)
-	given, _, _ := net.SplitHostPort(cfg.Listen)
-	return cfg.Container && l.Open && net.ParseIP(bound).IsUnspecified() && cfg.Bind == "" && given == ""
 }
 
 // startNode starts the node. If a signal arrives meanwhile, it stops the node and returns nil for it.
@@ -240,7 +231,7 @@ func announceNode(env *shell.Env, n *node.Node, dir string) {
 		env.Line("  uplink   attached to your NATS servers, with the JetStream domain %s", attachment.Domain)
 	}
 	if attachment.Exclusive {
-		env.Line("  clients  connect to those servers; to admit them here too, configure users with --nats-config")
+		env.Line("  clients  connect to those servers; to admit them here too, set HOLDFAST_CLIENT_TOKEN or configure users")
 		steps = attachedSteps(attachment.Domain)
 	} else {
 		announceClients(env, n.ClientListener())
@@ -263,9 +254,12 @@ func announceClients(env *shell.Env, l node.ClientListener) {
 	} else {
 		env.Line("  clients  %s", l.URL)
 	}
+	if l.Token {
+		env.Line("           Clients log in with the client token, which libraries and commands read from NATS_TOKEN.")
+	}
 	if l.Open {
 		env.Line("           Warning: anybody who can reach this port may connect, and read or delete streams.")
-		env.Line("           To require credentials, configure users with --nats-config.")
+		env.Line("           To require a login, set HOLDFAST_CLIENT_TOKEN, or configure users with --nats-config.")
 	}
 }
 

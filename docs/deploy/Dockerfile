@@ -21,6 +21,7 @@ USER 65532:65532
 ENV PATH=/usr/local/bin
 ENV HOLDFAST_DATA_DIR=/data
 # Defaults that suit a container. Unlike flags in CMD, they still apply when you give flags of your own.
+# Clients then connect on every interface, so the node starts only with a login, such as HOLDFAST_CLIENT_TOKEN.
 ENV HOLDFAST_CONTAINER=true
 VOLUME /data
 # Clients, routes, Raft, gossip and admin.

@@ -13,6 +13,10 @@ x-node: &node
   read_only: true
   environment:
     HOLDFAST_CLUSTER_SECRET: ${HOLDFAST_CLUSTER_SECRET:?set it to the output of holdfast secret new}
+    HOLDFAST_CLIENT_TOKEN: ${HOLDFAST_CLIENT_TOKEN?set it to another output of holdfast secret new}
+    HOLDFAST_ADMIN_TOKEN: ${HOLDFAST_ADMIN_TOKEN:?set it to a third output of holdfast secret new}
+    # For an upgrade whose clients have no token yet, set this to true, and HOLDFAST_CLIENT_TOKEN to nothing.
+    HOLDFAST_ALLOW_ANONYMOUS: ${HOLDFAST_ALLOW_ANONYMOUS:-false}
     HOLDFAST_COPIES: "3"
 
 # The host name is the node id, and also the name under which the other containers reach the node.

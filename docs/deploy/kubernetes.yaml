@@ -125,6 +125,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             # Unlike flags, variables also apply to `kubectl exec … holdfast cluster status`.
             - {name: HOLDFAST_ADMIN_TOKEN_FILE, value: /etc/holdfast/admin-token}
+            # Without this key, a node starts only if you give it users or HOLDFAST_ALLOW_ANONYMOUS.
+            - name: HOLDFAST_CLIENT_TOKEN
+              valueFrom: {secretKeyRef: {name: holdfast, key: client-token, optional: true}}
             # The probe fails on a node that is cut off from these pods, but not in a cluster without a quorum.
             - {name: HOLDFAST_READY_NODES, value: holdfast-ready}
           ports:

@@ -22,7 +22,8 @@ type Account struct {
 	// delivered is set if the link has taken a delivery since MeasureBacklog flushed it.
 	delivered atomic.Bool
 	warned    atomic.Int64 // when WarnOfMisuse last logged, in Unix seconds
-	longAcks  ackScope
+	leafAcks  ackScope
+	hubAcks   ackScope
 	requests  struct{ total, errors, rejected atomic.Uint64 }
 }
 

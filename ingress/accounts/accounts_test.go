@@ -3,6 +3,7 @@ package accounts
 import (
 	"bytes"
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,6 +71,15 @@ func TestBacklogFlushesOnlyLinksThatDelivered(t *testing.T) {
 	}
 }
 
+func TestClustersAtBothEndsOfALinkHaveTheirOwnAcks(t *testing.T) {
+	t.Parallel()
+	hub, _ := newAccount("", ports.Account{Name: "A", LongAcks: true})
+	leaf, _ := newAccount("", ports.Account{Name: "A", LongAcks: true, Uplink: true})
+	if hub.AckPrefix() == leaf.AckPrefix() {
+		t.Errorf("both use %s", hub.AckPrefix())
+	}
+}
+
 func TestAckPrefix(t *testing.T) {
 	t.Parallel()
 	short, _ := newAccount("hub", ports.Account{Name: "A"})
@@ -78,7 +88,7 @@ func TestAckPrefix(t *testing.T) {
 	if got := short.AckPrefix(); got != "$JS.ACK." {
 		t.Errorf("short form: %q", got)
 	}
-	if got := long.AckPrefix(); !strings.HasPrefix(got, "$JS.ACK.hub.") || got != short.LongAckPrefix() || got == other.AckPrefix() {
+	if got := long.AckPrefix(); !strings.HasPrefix(got, "$JS.ACK.hub.") || !slices.Contains(short.AckPrefixes(), got) || got == other.AckPrefix() {
 		t.Errorf("long form: %q, and %q for another account", got, other.AckPrefix())
 	}
 }

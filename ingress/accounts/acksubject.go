@@ -12,12 +12,18 @@ const ShortAckPrefix = "$JS.ACK."
 // keep them apart from those of a JetStream server behind a leafnode link. The zero value is the short form.
 type ackScope struct{ domain, hash string }
 
-// newAckScope returns the long form. With a domain it is JetStream's own, so permissions written for that fit. Without
-// one, a JetStream account of the same name would listen on the same subjects, so the hash is a different one.
-func newAckScope(domain, account string) ackScope {
+// The values that are hashed with the account's name if there is no domain. A JetStream account of the same name would
+// otherwise listen on the same subjects, and so would the Holdfast clusters at the two ends of a link.
+const (
+	leafSalt = "holdfast/"
+	hubSalt  = "holdfast-hub/"
+)
+
+// newAckScope returns the long form. With a domain it is JetStream's own, so permissions written for that fit.
+func newAckScope(domain, salt, account string) ackScope {
 	const digits, length = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz", 8
 	if domain == "" {
-		account = "holdfast/" + account
+		account = salt + account
 	}
 	sum := sha256.Sum256([]byte(account))
 	hash := sum[:length]
@@ -37,10 +43,13 @@ func (s ackScope) prefix() string {
 
 // acks returns the form of ack subject that this node sends and subscribes to.
 func (a *Account) acks() ackScope {
-	if a.LongAcks {
-		return a.longAcks
+	switch {
+	case !a.LongAcks:
+		return ackScope{}
+	case a.Uplink:
+		return a.leafAcks
 	}
-	return ackScope{}
+	return a.hubAcks
 }
 
 // AckScope implements consumer.Sender.
@@ -52,5 +61,7 @@ func (a *Account) AckScope() (domain, hash string) {
 // AckPrefix returns the start of the ack subjects that this node sends and subscribes to, up to the stream name.
 func (a *Account) AckPrefix() string { return a.acks().prefix() }
 
-// LongAckPrefix is AckPrefix in the long form, even if this node uses the short one.
-func (a *Account) LongAckPrefix() string { return a.longAcks.prefix() }
+// AckPrefixes returns every form of AckPrefix. Another node may use another form during a change of the configuration.
+func (a *Account) AckPrefixes() []string {
+	return []string{ShortAckPrefix, a.leafAcks.prefix(), a.hubAcks.prefix()}
+}

@@ -34,7 +34,10 @@ func NewSet(cfg *ports.Config, tasks *scope.Scope, list []ports.Account, streams
 	}
 	actions := trail.New(cfg.Logger, tasks, cfg.Origins())
 	for _, a := range list {
-		s.byName[a.Name] = &Account{Account: a, Trail: actions, set: s, longAcks: newAckScope(cfg.Domain, a.Name)}
+		s.byName[a.Name] = &Account{
+			Account: a, Trail: actions, set: s,
+			leafAcks: newAckScope(cfg.Domain, leafSalt, a.Name), hubAcks: newAckScope(cfg.Domain, hubSalt, a.Name),
+		}
 	}
 	return s
 }

@@ -1,13 +1,10 @@
 package hub
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"go.uber.org/zap"
 )
 
 // Imported reports whether a service import of the account, as of the last reload, takes a JetStream API or ack subject to
@@ -90,32 +87,4 @@ func (f *file) mappings(account string) map[string]any {
 		block, _ = plain(lookupMap(f.raw, "accounts")[account]).(map[string]any)
 	}
 	return lookupMap(block, "mappings", "maps")
-}
-
-// warnShortAckPermissions logs the permissions that name a stream's acks in a form that their account does not use.
-func (p *plan) warnShortAckPermissions() {
-	check := func(user string, account *server.Account, perms *server.Permissions) {
-		name := globalAccount
-		if account != nil {
-			name = account.Name
-		}
-		if perms == nil || perms.Publish == nil || !p.file.longAcks(name) {
-			return
-		}
-		long := "$JS.ACK." + cmp.Or(p.file.js.Domain, "_") + ".>"
-		for _, list := range [][]string{perms.Publish.Allow, perms.Publish.Deny} {
-			i := slices.IndexFunc(list, func(s string) bool { return strings.HasPrefix(s, "$JS.ACK.") })
-			if i >= 0 && !slices.ContainsFunc(list, func(s string) bool { return overlap(s, long) }) {
-				p.cfg.Log.Warn("a permission matches no ack, because ack subjects name the domain and the account when "+
-					"there are leafnodes; write it as $JS.ACK.*.*.STREAM.>",
-					zap.String("user", user), zap.String("subject", list[i]))
-			}
-		}
-	}
-	for _, u := range p.file.opts.Users {
-		check(u.Username, u.Account, u.Permissions)
-	}
-	for _, u := range p.file.opts.Nkeys {
-		check(u.Nkey, u.Account, u.Permissions)
-	}
 }

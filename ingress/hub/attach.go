@@ -68,10 +68,8 @@ func (p *plan) planUplinks() error {
 	p.uplinked = p.findUplinks()
 	p.attached = len(c.UplinkURLs) > 0 || (c.Domain != "" && p.hasUplinks())
 	if p.attached && p.anonymousByDefault() {
-		p.auth, p.closed = true, true
-		if !has(f.raw, "authorization") { // or nats-server admits everybody beside the users of a system account
-			f.raw["authorization"] = map[string]any{}
-		}
+		p.closed = true
+		p.requireAuthorization()
 	}
 	return f.rejectFirst([]rule{
 		{
@@ -170,14 +168,10 @@ func (p *plan) dialsPlainly() bool {
 	})
 }
 
-// warnUplinks logs the safeguards that a file's remotes lack, because they would break a file of an earlier release.
+// warnUplinks logs that a domain in the file does not change the cluster name, which would split a running cluster.
 func (p *plan) warnUplinks() {
 	if p.attached || len(p.uplinked) == 0 {
 		return
-	}
-	if p.anonymousByDefault() {
-		p.cfg.Log.Warn("anonymous clients of this node can reach the servers behind its leafnode remote; " +
-			"configure users, or set --js-domain, which rejects anonymous clients")
 	}
 	if domain := p.file.js.Domain; domain != "" && domain != DefaultDomain {
 		p.cfg.Log.Warn("two Holdfast clusters with equal node ids disconnect each other from the servers behind the "+

@@ -77,6 +77,12 @@ type Config struct {
 
 	// ConfigFile is the path of a nats-server configuration file; see the package comment. Empty: none.
 	ConfigFile string
+	// ClientToken, if set, returns the token with which clients log in. Reload calls it again.
+	ClientToken func() (string, error)
+	// RequireLogins rejects settings that let strangers in without a login, also in a reload. See OpenError.
+	RequireLogins bool
+	// ShortAcks keeps the ack subjects of feature level 15 on a hub that has a leafnode listener and no domain.
+	ShortAcks bool
 
 	// UplinkURLs are leafnode listeners of other servers, nats:// or tls://, with a port. The hub attaches its only
 	// account with JetStream to one of them.

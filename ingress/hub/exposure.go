@@ -25,10 +25,23 @@ func (h *Hub) currentPlan() *plan {
 
 func (p *plan) acceptsAnonymous() bool {
 	o := p.file.opts
-	if o.TLSConfig != nil && o.TLSConfig.ClientAuth == tls.RequireAndVerifyClientCert && !o.AllowNonTLS {
-		return false
-	}
-	// If only the system account has users, nats-server lets everybody else into $G.
-	onlySystem := !has(p.file.raw, "authorization") && len(p.accounts) == 1 && p.accounts[0].Name == globalAccount
-	return !p.auth || o.NoAuthUser != "" || onlySystem
+	needsCertificate := verifiesPeers(o.TLSConfig) && !o.AllowNonTLS
+	return !needsCertificate && p.hasAnonymousUser()
+}
+
+// hasAnonymousUser reports whether a connection without credentials gets an account, once it has passed TLS.
+func (p *plan) hasAnonymousUser() bool {
+	return !p.auth || p.file.opts.NoAuthUser != "" || p.hasOnlySystemUsers()
+}
+
+// hasOnlySystemUsers reports whether at most the system account has users. nats-server then lets the others into $G.
+func (p *plan) hasOnlySystemUsers() bool {
+	return !has(p.file.raw, "authorization") && len(p.accounts) == 1 && p.accounts[0].Name == globalAccount
+}
+
+// hasLogins reports whether some access needs credentials or a certificate.
+func (p *plan) hasLogins() bool { return p.auth || !p.acceptsAnonymous() }
+
+func verifiesPeers(c *tls.Config) bool {
+	return c != nil && c.ClientAuth == tls.RequireAndVerifyClientCert
 }

@@ -33,6 +33,8 @@ type FileSettings struct {
 	// Listen, Cluster, Leafnodes, Websocket and Gateway are the addresses of the other listeners, or empty. The host
 	// is empty if the file names none. Ephemeral ports are left out.
 	Listen, Cluster, Leafnodes, Websocket, Gateway string
+	// Routed reports whether the cluster block lists routes to other servers, or has TLS for them.
+	Routed bool
 }
 
 // Inspect reads and validates a configuration file without starting a server. An error wraps ErrConfig.
@@ -54,6 +56,6 @@ func Inspect(path string) (FileSettings, error) {
 		Monitor: fixed(o.HTTPHost, max(o.HTTPPort, o.HTTPSPort)), MonitorKey: monitorKey,
 		Listen: fixed(o.Host, o.Port), Cluster: fixed(o.Cluster.Host, o.Cluster.Port),
 		Leafnodes: fixed(o.LeafNode.Host, o.LeafNode.Port), Websocket: fixed(o.Websocket.Host, o.Websocket.Port),
-		Gateway: fixed(o.Gateway.Host, o.Gateway.Port),
+		Gateway: fixed(o.Gateway.Host, o.Gateway.Port), Routed: len(o.Routes) > 0 || o.Cluster.TLSConfig != nil,
 	}, nil
 }

@@ -133,11 +133,7 @@ func TestUnsupportedSettingsAreRejectedByName(t *testing.T) {
 
 func TestIgnoredSettingsAreWarnedAbout(t *testing.T) {
 	t.Parallel()
-	const leaves = `jetstream { domain: d }, leafnodes { port: -1 }
-		authorization { users: [{user: a, password: a, permissions { publish: "%s" }}] }`
 	for text, want := range map[string]string{
-		fmt.Sprintf(leaves, "$JS.ACK.S.>"):                       "matches no ack",
-		fmt.Sprintf(leaves, "$JS.ACK.*.*.S.>"):                   "",
 		`jetstream { store_dir: "./js" }`:                        "--data-dir",
 		`store_dir: "./js"`:                                      "--data-dir",
 		`DIR: "./js", jetstream { store_dir: $DIR }`:             "--data-dir",

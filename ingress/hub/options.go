@@ -40,8 +40,9 @@ type plan struct {
 	text     string            // the stripped file
 	digest   [sha256.Size]byte // of text and the certificates that it names
 	listen   addr
-	routing  bool // there is a route listener
-	auth     bool // clients must authenticate
+	routing  bool   // there is a route listener
+	auth     bool   // clients must authenticate
+	token    string // of Config.ClientToken
 	accounts []Account
 	clients  map[string]login // by account
 	leafs    map[string]login // by account
@@ -71,8 +72,10 @@ func newPlan(cfg Config) (*plan, error) {
 		return nil, err
 	}
 	p.findAccounts()
-	if err := p.planUplinks(); err != nil {
-		return nil, err
+	for _, step := range []func() error{p.planToken, p.planUplinks, p.checkAckImports, p.checkLogins} {
+		if err := step(); err != nil {
+			return nil, err
+		}
 	}
 	p.text, err = render(f.raw)
 	if err != nil {
@@ -260,6 +263,7 @@ func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 	p.cluster(o, routes)
 	p.uplinkOptions(o)
 	keepCertificatesUnmapped(o)
+	p.extendAckPermissions(o)
 	p.users(o)
 	p.leafUsers(o)
 	return o, cmp.Or(
@@ -316,6 +320,7 @@ func (p *plan) users(o *server.Options) {
 	if !p.auth {
 		return
 	}
+	o.Authorization = cmp.Or(p.token, o.Authorization)
 	// A single user is looked up only if there is no list of users, so it becomes part of the list. A token
 	// needs no such care: it is compared for clients that send no user name.
 	if o.Username != "" {

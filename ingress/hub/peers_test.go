@@ -215,17 +215,3 @@ func TestSecurityRouteSettingsThatCannotWorkAreRejected(t *testing.T) {
 		}
 	}
 }
-
-func TestSecurityOpenRoutesBesideAuthenticatedClientsAreWarnedOf(t *testing.T) {
-	t.Parallel()
-	const users = "authorization { user: u, password: p }\n"
-	for conf, want := range map[string]int{
-		users: 1, "debug: false": 0, users + "cluster { authorization { user: r, password: p } }": 0,
-	} {
-		core, logs := observer.New(zap.WarnLevel)
-		routed(t, "a", Config{ConfigFile: write(t, "hub.conf", conf), Log: zap.New(core)})
-		if got := logs.FilterMessageSnippet("set a cluster secret").Len(); got != want {
-			t.Errorf("%q: %d warnings, want %d", conf, got, want)
-		}
-	}
-}

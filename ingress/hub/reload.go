@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Reload reads Config.ConfigFile and the certificates it names again, and applies them as nats-server does on
+// Reload reads Config.ClientToken, Config.ConfigFile and its certificates again, and applies them as nats-server does on
 // SIGHUP: clients that are no longer authorized are disconnected, the others stay. If the file is invalid, or
 // changes a setting that needs a restart, the error wraps ErrConfig and the old settings stay in force, with
 // their certificates renewed. Reload applies nothing if the file and the certificates are unchanged.
@@ -52,7 +52,7 @@ func (h *Hub) reloadFile() error {
 	if change := h.current.restartChange(next); change != "" {
 		return restartError(next.file.path, change)
 	}
-	if next.digest != h.current.digest {
+	if next.digest != h.current.digest || next.token != h.current.token {
 		if err := h.applyPlan(next); err != nil {
 			return err
 		}
@@ -132,6 +132,7 @@ func (p *plan) restartChange(next *plan) string {
 		{"max_payload", a.MaxPayload == b.MaxPayload},
 		{"max_control_line", a.MaxControlLine == b.MaxControlLine},
 		{"tls (on or off)", (a.TLSConfig == nil) == (b.TLSConfig == nil)},
+		{"tls.verify", p.hasLogins() == next.hasLogins() || p.cfg.RouteTLS != nil}, // logins need secured routes
 		{"tls.verify_and_map", a.TLSMap == b.TLSMap},
 		{"cluster.name", p.file.clusterName() == next.file.clusterName()},
 		{"cluster", p.needsExplicitRoutes() == next.needsExplicitRoutes()},

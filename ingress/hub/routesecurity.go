@@ -187,12 +187,6 @@ func (p *plan) routeUser() *url.Userinfo {
 	return nil
 }
 
-// openRoutes reports whether anyone who reaches the route listener is let in.
-func (p *plan) openRoutes() bool {
-	cluster := &p.file.opts.Cluster
-	return p.routing && p.cfg.RouteTLS == nil && cluster.TLSConfig == nil && cluster.Username == ""
-}
-
 var bcryptPrefix = regexp.MustCompile(`^\$2[abxy]\$\d\d\$`)
 
 func isBcrypt(password string) bool { return bcryptPrefix.MatchString(password) }

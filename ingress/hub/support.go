@@ -183,9 +183,7 @@ func (f *file) noteIgnored() {
 
 // warn logs the settings of the file that have no effect, or probably not the intended one.
 func (p *plan) warn() {
-	p.warnSharedAcks()
 	p.warnUplinks()
-	p.warnShortAckPermissions()
 	log, o := p.cfg.Log, p.file.opts
 	for _, text := range p.file.warnings {
 		log.Warn(text)
@@ -203,9 +201,5 @@ func (p *plan) warn() {
 	}
 	if (o.Debug || o.Trace) && !log.Core().Enabled(zap.DebugLevel) {
 		log.Warn(`"debug" and "trace" in ` + p.file.path + " have no effect without --log-level debug")
-	}
-	if p.auth && p.openRoutes() {
-		log.Warn("clients must authenticate but routes need not: any local user can read and change every account " +
-			"through the route port; set a cluster secret (--cluster-secret-file)")
 	}
 }

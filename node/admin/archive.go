@@ -37,10 +37,6 @@ func (s *Server) registerArchive(routes *router) {
 // handler checks and decodes a request. send returns an error only if it has not begun a reply.
 func (a archiveRoutes) handler(send func(context.Context, http.ResponseWriter, *shipping.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := a.s.mayUseData(); err != nil {
-			replyJSON(w, http.StatusForbidden, Problem{Error: err.Error()})
-			return
-		}
 		var request shipping.Request
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxArchiveRequest)).Decode(&request); err != nil {
 			replyJSON(w, http.StatusBadRequest, Problem{Error: "cannot read the request: " + err.Error()})

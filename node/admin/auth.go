@@ -78,7 +78,7 @@ func isLocalHostHeader(header string) bool {
 	return header == "" || strings.EqualFold(host, "localhost") || loopback
 }
 
-// mayUseData returns an error if the admin listener must not expose payloads or change queues. Where NATS clients
+// mayUseData returns an error if the admin listener must not expose payloads or change anything. Where NATS clients
 // authenticate, a listener without a token would let every local user bypass that.
 func (s *Server) mayUseData() error {
 	if s.credentials.tokens.Load() != nil || !s.node.Frontend.Hub.AuthenticatesClients() {
@@ -86,6 +86,19 @@ func (s *Server) mayUseData() error {
 	}
 	return errors.New("NATS clients of this node must authenticate, so this request needs an admin token; " +
 		"restart the node with " + config.TokenFlag + ", and send that token")
+}
+
+// protectLogins serves the routes, but only those of the read-only token while mayUseData fails.
+func (s *Server) protectLogins(routes *router) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if routes.needsAdminToken(r) { // first, because mayUseData waits for a reload, and probes must not
+			if err := s.mayUseData(); err != nil {
+				replyJSON(w, http.StatusForbidden, Problem{Error: err.Error()})
+				return
+			}
+		}
+		routes.serve(w, r)
+	})
 }
 
 // isNATSMonitoring reports whether a request is for a route that imitates the monitoring port of nats-server. Its

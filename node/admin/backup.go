@@ -28,10 +28,6 @@ func (s *Server) newCheckpointSlot() chan struct{} {
 func (s *Server) backupHandler() http.HandlerFunc {
 	slot := s.newCheckpointSlot()
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := s.mayUseData(); err != nil {
-			replyJSON(w, http.StatusForbidden, Problem{Error: err.Error()})
-			return
-		}
 		select {
 		case slot <- struct{}{}:
 			defer func() { <-slot }()

@@ -12,10 +12,6 @@ import (
 // groupAction serves an operator's decision about the group that the request names.
 func (s *Server) groupAction(act func(ctx context.Context, group uint32, r *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := s.mayUseData(); err != nil {
-			replyJSON(w, http.StatusForbidden, Problem{Error: err.Error()})
-			return
-		}
 		text := r.URL.Query().Get("group")
 		group, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {

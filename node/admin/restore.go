@@ -16,10 +16,6 @@ const maxRestoreStep = 68 << 20
 
 // onRestoreQueue serves POST /restore-queue. After the status 503, a new attempt may succeed.
 func (s *Server) onRestoreQueue(w http.ResponseWriter, r *http.Request) {
-	if err := s.mayUseData(); err != nil {
-		replyJSON(w, http.StatusForbidden, Problem{Error: err.Error()})
-		return
-	}
 	var step ingress.RestoreStep
 	err := gob.NewDecoder(http.MaxBytesReader(w, r.Body, maxRestoreStep)).Decode(&step)
 	if err == nil && step.Queue != nil && step.Queue.RowFormat > storage.FormatVersion {

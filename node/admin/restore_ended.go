@@ -29,10 +29,6 @@ func (s *Server) savedJobsHandler(
 	act func(jobclient.Client, context.Context, *jobclient.SavedJobs) ([]jobclient.SavedJob, error),
 ) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := s.mayUseData(); err != nil {
-			replyJSON(w, http.StatusForbidden, Problem{Error: err.Error()})
-			return
-		}
 		var saved jobclient.SavedJobs
 		err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRestoreStep)).Decode(&saved)
 		if err == nil && (len(saved.Jobs) > jobclient.MaxSavedJobs || !jsapi.ValidName(saved.Queue)) {

@@ -40,10 +40,15 @@ func (t *router) serve(w http.ResponseWriter, r *http.Request) {
 	t.mux.ServeHTTP(w, r)
 }
 
+// needsAdminToken reports whether a request is for a route that the read-only token cannot use.
+func (t *router) needsAdminToken(r *http.Request) bool {
+	_, pattern := t.mux.Handler(r)
+	return pattern != "" && !t.readable[pattern] // without a pattern, the mux replies that there is no such route
+}
+
 // serveReadOnly serves a request that has the read-only token.
 func (t *router) serveReadOnly(w http.ResponseWriter, r *http.Request) {
-	// Without a pattern, the mux replies that there is no such route.
-	if _, pattern := t.mux.Handler(r); pattern != "" && !t.readable[pattern] {
+	if t.needsAdminToken(r) {
 		replyJSON(w, http.StatusForbidden, Problem{Error: fmt.Sprintf(
 			"this token is read-only, so nothing was done; %s %.64s needs the token in the node's %s",
 			r.Method, r.URL.EscapedPath(), config.TokenFlag)})

@@ -121,7 +121,7 @@ func (s *Server) newHandler() http.Handler {
 	// A page in a browser on this machine must not be able to remove nodes.
 	sameOrigin := http.NewCrossOriginProtection().Handler
 	readOnly := sameOrigin(http.HandlerFunc(routes.serveReadOnly))
-	return s.withConsolePage(s.requireAuthorization(sameOrigin(http.HandlerFunc(routes.serve)), readOnly))
+	return s.withConsolePage(s.requireAuthorization(sameOrigin(s.protectLogins(routes)), readOnly))
 }
 
 func (s *Server) newRoutes() *router {

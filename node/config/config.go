@@ -61,6 +61,8 @@ func Default() Config {
 		switch f := v.Field(i); f.Kind() {
 		case reflect.String:
 			f.SetString(strings.ReplaceAll(text, "${"+Hostname+"}", host))
+		case reflect.Bool:
+			f.SetBool(text == "true")
 		case reflect.Int:
 			n, _ := strconv.Atoi(text) // a test checks every default
 			f.SetInt(int64(n))

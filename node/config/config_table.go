@@ -45,6 +45,11 @@ type Config struct {
 	Listen string `name:"listen" env:"HOLDFAST_LISTEN" placeholder:"HOST:PORT" help:"Address for NATS clients. Default: the one in --nats-config, else port 4222 on --bind." group:"NATS"`
 	// NATSConfig is a nats-server configuration file for the embedded hub: accounts, users, TLS, limits.
 	NATSConfig string `name:"nats-config" env:"HOLDFAST_NATS_CONFIG" placeholder:"FILE" help:"nats-server configuration file with accounts, users, TLS and limits for the embedded server." group:"NATS"`
+	// ClientTokenFile or ClientToken supplies the token with which clients log in, in place of the users of NATSConfig.
+	ClientTokenFile string `name:"client-token-file" env:"HOLDFAST_CLIENT_TOKEN_FILE" placeholder:"FILE" help:"File with the token that NATS clients must send, as their NATS_TOKEN; make one with: holdfast secret new. HOLDFAST_CLIENT_TOKEN may hold the token instead." group:"NATS"`
+	ClientToken     string `kong:"-"`
+	// AllowAnonymous turns hub.Config.RequireLogins off.
+	AllowAnonymous bool `name:"allow-anonymous" env:"HOLDFAST_ALLOW_ANONYMOUS" help:"Start even if clients from the network need no login. Anybody who reaches the node can then read and delete every queue." group:"NATS"`
 	// NATSURL is rejected, with a pointer to NATSLeafURL.
 	NATSURL string `name:"nats-url" env:"HOLDFAST_NATS_URL" hidden:"" placeholder:"URL" help:"Use --nats-leaf-url." group:"NATS"`
 	// NATSLeafURL lists, separated by commas, the leafnode listeners of existing NATS servers. It may hold passwords.
@@ -56,7 +61,7 @@ type Config struct {
 
 	// Bind is the host of the client, Raft, gossip and route listeners; empty means loopback. It applies to each
 	// listener that has its default value or is a bare port. The admin listener does not follow it.
-	Bind string `name:"bind" env:"HOLDFAST_BIND" placeholder:"HOST" help:"Address or host name to listen on for clients (4222), routes (6222), Raft (7222) and gossip (7223); default 127.0.0.1. Needs a cluster secret unless it is loopback." group:"Cluster"`
+	Bind string `name:"bind" env:"HOLDFAST_BIND" placeholder:"HOST" help:"Address or host name to listen on for clients (4222), routes (6222), Raft (7222) and gossip (7223); default 127.0.0.1. Needs a cluster secret and a login for clients unless it is loopback." group:"Cluster"`
 	// Advertise is the host at which other nodes and clients reach those listeners, on the same ports.
 	Advertise string `name:"advertise" env:"HOLDFAST_ADVERTISE" placeholder:"HOST" help:"Address or host name at which other nodes and clients reach this node; needed behind NAT and with --bind 0.0.0.0." group:"Cluster"`
 	// ExplicitListeners names the listeners, as flags without dashes, that keep their default value in spite
@@ -97,7 +102,7 @@ type Config struct {
 	// PlacementTuning overrides the waiting times and thresholds of placement, such as "stable=2s,retire=5s". For tests.
 	PlacementTuning string `name:"placement-tuning" env:"HOLDFAST_PLACEMENT_TUNING" hidden:"" placeholder:"KEY=VALUE,…" help:"For tests: stable, grow, stuck, retire, rest, window, min-bytes, min-rate." group:"Cluster"`
 	// ClusterSecretFile or ClusterSecret supplies the secret that secures Raft, gossip and routes. Without one,
-	// those listeners must be on loopback.
+	// those listeners must be on loopback, and a node with logins must be alone.
 	ClusterSecretFile string `name:"cluster-secret-file" env:"HOLDFAST_CLUSTER_SECRET_FILE" placeholder:"FILE" help:"File with the secret shared by all nodes; make one with: holdfast secret new. HOLDFAST_CLUSTER_SECRET may hold the secret instead." group:"Cluster"`
 	ClusterSecret     string `kong:"-"`
 
@@ -110,7 +115,7 @@ type Config struct {
 	// AdminReadOnlyTokenFile holds a second token, whose requests change nothing. It needs AdminTokenFile.
 	AdminReadOnlyTokenFile string `name:"admin-read-only-token-file" env:"HOLDFAST_ADMIN_READ_ONLY_TOKEN_FILE" placeholder:"FILE" help:"File with a second bearer token, which can read status, metrics and jobs, but change nothing. Needs --admin-token-file." group:"Admin"`
 	// AdminHidePayloads keeps the contents of messages and jobs from the read-only token.
-	AdminHidePayloads bool `name:"admin-hide-payloads" env:"HOLDFAST_ADMIN_HIDE_PAYLOADS" help:"Hide payloads, headers, results, errors, output and saved state from the read-only token, which then cannot search them either." group:"Admin"`
+	AdminHidePayloads bool `name:"admin-hide-payloads" env:"HOLDFAST_ADMIN_HIDE_PAYLOADS" default:"true" help:"Hide payloads, headers, results, errors, output and saved state from the read-only token. On by default; --admin-hide-payloads=false shows them." group:"Admin"`
 	// AdminProxy has the addresses and CIDR ranges whose requests may name their user.
 	AdminProxy []string `name:"admin-proxy" env:"HOLDFAST_ADMIN_PROXY" sep:"," placeholder:"IP[/BITS]" help:"Addresses of a sign-on proxy that sends a token and names its user, for the log of actions. Needs --admin-token-file." group:"Admin"`
 	// AdminUserHeader has that user; empty means X-Forwarded-User.

@@ -46,7 +46,8 @@ func TestDefaultsAreValid(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := Config{
-		NodeID: host, DataDir: "./data", Groups: 1, MinAck: "none", Profile: "lan", MaxVoters: 5,
+		AdminHidePayloads: true,
+		NodeID:            host, DataDir: "./data", Groups: 1, MinAck: "none", Profile: "lan", MaxVoters: 5,
 		DiskMinFree: 256 << 20, DiskBallast: 64 << 20, CutOffAction: "notify",
 		RaftListen: "127.0.0.1:7222", SerfListen: "127.0.0.1:7223", RouteListen: "127.0.0.1:6222",
 		AdminListen: "127.0.0.1:8222", MonitoringAuth: "token", MetricsLimit: DefaultMetricsLimit, VerifyInterval: 24 * time.Hour,

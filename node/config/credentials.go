@@ -109,16 +109,22 @@ func IsPipe(path string) bool {
 
 // checkCredentials validates AdminToken and the cluster secret. A pipe is left for Start to read.
 func (c *Config) checkCredentials(v *problems) {
-	if n := len(c.AdminToken); n > 0 && c.AdminTokenFile == "" &&
-		(n < MinAdminToken || n > MaxAdminToken || strings.ContainsFunc(c.AdminToken, unicode.IsControl)) {
-		v.add("HOLDFAST_ADMIN_TOKEN", fmt.Sprintf("is not one line of %d to %d characters", MinAdminToken, MaxAdminToken),
-			"use the output of `holdfast secret new`")
+	if c.AdminTokenFile == "" {
+		checkTokenVariable(v, "HOLDFAST_ADMIN_TOKEN", c.AdminToken)
 	}
 	if IsPipe(c.ClusterSecretFile) {
 		return
 	}
 	if _, err := ReadSecrets(c); err != nil {
 		v.errs = append(v.errs, err)
+	}
+}
+
+// checkTokenVariable validates the token in a variable, if it is set.
+func checkTokenVariable(v *problems, variable, token string) {
+	if n := len(token); n > 0 && (n < MinAdminToken || n > MaxAdminToken || strings.ContainsFunc(token, unicode.IsControl)) {
+		v.add(variable, fmt.Sprintf("is not one line of %d to %d characters", MinAdminToken, MaxAdminToken),
+			"use the output of `holdfast secret new`")
 	}
 }
 

@@ -33,12 +33,23 @@ func (s *Settings) HubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Confi
 		RouteListen: s.RouteListen, RouteAdvertise: s.RouteAdvertise,
 		Log:      log.Named("nats"),
 		LameDuck: lameDuckGrace + lameDuckSpread, LameDuckGrace: lameDuckGrace,
-		DefaultClusterName: "holdfast",
+		DefaultClusterName: "holdfast", RequireLogins: !s.AllowAnonymous, ShortAcks: s.holdsOldLevel(),
+	}
+	if s.clientTokenSetting() != "" {
+		cfg.ClientToken = s.readClientToken
 	}
 	if keyring != nil {
 		cfg.RouteTLS = keyring.TLS(secret.Routes)
 	}
 	return cfg
+}
+
+// clientListener is hub.ClientListener without the check of logins, which CheckNATSConfig makes last.
+func (s *Settings) clientListener(keyring *secret.Keyring) (address string, logins bool, err error) {
+	cfg := s.HubConfig(zap.NewNop(), keyring)
+	cfg.RequireLogins = false
+	address, logins, err = hub.ClientListener(cfg)
+	return address, logins, natsConfigError(err)
 }
 
 const natsConfigFlag = "--nats-config"
@@ -56,6 +67,13 @@ func (e *hubConfigError) Unwrap() []error { return []error{e.err, hub.ErrConfig}
 func natsConfigError(err error) error {
 	if err == nil {
 		return nil
+	}
+	if open, ok := errors.AsType[*hub.OpenError](err); ok {
+		setting := natsConfigFlag
+		if open.Key == "" {
+			setting = "--listen"
+		}
+		return &hubConfigError{NewError(setting, open.Problem, open.Remedy)}
 	}
 	problem := strings.TrimSpace(strings.TrimPrefix(err.Error(), hub.ErrConfig.Error()+": "))
 	remedy := "give a valid nats-server configuration file"
@@ -94,7 +112,7 @@ func (c *Config) expandAndValidate(file *hub.FileSettings) error {
 	return errors.Join(errs...)
 }
 
-// CheckNATSConfig validates the embedded server's file against the other settings, and notes the listeners it adds.
+// CheckNATSConfig validates the embedded server's file and logins against the other settings, and notes its listeners.
 func (s *Settings) CheckNATSConfig(keyring *secret.Keyring, log *zap.Logger) error {
 	c, file := &s.Config, &s.file
 	conflict := func(key, value, problem, remedy string) error {
@@ -105,9 +123,9 @@ func (s *Settings) CheckNATSConfig(keyring *secret.Keyring, log *zap.Logger) err
 		return conflict("server_name", file.ServerName, "but the node id is "+c.NodeID,
 			"remove it from the file, or give a new node --node-id "+id)
 	}
-	clients, _, err := hub.ClientListener(s.HubConfig(zap.NewNop(), keyring))
+	clients, _, err := s.clientListener(keyring)
 	if err != nil {
-		return natsConfigError(err)
+		return err
 	}
 	if c.Listen != "" || c.NATSConfig == "" {
 		clients = "" // Config.enabledListeners has it
@@ -138,8 +156,6 @@ func (s *Settings) CheckNATSConfig(keyring *secret.Keyring, log *zap.Logger) err
 		}
 		s.fileListeners = append(s.fileListeners, l)
 	}
-	if c.NATSConfig == "" {
-		return nil
-	}
+	s.WarnIfReadable(c.ClientTokenFile)
 	return natsConfigError(hub.Check(s.HubConfig(log, keyring)))
 }

@@ -44,7 +44,4 @@ func (c *Config) checkConsoleAccess(v *problems) {
 	if !headerName.MatchString(c.AdminUserHeader) || strings.EqualFold(c.AdminUserHeader, "Authorization") {
 		v.add("--admin-user-header", fmt.Sprintf("is %q", c.AdminUserHeader), "give a name such as X-Forwarded-Email")
 	}
-	if c.AdminHidePayloads && c.AdminReadOnlyTokenFile == "" {
-		v.add("--admin-hide-payloads", "applies only to the read-only token", "also give "+ReadOnlyTokenFlag)
-	}
 }

@@ -24,7 +24,6 @@ func TestConsoleSettingsWithoutEffectAreRejected(t *testing.T) {
 	for want, c := range map[string]*Config{
 		"not an IP address": {AdminProxy: []string{"proxy"}}, "without " + TokenFlag: {AdminProxy: []string{"::1"}},
 		"without --admin-proxy": {AdminUserHeader: "X-User"}, "a name such as": {AdminUserHeader: "X-User:"},
-		ReadOnlyTokenFlag: {AdminHidePayloads: true},
 	} {
 		var v problems
 		if c.checkConsoleAccess(&v); !strings.Contains(fmt.Sprint(v.errs), want) {

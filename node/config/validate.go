@@ -50,6 +50,7 @@ func (c *Config) collectErrors() []error {
 	}
 	c.checkUplink(v)
 	c.checkCredentials(v)
+	c.checkClientToken(v)
 	c.checkCombinations(v)
 	c.checkHosts(v)
 	c.checkListeners(v)

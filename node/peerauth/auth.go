@@ -19,7 +19,7 @@ import (
 
 // Auth holds the keys of the cluster secret and the record of rejected peers.
 type Auth struct {
-	// Keyring is nil without a cluster secret.
+	// Keyring is nil if the node has neither a cluster secret nor logins.
 	Keyring    *secret.Keyring
 	Rejections *secret.Rejections
 
@@ -35,15 +35,26 @@ func Load(cfg *config.Settings) (*Auth, error) {
 		return nil, err
 	}
 	if secrets != nil {
-		a.Keyring, err = secret.NewKeyring(secrets...)
-		if err != nil {
-			return nil, err
-		}
 		a.secretsLoaded(secrets)
+		a.Keyring, err = secret.NewKeyring(secrets...)
+	} else {
+		a.Keyring, err = ownKeyring(cfg)
+	}
+	if err != nil {
+		return nil, err
 	}
 	a.raft = secret.NewGuard(secret.Raft, a.Keyring, a.Rejections)
 	a.gossip = secret.NewGuard(secret.Gossip, a.Keyring, a.Rejections)
 	return a, nil
+}
+
+// ownKeyring returns the keys of a random secret if the node needs one, and otherwise nil.
+func ownKeyring(cfg *config.Settings) (*secret.Keyring, error) {
+	if needed, err := cfg.NeedsOwnSecret(); !needed {
+		return nil, err
+	}
+	cfg.Logger.Info("clients log in and there is no cluster secret, so no other node can join this one")
+	return secret.NewKeyring(secret.New())
 }
 
 // Reload reads the secret file again and disconnects the peers that use a removed secret. gossip may be nil.

@@ -55,13 +55,14 @@ func TestReadinessNamesWhyTheUplinkIsDown(t *testing.T) {
 	}
 }
 
-// A file of release 0.1.0 gave a node with a remote no domain, open access, and readiness of its own.
+// A file of release 0.1.0 gave a node with a remote no domain, and readiness of its own.
 func TestARemoteInTheFileAloneKeepsItsBehavior(t *testing.T) {
 	t.Parallel()
 	closed := proxy.Start(t, "")
 	closed.Close()
 	c := launch(t, 1, func(cfg *node.Config) {
 		cfg.NATSConfig = writeFile(t, fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, closed.Addr()))
+		cfg.AllowAnonymous = true
 	})
 	check(t, c.WaitReady(bounded(t)))
 	nc, err := nats.Connect(c.Nodes[0].URL(), nats.Timeout(time.Minute))

@@ -25,7 +25,13 @@ const (
 	stall = 30 * time.Second
 	// With default settings there are two Raft groups.
 	metadataGroup, streamGroup = 0, 1
+
+	clientToken = "the-token-of-the-clients"
+	adminToken  = "the-token-of-the-operator"
 )
+
+// tokens are the variables of nodes and commands. Unlike a flag, a variable that a release does not know is no error.
+var tokens = []string{"HOLDFAST_CLIENT_TOKEN=" + clientToken, "HOLDFAST_ADMIN_TOKEN=" + adminToken}
 
 // A node is a holdfast process on a host of its own.
 type node struct {
@@ -110,7 +116,8 @@ func (c *cluster) start(n *node) {
 	if n.zone != "" {
 		command = append(command, "--zone", n.zone)
 	}
-	child, err := process.StartChild(filepath.Join(c.logs, n.name+".log"), c.env, "nsenter", n.enter(command...)...)
+	env := slices.Concat(tokens, c.env)
+	child, err := process.StartChild(filepath.Join(c.logs, n.name+".log"), env, "nsenter", n.enter(command...)...)
 	must(c.t, err)
 	c.t.Cleanup(func() { _ = child.Kill() })
 	n.Child = child
@@ -137,7 +144,9 @@ func (c *cluster) okToStop(n *node) error {
 
 // output runs holdfast on a node's host. An error contains the output too.
 func (c *cluster) output(n *node, args ...string) (string, error) {
-	out, err := exec.Command("nsenter", append(n.enter(c.bin), args...)...).CombinedOutput()
+	cmd := exec.Command("nsenter", append(n.enter(c.bin), args...)...)
+	cmd.Env = append(os.Environ(), tokens...)
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%w: %s", err, out)
 	}
@@ -203,7 +212,12 @@ func (n *node) output() string { return n.Tail(1 << 30) }
 // get asks the node's admin listener, which by default is reachable only from its host. Any status but 200 is an error.
 func (n *node) get(path string) ([]byte, error) {
 	client := http.Client{Transport: &http.Transport{DialContext: n.dial, DisableKeepAlives: true}, Timeout: 5 * time.Second}
-	resp, err := client.Get("http://127.0.0.1:8222" + path)
+	request, err := http.NewRequest(http.MethodGet, "http://127.0.0.1:8222"+path, http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("Authorization", "Bearer "+adminToken)
+	resp, err := client.Do(request)
 	if err != nil {
 		return nil, err
 	}

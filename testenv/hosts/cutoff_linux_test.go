@@ -199,7 +199,8 @@ type stockConn struct {
 func connectStock(t *testing.T, urls string, options ...nats.Option) *stockConn {
 	c := &stockConn{}
 	var err error
-	options = append(options, nats.DontRandomize(), nats.LameDuckModeHandler(func(*nats.Conn) { c.notices.Add(1) }))
+	options = append(options, nats.Token(clientToken), nats.DontRandomize(),
+		nats.LameDuckModeHandler(func(*nats.Conn) { c.notices.Add(1) }))
 	c.Conn, err = nats.Connect(urls, options...)
 	must(t, err)
 	t.Cleanup(c.Close)

@@ -8,6 +8,8 @@
 // and kill its nodes and zones, with the waiting times of placement shortened. `make bench-scale-out` runs the
 // measurements that use the same load.
 //
+// Another test follows the manual's recipes, and checks from another host that a client without credentials gets nothing.
+//
 // `make cut-off` isolates a node from its peers while stock clients and the three libraries stay connected to it.
 //
 // Everything happens inside new user, network and mount namespaces. The test therefore needs no root, cannot reach

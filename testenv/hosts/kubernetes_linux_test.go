@@ -1,7 +1,6 @@
 package hosts
 
 import (
-	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -13,8 +12,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
@@ -110,17 +107,19 @@ func TestKubernetesFirstSteps(t *testing.T) {
 
 // runImageAlone is the documented `docker run`, with a flag.
 func (s *site) runImageAlone() {
-	token := "HOLDFAST_ADMIN_TOKEN=" + rand.Text()
-	c, healthcheck := s.shell(token), s.image.Healthcheck.Test[1:]
+	c, healthcheck := s.shell(tokens...), s.image.Healthcheck.Test[1:]
 	if c.succeeds(healthcheck...) {
 		s.t.Error("the health check passes without a node")
 	}
 	c.start(filepath.Join(s.logs, "image.log"), slices.Concat(s.image.Entrypoint, s.image.Cmd, []string{"--memory", "512MiB"}))
 	poll.For(s.t, "the health check", func() bool { return c.succeeds(healthcheck...) })
 	admin := fmt.Sprintf("http://%s:8222", c.addr)
-	outside := s.shell(token, "NATS_URL="+c.addr.String(), "HOLDFAST_ADMIN="+admin)
+	outside := s.shell("NATS_TOKEN="+clientToken, "NATS_URL="+c.addr.String(),
+		"HOLDFAST_ADMIN_TOKEN="+adminToken, "HOLDFAST_ADMIN="+admin)
 	outside.holdfast("queue", "add", "EMAILS", "--subjects", "emails.>")
 	outside.holdfast("cluster", "status", "--check")
+	c.holdfast("queue", "info", "EMAILS")
+	requireLocked(s.t, outside.host, c.host)
 	if page, data := httpStatus(admin), httpStatus(admin+"/console/api/queues"); page != http.StatusOK || data != http.StatusUnauthorized {
 		s.t.Errorf("without the token, the console's page has status %d and its data %d", page, data)
 	}
@@ -135,9 +134,7 @@ func (s *site) runImageAlone() {
 // installDefaults follows the manual to a first job, which outlives the release.
 func (s *site) installDefaults() {
 	s.helm("install", "--wait")
-	if _, err := nats.Connect(serviceName); !errors.Is(err, nats.ErrAuthorization) {
-		s.t.Errorf("a client without credentials: %v", err)
-	}
+	s.requireLockedPods()
 	secret, pods := s.api.secret("holdfast"), s.nodes()
 	app := s.shell("NATS_URL=holdfast", "NATS_USER=app", "NATS_PASSWORD="+secret["app-password"])
 	app.holdfast("queue", "add", "EMAILS", "--subjects", "emails.>")
@@ -154,6 +151,13 @@ func (s *site) installDefaults() {
 		s.t.Error("the Secret has changed")
 	}
 	s.requireFirstJob(app)
+}
+
+func (s *site) requireLockedPods() {
+	stranger := s.addHost()
+	for _, p := range s.nodes() {
+		requireLocked(s.t, stranger, p.host)
+	}
 }
 
 // addOptions turns on TLS and further users in a running release, and then changes a password.
@@ -176,19 +180,28 @@ func (s *site) requireFirstJob(client *container) {
 	}
 }
 
-// applyPlainManifest applies today's manifest over that of the previous release, and adds TLS with the variables of the
-// production recipe. It uses the Secret and the volumes that the chart has left.
+// applyPlainManifest applies today's manifest over that of the previous release, and then adds a login as the manual says. It
+// also adds TLS with the variables of the production recipe. It uses the Secret and the volumes that the chart has left.
 func (s *site) applyPlainManifest() {
 	released := stdout(s.t, "git", "-c", "safe.directory=*", "show", os.Getenv("PREVIOUS_RELEASE")+":docs/deploy/kubernetes.yaml")
+	released = strings.Replace(released, "replicas: 3", "replicas: 0", 1) // today's image needs the variable from the start
 	s.command("kubectl", "apply", "-f", s.box.write(s.t, "released.yaml", released))
+	s.command("kubectl", "set", "env", "statefulset/holdfast", "HOLDFAST_ALLOW_ANONYMOUS=true")
+	s.command("kubectl", "scale", "statefulset/holdfast", "--replicas=3")
 	s.await("the released pods", func() bool { return s.readyNodes() == 3 })
 	s.command("kubectl", "apply", "-f", deployDir+"/kubernetes.yaml")
 	s.awaitRollout(3)
+	client := s.shell("NATS_URL=holdfast", "NATS_TOKEN="+clientToken)
+	s.requireFirstJob(client)
+	must(s.t, s.api.call(http.MethodPatch, "secrets/holdfast", object{"stringData": object{"client-token": clientToken}}, nil))
+	s.command("kubectl", "set", "env", "statefulset/holdfast", "HOLDFAST_ALLOW_ANONYMOUS-")
+	s.awaitRollout(3)
+	s.requireLockedPods()
 	s.command("kubectl", "patch", "statefulset/holdfast", "--patch", `spec: {template: {spec: {
   volumes: [{name: tls, secret: {secretName: holdfast-tls}}],
   containers: [{name: holdfast, volumeMounts: [{name: tls, mountPath: /tls}], env: [
     {name: HOLDFAST_ADMIN_TLS_CERT, value: /tls/tls.crt}, {name: HOLDFAST_ADMIN_TLS_KEY, value: /tls/tls.key}]}]}}}`)
 	s.awaitRollout(3)
-	s.requireFirstJob(s.shell("NATS_URL=holdfast"))
+	s.requireFirstJob(client)
 	s.operate()
 }

@@ -32,7 +32,10 @@ func libraries() []library {
 func (l library) start(t *testing.T, on *host, setup, urls string) mover {
 	name, queue := l.name+" "+setup, newQueueName()
 	cmd := exec.CommandContext(t.Context(), "nsenter", on.enter(l.command...)...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "NATS_URL=" + urls, "PYTHONPATH=" + moduleRoot + "/clients/python/src"}
+	cmd.Env = []string{
+		"PATH=" + os.Getenv("PATH"), "NATS_URL=" + urls, "NATS_TOKEN=" + clientToken,
+		"PYTHONPATH=" + moduleRoot + "/clients/python/src",
+	}
 	log, err := os.Create(filepath.Join(os.Getenv(logsVariable), queue+"-"+strings.ReplaceAll(name, " ", "-")+".log"))
 	must(t, err)
 	defer log.Close()

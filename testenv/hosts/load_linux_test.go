@@ -87,9 +87,9 @@ func newLoadWithoutQueue(t *testing.T, logs string, login func(user string) []na
 	return l
 }
 
-// newLoad creates the queue, for anonymous clients.
+// newLoad creates the queue, for clients with the client token.
 func newLoad(t *testing.T, logs string) *load {
-	l := newLoadWithoutQueue(t, logs, func(string) []nats.Option { return nil })
+	l := newLoadWithoutQueue(t, logs, func(string) []nats.Option { return []nats.Option{nats.Token(clientToken)} })
 	conn, js := l.connect(clusterName, "operator")
 	defer conn.Close()
 	queue, err := js.CreateStream(t.Context(), jetstream.StreamConfig{

@@ -78,7 +78,7 @@ func newQueueLoad(n *network, every time.Duration) *queueLoad {
 }
 
 func (l *queueLoad) connect(servers string) (*nats.Conn, jetstream.JetStream) {
-	conn, err := nats.Connect(servers)
+	conn, err := nats.Connect(servers, nats.Token(clientToken))
 	must(l.t, err)
 	js, err := jetstream.New(conn)
 	must(l.t, err)

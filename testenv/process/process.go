@@ -44,6 +44,7 @@ type Node struct {
 	serf   string
 	raft   string
 	args   []string
+	secret []string // the variable with clusterSecret, if the node may have logins
 	bin    string
 	log    string
 
@@ -58,6 +59,9 @@ type Cluster struct {
 	peers bool
 	ports freeport.Ports
 }
+
+// clusterSecret lets nodes with logins form a cluster.
+const clusterSecret = "the-secret-of-a-test-cluster-on-loopback"
 
 // Config says what a cluster is like.
 type Config struct {
@@ -111,6 +115,9 @@ func (c *Cluster) Add(args ...string) error {
 		"serve", "--node-id", id, "--data-dir", filepath.Join(c.Dir, id), "--listen", n.Client,
 		"--admin-listen", n.Admin, "--serf-listen", n.serf, "--raft-listen", n.raft, "--route-listen", ports[4],
 	}, args...)
+	if slices.Contains(args, "--nats-config") || slices.Contains(args, "--nats-leaf-url") {
+		n.secret = []string{"HOLDFAST_CLUSTER_SECRET=" + clusterSecret}
+	}
 	if len(c.Nodes) > 0 && !c.peers {
 		n.args = append(n.args, "--join", c.Nodes[0].serf)
 	}
@@ -123,7 +130,7 @@ func (n *Node) Start() error {
 	if n.Running() {
 		return fmt.Errorf("node %s runs already", n.ID)
 	}
-	child, err := StartChild(n.log, n.Env, n.bin, n.args...)
+	child, err := StartChild(n.log, slices.Concat(n.secret, n.Env), n.bin, n.args...)
 	if err == nil {
 		n.child = child
 	}

@@ -50,6 +50,7 @@ type Cluster struct {
 
 	tb      testing.TB
 	options Options
+	secret  string // for nodes with logins
 	log     zapcore.Core
 }
 
@@ -72,6 +73,7 @@ func New(tb testing.TB, options Options, ids ...string) *Cluster {
 	c := &Cluster{
 		Cluster: new(testenv.Cluster), Dir: cmp.Or(options.Dir, tb.TempDir()), Ports: testenv.NewPorts(tb),
 		tb: tb, options: options, log: leaderCore{LevelEnabler: zap.InfoLevel, changes: changes},
+		secret: node.NewClusterSecret(),
 	}
 	tb.Cleanup(func() {
 		if tb.Failed() {
@@ -126,6 +128,10 @@ func (c *Cluster) Config(id string) node.Config {
 	}
 	if c.options.Configure != nil {
 		c.options.Configure(&cfg)
+	}
+	mayHaveLogins := cfg.NATSConfig != "" || cfg.NATSLeafURL != ""
+	if mayHaveLogins && cfg.ClusterSecretFile == "" {
+		cfg.ClusterSecret = cmp.Or(cfg.ClusterSecret, c.secret)
 	}
 	log := c.log.With([]zap.Field{zap.String(nodeField, cfg.NodeID)})
 	tee := func(own zapcore.Core) zapcore.Core { return zapcore.NewTee(own, log) }

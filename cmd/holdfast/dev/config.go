@@ -55,6 +55,7 @@ func (o *Options) Config(ctx context.Context) (node.Config, error) {
 	cfg.NodeID = "dev"
 	cfg.FS = unsyncedFS{vfs.Default}
 	cfg.Listen = net.JoinHostPort(host, strconv.Itoa(port))
+	cfg.AllowAnonymous = true // only --bind leaves loopback
 	cfg.AdminListen = loopbackAddress(consolePort)
 	cfg.RaftListen = loopbackAddress(0)
 	cfg.SerfListen, cfg.RouteListen = "", ""

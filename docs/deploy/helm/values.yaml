@@ -37,8 +37,10 @@ natsConfig: ""
 existingSecret: ""
 
 auth:
-  # With false, clients need no credentials.
+  # With false, anybody who reaches the nodes can read and delete every queue.
   enabled: true
+  # All clients log in with the Secret's key client-token, and there are no users.
+  token: false
   # The user app, who may do everything.
   app: true
   # Adds the users of docs/operations/production.md, with access to these queues.

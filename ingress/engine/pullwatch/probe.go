@@ -1,11 +1,11 @@
 package pullwatch
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
 	"github.com/holdfast-mq/holdfast/ingress/engine/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
@@ -46,9 +46,9 @@ func (p *leaderProbe) withdraw(stream directory.Key) {
 // which a leader subscribes together with pulls, because every pull subject also matches the watcher.
 func (w *Watcher) leaderSubscribes(stream directory.Key) bool {
 	a := w.cfg.Accounts.Get(stream.Account)
-	// The leader may use the other form during a change of the configuration.
-	return w.cfg.Subscribed(a.Name, accounts.ShortAckPrefix+stream.Name+".probe") ||
-		w.cfg.Subscribed(a.Name, a.LongAckPrefix()+stream.Name+".probe")
+	return slices.ContainsFunc(a.AckPrefixes(), func(prefix string) bool {
+		return w.cfg.Subscribed(a.Name, prefix+stream.Name+".probe")
+	})
 }
 
 // watchLeaders probes every group until the server closes.

@@ -63,7 +63,8 @@ func TestBrowser(t *testing.T) {
 
 	open := start(t, 3)
 	locked := start(t, 1, "--nats-config", users)
-	guarded := start(t, 1, "--nats-config", users, "--admin-token-file", tokenFile, "--admin-read-only-token-file", readOnlyFile)
+	guarded := start(t, 1, "--nats-config", users, "--admin-token-file", tokenFile, "--admin-read-only-token-file", readOnlyFile,
+		"--admin-hide-payloads=false")
 	onCall, statistics, workflows := start(t, 1), start(t, 1), start(t, 1)
 	for _, c := range []*process.Cluster{open, locked, guarded, onCall, statistics, workflows} {
 		check(t, c.WaitReady(ctx))
@@ -92,7 +93,7 @@ func TestBrowserAfterAnOutage(t *testing.T) {
 	check(t, os.WriteFile(tokenFile, []byte(proxyToken), 0o600))
 	check(t, os.WriteFile(readOnlyFile, []byte(readOnlyToken), 0o600))
 	c := start(t, 3, "--groups", "1", "--admin-token-file", tokenFile, "--admin-read-only-token-file", readOnlyFile,
-		"--admin-hide-payloads", "--admin-proxy", "127.0.0.0/8")
+		"--admin-proxy", "127.0.0.0/8")
 	check(t, c.WaitReady(ctx))
 	a, b, own := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	runScript(ctx, t, "outage.mjs", "TOKEN="+proxyToken, "READ_ONLY_TOKEN="+readOnlyToken, "OUTAGE="+own.Admin+","+own.Client,

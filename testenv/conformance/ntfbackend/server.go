@@ -46,6 +46,7 @@ func (b *nodes) plan(in *instance, plan *backend.InstancePlan) ([]*srv, error) {
 	if err != nil {
 		return nil, err
 	}
+	secret := node.NewClusterSecret()
 	var made []*srv
 	for i, np := range plan.Nodes {
 		for _, f := range np.Files {
@@ -71,9 +72,10 @@ func (b *nodes) plan(in *instance, plan *backend.InstancePlan) ([]*srv, error) {
 		cfg := node.Config{
 			NodeID: np.Name, DataDir: filepath.Join(in.dir, np.Dir, "data"), NATSConfig: n.config,
 			Logger: log, Profile: b.opts.Profile, RaftListen: raft[i],
+			AllowAnonymous: true, // the tests write the files, for nats-server
 		}
 		if np.Cluster != "" {
-			cfg.RouteListen = n.listener("cluster")
+			cfg.RouteListen, cfg.ClusterSecret = n.listener("cluster"), secret
 			for j, other := range plan.Nodes {
 				cfg.Peers = append(cfg.Peers, other.Name+"="+raft[j])
 			}

@@ -20,11 +20,18 @@ var (
 	control = node{"control", "10.0.2.19", 8226}
 )
 
+const (
+	clientToken = "the-token-of-the-clients"
+	adminToken  = "the-token-of-the-operator"
+	// tokenVariables are the lines of the shipped file that a single node keeps.
+	tokenVariables = "HOLDFAST_CLIENT_TOKEN_FILE=/etc/holdfast/client.token\nHOLDFAST_ADMIN_TOKEN_FILE=/etc/holdfast/admin.token\n"
+)
+
 func (n node) clientAddress() string { return n.address + ":4222" }
 
 // get returns a command that requests a path of the admin listener.
 func (n node) get(path string) string {
-	return fmt.Sprintf("curl -sS --fail-with-body '127.0.0.1:%d%s'", n.adminPort, path)
+	return fmt.Sprintf("curl -sS --fail-with-body --oauth2-bearer %s '127.0.0.1:%d%s'", adminToken, n.adminPort, path)
 }
 
 func readFile(t *testing.T, path string) string {
@@ -51,6 +58,7 @@ func clusterVariables(t *testing.T) string {
 // installFirst installs and starts the first node with the manual's commands.
 func (m *machine) installFirst() {
 	m.writeFile("docs/deploy/holdfast.env", clusterVariables(m.t))
+	m.run("echo " + clientToken + " >client.token; echo " + adminToken + " >admin.token")
 	m.run("mv holdfast /usr/local/bin/; holdfast secret new >cluster.secret\n" + manualBlock(m.t, "systemd"))
 }
 
@@ -72,5 +80,5 @@ func (m *machine) installSingle(n node, disk, fileSystem, directives string) {
 	m.writeFile("/etc/systemd/system/"+n.unit+".service.d/override.conf", dropIn+directives)
 	m.run(fmt.Sprintf("mkfs.%[3]s -q %[1]s; echo '%[1]s %[2]s %[3]s defaults' >>/etc/fstab; mount -m %[2]s; chown holdfast: %[2]s",
 		disk, dir, fileSystem))
-	m.installCopy(n, "HOLDFAST_DATA_DIR=/overridden")
+	m.installCopy(n, tokenVariables+"HOLDFAST_DATA_DIR=/overridden")
 }

@@ -74,7 +74,8 @@ func (q *queue) retry(what string, attempt func(context.Context) error) {
 
 // connect ignores the addresses that the nodes announce, because on the host they could be those of other machines.
 func (q *queue) connect() jetstream.JetStream {
-	conn, err := nats.Connect(strings.Join(q.urls, ","), nats.IgnoreDiscoveredServers(), nats.Timeout(patience), nats.MaxReconnects(-1))
+	conn, err := nats.Connect(strings.Join(q.urls, ","), nats.Token(clientToken),
+		nats.IgnoreDiscoveredServers(), nats.Timeout(patience), nats.MaxReconnects(-1))
 	must(q.t, err)
 	q.t.Cleanup(conn.Close)
 	js, err := jetstream.New(conn)

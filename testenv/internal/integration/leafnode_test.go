@@ -36,6 +36,7 @@ func startWithFile(t *testing.T, size int, text string) *testcluster.Cluster {
 	t.Helper()
 	return testcluster.Start(t, size, testcluster.Options{Configure: func(cfg *node.Config) {
 		cfg.Listen, cfg.NATSConfig, cfg.Groups = "127.0.0.1:0", natsFile(t, text), 1
+		cfg.AllowAnonymous = true
 	}})
 }
 
@@ -62,6 +63,7 @@ func TestAcksDoNotCrossALeafnodeLink(t *testing.T) {
 	for _, c := range []struct{ name, ours, theirs, prefix string }{
 		{"uplink and domain", "jetstream { domain: hf }\n" + remote, listen, "$JS.ACK.hf.szMpdrwD.S.C."},
 		{"uplink without a domain", remote, listen, "$JS.ACK._."},
+		{"listener without a domain", listen, remote, "$JS.ACK._."},
 		{"listener and domain", "jetstream { domain: hf }\n" + listen, remote, "$JS.ACK.hf.szMpdrwD.S.C."},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -120,4 +122,24 @@ func TestAcksDoNotCrossALeafnodeLink(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAWorkerWithShortPermissionsAcksBesideALeafnodeListener(t *testing.T) {
+	t.Parallel()
+	ctx := bounded(t)
+	n := startWithFile(t, 1, `leafnodes { listen: "127.0.0.1:-1" }
+		authorization { users: [{user: w, password: p, permissions { publish: ["job", "$JS.API.>", "$JS.ACK.S.C.>"] }}] }`).Nodes[0]
+	js := testcluster.Connect(t, strings.Replace(n.URL(), "://", "://w:p@", 1))
+	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"job"}})
+	noError(t, err)
+	consumer, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"})
+	noError(t, err)
+	_, err = js.Publish(ctx, "job", nil)
+	noError(t, err)
+	m, err := consumer.Next()
+	noError(t, err)
+	if !strings.HasPrefix(m.Reply(), "$JS.ACK._.") {
+		t.Errorf("the ack subject %s is short", m.Reply())
+	}
+	noError(t, m.DoubleAck(ctx))
 }

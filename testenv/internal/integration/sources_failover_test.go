@@ -29,6 +29,7 @@ type killer func(id string) (restart func())
 func threeInProcess(t *testing.T, natsConfig string) (string, killer) {
 	c := testcluster.Start(t, 3, testcluster.Options{Failover: true, Configure: func(cfg *node.Config) {
 		cfg.Listen, cfg.NATSConfig, cfg.Groups = "127.0.0.1:0", natsConfig, 2
+		cfg.AllowAnonymous = true
 	}})
 	return c.Nodes[0].URL() + "," + c.Nodes[1].URL() + "," + c.Nodes[2].URL(), func(id string) func() {
 		n := c.Get(id)
@@ -41,7 +42,7 @@ func threeInProcess(t *testing.T, natsConfig string) (string, killer) {
 func threeProcesses(t *testing.T, natsConfig string) (string, killer) {
 	bin, err := process.Build(t.Context(), "../../..", t.TempDir())
 	noError(t, err)
-	c := processtest.Start(t, process.Config{Bin: bin, Nodes: 3, Args: []string{"--nats-config", natsConfig, "--groups", "2"}})
+	c := processtest.Start(t, process.Config{Bin: bin, Nodes: 3, Args: []string{"--allow-anonymous", "--nats-config", natsConfig, "--groups", "2"}})
 	return c.URLs(), func(id string) func() {
 		n := c.Nodes[slices.IndexFunc(c.Nodes, func(n *process.Node) bool { return n.ID == id })]
 		noError(t, n.Kill())

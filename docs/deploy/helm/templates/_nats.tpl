@@ -3,10 +3,12 @@
 {{- $auth := .Values.auth }}
 {{- if and $auth.queues (not $auth.enabled) }}
 {{- fail "auth.queues has no effect without auth.enabled; remove the queues, or enable auth" }}
-{{- else if and $auth.enabled (not $auth.app) (not $auth.queues) }}
+{{- else if and $auth.token (or $auth.queues (not $auth.enabled)) }}
+{{- fail "auth.token needs auth.enabled, and replaces the users of auth.queues; remove one of these settings" }}
+{{- else if and $auth.enabled (not $auth.app) (not $auth.queues) (not $auth.token) }}
 {{- fail "there is no user; set auth.app or auth.queues" }}
 {{- end }}
-{{- if and $auth.enabled $auth.app }}
+{{- if and $auth.enabled $auth.app (not $auth.token) }}
 app: []
 {{- end }}
 {{- $enqueue := list }}{{ $read := list }}{{ $signal := list }}{{ $work := list }}{{ $results := list }}{{ $schedule := list }}

@@ -54,7 +54,10 @@ spec:
             {{- if $http.links }}
             - name: HOLDFAST_LINK_SECRET
               valueFrom: {secretKeyRef: {name: {{ include "holdfast.secret" . }}, key: link-secret}}
-            {{- if .Values.auth.enabled }}
+            {{- if .Values.auth.token }}
+            - name: NATS_TOKEN
+              valueFrom: {secretKeyRef: {name: {{ include "holdfast.secret" . }}, key: client-token}}
+            {{- else if .Values.auth.enabled }}
             {{- $user := empty .Values.auth.queues | ternary "app" "links" }}
             - {name: NATS_USER, value: {{ $user }}}
             - {name: NATS_INBOX_PREFIX, value: _INBOX_{{ $user }}}

@@ -99,6 +99,13 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             # Unlike flags, variables also apply to `kubectl exec … holdfast cluster status`.
             - {name: HOLDFAST_ADMIN_TOKEN_FILE, value: /etc/holdfast/admin-token}
+            {{- if .Values.auth.token }}
+            # Without this key, a node starts only if you give it users or HOLDFAST_ALLOW_ANONYMOUS.
+            - name: HOLDFAST_CLIENT_TOKEN
+              valueFrom: {secretKeyRef: {name: {{ include "holdfast.secret" . }}, key: client-token, optional: true}}
+            {{- else if not .Values.auth.enabled }}
+            - {name: HOLDFAST_ALLOW_ANONYMOUS, value: "true"}
+            {{- end }}
             # The probe fails on a node that is cut off from these pods, but not in a cluster without a quorum.
             - {name: HOLDFAST_READY_NODES, value: {{ include "holdfast.name" $ }}-ready}
             {{- with $.Values.maxFeatureLevel }}

@@ -12,6 +12,9 @@ data:
   {{- range list "cluster-secret" "admin-token" "read-only-token" }}
   {{ . }}: {{ get $stored . | default (randAlphaNum 43 | b64enc) }}
   {{- end }}
+  {{- if .Values.auth.token }}
+  client-token: {{ get $stored "client-token" | default (randAlphaNum 43 | b64enc) }}
+  {{- end }}
   {{- if (.Values.http).links }}
   link-secret: {{ get $stored "link-secret" | default (randAlphaNum 43 | b64enc) }}
   {{- end }}

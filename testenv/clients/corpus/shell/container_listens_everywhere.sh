@@ -2,6 +2,7 @@
 # Output:
 # 0.0.0.0:4222
 # 127.0.0.1:4222
+export HOLDFAST_CLIENT_TOKEN="$(holdfast secret new)"
 for container in true false; do
   HOLDFAST_CONTAINER=$container holdfast serve --check-config --data-dir data | grep -o '[0-9.]*:4222' | sort -u
 done
