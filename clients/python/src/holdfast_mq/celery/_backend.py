@@ -85,8 +85,9 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
     def store_result(self, task_id: str, result: Any, state: str, traceback: Any = None, *args: Any, **kwargs: Any) -> Any:
         try:
             return super().store_result(task_id, result, state, traceback, *args, **kwargs)
-        except EncodeError:
+        except EncodeError as error:
             if state not in states.EXCEPTION_STATES:
+                error.holdfast_has_returned = state == states.SUCCESS
                 raise
         result = self._shorten(result)  # a failure must be stored, or its caller would wait for ever
         meta = self._get_result_meta(result, state, traceback and traceback[:8000], None)
@@ -263,8 +264,9 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
 
         try:
             completed = finish(self.encode_result(result, state))
-        except EncodeError:
+        except EncodeError as error:
             if not failed:
+                error.holdfast_has_returned = True
                 raise
             completed = finish(self._shorten(result))
         if not completed:

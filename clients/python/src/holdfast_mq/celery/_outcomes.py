@@ -145,6 +145,8 @@ def _report_failure(request: Any, exc_info: Any, events: dict[str, Any]) -> None
         finish(b"+ACK " + text, _REPLACED)
     elif "task-succeeded" in events or isinstance(error, Ignore):
         finish(b"+ACK")
+    elif getattr(error, "holdfast_has_returned", False):  # only its result cannot be stored, so it must not run again
+        finish(b"+ACK " + text)
     elif isinstance(error, TimeLimitExceeded) and error.args:
         finish(_timed_out(request.task, error.args[0]))
     elif request.acknowledged and not events.get("task-rejected", {}).get("requeue"):

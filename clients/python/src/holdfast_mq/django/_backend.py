@@ -127,6 +127,9 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
             errors=[_error(text) for text in errors],
             worker_ids=[info.worker or ""] * info.attempts,
         )
+        if isinstance(info.args, Omitted):
+            object.__setattr__(result, "args", info.args)
+            object.__setattr__(result, "kwargs", info.args)
         value = info.result
         if info.result_error is not None:
             value = ResultLostError(f"the task has succeeded, but its return value was not stored: {info.result_error}")
