@@ -28,7 +28,9 @@ type RedriveOptions struct {
 	// RetryFailed tries the step that a workflow died of again, even if other calls began after its failure. Of a map, only
 	// the dead children run again. Do not set it if those calls have undone earlier work.
 	RetryFailed bool
-	// Replay keeps that failure instead, for code that now catches it. Without either option, such a job is not redriven.
+	// Restart runs every step again instead.
+	Restart bool
+	// Replay keeps that failure, for code that now catches it. Without one of these options, such a job is not redriven.
 	Replay bool
 	// Relatives is whether the dead children and dependencies that a job needs come back too. If it is nil they do.
 	Relatives *bool
@@ -109,11 +111,11 @@ func (q *Queue) tryRedrive(ctx context.Context, job *jobInfo, options RedriveOpt
 
 // sendRedrive sends a request with its options, and logs the reply's warnings.
 func (q *Queue) sendRedrive(ctx context.Context, request *apiRequest, how RedriveOptions) (reply redriveReply, err error) {
-	if how.RetryFailed && how.Replay {
-		return reply, invalidf("Replay keeps the failure that RetryFailed tries again: set only one of them")
+	if (how.RetryFailed && how.Replay) || (how.Restart && (how.RetryFailed || how.Replay)) {
+		return reply, invalidf("RetryFailed, Restart and Replay exclude each other: set only one of them")
 	}
 	relatives := true
-	request.Replay = how.Replay
+	request.Restart, request.Replay = how.Restart, how.Replay
 	request.RetryFailed, request.Relatives = how.RetryFailed, cmp.Or(how.Relatives, &relatives)
 	err = q.call(ctx, "REDRIVE", *request, &reply)
 	for _, warning := range reply.Warnings {
@@ -166,7 +168,7 @@ func describeSkip(reason string) string {
 		skippedDuplicate:   "another job has its ID or unique name",
 		skippedFailureTask: "its failure task has not ended, or may have undone its steps",
 		skippedHandled:     "its parent has handled the failure",
-		skippedReplay:      "it would die of a saved failure again, so choose RetryFailed, Replay or a restart",
+		skippedReplay:      "it would die of a saved failure again, so choose RetryFailed, Restart or Replay",
 	}
 	return cmp.Or(causes[reason], reason)
 }

@@ -58,6 +58,9 @@ func (q memoryQueue) redrive(request *apiRequest) redriveReply {
 		if job.State != stateDead || (request.Seq != 0 && request.Seq != job.Seq) {
 			continue
 		}
+		if request.Restart && q.reasonToSkip(job) != skippedDuplicate {
+			q.forgetWork(job)
+		}
 		if reason := q.redriveTree(job, request, &reply); reason != "" {
 			reply.Skipped++
 			reply.SkippedFor[reason]++
@@ -75,6 +78,18 @@ func (q memoryQueue) redrive(request *apiRequest) redriveReply {
 		}
 	}
 	return reply
+}
+
+// forgetWork prepares a dead job for a redrive that runs every step again.
+func (m *memory) forgetWork(job *memoryJob) {
+	job.memoryWorkflow = memoryWorkflow{messageIDs: map[string]bool{}}
+	job.awaitedBatches, job.actedBatches = nil, nil
+	clear(job.output.keys)
+	for _, other := range m.jobs {
+		if other.keptFor == job {
+			other.keptFor = nil
+		}
+	}
 }
 
 func (j *memoryJob) hasLetter() bool { return j.State == stateDead && !j.letterDeleted }

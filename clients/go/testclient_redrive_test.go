@@ -108,3 +108,31 @@ func TestARedriveCanLeaveTheRelativesDead(t *testing.T) {
 		equal(t, redriven, test.redriven)
 	}
 }
+
+func TestARestartRunsARefundedOrderFromItsFirstStep(t *testing.T) {
+	ctx, c := t.Context(), NewTestClient()
+	order := NewWorkflow[int, int]("Q", "order")
+	var effects []string
+	handler := order.Handle(func(ctx context.Context, job *Job, _ int) (int, error) {
+		step := func(name string) error {
+			_, err := Step(ctx, job, name, func() (int, error) {
+				effects = append(effects, name)
+				if len(effects) == 2 {
+					return 0, permanentf("bug")
+				}
+				return 0, nil
+			})
+			return err
+		}
+		must(0, step("charge"))
+		if err := step("ship"); err != nil {
+			return 0, errors.Join(err, step("refund"))
+		}
+		return 0, nil
+	})
+	ref := must(order.Enqueue(ctx, c.Client, 0))
+	equal(t, c.Drain(ctx, handler) != nil, true)
+	wantError(t, ref.RedriveWith(ctx, RedriveOptions{Restart: true, Replay: true}), ErrInvalid, "exclude each other")
+	equal(t, errors.Join(ref.RedriveWith(ctx, RedriveOptions{Restart: true}), c.Drain(ctx, handler)), nil)
+	equal(t, effects, "[charge ship refund charge ship]")
+}

@@ -258,6 +258,7 @@ type apiRequest struct {
 
 	Relatives   *bool  `json:"relatives,omitempty"`
 	RetryFailed bool   `json:"retry_failed,omitempty"`
+	Restart     bool   `json:"restart,omitempty"`
 	Replay      bool   `json:"replay,omitempty"`
 	Topic       string `json:"topic,omitempty"`
 	MessageID   string `json:"message_id,omitempty"`

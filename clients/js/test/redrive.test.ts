@@ -89,11 +89,34 @@ test("retryFailed repeats only what a job dies of", async () => {
   const handle = await order.enqueue(0);
   while ((await handle.info()).state !== "dead") await assert.rejects(jobs.drain());
   fixed = true;
-  await assert.rejects(handle.redrive(), /retryFailed, replay or a restart/);
+  await assert.rejects(handle.redrive(), /retryFailed, restart or replay/);
   assert.match(logged.join(), /died of the failure of map "parcels".*\["mail"\].*retryFailed/);
   await handle.redrive({ replay: true });
   await assert.rejects(jobs.drain(), /no order/);
   assert.deepEqual(await queue.redrive({ task: order, retryFailed: true }), { redriven: 2, skipped: 0 });
   await handle.result();
   assert.deepEqual(ranAgain, ["lost", "invoice"]);
+});
+
+test("a restart runs a refunded order from its first step", async () => {
+  const holdfast = new Holdfast({ logger: { warn: () => {}, error: () => {} } });
+  const jobs = new TestClient(holdfast);
+  const effects: string[] = [];
+  const order = holdfast.queue("Q").workflow("order", async (_: number, job) => {
+    await job.step("charge", () => effects.push("charge"));
+    try {
+      await job.step("ship", () => {
+        if (effects.length === 1) throw new PermanentError("bug");
+      });
+    } catch (error) {
+      await job.step("refund", () => effects.push("refund"));
+      throw error;
+    }
+  });
+  const handle = await order.enqueue(0);
+  await assert.rejects(jobs.drain());
+  await assert.rejects(handle.redrive({ restart: true, replay: true }), /exclude each other/);
+  await handle.redrive({ restart: true });
+  await handle.result();
+  assert.deepEqual(effects, ["charge", "refund", "charge"]);
 });

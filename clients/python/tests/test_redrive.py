@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from holdfast_mq import Job, PermanentError, Queue, StepFailedError
-from holdfast_mq.errors import RejectedError
+from holdfast_mq.errors import InvalidError, RejectedError
 from holdfast_mq.testing import TestClient
 
 
@@ -82,7 +82,7 @@ def test_retry_failed_repeats_only_what_a_job_dies_of(
         with pytest.raises(PermanentError):
             memory.drain()
     fixed = True
-    with pytest.raises(RejectedError, match="retry_failed=True, replay=True or a restart"):
+    with pytest.raises(RejectedError, match="retry_failed=True, restart=True or replay=True"):
         handle.redrive()
     assert "map 'parcels', and would die of it again. Saved after the failure: ['mail']" in caplog.text
     handle.redrive(replay=True)
@@ -91,6 +91,32 @@ def test_retry_failed_repeats_only_what_a_job_dies_of(
     handle.redrive(retry_failed=True)
     memory.drain()
     assert (handle.info().state, ran_again) == ("done", ["lost", "invoice"])
+
+
+def test_a_restart_runs_a_refunded_order_from_its_first_step(queue: Queue, memory: TestClient) -> None:
+    effects: list[str] = []
+
+    def ship() -> None:
+        if effects.count("charge") == 1:
+            raise PermanentError("bug")
+
+    @queue.workflow("order")
+    def order(job: Job) -> None:
+        job.step("charge", effects.append, "charge")
+        try:
+            job.step("ship", ship)
+        except StepFailedError:
+            job.step("refund", effects.append, "refund")
+            raise
+
+    handle = order.enqueue()
+    with pytest.raises(StepFailedError):
+        memory.drain()
+    with pytest.raises(InvalidError, match="exclude each other"):
+        handle.redrive(restart=True, replay=True)
+    handle.redrive(restart=True)
+    memory.drain()
+    assert (handle.info().state, effects) == ("done", ["charge", "refund", "charge"])
 
 
 @pytest.mark.parametrize(("options", "redriven"), [({}, 4), ({"relatives": False}, 1)])

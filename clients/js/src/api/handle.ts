@@ -294,7 +294,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
   async redrive(given?: unknown): Promise<void> {
     const isPlain = typeof given === "object" && given !== null && given.constructor?.name === "Object";
     const options: RedriveOptions = isPlain ? given : {};
-    checkOptions(options, ["retryFailed", "replay", "relatives"]);
+    checkOptions(options, ["retryFailed", "restart", "replay", "relatives"]);
     await redriveJob(this.#queue, await this.#call("INFO"), options);
   }
 

@@ -184,7 +184,7 @@ export class Manager {
     filter: Pick<JobFilter, "task"> & RedriveOptions,
     tenant?: string,
   ): Promise<{ redriven: number; skipped: number }> {
-    checkOptions(filter, ["task", "retryFailed", "replay", "relatives"]);
+    checkOptions(filter, ["task", "retryFailed", "restart", "replay", "relatives"]);
     this.#checkDefined("redrive", filter, ["task"]);
     const request = { ...toConditions(filter), tenant, ...toRedriveFields(filter) };
     const reply = await this.call<RedriveReply>("REDRIVE", request, LONG);

@@ -17,7 +17,9 @@ export interface RedriveOptions {
    * children run again. Do not set it if those calls have undone earlier work.
    */
   retryFailed?: boolean | undefined;
-  /** Keeps that failure instead, for code that now catches it. Without either option, such a job is not redriven. */
+  /** Runs every step again instead. */
+  restart?: boolean | undefined;
+  /** Keeps that failure, for code that now catches it. Without one of these options, such a job is not redriven. */
   replay?: boolean | undefined;
   /** Whether the dead children and dependencies that a job needs come back too. The default is true. */
   relatives?: boolean | undefined;
@@ -29,11 +31,13 @@ export function logWarnings(queue: RemoteQueue, reply: RedriveReply): void {
 }
 
 /** Returns the fields of a request for the options. */
-export function toRedriveFields({ retryFailed = false, replay = false, relatives = true }: RedriveOptions): object {
-  if ([retryFailed, replay, relatives].some((option) => typeof option !== "boolean"))
-    throw invalid("retryFailed, replay and relatives must be true or false");
-  if (retryFailed && replay) throw invalid("replay keeps the failure that retryFailed tries again: set only one of them");
-  return { relatives, retry_failed: retryFailed || undefined, replay: replay || undefined };
+export function toRedriveFields(options: RedriveOptions): object {
+  const { retryFailed = false, restart = false, replay = false, relatives = true } = options;
+  if ([retryFailed, restart, replay, relatives].some((option) => typeof option !== "boolean"))
+    throw invalid("retryFailed, restart, replay and relatives must be true or false");
+  if ([retryFailed, restart, replay].filter(Boolean).length > 1)
+    throw invalid("retryFailed, restart and replay exclude each other: set only one of them");
+  return { relatives, retry_failed: retryFailed || undefined, restart: restart || undefined, replay: replay || undefined };
 }
 
 /** The last redrive that was requested in each queue. The server runs one at a time, so a client sends them in turn. */

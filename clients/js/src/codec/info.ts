@@ -40,5 +40,5 @@ export const SKIP_CAUSES: Record<string, string> = {
   duplicate: "another job has its ID or unique name",
   failure_task: "its failure task has not ended, or may have undone its steps",
   handled: "its parent has handled the failure",
-  replay: "it would die of a saved failure again, so choose retryFailed, replay or a restart",
+  replay: "it would die of a saved failure again, so choose retryFailed, restart or replay",
 };

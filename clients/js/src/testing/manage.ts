@@ -4,7 +4,7 @@ import { toMillis } from "../codec/options.js";
 import type { QueueState } from "../worker/queue.js";
 import { FakeHolds } from "./holds.js";
 import { finishes } from "./journal.js";
-import { redrive, type Relatives } from "./redrive.js";
+import { forgetWork, redrive, type Relatives } from "./redrive.js";
 import type { FakeSchedules } from "./schedules.js";
 import { FakeSettings, type SettingsRequest } from "./settings.js";
 import type { FakeJob } from "./server.js";
@@ -24,6 +24,7 @@ export interface ManageRequest
   erase?: boolean;
   relatives?: boolean;
   retry_failed?: boolean;
+  restart?: boolean;
   replay?: boolean;
   consumer?: Record<string, unknown>;
 }
@@ -143,6 +144,8 @@ export class FakeManagement {
     const letters = this.#select(queue, { state: "dead", view: "ended", task, tenant }).filter(
       (job) => !seq || seq === job.seq,
     );
+    for (const job of letters)
+      if (request.restart && this.#reasonToSkip(job) !== "duplicate") forgetWork(job, this.store.jobs);
     return redrive(letters, {
       ...this.store,
       alone: !relatives,

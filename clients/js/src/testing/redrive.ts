@@ -1,6 +1,7 @@
 // The test client's redrive, which brings a dead job back together with the relatives that it needs.
 import { SKIP_CAUSES } from "../codec/info.js";
 import { type Head, History, type Saved } from "../workflow/history.js";
+import { FakeJournal } from "./journal.js";
 import type { FakeJob } from "./server.js";
 
 export interface Relatives {
@@ -67,6 +68,13 @@ function neededBy(job: FakeJob, relatives: Relatives): FakeJob[] {
       .flatMap((child) => (child.end ? [child] : neededBy(child, relatives))),
     ...relatives.jobs.filter(({ keptFor }) => keptFor === job),
   ].filter(({ end }) => end && end.state !== "done");
+}
+
+/** Prepares a dead job for a redrive that runs every step again. */
+export function forgetWork(job: FakeJob, jobs: FakeJob[]): void {
+  Object.assign(job, { journal: new FakeJournal(), children: [], acted: undefined, version: undefined });
+  job.output.restarted = true;
+  for (const other of jobs) if (other.keptFor === job) Object.assign(other, { keptFor: undefined });
 }
 
 /** Redrives these dead jobs, and returns the server's reply. */

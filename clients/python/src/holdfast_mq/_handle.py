@@ -253,7 +253,9 @@ class Handle(Generic[R_co]):
         """Like `run_now`, for asyncio."""
         await _io.acall(self._request("RUN"))
 
-    def redrive(self, *, retry_failed: bool = False, replay: bool = False, relatives: bool = True) -> None:
+    def redrive(
+        self, *, retry_failed: bool = False, restart: bool = False, replay: bool = False, relatives: bool = True
+    ) -> None:
         """Give the dead job new attempts. It keeps its ID and its saved steps, and this handle follows it.
 
         The relatives that it needs come back too: its dead children and dependencies, and the children that its death has
@@ -263,17 +265,20 @@ class Handle(Generic[R_co]):
         With `relatives=False`, its dead children and dependencies stay dead.
 
         `retry_failed` tries the step that a workflow died of again, even if other calls began after its failure. Of a map,
-        only the dead children run again. Do not set it if those calls have undone earlier work. `replay` keeps that
-        failure instead, for code that now catches it. Without either option, such a job is not redriven.
+        only the dead children run again. Do not set it if those calls have undone earlier work. `restart` then
+        runs every step again. `replay` keeps the failure, for code that now catches it. Without one of them, such a job
+        is not redriven.
 
         Raises RejectedError if the job is not dead, its dead letter is gone, its failure was handled, or another job has
         its ID or unique name.
         """
-        _io.call(self._redrive(request_fields(retry_failed, replay, relatives)))
+        _io.call(self._redrive(request_fields(retry_failed, restart, replay, relatives)))
 
-    async def aredrive(self, *, retry_failed: bool = False, replay: bool = False, relatives: bool = True) -> None:
+    async def aredrive(
+        self, *, retry_failed: bool = False, restart: bool = False, replay: bool = False, relatives: bool = True
+    ) -> None:
         """Like `redrive`, for asyncio."""
-        await _io.acall(self._redrive(request_fields(retry_failed, replay, relatives)))
+        await _io.acall(self._redrive(request_fields(retry_failed, restart, replay, relatives)))
 
     def signal(self, name: str, value: object = True) -> bool:
         """Give the job a value for `Job.wait_for`, before or during that wait. Return False if the name has one already."""

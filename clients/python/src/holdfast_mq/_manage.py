@@ -171,6 +171,7 @@ class Management(abc.ABC):
         *,
         task: Task[..., Any] | str = _OMITTED,
         retry_failed: bool = False,
+        restart: bool = False,
         replay: bool = False,
         relatives: bool = True,
     ) -> Redriven:
@@ -178,22 +179,21 @@ class Management(abc.ABC):
 
         The options are those of a handle's `redrive`.
         """
-        return _io.call(
-            _redrive(self._endpoint, self._conditions("redrive", task=task), request_fields(retry_failed, replay, relatives))
-        )
+        fields = request_fields(retry_failed, restart, replay, relatives)
+        return _io.call(_redrive(self._endpoint, self._conditions("redrive", task=task), fields))
 
     async def aredrive(
         self,
         *,
         task: Task[..., Any] | str = _OMITTED,
         retry_failed: bool = False,
+        restart: bool = False,
         replay: bool = False,
         relatives: bool = True,
     ) -> Redriven:
         """Like `redrive`, for asyncio."""
-        return await _io.acall(
-            _redrive(self._endpoint, self._conditions("redrive", task=task), request_fields(retry_failed, replay, relatives))
-        )
+        fields = request_fields(retry_failed, restart, replay, relatives)
+        return await _io.acall(_redrive(self._endpoint, self._conditions("redrive", task=task), fields))
 
     def purge(self, *, state: StoredState = _OMITTED, task: Task[..., Any] | str = _OMITTED, tenant: str = _OMITTED) -> int:
         """Cancel jobs, or delete dead ones, and return their number. Without a state, leave running and dead jobs.

@@ -112,25 +112,26 @@ class TenantHandle:
         *,
         task: Task[..., Any] | str = _OMITTED,
         retry_failed: bool = False,
+        restart: bool = False,
         replay: bool = False,
         relatives: bool = True,
     ) -> Redriven:
         """Like the queue's `redrive`, for the dead jobs of this tenant."""
-        return _io.call(
-            self._redrive(self._queue._conditions("redrive", task=task), request_fields(retry_failed, replay, relatives))
-        )
+        fields = request_fields(retry_failed, restart, replay, relatives)
+        return _io.call(self._redrive(self._queue._conditions("redrive", task=task), fields))
 
     async def aredrive(
         self,
         *,
         task: Task[..., Any] | str = _OMITTED,
         retry_failed: bool = False,
+        restart: bool = False,
         replay: bool = False,
         relatives: bool = True,
     ) -> Redriven:
         """Like `redrive`, for asyncio."""
         conditions = self._queue._conditions("redrive", task=task)
-        return await _io.acall(self._redrive(conditions, request_fields(retry_failed, replay, relatives)))
+        return await _io.acall(self._redrive(conditions, request_fields(retry_failed, restart, replay, relatives)))
 
     def erase(self) -> None:
         """Delete its schedules, jobs, dead letters, records and settings, and run no failure task.

@@ -29,6 +29,9 @@ class MemoryRedrive:
     _warnings: dict[str, None] = field(default_factory=dict)
 
     def run(self, letters: list[Record]) -> dict[str, Any]:
+        if self.request.get("restart"):
+            for job in [job for job in letters if self.reason_to_skip(job) != "duplicate"]:
+                self._forget_work(job)
         reasons = (self.reason_to_skip(job) or self._redrive_tree(job) for job in letters if job.ended)
         skipped = Counter(filter(None, reasons))
         for job in [job for job in letters if not job.ended]:
@@ -39,6 +42,12 @@ class MemoryRedrive:
                 self._warn(f"job {topmost.seq}, an ancestor of a redriven job, is still dead: redrive it to finish it")
         warnings = [{"text": text} for text in self._warnings]
         return {"redriven": self._redriven, "skipped": skipped.total(), "skipped_for": skipped, "warnings": warnings}
+
+    def _forget_work(self, job: Record) -> None:
+        job.journal, job.children, job.acted, job.version = type(job.journal)(), [], set(), 0
+        job.output.restarted = True
+        for other in [other for other in self.jobs if other.kept_for is job]:
+            other.kept_for = None
 
     def _warn(self, text: str) -> None:
         self._warnings[text] = None

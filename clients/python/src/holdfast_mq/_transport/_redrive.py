@@ -17,17 +17,18 @@ SKIP_CAUSES = {
     "duplicate": "another job has its ID or unique name",
     "failure_task": "its failure task has not ended, or may have undone its steps",
     "handled": "its parent has handled the failure",
-    "replay": "it would die of a saved failure again, so choose retry_failed=True, replay=True or a restart",
+    "replay": "it would die of a saved failure again, so choose retry_failed=True, restart=True or replay=True",
 }
 
 
-def request_fields(retry_failed: bool, replay: bool, relatives: bool) -> dict[str, bool]:
+def request_fields(retry_failed: bool, restart: bool, replay: bool, relatives: bool) -> dict[str, bool]:
     """Return the options of a redrive as the server takes them."""
-    if not all(isinstance(option, bool) for option in (retry_failed, replay, relatives)):
-        raise InvalidError("retry_failed, replay and relatives must be True or False")
-    if retry_failed and replay:
-        raise InvalidError("replay keeps the failure that retry_failed tries again: set only one of them")
-    return {"relatives": relatives} | ({"retry_failed": True} if retry_failed else {}) | ({"replay": True} if replay else {})
+    choices = {"retry_failed": retry_failed, "restart": restart, "replay": replay}
+    if not all(isinstance(option, bool) for option in (*choices.values(), relatives)):
+        raise InvalidError("retry_failed, restart, replay and relatives must be True or False")
+    if sum(choices.values()) > 1:
+        raise InvalidError("retry_failed, restart and replay exclude each other: set only one of them")
+    return {"relatives": relatives} | {name: True for name, chosen in choices.items() if chosen}
 
 
 def log_warnings(endpoint: Endpoint, reply: dict[str, Any]) -> None:
