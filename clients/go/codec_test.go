@@ -18,13 +18,25 @@ import (
 
 func TestDurationSpellings(t *testing.T) {
 	cases := must(decode[[]struct {
-		Text string
-		MS   int64
+		Text      string
+		MS        int64
+		Ambiguous bool
 	}](must(os.ReadFile("../../testenv/cases/durations.json"))))
 	equal(t, len(cases) > 0, true)
 	for _, c := range cases {
-		if got := parseDuration(c.Text); got != time.Duration(c.MS)*time.Millisecond {
+		if got := parseDuration(c.Text); got != time.Duration(c.MS)*time.Millisecond || (got > 0 && isAmbiguous(c.Text) != c.Ambiguous) {
 			t.Errorf("%q: got %v, want %d ms", c.Text, got, c.MS)
+		}
+	}
+}
+
+func TestTestClientRejectsAmbiguousPatterns(t *testing.T) {
+	cases := must(decode[[]struct{ Pattern, Ambiguous string }](must(os.ReadFile("../../testenv/cases/patterns.json"))))
+	equal(t, len(cases) > 0, true)
+	for _, c := range cases {
+		_, err := parsePattern(c.Pattern, "")
+		if (err != nil) != (c.Ambiguous != "") || (err != nil && !strings.Contains(err.Error(), "ambiguous")) {
+			t.Errorf("%q: got %v", c.Pattern, err)
 		}
 	}
 }

@@ -116,14 +116,6 @@ func TestQueueNameInAnotherCase(t *testing.T) {
 	})
 }
 
-func TestScheduleLogsTheServersWarnings(t *testing.T) {
-	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		s.intercept = func(*nats.Msg) (*nats.Msg, error) { return text(`{"subjects":["q.>"],"warnings":["ambiguous"]}`), nil }
-		equal(t, numberTask.Schedule(t.Context(), c, Schedule{Name: "n", Pattern: "*/90 * * * *"}, 1), nil)
-		equal(t, s.logged("ambiguous"), 1)
-	})
-}
-
 func TestLogEscapesControlCharacters(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		defer startWorker(t, c, Worker{}, func(context.Context, *Job, int) (int, error) { panic("a\x1b[2J\r\u009bb") })()

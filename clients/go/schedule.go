@@ -37,15 +37,10 @@ func (t *Task[A, R]) Schedule(ctx context.Context, c *Client, s Schedule, args A
 	if !info.storesSubject(job.subject) {
 		return info.errWrongSubject(job.Queue, job.subject)
 	}
-	var reply struct{ Warnings []string }
-	err = c.callAPI(ctx, "SCHEDULE", job.Queue, &apiRequest{
+	return c.callAPI(ctx, "SCHEDULE", job.Queue, &apiRequest{
 		Name: s.Name, Pattern: s.Pattern, TimeZone: s.TimeZone, Overlap: s.Overlap,
 		Subject: job.subject, Headers: job.headers.asMap(), Data: job.Args,
-	}, &reply)
-	for _, warning := range reply.Warnings {
-		c.log().WarnContext(ctx, "holdfast: check the schedule", "queue", job.Queue, "schedule", s.Name, "warning", warning)
-	}
-	return err
+	}, new(struct{}))
 }
 
 // Unschedule removes the schedule with this name from the task's queue, if there is one. Its jobs stay.

@@ -29,6 +29,8 @@ func parsePattern(text, zone string) (firingFunc, error) {
 			}
 			return time.Time{}
 		}, nil
+	case isAmbiguous(value):
+		return nil, rejectedf("the duration %.64q is ambiguous: write m for minutes, or give days such as 30d", value)
 	case parseDuration(value) < time.Second:
 		return nil, rejectedf("bad interval %.64q: use at least 1s, such as @every 30s or @every 1d", value)
 	default:
@@ -36,11 +38,9 @@ func parsePattern(text, zone string) (firingFunc, error) {
 	}
 }
 
-// A cron is a parsed cron pattern. Each array is true at the values that match. If eitherDay is set, the pattern restricts
-// both the day of the month and the weekday, and a day that matches either one fires.
+// A cron is a parsed cron pattern. Each array is true at the values that match.
 type cron struct {
 	seconds, minutes, hours, days, months, weekdays [60]bool
-	eitherDay                                       bool
 	zone                                            *time.Location
 }
 
@@ -50,6 +50,7 @@ func parseCron(text, zone string) (firingFunc, error) {
 		"@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",
 	}
 	words := strings.Fields(cmp.Or(named[text], text))
+	maybeYear := len(words) == 6 && (words[2] == "?" || words[4] == "?")
 	if len(words) == 5 {
 		words = slices.Insert(words, 0, "0")
 	} else if len(words) != 6 {
@@ -59,8 +60,7 @@ func parseCron(text, zone string) (firingFunc, error) {
 	if err != nil || zone == "Local" {
 		return nil, rejectedf("unknown time zone %.64q: use an IANA name such as Europe/Berlin, or import time/tzdata", zone)
 	}
-	wildcards := []string{"*", "?", "*/1"}
-	c := &cron{zone: location, eitherDay: !slices.Contains(wildcards, words[3]) && !slices.Contains(wildcards, words[5])}
+	c := &cron{zone: location}
 	for i, f := range []cronField{
 		{&c.seconds, "second", 0, 59, 59, ""},
 		{&c.minutes, "minute", 0, 59, 59, ""},
@@ -76,7 +76,34 @@ func parseCron(text, zone string) (firingFunc, error) {
 			}
 		}
 	}
+	if problem := findAmbiguity(words, maybeYear); problem != "" {
+		return nil, rejectedf("the pattern %.64q is ambiguous: %s", text, problem)
+	}
 	return c.next, nil
+}
+
+// findAmbiguity returns why the server rejects six valid fields, or "".
+func findAmbiguity(words []string, maybeYear bool) string {
+	wildcards := []string{"*", "?", "*/1"}
+	switch day, weekday := words[3], words[5]; {
+	case maybeYear:
+		return "it may end with a year; remove that, or write * for ?"
+	case day == "?" && !strings.ContainsAny(weekday[:1], "*?") && strings.ContainsAny(weekday, "1234567"):
+		return "day of week 1 could be Monday or Sunday; write names such as mon-fri"
+	case !slices.Contains(wildcards, day) && !slices.Contains(wildcards, weekday):
+		return "either the day of month or the day of week would match; use two schedules"
+	}
+	for i, word := range words {
+		start, text, _ := strings.Cut(word, "/")
+		step, err := strconv.Atoi(text)
+		if err != nil || strings.ContainsAny(start, ",-") {
+			continue
+		}
+		if even := [...]bool{60%step == 0, 60%step == 0, 24%step == 0, step < 7, 12%step == 0, step <= 7}; !even[i] {
+			return word + " gives no even interval; list the values, or use @every with a duration"
+		}
+	}
+	return ""
 }
 
 // next returns the first firing after a time, or the zero time if there is none within five years. It skips whole days,
@@ -89,7 +116,7 @@ func (c *cron) next(after time.Time) time.Time {
 		weekday := c.weekdays[local.Weekday()]
 		unit := time.Second
 		switch hour, minute, second := local.Clock(); {
-		case !c.months[local.Month()], !day && !weekday, day != weekday && !c.eitherDay:
+		case !c.months[local.Month()], !day, !weekday:
 			unit = 24 * time.Hour
 		case !c.hours[hour]:
 			unit = time.Hour

@@ -76,7 +76,7 @@ func (q memoryQueue) configure(request *apiRequest) error {
 			number, unit, _ := strings.Cut(rate, "/")
 			count, _ := strconv.Atoi(number)
 			period := cmp.Or(parseDuration(unit), parseDuration("1"+unit))
-			if count < 1 || count > 1e6 || unit == "" || period < time.Second || period > 24*time.Hour {
+			if count < 1 || count > 1e6 || unit == "" || isAmbiguous(unit) || period < time.Second || period > 24*time.Hour {
 				return rejectedf("invalid rate %.64q: use count/period, such as 100/1s, with a period from 1s to 24h", rate)
 			}
 		}

@@ -77,7 +77,7 @@ func TestStrictScheduleFollowsItsZoneAndFiresOnlyInAdvance(t *testing.T) {
 		times = append(times, job.Enqueued.UTC().Format("01-02T15:04"))
 		return 0, nil
 	})
-	equal(t, numberTask.Schedule(ctx, c.Client, Schedule{Name: "s", Pattern: "30 8 1 * fri", TimeZone: "Europe/Berlin"}, 1), nil)
+	equal(t, numberTask.Schedule(ctx, c.Client, Schedule{Name: "s", Pattern: "30 8 * * mon,fri", TimeZone: "Europe/Berlin"}, 1), nil)
 	equal(t, errors.Join(c.Drain(ctx, handler), c.Advance(ctx, 8*24*time.Hour, handler)), nil)
 	equal(t, times, "[03-29T07:30 04-01T06:30 04-05T06:30]")
 }

@@ -284,9 +284,10 @@ func TestAnArchiverNeedsTheFullTokenAndReadsGroupsThroughAnyNode(t *testing.T) {
 	})
 	client := c.client("n1")
 	client.addJobs()
-	rejected := startArchiver(t, place, admin, "--admin-token-file", readOnly)
-	rejected.await("read-only")
-	rejected.stop()
+	code, _, text := try(t, "archive", "run", place, "--admin", admin, "--admin-token-file", readOnly)
+	if code != shell.ExitUsage || !strings.Contains(text, "read-only") {
+		t.Errorf("with the read-only token, the exit code is %d: %s", code, text)
+	}
 	archiver := startArchiver(t, place, admin, "--admin-token-file", token)
 	archiver.await("up to date")
 	load, stopLoad := client.startLoad()

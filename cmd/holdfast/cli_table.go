@@ -41,9 +41,6 @@ type cli struct {
 	Version  versionCmd            `cmd:"" help:"Print the version."`
 
 	Completion completionCmd `cmd:"" help:"Print a script that completes commands and flags in bash, zsh or fish."`
-
-	// warnings describe the ambiguous durations that the parser has read.
-	warnings []string
 }
 
 // settings are those of a node without their Validate, which the parser would call before they are complete.

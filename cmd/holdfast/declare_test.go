@@ -142,7 +142,7 @@ func TestDeclareCompletesOrRejects(t *testing.T) {
 func TestRetryForSetsTheAttemptsAndCommandsShowTheDuration(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
-	q.want(0, "add A", "attempts 10", "retries last about 6m23s, at most 8m31s")
+	q.want(0, "add A --max-deliver 10 --retry-max 1h", "attempts 10", "retries last about 6m23s, at most 8m31s")
 	q.want(0, "edit A --retry-for 3d", "--max-deliver 10 -> 108")
 	q.want(0, "add A --retry-for 3d", "retries last about 3d")
 	q.want(0, "edit A --retry-base 0")
@@ -230,4 +230,16 @@ func TestServiceCommands(t *testing.T) {
 	q.want(0, "service rm M thumbs", "Removed service thumbs")
 	worker.Wait()
 	q.want(0, "info M", "Consumer workers Jobs 2 ready")
+}
+
+func TestQueueAddHasTheSettingsOfADeclaredQueue(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	_, err := j.js.Conn().RequestWithContext(j.ctx, "$JS.API.JOB.DECLARE.R", nil)
+	j.must(err)
+	for _, queue := range []string{"Q", "R"} {
+		j.want(shell.ExitOK, "add "+queue+" --max-deliver 30 --retry-max 6h --key-priority", "attempts 30")
+	}
+	j.want(shell.ExitOK, "add S --max-deliver 10 --retry-max 1h --no-key-priority", "at most 8m")
+	j.want(shell.ExitFailed, "add S --key-priority", "exists with --key-priority false")
 }

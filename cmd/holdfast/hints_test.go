@@ -72,18 +72,38 @@ func TestRunSaysWhichWaitsItTimesOut(t *testing.T) {
 	j.job(shell.ExitOK, "run Q --all --state delayed --force", "timed out 2 waits")
 }
 
-func TestLinesThatAreProbablyNotTheJobsGetAWarning(t *testing.T) {
+func TestLinesThatAreNotTheJobsAreRejected(t *testing.T) {
 	t.Parallel()
 	j := newJobTest(startQueueTest(t, ""), "")
 	for input, want := range map[string]string{
-		"ada\rbob\r":                            "line 1 has carriage returns",
-		"{}\r{}\r":                              "line 1 has carriage returns",
-		"{}\n{\"name\":\"m\xfc\"}\n":            "line 2 is not text in UTF-8",
-		"{\x00}\x00\n\x00":                      "line 1 is not text in UTF-8",
-		"title\n{}\n":                           "line 1 is not valid JSON",
-		"ada\r\nbob\r\n":                        "",
-		"{\"name\":\"müller\"}\r\r\n":           "",
-		strings.Repeat("{}\n", 2000) + "{\n{\n": "line 2001 is not valid JSON",
+		"ada\rbob\r":         "line 1 has carriage returns",
+		"{}\r{}\r":           "line 1 has carriage returns",
+		"title\n{}\n":        "line 1 is not valid JSON",
+		"{\n  \"a\": 1\n}\n": "line 1 is not valid JSON",
+		"\n[\n  1\n]\n":      "line 2 is not valid JSON",
+		"[1,\n2]\n":          "line 1 is not valid JSON",
+		"{'a': 1}\n":         "line 1 is not valid JSON",
+	} {
+		if _, got := j.pipe(shell.ExitFailed, input, "add", "Q", "a", "--lines"); !strings.Contains(got, want) {
+			t.Errorf("%q: %s", input, got)
+		}
+	}
+	j.wantSeqs("")
+	_, got := j.pipe(shell.ExitFailed, strings.Repeat("{}\n", 2000)+"{\n{\n", "add", "Q", "a", "--lines")
+	if !strings.Contains(got, "line 2001 is not valid JSON") {
+		t.Error(got)
+	}
+}
+
+func TestOnlyLinesThatAreNotUTF8GetAWarning(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	for input, want := range map[string]string{
+		"{}\n{\"name\":\"m\xfc\"}\n":  "line 2 is not text in UTF-8",
+		"{\x00}\x00\n\x00":            "line 1 is not text in UTF-8",
+		"ada\r\nbob\r\n":              "",
+		"[INFO] started\n7\n":         "",
+		"{\"name\":\"müller\"}\r\r\n": "",
 	} {
 		_, got := j.pipe(shell.ExitOK, input, "add", "Q", "a", "--lines")
 		if !strings.Contains(got, want) || strings.Count(got, "Warning") != min(len(want), 1) {

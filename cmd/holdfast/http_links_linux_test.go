@@ -179,3 +179,17 @@ func TestHTTPLinkThatHoldsTheMostGivesWay(t *testing.T) {
 	g.expect(signRequest("POST /tasks/hook"), "1", `202 {"seq":2`)
 	uploads[0]("holds the most")
 }
+
+func TestHTTPRejectsAnAmbiguousDurationUnlessALinkHasIt(t *testing.T) {
+	t.Parallel()
+	g, shop := startShopGateway(t)
+	for _, query := range []string{"ttl=3M", "delay=3M", "wait=1M", "backoff=1s,3M"} {
+		g.expect("POST /tasks/a?"+query, "1", "400.*minutes or months", asJSON)
+	}
+	for _, header := range []string{"Holdfast-Ttl: 3M", "Holdfast-Timeout: 3M"} {
+		g.expect("POST /tasks/a", "1", "400.*minutes or months", asJSON, header)
+	}
+	g.expect("POST /tasks/a?delay=3m", "1", "202", asJSON) // which declares the queue
+	g.expect(signRequest("POST /tasks/a?delay=3M"), "1", "202", asJSON)
+	shop.wantStored("SHOP", 2, "shop.a 1 map[Holdfast-Delay:[3M] X-Holdfast-Keep-Meaning:[true]]")
+}

@@ -187,9 +187,6 @@ func TestJobAddReadsFilesAsPeopleSaveThem(t *testing.T) {
 			j.wantStored(seq, "q.a", payload)
 		}
 	}
-	if _, text := j.pipe(shell.ExitOK, "[\n1\n]\n", "add", "Q", "a", "--lines"); !strings.Contains(text, "line 1 is not valid JSON") {
-		t.Errorf("JSON over several lines gets the warning %q", text)
-	}
 }
 
 func TestCommandsNameMistakesInNamesAndPatterns(t *testing.T) {
@@ -203,7 +200,11 @@ func TestCommandsNameMistakesInNamesAndPatterns(t *testing.T) {
 	}
 	j.wantSeqs("")
 	code, _, text := try(t, "schedule", "add", "Q", "billing.run", "*/90 * * * *", "-s", j.url)
-	if code != shell.ExitOK || !strings.Contains(text, "ambiguous") || !strings.Contains(text, `the tenant "billing"`) {
+	if code != shell.ExitFailed || !strings.Contains(text, "ambiguous") {
+		t.Errorf("exit code %d: %s", code, text)
+	}
+	code, _, text = try(t, "schedule", "add", "Q", "billing.run", "@every 90m", "-s", j.url)
+	if code != shell.ExitOK || !strings.Contains(text, `the tenant "billing"`) {
 		t.Errorf("exit code %d: %s", code, text)
 	}
 }

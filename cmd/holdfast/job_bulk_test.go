@@ -32,7 +32,7 @@ func TestJobsAreSearchedAndChangedByFilter(t *testing.T) {
 	j.job(shell.ExitUsage, "cancel Q 3 --dry-run", "need --all")
 	j.job(shell.ExitUsage, "cancel Q --all --search=", "is empty")
 	j.job(shell.ExitUsage, "cancel Q --all --state=", "--state")
-	j.job(shell.ExitFailed, "cancel Q --all", "would cancel 4 jobs of Q; nothing was changed")
+	j.job(shell.ExitFailed, "cancel Q --all", "would cancel 4 jobs of Q with any descendants; nothing was changed")
 	j.job(shell.ExitOK, "run Q --all --state retrying --dry-run", "would run 3 jobs")
 	j.job(shell.ExitOK, "cancel Q --all --tenant other -f", "No jobs match")
 	j.job(shell.ExitFailed, "run Q --all --state running -f", "skipped 1 job", "job 7 is running")

@@ -46,6 +46,19 @@ func TestJobInfoScansForAnOldMessageIDOnlyOnRequest(t *testing.T) {
 	j.job(shell.ExitFailed, "info Q typo --scan unlimited", `no stored job of Q has the ID "typo"`)
 }
 
+func TestRerunRejectsAJobWithCustomHeaders(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	j.add("q.a", "X-Hub-Signature-256:abc")
+	j.reply(j.take(), "+ACK")
+	j.job(shell.ExitFailed, "rerun Q 1", "had custom headers", "job add --header")
+	j.wantSeqs("")
+	j.add("q.a", "traceparent:00", "Nats-Msg-Id:m", "Holdfast-Timeout:3M", "X-Holdfast-Keep-Meaning:true")
+	j.reply(j.take(), "+ACK")
+	j.job(shell.ExitOK, "rerun Q 2", "runs again as job 3")
+	j.job(shell.ExitOK, "info Q 3", "Timeout 3m")
+}
+
 func TestJobRerun(t *testing.T) {
 	t.Parallel()
 	j := newJobTest(startQueueTest(t, ""), "")
@@ -54,7 +67,7 @@ func TestJobRerun(t *testing.T) {
 	j.job(shell.ExitFailed, "rerun Q first", "is still in the queue, as ready")
 	j.reply(j.take(), "+ACK")
 	j.job(shell.ExitFailed, "retry Q first", "holdfast job rerun Q 1")
-	j.job(shell.ExitOK, "rerun Q first", "Job 1 runs again as job 2", "has no custom headers")
+	j.job(shell.ExitOK, "rerun Q first", "Job 1 runs again as job 2")
 	got := j.job(shell.ExitOK, "info Q 2", "State ready", "Subject q.a", "Tenant acme", "Key k", "Priority 7", "Attempts 0/3",
 		"Timeout 90s", "Backoff 5s,1m", "Payload payload")
 	if strings.Contains(got, "first") || strings.Contains(got, "Batches") {

@@ -96,12 +96,12 @@ func TestQueueCommandsFromCreationToRedrive(t *testing.T) {
 
 	q.want(shell.ExitOK, "ls", "no job queues")
 	q.want(shell.ExitOK, "add EMAILS --subjects emails.> --retry-base 0 --max-bytes 1MiB",
-		"EMAILS created", "EMAILS_DEAD created", "workers created attempts 10", "emails.test hello --server "+q.url)
+		"EMAILS created", "EMAILS_DEAD created", "workers created attempts 30", "emails.test hello --server "+q.url)
 	q.must(js.DeleteConsumer(ctx, "EMAILS", "workers"))
 	q.want(shell.ExitOK, "add EMAILS --max-bytes 1048576 --rate 1000/1s", "EMAILS exists", "EMAILS_DEAD exists", "workers created")
 	q.want(shell.ExitOK, "add EMAILS --rate 1000/1000ms --json", `"created": []`, `"discard": "new"`)
 	q.want(shell.ExitFailed, "add EMAILS --subjects mail.>", "exists with --subjects emails.>, not mail.>")
-	q.want(shell.ExitFailed, "add EMAILS --max-deliver 3", "exists with --max-deliver 10, not 3")
+	q.want(shell.ExitFailed, "add EMAILS --max-deliver 3", "exists with --max-deliver 30, not 3")
 	q.want(shell.ExitFailed, "add OTHER --subjects emails.x", "subjects overlap")
 	q.want(shell.ExitFailed, "add OTHER --dead-letter EMAILS_DEAD", "not the dead-letter stream")
 	q.want(shell.ExitFailed, "add EMAILS_DEAD", `its queue, "EMAILS"`)
@@ -179,7 +179,7 @@ func TestBadQueueFlagsAreRejectedBeforeConnecting(t *testing.T) {
 	q.must(err)
 	for command, text := range map[string]string{
 		"add a.b": "not a name", "add Q --rate fast": "100/1s", "add Q --max-deliver 0": "--max-deliver",
-		"add Q --retry-base 2h": "retry_max", "add Q --subjects a..b": "subject", "add Q --max-bytes big": "not a size",
+		"add Q --retry-base 7h": "retry_max", "add Q --subjects a..b": "subject", "add Q --max-bytes big": "not a size",
 		"redrive Q --limit 0": "--limit", "redrive Q --seq 0": "--seq", "dead Q --filter a..b": "--filter",
 		"redrive Q --seq=": "not a sequence", "redrive Q --seq 1,,2": "not a sequence", "edit Q": "give a setting",
 		"redrive Q --filter a --filter b": "--filter takes one value", "cancel Q -f": "--seq or --filter",

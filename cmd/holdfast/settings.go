@@ -29,7 +29,6 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 	if err != nil {
 		return err
 	}
-	warnings = append(warnings, c.warnings...)
 	for _, v := range values {
 		warning, err := normalizeValue(v)
 		if err != nil {
@@ -45,7 +44,9 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 		c.Serve.variables = known
 		return nil
 	}
-	warnings = append(warnings, emptySelections(ctx)...)
+	if err := checkSelections(ctx); err != nil {
+		return err
+	}
 	for _, name := range unknownVariables(os.Environ(), known) {
 		if readsVariables {
 			warnings = append(warnings, fmt.Sprintf("ignoring the unknown variable %s; did you mean %s?",
@@ -78,9 +79,9 @@ func checkRepeats(ctx *kong.Context) (warnings []string, err error) {
 	return warnings, nil
 }
 
-// emptySelections warns of each list, and each flag with the tag "once", that is given but empty. An unset shell variable
-// must not silently widen what a command acts on. Released commands accept these, so they are not errors.
-func emptySelections(ctx *kong.Context) (warnings []string) {
+// checkSelections rejects a list, or a flag with the tag "once", that is given but empty. An unset shell variable must not
+// widen what a command acts on.
+func checkSelections(ctx *kong.Context) error {
 	for _, p := range ctx.Path {
 		v := p.Positional
 		if p.Flag != nil {
@@ -91,10 +92,10 @@ func emptySelections(ctx *kong.Context) (warnings []string) {
 		}
 		selector := v.Target.Kind() == reflect.String && v.Tag.Has("once")
 		if v.Target.Type() == reflect.TypeFor[[]string]() || selector {
-			warnings = append(warnings, v.ShortSummary()+" is empty, which is the same as leaving it out")
+			return fmt.Errorf("%s is empty; give a value, or leave it out", v.ShortSummary())
 		}
 	}
-	return slices.Compact(warnings)
+	return nil
 }
 
 // normalizeValue rewrites a parsed value into the form that the commands expect.
@@ -115,7 +116,7 @@ func normalizeValue(v *kong.Value) (warning string, err error) {
 		list, _ := reflect.TypeAssert[[]string](v.Target)
 		v.Target.Set(reflect.ValueOf(splitList(strings.Join(list, ","))))
 	}
-	return durationWarning(v), nil
+	return "", checkValue(v)
 }
 
 // AfterApply records which settings were given.

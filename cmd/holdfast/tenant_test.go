@@ -94,3 +94,16 @@ func TestTenantResetClearsTheLimitsForARemovedService(t *testing.T) {
 	j.wantOf("tenant", shell.ExitOK, "resume Q acme")
 	j.wantOf("tenant", shell.ExitOK, "ls Q", "No tenant")
 }
+
+func TestCommandsCreateNoInvisibleTenantOrQueue(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	const name = "\ufeffacme"
+	j.want(shell.ExitFailed, "add \ufeffR", "invisible character U+FEFF")
+	j.wantOf("tenant", shell.ExitFailed, "pause Q "+name, "invisible character U+FEFF")
+	j.wantOf("tenant", shell.ExitFailed, "edit Q --weight 2 "+name, "invisible character U+FEFF")
+	j.wantOf("tenant", shell.ExitOK, "erase Q -f "+name, "Found no schedule, job", `\ufeffacme`)
+
+	j.add("q.a", "Holdfast-Tenant:a\u200bb")
+	j.wantOf("tenant", shell.ExitOK, "pause Q a\u200bb", "1 queued")
+}

@@ -7,7 +7,6 @@ import (
 	"math"
 	"reflect"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 )
 
 // sizePattern matches a size with a unit, in lower case.
@@ -24,7 +24,7 @@ var sizePattern = regexp.MustCompile(`^(\d+)\s*(?:b|([kmgt])(b|i|ib)?)$`)
 
 // parseSize reads a number of bytes. Units are those of a nats-server file: 1K is 1000; 1KB and 1KiB are 1024.
 func parseSize(text string) (int, error) {
-	if n, err := strconv.ParseInt(text, 0, strconv.IntSize); err == nil {
+	if n, err := strconv.ParseInt(text, 10, strconv.IntSize); err == nil {
 		return int(n), nil
 	}
 	m := sizePattern.FindStringSubmatch(strings.ToLower(text))
@@ -52,7 +52,15 @@ func parseDuration(text string) (time.Duration, error) {
 	if err != nil || d < 0 {
 		return 0, fmt.Errorf("%q is not a duration; give one such as 30s or 2m, or 1d for a day", text)
 	}
-	return d, nil
+	return d, duration.Check(text)
+}
+
+// withUnit returns a parser of how long something is kept, which needs a unit unless it is zero.
+func withUnit(parse func(string) (time.Duration, error)) func(string) (time.Duration, error) {
+	return func(text string) (time.Duration, error) {
+		d, err := parse(text)
+		return d, cmp.Or(err, duration.CheckRetention(text))
+	}
 }
 
 // parseDelay reads a duration, or "forever", which becomes -1.
@@ -72,14 +80,6 @@ func parseTimeout(text string) (time.Duration, error) {
 	return d, err
 }
 
-// parsePeriod reads a duration that needs a unit, because a bare number could be meant as hours, days or copies.
-func parsePeriod(text string) (time.Duration, error) {
-	if _, err := strconv.ParseFloat(text, 64); err == nil {
-		return 0, fmt.Errorf("%q has no unit; give a period such as 6h or 7d", text)
-	}
-	return parseTimeout(text)
-}
-
 // parseWait reads a duration for a field whose zero value means its default. An explicit 0 means no wait, and becomes
 // the shortest duration.
 func parseWait(text string) (time.Duration, error) {
@@ -88,7 +88,7 @@ func parseWait(text string) (time.Duration, error) {
 }
 
 func parseInt(text string) (int, error) {
-	n, err := strconv.ParseInt(text, 0, strconv.IntSize)
+	n, err := strconv.ParseInt(text, 10, strconv.IntSize)
 	if err != nil {
 		return 0, fmt.Errorf("%q is not a whole number; give one such as 3", text)
 	}
@@ -136,32 +136,33 @@ func numberMapper[T int | time.Duration](parse func(string) (T, error)) kong.Map
 	}
 }
 
-// durationMapper is numberMapper, and records a warning for an ambiguous spelling.
-func (c *cli) durationMapper(parse func(string) (time.Duration, error)) kong.MapperFunc {
-	return func(ctx *kong.DecodeContext, target reflect.Value) error {
-		if warning := jsapi.DurationWarning(trimValue(ctx.Scan.Peek().String())); warning != "" {
-			warning = ctx.Value.ShortSummary() + ": " + warning
-			if !slices.Contains(c.warnings, warning) {
-				c.warnings = append(c.warnings, warning)
-			}
-		}
-		return numberMapper(parse)(ctx, target)
+// decodeUnsigned reads decimal digits. The parser would take a leading zero for octal.
+func decodeUnsigned(ctx *kong.DecodeContext, target reflect.Value) error {
+	var text string
+	if err := ctx.Scan.PopValueInto("number", &text); err != nil {
+		return err
 	}
+	n, err := strconv.ParseUint(trimValue(text), 10, target.Type().Bits())
+	if err != nil {
+		return fmt.Errorf("%q is not a whole number of %d bits without a sign; give one such as 3",
+			text, target.Type().Bits())
+	}
+	target.SetUint(n)
+	return nil
 }
 
-// durationWarning describes an ambiguous duration that is part of another value, or is empty.
-func durationWarning(v *kong.Value) string {
-	switch value := v.Target.Interface().(type) {
-	case natsclient.Moment:
-		return value.Warning()
-	case []natsclient.Verbatim:
-		return natsclient.HeaderWarning(value)
-	case string:
-		if _, period, _ := strings.Cut(value, "/"); v.Tag.PlaceHolder == "COUNT/PERIOD" {
-			return cmp.Or(jsapi.DurationWarning(period), jsapi.DurationWarning("1"+period))
-		}
+// checkValue rejects a rate with an ambiguous period, and a name with an invisible character in a flag with the tag "new".
+func checkValue(v *kong.Value) error {
+	switch {
+	case v.Tag.PlaceHolder == "COUNT/PERIOD":
+		return duration.CheckRate(v.Target.String())
+	case !v.Tag.Has("new"):
+		return nil
 	}
-	return ""
+	if names, ok := reflect.TypeAssert[[]string](v.Target); ok {
+		return natsclient.CheckVisible(names...)
+	}
+	return natsclient.CheckVisible(v.Target.String())
 }
 
 func decodeTime(ctx *kong.DecodeContext, target reflect.Value) error {

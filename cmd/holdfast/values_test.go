@@ -190,9 +190,9 @@ func TestFlagsReadTheSharedSpellingsOfDurations(t *testing.T) {
 		t.Fatal(err)
 	}
 	var spellings []struct {
-		Text           string
-		MS             int64
-		Warning, Error bool
+		Text             string
+		MS               int64
+		Ambiguous, Error bool
 	}
 	if err := json.Unmarshal(table, &spellings); err != nil || len(spellings) == 0 {
 		t.Fatalf("the table has no spellings: %v", err)
@@ -204,24 +204,75 @@ func TestFlagsReadTheSharedSpellingsOfDurations(t *testing.T) {
 			_, err = p.Parse(args)
 		}
 		wrongValue := err == nil && c.Work.Grace.Milliseconds() != want.MS
-		if (err != nil) != want.Error || wrongValue ||
-			strings.Contains(stderr.String(), "ambiguous") != want.Warning {
+		if (err != nil) != (want.Error || want.Ambiguous) || wrongValue || stderr.Len() > 0 {
 			t.Errorf("got %v, error %v and warning %q; want %+v", c.Work.Grace, err, stderr, want)
 		}
 	}
 }
 
-func TestEveryKindOfFlagWarnsOfAnAmbiguousDuration(t *testing.T) {
-	t.Parallel()
-	for _, command := range []string{
-		"job add Q --delay=3M", "job add Q --ttl 3M", "job add Q -H Holdfast-Backoff:1s,3M", "job ls Q --since 3M",
-		"queue add Q --history-max-age 3M", "queue add Q --rate 100/M", "queue edit Q --tenant-rate 100/3M",
-		"schedule add Q a @daily -H Holdfast-Timeout:3M", "serve --recovery-wait 3M",
-	} {
-		if _, warnings := parsedCommand(t, strings.Fields(command)...); strings.Count(warnings, "minutes, not months") != 1 {
-			t.Errorf("%s: the warnings are %q", command, warnings)
+// wantUnparsed checks that each command is wrong usage, whose error has a text.
+func wantUnparsed(t *testing.T, text string, commands ...string) {
+	t.Helper()
+	for _, command := range commands {
+		args := strings.Split(command, " ")
+		p, err := newParser(&cli{}, &shell.Env{Stderr: new(bytes.Buffer), Args: args}, "host", func(int) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := p.Parse(args); err == nil || !strings.Contains(err.Error(), text) {
+			t.Errorf("%+q: got %v, want %q", command, err, text)
 		}
 	}
+}
+
+func TestEveryKindOfFlagRejectsAnAmbiguousDuration(t *testing.T) {
+	t.Parallel()
+	wantUnparsed(t, "minutes or months",
+		"job add Q --delay=3M", "job add Q --ttl 3M", "job add Q -H Holdfast-Backoff:1s,3M", "job ls Q --since 3M",
+		"queue add Q --history-max-age 3M", "queue add Q --rate 100/M", "queue edit Q --tenant-rate 100/3M",
+		"tenant edit Q acme --rate 5/M", "serve --recovery-wait 3M", "archive run /archive --keep 3M")
+}
+
+func TestRetentionNeedsAUnit(t *testing.T) {
+	t.Parallel()
+	wantUnparsed(t, "has no unit", "queue add Q --history-max-age 7", "queue edit Q --history-max-age 1.5",
+		"queue edit Q --batch-keep 90", "queue add Q --retry-for 3", "archive run /archive --keep 7")
+	parsedCommand(t, "queue", "add", "Q", "--history-max-age", "0")
+}
+
+func TestNumbersAreDecimal(t *testing.T) {
+	t.Parallel()
+	c, _ := parsedCommand(t, "queue", "add", "Q", "--max-attempts", "010", "--max-bytes", "0100", "--max-waiting", "09")
+	if add := c.Queue.Commands.Add; *add.Workers.MaxDeliver != 10 || *add.Queue.MaxBytes != 100 || *add.Workers.MaxWaiting != 9 {
+		t.Errorf("got %d, %d and %d", *add.Workers.MaxDeliver, *add.Queue.MaxBytes, *add.Workers.MaxWaiting)
+	}
+	if c, _ := parsedCommand(t, "queue", "cancel", "Q", "--seq", "010"); c.Queue.Commands.Cancel.Seq[0] != 10 {
+		t.Errorf("--seq is %v", c.Queue.Commands.Cancel.Seq)
+	}
+	if c, _ := parsedCommand(t, "job", "ls", "Q", "--from", "010"); c.Job.Ls.From != 10 {
+		t.Errorf("--from is %d", c.Job.Ls.From)
+	}
+	if c, _ := parsedCommand(t, "cluster", "transfer", "--group", "010"); c.Cluster.Transfer.Group != 10 {
+		t.Errorf("--group is %d", c.Cluster.Transfer.Group)
+	}
+	if c, _ := parsedCommand(t, "serve", "--groups", "010"); c.Serve.Node.Groups != 10 {
+		t.Errorf("--groups is %d", c.Serve.Node.Groups)
+	}
+	wantUnparsed(t, "is not a", "queue add Q --max-attempts 0x10", "queue add Q --max-bytes 0b11", "job ls Q --from 0o7")
+}
+
+func TestNewNamesCannotHaveInvisibleCharacters(t *testing.T) {
+	t.Parallel()
+	wantUnparsed(t, "invisible character U+",
+		"job add Q \ufeffa x", "job add Q --tenant \ufeffacme", "job add Q --id a\u200bb", "job add Q --key a\u00a0b",
+		"job add Q --unique a\u200d", "job add Q --batch a,\u2060b", "queue add Q --subjects q\u00ad.>",
+		"queue service add Q \ufeffbilling a", "queue service add Q billing \ufeffa", "schedule add Q \ufeffa @daily")
+	parsedCommand(t, "job", "add", "Q", "--tenant", "Müller & \u0645\u06cc\u200c\u062e")
+}
+
+func TestAnEmptySelectionIsRejected(t *testing.T) {
+	t.Parallel()
+	wantUnparsed(t, "is empty", "queue redrive Q --filter=", "queue pause Q --consumer=", "job add Q --after=")
 }
 
 func TestClientCommandsReadTheVariablesOfTheLibraries(t *testing.T) {

@@ -356,6 +356,23 @@ func TestWorkNeedsOnlyAWorkersPermissions(t *testing.T) {
 	p.stop()
 }
 
+func TestWorkGivesEveryJobAnIDThatSurvivesRetriesAndRedrives(t *testing.T) {
+	t.Parallel()
+	w := addWorkQueue(startQueueTest(t, ""), "--max-deliver 2 --retry-base 0")
+	w.publish("job", nil)
+	ids := filepath.Join(t.TempDir(), "ids")
+	p := w.work("", `echo "$JOB_ID" >> '`+ids+`'; test $(wc -l < '`+ids+`') = 3`)
+	w.await("Q", "1 in Q_DEAD")
+	w.want(shell.ExitOK, "redrive Q")
+	w.awaitStored("Q", 0)
+	p.stop()
+	text, err := os.ReadFile(ids)
+	id, _, _ := strings.Cut(string(text), "\n")
+	if err != nil || !strings.HasPrefix(id, "job-1-") || string(text) != strings.Repeat(id+"\n", 3) {
+		t.Errorf("the IDs are %q, %v", text, err)
+	}
+}
+
 func TestWorkKeepsACheckpointAndWaitsForASignal(t *testing.T) {
 	t.Parallel()
 	w := startWorkTest(t, "")

@@ -115,7 +115,7 @@ func TestJobSkipAndCancelWithChildren(t *testing.T) {
 func TestQueueSetsTheKeyPriority(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
-	q.want(shell.ExitOK, "add Q")
+	q.want(shell.ExitOK, "add Q --no-key-priority")
 	q.want(shell.ExitFailed, "add Q --key-priority", "exists with --key-priority false, not true", "--key-priority=true")
 	q.want(shell.ExitOK, "edit Q --key-priority=true", "false -> true")
 	q.want(shell.ExitOK, "info Q", "Key priority")
@@ -182,8 +182,9 @@ func TestCommandsSayThatARedriveContinuesACancelledChild(t *testing.T) {
 	j.job(6, "wait Q 3")
 	j.job(shell.ExitOK, "info Q 3", "The death of job 1 has cancelled it")
 	j.job(shell.ExitFailed, "forget Q 3 charge", "Redrive job 1 first")
-	j.job(shell.ExitOK, "rerun Q 3", "a redrive of job 1 would continue job 3 as well", "runs again as job 4")
+	j.job(shell.ExitFailed, "rerun Q 3", "a redrive of job 1 would continue job 3", "cancel job 3 first")
 	j.job(shell.ExitOK, "cancel Q 3")
+	j.job(shell.ExitOK, "rerun Q 3", "runs again as job 4")
 	j.want(shell.ExitOK, "redrive Q", "job 3 was cancelled")
 }
 
@@ -253,8 +254,8 @@ func TestCommandsWarnOfTheRelativesThatTheyLeave(t *testing.T) {
 	j.killFamily("")
 	j.want(shell.ExitOK, "redrive Q --seq 1", "Warning: job 1, an ancestor of a redriven job, is still dead")
 	j.want(shell.ExitOK, "redrive Q --seq 2", "Dead letter 2 is now job 5")
+	j.job(shell.ExitOK, "cancel Q 5 --no-children")
 	j.job(shell.ExitOK, "cancel Q 5")
-	j.job(shell.ExitOK, "cancel Q 5 --children")
 	j.job(6, "wait Q 3")
 }
 

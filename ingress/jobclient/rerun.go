@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -21,7 +22,7 @@ type Rerun struct {
 //
 // The new job has the subject, payload, tenant, key, priority, attempts, timeout and backoff of the old one, and is due at
 // once. It has no ID, because that still names the record; no batch or parent, because those have counted the outcome; and
-// no checkpoint. A record has no other headers. A dead job whose letter still exists should be redriven instead.
+// no checkpoint. A dead job whose letter still exists should be redriven instead.
 func NewRerun(queue *jsapi.StreamConfig, job *jsapi.JobInfo) (*Rerun, error) {
 	switch {
 	case job.Ended.IsZero():
@@ -30,6 +31,12 @@ func NewRerun(queue *jsapi.StreamConfig, job *jsapi.JobInfo) (*Rerun, error) {
 	case len(job.Data) < job.Size:
 		return nil, fmt.Errorf("the record of job %d has only the first %d of its payload's %d bytes; "+
 			"enqueue the job again with the whole payload", job.Seq, len(job.Data), job.Size)
+	case job.CustomHeaders:
+		return nil, fmt.Errorf("job %d had custom headers, which its record does not keep; "+
+			`enqueue the job again with them, such as with "holdfast job add --header"`, job.Seq)
+	case job.KeptFor != 0:
+		return nil, fmt.Errorf("a redrive of job %d would continue job %d, so its work could run twice; "+
+			"redrive job %[1]d, or cancel job %[2]d first", job.KeptFor, job.Seq)
 	case !slices.ContainsFunc(queue.Subjects, func(filter string) bool { return jsapi.SubjectMatches(filter, job.Subject) }):
 		return nil, fmt.Errorf("%s does not take the subject %.300q of job %d; enqueue the job again with another subject",
 			queue.Name, job.Subject, job.Seq)
@@ -37,7 +44,10 @@ func NewRerun(queue *jsapi.StreamConfig, job *jsapi.JobInfo) (*Rerun, error) {
 		return nil, fmt.Errorf("%s transforms subjects, and the record of job %d lacks the original one; "+
 			"enqueue the job again with that subject", queue.Name, job.Seq)
 	}
-	headers := map[string]string{jsapi.HdrJobTimeout: job.Timeout, jsapi.HdrJobBackoff: job.Backoff}
+	// In lower case, a stored duration has the same meaning and is not ambiguous.
+	headers := map[string]string{
+		jsapi.HdrJobTimeout: strings.ToLower(job.Timeout), jsapi.HdrJobBackoff: strings.ToLower(job.Backoff),
+	}
 	tenant, key := queue.JobQueue().FromSubject(job.Subject)
 	if tenant == "" {
 		headers[jsapi.HdrJobTenant] = job.Tenant

@@ -2,6 +2,7 @@ package jobqueue
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 )
 
 // hdrBlocked marks the snooze of a job whose thread was blocked by another job. A timeout then does not count as a failure.
@@ -106,9 +108,29 @@ func (r *workerReply) parse(q *Queue, header, body []byte) (rejection string) {
 	if r.kind == replyUnknown {
 		return jsapi.ReplyErrUnknown
 	}
+	if err := r.checkDurations(header, body); err != nil && q.group.Features.SafeDefaults() {
+		return jsapi.ReplyErrBadDuration + ": " + err.Error()
+	}
 	r.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
 	r.output = q.outputs.headerOf(header)
 	return r.parseHold(header)
+}
+
+// checkDurations rejects an ambiguous duration in a reply that is otherwise valid.
+func (r *workerReply) checkDurations(header, body []byte) error {
+	if r.kind == replyAck { // most replies
+		return nil
+	}
+	_, hold, _ := bytes.Cut(jobs.HeaderValue(header, hdrHold), []byte(" "))
+	_, arg, _ := bytes.Cut(body, []byte(" "))
+	switch {
+	case bytes.HasPrefix(body, []byte(jsapi.ReplySignal)):
+		_, arg, _ = bytes.Cut(bytes.TrimSpace(arg), []byte(" "))
+	case r.delay <= 0: // the argument is no duration
+		arg = nil
+	}
+	retryAfter := jobs.HeaderValue(header, jsapi.HdrJobRetryAfter)
+	return cmp.Or(duration.Check(string(arg)), duration.Check(string(retryAfter)), duration.Check(string(hold)))
 }
 
 // parseKind sets the kind and its arguments, from a body without its workflow part. It returns the text of the body: the

@@ -46,8 +46,9 @@ type jobConsumer struct {
 	nonASCII           nonASCIIJobs
 	failureJobBytes    int // the size of the failure jobs that the current expireLeasesOp will store
 
-	asciiHeaders  bool // the setting, as of the last dispatch
-	warnedOfReply bool // see ackOp.rejectReply
+	asciiHeaders    bool // the setting, as of the last dispatch
+	readsDefaultIDs bool // a pull has asked for default IDs
+	warnedOfReply   bool // see ackOp.rejectReply
 }
 
 func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {

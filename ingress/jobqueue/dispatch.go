@@ -42,6 +42,9 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 	j := o.consumer
 	j.dispatchOpPending, j.readyAt = false, jobs.Never
 	if j.canChange() {
+		if q := j.queue; j.readsDefaultIDs && !q.ids.Begun() && q.group.Features.SafeDefaults() {
+			q.ids.Begin(q.lastStarted())
+		}
 		j.asciiHeaders = j.handle.Config().Metadata[jsapi.MetaASCIIHeaders] == "true"
 		envelope := j.queue.group.openEnvelope()                              // its commit releases the deliveries
 		actions := j.delivery.Dispatch(j.handle.Scratch(), envelope, p.Now()) // calls Peek and Take
@@ -72,6 +75,9 @@ func (j *jobConsumer) UsePulls(all jobs.Pulls, supporting jobs.WorkflowPulls) {
 
 // Pulled is called by the deliver.Consumer for each pull that names its worker.
 func (j *jobConsumer) Pulled(worker uint64, now int64) { j.scheduler.Pulled(worker, now) }
+
+// UseDefaultIDs implements deliver.JobSource. The next dispatch stores the rule, together with the first lease.
+func (j *jobConsumer) UseDefaultIDs() { j.readsDefaultIDs = true }
 
 // Peek implements deliver.JobSource. It returns the next job as a worker gets it, without leasing it. If there is none,
 // searching reports whether a later call may find one although nothing has changed.

@@ -210,6 +210,7 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 		}
 	}
 	if q.history.On() {
+		info.CustomHeaders = jobs.HasCustomHeaders(m.Header)
 		q.history.End(&info, m, job.ID, q.receiptsOf(m.Seq), q.linkSource(why))
 	} else {
 		q.history.Describe(&info, m)

@@ -18,6 +18,9 @@ func (q *Queue) PrepareStats(ac *api.Call) (reply func()) {
 	var report *stats.Report
 	bad := jsapi.DecodeOptional(ac.Body, &req)
 	if bad == nil {
+		bad = q.control.CheckDuration("since", req.Since)
+	}
+	if bad == nil {
 		report, bad = stats.NewReport(req, q.now())
 	}
 	if bad != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -30,6 +31,20 @@ func headerLines(header []byte) iter.Seq[[]byte] {
 			}
 		}
 	}
+}
+
+// HasCustomHeaders reports whether a job has a header that belongs neither to Holdfast, nor to NATS, nor to tracing.
+func HasCustomHeaders(header []byte) bool {
+	known := [...]string{"Holdfast-", "X-Holdfast-", "Nats-", "traceparent:", "tracestate:", "baggage:", "sentry-trace:"}
+	for line := range headerLines(header) {
+		isKnown := slices.ContainsFunc(known[:], func(prefix string) bool {
+			return bytes.EqualFold(line[:min(len(line), len(prefix))], []byte(prefix))
+		})
+		if !isKnown {
+			return true
+		}
+	}
+	return false
 }
 
 // CheckHeader rejects the header block of a new job if a client would read it differently from the server.

@@ -1,6 +1,9 @@
 package jsapi
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,9 +15,26 @@ import (
 // that JetStream defines, such as Nats-TTL, keep its syntax.
 func ParseDuration(text string) (time.Duration, error) { return duration.Parse(text) }
 
-// DurationWarning explains how ParseDuration reads an ambiguous spelling, such as "3M" for minutes. It is empty for other
-// text.
-func DurationWarning(text string) string { return duration.Warning(text) }
+// DurationHeaders returns the publish headers of a job whose values are durations.
+func DurationHeaders() []string {
+	return []string{HdrJobDelay, HdrJobMaxDelay, HdrJobTimeout, HdrJobBackoff}
+}
+
+// CheckDurationHeader applies duration.Check to a header of a new job. It accepts any header that has no duration.
+func CheckDurationHeader(name, value string) error {
+	if !slices.ContainsFunc(DurationHeaders(), func(known string) bool { return strings.EqualFold(known, name) }) {
+		return nil
+	}
+	first, second, _ := strings.Cut(value, ",")
+	if err := cmp.Or(duration.Check(first), duration.Check(second)); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+// HdrKeepMeaning with the value "true" marks a publish whose headers were stored elsewhere, such as in an outbox row. Its
+// ambiguous durations and patterns are accepted, because their author cannot correct them any more.
+const HdrKeepMeaning = "X-Holdfast-Keep-Meaning"
 
 // goSyntax spells the duration d, which was parsed from text, as time.ParseDuration reads it. Stored settings have that
 // spelling, so clients can compare them.

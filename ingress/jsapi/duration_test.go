@@ -50,7 +50,7 @@ func TestJobDurationsAreStoredAsOlderReleasesReadThem(t *testing.T) {
 		{MetaRetryMax, "367d", ""},
 	} {
 		cfg := &ConsumerConfig{Durable: "w", Metadata: map[string]string{tc.key: tc.value}}
-		err := normalizeJobConsumer(cfg)
+		err := normalizeJobConsumer(cfg, new(ConsumerEnv))
 		wrongValue := err == nil && cfg.Metadata[tc.key] != tc.stored
 		if (err != nil) != (tc.stored == "") || wrongValue {
 			t.Errorf("%s=%s is stored as %q (%v), want %q", tc.key, tc.value, cfg.Metadata[tc.key], err, tc.stored)

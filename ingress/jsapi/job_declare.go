@@ -70,7 +70,9 @@ func DefaultJobQueue(name string) JobQueueParts {
 		Queue: &StreamConfig{
 			Name: name, Subjects: []string{strings.ToLower(name) + ".>"}, Retention: WorkQueuePolicy,
 			Storage: FileStorage, Discard: DiscardNew, AllowMsgTTL: true,
-			Metadata: map[string]string{MetaJobs: "true", MetaDeadLetter: letters, MetaHistory: history},
+			Metadata: map[string]string{
+				MetaJobs: "true", MetaDeadLetter: letters, MetaHistory: history, MetaKeyPriority: "true",
+			},
 		},
 		DeadLetters: &StreamConfig{
 			Name: letters, Retention: LimitsPolicy, Storage: FileStorage, Discard: DiscardNew,
@@ -82,7 +84,9 @@ func DefaultJobQueue(name string) JobQueueParts {
 			MaxAge:      24 * time.Hour, MaxMsgs: recordsPerDay, Metadata: map[string]string{MetaHistoryFor: name},
 		},
 		Consumer: &ConsumerConfig{
-			Durable: "workers", AckPolicy: AckExplicit, MaxDeliver: 10, MaxWaiting: workers, MaxAckPending: workers,
+			Durable: "workers", AckPolicy: AckExplicit, MaxWaiting: workers, MaxAckPending: workers,
+			// With the default retry base, the retries of a job last about three days.
+			MaxDeliver: 30, Metadata: map[string]string{MetaRetryMax: "6h"},
 		},
 	}
 }

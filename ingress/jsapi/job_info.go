@@ -218,6 +218,8 @@ type JobInfo struct {
 	// Data is the start of the payload, at most MaxJobData bytes. Size is the length of the whole payload.
 	Data []byte `json:"data,omitempty"`
 	Size int    `json:"size"`
+	// CustomHeaders is set in the record of a job that had headers of its application, which a record does not keep.
+	CustomHeaders bool `json:"custom_headers,omitempty"`
 
 	// Pattern, TimeZone and Target are the headers of a schedule. LastFired is zero until it has fired.
 	Pattern   string    `json:"pattern,omitempty"`

@@ -45,8 +45,6 @@ type ScheduleResponse struct {
 	Next []time.Time `json:"next,omitempty"`
 	// Seq is the job that ScheduleRun has stored or retried or, if Changed is false, the stored job that prevented that.
 	Seq uint64 `json:"seq,omitempty"`
-	// Warnings describe how the ambiguous parts of a SchedulePut's pattern are read.
-	Warnings []string `json:"warnings,omitempty"`
 }
 
 // HdrJobScheduledAt is the RFC 3339 time of the firing that has enqueued a job. The server sets it from feature level 14,

@@ -30,14 +30,23 @@ func lowerJobKeys(kind string, metadata, stored map[string]string, known []strin
 	return nil
 }
 
+// earlierSettings decide whether an ambiguous duration is accepted: with safeDefaults, only if that value is stored already.
+type earlierSettings struct {
+	stored       map[string]string
+	safeDefaults bool
+}
+
 // normalizeJobValues validates the settings that have one of the traits, and rewrites them to their stored spelling.
-func normalizeJobValues(kind string, metadata map[string]string, traits int) *Error {
+func normalizeJobValues(kind string, metadata map[string]string, traits int, before earlierSettings) *Error {
 	for _, s := range jobSettings {
 		if text, set := metadata[s.key]; set && s.traits&traits != 0 {
 			v, valid := s.parse(text)
 			if !valid {
 				return ErrInvalidConfig(fmt.Sprintf("%s metadata %q: invalid value %.64q, accepted is %s",
 					kind, s.key, text, s.accepts))
+			}
+			if v.ambiguity != nil && before.safeDefaults && v.stored != before.stored[s.key] {
+				return ErrInvalidConfig(fmt.Sprintf("%s metadata %q: %v", kind, s.key, v.ambiguity))
 			}
 			metadata[s.key] = v.stored
 		}
@@ -68,7 +77,8 @@ func (c *streamCheck) normalizeJobSettings() *Error {
 	if err := lowerJobKeys("stream", cfg.Metadata, c.env.StoredMetadata, jobKeys(onStream)); err != nil {
 		return err
 	}
-	if err := normalizeJobValues("stream", cfg.Metadata, onStream); err != nil {
+	before := earlierSettings{c.env.StoredMetadata, c.env.SafeDefaults}
+	if err := normalizeJobValues("stream", cfg.Metadata, onStream, before); err != nil {
 		return err
 	}
 	if cfg.IsJobQueue() {
@@ -193,11 +203,12 @@ func (c *consumerCheck) normalizeJobSettings() *Error {
 	if !c.env.Stream.IsJobQueue() {
 		return nil
 	}
-	return normalizeJobConsumer(cfg)
+	return normalizeJobConsumer(cfg, c.env)
 }
 
-func normalizeJobConsumer(cfg *ConsumerConfig) *Error {
-	if err := normalizeJobValues("consumer", cfg.Metadata, onConsumer); err != nil {
+func normalizeJobConsumer(cfg *ConsumerConfig, env *ConsumerEnv) *Error {
+	before := earlierSettings{env.StoredMetadata, env.SafeDefaults}
+	if err := normalizeJobValues("consumer", cfg.Metadata, onConsumer, before); err != nil {
 		return err
 	}
 	if longest := cfg.JobConsumer().RetryMax; readSetting(cfg.Metadata, MetaRetryBase).duration > longest {

@@ -34,6 +34,8 @@ type NextRequest struct {
 	Worker string
 	// Workflows lets a job queue deliver jobs with a journal, and failure jobs. It is the field holdfast_workflows.
 	Workflows bool
+	// DefaultIDs makes a job queue give default IDs to its jobs. It is the field holdfast_default_ids.
+	DefaultIDs bool
 	// Versions is the field holdfast_versions as encoding/json writes it, or empty: the versions of the worker's workflows.
 	Versions string
 	// Process is a random number that all pulls of one process share. It is the field holdfast_process.
@@ -103,7 +105,8 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Process   uint64        `json:"holdfast_process,omitempty"`
 		Attempts  int           `json:"holdfast_max_attempts,omitempty"`
 
-		Versions map[string]uint32 `json:"holdfast_versions,omitempty"`
+		DefaultIDs bool              `json:"holdfast_default_ids,omitempty"`
+		Versions   map[string]uint32 `json:"holdfast_versions,omitempty"`
 	}
 	var req JSApiConsumerGetNextRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -127,6 +130,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Priority:    req.PriorityGroup,
 		Coalesce:    req.Coalesce,
 		Workflows:   req.Workflows,
+		DefaultIDs:  req.DefaultIDs,
 		Process:     req.Process,
 		MaxAttempts: req.Attempts,
 		Worker:      strings.Clone(strings.ToValidUTF8(req.Worker[:min(len(req.Worker), maxWorkerName)], "")),

@@ -42,20 +42,23 @@ func (q *NextRequest) setScanned(key, value []byte) bool {
 	case `"holdfast_max_attempts"`:
 		q.MaxAttempts = int(n)
 	case `"no_wait"`:
-		q.NoWait = string(value) == "true"
-		return q.NoWait || string(value) == "false"
+		q.NoWait, ok = scanBool(value)
 	case `"holdfast_coalesce"`:
-		q.Coalesce = string(value) == "true"
-		return q.Coalesce || string(value) == "false"
+		q.Coalesce, ok = scanBool(value)
 	case `"holdfast_workflows"`:
-		q.Workflows = string(value) == "true"
-		return q.Workflows || string(value) == "false"
+		q.Workflows, ok = scanBool(value)
+	case `"holdfast_default_ids"`:
+		q.DefaultIDs, ok = scanBool(value)
 	case `"holdfast_worker"`:
 		q.Worker, ok = scanName(value)
 	default:
 		return false
 	}
 	return ok
+}
+
+func scanBool(b []byte) (value, ok bool) {
+	return string(b) == "true", string(b) == "true" || string(b) == "false"
 }
 
 // scanName reads a short JSON string of printable ASCII characters without escapes.

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -30,11 +31,15 @@ var (
 // ErrResultTruncated is in the error that tells [Config.OnError] of a result that was cut. The job is done.
 var ErrResultTruncated = errors.New("cut")
 
+// hdrAlias has the default ID of a job.
+const hdrAlias = "X-Holdfast-Alias"
+
 // A Job is one attempt at a job. A test can pass its own Job to a handler.
 type Job struct {
 	// Seq is the job's sequence in its queue.
 	Seq uint64
-	// ID is the header Holdfast-Id, if the job has one.
+	// ID is the header Holdfast-Id, or else the job's default ID. It stays the same through retries and redrives. It is
+	// empty on a plain stream, and for a job from before its queue had default IDs.
 	ID string
 	// Tenant and Key are empty if the job has none.
 	Tenant, Key string
@@ -62,7 +67,8 @@ type Job struct {
 
 func newJob(m *nats.Msg, delivery *jsapi.AckReply) *Job {
 	j := &Job{
-		Seq: delivery.StreamSeq, ID: header(m, jsapi.HdrJobID), Subject: m.Subject, Header: m.Header, Data: m.Data,
+		Seq: delivery.StreamSeq, Subject: m.Subject, Header: m.Header, Data: m.Data,
+		ID:        cmp.Or(header(m, jsapi.HdrJobID), header(m, hdrAlias)),
 		Published: time.Unix(0, delivery.Timestamp), Attempt: int(delivery.Delivered), Trace: map[string]string{},
 		Tenant: header(m, jsapi.HdrJobTenant), Key: header(m, jsapi.HdrJobKey),
 		progress: header(m, jsapi.HdrJobProgress), changed: make(chan struct{}, 1),

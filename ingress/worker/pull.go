@@ -44,7 +44,8 @@ func (w *worker) pull(ctx context.Context, free int, start func(*lease)) {
 	w.pulls++
 	sub, err := w.nc.ChanSubscribe(w.inbox+"."+strconv.Itoa(w.pulls), inbox)
 	if err == nil {
-		request := fmt.Appendf(nil, `{"batch":%d,"expires":%d,"holdfast_worker":%s}`, left, expiry.Nanoseconds(), w.nameJSON)
+		request := fmt.Appendf(nil, `{"batch":%d,"expires":%d,"holdfast_worker":%s,"holdfast_default_ids":true}`,
+			left, expiry.Nanoseconds(), w.nameJSON)
 		err = w.nc.PublishRequest(w.subject(jsapi.VerbConsumerNext), sub.Subject, request)
 	}
 	if err != nil {

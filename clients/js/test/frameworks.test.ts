@@ -60,7 +60,9 @@ test("a schedule follows its zone, and fires only in advance", async (t) => {
   t.mock.timers.enable({ apis: ["Date", "setTimeout", "setImmediate"], now: Date.parse("2030-03-29T00:00:00Z") });
   const { jobs, queue } = setUp();
   let runs = 0;
-  const next = await queue.task("t", () => ++runs).schedule("s", "30 8 1 * fri", undefined, { timeZone: "Europe/Berlin" });
+  const next = await queue
+    .task("t", () => ++runs)
+    .schedule("s", "30 8 * * mon,fri", undefined, { timeZone: "Europe/Berlin" });
   assert.deepEqual(
     next.map((date) => date.toISOString().slice(5, 16)),
     ["03-29T07:30", "04-01T06:30", "04-05T06:30"],

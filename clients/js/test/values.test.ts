@@ -5,10 +5,11 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import "../src/runtime/context.js";
 import { fromJson, toJson } from "../src/codec/json.js";
-import { toMillis } from "../src/codec/options.js";
+import { parseDuration, toMillis, toRetention } from "../src/codec/options.js";
 import { Holdfast, PermanentError } from "../src/index.js";
 import { toLogEntry } from "../src/runtime/log.js";
 import { TestClient } from "../src/testing.js";
+import { parsePattern } from "../src/testing/cron.js";
 
 function setUp(strict = false) {
   const logged: string[] = [];
@@ -19,21 +20,33 @@ function setUp(strict = false) {
 
 test("durations have the spellings of the shared table", () => {
   const table = readFileSync("../../testenv/cases/durations.json", "utf8");
-  for (const { text, ms, warning = false } of JSON.parse(table) as { text: string; ms?: number; warning?: boolean }[]) {
+  for (const { text, ms, ambiguous } of JSON.parse(table) as { text: string; ms?: number; ambiguous?: boolean }[]) {
     let warned = false;
-    const read = () => toMillis(text, "it", (message) => (warned = message.includes("ambiguous")));
-    if (ms === undefined) assert.throws(read, { code: "invalid" }, text);
-    // Only in this library does a number mean milliseconds, which makes the text of one ambiguous.
-    else assert.deepEqual([read(), warned], [ms, warning || Number(text) > 0], text);
+    const read = () => toMillis(text, "it", () => (warned = true));
+    if (ms === undefined || ambiguous) assert.throws(read, { code: "invalid" }, text);
+    // Only in this library does a number mean milliseconds, so the text of one gets a warning.
+    else assert.deepEqual([read(), warned], [ms, Number(text) > 0], text);
+    if (ambiguous) assert.equal(parseDuration(text), ms);
   }
   assert.equal(toMillis("1h2d", "it"), 49 * 3_600_000);
 });
 
-test("an ambiguous duration is logged once", async () => {
-  const { queue, logged } = setUp();
-  for (const delay of ["3M" as never, "3M" as never, "5min", "2 hours", "1 day 12 hours"] as const)
-    await queue.task("t").enqueue(undefined, { delay });
-  assert.match(logged.join("\n"), /^holdfast: the duration "3M" is ambiguous.*minutes.*$/);
+test("an ambiguous duration is rejected", async () => {
+  const task = setUp().queue.task("t");
+  await assert.rejects(task.enqueue(undefined, { ttl: "3M" as never }), /ttl "3M" is ambiguous/);
+});
+
+test("a retention of less than an hour needs a unit", () => {
+  for (const value of ["7", 86_400, 3_599_999]) assert.throws(() => toRetention(value, "history"), /has no unit/);
+  assert.deepEqual([toRetention("7s", "history"), toRetention(3_600_000, "history")], [7000, 3_600_000]);
+});
+
+test("the test client rejects the ambiguous patterns of the shared table", () => {
+  const table = readFileSync("../../testenv/cases/patterns.json", "utf8");
+  for (const { pattern, ambiguous } of JSON.parse(table) as { pattern: string; ambiguous?: string }[]) {
+    if (ambiguous) assert.throws(() => parsePattern(pattern, undefined), /ambiguous/, pattern);
+    else assert.ok(parsePattern(pattern, undefined)(0) < Infinity, pattern);
+  }
 });
 
 test("a value arrives unchanged as argument, step and result, or a strict test client rejects it", async () => {

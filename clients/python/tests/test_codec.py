@@ -14,6 +14,8 @@ import pytest
 
 from holdfast_mq import Debounce, _codec
 from holdfast_mq._options import to_headers
+from holdfast_mq._testing._memory_cron import parse_pattern
+from holdfast_mq._testing._memory_rules import Rejection
 from holdfast_mq._transport import _wire
 from holdfast_mq.errors import InvalidError
 
@@ -101,14 +103,35 @@ def test_durations() -> None:
 @pytest.mark.parametrize(
     "case", json.loads((Path(__file__).parents[3] / "testenv/cases/durations.json").read_bytes()), ids=ascii
 )
-def test_the_shared_spellings_of_durations(case: dict[str, Any], caplog: pytest.LogCaptureFixture) -> None:
-    _wire._parse_duration.cache_clear()
-    if case.get("error"):
-        with pytest.raises(InvalidError):
+def test_the_shared_spellings_of_durations(case: dict[str, Any]) -> None:
+    if case.get("error") or case.get("ambiguous"):
+        with pytest.raises(InvalidError, match="ambiguous" if case.get("ambiguous") else "a duration is"):
             _wire.seconds(case["text"])
+    if not case.get("error"):
+        assert round(_wire.seconds(case["text"], stored=case.get("ambiguous", False)) * 1000) == case["ms"]
+
+
+@pytest.mark.parametrize(
+    "case", json.loads((Path(__file__).parents[3] / "testenv/cases/patterns.json").read_bytes()), ids=ascii
+)
+def test_the_shared_patterns(case: dict[str, str]) -> None:
+    if "ambiguous" in case:
+        with pytest.raises(Rejection, match="ambiguous"):
+            parse_pattern(case["pattern"], None)
     else:
-        assert [round(_wire.seconds(case["text"]) * 1000) for _ in range(2)] == [case["ms"]] * 2
-    assert sum("ambiguous" in message for message in caplog.messages) == case.get("warning", 0)
+        assert parse_pattern(case["pattern"], None)(datetime(2027, 1, 1, tzinfo=timezone.utc))
+
+
+def test_an_option_rejects_an_ambiguous_duration() -> None:
+    with pytest.raises(InvalidError, match="write 3m for minutes"):
+        to_headers({"ttl": "3M"})
+
+
+def test_a_retention_of_less_than_an_hour_needs_a_unit() -> None:
+    for value in (7, "7", 3599):
+        with pytest.raises(InvalidError, match="history has no unit"):
+            _wire.retention("history", value)
+    assert [_wire.retention("history", value) for value in ("7s", timedelta(seconds=7), 3600)] == [7, 7, 3600]
 
 
 def test_headers_of_options() -> None:

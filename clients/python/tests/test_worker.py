@@ -179,7 +179,7 @@ def test_the_threads_of_a_cancelled_handler_keep_its_run_open_and_starve_no_othe
 
 def test_flags_reject_values_that_would_be_misread(capsys: pytest.CaptureFixture[str]) -> None:
     add_flags(parser := argparse.ArgumentParser())
-    for text, size in [("512MiB", 512 << 20), ("1.5Gi", 3 << 29), ("200 mb", 200_000_000)]:
+    for text, size in [("512MiB", 512 << 20), ("1.5Gi", 3 << 29), ("2GB", 2 << 30), ("200 m", 200_000_000)]:
         assert parser.parse_args(["--max-memory", text]).max_memory == size
     for flags, cause in [
         ("--max-memory 200000", "a unit"),

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -37,5 +38,5 @@ func checkLink(method, address string) error {
 		return fmt.Errorf("the gateway has no route %s %s; its /v1/openapi.json lists the routes", method, x.pattern)
 	}
 	x.route = routes[found]
-	return x.readArguments()
+	return cmp.Or(x.readArguments(), x.checkDurations())
 }

@@ -19,6 +19,7 @@ func TestTheLinkCommandRejectsWhatTheGatewayWould(t *testing.T) {
 		"GET /v1/queues/Q/jobs/1?topics=token":                                      `"topics" is unknown`,
 		"POST /v1/queues/Q/tasks/push?reuse_id=yes":                                 "can only be true",
 		"POST /v1/queues/Q/jobs/1/signal/go":                                        "no route POST jobs/*/signal/*",
+		"POST /v1/queues/Q/tasks/push?ttl=3M":                                       "minutes or months",
 		"GET /v1/queues/Q/tasks/push":                                               "no route GET tasks/*",
 	} {
 		method, address, _ := strings.Cut(request, " ")

@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 )
 
 // readOptions returns the headers that a request's options give its job, except the ID and the tenant.
@@ -34,6 +35,9 @@ func (x *exchange) readOptions() (map[string]string, error) {
 			options[name] = values[0]
 		}
 	}
+	if x.checkDurations() != nil { // only a link gets here, whose holder cannot correct it
+		options[jsapi.HdrKeepMeaning] = "true"
+	}
 	if x.query.Has("reuse_id") {
 		options["X-Holdfast-Once"] = "true"
 	}
@@ -49,6 +53,22 @@ func (x *exchange) readOptions() (map[string]string, error) {
 		options[jsapi.HdrJobKey], err = x.readKey(field, options[jsapi.HdrJobKey])
 	}
 	return options, err
+}
+
+// checkDurations rejects an ambiguous duration in the parameters or the headers.
+func (x *exchange) checkDurations() error {
+	err := cmp.Or(duration.Check(x.query.Get("wait")), duration.Check(x.query.Get("ttl")),
+		duration.Check(x.option(headerTTL)))
+	for parameter, values := range x.query {
+		err = cmp.Or(err, jsapi.CheckDurationHeader(optionParameters[parameter], values[0]))
+	}
+	for _, name := range jsapi.DurationHeaders() {
+		err = cmp.Or(err, jsapi.CheckDurationHeader(name, x.option(name)))
+	}
+	if err != nil {
+		return invalid("%s", err.Error())
+	}
+	return nil
 }
 
 func (x *exchange) readKey(field, fallback string) (string, error) {

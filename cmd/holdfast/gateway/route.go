@@ -102,6 +102,9 @@ func (x *exchange) readArguments() (err error) {
 	case !isName(x.segments[2]) || !isName(x.name):
 		return invalidName("each name in the path")
 	}
+	if err := x.checkDurations(); err != nil && x.link == nil {
+		return err
+	}
 	if x.query.Has("wait") {
 		x.wait, err = jsapi.ParseDuration(x.query.Get("wait"))
 		if err != nil || x.wait < 0 || x.wait > maxWait {

@@ -48,7 +48,7 @@ func (c *addCmd) Validate() error {
 		return errors.New("--id, --unique and --debounce name one job, so they do not work with --lines")
 	}
 	_, err := o.headerLines()
-	return cmp.Or(err, c.Access.Check("--"))
+	return cmp.Or(err, natsclient.CheckVisible(task), c.Access.Check("--"))
 }
 
 func (c *addCmd) readsInput() bool { return !c.Payload.Given || c.Payload.Text == "-" }
@@ -160,7 +160,7 @@ func (c *addCmd) report(ctx context.Context, q *queue, job *enqueued) error {
 // If one of them is rejected, it reads no more.
 func addLines(ctx context.Context, out *enqueuer) (err error) {
 	in := &lineReader{Reader: bufio.NewReaderSize(readAhead(ctx, decodeText(out.Stdin)), out.maxPayload()+len("\r\n"))}
-	in.checker = lineChecker{out: out.Stderr, warned: make(map[string]bool)}
+	in.checker = lineChecker{out: out.Stderr}
 	jobs := []enqueued{}
 	for err == nil {
 		payloads, numbers, readErr := in.next(out)
@@ -209,18 +209,21 @@ func (r *lineReader) next(out *enqueuer) (payloads [][]byte, numbers []int, err 
 		line = linePayload(line)
 		switch {
 		case len(line) > limit:
+			err = out.tooLarge(fmt.Sprint("stopped at line ", r.number+1, ", which"))
 			if bytes.ContainsRune(line, '\r') {
-				r.checker.check(line, r.number+1)
+				err = errors.Join(err, r.checker.check(line, r.number+1))
 			}
-			return payloads, numbers, out.tooLarge(fmt.Sprint("stopped at line ", r.number+1, ", which"))
+			return payloads, numbers, err
 		case err != nil && !errors.Is(err, io.EOF):
 			return payloads, numbers, fmt.Errorf("reading standard input after line %d: %w", r.number, err)
 		case err == nil || len(line) > 0:
 			r.number++
 		}
 		if len(bytes.TrimSpace(line)) > 0 {
-			r.checker.check(line, r.number)
 			payloads, numbers = append(payloads, bytes.Clone(line)), append(numbers, r.number)
+			if err := r.checker.check(line, r.number); err != nil {
+				return nil, nil, fmt.Errorf("nothing was stored from line %d on, because %w", numbers[0], err)
+			}
 		}
 	}
 	return payloads, numbers, err

@@ -42,6 +42,9 @@ func (o *jobOptions) headerLines() (string, error) {
 		if strings.ContainsFunc(headers[name], unicode.IsControl) {
 			return "", fmt.Errorf("the value %.64q for %s has a control character; remove it", headers[name], name)
 		}
+		if err := jsapi.CheckDurationHeader(name, headers[name]); err != nil {
+			return "", err
+		}
 		lines.WriteString(name + ": " + headers[name] + "\r\n")
 	}
 	return lines.String(), nil

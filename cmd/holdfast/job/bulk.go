@@ -68,8 +68,12 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 			return err
 		}
 	}
-	if req.Children {
-		plan += ", and their descendants"
+	if action == "cancel" && (b.DryRun || !b.Force) {
+		effects, err := q.DescribeCancel(ctx, q.name, jsapi.JobBulkRequest{Seqs: seqs, Children: req.Children})
+		if err != nil {
+			return err
+		}
+		plan += effects
 	}
 	if result.TimedOut > 0 {
 		plan += ", and time out " + natsclient.Count(result.TimedOut, "wait") + " for a signal or a message"

@@ -30,17 +30,19 @@ func (c *cancelCmd) Validate() error {
 	return checkTarget(c.Queue, len(c.Jobs), c.Batch, &c.Lookup)
 }
 
+func (c *cancelCmd) children() bool { return c.Children == nil || *c.Children }
+
 // Run cancels jobs or a batch.
 func (c *cancelCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	if c.Bulk.All {
 		return q.run(p, &c.Client, func(ctx context.Context) error {
-			return c.Bulk.changeAll(ctx, q, jsapi.JobBulkRequest{Action: "cancel", Children: c.Children}, c.Lookup.Tenant)
+			return c.Bulk.changeAll(ctx, q, jsapi.JobBulkRequest{Action: "cancel", Children: c.children()}, c.Lookup.Tenant)
 		})
 	}
 	if c.Batch != "" {
 		return q.run(p, &c.Client, func(ctx context.Context) error {
-			req := jsapi.JobCancelRequest{JobRef: batchRequest(c.Batch, &c.Lookup).JobRef, Children: c.Children}
+			req := jsapi.JobCancelRequest{JobRef: batchRequest(c.Batch, &c.Lookup).JobRef, Children: c.children()}
 			batch, err := q.Jobs.RequestBatch(ctx, jsapi.VerbJobCancel, q.name, req)
 			if err != nil {
 				return q.explainBatchError(req.Batch, err)
@@ -55,20 +57,24 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 
 func (c *cancelCmd) cancelOne(q *queue) change {
 	cancel := change{done: "cancelled"}
-	wasRunning := make(map[uint64]bool)
+	wasRunning, hadChildren := make(map[uint64]bool), make(map[uint64]bool)
+	evenIfEnded := c.Children != nil && *c.Children
 	cancel.apply = func(ctx context.Context, job *jsapi.JobInfo) (_ *jsapi.JobInfo, err error) {
 		wasRunning[job.Seq] = job.State == jsapi.JobRunning
+		hadChildren[job.Seq] = job.UnfinishedChildren > 0
 		// A redrive would resume a child that the death of its parent has cancelled, unless it is cancelled again.
 		mayBeResumed := job.State == jsapi.JobCancelled && len(job.Batches) > 0
-		if job.Ended.IsZero() || c.Children || mayBeResumed {
-			req := jsapi.JobCancelRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Children: c.Children}
+		leftChildren := job.State == jsapi.JobCancelled && c.children()
+		if job.Ended.IsZero() || evenIfEnded || mayBeResumed || leftChildren {
+			req := jsapi.JobCancelRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Children: c.children()}
 			job, err = q.request(ctx, jsapi.VerbJobCancel, req)
 			if err != nil {
 				return nil, err
 			}
 		}
-		if job.State != jsapi.JobCancelled && !c.Children {
-			return nil, fmt.Errorf("it has already ended as %s", job.State)
+		if job.State != jsapi.JobCancelled && !evenIfEnded {
+			return nil, fmt.Errorf("it has already ended as %s; --children cancels any descendants that it has left",
+				job.State)
 		}
 		return job, nil
 	}
@@ -80,7 +86,7 @@ func (c *cancelCmd) cancelOne(q *queue) change {
 		case wasRunning[job.Seq]:
 			text += " It was running; its worker learns that when it next extends the lease."
 		}
-		if c.Children {
+		if evenIfEnded || (c.children() && hadChildren[job.Seq]) {
 			text += " Any descendants are being cancelled."
 		}
 		return text

@@ -2,7 +2,10 @@ package job
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"unicode/utf8"
 
@@ -31,38 +34,52 @@ func linePayload(line []byte) []byte {
 	return bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
 }
 
-// A lineChecker warns once of each sign that the lines are not the intended jobs. None is an error, because a program behind
-// "holdfast work" may take any bytes.
+// A lineChecker detects lines that are not the intended jobs. Plain text is valid, because a program behind "holdfast work"
+// may take any bytes.
 type lineChecker struct {
 	out    io.Writer
-	warned map[string]bool
-	// The number of the first line that is not JSON, and whether any begins like an object or an array.
-	firstText  int
-	beginsJSON bool
+	warned bool
+	// The number of the first line that is not JSON, and whether any is an object or an array.
+	firstText int
+	hasJSON   bool
 }
 
-func (c *lineChecker) check(line []byte, number int) {
+func (c *lineChecker) check(line []byte, number int) error {
+	line = bytes.TrimSpace(line)
+	isJSON := json.Valid(line)
 	switch {
-	case bytes.Contains(bytes.TrimSpace(line), []byte("\r")) && !json.Valid(line):
-		c.warn(number, `has carriage returns, which do not end a line, so it becomes one job; "tr '\r' '\n'" converts them`)
-		return
+	case !isJSON && bytes.Contains(line, []byte("\r")):
+		return fmt.Errorf(`line %d has carriage returns, which do not end a line; "tr '\r' '\n'" converts them`, number)
 	case !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0:
-		c.warn(number, `is not text in UTF-8, which the libraries' workers need; "iconv -t UTF-8" converts it`)
-		return
+		if !c.warned {
+			natsclient.Line(c.out, `Warning: line %d is not text in UTF-8, which the libraries' workers need; `+
+				`"iconv -t UTF-8" converts it.`, number)
+		}
+		c.warned = true
+		return nil
+	case isJSON:
+		c.hasJSON = c.hasJSON || bytes.IndexAny(line, "{[") == 0
+	case beginsJSON(line):
+		return notJSON(number)
+	default:
+		c.firstText = cmp.Or(c.firstText, number)
 	}
-	if c.firstText == 0 && !json.Valid(line) {
-		c.firstText = number
+	if c.hasJSON && c.firstText != 0 {
+		return notJSON(c.firstText)
 	}
-	c.beginsJSON = c.beginsJSON || bytes.IndexAny(bytes.TrimSpace(line), "{[") == 0
-	if c.firstText != 0 && c.beginsJSON {
-		c.warn(c.firstText, `is not valid JSON, which the libraries' workers need. Each line becomes a job; `+
-			`"jq -c" writes one value per line`)
-	}
+	return nil
 }
 
-func (c *lineChecker) warn(number int, problem string) {
-	if !c.warned[problem] {
-		c.warned[problem] = true
-		natsclient.Line(c.out, "Warning: line %d %s.", number, problem)
+// beginsJSON reports whether a line that is not JSON begins like an object, or is the start of an array. Other text may
+// begin with a bracket, as in "[INFO] started".
+func beginsJSON(line []byte) bool {
+	if !bytes.HasPrefix(line, []byte("[")) {
+		return bytes.HasPrefix(line, []byte("{"))
 	}
+	return errors.Is(json.NewDecoder(bytes.NewReader(line)).Decode(new(json.RawMessage)), io.ErrUnexpectedEOF)
+}
+
+func notJSON(number int) error {
+	return fmt.Errorf(`line %d is not valid JSON, although the input looks like JSON. Each line becomes a job, and "jq -c" `+
+		"writes one value per line; for a single job, leave out --lines", number)
 }

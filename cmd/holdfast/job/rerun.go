@@ -19,7 +19,8 @@ func (*rerunCmd) Help() string {
 	return `A dead job whose letter still exists is redriven, with all its headers and the relatives that it needs. A job
 that has come back as such a relative is left alone, unless you give its new sequence. Any other job is copied from its
 record, which holds up to 4 KiB of payload. The copy is due at once. It has the subject, tenant, key, priority, attempts,
-timeout and backoff of the original, but no ID, unique name, batch, checkpoint or other header.`
+timeout and backoff of the original, but no ID, unique name, batch, checkpoint or TTL. A job that had custom headers
+is rejected, because its record lacks them.`
 }
 
 // Run stores a new job for each one that has ended.
@@ -90,12 +91,6 @@ func (q *queue) rerun(ctx context.Context, job *jsapi.JobInfo, redrive jsapi.Red
 	if err != nil {
 		return 0, err
 	}
-	if job.KeptFor != 0 {
-		natsclient.Line(q.Stderr, "Warning: a redrive of job %d would continue job %d as well. To prevent that: %s",
-			job.KeptFor, job.Seq, q.jobCommand("cancel", job.Seq))
-	}
-	natsclient.Line(q.Stderr, "Warning: the copy of job %d has no custom headers, such as a webhook's signature. "+
-		`If its handler needs them, use "holdfast job add" with --header.`, job.Seq)
 	var headers strings.Builder
 	for name, value := range again.Headers {
 		headers.WriteString(name + ": " + value + "\r\n")

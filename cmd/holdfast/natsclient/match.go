@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 )
 
 // Value is the text of a flag that selects jobs. It cannot be empty, so that an unset shell variable selects nothing
@@ -26,16 +27,15 @@ func (v *Value) UnmarshalText(text []byte) error {
 
 // Moment is a time on the command line: an RFC 3339 time, or a duration that counts back from now.
 type Moment struct {
-	at   time.Time
-	ago  time.Duration
-	set  bool
-	text string
+	at  time.Time
+	ago time.Duration
+	set bool
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (m *Moment) UnmarshalText(text []byte) (err error) {
-	*m = Moment{set: true, text: string(text)}
-	m.at, err = ParseTime(m.text)
+	*m = Moment{set: true}
+	m.at, err = ParseTime(string(text))
 	if err == nil || errors.Is(err, errNoZone) {
 		return err
 	}
@@ -43,11 +43,8 @@ func (m *Moment) UnmarshalText(text []byte) (err error) {
 	if err != nil || m.ago < 0 {
 		return fmt.Errorf("%.64q is not a time; give an age such as 90m or 2d, or a time such as 2026-03-01T08:00:00Z", text)
 	}
-	return nil
+	return duration.Check(string(text))
 }
-
-// Warning describes an ambiguous age, or is empty.
-func (m *Moment) Warning() string { return jsapi.DurationWarning(m.text) }
 
 func (m *Moment) absoluteTime(now time.Time) time.Time {
 	if m.at.IsZero() {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -101,4 +102,19 @@ func When(t, now time.Time) string {
 		return "-"
 	}
 	return t.UTC().Format(time.RFC3339) + " (" + Relative(t, now) + ")"
+}
+
+// CheckVisible rejects a new name with an invisible character, such as the byte order mark at the start of a file. Such a
+// name looks like another one. Joiners inside a name are valid, because some scripts and emoji need them.
+func CheckVisible(names ...string) error {
+	for _, name := range names {
+		for at, r := range name {
+			joins := unicode.Is(unicode.Join_Control, r) && at > 0 && at+utf8.RuneLen(r) < len(name)
+			if !joins && (!unicode.IsPrint(r) || unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r)) {
+				return fmt.Errorf("%+.300q has the invisible character %U; remove it, such as by saving its file "+
+					"without a byte order mark", name, r)
+			}
+		}
+	}
+	return nil
 }

@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
-
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // timePattern matches a time in upper case. Its groups are the date, the hour and minute, the seconds and the zone.
@@ -34,18 +31,4 @@ func ParseTime(text string) (time.Time, error) {
 	}
 	return time.Time{}, fmt.Errorf("%.64q is not a time; give one such as 2027-01-02T08:00:00Z or '2027-01-02 08:00 +01:00'",
 		text)
-}
-
-// HeaderWarning describes an ambiguous duration in the values of --header, or is empty.
-func HeaderWarning(flags []Verbatim) string {
-	durations := []string{jsapi.HdrJobDelay, jsapi.HdrJobMaxDelay, jsapi.HdrJobTimeout, jsapi.HdrJobBackoff}
-	warning := ""
-	for _, flag := range flags {
-		name, value, _ := strings.Cut(flag.Text, ":")
-		if slices.ContainsFunc(durations, func(known string) bool { return strings.EqualFold(known, name) }) {
-			first, second, _ := strings.Cut(value, ",")
-			warning = cmp.Or(warning, jsapi.DurationWarning(first), jsapi.DurationWarning(second))
-		}
-	}
-	return warning
 }

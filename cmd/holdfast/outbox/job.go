@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/schedule"
 )
 
 // maxSubject keeps a publish within the server's protocol line of 4 KiB. A longer line ends the connection.
@@ -82,11 +83,24 @@ func (r *row) toMessage() (*nats.Msg, error) {
 	if h.Get(jsapi.HdrBatchID) != "" && h.Get(jsapi.HdrBatchCommit) == "" {
 		return nil, invalidRow("rows are not published as an atomic batch; leave out the header %s", jsapi.HdrBatchID)
 	}
+	if isAmbiguous(h) { // the row's transaction has committed, so a rejection would lose its job
+		h.Set(jsapi.HdrKeepMeaning, "true")
+	}
 	h.Set(jsapi.HdrMsgID, r.ID)
 	if headerValue(h, jsapi.HdrJobID) == "" && h.Get(jsapi.HdrSchedule) == "" { // a schedule cannot have an ID
 		h.Set(jsapi.HdrJobID, r.ID)
 	}
 	return &nats.Msg{Subject: r.Subject, Header: h, Data: r.Payload}, nil
+}
+
+// isAmbiguous reports whether the server would reject a duration or a pattern in the headers as ambiguous.
+func isAmbiguous(h nats.Header) bool {
+	for field, values := range h {
+		if schedule.CheckHeader(field, values[0]) != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // parseHeaders reads a JSON object whose values are strings, numbers, booleans or arrays of them.

@@ -196,6 +196,11 @@ func (a *addCmd) compare(ctx context.Context, c *client, have *parts) error {
 
 // create makes the queue first: if its subjects are taken, nothing is left behind.
 func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error) {
+	if have.Consumer == nil {
+		if err := natsclient.CheckVisible(a.Consumer); err != nil {
+			return err
+		}
+	}
 	if have.Queue == nil {
 		have.Queue, err = a.createQueue(ctx, c, have)
 		if err != nil {
@@ -231,6 +236,9 @@ func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error)
 // createQueue first checks that the dead-letter stream fits max_streams too. Deleting the queue afterwards could lose jobs
 // that it has confirmed meanwhile.
 func (a *addCmd) createQueue(ctx context.Context, c *client, have *parts) (*jsapi.StreamConfig, error) {
+	if err := natsclient.CheckVisible(a.Name); err != nil {
+		return nil, err
+	}
 	var account jsapi.AccountInfo
 	_ = c.IfPermitted(ctx, func(ctx context.Context) error { // the server enforces the limit in any case
 		return c.Jobs.Call(ctx, c.Subject(jsapi.VerbInfo), nil, &account)

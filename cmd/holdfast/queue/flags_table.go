@@ -7,8 +7,8 @@ import (
 )
 
 // Command is the command line below "holdfast queue". Each command has a method Run(*natsclient.Process) error. The parser
-// must provide the mappers "wait", "limit" and "size-limit"; the last two read "unlimited" as -1. It must reject a repeat
-// of a flag with the tag "once".
+// must provide the mappers "wait", "period", "retention", "limit" and "size-limit"; the last two read "unlimited" as -1. It
+// must reject a repeat of a flag with the tag "once", and invisible characters in one with the tag "new".
 type Command struct {
 	Add       addCmd       `cmd:"" aliases:"create" help:"Create a job queue with its dead-letter stream, its history and a consumer. Safe to repeat."`
 	Edit      editCmd      `cmd:"" help:"Change the settings of a queue and its consumer. Those that no flag names stay."`
@@ -23,8 +23,8 @@ type Command struct {
 	Redrive   redriveCmd   `cmd:"" help:"Move dead letters back into their queue."`
 	Pause     pauseCmd     `cmd:"" help:"Stop delivering jobs. Running jobs and publishing continue."`
 	Resume    resumeCmd    `cmd:"" help:"Deliver jobs again after a pause, and lift the holds that workers have asked for."`
-	Cancel    cancelCmd    `cmd:"" help:"Remove jobs or schedules by sequence or subject. The worker of a running job learns of it only if the queue has a history."`
-	Purge     purgeCmd     `cmd:"" help:"Remove all jobs and schedules of a queue, or its dead letters, or its history."`
+	Cancel    cancelCmd    `cmd:"" help:"Cancel jobs or schedules by sequence or subject. As with holdfast job cancel, their children end too, and their failure tasks run."`
+	Purge     purgeCmd     `cmd:"" help:"Remove all jobs and schedules of a queue, or its dead letters, or its history. No failure task runs."`
 	Release   releaseCmd   `cmd:"" help:"Free the keys that cancelled or purged jobs still hold, once their workers are dead."`
 	Rm        rmCmd        `cmd:"" aliases:"delete" help:"Delete a queue with its jobs, consumers, dead letters and history."`
 }
@@ -32,15 +32,15 @@ type Command struct {
 // queueSettings are the settings of a queue that can change. Like consumerSettings, they hold nil or "" for a flag that
 // was not given.
 type queueSettings struct {
-	Subjects    []string       `placeholder:"SUBJECT" help:"Subjects that jobs are published to. A new queue has its name in lower case, followed by .>"`
-	DeadLetter  string         `placeholder:"NAME" help:"Name of the dead-letter stream. A new queue has its name, followed by _DEAD."`
+	Subjects    []string       `new:"" placeholder:"SUBJECT" help:"Subjects that jobs are published to. A new queue has its name in lower case, followed by .>"`
+	DeadLetter  string         `new:"" placeholder:"NAME" help:"Name of the dead-letter stream. A new queue has its name, followed by _DEAD."`
 	MaxMsgs     *int           `type:"limit" placeholder:"N" help:"Reject publishes while this many jobs are stored. A new queue is unlimited."`
 	MaxBytes    *int           `type:"size-limit" placeholder:"SIZE" help:"Limit the queue and its dead-letter stream to this size each, such as 10GiB. A new queue is unlimited."`
 	MaxPriority *int           `placeholder:"N" help:"Highest priority that publishers may set, 4 to 9. A new queue has 9."`
-	KeyPriority *bool          `negatable:"" help:"Run the first job of a key at the highest priority that waits behind it. Off for a new queue."`
+	KeyPriority *bool          `negatable:"" help:"Run the first job of a key at the highest priority that waits behind it. On for a new queue."`
 	Schedules   bool           `help:"Let publishers create schedules, and with that remove any job. This cannot be turned off again. holdfast schedule does not need it."`
 	Atomic      bool           `help:"Allow publishers to enqueue several jobs atomically."`
-	BatchKeep   *time.Duration `placeholder:"DURATION" help:"How long a batch is remembered after its last job, 1m to 366d. A new queue has 7d."`
+	BatchKeep   *time.Duration `type:"period" placeholder:"DURATION" help:"How long a batch is remembered after its last job, 1m to 366d. A new queue has 7d."`
 	MaxBatches  *int           `placeholder:"N" help:"Reject new batches while this many are remembered. A new queue has 10000000."`
 
 	LargeResults *bool `negatable:"" help:"Store a task's results of up to 256 KiB instead of 64 KiB. On by default."`
@@ -48,18 +48,18 @@ type queueSettings struct {
 
 // historySettings are the settings of the stream that records the jobs that have ended.
 type historySettings struct {
-	Stream   string         `name:"history-stream" placeholder:"NAME" help:"Name of the history stream. By default it is the queue's name, followed by _HISTORY."`
-	MaxAge   *time.Duration `name:"history-max-age" type:"wait" placeholder:"DURATION" help:"How long a record is kept, or 0 for no limit. A new history has 1d."`
+	Stream   string         `new:"" name:"history-stream" placeholder:"NAME" help:"Name of the history stream. By default it is the queue's name, followed by _HISTORY."`
+	MaxAge   *time.Duration `name:"history-max-age" type:"retention" placeholder:"DURATION" help:"How long a record is kept, or 0 for no limit. A new history has 1d."`
 	MaxMsgs  *int           `name:"history-max-msgs" type:"limit" placeholder:"N" help:"Most records that are kept, or unlimited. Unless it is set, it is 1000000 for each day of --history-max-age."`
 	MaxBytes *int           `name:"history-max-bytes" type:"size-limit" placeholder:"SIZE" help:"Size above which the oldest records are removed. A new history has the queue's --max-bytes."`
 }
 
 type consumerSettings struct {
-	MaxDeliver       *int           `type:"limit" xor:"attempts" aliases:"max-attempts" placeholder:"N" help:"Attempts before a job is dead, or unlimited; also --max-attempts. A new queue has 10."`
-	RetryFor         *time.Duration `xor:"attempts" placeholder:"DURATION" help:"Set --max-deliver so that the retries of a job last about this long, such as 3d."`
+	MaxDeliver       *int           `type:"limit" xor:"attempts" aliases:"max-attempts" placeholder:"N" help:"Attempts before a job is dead, or unlimited; also --max-attempts. A new queue has 30, which last about three days."`
+	RetryFor         *time.Duration `type:"period" xor:"attempts" placeholder:"DURATION" help:"Set --max-deliver so that the retries of a job last about this long, such as 3d."`
 	AckWait          *time.Duration `placeholder:"DURATION" help:"How long a worker may hold a job without reporting progress. A new queue has 30s."`
 	RetryBase        *time.Duration `type:"wait" placeholder:"DURATION" help:"Longest wait before the first retry; it doubles with each failure. A new queue has 1s."`
-	RetryMax         *time.Duration `type:"wait" placeholder:"DURATION" help:"Longest wait before any retry, such as 2d. A new queue has 1h."`
+	RetryMax         *time.Duration `type:"wait" placeholder:"DURATION" help:"Longest wait before any retry, such as 2d. A new queue has 6h."`
 	MaxAckPending    *int           `type:"limit" aliases:"max-running" placeholder:"N" help:"Most jobs that run at once, or unlimited; also --max-running. A new queue has 10000."`
 	MaxWaiting       *int           `placeholder:"N" help:"Most idle workers (waiting pulls). A new queue has 10000, or as many as may run if that is more."`
 	TenantMaxRunning *int           `type:"limit" placeholder:"N" help:"Most jobs of one tenant that run at once. A new queue is unlimited."`
@@ -166,7 +166,7 @@ type serviceArgs struct {
 
 type serviceAddCmd struct {
 	Args   serviceArgs            `embed:""`
-	Tasks  []string               `arg:"" help:"Its tasks. The subject of a task is the queue's name in lower case, a dot, and the task."`
+	Tasks  []string               `arg:"" new:"" help:"Its tasks. The subject of a task is the queue's name in lower case, a dot, and the task."`
 	Client natsclient.ClientFlags `embed:""`
 }
 
@@ -206,12 +206,13 @@ type resumeCmd struct {
 }
 
 type cancelCmd struct {
-	Name   string                 `arg:"" help:"Name of the queue."`
-	Seq    sequences              `xor:"which" placeholder:"N" help:"The sequences to remove, as a publish returned them."`
-	Filter *string                `xor:"which" once:"" placeholder:"SUBJECT" help:"Remove everything on these subjects; wildcards are allowed."`
-	Dead   bool                   `help:"Remove dead letters instead, as numbered by holdfast queue dead."`
-	Force  bool                   `short:"f" help:"Do not ask for confirmation."`
-	Client natsclient.ClientFlags `embed:""`
+	Name     string                 `arg:"" help:"Name of the queue."`
+	Seq      sequences              `xor:"which" placeholder:"N" help:"The sequences to cancel, as a publish returned them."`
+	Filter   *string                `xor:"which" once:"" placeholder:"SUBJECT" help:"Cancel everything on these subjects; wildcards are allowed."`
+	Children bool                   `negatable:"" default:"true" help:"Also cancel the descendants of these jobs. With --no-children, only a workflow's own option ends them."`
+	Dead     bool                   `help:"Remove dead letters instead, as numbered by holdfast queue dead."`
+	Force    bool                   `short:"f" help:"Do not ask for confirmation."`
+	Client   natsclient.ClientFlags `embed:""`
 }
 
 type purgeCmd struct {

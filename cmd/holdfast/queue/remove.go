@@ -39,69 +39,6 @@ func contents(stream *jsapi.StreamInfo) string {
 	return count(stream.State.Msgs, noun(stream))
 }
 
-// Run removes the selected jobs or dead letters.
-func (k *cancelCmd) Run(p *natsclient.Process) error {
-	purge := &purgeCmd{Name: k.Name, Filter: k.Filter, Dead: k.Dead, Force: k.Force}
-	return run(p, &k.Client, func(ctx context.Context, c *client) error {
-		stream, err := purge.target(ctx, c)
-		if err != nil {
-			return err
-		}
-		if k.Filter == nil {
-			return k.removeSequences(ctx, c, stream)
-		}
-		n, err := purge.remove(ctx, c, stream)
-		if err != nil {
-			return err
-		}
-		if n == 0 {
-			return fmt.Errorf("%s has no %s on %s", stream.Config.Name, noun(stream), *k.Filter)
-		}
-		return c.printRemoved(stream, n)
-	})
-}
-
-func (k *cancelCmd) removeSequences(ctx context.Context, c *client, stream *jsapi.StreamInfo) error {
-	name := stream.Config.Name
-	if !k.Force {
-		if err := c.Confirm(ctx, fmt.Sprintf("remove %s from %s", numbered(noun(stream), k.Seq), name)); err != nil {
-			return err
-		}
-	}
-	var (
-		n       uint64
-		missing []uint64
-		err     error
-	)
-	for _, seq := range k.Seq {
-		_, failed := natsclient.Request[jsapi.Response](ctx, c.Client, c.Subject(jsapi.VerbStreamMsgDelete, name),
-			jsapi.MsgDeleteRequest{Seq: seq, NoErase: true})
-		if isMissingMessage(failed) {
-			missing = append(missing, seq)
-			continue
-		}
-		if failed != nil {
-			err = fmt.Errorf("stopped at %s %d: %w", noun(stream), seq, failed)
-			break
-		}
-		n++
-	}
-	if err == nil && len(missing) > 0 {
-		err = fmt.Errorf("%s in %s", notFound(noun(stream), missing), name)
-	}
-	if n == 0 {
-		return err
-	}
-	return errors.Join(err, c.printRemoved(stream, n))
-}
-
-// isMissingMessage recognizes the replies to the deletion of a sequence that is gone or was never assigned.
-func isMissingMessage(err error) bool {
-	deleteFoundNothing := jsapi.IsCode(err, jsapi.CodeStreamMsgDeleteFailed) &&
-		(strings.Contains(err.Error(), "no message found") || strings.Contains(err.Error(), "stream store EOF"))
-	return jsapi.IsCode(err, jsapi.CodeSequenceNotFound) || deleteFoundNothing
-}
-
 // Run removes the jobs, the dead letters or the records of a queue.
 func (k *purgeCmd) Run(p *natsclient.Process) error {
 	return run(p, &k.Client, func(ctx context.Context, c *client) error {

@@ -11,10 +11,10 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Validate checks the form of the headers.
+// Validate checks the names and the form of the headers. The server checks the pattern, because it knows the stored one.
 func (a *scheduleAddCmd) Validate() error {
 	_, err := natsclient.ParseHeaders(a.Header)
-	return err
+	return cmp.Or(err, natsclient.CheckVisible(string(a.Ref.Name), a.Subject))
 }
 
 // Run stores a schedule.
@@ -104,7 +104,7 @@ func (s *scheduleRef) change(
 			return err
 		}
 		reply.Changed = reply.Changed || c.Repeated()
-		for _, warning := range append(tenantWarnings(&queue.Config, req), reply.Warnings...) {
+		for _, warning := range tenantWarnings(&queue.Config, req) {
 			line(c.Stderr, "holdfast: warning: %s", warning)
 		}
 		text, err := outcome(reply)

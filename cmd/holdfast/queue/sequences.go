@@ -13,7 +13,7 @@ type sequences []uint64
 // UnmarshalText adds a list that is separated by commas. It rejects an empty one, which would select everything.
 func (s *sequences) UnmarshalText(text []byte) error {
 	for word := range strings.SplitSeq(string(text), ",") {
-		n, err := strconv.ParseUint(strings.TrimSpace(word), 0, 63)
+		n, err := strconv.ParseUint(strings.TrimSpace(word), 10, 63)
 		if err != nil || n == 0 {
 			return fmt.Errorf("%.32q is not a sequence; give numbers from 1, such as 7 or 7,8,12", word)
 		}

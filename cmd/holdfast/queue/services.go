@@ -16,6 +16,9 @@ import (
 // Validate checks the name.
 func (s *serviceArgs) Validate() error { return natsclient.CheckName("service", s.Service) }
 
+// Validate is called by the parser.
+func (a *serviceAddCmd) Validate() error { return natsclient.CheckVisible(a.Args.Service) }
+
 // Run creates a service, or adds tasks to one.
 func (a *serviceAddCmd) Run(p *natsclient.Process) error {
 	return run(p, &a.Client, func(ctx context.Context, c *client) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"strconv"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
@@ -65,6 +66,23 @@ func (r *ref) configure(ctx context.Context, c *natsclient.Client, service strin
 	return err
 }
 
+// checkNewName rejects a name with an invisible character, unless that tenant has jobs or settings already.
+func (r *ref) checkNewName(ctx context.Context, c *natsclient.Client) error {
+	invisible := natsclient.CheckVisible(string(r.Tenant))
+	if invisible == nil {
+		return nil
+	}
+	info, _, err := r.read(ctx, c)
+	if err != nil {
+		return err
+	}
+	hasSettings := !reflect.DeepEqual(info.TenantSettings, jsapi.TenantSettings{Tenant: info.Tenant})
+	if hasSettings || info.Running+info.Queued > 0 {
+		return nil
+	}
+	return invisible
+}
+
 // patch returns nil if no setting is given.
 func (e *editCmd) patch() (patch map[string]any) {
 	patch = map[string]any{}
@@ -105,7 +123,10 @@ func (e *editCmd) Validate() error {
 // Run changes the settings that the flags name, and shows the tenant.
 func (e *editCmd) Run(p *natsclient.Process) error {
 	return e.Ref.run(p, func(ctx context.Context, c *natsclient.Client) error {
-		var err error
+		err := e.Ref.checkNewName(ctx, c)
+		if err != nil {
+			return err
+		}
 		if e.Reset && e.Service == "" {
 			err = e.Ref.resetLimits(ctx, c)
 		} else {
@@ -137,6 +158,9 @@ func (k *resumeCmd) Run(p *natsclient.Process) error {
 // setPause also prints the tenant's load, which reveals a mistyped name.
 func (r *ref) setPause(p *natsclient.Process, patch map[string]any, state string) error {
 	return r.run(p, func(ctx context.Context, c *natsclient.Client) error {
+		if err := r.checkNewName(ctx, c); err != nil {
+			return err
+		}
 		if err := r.configure(ctx, c, "", patch); err != nil {
 			return err
 		}

@@ -9,9 +9,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 )
 
@@ -146,16 +146,20 @@ func (o *output) setProgress(text string) error {
 		fmt.Errorf("its progress was cut to %d bytes", jsapi.MaxJobProgress))
 }
 
-// parseDuration reads a duration on descriptor 3, and warns if it is ambiguous.
-func (o *output) parseDuration(text string) (time.Duration, error) {
-	if warning := jsapi.DurationWarning(text); warning != "" {
-		o.warn(warning)
+// isAmbiguous reports whether a duration on descriptor 3 is ambiguous, which fails the attempt.
+func (o *output) isAmbiguous(text string) bool {
+	err := duration.Check(text)
+	if err != nil {
+		o.badLine = cmp.Or(o.badLine, fmt.Errorf("descriptor 3: %w", err))
 	}
-	return jsapi.ParseDuration(text)
+	return err != nil
 }
 
 func (o *output) setSnooze(text string) {
-	delay, err := o.parseDuration(text)
+	if o.isAmbiguous(text) {
+		return
+	}
+	delay, err := jsapi.ParseDuration(text)
 	if err != nil || delay < 0 || delay > jsapi.MaxJobDelay {
 		o.badLine = cmp.Or(o.badLine,
 			fmt.Errorf("descriptor 3: cannot snooze for %.80q; give a duration from 0s to 366d", text))

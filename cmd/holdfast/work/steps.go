@@ -69,7 +69,10 @@ func (o *output) answer(line string) { _, _ = io.WriteString(o.answers, line+"\n
 
 func (o *output) setAwait(args string) {
 	name, text, limited := strings.Cut(strings.TrimSpace(args), " ")
-	timeout, err := o.parseDuration(strings.TrimSpace(text))
+	if o.isAmbiguous(text) {
+		return
+	}
+	timeout, err := jsapi.ParseDuration(strings.TrimSpace(text))
 	badTimeout := limited && (err != nil || timeout <= 0 || timeout > jsapi.MaxJobDelay)
 	if name == "" || badTimeout {
 		o.badLine = cmp.Or(o.badLine,

@@ -57,6 +57,7 @@ func (r *Rules) Precheck(ac *api.Call, group uint32) *jsapi.Error {
 func (r *Rules) accountEnv(account string, group uint32) *jsapi.StreamEnv {
 	env := r.Quota.Limits().StreamEnv(account)
 	env.MaxVoters, env.CheckSubject, env.Lookup = r.Voters(group), r.Config.CheckSubject, r.lookup(account)
+	env.SafeDefaults = r.Features.SafeDefaults()
 	return env
 }
 
@@ -65,6 +66,7 @@ func (r *Rules) accountEnv(account string, group uint32) *jsapi.StreamEnv {
 func (r *Rules) createEnv(account string, group uint32) *jsapi.StreamEnv {
 	env := &jsapi.StreamEnv{MaxVoters: r.Voters(group), CheckSubject: r.Config.CheckSubject}
 	env.MaxDuplicates = r.Quota.Limits().StreamEnv(account).MaxDuplicates
+	env.SafeDefaults = r.Features.SafeDefaults()
 	return env
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -85,6 +86,9 @@ func childrenLeft(info *jsapi.JobInfo) uint64 {
 func (q *Queue) runJob(call *api.Call) *jsapi.Error {
 	var req jsapi.JobRunRequest
 	if err := q.decodeJobRequest(call, &req, &req.JobRef); err != nil {
+		return err
+	}
+	if err := q.CheckDuration("delay", req.Delay); err != nil {
 		return err
 	}
 	now := q.stream.Group.Clock.Now()
@@ -166,4 +170,12 @@ func expiryOf(cfg *jsapi.StreamConfig, m *record.Message) (at int64, setting str
 		return jsapi.After(m.Time, int64(cfg.MaxAge)), "the queue's max_age"
 	}
 	return jobs.Never, ""
+}
+
+// CheckDuration rejects an ambiguous duration in a field of a request.
+func (q *Queue) CheckDuration(field, text string) *jsapi.Error {
+	if err := duration.Check(text); err != nil && q.stream.Group.Features.SafeDefaults() {
+		return badRequest("invalid %q: %v", field, err)
+	}
+	return nil
 }

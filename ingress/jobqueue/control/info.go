@@ -56,6 +56,9 @@ func (q *Queue) getInfo(call *api.Call, age time.Duration) *jsapi.Error {
 		o.ref.Follow = true
 	}
 	if req.Wait != "" {
+		if err := q.CheckDuration("wait", req.Wait); err != nil {
+			return err
+		}
 		wait, err := jsapi.ParseDuration(req.Wait)
 		if err != nil || wait < 0 || wait > jsapi.MaxJobWait {
 			return badRequest(`invalid "wait" %.64q: use a duration from 0s to %v`, req.Wait, jsapi.MaxJobWait)

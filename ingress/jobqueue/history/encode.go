@@ -73,6 +73,9 @@ func (e *encoder) writeFields(info *jsapi.JobInfo, payloadIn record.StreamID) {
 		e.writeBytes(`,"data":"`, info.Data)
 	}
 	e.writeNumber(`,"size":`, uint64(info.Size))
+	if info.CustomHeaders {
+		e.Literal(`,"custom_headers":true`)
+	}
 	if info.HasOutput {
 		e.Literal(`,"has_output":true`)
 	}

@@ -233,7 +233,7 @@ func TestRewindingMakesCronRightAndRepeatsNoFiring(t *testing.T) {
 		{name: "fired by 0.5.0", pattern: "10 1 * * *", ahead: time.Hour, legacy: true, before: "00:11>01:10"},
 		{name: "created while ahead", pattern: "30 0 * * *", ahead: time.Hour, legacy: true, late: true, after: "00:31>00:30"},
 		{
-			name: "frequent", pattern: "*/25 * * * *", ahead: 69 * time.Minute, before: "00:06>01:25 00:16>01:50",
+			name: "frequent", pattern: "*/25,0 * * * *", ahead: 69 * time.Minute, before: "00:06>01:25 00:16>01:50",
 			after: "00:51>01:00 01:01>01:50 01:51>02:00 02:01>02:25",
 		},
 		{

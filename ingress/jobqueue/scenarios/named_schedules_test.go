@@ -217,21 +217,6 @@ func TestAFiringEndsTheBackoffsOfAWorkflowButNotItsSleep(t *testing.T) {
 	})
 }
 
-func TestEveryPutOfAnAmbiguousPatternWarns(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
-		n.CreateJobQueue(nil, nil)
-		for _, pattern := range []string{"@every 3M", "0 12 * * ? *", "*/90 * * * *", "*/90 * * * *"} {
-			if got := n.changeSchedule(everyMinute(m{"pattern": pattern})).Warnings; len(got) != 1 || !strings.Contains(got[0], "ambiguous") {
-				t.Errorf("%s has the warnings %q", pattern, got)
-			}
-		}
-		if got := n.changeSchedule(everyMinute(nil)).Warnings; got != nil {
-			t.Errorf("warnings %q", got)
-		}
-	})
-}
-
 // wantScheduledAt checks the time of the firing in a delivery and in its job's info.
 func (n *node) wantScheduledAt(job sent, want time.Time) {
 	n.T.Helper()

@@ -45,6 +45,9 @@ func (r *Rule) Begin(lastStarted uint64) {
 	}
 }
 
+// Begun reports whether Begin has been called for the queue.
+func (r *Rule) Begun() bool { return r.first != 0 }
+
 // derive returns the default ID of the job that was stored with this sequence and time, or "" if that job is too old.
 func (r *Rule) derive(seq uint64, stored int64) string {
 	if r.first == 0 || seq < r.first {

@@ -75,6 +75,23 @@ func (t *Tasks) Declare(changes declare.FailureTasks) (declare.FailureTasks, err
 	return next, nil
 }
 
+// CheckChanged rejects an ambiguous duration in the options of a failure task, unless it is declared already.
+func (t *Tasks) CheckChanged(changes declare.FailureTasks) error {
+	for task, onFailure := range changes {
+		if onFailure == nil {
+			continue
+		}
+		var declared map[string]string
+		if old := t.declared[task]; old != nil {
+			declared = old.Headers
+		}
+		if err := options.CheckChanged(onFailure.Headers, declared); err != nil {
+			return fmt.Errorf("invalid failure task for %.64q: %w", task, err)
+		}
+	}
+	return nil
+}
+
 func (t *Tasks) checkDeclaration(task string, onFailure *declare.FailureTask) error {
 	cfg := t.config()
 	if cfg.History() == "" {

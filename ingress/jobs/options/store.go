@@ -1,6 +1,7 @@
 package options
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -56,7 +57,7 @@ func (s *Store) Declare(changes declare.TaskOptions) error {
 		if !jsapi.ValidLiteral(task) { // a long name is valid, because a worker may keep such a task for its stored jobs
 			return fmt.Errorf("invalid task %.64q: use a name without spaces, wildcards or empty tokens", task)
 		}
-		if err := Check(headers, maxPriority); err != nil {
+		if err := cmp.Or(Check(headers, maxPriority), CheckChanged(headers, s.declared[task])); err != nil {
 			return fmt.Errorf("invalid options for task %.64q: %w", task, err)
 		}
 		next[task] = headers
@@ -107,6 +108,16 @@ func Check(headers map[string]string, highestPriority int) error {
 	rules := jobs.Rules{MaxPriority: highestPriority}
 	if _, bad := rules.Check("", jsapi.EndHeader(block), 0); bad != nil {
 		return errors.New(bad.Description)
+	}
+	return nil
+}
+
+// CheckChanged rejects an ambiguous duration in the options of a task, unless it is declared already.
+func CheckChanged(headers, declared map[string]string) error {
+	for name, value := range headers {
+		if err := jsapi.CheckDurationHeader(name, value); err != nil && value != declared[name] {
+			return err
+		}
 	}
 	return nil
 }

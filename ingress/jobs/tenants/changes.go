@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 )
 
 // The limits of a change.
@@ -33,7 +34,9 @@ const unlimitedRate = "unlimited"
 // A Change is the validated part of a JOB.CONFIGURE that concerns tenants.
 type Change struct {
 	// Settings has the new settings of each tenant that the request names.
-	Settings       []jsapi.TenantSettings
+	Settings []jsapi.TenantSettings
+	// Ambiguity is set if a new rate has an ambiguous period. The caller rejects that from feature level 16.
+	Ambiguity      *jsapi.Error
 	defaultMaxJobs uint64
 	// newLimits has the positions in Settings whose limits for the default consumer have changed.
 	newLimits []int
@@ -63,6 +66,9 @@ func (s *Store) Prepare(req *declare.Changes) (*Change, *jsapi.Error) {
 		}
 		old := s.Settings(jobs.TenantName(tenant))
 		settings, problem := merge(old, req.Tenants[tenant], req.Service)
+		if ambiguity := checkNewRate(&old, &settings, req.Service); ambiguity != "" {
+			c.Ambiguity = badRequest("tenant %.64q: %s", tenant, ambiguity)
+		}
 		if problem != "" {
 			return nil, badRequest("tenant %.64q: %s", tenant, problem)
 		}
@@ -80,6 +86,18 @@ func (s *Store) Prepare(req *declare.Changes) (*Change, *jsapi.Error) {
 			"reset those that have left, or make the most common limits the queue's defaults", maxConfigured))
 	}
 	return c, nil
+}
+
+// checkNewRate returns a problem if a tenant's rate for a service, or for the default consumer, has become ambiguous.
+func checkNewRate(old, next *jsapi.TenantSettings, service string) (problem string) {
+	before, after := old.Rate, next.Rate
+	if service != "" {
+		before, after = old.Services[service].Rate, next.Services[service].Rate
+	}
+	if err := duration.CheckRate(after); err != nil && after != before {
+		return err.Error()
+	}
+	return ""
 }
 
 // Apply plans a change, in the same Op.Plan as Prepare. It returns the tenants whose settings differ from before. A change

@@ -8,12 +8,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// With these settings and the default retry base, the retries of a job last about three days.
-const (
-	maxAttempts = 30
-	retryMax    = "6h"
-)
-
 // Decode reads the body of a JOB.DECLARE.
 func Decode(body []byte) (*Request, *jsapi.Error) {
 	req := new(Request)
@@ -26,7 +20,6 @@ func Decode(body []byte) (*Request, *jsapi.Error) {
 // Parts returns the definition of a declared queue.
 func Parts(queue string, req *Request) jsapi.JobQueueParts {
 	parts := jsapi.DefaultJobQueue(queue)
-	parts.Queue.Metadata[jsapi.MetaKeyPriority] = "true"
 	if req.TenantToken != 0 {
 		parts.Queue.Metadata[jsapi.MetaTenantToken] = strconv.Itoa(req.TenantToken)
 	}
@@ -34,8 +27,6 @@ func Parts(queue string, req *Request) jsapi.JobQueueParts {
 	if req.TenantToken == 2 {
 		parts.Queue.Subjects = []string{strings.ToLower(queue) + ".*.>"}
 	}
-	parts.Consumer.MaxDeliver = maxAttempts
-	parts.Consumer.Metadata = map[string]string{jsapi.MetaRetryMax: retryMax}
 	return parts
 }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 )
 
@@ -19,24 +20,29 @@ const (
 
 const week = 7
 
-// Warnings describes each way in which the author of a job queue's pattern may have meant something else, with the reading
-// that applies. An invalid pattern has none.
-func Warnings(pattern string) (warnings []string) {
+// Check rejects a valid pattern of a job queue whose author may have meant something else. It is for new input: Parse still
+// reads such a pattern, so that stored schedules keep their meaning.
+func Check(pattern string) error {
 	pattern = strings.TrimSpace(pattern)
-	p, err := Jobs.Parse(pattern, nil)
-	if err != nil {
-		return nil
+	if interval, ok := strings.CutPrefix(pattern, "@every "); ok {
+		return duration.Check(interval)
 	}
+	p, _ := Jobs.Parse(pattern, nil) // an invalid pattern has no cron expression
 	if p.cron == nil {
-		if warning := duration.Warning(strings.TrimPrefix(pattern, "@every ")); warning != "" {
-			return []string{warning}
-		}
 		return nil
 	}
-	for _, reading := range p.cron.ambiguities(strings.Fields(expandName(pattern))) {
-		warnings = append(warnings, fmt.Sprintf("the pattern %.64q is ambiguous: %s", pattern, reading))
+	if readings := p.cron.ambiguities(strings.Fields(expandName(pattern))); len(readings) > 0 {
+		return fmt.Errorf("the pattern %.64q is ambiguous: %s", pattern, readings[0])
 	}
-	return warnings
+	return nil
+}
+
+// CheckHeader rejects a header of a new job or schedule that has an ambiguous pattern or duration.
+func CheckHeader(name, value string) error {
+	if name == jsapi.HdrSchedule {
+		return Check(value)
+	}
+	return jsapi.CheckDurationHeader(name, value)
 }
 
 // ambiguities takes the five or six words from which c was parsed.
@@ -46,7 +52,7 @@ func (c *cron) ambiguities(words []string) (readings []string) {
 		words = slices.Insert(words, 0, "0")
 	} else if words[hourField] == "?" || words[monthField] == "?" { // where AWS has its day fields
 		return []string{fmt.Sprintf("six fields are read with seconds first, not with a year last as in AWS EventBridge, "+
-			"so it fires at second %s of minute %s of %s; remove the last field if it is a year, or else write * for ?",
+			"so it would fire at second %s of minute %s of %s; remove the last field if it is a year, or else write * for ?",
 			words[0], words[1], describeHours(words[hourField]))}
 	}
 	if words[dayField] == "?" && !isStar(words[weekdayField]) && strings.ContainsAny(words[weekdayField], "1234567") {
@@ -54,7 +60,7 @@ func (c *cron) ambiguities(words []string) (readings []string) {
 			"write names such as mon-fri")
 	}
 	if (c.day|c.weekday)&wildcard == 0 {
-		readings = append(readings, "it fires when either the day of month or the day of week matches, not only when "+
+		readings = append(readings, "it would fire when either the day of month or the day of week matches, not only when "+
 			"both do; use two schedules for either, or check the date in the job for both")
 	}
 	for i, f := range fields[:] {

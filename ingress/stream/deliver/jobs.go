@@ -18,6 +18,8 @@ type JobSource interface {
 	Return(seq, consumerSeq uint64)
 	// UsePulls lets the source choose the worker of a delivery. It is called once, before any other method.
 	UsePulls(all workerPulls, supporting workflowPulls)
+	// UseDefaultIDs reports the arrival of a pull whose worker reads the default IDs of jobs.
+	UseDefaultIDs()
 	// Pulled reports the arrival of a pull that names its worker.
 	Pulled(worker uint64, now int64)
 }

@@ -170,6 +170,7 @@ func (c *Consumer) PullFrom(
 		queue.due = min(queue.due, r.heartbeatDue)
 	}
 	c.jobs.identifyWorker(&r)
+	c.jobs.noteDefaultIDs(q)
 	queue.push(&r)
 	c.ready = true
 	return out

@@ -3,6 +3,8 @@ package deliver
 import (
 	"hash/fnv"
 	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // workerPulls gives a JobSource the waiting pulls by worker. Pulls without a name have the worker 0.
@@ -48,6 +50,13 @@ func (d *dispatcher) identifyWorker(r *request) {
 	if d != nil && r.worker != "" {
 		r.workerID = workerID(r)
 		d.source.Pulled(r.workerID, r.received)
+	}
+}
+
+// noteDefaultIDs passes on that a new request has asked for default IDs. d may be nil.
+func (d *dispatcher) noteDefaultIDs(q *jsapi.NextRequest) {
+	if d != nil && q.DefaultIDs {
+		d.source.UseDefaultIDs()
 	}
 }
 

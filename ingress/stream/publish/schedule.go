@@ -11,7 +11,7 @@ import (
 )
 
 // prepareSchedule validates the headers that create or cancel a schedule, in JetStream's order. It adds the headers that a
-// new schedule is stored with.
+// new schedule is stored with. It also rejects ambiguous headers of a job, because it sees only what clients publish.
 func (o *Op) prepareSchedule(s *plan.Stream) *jsapi.Error {
 	if err := o.checkNotNamed(); err != nil {
 		return err
@@ -20,6 +20,9 @@ func (o *Op) prepareSchedule(s *plan.Stream) *jsapi.Error {
 		if err := o.prepareNewSchedule(s); err != nil {
 			return err
 		}
+	}
+	if err := o.checkAmbiguity(s); err != nil {
+		return err
 	}
 	if len(o.parsed.Scheduler)+len(o.parsed.ScheduleNext) > 0 {
 		return o.checkCancel(s)

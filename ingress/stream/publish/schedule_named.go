@@ -25,7 +25,6 @@ func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply j
 	case a.target.Config.Sealed:
 		err = jsapi.NewError(jsapi.CodeStreamSealed)
 	case cmp.Or(req.Action, jsapi.SchedulePut) == jsapi.SchedulePut:
-		reply.Warnings = schedule.Warnings(req.Pattern)
 		err = a.putSchedule(s, a.newSchedule(subject, schedule.Header(req), req.Data), old)
 	case req.Action == jsapi.ScheduleDelete:
 		reply.Changed = old != nil && s.Remove(old.Seq)
@@ -72,7 +71,7 @@ func (a *Appender) putSchedule(s *plan.Stream, o *Op, old *record.Message) *jsap
 	if o.seqOfEqualSchedule(s) != 0 {
 		return nil
 	}
-	if err := o.checkNamedSchedule(s); err != nil {
+	if err := cmp.Or(o.checkNamedSchedule(s), o.checkAmbiguity(s)); err != nil {
 		return err
 	}
 	if a.target.lowOnDisk() {

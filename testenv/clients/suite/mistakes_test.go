@@ -71,10 +71,11 @@ func queueInAnotherCase(q queue, p *program) {
 }
 
 func ambiguousPatterns(q queue, p *program) {
-	for i, pattern := range []string{"0 12 * * ? *", "*/90 * * * *"} {
-		p.send("schedule", object{"task": "echo", "args": object{}, "name": "report", "pattern": pattern}).ok()
-		eventually(q.t, func() error { return expect(strings.Count(p.logged(), "ambiguous") > i, true) })
+	for _, pattern := range []string{"0 12 * * ? *", "*/90 * * * *", "@every 3M"} {
+		p.send("schedule", object{"task": "echo", "args": object{}, "name": "report", "pattern": pattern}).
+			fails("rejected", "ambiguous")
 	}
+	equal(q.t, "stored schedules", q.state("").Messages, 0)
 }
 
 func unsendableJobs(q queue, p *program) {

@@ -63,14 +63,14 @@ func singleCancels() []way {
 		{name: "the console, as a message", use: func(o *operator, m *member) answer {
 			return o.post("cancel", object{"seq": fmt.Sprint(m.Seq)})
 		}},
-		{name: "job cancel", use: func(o *operator, m *member) answer {
-			return o.command("job cancel", m.Seq, "--by-seq")
+		{name: "job cancel --no-children", use: func(o *operator, m *member) answer {
+			return o.command("job cancel", m.Seq, "--by-seq", "--no-children")
 		}},
-		{name: "queue cancel", use: func(o *operator, m *member) answer {
-			return o.command("queue cancel", "--seq", m.Seq, "--force")
+		{name: "queue cancel --no-children", use: func(o *operator, m *member) answer {
+			return o.command("queue cancel", "--seq", m.Seq, "--force", "--no-children")
 		}},
 		{name: "job cancel --all", use: func(o *operator, m *member) answer {
-			return o.command("job cancel", "--all", "--search", m.name+`"`, "--force")
+			return o.command("job cancel", "--all", "--search", m.name+`"`, "--force", "--no-children")
 		}},
 		{name: "the console's matches, with children", children: true, use: func(o *operator, m *member) answer {
 			return o.post("matches", object{"action": "cancel", "seqs": list{m.Seq}, "children": true})
@@ -99,7 +99,7 @@ func bulkCancels() []way {
 	}
 	return []way{
 		{name: "job cancel --batch", applies: isLiveChild, reach: batch, use: func(o *operator, m *member) answer {
-			return o.command("job cancel", "--batch", m.Batches[0])
+			return o.command("job cancel", "--batch", m.Batches[0], "--no-children")
 		}},
 		{name: "the console's batch", applies: isLiveChild, reach: batch, use: func(o *operator, m *member) answer {
 			return o.post("cancel-batch", object{"batch": m.Batches[0]})

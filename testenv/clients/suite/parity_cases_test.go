@@ -135,7 +135,7 @@ var parityCases = []parityCase{
 	{"an interval with a zone", rejectsSchedule("@every 1h", "no time zone", object{"time_zone": "UTC"})},
 	{"a schedule with an ID", rejectsSchedule("@daily", "cannot be combined", object{"options": object{"id": "a"}})},
 	{"valid patterns", func(c *trial) {
-		for _, pattern := range []string{"0 8 * * FRI-sun", "5/10 0 9-17/2 ? jan,6 7", "0 0 29 2 *", "@weekly", "@every 2 days"} {
+		for _, pattern := range []string{"0 8 * * FRI-sun", "5/10 0 9-17/2 * jan,6 7", "0 0 29 2 *", "@weekly", "@every 2 days"} {
 			c.schedule(pattern).ok()
 		}
 	}},

@@ -1,6 +1,6 @@
 // The requests with which an application manages a queue.
 import type { WireInfo, WireSchedule } from "../codec/info.js";
-import { checkOptions, toMillis } from "../codec/options.js";
+import { checkOptions, toRetention } from "../codec/options.js";
 import { taskOf } from "../codec/wire.js";
 import { hasCode, invalid } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
@@ -123,7 +123,7 @@ export class Manager {
       if (!Number.isInteger(limit ?? 1) || (limit ?? 1) < 1)
         throw invalid(`${name} must be 1 or more, or null for no limit`);
     }
-    const age = history === undefined ? undefined : toMillis(history ?? 0, "history", this.queue.log.once);
+    const age = history === undefined ? undefined : toRetention(history || "0s", "history");
     if (age !== undefined && age < 1000) throw invalid("history must be a second or more");
     const consumer = {
       max_ack_pending: maxRunning === null ? -1 : maxRunning,

@@ -122,8 +122,7 @@ export class Task<Args, Result, Parsed = Args> {
     await queue.describe();
     const subject = queue.subject(this.name, headers);
     const request = { name, pattern, time_zone: timeZone, overlap, subject, headers, data: toBase64(payload) };
-    const { next = [], warnings = [] } = await queue.call<{ next?: string[]; warnings?: string[] }>("SCHEDULE", request);
-    for (const warning of warnings) queue.log.once(`schedule ${name} of queue ${queue.name}: ${warning}`);
+    const { next = [] } = await queue.call<{ next?: string[] }>("SCHEDULE", request);
     return next.map((time) => new Date(time));
   }
 

@@ -73,16 +73,33 @@ export function parseDuration(text: string, warn?: Warn): number {
   const spans = bare ? `${compact}s` : compact;
   if (spans === "" || spans.replace(SPAN, "") !== "" || /[\d.] +[\d.]/.test(text)) return NaN;
   const millis = [...spans.matchAll(SPAN)].reduce((sum, [, count, unit]) => sum + Number(count) * UNITS[unit!]!, 0);
-  const ambiguous = (reading: string) => warn?.(`the duration "${text}" is ambiguous: it is read as ${reading}`);
-  if (/^[ +\d.]+M *$/.test(text)) ambiguous(`minutes, not months; write ${compact} for minutes, or give days such as 30d`);
-  if (bare && millis > 0) ambiguous(`seconds, although a number is milliseconds; write ${compact}s or ${compact}ms`);
+  if (bare && millis > 0) {
+    warn?.(
+      `the duration "${text}" is read as seconds, although a number is milliseconds; write ${compact}s or ${compact}ms`,
+    );
+  }
   return millis < MAX_MILLIS ? millis : NaN;
 }
 
+/** Whether a text could mean minutes or months. Only the headers of a stored job may have such a duration. */
+export const isAmbiguous = (text: string): boolean => /^[ +]*[\d.]+ *M *$/.test(text);
+
 export function toMillis(duration: number | string, what: string, warn?: Warn): number {
+  if (typeof duration === "string" && isAmbiguous(duration)) {
+    throw invalid(`${what} "${duration}" is ambiguous: write m for minutes, or give days such as "30d" for months`);
+  }
   const millis = typeof duration === "string" ? parseDuration(duration, warn) : duration;
   if (millis >= 0 && Number.isFinite(millis)) return Math.ceil(millis);
   throw invalid(`${what} must be milliseconds or a duration such as "90s", "2h" or "3d", not ${String(duration)}`);
+}
+
+/** Reads how long something is kept. A number of less than an hour probably counts days, hours or seconds. */
+export function toRetention(duration: number | string, what: string): number {
+  const millis = toMillis(duration, what);
+  if (millis < 3_600_000 && !Number.isNaN(Number(duration))) {
+    throw invalid(`${what} has no unit: write "${duration}d" for days, or "${duration}s" for seconds`);
+  }
+  return millis;
 }
 
 /** Returns 0 for a negative delay, which results from subtracting the current time from one that has just passed. */

@@ -1,7 +1,7 @@
 // Reads the delay of a RetryError. The delay of a hold usually comes from an upstream's reply, so any value must work.
 import { holdOf, isHoldScope, type RetryError, usesNoAttempt } from "../errors.js";
 import type { Warn } from "../runtime/log.js";
-import { orNow, parseDuration, toMillis } from "./options.js";
+import { isAmbiguous, orNow, parseDuration, toMillis } from "./options.js";
 
 /** The milliseconds of a hold without a usable delay. */
 export const DEFAULT_HOLD = 1000;
@@ -19,7 +19,8 @@ export function delayOf(error: RetryError, warn?: Warn): number | undefined {
 /** Reads seconds, a date or a duration. It returns NaN for any other text. */
 function parseRetryAfter(text: string, warn?: Warn): number {
   if (!Number.isNaN(Number(text))) return Number(text) * 1000;
-  const millis = text.includes(":") ? parseDate(text) - Date.now() : parseDuration(text, warn);
+  const span = isAmbiguous(text) ? NaN : parseDuration(text, warn);
+  const millis = text.includes(":") ? parseDate(text) - Date.now() : span;
   if (Number.isNaN(millis)) warn?.("the delay of a hold is not a number, a duration or a date, so the hold lasts 1 s");
   return millis;
 }

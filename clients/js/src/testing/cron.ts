@@ -1,5 +1,5 @@
 // The server's patterns of schedules, for the test client.
-import { parseDuration } from "../codec/options.js";
+import { isAmbiguous, parseDuration } from "../codec/options.js";
 
 /** Returns the first firing after a time, or Infinity. */
 export type Pattern = (after: number) => number;
@@ -41,16 +41,36 @@ function parseField(list: string, position: number): Set<number> {
   return values;
 }
 
+/** Returns why the server rejects six valid fields, if it does. */
+function findAmbiguity(words: string[]): string | undefined {
+  const [day, weekday] = [words[3]!, words[5]!];
+  if (day === "?" && /^(?![*?]).*[1-7]/.test(weekday)) {
+    return "day of week 1 could be Monday or Sunday; write names such as mon-fri";
+  }
+  if (![day, weekday].some((word) => /^[*?](\/1)?$/.test(word))) {
+    return "either the day of month or the day of week would match; use two schedules";
+  }
+  const uneven = words.find((word, position) => {
+    const [name, low, high] = FIELDS[position]!;
+    const step = Number(/^[^,/-]*\/(\d+)$/.exec(word)?.[1] ?? 1);
+    if (name === "day of month") return step >= 7;
+    return name === "day of week" ? step > 7 : (high - low + 1) % step !== 0;
+  });
+  return uneven && `${uneven} gives no even interval; list the values, or use @every with a duration`;
+}
+
 function parseCron(text: string, timeZone: string): Pattern {
   const words = text.split(/\s+/);
+  const maybeYear = words.length === 6 && (words[2] === "?" || words[4] === "?");
   if (words.length === 5) words.unshift("0");
   if (words.length !== 6) throw new Error(`"${text}" does not have five or six fields: use a pattern such as "0 8 * * *"`);
   const [seconds, minutes, hours, days, months, weekdays] = words.map(parseField);
-  const eitherDay = ![words[3]!, words[5]!].some((word) => /^[*?](\/1)?$/.test(word));
+  const problem = maybeYear ? "it may end with a year; remove that, or write * for ?" : findAmbiguity(words);
+  if (problem) throw new Error(`the pattern "${text}" is ambiguous: ${problem}`);
   /** Returns the largest unit in which a local time does not match, or 0. */
   const mismatch = (local: Date) => {
     const [day, weekday] = [days!.has(local.getUTCDate()), weekdays!.has(local.getUTCDay())];
-    if (!months!.has(local.getUTCMonth() + 1) || !(eitherDay ? day || weekday : day && weekday)) return DAY;
+    if (!months!.has(local.getUTCMonth() + 1) || !day || !weekday) return DAY;
     if (!hours!.has(local.getUTCHours())) return HOUR;
     return !minutes!.has(local.getUTCMinutes()) ? MINUTE : seconds!.has(local.getUTCSeconds()) ? 0 : SECOND;
   };
@@ -75,6 +95,7 @@ export function parsePattern(text: string, zone: string | undefined): Pattern {
   if (!kind) return parseCron(NAMED[text] ?? text, zone || "UTC");
   if (zone) throw new Error("@at and @every take no time zone: remove it, or use a cron pattern");
   if (kind === "every") {
+    if (isAmbiguous(value)) throw new Error(`the duration "${value}" is ambiguous: write m for minutes, or give days`);
     if (parseDuration(value) >= SECOND) return (after) => after + parseDuration(value);
     throw new Error(`bad interval "${value}": use at least 1s, such as @every 30s or @every 1d`);
   }

@@ -1,5 +1,5 @@
 // The server's checks of a job, for the test client. The shared suite compares the two.
-import { parseDuration } from "../codec/options.js";
+import { isAmbiguous, parseDuration } from "../codec/options.js";
 import { encodeHeaders, type Headers, toBytes } from "../codec/wire.js";
 
 const MAX_DELAY = 366 * 86_400_000;
@@ -9,7 +9,8 @@ const MAX_HEADERS = 64_511;
 type Rule = [accepts: string, test: (value: string) => boolean];
 
 export const isName = (text: string) => text !== "" && toBytes(text).length <= 255;
-const isSpan = (text: string, least = 0) => parseDuration(text) >= least && parseDuration(text) <= MAX_DELAY;
+const isSpan = (text: string, least = 0) =>
+  !isAmbiguous(text) && parseDuration(text) >= least && parseDuration(text) <= MAX_DELAY;
 
 const NAME: Rule = ["a name of 1 to 255 bytes", isName];
 const SET_BY_LIBRARY: Rule = ["a value", Boolean];

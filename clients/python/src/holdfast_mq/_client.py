@@ -469,9 +469,7 @@ class Queue(Management):
         request = {"name": name, "pattern": pattern, "subject": subject, "headers": headers, **fields}
         if time_zone:
             request["time_zone"] = time_zone
-        reply = await self._endpoint.request("SCHEDULE", request | {"data": base64.b64encode(call.payload).decode()})
-        for warning in reply.get("warnings") or ():
-            _io.log.warning("the schedule %s of %s: %s", name, self.name, warning)
+        await self._endpoint.request("SCHEDULE", request | {"data": base64.b64encode(call.payload).decode()})
 
 
 class _Batch(contextlib.ExitStack):

@@ -14,7 +14,7 @@ from ._runtime import _io
 from ._task import Task
 from ._transport._endpoint import Endpoint
 from ._transport._redrive import log_warnings, request_fields
-from ._transport._wire import Duration, seconds
+from ._transport._wire import Duration, retention
 from .errors import InvalidError, NoQueueError
 
 if TYPE_CHECKING:
@@ -264,7 +264,7 @@ def _to_changes(settings: QueueSettings) -> Json:
         if name.endswith("burst") and value is not None and (type(value) is not int or not 1 <= value <= 10_000):
             raise InvalidError(f"{name} must be from 1 to 10,000, or None for none, not {value!r}")
         if name == "history":
-            if (age := seconds(settings["history"] or 0)) < 1:
+            if (age := retention("history", settings["history"] or "0s")) < 1:
                 raise InvalidError("history must be a second or more")
             changes.setdefault("history", {})["max_age"] = int(age * 1e9)
         elif name == "history_max_records":

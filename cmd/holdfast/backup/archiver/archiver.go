@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node/backup/chain"
 	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
 	"github.com/holdfast-mq/holdfast/node/backup/shipping"
@@ -50,7 +51,7 @@ type archiver struct {
 }
 
 // Run archives a cluster until ctx ends, and then ships once more. It outlasts every failure, except one that shows at the
-// start that its settings are wrong.
+// start that its settings are wrong. It fails if the last changes are not in the archive.
 func Run(ctx context.Context, cfg Config) error {
 	a := &archiver{Config: cfg, archive: chain.New(cfg.Store), monitor: &monitor{log: cfg.Log}}
 	var err error
@@ -80,6 +81,9 @@ func Run(ctx context.Context, cfg Config) error {
 		err := a.round(rounds)
 		if errors.Is(err, chain.ErrNewer) {
 			return err
+		}
+		if a.nodes.rejectToken() {
+			return shell.Usage(fmt.Errorf("every node rejects the token, so nothing is archived: %w", err))
 		}
 		if errors.As(err, new(nodeError)) {
 			next = time.Now().Add(retryAfter)
@@ -123,8 +127,7 @@ func (a *archiver) shipLast(ctx context.Context) (err error) {
 		err = a.tip.Obstacle()
 	}
 	if err != nil {
-		a.monitor.line("Warning: stopped, and the archive lacks the latest changes: %v", err)
-		return nil
+		return fmt.Errorf("stopped, and the archive lacks the latest changes: %w", err)
 	}
 	for _, group := range a.tip.LaggingAt(a.tip.Cut.Began) {
 		a.monitor.line("Warning: group %d was slow, so the archive can lack its latest messages with the ack level leader; "+
@@ -136,7 +139,7 @@ func (a *archiver) shipLast(ctx context.Context) (err error) {
 
 func (a *archiver) shipToNewCut(ctx context.Context) error {
 	asked := time.Now()
-	cut, err := a.nodes.current.cut(ctx)
+	cut, err := a.nodes.cut(ctx)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node/backup/chain"
 	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
 	"github.com/holdfast-mq/holdfast/node/backup/shipping"
@@ -434,5 +435,49 @@ func TestALongLogBringsTheNextBaseForward(t *testing.T) {
 	w.work(3, time.Second)
 	if bases := w.keys("base"); len(bases) != 3 || w.tip.Tracks[1].LogBytes > 100 {
 		t.Errorf("the bases are %q, and the track is %+v", bases, w.tip.Tracks[1])
+	}
+}
+
+// runWithToken runs an archiver against two nodes. status returns the reply to each request, or 0 for the cluster's own.
+func (w *world) runWithToken(ctx context.Context, status func(request int64) int) error {
+	var requests atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, request *http.Request) {
+		if code := status(requests.Add(1)); code != 0 {
+			out.WriteHeader(code)
+			return
+		}
+		w.ServeHTTP(out, request)
+	}))
+	defer server.Close()
+	cfg := w.Config
+	cfg.Client, cfg.Log = &operate.Flags{Admin: server.URL + "," + server.URL, Timeout: time.Minute}, io.Discard
+	return Run(ctx, cfg)
+}
+
+func TestATokenThatEveryNodeRejectsIsWrongUsage(t *testing.T) {
+	w := newWorld(t)
+	for _, code := range []int{http.StatusUnauthorized, http.StatusForbidden} {
+		err := w.runWithToken(t.Context(), func(int64) int { return code })
+		if exit, ok := errors.AsType[*shell.ExitError](err); !ok || exit.Code != shell.ExitUsage {
+			t.Errorf("status %d: %v", code, err)
+		}
+	}
+}
+
+func TestLaterRejectionsAreRetriedAndAnIncompleteStopFails(t *testing.T) {
+	w := newWorld(t)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	err := w.runWithToken(ctx, func(request int64) int {
+		if request == 2 { // the first node rejects the token, and the second accepts it once
+			return 0
+		}
+		if request == 7 {
+			stop()
+		}
+		return http.StatusUnauthorized
+	})
+	if ctx.Err() == nil || err == nil || !strings.Contains(err.Error(), "lacks the latest changes") {
+		t.Errorf("got %v", err)
 	}
 }

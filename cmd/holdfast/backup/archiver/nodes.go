@@ -25,12 +25,20 @@ const (
 // A nodeError is a failure that another node may not have.
 type nodeError struct{ error }
 
+func (e nodeError) Unwrap() error { return e.error }
+
+// A tokenError is a node's rejection of the admin token.
+type tokenError struct{ error }
+
 // nodes are the admin addresses of the cluster, of which one is in use.
 type nodes struct {
 	flags     *operate.Flags
 	addresses []string
 	position  int
 	current   *node
+	// accepted is set once a node has accepted the token. Until then, rejections counts the nodes in a row that did not.
+	accepted   bool
+	rejections int
 }
 
 // A node is safe for concurrent use.
@@ -64,6 +72,21 @@ func (n *nodes) useNext() {
 	}
 }
 
+// cut asks the current node for a cut.
+func (n *nodes) cut(ctx context.Context) (*shipping.Cut, error) {
+	cut, err := n.current.cut(ctx)
+	n.accepted = n.accepted || err == nil
+	n.rejections++
+	if !errors.As(err, new(tokenError)) {
+		n.rejections = 0
+	}
+	return cut, err
+}
+
+// rejectToken reports whether every node has rejected a token that has never worked. A later rejection may be part of a
+// rotation.
+func (n *nodes) rejectToken() bool { return !n.accepted && n.rejections >= len(n.addresses) }
+
 func (n *nodes) close() { n.current.disconnect() }
 
 // post returns the body of a successful reply, which the caller closes.
@@ -81,6 +104,8 @@ func (n *node) post(ctx context.Context, route string, request *shipping.Request
 		return resp.Body, nil
 	case http.StatusNotFound, http.StatusMethodNotAllowed:
 		err = errors.New("it cannot serve an archive; check --admin")
+	case http.StatusUnauthorized, http.StatusForbidden:
+		err = tokenError{operate.ReplyError(resp)}
 	default:
 		err = operate.ReplyError(resp)
 	}

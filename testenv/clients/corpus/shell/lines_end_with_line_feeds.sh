@@ -1,6 +1,8 @@
-# `job add --lines` ends a job at LF or CRLF. A lone CR stays inside its job.
+# `job add --lines` ends a job at LF or CRLF, and rejects a line with a lone CR.
 # Output:
-# 3
+# rejected
+# 2
 holdfast queue add "$QUEUE" >&2
-printf 'one\r\ntwo\nthree\rstill three\n' | holdfast job add "$QUEUE" send --lines >&2
+printf 'one\r\ntwo\n' | holdfast job add "$QUEUE" send --lines >&2
+printf 'three\rfour\n' | holdfast job add "$QUEUE" send --lines >&2 || echo rejected
 holdfast job ls "$QUEUE" | grep -c '\.send'

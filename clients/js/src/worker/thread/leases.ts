@@ -1,5 +1,5 @@
 // Holds the leases of a worker: renews them, enforces their timeouts, and reports their outcomes.
-import { toMillis } from "../../codec/options.js";
+import { parseDuration } from "../../codec/options.js";
 import { withoutOutput } from "../../codec/output.js";
 import { causeOfLoss, tooLarge } from "../../codec/results.js";
 import {
@@ -292,11 +292,8 @@ export class Leases {
   #timeout({ headers, subject }: Lease): number {
     const timeout =
       decodeHeaders(headers)["Holdfast-Timeout"] ?? this.config.timeouts.get(taskOf(subject, this.tenantToken));
-    try {
-      return timeout === undefined ? DEFAULT_TIMEOUT : toMillis(timeout, "timeout");
-    } catch {
-      return Infinity; // The server has accepted this form, and enforces it.
-    }
+    if (typeof timeout !== "string") return timeout ?? DEFAULT_TIMEOUT;
+    return parseDuration(timeout) || Infinity; // The server has accepted any other form, and enforces it.
   }
 
   #renewIfDue(lease: Lease, now: number): void {

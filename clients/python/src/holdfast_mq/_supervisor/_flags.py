@@ -84,8 +84,11 @@ def _duration(text: str) -> float:
 
 
 def _size(text: str) -> int:
-    """Read a size. It needs a unit, because other workers take a bare number as bytes, kilobytes or megabytes."""
-    match = re.fullmatch(r"(\d{1,15}(?:\.\d+)?) *([kmgt])(i?)b?", text.strip().lower())
+    """Read a size. It needs a unit, because other workers take a bare number as bytes, kilobytes or megabytes.
+
+    As in the server, 1K is 1000, while 1KB and 1KiB are 1024.
+    """
+    match = re.fullmatch(r"(\d{1,15}(?:\.\d+)?) *([kmgt])(i?b?)", text.strip().lower())
     size = match and int(float(match[1]) * (1024 if match[3] else 1000) ** ("kmgt".index(match[2]) + 1))
     if not size or size < 1_000_000:
         raise argparse.ArgumentTypeError(f"expected at least 1MB, with a unit as in 512MiB or 2GB, not {text!r}")

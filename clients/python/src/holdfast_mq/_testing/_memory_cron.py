@@ -45,17 +45,33 @@ def _parse_field(text: str, name: str, low: int, high: int, names: str) -> set[i
     return values
 
 
+def _ambiguity(words: list[str]) -> str | None:
+    """Return why the server rejects six valid fields, if it does."""
+    day, weekday = words[3], words[5]
+    if day == "?" and weekday[0] not in "*?" and re.search("[1-7]", weekday):
+        return "day of week 1 could be Monday or Sunday; write names such as mon-fri"
+    if not {day, weekday} & {"*", "?", "*/1"}:
+        return "either the day of month or the day of week would match; use two schedules"
+    for word, (name, low, high, _) in zip(words, _FIELDS, strict=True):
+        step = int(match[1]) if (match := re.fullmatch(r"[^,/-]*/(\d+)", word)) else 1
+        if {"day of month": step >= 7, "day of week": step > 7}.get(name, (high - low + 1) % step):
+            return f"{word} gives no even interval; list the values, or use @every with a duration"
+    return None
+
+
 def _parse_cron(text: str, zone: tzinfo) -> Pattern:
     if len(words := text.split()) not in (5, 6):
         raise Rejection(f'"{text}" does not have five or six fields: use a pattern such as "0 8 * * *"')
+    maybe_year = len(words) == 6 and "?" in (words[2], words[4])
     words = ["0", *words][-6:]
     seconds, minutes, hours, days, months, weekdays = (_parse_field(w, *f) for w, f in zip(words, _FIELDS, strict=True))
-    combine = all if {words[3], words[5]} & {"*", "?", "*/1"} else any
+    if problem := "it may end with a year; remove that, or write * for ?" if maybe_year else _ambiguity(words):
+        raise Rejection(f'the pattern "{text}" is ambiguous: {problem}')
 
     def next_firing(after: datetime) -> datetime | None:
         local = after.astimezone(zone).replace(microsecond=0)
         while local.year <= after.year + 5:
-            if local.month not in months or not combine([local.day in days, local.isoweekday() % 7 in weekdays]):
+            if local.month not in months or local.day not in days or local.isoweekday() % 7 not in weekdays:
                 local = local.replace(hour=23, minute=59, second=59)
             elif local.hour not in hours:
                 local = local.replace(minute=59, second=59)
@@ -83,6 +99,8 @@ def parse_pattern(text: str, zone: str | None) -> Pattern:
     if kind == "@every":
         if span(value) >= 1:
             return lambda after: after + timedelta(seconds=span(value))
+        if re.fullmatch(r"[ \d.]+M", value):
+            raise Rejection(f'the duration "{value}" is ambiguous: write m for minutes, or give days such as 30d')
         raise Rejection(f'bad interval "{value}": use at least 1s, such as @every 30s or @every 1d')
     with contextlib.suppress(ValueError):
         if "T" in value and (at := _codec.parse_time(value)).tzinfo:

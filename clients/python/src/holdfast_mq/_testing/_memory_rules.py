@@ -31,7 +31,7 @@ class IdTaken(Rejection):
 def span(text: str) -> float:
     """Return seconds, or for other text NaN, which fails every comparison."""
     try:
-        return _wire.seconds(text, warn=False)
+        return _wire.seconds(text)
     except InvalidError:
         return math.nan
 

@@ -8,7 +8,6 @@ import struct
 from collections.abc import Mapping
 from datetime import timedelta
 
-from .._runtime._io import log
 from ..errors import InvalidError
 
 Duration = float | str | timedelta
@@ -90,32 +89,41 @@ def decode_headers(field: bytes) -> dict[str, str]:
     return headers
 
 
-@functools.lru_cache(maxsize=256)  # which also keeps a warning from repeating
-def _parse_duration(text: str, warn: bool) -> float:
+@functools.lru_cache(maxsize=256)
+def _parse_duration(text: str, stored: bool) -> float:
     """Return seconds, or -1."""
     compact = _LONG_UNIT.sub(r"\1\2\3\4", text.lower()).removeprefix("+")
     if _DURATION_PART.fullmatch(compact + "s") and not compact[-1].isalpha():
         compact += "s"
     if not compact or _DURATION_PART.sub("", compact) or _TWO_NUMBERS.search(text):
         return -1
-    if warn and (months := _MAYBE_MONTHS.fullmatch(text)):
+    if not stored and (months := _MAYBE_MONTHS.fullmatch(text)):
         remedy = f"write {months[1]}m for minutes, or give days such as 30d"
-        log.warning('the duration "%s" is ambiguous: it is read as minutes, not months; %s', text, remedy)
+        raise InvalidError(f'the duration "{text}" is ambiguous, because M could mean minutes or months; {remedy}')
     total = sum(float(number) * _UNITS[unit] for number, unit in _DURATION_PART.findall(compact))
     return total if total < _MAX_TEXT_DURATION else -1
 
 
-def seconds(value: Duration, *, warn: bool = True) -> float:
+def seconds(value: Duration, *, stored: bool = False) -> float:
+    """Read a duration. Only the text of a stored job may be ambiguous."""
     result = -1.0
     if isinstance(value, timedelta):
         result = value.total_seconds()
     elif isinstance(value, int | float):
         result = value
     elif isinstance(value, str):
-        result = _parse_duration(value, warn)
+        result = _parse_duration(value, stored)
     if not 0 <= result < 1e12:
         raise InvalidError(f"a duration is zero or more seconds, a timedelta, or text such as '90s' or '2h', not {value!r}")
     return result
+
+
+def retention(what: str, value: Duration) -> float:
+    """Read how long something is kept. A number of less than an hour is probably a count of days or hours."""
+    age = seconds(value)
+    if age < 3600 and not isinstance(value, timedelta) and not str(value).strip()[-1].isalpha():
+        raise InvalidError(f"{what} has no unit: write '{value}d' for days, or '{value}s' for seconds")
+    return age
 
 
 def or_now(delay: Duration) -> Duration:

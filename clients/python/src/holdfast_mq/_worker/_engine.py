@@ -335,6 +335,6 @@ class _UnknownJobs:
 @functools.lru_cache(maxsize=256)
 def _timeout(text: str) -> float:
     try:
-        return seconds(text, warn=False)
+        return seconds(text, stored=True)
     except InvalidError:  # a newer server may accept more spellings, and enforces them itself
         return math.inf

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+)
+
+// newFamily stores job 1, which has a failure task and does not end its children by itself, and its child, job 2.
+func newFamily(t *testing.T) jobTest {
+	t.Helper()
+	j := newJobTest(startQueueTest(t, ""), "")
+	_, err := j.js.Conn().RequestWithContext(j.ctx, "$JS.API.JOB.DECLARE.Q",
+		[]byte(`{"failure_tasks":{"parent":{"task":"undo"}}}`))
+	j.must(err)
+	j.add("q.parent", "Holdfast-Batch:orders")
+	parent := j.take()
+	j.add("q.child", "Holdfast-Batch:b", "Holdfast-Position:0", "Holdfast-Parent:"+parent, "Holdfast-Delay:1h")
+	j.reply(parent, "+WAIT b")
+	return j
+}
+
+func TestEachCancelRunsTheFailureTaskAndEndsTheChildren(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{
+		"job cancel Q 1", "job cancel Q --batch orders", "job cancel Q --all -f --filter q.parent",
+		"queue cancel Q -f --seq 1", "queue cancel Q -f --filter q.parent",
+	} {
+		group, args, _ := strings.Cut(command, " ")
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			j := newFamily(t)
+			j.wantOf(group, shell.ExitOK, args)
+			j.job(6, "wait Q 2 --timeout 30s")
+			j.wantSeqs("--filter q.undo", 3)
+		})
+		t.Run(command+" --no-children", func(t *testing.T) {
+			t.Parallel()
+			j := newFamily(t)
+			j.wantOf(group, shell.ExitOK, args+" --no-children")
+			j.job(6, "wait Q 1 --timeout 30s")
+			j.wantSeqs("", 2, 3)
+		})
+	}
+}
+
+func TestPromptsCountFailureTasksAndAPurgeStartsNone(t *testing.T) {
+	t.Parallel()
+	j := newFamily(t)
+	const effects = "with any descendants, and start 1 failure task;"
+	j.want(shell.ExitFailed, "cancel Q --seq 1,2,99", effects)
+	j.want(shell.ExitFailed, "cancel Q --filter q.>", "cancel 2 jobs", effects)
+	j.job(shell.ExitFailed, "cancel Q --all", effects)
+	j.want(shell.ExitOK, "purge Q -f --filter q.parent")
+	j.wantSeqs("", 2)
+}
+
+func TestPromptsInspectAThousandJobs(t *testing.T) {
+	t.Parallel()
+	j := newFamily(t)
+	j.pipe(shell.ExitOK, strings.Repeat("{}\n", 999), "add", "Q", "parent", "--lines")
+	j.want(shell.ExitFailed, "cancel Q --filter q.parent", "start 1000 failure tasks;")
+	j.add("q.parent")
+	j.want(shell.ExitFailed, "cancel Q --filter q.parent", "cancel 1001 jobs", "1000 failure tasks for the first 1000 jobs alone")
+}
+
+func TestQueueCancelRemovesSchedules(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "--schedules")
+	for _, subject := range []string{"q.timer.a", "q.timer.b"} {
+		j.add(subject, "Nats-Schedule:@daily", "Nats-Schedule-Target:q.report")
+	}
+	j.want(shell.ExitOK, "cancel Q -f --seq 1", "Removed 1")
+	j.want(shell.ExitOK, "cancel Q -f --filter q.timer.*", "Removed 1")
+	j.want(shell.ExitOK, "info Q", "Stored 0 messages")
+}
