@@ -31,7 +31,7 @@ func (c Client) ListTenants(ctx context.Context, queue, name string, limit int) 
 		list.Partial, req.From = page.Next != 0, page.Next
 	}
 	slices.SortFunc(list.Tenants, func(a, b jsapi.TenantInfo) int {
-		return cmp.Or(cmp.Compare(b.Running+b.Queued, a.Running+a.Queued), cmp.Compare(a.Tenant, b.Tenant))
+		return cmp.Or(cmp.Compare(b.Load(), a.Load()), cmp.Compare(a.Tenant, b.Tenant))
 	})
 	return list, nil
 }

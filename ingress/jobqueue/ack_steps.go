@@ -74,6 +74,7 @@ func (o *ackOp) planSnooze(now int64) jobs.Result {
 	result := o.consumer.scheduler.Snooze(o.seq, o.consumerSeq, o.delay, now)
 	if result.Outcome == jobs.Retrying {
 		o.consumer.queue.steps.Suspend(o.seq, "", jsapi.After(now, int64(o.delay)))
+		o.noteNoHandler()
 	}
 	return result
 }

@@ -40,7 +40,16 @@ func (d deadJobs) LatestWait(seq uint64) (names []jobs.Name) {
 
 func (d deadJobs) State(seq uint64) jsapi.JobState { return d.queue.storedState(seq) }
 
-func (d deadJobs) DeadAncestor(parent uint64) (seq, letter uint64) {
+func (d deadJobs) Restarted(seq uint64) {
+	c := d.queue.batches
+	c.set.AbandonChildren(seq)
+	if d.queue.group.Features.SafeDefaults() {
+		c.set.SupersedeChildren(seq)
+		c.scheduleNextStep()
+	}
+}
+
+func (d deadJobs) DeadAncestors(parent uint64) (letters []uint64) {
 	const maxDepth = 64
 	q := d.queue
 	for range maxDepth {
@@ -49,9 +58,10 @@ func (d deadJobs) DeadAncestor(parent uint64) (seq, letter uint64) {
 		if info == nil || !q.deadLetters.Has(info.DeadSeq) {
 			break
 		}
-		seq, letter, parent = info.Seq, info.DeadSeq, info.Parent
+		letters = append(letters, info.DeadSeq)
+		parent = info.Parent
 	}
-	return seq, letter
+	return letters
 }
 
 // DescribeRelatives implements control.Index.

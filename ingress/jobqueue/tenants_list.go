@@ -29,6 +29,15 @@ func compareNames(a, b jobs.Name) int { return bytes.Compare(a[:], b[:]) }
 
 func (x controlIndex) TenantDefaults() *jsapi.TenantSettings { return x.queue.tenantDefaults() }
 
+func (x controlIndex) CountBlocked() bool {
+	for s := range x.allSchedulers {
+		if !s.CountBlocked() {
+			return false
+		}
+	}
+	return true
+}
+
 func (x controlIndex) ListTenants(after jobs.Name) control.TenantList { //nolint:ireturn // package control declares it
 	l := &tenantList{index: x, leased: map[jobs.Name]uint64{}}
 	for s := range x.allSchedulers {
@@ -98,6 +107,7 @@ func (x controlIndex) describeTenant(tenant jobs.Name) (info jsapi.TenantInfo, s
 		load := s.TenantLoad(tenant)
 		info.Running += load.Running
 		info.Queued += load.Queued
+		info.Blocked += load.Blocked
 		sample = cmp.Or(sample, load.Sample)
 		if until := s.TenantHeldUntil(tenant); until > latest {
 			latest = until

@@ -1,6 +1,7 @@
 package jobqueue
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -118,6 +119,10 @@ func (j *jobConsumer) describePutOff(info *jsapi.JobInfo) {
 			text = fmt.Sprintf("no free worker had version %d or higher of %q", need.version, need.task)
 		}
 	}
+	if hold == jsapi.HeldByNoHandler {
+		task, _, _ := declare.SplitSubject(j.queue.stream.Config(), info.Subject)
+		text = fmt.Sprintf("the last worker did not know the task %q, or one of its arguments", cmp.Or(task, info.Subject))
+	}
 	info.PutOff = text
 	if info.State == jsapi.JobDelayed {
 		info.HeldBy = hold
@@ -131,6 +136,15 @@ func (q *Queue) parseUnreadable(header []byte) string {
 		return ""
 	}
 	return jobs.CutText(strings.ToValidUTF8(string(text), "\uFFFD"), maxUnreadableText)
+}
+
+// noteNoHandler is called after a snooze. A worker that has no space for a job returns it at once. So if a worker delays a
+// job that it has not started, it has no handler for the job.
+func (o *ackOp) noteNoHandler() {
+	q := o.consumer.queue
+	if o.unstarted && o.delay > 0 && q.history.On() && q.group.Features.SafeDefaults() {
+		q.journals.MarkNoHandler(o.seq)
+	}
 }
 
 // planPutOff ends the lease of a snooze with hdrUnreadable.

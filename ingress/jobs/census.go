@@ -20,8 +20,11 @@ type laneCensus struct {
 	turns  *btree.BTreeG[laneTurn] // by turn; nil unless tenants have a limit, or one has been held
 	// packed counts the packed jobs of each tenant, which are all ready. It is nil until a tenant has been held.
 	packed map[Name]int64
-	paused int64  // the packed jobs of paused tenants
-	unread []byte // the key at which Step continues, or nil
+	paused int64 // the packed jobs of paused tenants
+	// pausedClasses has a bit for each lane with jobs, by paused tenant.
+	pausedClasses map[Name]uint32
+	policy        *policy
+	unread        []byte // the key at which Step continues, or nil
 }
 
 // censusEntry is the summary of a lane. It is zero for an empty lane.
@@ -66,7 +69,7 @@ const treeDegree = 16
 
 // resetCensus empties the census, which then has yet to read the lanes.
 func (ls *laneSet) resetCensus() {
-	ls.census = laneCensus{firsts: btree.NewG(treeDegree, pos.before)}
+	ls.census = laneCensus{firsts: btree.NewG(treeDegree, pos.before), pausedClasses: map[Name]uint32{}, policy: ls.policy}
 	ls.restartCensusTurns()
 }
 
@@ -95,6 +98,7 @@ func (c *laneCensus) recordLane(l *lane) {
 		}
 	}
 	l.inCensus = l.censusEntry()
+	c.recordPause(l)
 	if !l.empty() {
 		c.firsts.ReplaceOrInsert(l.inCensus.first)
 		if c.turns != nil {
@@ -102,6 +106,18 @@ func (c *laneCensus) recordLane(l *lane) {
 			c.countPacked(l.id.tenant, int64(l.inCensus.turn.packed)-int64(replaced.packed))
 			c.paused += l.inCensus.turn.pausedJobs() - replaced.pausedJobs()
 		}
+	}
+}
+
+func (c *laneCensus) recordPause(l *lane) {
+	tenant, bit := l.id.tenant, uint32(1)<<l.id.class()
+	switch others := c.pausedClasses[tenant] &^ bit; {
+	case l.inCensus.turn.at == Forever && c.policy.limitsOf(tenant).Paused:
+		c.pausedClasses[tenant] = others | bit
+	case others != 0:
+		c.pausedClasses[tenant] = others
+	default:
+		delete(c.pausedClasses, tenant)
 	}
 }
 
@@ -150,6 +166,12 @@ func (c *Census) ReadySince(now int64) int64 {
 		return first.at
 	}
 	return 0
+}
+
+// PausedTenants counts the paused tenants that have queued jobs.
+func (c *Census) PausedTenants() int {
+	c.Step()
+	return len(c.index.lanes.census.pausedClasses)
 }
 
 // startHorizon is how far Startable looks ahead. At any one instant, a rate allows at most its burst.

@@ -93,7 +93,7 @@ func (ix *jobIndex) discardEntry(e *entry) {
 		return
 	}
 	if e.parked {
-		ix.keys.blocked--
+		ix.keys.uncountBlocked(e)
 		ix.rows.deleteJobRow(e.seq)
 	} else {
 		ix.lanes.updateTurn(ix.lanes.removeEntry(e))
@@ -121,6 +121,7 @@ func (s *Scheduler) Purge(next uint64) {
 func (ix *jobIndex) clearCounts() {
 	ix.rows.dirty = true
 	ix.keys.blocked, ix.redelivered = 0, 0
+	ix.keys.census = blockedCensus{}
 	ix.dead.clear()
 	ix.delays.clear()
 	ix.lanes.clear()

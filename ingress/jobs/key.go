@@ -9,6 +9,7 @@ type keyTable struct {
 	leases  *leaseTable
 
 	blocked uint64 // the jobs that are in a chain or parked
+	census  blockedCensus
 }
 
 // keyRow is the value of a key row.
@@ -63,7 +64,7 @@ func (kt *keyTable) appendToChain(e *entry, row *keyRow) (raises bool) {
 	if e.inChainPriorities {
 		row.counts[e.lane.priority]++
 	}
-	kt.blocked++
+	kt.countBlocked(e)
 	kt.addToBlocks(&row.chain, e)
 	kt.putKeyRow(e.key, row)
 	return row.highestPriority() != highest

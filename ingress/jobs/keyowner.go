@@ -33,7 +33,7 @@ func (ix *jobIndex) precedeOwner(e *entry, row *keyRow) bool {
 	later, where := ix.locate(&job)
 	switch where {
 	case inParking:
-		ix.keys.blocked--
+		ix.keys.uncountBlocked(&later)
 		ix.rows.deleteJobRow(later.seq)
 	case inLane:
 		ix.lanes.updateTurn(ix.lanes.removeEntry(&later))
@@ -64,7 +64,7 @@ func (ix *jobIndex) releaseKey(e *entry) {
 	if !ok {
 		return
 	}
-	ix.keys.blocked--
+	ix.keys.uncountBlocked(&next)
 	row.uncountJob(&next)
 	row.ownerSeq, row.floor = next.seq, ix.keys.floorOf(&next)
 	ix.keys.putKeyRow(e.key, &row)
@@ -125,7 +125,7 @@ func (ix *jobIndex) removeChained(e *entry) bool {
 	highest := row.highestPriority()
 	row.uncountJob(&place.entry)
 	ix.keys.removeFromBlocks(&row.chain, &place)
-	ix.keys.blocked--
+	ix.keys.uncountBlocked(e)
 	ix.rows.dirty = true
 	ix.keys.putKeyRow(e.key, &row)
 	if row.highestPriority() != highest {

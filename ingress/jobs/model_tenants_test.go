@@ -87,6 +87,7 @@ func (r *trial) resumeTenants() {
 
 // inspectTenants compares the load of each tenant with the model.
 func (r *trial) inspectTenants() {
+	complete := r.CountBlocked()
 	for i := range r.tenants {
 		got := r.TenantLoad(name(i))
 		_, running := r.m.running(laneID{tenant: name(i)})
@@ -96,6 +97,12 @@ func (r *trial) inspectTenants() {
 				want.Queued++
 				want.Sample = max(want.Sample, valueIf(j.Seq == got.Sample, j.Seq))
 			}
+			if j.Tenant == name(i) && j.state == blocked {
+				want.Blocked++
+			}
+		}
+		if !complete {
+			want.Blocked = got.Blocked
 		}
 		if got != want || (got.Sample == 0) != (got.Queued == 0) {
 			r.t.Fatalf("TenantLoad of tenant %d = %+v, want %+v", i, got, want)

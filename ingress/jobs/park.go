@@ -36,7 +36,7 @@ func (ix *jobIndex) unpark(e entry) bool {
 		return false
 	}
 	e.parked = false
-	ix.keys.blocked--
+	ix.keys.uncountBlocked(&e)
 	ix.resume(e, e.at)
 	return true
 }
@@ -64,6 +64,6 @@ func (kt *keyTable) heldElsewhere(e *entry) bool {
 func (kt *keyTable) park(e entry) {
 	e.parked = true
 	kt.rows.dirty = true
-	kt.blocked++
+	kt.countBlocked(&e)
 	kt.rows.putJobRow(&e)
 }

@@ -112,12 +112,15 @@ func (ls *laneSet) nextStoredClass(tenant Name, from uint8) uint8 {
 // TenantLoad is what one tenant has in one consumer.
 type TenantLoad struct {
 	Running, Queued uint64
+	// Blocked is complete once CountBlocked has returned true.
+	Blocked uint64
 	// Sample is the sequence of one of the queued jobs, or 0.
 	Sample uint64
 }
 
-// TenantLoad counts the leases of a tenant, and the jobs in its lanes. It changes nothing.
+// TenantLoad counts the leases of a tenant, the jobs in its lanes, and its blocked jobs. It changes nothing.
 func (s *Scheduler) TenantLoad(tenant Name) (load TenantLoad) {
+	load.Blocked = uint64(max(s.keys.census.byTenant[tenant], 0))
 	if t := s.lanes.tenants[tenant]; t != nil {
 		load.Running = uint64(t.running)
 	}

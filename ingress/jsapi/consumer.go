@@ -131,6 +131,8 @@ type ConsumerInfo struct {
 	Runnable *uint64 `json:"holdfast_runnable,omitempty"`
 	// Holds is set while workers have a hold on a job queue's consumer, or on one of its tenants.
 	Holds *Holds `json:"holdfast_holds,omitempty"`
+	// PausedTenants counts the paused tenants that have jobs in a job queue's consumer.
+	PausedTenants int `json:"holdfast_paused_tenants,omitempty"`
 }
 
 // CreateConsumerRequest is the body of the consumer create calls. Clients see the name of this type in decoding errors.

@@ -55,6 +55,20 @@ type RedriveResponse struct {
 	SkippedFor RedriveSkips `json:"skipped_for,omitzero"`
 	// Warnings describe what the redrive has left undone.
 	Warnings []RedriveWarning `json:"warnings,omitempty"`
+	// Choices are the first MaxRedriveChoices letters that need RetryFailed, Restart or Replay: those that were skipped as
+	// Replay, and the ancestors for whose sake a letter was skipped as Handled. They leave out those of an earlier leader.
+	Choices []RedriveChoice `json:"choices,omitempty"`
+}
+
+// MaxRedriveChoices bounds RedriveResponse.Choices.
+const MaxRedriveChoices = 256
+
+// RedriveChoice is a dead letter whose job would die of a saved failure again.
+type RedriveChoice struct {
+	Letter uint64 `json:"letter"`
+	Job    uint64 `json:"job"`
+	// Ancestors are the letters of the job's dead ancestors, nearest first. A choice for one of them covers this job too.
+	Ancestors []uint64 `json:"ancestors,omitempty"`
 }
 
 // RedriveSkips counts the letters that a redrive has skipped, by cause.
@@ -76,6 +90,9 @@ type RedriveSkips struct {
 	// Replay means that it, or a relative that it needs, would die of a saved failure again. A RedriveWarning says which.
 	// RetryFailed, Restart or Replay overrides that.
 	Replay uint64 `json:"replay,omitempty"`
+	// Superseded means that a redrive restarts an ancestor, or has done so, and that one does its work again. Nothing
+	// overrides that.
+	Superseded uint64 `json:"superseded,omitempty"`
 }
 
 // RedriveWarning is an element of "warnings" in the reply to STREAM.REDRIVE: something that the redrive has left undone.

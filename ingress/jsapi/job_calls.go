@@ -81,6 +81,8 @@ type JobView string
 const (
 	// JobViewRetrying selects the jobs for which JobInfo.Retrying is true. It accepts every condition.
 	JobViewRetrying JobView = "retrying"
+	// JobViewFailing is like JobViewRetrying for JobInfo.Failing, but its cost does grow with the number of jobs.
+	JobViewFailing JobView = "failing"
 	// JobViewNext lists the ready jobs in the order in which they will probably run. It accepts Tenant, Limit and Data. It
 	// has one page, whose Next is not 0 if more jobs are ready.
 	JobViewNext JobView = "next"

@@ -40,6 +40,8 @@ const (
 	// not read its saved state. JobInfo.PutOff has the details.
 	HeldByVersion    JobHold = "version"
 	HeldByUnreadable JobHold = "unreadable"
+	// HeldByNoHandler means that the last worker returned the job, because it does not know its task or an argument.
+	HeldByNoHandler JobHold = "no_handler"
 	// HeldByChildren means that a failure job waits until the descendants of the job Holder have stopped.
 	HeldByChildren         JobHold = "children"
 	HeldByTime             JobHold = "time"
@@ -246,6 +248,21 @@ func (j *JobInfo) Retrying() bool {
 		return j.State == JobDelayed && slices.ContainsFunc(j.Waits, func(w JobWait) bool { return w.Retry })
 	}
 	return j.State == JobDelayed && j.HasFailed() && !j.Sleeping && !j.Forever && j.WaitingForSignal == "" && j.PutOff == ""
+}
+
+// Failing reports whether a job has not got past its last error: it is dead, or its retry is delayed, due or running.
+func (j *JobInfo) Failing() bool {
+	switch {
+	case j.State == JobDelayed:
+		return j.Retrying()
+	case j.State == JobRunning:
+		return j.Attempts+j.HeldRuns > 1
+	case j.State != JobReady && j.State != JobBlocked:
+		return j.State == JobDead
+	case len(j.Waits) > 0:
+		return slices.ContainsFunc(j.Waits, func(w JobWait) bool { return w.Retry })
+	}
+	return j.HasFailed()
 }
 
 // HasFailed reports whether a run of a waiting job has failed, with or without using an attempt.

@@ -1,7 +1,7 @@
 package jsapi
 
 // JobSearchRequest is the body of JOB.SEARCH, which finds the sequences of a queue's stored jobs. It takes the conditions of
-// a list, but not Data, and no view except JobViewRetrying. Schedules are found only by their state.
+// a list, but not Data, and only the views that select stored jobs. Schedules are found only by their state.
 //
 // Sent for a queue's history or dead-letter stream, it finds messages of that stream, and takes only Text, From and To.
 type JobSearchRequest struct {
@@ -10,13 +10,35 @@ type JobSearchRequest struct {
 	Text string `json:"text,omitempty"`
 	// To is the highest sequence. 0 means the last one that is stored now.
 	To uint64 `json:"to,omitempty"`
+	// Group asks for JobSearchResponse.Groups. It needs a search of stored jobs.
+	Group bool `json:"group,omitempty"`
+}
+
+// TextPlace is where a job has the text of a search. A job that has it in several places counts for the first of them.
+type TextPlace string
+
+// The places. The current error is the last one of a job for which JobInfo.Failing is true.
+const (
+	InCurrentError TextPlace = "current_error"
+	InEarlierError TextPlace = "earlier_error"
+	InArguments    TextPlace = "arguments"
+)
+
+// JobGroup is the jobs of a page of JOB.SEARCH that have the same state, and the text in the same place.
+type JobGroup struct {
+	// State is "retrying" for the delayed jobs that JobViewRetrying selects.
+	State JobState `json:"state"`
+	// In is empty for a search without a text.
+	In   TextPlace `json:"in,omitempty"`
+	Seqs []uint64  `json:"seqs"`
 }
 
 // JobSearchResponse is the reply to JOB.SEARCH.
 type JobSearchResponse struct {
 	Response
 	// Seqs has up to MaxJobListScan sequences, in order. It may be empty although more pages follow.
-	Seqs []uint64 `json:"seqs"`
+	Seqs   []uint64   `json:"seqs"`
+	Groups []JobGroup `json:"groups,omitempty"`
 	// Next and To are the From and To of the next page. Next is 0 after the last.
 	Next uint64 `json:"next,omitempty"`
 	To   uint64 `json:"to,omitempty"`
@@ -31,6 +53,10 @@ type JobBulkRequest struct {
 	// State and View are those of the search. A job that no longer meets them is left as it is.
 	State JobState `json:"state,omitempty"`
 	View  JobView  `json:"view,omitempty"`
+	// Text is that of the search. A job that no longer has it in one of the places In is left too. The default is only
+	// InCurrentError.
+	Text string      `json:"text,omitempty"`
+	In   []TextPlace `json:"in,omitempty"`
 	// Children makes "cancel" include the descendants of each job.
 	Children bool `json:"children,omitempty"`
 	// Erase makes "cancel" leave no record, output or result, and start no failure task. It needs Tenant, and ignores
@@ -39,13 +65,15 @@ type JobBulkRequest struct {
 	Tenant string `json:"tenant,omitempty"`
 }
 
-// JobBulkResponse is the reply to JOB.BULK. Jobs that had already left the queue or the state are in neither count.
+// JobBulkResponse is the reply to JOB.BULK. Jobs that had already left the queue are not in it.
 type JobBulkResponse struct {
 	Response
 	Changed uint64 `json:"changed"`
 	// Skipped counts the jobs that JOB.RUN would reject, and Why is the reason for the first.
 	Skipped uint64 `json:"skipped,omitempty"`
 	Why     string `json:"why,omitempty"`
+	// Unmatched are the jobs that stay in the queue, because they no longer meet the conditions.
+	Unmatched []uint64 `json:"unmatched,omitempty"`
 	// UnfinishedChildren counts the children of the cancelled jobs that are still in the queue.
 	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`
 }

@@ -33,10 +33,14 @@ type TenantInfo struct {
 	TenantSettings
 	// Running counts the leases, including those of cancelled jobs whose workers have not stopped yet.
 	Running uint64 `json:"running"`
-	// Queued counts the jobs that are ready, delayed or waiting. It leaves out those that are blocked by their key.
-	Queued uint64 `json:"queued"`
+	// Queued counts the jobs that are ready, delayed or waiting, and Blocked those that wait for their key.
+	Queued  uint64 `json:"queued"`
+	Blocked uint64 `json:"blocked"`
 	// Jobs is the number that is compared with the limit on stored jobs. It is nil if the tenant has no such limit.
 	Jobs *uint64 `json:"jobs,omitempty"`
 	// HeldUntil is the end of the tenant's longest hold, or zero; see Holds.
 	HeldUntil time.Time `json:"held_until,omitzero"`
 }
+
+// Load returns the number of the tenant's running, queued and blocked jobs.
+func (t *TenantInfo) Load() uint64 { return t.Running + t.Queued + t.Blocked }

@@ -279,6 +279,8 @@ func explainOtherHold(job *jsapi.JobInfo) string {
 		return fmt.Sprintf("It is the failure task of job %d, and waits for that job's descendants to stop.", job.Holder)
 	case jsapi.HeldByVersion:
 		return "It is put off until a worker with its version is free. After a rollback, deploy at least that version."
+	case jsapi.HeldByNoHandler:
+		return "No worker knows its task, or one of its arguments. Check the name, or deploy the handler."
 	case jsapi.HeldByUnreadable:
 		return "It is put off, because a worker's code cannot continue it. After a rollback or a fix, it continues at its " +
 			`due time, or at once with "holdfast job run". ` +

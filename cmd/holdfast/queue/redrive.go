@@ -143,6 +143,7 @@ func (r *redriven) describeSkipped(w io.Writer, queue string) {
 		"Add --forget with the name of their map to start them again, --restart, or --force")
 	explain(r.SkippedFor.Replay, "the job, or one that it needs, would die of a saved failure again. "+
 		"Add --retry-failed, --restart or --replay, as the warning explains")
+	explain(r.SkippedFor.Superseded, "a restarted ancestor does their work again, so they must not run. Delete the letters")
 	explain(r.WithoutStep, "the job lacks a step of --forget. Correct the name, or redrive it without that flag")
 	explain(rest, "the server did not report the cause. If the leader has changed, redrive again to see it")
 }
@@ -159,6 +160,7 @@ func (r *redriven) add(one *redriven) {
 	r.SkippedFor.FailureTask += one.SkippedFor.FailureTask
 	r.SkippedFor.Children += one.SkippedFor.Children
 	r.SkippedFor.Replay += one.SkippedFor.Replay
+	r.SkippedFor.Superseded += one.SkippedFor.Superseded
 	r.WithoutStep, r.stepErr = r.WithoutStep+one.WithoutStep, cmp.Or(r.stepErr, one.stepErr)
 	r.Relatives += one.Relatives
 	r.Resumed += one.Resumed

@@ -48,6 +48,9 @@ func describeRow(w io.Writer, t *jsapi.TenantInfo, defaults *jsapi.TenantSetting
 	if t.Paused {
 		notes = append(notes, "paused")
 	}
+	if t.Blocked > 0 {
+		notes = append(notes, strconv.FormatUint(t.Blocked, 10)+" blocked")
+	}
 	if !t.HeldUntil.IsZero() {
 		notes = append(notes, "on hold")
 	}

@@ -35,6 +35,9 @@ func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
 	}
 	o := &bulkOp{queue: q, call: call, wanted: wanted, cancels: req.Action == "cancel", children: req.Children}
 	o.erases = req.Erase
+	if err := o.requireText(&req); err != nil {
+		return err
+	}
 	slices.Sort(req.Seqs)
 	// Cancelling the oldest job first would release the next one of its key, or fail the jobs that wait for its batch.
 	if o.cancels {
@@ -44,6 +47,31 @@ func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
 	o.applied.Response = jsapi.NewResponse(call.Req.Verb)
 	q.stream.SubmitCall(o, call)
 	return nil
+}
+
+// requireText validates the text of a request and its places, and makes them a condition.
+func (o *bulkOp) requireText(req *jsapi.JobBulkRequest) (err *jsapi.Error) {
+	known := []jsapi.TextPlace{jsapi.InCurrentError, jsapi.InEarlierError, jsapi.InArguments}
+	switch {
+	case req.Text == "" && req.In == nil:
+		return nil
+	case req.Text == "":
+		return badRequest(`"in" needs the "text" of the search`)
+	case req.Erase || !selectsStoredJobs(req.View):
+		return badRequest(`"text" needs jobs that are in the queue, and cannot be combined with "erase"`)
+	case slices.ContainsFunc(req.In, func(place jsapi.TextPlace) bool { return !slices.Contains(known, place) }):
+		return badRequest(`invalid "in": use a list of current_error, earlier_error and arguments`)
+	}
+	o.places = req.In
+	if len(o.places) == 0 {
+		o.places = []jsapi.TextPlace{jsapi.InCurrentError}
+	}
+	o.finder, err = newTextFinder(req.Text)
+	return err
+}
+
+func (o *bulkOp) selects(m *record.Message, job *jsapi.JobInfo) bool {
+	return o.wanted.selectsJob(job) && (o.places == nil || slices.Contains(o.places, o.finder.placeIn(m.Payload, job)))
 }
 
 // bulkOp is JOB.BULK. Each step waits for its commit, so the action cannot fill the group's log ahead of other queues.
@@ -56,6 +84,9 @@ type bulkOp struct {
 	// children makes the cancel include the descendants.
 	children bool
 	erases   bool
+	// places is nil for a request without a text.
+	places []jsapi.TextPlace
+	finder textFinder
 
 	applied, planned bulkProgress
 	err              *jsapi.Error
@@ -95,7 +126,8 @@ func (o *bulkOp) Plan(p *plan.Planner) uint64 {
 		}
 		info := q.describeJob(s, m)
 		read += len(m.Header) + len(m.Payload)
-		if !o.wanted.selectsJob(info) {
+		if !o.selects(m, info) {
+			step.Unmatched = append(slices.Clip(step.Unmatched), m.Seq)
 			continue
 		}
 		if err := o.changeJob(m, info, p.Now()); err != nil {

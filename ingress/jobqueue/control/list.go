@@ -70,7 +70,7 @@ func (o *listOp) Plan(*plan.Planner) uint64 {
 		o.listing = listing{err: jsapi.NewError(jsapi.CodeStreamNotFound)}
 		return 0
 	}
-	o.unfinished = o.req.State == jsapi.JobSchedule && !o.queue.schedules.scanTimers(s)
+	o.unfinished = !o.prepare(s)
 	if o.unfinished {
 		return 0
 	}
@@ -91,6 +91,17 @@ func (o *listOp) Plan(*plan.Planner) uint64 {
 		}
 	}
 	return o.queue.env.History.DependsOn()
+}
+
+// prepare takes a step of the work that must precede the page, and reports whether none is left.
+func (o *listOp) prepare(s *plan.Stream) bool {
+	switch {
+	case o.req.State == jsapi.JobSchedule:
+		return o.queue.schedules.scanTimers(s)
+	case o.req.View == jsapi.JobViewTenants:
+		return o.queue.env.Index.CountBlocked()
+	}
+	return true
 }
 
 func (o *listOp) limit() int { return cmp.Or(o.req.Limit, jsapi.DefaultJobListLimit) }
@@ -119,7 +130,7 @@ func (o *listOp) chooseSource(s *plan.Stream) source {
 		return o.endedSource
 	case req.View == jsapi.JobViewTenants:
 		return o.tenantSource()
-	case req.View != "" && req.View != viewPending && !o.retrying():
+	case !selectsStoredJobs(req.View):
 		return o.viewSource(s)
 	}
 	return o.queue.storedSource(s, &o.req, func(seq uint64) { o.addStored(s, s.Planned(seq)) })

@@ -72,6 +72,8 @@ type Index interface {
 	ListTenants(after jobs.Name) TenantList
 	DescribeTenant(tenant string) jsapi.TenantInfo
 	TenantDefaults() *jsapi.TenantSettings
+	// CountBlocked takes a step of counting the blocked jobs of the tenants, and reports whether it was the last.
+	CountBlocked() bool
 	// Discard is Cancel without a failure job.
 	Discard(subject string, seq uint64)
 	// EraseRemains removes what the queue keeps of a job that has left it, and returns about how many bytes that took.

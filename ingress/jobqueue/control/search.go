@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
@@ -35,10 +36,11 @@ func newSearchOp(st *leader.Stream, call *api.Call) (*searchOp, *jsapi.Error) {
 	if err := jsapi.DecodeStrict(call.Body, &o.req); err != nil {
 		return nil, err
 	}
-	if len(o.req.Text) > maxSearchText {
-		return nil, badRequest("the text has %d bytes: search for at most %d", len(o.req.Text), maxSearchText)
+	var err *jsapi.Error
+	o.finder, err = newTextFinder(o.req.Text)
+	if err != nil {
+		return nil, err
 	}
-	o.finder = newTextFinder(o.req.Text)
 	o.page = jsapi.JobSearchResponse{
 		Response: jsapi.NewResponse(call.Req.Verb), Seqs: []uint64{},
 		Next: max(o.req.From, 1), To: cmp.Or(o.req.To, math.MaxUint64),
@@ -55,12 +57,22 @@ func (q *Queue) searchJobs(call *api.Call) *jsapi.Error {
 	if err != nil {
 		return err
 	}
+	if o.req.Group && !selectsStoredJobs(o.req.View) {
+		return badRequest(`"group" needs a search of stored jobs: send it without the view %q`, o.req.View)
+	}
 	o.open = func(s *plan.Stream, add func(uint64)) source { return q.storedSource(s, wanted.req, add) }
 	o.matches = func(s *plan.Stream, m *record.Message) bool {
 		var info jsapi.JobInfo
 		q.env.History.Describe(&info, m)
-		return wanted.selectsLabels(&info) && o.finder.inJob(m.Payload, info.Errors) &&
-			wanted.selectsJob(q.describeJob(s, m))
+		if !wanted.selectsLabels(&info) || !o.finder.inJob(m.Payload, info.Errors) {
+			return false
+		}
+		job := q.describeJob(s, m)
+		selected := wanted.selectsJob(job)
+		if selected && o.req.Group {
+			o.addToGroup(m, job)
+		}
+		return selected
 	}
 	if o.req.View == viewEnded {
 		o.searchLetters(q, &wanted)
@@ -71,6 +83,22 @@ func (q *Queue) searchJobs(call *api.Call) *jsapi.Error {
 	return q.submitRead(o, call)
 }
 
+func (o *searchOp) addToGroup(m *record.Message, job *jsapi.JobInfo) {
+	group := jsapi.JobGroup{State: job.State}
+	if job.Retrying() {
+		group.State = jsapi.JobState(jsapi.JobViewRetrying)
+	}
+	if o.req.Text != "" {
+		group.In = o.finder.placeIn(m.Payload, job)
+	}
+	i := slices.IndexFunc(o.page.Groups, func(g jsapi.JobGroup) bool { return g.State == group.State && g.In == group.In })
+	if i < 0 {
+		i = len(o.page.Groups)
+		o.page.Groups = append(o.page.Groups, group)
+	}
+	o.page.Groups[i].Seqs = append(o.page.Groups[i].Seqs, m.Seq)
+}
+
 // SearchCompanion serves a JOB.SEARCH of a history or dead-letter stream, and rejects that of any other stream.
 func SearchCompanion(st *leader.Stream, call *api.Call) {
 	o, err := newSearchOp(st, call)
@@ -78,7 +106,7 @@ func SearchCompanion(st *leader.Stream, call *api.Call) {
 	case err != nil:
 	case st.Config().HistoryFor() == "" && st.Config().DeadLetterFor() == "":
 		err = ErrNotAQueue(call.Req.Stream)
-	case o.req.JobListRequest != jsapi.JobListRequest{From: o.req.From}:
+	case o.req.JobListRequest != jsapi.JobListRequest{From: o.req.From} || o.req.Group:
 		err = badRequest(`a search of a history or dead-letter stream accepts only "text", "from" and "to"`)
 	case st.Config().HistoryFor() != "":
 		o.matches = o.matchesRecord

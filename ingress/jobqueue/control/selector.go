@@ -46,12 +46,16 @@ func (q *Queue) newSelector(req *jsapi.JobListRequest) (_ selector, err *jsapi.E
 // storedSelector is newSelector for the requests that reach only stored jobs.
 func (q *Queue) storedSelector(req *jsapi.JobListRequest) (selector, *jsapi.Error) {
 	listsDeadJobs := req.View == viewEnded && req.State == jsapi.JobDead
-	stored := req.View == "" || req.View == jsapi.JobViewRetrying || req.View == viewPending ||
-		listsDeadJobs || req.View == viewRecords
+	stored := selectsStoredJobs(req.View) || listsDeadJobs || req.View == viewRecords
 	if req.Batch+req.After != "" || req.Data || !stored {
 		return selector{}, badRequest(`only JOB.LIST accepts "batch", "after", "data" and views that select no stored jobs`)
 	}
 	return q.newSelector(req)
+}
+
+// selectsStoredJobs reports whether a view is at most a condition on the jobs in the queue.
+func selectsStoredJobs(view jsapi.JobView) bool {
+	return view == "" || view == jsapi.JobViewRetrying || view == jsapi.JobViewFailing || view == viewPending
 }
 
 func (s *selector) retrying() bool { return s.req.View == jsapi.JobViewRetrying }
@@ -70,7 +74,8 @@ func (s *selector) selectsState(job *jsapi.JobInfo) bool {
 	pending := job.State != jsapi.JobRunning && job.State != jsapi.JobSchedule && !job.State.Final()
 	return matchesIfSet(s.req.State, job.State) &&
 		(pending || s.req.View != viewPending) &&
-		(!s.retrying() || job.Retrying())
+		(!s.retrying() || job.Retrying()) &&
+		(s.req.View != jsapi.JobViewFailing || job.Failing())
 }
 
 // selectsJob is selectsState, except that it selects a schedule only if the request names that state.

@@ -21,14 +21,30 @@ const (
 // textFinder searches for a text, ignoring case. The zero value matches everything.
 type textFinder struct{ text, buffer []byte }
 
-func newTextFinder(text string) textFinder {
-	return textFinder{text: appendLower(nil, []byte(text), false)}
+func newTextFinder(text string) (textFinder, *jsapi.Error) {
+	if len(text) > maxSearchText {
+		return textFinder{}, badRequest("the text has %d bytes: search for at most %d", len(text), maxSearchText)
+	}
+	return textFinder{text: appendLower(nil, []byte(text), false)}, nil
 }
 
 // inJob reports whether the text is in a job's payload or errors.
 func (f *textFinder) inJob(payload []byte, errs []jsapi.JobError) bool {
 	return len(f.text) == 0 || f.inBytes(payload) ||
 		slices.ContainsFunc(errs, func(e jsapi.JobError) bool { return f.inBytes([]byte(e.Text)) })
+}
+
+// placeIn returns the first place in which a job has the text, or "". The finder must have a text.
+func (f *textFinder) placeIn(payload []byte, job *jsapi.JobInfo) jsapi.TextPlace {
+	switch n := len(job.Errors); {
+	case n > 0 && job.Failing() && f.inJob(nil, job.Errors[n-1:]):
+		return jsapi.InCurrentError
+	case f.inJob(nil, job.Errors):
+		return jsapi.InEarlierError
+	case f.inBytes(payload):
+		return jsapi.InArguments
+	}
+	return ""
 }
 
 // inBytes reports whether data contains the text. It also tries data with its JSON escapes decoded, because encoders

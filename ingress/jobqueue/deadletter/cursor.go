@@ -51,6 +51,8 @@ type cursor struct {
 	parents            []uint64               // of the first jobs that were moved
 	replays            []jsapi.RedriveWarning // the first warnings about saved failures
 	moreReplays        int
+	undecided          []uint64              // the letters of jsapi.RedriveResponse.Choices
+	choices            []jsapi.RedriveChoice // set after the last letter
 }
 
 // maxWarnings bounds the warnings of each kind in a reply.
@@ -85,6 +87,12 @@ func (c *cursor) countResumed() { c.resumed++ }
 func (c *cursor) countSkipped(cause skipCause) {
 	c.skipped++
 	c.causes[cause]++
+}
+
+func (c *cursor) needChoice(letter uint64) {
+	if len(c.undecided) < jsapi.MaxRedriveChoices && !slices.Contains(c.undecided, letter) {
+		c.undecided = append(slices.Clip(c.undecided), letter)
+	}
 }
 
 func (c *cursor) warn(text string) {

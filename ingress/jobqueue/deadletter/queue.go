@@ -32,6 +32,8 @@ type Jobs interface {
 	IsIDDone(job *record.Message) bool
 	// Redriven is called after the new job has been planned.
 	Redriven(seq uint64, job *record.Message)
+	// Restarted is called after Redriven for a new job that starts over, and so no longer needs its children.
+	Restarted(seq uint64)
 	// Export returns the saved state that the letter of a dead job must keep for a redrive, or nil.
 	Export(seq uint64) []byte
 	// Import passes that state to the job seq, which a redrive has just made of a letter.
@@ -52,9 +54,8 @@ type Jobs interface {
 	// HasEnded reports whether a job, or the last one that redrives have made of it, has left the queue without a letter.
 	// known is false if it has left the queue and has no record.
 	HasEnded(seq uint64) (ended, known bool)
-	// DeadAncestor follows the parents that have dead letters upwards, beginning with the given one. It returns the last
-	// of them and its letter, or zeros.
-	DeadAncestor(parent uint64) (seq, letter uint64)
+	// DeadAncestors returns the letters of the parents that have one, upwards from the given job, until one has none.
+	DeadAncestors(parent uint64) (letters []uint64)
 }
 
 // Streams finds another stream of a queue's account by name.

@@ -182,22 +182,26 @@ func (o *redriveOp) completeReply() {
 		at.warnings = append(at.warnings, jsapi.RedriveWarning{Text: text})
 	}
 	for _, parent := range at.parents {
-		seq, letter := stored.DeadAncestor(parent)
-		if seq != 0 && !slices.ContainsFunc(at.warnings, func(w jsapi.RedriveWarning) bool { return w.Letter == letter }) {
-			at.warnings = append(slices.Clip(at.warnings), o.queue.describeDeadAncestor(seq, letter))
+		ancestors := stored.DeadAncestors(parent)
+		if len(ancestors) == 0 {
+			continue
+		}
+		top := o.queue.Get(ancestors[len(ancestors)-1])
+		namesTop := func(w jsapi.RedriveWarning) bool { return w.Letter == top.Seq }
+		if top != nil && !slices.ContainsFunc(at.warnings, namesTop) {
+			at.warnings = append(slices.Clip(at.warnings), o.queue.describeDeadAncestor(top))
 		}
 	}
+	at.choices = o.queue.describeChoices(at.undecided)
 }
 
-func (q *Queue) describeDeadAncestor(seq, letter uint64) jsapi.RedriveWarning {
-	remedy := fmt.Sprintf("redrive its dead letter %d to finish it", letter)
-	if l := q.Get(letter); l != nil {
-		if _, cause := q.jobOf(l.Message, seq, options{}); cause != skipNone {
-			remedy = "a redrive would skip it, because " + cause.explain()
-		}
+func (q *Queue) describeDeadAncestor(l *Letter) jsapi.RedriveWarning {
+	remedy := fmt.Sprintf("redrive its dead letter %d to finish it", l.Seq)
+	if _, cause := q.jobOf(l.Message, l.Job, options{}); cause != skipNone {
+		remedy = "a redrive would skip it, because " + cause.explain()
 	}
 	return jsapi.RedriveWarning{
-		Letter: letter, Text: fmt.Sprintf("job %d, an ancestor of a redriven job, is still dead: %s", seq, remedy),
+		Letter: l.Seq, Text: fmt.Sprintf("job %d, an ancestor of a redriven job, is still dead: %s", l.Job, remedy),
 	}
 }
 
@@ -260,7 +264,9 @@ func (o *redriveOp) beginTree(s *step) bool {
 			continue
 		}
 		job, cause := o.queue.jobOf(m, headerNumber(m.Header, jsapi.HdrDeadSequence), at.options)
+		cause = cmp.Or(o.examineAncestors(s, m), cause)
 		if cause == skipNone {
+			o.walk.lineage = lineage{} // the tree may move those ancestors
 			at.From, o.tree = m.Seq, o.queue.newTree(s, o.walk, m, job, at.options)
 			return true
 		}
@@ -341,6 +347,7 @@ func (o *redriveOp) Done(*plan.Planner) {
 		Response: jsapi.NewResponse(jsapi.VerbStreamRedrive), Redriven: o.applied.Purged, Skipped: o.applied.skipped,
 		FirstSeq: o.applied.firstJob, LastSeq: o.applied.lastJob, SkippedFor: o.applied.causes.toResponse(),
 		Relatives: o.applied.relatives, Resumed: o.applied.resumed, Already: o.already, Warnings: o.applied.warnings,
+		Choices: o.applied.choices,
 	}
 	reply.Error = o.err
 	if o.err != nil {

@@ -30,6 +30,7 @@ const (
 	skipFailureTask
 	skipChildren
 	skipReplay
+	skipSuperseded
 	skipCauses // the number of causes
 )
 
@@ -42,6 +43,7 @@ func (c *skipCounts) toResponse() jsapi.RedriveSkips {
 		NotAccepted: c[skipNotAccepted], Duplicate: c[skipDuplicate],
 		BatchForgotten: c[skipForgotten], BatchCancelled: c[skipCancelled],
 		Handled: c[skipHandled], FailureTask: c[skipFailureTask], Children: c[skipChildren], Replay: c[skipReplay],
+		Superseded: c[skipSuperseded],
 	}
 }
 

@@ -49,6 +49,8 @@ type walk struct {
 	selects func(letter *record.Message) bool
 	// entered has the batches that a second pass has entered. Many letters may wait for the same one.
 	entered map[jobs.Name]bool
+	// lineage is that of the last child that was examined. Its siblings usually follow it.
+	lineage lineage
 }
 
 // newWalk begins a walk in the present state of the dead-letter stream.
@@ -91,6 +93,8 @@ type progress interface {
 	countRelative(letter *record.Message)
 	countResumed()
 	countSkipped(cause skipCause)
+	// needChoice lists a letter for jsapi.RedriveResponse.Choices.
+	needChoice(letter uint64)
 	warn(text string)
 	warnOfReplay(text string)
 }
@@ -149,6 +153,7 @@ func (t *tree) beginMoving(s *step, p progress) {
 	switch {
 	case len(t.replays) > 0 && (t.obstacle == "" || t.how.force || t.how.alone):
 		p.countSkipped(skipReplay)
+		p.needChoice(t.letter)
 		for _, text := range t.replays {
 			p.warnOfReplay(text)
 		}
@@ -456,7 +461,7 @@ func (t *tree) leave(s *step, p progress) *jsapi.Error {
 		p.warnOfReplay(text)
 	}
 	if f.how.restart && !f.how.alone {
-		t.queue.jobs.Batches().AbandonChildren(job.Seq)
+		t.queue.jobs.Restarted(job.Seq)
 	}
 	links := t.queue.jobs.Links(job)
 	if f.letter != t.letter {

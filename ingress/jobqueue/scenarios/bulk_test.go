@@ -99,7 +99,7 @@ func TestBulkRunCountsEachJobOnce(t *testing.T) {
 		body, _ := json.Marshal(req)
 		var inbox string
 		n.Replan(func() { inbox = n.sendJobCall("BULK", string(body)) })
-		if reply := n.Reply(inbox).Body; !strings.Contains(reply, `"changed":69}`) {
+		if reply := n.Reply(inbox).Body; !strings.Contains(reply, `"changed":69,"unmatched":[70,71]}`) {
 			t.Fatal(reply)
 		}
 		n.FailOver()
@@ -148,6 +148,11 @@ func TestBulkAndSearchRejectBadRequests(t *testing.T) {
 			{"BULK.S", `{"action":"drop","seqs":[1]}`, "use run or cancel"},
 			{"BULK.S", `{"action":"cancel"}`, "send 1 to 1024"},
 			{"BULK.S", `{"action":"run","seqs":[1],"state":"done"}`, "history stream"},
+			{"BULK.S", `{"action":"run","seqs":[1],"in":["arguments"]}`, `needs the "text"`},
+			{"BULK.S", `{"action":"run","seqs":[1],"text":"a","in":["payload"]}`, "current_error, earlier_error"},
+			{"BULK.S", `{"action":"cancel","seqs":[1],"text":"a","view":"ended","state":"dead"}`, "in the queue"},
+			{"SEARCH.S", `{"group":true,"view":"records"}`, "stored jobs"},
+			{"SEARCH.D", `{"group":true}`, "accepts only"},
 			{"BULK.D", `{"action":"cancel","seqs":[1]}`, "not a job queue"},
 			{"SEARCH.S", `{"view":"counts"}`, "only JOB.LIST"},
 			{"SEARCH.S", `{"text":"` + strings.Repeat("x", 257) + `"}`, "at most 256"},
@@ -160,5 +165,39 @@ func TestBulkAndSearchRejectBadRequests(t *testing.T) {
 		for verb, body := range map[string]string{"LIST": `{"text":"a"}`, "CANCEL": `{"seqs":[1]}`, "RUN": `{"seqs":[1]}`} {
 			n.WantError(n.sendJobCall(verb, body), jsapi.CodeInvalidJSON, "unknown field")
 		}
+	})
+}
+
+func TestASearchSaysWhereItMatchedAndABulkChangeTakesOnlyCurrentErrors(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		fail := func(job sent, text string) { n.replyWith(job, "-NAK "+text, "", "Holdfast-Retry-After", "1h") }
+		for seq := range uint64(3) {
+			n.PublishJob("s.a")
+			fail(n.WantJobs(seq + 1)[0], "HTTP 503")
+		}
+		n.jobCall("RUN", m{"seq": 2})
+		fail(n.WantJobs(2)[0], "HTTP 404")
+		n.jobCall("RUN", m{"seq": 3})
+		n.WantJobs(3)
+		n.Publish("s.a", "", "about HTTP 503")
+
+		const want = "[{retrying current_error [1]} {retrying earlier_error [2]} " +
+			"{running current_error [3]} {ready arguments [4]}]"
+		found := must[jsapi.JobSearchResponse](n, "JOB.SEARCH.S", m{"text": "http 503", "group": true})
+		if got := fmt.Sprint(found.Groups); got != want {
+			t.Fatalf("the groups are %s, want %s", got, want)
+		}
+		n.wantMatches("S", m{"view": "failing"}, 1, 2, 3)
+		req := m{"action": "cancel", "seqs": found.Seqs, "text": "http 503", "view": "retrying"}
+		reply := must[jsapi.JobBulkResponse](n, "JOB.BULK.S", req)
+		if reply.Changed != 1 || !slices.Equal(reply.Unmatched, []uint64{4, 3, 2}) {
+			t.Fatalf("the cancel replies %+v", reply)
+		}
+		delete(req, "view")
+		n.wantBulk(req, 1, 0)
+		req["in"] = []string{"arguments"}
+		n.wantBulk(req, 1, 0)
+		n.wantMatches("S", m{}, 2)
 	})
 }

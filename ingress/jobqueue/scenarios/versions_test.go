@@ -275,3 +275,22 @@ func TestPutOffsGrowToTheSnoozeButNotBeyondAnHour(t *testing.T) {
 		})
 	}
 }
+
+func TestAJobWhoseTaskIsUnknownSaysSo(t *testing.T) {
+	t.Parallel()
+	for want, cfg := range map[jsapi.JobHold]Config{
+		jsapi.HeldByNoHandler: {}, jsapi.HeldByTime: {FeatureLevel: func() int { return 15 }},
+	} {
+		withHistory(t, cfg, nil, func(t *testing.T, n *node) {
+			n.PublishJob("s.sned")
+			n.replyWith(n.WantJobs(1)[0], "+SNOOZE 15s", "", "X-Holdfast-Unstarted", "true")
+			info := n.wantHeld(1, jsapi.JobDelayed, want)
+			if strings.Contains(info.PutOff, `know the task "sned"`) != (want == jsapi.HeldByNoHandler) {
+				t.Errorf("it is put off, because %q", info.PutOff)
+			}
+			pass(15 * time.Second)
+			n.replyWith(n.WantJobs(1)[0], "+SNOOZE 15s", "")
+			n.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByTime)
+		})
+	}
+}

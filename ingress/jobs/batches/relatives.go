@@ -55,6 +55,29 @@ func (s *Set) AbandonChildren(seq uint64) {
 	}
 }
 
+// SupersedeChildren follows AbandonChildren from feature level 16. The restarted job starts new children in place of those
+// of its maps, so no redrive may run the old ones. Their batches are marked as handled, which reaches their descendants.
+func (s *Set) SupersedeChildren(seq uint64) {
+	for _, t := range s.readTies(seq) {
+		if b, ok := s.batchOf(t); ok && t.flags&tieChildren != 0 && b.flags&flagResults != 0 && b.pending+b.failed > 0 {
+			s.putTag(&b, tagSuperseded, seq, nil)
+			s.putBatch(&b)
+			s.MarkHandled(t.name)
+		}
+	}
+}
+
+// Superseded reports whether the job seq is a child that SupersedeChildren has reached, and stands in for no newer one.
+func (s *Set) Superseded(seq uint64, links jobs.Links) bool {
+	superseded := func(named jobs.Batch) bool {
+		b, _ := s.readBatch(named.Name)
+		return b.flags&flagTags != 0 && s.nextLink(b.id, roleTag, tagSuperseded|(seq+1))&^tagValue == tagSuperseded
+	}
+	needed := func(named jobs.Batch) bool { return !superseded(named) }
+	return links.Parent != nil && slices.ContainsFunc(links.Batches, superseded) &&
+		!slices.ContainsFunc(s.joinedBy(seq), needed)
+}
+
 // UnfinishedChildren counts the pending members of the batches of a job's children, unless they are being cancelled.
 func (s *Set) UnfinishedChildren(seq uint64) (count uint64) {
 	batches := s.childrenOf(seq)

@@ -51,16 +51,17 @@ const (
 
 // The tags.
 const (
-	tagLetter   uint64 = (iota + 1) << 56 // a dead letter of a member or waiter
-	tagRedriven                           // a job whose letter was redriven; the row may have the job that needed it
-	tagRejected                           // the identity of a member that was rejected
-	tagAlias                              // the identity of a duplicate; the row has the sequence of its original
-	tagStopping                           // a member that has ended, but whose worker still holds a lease
-	tagPosition                           // a position; the row has the sequence of its member
-	tagTied                               // a job that has ended, and may still have ties to the batch
-	tagEarlier                            // a job that had its members as children before a restart
-	tagVisited                            // the root of a cascade that has reached the batch; the row has its keeper, if any
-	tagValue    uint64 = 1<<56 - 1
+	tagLetter     uint64 = (iota + 1) << 56 // a dead letter of a member or waiter
+	tagRedriven                             // a job whose letter was redriven; the row may have the job that needed it
+	tagRejected                             // the identity of a member that was rejected
+	tagAlias                                // the identity of a duplicate; the row has the sequence of its original
+	tagStopping                             // a member that has ended, but whose worker still holds a lease
+	tagPosition                             // a position; the row has the sequence of its member
+	tagTied                                 // a job that has ended, and may still have ties to the batch
+	tagEarlier                              // a job that had its members as children before a restart
+	tagVisited                              // the root of a cascade that has reached the batch; the row has any keeper
+	tagSuperseded                           // a restart of the parent, which no longer needs the members below its sequence
+	tagValue      uint64 = 1<<56 - 1
 )
 
 // The link of a stand-in holds the batch's name while the job is stored. It holds linkDead once the job has died and

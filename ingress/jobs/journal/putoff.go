@@ -19,6 +19,9 @@ const (
 	seriesGap = int64(time.Minute)
 )
 
+// putOffFlags are the flags of a head that say why its job is put off.
+const putOffFlags = flagUnreadable | flagNoVersion | flagNoHandler
+
 // PutOff describes why a job cannot run now.
 type PutOff struct {
 	// Unreadable is the explanation of the worker with the ID By. It is empty if no free worker has the job's version.
@@ -60,12 +63,20 @@ func (s *Store) PutOff(seq uint64, cause PutOff, now int64, random func(int64) i
 	return int64(h.putOffUntil), age
 }
 
+// MarkNoHandler records that a worker has returned a stored job, because it has no handler for it.
+func (s *Store) MarkNoHandler(seq uint64) {
+	h := s.readHead(seq)
+	s.dropPutOff(seq, &h)
+	h.flags |= flagNoHandler
+	s.putHead(seq, &h)
+}
+
 // dropPutOff forgets why the job was put off, but not the series of delays.
 func (s *Store) dropPutOff(seq uint64, h *head) {
 	if h.putOffBytes > 0 {
 		s.blobOf(kindPutOff, seq).Put(nil)
 	}
-	h.flags &^= flagUnreadable | flagNoVersion
+	h.flags &^= putOffFlags
 	h.putOffBy = 0
 	h.putOffBytes = 0
 }
@@ -86,6 +97,8 @@ func (s *Store) PutOffFor(seq uint64) (hold jsapi.JobHold, text string) {
 		return jsapi.HeldByUnreadable, string(s.blobOf(kindPutOff, seq).Get())
 	case h.flags&flagNoVersion != 0:
 		return jsapi.HeldByVersion, ""
+	case h.flags&flagNoHandler != 0:
+		return jsapi.HeldByNoHandler, ""
 	}
 	return "", ""
 }

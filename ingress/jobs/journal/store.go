@@ -46,6 +46,7 @@ const (
 	flagBegun     // like flagFinishes, until the job restarts or waits without an end
 	flagWithdrawn // a late message has withdrawn a timeout after the handler had returned
 	flagPassedOn  // the job was made for the unread messages of another one
+	flagNoHandler // like flagUnreadable, because the worker had no handler for the job
 )
 
 // head is the row of a job that has any state. It names and sums up the job's other rows.

@@ -200,7 +200,7 @@ func (s *Store) Wake(seq uint64, now int64) {
 func (s *Store) Resume(seq uint64) (suspended bool) {
 	h := s.readHead(seq)
 	suspended = h.due != 0
-	if suspended || h.flags&(flagUnreadable|flagNoVersion) != 0 {
+	if suspended || h.flags&putOffFlags != 0 {
 		s.dropWaits(seq, &h)
 		s.dropPutOff(seq, &h)
 		s.putHead(seq, &h)
