@@ -15,9 +15,15 @@ import (
 
 // matchList is a part of the stored jobs that a search selects. Next and To are the parameters from and to of the rest.
 type matchList struct {
+	// Groups may have a state and a place more than once.
+	Groups []matchGroup `json:"groups"`
+	Next   uint64       `json:"next,string,omitempty"`
+	To     uint64       `json:"to,string"`
+}
+
+type matchGroup struct {
+	jsapi.JobGroup
 	Seqs []string `json:"seqs"`
-	Next uint64   `json:"next,string,omitempty"`
-	To   uint64   `json:"to,string"`
 }
 
 func (a *api) listMatches(ctx context.Context, q url.Values) (any, error) {
@@ -26,32 +32,43 @@ func (a *api) listMatches(ctx context.Context, q url.Values) (any, error) {
 	if err := cmp.Or(searchErr, toErr); err != nil {
 		return nil, err
 	}
-	request, seqs := jsapi.JobSearchRequest{JobListRequest: s.conditions(), Text: s.text, To: to}, []string{}
+	request := jsapi.JobSearchRequest{JobListRequest: s.conditions(), Text: s.text, To: to, Group: true}
+	groups := []matchGroup{}
 	for {
 		page, err := a.client(s.Account).SearchJobs(ctx, s.Stream, request)
-		for _, seq := range page.Seqs {
-			seqs = append(seqs, strconv.FormatUint(seq, 10))
+		for _, group := range page.Groups {
+			groups = append(groups, matchGroup{group, formatSeqs(group.Seqs)})
 		}
 		request.From, request.To = page.Next, page.To
 		if err != nil || page.Next == 0 || s.expired() {
-			return matchList{seqs, page.Next, page.To}, err
+			return matchList{groups, page.Next, page.To}, err
 		}
 	}
 }
 
-// changeMatches runs or cancels jobs of a matchList, if they are still in the state of its search.
+// formatSeqs returns sequences as strings, because the page would round large numbers.
+func formatSeqs(seqs []uint64) (texts []string) {
+	for _, seq := range seqs {
+		texts = append(texts, strconv.FormatUint(seq, 10))
+	}
+	return texts
+}
+
+// changeMatches runs or cancels jobs of a matchList, if they still meet the state and the text of its search.
 func (a *api) changeMatches(r *http.Request) (any, error) {
 	var act struct {
 		target
-		Action   string         `json:"action"`
-		State    jsapi.JobState `json:"state"`
-		Seqs     []json.Number  `json:"seqs"`
-		Children bool           `json:"children"`
+		Action   string            `json:"action"`
+		State    jsapi.JobState    `json:"state"`
+		Text     string            `json:"text"`
+		In       []jsapi.TextPlace `json:"in"`
+		Seqs     []json.Number     `json:"seqs"`
+		Children bool              `json:"children"`
 	}
 	if err := readAction(r, maxActionBytes, &act); err != nil {
 		return nil, err
 	}
-	request := jsapi.JobBulkRequest{Action: act.Action, Children: act.Children}
+	request := jsapi.JobBulkRequest{Action: act.Action, Text: act.Text, In: act.In, Children: act.Children}
 	request.State, request.View = stateOrView(act.State)
 	for _, text := range act.Seqs {
 		seq, err := strconv.ParseUint(text.String(), 10, 64)
@@ -63,11 +80,10 @@ func (a *api) changeMatches(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	reply, err := a.client(act.Account).ChangeJobs(ctx, act.Stream, request)
-	var warnings []warning
 	a.logAction(r, clip(act.Action)+"-all", act.target, err, zap.String("state", clip(string(act.State))),
 		zap.Uint64("changed", reply.Changed), zap.Stringers("seqs", act.Seqs), zap.Bool("children", request.Children))
 	return outcome{
 		Changed: reply.Changed, Skipped: reply.Skipped, Why: reply.Why, UnfinishedChildren: reply.UnfinishedChildren,
-		Warnings: warnings,
+		Unmatched: formatSeqs(reply.Unmatched),
 	}, err
 }

@@ -20,14 +20,14 @@
 //	GET  cancel-effects      the unfinished children and failure tasks of jobs: account, stream, seqs
 //	GET  find                the jobs with an ID in all queues, in parts: id, from
 //	GET  jobs                a page of a queue's jobs: account, stream, from, state, job, key, tenant, filter, batch,
-//	                         after, text, skip_schedules; the state may be "retrying"
-//	GET  matches             the sequences of all those jobs, in parts: the same, and to
+//	                         after, text, skip_schedules; the state may be "retrying" or "failing"
+//	GET  matches             the sequences of all those jobs, by state and place of the text, in parts: the same, and to
 //	GET  records             a page of its history, newest first: the same, and within
 //	GET  letters             a page of its dead letters, newest first: the same, and letter, group, error
 //	GET  reasons             the same dead letters, grouped by jobclient.ErrorGroups
 //	GET  workflow            a batch and the batches and jobs connected to it: account, stream, batch, tenant
 //	GET  payload             one whole payload, as a download: account, stream, seq
-//	POST matches             run or cancel such jobs: action, seqs, state, children
+//	POST matches             run or cancel such jobs: action, seqs, state, text, in, children
 //	POST schedule            run, pause or resume a schedule: action, name
 //	POST add, rerun          store a job: see newJob, or the seq of one that has ended
 //	POST redrive, cancel, cancel-job, cancel-batch, run, finish, skip, send, forget, purge, pause, resume, lift,

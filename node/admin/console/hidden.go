@@ -24,7 +24,8 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 	if !hidesPayloads(r.Context()) {
 		return next(r)
 	}
-	denied := fail(http.StatusForbidden, "this token cannot read or search payloads and errors; use the admin token")
+	denied := fail(http.StatusForbidden, "--admin-hide-payloads keeps this token from reading or searching payloads and "+
+		"errors; use the admin token, or start the nodes with --admin-hide-payloads=false")
 	if q := r.URL.Query(); q.Get("text") != "" || q.Get("error") != "" { // the matches would reveal them
 		return nil, denied
 	}
@@ -51,7 +52,8 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 	case relatives:
 		b.hideContents()
 	case cancelEffects, reasonList: // for the latter, see archive.deadJob
-	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, workflow, jsapi.JobStatsResponse:
+	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, tenantList, workflow,
+		jsapi.JobStatsResponse:
 	default:
 		return nil, denied
 	}

@@ -39,8 +39,8 @@ type job struct {
 	// RedrivenWith and KeptFor are not set in a list.
 	RedrivenWith uint64 `json:"redriven_with,string,omitempty"`
 	KeptFor      uint64 `json:"kept_for,string,omitempty"`
-	// Retrying is the result of jsapi.JobInfo.Retrying.
-	Retrying bool `json:"retrying,omitempty"`
+	// Failing is the result of jsapi.JobInfo.Failing.
+	Failing bool `json:"failing,omitempty"`
 	// Awaited sums up the waits of a suspended workflow. Timeline is not set in a list.
 	Awaited  string    `json:"awaited,omitempty"`
 	Waits    []wait    `json:"waits,omitempty"`
@@ -63,7 +63,7 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	j.PayloadCut = len(info.Data) < info.Size
 	j.Workflow = info.Journal != nil
 	j.RedrivenWith, j.KeptFor = info.RedrivenWith, info.KeptFor
-	j.Retrying = info.Retrying()
+	j.Failing = info.Failing()
 	for _, w := range info.Waits {
 		j.Waits = append(j.Waits, wait{w, jobclient.DescribeWaits(w)})
 	}
@@ -78,9 +78,7 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	for _, m := range info.UnreadMessages {
 		j.UnreadMessages = append(j.UnreadMessages, unreadMessage{m.Topic, m.Time, newContent(m.Value, len(m.Value))})
 	}
-	for _, seq := range info.RedrivenFrom {
-		j.RedrivenFrom = append(j.RedrivenFrom, strconv.FormatUint(seq, 10))
-	}
+	j.RedrivenFrom = formatSeqs(info.RedrivenFrom)
 	j.Data, j.JobInfo.Result, j.Subject = nil, nil, clip(info.Subject)
 	p := preview{
 		Seq: info.Seq, Subject: j.Subject, Time: info.Published, Headers: [][2]string{},

@@ -30,6 +30,16 @@ type outcome struct {
 	// UnfinishedChildren counts the children that a cancel has left in the queue.
 	UnfinishedChildren uint64    `json:"unfinished_children,omitempty"`
 	Warnings           []warning `json:"warnings,omitempty"`
+	// Unmatched and Choices are those of jsapi.JobBulkResponse and jsapi.RedriveResponse.
+	Unmatched []string `json:"unmatched,omitempty"`
+	Choices   []choice `json:"choices,omitempty"`
+}
+
+// choice is a jsapi.RedriveChoice.
+type choice struct {
+	Letter    uint64   `json:"letter,string"`
+	Job       uint64   `json:"job,string"`
+	Ancestors []string `json:"ancestors,omitempty"`
 }
 
 // warning is a jsapi.RedriveWarning, or one of another action.
@@ -47,7 +57,10 @@ func (o *outcome) addRedrive(letter uint64, reply *jsapi.RedriveResponse) {
 	if reply.Already {
 		o.Already++
 	}
-	o.Why = cmp.Or(o.Why, whySkipped(reply.SkippedFor))
+	o.Why = cmp.Or(o.Why, whySkipped(reply))
+	for _, c := range reply.Choices {
+		o.Choices = append(o.Choices, choice{c.Letter, c.Job, formatSeqs(c.Ancestors)})
+	}
 	o.FirstSeq, o.LastSeq = cmp.Or(o.FirstSeq, reply.FirstSeq), cmp.Or(reply.LastSeq, o.LastSeq)
 	// An earlier warning that this letter stays dead is out of date.
 	o.Warnings = slices.DeleteFunc(o.Warnings, func(w warning) bool { return letter != 0 && w.Letter == letter })

@@ -61,6 +61,8 @@ type row struct {
 	Kind      string `json:"kind"`
 	Consumers int    `json:"consumers"`
 	Paused    int    `json:"paused"` // of the consumers
+	// PausedTenants is the highest number of paused tenants that have jobs in one consumer.
+	PausedTenants int `json:"paused_tenants,omitempty"`
 	// Held is set if a consumer has a hold.
 	Held bool `json:"held,omitempty"`
 	// NoWorker is set if a consumer has ready jobs and no worker.
@@ -217,6 +219,7 @@ func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 		r.add(new(consumerCounts(c, now)))
 		r.NoWorker = r.NoWorker || c.NoWorker()
 		r.Held = r.Held || c.Holds != nil
+		r.PausedTenants = max(r.PausedTenants, c.PausedTenants)
 		if c.Paused {
 			r.Paused++
 		}

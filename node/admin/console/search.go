@@ -74,10 +74,10 @@ func (s *search) conditions() jsapi.JobListRequest {
 	return request
 }
 
-// stateOrView translates the state "retrying", which the server has as a view.
+// stateOrView translates the states "retrying" and "failing", which the server has as views.
 func stateOrView(state jsapi.JobState) (jsapi.JobState, jsapi.JobView) {
-	if state == jsapi.JobState(jsapi.JobViewRetrying) {
-		return "", jsapi.JobViewRetrying
+	if view := jsapi.JobView(state); view == jsapi.JobViewRetrying || view == jsapi.JobViewFailing {
+		return "", view
 	}
 	return state, ""
 }

@@ -15,12 +15,12 @@ func TestOnlyTheCausesThatOccurredAreNamed(t *testing.T) {
 	}
 	for want, skips := range causes {
 		for cause := range causes {
-			if got := whySkipped(skips); strings.Contains(got, cause) != (cause == want) {
+			if got := whySkipped(&jsapi.RedriveResponse{SkippedFor: skips}); strings.Contains(got, cause) != (cause == want) {
 				t.Errorf("%+v: %q", skips, got)
 			}
 		}
 	}
-	if got := whySkipped(jsapi.RedriveSkips{}); got != "" {
+	if got := whySkipped(&jsapi.RedriveResponse{}); got != "" {
 		t.Errorf("without a skip: %q", got)
 	}
 }

@@ -33,6 +33,21 @@ async function fill({ nc, js, addQueue }) {
 }
 
 /**
+ * Opens each tab of the queue that a page shows.
+ * @param {Session} session
+ */
+async function visitEveryTab({ page }) {
+  const tabs = await page.locator(".tabs button").all();
+  assert.ok(tabs.length >= 7);
+  for (const tab of tabs) {
+    await tab.click();
+    await page.getByText(/^(Loading|Counting the reasons)…$/).first().waitFor({ state: "detached" });
+    assert.deepEqual(await page.getByRole("alert").allTextContents(), [], await tab.innerText());
+    await sees(page, "--admin-hide-payloads=false");
+  }
+}
+
+/**
  * @param {Session} admin
  * @param {Session} support
  */
@@ -50,22 +65,25 @@ export async function hiddenPayloads(admin, support) {
     "messages?stream=PRIVATE_DEAD", "messages?stream=PRIVATE_HISTORY", "children?batch=b", "relatives?parent=6&failure=3", "find?id=private-6",
     ...[1, 2, 3, 4, 5, 6].map((seq) => `job?seq=${seq}`)];
   for (const route of [...revealing, "output?seq=3"]) assert.match(await (await read(admin, route)).text(), secret, route);
-  for (const route of [...revealing, "cluster?", "queues?", "queue?", "series?", "tasks?", "workers?", "workflow?batch=b", "matches?", "job?seq=99"]) {
+  for (const route of [...revealing, "cluster?", "queues?", "queue?", "series?", "tasks?", "workers?", "tenants?", "workflow?batch=b", "matches?", "job?seq=99"]) {
     const response = await read(support, route);
     assert.equal(response.status(), 200, route);
     assert.doesNotMatch(await response.text(), secret, route);
   }
   for (const route of ["payload?seq=1", "output?seq=3", "letters?error=s", ...["jobs", "matches", "records", "letters", "reasons"].map((list) => `${list}?text=s`)]) {
-    assert.equal((await read(support, route)).status(), 403, route);
+    const response = await read(support, route);
+    assert.equal(response.status(), 403, route);
+    assert.match(await response.text(), /--admin-hide-payloads/, route);
   }
   const [{ id }] = (await (await read(admin, "reasons?")).json()).groups;
   assert.deepEqual((await (await read(support, `letters?group=${id}`)).json()).messages, []);
 
   await support.page.goto(`${home}#/queue?stream=PRIVATE&tab=dead`);
-  for (const text of ["support@example.com", "saved state are hidden", "Terminated by its worker"]) await sees(support.page, text);
+  for (const text of ["support@example.com", "saved state are hidden", "the text is hidden by --admin-hide-payloads"]) await sees(support.page, text);
   assert.equal(await support.page.getByRole("search").getByLabel(/error/i).count(), 0);
+  await visitEveryTab(support);
   await support.page.goto(`${home}#/job?stream=PRIVATE&seq=6`);
-  await sees(support.page, "Step quote");
+  for (const text of ["Step quote", "The setting --admin-hide-payloads hides them"]) await sees(support.page, text);
   await inspect(support.page, "hidden-payloads");
   await support.close();
 }

@@ -106,6 +106,7 @@ test("the console after an outage", async (t) => {
     await findLastJob(page, `MÜLLER ${markup}`, "In the queue");
     report("search");
     await press(page, "Cancel all");
+    await page.getByLabel("1 job with the text only in the arguments").check();
     await sees(page.getByRole("dialog"), "Cancel 1 job");
     await inspect(page, "search");
   });

@@ -73,7 +73,7 @@ export async function timeline(t, browser) {
     await press(page.getByLabel("Details"), "job 2", "link");
     await press(page.getByLabel("Details"), "job 1", "link");
     await press(page, "Redrive");
-    await confirm(page, "Redrive", "Skipped 1: a failure task has not ended, or may have undone");
+    await confirm(page, "Redrive", "Skipped, because a failure task has not ended, or may have undone");
     await page.goto(`${home}#/queue?stream=TRIPS&tab=dead`);
     await sees(page, "Dead letter 1");
     assert.equal(await page.locator(".messages .facts").getByText("Attempts").count(), 0);

@@ -1,24 +1,21 @@
 // The actions on queues. Each asks first, and resolves when its dialog has closed.
 
-import { post } from "./api.js";
+import { post, retrying } from "./api.js";
 import { cancelOptions, childrenLeft } from "./cancel.js";
 import { linkJobs } from "./describe.js";
 import { confirm } from "./dialog.js";
 import { h } from "./dom.js";
-import { integer, plural, sentence } from "./format.js";
-import { name, notice } from "./widgets.js";
+import { integer, plural } from "./format.js";
+import { name } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
 /** @import { Action, Batch, Job, Outcome, Store, Target, Verb } from "./types.js" */
 
 /** @param {string} text */
-const strong = (text) => h("strong", {}, name(text));
+export const strong = (text) => h("strong", {}, name(text));
 
 /** The most messages in one request. */
 const chunk = 100;
-
-/** The most warnings that are shown for a selection. */
-const maxWarnings = 5;
 
 /**
  * Applies an action to a selection, and adds up the outcomes.
@@ -26,14 +23,16 @@ const maxWarnings = 5;
  * @param {Action} target
  * @param {string[]} seqs
  * @param {(text: string) => void} report
+ * @param {AbortSignal} [closed] if it is given, the action is safe to repeat through a leader change
  */
-async function apply(verb, target, seqs, report) {
+export async function apply(verb, target, seqs, report, closed) {
   /** @type {Outcome} */
   const sum = { purged: 0, redriven: 0, skipped: 0, changed: 0 };
   const sorted = seqs.toSorted((a, b) => Number(BigInt(a) - BigInt(b)));
   for (let i = 0; i < sorted.length; i += chunk) {
     if (i > 0) report(`${integer(i)} of ${integer(seqs.length)}…`);
-    const done = await post(verb, { ...target, seqs: sorted.slice(i, i + chunk) }).catch((error) => {
+    const send = () => post(verb, { ...target, seqs: sorted.slice(i, i + chunk) });
+    const done = await (closed ? retrying(send, () => !closed.aborted) : send()).catch((error) => {
       throw i === 0 ? error : new Error(`${integer(i)} of ${integer(seqs.length)} were handled, then: ${error.message}`);
     });
     for (const field of /** @type {const} */ (["redriven", "skipped", "changed", "relatives", "resumed", "already", "unfinished_children"])) {
@@ -41,6 +40,7 @@ async function apply(verb, target, seqs, report) {
     }
     // A warning that a letter stays dead is out of date if that letter is selected too.
     sum.warnings = [...(sum.warnings ?? []), ...(done.warnings ?? [])].filter(({ letter }) => !letter || !seqs.includes(letter));
+    sum.choices = [...(sum.choices ?? []), ...(done.choices ?? [])];
     sum.first_seq ??= done.first_seq;
     sum.last_seq = done.last_seq ?? sum.last_seq;
     sum.why ??= done.why;
@@ -49,93 +49,10 @@ async function apply(verb, target, seqs, report) {
 }
 
 /** @type {(seqs: string[], noun: string) => string} */
-const subject = (seqs, noun) => (seqs.length === 1 ? `${noun} ${seqs[0]}` : plural(seqs.length, noun));
+export const subject = (seqs, noun) => (seqs.length === 1 ? `${noun} ${seqs[0]}` : plural(seqs.length, noun));
 
 /** @param {Outcome} outcome */
 const skips = ({ skipped, why }) => (skipped > 0 ? ` Skipped ${integer(skipped)}: ${why}.` : "");
-
-/** The labels of the options that the server's warnings name as flags. */
-const optionLabels = new Map([["--retry-failed", "Retry failed"], ["--restart", "Restart"], ["--replay", "Replay"], ["--forget", "Step to forget"]]);
-
-/**
- * Words a warning for the console. The quoted names of steps stay as they are.
- * @param {string} text
- */
-export const redriveWarning = (text) =>
-  sentence(text.replace(/"(?:\\.|[^"\\])*"|--[a-z-]+/g, (word) => (optionLabels.has(word) ? `the option ${optionLabels.get(word)}` : word)));
-
-/**
- * The job in the only letter of a redrive. step is one to repeat, and top names the furthest ancestor that is dead too.
- * @typedef {{ seq: string, steps: boolean, step?: string, warnings?: string[], top?: { letter: string, link: Child } }} DeadJob
- */
-
-/**
- * @param {Outcome} outcome
- * @param {number} [selected] how many letters the request has named
- */
-function describeRedrive({ redriven, skipped, relatives = 0, resumed = 0, already = 0, first_seq: first, last_seq: last, why, warnings = [] }, selected) {
-  const gone = selected ? selected - (redriven - relatives) - skipped - already : 0;
-  return [
-    `Redrove ${plural(redriven, "dead letter")}${relatives > 0 ? `, including ${plural(relatives, "relative")}` : ""}.`,
-    first && (first === last ? `The new job is ${first}.` : `The new jobs are between job ${first} and job ${last}.`),
-    resumed > 0 && `Resumed ${plural(resumed, "cancelled descendant")}.`,
-    skipped > 0 && `Skipped ${integer(skipped)}: ${why ?? "redrive again to see the cause"}.`,
-    gone > 0 && `Already gone: ${integer(gone)}.`,
-    already > 0 && `Already back with a relative: ${integer(already)}.`,
-    ...warnings.slice(0, maxWarnings).map(({ text }) => redriveWarning(text)),
-    warnings.length > maxWarnings && `${plural(warnings.length - maxWarnings, "more warning")} not shown.`,
-  ].filter(Boolean).join(" ");
-}
-
-/**
- * Moves the selected dead letters back to the queue, or all of them.
- * @param {Target} queue
- * @param {string[]} [seqs]
- * @param {Child} [note] what they have in common
- * @param {DeadJob} [job]
- */
-export function redrive(queue, seqs, note, job) {
-  const [restart, force] = [h("input", { type: "checkbox" }), h("input", { type: "checkbox" })];
-  const [retry, replay] = [h("input", { type: "checkbox" }), h("input", { type: "checkbox" })];
-  const relatives = h("input", { type: "checkbox", checked: true });
-  const withTop = h("input", { type: "checkbox", checked: true });
-  const step = h("input", { autocomplete: "off", spellcheck: "false", placeholder: "Optional", value: job?.step });
-  /** @param {(text: string) => void} report */
-  function request(report) {
-    const action = { ...queue, restart: restart.checked, force: force.checked, retry_failed: retry.checked, replay: replay.checked, relatives: relatives.checked };
-    if (step.value) return post("redrive", { ...action, seq: seqs?.[0], job: job?.seq, forget: step.value });
-    return seqs ? apply("redrive", action, seqs, report) : post("redrive", action);
-  }
-  return confirm({
-    title: `Redrive ${job ? `job ${job.seq}` : seqs ? subject(seqs, "dead letter") : "all dead letters"}?`,
-    body: [
-      note,
-      job?.step && h("p", {}, "It forgets the step ", strong(job.step), " and runs it again, with its side effects."),
-      seqs?.length === 1
-        ? h("p", {}, "It returns to ", strong(queue.stream), " as a new job, with the dead children and dependencies that it needs.")
-        : h("p", {}, "They return to ", strong(queue.stream), " as new jobs, oldest first, with the dead children and dependencies that they need."),
-      job?.top && h("label", { class: "check" }, withTop, h("span", {}, "Also redrive its dead ancestor ", job.top.link)),
-      ...(job?.warnings ?? []).map((text) => notice("warn", redriveWarning(text))),
-      h("details", { class: "options", open: Boolean(job?.warnings) }, h("summary", {}, "Options"),
-        h("label", { class: "check" }, retry, "Retry failed: try the step that the job died of again"),
-        h("label", { class: "check" }, restart, "Restart: run all steps again"),
-        h("label", { class: "check" }, replay, "Replay: keep the failure, because the code now catches it"),
-        h("label", { class: "check" }, force, "Force: even if a parent or a failure task has handled the failure"),
-        h("label", { class: "check" }, relatives, "Relatives: include the dead children and dependencies"),
-        job?.steps && h("label", {}, "Step to forget and run again", step)),
-    ],
-    verb: "Redrive",
-    async run(report) {
-      const done = await request(report);
-      const top = withTop.checked && done.skipped === 0 && job?.top;
-      if (!top) return linkJobs(queue, describeRedrive(done, seqs?.length));
-      done.warnings = done.warnings?.filter(({ letter }) => letter !== top.letter);
-      // The options are for this job alone: forcing its ancestor could continue an order that has been refunded.
-      const above = await post("redrive", { ...queue, seq: top.letter, relatives: relatives.checked });
-      return linkJobs(queue, `${describeRedrive(done, 1)} Its ancestor: ${describeRedrive(above, 1)}`);
-    },
-  });
-}
 
 /** What the request to run a job does, by the label of its button. */
 export const runEffects = {
@@ -202,7 +119,7 @@ export function cancel(queue, seqs, noun) {
     ],
     verb,
     destructive: true,
-    prepare: options && (() => options.count(seqs).then(() => verb)),
+    prepare: options && ((_, closed) => options.count(seqs, closed).then(() => verb)),
     async run(report) {
       const done = await apply("cancel-job", { ...queue, children: options?.children() }, seqs, report);
       return linkJobs(queue, `Cancelled ${plural(done.changed, noun)}.${skips(done)}${childrenLeft(done)}`);

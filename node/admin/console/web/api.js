@@ -17,6 +17,8 @@ export const token = {
 /** What the token may not do. The node enforces that; the page only explains it. */
 export const access = { readOnly: false, hidesPayloads: false };
 
+export const hiddenBy = "The setting --admin-hide-payloads hides them from this token.";
+
 /** The node wants a token, or another one. The window also gets an "unauthorized" event. */
 export class Unauthorized extends Error {}
 

@@ -69,8 +69,8 @@ function route(session, nav) {
   const view = views.get(path) ?? queuesView;
   main.replaceChildren(...view({ session, params: new URLSearchParams(location.hash.slice(path.length)), signal: visit.signal }));
   if (access.readOnly) {
-    main.prepend(notice("plain", "This token is read-only.", access.hidesPayloads && " Payloads, results, errors, output and saved state are hidden.",
-      access.hidesPayloads && " To show them, start the nodes with --admin-hide-payloads=false.",
+    main.prepend(notice("plain", "This token is read-only.", access.hidesPayloads && " Payloads, results, errors, output and saved state are hidden, " +
+      "unless the nodes are started with --admin-hide-payloads=false.",
       !session.user && " To change anything, sign in with the admin token."));
   }
   patch(nav,

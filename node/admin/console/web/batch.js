@@ -1,12 +1,13 @@
 // One batch: its progress, the graph around it, and its jobs.
 
-import { cancelBatch, redrive } from "./actions.js";
+import { cancelBatch } from "./actions.js";
 import { get } from "./api.js";
 import { h, patch, svg } from "./dom.js";
 import { capital, integer, plural, sentence } from "./format.js";
 import { boxesOf, graph } from "./graph.js";
 import { pagedList } from "./list.js";
 import { poll } from "./poll.js";
+import { redrive } from "./redrive.js";
 import { storedSource } from "./tabs.js";
 import { actionButton, address, empty, moment, name, notice } from "./widgets.js";
 

@@ -1,6 +1,6 @@
 // The part of a dialog that says what a cancel does to other jobs, and asks whether to cancel the children too.
 
-import { get, post } from "./api.js";
+import { get, post, retrying } from "./api.js";
 import { confirm } from "./dialog.js";
 import { h, patch } from "./dom.js";
 import { integer } from "./format.js";
@@ -11,13 +11,15 @@ import { name } from "./widgets.js";
 /** The most jobs whose children are counted. */
 const maxCounted = 256;
 
+const anyChildren = "Also cancel any unfinished children";
+
 /** @param {number} n */
 export const children = (n) => `${integer(n)} unfinished ${n === 1 ? "child" : "children"}`;
 
 /** @param {Target} queue */
 export function cancelOptions({ account, stream }) {
   const box = h("input", { type: "checkbox", checked: true });
-  const [text, effects] = [h("span", {}, "Also cancel any unfinished children"), h("div", { class: "stack" })];
+  const [text, effects] = [h("span", {}, anyChildren), h("div", { class: "stack" })];
   const label = h("label", { class: "check" }, box, text);
   return {
     elements: [label, effects],
@@ -25,14 +27,15 @@ export function cancelOptions({ account, stream }) {
     children: () => box.checked,
     /**
      * @param {string[]} seqs
-     * @param {boolean} [partial] whether the cancel has further jobs
+     * @param {AbortSignal} closed
      */
-    async count(seqs, partial = seqs.length > maxCounted) {
-      const found = await get("cancel-effects", { account, stream, seqs: seqs.slice(0, maxCounted).join(",") });
+    async count(seqs, closed) {
+      const partial = seqs.length > maxCounted;
+      const found = await retrying(() => get("cancel-effects", { account, stream, seqs: seqs.slice(0, maxCounted).join(",") }), () => !closed.aborted);
       const owner = seqs.length === 1 && !partial ? "its" : "their";
       const tasks = found.failure_tasks;
       label.hidden = found.children === 0 && found.bound > 0 && seqs.length === 1; // there is no choice
-      if (found.children > 0) patch(text, `Also cancel ${owner} ${children(found.children)}${partial ? " or more" : ""}, with all descendants`);
+      patch(text, found.children > 0 ? `Also cancel ${owner} ${children(found.children)}${partial ? " or more" : ""}, with all descendants` : anyChildren);
       patch(effects,
         found.bound > 0 && h("p", {}, `The workflow's option "children" cancels ${owner} ${children(found.bound)} in any case.`),
         tasks.length > 0 && h("p", {}, `The failure task${tasks.length > 1 ? "s" : ""} `,

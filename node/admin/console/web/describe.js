@@ -1,6 +1,6 @@
 // Descriptions of a job or a message, for the lists and the page of a job.
 
-import { payload } from "./api.js";
+import { access, payload } from "./api.js";
 import { toast } from "./dialog.js";
 import { h } from "./dom.js";
 import { bytes, integer, plural, sentence } from "./format.js";
@@ -33,6 +33,21 @@ export const failure = (reason, text) =>
 
 /** @type {(queue: Target, seq: string, text?: Child) => HTMLElement} */
 export const jobLink = (queue, seq, text = `job ${seq}`) => h("a", { href: address("job", queue, { seq }) }, text);
+
+/** The most jobs that a sentence names. */
+const maxNamedJobs = 20;
+
+/**
+ * Links to the first of some jobs, and the number of the others.
+ * @param {Target} queue
+ * @param {string[]} seqs
+ * @returns {Child[]}
+ */
+export const jobLinks = (queue, seqs) => [
+  seqs.length === 1 ? "job " : "jobs ",
+  ...seqs.slice(0, maxNamedJobs).flatMap((seq, i) => [i > 0 && ", ", jobLink(queue, seq, seq)]),
+  seqs.length > maxNamedJobs && ` and ${integer(seqs.length - maxNamedJobs)} more`,
+];
 
 /**
  * Turns the jobs that a text names into links.
@@ -70,15 +85,16 @@ export const namedJobLink = (queue, { seq, subject, job }) =>
   jobLink(queue, seq, h("span", {}, name(taskOf(queue, subject)), " ", name(job?.id ?? `#${seq}`)));
 
 /**
- * The last error of a job or dead letter in a list. It is red only if the job is dead or waits for a retry.
+ * The last error of a job or dead letter in a list. It is red only if the job is dead or is being retried.
  * @param {Target} queue
  * @param {Preview} m
  */
 export function errorLine(queue, { dead, job, error: text }) {
   const error = dead ?? (job?.state !== "done" && job?.errors?.at(-1));
   if (!error) return undefined;
-  if (dead || job?.state === "dead" || job?.retrying) return h("p", { class: "clamp" }, failure(error.reason, errorText(queue, job, text)));
-  return h("p", { class: "clamp" }, h("span", { class: "muted" }, "Earlier error: ", name(text || (reasons.get(error.reason) ?? error.reason))));
+  const hidden = access.hidesPayloads && h("span", { class: "muted" }, "the text is hidden by --admin-hide-payloads");
+  if (dead || job?.failing) return h("p", { class: "clamp" }, failure(error.reason, hidden || errorText(queue, job, text)));
+  return h("p", { class: "clamp" }, h("span", { class: "muted" }, "Earlier error: ", hidden || name(text || (reasons.get(error.reason) ?? error.reason))));
 }
 
 /** @type {(queue: Target, batch: string, tenant?: string, text?: string) => HTMLElement} */
@@ -127,6 +143,10 @@ export function situation(queue, job) {
   if (job.held_by === "unreadable") {
     return ["Put off until a rollback or a fix, because a worker's code cannot read it", job.put_off && ": ", job.put_off && name(job.put_off),
       ". If its data is bad, cancel it, which runs its failure task"];
+  }
+  if (job.held_by === "no_handler") {
+    return ["No worker knows its task: the last one had no handler for that name, or for one of its arguments. Check the name, or deploy the handler",
+      job.due && ". The next try is ", job.due && moment(job.due)];
   }
   if (job.held_by === "hold" && job.held_until) return ["Held back at a worker's request, and continues ", moment(job.held_until)];
   if (job.quota) return ["Waits for a full quota: ", name(job.quota)];

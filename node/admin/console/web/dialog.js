@@ -6,16 +6,43 @@ import { button, notice } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
 
-/** Milliseconds for which a toast stays: at least, and for each character. */
-const [toastTime, readingTime] = [8000, 100];
+/** Milliseconds for which a toast stays: at least, for each character, and at most. */
+const [toastTime, readingTime, longestToastTime] = [8000, 100, 30_000];
+
+/** Details of up to this many characters are unfolded at first. */
+const shortDetails = 200;
 
 const toasts = document.body.appendChild(h("div", { class: "toasts", role: "status" }));
 
-/** @param {string | Child[]} content */
-export function toast(content) {
-  const element = h("p", {}, ...[content].flat());
+/**
+ * What an action has done. The summary has the counts, and each detail is a paragraph.
+ * @typedef {string | Child[] | { summary: Child[], details: Child[][] }} Result
+ */
+
+/**
+ * @param {Result} result
+ * @returns {Child[]}
+ */
+export function resultView(result) {
+  if (typeof result === "string" || Array.isArray(result)) return [h("p", {}, ...[result].flat())];
+  const details = h("div", { class: "stack", tabindex: "0" }, ...result.details.map((detail) => h("p", {}, ...detail)));
+  const open = (details.textContent?.length ?? 0) <= shortDetails;
+  return [h("p", {}, ...result.summary),
+    result.details.length > 0 && h("details", { class: "options folded", open }, h("summary", {}, "Details"), details)];
+}
+
+/**
+ * Shows a result for a while. Once the user has clicked into it, it stays until it is closed.
+ * @param {Result} result
+ */
+export function toast(result) {
+  const content = h("div", {}, ...resultView(result));
+  /** @type {HTMLElement} */
+  const element = h("div", { class: "toast", onclick: () => clearTimeout(timer) },
+    content, button("×", () => element.remove(), { class: "link", "aria-label": "Close the message" }));
+  const time = Math.min(Math.max(toastTime, readingTime * (content.textContent?.length ?? 0)), longestToastTime);
+  const timer = setTimeout(() => element.remove(), time);
   toasts.replaceChildren(element);
-  setTimeout(() => element.remove(), Math.max(toastTime, readingTime * (element.textContent?.length ?? 0)));
 }
 
 /**
@@ -29,8 +56,10 @@ export function toast(content) {
  * @property {Child[]} body
  * @property {string} verb the text of the confirming button
  * @property {boolean} [destructive]
- * @property {Work} [prepare] must succeed before the user can confirm, and returns the new text of that button
- * @property {Work<string | Child[]>} run performs the action and describes the result
+ * @property {Work} [prepare] must succeed before the user can confirm, and returns the new text of that button, or "" if
+ *   there is nothing to confirm
+ * @property {HTMLElement} [watched] a change of its fields repeats prepare
+ * @property {Work<Result | undefined>} run performs the action and describes the result, unless another question follows
  */
 
 /**
@@ -38,21 +67,30 @@ export function toast(content) {
  * @param {Question} question
  * @returns {Promise<unknown>}
  */
-export function confirm({ title, body, verb, destructive, prepare, run }) {
+export function confirm({ title, body, verb, destructive, prepare, watched, run }) {
   const problem = h("div");
   const submit = h("button", { class: destructive ? "primary danger" : "primary" }, verb);
   const closed = new AbortController();
   /** @type {Parameters<Work>[0]} */
   const report = (text, share) => patch(problem, h("p", { class: "muted inline" },
     share !== undefined && h("progress", { value: String(share), "aria-label": "Progress" }), text));
-  if (prepare) {
+  let preparations = 0;
+  async function begin() {
+    if (!prepare) return;
+    const preparation = ++preparations;
     submit.ariaDisabled = "true";
-    prepare(report, closed.signal).then((text) => {
-      patch(problem);
-      patch(submit, text);
-      submit.ariaDisabled = null;
-    }, (error) => patch(problem, notice("bad", sentence(error))));
+    const [result] = await Promise.allSettled([prepare(report, closed.signal)]);
+    if (preparation !== preparations) return;
+    if (result.status === "rejected") {
+      patch(problem, notice("bad", sentence(result.reason), " ", button("Try again", begin)));
+      return;
+    }
+    patch(problem);
+    patch(submit, result.value || verb);
+    submit.ariaDisabled = result.value ? null : "true";
   }
+  watched?.addEventListener("change", begin);
+  void begin();
   /** @param {Event} event */
   async function onsubmit(event) {
     event.preventDefault();
@@ -60,7 +98,8 @@ export function confirm({ title, body, verb, destructive, prepare, run }) {
     submit.ariaDisabled = "true";
     report("Waiting for the result…");
     try {
-      toast(await run(report, closed.signal));
+      const result = await run(report, closed.signal);
+      if (result) toast(result);
       dialog.close();
     } catch (error) {
       if (dialog.open) patch(problem, notice("bad", sentence(error)));

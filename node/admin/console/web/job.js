@@ -1,8 +1,8 @@
 // One job: its state, timeline and payload.
 
-import { cancel, finish, mayFinish, redrive, redriveWarning, runLabel, runNow, skip } from "./actions.js";
+import { cancel, finish, mayFinish, runLabel, runNow, skip } from "./actions.js";
 import { runAgain } from "./add.js";
-import { access, get } from "./api.js";
+import { access, get, hiddenBy } from "./api.js";
 import { cancelChildren, children } from "./cancel.js";
 import {
   attempts, batchLinks, dump, errorText, extent, failure, headerList, jobLink, letterNote, namedJobLink, payloadView, related, situation,
@@ -13,6 +13,7 @@ import { capital, integer, plural, sentence } from "./format.js";
 import { journalPager, mayRepeat, pendingSteps, repeatStep, sendButton } from "./journal.js";
 import { jobOutput } from "./output.js";
 import { poll } from "./poll.js";
+import { redrive, redriveWarning } from "./redrive.js";
 import { skippedFirings } from "./schedules.js";
 import { deepestDead, hasBranch, jobTree } from "./tree.js";
 import { waterfall } from "./waterfall.js";
@@ -106,7 +107,7 @@ function dueTitle(job) {
  * @returns {Step[]}
  */
 const errorSteps = (queue, job) => (job.errors ?? []).toReversed().map(({ time, reason, text }, i) => {
-  const current = i === 0 && (job.state === "dead" || job.retrying);
+  const current = i === 0 && job.failing;
   const [summary, stack] = errorBody(reason, text, (line) => errorText(queue, job, line));
   return current ? { time, tone: "bad", title: "Failed", body: [summary, stack] }
     : { time, tone: "plain past", title: "An earlier try failed", body: [summary, stack && h("details", {}, h("summary", {}, "Stack"), stack)] };
@@ -198,7 +199,7 @@ function fromLetter(letter, info) {
   const { job: seq, reason, detail: text, deliveries, id, key, tenant, consumer } = letter.dead;
   const published = letter.headers.find(([header]) => header === "Holdfast-Dead-Published")?.[1] ?? letter.time;
   return {
-    seq, id, key, tenant, consumer, published, state: "dead", priority: -1, ended: letter.time, attempts: Number(deliveries),
+    seq, id, key, tenant, consumer, published, state: "dead", failing: true, priority: -1, ended: letter.time, attempts: Number(deliveries),
     errors: [{ time: letter.time, reason, text }], timeline: info?.timeline, parent: info?.parent, workflow: letter.dead.workflow,
     failure_seq: letter.headers.find(([header]) => header === "Holdfast-Dead-Failure")?.[1], has_output: info?.has_output,
     redrive_warnings: info?.redrive_warnings,
@@ -229,23 +230,21 @@ const hasOrphans = (job) => Boolean(job.ended && !job.redriven_as && job.unfinis
  * @param {Job} job
  * @param {(action: Promise<unknown>) => unknown} after
  */
-function jobButtons({ queue, letter, relatives }, job, after) {
+function jobButtons({ queue, letter }, job, after) {
   const [target, { seq }] = [{ account: queue.account, stream: queue.stream }, job];
   /** @type {(text: string, action: () => Promise<unknown>, attributes?: { class: string }) => HTMLElement} */
   const action = (text, action, attributes) => actionButton(text, () => after(action()), attributes);
   const noun = job.state === "schedule" ? "schedule" : "job";
   const run = runLabel(job);
   const mayRedrive = letter && queue.letters?.may_delete;
-  const dead = relatives?.ancestors.find((_, i, all) => all.slice(i).every((m) => m.job?.dead_seq));
-  const top = dead?.job?.dead_seq ? { letter: dead.job.dead_seq, link: namedJobLink(queue, dead) } : undefined;
   const paged = job.timeline && job.timeline.entries > job.timeline.limit;
   return h("div", { class: "buttons" },
     job.name && h("a", { href: address("queue", target, { tab: "schedules" }) }, "Run, pause or resume it"),
     job.waiting_for_signal && !job.waits && sendButton(target, seq, { signal: job.waiting_for_signal }, after),
     run && action(run, () => runNow(target, [seq], run)),
     queue.records && mayFinish(job) && action("Finish", () => finish(target, [seq])),
-    paged && !job.ended && mayRepeat(job) && action("Repeat a step", () => repeatStep(target, job)),
-    mayRedrive && action("Redrive", () => redrive(target, [letter.seq], letterNote(letter), { seq, steps: Boolean(job.timeline), top, warnings: job.redrive_warnings }), { class: "primary" }),
+    paged && !job.ended && mayRepeat(job) && action("Repeat a step", () => repeatStep(queue, job)),
+    mayRedrive && action("Redrive", () => redrive(target, [letter.seq], letterNote(letter), { queue, job }), { class: "primary" }),
     mayRedrive && queue.records && action("Skip", () => skip(target, seq)),
     job.ended && !letter && !job.redriven_as && !job.kept_for && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
     hasOrphans(job) && queue.store.may_delete && action("Cancel children", () => cancelChildren(target, job)),
@@ -319,10 +318,25 @@ export function jobView({ params, signal }) {
     return letter;
   }
 
+  /**
+   * Each change of a schedule gives it a new sequence. So the address keeps its subject, which leads to the latest.
+   * @param {Preview | null} m
+   */
+  async function followSchedule(m) {
+    const isSchedule = m?.job?.state === "schedule";
+    if (isSchedule && isOpen("job", params, signal)) setParams(params, { schedule: m.subject });
+    const filter = params.get("schedule");
+    if (!filter || isSchedule) return false;
+    const latest = (await get("jobs", { ...target, state: "schedule", filter })).messages.at(0);
+    if (latest && isOpen("job", params, signal)) location.replace(address("job", target, { seq: latest.seq, schedule: filter }));
+    return Boolean(latest);
+  }
+
   /** @returns {Promise<Found>} */
   async function load() {
     const query = { ...target, seq, from: params.get("from") ?? "" };
     const [queue, m] = await Promise.all([get("queue", target), get("job", query)]);
+    if (await followSchedule(m)) return { queue, m };
     const letter = await findLetter(queue, m);
     const unrecorded = !m && letter ? (await get("job", { ...query, dead: "1" }))?.job : undefined;
     const known = m?.job ?? fromLetter(letter, unrecorded);
@@ -369,6 +383,10 @@ export function jobView({ params, signal }) {
     if (found !== shown) patch(problem);
     shown = found;
     const message = letter ?? m;
+    if (!root && params.has("schedule")) {
+      patch(content, h("div", { class: "card" }, empty("This schedule has been replaced or removed")));
+      return;
+    }
     if (!root || !message) {
       const why = BigInt(seq) > BigInt(queue.store.last_seq) ? `The queue's last sequence is ${queue.store.last_seq}.`
         : queue.records ? "It has left the queue, and the history has no record of it."
@@ -383,12 +401,12 @@ export function jobView({ params, signal }) {
     patch(number, job.id && `#${seq}`);
     patch(ancestors, ...trail(queue, found.relatives));
     document.title = `${heading.textContent} · Holdfast`;
-    const payload = !access.hidesPayloads && message.size > 0 &&
-      textCard("Arguments", payloadView({ ...target, stream: (letter && queue.letters?.stream) ?? target.stream }, message));
+    const payload = access.hidesPayloads ? textCard("Arguments, errors and result", [h("p", { class: "muted" }, hiddenBy)])
+      : message.size > 0 && textCard("Arguments", payloadView({ ...target, stream: (letter && queue.letters?.stream) ?? target.stream }, message));
     const pending = stepCard("Waits and messages", [...pendingSteps(target, job, after), ...(job.timeline ? savedSteps(job, "signal") : [])]);
     const facts = h("section", { class: "card", "aria-label": "Details" }, h("h2", {}, "Details"), details(target, message.subject, job));
     const headers = message.headers.filter(([header]) => header !== "Holdfast-Dead-Detail"); // it is shown as the error
-    const errorsTitle = job.state === "dead" || job.retrying ? "Latest errors" : "Earlier errors";
+    const errorsTitle = job.failing ? "Latest errors" : "Earlier errors";
     patch(content, verdict(found, root, after),
       h("div", { class: "beside", "data-key": "first" }, payload, pending),
       timelineCard(found, root),

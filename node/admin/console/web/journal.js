@@ -1,14 +1,14 @@
 // A workflow's part of the page of a job: its waits, and the actions on its steps and waits.
 
-import { redrive } from "./actions.js";
 import { post } from "./api.js";
 import { dump } from "./describe.js";
 import { confirm } from "./dialog.js";
 import { h } from "./dom.js";
 import { integer, plural } from "./format.js";
+import { redrive } from "./redrive.js";
 import { actionButton, button, name } from "./widgets.js";
 
-/** @import { Job, JournalEvent, Step, Target, Timeline } from "./types.js" */
+/** @import { Job, JournalEvent, QueueDetail, Step, Target, Timeline } from "./types.js" */
 
 /**
  * Sends a signal or a message.
@@ -39,12 +39,13 @@ export const mayRepeat = (job) => (job.ended ? Boolean(job.dead_seq) && !job.red
 
 /**
  * Makes a job forget a step, so that it runs again. A dead job is redriven for that.
- * @param {Target} queue
+ * @param {QueueDetail} queue
  * @param {Job} job
  * @param {string} [step] without it, the dialog asks for the name
  */
-export function repeatStep({ account, stream }, { seq, dead_seq: letter }, step) {
-  if (letter) return redrive({ account, stream }, [letter], undefined, { seq, step, steps: true });
+export function repeatStep(queue, job, step) {
+  const [{ account, stream }, { seq, dead_seq: letter }] = [queue, job];
+  if (letter) return redrive({ account, stream }, [letter], undefined, { queue, job, step });
   const typed = h("input", { required: true, autocomplete: "off", spellcheck: "false", value: step });
   return confirm({
     title: `Repeat a step of job ${seq}?`,
@@ -64,7 +65,7 @@ export function repeatStep({ account, stream }, { seq, dead_seq: letter }, step)
 
 /**
  * The button in an event's row of the timeline.
- * @param {Target} queue
+ * @param {QueueDetail} queue
  * @param {Job} job
  * @param {JournalEvent} event
  * @param {() => unknown} refresh

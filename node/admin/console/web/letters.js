@@ -1,6 +1,6 @@
 // The dead letters of a queue: their groups by reason, above the list.
 
-import { purge, redrive, remove } from "./actions.js";
+import { purge, remove } from "./actions.js";
 import { access, get, retrying } from "./api.js";
 import { failure } from "./describe.js";
 import { h, patch } from "./dom.js";
@@ -8,6 +8,7 @@ import { integer, plural, sentence } from "./format.js";
 import { pagedList } from "./list.js";
 import { messageList } from "./messages.js";
 import { searched, searchProgress } from "./progress.js";
+import { redrive } from "./redrive.js";
 import { actionButton, button, notice } from "./widgets.js";
 
 /** @import { Source } from "./list.js" */

@@ -1,4 +1,5 @@
-// A paged list with actions on a selection. Its rows change only on request, so that they can be read.
+// A paged list with actions on a selection. Its rows change only on request, so that they can be read. A pause is the
+// exception, because it changes why the jobs wait.
 
 import { access, get, retrying } from "./api.js";
 import { letterNote } from "./describe.js";
@@ -41,6 +42,9 @@ const pageLength = 20;
 
 /** A row offers this many signals and topics. The page of its job has all. */
 const maxSendButtons = 2;
+
+/** @param {QueueDetail} queue */
+const pauses = (queue) => JSON.stringify([queue.paused, queue.paused_tenants, queue.held]);
 
 /**
  * @param {QueueDetail} queue
@@ -194,10 +198,11 @@ export function pagedList(queue, source, refreshQueue) {
     load,
     /** @param {QueueDetail} current */
     update(current) {
+      const repaused = source.route === "jobs" && pauses(queue) !== pauses(current);
       queue = current;
       const idle = page?.messages.length === 0 && !searching && !page.partial && !list.ariaBusy;
       const fired = noun === "schedule" && !list.ariaBusy && page?.messages.some((m) => Date.parse(m.job?.due ?? "") < Date.now());
-      if (fired || (idle && listedVersion !== source.version(queue))) void load();
+      if (fired || repaused || (idle && listedVersion !== source.version(queue))) void load();
       else show();
     },
   };

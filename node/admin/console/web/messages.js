@@ -5,7 +5,7 @@ import { attempts, batchLinks, errorLine, headerList, jobLink, payloadView, rela
 import { h } from "./dom.js";
 import { isJobQueue } from "./queues.js";
 import { skippedFirings } from "./schedules.js";
-import { badge, moment, name, table } from "./widgets.js";
+import { address, badge, moment, name, table } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
 /** @import { Preview, QueueDetail, Target } from "./types.js" */
@@ -97,7 +97,8 @@ export const scheduleTable = (queue, _target, entries) =>
         return {
           key: m.seq,
           cells: [
-            h("div", { class: "inline" }, box, jobLink(queue, m.seq, name(m.job?.name ?? m.subject)), m.job?.paused && badge("paused", "warn"),
+            h("div", { class: "inline" }, box, h("a", { href: address("job", queue, { seq: m.seq, schedule: m.subject }) }, name(m.job?.name ?? m.subject)),
+              m.job?.paused && badge("paused", "warn"),
               !!m.job?.tenant && h("span", {}, "tenant ", name(m.job.tenant))),
             h("code", {}, name(m.job?.pattern ?? "")),
             name(zone), name(m.job?.target ?? ""), firing(m.job?.last_fired, zone), firing(m.job?.due, zone), skippedFirings(queue, m.job),

@@ -39,15 +39,17 @@ function oldest(queue) {
 
 /**
  * A badge that links to the tab which explains it.
- * @type {(queue: Row, text: string, tone: "warn" | "bad", tab: string, title: string) => HTMLElement}
+ * @type {(queue: Row, text: string, tone: "warn" | "bad", tab: string, title: string, params?: Record<string, string>) => HTMLElement}
  */
-const mark = (queue, text, tone, tab, title) => h("a", { href: address("queue", queue, { tab }), title }, badge(text, tone));
+const mark = (queue, text, tone, tab, title, params) => h("a", { href: address("queue", queue, { tab, ...params }), title }, badge(text, tone));
 
 /** @param {Row} queue */
 export const tags = (queue) => [
   badge(queue.kind),
   queue.account !== "$G" && badge(`account ${queue.account}`),
   queue.paused > 0 && badge(queue.paused === queue.consumers ? "paused" : "partly paused", "warn"),
+  queue.paused_tenants !== undefined &&
+    mark(queue, plural(queue.paused_tenants, "paused tenant"), "warn", "tenants", "Their jobs wait until they are resumed", { paused: "1" }),
   queue.held && badge("on hold", "warn"),
   queue.warnings && badge(plural(queue.warnings.length, "warning"), "warn"),
   queue.no_worker && mark(queue, "no worker", "bad", "workers", "Jobs are ready, and no worker asks for them"),
@@ -127,7 +129,8 @@ export function queuesView({ params, signal }) {
   const sort = h("select", { "aria-label": "Order", onchange: () => go({ sort: sort.value }) },
     ...Object.entries(orders).map(([value, text]) => h("option", { value, selected: value === query.sort }, text)));
   addEventListener("keydown", (event) => {
-    if (event.key !== "/" || event.target === search || event.ctrlKey || event.metaKey) return;
+    const inField = event.target instanceof Element && event.target.closest("input, textarea, select, dialog");
+    if (event.key !== "/" || inField || event.ctrlKey || event.metaKey) return;
     event.preventDefault();
     search.focus();
   }, { signal });

@@ -36,7 +36,7 @@ const parameters = {
   dead: [...common, "error", "within", "group"],
   found: common,
   tasks: ["since"],
-  tenants: ["tenant"],
+  tenants: ["tenant", "paused"],
   workers: /** @type {string[]} */ ([]),
 };
 
@@ -166,7 +166,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     const shown = AbortSignal.any([signal, opened.signal]);
     if (tab === "tasks") return [taskPanel(queue, query.since ?? "1h", shown, go)];
     if (tab === "workers") return [workerPanel(queue, shown)];
-    if (tab === "tenants") return [tenantPanel(queue, query.tenant ?? "", shown)];
+    if (tab === "tenants") return [tenantPanel(queue, query, shown, go, refreshQueue)];
     const list = (/** @type {Source} */ source) => pagedList(queue, source, refreshQueue);
     /** @type {(title: string, panel: Panel) => Panel} */
     const titled = (title, { element, update }) =>
@@ -195,7 +195,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
   function showChoices() {
     const [current, jobs] = [currentTab(), isJobQueue(queue)];
     /** @type {(tab: string, text: string, n?: number) => HTMLElement} */
-    const tab = (tab, text, n) => counted(text, tab === current, { tab, job: "", state: "", group: "" }, n, tab === "dead");
+    const tab = (tab, text, n) => counted(text, tab === current, { tab, job: "", state: "", group: "", paused: "" }, n, tab === "dead");
     patch(tabs, jobs ? tab("stored", "Jobs", queue.jobs) : tab("messages", "Messages", queue.messages),
       jobs && tab("tasks", "Tasks"), jobs && tab("workers", "Workers"), jobs && tab("tenants", "Tenants"),
       jobs && tab("schedules", "Schedules"), jobs && tab("history", "History", queue.records?.messages),

@@ -26,7 +26,7 @@
  * @typedef {{ time: number, scope: number, messages: number, jobs: number, age: number, ready_age: number, dead: number,
  *   published: number, delivered: number }} Point a sample
  * @typedef {Target & Counts & { kind: string, consumers: number, paused: number, no_worker: boolean, done: number,
- *   failed: number, rejected: number, held?: boolean, warnings?: string[], history?: Point[] }} Row
+ *   failed: number, rejected: number, held?: boolean, paused_tenants?: number, warnings?: string[], history?: Point[] }} Row
  * @typedef {Paging & { now: string, queues: Row[], sum: Counts, history?: Point[], missing: number,
  *   job_queues: number, job_sum: Counts, job_history?: Point[], problem?: string }} QueueList
  * @typedef {{ stream: string, messages: number, bytes: number, first_seq: string, last_seq: string,
@@ -53,8 +53,8 @@
  * @typedef {{ workers: Worker[], omitted: number }} WorkerList
  * @typedef {{ max_running?: number, rate?: string, burst?: number }} TenantLimits
  * @typedef {TenantLimits & { weight?: number, max_jobs?: number, paused?: boolean, services?: Record<string, TenantLimits> }} TenantSettings
- * @typedef {TenantSettings & { tenant: string, running: number, queued: number, jobs?: number }} Tenant
- * @typedef {{ tenants: Tenant[], defaults: TenantSettings, omitted: number, partial?: boolean }} TenantList
+ * @typedef {TenantSettings & { tenant: string, running: number, queued: number, blocked: number, jobs?: number }} Tenant
+ * @typedef {{ tenants: Tenant[], defaults: TenantSettings, omitted: number, paused: number, partial?: boolean }} TenantList
  */
 
 /**
@@ -74,7 +74,7 @@
  *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
  *   version?: number, put_off?: string, error_fields?: string, unread_messages?: { topic: string, time: string, value: Content }[],
  *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean, workflow?: boolean,
- *   redriven_with?: string, kept_for?: string, unfinished_children?: number, failure_task?: string, retrying?: boolean, scheduled_at?: string, quota?: string,
+ *   redriven_with?: string, kept_for?: string, unfinished_children?: number, failure_task?: string, failing?: boolean, scheduled_at?: string, quota?: string,
  *   has_output?: boolean }} Job
  * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
  *   retry?: boolean }} Wait
@@ -94,7 +94,8 @@
  * @typedef {{ ancestors: Preview[], failure?: Preview, failure_of?: Preview }} Relatives
  * @typedef {Target & Preview} Match
  * @typedef {{ matches: Match[], queues: number, indexed: boolean, next?: string, missed: number, problem?: string }} Matches
- * @typedef {{ seqs: string[], next?: string, to: string }} MatchList
+ * @typedef {{ state: string, in?: string, seqs: string[] }} MatchGroup
+ * @typedef {{ groups: MatchGroup[], next?: string, to: string }} MatchList
  * @typedef {{ messages: Preview[], next?: string, partial?: boolean, indexed?: boolean }} MessagePage
  * @typedef {{ id: string, reason: string, detail: string, seqs: string[] }} ReasonGroup
  * @typedef {{ seqs: string[], next?: string, groups: ReasonGroup[] }} ReasonList
@@ -103,10 +104,11 @@
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
  *   tenant?: string, result?: string, restart?: boolean, force?: boolean, retry_failed?: boolean, replay?: boolean, relatives?: boolean, forget?: string, job?: string, value?: string,
  *   signal?: string, topic?: string, message_id?: string, action?: string, state?: string, name?: string,
- *   children?: boolean }} Action
+ *   children?: boolean, text?: string, in?: string[] }} Action
+ * @typedef {{ letter: string, job: string, ancestors?: string[] }} Choice
  * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,
  *   why?: string, relatives?: number, resumed?: number, already?: number, unfinished_children?: number,
- *   warnings?: { text: string, letter?: string }[] }} Outcome
+ *   warnings?: { text: string, letter?: string }[], unmatched?: string[], choices?: Choice[] }} Outcome
  * @typedef {{ children: number, bound: number, failure_tasks: string[] }} CancelEffects
  * @typedef {{ position: number, type?: string, topic?: string, step?: string, text: string, is_string?: boolean, level?: string,
  *   time?: number, attempt?: number, from?: number, all?: boolean, reason?: string }} OutputLine

@@ -183,7 +183,7 @@ function jobRows(context, m, branch, depth) {
   const { queue, now } = context;
   const { job } = m;
   if (!job) return [];
-  const error = (job.state === "dead" || job.retrying) && job.errors?.at(-1);
+  const error = job.failing && job.errors?.at(-1);
   return [{
     key: `job ${job.seq}`, depth, bars: jobBars(job, now), fold: hasBranch(job) ? { key: `job ${job.seq}`, name: `job ${job.seq}` } : undefined,
     label: [h("span", { class: "call" }, job.failure_of && muted("Failure task "), namedJobLink(queue, m)), stateBadge(job.state),
