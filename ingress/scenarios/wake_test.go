@@ -168,15 +168,37 @@ func TestNodeWhoseDirectoryLagsWakesTheWorkersThatItRejected(t *testing.T) {
 		pullThrough("rejected", consumePull, home)
 		pullThrough("repeated", consumePull, home)
 		n2.TakeOver(n1.Node)
+		pullThrough("repeated", consumePull, n2, home)
 		pass(10 * time.Second)
 		home.DirectoryLags.Store(false)
-		pullThrough("repeated", consumePull, n2, home)
 		pass(2 * time.Second)
 		const noResponders = "503 Nats-Subject: " + nextSubject
 		home.wantStatuses("rejected", noResponders, leadershipChange("10"), "408 Request Timeout")
 		home.wantStatuses("repeated", noResponders)
 		n2.wantStatuses("rejected")
 		n2.wantStatuses("repeated")
+	})
+}
+
+func TestNodeWhoseDirectoryLagsWakesItsWorkersWhenARouteReturns(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n1 *node) {
+		n1.CreateStream(nil)
+		n1.CreateConsumer("C", nil)
+		var cutOff atomic.Bool
+		home := n1.addNode("n2", Config{Subscribed: func(string, string) bool { return !cutOff.Load() }})
+		home.DirectoryLags.Store(true)
+		pullThrough("idle", consumePull, n1, home)
+		pass(time.Second)
+		cutOff.Store(true)
+		pass(time.Second)
+		home.wantStatuses("idle")
+		cutOff.Store(false)
+		for range 2 { // and no second time
+			pass(time.Second)
+			home.wantStatuses("idle", leadershipChange("10"), "408 Request Timeout")
+			home.DirectoryLags.Store(false)
+		}
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/accounts"
+	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
 	"github.com/holdfast-mq/holdfast/ingress/engine/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
 )
@@ -100,6 +101,24 @@ func (d *deferredPulls) resolve(currentAt time.Time, note func(*accounts.Account
 		d.since = currentAt
 	}
 	return len(d.pulls) > 0
+}
+
+// takeLost notes which pulls cannot reach a leader now. It removes and returns those that could not before, and now can.
+func (d *deferredPulls) takeLost(leaderSubscribes func(directory.Key) bool) (lost []deferredPull) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for in, p := range d.pulls {
+		switch {
+		case p.pull.Shared:
+		case !leaderSubscribes(directory.Key{Account: in.Account, Name: p.pull.Stream}):
+			p.pull.Lost = true
+			d.pulls[in] = p
+		case p.pull.Lost:
+			lost = append(lost, p)
+			delete(d.pulls, in)
+		}
+	}
+	return lost
 }
 
 // noteDeferredPulls notes each deferred pull when the directory has caught up, until the server closes.

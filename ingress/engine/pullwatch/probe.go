@@ -57,6 +57,9 @@ func (w *Watcher) watchLeaders() {
 		for _, group := range w.cfg.Layout().Groups {
 			w.probeLeader(group)
 		}
+		for _, p := range w.deferred.takeLost(w.leaderSubscribes) { // their group is not known yet
+			w.EndPulls(p.inbox, p.pull)
+		}
 	}
 }
 
