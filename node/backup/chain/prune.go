@@ -5,15 +5,10 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 )
 
-const (
-	// abandonedAfter is the age at which a base without its last part is deleted.
-	abandonedAfter  = 24 * time.Hour
-	parallelDeletes = 8
-)
+// abandonedAfter is the age at which a base without its last part is deleted.
+const abandonedAfter = 24 * time.Hour
 
 // Prune deletes the objects that no restore to the period keep before a segment needs, and returns how many those were.
 // It keeps that segment's bases and the ones before them in any case, so a clock that jumps forward cannot empty an archive.
@@ -42,15 +37,7 @@ func (c *Catalog) Prune(ctx context.Context, tipID string, keep time.Duration) (
 			keys = append(keys, part.key)
 		}
 	}
-	deletes, ctx := errgroup.WithContext(ctx)
-	deletes.SetLimit(parallelDeletes)
-	for _, key := range keys {
-		if ctx.Err() != nil {
-			break
-		}
-		deletes.Go(func() error { return c.archive.store.Delete(ctx, key) })
-	}
-	return len(keys), deletes.Wait()
+	return c.deleteObjects(ctx, keys, now.Add(-keep))
 }
 
 // expiredSegments returns the segments that no restore to horizon or later needs, by their IDs.

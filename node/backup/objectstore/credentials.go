@@ -41,7 +41,7 @@ func findCredentials(transport *http.Transport) (*credentials.Credentials, error
 func findRole(transport *http.Transport) (*credentials.Credentials, error) {
 	direct := transport.Clone()
 	direct.DisableKeepAlives = true
-	provider := &role{IAM: credentials.IAM{Client: &http.Client{Transport: direct, Timeout: replyTimeout}}}
+	provider := &role{IAM: credentials.IAM{Client: &http.Client{Transport: direct, Timeout: stallTimeout}}}
 	metadata := os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT")
 	switch {
 	case os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":

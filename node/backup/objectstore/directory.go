@@ -134,6 +134,9 @@ func (d directory) Delete(_ context.Context, key string) error {
 	return nil
 }
 
+// DeleteVersions implements Store. A directory has no versions.
+func (directory) DeleteVersions(context.Context, string, func(string) bool) error { return nil }
+
 // Close implements Store.
 func (directory) Close() {}
 

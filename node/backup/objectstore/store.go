@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 )
 
@@ -15,8 +16,11 @@ type Store interface {
 	Get(ctx context.Context, key string) ([]byte, error)
 	// List returns the objects whose keys have a prefix, in any order.
 	List(ctx context.Context, prefix string) ([]Object, error)
-	// Delete succeeds if there is no such object.
+	// Delete succeeds if there is no such object. It returns an error that wraps ErrKept if the object is locked.
 	Delete(ctx context.Context, key string) error
+	// DeleteVersions deletes the versions that a bucket has kept of the deleted objects that have a prefix and are expired.
+	// It continues past the versions that it may not delete, and then returns an error that wraps ErrKept.
+	DeleteVersions(ctx context.Context, prefix string, isExpired func(key string) bool) error
 	Close()
 }
 
@@ -31,6 +35,8 @@ var (
 	ErrMissing = errors.New("is missing")
 	// ErrSetup marks the failures that last until somebody corrects the place or the credentials.
 	ErrSetup = errors.New("cannot use the archive")
+	// ErrKept reports that a lock or a missing permission keeps expired data in the storage. The archive itself is healthy.
+	ErrKept = errors.New("the storage keeps expired objects")
 
 	errFull = errors.New("the storage is full or over its quota; add space, or restart the archiver with a shorter --keep")
 )
@@ -40,7 +46,7 @@ var (
 //nolint:ireturn // the place decides the type
 func Open(place string) (Store, error) {
 	if location, ok := strings.CutPrefix(place, "s3://"); ok {
-		return openBucket(location, newTransport())
+		return openBucket(location, newTransport(new(net.Dialer).DialContext))
 	}
 	if place == "" || strings.Contains(place, "://") {
 		return nil, fmt.Errorf("%w: give a directory or s3://BUCKET/FOLDER, and set AWS_ENDPOINT_URL for a server "+

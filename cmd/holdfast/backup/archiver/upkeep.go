@@ -2,9 +2,11 @@ package archiver
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/node/backup/chain"
+	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
 )
 
 const (
@@ -61,8 +63,12 @@ func (a *archiver) checkAndPrune(ctx context.Context, tip *chain.Segment, tipID 
 		return err
 	}
 	deleted, err := catalog.Prune(ctx, tipID, a.Keep)
-	if err == nil && deleted > 0 {
+	if deleted > 0 {
 		a.monitor.line("Deleted %d objects that are no longer needed (--keep).", deleted)
+	}
+	if errors.Is(err, objectstore.ErrKept) { // an earlier retry would not help
+		a.monitor.line("Warning: %v", err)
+		return nil
 	}
 	return err
 }
