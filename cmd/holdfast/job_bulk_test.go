@@ -40,3 +40,25 @@ func TestJobsAreSearchedAndChangedByFilter(t *testing.T) {
 	j.job(shell.ExitOK, "cancel Q --all --state ready --subject q.send -f --json", `"changed": 2`)
 	j.wantSeqs("", 5, 7)
 }
+
+func TestABulkChangeTakesEarlierErrorsAndArgumentsOnlyByChoice(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "--retry-base 1h --ack-wait 1h")
+	for _, job := range [][2]string{{"a", "-NAK E503"}, {"b", "-NAK E503"}, {"c", "-NAK E503"}} {
+		j.job(shell.ExitOK, "add Q send "+job[0])
+		j.reply(j.take(), job[1])
+	}
+	j.job(shell.ExitOK, "run Q 2")
+	j.reply(j.take(), "-NAK other")
+	j.job(shell.ExitOK, "run Q 3")
+	j.take() // its retry is running
+	j.job(shell.ExitOK, "add Q send E503")
+
+	j.job(shell.ExitUsage, "cancel Q --all --in arguments", "needs --search")
+	j.job(shell.ExitUsage, "cancel Q --all --search E503 -f",
+		"2 jobs have the text in their current error, 1 in an earlier error and 1 in their arguments; nothing was changed")
+	j.job(shell.ExitOK, "cancel Q --all --state retrying --search E503 --in current_error -f", "Cancelled 1 job", "moment: 3.")
+	j.job(shell.ExitOK, "cancel Q --all --search E503 --in current_error,arguments -f", "Cancelled 2 jobs")
+	j.job(shell.ExitUsage, "cancel Q --all --search E503 -f", "1 in an earlier error")
+	j.wantSeqs("", 2)
+}

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"reflect"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
@@ -26,6 +26,8 @@ type bulkResult struct {
 	Why string `json:"why,omitempty"`
 	// UnfinishedChildren counts the children of the cancelled jobs that stay in the queue.
 	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`
+	// Alive are the jobs that stay in the queue, because they did not match at the moment of the change.
+	Alive []uint64 `json:"alive,omitempty"`
 
 	repeated bool // a request was sent twice
 }
@@ -33,7 +35,9 @@ type bulkResult struct {
 // check rejects the flags that would be ignored. conflicts is true if the command has a job, or an option for one.
 func (b *bulkFlags) check(lookup *lookupFlags, conflicts bool) error {
 	switch {
-	case !b.All && *b != bulkFlags{}:
+	case b.In != nil && b.Search == "":
+		return errors.New("--in needs --search")
+	case !b.All && !reflect.ValueOf(*b).IsZero():
 		return errors.New("--state, --filter, --key, --search, --dry-run and --force need --all")
 	case b.All && (conflicts || *lookup != lookupFlags{Tenant: lookup.Tenant}):
 		return errors.New("--all takes no job, and only --state, --filter, --tenant, --key, --search, --dry-run and --force")
@@ -56,7 +60,8 @@ func (b *bulkFlags) request(tenant natsclient.Value) jsapi.JobSearchRequest {
 func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRequest, tenant natsclient.Value) error {
 	repeated, search, action := q.WaitForLeaders(), b.request(tenant), req.Action
 	req.State, req.View = search.State, search.View
-	seqs, err := q.Jobs.SearchAll(ctx, q.name, search)
+	req.In = b.In
+	seqs, err := q.selectJobs(ctx, search, &req)
 	if err != nil {
 		return err
 	}
@@ -88,22 +93,43 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 			return err
 		}
 	}
-	return q.changeSelected(ctx, req, seqs, result, repeated)
+	if err := q.changeSelected(ctx, req, seqs, result); err != nil {
+		return err
+	}
+	result.repeated = repeated.Load()
+	return q.reportBulk(ctx, search, &req, result)
 }
 
-// changeSelected sends the request for each page of seqs, and prints the result.
-func (q *queue) changeSelected(
-	ctx context.Context, req jsapi.JobBulkRequest, seqs []uint64, result *bulkResult, repeated *atomic.Bool,
+// reportBulk prints the result. After a cancel of retrying jobs, that includes those whose retry was due or running.
+func (q *queue) reportBulk(
+	ctx context.Context, search jsapi.JobSearchRequest, req *jsapi.JobBulkRequest, result *bulkResult,
 ) (err error) {
-	done := "Rescheduled"
+	if req.Action == "cancel" && search.View == jsapi.JobViewRetrying {
+		search.View = jsapi.JobViewFailing
+		result.Alive, err = q.selectJobs(ctx, search, req)
+	}
+	if result.Skipped > 0 {
+		err = fmt.Errorf("skipped %s; the first because %s", natsclient.Count(result.Skipped, "job"), result.Why)
+	}
+	return cmp.Or(q.Print(result, func(w io.Writer) { result.describe(w, pastTense(req)) }), err)
+}
+
+func pastTense(req *jsapi.JobBulkRequest) string {
+	if req.Action == "cancel" {
+		return "Cancelled"
+	}
+	return "Rescheduled"
+}
+
+// changeSelected sends the request for each page of seqs, and adds the replies to result.
+func (q *queue) changeSelected(ctx context.Context, req jsapi.JobBulkRequest, seqs []uint64, result *bulkResult) error {
 	if req.Action == "cancel" { // so that no selected job is released by the end of an earlier one
-		done = "Cancelled"
 		slices.Reverse(seqs)
 	}
 	reported := time.Now()
 	for page := range slices.Chunk(seqs, jsapi.MaxJobListScan) {
 		if time.Since(reported) > time.Second {
-			natsclient.Line(q.Stderr, "%s %d of %d so far.", done, result.Changed, result.Matched)
+			natsclient.Line(q.Stderr, "%s %d of %d so far.", pastTense(&req), result.Changed, result.Matched)
 			reported = time.Now()
 		}
 		req.Seqs = page
@@ -114,12 +140,9 @@ func (q *queue) changeSelected(
 		result.Changed, result.Skipped = result.Changed+reply.Changed, result.Skipped+reply.Skipped
 		result.Why = cmp.Or(result.Why, reply.Why)
 		result.UnfinishedChildren += reply.UnfinishedChildren
+		result.Alive = append(result.Alive, reply.Unmatched...)
 	}
-	if result.Skipped > 0 {
-		err = fmt.Errorf("skipped %s; the first because %s", natsclient.Count(result.Skipped, "job"), result.Why)
-	}
-	result.repeated = repeated.Load()
-	return cmp.Or(q.Print(result, func(w io.Writer) { result.describe(w, done) }), err)
+	return nil
 }
 
 // countTimeouts counts the jobs among the sorted seqs for which timesOut holds.
@@ -154,5 +177,9 @@ func (r *bulkResult) describe(w io.Writer, done string) {
 		natsclient.Line(w, "%d more had changed already, probably by a request whose reply was lost.", others)
 	} else if others > 0 {
 		natsclient.Line(w, "%d more had changed already.", others)
+	}
+	if len(r.Alive) > 0 {
+		natsclient.Line(w, "Still in the queue, because they did not match at that moment: %s. Repeat the command for them.",
+			listSeqs(r.Alive))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // Command is the command line below "holdfast job". It needs the same parser as queue.Command.
@@ -36,13 +37,14 @@ type lookupFlags struct {
 
 // bulkFlags select the jobs of run --all and cancel --all, together with --tenant.
 type bulkFlags struct {
-	All    bool             `help:"Count the stored jobs that match these flags and --tenant, ask, and then change them all. Schedules are left out."`
-	State  *string          `once:"" enum:"retrying,delayed,waiting,blocked,ready,running" placeholder:"STATE" help:"Only this state: retrying, delayed, waiting, blocked, ready or running."`
-	Filter natsclient.Value `once:"" aliases:"subject" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed. Also --subject."`
-	Key    natsclient.Value `once:"" placeholder:"KEY" help:"Only this key."`
-	Search natsclient.Value `once:"" placeholder:"TEXT" help:"Only if the arguments or an error contain this text, in any case."`
-	DryRun bool             `help:"Only count the jobs."`
-	Force  bool             `short:"f" help:"Do not ask for confirmation."`
+	All    bool              `help:"Count the stored jobs that match these flags and --tenant, ask, and then change them all. Schedules are left out."`
+	State  *string           `once:"" enum:"retrying,delayed,waiting,blocked,ready,running" placeholder:"STATE" help:"Only this state: retrying, delayed, waiting, blocked, ready or running."`
+	Filter natsclient.Value  `once:"" aliases:"subject" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed. Also --subject."`
+	Key    natsclient.Value  `once:"" placeholder:"KEY" help:"Only this key."`
+	Search natsclient.Value  `once:"" placeholder:"TEXT" help:"Only if the arguments or an error contain this text, in any case."`
+	In     []jsapi.TextPlace `enum:"current_error,earlier_error,arguments" placeholder:"PLACE" help:"Where the text of --search must be: current_error, earlier_error or arguments. It is needed unless all jobs have the text in their current error, or all in their arguments."`
+	DryRun bool              `help:"Only count the jobs."`
+	Force  bool              `short:"f" help:"Do not ask for confirmation."`
 }
 
 // names are jobs on the command line. Unlike a []string, the parser does not split them, since an ID may contain anything.

@@ -30,10 +30,11 @@ type redriven struct {
 	Redriven   uint64             `json:"redriven"`
 	Skipped    uint64             `json:"skipped"`
 	SkippedFor jsapi.RedriveSkips `json:"skipped_for,omitzero"`
-	// These four are those of the server's reply.
+	// These five are those of the server's reply.
 	Relatives uint64                 `json:"relatives,omitempty"`
 	Resumed   uint64                 `json:"resumed,omitempty"`
 	Already   bool                   `json:"already,omitempty"`
+	Choices   []jsapi.RedriveChoice  `json:"choices,omitempty"`
 	Warnings  []jsapi.RedriveWarning `json:"warnings,omitempty"`
 	// FirstSeq and LastSeq bound the sequences of the new jobs, if the server reported them.
 	FirstSeq uint64 `json:"first_seq,omitempty"`
@@ -135,8 +136,13 @@ func (r *redriven) describeSkipped(w io.Writer, queue string) {
 	explain(r.SkippedFor.NotAccepted, `the queue no longer accepts the subject, size or priority; see "holdfast queue edit"`)
 	explain(r.SkippedFor.BatchCancelled, "their batch was cancelled"+again)
 	explain(r.SkippedFor.BatchForgotten, "their batch was forgotten, in a purge of the queue or after --batch-keep"+again)
+	handled := "To run the job anyway, add --force"
+	if len(r.Choices) > 0 {
+		handled = fmt.Sprintf("Redrive the parent's dead letter %d instead, with --retry-failed, --restart or --replay",
+			r.Choices[0].Letter)
+	}
 	explain(r.SkippedFor.Handled, "a parent workflow has handled the failure, and may have undone its other work. "+
-		`To run the job anyway, add --force. If the parent is dead, "holdfast job info" of the parent names its remedy`)
+		handled)
 	explain(r.SkippedFor.FailureTask, "a failure task has not ended yet, or may have undone the job's steps. "+
 		"Add --restart to run all steps again, or --force to continue after the saved ones")
 	explain(r.SkippedFor.Children, "the job's death cancelled children that cannot continue. "+
@@ -162,6 +168,7 @@ func (r *redriven) add(one *redriven) {
 	r.SkippedFor.Replay += one.SkippedFor.Replay
 	r.SkippedFor.Superseded += one.SkippedFor.Superseded
 	r.WithoutStep, r.stepErr = r.WithoutStep+one.WithoutStep, cmp.Or(r.stepErr, one.stepErr)
+	r.Choices = append(r.Choices, one.Choices...)
 	r.Relatives += one.Relatives
 	r.Resumed += one.Resumed
 	for _, warning := range one.Warnings {
