@@ -71,6 +71,9 @@ func queueInAnotherCase(q queue, p *program) {
 }
 
 func ambiguousPatterns(q queue, p *program) {
+	if !hasLevel16 {
+		return
+	}
 	for _, pattern := range []string{"0 12 * * ? *", "*/90 * * * *", "@every 3M"} {
 		p.send("schedule", object{"task": "echo", "args": object{}, "name": "report", "pattern": pattern}).
 			fails("rejected", "ambiguous")
