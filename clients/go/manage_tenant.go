@@ -220,7 +220,11 @@ func (t *TenantHandle) Erase(ctx context.Context) error {
 		if found {
 			continue
 		}
-		if pass == 0 {
+		if pass == 0 { // a backup may still have data, so the server must learn of the erasure
+			nothing := apiRequest{Action: "cancel", Erase: true, State: stateSchedule, Tenant: t.name, Seqs: []uint64{0}}
+			if err := t.queue.call(ctx, "BULK", nothing, nil); err != nil {
+				return err
+			}
 			t.queue.client.log().WarnContext(ctx,
 				"holdfast: Erase found no data of the tenant; check both names, unless the tenant was erased before",
 				"queue", t.queue.name, "tenant", t.name)

@@ -50,7 +50,9 @@ func TestRotationKeepsTheNewestBackupsOfOtherClusters(t *testing.T) {
 			t.Errorf("%s: want it kept: %t", paths[i], want)
 		}
 	}
-	wantRun(t, shell.ExitOK, []string{"restore", dir, "--verify-only"}, "backups of 3 clusters", paths[1], paths[3])
+	for _, command := range [][]string{{"restore", dir, "--verify-only"}, {"queue", "restore", "SHOP", dir, "--dry-run"}} {
+		wantRun(t, shell.ExitUsage, command, "backups of 3 clusters, so give a file", paths[1], paths[3])
+	}
 }
 
 func TestRotationContinuesQuietlyAfterARestore(t *testing.T) {

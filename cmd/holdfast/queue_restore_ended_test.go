@@ -63,14 +63,13 @@ func TestQueueRestoreSkipsTheJobsThatHaveEndedSince(t *testing.T) {
 	r.want(shell.ExitOK, "purge SHOP --dead --force")
 
 	listed := []string{"Done since          2 (2-3)", "Dead since          1 (5)", "Failure task ran    1 (4)"}
-	r.restore(shell.ExitOK, file+" --dry-run", append(listed, "unless you add --skip-ended")...)
-	r.restore(shell.ExitOK, file+" --replace-empty --skip-ended", append(listed, "were skipped")...)
+	r.restore(shell.ExitOK, file+" --dry-run", append(listed, "do not run again")...)
+	r.restore(shell.ExitOK, file+" --replace-empty", append(listed, "do not run again")...)
 	if line := lineOf("restore"); line["stream"] != "SHOP" || line["replaced"] != true || line["restore_at"] == nil {
 		t.Errorf("the trail has %v", line)
 	}
-	if state := shop.stream("SHOP").CachedInfo().State; state.Msgs != 2 {
-		t.Errorf("want the two purged jobs, and no failure job: %+v", state)
-	}
+	shop.call("INFO", `{"seq":5,"wait":"10s"}`, `"reason":"term","dead_seq":`) // the letter that was purged by mistake
+	r.wantCounts(2, 1)                                                         // the two purged jobs, and no failure job
 	shop.call("INFO", `{"seq":2}`, `"state":"done"`)
 	shop.call("RESULTS", `{"batch":"pay"}`, `"state":"done","result":"cGFpZA=="`)
 	shop.call("INFO", `{"seq":6}`, `"state":"delayed"`)
@@ -111,7 +110,7 @@ func TestQueueRestoreCountsPassedDeadlinesAndNeedsNoNodeForADryRun(t *testing.T)
 			"Warning: cannot find the jobs that have ended")
 		return strings.Contains(output, "Past a deadline     1 ")
 	})
-	r.restore(shell.ExitFailed, file+" --dry-run --skip-ended", "cannot find the jobs that have ended")
+	r.restore(shell.ExitFailed, file, "nothing was restored")
 }
 
 // The guide's recipe for a queue that is never empty, after a purge of one task.
@@ -133,7 +132,7 @@ func TestPurgedJobsComeBackOnATemporaryNodeFromTheTrailsMoment(t *testing.T) {
 
 	file := wantExport(t, shell.ExitOK, place, fmt.Sprint("--at ", lineOf("purge")["restore_at"]))
 	temporary := startRestoreTest(t, "")
-	r.restore(shell.ExitOK, file+" --skip-ended --into "+value(url.Parse(temporary.admin))(t).Port(),
+	r.restore(shell.ExitOK, file+" --into "+value(url.Parse(temporary.admin))(t).Port(),
 		"Done since          1 (2)", "Still in the queue  2 (1, 3)")
 	temporary.want(shell.ExitOK, "resume SHOP")
 	for range 2 {

@@ -155,7 +155,7 @@ func TestQueueRestoreReplacesOnlyAnEmptyQueue(t *testing.T) {
 	}).restore(shell.ExitFailed, file, "nothing was restored", "never overwrites", "--replace-empty")
 	r.wantStored(3)
 
-	// A job arrives during the copy, and dies. The command says twice what it waits for.
+	// A job arrives during the copy, and dies. The command says what it waits for.
 	late := r.beforeCommit(func(*ingress.RestoreStep) bool {
 		r.shop.send("shop.new", "", `"seq":1`)
 		return false
@@ -165,14 +165,11 @@ func TestQueueRestoreReplacesOnlyAnEmptyQueue(t *testing.T) {
 	env.Args = []string{"queue", "restore", "SHOP", file, "--replace-empty", "--admin", late.admin}
 	env.Stderr = writerFunc(func(line []byte) (int, error) {
 		t.Logf("%s", line)
-		switch {
-		case bytes.Contains(line, []byte("has jobs or schedules")):
+		if bytes.Contains(line, []byte("has jobs or schedules")) && younger == "" {
 			wantRun(t, shell.ExitOK, []string{"cluster", "status", "--admin", r.admin}, `Restoring "SHOP"`)
 			r.wantStored(3)
 			younger = r.shop.take("workers", "new", "")
 			r.shop.send(younger, "+TERM", "")
-		case bytes.Contains(line, []byte("has dead letters")):
-			r.want(shell.ExitOK, "purge SHOP --dead --force", "1 dead letter")
 		}
 		return len(line), nil
 	})
@@ -181,6 +178,8 @@ func TestQueueRestoreReplacesOnlyAnEmptyQueue(t *testing.T) {
 	}
 	r.shop.send(younger, "+ACK", jsapi.ReplyErrLeaseLost) // it has the sequences of the restored job
 	r.want(shell.ExitOK, "peek SHOP", "shop.old")
+	r.want(shell.ExitOK, "redrive SHOP", "Moved 1 dead")
+	r.want(shell.ExitOK, "peek SHOP", "shop.old", "shop.new")
 	r.wantStored(3)
 }
 

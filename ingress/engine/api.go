@@ -186,18 +186,19 @@ func (st *stream) answerInfo(ac *api.Call) {
 }
 
 // runCallInBackground runs f for an API call on another goroutine. The call counts in the group's budget until f returns.
-// If the budget is used up, it rejects the call.
-func (e *Engine) runCallInBackground(ac *api.Call, f func()) {
+// If the budget is used up, it rejects the call and returns false.
+func (e *Engine) runCallInBackground(ac *api.Call, f func()) bool {
 	size := len(ac.Body) + plan.EventOverhead
 	if !e.Planner.Admit(size) {
 		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
-		return
+		return false
 	}
 	ac.Fence = nil // the reply depends only on applied state
 	e.tasks.Go(func() {
 		f()
 		e.events.push(event{kind: evRun, fn: func(e *Engine) { e.Planner.Release(size) }})
 	})
+	return true
 }
 
 // stepDown serves LEADER.STEPDOWN of a stream or a consumer. Both transfer the leadership of the whole group.

@@ -113,7 +113,7 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term plan.Term, 
 	})
 	e.jobQueues = jobqueue.NewGroup(e.Group, jobqueue.Config{
 		History: history.Env{Find: e.findHistory, Dropped: &mgr.counts.recordsDropped, Evictor: e.evictor},
-		Streams: siblings{e}, Peers: processPeers{e}, DiskSpare: mgr.cfg.DiskSpare,
+		Streams: siblings{e}, Peers: processPeers{e}, DiskSpare: mgr.cfg.DiskSpare, MarkErased: e.markErased,
 	})
 	e.noConsumers = e.consumers.NewSet(nil, nil)
 	e.pullGate = newPullGate(e)

@@ -83,6 +83,10 @@ func (e *Engine) loadStep(st *stream) bool {
 		e.loader.next = append(e.loader.next, st)
 		return false
 	}
+	if st.queue.MustCatchUp() {
+		e.Post(func() { e.catchUp(st) })
+		return false
+	}
 	st.loaded, st.report = true, nil
 	e.unloader.Add(st, &st.usage)
 	st.tasks.Watch(st.Plan())

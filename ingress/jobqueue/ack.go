@@ -87,6 +87,7 @@ type ackOp struct {
 	cancelled   bool         // the job has left the queue, so the answer tells the worker to stop
 	diesUnread  bool         // the reply would finish the job, which dies instead because of its unread messages
 	restarted   bool         // the reply has restarted its workflow
+	unreadSeq   uint64       // the job that has got the unread messages
 	lastHold    bool         // the job has been held for too long, and dies
 	attempt     jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
 }
@@ -101,6 +102,7 @@ func (o *ackOp) resetResult() {
 	o.diesUnread = false
 	o.restarted = false
 	o.lastHold = false
+	o.unreadSeq = 0
 }
 
 // holdsLease reports whether the reply belongs to the job's current attempt.
@@ -147,6 +149,9 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	}
 	if holds && o.rejection == "" {
 		o.planHold(tenant, p.Now())
+	}
+	if o.cancelled {
+		j.scheduler.NoteNotified(o.seq)
 	}
 	o.countFailure()
 	o.applyOutcome()
@@ -238,6 +243,7 @@ func (o *ackOp) planAck(now int64) jobs.Result {
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
 	o.cancelled = links.Stopping(o.seq)
+	o.recordRemovedRun()
 	return sched.Ack(o.seq, o.consumerSeq, now)
 }
 

@@ -59,7 +59,7 @@ func (o *ackOp) endCause() endCause {
 	}
 	return endCause{
 		state: jsapi.JobDone, attempt: o.attempt, result: o.report.Result, truncated: o.report.Truncated,
-		runTime: o.result.Elapsed,
+		runTime: o.result.Elapsed, unreadSeq: o.unreadSeq,
 	}
 }
 

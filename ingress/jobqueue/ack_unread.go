@@ -52,7 +52,8 @@ func (a *journalAck) finishWithUnread(answer *unreadAnswer) jobs.Result {
 	}
 	receives := q.journals.Receives(a.seq)
 	if !a.canWithdraw(receives.TimedOut, answer.Topics) {
-		answer.DeadJob = q.storeUnreadLetter(a.seq, receives.Unread(q.journals.Mailbox(a.seq)))
+		a.unreadSeq = q.storeUnreadLetter(a.seq, receives.Unread(q.journals.Mailbox(a.seq)))
+		answer.DeadJob = a.unreadSeq
 		return a.planOrdinary(a.now)
 	}
 	a.saveReport()

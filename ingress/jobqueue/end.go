@@ -31,6 +31,8 @@ type endCause struct {
 	result    []byte
 	truncated bool   // the worker has truncated the result
 	letterSeq uint64 // the sequence of the dead letter
+	unreadSeq uint64 // see jsapi.JobInfo.UnreadSeq
+	recorded  bool   // it has ended since its backup, and has a record of that
 
 	runTime       time.Duration // the length of the attempt that has finished the job, or 0
 	countedAsDead bool          // the statistics have counted the job as dead
@@ -137,6 +139,9 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 	m = q.journals.WithArguments(stored)
 	why.restarted = m != stored
 	q.stats.countEnd(m.Subject, why)
+	if !why.expired {
+		q.noteUse()
+	}
 	q.freeNames(&job)
 	q.tenants.Removed(&job)
 	if job.Aliased {
@@ -185,7 +190,7 @@ func (q *Queue) releaseUnblocked() {
 func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer, why *endCause) {
 	info := jsapi.JobInfo{
 		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letterSeq,
-		FailureSeq: why.failureSeq, HasOutput: q.outputs.store.Has(m.Seq),
+		FailureSeq: why.failureSeq, UnreadSeq: why.unreadSeq, HasOutput: q.outputs.store.Has(m.Seq),
 	}
 	if r := q.failures.links.RecordOf(m); r != nil {
 		info.FailureOf = r.Seq
@@ -201,18 +206,15 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 		if attempt.Number == 0 {
 			attempt = j.scheduler.Attempt(m.Seq)
 		}
-		info.Consumer = j.handle.Config().Name
-		info.Attempts = attempt.Number
-		info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit)
-		if attempt.HasLease() {
-			info.Started = jobs.Timestamp(attempt.Start)
-			info.Worker = j.WorkerName(attempt.Worker)
-		}
+		j.describeAttempt(&info, job, attempt)
 	}
-	if q.history.On() {
+	switch {
+	case why.recorded:
+		q.history.EndRecorded(&info, m)
+	case q.history.On():
 		info.CustomHeaders = jobs.HasCustomHeaders(m.Header)
 		q.history.End(&info, m, job.ID, q.receiptsOf(m.Seq), q.linkSource(why))
-	} else {
+	default:
 		q.history.Describe(&info, m)
 	}
 	if q.control.Watches(m.Seq) {

@@ -1,10 +1,12 @@
 package jobqueue
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/control"
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
 	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
@@ -14,6 +16,8 @@ type Config struct {
 	History history.Env
 	Streams deadletter.Streams
 	Peers   Peers
+	// MarkErased is control.Env.MarkErased.
+	MarkErased func(queue *leader.Stream, keys []erasure.Key, call *api.Call, then func())
 	// DiskSpare is ports.Config.DiskSpare.
 	DiskSpare func() int64
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/options"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/tenants"
@@ -47,11 +48,12 @@ type Queue struct {
 	outputs     *outputs
 	enqueues    Enqueues
 	stats       recorder
+	restore     restored.State
 
 	hasDeadLetterStream bool   // a dead-letter stream is set
 	keyPriority         bool   // see jobs.Config
 	deadWaitingFor      string // why dead jobs are not being moved to that stream, or ""
-	loading             bool   // not all consumers are loaded, so none may change: they share keys
+	loading             bool   // no consumer may change: they share keys, and not all are loaded or caught up
 	replacedSince       int64  // passes the start of a debounce series from replacer.Replace to Stored; otherwise 0
 	tenantsChangedIn    uint64 // the number of the last envelope that changes the settings of a tenant
 
@@ -85,6 +87,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.tenants = tenants.Load(rows)
 	q.options = options.Load(rows, st.Config)
 	q.ids = defaultid.Load(rows)
+	q.loadRestore()
 	q.journals = journal.Load(rows)
 	q.suspensions.queue = q
 	q.journals.UseTimeline(g.Clock.Timeline)
@@ -99,7 +102,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.control = control.New(control.Env{
 		Stream: st, Rules: q.rules, Index: controlIndex{q}, History: q.history, Waits: g.waits, Batches: q.batches.set,
 		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters, Output: q.outputs.store,
-		IDs: q.ids,
+		IDs: q.ids, MarkErased: g.cfg.MarkErased,
 	})
 	st.ExpireJob, consumers.DeclareFailureTasks = q.expireJob, q.failures.declareTasks
 	consumers.DeclareOptions = q.declareOptions
@@ -131,7 +134,7 @@ func (q *Queue) SetUnloaded(consumers int) {
 	if q == nil {
 		return
 	}
-	q.loading = consumers > 0
+	q.loading = consumers > 0 || q.MustCatchUp()
 	if q.loading {
 		return
 	}
@@ -156,6 +159,7 @@ func (q *Queue) Reload() {
 	q.tenants.Reload()
 	q.options.Reload()
 	q.ids.Reload()
+	q.loadRestore()
 	q.steps.Reload()
 	q.journals.Reload()
 	q.history.Reload()

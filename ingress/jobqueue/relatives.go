@@ -74,6 +74,7 @@ func (x controlIndex) DescribeRelatives(info *jsapi.JobInfo, m *record.Message) 
 		info.RedrivenWith = set.RedrivenWith(info.RedrivenFrom[n-1], jobs.RecordLinks(info))
 	}
 	info.KeptFor = q.kept.topRoot(info.Seq)
+	q.describeRemovedRun(info)
 	if m != nil {
 		info.CancelsChildren = q.journals.CancelsChildren(m.Seq)
 		info.FailureTask = q.failures.failureTaskOf(m)

@@ -45,6 +45,8 @@ func (q *Queue) Stored(m *record.Message) {
 
 // Purged implements plan.Indexer.
 func (q *Queue) Purged() {
+	q.recordPurgedRuns()
+	q.noteUse()
 	q.unique.Purge()
 	q.tenants.Purge()
 	q.history.Purge()

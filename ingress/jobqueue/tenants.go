@@ -60,13 +60,18 @@ func (e *TenantEdit) Plan() {
 	}
 	q := e.queue
 	e.warnings = e.change.Warnings(e.service, q.tenantDefaults())
-	changed := q.tenants.Apply(e.change)
+	q.applyTenants(e.change, (*jobConsumer).canChange)
+}
+
+// applyTenants plans a change, and passes it to the selected consumers.
+func (q *Queue) applyTenants(change *tenants.Change, selects func(*jobConsumer) bool) {
+	changed := q.tenants.Apply(change)
 	if len(changed) == 0 {
 		return
 	}
 	q.tenantsChangedIn = q.group.openEnvelope()
 	for j := range q.allConsumers {
-		if !j.canChange() {
+		if !selects(j) {
 			continue
 		}
 		for _, tenant := range changed {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -62,6 +63,7 @@ func describeUnreadLetter(done *record.Message, unread map[string]int) string {
 // redrive removes the delay.
 func unreadLetterHeader(done *record.Message) []byte {
 	block := jsapi.AppendHeader(jsapi.BeginHeader(nil, nil), jsapi.HdrJobDelay, jsapi.DelayForever)
+	block = jsapi.AppendHeaderUint(block, deadletter.HdrUnreadOf, done.Seq)
 	_, lines, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(done)), []byte("\n"))
 	for line := range bytes.Lines(lines) {
 		name, _, _ := strings.Cut(string(line), ":")

@@ -15,6 +15,7 @@ type lease struct {
 	clockSkipped int64  // how far the clock has jumped since start
 	gone         bool   // the job has left the stream
 	cancelled    bool   // see Scheduler.Cancel
+	notified     bool   // see Scheduler.NoteNotified
 	replaced     bool   // see Scheduler.Replace
 	worker       any    // see Scheduler.SetWorker
 	graces       uint64 // how many outages have prolonged it since it was last renewed

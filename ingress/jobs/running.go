@@ -20,3 +20,24 @@ func (s *Scheduler) WaitOfLastTake() time.Duration {
 	}
 	return time.Duration(s.leases.newest.start - s.leases.newest.at)
 }
+
+// LeaseEnd returns when the lease of a job expires, or 0 if it has none.
+func (s *Scheduler) LeaseEnd(seq uint64) int64 {
+	if l := s.leases.bySeq[seq]; l != nil {
+		return l.end
+	}
+	return 0
+}
+
+// NoteNotified notes that an answer reports the removal of a job to its worker. That is not stored.
+func (s *Scheduler) NoteNotified(seq uint64) {
+	if l := s.leases.bySeq[seq]; l != nil {
+		l.notified = true
+	}
+}
+
+// MayKnowOfCancel reports whether this or an earlier leader may have reported the removal of a job to its worker.
+func (s *Scheduler) MayKnowOfCancel(seq uint64) bool {
+	l := s.leases.bySeq[seq]
+	return l == nil || l.notified || l.loaded
+}

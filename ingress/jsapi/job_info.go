@@ -151,7 +151,8 @@ type JobInfo struct {
 	ClockOffset time.Duration `json:"clock_offset,omitempty"`
 	// Started is the start of the current lease, or of the lease in which the job ended.
 	Started time.Time `json:"started,omitzero"`
-	// LeaseEnd is when the lease of a running job expires, unless it is extended.
+	// LeaseEnd is when the lease of a running job expires, unless it is extended. A cancelled job has it until its
+	// worker has stopped.
 	LeaseEnd time.Time `json:"lease_end,omitzero"`
 	// Ended is when the job left the queue.
 	Ended time.Time `json:"ended,omitzero"`
@@ -176,6 +177,10 @@ type JobInfo struct {
 	// FailureSeq is the job that runs this job's failure task. That job has this one's sequence as FailureOf.
 	FailureSeq uint64 `json:"failure_seq,omitempty"`
 	FailureOf  uint64 `json:"failure_of,omitempty"`
+	// UnreadSeq is the job whose dead letter has the unread messages of this one.
+	UnreadSeq uint64 `json:"unread_seq,omitempty"`
+	// Finished is set for a cancelled job whose worker has acknowledged it before it learned of the cancel.
+	Finished bool `json:"finished,omitempty"`
 	// RedrivenFrom are the sequences that the job had before its redrives: the first, and up to 31 of the latest.
 	RedrivenFrom []uint64 `json:"redriven_from,omitempty"`
 

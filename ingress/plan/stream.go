@@ -444,6 +444,9 @@ func (s *Stream) PurgeAll() uint64 {
 	return n
 }
 
+// JustPurged returns a message that was stored before the PurgeAll which is calling Indexer.Purged.
+func (s *Stream) JustPurged(seq uint64) *record.Message { return s.loadMessage(seq) }
+
 // Due plans a row of the due index, which says that ticket is due at the time bucket, in nanoseconds.
 func (s *Stream) Due(kind uint8, bucket int64, ticket uint64) {
 	s.planner.markChanged(s)

@@ -4,29 +4,50 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"math"
 	"net/http"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/tenants"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // savedJobTimeout bounds one request about a job of a backup. The command repeats its page.
 const savedJobTimeout = 5 * time.Second
 
-// registerSavedJobs adds the routes with which "holdfast queue restore" finds and skips the jobs that have ended since its
-// backup. Each takes a jobclient.SavedJobs. After the status 503, a repeat may succeed.
+// registerSavedJobs adds the routes with which "holdfast queue restore" finds what has happened since its backup. Each takes
+// a jobclient.SavedJobs. After the status 503, a repeat may succeed.
 func (s *Server) registerSavedJobs(routes *router) {
-	routes.handle("POST /restore-queue/outcomes", s.savedJobsHandler(jobclient.Client.FindOutcomes))
-	routes.handle("POST /restore-queue/skip", s.savedJobsHandler(
-		func(c jobclient.Client, ctx context.Context, saved *jobclient.SavedJobs) ([]jobclient.SavedJob, error) {
-			return nil, c.SkipJobs(ctx, saved)
+	routes.handle("POST /restore-queue/outcomes", s.savedJobsHandler(
+		func(r *http.Request, c jobclient.Client, saved *jobclient.SavedJobs) (any, error) {
+			return c.FindOutcomes(r.Context(), saved)
 		}))
+	routes.handle("POST /restore-queue/erasures", s.savedJobsHandler(s.readQueueChanges))
+}
+
+// readQueueChanges includes the settings of the tenants if the query has "tenants".
+func (s *Server) readQueueChanges(r *http.Request, c jobclient.Client, saved *jobclient.SavedJobs) (any, error) {
+	erasures, err := s.node.Frontend.Server.ReadErasures(r.Context(), saved.Account, saved.Queue)
+	changes := &ingress.QueueChanges{Erasures: erasures}
+	if err != nil || !r.URL.Query().Has("tenants") {
+		return changes, err
+	}
+	list, err := c.ListTenants(r.Context(), saved.Queue, "", math.MaxInt)
+	if jsapi.IsCode(err, jsapi.CodeStreamNotFound) {
+		return changes, nil
+	}
+	for i := 0; err == nil && i < len(list.Tenants); i++ {
+		if settings := &list.Tenants[i].TenantSettings; !tenants.IsEmpty(settings) {
+			changes.Tenants = append(changes.Tenants, *settings)
+		}
+	}
+	return changes, err
 }
 
 func (s *Server) savedJobsHandler(
-	act func(jobclient.Client, context.Context, *jobclient.SavedJobs) ([]jobclient.SavedJob, error),
+	act func(*http.Request, jobclient.Client, *jobclient.SavedJobs) (any, error),
 ) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var saved jobclient.SavedJobs
@@ -38,10 +59,10 @@ func (s *Server) savedJobsHandler(
 			replyJSON(w, http.StatusBadRequest, Problem{Error: "cannot read the request: " + err.Error()})
 			return
 		}
-		jobs, err := act(jobclient.Client{Transport: accountAPI{s.node.Frontend.Server, saved.Account}}, r.Context(), &saved)
+		reply, err := act(r, jobclient.Client{Transport: accountAPI{s.node.Frontend.Server, saved.Account}}, &saved)
 		switch {
 		case err == nil:
-			replyJSON(w, http.StatusOK, jobs)
+			replyJSON(w, http.StatusOK, reply)
 		case errors.As(err, new(*jsapi.Error)) && !jsapi.IsCode(err, jsapi.CodeClusterNotAvail):
 			replyJSON(w, http.StatusConflict, Problem{Error: err.Error()})
 		default:

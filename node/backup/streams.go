@@ -20,6 +20,9 @@ func readStreams(s *storage.Store) ([]streamCopy, error) {
 	var streams []streamCopy
 	var invalid error
 	err = s.Streams(func(row record.StoredStream) bool {
+		if moving[row.ID] && row.Description == nil { // the restore of a queue is adding messages to it
+			return true
+		}
 		stream, err := describeStream(&row)
 		if err != nil {
 			invalid = fmt.Errorf("stream %d: %w", row.ID, err)

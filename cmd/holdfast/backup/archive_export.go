@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/backup"
 	"github.com/holdfast-mq/holdfast/node/backup/archive"
 	"github.com/holdfast-mq/holdfast/node/backup/chain"
 	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
@@ -31,6 +32,9 @@ type exportResult struct {
 	Stale map[uint32]time.Time `json:"stale_groups,omitempty"`
 	// Lagging has the groups that can lack messages which only their leader had confirmed.
 	Lagging []uint32 `json:"lagging_groups,omitempty"`
+	// Erased has the queues from which something was erased after --at, and up to ErasedUpTo.
+	Erased     []backup.ErasedQueue `json:"erased,omitempty"`
+	ErasedUpTo time.Time            `json:"erased_up_to,omitzero"`
 }
 
 // Run writes a backup from an archive. The file gets its name only once it is complete and fsynced.
@@ -41,6 +45,9 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 		if err != nil {
 			return shell.Usage(fmt.Errorf("--at: %w", err))
 		}
+	}
+	if c.IncludeErased && c.At == nil {
+		return shell.Usage(errors.New("--include-erased needs --at, with a moment before the erasure"))
 	}
 	if _, err := os.Lstat(c.File); err == nil || c.File == "" || c.File == standardStream {
 		return shell.Usage(fmt.Errorf("cannot create %q; give the name of a new file", c.File))
@@ -83,6 +90,7 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 	}
 	env.Line("%s has everything that was confirmed before %s, which was %v ago.",
 		subject, result.Created.Format(chain.TimeLayout), time.Since(result.Created).Round(time.Second))
+	printErasures(env, result)
 	return nil
 }
 
@@ -92,7 +100,11 @@ func (c *archiveExportCmd) export(ctx context.Context, env *shell.Env, at time.T
 		return nil, err
 	}
 	defer store.Close()
-	plan, err := c.plan(ctx, env, store, at)
+	catalog, err := c.chooseCatalog(ctx, env, store)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := c.plan(ctx, env, catalog, at, scratch)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +113,9 @@ func (c *archiveExportCmd) export(ctx context.Context, env *shell.Env, at time.T
 		return nil, err
 	}
 	result := &exportResult{backupResult: backupResult{File: c.File}, Stale: plan.Stale, Lagging: plan.Lagging}
+	result.ErasedUpTo = plan.later.upTo
 	result.Bytes, err = replayInto(ctx, env, plan, scratch, f)
+	result.Erased = plan.erased
 	if err == nil {
 		var r *archive.Reader
 		r, err = archive.NewReader(io.NewSectionReader(f, 0, result.Bytes))
@@ -118,12 +132,9 @@ func (c *archiveExportCmd) export(ctx context.Context, env *shell.Env, at time.T
 	return result, publishFile(f.Name(), c.File)
 }
 
-func (c *archiveExportCmd) plan(
-	ctx context.Context,
-	env *shell.Env,
-	store objectstore.Store,
-	at time.Time,
-) (*chain.Plan, error) {
+func (c *archiveExportCmd) chooseCatalog(
+	ctx context.Context, env *shell.Env, store objectstore.Store,
+) (*chain.Catalog, error) {
 	if strings.ContainsAny(c.Cluster, "/.") {
 		return nil, shell.Usage(errors.New(`--cluster: give an ID that "holdfast archive status" lists`))
 	}
@@ -139,17 +150,38 @@ func (c *archiveExportCmd) plan(
 		return nil, shell.Usage(fmt.Errorf(`the archive has the clusters %s; give one in --cluster; `+
 			`"holdfast archive status" shows when each of them ran`, strings.Join(clusters, ", ")))
 	}
-	catalog := catalogs[0]
-	switch {
-	case catalog.Err != nil:
-		return nil, catalog.Err
-	case c.At != nil:
-		return catalog.PlanAt(ctx, at)
+	return catalogs[0], catalogs[0].Err
+}
+
+// exportPlan is a replay, and the erasures to apply after it.
+type exportPlan struct {
+	*chain.Plan
+
+	later  laterErasures
+	erased []backup.ErasedQueue // set by replayInto
+}
+
+func (c *archiveExportCmd) plan(
+	ctx context.Context, env *shell.Env, catalog *chain.Catalog, at time.Time, scratch string,
+) (plan *exportPlan, err error) {
+	plan = new(exportPlan)
+	if c.At == nil {
+		plan.Plan, err = planLatest(ctx, env, catalog)
+		return plan, err
 	}
+	plan.Plan, err = catalog.PlanAt(ctx, at)
+	if err == nil && !c.IncludeErased {
+		plan.later, err = readLaterErasures(ctx, env, catalog, scratch)
+	}
+	return plan, err
+}
+
+func planLatest(ctx context.Context, env *shell.Env, catalog *chain.Catalog) (*chain.Plan, error) {
 	plan, err := catalog.PlanLatest(ctx)
 	if err == nil {
 		if gap := catalog.Tips()[0].Time.Sub(plan.Moment); gap > chain.MaxShortfall {
-			warn(env, "the archive ends with a gap: the cluster ran for at least %v after its last restorable moment",
+			warn(env, "the archive ends with a gap: the cluster ran for at least %v after its last restorable moment, "+
+				"so the changes and erasures of that period are unknown",
 				gap.Round(time.Second))
 		}
 	}
@@ -174,7 +206,7 @@ func listArchive(ctx context.Context, env *shell.Env, store objectstore.Store, c
 }
 
 // replayInto carries out a plan, writes the backup, and returns its size.
-func replayInto(ctx context.Context, env *shell.Env, plan *chain.Plan, scratch string, f *os.File) (written int64, _ error) {
+func replayInto(ctx context.Context, env *shell.Env, plan *exportPlan, scratch string, f *os.File) (written int64, _ error) {
 	replaying, writing := newProgress(env.Stderr, "Replaying"), newProgress(env.Stderr, "Writing")
 	writing.unsized = true
 	var size int64
@@ -182,8 +214,12 @@ func replayInto(ctx context.Context, env *shell.Env, plan *chain.Plan, scratch s
 		size = total
 		replaying.update(uint64(done), uint64(total), done)
 	}
-	err := plan.Replay(ctx, scratch, report, func(states map[uint32]*storage.Store) error {
+	err := plan.Replay(ctx, scratch, report, func(states map[uint32]*storage.Store) (err error) {
 		replaying.printFinal(size, nil)
+		plan.erased, err = backup.ApplyErasures(states, plan.later.rows)
+		if err != nil {
+			return err
+		}
 		out := &syncingWriter{f: f}
 		return node.WriteBackup(ctx, states, plan.Moment, writerFunc(func(p []byte) (int, error) {
 			if err := ctx.Err(); err != nil {

@@ -27,9 +27,10 @@ type archiveStatusCmd struct {
 }
 
 type archiveExportCmd struct {
-	Place   string  `arg:"" help:"Directory or s3://BUCKET/FOLDER of the archive."`
-	File    string  `arg:"" placeholder:"FILE" help:"File to create. Its directory needs space for about twice the cluster's data."`
-	At      *string `placeholder:"TIME" help:"Moment to restore, such as the restore_at of a line in the trail, or 2027-01-02T08:00:00Z (default: the latest one)."`
-	Cluster string  `placeholder:"ID" help:"Cluster to export, if the archive has several."`
-	JSON    bool    `name:"json" help:"Print the result as JSON."`
+	Place         string  `arg:"" help:"Directory or s3://BUCKET/FOLDER of the archive."`
+	File          string  `arg:"" placeholder:"FILE" help:"File to create. Its directory needs space for about twice the cluster's data."`
+	At            *string `placeholder:"TIME" help:"Moment to restore, such as the restore_at of a line in the trail, or 2027-01-02T08:00:00Z (default: the latest one)."`
+	IncludeErased bool    `help:"With --at, keep the tenants and jobs that were erased after that moment."`
+	Cluster       string  `placeholder:"ID" help:"Cluster to export, if the archive has several."`
+	JSON          bool    `name:"json" help:"Print the result as JSON."`
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node/backup/archive"
@@ -50,22 +51,23 @@ func readManifest(path string) *archive.Manifest {
 	return &r.Manifest
 }
 
-// newestOfSeries returns the newest backup of a series' directory, and any other path unchanged. It warns if the directory
-// has several clusters, because the newest may have started empty after the loss of the wanted one.
-func newestOfSeries(env *shell.Env, path string) string {
+// newestOfSeries returns the newest backup of a series' directory, and any other path unchanged. It rejects a directory with
+// several clusters, because the newest may have started empty after the loss of the wanted one.
+func newestOfSeries(path string) (string, error) {
 	series, _, _ := listSeries(path) // the caller reports a path that it cannot read
 	if len(series) == 0 {
-		return path
+		return path, nil
 	}
-	newest := series[len(series)-1]
-	if clusters := newestPerCluster(series); len(clusters) > 1 {
-		warn(env, "%s has backups of %d clusters, and %s is used. To use another, give its file. The newest of each are:",
-			path, len(clusters), newest)
-		for _, b := range clusters {
-			_, _ = fmt.Fprintln(env.Stderr, " ", b.describe()) // the reader may be gone
-		}
+	clusters := newestPerCluster(series)
+	if len(clusters) <= 1 {
+		return series[len(series)-1], nil
 	}
-	return newest
+	var list strings.Builder
+	for _, b := range clusters {
+		list.WriteString("\n  " + b.describe())
+	}
+	return "", shell.Usage(fmt.Errorf("%s has backups of %d clusters, so give a file; the newest of each cluster are:%s",
+		path, len(clusters), &list))
 }
 
 func warn(env *shell.Env, format string, args ...any) {

@@ -14,7 +14,7 @@ type Cmd struct {
 
 // RestoreCmd is "holdfast restore".
 type RestoreCmd struct {
-	File       string `arg:"" placeholder:"FILE" help:"File that holdfast backup wrote, or - for standard input. The directory of backup --keep stands for its newest backup."`
+	File       string `arg:"" placeholder:"FILE" help:"File that holdfast backup wrote, or - for standard input. The directory of backup --keep stands for its newest backup, unless it has several clusters."`
 	DataDir    string `name:"data-dir" env:"HOLDFAST_DATA_DIR" default:"./data" help:"Data directory of the new node; it must be new or empty."`
 	NodeID     string `name:"node-id" env:"HOLDFAST_NODE_ID" default:"${hostname}" help:"Permanent name of the new node (default: the host name)."`
 	Part       string `placeholder:"K/N" help:"Restore only part K of N. Each of N nodes restores another part of the same backup; together they form one cluster."`

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 )
 
-// dryRunTimeout bounds each request of a plain --dry-run, which scripts also use while the cluster is down.
+// dryRunTimeout bounds each request of a --dry-run, which scripts also use while the cluster is down.
 const dryRunTimeout = 2 * time.Second
 
 // Run restores one queue into a running cluster. It verifies the whole backup before it sends anything.
@@ -39,18 +39,31 @@ func (c *QueueCmd) Run(env *shell.Env) error {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
 	found.saved.ReplaceEmpty, found.saved.KeepSequences = c.ReplaceEmpty, c.KeepSequences
+	found.saved.RepeatEnded, found.saved.IncludeErased = !c.SkipEnded, c.IncludeErased
 	if c.DryRun {
-		if !c.SkipEnded {
-			c.Client.Timeout = min(c.Client.Timeout, dryRunTimeout)
-		}
-		err = c.findEnded(ctx, env, found, ctx.Err)
+		err = c.preview(ctx, env, found)
 	} else {
 		err = c.restore(ctx, env, found, whole)
 	}
 	if err != nil {
 		return err
 	}
+	found.findErased()
 	return c.printResult(env, found)
+}
+
+// preview finds what has happened since the backup. If no node replies, it only warns.
+func (c *QueueCmd) preview(ctx context.Context, env *shell.Env, q *foundQueue) error {
+	c.Client.Timeout = min(c.Client.Timeout, dryRunTimeout)
+	err := c.findEnded(ctx, env, q, ctx.Err)
+	if err == nil {
+		err = c.readChanges(ctx, q)
+	}
+	if err != nil && ctx.Err() == nil {
+		warn(env, "%v", err)
+		return nil
+	}
+	return err
 }
 
 func (c *QueueCmd) restore(ctx context.Context, env *shell.Env, q *foundQueue, backup func() *io.SectionReader) error {
@@ -61,14 +74,23 @@ func (c *QueueCmd) restore(ctx context.Context, env *shell.Env, q *foundQueue, b
 			Admin: fmt.Sprint("http://127.0.0.1:", c.Into), TokenFile: c.Client.TokenFile, Timeout: c.Client.Timeout,
 		}
 	}
+	if err := c.readChanges(ctx, q); err != nil {
+		return fmt.Errorf("nothing was restored: %w", err)
+	}
+	q.saved.Erasures = q.erasures.Encode()
 	upload := queueUpload{env: env, client: target, queue: &q.saved, backup: backup}
 	upload.onBegun = func() error {
-		return c.findEnded(ctx, env, q, func() error { return upload.keepAlive(ctx) })
+		if err := c.findEnded(ctx, env, q, func() error { return upload.keepAlive(ctx) }); err != nil {
+			return err
+		}
+		return upload.sendGiven(ctx, q.outcomes, q.tenants)
 	}
-	if err := upload.run(ctx); err != nil || !c.SkipEnded {
+	if err := upload.run(ctx); err != nil {
 		return err
 	}
-	return skipEnded(ctx, env, target, q)
+	omitted, err := upload.awaitCatchUp(ctx)
+	q.Omitted, q.Repeated, q.Skipped = omitted, upload.repeated, c.SkipEnded
+	return err
 }
 
 // openBackup returns a file that can be read more than once.
@@ -77,7 +99,11 @@ func (c *QueueCmd) openBackup(ctx context.Context, env *shell.Env) (*os.File, er
 		c.File = "standard input"
 		return spoolStdin(ctx, env)
 	}
-	c.File = newestOfSeries(env, c.File)
+	newest, err := newestOfSeries(c.File)
+	if err != nil {
+		return nil, err
+	}
+	c.File = newest
 	info, err := os.Stat(c.File)
 	if err == nil && !info.Mode().IsRegular() {
 		err = fmt.Errorf("%s is not a regular file", c.File)
@@ -120,6 +146,8 @@ func (c *QueueCmd) printResult(env *shell.Env, q *foundQueue) error {
 	verb := "Restored"
 	if c.DryRun {
 		verb = "Would restore"
+	} else if q.Repeated {
+		verb = "An earlier command has restored"
 	}
 	env.Line("%s queue %q of account %q as of %s, from %s.",
 		verb, q.Queue, q.Account, q.Created.Format(time.RFC3339), c.File)
@@ -129,14 +157,13 @@ func (c *QueueCmd) printResult(env *shell.Env, q *foundQueue) error {
 		env.Line("  Past a deadline     %d (their TTLs or waits have timed out since the backup)", q.PassedDeadlines)
 	}
 	c.printEnded(env, q)
-	env.Line("The queue's settings and history are those of the backup, so the IDs of later jobs can be used again.\n" +
-		"If you have paused, limited or erased tenants since the backup, repeat that before the queue resumes.")
+	c.printErased(env, q)
 	switch {
 	case c.DryRun:
 	case q.Consumers == 0:
 		env.Line("It has no consumer to pause, so the first worker that declares it starts its jobs.")
 	default:
-		env.Line("The queue is paused. A job that has ended since the backup runs again if no history has recorded it.")
+		env.Line("The queue arrives paused. A job that has ended since the backup runs again if it has no record any more.")
 		resume := "holdfast queue resume " + shell.Quote(q.Queue)
 		if c.Into != 0 {
 			resume += " --server URL_OF_THE_TEMPORARY_NODE"

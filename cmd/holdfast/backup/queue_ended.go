@@ -12,136 +12,177 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 )
 
+// readChanges asks the cluster at --admin for the queue's erasures and, with --into, for the settings of its tenants.
+func (c *QueueCmd) readChanges(ctx context.Context, q *foundQueue) error {
+	route := "erasures"
+	if c.Into != 0 {
+		route += "?tenants"
+	}
+	changes, err := postSavedJobs[ingress.QueueChanges](ctx, &c.Client, route, q.pageOf(nil))
+	if err != nil {
+		return fmt.Errorf("cannot find what was erased since the backup: %w", err)
+	}
+	q.erasures.AddRow(changes.Erasures)
+	q.tenants = changes.Tenants
+	return nil
+}
+
+// findErased lists the jobs and schedules of the backup that were erased.
+func (q *foundQueue) findErased() {
+	marks := q.erasures.After(q.undoneUpTo)
+	for i := range q.jobs {
+		job := &q.jobs[i]
+		info := &jsapi.JobInfo{Seq: job.Seq, Published: time.Unix(0, job.Published), Tenant: job.Tenant, ID: job.ID}
+		if marks.Covers(q.lineage, info) {
+			q.Erased = append(q.Erased, job.Seq)
+		}
+	}
+}
+
 // findEnded asks the cluster at --admin what has become of the backup's jobs. It calls keepAlive between its requests.
-// Without --skip-ended, a failure is only a warning.
 func (c *QueueCmd) findEnded(ctx context.Context, env *shell.Env, q *foundQueue, keepAlive func() error) error {
-	var ended []jobclient.SavedJob
 	report, asked := newProgress(env.Stderr, "Looking for ended jobs"), 0
 	report.next, report.unit = time.Now().Add(time.Second), "jobs"
 	defer report.endLine()
+	ended := make(map[outcome.Kind][]uint64)
+	q.outcomes = nil
 	for page := range slices.Chunk(q.jobs, jobclient.MaxSavedJobs) {
 		report.update(uint64(asked), uint64(len(q.jobs)), int64(asked))
 		asked += len(page)
-		jobs := make([]jobclient.SavedJob, len(page))
-		for i, job := range page {
-			jobs[i] = jobclient.SavedJob{Seq: job.seq, Published: job.published}
-		}
-		found, err := postSavedJobs(ctx, &c.Client, "outcomes", q.pageOf(jobs))
-		switch {
-		case err != nil && (c.SkipEnded || ctx.Err() != nil):
+		found, err := c.findOutcomes(ctx, env, q.pageOf(page), keepAlive)
+		if err != nil {
 			return fmt.Errorf("cannot find the jobs that have ended since the backup: %w", err)
-		case err != nil:
-			warn(env, "cannot find the jobs that have ended since the backup: %v", err)
-			return nil
 		}
-		ended = append(ended, found...)
-		if err := keepAlive(); err != nil {
-			return err
-		}
-	}
-	q.ended, q.Ended = nil, make(map[string][]uint64)
-	for _, job := range ended {
-		if job.Outcome != jobclient.OutcomeStored || c.Into != 0 { // a queue that is replaced has no jobs by then
-			q.ended, q.Ended[job.Outcome] = append(q.ended, job), append(q.Ended[job.Outcome], job.Seq)
-		}
-	}
-	return nil
-}
-
-// skipEnded keeps the jobs of findEnded from running in the restored queue, the newest first.
-func skipEnded(ctx context.Context, env *shell.Env, target *operate.Flags, q *foundQueue) error {
-	left := slices.Clone(q.ended)
-	slices.Reverse(left)
-	report := newProgress(env.Stderr, "Skipping ended jobs")
-	report.next, report.unit = time.Now().Add(time.Second), "jobs"
-	defer report.endLine()
-	for len(left) > 0 {
-		skipped := len(q.ended) - len(left)
-		report.update(uint64(skipped), uint64(len(q.ended)), int64(skipped))
-		count := 0
-		for size := 0; count < min(len(left), jobclient.MaxSavedJobs) && size < stepBytes; count++ {
-			size += len(left[count].Result)
-		}
-		if _, err := postSavedJobs(ctx, target, "skip", q.pageOf(left[:count])); err != nil {
-			var sequences []uint64
-			for _, job := range slices.Backward(left) {
-				sequences = append(sequences, job.Seq)
+		for _, o := range found {
+			if o.Kind == outcome.Stored && c.Into == 0 { // a queue that is replaced has no jobs by then
+				continue
 			}
-			return fmt.Errorf(`the queue was restored and is paused, but some ended jobs were not skipped: %w; before `+
-				`you resume it, use "holdfast job finish" or "holdfast queue cancel" on these: %s`,
-				err, formatRuns(sequences))
+			ended[o.Kind] = append(ended[o.Kind], o.Seq)
+			if c.SkipEnded && (c.Into != 0 || !q.hasHistory) { // otherwise the restored history gets their records
+				q.outcomes = append(q.outcomes, o)
+			}
 		}
-		left = left[count:]
 	}
-	q.Skipped = true
+	q.Ended = ended
 	return nil
 }
 
-func (q *foundQueue) pageOf(jobs []jobclient.SavedJob) *jobclient.SavedJobs {
-	return &jobclient.SavedJobs{Account: q.Account, Queue: q.Queue, LastSeq: q.lastSeq, Jobs: jobs}
+// findOutcomes waits up to --timeout until no worker runs a removed job of the page, because the worker may still finish it.
+func (c *QueueCmd) findOutcomes(
+	ctx context.Context, env *shell.Env, page *jobclient.SavedJobs, keepAlive func() error,
+) ([]outcome.Outcome, error) {
+	for began, announced := time.Now(), false; ; announced = true {
+		found, err := postSavedJobs[[]outcome.Outcome](ctx, &c.Client, "outcomes", page)
+		if err == nil {
+			err = keepAlive()
+		}
+		running := slices.IndexFunc(found, func(o outcome.Outcome) bool { return o.Kind == outcome.Running })
+		if err != nil || running < 0 || c.DryRun || !c.SkipEnded {
+			return found, err
+		}
+		reason := fmt.Sprintf("a worker still runs the removed job %d", found[running].Last.Seq)
+		if time.Since(began) > c.Client.Timeout {
+			return nil, fmt.Errorf("%s; stop that worker, or raise --timeout", reason)
+		}
+		if !announced {
+			_, _ = fmt.Fprintf(env.Stderr, waitingText+"\n", c.Client.Timeout, reason) // the reader may be gone
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(repeatAfter):
+		}
+	}
+}
+
+func (q *foundQueue) pageOf(jobs []savedJob) *jobclient.SavedJobs {
+	page := &jobclient.SavedJobs{Account: q.Account, Queue: q.Queue}
+	for i := range jobs {
+		page.Jobs = append(page.Jobs, jobs[i].Job)
+	}
+	return page
 }
 
 // postSavedJobs repeats a request through a leader change, for up to --timeout.
-func postSavedJobs(
+func postSavedJobs[Reply any](
 	ctx context.Context, client *operate.Flags, route string, page *jobclient.SavedJobs,
-) (jobs []jobclient.SavedJob, _ error) {
+) (reply Reply, _ error) {
 	body, err := json.Marshal(page)
 	if err != nil {
-		return nil, err
+		return reply, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, client.Timeout)
 	defer cancel()
 	for {
 		resp, err := client.SendBody(ctx, http.MethodPost, client.Admin, "/restore-queue/"+route, bytes.NewReader(body))
 		if err != nil {
-			return nil, err
+			return reply, err
 		}
 		switch resp.StatusCode {
 		case http.StatusOK:
-			err = json.NewDecoder(resp.Body).Decode(&jobs)
+			err = json.NewDecoder(resp.Body).Decode(&reply)
+		case http.StatusNotFound, http.StatusMethodNotAllowed:
+			err = errCannotRestore(resp)
 		default:
 			err = operate.ReplyError(resp)
 		}
 		_ = resp.Body.Close() // read only
 		if resp.StatusCode != http.StatusServiceUnavailable {
-			return jobs, err
+			return reply, err
 		}
 		select {
 		case <-ctx.Done():
-			return nil, err
+			return reply, err
 		case <-time.After(repeatAfter):
 		}
 	}
 }
 
-// printEnded prints every sequence, because the history that had them may be gone now.
 func (c *QueueCmd) printEnded(env *shell.Env, q *foundQueue) {
-	if len(q.ended) == 0 {
-		return
-	}
 	switch {
-	case q.Skipped:
-		env.Line("These jobs were skipped, so they will not run again:")
+	case len(q.Ended) == 0:
 	case c.SkipEnded:
-		env.Line("These jobs would be skipped:")
-	case c.DryRun:
-		env.Line("These jobs would run again, unless you add --skip-ended:")
+		env.Line("These jobs do not run again:")
 	default:
-		env.Line("These jobs will run again, because --skip-ended was not given:")
+		env.Line("These jobs run again, because of --no-skip-ended:")
 	}
-	for _, kind := range []struct{ outcome, label string }{
-		{string(jsapi.JobDone), "Done since"},
-		{string(jsapi.JobDead), "Dead since"},
-		{jobclient.OutcomeHandled, "Failure task ran"},
-		{jobclient.OutcomeStored, "Still in the queue"},
+	for _, kind := range []struct {
+		kind  outcome.Kind
+		label string
+	}{
+		{outcome.Done, "Done since"},
+		{outcome.Dead, "Dead since"},
+		{outcome.Handled, "Failure task ran"},
+		{outcome.Stored, "Still in the queue"},
+		{outcome.Running, "If they finish now"},
 	} {
-		if sequences := q.Ended[kind.outcome]; len(sequences) > 0 {
+		if sequences := q.Ended[kind.kind]; len(sequences) > 0 {
 			env.Line("  %-18s  %d (%s)", kind.label, len(sequences), formatRuns(sequences))
 		}
+	}
+}
+
+func (c *QueueCmd) printErased(env *shell.Env, q *foundQueue) {
+	switch omitted := q.Omitted; {
+	case len(q.Erased) == 0 && omitted == (ingress.Omitted{}):
+		return
+	case c.IncludeErased:
+		env.Line("These erased jobs come back, because of --include-erased:")
+	default:
+		env.Line("This data was erased and is omitted, unless you add --include-erased:")
+	}
+	if len(q.Erased) > 0 {
+		env.Line("  Jobs and schedules  %d (%s)", len(q.Erased), formatRuns(q.Erased))
+	}
+	if omitted := q.Omitted; omitted != (ingress.Omitted{}) {
+		env.Line("  Dead letters        %d\n  History records     %d\n  Tenants' settings   %d",
+			omitted.DeadLetters, omitted.Records, omitted.Settings)
 	}
 }
 

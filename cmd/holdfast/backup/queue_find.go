@@ -7,12 +7,17 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress"
-	"github.com/holdfast-mq/holdfast/ingress/jobclient"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/lineage"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/node/backup/archive"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -38,13 +43,23 @@ type foundQueue struct {
 	// PassedDeadlines counts the jobs whose TTL, or whose wait for an event, has ended since the backup.
 	PassedDeadlines int `json:"passed_deadlines"`
 	// Ended has the sequences of the jobs that have ended since, by their outcomes. It is nil if no node could tell.
-	Ended   map[string][]uint64 `json:"ended"`
-	Skipped bool                `json:"skipped"`
+	Ended   map[outcome.Kind][]uint64 `json:"ended"`
+	Skipped bool                      `json:"skipped"`
+	// Erased has the sequences of the jobs and schedules that were erased since. Omitted is only known after a restore.
+	Erased  []uint64        `json:"erased,omitempty"`
+	Omitted ingress.Omitted `json:"omitted,omitzero"`
+	// Repeated is set if an earlier command has restored the queue.
+	Repeated bool `json:"repeated,omitempty"`
 
-	saved   ingress.SavedQueue
-	lastSeq uint64
-	jobs    []savedJob
-	ended   []jobclient.SavedJob
+	saved      ingress.SavedQueue
+	jobs       []savedJob
+	hasHistory bool
+	lineage    lineage.Lineage
+	erasures   erasure.Marks
+	undoneUpTo int64 // see restored.State
+	// outcomes and tenants are for a restore that cannot read them from a queue that it replaces.
+	outcomes []outcome.Outcome
+	tenants  []jsapi.TenantSettings
 }
 
 // queueFinder collects the queues of one name from a backup.
@@ -56,6 +71,7 @@ type queueFinder struct {
 	// consumers has an entry for each stream of the name. Their rows precede those of their stream.
 	consumers map[record.StreamID][]record.RowChange
 	jobs      map[record.StreamID]*savedJobs
+	erasures  []record.MetaWrite // the rows of all queues of the name
 
 	// The clock of the group that is being read, and its latest description, which directly precedes the stream's state.
 	time        int64
@@ -92,6 +108,9 @@ func (f *queueFinder) readBackup(backup io.Reader) error {
 }
 
 func (f *queueFinder) readDirectoryRow(key, value []byte) error {
+	if bytes.HasPrefix(key, []byte(erasure.RowPrefix)) && bytes.Contains(key, []byte(url.PathEscape(f.name))) {
+		f.erasures = append(f.erasures, record.MetaWrite{Key: string(key), Value: bytes.Clone(value)})
+	}
 	if !bytes.HasPrefix(key, []byte(replication.StreamPrefix)) {
 		return nil
 	}
@@ -146,13 +165,15 @@ func (f *queueFinder) addStream(s ingress.SavedStream) error {
 		q.Queue, q.saved.Offset = s.Name, f.timeline.Offset
 		q.Jobs, q.Consumers = state.Messages, len(s.Consumers)
 		if jobs := f.jobs[s.ID]; jobs != nil {
-			q.jobs, q.lastSeq = jobs.from(state.FirstSeq), state.LastSeq
+			q.jobs, q.undoneUpTo = jobs.from(state.FirstSeq, d.Config), jobs.undoneUpTo
 		}
+		q.lineage = lineage.Lineage{Created: d.Created, Rewind: d.Rewind}
 		position = len(q.saved.Streams)
 	case d.Config.DeadLetterFor() == f.name:
 		q.DeadLetters += state.Messages
 	case d.Config.HistoryFor() == f.name:
 		q.Records += state.Messages
+		q.hasHistory = true
 	default:
 		return nil
 	}
@@ -181,6 +202,12 @@ func (f *queueFinder) choose(account string) (*foundQueue, error) {
 	q.Created, q.saved.Created = f.manifest.Created, f.manifest.Created
 	q.saved.Account, q.saved.Name = account, f.name
 	q.saved.FeatureLevel, q.saved.RowFormat = f.manifest.FeatureLevel, f.manifest.RowFormat
+	q.erasures = make(erasure.Marks)
+	for _, row := range f.erasures {
+		if strings.HasPrefix(row.Key, erasure.Prefix(account, f.name)) {
+			q.erasures.AddRow(row.Value)
+		}
+	}
 	q.countPassedDeadlines()
 	return q, nil
 }

@@ -1,13 +1,18 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -22,8 +27,8 @@ const (
 
 // savedJob is a message of a queue in a backup. Its times are in nanoseconds.
 type savedJob struct {
-	seq       uint64
-	published int64
+	outcome.Job
+	subject string
 	// deadline is the end of its TTL, or of its first wait for an event, or 0.
 	deadline int64
 }
@@ -32,6 +37,8 @@ type savedJob struct {
 type savedJobs struct {
 	list  []savedJob
 	waits []byte // the parts so far of one job's waits
+
+	undoneUpTo int64 // see restored.State
 }
 
 func (j *savedJobs) addRow(key, value []byte) error {
@@ -41,12 +48,16 @@ func (j *savedJobs) addRow(key, value []byte) error {
 		if err != nil {
 			return err
 		}
-		job := savedJob{seq: m.Seq, published: m.Time}
+		job := savedJob{Job: outcome.Job{Seq: m.Seq, Published: m.Time}, subject: subjectOfJobs(&m)}
+		job.ID = string(jobs.HeaderValue(m.Header, jsapi.HdrJobID))
+		job.Tenant = string(jobs.HeaderValue(m.Header, jsapi.HdrJobTenant))
 		text, _ := jsapi.HeaderGet(m.Header, jsapi.HdrTTL)
 		if ttl, _ := jsapi.ParseTTL(text); ttl > 0 {
 			job.deadline = jsapi.After(m.Time, int64(ttl))
 		}
 		j.list = append(j.list, job)
+	case key[0] == 'Q' && bytes.Equal(key[5:], restored.StoredKey(restored.StateKey())):
+		j.undoneUpTo = restored.ParseState(value).UndoneUpTo
 	case len(key) == waitsKeySize && key[0] == 'Q' && string(key[5:10]) == waitsKind:
 		if key[waitsKeySize-1] == 0 {
 			j.waits = j.waits[:0]
@@ -74,13 +85,24 @@ func (j *savedJobs) addWaits(seq uint64, waits []jsapi.JobWait) {
 }
 
 func (j *savedJobs) find(seq uint64) (position int, found bool) {
-	return slices.BinarySearchFunc(j.list, seq, func(job savedJob, seq uint64) int { return cmp.Compare(job.seq, seq) })
+	return slices.BinarySearchFunc(j.list, seq, func(job savedJob, seq uint64) int { return cmp.Compare(job.Seq, seq) })
 }
 
 // from returns the jobs from the queue's first sequence on. Obsolete rows may remain below that.
-func (j *savedJobs) from(first uint64) []savedJob {
+func (j *savedJobs) from(first uint64, queue *jsapi.StreamConfig) []savedJob {
 	i, _ := j.find(first)
-	return j.list[i:]
+	list, settings := j.list[i:], queue.JobQueue()
+	for i := range list {
+		tenant, _ := settings.FromSubject(list[i].subject)
+		list[i].Tenant = cmp.Or(tenant, list[i].Tenant)
+	}
+	return list
+}
+
+// subjectOfJobs returns the subject of a job, or that of the jobs of a schedule.
+func subjectOfJobs(m *record.Message) string {
+	target, _ := jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTarget)
+	return strings.Clone(cmp.Or(string(target), m.Subject))
 }
 
 // countPassedDeadlines counts the jobs whose deadlines have passed since the backup.

@@ -15,6 +15,8 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 	"github.com/holdfast-mq/holdfast/node/backup/archive"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -23,6 +25,8 @@ import (
 const (
 	// stepBytes is the size at which rows are sent. It is below the limit that proxies commonly have for a request.
 	stepBytes = 512 << 10
+	// givenPerStep is the most outcomes or tenants in one step.
+	givenPerStep = 1024
 	// stepEvery keeps an attempt alive while the rows of other streams are skipped.
 	stepEvery = 2 * time.Second
 	// repeatAfter is the pause before a step or an attempt is repeated.
@@ -32,6 +36,9 @@ const (
 	// abortTimeout bounds the request that ends an attempt. Without that request, the leader ends it a little later.
 	abortTimeout = 3 * time.Second
 )
+
+// waitingText announces a wait, with its limit and its reason.
+const waitingText = "Waiting up to %v (--timeout): %s"
 
 // temporaryError is a failure after which a new attempt may succeed.
 type temporaryError struct{ error }
@@ -49,6 +56,7 @@ type queueUpload struct {
 	last      ingress.RestoreStep // has the current attempt, and the number of its latest step
 	accepted  time.Time           // when the cluster last accepted a step
 	uncertain bool                // a commit has had no reply
+	repeated  bool                // an earlier command has restored the queue
 	reported  []string
 }
 
@@ -94,6 +102,7 @@ func (u *queueUpload) pause(ctx context.Context, reason string) bool {
 func (u *queueUpload) attempt(ctx context.Context) error {
 	reply, err := u.send(ctx, &ingress.RestoreStep{Queue: u.queue})
 	if err != nil || reply.Done {
+		u.repeated = reply.Repeated
 		return err
 	}
 	u.last = ingress.RestoreStep{Attempt: reply.Attempt}
@@ -158,6 +167,45 @@ func (u *queueUpload) sendRows(ctx context.Context, backup io.Reader) error {
 	return flush()
 }
 
+// sendGiven sends what the restored queue cannot learn from a queue that it replaces.
+func (u *queueUpload) sendGiven(ctx context.Context, outcomes []outcome.Outcome, tenants []jsapi.TenantSettings) error {
+	for len(outcomes) > 0 {
+		count := 0
+		for size := 0; count < min(len(outcomes), givenPerStep) && size < stepBytes; count++ {
+			size += len(outcomes[count].Last.Result)
+			for _, e := range outcomes[count].Last.Errors {
+				size += len(e.Text)
+			}
+		}
+		if err := u.sendNext(ctx, &ingress.RestoreStep{Outcomes: outcomes[:count]}); err != nil {
+			return err
+		}
+		outcomes = outcomes[count:]
+	}
+	for page := range slices.Chunk(tenants, givenPerStep) {
+		if err := u.sendNext(ctx, &ingress.RestoreStep{Tenants: page}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitCatchUp returns once the restored queue serves requests. The cluster gets there without the command.
+func (u *queueUpload) awaitCatchUp(ctx context.Context) (ingress.Omitted, error) {
+	queue := *u.queue
+	queue.Erasures = nil
+	for {
+		reply, err := u.send(ctx, &ingress.RestoreStep{Queue: &queue, Await: true})
+		if err == nil {
+			return reply.Omitted, nil
+		}
+		if !errors.As(err, new(temporaryError)) || !u.pause(ctx, "Asking again: "+err.Error()) {
+			return reply.Omitted, fmt.Errorf("the queue is restored and paused, but does not serve requests yet: %w; "+
+				"repeat the command to wait for that", err)
+		}
+	}
+}
+
 // keepAlive sends an empty step if the attempt needs one.
 func (u *queueUpload) keepAlive(ctx context.Context) error {
 	if time.Since(u.accepted) < stepEvery {
@@ -183,10 +231,12 @@ func (u *queueUpload) send(ctx context.Context, step *ingress.RestoreStep) (ingr
 			return reply, err
 		case reply.Rejected != "":
 			return reply, errors.New(reply.Rejected)
+		case reply.Unfinished:
+			u.accepted = time.Now()
 		case reply.Wait == "":
 			u.accepted = time.Now()
 			return reply, nil
-		case !u.pause(ctx, fmt.Sprintf("Waiting up to %v (--timeout): %s", u.client.Timeout, reply.Wait)):
+		case !u.pause(ctx, fmt.Sprintf(waitingText, u.client.Timeout, reply.Wait)):
 			return reply, errors.New(reply.Wait)
 		}
 	}
@@ -211,11 +261,16 @@ func (u *queueUpload) post(ctx context.Context, step *ingress.RestoreStep) (repl
 	case http.StatusOK:
 		err = json.NewDecoder(resp.Body).Decode(&reply)
 	case http.StatusNotFound, http.StatusMethodNotAllowed:
-		err = fmt.Errorf("%s cannot restore a queue; check --admin", resp.Request.URL.Host)
+		err = errCannotRestore(resp)
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		err = temporaryError{operate.ReplyError(resp)}
 	default:
 		err = operate.ReplyError(resp)
 	}
 	return reply, err
+}
+
+func errCannotRestore(resp *http.Response) error {
+	return fmt.Errorf("%s cannot restore a queue; check --admin, and use the command of that node's release",
+		resp.Request.URL.Host)
 }

@@ -29,7 +29,10 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 	if c.File == standardStream {
 		return c.restoreFromStdin(env)
 	}
-	c.File = newestOfSeries(env, c.File)
+	c.File, err = newestOfSeries(c.File)
+	if err != nil {
+		return err
+	}
 	info, err := os.Stat(c.File)
 	if err == nil && !info.Mode().IsRegular() {
 		err = fmt.Errorf("%s is not a regular file", c.File)

@@ -88,9 +88,19 @@ func (r *ref) eraseAll(ctx context.Context, c *natsclient.Client, total *erased)
 		if err != nil {
 			return err
 		}
-		if !found {
-			return r.configure(ctx, c, "", nil)
+		if found {
+			continue
 		}
+		// A backup may have data although the queue has none, so the server must learn of the erasure.
+		if *total == (erased{Tenant: total.Tenant}) {
+			_, err = c.Jobs.ChangeJobs(ctx, r.Queue, jsapi.JobBulkRequest{
+				Action: "cancel", Erase: true, Tenant: string(r.Tenant), State: jsapi.JobSchedule, Seqs: []uint64{0},
+			})
+		}
+		if err != nil {
+			return err
+		}
+		return r.configure(ctx, c, "", nil)
 	}
 	return errors.New("the tenant still gets new jobs, so stop its producers first")
 }

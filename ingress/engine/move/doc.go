@@ -25,6 +25,10 @@
 // the rule above deletes them after any failure. To replace an empty queue, the leader parks its requests as in step 4
 // and adds it to the marker. Step 5 gives its names to the new IDs, and the same rule then deletes it.
 //
+// Before that, the restored history and dead-letter stream get the later messages of the replaced ones (restore_merge.go).
+// The queue also gets a row that makes it catch up when it is first loaded (restore_catchup.go). Step 5 is therefore the
+// only commit, and nothing is left for the command to do.
+//
 // # Rows
 //
 // Both are sweep rows of stream 0, so a group has at most one of each:

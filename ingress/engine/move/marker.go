@@ -47,8 +47,8 @@ func putMarker(p *plan.Planner, s *Streams, st state) {
 	p.Builder().Sweep(&command.SweepStep{Kind: plan.SweepMove, Cursor: value})
 }
 
-// outcome is what group 0 says about the streams of a move that can no longer commit.
-type outcome struct {
+// ownership is what group 0 says about the streams of a move that can no longer commit.
+type ownership struct {
 	foreign []record.StreamID // those that this group does not own
 	moved   bool              // another group owns one of them
 	count   uint64            // of committed moves
@@ -63,7 +63,7 @@ func (m *Mover) resolve(ctx context.Context, s *Streams) {
 }
 
 // decide aborts a move unless it has committed, and returns its outcome. It tries until ctx ends, and then returns false.
-func (m *Mover) decide(ctx context.Context, s *Streams) (outcome, bool) {
+func (m *Mover) decide(ctx context.Context, s *Streams) (ownership, bool) {
 	for warned := false; ; warned = true {
 		o, err := m.tryDecide(ctx, s)
 		if err == nil {
@@ -79,7 +79,7 @@ func (m *Mover) decide(ctx context.Context, s *Streams) (outcome, bool) {
 	}
 }
 
-func (m *Mover) tryDecide(ctx context.Context, s *Streams) (o outcome, err error) {
+func (m *Mover) tryDecide(ctx context.Context, s *Streams) (o ownership, err error) {
 	if !plantedNoAbort {
 		if err := m.deleteRow(ctx, s.Move); err != nil {
 			return o, err
@@ -103,7 +103,7 @@ func (m *Mover) tryDecide(ctx context.Context, s *Streams) (o outcome, err error
 }
 
 // cleanUp deletes the marker, and in the same envelope the streams that this group does not own.
-func (m *Mover) cleanUp(ctx context.Context, s *Streams, o outcome) {
+func (m *Mover) cleanUp(ctx context.Context, s *Streams, o ownership) {
 	err := m.deleteStreams(ctx, o.foreign, func(p *plan.Planner) {
 		p.Builder().Sweep(&command.SweepStep{Kind: plan.SweepMove, Done: true})
 		p.Builder().Sweep(&command.SweepStep{Kind: plan.SweepMoveCount, Cursor: strconv.AppendUint(nil, o.count, 10)})

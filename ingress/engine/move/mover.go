@@ -60,6 +60,8 @@ type Engine interface {
 	Withhold(ctx context.Context, s *Streams) error
 	// Freeze parks the requests of the source's streams. It returns once their rows are applied and cannot change any more.
 	Freeze(ctx context.Context, s *Streams) error
+	// RemovedRuns returns how many removed jobs of a queue still have a lease.
+	RemovedRuns(ctx context.Context, queue record.StreamID) (uint64, error)
 	// Leave ends the subscriptions of the frozen streams, and gives their parked requests to pass.
 	Leave(pass func(*Handover) error)
 	// Resume ends Expect, Withhold, Freeze and the wait for Mover.Unresolved. The engine follows the directory again.

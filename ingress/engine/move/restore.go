@@ -25,10 +25,12 @@ type restore struct {
 	queue   *SavedQueue
 	streams []restoredStream
 	ids     map[record.StreamID]record.StreamID // from those of the backup to the new ones
-	heads   []record.RowChange                  // the rows that make the store list the streams
+	merge   *merge                              // nil until the commit has found streams to replace
 	marked  Streams                             // those in the marker, which also names the streams to replace
 	exists  record.MetaCond                     // holds while the attempt has not been aborted
 	status  record.MoveStatus
+	// catchesUp is set if the feature level lets the queue catch up with the time since its backup.
+	catchesUp bool
 	// beforeCommit is a wall time at which the replaced streams still existed.
 	beforeCommit time.Time
 
@@ -46,8 +48,13 @@ func (m *Mover) beginRestore(ctx context.Context, queue *SavedQueue) (Attempt, e
 	if err := m.begin(ctx, r.run); err != nil {
 		return Attempt{}, err
 	}
-	return Attempt{Move: r.Move, Group: m.cfg.Group, Queue: r.List[len(r.List)-1].ID}, nil
+	return Attempt{Move: r.Move, Group: m.cfg.Group, Queue: r.queueID()}, nil
 }
+
+func (r *restore) queueStream() *restoredStream { return &r.streams[len(r.streams)-1] }
+
+// queueID returns the new ID of the queue.
+func (r *restore) queueID() record.StreamID { return r.List[len(r.List)-1].ID }
 
 func (m *Mover) continueRestore(s *RestoreStep) error {
 	m.mu.Lock()
@@ -103,6 +110,9 @@ func (r *restore) begin(term context.Context) error {
 	if err := r.checkBeginning(ctx); err != nil {
 		return err
 	}
+	if err := r.storeErasures(ctx); err != nil {
+		return err
+	}
 	if err := r.assignIDs(ctx); err != nil {
 		return err
 	}
@@ -144,6 +154,9 @@ func (r *restore) takeStep(ctx context.Context, s *RestoreStep, number uint64) e
 	case s.Commit:
 		return r.commit(ctx)
 	}
+	if err := r.storeGiven(ctx, s); err != nil {
+		return err
+	}
 	var page []byte
 	err := record.EachRowChange(s.Rows, func(c record.RowChange) error {
 		if err := r.renumber(c); err != nil {
@@ -173,8 +186,8 @@ func (r *restore) renumber(c record.RowChange) error {
 
 // storePage commits rows, at the rate of a move.
 func (r *restore) storePage(ctx context.Context, page []byte) error {
-	if r.m.cfg.GroupFull(r.m.cfg.Group) {
-		return rejectf("group %d is low on disk space; free some, or add disks", r.m.cfg.Group)
+	if err := r.checkSpace(); err != nil {
+		return err
 	}
 	began := time.Now()
 	err := r.write(ctx, func(p *plan.Planner) { p.Builder().Rows(page) })
@@ -193,10 +206,19 @@ func (r *restore) commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.mergeReplaced(ctx, replaced, mergeFor); err != nil {
+		return err
+	}
 	if len(replaced.List) == 0 {
 		return r.install(ctx, replaced)
 	}
+	if err := r.checkDrained(ctx); err != nil {
+		return err
+	}
 	err = r.freeze(ctx, replaced)
+	if err == nil {
+		err = r.mergeReplaced(ctx, replaced, 0)
+	}
 	if err == nil {
 		err = r.install(ctx, replaced)
 	}
@@ -217,10 +239,13 @@ func (r *restore) freeze(ctx context.Context, replaced *Streams) error {
 		return waitError(err.Error())
 	}
 	frozen, err := r.findReplaced()
-	if err == nil && !slices.Equal(frozen.List, replaced.List) {
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(frozen.List, replaced.List) {
 		return errDirectoryChanged
 	}
-	return err
+	return r.checkEmpty()
 }
 
 // install completes the copy, and proposes the write that names its streams in the directory.
@@ -229,9 +254,16 @@ func (r *restore) install(ctx context.Context, replaced *Streams) error {
 	if err != nil {
 		return err
 	}
+	heads, err := r.encodeHeads()
+	if err != nil {
+		return err
+	}
+	if err := r.prepareCatchUp(ctx); err != nil {
+		return err
+	}
 	r.beforeCommit = time.Now()
 	r.marked.List = slices.Concat(r.List, replaced.List)
-	if err := r.writeHeads(ctx, record.RowPut, stateComplete); err != nil {
+	if err := r.writeHeads(ctx, heads, record.RowPut, stateComplete); err != nil {
 		return err
 	}
 	err = r.m.commitMove(ctx, r.exists, conds, writes)
@@ -242,15 +274,15 @@ func (r *restore) install(ctx context.Context, replaced *Streams) error {
 		return err
 	}
 	r.marked = r.Streams
-	if err := r.writeHeads(ctx, record.RowDelete, stateIncoming); err != nil {
+	if err := r.writeHeads(ctx, heads, record.RowDelete, stateIncoming); err != nil {
 		return err
 	}
 	return errDirectoryChanged
 }
 
-func (r *restore) writeHeads(ctx context.Context, op record.RowOp, st state) error {
+func (r *restore) writeHeads(ctx context.Context, heads []record.RowChange, op record.RowOp, st state) error {
 	var page []byte
-	for _, head := range r.heads {
+	for _, head := range heads {
 		head.Op = op
 		page = record.AppendRowChange(page, head)
 	}
@@ -264,6 +296,7 @@ func (r *restore) writeHeads(ctx context.Context, op record.RowOp, st state) err
 func (r *restore) finish(ctx context.Context, result error) {
 	log := r.m.cfg.Leader.Log.With(zap.String("account", r.Account), zap.String("queue", r.queue.Name),
 		zap.Time("backup", r.queue.Created), zap.Uint64("copied_bytes", r.status.Copied))
+	r.endMerge()
 	r.m.resolve(ctx, &r.marked)
 	switch {
 	case r.m.checkOwner(&r.Streams, r.m.cfg.Group) == nil:
@@ -279,7 +312,7 @@ func (r *restore) finish(ctx context.Context, result error) {
 	r.m.report(&r.status)
 	log.Info("restored a queue from a backup; it is paused", zap.Int("replaced_streams", len(r.marked.List)-len(r.List)))
 	r.m.cfg.Leader.Log.Info(trail.Message, zap.String("action", "restore"), zap.String("account", r.Account),
-		zap.String("stream", r.queue.Name), zap.Uint64("messages", r.streams[len(r.streams)-1].state.Messages),
+		zap.String("stream", r.queue.Name), zap.Uint64("messages", r.queueStream().state.Messages),
 		zap.Time("backup", r.queue.Created), zap.Bool("replaced", len(r.marked.List) > len(r.List)),
 		trail.RestoreAt(r.beforeCommit))
 	ctx, cancel := context.WithTimeout(ctx, serveWait)

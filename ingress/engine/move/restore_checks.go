@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,9 +19,9 @@ const errDirectoryChanged waitError = "streams are being created, updated or del
 
 // existingStream is a stream that a restore replaces. The zero value stands for none.
 type existingStream struct {
-	id     record.StreamID
-	config *jsapi.StreamConfig
-	bytes  uint64
+	id          record.StreamID
+	description *plan.StreamDescription
+	state       record.StreamState
 }
 
 // checkBeginning finds the reasons to reject a restore that are known before any row is copied.
@@ -28,7 +29,11 @@ func (r *restore) checkBeginning(ctx context.Context) error {
 	if err := r.m.catchUp(ctx); err != nil {
 		return fmt.Errorf("group %d cannot read the metadata group: %w", r.m.cfg.Group, err)
 	}
+	r.catchesUp = r.m.cfg.Leader.Features.SafeDefaults()
 	if _, err := r.findReplaced(); err != nil {
+		return err
+	}
+	if err := r.checkDrained(ctx); err != nil {
 		return err
 	}
 	if err := checkClock(r.queue, r.m.cfg.Leader.Term.Now(), r.m.offset()); err != nil {
@@ -78,16 +83,17 @@ func (r *restore) findReplaced() (*Streams, error) {
 			return nil, errRestored
 		case row.Phase != record.StreamLive || row.Request != nil:
 			return nil, errDirectoryChanged
+		case s == r.queueStream() && r.wasRestored(&row):
+			return nil, errRepeated
 		case !r.queue.ReplaceEmpty:
 			return nil, rejectf("%q exists, and a restore never overwrites a queue. Running workers and producers declare "+
-				"a deleted queue again. Add --replace-empty to take its place as soon as it has no jobs and no dead "+
-				`letters; its settings and history are then dropped. Or stop those programs and run "holdfast queue rm"`,
-				s.Name)
+				"a deleted queue again. Add --replace-empty to take its place as soon as it has no jobs. Its history "+
+				"and its dead letters stay", s.Name)
 		case row.Group != r.m.cfg.Group:
 			return nil, fmt.Errorf("stream %q exists in group %d, and not in group %d", s.Name, row.Group, r.m.cfg.Group)
 		}
 		var err error
-		s.replaces, err = r.readEmpty(&row)
+		s.replaces, err = r.readExisting(&row)
 		if err != nil {
 			return nil, err
 		}
@@ -96,8 +102,16 @@ func (r *restore) findReplaced() (*Streams, error) {
 	return replaced, nil
 }
 
-// readEmpty reads a stream that may be replaced: a part of the queue without jobs, schedules or dead letters.
-func (r *restore) readEmpty(row *record.StreamRow) (existingStream, error) {
+// wasRestored reports whether an earlier command has restored the queue in the same way, and this one cannot replace it.
+func (r *restore) wasRestored(row *record.StreamRow) bool {
+	state, errState := r.m.readRestored(row.ID)
+	stored, errStored := r.m.cfg.Store.Stream(row.ID)
+	isSame := state.Backup.Equal(r.queue.Created) && state.Options == r.queue.Options && !state.Used
+	return cmp.Or(errState, errStored) == nil && isSame && (stored.State.Messages > 0 || !r.queue.ReplaceEmpty)
+}
+
+// readExisting reads a stream that may be replaced, because it is a part of the queue.
+func (r *restore) readExisting(row *record.StreamRow) (existingStream, error) {
 	stored, err := r.m.cfg.Store.Stream(row.ID)
 	if err != nil {
 		return existingStream{}, fmt.Errorf("reading stream %q: %w", row.Name, err)
@@ -107,18 +121,50 @@ func (r *restore) readEmpty(row *record.StreamRow) (existingStream, error) {
 		return existingStream{}, err
 	}
 	isQueue := row.Name == r.queue.Name
-	switch {
-	case isQueue != d.Config.IsJobQueue() || unitName(row.Name, d.Config) != r.queue.Name:
+	if isQueue != d.Config.IsJobQueue() || unitName(row.Name, d.Config) != r.queue.Name {
 		err = rejectf("stream %q exists and is not a part of a job queue %q; delete it first", row.Name, r.queue.Name)
-	case stored.State.Messages == 0 || d.Config.HistoryFor() != "":
-	case isQueue:
-		err = waitError(fmt.Sprintf("the existing queue %q has jobs or schedules; stop its producers and let its workers "+
-			"finish, or restore into a temporary node with --into", row.Name))
-	default:
-		err = waitError(fmt.Sprintf(`the existing stream %q has dead letters; run "holdfast queue redrive" or `+
-			`"holdfast queue purge --dead"`, row.Name))
 	}
-	return existingStream{row.ID, d.Config, stored.State.Bytes}, err
+	return existingStream{row.ID, d, stored.State}, err
+}
+
+// checkEmpty returns a waitError while the replacement would lose a message that findReplaced has seen.
+func (r *restore) checkEmpty() error {
+	for i, s := range slices.Backward(r.streams) {
+		switch {
+		case s.replaces.state.Messages == 0:
+		case i == len(r.streams)-1:
+			return waitError(fmt.Sprintf("the existing queue %q has jobs or schedules; stop its producers and let its "+
+				"workers finish, or restore into a temporary node with --into", s.Name))
+		case !r.catchesUp && s.replaces.description.Config.DeadLetterFor() != "":
+			return waitError(fmt.Sprintf(`the existing stream %q has dead letters; run "holdfast queue redrive" or `+
+				`"holdfast queue purge --dead"`, s.Name))
+		}
+	}
+	return nil
+}
+
+// checkDrained is checkEmpty, but also waits for the workers of removed jobs, which may still finish them.
+func (r *restore) checkDrained(ctx context.Context) error {
+	id := r.queueStream().replaces.id
+	if err := r.checkEmpty(); err != nil || id == 0 || !r.catchesUp || r.queue.RepeatEnded {
+		return err
+	}
+	leases, err := r.m.cfg.Engine.RemovedRuns(ctx, id)
+	switch {
+	case err != nil:
+		return waitError(err.Error())
+	case leases > 0:
+		return waitError(fmt.Sprintf("workers still run removed jobs of the existing queue %q; let them finish, or stop "+
+			"them", r.queue.Name))
+	}
+	return nil
+}
+
+func (r *restore) checkSpace() error {
+	if r.m.cfg.GroupFull(r.m.cfg.Group) {
+		return rejectf("group %d is low on disk space; free some, or add disks", r.m.cfg.Group)
+	}
+	return nil
 }
 
 // admit checks the quotas and the subjects, and returns the write of group 0 that makes the streams live.
@@ -136,7 +182,8 @@ func (r *restore) admit(ctx context.Context) ([]record.MetaCond, []record.MetaWr
 		size := s.state.Bytes + quota.SavedBytes(m.cfg.Store, id)
 		growth = append(growth, quota.Growth{Config: config, Bytes: int64(size)})
 		if s.replaces.id != 0 {
-			growth = append(growth, quota.Growth{Config: s.replaces.config, Bytes: -int64(s.replaces.bytes)})
+			freed := s.replaces.state.Bytes + quota.SavedBytes(m.cfg.Store, s.replaces.id)
+			growth = append(growth, quota.Growth{Config: s.replaces.description.Config, Bytes: -int64(freed)})
 		}
 	}
 	if err := m.cfg.Leader.Quota.CheckFit(r.Account, growth); err != nil {

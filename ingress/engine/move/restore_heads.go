@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -55,37 +56,54 @@ func (r *restore) assignIDs(ctx context.Context) error {
 	for i, s := range r.streams {
 		r.ids[s.ID] = first + record.StreamID(i)
 		r.List = append(r.List, Stream{ID: r.ids[s.ID], Name: s.Name})
-		if err := r.addHeads(&s); err != nil {
-			return err
+		s.description.FirstID = cmp.Or(s.description.FirstID, s.ID)
+	}
+	for _, s := range r.streams {
+		for _, head := range slices.Concat([]record.RowChange{s.Description, s.State}, s.Consumers) {
+			if err := r.renumber(head); err != nil {
+				return err
+			}
 		}
 	}
-	for _, head := range r.heads {
-		if err := r.renumber(head); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err = r.encodeHeads() // so that invalid rows are rejected before the copy
+	return err
 }
 
-// addHeads adds the description and the state of a stream, and its paused consumers.
-func (r *restore) addHeads(s *restoredStream) error {
-	s.description.FirstID = cmp.Or(s.description.FirstID, s.ID)
-	if r.queue.KeepSequences {
-		s.description.RewindToBackup(s.state.LastSeq, time.Now())
-	} else {
-		s.description.SkipAfterBackup(s.state.LastSeq, time.Since(r.queue.Created))
-	}
-	s.Description.Value = s.description.Encode()
-	r.heads = append(r.heads, s.Description, s.State)
-	for _, row := range s.Consumers {
-		d, err := plan.ParseConsumerDescription(row.Value)
-		if err != nil {
-			return rejectf("stream %q of the backup: %v", s.Name, err)
+// encodeHeads returns the rows that make the store list the streams: their descriptions and states, and their paused
+// consumers.
+func (r *restore) encodeHeads() (heads []record.RowChange, _ error) {
+	for i := range r.streams {
+		s := &r.streams[i]
+		description := s.Description
+		description.Value = r.describe(s).Encode()
+		heads = append(heads, description)
+		if !r.merge.has(s) {
+			heads = append(heads, s.State)
 		}
-		d.Config.PauseUntil = new(time.Now().UTC().AddDate(pauseYears, 0, 0))
-		d.Config = d.Config.WithStaticMetadata()
-		row.Value = d.Encode()
-		r.heads = append(r.heads, row)
+		for _, row := range s.Consumers {
+			d, err := plan.ParseConsumerDescription(row.Value)
+			if err != nil {
+				return nil, rejectf("stream %q of the backup: %v", s.Name, err)
+			}
+			d.Config.PauseUntil = new(time.Now().UTC().AddDate(pauseYears, 0, 0))
+			d.Config = d.Config.WithStaticMetadata()
+			row.Value = d.Encode()
+			heads = append(heads, row)
+		}
 	}
-	return nil
+	return heads, nil
+}
+
+// describe returns the description of a restored stream, which reuses no sequence unless the command asks for that.
+func (r *restore) describe(s *restoredStream) *plan.StreamDescription {
+	d := *s.description
+	if r.queue.KeepSequences {
+		d.RewindToBackup(s.state.LastSeq, time.Now())
+		return &d
+	}
+	d.SkipAfterBackup(s.state.LastSeq, time.Since(r.queue.Created))
+	if old := s.replaces.description; old != nil && d.Skipped.Last != 0 {
+		d.Skipped.Last = max(d.Skipped.Last, old.Skipped.Last, s.replaces.state.LastSeq)
+	}
+	return &d
 }

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -18,8 +21,13 @@ type RestoreStep struct {
 	Number uint64
 	// Rows are encoded record.RowChanges with the keys of the backup, without the descriptions and states of streams.
 	Rows []byte
+	// Outcomes and Tenants are what the command has found in a queue that this restore cannot read.
+	Outcomes []outcome.Outcome
+	Tenants  []jsapi.TenantSettings
 	// Commit or Abort ends the attempt.
 	Commit, Abort bool
+	// Await, with Queue, follows the commit. It is done once the restored queue has caught up.
+	Await bool
 }
 
 // Attempt identifies one try to restore a queue.
@@ -32,6 +40,8 @@ type Attempt struct {
 
 // SavedQueue is a queue in a backup, and the options of its restore.
 type SavedQueue struct {
+	restored.Options
+
 	Account, Name string
 	// Streams has the queue last, after its dead-letter and history streams.
 	Streams []SavedStream
@@ -40,6 +50,9 @@ type SavedQueue struct {
 	FeatureLevel, RowFormat int
 	// Time and Offset are the cluster time of the queue's group, and how far that was ahead of wall time.
 	Time, Offset int64
+
+	// Erasures are the encoded erasure.Marks that the backup and its cluster have for the queue.
+	Erasures []byte
 
 	KeepSequences, ReplaceEmpty bool
 	// Earlier has Attempt.Queue of the caller's earlier attempts, whose replies may have been lost.
@@ -61,6 +74,12 @@ type RestoreReply struct {
 	Attempt Attempt `json:"attempt"`
 	// Done is set once the queue is restored.
 	Done bool `json:"done"`
+	// Repeated is set with Done if an earlier command has restored the queue from the same backup.
+	Repeated bool `json:"repeated"`
+	// Omitted is set with Done in the reply to Await.
+	Omitted restored.Omitted `json:"omitted"`
+	// Unfinished is set if the step has advanced, and must be repeated.
+	Unfinished bool `json:"unfinished"`
 	// Wait is why the step has changed nothing. The caller may repeat it.
 	Wait string `json:"wait"`
 	// Rejected is why the queue cannot be restored. The attempt has ended.
@@ -73,7 +92,12 @@ type (
 	rejectedError string
 )
 
-var errRestored = errors.New("the queue is restored")
+var (
+	errRestored = errors.New("the queue is restored")
+	errRepeated = fmt.Errorf("%w already", errRestored)
+)
+
+const errUnfinished waitError = "the step is unfinished"
 
 func (e waitError) Error() string     { return string(e) }
 func (e rejectedError) Error() string { return string(e) }
@@ -97,14 +121,19 @@ func CallRestore(ctx context.Context, cfg *ports.Config, s *RestoreStep) (reply 
 func (m *Mover) serveRestore(ctx context.Context, s *RestoreStep) ([]byte, error) {
 	var reply RestoreReply
 	var err error
-	if s.Queue != nil {
-		reply.Attempt, err = m.beginRestore(ctx, s.Queue)
-	} else {
+	switch {
+	case s.Queue == nil:
 		err = m.continueRestore(s)
+	case s.Await:
+		reply.Omitted, err = m.awaitCatchUp(ctx, s.Queue)
+	default:
+		reply.Attempt, err = m.beginRestore(ctx, s.Queue)
 	}
 	switch {
 	case errors.Is(err, errRestored):
-		reply.Done = true
+		reply.Done, reply.Repeated = true, errors.Is(err, errRepeated)
+	case errors.Is(err, errUnfinished):
+		reply.Unfinished = true
 	case isWait(err):
 		reply.Wait = err.Error()
 	case errors.As(err, new(rejectedError)), errors.Is(err, record.ErrFormat):

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -45,7 +46,11 @@ func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
 	}
 	o.applied.left = slices.Compact(req.Seqs)
 	o.applied.Response = jsapi.NewResponse(call.Req.Verb)
-	q.stream.SubmitCall(o, call)
+	var marks []erasure.Key
+	if req.Erase {
+		marks = append(marks, erasure.Tenant(req.Tenant))
+	}
+	q.submitAfterMarking(marks, o, call)
 	return nil
 }
 

@@ -14,7 +14,8 @@
 //	forget.go           FORGET
 //	list.go             LIST, with its views in views.go and ended.go, and its conditions in selector.go
 //	search.go, bulk.go  SEARCH and BULK
-//	erase.go            ERASE, and the forms of SEARCH and BULK that erase; tenants.go has the view of tenants
+//	erase.go            ERASE, and the forms of SEARCH and BULK that erase; erase_marks.go remembers what they erase
+//	tenants.go          the view of tenants
 //	results.go          RESULTS; batch.go has the other uses of batches
 //	named_schedules.go  SCHEDULE
 //

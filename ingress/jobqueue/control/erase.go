@@ -2,9 +2,11 @@ package control
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -150,54 +152,116 @@ func (q *Queue) eraseJob(call *api.Call) *jsapi.Error {
 // letters. Its reply has only the job's sequence, its subject and the state that it had.
 type eraseOp struct {
 	jobOp
-	searching bool // the job has no record, and the search for its dead letter is incomplete
+	marked []erasure.Key // the marks that earlier steps have stored
+
+	// The results of Plan.
+	searching bool          // the job has no record, and the search for its dead letter is incomplete
+	unmarked  []erasure.Key // the marks that must be stored before anything is erased
 }
 
 // Plan implements plan.Op.
 func (o *eraseOp) Plan(*plan.Planner) uint64 {
 	q := o.queue
-	o.searching = false
-	m := o.lookupJob()
+	o.searching, o.unmarked = false, nil
+	o.lookupJob()
 	if q.planned() == nil {
 		return 0
 	}
 	if o.err != nil {
-		_, complete := o.lookupUnrecorded()
-		o.searching = !complete
+		o.lookupLetter()
 	}
+	var parts []*jsapi.JobInfo
 	if o.err == nil {
-		o.err = o.eraseAll(m)
+		parts = o.partsOfJob()
 		o.info = &jsapi.JobInfo{Seq: o.info.Seq, Subject: o.info.Subject, State: o.info.State}
+		o.err = q.env.History.CheckErasable() // first, so that a rejected request changes nothing
+		if o.err != nil {
+			return q.env.History.DependsOn()
+		}
+	}
+	o.unmarked = slices.DeleteFunc(o.marksOf(parts), func(key erasure.Key) bool { return slices.Contains(o.marked, key) })
+	for i := 0; i < len(parts) && o.err == nil && len(o.unmarked) == 0; i++ {
+		o.err = o.erasePart(parts[i])
 	}
 	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
 }
 
-// eraseAll erases the job that info describes, and its records from before its redrives. m is nil if it has ended.
-func (o *eraseOp) eraseAll(m *record.Message) *jsapi.Error {
-	history, e := o.queue.env.History, &eraser{queue: o.queue}
-	err := history.CheckErasable() // first, so that a rejected request changes nothing
-	switch {
-	case err != nil:
-	case m != nil:
-		err = e.eraseStored(m, o.info)
-	default:
-		err = e.eraseLetter(o.letterOfJob(o.info.Seq, o.info.DeadSeq))
+// lookupLetter is called after lookupJob has failed. It sets info if the job, or its unread messages, have a dead letter.
+func (o *eraseOp) lookupLetter() {
+	own, complete := o.lookupUnrecorded()
+	o.searching = !complete
+	if own != nil || !complete || o.ref.Seq == 0 {
+		return
 	}
-	for seqs := append([]uint64{o.info.Seq}, o.info.RedrivenFrom...); err == nil && len(seqs) > 0; seqs = seqs[1:] {
-		if recorded := history.Message(seqs[0]); recorded != nil {
-			seqs = append(seqs, decodeRecord(recorded).RedrivenFrom...) // one list has at most 32
-			err = e.eraseRecord(recorded)
+	seq, _ := o.queue.env.Letters.Search(o.ref.Seq)
+	if l := o.queue.env.Letters.Get(seq); l != nil && l.UnreadOf() == o.ref.Seq {
+		o.info, o.err = &jsapi.JobInfo{Seq: o.ref.Seq, Subject: l.Subject, State: jsapi.JobDone, UnreadSeq: l.Job}, nil
+	}
+}
+
+// partsOfJob returns the job that info describes, the jobs from which it was redriven, and those that have got its unread
+// messages.
+func (o *eraseOp) partsOfJob() []*jsapi.JobInfo {
+	parts, seen := []*jsapi.JobInfo{o.info}, map[uint64]bool{0: true, o.info.Seq: true}
+	for i := 0; i < len(parts); i++ {
+		for _, seq := range append([]uint64{parts[i].UnreadSeq}, parts[i].RedrivenFrom...) { // one list has at most 32
+			if !seen[seq] {
+				seen[seq] = true
+				parts = append(parts, o.describePart(seq))
+			}
 		}
 	}
-	return err
+	return parts
+}
+
+func (o *eraseOp) describePart(seq uint64) *jsapi.JobInfo {
+	q := o.queue
+	if m := q.planned().Planned(seq); m != nil {
+		return q.describeJob(q.planned(), m)
+	}
+	if info := q.env.History.Record(seq); info != nil {
+		return info
+	}
+	letter, _ := q.env.Letters.Search(seq)
+	return &jsapi.JobInfo{Seq: seq, DeadSeq: letter}
+}
+
+// marksOf returns the marks for the parts of a job. A job that was not found may still be in a backup, so it is marked as
+// the request names it.
+func (o *eraseOp) marksOf(parts []*jsapi.JobInfo) (keys []erasure.Key) {
+	queue := o.queue.stream
+	switch {
+	case o.searching || !queue.Group.Features.SafeDefaults():
+	case len(parts) > 0:
+		for _, part := range parts {
+			keys = append(keys, erasure.Job(queue.Target.Lineage, part.Seq))
+		}
+	case o.ref.ID != "":
+		keys = append(keys, erasure.ID(o.ref.Tenant, o.ref.ID))
+	case o.ref.Seq != 0:
+		keys = append(keys, erasure.Job(queue.Target.Lineage, o.ref.Seq))
+	}
+	return keys
+}
+
+func (o *eraseOp) erasePart(part *jsapi.JobInfo) *jsapi.Error {
+	q, e := o.queue, &eraser{queue: o.queue}
+	if m := q.planned().Planned(part.Seq); m != nil {
+		return e.eraseStored(m, part)
+	}
+	if err := e.eraseLetter(o.letterOfJob(part.Seq, part.DeadSeq)); err != nil {
+		return err
+	}
+	return e.eraseRecord(q.env.History.Message(part.Seq))
 }
 
 // Done implements plan.Op.
 func (o *eraseOp) Done(p *plan.Planner) {
-	if !o.searching {
+	if !o.searching && len(o.unmarked) == 0 {
 		o.jobOp.Done(p)
 		return
 	}
-	next := &eraseOp{jobOp: jobOp{queue: o.queue, call: o.call, ref: o.ref}}
-	o.queue.stream.Group.Post(func() { o.queue.stream.SubmitCall(next, o.call) })
+	q := o.queue
+	next := &eraseOp{jobOp: jobOp{queue: q, call: o.call, ref: o.ref}, marked: slices.Concat(o.marked, o.unmarked)}
+	q.stream.Group.Post(func() { q.submitAfterMarking(o.unmarked, next, o.call) })
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/defaultid"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/output"
@@ -115,6 +116,8 @@ type Env struct {
 	// MaxPayload returns the account's largest message in bytes.
 	MaxPayload func() int
 	Waits      *Waits
+	// MarkErased stores the marks of an erasure, and calls then in a later turn. If it fails, it rejects the call instead.
+	MarkErased func(queue *leader.Stream, keys []erasure.Key, call *api.Call, then func())
 }
 
 // Queue serves the requests about one loaded job queue for one leadership term.

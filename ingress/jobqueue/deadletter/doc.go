@@ -8,6 +8,7 @@
 //	redrive.go  the redrive: Redrive turns letters into new jobs, except those that skip.go rejects
 //	tree.go     the relatives that come back with each of these jobs
 //	recall.go   the recall: an ack that arrives after its job has moved removes the letter
+//	restore.go  the letters that a restored queue takes from the queue that it replaces
 //	single.go   access to single letters for other packages
 //
 // The move stores no state of its own: a dead job stays in its queue until a step takes it, under any leader. A redrive

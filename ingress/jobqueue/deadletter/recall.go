@@ -66,6 +66,9 @@ func (x *letterIndex) update(letters *plan.Stream) bool {
 	for read, bytes := 0, 0; x.next <= state.LastSeq && read < stepMessages && bytes < plan.StepBytes; read++ {
 		if m := letters.Get(x.next); m != nil {
 			x.byJob[headerNumber(m.Header, jsapi.HdrDeadSequence)] = m.Seq
+			if done := headerNumber(m.Header, HdrUnreadOf); done != 0 {
+				x.byJob[done] = m.Seq
+			}
 			bytes += len(m.Header) + len(m.Payload)
 		}
 		x.next++

@@ -13,6 +13,12 @@ import (
 
 // The methods in this file act on single letters, during the Plan of another package's operation.
 
+// HdrUnreadOf has the sequence of the job whose unread messages a letter holds.
+const HdrUnreadOf = "X-Holdfast-Unread-Of"
+
+// UnreadOf returns the job whose unread messages the letter holds, or 0.
+func (l *Letter) UnreadOf() uint64 { return headerNumber(l.Header, HdrUnreadOf) }
+
 // Letter is a planned dead letter, with the sequence of its job and the reason of its death.
 type Letter struct {
 	*record.Message
@@ -63,8 +69,8 @@ func (*Queue) Describe(m *record.Message) *jsapi.JobInfo {
 	}
 }
 
-// Search returns the sequence of a job's letter among the newest recallWindow letters, or 0. If complete is false, the
-// caller must repeat the search in a later turn.
+// Search returns the sequence of a job's letter, or of the letter with its unread messages, among the newest recallWindow
+// letters, or 0. If complete is false, the caller must repeat the search in a later turn.
 func (q *Queue) Search(job uint64) (letter uint64, complete bool) {
 	from, _ := q.letterStream()
 	if from == nil {

@@ -165,3 +165,25 @@ func TestErasingRespectsDenyDelete(t *testing.T) {
 		n.wantJobsOf("W", 2)
 	})
 }
+
+func TestErasingAJobReachesTheLetterOfItsUnreadMessages(t *testing.T) {
+	t.Parallel()
+	for _, hasRecords := range []bool{true, false} {
+		withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+			secret := secretOf("acme")
+			n.confirm(n.beginChat(nil, secret), appending(0, "", chatWaiting)+doneWithBye, letterAnswer(1, 2))
+			n.wantRecords("1 done bye", "2 dead")
+			if !hasRecords {
+				n.Call("STREAM.PURGE.H", "")
+			}
+			if n.countStored(secret) == 0 {
+				t.Fatal("the letter lacks the message")
+			}
+			n.jobCall("ERASE", m{"seq": 1})
+			n.wantRecords()
+			if letters, left := (deadPair{n}).messages("D"), n.countStored(secret); len(letters) > 0 || left > 0 {
+				t.Errorf("%d letters and %d values are left", len(letters), left)
+			}
+		})
+	}
+}

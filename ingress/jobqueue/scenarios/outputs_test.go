@@ -180,10 +180,10 @@ func TestHowEachEndOfAJobLeavesItsOutput(t *testing.T) {
 			n.jobCall("CANCEL", m{"seq": 1})
 			n.Send(job.Reply, header(emitting(2, "", logLine("bye"))...), "-NAK")
 		}},
-		"purge": {"3", "error 10037", false, func(n *node, job sent) {
+		"purge": {"3", "gap bye cancelled incomplete", false, func(n *node, job sent) {
 			n.Call("STREAM.PURGE.S", "")
-			n.Send(job.Reply, header(emitting(2, "", logLine("bye"))...), "-NAK")
 			n.wantOutputBytes(0, 0)
+			n.Send(job.Reply, header(emitting(2, "", logLine("bye"))...), "-NAK")
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

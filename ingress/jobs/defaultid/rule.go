@@ -53,16 +53,17 @@ func (r *Rule) derive(seq uint64, stored int64) string {
 	if r.first == 0 || seq < r.first {
 		return ""
 	}
-	return format(seq, stored)
+	return Format(seq, stored)
 }
 
-func format(seq uint64, stored int64) string {
+// Format returns the default ID for a sequence and a time.
+func Format(seq uint64, stored int64) string {
 	return prefix + strconv.FormatUint(seq, 10) + "-" + strconv.FormatInt(stored, timeBase)
 }
 
 // Names reports whether an ID is the one that is derived from a job.
 func Names(id string, job *jsapi.JobInfo) bool {
-	return job.ID == "" && SeqOf(id) == job.Seq && id == format(job.Seq, job.Published.UnixNano())
+	return job.ID == "" && SeqOf(id) == job.Seq && id == Format(job.Seq, job.Published.UnixNano())
 }
 
 // SeqOf returns the sequence in what may be a default ID, or 0. The caller compares the ID with that of the job.

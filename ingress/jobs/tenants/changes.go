@@ -72,7 +72,7 @@ func (s *Store) Prepare(req *declare.Changes) (*Change, *jsapi.Error) {
 		if problem != "" {
 			return nil, badRequest("tenant %.64q: %s", tenant, problem)
 		}
-		if isEmpty(&old) && !isEmpty(&settings) {
+		if IsEmpty(&old) && !IsEmpty(&settings) {
 			configured++
 		}
 		if settings.TenantLimits != old.TenantLimits {
@@ -116,6 +116,11 @@ func (s *Store) Apply(c *Change) (changed []jobs.Name) {
 		s.saveState()
 	}
 	return changed
+}
+
+// Replacement returns the change that replaces all settings of a tenant.
+func (s *Store) Replacement(settings jsapi.TenantSettings) *Change {
+	return &Change{Settings: []jsapi.TenantSettings{settings}, defaultMaxJobs: s.defaultMaxJobs}
 }
 
 func areEqual(a, b *jsapi.TenantSettings) bool {

@@ -142,7 +142,7 @@ func (s *Store) put(settings *jsapi.TenantSettings) {
 		s.configured--
 	}
 	delete(s.cache, tenant)
-	if isEmpty(settings) {
+	if IsEmpty(settings) {
 		s.rows.Delete(s.rowKey(kindSettings, tenant))
 		return
 	}
@@ -151,7 +151,8 @@ func (s *Store) put(settings *jsapi.TenantSettings) {
 	s.rows.Put(s.rowKey(kindSettings, tenant), value)
 }
 
-func isEmpty(s *jsapi.TenantSettings) bool {
+// IsEmpty reports whether a tenant has no settings of its own.
+func IsEmpty(s *jsapi.TenantSettings) bool {
 	return s.TenantLimits == jsapi.TenantLimits{} && len(s.Services) == 0 && s.Weight == 0 && s.MaxJobs == 0 && !s.Paused
 }
 
@@ -199,3 +200,6 @@ func (v *View) Limits(tenant jobs.Name) jobs.TenantLimits {
 	}
 	return jobs.TenantLimits{Weight: e.limits.Weight, Paused: e.limits.Paused}
 }
+
+// SettingsKeys returns the range of the rows whose values are the JSON of a jsapi.TenantSettings.
+func SettingsKeys() (from, to []byte) { return []byte{kindSettings}, []byte{kindSettings + 1} }

@@ -66,3 +66,20 @@ func (l Lineage) lastSeqOf(id string) uint64 {
 	}
 	return last
 }
+
+// IDOf returns the ID that the queue had when it assigned a sequence.
+func (l Lineage) IDOf(seq uint64) string {
+	for l.Rewind != nil && seq <= l.Rewind.LastSeq {
+		l.Rewind = l.Rewind.Earlier
+	}
+	return l.ID()
+}
+
+// Shared returns the last sequence that means the same job in two queues, or 0 if they are unrelated.
+func (l Lineage) Shared(other Lineage) uint64 {
+	last := uint64(math.MaxUint64)
+	for other.lastSeqOf(l.ID()) == 0 && l.Rewind != nil {
+		last, l.Rewind = min(last, l.Rewind.LastSeq), l.Rewind.Earlier
+	}
+	return min(last, other.lastSeqOf(l.ID()))
+}

@@ -42,6 +42,12 @@ func (st *Stream) Unpause() {
 	}
 }
 
+// Retain keeps the stream loaded and in its group until release is called.
+func (st *Stream) Retain() (release func()) {
+	st.background++
+	return func() { st.background-- }
+}
+
 // Settled reports whether all changes of the stream are applied, and no operation or read of it is open.
 func (st *Stream) Settled() bool {
 	p := st.Group.Planner

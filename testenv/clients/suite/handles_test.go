@@ -69,8 +69,8 @@ func TestHandleStaysWithItsJob(t *testing.T) {
 		finish(second, "second")
 		p.send("result", object{"seq": 1}).is("namesake")
 
-		q.restore("--keep-sequences")
-		q.holdfast("queue edit", "--max-msgs", "1000") // which stores the queue's description again
+		q.restore("--keep-sequences", "--no-skip-ended") // the namesake has finished with the ID of a saved job
+		q.holdfast("queue edit", "--max-msgs", "1000")   // which stores the queue's description again
 		third := order("third", object{})
 		equal(t, "the sequence", third.Seq, unsaved.Seq)
 		namesake.isGone()

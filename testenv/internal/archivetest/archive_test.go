@@ -132,25 +132,15 @@ func TestTheGuideUndoesThePurgeOfABusyQueue(t *testing.T) {
 	t.Log(s.run("queue", "purge", "EMAILS", "--force", "--server", c.URLs()))
 	purged := time.Now()
 
-	var line []string
-	poll.For(t, "the trail's line", func() bool {
-		for _, n := range c.Nodes {
-			if match := regexp.MustCompile(`"action":"purge".*"restore_at":"([^"]+)"`).FindStringSubmatch(n.Log(1 << 20)); match != nil {
-				line = match
-			}
-		}
-		return line != nil
-	})
-	restoreAt, err := time.Parse(time.RFC3339Nano, line[1])
-	must(t, err)
+	moment, restoreAt := awaitRestoreAt(t, c)
 	jobs.awaitMore(t, 1000)
 	temporary := s.startCluster(1)
 	_, port, _ := net.SplitHostPort(temporary.Nodes[0].Admin)
 	values := strings.NewReplacer(
-		"s3://backups/holdfast", place, "2027-01-04T09:30:12.481516234Z", line[1], "before.backup", filepath.Join(s.dir, "before.backup"),
+		"s3://backups/holdfast", place, "2027-01-04T09:30:12.481516234Z", moment, "before.backup", filepath.Join(s.dir, "before.backup"),
 		"10.0.0.1:8222 --admin-token-file admin.token", c.Nodes[0].Admin, "8333", port, "127.0.0.1:4333", temporary.Nodes[0].Client,
 	)
-	for _, firstWords := range []string{"holdfast archive export s3://backups/holdfast before.backup", "holdfast queue restore EMAILS before.backup --skip-ended --into"} {
+	for _, firstWords := range []string{"holdfast archive export s3://backups/holdfast before.backup", "holdfast queue restore EMAILS before.backup --into"} {
 		for _, command := range guideCommands(t, firstWords, values) {
 			t.Log(s.run(command...))
 		}
@@ -168,29 +158,35 @@ func TestTheGuideUndoesThePurgeOfABusyQueue(t *testing.T) {
 	workers.stop()
 	rescuers.stop()
 
-	// The server also confirms the ack of a purged job. Only the history tells whether that ack came too late.
-	observer := newClients(t, c.URLs(), jobs)
-	wasRunning := func(id string, job *ledgerJob) bool {
-		ackedEarlier := slices.ContainsFunc(job.acked, restoreAt.After)
-		return job.started[0].Before(purged) && !ackedEarlier && observer.isUnknown("EMAILS", id)
-	}
-	var inFlight, running int
+	var inFlight int
 	for id, job := range jobs.jobs {
 		switch {
 		case job.confirmed.IsZero():
 		case len(job.started) == 0 && job.sent.Before(purged) && job.confirmed.After(restoreAt):
 			inFlight++
-		case len(job.started) == 2 && wasRunning(id, job):
-			running++
 		case len(job.started) != 1:
 			t.Errorf("the job %s has run %d times: %+v", id, len(job.started), job)
 		}
 	}
-	t.Logf("of %d jobs, %d were rescued; %d enqueues in flight were lost, and %d running jobs ran again",
-		len(jobs.jobs), rescuers.ended.Load(), inFlight, running)
-	if rescuers.ended.Load() < 900 || running > parallel {
-		t.Error("too few jobs were rescued, or too many ran again")
+	t.Logf("of %d jobs, %d were rescued, and %d enqueues in flight were lost", len(jobs.jobs), rescuers.ended.Load(), inFlight)
+	if rescuers.ended.Load() < 900 {
+		t.Error("too few jobs were rescued")
 	}
+}
+
+// awaitRestoreAt returns the restore_at of a purge in the trail, as its text and as a time.
+func awaitRestoreAt(t *testing.T, c *process.Cluster) (text string, at time.Time) {
+	poll.For(t, "the trail's line", func() bool {
+		for _, n := range c.Nodes {
+			if match := regexp.MustCompile(`"action":"purge".*"restore_at":"([^"]+)"`).FindStringSubmatch(n.Log(1 << 20)); match != nil {
+				text = match[1]
+			}
+		}
+		return text != ""
+	})
+	at, err := time.Parse(time.RFC3339Nano, text)
+	must(t, err)
+	return text, at
 }
 
 func TestErrorsOfARealServerNameTheirCause(t *testing.T) {

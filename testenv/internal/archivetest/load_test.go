@@ -25,8 +25,8 @@ type ledger struct {
 type ledgerJob struct {
 	queue           string
 	sent, confirmed time.Time
-	// started has the start of each run that ends the job, and acked the time of each reply to an ack.
-	started, acked []time.Time
+	// started has the start of each run that ends the job.
+	started []time.Time
 }
 
 func (l *ledger) update(id string, f func(*ledgerJob)) {
@@ -39,6 +39,17 @@ func (l *ledger) update(id string, f func(*ledgerJob)) {
 		l.jobs[id] = new(ledgerJob)
 	}
 	f(l.jobs[id])
+}
+
+// snapshot returns a copy of the jobs.
+func (l *ledger) snapshot() map[string]ledgerJob {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	jobs := make(map[string]ledgerJob)
+	for id, job := range l.jobs {
+		jobs[id] = *job
+	}
+	return jobs
 }
 
 func (l *ledger) size() int {
@@ -57,9 +68,11 @@ func (l *ledger) awaitMore(tb testing.TB, jobs int) {
 // clients are the producers or the workers of one cluster.
 type clients struct {
 	*ledger
-	conn *nats.Conn
-	ctx  context.Context //nolint:containedctx // ends the clients
-	all  sync.WaitGroup
+	tenant string        // of the jobs that they produce, or ""
+	rest   time.Duration // between two jobs of a producer
+	conn   *nats.Conn
+	ctx    context.Context //nolint:containedctx // ends the clients
+	all    sync.WaitGroup
 	// ended counts the confirmed acks of these workers.
 	ended atomic.Int64
 	stop  func()
@@ -69,7 +82,7 @@ func newClients(tb testing.TB, urls string, l *ledger) *clients {
 	conn, err := nats.Connect(urls, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
 	must(tb, err)
 	ctx, cancel := context.WithCancel(tb.Context())
-	c := &clients{ledger: l, conn: conn, ctx: ctx}
+	c := &clients{ledger: l, rest: 5 * time.Millisecond, conn: conn, ctx: ctx}
 	c.stop = func() {
 		cancel()
 		c.all.Wait()
@@ -107,6 +120,9 @@ func (c *clients) declare(tb testing.TB, queues ...string) {
 	}
 }
 
+// failing is the name of a producer whose jobs die.
+const failing = "failing"
+
 // produce enqueues one job after the other, each until it is confirmed. Every tenth is a workflow, if those are wanted.
 func (c *clients) produce(queue, producer string, workflows bool) {
 	c.all.Go(func() {
@@ -116,13 +132,17 @@ func (c *clients) produce(queue, producer string, workflows bool) {
 				task = ".order"
 			}
 			c.update(id, func(j *ledgerJob) { j.queue, j.sent = queue, time.Now() })
+			headers := []string{jsapi.HdrJobID, id}
+			if c.tenant != "" {
+				headers = append(headers, jsapi.HdrJobTenant, c.tenant)
+			}
 			for ; c.ctx.Err() == nil; c.pause(20 * time.Millisecond) {
-				if _, err := c.send(strings.ToLower(queue)+task, id, jsapi.HdrJobID, id); err == nil {
+				if _, err := c.send(strings.ToLower(queue)+task, id, headers...); err == nil {
 					c.update(id, func(j *ledgerJob) { j.confirmed = time.Now() })
 					break
 				}
 			}
-			c.pause(5 * time.Millisecond)
+			c.pause(c.rest)
 		}
 	})
 }
@@ -165,8 +185,11 @@ func (c *clients) runJob(job *nats.Msg, each time.Duration) {
 	default:
 		c.update(id, func(j *ledgerJob) { j.started = append(j.started, time.Now()) })
 		c.pause(each)
-		if _, err := c.send(job.Reply, "+ACK"); err == nil {
-			c.update(id, func(j *ledgerJob) { j.acked = append(j.acked, time.Now()) })
+		reply := "+ACK"
+		if strings.Contains(id, failing) {
+			reply = "+TERM"
+		}
+		if _, err := c.send(job.Reply, reply); err == nil {
 			c.ended.Add(1)
 		}
 	}
@@ -186,8 +209,8 @@ func (c *clients) stored(tb testing.TB, queue string) uint64 {
 }
 
 // isUnknown reports whether neither the queue nor its history has a job.
-func (c *clients) isUnknown(queue, id string) bool {
-	_, err := c.send("$JS.API.JOB.INFO."+queue, fmt.Sprintf(`{"id":%q}`, id))
+func (c *clients) isUnknown(queue, tenant, id string) bool {
+	_, err := c.send("$JS.API.JOB.INFO."+queue, fmt.Sprintf(`{"id":%q,"tenant":%q}`, id, tenant))
 	return err != nil && strings.Contains(err.Error(), fmt.Sprintf(`"err_code":%d`, jsapi.CodeNoMessageFound))
 }
 

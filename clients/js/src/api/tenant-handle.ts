@@ -156,6 +156,9 @@ export class TenantHandle {
       await this.#awaitWorkers(running.flat());
       if (found) continue;
       if (pass === 0) {
+        // A backup may still have data, so the server must learn of the erasure.
+        const nothing = { state: "schedule", tenant: this.name, seqs: [0] };
+        await this.#manager.call("BULK", { ...nothing, action: "cancel", erase: true }, LONG);
         const text = `erase found no data of the tenant "${this.name}"; check both names, unless it was erased before`;
         this.#queue.log.write("warn", `queue ${this.#queue.name}: ${text}`);
       }

@@ -170,7 +170,9 @@ class TenantHandle:
             await self._await_workers([seq for page in running for seq in page])
             if found:
                 continue
-            if passes == 0:
+            if passes == 0:  # a backup may still have data, so the server must learn of the erasure
+                nothing: Json = {"state": "schedule", "tenant": self.name, "seqs": [0]}
+                await _request(endpoint, "BULK", nothing | {"action": "cancel", "erase": True}, LONG)
                 text = "queue %s: erase found no data of the tenant %r; check both names, unless it was erased before"
                 _io.log.warning(text, endpoint.name, self.name)
             return await self._change(None)

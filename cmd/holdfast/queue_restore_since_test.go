@@ -1,0 +1,383 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/testcluster"
+)
+
+// These tests cover what happens to a queue between its backup and its restore.
+
+const (
+	isDuplicate = `"duplicate": true`
+	isUnknown   = `"err_code":10037`
+)
+
+func startShop(t *testing.T) restoreTest {
+	r := startRestoreTest(t, "")
+	r.shop.call("DECLARE", `{"failure_tasks":{"trip":{"task":"refund"}}}`, `"created":true`)
+	return r
+}
+
+// enqueue adds a job whose ID and payload are its task.
+func (r restoreTest) enqueue(task, want string, headers ...string) {
+	r.t.Helper()
+	r.shop.send("shop."+task, task, want, append(headers, jsapi.HdrJobID, task)...)
+}
+
+// end runs the next job, which has a task.
+func (r restoreTest) end(task, reply string) {
+	r.t.Helper()
+	r.shop.send(r.shop.take("workers", task, ""), reply, "")
+}
+
+func (r restoreTest) wantCounts(jobs, letters uint64) {
+	r.t.Helper()
+	poll.Until(r.t, func() error {
+		gotJobs, gotLetters := r.shop.stream("SHOP").CachedInfo().State.Msgs, r.shop.stream("SHOP_DEAD").CachedInfo().State.Msgs
+		if gotJobs != jobs || gotLetters != letters {
+			return fmt.Errorf("got %d jobs and %d letters, want %d and %d", gotJobs, gotLetters, jobs, letters)
+		}
+		return nil
+	})
+}
+
+func (r restoreTest) wantID(id, want string) {
+	r.t.Helper()
+	r.shop.call("INFO", fmt.Sprintf(`{"id":%q}`, id), want)
+}
+
+func (r restoreTest) tenant(args string, texts ...string) {
+	r.t.Helper()
+	wantRun(r.t, shell.ExitOK, append(strings.Fields("tenant "+args), "--server", r.url), texts...)
+}
+
+// restoreWhile restores a backup, and calls f once the command waits for a reason.
+func (r restoreTest) restoreWhile(args, reason string, f func()) {
+	r.t.Helper()
+	waited := false
+	env := shell.Env{Context: r.t.Context(), Stdout: io.Discard}
+	env.Args = strings.Fields("queue restore SHOP " + args + " --admin " + r.admin)
+	env.Stderr = writerFunc(func(line []byte) (int, error) {
+		r.t.Logf("%s", line)
+		if bytes.Contains(line, []byte(reason)) && !waited {
+			waited = true
+			f()
+		}
+		return len(line), nil
+	})
+	if code := run(&env); code != shell.ExitOK || !waited {
+		r.t.Fatalf("exit code %d; has waited: %t", code, waited)
+	}
+}
+
+func TestARestoreKeepsTheRecordsAndLettersOfTheQueueThatItReplaces(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ mistake, flags string }{
+		"a purge":                  {"purge", ""},
+		"a purge, kept sequences":  {"purge", " --keep-sequences"},
+		"a delete":                 {"rm", ""},
+		"a delete, kept sequences": {"rm", " --keep-sequences"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := startShop(t)
+			for _, task := range []string{"old", "oldDead", "repeated", "waiting"} {
+				r.enqueue(task, `"seq":`)
+			}
+			r.end("old", "+ACK first")
+			r.end("oldDead", "+TERM")
+			r.wantCounts(2, 1)
+			file := r.backUp()
+
+			r.want(shell.ExitOK, c.mistake+" SHOP --force")
+			r.shop.call("DECLARE", "", `"consumer":"workers"`)
+			for _, task := range []string{"later", "repeated", "laterDead"} { // after a delete, they have the sequences 1 to 3
+				r.enqueue(task, `"seq":`)
+			}
+			r.end("later", "+ACK second")
+			r.end("repeated", "+ACK third")
+			r.shop.send(r.shop.take("workers", "laterDead", ""), "+TERM", "", jsapi.HdrJobCheckpoint, "aGFsZg==")
+
+			r.restore(shell.ExitOK, file+" --replace-empty"+c.flags, "Done since          1 (3)")
+			r.restore(shell.ExitOK, file+" --replace-empty"+c.flags, "An earlier command has restored")
+			for range 2 { // the second time, the restored queue is replaced
+				r.wantCounts(1, 2)
+				for id, result := range map[string]string{"old": "Zmlyc3Q=", "later": "c2Vjb25k", "repeated": "dGhpcmQ="} {
+					r.enqueue(id, isDuplicate)
+					r.wantID(id, result)
+				}
+				r.wantID("waiting", `"seq":4,`)
+				r.wantID("laterDead", `"state":"dead"`)
+				r.want(shell.ExitOK, "purge SHOP --filter shop.waiting --force")
+				r.restore(shell.ExitOK, file+" --replace-empty"+c.flags, `Restored queue "SHOP"`)
+			}
+			r.want(shell.ExitOK, "resume SHOP")
+			r.end("waiting", "+ACK")
+			r.enqueue("waiting", isDuplicate)
+			r.want(shell.ExitOK, "redrive SHOP", "Moved 2 dead")
+			r.end("oldDead", "+ACK")
+			r.shop.take("workers", "laterDead", "aGFsZg==")
+		})
+	}
+}
+
+func TestARestoreCopiesALongHistoryAndUndoesItsPurge(t *testing.T) {
+	t.Parallel()
+	const each = 600 // more than two steps of the copy, and of the catch-up
+	r := startShop(t)
+	add := func(prefix string) {
+		for n := range each {
+			r.shop.send("shop.pay", "", `"seq":`, jsapi.HdrJobID, fmt.Sprint(prefix, n))
+		}
+	}
+	finish := func() {
+		for range each {
+			r.end("pay", "+ACK")
+		}
+	}
+	add("before")
+	finish()
+	add("during")
+	file := r.backUp()
+	r.want(shell.ExitOK, "purge SHOP --history --force")
+	finish()
+	r.restore(shell.ExitOK, file+" --replace-empty", fmt.Sprintf("Done since          %d", each))
+	r.wantCounts(0, 0)
+	if records := r.shop.stream("SHOP_HISTORY").CachedInfo().State.Msgs; records != 2*each {
+		t.Errorf("the history has %d records, want one for each job", records)
+	}
+	for n := range each {
+		r.shop.send("shop.pay", "", isDuplicate, jsapi.HdrJobID, fmt.Sprint("before", n))
+		r.shop.send("shop.pay", "", isDuplicate, jsapi.HdrJobID, fmt.Sprint("during", n))
+	}
+
+	r.restore(shell.ExitOK, file+" --replace-empty --no-skip-ended", "run again, because of --no-skip-ended")
+	r.wantCounts(each, 0)
+	r.wantID("during0", `"state":"ready"`)
+}
+
+func TestABackupIgnoresARestoreThatWaitsForItsQueue(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	r.enqueue("old", `"seq":1`)
+	file := r.backUp()
+	r.end("old", "+TERM")
+	r.beforeCommit(func(*ingress.RestoreStep) bool {
+		r.enqueue("late", `"seq":2`)
+		return false
+	}).restoreWhile(file+" --replace-empty", "has jobs or schedules", func() {
+		r.wantStored(3) // the letter and the record are copied by now
+		r.want(shell.ExitOK, "redrive SHOP", "Moved 1 dead")
+		r.end("late", "+ACK")
+		r.end("old", "+ACK")
+	})
+	r.wantCounts(0, 0)
+	r.enqueue("late", isDuplicate)
+}
+
+func TestADeadJobHasOneLetterAndOneFailureJobAfterARestore(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	r.enqueue("redriven", `"seq":1`)
+	r.end("redriven", "+TERM")
+	r.wantCounts(0, 1)
+	for _, id := range []string{"undone", "pending"} {
+		r.shop.send("shop.trip", "", `"seq":`, jsapi.HdrJobID, id, jsapi.HdrJobDelay, "1h")
+	}
+	r.enqueue("dies", `"seq":4`)
+	running := r.shop.take("workers", "dies", "")
+	file := r.backUp()
+
+	r.shop.send(running, "+TERM boom", "")
+	r.want(shell.ExitOK, "redrive SHOP --seq 1", "Moved 1 dead")
+	r.end("redriven", "+ACK")
+	r.shop.call("RUN", `{"id":"undone"}`, `"state":"ready"`)
+	r.end("trip", "+TERM")
+	r.end("refund", "+ACK")
+	r.shop.call("RUN", `{"id":"pending"}`, `"state":"ready"`)
+	r.end("trip", "+TERM")
+	r.wantCounts(1, 3)
+	r.want(shell.ExitOK, "purge SHOP --force") // it removes the second failure job
+
+	r.restore(shell.ExitOK, file+" --replace-empty", "Dead since          3 (2-4)")
+	r.wantCounts(1, 3)
+	r.wantID("dies", `"text":"boom"`)
+	r.wantID("redriven", `"state":"done"`)
+	r.want(shell.ExitOK, "resume SHOP")
+	r.end("refund", "+ACK")
+	r.wantCounts(0, 3)
+}
+
+func TestARestoreWaitsForTheWorkersOfPurgedJobs(t *testing.T) {
+	t.Parallel()
+	for name, purge := range map[string]string{"whole": "", "filtered": " --filter shop.*"} {
+		for _, isTemporary := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", temporary node ", isTemporary), func(t *testing.T) {
+				t.Parallel()
+				r := startShop(t)
+				r.enqueue("pay", `"seq":1`)
+				r.enqueue("stops", `"seq":2`)
+				pay, stops := r.shop.take("workers", "pay", ""), r.shop.take("workers", "stops", "")
+				file := r.backUp()
+				r.want(shell.ExitOK, "purge SHOP --force"+purge)
+				target, flags := r, " --replace-empty"
+				if isTemporary {
+					target = startRestoreTest(t, "")
+					flags = " --into " + value(url.Parse(target.admin))(t).Port()
+				}
+				r.restoreWhile(file+flags, "removed job", func() {
+					r.shop.send(pay, "+WPI", jsapi.ReplyErrCancelled)
+					r.shop.send(pay, "+ACK paid", "")
+					r.shop.send(stops, "-NAK", "")
+				})
+				target.wantCounts(1, 0)
+				target.wantID("pay", `"result":"cGFpZA=="`)
+				target.enqueue("pay", isDuplicate)
+				target.wantID("stops", `"state":"running"`)
+			})
+		}
+	}
+}
+
+func TestARestoreUndoesACancelUnlessTheWorkerHasFinished(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	var runs []string
+	for _, task := range []string{"finishes", "notices"} {
+		r.enqueue(task, `"seq":`)
+		runs = append(runs, r.shop.take("workers", task, ""))
+	}
+	file := r.backUp()
+	r.shop.call("CANCEL", `{"seq":1}`, `"state":"cancelled"`)
+	r.shop.call("CANCEL", `{"seq":2}`, `"state":"cancelled"`)
+	r.shop.send(runs[1], "+WPI", jsapi.ReplyErrCancelled)
+	for _, reply := range runs {
+		r.shop.send(reply, "+ACK", "")
+	}
+	r.wantID("finishes", `"state":"cancelled"`)
+	r.restore(shell.ExitOK, file+" --replace-empty", "Done since          1 (1)")
+	r.wantCounts(1, 0)
+	r.wantID("notices", `"state":"running"`)
+}
+
+// plantCustomers gives two tenants a record, a dead letter, a waiting job, a schedule and a limit.
+func (r restoreTest) plantCustomers() {
+	for _, tenant := range []string{"leaves", "stays"} {
+		for task, reply := range map[string]string{"done": "+ACK", "dead": "+TERM"} {
+			r.enqueue(task, `"seq":`, jsapi.HdrJobTenant, tenant)
+			r.end(task, reply)
+		}
+		r.enqueue("waits", `"seq":`, jsapi.HdrJobTenant, tenant, jsapi.HdrJobDelay, "1h")
+		r.shop.call("SCHEDULE", fmt.Sprintf(`{"name":%q,"pattern":"0 8 29 2 *","subject":"shop.digest","headers":{%q:%[1]q}}`,
+			tenant, jsapi.HdrJobTenant), `"changed":true`)
+		r.tenant("edit SHOP " + tenant + " --max-running 3")
+	}
+	r.wantCounts(4, 2)
+}
+
+func (c shopClient) wantCustomer(tenant string, want ...string) {
+	for i, id := range []string{"done", "dead", "waits"} {
+		c.call("INFO", fmt.Sprintf(`{"id":%q,"tenant":%q}`, id, tenant), want[min(i, len(want)-1)])
+	}
+}
+
+func TestARestoreOmitsWhatWasErased(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	r.plantCustomers()
+	for _, task := range []string{"bySeq", "purgedBySeq", "purgedByID"} {
+		r.enqueue(task, `"seq":`, jsapi.HdrJobDelay, "1h")
+	}
+	r.enqueue("purged", `"seq":12`, jsapi.HdrJobDelay, "1h", jsapi.HdrJobTenant, "emptied")
+	file := r.backUp()
+	r.tenant("erase SHOP leaves --force")
+	r.shop.call("ERASE", `{"seq":9}`, "shop.bySeq")
+	r.want(shell.ExitOK, "purge SHOP --force")
+	r.tenant("erase SHOP emptied --force", "Found no")
+	r.shop.call("ERASE", `{"seq":10}`, isUnknown)
+	r.shop.call("ERASE", `{"id":"purgedByID"}`, isUnknown)
+	r.enqueue("returns", `"seq":`, jsapi.HdrJobTenant, "leaves")
+	r.end("returns", "+ACK")
+	r.tenant("pause SHOP stays")
+
+	const listed = "Jobs and schedules  6 (3-4, 9-12)"
+	r.restore(shell.ExitOK, file+" --dry-run", listed)
+	temporary := startRestoreTest(t, "")
+	for _, target := range []restoreTest{temporary, r} {
+		flags := " --replace-empty"
+		if target.admin != r.admin {
+			flags = " --into " + value(url.Parse(target.admin))(t).Port()
+		}
+		r.restore(shell.ExitOK, file+flags, "--include-erased", listed, "Dead letters        1\n  History records     2")
+		target.wantCounts(2, 1)
+		target.shop.wantCustomer("leaves", isUnknown)
+		target.shop.wantCustomer("stays", `"state":"done"`, `"state":"dead"`, `"state":"delayed"`)
+		target.tenant("info SHOP stays --json", `"paused": true`, `"max_running": 3`)
+		target.shop.call("LIST", `{"view":"tenants","tenant":"leaves"}`, `{"tenant":"leaves","running":0`)
+	}
+	r.shop.call("INFO", `{"id":"returns","tenant":"leaves"}`, `"state":"done"`)
+
+	r.want(shell.ExitOK, "rm SHOP --force")
+	r.restore(shell.ExitOK, file, listed)
+	r.wantCounts(2, 1)
+	r.tenant("info SHOP stays --json", `"max_running": 3`)
+
+	// An erasure that was undone stays so in the later backups.
+	for _, flags := range []string{" --include-erased", ""} {
+		r.want(shell.ExitOK, "rm SHOP --force")
+		r.restore(shell.ExitOK, file+flags)
+		r.wantCounts(8, 2)
+		r.tenant("info SHOP leaves --json", `"max_running": 3`)
+		file = r.backUp()
+	}
+}
+
+func TestAnExportAppliesTheLaterErasures(t *testing.T) {
+	t.Parallel()
+	r, lineOf := startTrailTest(t)
+	place := t.TempDir()
+	archiver := startArchiver(t, place, r.admin)
+	archiver.await("up to date")
+	r.shop.call("DECLARE", "", `"created":true`)
+	r.plantCustomers()
+	r.want(shell.ExitOK, "purge SHOP --force")
+	r.tenant("erase SHOP leaves --force")
+	archiver.stop()
+
+	at := fmt.Sprint("--at ", lineOf("purge")["restore_at"])
+	file := wantExport(t, shell.ExitOK, place, at, `queue "SHOP"`, "tenants: 1, jobs: 0", "erasures up to")
+	other := startRestoreTest(t, "")
+	other.restore(shell.ExitOK, file, "Jobs and schedules  2 (3-4)")
+	for _, shop := range []shopClient{restoreShop(t, file, 1), other.shop} {
+		shop.wantCustomer("leaves", isUnknown)
+		shop.wantCustomer("stays", `"state":"done"`, `"state":"dead"`, `"state":"delayed"`)
+	}
+	kept := restoreShop(t, wantExport(t, shell.ExitOK, place, at+" --include-erased"), 1)
+	kept.wantCustomer("leaves", `"state":"done"`, `"state":"dead"`, `"state":"delayed"`)
+	wantExport(t, shell.ExitUsage, place, "--include-erased", "needs --at")
+}
+
+func TestAHeldLevelDoesNotLetARestoreDropTheHistoryUnasked(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(c *node.Config) { c.Feature = 15 }})
+	r := restoreTest{queueTest: queueTest{t, c.Nodes[0].URL()}, admin: c.Running("n1").AdminURL()}
+	r.shop = shopClient{newBackupClient(t.Context(), t, r.url)}
+	r.shop.call("DECLARE", "", `"created":true`)
+	r.enqueue("pay", `"seq":1`)
+	file := r.backUp()
+	r.end("pay", "+ACK")
+	r.restore(shell.ExitFailed, file+" --replace-empty", "feature level 16", "--into")
+	r.restore(shell.ExitOK, file+" --replace-empty --no-skip-ended --json", `"restored": true`, `"skipped": false`)
+	r.wantCounts(1, 0)
+}

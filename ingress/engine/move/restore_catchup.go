@@ -1,0 +1,164 @@
+package move
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/tenants"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
+	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// This file stores what a restored queue needs to catch up, and reports when it has done so; see package restored.
+
+const (
+	// tenantsPerPage is how many tenants' settings are read at once.
+	tenantsPerPage = 256
+	// catchUpPoll is the time in which a queue must advance, or the command starts to count its --timeout.
+	catchUpPoll = 50 * time.Millisecond
+)
+
+// storeQueueRows commits rows of the restored queue.
+func (r *restore) storeQueueRows(ctx context.Context, rows []restored.Row) error {
+	for len(rows) > 0 {
+		count := 0
+		for size := 0; count < len(rows) && size < rowsPerPage; count++ {
+			size += len(rows[count].Key) + len(rows[count].Value)
+		}
+		page := rows[:count]
+		err := r.write(ctx, func(p *plan.Planner) {
+			for _, row := range page {
+				p.Builder().JobRow(r.queueID(), command.JobPut, string(restored.StoredKey(row.Key)), row.Value)
+			}
+		})
+		if err != nil {
+			return err
+		}
+		rows = rows[count:]
+	}
+	return nil
+}
+
+// storeErasures adds the marks that come with the backup to those of the cluster.
+func (r *restore) storeErasures(ctx context.Context) error {
+	if !r.catchesUp {
+		return nil
+	}
+	marks := make(erasure.Marks)
+	marks.AddRow(r.queue.Erasures)
+	return erasure.Store(ctx, r.m.cfg.Meta, r.Account, r.queue.Name, marks)
+}
+
+// storeGiven stores the outcomes and the tenants that the command has found in another queue.
+func (r *restore) storeGiven(ctx context.Context, s *RestoreStep) error {
+	var rows []restored.Row
+	for i := range s.Outcomes {
+		if s.Outcomes[i].Last == nil {
+			return fmt.Errorf("%w: the outcome of job %d is incomplete", record.ErrFormat, s.Outcomes[i].Seq)
+		}
+		rows = append(rows, restored.OutcomeRows(&s.Outcomes[i])...)
+	}
+	for i := range s.Tenants {
+		row := restored.TenantRow(&s.Tenants[i])
+		if len(row.Value) > maxRowValue {
+			return fmt.Errorf("%w: the settings of tenant %.64q are too large", record.ErrFormat, s.Tenants[i].Tenant)
+		}
+		rows = append(rows, row)
+	}
+	if len(rows) > 0 && !r.catchesUp {
+		return rejectf("skipping ended jobs needs feature level %d; finish the upgrade", leader.LevelSafeDefaults)
+	}
+	return r.storeQueueRows(ctx, rows)
+}
+
+// maxRowValue is the limit of command.Builder.JobRow.
+const maxRowValue = 1<<16 - 1
+
+// prepareCatchUp stores the settings of the replaced queue's tenants, and the state that makes the queue catch up.
+func (r *restore) prepareCatchUp(ctx context.Context) error {
+	if !r.catchesUp {
+		return nil
+	}
+	if err := r.copyTenants(ctx); err != nil {
+		return err
+	}
+	saved, err := r.m.readRestored(r.queueID())
+	if err != nil {
+		return err
+	}
+	state := restored.State{
+		Options: r.queue.Options, Backup: r.queue.Created, BackupTime: r.queue.Time, UndoneUpTo: saved.UndoneUpTo,
+		Phase: restored.CaughtUp.Next(),
+	}
+	if r.queue.IncludeErased {
+		for _, at := range erasure.Read(r.m.cfg.Meta, r.Account, r.queue.Name) {
+			state.UndoneUpTo = max(state.UndoneUpTo, at)
+		}
+	}
+	return r.storeQueueRows(ctx, []restored.Row{state.Row()})
+}
+
+func (r *restore) copyTenants(ctx context.Context) error {
+	id := r.queueStream().replaces.id
+	from, to := tenants.SettingsKeys()
+	for from = restored.StoredKey(from); id != 0 && from != nil; {
+		var rows []restored.Row
+		var invalid error
+		resume, err := r.m.cfg.Store.JobRows(id, from, restored.StoredKey(to), tenantsPerPage, func(_, value []byte) bool {
+			var settings jsapi.TenantSettings
+			invalid = json.Unmarshal(value, &settings)
+			rows = append(rows, restored.TenantRow(&settings))
+			return invalid == nil
+		})
+		if err := cmp.Or(err, invalid); err != nil {
+			return fmt.Errorf("reading the tenants of the existing queue: %w", err)
+		}
+		if err := r.storeQueueRows(ctx, rows); err != nil {
+			return err
+		}
+		from = bytes.Clone(resume)
+	}
+	return nil
+}
+
+// readRestored returns the zero value for a queue that was never restored.
+func (m *Mover) readRestored(queue record.StreamID) (restored.State, error) {
+	value, _, err := m.cfg.Store.JobRow(queue, restored.StoredKey(restored.StateKey()))
+	return restored.ParseState(value), err
+}
+
+// awaitCatchUp returns errRestored, and what was omitted, once a restored queue has caught up.
+func (m *Mover) awaitCatchUp(ctx context.Context, queue *SavedQueue) (restored.Omitted, error) {
+	if err := m.catchUp(ctx); err != nil {
+		return restored.Omitted{}, err
+	}
+	row, _ := m.cfg.Dir.Row(queue.Account, queue.Name)
+	if row.Group != m.cfg.Group {
+		return restored.Omitted{}, fmt.Errorf("group %d does not have the queue", m.cfg.Group)
+	}
+	before, err := m.readRestored(row.ID)
+	now := before
+	if err == nil && before.Phase != restored.CaughtUp && scope.Sleep(ctx, catchUpPoll) {
+		now, err = m.readRestored(row.ID)
+	}
+	switch {
+	case err != nil:
+	case now.Phase == restored.CaughtUp:
+		err = errRestored
+	case now != before:
+		err = errUnfinished
+	default:
+		err = waitError("the cluster is ending the jobs that have ended since the backup")
+	}
+	return now.Omitted, err
+}

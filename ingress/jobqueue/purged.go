@@ -1,0 +1,93 @@
+package jobqueue
+
+import (
+	"cmp"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// A job that is removed while it runs may still be finished by its worker. Its record then says so, and a restore does not
+// repeat the job.
+
+// recordPurgedRuns writes a record for each job that runs during a full purge. Call it before the purge deletes any row.
+func (q *Queue) recordPurgedRuns() {
+	if !q.history.On() || !q.group.Features.SafeDefaults() {
+		return
+	}
+	recordedBytes := 0
+	for j := range q.allConsumers {
+		for seq, attempt := range j.scheduler.Leases {
+			m := q.planned.JustPurged(seq)
+			if attempt.Gone || m == nil {
+				continue
+			}
+			job, _ := q.rules.Read(m)
+			info := jsapi.JobInfo{State: jsapi.JobCancelled, HasOutput: q.outputs.store.Has(seq)}
+			info.CustomHeaders = jobs.HasCustomHeaders(m.Header)
+			j.describeAttempt(&info, &job, j.scheduler.Attempt(seq))
+			if r := q.failures.links.RecordOf(m); r != nil {
+				info.FailureOf = r.Seq
+			}
+			recordedBytes += min(len(m.Payload), jsapi.MaxJobData)
+			q.history.Describe(&info, m)
+			if recordedBytes > plan.StepBytes { // all records share one envelope
+				info.Data = nil
+			}
+			q.history.AddPurged(&info, job.ID)
+		}
+	}
+}
+
+// describeAttempt adds the last attempt to the final info of a job.
+func (j *jobConsumer) describeAttempt(info *jsapi.JobInfo, job *jobs.Job, attempt jobs.Attempt) {
+	info.Consumer = j.handle.Config().Name
+	info.Attempts = attempt.Number
+	info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit)
+	if attempt.HasLease() {
+		info.Started = jobs.Timestamp(attempt.Start)
+		info.Worker = j.WorkerName(attempt.Worker)
+	}
+}
+
+// recordRemovedRun is called for an ack, before the scheduler gets it. A purged job becomes done. A job that a request has
+// cancelled stays cancelled, and counts as finished only if its worker has not learned of the cancel, because a handler may
+// then return without its work. Batches have counted both jobs already, and do not change.
+func (o *ackOp) recordRemovedRun() {
+	q, sched := o.consumer.queue, o.consumer.scheduler
+	gone, cancelled := sched.Orphaned(o.seq)
+	if !gone || o.kind.statesOutcome() || !o.holdsLease(o.attempt) || q.kept.has(o.seq) || !q.group.Features.SafeDefaults() {
+		return
+	}
+	if !cancelled {
+		q.history.FinishRemoved(o.seq, jsapi.JobDone, &o.report)
+	} else if !sched.MayKnowOfCancel(o.seq) {
+		q.history.FinishRemoved(o.seq, jsapi.JobCancelled, &o.report)
+	}
+}
+
+// describeRemovedRun adds the end of its lease to the record of a removed job whose worker has not replied yet.
+func (q *Queue) describeRemovedRun(info *jsapi.JobInfo) {
+	if info.State != jsapi.JobCancelled || !q.group.Features.SafeDefaults() {
+		return
+	}
+	if j := q.consumerWithLease(info.Subject, info.Seq); j != nil && j.scheduler.Running(info.Seq) {
+		info.LeaseEnd = jobs.Timestamp(j.scheduler.LeaseEnd(info.Seq))
+	}
+}
+
+// RemovedRuns returns the number of removed jobs whose workers still hold their leases.
+func (q *Queue) RemovedRuns() (count uint64) {
+	if q == nil {
+		return 0
+	}
+	for j := range q.allConsumers {
+		for _, attempt := range j.scheduler.Leases {
+			if attempt.Gone && !j.handle.Gone() {
+				count++
+			}
+		}
+	}
+	return count
+}

@@ -1,0 +1,79 @@
+package erasure
+
+import (
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/defaultid"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/lineage"
+)
+
+// A Key names what was erased. Its first byte is the kind, so that many erased jobs cannot displace the mark of a tenant.
+type Key [16]byte
+
+const (
+	kindTenant = iota
+	kindJob
+)
+
+func newKey(kind byte, name []byte) Key {
+	sum := sha256.Sum256(name)
+	sum[0] = kind
+	return Key(sum[:len(Key{})])
+}
+
+// Tenant returns the key of a tenant.
+func Tenant(name string) Key { return newKey(kindTenant, []byte(name)) }
+
+// Job returns the key of the job that has a sequence in a queue.
+func Job(queue lineage.Lineage, seq uint64) Key {
+	return newKey(kindJob, fmt.Append(nil, queue.IDOf(seq), " ", seq))
+}
+
+// ID returns the key of a tenant's jobs with an ID.
+func ID(tenant, id string) Key {
+	name := jobs.IDName(tenant, id)
+	return newKey(kindJob, name[:])
+}
+
+// Marks has the time of the latest erasure of each key, in nanoseconds of cluster time.
+type Marks map[Key]int64
+
+// CountTenants returns how many of the marks are those of tenants.
+func (m Marks) CountTenants() (count int) {
+	for key := range m {
+		if key[0] == kindTenant {
+			count++
+		}
+	}
+	return count
+}
+
+// After returns the marks from after a time.
+func (m Marks) After(at int64) Marks {
+	later := make(Marks)
+	for key, erased := range m {
+		if erased > at {
+			later[key] = erased
+		}
+	}
+	return later
+}
+
+// Covers reports whether a job, schedule, dead letter or record of a queue was erased.
+func (m Marks) Covers(queue lineage.Lineage, job *jsapi.JobInfo) bool {
+	if len(m) == 0 {
+		return false
+	}
+	published, id := job.Published.UnixNano(), job.ID
+	if id == "" {
+		id = defaultid.Format(job.Seq, published)
+	}
+	latest := max(m[Tenant(job.Tenant)], m[Job(queue, job.Seq)], m[ID(job.Tenant, id)])
+	for _, earlier := range job.RedrivenFrom {
+		latest = max(latest, m[Job(queue, earlier)])
+	}
+	return latest != 0 && published <= latest
+}

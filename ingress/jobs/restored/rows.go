@@ -1,0 +1,141 @@
+package restored
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
+)
+
+// The first byte of a key.
+const (
+	kindState   = iota + 200
+	kindOutcome // by sequence and part
+	kindTenant  // by tenant
+)
+
+const partSize = 16 << 10
+
+// A Phase is a pass over one kind of the queue's data.
+type Phase int
+
+// The phases, in their order. The zero value is that of a queue with nothing left to do.
+const (
+	CaughtUp Phase = iota
+	Letters
+	Jobs
+	Records
+	ErasedTenants
+	CurrentTenants
+)
+
+// Next returns the phase that follows.
+func (p Phase) Next() Phase { return (p + 1) % (CurrentTenants + 1) }
+
+// Options are the choices of a restore.
+type Options struct {
+	// RepeatEnded lets the jobs run again that have ended since the backup.
+	RepeatEnded bool `json:"repeat_ended,omitempty"`
+	// IncludeErased undoes the erasures since the backup.
+	IncludeErased bool `json:"include_erased,omitempty"`
+}
+
+// Omitted counts the erased data that a restore has removed.
+type Omitted struct {
+	Jobs        uint64 `json:"jobs"`
+	DeadLetters uint64 `json:"dead_letters"`
+	Records     uint64 `json:"records"`
+	Settings    uint64 `json:"tenant_settings"`
+}
+
+// State describes the latest restore of a queue.
+type State struct {
+	Options
+	// Backup is the wall time of the backup, and BackupTime its cluster time.
+	Backup     time.Time `json:"backup"`
+	BackupTime int64     `json:"backup_time"`
+	// UndoneUpTo is the time up to which erasures were undone. They no longer apply to this queue or to its backups.
+	UndoneUpTo int64 `json:"undone_up_to,omitempty"`
+
+	Phase Phase `json:"phase,omitempty"`
+	// Next is the sequence, and After the tenant, at which the phase continues.
+	Next    uint64    `json:"next,omitempty"`
+	After   jobs.Name `json:"after,omitzero"`
+	Omitted Omitted   `json:"omitted"`
+	// Used is set once a job has left the queue, other than by expiry. Until then, the same restore would change nothing.
+	Used bool `json:"used,omitempty"`
+}
+
+// A Row is a row of the queue itself, under consumer 0.
+type Row struct{ Key, Value []byte }
+
+// StoredKey returns the key of a Row as the store has it.
+func StoredKey(key []byte) []byte { return append(make([]byte, 4), key...) }
+
+// StateKey returns the key of the State.
+func StateKey() []byte { return []byte{kindState} }
+
+// ParseState returns the zero value for a missing row.
+func ParseState(value []byte) (s State) {
+	_ = json.Unmarshal(value, &s) // Row has encoded it
+	return s
+}
+
+// Row encodes the state.
+func (s *State) Row() Row {
+	value, _ := json.Marshal(s) // numbers and a time
+	return Row{StateKey(), value}
+}
+
+func outcomeKey(seq uint64, part int) []byte {
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64([]byte{kindOutcome}, seq), uint16(part))
+}
+
+// OutcomeRows encodes an outcome that the restored history cannot have.
+func OutcomeRows(o *outcome.Outcome) (rows []Row) {
+	value, _ := json.Marshal(o) // it was decoded from JSON
+	for part := range slices.Chunk(value, partSize) {
+		rows = append(rows, Row{outcomeKey(o.Seq, len(rows)), part})
+	}
+	return rows
+}
+
+// HasOutcomes reports whether a queue has any OutcomeRows.
+func HasOutcomes(rows jobs.Rows) bool {
+	_, _, found := rows.Seek([]byte{kindOutcome}, []byte{kindOutcome + 1})
+	return found
+}
+
+// ReadOutcome decodes the OutcomeRows of a job.
+func ReadOutcome(rows jobs.Rows, seq uint64) (o outcome.Outcome, found bool) {
+	var value []byte
+	for part := 0; len(value) == part*partSize; part++ {
+		text, _ := rows.Get(outcomeKey(seq, part))
+		value = append(value, text...)
+	}
+	found = json.Unmarshal(value, &o) == nil
+	return o, found
+}
+
+// TenantRow encodes the current settings of a tenant, which replace those of the backup.
+func TenantRow(settings *jsapi.TenantSettings) Row {
+	name := jobs.TenantName(settings.Tenant)
+	value, _ := json.Marshal(settings) // texts and numbers
+	return Row{append([]byte{kindTenant}, name[:]...), value}
+}
+
+// NextTenant decodes the first TenantRow above a name.
+func NextTenant(rows jobs.Rows, after jobs.Name) (settings jsapi.TenantSettings, found bool) {
+	_, value, found := rows.Seek(slices.Concat([]byte{kindTenant}, after[:], []byte{0}), []byte{kindTenant + 1})
+	if found {
+		_ = json.Unmarshal(value, &settings) // TenantRow has encoded it
+	}
+	return settings, found
+}
+
+// DeleteInputs deletes the outcomes and the tenants.
+func DeleteInputs(rows jobs.Rows) { rows.DeleteRange([]byte{kindOutcome}, []byte{kindTenant + 1}) }
