@@ -169,15 +169,15 @@ func (x *index) Stored(m *record.Message) {
 }
 
 // Removed implements plan.Indexer. It deletes only the rows that still point to this record. A later record may have
-// taken over the ID row of a redriven job, or all rows of a dead job (see Queue.Finish).
+// taken over the ID row of a redriven job, or all rows of a job that a late ack has finished (see Queue.Finish).
 func (x *index) Removed(m *record.Message) {
 	x.progress.resized(x.planned, m.Seq)
-	r, dead := referenceOf(m), strings.HasPrefix(m.Subject, string(jsapi.JobDead))
+	r, done := referenceOf(m), strings.HasPrefix(m.Subject, string(jsapi.JobDone))
 	named := r.id != (jobs.Name{}) || len(r.earlier) > 0
-	replaced := named && dead && x.findRecord(r) != m.Seq
+	replaced := named && !done && x.findRecord(r) != m.Seq
 	if isPacked(m) {
 		x.packed.noteRemoved(m.Seq)
-	} else if !dead || getNumber(x.rows, r.seqKey()) == m.Seq {
+	} else if done || getNumber(x.rows, r.seqKey()) == m.Seq {
 		x.rows.Delete(r.seqKey())
 	}
 	if replaced {

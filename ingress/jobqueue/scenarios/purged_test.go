@@ -59,3 +59,16 @@ func TestAPurgeWritesNoRecordsAtAHeldLevel(t *testing.T) {
 		n.wantRecords()
 	})
 }
+
+func TestAnIDOutlastsTheRecordThatAnAckHasReplaced(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.setHistory("UPDATE", m{"deny_delete": true, "max_msgs": 1})
+		n.PublishJob("s.a", jsapi.HdrJobID, "pay")
+		run := n.Fetch(1)[0]
+		n.Call("STREAM.PURGE.S", "")
+		n.confirm(run, "+ACK paid", "")
+		n.wantRecords("1 done paid")
+		n.wantID("pay", 1, true)
+	})
+}
