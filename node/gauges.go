@@ -2,6 +2,7 @@ package node
 
 import (
 	"maps"
+	"math"
 	"sync"
 	"time"
 
@@ -13,13 +14,24 @@ import (
 func (n *Node) placementGauges() cluster.Gauges {
 	loads := &loadCache{measure: n.front.Load, loads: make(map[uint32]cachedLoad)}
 	return cluster.Gauges{
-		Free: func() (int64, bool) {
-			s := n.disk.Status()
-			return s.Free - s.MinFree, s.Free >= 0
-		},
+		Free:     n.freeWithoutArchiveLog,
 		Load:     loads.get,
 		SlowDisk: n.slowDiskWarning,
 	}
+}
+
+// freeWithoutArchiveLog returns the free space above the reserve, and whether that is known. It counts the log that is kept
+// for archivers as free, because that gives way to everything else.
+func (n *Node) freeWithoutArchiveLog() (int64, bool) {
+	s := n.disk.Status()
+	kept, _ := n.host.ArchiveLog()
+	return s.Free - s.MinFree + kept, s.Free >= 0
+}
+
+// spareWithoutArchiveLog does the same for disk.Guard.Spare.
+func (n *Node) spareWithoutArchiveLog() int64 {
+	kept, _ := n.host.ArchiveLog()
+	return min(n.disk.Spare(), math.MaxInt64-kept) + kept
 }
 
 func (n *Node) slowDiskWarning() string { return n.diskSpeed.Read().Warning(n.cfg.NodeID) }

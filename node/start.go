@@ -152,7 +152,7 @@ func (n *Node) startGroups(context.Context) error {
 	n.front = frontend.New(n.cfg, n.view, gate, n.tasks, frontend.Node{
 		Auth: n.auth, Clocks: n.clocks, Release: Version, Open: n.mayCreateStreams, DiskFull: n.disk.Refusing,
 		Fail: n.state.Fail, TurnObserver: n.latencies.TurnObserver, ObservePublish: n.latencies.ObservePublish,
-		DiskSpare: n.disk.Spare, AdmitClient: n.descriptors.AdmitClient, MaxClients: n.descriptors.MaxClients(),
+		DiskSpare: n.spareWithoutArchiveLog, AdmitClient: n.descriptors.AdmitClient, MaxClients: n.descriptors.MaxClients(),
 		DiskSpeed: n.diskSpeed.Read,
 	})
 	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))
@@ -230,8 +230,8 @@ func (n *Node) serveSystemAccount(context.Context) error {
 			return replication.Status{Group: group, Role: replication.RoleStopped} // it has just moved away
 		},
 		Free: func() int64 {
-			s := n.disk.Status()
-			return s.Free - s.MinFree
+			free, _ := n.freeWithoutArchiveLog()
+			return free
 		},
 		Problems: func() []string { return append(n.Health().Reasons, n.Readiness()...) },
 	}))

@@ -87,6 +87,10 @@
 // catches up from a snapshot. While Config.Short reports low disk space, a sixteenth of that log stays and a snapshot is
 // taken every ShortAge, because the space of deleted messages is freed only after one.
 //
+// An archiver reports its position in a row of the metadata group (archivers.go). Every replica keeps the log from there on,
+// until the row expires or the node's share of the disk is used up (archivelog.go). The replica then deletes all that it
+// kept for this archiver, because a log that does not reach the position is of no use.
+//
 // # Checks before Raft starts
 //
 //  1. The state reaches the snapshot that the pointer file names.

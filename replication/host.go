@@ -79,7 +79,7 @@ type Config struct {
 	// accepted before. Groups then keep as little log as they can, and take snapshots sooner. nil means never.
 	Short func() bool
 	// Spare returns how many more bytes can be written before disk space is low. While that is small, groups free the
-	// space of deleted messages sooner. nil means plenty.
+	// space of deleted messages sooner. It also bounds the log that is kept for archivers. nil means plenty.
 	Spare func() int64
 	// Clock of every group; Boottime, Wall and BootID default to the system's.
 	Clock clock.Config
@@ -152,6 +152,8 @@ type Host struct {
 	log       *zap.Logger
 	ids       *idSource
 	transport *transport.Transport
+
+	archivers archivers
 
 	held     heldGroups
 	meta     *Meta

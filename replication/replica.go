@@ -36,6 +36,8 @@ type replica struct {
 	fsm       *fsm.Machine
 	clock     *groupClock // never nil
 	marks     *logstore.Marks
+
+	archiveLog archiveLog
 }
 
 func (r *replica) isPlaceholder() bool { return r.logStore == nil }
@@ -91,7 +93,8 @@ func (g *Group) openFiles(r *replica) error {
 	})
 	events := replicaEvents{g}
 	r.logStore = logstore.New(logstore.Config{
-		Log: r.log, State: r.store, Group: events, Logger: g.log, Boot: g.ids.boot, RetainFrom: r.snapshots.RetainFrom,
+		Log: r.log, State: r.store, Group: events, Logger: g.log, Boot: g.ids.boot,
+		RetainFrom: func() uint64 { return min(r.snapshots.RetainFrom(), g.archiveFrom(r)) },
 	})
 	r.fsm = fsm.New(r.store, r.snapshots, events, g.log)
 	payload, err := logstore.ReadSealPayload(r.log)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"go.uber.org/zap"
@@ -87,7 +88,8 @@ func (r Retention) forSmallLog() Retention {
 func (g *Group) keepLogShort(ctx context.Context) {
 	tick := time.NewTicker(g.cfg.Retention.SnapshotCheck)
 	defer tick.Stop()
-	var bytesAfterSnapshot int64 // the size of the log right after the last snapshot
+	var bytesAfterSnapshot int64 // the size of the log right after the last snapshot, less what was released since
+	var resumed *replica
 	for {
 		select {
 		case <-ctx.Done():
@@ -102,8 +104,13 @@ func (g *Group) keepLogShort(ctx context.Context) {
 		if planted.EarlyCut {
 			in.compactToApplied()
 		}
-		in.releaseRetainedLog()
 		r, short := g.currentRetention()
+		if resumed != in.replica {
+			resumed = in.replica
+			in.resumeAfterStart(r)
+		}
+		bytesAfterSnapshot = max(bytesAfterSnapshot-in.releaseRetainedLog(), 0)
+		in.flushNewArchiver()
 		if in.snapshotDue(r, bytesAfterSnapshot) {
 			if err := in.takeSnapshot(); err != nil {
 				g.log.Debug("no snapshot taken", zap.Error(err))
@@ -135,13 +142,33 @@ func (r *replica) trailingEntries(keep Retention) uint64 {
 	return min(max(r.log.EntriesWithin(keep.TrailingBytes), keep.MinTrailing), keep.MaxTrailing)
 }
 
-// releaseRetainedLog frees the checkpoints and entries that were retained for followers which no longer need them.
-func (in *instance) releaseRetainedLog() {
-	if !in.replica.snapshots.TrackFollowers(in.transport.Progress()) {
+// releaseRetainedLog frees the checkpoints and entries that were retained for followers and archivers which no longer need
+// them, or for which there is no space. It returns by how many bytes the log has shrunk.
+func (in *instance) releaseRetainedLog() int64 {
+	r := in.replica
+	var err error
+	if r.snapshots.TrackFollowers(in.transport.Progress()) {
+		err = r.snapshots.RemoveUnused()
+	}
+	in.limitArchiveLog()
+	before := r.log.Bytes()
+	if err := errors.Join(err, r.logStore.ResumeCompaction()); err != nil {
+		in.group.log.Warn("cannot release the log and snapshot that were retained", zap.Error(err))
+	}
+	return max(before-r.log.Bytes(), 0)
+}
+
+// resumeAfterStart repeats a compaction that was held back before the replica was opened. An idle group would otherwise
+// keep that log forever, because it takes no snapshot.
+func (in *instance) resumeAfterStart(keep Retention) {
+	r := in.replica
+	last := r.log.LastIndex()
+	through := min(last-min(r.trailingEntries(keep), last), r.store.Pointer().Snapshot.Index)
+	if through == 0 || len(in.group.host.archiversWithin(math.MaxInt64)) == 0 {
 		return
 	}
-	if err := errors.Join(in.replica.snapshots.RemoveUnused(), in.replica.logStore.ResumeCompaction()); err != nil {
-		in.group.log.Warn("cannot release the log and snapshot that were retained for a follower", zap.Error(err))
+	if err := r.logStore.DeleteRange(0, through); err != nil {
+		in.group.log.Warn("cannot compact the log that was kept for the archiver", zap.Error(err))
 	}
 }
 
@@ -260,7 +287,7 @@ func (in *instance) reclaimSpace(ctx context.Context) uint64 {
 
 // shrinkLog frees the log of a quiet group whose state is small. A replica that is behind then gets a snapshot.
 func (in *instance) shrinkLog(r Retention) error {
-	if in.replica.log.Bytes() < r.TrailingBytes/smallStateShare {
+	if in.replica.log.Bytes()-in.replica.archiveLog.bytes.Load() < r.TrailingBytes/smallStateShare {
 		return in.replica.log.Trim()
 	}
 	if err := in.takeSnapshot(); err != nil {

@@ -36,6 +36,7 @@ func (Alone) GroupsOpening() bool                            { return false }
 func (Alone) FeatureLevel() int                              { return math.MaxInt }
 func (Alone) FeatureLevelHold() string                       { return "" }
 func (Alone) GroupFull(uint32) bool                          { return false }
+func (Alone) ArchiverBehind() bool                           { return false }
 func (Alone) DiskSpare() int64                               { return 1 << 40 }
 func (Alone) Voters(uint32) int                              { return 1 }
 func (Alone) ReadIndex(context.Context, uint32) error        { return nil }

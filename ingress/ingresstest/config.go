@@ -29,6 +29,7 @@ type Config struct {
 	Open                 func() bool
 	GroupFull            func(group uint32) bool
 	DiskSpare            func() int64
+	ArchiverBehind       func() bool
 	Voters               func(group uint32) int
 	DescribeGroup        func(group uint32) *jsapi.ClusterInfo
 	DescribeFromLeader   func(ctx context.Context, group uint32) *jsapi.ClusterInfo
@@ -89,6 +90,10 @@ func (o *overridden) FeatureLevel() int { return or(o.cfg.FeatureLevel, o.Surrou
 func (o *overridden) Open() bool        { return or(o.cfg.Open, o.Surroundings.Open)() }
 func (o *overridden) GroupFull(group uint32) bool {
 	return or(o.cfg.GroupFull, o.Surroundings.GroupFull)(group)
+}
+
+func (o *overridden) ArchiverBehind() bool {
+	return or(o.cfg.ArchiverBehind, o.Surroundings.ArchiverBehind)()
 }
 
 func (o *overridden) DiskSpare() int64 { return or(o.cfg.DiskSpare, o.Surroundings.DiskSpare)() }

@@ -31,6 +31,9 @@ type Cluster interface {
 	// DiskSpare returns how many bytes this node's disk has beyond what it needs to accept publishes, which may be
 	// negative. Histories shrink when it runs out.
 	DiskSpare() int64
+	// ArchiverBehind reports whether an archiver is reading, and does not keep up with the cluster. Stream moves then slow
+	// down.
+	ArchiverBehind() bool
 	// Voters returns the number of voters of a group. A stream with more replicas is rejected.
 	Voters(group uint32) int
 	// DescribeGroup describes the leader and the replicas of a group, for infos.

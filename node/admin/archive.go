@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	maxArchiveRequest = 4 << 10
+	maxArchiveRequest = 64 << 10
 	// cutTimeout bounds the wait for group 0. The archiver then asks another node.
 	cutTimeout = 3 * time.Second
 	// slotWait covers the removal of the previous base's checkpoint, which follows the end of its reply.
@@ -32,6 +32,7 @@ func (s *Server) registerArchive(routes *router) {
 	routes.handle("POST /archive/cut", a.handler(a.sendCut))
 	routes.handle("POST /archive/log", a.handler(a.sendLog))
 	routes.handle("POST /archive/base", a.handler(a.sendBase))
+	routes.handle("POST /archive/progress", a.handler(a.recordProgress))
 }
 
 // handler checks and decodes a request. send returns an error only if it has not begun a reply.
@@ -64,6 +65,12 @@ func (a archiveRoutes) sendCut(ctx context.Context, w http.ResponseWriter, _ *sh
 		replyJSON(w, http.StatusOK, cut)
 	}
 	return err
+}
+
+func (a archiveRoutes) recordProgress(ctx context.Context, _ http.ResponseWriter, r *shipping.Request) error {
+	ctx, cancel := context.WithTimeout(ctx, cutTimeout)
+	defer cancel()
+	return a.s.node.Backups.RecordProgress(ctx, r.Progress)
 }
 
 func (a archiveRoutes) sendLog(ctx context.Context, w http.ResponseWriter, r *shipping.Request) error {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/node/backup/shipping"
@@ -52,6 +53,14 @@ func (s *Source) ReadLog(ctx context.Context, r *shipping.Request) ([]byte, erro
 		return broken, ctx.Err()
 	}
 	return nil, fmt.Errorf("group %d: %w", r.Group, cmp.Or(failure, errNoHolder))
+}
+
+// RecordProgress makes every replica keep the log that follows an archiver's position.
+func (s *Source) RecordProgress(ctx context.Context, p *shipping.Progress) error {
+	if p == nil || len(p.Archiver) != shipping.IDLength || strings.Trim(p.Archiver, "0123456789abcdef") != "" {
+		return fmt.Errorf("the request needs a progress with an ID of %d hexadecimal digits", shipping.IDLength)
+	}
+	return s.host.RecordArchiver(ctx, p.Archiver, replication.ArchiverRow{Stored: p.Stored, Behind: p.Behind})
 }
 
 // onArchiveCall serves cluster.CallArchive.

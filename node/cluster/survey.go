@@ -122,7 +122,7 @@ func (sv *Surveyor) addMeasurements(r *report) {
 	var used int64
 	for _, g := range sv.host.Groups() {
 		size := int64(g.Reader().Stats().DiskBytes)
-		used += size + g.LogStats().DiskBytes
+		used += size + g.LogStats().DiskBytes - g.ArchiveLogBytes()
 		led, ok := r.Groups[g.ID()]
 		if !ok || g.ID() == replication.Metadata {
 			continue

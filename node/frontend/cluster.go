@@ -27,6 +27,7 @@ func (c *clusterPort) FeatureLevel() int             { return c.front.view.Level
 func (c *clusterPort) FeatureLevelHold() string      { return c.front.view.LevelHold() }
 func (c *clusterPort) GroupFull(group uint32) bool   { return c.announcer.GroupFull(group) }
 func (c *clusterPort) DiskSpare() int64              { return c.front.node.DiskSpare() }
+func (c *clusterPort) ArchiverBehind() bool          { return c.front.view.Host.ArchiverBehind() }
 func (c *clusterPort) RepliesWithoutLeader() bool    { return c.front.routes.RepliesWithoutLeader() }
 func (c *clusterPort) Resign(group uint32)           { c.front.Transfers.resignGroup(group) }
 

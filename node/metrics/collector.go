@@ -85,6 +85,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.collectConnections(e)
 	c.collectCredentials(e)
 	c.collectBackups(e)
+	c.collectArchiveLog(e)
 	c.collectVerifications(e)
 	e.counter("connections_rejected_total", "Connections rejected because few file descriptors were left.",
 		float64(c.RejectedConns()))
@@ -100,6 +101,13 @@ func (c collector) collectBackups(e emitter) {
 	e.gauge("backup_last_success_timestamp_seconds", "When any node last completed a backup; 0 if none has.", float64(last))
 	e.gauge("backup_overdue", "Whether no backup was completed within --backup-interval; 0 without that flag.",
 		boolValue(interval > 0 && time.Since(time.Unix(last, 0)) > interval))
+}
+
+func (c collector) collectArchiveLog(e emitter) {
+	bytes, limit := c.View.Host.ArchiveLog()
+	e.gauge("log_kept_for_archive_bytes", "Log that is kept only because an archiver has not stored it.", float64(bytes))
+	e.gauge("log_kept_for_archive_limit_bytes",
+		"Size above which this node deletes the archiver's log, which can leave a gap.", float64(limit))
 }
 
 func collectDisk(e emitter, s disk.Status) {

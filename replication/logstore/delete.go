@@ -41,16 +41,19 @@ func (s *Store) compactTo(hi uint64) error {
 	if snap := s.state.Pointer().Snapshot.Index; hi >= snap {
 		hi = max(snap, 1) - 1
 	}
-	s.deferred.Store(0)
+	var deferred uint64
 	if retained := s.retainFrom(); hi >= retained {
-		s.deferred.Store(hi)
-		hi = retained - 1
+		deferred, hi = hi, retained-1
 	}
+	s.deferred.Store(deferred)
 	if hi < s.log.FirstIndex() {
 		return nil
 	}
 	return s.stopIfFailed(s.log.TruncatePrefix(hi))
 }
+
+// Deferred returns the last entry whose deletion Config.RetainFrom has held back, or 0.
+func (s *Store) Deferred() uint64 { return s.deferred.Load() }
 
 // ResumeCompaction deletes the entries that Config.RetainFrom held back, as far as it now allows.
 func (s *Store) ResumeCompaction() error {

@@ -25,7 +25,13 @@ type Lazy struct {
 func (z *Lazy) Start() { z.started.Store(true) }
 
 // GetLog implements raft.LogStore. A placeholder is a command without data.
+//
+// The first entry counts as deleted once it is only retained. An empty replica is then sent a snapshot, and does not have
+// to replay a log that may be far larger than the state.
 func (z *Lazy) GetLog(index uint64, l *raft.Log) error {
+	if index == 1 && z.Deferred() != 0 {
+		return raft.ErrLogNotFound
+	}
 	if z.started.Load() && z.log.ReadSize(index) > lazyBytes && index <= z.state.Applied().Index {
 		if term, err := z.log.Term(index); err == nil {
 			*l = raft.Log{Index: index, Term: term, Type: raft.LogCommand}

@@ -212,7 +212,7 @@ func (s *Store) RemoveUnused() error {
 	return err
 }
 
-// RetainFrom returns the first entry that the log must keep for followers, or math.MaxUint64. If the log has grown
+// RetainFrom returns the first entry that the log must keep for followers, or math.MaxUint64. If that part has grown
 // beyond its limit, it stops tracking all followers.
 func (s *Store) RetainFrom() uint64 {
 	s.mu.Lock()
@@ -236,9 +236,9 @@ func (s *Store) RetainFrom() uint64 {
 	for _, peer := range s.followers {
 		retain(peer.index)
 	}
-	if from < math.MaxUint64 && s.cfg.Log.Bytes() > limit {
+	if bytes := s.cfg.Log.BytesFrom(from); from < math.MaxUint64 && bytes > limit {
 		s.cfg.Logger.Warn("the log has grown too large to retain; followers that are receiving a snapshot may need another",
-			zap.Int64("bytes", s.cfg.Log.Bytes()), zap.Int64("limit", limit))
+			zap.Int64("bytes", bytes), zap.Int64("limit", limit))
 		clear(s.followers)
 		s.current = nil
 		return math.MaxUint64

@@ -19,7 +19,7 @@ import (
 type Log interface {
 	FirstIndex() uint64
 	LastIndex() uint64
-	Bytes() int64
+	BytesFrom(index uint64) int64
 }
 
 // Config holds what a Store needs. The package comment explains the limits.

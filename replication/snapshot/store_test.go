@@ -29,9 +29,9 @@ type replica struct {
 	logBytes int64
 }
 
-func (r *replica) FirstIndex() uint64 { return min(1, r.last) }
-func (r *replica) LastIndex() uint64  { return r.last }
-func (r *replica) Bytes() int64       { return r.logBytes }
+func (r *replica) FirstIndex() uint64     { return min(1, r.last) }
+func (r *replica) LastIndex() uint64      { return r.last }
+func (r *replica) BytesFrom(uint64) int64 { return r.logBytes }
 
 func newReplica(t *testing.T) *replica {
 	t.Helper()

@@ -150,6 +150,20 @@ func (l *Log) Bytes() int64 {
 	return l.view.state.liveBytes()
 }
 
+// BytesFrom is Bytes for the entries from an index on.
+func (l *Log) BytesFrom(index uint64) (bytes int64) {
+	l.view.mu.RLock()
+	defer l.view.mu.RUnlock()
+	for _, seg := range l.view.state.segments {
+		if index <= seg.first {
+			bytes += seg.liveBytes()
+		} else if index <= seg.lastIndex() {
+			bytes += seg.end - int64(seg.offsets[index-seg.first])
+		}
+	}
+	return bytes
+}
+
 // EntriesWithin returns how many of the newest entries take at most the given number of bytes in the log's files.
 func (l *Log) EntriesWithin(bytes int64) (entries uint64) {
 	l.view.mu.RLock()

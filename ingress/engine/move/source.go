@@ -19,6 +19,9 @@ const (
 	// rowsPerPage and changesPerPage bound a step, in bytes. The other streams of the target wait for its envelope, so
 	// larger pages raise their latency. The cost is that a move stays below its rate where commits are slow.
 	rowsPerPage, changesPerPage = 128 << 10, 1 << 20
+	// yieldRate limits the rows, in bytes per second, while an archiver is behind. They would otherwise outrun it. The move
+	// still ends if the archiver never catches up.
+	yieldRate = 1 << 20
 	// maxUnsent is how many bytes of changes may wait before the move is aborted.
 	maxUnsent = 64 << 20
 	// pollEvery is how often changes are sent while the rate allows no rows, and a busy stream is tried again.
@@ -186,9 +189,7 @@ func (o *outgoing) copyRows(ctx context.Context) error {
 			rows, more, err = o.rows.Next(limit)
 			page, read = append(page, rows...), read+len(rows)
 			o.status.Percent = int(min(99, 100*uint64(read)/max(o.status.Load.Bytes, 1)))
-			if rate > 0 {
-				due = now.Add(time.Duration(int64(len(rows)) * int64(time.Second) / rate))
-			}
+			due = now.Add(o.m.timeFor(len(rows)))
 		}
 		if err == nil && (len(page) > 0 || time.Since(sent) >= quietFor) {
 			err, sent = o.sendRows(ctx, stepRows, page), time.Now()
@@ -201,6 +202,18 @@ func (o *outgoing) copyRows(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// timeFor returns how long the copy of so many bytes of rows must take.
+func (m *Mover) timeFor(bytes int) time.Duration {
+	rate := m.cfg.MoveRate
+	if (rate == 0 || rate > yieldRate) && m.cfg.ArchiverBehind() {
+		rate = yieldRate
+	}
+	if rate == 0 {
+		return 0
+	}
+	return time.Duration(int64(bytes) * int64(time.Second) / rate)
 }
 
 // sendRows has the target commit a page.

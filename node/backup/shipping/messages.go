@@ -15,6 +15,8 @@ type Request struct {
 	// After is the last entry that the caller has, and Through is the last one that it wants.
 	After   Mark   `json:"after"`
 	Through uint64 `json:"through"`
+	// Progress belongs to the route of that name, which needs no other field but Cluster.
+	Progress *Progress `json:"progress,omitempty"`
 }
 
 // A Cut is a consistent position of all groups. It includes everything that was confirmed before Began, and nothing that was
