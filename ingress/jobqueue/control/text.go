@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,9 @@ const (
 	maxSearchText    = 256
 	maxSearchedBytes = 1 << 20
 )
+
+// indentedLine finds the frames of a stack. A word in their source code, such as "timeout", is not why a job has failed.
+var indentedLine = regexp.MustCompile(`\n[ \t].*`)
 
 // textFinder searches for a text, ignoring case. The zero value matches everything.
 type textFinder struct{ text, buffer []byte }
@@ -37,7 +41,7 @@ func (f *textFinder) inJob(payload []byte, errs []jsapi.JobError) bool {
 // placeIn returns the first place in which a job has the text, or "". The finder must have a text.
 func (f *textFinder) placeIn(payload []byte, job *jsapi.JobInfo) jsapi.TextPlace {
 	switch n := len(job.Errors); {
-	case n > 0 && job.Failing() && f.inJob(nil, job.Errors[n-1:]):
+	case n > 0 && job.Failing() && f.inBytes(indentedLine.ReplaceAll([]byte(job.Errors[n-1].Text), nil)):
 		return jsapi.InCurrentError
 	case f.inJob(nil, job.Errors):
 		return jsapi.InEarlierError

@@ -177,7 +177,7 @@ func TestASearchSaysWhereItMatchedAndABulkChangeTakesOnlyCurrentErrors(t *testin
 			fail(n.WantJobs(seq + 1)[0], "HTTP 503")
 		}
 		n.jobCall("RUN", m{"seq": 2})
-		fail(n.WantJobs(2)[0], "HTTP 404")
+		fail(n.WantJobs(2)[0], "HTTP 404\nTraceback:\n  File \"a.py\"\n    retry_on(\"HTTP 503\")")
 		n.jobCall("RUN", m{"seq": 3})
 		n.WantJobs(3)
 		n.Publish("s.a", "", "about HTTP 503")
