@@ -127,3 +127,13 @@ func TestDeadLettersAreCountedFilteredAndRedriven(t *testing.T) {
 	j.want(shell.ExitOK, "redrive Q --error spam --filter q.0 --limit 30", "Moved 30 dead letters")
 	j.want(shell.ExitOK, "dead Q --count --filter q.0", "67 term bounced 3 term spam")
 }
+
+func TestAHistoryTakesTheQueuesSizeLimitOnlyIfTheAccountRequiresOne(t *testing.T) {
+	t.Parallel()
+	const strict = `accounts { A { jetstream { max_bytes_required: true }, users: [{user: a, password: a}] } }
+no_auth_user: a`
+	startQueueTest(t, "").want(shell.ExitOK, "add Q --max-bytes 1MiB", "records 1000000, bytes unlimited")
+	q := startQueueTest(t, strict)
+	q.want(shell.ExitOK, "add Q --max-bytes 1MiB")
+	q.want(shell.ExitOK, "info Q", "records 1000000, bytes 1")
+}

@@ -25,10 +25,10 @@ func (s *historySettings) apply(old *jsapi.StreamConfig) *jsapi.StreamConfig {
 	return &cfg
 }
 
-// newStream returns the configuration of a new history stream for a queue, whose size limit it takes by default.
+// newStream returns the configuration of a new history stream for a queue.
 func (s *historySettings) newStream(queue *jsapi.StreamConfig) *jsapi.StreamConfig {
 	cfg := jsapi.DefaultJobQueue(queue.Name).History
-	cfg.Name, cfg.MaxBytes = cmp.Or(queue.History(), s.Stream, cfg.Name), queue.MaxBytes
+	cfg.Name = cmp.Or(queue.History(), s.Stream, cfg.Name)
 	return s.apply(cfg)
 }
 
@@ -66,6 +66,11 @@ func (s *historySettings) plan(
 	} else {
 		plan.add(want.Name, []change{{"--history", "missing", "created"}}, func(ctx context.Context) error {
 			_, err := c.createStream(ctx, want)
+			// A size limit frees job IDs early, so the history gets the queue's only if the account demands one.
+			if jsapi.IsCode(err, jsapi.CodeStreamMaxBytesRequired) {
+				want.MaxBytes = queue.MaxBytes
+				_, err = c.createStream(ctx, want)
+			}
 			return err
 		})
 	}
