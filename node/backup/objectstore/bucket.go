@@ -44,7 +44,7 @@ type regionalClient struct {
 	region string
 }
 
-func openBucket(location string, transport *http.Transport) (*bucket, error) {
+func openBucket(location string, transport *http.Transport, login ...loadOption) (*bucket, error) {
 	name, folder, _ := strings.Cut(location, "/")
 	if err := s3utils.CheckValidBucketName(name); err != nil {
 		return nil, fmt.Errorf("%w: %w; give s3://BUCKET/FOLDER", ErrSetup, err)
@@ -54,18 +54,18 @@ func openBucket(location string, transport *http.Transport) (*bucket, error) {
 	if folder != "" {
 		b.prefix = folder + "/"
 	}
-	if err := b.configure(); err != nil {
+	if err := b.configure(login); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSetup, err)
 	}
 	return b, nil
 }
 
 // configure applies the AWS_ variables.
-func (b *bucket) configure() error {
+func (b *bucket) configure(login []loadOption) error {
 	if err := checkVariables(); err != nil {
 		return err
 	}
-	endpoint, err := url.Parse(cmp.Or(customEndpoint(), "https://s3.amazonaws.com"))
+	endpoint, err := url.Parse(cmp.Or(customEndpoint(os.Getenv), "https://s3.amazonaws.com"))
 	if err != nil || endpoint.Host == "" || endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" ||
 		(endpoint.Scheme != "http" && endpoint.Scheme != "https") {
 		return errors.New("AWS_ENDPOINT_URL must have the form https://HOST:PORT")
@@ -78,7 +78,7 @@ func (b *bucket) configure() error {
 			return fmt.Errorf("AWS_CA_BUNDLE: %w", cmp.Or(err, errors.New("it holds no PEM certificate")))
 		}
 	}
-	b.credentials, err = findCredentials(b.transport.Transport)
+	b.credentials, err = findCredentials(b.transport.Transport, login)
 	if err != nil {
 		return err
 	}
@@ -98,8 +98,8 @@ func checkVariables() error {
 	return nil
 }
 
-func customEndpoint() string {
-	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+func customEndpoint(getenv func(string) string) string {
+	return cmp.Or(getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"))
 }
 
 func (b *bucket) useRegion(region string) error {

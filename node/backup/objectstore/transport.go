@@ -40,22 +40,31 @@ func newTransport(dial dialFunc) *http.Transport {
 			if err != nil {
 				return nil, err
 			}
-			return watchedConn{conn}, nil
+			return &watchedConn{Conn: conn}, nil
 		},
 	}
 }
 
 // A watchedConn moves the deadline of both directions with each call, because an upload waits for its reply all the time.
-type watchedConn struct{ net.Conn }
-
-func (c watchedConn) Read(p []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // it fails only on a closed connection, which Read reports
-	return c.Conn.Read(p)
+type watchedConn struct {
+	net.Conn
+	stalled atomic.Bool
 }
 
-func (c watchedConn) Write(p []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // as in Read
-	return c.Conn.Write(p)
+func (c *watchedConn) Read(p []byte) (int, error) { return c.transfer(c.Conn.Read, p) }
+
+func (c *watchedConn) Write(p []byte) (int, error) { return c.transfer(c.Conn.Write, p) }
+
+func (c *watchedConn) transfer(move func([]byte) (int, error), p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // it fails only on a closed connection, which move reports
+	n, err := move(p)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		c.stalled.Store(true)
+	}
+	if err != nil && c.stalled.Load() { // the other direction may only see that the connection was closed
+		err = errStalled
+	}
+	return n, err
 }
 
 // wholeReplies reads each reply to its end before it returns. minio-go repeats a request only if the round trip fails, so
@@ -77,7 +86,7 @@ func (t *wholeReplies) RoundTrip(request *http.Request) (*http.Response, error) 
 		err = errors.Join(err, reply.Body.Close())
 	}
 	switch {
-	case errors.Is(err, os.ErrDeadlineExceeded):
+	case errors.Is(err, errStalled):
 		return nil, errStalled
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, errInterrupted
