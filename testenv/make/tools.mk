@@ -6,6 +6,7 @@ TOOL := go tool -modfile=.ci/tools/go.mod
 # Helm comes from conda-forge, unless there is one on PATH.
 HELM := $(or $(shell command -v helm),$(CURDIR)/.cache/helm/bin/helm)
 RCLONE ?= $(CURDIR)/.cache/rclone/bin/rclone
+MINIO ?= $(CURDIR)/.cache/minio/bin/minio
 VENV := $(CURDIR)/.cache/venv
 OLDEST_VENV := $(CURDIR)/.cache/venv-3.10
 JS_MODULES := clients/js/node_modules/.package-lock.json
@@ -70,6 +71,9 @@ $(CURDIR)/.cache/helm/bin/helm:
 
 $(CURDIR)/.cache/rclone/bin/rclone:
 	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/rclone --channel conda-forge 'rclone>=1.68'
+
+$(CURDIR)/.cache/minio/bin/minio:
+	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/minio --channel conda-forge 'minio-server>=2025'
 
 $(CONTROL_PLANE):
 	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/kubernetes --channel conda-forge kubernetes-{server,client}=1.34 etcd

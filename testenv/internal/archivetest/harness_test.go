@@ -26,7 +26,8 @@ type site struct {
 	bin, dir       string
 	ports          freeport.Ports
 	address        string // of the S3 server
-	secret         string
+	key, secret    string
+	token          string // of a session
 	s3, archiver   *process.Child
 	archiverListen string
 }
@@ -39,10 +40,18 @@ func must(tb testing.TB, err error) {
 }
 
 func newSite(tb testing.TB) *site {
-	if os.Getenv("RCLONE") == "" {
-		tb.Skip("needs rclone; run make archive")
+	s := newSiteWithoutServer(tb, "RCLONE")
+	must(tb, os.MkdirAll(filepath.Join(s.dir, "s3", "jobs"), 0o700))
+	s.startS3()
+	return s
+}
+
+// newSiteWithoutServer takes the name of the variable that has the path of the server's program.
+func newSiteWithoutServer(tb testing.TB, program string) *site {
+	if os.Getenv(program) == "" {
+		tb.Skipf("needs %s; run make archive", program)
 	}
-	s := &site{tb: tb, bin: os.Getenv("HOLDFAST_BIN"), dir: tb.TempDir(), secret: "test-secret"}
+	s := &site{tb: tb, bin: os.Getenv("HOLDFAST_BIN"), dir: tb.TempDir(), key: "test-key", secret: "test-secret"}
 	var err error
 	if s.bin == "" {
 		s.bin, err = process.Build(tb.Context(), "../../..", s.dir)
@@ -52,8 +61,6 @@ func newSite(tb testing.TB) *site {
 	must(tb, err)
 	s.archiverListen, err = s.ports.Address()
 	must(tb, err)
-	must(tb, os.MkdirAll(filepath.Join(s.dir, "s3", "jobs"), 0o700))
-	s.startS3()
 	return s
 }
 
@@ -78,8 +85,8 @@ func (s *site) startS3() {
 
 func (s *site) environment() []string {
 	return []string{
-		"AWS_ENDPOINT_URL_S3=http://" + s.address, "AWS_ACCESS_KEY_ID=test-key", "AWS_SECRET_ACCESS_KEY=" + s.secret,
-		"AWS_SESSION_TOKEN=", "AWS_REGION=us-east-1", "AWS_EC2_METADATA_DISABLED=true",
+		"AWS_ENDPOINT_URL_S3=http://" + s.address, "AWS_ACCESS_KEY_ID=" + s.key, "AWS_SECRET_ACCESS_KEY=" + s.secret,
+		"AWS_SESSION_TOKEN=" + s.token, "AWS_REGION=us-east-1", "AWS_EC2_METADATA_DISABLED=true",
 	}
 }
 
@@ -87,14 +94,14 @@ func (s *site) startCluster(nodes int, args ...string) *process.Cluster {
 	return processtest.Start(s.tb, process.Config{Bin: s.bin, Nodes: nodes, Args: append(args, "--disk-ballast", "0")})
 }
 
-// startArchiver uses the default settings.
-func (s *site) startArchiver(c *process.Cluster) {
+// startArchiver uses the default settings, except for the flags.
+func (s *site) startArchiver(c *process.Cluster, flags ...string) {
 	var admins []string
 	for _, n := range c.Nodes {
 		admins = append(admins, n.Admin)
 	}
-	s.archiver = s.start("archiver", s.environment(), s.bin,
-		"archive", "run", place, "--admin", strings.Join(admins, ","), "--listen", s.archiverListen)
+	args := []string{"archive", "run", place, "--admin", strings.Join(admins, ","), "--listen", s.archiverListen}
+	s.archiver = s.start("archiver", s.environment(), s.bin, append(args, flags...)...)
 }
 
 // try runs a command of the binary.
