@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/gateway/fairshare"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -31,6 +32,8 @@ type follower struct {
 	wait     time.Duration // of the next request
 	lastSent time.Time
 	shown    *shownSteps // nil unless a link selects topics
+	// turn orders the streams that have stored output to read. It is as old as this stream's backlog, or nil without one.
+	turn *fairshare.Claim
 }
 
 func (x *exchange) serveEvents(ctx context.Context) error {
@@ -86,15 +89,10 @@ func (f *follower) sendLaterPages(ctx context.Context) error {
 
 // sendPage reports whether the stream is over, because the job has ended or the caller has left.
 func (f *follower) sendPage(ctx context.Context) (ended bool, err error) {
-	page, err := f.readPage(ctx)
-	if err == nil && f.shown != nil {
-		err = f.hideOtherSteps(ctx, page)
-	}
+	events, ended, err := f.preparePage(ctx)
 	if err != nil {
 		return false, err
 	}
-	events := f.encodePage(page)
-	f.next.Seq, f.next.After, f.wait = page.Seq, page.Next, f.waitAfter(page)
 	if len(events) == 0 {
 		if time.Since(f.lastSent) < heartbeatTime {
 			return false, nil
@@ -102,8 +100,26 @@ func (f *follower) sendPage(ctx context.Context) (ended bool, err error) {
 		events = []byte(":\n\n")
 	}
 	f.lastSent = time.Now()
-	ended = page.End != nil
 	return !f.sendEvents(events) || ended, nil
+}
+
+// preparePage returns the events of the next page, and whether the job has ended.
+func (f *follower) preparePage(ctx context.Context) (events []byte, ended bool, _ error) {
+	endTurn, err := f.awaitTurn(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	defer endTurn()
+	page, err := f.readPage(ctx)
+	if err == nil && f.shown != nil {
+		err = f.hideOtherSteps(ctx, page)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	events = f.encodePage(page)
+	f.next.Seq, f.next.After, f.wait = page.Seq, page.Next, f.waitAfter(page)
+	return events, page.End != nil, nil
 }
 
 // waitAfter lets silent streams poll less often the more followers there are.
@@ -182,7 +198,7 @@ func (x *exchange) sendEvents(events []byte) bool {
 	}
 	control := http.NewResponseController(x.writer)
 	deadlineErr := control.SetWriteDeadline(time.Now().Add(transferTimeout))
-	x.writeEviction.setInterrupt(x.hurryWrite)
+	x.limitWriteOnEviction(evictedPageTime)
 	_, err := x.writer.Write(events)
 	err = cmp.Or(deadlineErr, err, control.Flush())
 	x.writeEviction.setInterrupt(nil)

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// evictedWriteTime is how long a caller may still take to receive a reply whose slot or memory another caller needs.
-const evictedWriteTime = time.Second
+// A write may take this long if another caller needs its slot or memory. An event stream gets less time, because it resumes.
+const evictedReplyTime, evictedPageTime = time.Second, 500 * time.Millisecond
 
 // An eviction lets another request interrupt what this request waits for.
 type eviction struct {
@@ -51,9 +51,13 @@ func (e *eviction) check() error {
 	return overloaded("the gateway is at a limit, and this link or login holds the most")
 }
 
-// hurryWrite ends a write whose caller does not read. A caller that reads does not notice it.
-func (x *exchange) hurryWrite() {
-	_ = http.NewResponseController(x.writer).SetWriteDeadline(time.Now().Add(evictedWriteTime)) // the write reports errors
+// limitWriteOnEviction lets an eviction end the write that starts now, once it has taken the given time. A caller that
+// reads does not notice it.
+func (x *exchange) limitWriteOnEviction(limit time.Duration) {
+	deadline := time.Now().Add(limit)
+	x.writeEviction.setInterrupt(func() {
+		_ = http.NewResponseController(x.writer).SetWriteDeadline(deadline) // the write reports errors
+	})
 }
 
 func (x *exchange) interruptRead() {

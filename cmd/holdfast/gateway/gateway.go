@@ -29,8 +29,8 @@ type gateway struct {
 	draining context.Context //nolint:containedctx // ends when the shutdown begins
 	drain    context.CancelFunc
 
-	requests, followers, bodyBytes, replyBytes *fairshare.Budget
-	connections                                atomic.Int64
+	requests, followers, bodyBytes, replyBytes, pageTurns *fairshare.Budget
+	connections                                           atomic.Int64
 }
 
 func newGateway(env *shell.Env, config *Command, secrets signedlink.Secrets) *gateway {
@@ -41,6 +41,7 @@ func newGateway(env *shell.Env, config *Command, secrets signedlink.Secrets) *ga
 		followers:  fairshare.New(int64(config.Limits.MaxFollowers)),
 		bodyBytes:  fairshare.New(bodyMemory),
 		replyBytes: fairshare.New(replyMemory),
+		pageTurns:  fairshare.New(parallelPages),
 	}
 	g.draining, g.drain = context.WithCancel(env.Context)
 	g.pool = natspool.New(env.Context, natspool.Config{
@@ -139,7 +140,7 @@ func (x *exchange) replyJSON(status int, value any) {
 func (x *exchange) reply(status int, contentType string, body []byte) {
 	x.writer.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	x.writeHeader(status, contentType)
-	x.writeEviction.setInterrupt(x.hurryWrite)
+	x.limitWriteOnEviction(evictedReplyTime)
 	defer x.writeEviction.setInterrupt(nil)
 	_, _ = x.writer.Write(body) // the caller may be gone
 }

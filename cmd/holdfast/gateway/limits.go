@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/gateway/fairshare"
@@ -21,6 +22,10 @@ const (
 	// therefore cannot hold up.
 	smallBytes, bodyMemory, replyMemory = 8 << 10, 64 << 20, 16 << 20
 	pageBytes                           = 256 << 10
+	// Streams prepare parallelPages pages of stored output at a time. With more, each page would take longer, and no order
+	// of service could help anybody. A turn lasts at most turnTime, so that a queue without a leader blocks no other.
+	parallelPages, turnTime = 8, 250 * time.Millisecond
+	turnTimeout             = 3 * transferTimeout
 )
 
 // admit counts the request. A follower counts as such from its start, so that a wave of reconnects displaces no enqueue.
@@ -90,6 +95,29 @@ func (x *exchange) discardBody() {
 	if x.bodyPending && x.request.ProtoMajor == 1 && http.NewResponseController(x.writer).Flush() == nil {
 		_, _ = io.CopyN(io.Discard, x.request.Body, bodyMemory) // the connection is closed in any case
 	}
+}
+
+// awaitTurn comes before the request for a page. A request that waits for new output needs no turn.
+func (f *follower) awaitTurn(ctx context.Context) (endTurn func(), _ error) {
+	f.replyClaim.Release() // the previous page has been sent
+	if f.wait > 0 {
+		f.turn = nil
+		return func() {}, nil
+	}
+	if f.turn == nil {
+		f.turn = f.pageTurns.NewClaim(f.holderName(), func() {})
+	}
+	bounded, cancel := context.WithTimeout(ctx, turnTimeout)
+	defer cancel()
+	if !f.turn.Await(bounded, 1) {
+		return nil, overloaded("too many event streams are reading stored output")
+	}
+	release := sync.OnceFunc(f.turn.Release)
+	timer := time.AfterFunc(turnTime, release)
+	return func() {
+		timer.Stop()
+		release()
+	}, nil
 }
 
 // readInfo sends JOB.INFO, and holds memory for the reply until the next call. request returns the body for a wait. If

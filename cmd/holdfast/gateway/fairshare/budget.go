@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // A Budget is a limited resource. It is safe for concurrent use.
@@ -14,7 +15,11 @@ type Budget struct {
 	mu      sync.Mutex
 	used    int64
 	holders map[string]*holder
-	waiters []*waiter
+	waiters []*waiter // the longest wait first
+	// newestIsNext alternates with each grant to a waiter.
+	newestIsNext bool
+
+	claimsMade atomic.Uint64
 }
 
 // A holder has the claims of one name that are not evicted, oldest first.
@@ -33,6 +38,7 @@ type waiter struct {
 type Claim struct {
 	budget  *Budget
 	name    string
+	number  uint64 // higher for a newer claim
 	amount  int64
 	place   *list.Element // among the holder's claims
 	evicted bool
@@ -55,7 +61,7 @@ func (b *Budget) Used() int64 {
 // NewClaim returns an empty claim of a holder. onEvict asks its owner to release the claim soon. That function is never
 // called after Release, and must neither block nor use the Budget.
 func (b *Budget) NewClaim(holderName string, onEvict func()) *Claim {
-	return &Claim{budget: b, name: holderName, onEvict: onEvict}
+	return &Claim{budget: b, name: holderName, number: b.claimsMade.Add(1), onEvict: onEvict}
 }
 
 // Amount returns the size of the claim. Only its owner may call it.
@@ -68,7 +74,8 @@ func (c *Claim) Take(amount int64) bool {
 	return c.take(amount)
 }
 
-// Await is like Take, but waits for its turn until the context ends. The claim must be empty.
+// Await is like Take, but waits for its turn until the context ends. The claim must be empty. While anybody
+// waits, every claim is asked to hurry through its onEvict.
 func (c *Claim) Await(ctx context.Context, amount int64) bool {
 	b := c.budget
 	b.mu.Lock()
@@ -77,7 +84,11 @@ func (c *Claim) Await(ctx context.Context, amount int64) bool {
 		return true
 	}
 	w := &waiter{claim: c, amount: amount, granted: make(chan struct{})}
+	if len(b.waiters) == 0 {
+		b.hurryAll()
+	}
 	b.waiters = append(b.waiters, w)
+	b.grantWaiters() // it may come before a larger waiter that does not fit
 	b.mu.Unlock()
 	select {
 	case <-w.granted:
@@ -124,10 +135,7 @@ func (c *Claim) take(amount int64) bool {
 
 // evictFor evicts claims of the largest holder, if that has more than the named holder would have with the amount.
 func (b *Budget) evictFor(name string, amount int64) bool {
-	threshold := amount
-	if own := b.holders[name]; own != nil {
-		threshold += own.amount
-	}
+	threshold := b.amountOf(name) + amount
 	var largest *holder
 	for _, h := range b.holders {
 		if h.amount > threshold {
@@ -148,14 +156,48 @@ func (b *Budget) evictFor(name string, amount int64) bool {
 	return true
 }
 
-func (b *Budget) grantWaiters() {
-	for len(b.waiters) > 0 && b.used+b.waiters[0].amount <= b.limit {
-		first := b.waiters[0]
-		b.waiters[0] = nil
-		b.waiters = b.waiters[1:]
-		first.claim.add(first.amount)
-		close(first.granted)
+func (b *Budget) hurryAll() {
+	for _, h := range b.holders {
+		for place := h.claims.Front(); place != nil; place = place.Next() {
+			claim, _ := place.Value.(*Claim)
+			claim.onEvict()
+		}
 	}
+}
+
+func (b *Budget) grantWaiters() {
+	for len(b.waiters) > 0 && b.used < b.limit {
+		position := b.nextWaiter()
+		next := b.waiters[position]
+		if b.used+next.amount > b.limit {
+			return
+		}
+		b.waiters = slices.Delete(b.waiters, position, position+1)
+		b.newestIsNext = !b.newestIsNext
+		next.claim.add(next.amount)
+		close(next.granted)
+	}
+}
+
+// nextWaiter returns the position of a waiter of the smallest holder. Among equal holders, the newest claim and the longest
+// wait take turns. So a crowd cannot delay those who come after it, and the crowd still gets half of the grants.
+func (b *Budget) nextWaiter() int {
+	best, least := 0, b.amountOf(b.waiters[0].claim.name)
+	for position, w := range b.waiters {
+		amount := b.amountOf(w.claim.name)
+		isNewer := b.newestIsNext && w.claim.number > b.waiters[best].claim.number
+		if amount < least || (amount == least && isNewer) {
+			best, least = position, amount
+		}
+	}
+	return best
+}
+
+func (b *Budget) amountOf(name string) int64 {
+	if h := b.holders[name]; h != nil {
+		return h.amount
+	}
+	return 0
 }
 
 func (c *Claim) add(amount int64) {
@@ -170,6 +212,9 @@ func (c *Claim) add(amount int64) {
 	c.amount += amount
 	h.amount += amount
 	c.budget.used += amount
+	if len(c.budget.waiters) > 0 {
+		c.onEvict()
+	}
 }
 
 func (c *Claim) leaveHolder() {
