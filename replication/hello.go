@@ -98,7 +98,8 @@ func (s source) ObserveBeat(peer raft.ServerAddress, leading bool, b transport.B
 	if !leading {
 		return
 	}
-	if s.group.host.sparse.Load() { // streams move between the groups, whose clocks must therefore agree
+	// Streams move between the groups, whose clocks must therefore agree. The metadata group's clock dates every entry.
+	if s.group.host.sparse.Load() || s.group.id == Metadata {
 		s.replica.clock.Track(b.Clock, time.Duration(b.AgeWait))
 	} else {
 		s.replica.clock.followLeader(b)

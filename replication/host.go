@@ -163,6 +163,8 @@ type Host struct {
 	sparse   atomic.Bool            // likewise for identity.sparse(): the placement rows decide which groups the node holds
 	failed   atomic.Pointer[error]
 
+	archiveTime risingTime
+
 	caughtUp      chan struct{} // closed once the metadata replica has caught up after the start; see awaitRegistry
 	statusChanged chan struct{} // a Status may have changed; cap 1
 	routines      sync.WaitGroup

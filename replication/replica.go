@@ -151,12 +151,13 @@ func (e replicaEvents) StoringConfiguration(c raft.Configuration) {
 	}
 }
 
-// StoringEntries runs before the log store writes entries. A leader sends them to its followers early, and a non-voter
-// waits until it has applied the previous ones.
+// StoringEntries runs before the log store writes entries. A leader dates them and sends them to its followers early,
+// and a non-voter waits until it has applied the previous ones.
 func (e replicaEvents) StoringEntries(logs []*raft.Log) {
 	switch in := e.group.instance.Load(); {
 	case in == nil:
 	case in.isLeader():
+		e.group.host.dateEntries(logs)
 		in.transport.SendEarly(logs, in.raft.CommitIndex())
 	default:
 		in.catchUp.beforeStoring(logs, in.raft.CommitIndex())

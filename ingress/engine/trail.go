@@ -2,7 +2,6 @@ package engine
 
 import (
 	"encoding/json"
-	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/accounts/trail"
 )
@@ -19,7 +18,7 @@ func trailTarget(st *stream, consumer string) *trail.Target {
 		config = c
 	}
 	encoded, _ := json.Marshal(config) // it was decoded from JSON
-	target := &trail.Target{Config: encoded, Before: time.Now()}
+	target := &trail.Target{Config: encoded, Before: st.e.Term.ArchiveTime()}
 	if planned := st.Plan(); planned != nil {
 		target.Messages = planned.State().Messages
 	}

@@ -69,3 +69,6 @@ func (t *Term) Timeline() *timeline.Timeline { return t.Group.Clock.timeline.Loa
 
 // TimelineChanged implements timeline.Source.
 func (t *Term) TimelineChanged() <-chan struct{} { return t.Group.Clock.changed }
+
+// ArchiveTime implements plan.Term.
+func (t *Term) ArchiveTime() time.Time { return time.Unix(0, t.Now()-t.Timeline().Ahead()) }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -86,6 +87,9 @@ func (w *world) lead(cfg Config) {
 func (w *world) Number() uint64     { return w.term }
 func (w *world) Base() record.Fence { return w.fence }
 func (w *world) Now() int64         { return w.now }
+
+func (w *world) ArchiveTime() time.Time { return time.Unix(0, w.now) }
+
 func (w *world) NextID() record.ProposalID {
 	w.ids++
 	return record.NewProposalID(1, w.ids)

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"context"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/timeline"
@@ -20,6 +21,8 @@ type Term interface {
 	// Now is the cluster time in nanoseconds.
 	Now() int64
 	timeline.Source
+	// ArchiveTime is a moment at which an archive has every earlier entry of the term, and no later one.
+	ArchiveTime() time.Time
 	// Barrier returns when everything proposed before has ended and is applied.
 	Barrier(ctx context.Context) error
 	// Check returns nil while effects of the term may leave this node.

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/node/backup/shipping"
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/clock"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -40,14 +41,18 @@ func (s *Source) Cut(ctx context.Context) (*shipping.Cut, error) {
 	}
 }
 
-// tryCut returns nil if a stream has moved meanwhile.
+// tryCut returns nil if a stream has moved meanwhile, or if the clock's offset has changed.
 func (s *Source) tryCut(ctx context.Context) (*shipping.Cut, error) {
 	before, err := s.readDirectory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	cut := &shipping.Cut{Cluster: s.host.ClusterID(), Began: time.Now().UTC(), Moves: before.moveCount()}
-	positions := make([]shipping.Position, len(before.groups))
+	began, offset := s.host.ArchiveTime()
+	cut := &shipping.Cut{
+		Cluster: s.host.ClusterID(), Began: began, ClockOffset: &offset, Moves: before.moveCount(),
+		Predecessors: before.predecessors(),
+	}
+	positions := make([]datedPosition, len(before.groups))
 	var all sync.WaitGroup
 	for i, group := range before.groups {
 		all.Go(func() { positions[i], _ = s.leaderPosition(ctx, group) }) // the zero value stands for no leader
@@ -58,24 +63,43 @@ func (s *Source) tryCut(ctx context.Context) (*shipping.Cut, error) {
 	if err != nil {
 		return nil, fmt.Errorf("group 0: %w", err)
 	}
-	cut.Ended = time.Now().UTC()
+	ended, offsetAtEnd := s.host.ArchiveTime()
+	cut.Ended = latestReading(ended, slices.Concat(positions, []datedPosition{metadata}))
 	after, err := s.readDirectory(ctx)
-	if err != nil || after.moveCount() != cut.Moves || !slices.Equal(after.groups, before.groups) {
+	if err != nil || offsetAtEnd != offset || after.moveCount() != cut.Moves || !slices.Equal(after.groups, before.groups) {
 		return nil, err
 	}
 	cut.FeatureLevel = after.cluster.Feature
-	cut.Groups = map[uint32]shipping.Position{replication.Metadata: metadata}
+	cut.Groups = map[uint32]shipping.Position{replication.Metadata: metadata.Position}
 	for i, group := range before.groups {
 		positions[i].Directory = before.newestLive[group] // the position includes these streams
 		if positions[i].Index == 0 {
 			positions[i].Directory = after.newestLive[group] // an earlier position must include these
 		}
-		cut.Groups[group] = positions[i]
+		cut.Groups[group] = positions[i].Position
 	}
 	return cut, nil
 }
 
-func (s *Source) leaderPosition(ctx context.Context, group uint32) (position shipping.Position, err error) {
+// A datedPosition is a leader's reply. Time is later than each of its entries, and is zero from release 0.8.0.
+type datedPosition struct {
+	shipping.Position
+	Time time.Time `json:"time,omitzero"`
+}
+
+// latestReading returns the latest of the nodes' archive times, which differ by the delays of heartbeats. It ignores a
+// leader that has not yet learned of a correction of the clock.
+func latestReading(own time.Time, positions []datedPosition) time.Time {
+	latest := own
+	for _, position := range positions {
+		if position.Time.After(latest) && position.Time.Sub(own) <= clock.DefaultTolerance {
+			latest = position.Time
+		}
+	}
+	return latest
+}
+
+func (s *Source) leaderPosition(ctx context.Context, group uint32) (position datedPosition, err error) {
 	leader, _ := s.view.Leader(group)
 	if leader == "" {
 		return position, errors.New("there is no leader")
@@ -103,5 +127,6 @@ func replyPosition(ctx context.Context, g *replication.Group) ([]byte, error) {
 	if err := term.Check(); err != nil { // after the read, so that no other leader has confirmed anything before it
 		return nil, err
 	}
-	return json.Marshal(shipping.Position{Index: applied.Index, Fence: shipping.FenceOf(applied.Fence), Lagging: lagging})
+	position := shipping.Position{Index: applied.Index, Fence: shipping.FenceOf(applied.Fence), Lagging: lagging}
+	return json.Marshal(datedPosition{position, term.ArchiveTime()})
 }

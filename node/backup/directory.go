@@ -19,6 +19,9 @@ import (
 // ancestorPrefix and an ID are the key of a row for each cluster that this one descends from through restores.
 const ancestorPrefix = "restored-from/"
 
+// expiringSuffix ends the value of such a row if the ancestor's archive may expire. Release 0.8.0 has promised to keep it.
+const expiringSuffix = " expiring"
+
 // A directory is group 0 at one instant.
 type directory struct {
 	position archive.Position
@@ -93,6 +96,16 @@ func (d *directory) addRow(row record.MetaRow) (err error) {
 func (d *directory) ancestors() (clusters []string) {
 	for _, row := range d.rows {
 		if id, ok := strings.CutPrefix(row.Key, ancestorPrefix); ok {
+			clusters = append(clusters, id)
+		}
+	}
+	return clusters
+}
+
+// predecessors returns the ancestors whose archives may expire.
+func (d *directory) predecessors() (clusters []string) {
+	for _, row := range d.rows {
+		if id, ok := strings.CutPrefix(row.Key, ancestorPrefix); ok && strings.HasSuffix(string(row.Value), expiringSuffix) {
 			clusters = append(clusters, id)
 		}
 	}

@@ -30,7 +30,7 @@ type State interface {
 type Group interface {
 	// StoringConfiguration is called before the entry that holds a configuration is written.
 	StoringConfiguration(raft.Configuration)
-	// StoringEntries is called before entries are written.
+	// StoringEntries is called before entries are written. It may set their AppendedAt.
 	StoringEntries([]*raft.Log)
 	// RestartRaft is called when Raft's cached end of the log has become wrong.
 	RestartRaft(reason string)
@@ -135,17 +135,19 @@ func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 // truncation may succeed and the append fail. Raft then still assumes the old end of the log, and would never store the
 // leader's entries up to there, so it must be restarted.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
+	for _, l := range logs {
+		if l.Type == raft.LogConfiguration {
+			s.group.StoringConfiguration(raft.DecodeConfiguration(l.Data))
+		}
+	}
+	s.group.StoringEntries(logs)
 	entries := make([]seglog.Entry, len(logs))
 	for i, l := range logs {
 		entries[i] = seglog.Entry{Index: l.Index, Term: l.Term, Type: uint8(l.Type), Ext: l.Extensions, Data: l.Data}
 		if !l.AppendedAt.IsZero() {
 			entries[i].AppendedAt = l.AppendedAt.UnixNano()
 		}
-		if l.Type == raft.LogConfiguration {
-			s.group.StoringConfiguration(raft.DecodeConfiguration(l.Data))
-		}
 	}
-	s.group.StoringEntries(logs)
 	if planted.SentIsStored { // an injected bug, for tests
 		s.reportStored(logs)
 	}

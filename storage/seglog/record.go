@@ -97,7 +97,7 @@ type Entry struct {
 	Term uint64
 	// Type is the caller's entry type.
 	Type uint8
-	// AppendedAt is the leader's time in ns since 1970.
+	// AppendedAt is the leader's time in ns since 1970; see replication.Host.ArchiveTime.
 	AppendedAt int64
 	// Ext is the caller's extension data, at most MaxExt bytes.
 	Ext []byte

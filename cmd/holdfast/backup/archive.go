@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -62,7 +64,14 @@ type clusterStatus struct {
 	Bytes      int64         `json:"bytes"`
 	Restorable []chain.Range `json:"restorable"`
 	Gaps       []chain.Range `json:"gaps"`
-	Error      string        `json:"error,omitempty"`
+	// Obstacle is why the newest moments are not restorable.
+	Obstacle string `json:"obstacle,omitempty"`
+	Error    string `json:"error,omitempty"`
+
+	// began and ended are the dates of the oldest object and of the newest segment.
+	began, ended time.Time
+	// newest is the newest restorable moment.
+	newest time.Time
 }
 
 // Run prints what an archive can restore.
@@ -80,11 +89,11 @@ func (c *archiveStatusCmd) Run(env *shell.Env) error {
 	}
 	var clusters []clusterStatus
 	for _, catalog := range catalogs {
-		ranges, err := catalog.Ranges(ctx)
+		status, err := statusOf(ctx, catalog)
 		if err != nil {
 			return placeError(err)
 		}
-		clusters = append(clusters, statusOf(catalog, ranges))
+		clusters = append(clusters, status)
 	}
 	printed, err := (&operate.Flags{JSON: c.JSON}).Print(env, map[string]any{"clusters": clusters})
 	if !printed {
@@ -92,28 +101,54 @@ func (c *archiveStatusCmd) Run(env *shell.Env) error {
 			clusters[i].print(env)
 		}
 	}
-	if err == nil && !slices.ContainsFunc(clusters, func(s clusterStatus) bool { return len(s.Restorable) > 0 }) {
-		return errors.New(`the archive has no restorable moment; see the log of "holdfast archive run"`)
-	}
-	return err
+	return cmp.Or(err, checkRestorable(clusters))
 }
 
-func statusOf(catalog *chain.Catalog, ranges []chain.Range) clusterStatus {
-	s := clusterStatus{
-		Cluster: catalog.Cluster, Objects: catalog.Objects, Bytes: catalog.Bytes,
-		Restorable: append([]chain.Range{}, ranges...), Gaps: []chain.Range{},
+// checkRestorable fails unless the newest moments of each cluster are restorable. It passes over a cluster that has ended
+// before another one began. The age of an archive is no failure, because its cluster may be lost.
+func checkRestorable(clusters []clusterStatus) error {
+	if !slices.ContainsFunc(clusters, func(s clusterStatus) bool { return len(s.Restorable) > 0 }) {
+		return errors.New(`the archive has no restorable moment; see the log of "holdfast archive run"`)
 	}
+	for _, s := range clusters {
+		replaces := func(other clusterStatus) bool { return other.Cluster != s.Cluster && other.began.After(s.ended) }
+		if s.Obstacle != "" && !slices.ContainsFunc(clusters, replaces) {
+			return fmt.Errorf(`the newest moments of cluster %s are not restorable: %s; see the log of `+
+				`"holdfast archive run"`, s.Cluster, s.Obstacle)
+		}
+	}
+	return nil
+}
+
+func statusOf(ctx context.Context, catalog *chain.Catalog) (clusterStatus, error) {
+	s := clusterStatus{Cluster: catalog.Cluster, Objects: catalog.Objects, Bytes: catalog.Bytes, Gaps: []chain.Range{}}
+	ranges, err := catalog.Ranges(ctx)
+	if err != nil {
+		return s, err
+	}
+	end, err := catalog.End(ctx)
+	if err != nil {
+		return s, err
+	}
+	s.Restorable = append([]chain.Range{}, ranges...)
+	s.began, s.ended, s.newest = catalog.Period().From, end.Time, end.Restorable
 	for i, r := range ranges {
 		if i+1 < len(ranges) {
 			s.Gaps = append(s.Gaps, chain.Range{From: r.To, To: ranges[i+1].From})
-		} else if end := catalog.Tips()[0].Time; end.Sub(r.To) > chain.MaxShortfall {
-			s.Gaps = append(s.Gaps, chain.Range{From: r.To, To: end})
+		} else if end.Obstacle != nil && end.Time.After(r.To) {
+			s.Gaps = append(s.Gaps, chain.Range{From: r.To, To: end.Time})
 		}
 	}
-	if catalog.Err != nil {
-		s.Error = catalog.Err.Error()
+	if s.newest.IsZero() && len(ranges) > 0 {
+		s.newest = ranges[len(ranges)-1].To
 	}
-	return s
+	switch {
+	case catalog.Err != nil:
+		s.Error = catalog.Err.Error()
+	case end.Obstacle != nil:
+		s.Obstacle = end.Obstacle.Error()
+	}
+	return s, nil
 }
 
 func (s *clusterStatus) print(env *shell.Env) {
@@ -128,12 +163,12 @@ func (s *clusterStatus) print(env *shell.Env) {
 			row("Gap", s.Gaps[i])
 		}
 	}
-	switch n := len(s.Restorable); {
+	switch {
 	case s.Error != "":
 		env.Line("  Warning: %s.", s.Error)
-	case n == 0:
+	case len(s.Restorable) == 0:
 		env.Line("  No moment is restorable, because a base or a segment is not stored yet or is missing.")
 	default:
-		env.Line("  The newest restorable moment was %v ago.", time.Since(s.Restorable[n-1].To).Round(time.Second))
+		env.Line("  The newest restorable moment was %v ago.", time.Since(s.newest).Round(time.Second))
 	}
 }

@@ -178,12 +178,13 @@ func (c *archiveExportCmd) plan(
 
 func planLatest(ctx context.Context, env *shell.Env, catalog *chain.Catalog) (*chain.Plan, error) {
 	plan, err := catalog.PlanLatest(ctx)
-	if err == nil {
-		if gap := catalog.Tips()[0].Time.Sub(plan.Moment); gap > chain.MaxShortfall {
-			warn(env, "the archive ends with a gap: the cluster ran for at least %v after its last restorable moment, "+
-				"so the changes and erasures of that period are unknown",
-				gap.Round(time.Second))
-		}
+	if err != nil {
+		return nil, err
+	}
+	end, err := catalog.End(ctx)
+	if end.Obstacle != nil {
+		warn(env, "the archive ends with a gap, so the changes and erasures from %s to %s are unknown: %v",
+			plan.Moment.Format(chain.TimeLayout), end.Time.Format(chain.TimeLayout), end.Obstacle)
 	}
 	return plan, err
 }

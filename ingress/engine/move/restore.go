@@ -31,7 +31,7 @@ type restore struct {
 	status  record.MoveStatus
 	// catchesUp is set if the feature level lets the queue catch up with the time since its backup.
 	catchesUp bool
-	// beforeCommit is a wall time at which the replaced streams still existed.
+	// beforeCommit is an archive time at which the replaced streams still existed.
 	beforeCommit time.Time
 
 	steps   chan *RestoreStep
@@ -261,7 +261,7 @@ func (r *restore) install(ctx context.Context, replaced *Streams) error {
 	if err := r.prepareCatchUp(ctx); err != nil {
 		return err
 	}
-	r.beforeCommit = time.Now()
+	r.beforeCommit = r.m.cfg.Leader.Term.ArchiveTime()
 	r.marked.List = slices.Concat(r.List, replaced.List)
 	if err := r.writeHeads(ctx, heads, record.RowPut, stateComplete); err != nil {
 		return err

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
 	"github.com/holdfast-mq/holdfast/node/backup/shipping"
 )
 
@@ -47,24 +46,6 @@ func (b *Base) partKey(cluster string, number int) string {
 		key += lastPart
 	}
 	return key
-}
-
-// CheckBases returns a loss if the first object of any base of s is missing. Unlike a Catalog, it lists only those objects.
-func (a *Archive) CheckBases(ctx context.Context, s *Segment) error {
-	for _, track := range s.Tracks {
-		if track.Base == nil || track.Base.Parts == 0 {
-			continue
-		}
-		key := track.Base.partKey(s.Cut.Cluster, 0)
-		listed, err := a.store.List(ctx, key)
-		if err != nil {
-			return err
-		}
-		if len(listed) == 0 {
-			return fmt.Errorf("the object %s %w", key, objectstore.ErrMissing)
-		}
-	}
-	return nil
 }
 
 // A basePart is what the key of a part says about it.

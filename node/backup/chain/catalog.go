@@ -4,14 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
+	"github.com/holdfast-mq/holdfast/node/backup/shipping"
 )
 
 // A Catalog is the listing of one cluster's archive. It is not safe for concurrent use.
@@ -38,7 +39,21 @@ func (a *Archive) Catalogs(ctx context.Context, cluster string) ([]*Catalog, err
 	if cluster != "" {
 		cluster += "/"
 	}
-	return a.list(ctx, cluster)
+	catalogs, err := a.list(ctx, cluster)
+	if err != nil {
+		return nil, err
+	}
+	// The newest segments may name a base that was stored after the listing had passed the bases.
+	for _, c := range catalogs {
+		parts, err := a.store.List(ctx, folderOf(c.Cluster, "base"))
+		if err != nil {
+			return nil, err
+		}
+		for _, part := range parts {
+			c.add(part, strings.Split(part.Key, "/")[1:])
+		}
+	}
+	return catalogs, nil
 }
 
 func (a *Archive) list(ctx context.Context, prefixes ...string) ([]*Catalog, error) {
@@ -77,19 +92,22 @@ func (a *Archive) Catalog(ctx context.Context, cluster string) (*Catalog, error)
 	return catalogs[0], catalogs[0].Err
 }
 
-// RecentCatalog lists the segments of the last ten minutes or more, or else the whole archive. Listing days of segments can
-// take longer than a busy cluster keeps its log.
-func (a *Archive) RecentCatalog(ctx context.Context, cluster string, now time.Time) (*Catalog, error) {
+// CatalogToContinue lists enough of an archive to find its newest segment. Days of segments take long to list, so it lists
+// only the last ten minutes or more, if those end with a segment that has the same clock as a new cut.
+func (a *Archive) CatalogToContinue(ctx context.Context, cut *shipping.Cut) (*Catalog, error) {
 	const period, digits = 10 * time.Minute, len("20060102T150")
-	prefixOf := func(t time.Time) string { return folderOf(cluster, "log") + t.UTC().Format(keyTime)[:digits] }
-	catalogs, err := a.list(ctx, prefixOf(now.Add(-period)), prefixOf(now))
-	switch {
-	case err != nil:
+	prefixOf := func(t time.Time) string { return folderOf(cut.Cluster, "log") + t.UTC().Format(keyTime)[:digits] }
+	catalogs, err := a.list(ctx, prefixOf(cut.Ended.Add(-period)), prefixOf(cut.Ended))
+	if err != nil {
 		return nil, err
-	case len(catalogs) > 0:
-		return catalogs[0], nil
 	}
-	return a.Catalog(ctx, cluster)
+	if len(catalogs) > 0 && !cut.IsWallDated() {
+		_, s, err := catalogs[0].Newest(ctx)
+		if err == nil && !s.Cut.IsWallDated() && *s.Cut.ClockOffset == *cut.ClockOffset {
+			return catalogs[0], nil
+		}
+	}
+	return a.Catalog(ctx, cut.Cluster)
 }
 
 func (a *Archive) emptyCatalog(cluster string) *Catalog {
@@ -106,7 +124,7 @@ func (c *Catalog) add(object objectstore.Object, path []string) {
 	if isVersion && found > version {
 		c.Err = fmt.Errorf("%w: it has format %d, and this release reads %d", ErrNewer, found, version)
 	}
-	if !isVersion || found != version || len(path) != 3 {
+	if _, isListed := c.sizes[object.Key]; isListed || !isVersion || found != version || len(path) != 3 {
 		return
 	}
 	if link := parseLink(path[2]); link != nil && path[1] == "log" {
@@ -122,28 +140,6 @@ func (c *Catalog) add(object objectstore.Object, path []string) {
 	c.Bytes += object.Size
 }
 
-// Tips returns the segments without a child. The one that ends last comes first.
-func (c *Catalog) Tips() []*Link {
-	tips := maps.Clone(c.links)
-	for _, link := range c.links {
-		delete(tips, link.parent)
-	}
-	return slices.SortedFunc(maps.Values(tips), func(a, b *Link) int {
-		return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.ID, b.ID))
-	})
-}
-
-// chains yields the chain of each tip, in their order.
-func (c *Catalog) chains() iter.Seq[Chain] {
-	return func(yield func(Chain) bool) {
-		for _, tip := range c.Tips() {
-			if !yield(c.ChainTo(tip.ID)) {
-				return
-			}
-		}
-	}
-}
-
 // ChainTo returns the chain that ends with a segment. It is empty if that is missing.
 func (c *Catalog) ChainTo(id string) (chain Chain) {
 	for link := c.links[id]; link != nil && len(chain) < len(c.links); link = c.links[link.parent] {
@@ -154,17 +150,30 @@ func (c *Catalog) ChainTo(id string) (chain Chain) {
 }
 
 // LastRestorable returns the position of the last restorable segment, or -1.
-func (c Chain) LastRestorable() int { return c.lastRestorableAt(endOfTime()) }
-
-func endOfTime() time.Time { return time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC) }
-
-func (c Chain) lastRestorableAt(moment time.Time) int {
+func (c Chain) LastRestorable() int {
 	for i, link := range slices.Backward(c) {
-		if link.restorable && !link.Time.After(moment) {
+		if link.restorable {
 			return i
 		}
 	}
 	return -1
+}
+
+// floorsAt returns each restorable segment that ends by a moment, and whose next restorable one does not. The last one in
+// the chain comes first. There are several only if the dates have gone back.
+func (c Chain) floorsAt(moment time.Time) (positions []int) {
+	nextIsLater := true
+	for i, link := range slices.Backward(c) {
+		if !link.restorable {
+			continue
+		}
+		isLater := link.Time.After(moment)
+		if nextIsLater && !isLater {
+			positions = append(positions, i)
+		}
+		nextIsLater = isLater
+	}
+	return positions
 }
 
 // head returns a segment without its entries.
@@ -182,6 +191,20 @@ func (c *Catalog) head(ctx context.Context, link *Link) (*Segment, error) {
 	}
 	c.heads[link.ID] = s
 	return s, nil
+}
+
+// firstWhere returns the first position from start on whose segment meets a condition, or the length of the chain. Every
+// later segment must meet the condition too. An unreadable segment does.
+func (c *Catalog) firstWhere(ctx context.Context, chain Chain, start int, meets func(*Segment) bool) (int, error) {
+	var failure error
+	found := sort.Search(len(chain)-start, func(i int) bool {
+		s, err := c.head(ctx, chain[start+i])
+		if err != nil && !IsLoss(err) {
+			failure = err
+		}
+		return err != nil || meets(s)
+	})
+	return start + found, failure
 }
 
 // firstNeeded returns the position of the oldest segment from which a base of s continues. The error is a loss if the
@@ -219,14 +242,4 @@ func (c *Catalog) firstNeededBy(ctx context.Context, chain Chain, position int) 
 		return 0, err
 	}
 	return c.firstNeeded(chain[:position+1], s)
-}
-
-// CheckComplete returns a loss if the listing lacks a segment, or an object that is needed to restore it.
-func (c *Catalog) CheckComplete(s *Segment, id string) error {
-	chain := c.ChainTo(id)
-	if len(chain) == 0 {
-		return fmt.Errorf("the segment %s %w", id, objectstore.ErrMissing)
-	}
-	_, err := c.firstNeeded(chain, s)
-	return err
 }

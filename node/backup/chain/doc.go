@@ -9,9 +9,12 @@
 //	CLUSTER/v1/log/TIME-ID-PARENT-FLAGS             a segment
 //	CLUSTER/v1/base/TIME-FROM-GROUP-RANDOM-NUMBER   a part of a base, numbered from 0; the last one ends with "-end"
 //
-// TIME is the end of a cut in UTC, as in 20270104T120000.000Z, rounded up. An ID is the first 12 bytes of the SHA-256 of a
-// segment's object, in hexadecimal. PARENT is "0" at the start of a chain. FROM is the ID of a segment that was stored
-// before the base was taken, so the entries that the base lacks are in later segments. FLAGS is "f" and any of:
+// TIME is the end of a cut in UTC, as in 20270104T120000.000Z, rounded up. It can go back along a chain: after the repair
+// of a cluster's clock (repair.go), or because release 0.8.0 took it from one node's wall clock (walldated.go).
+//
+// An ID is the first 12 bytes of the SHA-256 of a segment's object, in hexadecimal. PARENT is "0" at the start of a chain.
+// FROM is the ID of a segment that was stored before the base was taken, so the entries that the base lacks are in later
+// segments. FLAGS is "f" and any of:
 //
 //	r  restorable: every group has a base, and its entries up to the cut
 //	c  continues: no move, break or change of groups lies between the parent and this segment

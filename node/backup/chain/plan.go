@@ -1,6 +1,7 @@
 package chain
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
-// clockSlack is how far the clocks of the leaders, which date entries, may differ from that of the node which dates cuts.
+// clockSlack is how far the dates of entries, which leaders give, may differ from those of cuts.
 const clockSlack = 5 * time.Second
 
 // TimeLayout is how messages print moments.
@@ -27,8 +28,9 @@ type Plan struct {
 
 	catalog  *Catalog
 	floor    *Segment
-	complete Chain // the segments to replay, which end with the floor
-	partial  Chain // the later ones
+	end      *Segment // the last one that is read
+	complete Chain    // the segments to replay, which end with the floor
+	partial  Chain    // the later ones
 }
 
 // PlanAt returns a plan that ends at most MaxShortfall before a moment. Otherwise the error names the nearest moments.
@@ -37,23 +39,45 @@ func (c *Catalog) PlanAt(ctx context.Context, moment time.Time) (*Plan, error) {
 	if !c.reaches(moment) {
 		return nil, c.explainUnreachable(ctx, moment, nil)
 	}
+	tips, err := c.inLogOrder(ctx, c.Tips())
+	if err != nil {
+		return nil, err
+	}
 	var failure error
-	for chain := range c.chains() {
-		floor := chain.lastRestorableAt(moment)
-		if floor < 0 || moment.Sub(chain[chain.lastToRead(floor, moment)].Time) > MaxShortfall {
-			continue
-		}
-		p, err := c.planFrom(ctx, chain, floor, moment)
-		switch {
-		case err == nil && moment.Sub(p.Moment) <= MaxShortfall:
-			return p, nil
-		case err != nil && !IsLoss(err):
-			return nil, err
-		case failure == nil:
-			failure = err // a fork may still have the moment
+	for _, tip := range tips {
+		chain := c.ChainTo(tip.ID)
+		for _, floor := range chain.floorsAt(moment) {
+			p, err := c.tryFloor(ctx, chain, floor, moment)
+			if p != nil || (err != nil && !IsLoss(err)) {
+				return p, err
+			}
+			failure = cmp.Or(failure, err) // a fork may still have the moment
 		}
 	}
 	return nil, c.explainUnreachable(ctx, moment, failure)
+}
+
+// tryFloor returns neither a plan nor an error if the chain does not reach a moment from floor.
+func (c *Catalog) tryFloor(ctx context.Context, chain Chain, floor int, moment time.Time) (*Plan, error) {
+	if moment.Sub(chain[chain.lastToRead(floor, moment)].Time) > MaxShortfall {
+		return nil, nil
+	}
+	if floors := chain.floorsAt(moment); floor != floors[len(floors)-1] {
+		if isBehind, err := c.isDatedBehind(ctx, chain, floor, moment); isBehind || err != nil {
+			return nil, err
+		}
+	}
+	if err := c.checkNotSkipped(ctx, chain, floor, moment); err != nil {
+		return nil, err
+	}
+	p, err := c.planFrom(ctx, chain, floor, moment)
+	if err != nil || moment.Sub(p.Moment) > MaxShortfall {
+		return nil, err
+	}
+	if isRefuted, err := c.isRefuted(ctx, p); isRefuted || err != nil {
+		return nil, err
+	}
+	return p, nil
 }
 
 // reaches reports whether a restorable segment ends at a moment or later.
@@ -66,14 +90,11 @@ func (c *Catalog) reaches(moment time.Time) bool {
 	return false
 }
 
-// PlanLatest returns the plan for the newest restorable moment.
+// PlanLatest returns the plan for the restorable segment that is furthest in the cluster's logs.
 func (c *Catalog) PlanLatest(ctx context.Context) (*Plan, error) {
-	var newest Chain
-	for chain := range c.chains() {
-		last := chain.LastRestorable()
-		if last >= 0 && (newest == nil || chain[last].Time.After(newest[len(newest)-1].Time)) {
-			newest = chain[:last+1]
-		}
+	newest, err := c.newestRestorable(ctx)
+	if err != nil {
+		return nil, err
 	}
 	if newest == nil {
 		return nil, errNoMoment
@@ -96,12 +117,14 @@ func (c *Catalog) planToEnd(ctx context.Context, chain Chain) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	clocksAgree := !last.hasEntryAfter(last.Cut.Ended)
-	if earlier := chain.previousRestorable(
-		floor,
-	); earlier >= 0 && clocksAgree &&
-		!chain[earlier].Time.After(last.Cut.Began) {
-		if p, err := c.planFrom(ctx, chain, earlier, last.Cut.Began); !IsLoss(err) {
+	reached, err := c.reachedBy(ctx, chain, floor)
+	if err != nil {
+		return nil, err
+	}
+	clocksAgree := reached.Equal(last.Cut.Began) && !last.hasEntryAfter(last.Cut.Ended)
+	earlier := chain.previousRestorable(floor)
+	if earlier >= 0 && clocksAgree && !chain[earlier].Time.After(reached) {
+		if p, err := c.planFrom(ctx, chain, earlier, reached); !IsLoss(err) {
 			return p, err
 		}
 	}
@@ -124,7 +147,8 @@ func (c Chain) lastToRead(floor int, moment time.Time) int {
 	last := floor
 	for i := floor + 1; i < len(c) && c[i].continues; i++ {
 		isPast := c[last].Time.Sub(moment) > clockSlack
-		if isPast && !c[last].leaderless {
+		wentBack := c[last].Time.After(moment) && c[last].Time.Sub(c[i].Time) > clockSlack
+		if wentBack || (isPast && !c[last].leaderless) {
 			break
 		}
 		if c[i].restorable && (!isPast || !c[i].leaderless) {
@@ -143,10 +167,15 @@ func (c *Catalog) planFrom(ctx context.Context, chain Chain, floor int, moment t
 		}
 		earlier := chain.previousRestorable(floor)
 		if earlier < 0 || !s.hasEntryAfter(moment) || moment.Sub(chain[floor].Time) > clockSlack {
-			return c.planBetween(ctx, chain, floor, chain.lastToRead(floor, moment), moment)
+			break
 		}
 		floor = earlier
 	}
+	floor, last, err := c.extendPastWrongDates(ctx, chain, floor, chain.lastToRead(floor, moment), moment)
+	if err != nil {
+		return nil, err
+	}
+	return c.planBetween(ctx, chain, floor, last, moment)
 }
 
 func (c *Catalog) planBetween(ctx context.Context, chain Chain, floor, last int, moment time.Time) (*Plan, error) {
@@ -162,12 +191,16 @@ func (c *Catalog) planBetween(ctx context.Context, chain Chain, floor, last int,
 		return nil, fmt.Errorf("%w: it has feature level %d, and this release supports %d",
 			ErrNewer, level, replication.FeatureLevel)
 	}
+	reached, err := c.reachedBy(ctx, chain, last)
+	if err != nil {
+		return nil, err
+	}
 	p := &Plan{
-		Moment: moment.UTC(), Stale: make(map[uint32]time.Time), catalog: c, floor: c.heads[chain[floor].ID],
+		Moment: moment.UTC(), Stale: make(map[uint32]time.Time), catalog: c, floor: c.heads[chain[floor].ID], end: end,
 		complete: chain[first+1 : floor+1], partial: chain[floor+1 : last+1],
 	}
-	if end.Cut.Began.Before(moment) {
-		p.Moment = end.Cut.Began
+	if reached.Before(moment) {
+		p.Moment = reached
 	}
 	p.Lagging = end.LaggingAt(p.Moment)
 	for group, track := range end.Tracks {

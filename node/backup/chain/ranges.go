@@ -19,7 +19,8 @@ type Range struct {
 func (c *Catalog) Ranges(ctx context.Context) ([]Range, error) {
 	var all []Range
 	usable := make(map[*Link]bool)
-	for chain := range c.chains() {
+	for _, tip := range c.Tips() {
+		chain := c.ChainTo(tip.ID)
 		var previous *Link
 		continuous := false
 		if err := c.findUsable(ctx, chain, usable); err != nil {

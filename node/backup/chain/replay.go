@@ -153,7 +153,7 @@ func (r *replay) applySegment(link *Link, object []byte, position int) error {
 		if err != nil {
 			return corrupt(link.key, err)
 		}
-		late := slices.IndexFunc(entries, func(e seglog.Entry) bool { return e.AppendedAt > r.Moment.UnixNano() })
+		late := slices.IndexFunc(entries, func(e seglog.Entry) bool { return s.isDatedAfter(e.AppendedAt, r.Moment) })
 		if late >= 0 && position >= len(r.complete) {
 			entries = entries[:late]
 			delete(r.apply, group)

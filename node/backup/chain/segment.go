@@ -58,7 +58,7 @@ func (s *Segment) Obstacle() error {
 		case !tracked && position.Directory == 0: // it has had neither a leader nor a stream
 		case leaderless && (!tracked || position.Directory > track.Position.Directory):
 			return fmt.Errorf("group %d has no leader, and has streams that the archive lacks", group)
-		case leaderless && s.Cut.Began.Sub(track.AsOf) < LeaderlessAfter:
+		case leaderless && s.Cut.Began.Sub(track.AsOf).Abs() < LeaderlessAfter:
 			return fmt.Errorf("group %d has no leader", group)
 		case track.Base == nil:
 			return fmt.Errorf("group %d has no base yet", group)
@@ -85,17 +85,24 @@ func (s *Segment) LaggingAt(moment time.Time) []uint32 {
 	return slices.DeleteFunc(s.groups(), func(group uint32) bool {
 		track := s.Tracks[group]
 		// If the moment is that of the cut, a later entry may only mean that the leader's clock is ahead.
-		passed := moment.Before(s.Cut.Began) && time.Unix(0, track.Last.AppendedAt).After(moment)
+		passed := moment.Before(s.Cut.Began) && s.isDatedAfter(track.Last.AppendedAt, moment)
 		return group == replication.Metadata || !track.Position.Lagging || passed
 	})
 }
 
 func (s *Segment) groups() []uint32 { return slices.Sorted(maps.Keys(s.Tracks)) }
 
-// hasEntryAfter reports whether a leader has appended an entry of this segment, or of an earlier one, after a moment.
+// isDatedAfter reports whether an entry of this segment, or of an earlier one, is known to be from after a moment. A date
+// long after the cut is that of a clock that was ahead, and proves nothing.
+func (s *Segment) isDatedAfter(appendedAt int64, moment time.Time) bool {
+	date := time.Unix(0, appendedAt)
+	return date.After(moment) && date.Sub(s.Cut.Ended) <= clockSlack
+}
+
+// hasEntryAfter reports whether the last entry of any group is known to be from after a moment.
 func (s *Segment) hasEntryAfter(moment time.Time) bool {
 	return slices.ContainsFunc(s.groups(), func(group uint32) bool {
-		return time.Unix(0, s.Tracks[group].Last.AppendedAt).After(moment)
+		return s.isDatedAfter(s.Tracks[group].Last.AppendedAt, moment)
 	})
 }
 
@@ -136,7 +143,13 @@ func (a *Archive) WriteSegment(ctx context.Context, s, parent *Segment) (id stri
 	id = idOf(object)
 	ended := s.Cut.Ended.Add(time.Millisecond - 1).UTC().Format(keyTime)
 	name := strings.Join([]string{ended, id, cmp.Or(s.Parent, noParent), flags}, "-")
-	return id, a.store.Put(ctx, folderOf(s.Cut.Cluster, "log")+name, object)
+	key := folderOf(s.Cut.Cluster, "log") + name
+	if s.Parent == "" { // a directory creates a folder that has vanished only after a listing
+		if _, err := a.store.List(ctx, key); err != nil {
+			return "", err
+		}
+	}
+	return id, a.store.Put(ctx, key, object)
 }
 
 // parseLink returns nil if name is not that of a segment.

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -21,15 +22,36 @@ const (
 )
 
 // A directory is a Store with one file per object.
-type directory string
+type directory struct {
+	root string
+	// seen has the top folders that have existed. One that vanishes is probably on a volume that is not mounted, so Put does
+	// not create it again until a listing has told the caller that it is gone.
+	seen *sync.Map
+}
 
-func (d directory) path(key string) string { return filepath.Join(string(d), filepath.FromSlash(key)) }
+func newDirectory(root string) directory { return directory{root: root, seen: new(sync.Map)} }
+
+func (d directory) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
+
+// noteFolder records whether the top folder of a key exists, and reports whether it has vanished.
+func (d directory) noteFolder(key string) (folder string, hasVanished bool) {
+	folder, _, isNested := strings.Cut(key, "/")
+	if !isNested {
+		return "", false
+	}
+	_, err := os.Stat(d.path(folder))
+	if err == nil {
+		d.seen.Store(folder, true)
+	}
+	_, wasSeen := d.seen.Load(folder)
+	return folder, wasSeen && errors.Is(err, fs.ErrNotExist)
+}
 
 // checkRoot never creates the directory, because it may be on a volume that is not mounted.
 func (d directory) checkRoot() error {
-	info, err := os.Stat(string(d))
+	info, err := os.Stat(d.root)
 	if err == nil && !info.IsDir() {
-		err = fmt.Errorf("%s is not a directory", d)
+		err = fmt.Errorf("%s is not a directory", d.root)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w; create or mount the directory", ErrSetup, err)
@@ -39,8 +61,12 @@ func (d directory) checkRoot() error {
 
 // Put implements Store.
 func (d directory) Put(_ context.Context, key string, data []byte) error {
+	if folder, hasVanished := d.noteFolder(key); hasVanished {
+		return fmt.Errorf("the folder %s has vanished; check that its volume is mounted", d.path(folder))
+	}
 	err := d.makeFolder(path.Dir(key))
 	if err == nil {
+		d.noteFolder(key)
 		err = writeDurably(d.path(key), data)
 	}
 	return explainFileError(err)
@@ -100,8 +126,11 @@ func (d directory) List(ctx context.Context, prefix string) (objects []Object, e
 	if err := d.checkRoot(); err != nil {
 		return nil, err
 	}
+	if folder, hasVanished := d.noteFolder(prefix); hasVanished {
+		d.seen.Delete(folder)
+	}
 	var abandoned []string
-	err = fs.WalkDir(os.DirFS(string(d)), path.Dir(prefix), func(key string, entry fs.DirEntry, err error) error {
+	err = fs.WalkDir(os.DirFS(d.root), path.Dir(prefix), func(key string, entry fs.DirEntry, err error) error {
 		if key == "lost+found" {
 			return fs.SkipDir
 		}

@@ -52,5 +52,6 @@ func Open(place string) (Store, error) {
 		return nil, fmt.Errorf("%w: give a directory or s3://BUCKET/FOLDER, and set AWS_ENDPOINT_URL for a server "+
 			"other than Amazon's", ErrSetup)
 	}
-	return directory(place), directory(place).checkRoot()
+	d := newDirectory(place)
+	return d, d.checkRoot()
 }

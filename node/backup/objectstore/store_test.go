@@ -36,7 +36,7 @@ func TestStoresBehaveAlike(t *testing.T) {
 	mock.objects["production/other"] = nil
 	b, err := mock.open(t)
 	must(t, err)
-	for _, store := range []Store{b, directory(t.TempDir())} {
+	for _, store := range []Store{b, newDirectory(t.TempDir())} {
 		for _, key := range []string{"a/v1/one", "a/v1/two", "ab/v1/three"} {
 			must(t, store.Put(t.Context(), key, []byte(key)))
 		}
@@ -99,12 +99,12 @@ func TestErrorsOfABucketNameTheirCause(t *testing.T) {
 func TestADirectoryMustExistAndLosesItsAbandonedFiles(t *testing.T) {
 	t.Parallel()
 	root := filepath.Join(t.TempDir(), "archive")
-	wantError(t, directory(root).Put(t.Context(), "a/b", nil), "create or mount")
+	wantError(t, newDirectory(root).Put(t.Context(), "a/b", nil), "create or mount")
 	must(t, os.Mkdir(root, 0o700))
 	old, fresh := filepath.Join(root, partialPrefix+"old"), filepath.Join(root, partialPrefix+"fresh")
 	must(t, errors.Join(os.WriteFile(old, nil, 0o600), os.WriteFile(fresh, nil, 0o600)))
 	must(t, os.Chtimes(old, time.Time{}, time.Now().Add(-abandonedAfter-time.Hour)))
-	objects, err := directory(root).List(t.Context(), "")
+	objects, err := newDirectory(root).List(t.Context(), "")
 	left, _ := filepath.Glob(filepath.Join(root, "*"))
 	if err != nil || len(objects) > 0 || !slices.Equal(left, []string{fresh}) {
 		t.Errorf("listed %v and left %v: %v", objects, left, err)

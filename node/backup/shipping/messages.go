@@ -29,6 +29,22 @@ type Cut struct {
 	// Moves is the cluster's count of stream moves.
 	Moves  string              `json:"moves"`
 	Groups map[uint32]Position `json:"groups"`
+	// ClockOffset is how far the cluster clock was ahead of Began and Ended, which are archive times; see
+	// replication.Host.ArchiveTime. It is nil in a cut of release 0.8.0, which has the wall time of one node instead.
+	ClockOffset *time.Duration `json:"clock_offset,omitempty"`
+	// Predecessors are the clusters that this one was restored from, and whose archives may expire.
+	Predecessors []string `json:"predecessors,omitempty"`
+}
+
+// IsWallDated reports whether one node's wall clock has dated the cut.
+func (c *Cut) IsWallDated() bool { return c.ClockOffset == nil }
+
+// ClusterTime returns Ended by the cluster clock, which never goes back. For a wall-dated cut it returns Ended.
+func (c *Cut) ClusterTime() time.Time {
+	if c.IsWallDated() {
+		return c.Ended
+	}
+	return c.Ended.Add(*c.ClockOffset)
 }
 
 // A Position is how far the leader of a group has applied its log.

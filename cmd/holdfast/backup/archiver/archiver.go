@@ -144,13 +144,16 @@ func (a *archiver) shipToNewCut(ctx context.Context) error {
 		return err
 	}
 	if a.tip == nil || a.tip.Cut.Cluster != cut.Cluster {
-		if err := a.resume(ctx, cut.Cluster, cut.Ended); err != nil {
+		if err := a.resume(ctx, cut); err != nil {
 			return err
 		}
 	}
 	last, err := a.ship(ctx, cut)
 	if err != nil {
 		return err
+	}
+	if len(last.Leaderless()) > 0 { // perhaps only this node cannot reach the leader
+		a.nodes.useNext()
 	}
 	for _, group := range last.Leaderless() {
 		if asOf := last.Tracks[group].AsOf; cut.Began.Sub(asOf) >= chain.LeaderlessAfter {
@@ -162,33 +165,31 @@ func (a *archiver) shipToNewCut(ctx context.Context) error {
 	return nil
 }
 
-// resume continues the chain of a cluster that ends last. The first upkeep checks that the chain is complete.
-func (a *archiver) resume(ctx context.Context, cluster string, now time.Time) error {
-	catalog, err := a.archive.RecentCatalog(ctx, cluster, now)
+// resume continues the chain that is furthest in the logs of a new cut's cluster. The first check of the upkeep finds out
+// whether that chain is complete.
+func (a *archiver) resume(ctx context.Context, cut *shipping.Cut) error {
+	catalog, err := a.archive.CatalogToContinue(ctx, cut)
 	if err != nil {
 		return err
 	}
-	tips := catalog.Tips()
-	if len(tips) == 0 {
-		a.monitor.line("Beginning the archive of cluster %s.", cluster)
-		a.beginChain(cluster)
-		return nil
-	}
-	tip, err := a.archive.ReadSegment(ctx, tips[0])
+	link, tip, err := catalog.Newest(ctx)
 	if err != nil && !chain.IsLoss(err) {
 		return err
 	}
-	a.beginChain(cluster)
-	if err != nil {
+	a.beginChain(cut.Cluster)
+	switch {
+	case err != nil:
 		a.monitor.line("Warning: beginning a new chain with new bases, because %v", err)
-		return nil
+	case link == nil:
+		a.monitor.line("Beginning the archive of cluster %s.", cut.Cluster)
+	default:
+		a.tip, a.tipID = tip, link.ID
+		links := catalog.ChainTo(a.tipID)
+		if last := links.LastRestorable(); last >= 0 {
+			a.monitor.setRestorable(time.Now().Add(-cut.Ended.Sub(links[last].Time).Abs()))
+		}
+		a.monitor.line("Continuing the archive of cluster %s from %s.", cut.Cluster, link.Time.Format(chain.TimeLayout))
 	}
-	a.tip, a.tipID = tip, tips[0].ID
-	links := catalog.ChainTo(a.tipID)
-	if last := links.LastRestorable(); last >= 0 {
-		a.monitor.setRestorable(links[last].Time)
-	}
-	a.monitor.line("Continuing the archive of cluster %s from %s.", cluster, tips[0].Time.Format(chain.TimeLayout))
 	return nil
 }
 
@@ -198,4 +199,5 @@ func (a *archiver) beginChain(cluster string) {
 	a.bases, a.upkeep = baseCopier{}, upkeep{}
 	a.tip, a.tipID, a.idle = &chain.Segment{Cut: shipping.Cut{Cluster: cluster}}, "", nil
 	a.monitor.setRestorable(time.Time{})
+	a.monitor.noteCheck(time.Now(), nil)
 }

@@ -10,8 +10,10 @@ import (
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,6 +36,7 @@ type world struct {
 	*archiver
 	t     *testing.T
 	store *faultyStore
+	place string
 
 	mu         sync.Mutex // guards what follows
 	now        time.Time
@@ -44,24 +47,59 @@ type world struct {
 	cut        shipping.Cut   // has the fields that the test may change
 	directory  uint64         // of group 1
 	fence      shipping.Fence
+	clock      worldClock
+	// confirmed is the ledger: the true time of each entry.
+	confirmed []time.Time
+	// breakReply may replace a node's reply, and then returns true.
+	breakReply func(out http.ResponseWriter, reply []byte) bool
+}
+
+// A worldClock says how the cluster's dates differ from the true time.
+type worldClock struct {
+	// isWall makes the cluster one of release 0.8.0, in which the node that is asked dates a cut, and is wrong by asked.
+	isWall bool
+	asked  time.Duration
+	// ahead is the error of all nodes, and offset is what a repair has made of it.
+	ahead, offset time.Duration
 }
 
 type faultyStore struct {
 	objectstore.Store
 	isFull atomic.Bool
+	// fault may replace a request, which it can make with send.
+	fault atomic.Pointer[func(send func() error) error]
+}
+
+func (s *faultyStore) request(send func() error) error {
+	if fault := s.fault.Load(); fault != nil {
+		return (*fault)(send)
+	}
+	return send()
+}
+
+func (s *faultyStore) List(ctx context.Context, prefix string) (objects []objectstore.Object, err error) {
+	err = s.request(func() (err error) {
+		objects, err = s.Store.List(ctx, prefix)
+		return err
+	})
+	return objects, err
 }
 
 func (s *faultyStore) Put(ctx context.Context, key string, data []byte) error {
 	if s.isFull.Load() {
 		return errors.New("the storage is full")
 	}
-	return s.Store.Put(ctx, key, data)
+	return s.request(func() error { return s.Store.Put(ctx, key, data) })
 }
 
 func newWorld(t *testing.T) *world {
 	t.Parallel()
-	w := &world{t: t, now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), cut: shipping.Cut{Cluster: "c"}}
-	dir, err := objectstore.Open(t.TempDir())
+	return startWorld(t, t.TempDir(), shipping.Cut{Cluster: "c"}, worldClock{})
+}
+
+func startWorld(t *testing.T, place string, cut shipping.Cut, clock worldClock) *world {
+	w := &world{t: t, place: place, now: time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC), cut: cut, clock: clock}
+	dir, err := objectstore.Open(place)
 	w.must(err)
 	w.store = &faultyStore{Store: dir}
 	server := httptest.NewServer(w)
@@ -96,8 +134,10 @@ func (w *world) change(f func()) {
 func (w *world) appendEntry(size int) {
 	const configuration = 5
 	w.change(func() {
+		w.confirmed = append(w.confirmed, w.now)
 		w.log = append(w.log, seglog.Entry{
-			Index: uint64(len(w.log) + 1), Term: 1, Type: configuration, AppendedAt: w.now.UnixNano(), Data: make([]byte, size),
+			Index: uint64(len(w.log) + 1), Term: 1, Type: configuration, Data: make([]byte, size),
+			AppendedAt: w.now.Add(w.clock.ahead).UnixNano(),
 		})
 	})
 }
@@ -130,7 +170,11 @@ func (w *world) ServeHTTP(out http.ResponseWriter, request *http.Request) {
 	switch path.Base(request.URL.Path) {
 	case "cut":
 		cut := w.cut
-		cut.Began, cut.Ended = w.now, w.now
+		cut.Began, cut.ClockOffset = w.now.Add(w.clock.ahead), new(w.clock.offset)
+		if w.clock.isWall {
+			cut.Began, cut.ClockOffset = w.now.Add(w.clock.asked), nil
+		}
+		cut.Ended = cut.Began
 		cut.Groups = map[uint32]shipping.Position{
 			0: {Index: last, Lagging: w.lagging},
 			1: {Index: last, Directory: w.directory, Fence: w.fence, Lagging: w.lagging},
@@ -151,11 +195,13 @@ func (w *world) ServeHTTP(out http.ResponseWriter, request *http.Request) {
 		reply, _ = shipping.AppendJSON(nil, shipping.BaseHead{Index: last, Term: 1})
 		reply = shipping.AppendField(reply, nil)
 	}
-	_, _ = out.Write(reply)
+	if w.breakReply == nil || !w.breakReply(out, reply) {
+		_, _ = out.Write(reply)
+	}
 }
 
 func (w *world) catalog() *chain.Catalog {
-	catalog, err := w.archive.Catalog(w.t.Context(), "c")
+	catalog, err := w.archive.Catalog(w.t.Context(), w.cut.Cluster)
 	w.must(err)
 	return catalog
 }
@@ -164,12 +210,34 @@ func (w *world) catalog() *chain.Catalog {
 func (w *world) replay(moment time.Time) (index uint64, plan *chain.Plan, err error) {
 	plan, err = w.catalog().PlanAt(w.t.Context(), moment)
 	if err == nil {
-		err = plan.Replay(w.t.Context(), w.t.TempDir(), func(_, _ int64) {}, func(states map[uint32]*storage.Store) error {
-			index = states[1].Applied().Index
-			return nil
-		})
+		index, err = w.carryOut(plan)
 	}
 	return index, plan, err
+}
+
+func (w *world) carryOut(plan *chain.Plan) (index uint64, _ error) {
+	scratch := w.t.TempDir()
+	err := plan.Replay(w.t.Context(), scratch, func(_, _ int64) {}, func(states map[uint32]*storage.Store) error {
+		index = states[1].Applied().Index
+		return nil
+	})
+	return index, errors.Join(err, os.RemoveAll(scratch))
+}
+
+// confirmedBy returns how many entries the ledger has up to a true time.
+func (w *world) confirmedBy(moment time.Time) uint64 {
+	return uint64(sort.Search(len(w.confirmed), func(i int) bool { return w.confirmed[i].After(moment) }))
+}
+
+// wantWhole checks that the plain export has every entry.
+func (w *world) wantWhole() {
+	w.t.Helper()
+	plan, err := w.catalog().PlanLatest(w.t.Context())
+	w.must(err)
+	index, err := w.carryOut(plan)
+	if err != nil || index != uint64(len(w.log)) {
+		w.t.Fatalf("the plain export ends at entry %d of %d, as of %v: %v", index, len(w.log), plan.Moment, err)
+	}
 }
 
 // wantExact checks that a replay to a moment has exactly the entries from before it.
@@ -198,7 +266,7 @@ func (w *world) wantRanges(count int) []chain.Range {
 }
 
 func (w *world) keys(kind string) (keys []string) {
-	objects, err := w.store.List(w.t.Context(), "c/v1/"+kind+"/")
+	objects, err := w.store.List(w.t.Context(), w.cut.Cluster+"/v1/"+kind+"/")
 	w.must(err)
 	for _, object := range objects {
 		keys = append(keys, object.Key)
@@ -344,7 +412,7 @@ func TestAReplayChecksTheFenceAndTheFeatureLevel(t *testing.T) {
 
 // tend runs the upkeep, and takes its result.
 func (w *world) tend() {
-	w.upkeep.due = time.Time{}
+	w.upkeep.check.due, w.upkeep.prune.due = time.Time{}, time.Time{}
 	w.work(3, time.Second)
 }
 
@@ -396,7 +464,7 @@ func TestAnEmptiedArchiveGetsNewBasesWithinAMinute(t *testing.T) {
 	for _, key := range slices.Concat(w.keys("base"), w.keys("log")) {
 		w.must(w.store.Delete(t.Context(), key))
 	}
-	w.upkeep.baseCheckDue = time.Time{}
+	w.upkeep.check.due = time.Time{}
 	w.work(5, time.Second)
 	w.wantExact(w.now)
 }

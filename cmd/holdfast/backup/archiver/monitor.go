@@ -20,7 +20,9 @@ import (
 
 const (
 	// healthyAge is the greatest age of the newest restorable cut at which /healthz replies 200.
-	healthyAge    = time.Minute
+	healthyAge = time.Minute
+	// trustedFor is how long the archive counts as complete after the start of a check.
+	trustedFor    = checkEvery + 50*time.Second
 	progressEvery = 10 * time.Second
 	// Within each warnPeriod, a warning is printed once, and at most maxWarnings different ones.
 	warnPeriod  = 30 * time.Second
@@ -37,6 +39,9 @@ type monitor struct {
 	// failure is the result of the last round, and obstacle is why its cut is not restorable.
 	failure, obstacle error
 	isCurrent         bool // the log has said that the archive is current, and nothing else since
+	// checked is when the last successful check began, and checkFailure is the result of the last check.
+	checked      time.Time
+	checkFailure error
 
 	warned      map[string]bool
 	warnedSince time.Time
@@ -85,20 +90,38 @@ func (m *monitor) noteCut(asked time.Time, obstacle error) {
 	}
 }
 
+// noteCheck records the result of a check that the archive is complete.
+func (m *monitor) noteCheck(began time.Time, err error) {
+	m.mu.Lock()
+	m.checkFailure = err
+	if err == nil {
+		m.checked = began
+	}
+	m.mu.Unlock()
+	if err != nil {
+		m.warn(err.Error())
+	}
+}
+
 func (m *monitor) setRestorable(at time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.restorable = at
 }
 
-// age is infinite without a restorable cut, so that an archiver which restarts all the time cannot seem healthy.
+// age is infinite without a restorable cut, so that an archiver which restarts all the time cannot seem healthy. While the
+// checks fail, only the moments before the last successful one count.
 func (m *monitor) age() float64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.restorable.IsZero() {
 		return math.Inf(1)
 	}
-	return time.Since(m.restorable).Abs().Seconds()
+	age := time.Since(m.restorable)
+	if unchecked := time.Since(m.checked); unchecked > trustedFor {
+		age = max(age, unchecked)
+	}
+	return age.Seconds()
 }
 
 func (m *monitor) serveHealth(w http.ResponseWriter, _ *http.Request) {
@@ -107,7 +130,8 @@ func (m *monitor) serveHealth(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	m.mu.Lock()
-	cause := cmp.Or(m.failure, m.obstacle, errors.New("the archiver is waiting for the cluster or the storage"))
+	cause := cmp.Or(m.failure, m.obstacle, m.checkFailure,
+		errors.New("the archiver is waiting for the cluster or the storage"))
 	m.mu.Unlock()
 	http.Error(w, "no moment of the last minute is restorable: "+cause.Error(), http.StatusServiceUnavailable)
 }

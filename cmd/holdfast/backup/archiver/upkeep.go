@@ -3,6 +3,7 @@ package archiver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/node/backup/chain"
@@ -10,55 +11,97 @@ import (
 )
 
 const (
-	// upkeepRetry is the longest pause after a listing or a deletion has failed.
-	upkeepRetry = 10 * time.Minute
-	// baseCheckEvery is how soon the archiver notices that somebody has emptied the archive.
-	baseCheckEvery = time.Minute
+	// checkEvery is how soon the archiver notices a missing object.
+	checkEvery = time.Minute
+	// checkRetry and pruneRetry are the longest pauses after a failure.
+	checkRetry = 10 * time.Second
+	pruneRetry = 10 * time.Minute
 )
 
-// upkeep is the state of the task that lists the archive once per base period, checks it, and prunes it. In between,
-// the task checks only that the current bases exist.
+// upkeep is the state of two background tasks. One checks that the archive has every object that its tip needs. The other
+// prunes the archive once per base period, which can take long.
 type upkeep struct {
-	result            chan error // nil unless the task runs
-	due, baseCheckDue time.Time
+	check        task
+	prune        task
+	predecessors predecessors
+}
+
+// A task runs in the background when it is due, and never twice at once.
+type task struct {
+	result     chan error // nil unless it runs
+	began, due time.Time
+}
+
+func (t *task) isDue() bool { return t.result == nil && !time.Now().Before(t.due) }
+
+// collect returns the result of a task that has ended, without waiting.
+func (t *task) collect() (ended bool, err error) {
+	select {
+	case err = <-t.result:
+		t.result = nil
+		return true, err
+	default:
+		return false, nil
+	}
+}
+
+func (t *task) retryWithin(pause time.Duration) {
+	t.due = time.Now().Add(min(time.Until(t.due), pause))
+}
+
+func (a *archiver) start(t *task, every time.Duration, run func() error) {
+	result := make(chan error, 1)
+	*t = task{result: result, began: time.Now(), due: time.Now().Add(every)}
+	a.background.Go(func() { result <- run() })
 }
 
 func (a *archiver) tendUpkeep(ctx context.Context) {
-	u := &a.upkeep
-	select {
-	case err := <-u.result:
-		u.result = nil
-		if chain.IsLoss(err) {
-			a.monitor.line("Warning: beginning a new chain with new bases, because %v", err)
-			a.beginChain(a.tip.Cut.Cluster)
-			return
-		}
-		if err != nil {
-			a.monitor.warn("cannot check and prune the archive: " + err.Error())
-			u.due = time.Now().Add(min(time.Until(u.due), upkeepRetry))
-		}
-	default:
-	}
-	now := time.Now()
-	if u.result != nil || (now.Before(u.due) && now.Before(u.baseCheckDue)) {
+	u, tip, tipID := &a.upkeep, a.tip, a.tipID
+	if loss := a.collectUpkeep(); loss != nil {
+		a.monitor.line("Warning: beginning a new chain with new bases, because %v", loss)
+		a.beginChain(tip.Cut.Cluster)
 		return
 	}
-	result, tip, tipID := make(chan error, 1), a.tip, a.tipID
-	u.result, u.baseCheckDue = result, now.Add(baseCheckEvery)
-	if now.Before(u.due) {
-		a.background.Go(func() { result <- a.archive.CheckBases(ctx, tip) })
-		return
+	// Pruning begins between two checks, so that it deletes nothing that the tip of a running check needs.
+	if u.check.result == nil && u.prune.isDue() {
+		if u.predecessors == nil {
+			u.predecessors = make(predecessors)
+		}
+		watched := u.predecessors
+		a.start(&u.prune, a.BaseEvery, func() error { return a.prune(ctx, tip, tipID, watched) })
 	}
-	u.due = now.Add(a.BaseEvery)
-	a.background.Go(func() { result <- a.checkAndPrune(ctx, tip, tipID) })
+	if u.check.isDue() {
+		a.start(&u.check, checkEvery, func() error { return a.archive.CheckComplete(ctx, tip, tipID) })
+	}
 }
 
-// checkAndPrune runs in the background.
-func (a *archiver) checkAndPrune(ctx context.Context, tip *chain.Segment, tipID string) error {
-	catalog, err := a.archive.Catalog(ctx, tip.Cut.Cluster)
-	if err == nil {
-		err = catalog.CheckComplete(tip, tipID)
+// collectUpkeep takes the results of the tasks, and returns the loss of an object that either has found.
+func (a *archiver) collectUpkeep() (loss error) {
+	u := &a.upkeep
+	switch ended, err := u.check.collect(); {
+	case chain.IsLoss(err):
+		return err
+	case err != nil:
+		a.monitor.noteCheck(u.check.began, fmt.Errorf("cannot check the archive: %w", err))
+		u.check.retryWithin(checkRetry)
+	case ended:
+		a.monitor.noteCheck(u.check.began, nil)
 	}
+	switch _, err := u.prune.collect(); {
+	case chain.IsLoss(err):
+		return err
+	case errors.Is(err, errUndecided):
+		u.prune.retryWithin(pruneRetry)
+	case err != nil:
+		a.monitor.warn("cannot prune the archive: " + err.Error())
+		u.prune.retryWithin(pruneRetry)
+	}
+	return nil
+}
+
+// prune runs in the background.
+func (a *archiver) prune(ctx context.Context, tip *chain.Segment, tipID string, watched predecessors) error {
+	catalog, err := a.archive.Catalog(ctx, tip.Cut.Cluster)
 	if err != nil {
 		return err
 	}
@@ -66,7 +109,15 @@ func (a *archiver) checkAndPrune(ctx context.Context, tip *chain.Segment, tipID 
 	if deleted > 0 {
 		a.monitor.line("Deleted %d objects that are no longer needed (--keep).", deleted)
 	}
-	if errors.Is(err, objectstore.ErrKept) { // an earlier retry would not help
+	if err := a.warnOfKept(err); err != nil {
+		return err
+	}
+	return a.expirePredecessors(ctx, catalog, tip, watched)
+}
+
+// warnOfKept turns the error for locked objects into a warning, because an earlier retry would not help.
+func (a *archiver) warnOfKept(err error) error {
+	if errors.Is(err, objectstore.ErrKept) {
 		a.monitor.line("Warning: %v", err)
 		return nil
 	}
