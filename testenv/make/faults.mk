@@ -46,7 +46,7 @@ guest: ## the unit under systemd with power cuts, and a first job on arm64, in q
 
 archive: $(RCLONE) $(MINIO) ## the archive on real S3 servers: a lost cluster, a purge, locks (needs micromamba, or RCLONE and MINIO)
 	go test -count=1 ./cmd/holdfast/backup/archiver -run GeneratedHistories -seeds 200
-	RCLONE=$(RCLONE) MINIO=$(MINIO) go test -count=1 -v -timeout 40m $(ARGS) ./testenv/internal/archivetest
+	RCLONE=$(RCLONE) MINIO=$(MINIO) go test -count=1 -v -timeout 60m $(ARGS) ./testenv/internal/archivetest
 
 cut-off: packages ## nats.go and the libraries leave a node that is cut off from its peers (Linux; logs in bin/_artifacts)
 	go build -C testenv/clients -o $(CURDIR)/bin/suite-program ./programs/go

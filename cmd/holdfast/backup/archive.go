@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
 )
 
-// The limits of --interval. A longer one would fail the health check, and outlast the log of a busy cluster.
+// The limits of --interval. A longer one would fail the health check.
 const (
 	minInterval = 10 * time.Millisecond
 	maxInterval = 30 * time.Second
@@ -41,6 +41,7 @@ func (c *archiveRunCmd) Run(env *shell.Env) error {
 	return placeError(archiver.Run(ctx, archiver.Config{
 		Store: store, Interval: c.Interval, BaseEvery: c.BaseEvery, Keep: c.Keep, Listen: c.Listen, Log: env.Stderr,
 		Client: &operate.Flags{Admin: c.Admin, TokenFile: c.TokenFile, TLSCA: c.TLSCA, Timeout: c.Timeout},
+		Place:  c.Place,
 	}))
 }
 

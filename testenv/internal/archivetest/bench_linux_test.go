@@ -109,7 +109,7 @@ func BenchmarkSteadyJobs(b *testing.B) {
 // BenchmarkLargeState fills one node with incompressible jobs of 16 KiB. Nine tenths of them are in the base, and the rest
 // in the log.
 func BenchmarkLargeState(b *testing.B) {
-	const jobBytes, burstJobs = 16 << 10, 2000
+	const jobBytes = 16 << 10
 	for _, megabytes := range []int{500, 5000} {
 		b.Run(fmt.Sprint(megabytes, "MB"), func(b *testing.B) {
 			s := newSite(b)
@@ -133,11 +133,7 @@ func BenchmarkLargeState(b *testing.B) {
 			s.startArchiver(c)
 			s.awaitArchived()
 			b.ReportMetric(time.Since(began).Seconds(), "base-s")
-			// One burst of 500 MB would outrun the log that a node keeps, and the archiver would take a second base.
-			for left := jobs / 10; left > 0; left -= min(left, burstJobs) {
-				fill(min(left, burstJobs))
-				s.awaitArchived()
-			}
+			fill(jobs / 10)
 			poll.For(b, "all jobs", func() bool { return load.stored(b, "A") == jobs })
 			s.awaitArchived()
 			b.ReportMetric(cpuSeconds(b, s.archiver.PID()), "archiver-CPU-s")

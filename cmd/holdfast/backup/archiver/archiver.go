@@ -25,6 +25,8 @@ const (
 // Config has the settings of "holdfast archive run".
 type Config struct {
 	Store objectstore.Store
+	// Place is where Store is. It identifies the archiver to the cluster.
+	Place string
 	// Client has one admin address, or several separated by commas.
 	Client                    *operate.Flags
 	Interval, BaseEvery, Keep time.Duration
@@ -45,6 +47,9 @@ type archiver struct {
 	tipID string
 	// idle is a later segment that was not stored, because nothing had changed.
 	idle *chain.Segment
+
+	backlog  backlog
+	progress progress
 
 	bases  baseCopier
 	upkeep upkeep

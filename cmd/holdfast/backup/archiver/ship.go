@@ -21,8 +21,31 @@ const (
 	parallelGroups = 8
 )
 
-// ship stores the entries up to a cut, in as many segments as they need, and returns the last of those.
-func (a *archiver) ship(ctx context.Context, cut *shipping.Cut) (*chain.Segment, error) {
+// ship stores the cuts of the backlog and then a new one, and returns the last segment.
+func (a *archiver) ship(ctx context.Context, cut *shipping.Cut) (last *chain.Segment, err error) {
+	began := time.Now()
+	if a.progress.caughtUp.IsZero() {
+		a.progress.caughtUp = began
+	}
+	if a.tipID == "" { // a chain begins in the present
+		a.backlog = nil
+	}
+	a.backlog.add(cut)
+	a.backlog.prune(a.tip)
+	stop := a.takeCutsMeanwhile(ctx)
+	defer stop()
+	for ; len(a.backlog) > 0; a.backlog = a.backlog[1:] {
+		last, err = a.shipCut(ctx, a.backlog[0])
+		if err != nil {
+			return nil, err
+		}
+	}
+	a.progress.caughtUp = began
+	return last, nil
+}
+
+// shipCut stores the entries up to a cut, in as many segments as they need, and returns the last of those.
+func (a *archiver) shipCut(ctx context.Context, cut *shipping.Cut) (*chain.Segment, error) {
 	a.bases.collect(a.monitor)
 	for began := time.Now(); ; {
 		s, err := a.readSegment(ctx, cut)
@@ -75,7 +98,9 @@ func (a *archiver) store(ctx context.Context, s *chain.Segment) error {
 	if err != nil {
 		return fmt.Errorf("cannot store a segment: %w", err)
 	}
+	a.progress.add(s, a.tip)
 	a.tip, a.tipID, a.idle = s, id, nil
+	a.reportProgress(ctx)
 	return nil
 }
 
@@ -87,6 +112,7 @@ func (a *archiver) readSegment(ctx context.Context, cut *shipping.Cut) (*chain.S
 	}
 	groups := slices.Collect(maps.Keys(cut.Groups))
 	tracks := make([]*chain.Track, len(groups))
+	share := segmentShare(cut, previous)
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(parallelGroups)
 	for i, group := range groups {
@@ -106,7 +132,7 @@ func (a *archiver) readSegment(ctx context.Context, cut *shipping.Cut) (*chain.S
 		}
 		track.Position, track.AsOf = position, cut.Began
 		tracks[i] = &track
-		reads.Go(func() error { return a.follow(ctx, cut, group, &track) })
+		reads.Go(func() error { return a.follow(ctx, cut, group, &track, share) })
 	}
 	if err := reads.Wait(); err != nil {
 		return nil, err
@@ -121,8 +147,19 @@ func (a *archiver) readSegment(ctx context.Context, cut *shipping.Cut) (*chain.S
 	return s, nil
 }
 
+// segmentShare divides the size of a segment among the groups that have new entries.
+func segmentShare(cut *shipping.Cut, previous *chain.Segment) int {
+	busy := 0
+	for group, position := range cut.Groups {
+		if position.Index > previous.Tracks[group].Last.Index {
+			busy++
+		}
+	}
+	return segmentBytes / max(busy, 1)
+}
+
 // follow adds a group's next entries to its track. It asks even if there are none, because that verifies the last one.
-func (a *archiver) follow(ctx context.Context, cut *shipping.Cut, group uint32, track *chain.Track) error {
+func (a *archiver) follow(ctx context.Context, cut *shipping.Cut, group uint32, track *chain.Track, share int) error {
 	through := track.Position.Index
 	for {
 		page := shipping.Page{Break: "the cluster is behind the archive"}
@@ -144,7 +181,7 @@ func (a *archiver) follow(ctx context.Context, cut *shipping.Cut, group uint32, 
 		}
 		track.Last, track.Entries = page.Last, append(track.Entries, page.Entries...)
 		track.LogBytes += int64(len(page.Entries))
-		if track.Last.Index >= through || len(track.Entries) >= segmentBytes/len(cut.Groups) {
+		if track.Last.Index >= through || len(track.Entries) >= share {
 			return nil
 		}
 	}
