@@ -24,8 +24,12 @@ func (c *Catalog) checkNotSkipped(ctx context.Context, chain Chain, floor int, m
 		return err
 	}
 	by, err := c.nextRepair(ctx, *s.Cut.ClockOffset)
+	if err != nil || by == 0 || chain[next].Time.Sub(moment) > by+clockSlack {
+		return err
+	}
+	previous, err := c.head(ctx, chain[next-1])
 	jump := chain[next].Time.Sub(chain[next-1].Time)
-	if err != nil || by == 0 || jump < by-clockSlack || chain[next].Time.Sub(moment) > by+clockSlack {
+	if err != nil || (jump < by-clockSlack && !previous.Cut.IsWallDated()) { // a wall clock may hide a part of the jump
 		return err
 	}
 	return fmt.Errorf("the cluster's clock was %v ahead at %s, until it was repaired; add that to --at",

@@ -141,3 +141,16 @@ func TestTheArchiveFollowsTheRepairOfAClusterClock(t *testing.T) {
 		t.Errorf("after pruning, the archive has %v", period)
 	}
 }
+
+func TestAWallClockHidesNoJumpOfTheClusterClock(t *testing.T) {
+	w := newWallWorld(t)
+	w.askNodeWrongBy(30 * time.Second)
+	w.work(3, time.Second)
+	w.upgrade()
+	w.change(func() { w.clock.ahead = time.Hour })
+	w.work(10, 10*time.Second)
+	meanwhile := w.now.Add(-time.Second)
+	w.repairClock()
+	w.work(3, time.Second)
+	w.wantFailure(meanwhile, "the cluster's clock was 1h0m0s ahead")
+}
