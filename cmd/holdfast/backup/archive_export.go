@@ -100,7 +100,9 @@ func (c *archiveExportCmd) export(ctx context.Context, env *shell.Env, at time.T
 		return nil, err
 	}
 	defer store.Close()
-	catalog, err := c.chooseCatalog(ctx, env, store)
+	// A short outage of the storage must not discard all the work.
+	patient := &objectstore.RetryingStore{Store: store, Warn: func(err error) { warn(env, "%v", err) }}
+	catalog, err := c.chooseCatalog(ctx, env, patient)
 	if err != nil {
 		return nil, err
 	}

@@ -15,14 +15,12 @@ const (
 	bytesAhead   = 32 << 20
 )
 
-// fetchInOrder reads objects in parallel, and calls use for one after the other. It outlasts a short outage of the
-// storage, which would otherwise discard all the work of an export.
+// fetchInOrder reads objects in parallel, and calls use for one after the other.
 func (a *Archive) fetchInOrder(ctx context.Context, objects []objectstore.Object, use func(i int, data []byte) error) error {
 	type result struct {
 		data []byte
 		err  error
 	}
-	store := &objectstore.RetryingStore{Store: a.store, Warn: func(error) {}}
 	var reads sync.WaitGroup
 	defer reads.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -35,7 +33,7 @@ func (a *Archive) fetchInOrder(ctx context.Context, objects []objectstore.Object
 			done := make(chan result, 1)
 			pending = append(pending, done)
 			reads.Go(func() {
-				data, err := store.Get(ctx, objects[next].Key)
+				data, err := a.store.Get(ctx, objects[next].Key)
 				done <- result{data, err}
 			})
 		}
