@@ -157,7 +157,20 @@ func (r *readers) work() {
 	r.call("STREAM.MSG.DELETE."+readQueue, `{"seq":%d}`, r.jobs-1)
 	r.call("JOB.CANCEL."+readQueue, `{"seq":%d}`, r.jobs-2)
 	r.call("STREAM.PURGE."+readQueue, `{"filter":"Q.c","keep":3}`)
+	r.dropRemoved()
 	r.read()
+}
+
+// dropRemoved forgets the running jobs that have left the queue. Only from level 16 would their acks change their records.
+func (r *readers) dropRemoved() {
+	s, err := r.js.Stream(bounded(r.t), readQueue)
+	must(r.t, err)
+	r.running = slices.DeleteFunc(r.running, func(job jetstream.Msg) bool {
+		meta, err := job.Metadata()
+		must(r.t, err)
+		_, err = s.GetMsg(bounded(r.t), meta.Sequence.Stream)
+		return errors.Is(err, jetstream.ErrMsgNotFound)
+	})
 }
 
 // finish ends a running job. Most acks are not awaited, so that they share commits.
@@ -184,11 +197,12 @@ func (r *readers) finish(i int) {
 
 var anyTime = regexp.MustCompile(`\d{4}-\d\d-\d\d[T ][\d:.]+(Z| \+0000 UTC)`)
 
-// addedKeys matches the JSON keys that replies have gained since a release.
-var addedKeys = regexp.MustCompile(`,"queue_id":"\w+"`)
+// addedKeys matches the JSON keys that replies have gained since a release. Of the records, only that of a purged job has a
+// lease.
+var addedKeys = regexp.MustCompile(`,"queue_id":"\w+"|,"lease_end":"[^"]+"(,"ended")`)
 
 func (r *readers) note(format string, args ...any) {
-	text := addedKeys.ReplaceAllString(fmt.Sprintf(format, args...), "")
+	text := addedKeys.ReplaceAllString(fmt.Sprintf(format, args...), "$1")
 	r.seen = append(r.seen, anyTime.ReplaceAllString(text, "TIME"))
 }
 
