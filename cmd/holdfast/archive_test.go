@@ -91,7 +91,7 @@ func restoreShop(t *testing.T, file string, groups int) shopClient {
 
 // replayedHashes returns the index and the hash of each group at the end of an archive.
 func replayedHashes(t *testing.T, place string) (hashes []string) {
-	catalogs := value(chain.New(value(objectstore.Open(place))(t)).Catalogs(t.Context(), ""))(t)
+	catalogs := value(chain.New(value(objectstore.Open(t.Context(), place))(t)).Catalogs(t.Context(), ""))(t)
 	plan := value(catalogs[0].PlanLatest(t.Context()))(t)
 	queueTest{t: t}.must(plan.Replay(t.Context(), t.TempDir(), func(_, _ int64) {}, func(states map[uint32]*storage.Store) error {
 		for group, state := range states {

@@ -26,7 +26,9 @@ func endJobWithOutput(g gatewayTest, shop shopClient, lines int) {
 func (g gatewayTest) openUnread(request string) net.Conn {
 	g.t.Helper()
 	dialer := net.Dialer{Control: func(_, _ string, conn syscall.RawConn) error {
-		return conn.Control(func(fd uintptr) { g.must(syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, 1460)) })
+		return conn.Control(func(fd uintptr) {
+			g.must(syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, 1460))
+		})
 	}}
 	conn, err := dialer.Dial("tcp", strings.TrimPrefix(g.base, "http://"))
 	g.must(err)

@@ -31,13 +31,13 @@ func (c *archiveRunCmd) Run(env *shell.Env) error {
 	case c.BaseEvery < c.Interval:
 		return shell.Usage(fmt.Errorf("--base-every: is %v; give at least --interval, such as 6h", c.BaseEvery))
 	}
-	store, err := objectstore.Open(c.Place)
+	ctx, cancel := env.UntilSignal()
+	defer cancel(nil)
+	store, err := objectstore.Open(ctx, c.Place)
 	if err != nil {
 		return placeError(err)
 	}
 	defer store.Close()
-	ctx, cancel := env.UntilSignal()
-	defer cancel(nil)
 	return placeError(archiver.Run(ctx, archiver.Config{
 		Store: store, Interval: c.Interval, BaseEvery: c.BaseEvery, Keep: c.Keep, Listen: c.Listen, Log: env.Stderr,
 		Client: &operate.Flags{Admin: c.Admin, TokenFile: c.TokenFile, TLSCA: c.TLSCA, Timeout: c.Timeout},
@@ -77,13 +77,13 @@ type clusterStatus struct {
 
 // Run prints what an archive can restore.
 func (c *archiveStatusCmd) Run(env *shell.Env) error {
-	store, err := objectstore.Open(c.Place)
+	ctx, cancel := env.UntilSignal()
+	defer cancel(nil)
+	store, err := objectstore.Open(ctx, c.Place)
 	if err != nil {
 		return placeError(err)
 	}
 	defer store.Close()
-	ctx, cancel := env.UntilSignal()
-	defer cancel(nil)
 	catalogs, err := listArchive(ctx, env, store, "")
 	if err != nil {
 		return placeError(err)

@@ -95,7 +95,7 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 }
 
 func (c *archiveExportCmd) export(ctx context.Context, env *shell.Env, at time.Time, scratch string) (*exportResult, error) {
-	store, err := objectstore.Open(c.Place)
+	store, err := objectstore.Open(ctx, c.Place)
 	if err != nil {
 		return nil, err
 	}

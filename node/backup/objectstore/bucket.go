@@ -44,7 +44,7 @@ type regionalClient struct {
 	region string
 }
 
-func openBucket(location string, transport *http.Transport, login ...loadOption) (*bucket, error) {
+func openBucket(ctx context.Context, location string, transport *http.Transport, login ...loadOption) (*bucket, error) {
 	name, folder, _ := strings.Cut(location, "/")
 	if err := s3utils.CheckValidBucketName(name); err != nil {
 		return nil, fmt.Errorf("%w: %w; give s3://BUCKET/FOLDER", ErrSetup, err)
@@ -54,14 +54,14 @@ func openBucket(location string, transport *http.Transport, login ...loadOption)
 	if folder != "" {
 		b.prefix = folder + "/"
 	}
-	if err := b.configure(login); err != nil {
+	if err := b.configure(ctx, login); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSetup, err)
 	}
 	return b, nil
 }
 
 // configure applies the AWS_ variables.
-func (b *bucket) configure(login []loadOption) error {
+func (b *bucket) configure(ctx context.Context, login []loadOption) error {
 	if err := checkVariables(); err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (b *bucket) configure(login []loadOption) error {
 			return fmt.Errorf("AWS_CA_BUNDLE: %w", cmp.Or(err, errors.New("it holds no PEM certificate")))
 		}
 	}
-	b.credentials, err = findCredentials(b.transport.Transport, login)
+	b.credentials, err = findCredentials(ctx, b.transport.Transport, login)
 	if err != nil {
 		return err
 	}

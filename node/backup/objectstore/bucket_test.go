@@ -100,7 +100,7 @@ func TestASlowTransferContinuesUpToItsLimit(t *testing.T) {
 			mock.setFault(func(w http.ResponseWriter, r *http.Request) bool {
 				w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 				for range pieces {
-					time.Sleep(pause)
+					<-time.After(pause)
 					_, _ = io.CopyN(io.Discard, r.Body, piece)
 					if r.Method == http.MethodGet {
 						_, _ = w.Write(data[:piece])
@@ -113,7 +113,7 @@ func TestASlowTransferContinuesUpToItsLimit(t *testing.T) {
 			if (errPut == nil) != succeeds || bytes.Equal(got, data) != succeeds {
 				t.Errorf("%d pieces: %v, %v", pieces, errPut, errGet)
 			}
-			time.Sleep(requestTimeout) // the handlers end
+			<-time.After(requestTimeout) // the handlers end
 		})
 	}
 }

@@ -34,7 +34,7 @@ type loadOption = func(*config.LoadOptions) error
 
 // findCredentials chooses one source: the variables, the profile in AWS_PROFILE, a web identity, the default profile, or
 // the role of the container or the instance. If that source fails, no other is tried. It sends no request.
-func findCredentials(transport *http.Transport, extra []loadOption) (*credentials.Credentials, error) {
+func findCredentials(ctx context.Context, transport *http.Transport, extra []loadOption) (*credentials.Credentials, error) {
 	id, secret := os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY")
 	switch {
 	case id != "" && secret != "":
@@ -43,7 +43,7 @@ func findCredentials(transport *http.Transport, extra []loadOption) (*credential
 		return nil, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set; set both")
 	}
 	options := append(loadOptions(transport), extra...)
-	cfg, err := config.LoadDefaultConfig(context.Background(), options...)
+	cfg, err := config.LoadDefaultConfig(ctx, options...)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the AWS settings: %w; %s", err, loginRemedy)
 	}
@@ -101,7 +101,7 @@ func (p *sdkProvider) Retrieve() (credentials.Value, error) { return p.RetrieveW
 
 // RetrieveWithCredContext implements credentials.Provider. Only a source that has never worked counts as a wrong setting.
 func (p *sdkProvider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), loginTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), loginTimeout) //nolint:forbidigo // minio-go passes no context
 	defer cancel()
 	p.rereadKeys(ctx)
 	value, err := p.source.Retrieve(ctx)

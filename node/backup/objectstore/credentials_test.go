@@ -109,7 +109,7 @@ func TestReplacedKeysOfAProfileTakeEffect(t *testing.T) {
 		must(t, err)
 		for _, profile := range []string{keysOf("first"), "", keysOf("second")} {
 			writeProfiles(t, "[default]\n"+profile)
-			time.Sleep(rereadEvery)
+			<-time.After(rereadEvery)
 			must(t, b.Put(t.Context(), "a", nil))
 		}
 		if keys := mock.distinct(&mock.keys); keys != "first second" {
@@ -126,7 +126,7 @@ func TestARoleIsRenewed(t *testing.T) {
 		must(t, err)
 		for range 5 {
 			must(t, b.Put(t.Context(), "a", nil))
-			time.Sleep(20 * time.Minute)
+			<-time.After(20 * time.Minute)
 		}
 		mock.change(func() {
 			if len(mock.logins) != 2 {
@@ -147,7 +147,7 @@ func TestAFailedRenewalIsTemporary(t *testing.T) {
 		must(t, err)
 		must(t, b.Put(t.Context(), "a", nil))
 		must(t, os.Remove(login))
-		time.Sleep(time.Hour)
+		<-time.After(time.Hour)
 		err = b.Put(t.Context(), "a", nil)
 		if wantError(t, err, "cannot renew the credentials"); !isTemporary(err) || errors.Is(err, ErrSetup) {
 			t.Errorf("an export would end at %v", err)
@@ -162,7 +162,7 @@ func TestAProfileWorksWithACABundle(t *testing.T) {
 	writeProfiles(t, "[default]\n"+keysOf("default"))
 	t.Setenv("AWS_ENDPOINT_URL", server.URL)
 	put := func() error {
-		store, err := Open("s3://jobs")
+		store, err := Open(t.Context(), "s3://jobs")
 		must(t, err)
 		defer store.Close()
 		return store.Put(t.Context(), "a", []byte("a"))

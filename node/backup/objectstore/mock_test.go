@@ -93,7 +93,7 @@ func (m *mockS3) open(t *testing.T) (*bucket, error) {
 	transport := newTransport(m.dial)
 	transport.Proxy = nil
 	t.Cleanup(transport.CloseIdleConnections)
-	return openBucket("jobs/prod/", transport, config.WithHTTPClient(&http.Client{Transport: m}))
+	return openBucket(t.Context(), "jobs/prod/", transport, config.WithHTTPClient(&http.Client{Transport: m}))
 }
 
 // startBucket returns a mock, and its bucket with static keys.

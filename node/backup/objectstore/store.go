@@ -44,9 +44,9 @@ var (
 // Open opens an existing directory, or s3://BUCKET/FOLDER with the settings of the AWS_ variables. It sends no request.
 //
 //nolint:ireturn // the place decides the type
-func Open(place string) (Store, error) {
+func Open(ctx context.Context, place string) (Store, error) {
 	if location, ok := strings.CutPrefix(place, "s3://"); ok {
-		return openBucket(location, newTransport(new(net.Dialer).DialContext))
+		return openBucket(ctx, location, newTransport(new(net.Dialer).DialContext))
 	}
 	if place == "" || strings.Contains(place, "://") {
 		return nil, fmt.Errorf("%w: give a directory or s3://BUCKET/FOLDER, and set AWS_ENDPOINT_URL for a server "+

@@ -2,7 +2,6 @@ package archivetest
 
 import (
 	"io"
-	"log"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -11,12 +10,14 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"go.uber.org/zap"
 )
 
 // interpose puts a proxy between the commands and the server. If breaks is true for a request, its connection is closed.
 func (s *site) interpose(breaks func(http.ResponseWriter, *http.Request) bool) {
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.address})
-	forward.ErrorLog = log.New(io.Discard, "", 0)
+	forward.ErrorLog = zap.NewStdLog(zap.NewNop())
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if breaks(w, r) {
 			panic(http.ErrAbortHandler)

@@ -99,7 +99,7 @@ func newWorld(t *testing.T) *world {
 
 func startWorld(t *testing.T, place string, cut shipping.Cut, clock worldClock) *world {
 	w := &world{t: t, place: place, now: time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC), cut: cut, clock: clock}
-	dir, err := objectstore.Open(place)
+	dir, err := objectstore.Open(t.Context(), place)
 	w.must(err)
 	w.store = &faultyStore{Store: dir}
 	server := httptest.NewServer(w)
