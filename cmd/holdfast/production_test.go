@@ -151,7 +151,7 @@ func TestProductionRecipe(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	operator := r.block("backups and the console")
-	r.shell(ctx, operator, "EMAILS_DEAD", "serves", "retries last about 3d")
+	r.shell(ctx, operator, "EMAILS_DEAD", "serves", "retries last about 2d22h")
 
 	producer, producerErrors := r.connect("producer")
 	js, err := jetstream.New(producer)
