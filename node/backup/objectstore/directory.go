@@ -19,13 +19,16 @@ const (
 	partialPrefix = ".partial-"
 	// abandonedAfter is the age at which a listing removes such a file.
 	abandonedAfter = 24 * time.Hour
+	// returnWithin is how long a folder that has vanished is expected back.
+	returnWithin = time.Minute
 )
 
 // A directory is a Store with one file per object.
 type directory struct {
 	root string
-	// seen has the top folders that have existed. One that vanishes is probably on a volume that is not mounted, so Put does
-	// not create it again until a listing has told the caller that it is gone.
+	// seen has the top folders that have existed, each with the time when it was first missed, or zero. One that vanishes is
+	// probably on a volume that is not mounted. Listings fail until returnWithin has passed, and Put does not create it
+	// again until a listing has told the caller that it is gone.
 	seen *sync.Map
 }
 
@@ -33,18 +36,25 @@ func newDirectory(root string) directory { return directory{root: root, seen: ne
 
 func (d directory) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
 
-// noteFolder records whether the top folder of a key exists, and reports whether it has vanished.
-func (d directory) noteFolder(key string) (folder string, hasVanished bool) {
+// noteFolder records whether the top folder of a key exists. If it has vanished, it returns since when, and an error.
+func (d directory) noteFolder(key string) (folder string, since time.Time, vanished error) {
 	folder, _, isNested := strings.Cut(key, "/")
 	if !isNested {
-		return "", false
+		return "", since, nil
 	}
 	_, err := os.Stat(d.path(folder))
 	if err == nil {
-		d.seen.Store(folder, true)
+		d.seen.Store(folder, time.Time{})
 	}
-	_, wasSeen := d.seen.Load(folder)
-	return folder, wasSeen && errors.Is(err, fs.ErrNotExist)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return folder, since, nil
+	}
+	d.seen.CompareAndSwap(folder, time.Time{}, time.Now())
+	missed, _ := d.seen.Load(folder)
+	if since, wasSeen := missed.(time.Time); wasSeen {
+		return folder, since, fmt.Errorf("the folder %s has vanished; check that its volume is mounted", d.path(folder))
+	}
+	return folder, since, nil
 }
 
 // checkRoot never creates the directory, because it may be on a volume that is not mounted.
@@ -61,12 +71,12 @@ func (d directory) checkRoot() error {
 
 // Put implements Store.
 func (d directory) Put(_ context.Context, key string, data []byte) error {
-	if folder, hasVanished := d.noteFolder(key); hasVanished {
-		return fmt.Errorf("the folder %s has vanished; check that its volume is mounted", d.path(folder))
+	if _, _, vanished := d.noteFolder(key); vanished != nil {
+		return vanished
 	}
 	err := d.makeFolder(path.Dir(key))
 	if err == nil {
-		d.noteFolder(key)
+		_, _, _ = d.noteFolder(key) // it exists now
 		err = writeDurably(d.path(key), data)
 	}
 	return explainFileError(err)
@@ -126,7 +136,10 @@ func (d directory) List(ctx context.Context, prefix string) (objects []Object, e
 	if err := d.checkRoot(); err != nil {
 		return nil, err
 	}
-	if folder, hasVanished := d.noteFolder(prefix); hasVanished {
+	if folder, since, vanished := d.noteFolder(prefix); vanished != nil {
+		if time.Since(since) < returnWithin {
+			return nil, vanished
+		}
 		d.seen.Delete(folder)
 	}
 	var abandoned []string

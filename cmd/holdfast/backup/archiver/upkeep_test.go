@@ -65,6 +65,7 @@ func TestASlipOfTheVolumeLosesNothing(t *testing.T) {
 		}
 	}
 	during := w.now.Add(-2 * time.Second)
+	w.check()
 	w.must(errors.Join(os.Remove(w.place), os.Rename(away, w.place)))
 	w.work(1, time.Second)
 	w.wantRanges(1)
@@ -87,6 +88,9 @@ func TestANewChainBeginsInAFolderThatHasVanished(t *testing.T) {
 	w := newWorld(t)
 	w.beginChain("c")
 	w.must(os.RemoveAll(filepath.Join(w.place, "c")))
+	var err error
+	w.store.Store, err = objectstore.Open(t.Context(), w.place) // it has given up waiting for the folder
+	w.must(err)
 	w.work(2, time.Second)
 	w.wantWhole()
 }
