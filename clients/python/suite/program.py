@@ -612,7 +612,7 @@ def manage(jobs: Queue, call: str, fields: Command) -> Any:
     if "of_tenant" in fields:
         return manage_tenant(jobs.tenant(fields.pop("of_tenant")), call, fields)
     if "history_ms" in fields:
-        fields["history"] = fields.pop("history_ms") / 1000
+        fields["history"] = f"{fields.pop('history_ms')}ms"
     match call:
         case "counts":
             return vars(invoke(jobs, call))

@@ -1,4 +1,4 @@
-// With `children: "keep"`, the children of a workflow continue after `holdfast job cancel`, and end with a cancel through its handle.
+// With `children: "keep"`, the children of a workflow continue after `holdfast job cancel --no-children`, and end with a cancel through its handle.
 // Output:
 // after the command: done
 // after the handle: cancelled
@@ -27,7 +27,7 @@ async function stateAfter(cancel) {
   return (await child.info()).state;
 }
 
-console.log("after the command:", await stateAfter(({ seq }) => execFileSync("holdfast", ["job", "cancel", process.env.QUEUE, `${seq}`])));
+console.log("after the command:", await stateAfter(({ seq }) => execFileSync("holdfast", ["job", "cancel", process.env.QUEUE, `${seq}`, "--no-children"])));
 console.log("after the handle:", await stateAfter((parent) => parent.cancel()));
 stop.abort();
 await working;
