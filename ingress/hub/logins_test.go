@@ -100,7 +100,8 @@ func TestClientsLogInWithTheToken(t *testing.T) {
 		poll.For(t, "the client with the old token to be disconnected", old.IsClosed)
 		for _, wrong := range []string{"", "first"} {
 			nc, err := nats.Connect(h.ClientURL(), nats.Token(wrong))
-			if nc.Close(); !errors.Is(err, nats.ErrAuthorization) {
+			nc.Close()
+			if !errors.Is(err, nats.ErrAuthorization) {
 				t.Errorf("%s: a client with the token %q: %v", text, wrong, err)
 			}
 		}

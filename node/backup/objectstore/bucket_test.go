@@ -187,7 +187,8 @@ func TestAmazonsDualStackHostIsUsedOnlyOnRequest(t *testing.T) {
 		b, err := mock.open(t)
 		must(t, err)
 		address, err := b.client.Load().PresignedGetObject(t.Context(), "jobs", "a", time.Minute, nil) // it sends nothing
-		if must(t, err); address.Host != want {
+		must(t, err)
+		if address.Host != want {
 			t.Errorf("with %q, requests go to %s", variables, address.Host)
 		}
 	}
@@ -207,7 +208,8 @@ func TestOnlyALockCountsAsAKeptObject(t *testing.T) {
 			return true
 		})
 		err := b.Delete(t.Context(), "a")
-		if wantError(t, err, message); errors.Is(err, ErrKept) != isKept || errors.Is(err, ErrSetup) == isKept {
+		wantError(t, err, message)
+		if errors.Is(err, ErrKept) != isKept || errors.Is(err, ErrSetup) == isKept {
 			t.Errorf("%q gives %v", message, err)
 		}
 	}

@@ -94,7 +94,8 @@ func TestAVariableWithALineBreakIsNamed(t *testing.T) {
 		useKeys(t)
 		t.Setenv(name, "hidden\n")
 		_, err := mock.open(t)
-		if wantError(t, err, name+" has a line break"); !errors.Is(err, ErrSetup) || strings.Contains(err.Error(), "hidden") {
+		wantError(t, err, name+" has a line break")
+		if !errors.Is(err, ErrSetup) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -149,7 +150,8 @@ func TestAFailedRenewalIsTemporary(t *testing.T) {
 		must(t, os.Remove(login))
 		<-time.After(time.Hour)
 		err = b.Put(t.Context(), "a", nil)
-		if wantError(t, err, "cannot renew the credentials"); !isTemporary(err) || errors.Is(err, ErrSetup) {
+		wantError(t, err, "cannot renew the credentials")
+		if !isTemporary(err) || errors.Is(err, ErrSetup) {
 			t.Errorf("an export would end at %v", err)
 		}
 	})
@@ -168,7 +170,8 @@ func TestAProfileWorksWithACABundle(t *testing.T) {
 		return store.Put(t.Context(), "a", []byte("a"))
 	}
 	err := put()
-	if wantError(t, err, "AWS_CA_BUNDLE"); !errors.Is(err, ErrSetup) {
+	wantError(t, err, "AWS_CA_BUNDLE")
+	if !errors.Is(err, ErrSetup) {
 		t.Errorf("an unknown certificate gives %v", err)
 	}
 	bundle := filepath.Join(t.TempDir(), "ca.pem")

@@ -127,7 +127,8 @@ func TestClaimsAreAskedToHurryOnlyWhileSomebodyWaits(t *testing.T) {
 		if claims[0].Take(1); len(hurried) > 0 {
 			t.Errorf("%v were asked without a waiter", hurried)
 		}
-		if serveWaiters(t, claims[0], claims, 1, 2); !slices.Equal(hurried, []string{"a", "b"}) {
+		serveWaiters(t, claims[0], claims, 1, 2)
+		if !slices.Equal(hurried, []string{"a", "b"}) {
 			t.Errorf("%v were asked", hurried)
 		}
 	})
