@@ -204,7 +204,7 @@ func TestRestoreRejectsBadInputAndChangesNothing(t *testing.T) {
 	}
 	writeSettings(t, dir, "RESTORING", "")
 	wantRun(t, shell.ExitUsage, args, "interrupted")
-	n, err := testenv.NewNode(node.Config{DataDir: dir}, &testenv.Ports{})
+	n, err := testenv.NewNode(node.Config{DataDir: dir}, testenv.NewPorts(t))
 	queueTest{t: t}.must(err)
 	if err := errors.Join(n.Start(t.Context()), n.Stop(t.Context())); err == nil || !strings.Contains(err.Error(), "interrupted") {
 		t.Errorf("a node on an unfinished restore: %v", err)

@@ -123,7 +123,7 @@ func TestEveryListSettingTakesAYAMLList(t *testing.T) {
 
 func TestStreamsOfAFormerAccountAreNamedAndReturn(t *testing.T) {
 	t.Parallel()
-	q, dir, ports := queueTest{t: t}, t.TempDir(), &testenv.Ports{}
+	q, dir, ports := queueTest{t: t}, t.TempDir(), testenv.NewPorts(t)
 	cfg := node.Config{DataDir: filepath.Join(dir, "data"), SegmentSize: 1 << 20, NATSConfig: filepath.Join(dir, "nats.conf")}
 	var err error
 	cfg.Listen, err = ports.Address()

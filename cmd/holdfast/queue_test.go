@@ -44,7 +44,7 @@ func startQueueNode(t *testing.T, natsConfig string) (queueTest, *node.Node) {
 	q, dir := queueTest{t: t}, t.TempDir()
 	cfg := node.Config{DataDir: filepath.Join(dir, "data"), SegmentSize: 1 << 20, NATSConfig: filepath.Join(dir, "nats.conf")}
 	q.must(os.WriteFile(cfg.NATSConfig, []byte(natsConfig), 0o600))
-	ports := &testenv.Ports{}
+	ports := testenv.NewPorts(t)
 	var err error
 	cfg.Listen, err = ports.Address() // with a NATSConfig, NewNode leaves it to the file
 	q.must(err)

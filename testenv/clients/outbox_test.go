@@ -23,7 +23,7 @@ import (
 
 func reservePort(t *testing.T) int {
 	t.Helper()
-	ports := &freeport.Ports{}
+	ports := freeport.New(t)
 	port, err := ports.Reserve()
 	check(t, err)
 	t.Cleanup(func() { ports.Release(port) })

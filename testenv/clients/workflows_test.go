@@ -93,7 +93,7 @@ func TestWebhookGuide(t *testing.T) {
 	check(t, err)
 	_, verify, _ := strings.Cut(string(page), "```js\n")
 	verify, _, _ = strings.Cut(verify, "```")
-	ports := &freeport.Ports{}
+	ports := freeport.New(t)
 	port, err := ports.Reserve()
 	check(t, err)
 	t.Cleanup(func() { ports.Release(port) })

@@ -27,7 +27,7 @@ import (
 func filled(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	n, err := testenv.NewNode(node.Config{DataDir: dir, SegmentSize: 1 << 20}, &testenv.Ports{})
+	n, err := testenv.NewNode(node.Config{DataDir: dir, SegmentSize: 1 << 20}, testenv.NewPorts(t))
 	if err != nil {
 		t.Fatal(err)
 	}
