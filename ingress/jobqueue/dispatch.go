@@ -170,8 +170,21 @@ func (j *jobConsumer) readMessage(seq uint64) *record.Message {
 
 // Take implements deliver.JobSource. It leases the job that Peek has just returned.
 func (j *jobConsumer) Take(a *deliver.Action, now int64) {
+	j.noteLease(a, j.scheduler.Take(&j.peeked, now))
+}
+
+// TakeAhead implements deliver.JobSource.
+func (j *jobConsumer) TakeAhead(a *deliver.Action, now int64) bool {
+	if !j.scheduler.MayLeaseAhead(&j.peeked) {
+		return false
+	}
+	j.noteLease(a, j.scheduler.TakeAhead(&j.peeked, now))
+	return true
+}
+
+func (j *jobConsumer) noteLease(a *deliver.Action, d jobs.Delivery) {
 	j.queue.group.Acks.JobLeased()
-	a.Pending = j.scheduler.Take(&j.peeked, now).Pending
+	a.Pending = d.Pending
 	j.queue.suspensions.endSuspension(&j.peeked)
 	j.queue.stats.countEvent(a.Message.Subject, stats.Started, j.scheduler.WaitOfLastTake())
 }

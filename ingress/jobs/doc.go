@@ -65,6 +65,7 @@
 //   - A held run has failed without using an attempt, usually together with a hold (held.go).
 //   - A tenant may have limits of its own, a weight and a pause, which the owner supplies (tenants.go).
 //   - A kept row saves a job's entry while a Rebuild replaces the index (kept.go).
+//   - A lease is ahead if its worker has asked for more jobs than it has slots (ahead.go).
 //   - A grace prolongs a lease whose worker could not renew it during an outage (grace.go).
 //
 // These terms concern workers, and the search for a job that crashes them (lost.go):

@@ -24,6 +24,7 @@ type lease struct {
 	holder      *leaseHolder
 	otherLeases otherLeases // the holder's other leases when this lease was made or last renewed
 	onTrial     bool        // the job is a suspect that started alone; see lost.go
+	ahead       bool        // the job may have to wait for a slot of its worker; see ahead.go
 	renewed     bool        // the worker has extended it at least once
 	loaded      bool        // it was made before Load
 	probes      uint8       // see Scheduler.handleLossInElection
@@ -47,10 +48,11 @@ const (
 	flagHolder    = 32
 	flagRenewed   = 64
 	flagOnTrial   = 128
+	flagAhead     = 256
 )
 
 func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
-	flags := d.upTo(2*flagOnTrial - 1)
+	flags := d.upTo(2*flagAhead - 1)
 	l := &lease{
 		consumerSeq: consumerSeq,
 		loaded:      true,
@@ -60,6 +62,7 @@ func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
 		replaced:    flags&flagReplaced != 0,
 		renewed:     flags&flagRenewed != 0,
 		onTrial:     flags&flagOnTrial != 0,
+		ahead:       flags&flagAhead != 0,
 	}
 	l.start = d.time()
 	l.end = l.start + d.time()

@@ -82,7 +82,7 @@ func (lt *leaseTable) putRow(l *lease) {
 		flags |= l.graces << 1
 	}
 	if l.holder.named() {
-		flags |= flagHolder | valueIf(l.renewed, flagRenewed) | valueIf(l.onTrial, flagOnTrial)
+		flags |= flagHolder | valueIf(l.renewed, flagRenewed) | valueIf(l.onTrial, flagOnTrial) | valueIf(l.ahead, flagAhead)
 	}
 	value := appendUints(lt.rows.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start))
 	value = l.appendTo(value)

@@ -56,6 +56,7 @@ type workerLoss struct {
 	suspicion             // as it was before this loss
 	otherLeases           // the jobs that the worker ran beside this job
 	named          bool   // the worker has an ID
+	maybeUnstarted bool   // the lease was ahead, and was never renewed
 	maybeOthers    bool   // jobs of other groups may have run beside it, because only suspects are reported
 	attempt, limit uint64 // the number of the lost attempt, and the job's limit or 0
 }
@@ -78,13 +79,15 @@ func (r *roster) lossOf(l *lease, limit int, now int64) workerLoss {
 	return workerLoss{
 		suspicion: l.suspicion, named: l.holder.named(), attempt: l.deliveries, limit: uint64(limit),
 		otherLeases: otherLeases{with.jobs + elsewhere.jobs, with.suspects + elsewhere.suspects},
-		maybeOthers: !l.suspect() && r.processes.otherGroups.exist(),
+		maybeOthers: !l.suspect() && r.processes.otherGroups.exist(), maybeUnstarted: l.mayBeUnstarted(),
 	}
 }
 
 // usesAttempt reports whether the loss counts against the job's attempts.
 func (l workerLoss) usesAttempt() bool {
 	switch {
+	case l.maybeUnstarted:
+		return false
 	case !l.named || l.limit == 1: // these losses always count; see the top of the file
 		return true
 	case l.jobs == 0 && !l.maybeOthers: // it ran alone
@@ -124,6 +127,8 @@ func (l workerLoss) errorText(worker string) string {
 	}
 	text := workerPhrase(worker) + " was lost"
 	switch {
+	case l.maybeUnstarted:
+		return text + ": it crashed, froze or was cut off; the job may not have started, so no attempt was used"
 	case !l.named, l.jobs == 0 && l.maybeOthers:
 	case l.jobs == 0:
 		text += " while it ran only this job"

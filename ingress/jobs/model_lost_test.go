@@ -11,6 +11,7 @@ type modelHolder struct {
 	company                    otherLeases
 	share                      uint32
 	suspect, isolated, renewed bool
+	ahead                      bool
 	trialEnd                   int64 // a later change of AckWait does not move it
 }
 
@@ -76,7 +77,7 @@ func (r *trial) lose(l modelLease) Outcome {
 	suspects, last := max(l.company.suspects, m.companyOf(&l).suspects), limit > 0 && j.deliveries >= limit
 	sparesLastAttempt := last && (losses < 5 || suspects > 0)
 	sparesFirstLoss := losses == 1 && suspects > 0
-	spared := shared && (sparesLastAttempt || sparesFirstLoss)
+	spared := (shared && (sparesLastAttempt || sparesFirstLoss)) || (l.ahead && !l.renewed)
 	if last && !spared {
 		return m.fail(l, m.expiry(l), Backoff, r.jitter, r.now)
 	}

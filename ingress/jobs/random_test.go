@@ -108,6 +108,7 @@ func (r *trial) configure() {
 		TenantRateCount: pick(r.rng, 0, 0, 0, 1, 4, 100), TenantRatePeriod: 2 * time.Second, KeyPriority: r.settings.KeyPriority,
 		Burst: pick(r.rng, 0, 1, 3, 10), TenantBurst: pick(r.rng, 0, 1, 3, 10),
 	}
+	r.liftLimits()
 	r.settings.shareBlocksFrom = pick[uint64](r.rng, 0, 1, 1, 5)
 	if r.settings.RetryMax == time.Hour && r.rng.IntN(2) == 0 {
 		r.settings.RetryBase = 20 * time.Second
@@ -237,11 +238,16 @@ func (r *trial) deliver() {
 	if r.reserve(j) {
 		return
 	}
-	d := r.Take(r.jobs[peeked.Seq], r.now)
+	ahead, take := r.asksAhead(j), r.Take
+	if ahead {
+		take = r.TakeAhead
+	}
+	d := take(r.jobs[peeked.Seq], r.now)
 	r.MarkSent(d.ConsumerSeq, 0) // the model has no late deliveries
 	r.m.take(j, r.now)
 	if r.workers != nil {
 		r.m.assign(j, r.workers.waiting[0], r.now)
+		r.m.leases[len(r.m.leases)-1].ahead = ahead
 	}
 	in := r.Info()
 	peeked.Pending = d.Pending

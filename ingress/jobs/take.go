@@ -157,7 +157,9 @@ func (s *Scheduler) VerifyPeeked(job *Job) bool {
 
 // Take leases the job that Peek has just returned. Between the two, no call may change the index. Park, Reserve and Route
 // are allowed if they leave the job in its place.
-func (s *Scheduler) Take(job *Job, now int64) Delivery {
+func (s *Scheduler) Take(job *Job, now int64) Delivery { return s.take(job, false, now) }
+
+func (s *Scheduler) take(job *Job, ahead bool, now int64) Delivery {
 	s.index.advanceClock(now)
 	e, ok := s.index.peekedEntry(job)
 	if !ok {
@@ -167,6 +169,7 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	s.policy.endWait(&e)
 	s.index.countDelivery(&e)
 	l := s.leases.newLease(&e)
+	l.ahead = ahead
 	s.rates.chargeConsumer(l.consumerSeq)
 	s.rates.chargeTenant(e.lane.tenant, l.consumerSeq)
 	s.leases.assignWorker(l)
@@ -180,16 +183,16 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	return Delivery{Seq: e.seq, ConsumerSeq: l.consumerSeq, Deliveries: e.deliveries, Pending: s.index.pendingJobs()}
 }
 
-// Return takes back a delivery that could not be sent. The attempt is not counted, and the job regains its position.
-// It does nothing if the lease has ended.
-func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
+// Return takes back a delivery that could not be sent, or that was ahead and has not started. The attempt is not counted, and
+// the job regains its position. It does nothing if the lease has ended.
+func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) Result {
 	l := s.leaseOf(seq, consumerSeq, now)
 	if l == nil {
-		return
+		return Result{Outcome: LeaseLost}
 	}
 	s.refundRates(l)
 	if !s.endAttempt(l) {
-		return
+		return s.leases.resultOf(l, Gone)
 	}
 	e := l.entry
 	s.index.uncountDelivery(&e)
@@ -203,6 +206,7 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 		}
 	}
 	s.index.offerKey(e.key)
+	return s.leases.resultOf(l, Retrying)
 }
 
 // ReadyAt returns the earliest time at which Peek can find a job, or Never if another call has to change something

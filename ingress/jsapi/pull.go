@@ -36,6 +36,8 @@ type NextRequest struct {
 	Workflows bool
 	// DefaultIDs makes a job queue give default IDs to its jobs. It is the field holdfast_default_ids.
 	DefaultIDs bool
+	// Ahead asks a job queue for jobs that may wait in the worker. The request does not wait. It is the field holdfast_ahead.
+	Ahead bool
 	// Versions is the field holdfast_versions as encoding/json writes it, or empty: the versions of the worker's workflows.
 	Versions string
 	// Process is a random number that all pulls of one process share. It is the field holdfast_process.
@@ -104,6 +106,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Workflows bool          `json:"holdfast_workflows,omitempty"`
 		Process   uint64        `json:"holdfast_process,omitempty"`
 		Attempts  int           `json:"holdfast_max_attempts,omitempty"`
+		Ahead     bool          `json:"holdfast_ahead,omitempty"`
 
 		DefaultIDs bool              `json:"holdfast_default_ids,omitempty"`
 		Versions   map[string]uint32 `json:"holdfast_versions,omitempty"`
@@ -130,6 +133,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Priority:    req.PriorityGroup,
 		Coalesce:    req.Coalesce,
 		Workflows:   req.Workflows,
+		Ahead:       req.Ahead,
 		DefaultIDs:  req.DefaultIDs,
 		Process:     req.Process,
 		MaxAttempts: req.Attempts,

@@ -49,6 +49,8 @@ func (q *NextRequest) setScanned(key, value []byte) bool {
 		q.Workflows, ok = scanBool(value)
 	case `"holdfast_default_ids"`:
 		q.DefaultIDs, ok = scanBool(value)
+	case `"holdfast_ahead"`:
+		q.Ahead, ok = scanBool(value)
 	case `"holdfast_worker"`:
 		q.Worker, ok = scanName(value)
 	default:

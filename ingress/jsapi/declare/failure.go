@@ -48,6 +48,8 @@ type Response struct {
 	Holds bool `json:"holds,omitempty"`
 	// TaskOptions is true if the cluster accepts that field of a Request.
 	TaskOptions bool `json:"task_options,omitempty"`
+	// LeaseAhead is true if the cluster supports the field holdfast_ahead of a pull.
+	LeaseAhead bool `json:"lease_ahead,omitempty"`
 	// QueueCreated lets a worker notice that its queue was deleted, even if another client has declared it again.
 	QueueCreated time.Time `json:"queue_created"`
 	// Warnings describe the schedules and tasks that the request's Code lacks.

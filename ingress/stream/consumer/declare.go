@@ -154,6 +154,7 @@ func (o *declareOp) Done(*plan.Planner) {
 	// Libraries of 0.8.0 read these.
 	reply.WorkflowOptions, reply.OnReplace, reply.Output, reply.Holds = true, true, reply.History, true
 	reply.TaskOptions = o.set.Group.Features.SafeDefaults()
+	reply.LeaseAhead = o.set.Group.Features.SafeDefaults()
 	reply.QueueCreated = o.set.Created
 	o.ac.Answer(reply)
 }

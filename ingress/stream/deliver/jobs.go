@@ -14,6 +14,8 @@ type JobSource interface {
 	Peek(now int64) (a Action, searching bool)
 	// Take records the delivery that Peek has just returned.
 	Take(a *Action, now int64)
+	// TakeAhead is Take for a request that asks for jobs ahead. It records nothing and returns false if the job must not wait.
+	TakeAhead(a *Action, now int64) bool
 	// Return undoes a delivery that was recorded but not sent. It must not call the Consumer.
 	Return(seq, consumerSeq uint64)
 	// UsePulls lets the source choose the worker of a delivery. It is called once, before any other method.
@@ -110,7 +112,14 @@ func (c *Consumer) dispatchOne(out []Action, tag uint64, now int64) ([]Action, o
 		c.markReady()
 		return out, unfinished
 	}
-	jobs.source.Take(&a, now)
+	if r := c.requests.at(0); !r.ahead {
+		jobs.source.Take(&a, now)
+	} else if !jobs.source.TakeAhead(&a, now) {
+		out = c.sendFinalStatus(out, r, statusAction(r.reply, jsapi.StatusNoMessages))
+		c.requests.pop()
+		c.markReady()
+		return out, unfinished
+	}
 	d.pending = a.Pending
 	d.to, d.origin, d.since = c.destination()
 	d.size = len(d.msg.Subject) + len(d.msg.Header) + len(d.msg.Payload)

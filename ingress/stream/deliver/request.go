@@ -20,7 +20,8 @@ type request struct {
 	heartbeatDue int64
 	served       int // messages delivered
 	noWait       bool
-	maxAttempts  int // see jsapi.NextRequest.MaxAttempts
+	ahead        bool // see jsapi.NextRequest.Ahead; noWait is then set too
+	maxAttempts  int  // see jsapi.NextRequest.MaxAttempts
 	coalesce     bool
 	workflows    bool   // the worker supports workflows
 	versions     string // see jsapi.NextRequest.Versions
@@ -160,6 +161,9 @@ func (c *Consumer) PullFrom(
 		process:     q.Process,
 		versions:    q.Versions,
 	}
+	if q.Ahead && c.jobs != nil {
+		r.ahead, r.noWait = true, true
+	}
 	if q.Expires != 0 {
 		r.expires = jsapi.After(now, int64(q.Expires))
 	}
@@ -267,13 +271,13 @@ func (c *Consumer) endRequest(out []Action, r *request, text string) []Action {
 }
 
 // endNoWaitRequests ends the no_wait requests when no more messages are available. A request that has an expiry and has
-// received nothing keeps waiting.
+// received nothing keeps waiting, unless it asks for jobs ahead.
 func (c *Consumer) endNoWaitRequests(out []Action, now int64) []Action {
 	if c.requests == nil || c.requests.noWaits == 0 {
 		return out
 	}
 	c.requests.retain(func(r *request) bool {
-		if !r.noWait || (r.expires != Never && r.served == 0) {
+		if !r.noWait || (r.expires != Never && r.served == 0 && !r.ahead) {
 			return true
 		}
 		if now >= r.expires {
