@@ -22,6 +22,7 @@ type queueInfo struct {
 
 	FailureTasks map[string]failureTask `json:"failure_tasks"`
 	TaskOptions  bool                   `json:"task_options"` // the cluster accepts that field in a request
+	LeaseAhead   bool                   `json:"lease_ahead"`
 
 	NewConsumer  bool   `json:"created"`
 	QueueCreated string `json:"queue_created"`

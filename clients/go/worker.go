@@ -148,6 +148,7 @@ type worker struct {
 	pullCount    int    // makes their inboxes unique
 	pausedUntil  time.Time
 	budget       pullBudget
+	ahead        lookahead
 	abandoned    []*Job // whose handlers still run
 	closing      bool
 	unknownSince map[string]time.Time // when each task without a handler was first seen
@@ -233,6 +234,7 @@ func (w *worker) shutDown(unsubscribe func(time.Duration)) {
 	running := len(w.running)
 	w.mu.Unlock()
 	w.health.phase.set(errStopping)
+	w.returnHeld(time.Now())
 	if running > 0 {
 		w.client.log().InfoContext(w.baseCtx, "holdfast: the worker is shutting down", "queue", w.queue, "running", running)
 	}
@@ -310,7 +312,9 @@ func (w *worker) dispatchJob(job *Job) {
 
 func (w *worker) serveJobs(job *Job) {
 	for {
-		w.runJob(job)
+		for job != nil {
+			job = w.runJob(job)
+		}
 		select {
 		case job = <-w.handoff:
 		case <-w.stopped:
@@ -319,21 +323,32 @@ func (w *worker) serveJobs(job *Job) {
 	}
 }
 
-func (w *worker) runJob(job *Job) {
+// runJob runs a job that has a slot, and returns the held job that takes over the slot, or nil.
+func (w *worker) runJob(job *Job) (next *Job) {
+	began, returned := time.Now(), false
 	defer func() { // also after runtime.Goexit
+		took := time.Since(began)
 		w.mu.Lock()
 		delete(w.running, job)
+		addToAverage(&w.ahead.handler, took)
+		if returned {
+			next = w.takeHeld()
+		}
 		if job.lease.abandoned {
 			w.setAbandoned(slices.DeleteFunc(w.abandoned, func(other *Job) bool { return other == job }))
 		}
 		w.mu.Unlock()
 		job.sendPendingNak()
-		if !w.hasFewSlots() || !job.lease.replies.others.aboutToSend() { // otherwise that sender pulls for the slot
+		if next == nil && (!w.hasFewSlots() || !job.lease.replies.others.aboutToSend()) { // or that sender pulls for the slot
 			w.signalWake()
 		}
 	}()
-	w.starting.add(-1)
+	if job.lease.hasSlot {
+		w.starting.add(-1)
+	}
 	job.run()
+	returned = true
+	return nil
 }
 
 // report logs the failure of a job, or of the worker if job is nil. A dropped result is only a warning.

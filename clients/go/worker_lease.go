@@ -19,6 +19,9 @@ const (
 // A lease is a worker's record of a running job.
 type lease struct {
 	replies *replyLane
+	// backlog is the number of jobs that the delivery left in the queue.
+	backlog uint64
+	// hasSlot is set if the job got its slot when it arrived.
 	hasSlot bool
 	// suspending is set while a reply is on its way that may end the lease, so that losing it is no failure.
 	suspending atomic.Bool

@@ -39,6 +39,7 @@ type pull struct {
 	inbox     string
 	remaining int
 	overdue   time.Time
+	ahead     bool // its jobs may wait for a slot
 	// flush is a ping that is sent once the pull is overdue. Until it is answered, deliveries may still be in flight.
 	flush *ping
 }
@@ -51,6 +52,7 @@ type pullRequest struct {
 	Process   uint64         `json:"holdfast_process"`
 	MaxBytes  int            `json:"max_bytes,omitempty"`
 	Workflows bool           `json:"holdfast_workflows,omitempty"`
+	Ahead     bool           `json:"holdfast_ahead,omitempty"`
 	Attempts  int            `json:"holdfast_max_attempts,omitempty"`
 	Versions  map[string]int `json:"holdfast_versions,omitempty"`
 }
@@ -134,14 +136,20 @@ func (w *worker) sendPulls() error {
 
 // openPull records a new pull and returns its request, whose Batch is 0 if no pull is due. A pull is due once the free slots
 // that no open pull covers are at least as many as the open pulls still ask for. This keeps the number of open pulls low.
+//
+// The job of an ordinary pull must find a free slot, so a pull that leases ahead waits until no ordinary pull is open.
 func (w *worker) openPull() (request pullRequest, inbox string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now, asked := time.Now(), 0
+	extra := w.extraSlots(now)
 	for _, p := range w.pulls {
+		if extra > 0 && !p.ahead {
+			return request, ""
+		}
 		asked += p.remaining
 	}
-	uncovered := w.freeSlots() - asked
+	uncovered := w.freeSlots() + extra - len(w.ahead.held) - asked
 	if uncovered < max(asked, 1) || now.Before(w.pausedUntil) || w.unanswered.Load() > int64(2*w.slots()+spareReplies) {
 		return request, ""
 	}
@@ -156,16 +164,22 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 	request = pullRequest{
 		Batch: batch, Expires: atMost(expiry, info.MaxExpires), MaxBytes: w.budget.limit(batch, now), Coalesce: true,
 		Worker: w.Name, Process: processID, Workflows: true, Attempts: info.MaxAttempts, Versions: w.versions,
+		Ahead: extra > 0,
 	}
 	w.pullCount++
 	inbox = w.inbox + strconv.Itoa(w.pullCount)
-	w.pulls = append(w.pulls, pull{inbox: inbox, remaining: request.Batch, overdue: now.Add(request.Expires + pullMargin)})
+	w.pulls = append(w.pulls, pull{
+		inbox: inbox, remaining: request.Batch, overdue: now.Add(request.Expires + pullMargin), ahead: request.Ahead,
+	})
 	return request, inbox
 }
 
-// freeSlots returns how many more jobs the worker takes. The caller holds w.mu.
+// takesJobs reports whether the worker may start jobs. The caller holds w.mu.
+func (w *worker) takesJobs() bool { return !w.closing && !w.health.abandoned.isSet() }
+
+// freeSlots returns how many more jobs the worker starts. The caller holds w.mu.
 func (w *worker) freeSlots() int {
-	if w.closing || w.health.abandoned.isSet() {
+	if !w.takesJobs() {
 		return 0
 	}
 	return w.slots() - len(w.running)
@@ -239,6 +253,8 @@ func (w *worker) handleMessage(m *nats.Msg) {
 		w.mu.Lock()
 		if w.budget.noteStatus(m) {
 			text = ""
+		} else if text == statusNoJobsAhead {
+			w.ahead.pause()
 		}
 		w.mu.Unlock()
 		w.endPull(m.Subject, text)
@@ -261,11 +277,11 @@ func (w *worker) newJob(subject, ackSubject, headers string, payload []byte) *Jo
 		Enqueued: time.Unix(0, int64(numbers[3])), Args: payload, queueAttempts: info.MaxAttempts,
 		client: w.client, owner: w, ackSubject: ackSubject, headers: headers, lacksHistory: !info.History,
 	}
-	job.lease.replies = w.replyLane(prefix)
+	job.lease.replies, job.lease.backlog = w.replyLane(prefix), numbers[4]
 	return job
 }
 
-// acceptJobs starts the jobs of a delivery, and returns those that have no slot or no handler.
+// acceptJobs starts or holds the jobs of a delivery, and returns those that have no slot or no handler.
 func (w *worker) acceptJobs(inbox string, jobs []*Job) {
 	now := time.Now()
 	for _, job := range jobs {
@@ -277,15 +293,7 @@ func (w *worker) acceptJobs(inbox string, jobs []*Job) {
 	w.mu.Lock()
 	w.health.pulls.set(nil)
 	w.budget.noteDelivery(jobs, now)
-	w.deductFromPulls(inbox, len(jobs))
-	before := len(w.running)
-	for _, job := range jobs {
-		if job.handler != nil && w.freeSlots() > 0 {
-			w.running[job] = struct{}{}
-			job.lease.hasSlot = true
-		}
-	}
-	w.starting.add(len(w.running) - before)
+	jobs = w.assignSlots(jobs, w.deductFromPulls(inbox, len(jobs)))
 	full := w.freeSlots() <= 0
 	w.mu.Unlock()
 	for _, job := range jobs {
@@ -303,12 +311,35 @@ func (w *worker) acceptJobs(inbox string, jobs []*Job) {
 	}
 }
 
-// deductFromPulls subtracts delivered jobs from their pull. A single job does not name its pull, so it counts against the
-// oldest. The caller holds w.mu.
-func (w *worker) deductFromPulls(inbox string, count int) {
+// assignSlots gives the free slots to jobs, and holds the others if their pull leases ahead. It returns the jobs that it does
+// not hold. The caller holds w.mu.
+func (w *worker) assignSlots(jobs []*Job, from pull) []*Job {
+	before, free := len(w.running), w.freeSlots()
+	mayHold := from.ahead && w.takesJobs()
+	jobs = slices.DeleteFunc(jobs, func(job *Job) (held bool) {
+		switch {
+		case job.handler == nil:
+		case free > 0:
+			free--
+			w.running[job] = struct{}{}
+			job.lease.hasSlot = true
+		case mayHold:
+			w.hold(job)
+			return true
+		}
+		return false
+	})
+	w.starting.add(len(w.running) - before)
+	return jobs
+}
+
+// deductFromPulls subtracts delivered jobs from their pull, and returns that pull. A single job does not name its pull, so it
+// counts against the oldest. The caller holds w.mu.
+func (w *worker) deductFromPulls(inbox string, count int) (from pull) {
 	for count > 0 && len(w.pulls) > 0 {
 		i := slices.IndexFunc(w.pulls, func(p pull) bool { return p.inbox == inbox })
 		i = max(i, 0)
+		from = w.pulls[i]
 		taken := min(count, w.pulls[i].remaining)
 		count -= taken
 		w.pulls[i].remaining -= taken
@@ -316,6 +347,7 @@ func (w *worker) deductFromPulls(inbox string, count int) {
 			w.pulls = slices.Delete(w.pulls, i, i+1)
 		}
 	}
+	return from
 }
 
 // snoozeUnknownTask returns a job whose task has no handler here to the queue. During a deploy, a newer worker has one.
@@ -351,7 +383,7 @@ func (j *Job) returnUnstarted(snooze string) {
 func (w *worker) endPull(inbox, status string) {
 	var pause time.Duration
 	switch status {
-	case "", "408 Request Timeout", "409 Leadership Change", "409 Batch Completed":
+	case "", "408 Request Timeout", "409 Leadership Change", "409 Batch Completed", statusNoJobsAhead:
 		w.health.pulls.set(nil)
 	case "503", "409 Consumer Deleted", "409 Server Shutdown", "408 Interest Expired":
 		pause = tick

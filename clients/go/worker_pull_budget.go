@@ -20,8 +20,9 @@ const (
 // A pullBudget chooses the max_bytes of a worker's pulls. The zero value is ready to use.
 type pullBudget struct {
 	doublings int
-	rejected  bool // by a limit of the consumer
-	jobSize   int  // the mean of the last delivery
+	rejected  bool   // by a limit of the consumer
+	jobSize   int    // the mean of the last delivery
+	backlog   uint64 // the jobs that it left in the queue
 	delivered time.Time
 }
 
@@ -34,11 +35,17 @@ func (b *pullBudget) limit(batch int, now time.Time) int {
 	return pullBytes << b.doublings
 }
 
-// noteDelivery records the mean size of the jobs in a delivery.
+// sawBacklog reports whether a recent delivery has left at least so many jobs in the queue.
+func (b *pullBudget) sawBacklog(jobs int, now time.Time) bool {
+	return b.backlog >= uint64(jobs) && now.Sub(b.delivered) < time.Second //nolint:gosec // jobs is positive
+}
+
+// noteDelivery records the mean size of the jobs in a delivery, and the backlog.
 func (b *pullBudget) noteDelivery(jobs []*Job, now time.Time) {
 	bytes := 0
 	for _, job := range jobs {
 		bytes += len(job.Args) + len(job.headers)
+		b.backlog = job.lease.backlog
 	}
 	b.jobSize = bytes / max(len(jobs), 1)
 	b.delivered = now

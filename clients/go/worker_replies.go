@@ -63,6 +63,9 @@ func (w *worker) send(r *reply) {
 	} else {
 		lane.others.add(r)
 	}
+	if r.headers.get(hdrHold) != "" { // the held jobs would reach the same upstream
+		w.returnHeld(time.Now())
+	}
 }
 
 // replyBacklog returns the outcomes and journal entries that wait for a message, and their size.
@@ -83,7 +86,7 @@ func (w *worker) deliverReplies(subject string, replies []*reply) {
 			replies = replies[len(replies)/2:]
 			continue
 		}
-		w.noteReplies(err)
+		w.noteReplies(err, time.Since(sent))
 		var again []*reply
 		for i, r := range replies {
 			r.sent = sent
@@ -116,8 +119,13 @@ func (w *worker) deliverReplies(subject string, replies []*reply) {
 	}
 }
 
-// noteReplies updates the worker's health with the outcome of a message of replies.
-func (w *worker) noteReplies(err error) {
+// noteReplies updates the worker's health and its round trip with the outcome of a message of replies.
+func (w *worker) noteReplies(err error, took time.Duration) {
+	if err == nil {
+		w.mu.Lock()
+		addToAverage(&w.ahead.roundTrip, min(took, maxHold))
+		w.mu.Unlock()
+	}
 	if !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, nats.ErrTimeout) {
 		w.health.replies.set(nil)
 		return
