@@ -179,3 +179,21 @@ test("the test client gives each run a fresh context", async () => {
   await user.run("caller", () => task.enqueueAll([{ args: "a" }, { args: "b" }]).then(() => jobs.drain()));
   assert.deepEqual(seen, [undefined, undefined]);
 });
+
+test("a big integer is found at every position", () => {
+  for (let padding = 0; padding < 40; padding++) {
+    for (const big of [9007199254740993n, -9007199254740993n]) {
+      const before = ["7".repeat(padding), 123456789012345];
+      assert.deepEqual(fromJson(`[${JSON.stringify(before)},${big}]`, "it"), [before, big]);
+      assert.equal(fromJson(`${" ".repeat(padding)}${big}`, "it"), big);
+    }
+  }
+});
+
+test("a null hides no value that JSON changes", () => {
+  const ordinary = { none: null, empty: {}, at: new Date(0), list: [1, undefined] };
+  assert.equal(toJson(ordinary, "it"), JSON.stringify(ordinary));
+  for (const value of [NaN, new Date(NaN), new Map(), [].values(), new Uint8Array(1), { toJSON: () => new Set() }]) {
+    assert.throws(() => toJson({ ...ordinary, deep: [{ value }] }, "it"), /"value" is/);
+  }
+});

@@ -28,6 +28,10 @@ const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
 /** Precedes the digits of a big integer while it passes through the JSON functions as a string. */
 const BIG = `bigint${Math.random().toString(36).slice(2)}`;
 
+/** A `number` holds every integer with fewer digits. */
+const BIG_DIGITS = 16;
+const DIGITS = /\d+/y;
+
 /** Reports whether a `number` would change these digits of an integer. */
 const needsBigInt = (digits: string) => /^-?\d{16,}$/.test(digits) && String(Number(digits)) !== digits;
 
@@ -93,6 +97,19 @@ function stringifyChecked(root: unknown, inspect: Inspect): string {
   return text.includes(BIG) ? text.replace(new RegExp(`"${BIG}(-?\\d+)"`, "g"), "$1") : text;
 }
 
+/** Reports whether a value certainly has nothing for `stringifyChecked` to find. It must not contain itself. */
+function isOrdinary(value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return typeof value !== "number" || Number.isFinite(value);
+  const { toJSON } = value as { toJSON?: unknown };
+  if (toJSON !== undefined)
+    return toJSON === Date.prototype.toJSON && value instanceof Date && !Number.isNaN(value.getTime());
+  if (Array.isArray(value)) return value.every(isOrdinary);
+  if (Object.getPrototypeOf(value) !== Object.prototype)
+    return typeOf(value) === "Object" && Object.values(value).every(isOrdinary);
+  for (const key in value) if (!isOrdinary((value as Record<string, unknown>)[key])) return false;
+  return !(Symbol.toStringTag in value);
+}
+
 export function stringify(value: unknown, inspect = rejectChanges): string {
   let text: string | undefined;
   try {
@@ -102,10 +119,28 @@ export function stringify(value: unknown, inspect = rejectChanges): string {
   }
   if (text === undefined) throw new TypeError(`it is a ${typeof value}`);
   // A replacer is slow, and the values that JSON changes leave one of these traces.
-  return text.includes("{}") || text.includes("null") || text.includes('{"0":') ? stringifyChecked(value, inspect) : text;
+  const hasTrace = text.includes("null") || text.includes("{}") || text.includes('{"0":');
+  return hasTrace && !isOrdinary(value) ? stringifyChecked(value, inspect) : text;
 }
 
-const mayHaveBigInts = (text: string) => /(?:^|[\s:,[])-?\d{16}/.test(text);
+function isDigitAt(text: string, index: number): boolean {
+  const code = text.charCodeAt(index);
+  return code >= 48 && code <= 57;
+}
+
+/** Looks for a number with many digits. It samples the text at intervals that such a number cannot fit between. */
+function mayHaveBigInts(text: string): boolean {
+  for (let at = BIG_DIGITS - 1; at < text.length; at += BIG_DIGITS) {
+    if (!isDigitAt(text, at)) continue;
+    let start = at;
+    while (start > 0 && isDigitAt(text, start - 1)) start--;
+    DIGITS.lastIndex = at;
+    DIGITS.test(text);
+    at = DIGITS.lastIndex;
+    if (at - start >= BIG_DIGITS && /(?:^|[\s:,[])-?$/.test(text.slice(Math.max(start - 2, 0), start))) return true;
+  }
+  return false;
+}
 
 /** Reports whether `parse` finds a `bigint` in a text. */
 export const hasBigInts = (text: string) => mayHaveBigInts(text) && (text.match(TOKEN) ?? []).some(needsBigInt);
