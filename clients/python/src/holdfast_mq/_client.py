@@ -313,7 +313,9 @@ class Queue(Management):
         other jobs stay stored. With `strict=False`, it returns that list instead.
         """
         with _Batch(self, calls) as batch:
-            results = batch.finish(_io.call(self._producer.enqueue(batch.jobs)))
+            producer = self._producer
+            outcome = producer.enqueue_directly(batch.jobs[0]) if len(batch.jobs) == 1 else None
+            results = batch.finish([outcome] if outcome else _io.call(producer.enqueue(batch.jobs)))
         return self._check_outcomes(results) if strict else results
 
     @overload

@@ -14,10 +14,11 @@ from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
 from .._runtime import _clock as time
-from .._runtime import _io
+from .._runtime import _io, _threads
 from .._runtime._io import finishes as finishes
 from .._runtime._io import log
 from ..errors import HoldfastError, InvalidError, PermissionDeniedError
+from ._direct import Direct
 from ._servers import Server, Servers
 from ._session import Session
 from ._settings import Settings
@@ -75,6 +76,12 @@ class Connection:
     def message_size(self) -> int:
         """The size up to which entries are coalesced. A node may take less than the server in front of it."""
         return min(self.window.message_size, min(self.max_payload, DEFAULT_MAX_PAYLOAD) - MESSAGE_OVERHEAD)
+
+    @property
+    def direct(self) -> Direct | None:
+        """The way for a blocked thread to send by itself. A greenlet has none, because its sockets belong to its hub."""
+        session = self._session
+        return session.direct if session and session.usable and not _threads.gevent() else None
 
     def caught_up(self, moment: float) -> bool:
         """Report whether nothing that the server had sent by a monotonic time can still arrive. If not, ask again soon."""

@@ -220,10 +220,17 @@ class Endpoint:
                 self.tenant_token = 0
 
     async def route(self, task: str, headers: dict[str, str]) -> tuple[str, dict[str, str]]:
+        """Like `known_route`, but it asks for the queue's layout if necessary."""
+        if not self.knows_route(headers):
+            await self.learn_tenant_token()
+        return self.known_route(task, headers)
+
+    def knows_route(self, headers: dict[str, str]) -> bool:
+        return self.tenant_token is not None or TENANT not in headers
+
+    def known_route(self, task: str, headers: dict[str, str]) -> tuple[str, dict[str, str]]:
         """Return the subject and the headers of a job, with its tenant in the place that the queue uses."""
         tenant = headers.get(TENANT)
-        if tenant is not None and self.tenant_token is None:
-            await self.learn_tenant_token()
         subject = f"{self.name.lower()}.{task}"
         if not self.tenant_token:
             return subject, headers

@@ -1,4 +1,4 @@
-"""Stores jobs once, in coalesced messages. It runs on the loop of `_io`."""
+"""Stores jobs once, in coalesced messages. Its coroutines run on the loop of `_io`."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from .._runtime import _io
 from ..errors import HoldfastError, InvalidError, NoQueueError, PermissionDeniedError, UnconfirmedError
 from . import _wire
 from ._connection import NoResponders, Unavailable, backoff
+from ._direct import PATIENCE
 from ._endpoint import NO_TENANT, TENANT, Endpoint, parse_reply, try_timeout
 from ._session import LimitLowered
 from ._transit import NoReply
@@ -86,6 +87,8 @@ class _Message:
     deadline: float
     unanswered: int = 0
     """How many tries may have stored it."""
+    first_try: tuple[str, float] | None = None
+    """The message's ID and the time, if its caller has sent it without getting a reply."""
 
 
 class _Split(Exception):
@@ -128,6 +131,48 @@ class Producer:
             if any(isinstance(outcomes[i], UnconfirmedError) for i in wave):
                 break
         return [outcomes.get(i) or _not_stored(Unavailable(UNSENT)) for i in range(len(jobs))]
+
+    def enqueue_directly(self, job: Outgoing, retry_for: float = 0) -> Outcome | None:
+        """Store a job from the calling thread, which blocks. Return None if it is not stored, and needs `enqueue`."""
+        endpoint, connection = self.endpoint, self.endpoint.connection
+        timeout, direct = retry_for or connection.settings.timeout, connection.direct
+        if not direct or self._lanes or timeout < 2 * PATIENCE:
+            return None
+        if not (self._needs_no_tenant or endpoint.tenant_token) or not endpoint.knows_route(job.headers):
+            return None
+        try:
+            subject, headers = endpoint.known_route(job.task, job.headers)
+            data = _wire.pack(_wire.encode_headers(headers), job.payload)
+        except InvalidError:
+            return None
+        if len(data) > min(connection.message_size, self._node_limit):
+            return None
+        message_id, started = _new_id(), time.monotonic()
+        try:
+            reply = direct.request(subject, data, f"{_wire.COUNT}: 1\r\nNats-Msg-Id: {message_id}\r\n".encode())
+            return None if reply is None else self._read_direct_reply(parse_reply(reply))
+        except (Unavailable, NoQueueError):
+            return _io.call(self._repeat(subject, data, message_id, started, timeout))
+
+    def _read_direct_reply(self, reply: dict[str, Any]) -> Stored | None:
+        """Return None for a rejection, which `enqueue` then reports, or raise Unavailable if the job may be stored."""
+        if error := reply.get("error") or next(iter(reply.get("errors") or ()), None):
+            if isinstance(problem := self.endpoint.error(error), Unavailable):
+                raise problem
+            return None
+        if "seqs" not in reply:
+            raise Unavailable("the reply is not from a job queue")
+        return Stored(reply["seqs"][0], bool(reply.get("duplicates")), reply.get("queue_id", ""))
+
+    async def _repeat(self, subject: str, data: bytes, message_id: str, started: float, timeout: float) -> Outcome:
+        """Take over a message that its caller has sent. It keeps its ID, so the server stores it once."""
+        entry = _Entry(data, started, timeout, self.endpoint.connection.loop.create_future(), None)
+        lane = _Lane(subject, bool(self.endpoint.tenant_token))
+        try:
+            await self._store(lane, _Message([entry], lane.deadline(entry), unanswered=1, first_try=(message_id, started)))
+        except Exception as problem:
+            return _unconfirmed(subject, problem)
+        return entry.outcome.result()
 
     async def _add(
         self, job: Outgoing, started: float, timeout: float, previous: asyncio.Future[Outcome] | None
@@ -215,14 +260,16 @@ class Producer:
     async def _send(self, lane: _Lane, message: _Message, *, has_turn: bool) -> dict[str, Any] | None:
         """Repeat one message until it is answered. Return None if it should not be repeated for a cancelled caller."""
         body = b"".join([entry.data for entry in message.entries])
-        headers = {_wire.COUNT: str(len(message.entries)), "Nats-Msg-Id": secrets.token_urlsafe(16)}
+        first_try, message.first_try = message.first_try, None
+        message_id, first_sent = first_try or (_new_id(), time.monotonic())
+        headers = {_wire.COUNT: str(len(message.entries)), "Nats-Msg-Id": message_id}
         if not lane.has_tenant and not self._needs_no_tenant:
             headers |= NO_TENANT
         denied, violations = None, 0
-        first_sent, unanswered_before = time.monotonic(), message.unanswered
+        unanswered_before = 0 if first_try else message.unanswered
         for tries in itertools.count():
             try:
-                if (tries or not has_turn) and await self._wait_for_link(message.deadline):
+                if (tries or first_try or not has_turn) and await self._wait_for_link(message.deadline):
                     message.deadline = lane.deadline(message.entries[-1])
                 if message.unanswered == unanswered_before:
                     first_sent = time.monotonic()
@@ -286,6 +333,10 @@ class Producer:
             subjects = ",".join([*layout.subjects, f"{name.lower()}.>"])
             raise NoQueueError(f"{name} does not take {subject}: run `holdfast queue edit {name} --subjects '{subjects}'`")
         return None
+
+
+def _new_id() -> str:
+    return secrets.token_urlsafe(16)
 
 
 async def _pause(tries: int, deadline: float, problem: Exception) -> None:

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
+import functools
 import itertools
+import json
 import re
 from collections.abc import Callable
 from typing import Any
@@ -19,6 +22,7 @@ from nats.protocol.parser import Parser
 from .._runtime import _clock as time
 from .._runtime import _io
 from ..errors import PermissionDeniedError
+from ._direct import Direct, Wire
 from ._servers import Server
 from ._transit import Request, Transit, Unavailable
 from ._window import Window
@@ -45,6 +49,8 @@ class Session(Client):
     """It never reconnects, because it would then send what it had buffered. `denied` gets a subject in lower case."""
 
     transit: Transit
+    direct: Direct | None = None
+    """A WebSocket has none."""
 
     def __init__(self, window: Window, denied: Callable[[str], None]) -> None:
         super().__init__()
@@ -101,6 +107,23 @@ class Session(Client):
         if not answered:
             raise ConnectionError(await self.ended())
         self._window.reset(time.monotonic() - start)
+        if (url := self.connected_url) and url.hostname and not isinstance(self._transport, WebSocketTransport):
+            log_in = functools.partial(self._log_in, server.tls_hostname or url.hostname)
+            self.direct = Direct((url.hostname, url.port or 4222), f"{self.new_inbox()}.0", log_in)
+
+    def _log_in(self, hostname: str, wire: Wire) -> None:
+        """Give a further socket the TLS and the credentials of this session. Any thread may call it."""
+
+        def start_tls() -> None:
+            wire.wrap(functools.partial(self.ssl_context.wrap_socket, server_hostname=hostname))
+
+        if tls_first := self.options["tls_handshake_first"]:
+            start_tls()
+        twin = copy.copy(self)  # the command signs the nonce of its own socket
+        twin._server_info = json.loads(wire.read_line().removeprefix(b"INFO"))
+        if not tls_first and (self._server_info.get("tls_required") or twin._server_info.get("tls_required")):
+            start_tls()
+        wire.socket.sendall(twin._connect_command())
 
     async def ended(self) -> str:
         """Wait until the socket is lost, and return the cause."""
@@ -183,6 +206,8 @@ class Session(Client):
         self._changed.set()
         if self._parser.transit:
             self.transit.close()
+        if self.direct:
+            self.direct.end()
         kind = LimitLowered if "maximum payload" in str(self.last_error).lower() else Unavailable
         self.fail_requests(lambda _: kind("the connection was lost"))
 
@@ -229,5 +254,7 @@ class Session(Client):
             self._known = self._announced
         if info.get("ldm"):
             self._advised = True
+            if self.direct:
+                self.direct.end()
             self._changed.set()
         await super()._process_info(info, initial_connection)

@@ -17,7 +17,7 @@ from .._runtime._io import log
 from .._transport import _wire
 from .._transport._connection import Connection, Unavailable
 from .._transport._endpoint import TENANT, Endpoint
-from .._transport._producer import NOT_STORED, Outgoing, Producer, Stored
+from .._transport._producer import NOT_STORED, Outcome, Outgoing, Producer, Stored
 from .._transport._settings import Settings
 from ..errors import HoldfastError, InvalidError, UnconfirmedError
 from ._jobs import Jobs
@@ -84,17 +84,25 @@ class Link:
                 if time.monotonic() >= deadline:  # the credentials may be about to be renewed, so kombu should retry
                     raise Unavailable(f"no connection: {error}") from None
 
-    async def store(self, prefix: str, queue: str, job: Outgoing, timeout: float) -> Stored:
-        await self.connect(timeout)
-        producer = self.producer(prefix + queue)
-        [outcome] = await producer.enqueue([job], timeout)
+    def store(self, prefix: str, queue: str, job: Outgoing, timeout: float) -> Stored:
+        """Block until a job is stored."""
+        producer = self._producers.get(prefix + queue)
+        outcome = producer.enqueue_directly(job, timeout) if producer else None
+        outcome = outcome or _io.call(self._enqueue(prefix + queue, job, timeout))
         if isinstance(outcome, HoldfastError):
             if isinstance(outcome, UnconfirmedError) or not self.connection.connected:
                 # kombu repeats the call, so one try cannot tell that the task is not stored.
                 raise Unavailable(str(outcome).removeprefix(NOT_STORED))
             raise outcome
         if alias := job.headers.get(ALIAS):
-            self.jobs.remember(prefix, alias, producer.endpoint.name, job.headers.get(TENANT), outcome.seq)
+            self.jobs.remember(
+                prefix, alias, self.producer(prefix + queue).endpoint.name, job.headers.get(TENANT), outcome.seq
+            )
+        return outcome
+
+    async def _enqueue(self, queue: str, job: Outgoing, timeout: float) -> Outcome:
+        await self.connect(timeout)
+        [outcome] = await self.producer(queue).enqueue([job], timeout)
         return outcome
 
     async def broadcast(self, subject: str, payload: bytes, timeout: float) -> None:

@@ -184,7 +184,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
                 offer = _retries.offer_of(sender, place, self._endpoint(queue).name, message)
                 if not _retries.needs_job(sender, _call(_retries.send_offer(link.connection, place, offer, timeout))):
                     return None
-            return _call(link.store(self._transport.prefix, queue, job, timeout))
+            return _translate_errors(lambda: link.store(self._transport.prefix, queue, job, timeout))
 
         # A retry takes the place of its task. Other tasks must not wait, because they may hold the slots that free space.
         stored = _quota.write_patiently(send) if is_retry else send()
@@ -390,9 +390,13 @@ class Transport(base.Transport):  # type: ignore[misc]
 
 
 def _call(work: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine, and raise an error that kombu retries only if a retry can help."""
+    return _translate_errors(lambda: _io.call(work))
+
+
+def _translate_errors(function: Callable[[], T]) -> T:
+    """Call a function, and raise an error that kombu retries only if a retry can help."""
     try:
-        return _io.call(work)
+        return function()
     except (Unavailable, UnconfirmedError) as error:
         raise exceptions.ConnectionError(str(error)) from None
     except HoldfastError as error:
