@@ -232,6 +232,7 @@ func (t *jobTrial) awaitCompletions(ctx context.Context) error {
 func (t *jobTrial) prepare(ctx context.Context, s step) error {
 	opened, err := t.system.do(ctx, step{
 		Op: opOpen, Mixed: s.Mixed, Steps: s.Steps, Clients: s.Clients, Documents: s.Documents, Payload: s.Payload,
+		Workers: s.Workers,
 	})
 	if err != nil {
 		return err

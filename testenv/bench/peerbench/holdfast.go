@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -33,6 +34,8 @@ type holdfastSystem struct {
 
 	conns []*nats.Conn          // of the separate clients
 	idle  chan *holdfast.Client // the separate clients without a caller; nil if the callers share client
+	// unused are the connections for workers. They are made before the clock starts, like the pools of the peers.
+	unused []*nats.Conn
 
 	mu     sync.Mutex
 	labels *rand.Rand // nil unless the jobs are mixed
@@ -42,10 +45,10 @@ func (s *holdfastSystem) reset(_ context.Context, req *request) (_ string, err e
 	if s.conn != nil {
 		s.conn.Close()
 	}
-	for _, conn := range s.conns {
+	for _, conn := range slices.Concat(s.conns, s.unused) {
 		conn.Close()
 	}
-	s.conns, s.idle = nil, nil
+	s.conns, s.unused, s.idle = nil, nil, nil
 	if req.Op == "close" {
 		return "", nil
 	}
@@ -68,6 +71,9 @@ func (s *holdfastSystem) reset(_ context.Context, req *request) (_ string, err e
 	if req.Clients > 0 {
 		s.idle = make(chan *holdfast.Client, req.Clients)
 	}
+	if err := s.connectWorkers(req.Workers); err != nil {
+		return "", err
+	}
 	for range req.Clients {
 		conn, err := nats.Connect(req.URL)
 		if err != nil {
@@ -77,6 +83,18 @@ func (s *holdfastSystem) reset(_ context.Context, req *request) (_ string, err e
 		s.idle <- holdfast.New(conn)
 	}
 	return "", nil
+}
+
+// connectWorkers makes sure that there are so many unused connections.
+func (s *holdfastSystem) connectWorkers(count int) error {
+	for len(s.unused) < count {
+		conn, err := nats.Connect(s.conn.ConnectedUrl())
+		if err != nil {
+			return err
+		}
+		s.unused = append(s.unused, conn)
+	}
+	return nil
 }
 
 func (s *holdfastSystem) enqueue(ctx context.Context, p payload) error {
@@ -131,10 +149,11 @@ func (*holdfastSystem) bulkSizes() (jobsPerCall, callers int) {
 
 // work starts a worker on a connection of its own, as in a separate process.
 func (s *holdfastSystem) work(ctx context.Context, handlers int, handle func(string)) (func() error, error) {
-	conn, err := nats.Connect(s.conn.ConnectedUrl())
-	if err != nil {
+	if err := s.connectWorkers(1); err != nil {
 		return nil, err
 	}
+	conn := s.unused[0]
+	s.unused = s.unused[1:]
 	ctx, stop := context.WithCancel(ctx)
 	handler := s.task.Handle(func(ctx context.Context, job *holdfast.Job, payload string) (any, error) {
 		for i := range s.steps {
