@@ -54,6 +54,7 @@ func (w *worker) abandonJob(job *Job) {
 		w.setAbandoned(append(w.abandoned, job))
 		if !job.ended.Swap(true) {
 			job.lease.nak.Store(nak)
+			job.lease.awaitsSuccess.Store(!errors.Is(cause, errTimeout))
 		}
 	}
 	w.mu.Unlock()
@@ -70,11 +71,19 @@ type pendingNak struct {
 	due  time.Time
 }
 
-// isAwaited reports whether the end of the lease may start the key's next job, or let the erase of a tenant return.
+// isAwaited reports whether the end of the lease may start the key's next job or the failure task, or let an erase or a
+// restore continue.
 func (j *Job) isAwaited(cause error) bool {
-	isCancelled := errors.Is(cause, ErrCancelled)
-	holdsKey := j.Key != "" && (isCancelled || errors.Is(cause, errTimeout))
-	return holdsKey || (j.Tenant != "" && isCancelled)
+	return errors.Is(cause, ErrCancelled) || (j.Key != "" && errors.Is(cause, errTimeout))
+}
+
+// reportLateSuccess sends the ack of an abandoned handler, in place of its nak if that is pending. The ack finishes a job
+// that was purged or has lost its lease.
+func (j *Job) reportLateSuccess(result []byte) {
+	if j.lease.awaitsSuccess.Load() {
+		j.sendAck(result)
+		j.lease.nak.Store(nil) // last, because a shutdown waits for it
+	}
 }
 
 // sendPendingNak ends the lease of an abandoned handler, if it still has one.

@@ -88,29 +88,33 @@ func TestTimeoutEndsTheContext(t *testing.T) {
 	})
 }
 
-func TestHandlerThatIgnoresACancelOrALostLeaseIsAbandoned(t *testing.T) {
-	for _, answer := range []string{answerCancelled, answerLeaseLost} {
+func TestHandlerThatIgnoresACancelOrALostLeaseIsAbandonedAndMayStillSucceed(t *testing.T) {
+	for answer, kept := range map[string]time.Duration{answerCancelled: keepFor, answerLeaseLost: 0} {
 		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 			s.answers["+WPI"] = answer
 			release := make(chan struct{})
-			defer close(release)
 			defer startWorker(t, c, Worker{Concurrency: 1}, hangUntil(release))()
 			s.deliver("number", 1)
 			pass(maxRenewEvery + abandonAfter + time.Second)
-			s.wantReplies("1 -NAK error: the job was stopped, and its handler did not stop")
 			equal(t, len(locked(s, &s.pulls)), 2)
+			pass(kept)
+			s.wantReplies("1 -NAK error: the job was stopped, and its handler did not stop")
+			close(release)
+			s.wantReplies("1 +ACK 0")
 		})
 	}
 }
 
 func TestAnAbandonedHandlerKeepsAnAwaitedLeaseForUpToAMinute(t *testing.T) {
 	for _, test := range []struct {
-		header, task, answer string
-		returns              bool
+		header, task, answer, want string
+		returns                    bool
 	}{
-		{header: "Holdfast-Key: k", task: "brief"},
-		{header: "Holdfast-Key: k", task: "number", answer: answerCancelled, returns: true},
-		{header: "Holdfast-Tenant: acme", task: "number", answer: answerCancelled},
+		{header: "Holdfast-Key: k", task: "brief", want: "1 -NAK"},
+		{header: "Holdfast-Key: k", task: "brief", returns: true, want: "1 -NAK"},
+		{header: "Holdfast-Key: k", task: "number", answer: answerCancelled, returns: true, want: "1 +ACK"},
+		{header: "Holdfast-Priority: 1", task: "number", answer: answerCancelled, returns: true, want: "1 +ACK"},
+		{header: "Holdfast-Tenant: acme", task: "number", answer: answerCancelled, want: "1 -NAK"},
 	} {
 		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 			s.answers["+WPI"] = test.answer
@@ -130,7 +134,7 @@ func TestAnAbandonedHandlerKeepsAnAwaitedLeaseForUpToAMinute(t *testing.T) {
 			} else {
 				pass(maxRenewEvery)
 			}
-			s.wantReplies("1 -NAK")
+			s.wantReplies(test.want)
 		})
 	}
 }

@@ -271,10 +271,12 @@ func (e panicError) Error() string {
 }
 
 // sendOutcome ends the run with the reply that fits the handler's result or error, and the cause with which its context has
-// ended. It sends nothing if the run already has an outcome.
+// ended. If the run already has an outcome, it sends only the success of an abandoned handler.
 func (j *Job) sendOutcome(result []byte, err error) {
 	if j.ended.Swap(true) {
-		if errors.As(err, new(panicError)) {
+		if err == nil {
+			j.reportLateSuccess(result)
+		} else if errors.As(err, new(panicError)) {
 			j.owner.report(j, err)
 		}
 		return

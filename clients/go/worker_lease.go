@@ -33,6 +33,8 @@ type lease struct {
 	stopped time.Time
 	// nak is set while an abandoned handler keeps the lease.
 	nak atomic.Pointer[pendingNak]
+	// awaitsSuccess is set if an abandoned handler may still finish its job.
+	awaitsSuccess atomic.Bool
 
 	// The worker's mutex guards the rest.
 	abandoned     bool

@@ -24,7 +24,7 @@ func (q *Queue) recordPurgedRuns() {
 				continue
 			}
 			job, _ := q.rules.Read(m)
-			info := jsapi.JobInfo{State: jsapi.JobCancelled, HasOutput: q.outputs.store.Has(seq)}
+			info := jsapi.JobInfo{State: jsapi.JobCancelled, Purged: true, HasOutput: q.outputs.store.Has(seq)}
 			info.CustomHeaders = jobs.HasCustomHeaders(m.Header)
 			j.describeAttempt(&info, &job, j.scheduler.Attempt(seq))
 			if r := q.failures.links.RecordOf(m); r != nil {
@@ -51,18 +51,22 @@ func (j *jobConsumer) describeAttempt(info *jsapi.JobInfo, job *jobs.Job, attemp
 	}
 }
 
-// recordRemovedRun is called for an ack, before the scheduler gets it. A purged job becomes done. A job that a request has
-// cancelled stays cancelled, and counts as finished only if its worker has not learned of the cancel, because a handler may
-// then return without its work. Batches have counted both jobs already, and do not change.
+// recordRemovedRun is called for an ack, before the scheduler gets it. A purged job becomes done, even after the end of its
+// lease. A job that a request has cancelled stays cancelled, and counts as finished only if its worker has not learned of
+// the cancel, because a handler may then return without its work. Batches have counted both jobs already, and do not change.
 func (o *ackOp) recordRemovedRun() {
 	q, sched := o.consumer.queue, o.consumer.scheduler
 	gone, cancelled := sched.Orphaned(o.seq)
-	if !gone || o.kind.statesOutcome() || !o.holdsLease(o.attempt) || q.kept.has(o.seq) || !q.group.Features.SafeDefaults() {
+	isLate := !o.holdsLease(o.attempt)
+	if (!gone && !isLate) || o.kind.statesOutcome() || q.kept.has(o.seq) || !q.group.Features.SafeDefaults() {
 		return
 	}
-	if !cancelled {
+	switch {
+	case isLate:
+		q.history.FinishPurged(o.seq, o.published, &o.report)
+	case !cancelled:
 		q.history.FinishRemoved(o.seq, jsapi.JobDone, &o.report)
-	} else if !sched.MayKnowOfCancel(o.seq) {
+	case !sched.MayKnowOfCancel(o.seq):
 		q.history.FinishRemoved(o.seq, jsapi.JobCancelled, &o.report)
 	}
 }

@@ -181,6 +181,8 @@ type JobInfo struct {
 	UnreadSeq uint64 `json:"unread_seq,omitempty"`
 	// Finished is set for a cancelled job whose worker has acknowledged it before it learned of the cancel.
 	Finished bool `json:"finished,omitempty"`
+	// Purged is set for a cancelled job that a purge, a delete request or a limit has removed.
+	Purged bool `json:"purged,omitempty"`
 	// RedrivenFrom are the sequences that the job had before its redrives: the first, and up to 31 of the latest.
 	RedrivenFrom []uint64 `json:"redriven_from,omitempty"`
 

@@ -218,6 +218,21 @@ for (const [header, task, returns] of [
   });
 }
 
+for (const [after, expected] of [
+  [57_000, /^\+ACK$/],
+  [62_000, /^-NAK [^|]*was cancelled[^|]*\|\+ACK$/],
+] as const) {
+  test(`the handler of a purged job reports its success ${after} ms after it was abandoned`, async (t) => {
+    const { server, deliver, finish, advance, outcomes } = await setUp(t);
+    server.answer = () => "-ERR cancelled";
+    await deliver(1);
+    await advance(20_000 + after);
+    await finish(0);
+    await advance(10_000);
+    assert.match(outcomes().join("|"), expected);
+  });
+}
+
 test("a job whose lease cannot be renewed is stopped before the lease ends", async (t) => {
   const { server, deliver, advance } = await setUp(t);
   await deliver(1);

@@ -86,10 +86,12 @@ async def test_abandoned_handlers_free_their_slots_up_to_a_limit(server: Scripte
 @scripted
 async def test_an_abandoned_handler_keeps_an_awaited_lease_for_up_to_a_minute(server: Scripted) -> None:
     key, tenant = {"Holdfast-Key": "k"}, {"Holdfast-Tenant": "acme"}
-    for headers, cause, returns in [
-        (key, Cause.TIMEOUT, False),
-        (key, Cause.CANCELLED, True),
-        (tenant, Cause.CANCELLED, False),
+    for headers, cause, returns, expected in [
+        (key, Cause.TIMEOUT, False, b"-NAK"),
+        (key, Cause.TIMEOUT, True, b"-NAK"),
+        (key, Cause.CANCELLED, True, b"+ACK"),
+        ({}, Cause.CANCELLED, True, b"+ACK"),
+        (tenant, Cause.CANCELLED, False, b"-NAK"),
     ]:
         lease = server.deliver(headers)
         lease.timeout, lease.revoked, lease.cause = 3600, (0, cause), cause
@@ -103,9 +105,12 @@ async def test_an_abandoned_handler_keeps_an_awaited_lease_for_up_to_a_minute(se
             server.leases.flush()
         else:
             server.leases._enforce_timeouts(75, ack_wait=30)
-        [nak] = await server.sent.get()
-        assert nak.startswith(b"-NAK") and (lease in server.leases._abandoned) is not returns
+        [outcome] = await server.sent.get()
+        assert outcome.startswith(expected) and (lease in server.leases._abandoned) is not returns
         await _until(lambda: not server.leases._held)
+    server.leases.finish(lease, b"+ACK 1")  # the last job may have been purged
+    server.leases.flush()
+    assert await server.sent.get() == [b"+ACK 1"]
 
 
 @scripted

@@ -72,3 +72,31 @@ func TestAnIDOutlastsTheRecordThatAnAckHasReplaced(t *testing.T) {
 		n.wantID("pay", 1, true)
 	})
 }
+
+func TestALateAckFinishesOnlyAPurgedJob(t *testing.T) {
+	t.Parallel()
+	for _, purge := range []string{"", `{"filter":"s.a"}`} {
+		withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+			for _, id := range []string{"cancelled", "pay"} {
+				n.PublishJob("s.a", jsapi.HdrJobID, id)
+			}
+			runs := n.Fetch(2)
+			n.jobCall("CANCEL", m{"seq": 1})
+			n.Call("STREAM.PURGE.S", purge)
+			for _, run := range runs {
+				n.confirm(run, "-NAK abandoned", "")
+			}
+			if records := n.wantRecords("1 cancelled", "2 cancelled"); records[0].Purged || !records[1].Purged {
+				t.Errorf("only the second record must be marked as purged: %+v", records)
+			}
+			n.FailOver()
+
+			for _, run := range runs {
+				n.confirm(run, "+ACK paid", "")
+				n.confirm(run, "+ACK again", "")
+			}
+			n.wantRecords("1 cancelled", "2 done paid")
+			n.wantID("pay", 2, true)
+		})
+	}
+}

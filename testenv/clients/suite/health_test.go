@@ -174,6 +174,21 @@ func TestAbandonedHandlerKeepsItsKeyAndDelaysAnErase(t *testing.T) {
 	})
 }
 
+func TestAbandonedHandlerFinishesAPurgedJob(t *testing.T) {
+	t.Parallel()
+	together(t, libraries(), func(t *testing.T, l language) {
+		q := newQueue(t)
+		w := q.launch(l).readyWork()
+		j := w.enqueue("remote", nil, nil)
+		r := w.attempt(1)
+		q.holdfast("queue purge", "--force")
+		eventually(t, func() error { return w.logs("abandoned") })
+		r.finish("paid")
+		q.await(j.Seq, "done")
+		j.result().is("paid")
+	})
+}
+
 func TestAbandonedHandlersAreBounded(t *testing.T) {
 	t.Parallel()
 	const limit = 10

@@ -252,7 +252,7 @@ export class Leases {
     const event = `${ending}, and its handler did not stop within ${OVERRUN / 1000} s`;
     const job = `job ${parseAck(lease.ack).seq} ${task}`;
     this.#running.delete(lease.id);
-    const ack = ending === ENDINGS.lost ? lease.ack : undefined;
+    const ack = ending === ENDINGS.timeout ? undefined : lease.ack;
     this.hangs.abandoned.set(lease.id, {
       job,
       subject: lease.subject,
@@ -266,12 +266,10 @@ export class Leases {
     else this.#end(lease, "", nak);
   }
 
-  /** Reports whether the end of the lease may start the key's next job, or let the erase of a tenant return. */
+  /** Reports whether the key's next job, the failure task, an erase or a restore may wait for the end of the lease. */
   #isAwaited(lease: Lease, ending: string): boolean {
     if (lease.ended || ending === ENDINGS.lost) return false;
-    const headers = decodeHeaders(lease.headers);
-    const hasTenant = "Holdfast-Tenant" in headers || this.tenantToken > 0;
-    return "Holdfast-Key" in headers || (hasTenant && ending === ENDINGS.cancelled);
+    return ending === ENDINGS.cancelled || "Holdfast-Key" in decodeHeaders(lease.headers);
   }
 
   #release(id: number): void {
@@ -284,8 +282,8 @@ export class Leases {
   #finishLate(id: number, headers: string, body: string): void {
     const { ack, subject } = this.hangs.abandoned.get(id) ?? {};
     this.hangs.abandoned.delete(id);
-    this.#release(id);
-    if (!ack || !splitSuccess(body)) return;
+    if (!ack || !splitSuccess(body)) return this.#release(id);
+    this.#kept.delete(id); // The ack takes the place of the nak.
     this.replies.add({ lease: { ack, subject, progress: "" }, headers, body, answered: this.#confirmed });
   }
 

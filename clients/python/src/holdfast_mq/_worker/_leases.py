@@ -22,7 +22,7 @@ from .._transport._endings import (
     log_unread,
     split_success,
 )
-from .._transport._endpoint import TENANT, Endpoint, Handlers, Layout
+from .._transport._endpoint import Endpoint, Handlers, Layout
 from .._transport._lease import CANCELLED, LEASE_LOST, NO_HISTORY, RETURN, Cause, Delivery, Lease
 from .._transport._replies import AGAIN, TOO_LARGE, Replies, Reply
 from .._transport._results import NOT_STORED, too_large
@@ -38,6 +38,9 @@ UNWIND_TIME = 2.0  # the same after the grace period of a shutdown
 CONFIRM_TIME = 10.0  # how long a shutdown waits for the server to confirm outcomes
 STALL_TIME = 25.0  # how long the connection's thread may miss its ticks
 MIN_ABANDONED_LIMIT = 10
+
+# After these causes, the ack of an abandoned handler can still finish its job. A purge arrives as a cancel.
+LATE_SUCCESS_CAUSES = (Cause.CANCELLED, Cause.LOST, Cause.NOT_RENEWED)
 
 BLOCKED = b"X-Holdfast-Blocked: true\r\n"
 UNSTARTED = b"X-Holdfast-Unstarted: true\r\n"
@@ -76,7 +79,7 @@ class LeaseLoop:
         name = _wire.check_text("a worker's name", name or self._connection.settings.worker_name())
         name = name.encode()[:255].decode(errors="ignore")
         self._replies = Replies(self._connection, name, self.fail)
-        self._endpoint, self._task_of = endpoint, endpoint.task_of
+        self._task_of = endpoint.task_of
         self._pulls = Pulls(
             endpoint,
             lambda: endpoint.declare(service, handlers),
@@ -258,15 +261,17 @@ class LeaseLoop:
             lease, body, headers = self._finished.popleft()
             self._running.discard(lease)
             lease.on_stop = None
-            if lease in self._kept:
-                self._release_kept([lease])
-            if lease.outcome is None:
-                replies.append(self._end(lease, body, headers))
-            elif lease.abandoned:
+            is_late_success = False
+            if lease.abandoned:
                 self._abandoned.discard(lease)
                 log.info("the abandoned handler of %s has returned", lease)
-                if lease.cause in (Cause.LOST, Cause.NOT_RENEWED) and split_success(body)[0]:
-                    replies.append(self._end(lease, body, headers))  # a late ack still finishes the job
+                is_late_success = lease.cause in LATE_SUCCESS_CAUSES and bool(split_success(body)[0])
+            if is_late_success:
+                self._kept.pop(lease, None)  # the ack takes the place of the nak
+            elif lease in self._kept:
+                self._release_kept([lease])
+            if lease.outcome is None or is_late_success:
+                replies.append(self._end(lease, body, headers))
         self._replies.send(replies)
         self._pulls.pull()
 
@@ -362,13 +367,8 @@ class LeaseLoop:
         kind, event = (TimeoutError, "the job timed out") if cause is Cause.TIMEOUT else (HoldfastError, cause.value)
         text = f"{event}{lease.timeout_detail}, and its handler did not stop within {STOP_TIME:.0f} s"
         self._report(kind(f"{lease}: {text}; the handler is abandoned, and its slot is free"))
-        keep_time = KEEP_TIME if self._is_awaited(lease, cause) else 0
+        keep_time = KEEP_TIME if _is_awaited(lease, cause) else 0
         self._kept[lease] = now + keep_time, f"-NAK {kind.__name__}: {text}".encode()
-
-    def _is_awaited(self, lease: Lease, cause: Cause) -> bool:
-        """Report whether the end of the lease may start the key's next job, or let the erase of a tenant return."""
-        has_tenant = TENANT in lease.headers or bool(self._endpoint.tenant_token)
-        return cause is not Cause.LOST and ("Holdfast-Key" in lease.headers or (has_tenant and cause is Cause.CANCELLED))
 
     def _release_kept(self, leases: list[Lease]) -> None:
         naks = [(lease, self._kept.pop(lease)[1]) for lease in leases]
@@ -416,6 +416,11 @@ class LeaseLoop:
 
         if overdue and (self._pinging is None or self._pinging.done()):
             self._pinging = _io.spawn(stop_unless_reachable())
+
+
+def _is_awaited(lease: Lease, cause: Cause) -> bool:
+    """Report whether the key's next job, the failure task, an erase or a restore may wait for the end of the lease."""
+    return cause is Cause.CANCELLED or (cause is Cause.TIMEOUT and "Holdfast-Key" in lease.headers)
 
 
 def _resolve(future: asyncio.Future[bytes], answer: bytes) -> None:
