@@ -60,6 +60,7 @@ class Layout:
     history: bool = False
     new_consumer: bool = False
     queue_created: str = ""
+    lease_ahead: bool = False
 
 
 @dataclass(frozen=True)
@@ -189,6 +190,7 @@ class Endpoint:
             history=bool(reply.get("history")),
             new_consumer=bool(reply.get("created")),
             queue_created=reply.get("queue_created", ""),
+            lease_ahead=bool(reply.get("lease_ahead")),
         )
 
     async def find_leftovers(self, service: str | None, tasks: list[str], schedules: list[str]) -> list[str]:

@@ -46,6 +46,8 @@ class Lease:
     """When and why the run lost its right to continue. An outage alone does not take that right."""
     started = False
     """A job that is snoozed before its handler was called uses no rate."""
+    got_slot = 0.0
+    """The monotonic time since which it uses a slot."""
     abandoned = False
     cause: Cause | None = None
     on_stop: Callable[[], object] | None = None
@@ -71,6 +73,11 @@ class Lease:
     @property
     def attempt(self) -> int:
         return int(self.ack.rsplit(b".", 5)[1])
+
+    @property
+    def backlog(self) -> int:
+        """How many jobs its delivery has left in the queue."""
+        return int(self.ack.rpartition(b".")[2])
 
     def start(self) -> None:
         """Start the timeout, in the handler's thread."""

@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from .._runtime import _clock as time
 from .._runtime import _io
 from ..errors import HoldfastError, InvalidError
 from . import _wire
@@ -22,11 +23,13 @@ Reply = tuple[bytes, Callable[[Any, bytes], None], Any]
 
 
 class Replies:
-    """The replies to one consumer."""
+    """The replies to one consumer. `timed` gets the round trip of each message."""
 
-    def __init__(self, connection: Connection, worker: str, fail: Callable[[HoldfastError], None]) -> None:
+    def __init__(
+        self, connection: Connection, worker: str, fail: Callable[[HoldfastError], None], timed: Callable[[float], None]
+    ) -> None:
         self.subject = ""
-        self._connection, self._worker, self._fail = connection, worker, fail
+        self._connection, self._worker, self._fail, self._timed = connection, worker, fail, timed
         self._waiting: deque[Reply] = deque()
         self._senders = 0
         self._closed = False
@@ -90,6 +93,7 @@ class Replies:
         if not replies:
             return replies
         headers = {_wire.COUNT: str(len(replies)), "Holdfast-Worker": self._worker}
+        sent = time.monotonic()
         try:
             message = await self._connection.request(self.subject, b"".join([r[0] for r in replies]), timeout, headers)
         except (Unavailable, InvalidError):  # the latter if max_payload has just been lowered
@@ -97,6 +101,7 @@ class Replies:
         except HoldfastError as error:
             self._fail(error)
             return replies
+        self._timed(time.monotonic() - sent)
         coalesced = message.headers and _wire.COUNT in message.headers
         answers = _wire.unpack(message.data) if coalesced else [message.data or AGAIN] * len(replies)
         again = []

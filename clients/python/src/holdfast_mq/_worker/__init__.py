@@ -2,6 +2,7 @@
 
 `Worker` is a `_group` with one `_engine`. The engine gets deliveries from `_leases`, which pulls and renews them, and
 passes each to a thread or to the event loop of `_loop`. There `_run` calls the handler and turns its end into a reply.
+The jobs that were leased beyond the slots wait in `_ahead`.
 """
 
 from __future__ import annotations

@@ -99,6 +99,7 @@ class Engine:
                 {name: declare_options(task) for name, task in self._handlers.items()},
             ),
             runner=self,
+            lease_ahead=True,
         )
         self.guard = LoopGuard(queue.name, self.leases.give_back)
         self.grace, self._on_error = seconds(options.get("grace", 25)), on_error

@@ -26,7 +26,9 @@ from .._transport._endpoint import Endpoint, Handlers, Layout
 from .._transport._lease import CANCELLED, LEASE_LOST, NO_HISTORY, RETURN, Cause, Delivery, Lease
 from .._transport._replies import AGAIN, TOO_LARGE, Replies, Reply
 from .._transport._results import NOT_STORED, too_large
+from .._workflow._holds import HOLD
 from ..errors import HoldfastError, InvalidError
+from ._ahead import Lookahead
 from ._health import Health, Obstacle
 from ._pulls import Pulls
 
@@ -70,6 +72,7 @@ class LeaseLoop:
         service: str | None = None,
         handlers: Handlers | None = None,
         runner: Runner | None = None,
+        lease_ahead: bool = False,
     ) -> None:
         self.concurrency, self._runner = concurrency, runner
         self.grace_end = math.inf
@@ -78,14 +81,16 @@ class LeaseLoop:
         self._connection, self._start, self._report = endpoint.connection, start, report
         name = _wire.check_text("a worker's name", name or self._connection.settings.worker_name())
         name = name.encode()[:255].decode(errors="ignore")
-        self._replies = Replies(self._connection, name, self.fail)
+        self._ahead, self._may_lease_ahead = Lookahead(self._return_unstarted), lease_ahead
+        self._replies = Replies(self._connection, name, self.fail, self._ahead.note_round_trip)
         self._task_of = endpoint.task_of
         self._pulls = Pulls(
             endpoint,
             lambda: endpoint.declare(service, handlers),
             name,
-            self._free_slots,
+            self._demand,
             self._deliver,
+            self._ahead.pause,
             report,
             self.fail,
             handlers.versions if handlers else {},
@@ -134,7 +139,7 @@ class LeaseLoop:
 
     @property
     def idle(self) -> bool:
-        return not self._running and not self._unanswered
+        return not self._running and not self._ahead.waiting and not self._unanswered
 
     @property
     def full(self) -> bool:
@@ -159,6 +164,7 @@ class LeaseLoop:
         timer = _io.spawn(self._keep_time())
         try:
             await self._stopping.wait()
+            self._ahead.return_all()
             await self._pulls.close()
             if self._running and 0 < (left := self.grace_end - time.monotonic()) < math.inf:
                 _io.log.info("shutting down: waiting up to %.0f s for running jobs (%d)", left, len(self._running))
@@ -200,6 +206,8 @@ class LeaseLoop:
         """Send a reply for a running job, and return the server's answer."""
         answer: asyncio.Future[bytes] = self._connection.loop.create_future()
         self._replies.send([(lease.pack(body, headers), _resolve, answer)])
+        if headers.startswith(HOLD.encode()):  # the waiting jobs would reach the same upstream
+            self._ahead.return_all()
         return await answer
 
     def release(self, lease: Lease) -> None:
@@ -234,32 +242,61 @@ class LeaseLoop:
     def connection(self) -> Connection:
         return self._connection
 
-    def _free_slots(self) -> int:
-        if self._stopping.is_set() or self._stuck.cause or self._unanswered > max(4 * self.concurrency, 256):
-            return 0
-        free = self.concurrency - len(self._running)
-        return min(free, self._runner.capacity()) if self._runner else free
+    @property
+    def _takes_jobs(self) -> bool:
+        return not self._stopping.is_set() and not self._stuck.cause
 
-    def _deliver(self, jobs: list[Delivery]) -> None:
+    def _free_slots(self) -> int:
+        return max(self.concurrency - len(self._running), 0) if self._takes_jobs else 0
+
+    def _within_capacity(self, jobs: int) -> int:
+        return min(jobs, self._runner.capacity()) if self._runner else jobs
+
+    def _demand(self) -> tuple[int, bool]:
+        layout = self._pulls.layout
+        extra = self._ahead.extra_slots(self.concurrency) if self._may_lease_ahead and layout and layout.lease_ahead else 0
+        if not self._takes_jobs or self._unanswered > max(4 * (self.concurrency + extra), 256):
+            return 0, False
+        return self._within_capacity(self._free_slots() + extra) - len(self._ahead.waiting), extra > 0
+
+    def _deliver(self, jobs: list[Delivery], ahead: bool = False) -> None:
         if not self._replies.subject:
             self._replies.subject = jobs[0][1].rsplit(b".", 5)[0].decode() + ".many"
         now = time.monotonic()
         leases = [Lease(job, now) for job in jobs]
-        free = 0 if self._stopping.is_set() or self._stuck.cause else max(self.concurrency - len(self._running), 0)
-        if len(leases) > free:
-            self._replies.send([self._end(lease, RETURN) for lease in leases[free:]])
-            del leases[free:]
+        self._ahead.note_delivery(leases[-1], self._pulls.job_size)
+        if ahead and self._takes_jobs:
+            self._ahead.add(leases)
+            self._start_waiting()
+        else:
+            free = self._free_slots()
+            self._return_unstarted(leases[free:])
+            self._assign_slots(leases[:free])
+
+    def _start_waiting(self) -> None:
+        if self._ahead.waiting and (leases := self._ahead.take(self._within_capacity(self._free_slots()))):
+            self._assign_slots(leases)
+
+    def _assign_slots(self, leases: list[Lease]) -> None:
+        now = time.monotonic()
+        for lease in leases:
+            lease.got_slot = now
         self._running.update(leases)
         self._held.update(leases)
         self._start(leases)
 
+    def _return_unstarted(self, leases: list[Lease]) -> None:
+        if leases:
+            self._replies.send([self._end(lease, RETURN) for lease in leases])
+
     def flush(self) -> None:
-        """Send the recorded outcomes, and pull for the free slots."""
+        """Send the recorded outcomes, and fill the free slots."""
         self._flush_due = False
-        replies = []
+        now, replies = time.monotonic(), []
         for _ in range(len(self._finished)):
             lease, body, headers = self._finished.popleft()
             self._running.discard(lease)
+            self._ahead.note_run(now - lease.got_slot)
             lease.on_stop = None
             is_late_success = False
             if lease.abandoned:
@@ -273,6 +310,7 @@ class LeaseLoop:
             if lease.outcome is None or is_late_success:
                 replies.append(self._end(lease, body, headers))
         self._replies.send(replies)
+        self._start_waiting()
         self._pulls.pull()
 
     def _end(self, lease: Lease, body: bytes, headers: bytes = b"") -> Reply:

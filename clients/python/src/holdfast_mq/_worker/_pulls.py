@@ -31,6 +31,7 @@ EXPIRY_MARGIN = 2.0
 FAILOVER_TIME = 5.0  # pulls may fail for this long without failing readiness
 DECLARE_TIME = 15.0
 MAX_BYTES = 2 << 20  # leases run during a download, and the answers to renewals wait behind it
+NO_JOBS_AHEAD = "404 No Messages"
 
 
 @functools.cache
@@ -44,6 +45,7 @@ class _Pull:
     left: int
     sent: float
     deadline: float
+    ahead: bool
 
 
 @dataclass
@@ -51,8 +53,12 @@ class Pulls:
     endpoint: Endpoint
     declare: Callable[[], Awaitable[Layout]]
     worker: str
-    free_slots: Callable[[], int]
-    deliver: Callable[[list[Delivery]], None]
+    demand: Callable[[], tuple[int, bool]]
+    """Returns how many jobs the worker takes, and whether some of them would wait for a slot."""
+    deliver: Callable[[list[Delivery], bool], None]
+    """Gets jobs, and whether they may wait for a slot."""
+    declined: Callable[[], None]
+    """Called when the server has no more jobs that may wait."""
     report: Callable[[Exception], None]
     fail: Callable[[HoldfastError], None]
     versions: Mapping[str, int] = field(default_factory=dict)
@@ -72,7 +78,8 @@ class Pulls:
         self._attaching: asyncio.Task[None] | None = None
         self._attach_started = self._answered = self._delivered = 0.0
         self._failing_since = math.inf
-        self._job_size = 0  # the mean of the last delivery
+        self.job_size = 0
+        """The mean of the last delivery."""
         self._max_bytes = MAX_BYTES
         self._obstacle = Obstacle(self.endpoint.name)
         self._closed = False
@@ -128,13 +135,16 @@ class Pulls:
         layout = self.layout
         while layout and self.attached:
             asked = sum([pull.left for pull in self._open.values()])
-            batch = self.free_slots() - asked
+            wanted, ahead = self.demand()
+            batch = wanted - asked
             if batch <= 0 or batch < asked:
                 return
+            if ahead and not all([pull.ahead for pull in self._open.values()]):
+                return  # the jobs of an ordinary pull must find free slots
             now, expiry = time.monotonic(), RECOVERY_EXPIRY if self.obstructed or self._failing_since < math.inf else EXPIRY
             batch, expiry = min(batch, layout.max_batch or batch), min(expiry, layout.max_expires or expiry)
             inbox = f"{self._inbox}.{next(self._tokens)}"
-            self._open[inbox] = _Pull(batch, now, now + expiry + EXPIRY_MARGIN)
+            self._open[inbox] = _Pull(batch, now, now + expiry + EXPIRY_MARGIN, ahead)
             request = {
                 "batch": batch,
                 "expires": int(expiry * 1e9),
@@ -142,6 +152,8 @@ class Pulls:
                 "holdfast_worker": self.worker,
                 "holdfast_process": self._process,
             }
+            if ahead:
+                request["holdfast_ahead"] = True
             if layout.max_attempts:
                 request["holdfast_max_attempts"] = layout.max_attempts
             if layout.workflows:
@@ -149,7 +161,7 @@ class Pulls:
             if self.versions:
                 request["holdfast_versions"] = dict(self.versions)
             # A limit costs a status message per pull, so a backlog of small jobs goes without.
-            if self._max_bytes and batch > 1 and (now - self._delivered > 1 or batch * self._job_size > MAX_BYTES // 4):
+            if self._max_bytes and batch > 1 and (now - self._delivered > 1 or batch * self.job_size > MAX_BYTES // 4):
                 request["max_bytes"] = self._max_bytes
             _io.spawn(self._publish(json.dumps(request).encode(), inbox))
 
@@ -234,14 +246,16 @@ class Pulls:
             if pull.left <= 0:
                 del self._open[inbox]
         self._answered = self._delivered = time.monotonic()
-        self._job_size = (len(message.data) + len((message.headers or {}).get("Holdfast-Checkpoint", ""))) // len(jobs)
+        self.job_size = (len(message.data) + len((message.headers or {}).get("Holdfast-Checkpoint", ""))) // len(jobs)
         self._note_recovery()
-        self.deliver(jobs)
+        self.deliver(jobs, bool(pull and pull.ahead))
         self.pull()
 
     def _ended(self, message: Msg, problem: str) -> None:
         self._open.pop(message.subject, None)
-        if problem in ("408 Request Timeout", "409 Batch Completed", "409 Message Size Exceeds MaxBytes"):
+        if problem in (NO_JOBS_AHEAD, "408 Request Timeout", "409 Batch Completed", "409 Message Size Exceeds MaxBytes"):
+            if problem == NO_JOBS_AHEAD:
+                self.declined()
             if problem.endswith("MaxBytes") and (message.headers or {}).get("Nats-Pending-Bytes") == str(self._max_bytes):
                 self._max_bytes *= 2  # a single job is larger
             self._answered = time.monotonic()
