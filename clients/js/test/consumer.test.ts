@@ -14,6 +14,9 @@ async function setUp(t: TestContext, exitOnHang = true) {
   const advance = virtualTime(t);
   const server = {
     pulls: [] as number[],
+    /** Whether each pull leases ahead. */
+    ahead: [] as boolean[],
+    roundTrip: 0,
     replies: [] as string[],
     unstarted: 0,
     stops: [] as string[],
@@ -42,7 +45,10 @@ async function setUp(t: TestContext, exitOnHang = true) {
       write("replies");
       server.replies.push(...bodies);
       server.unstarted += decodeFields(data).filter((field) => field.includes("X-Holdfast-Unstarted: true")).length;
-      return Promise.resolve({ data: encodeFields(bodies.map(server.answer)), coalesced: true });
+      const reply = { data: encodeFields(bodies.map(server.answer)), coalesced: true };
+      return server.roundTrip
+        ? new Promise((resolve) => setTimeout(resolve, server.roundTrip, reply))
+        : Promise.resolve(reply);
     },
     inbox(given) {
       listener = given;
@@ -51,6 +57,7 @@ async function setUp(t: TestContext, exitOnHang = true) {
         const status = { subject: `inbox.${token}`, headers: headers(408, "Request Timeout"), data: new Uint8Array() };
         write("pull");
         server.pulls.push(batch);
+        server.ahead.push(body.includes('"holdfast_ahead":true'));
         setTimeout(() => server.servesPulls && listener.message(status), expires / 1e6);
       };
       return { request, close: () => Promise.resolve() };
@@ -105,7 +112,7 @@ async function setUp(t: TestContext, exitOnHang = true) {
   const deliver = (count: number, task = "t", header = "") => {
     const fields = Array.from({ length: count }, (_, i) => [
       `q.${task}`,
-      `$JS.ACK.Q.workers.1.${i}.${i}.0.0`,
+      `$JS.ACK.Q.workers.1.${i}.${i}.0.1000`,
       header,
       "",
     ]).flat();
@@ -130,6 +137,8 @@ async function setUp(t: TestContext, exitOnHang = true) {
     deliver,
     finish,
     outcomes,
+    decline: (token: number) =>
+      listener.message({ subject: `inbox.${token}`, headers: headers(404, "No Messages"), data: new Uint8Array() }),
     reconnect: () => listener.connectionChanged(),
   };
 }
@@ -386,4 +395,79 @@ test("a declare that is rejected after the start does not end the worker", async
   await advance(5000);
   assert.equal(failure, "");
   assert.match(server.warnings.join(), /a limit is reached.*the worker keeps trying/);
+});
+
+/** Returns a worker with four slots that has run many quick jobs, over a round trip of 100 ms. */
+async function warmUp(t: TestContext, supported = true) {
+  const worker = await setUp(t);
+  const { server, consumer, advance, deliver, finish } = worker;
+  server.declared = `{"consumer":"workers","ack_wait":30e9,"lease_ahead":${supported}}`;
+  server.roundTrip = 100;
+  worker.reconnect();
+  await advance(0);
+  let served = server.pulls.length - 1;
+  let finished = 0;
+  /** The jobs that the open pulls ask for, ordinarily or ahead. */
+  const asked = (ahead: boolean) =>
+    server.pulls.reduce((sum, batch, i) => (i >= served && server.ahead[i] === ahead ? sum + batch : sum), 0);
+  const serve = async () => {
+    const jobs = asked(false) + asked(true);
+    assert.ok(asked(false) === 0 || asked(true) === 0);
+    served = server.pulls.length;
+    await deliver(jobs);
+    assert.ok(consumer.leases.running <= 4);
+    return jobs;
+  };
+  for (let round = 0; round < 20; round++) {
+    for (let left = await serve(); left > 0; left--) {
+      t.mock.timers.tick(1);
+      await finish(finished++);
+    }
+    await advance(200);
+  }
+  assert.equal(server.unstarted, 0);
+  const declineAll = () => {
+    for (const open = server.pulls.length; served < open;) worker.decline(++served);
+  };
+  return { ...worker, asked, serve, declineAll, nextLease: finished };
+}
+
+for (const supported of [true, false]) {
+  test(`quick handlers lease ahead if the server supports it: ${supported}`, async (t) => {
+    const { asked } = await warmUp(t, supported);
+    assert.equal(asked(false) > 0, !supported);
+    assert.equal(asked(true) > 4 && asked(true) <= 20, supported);
+  });
+}
+
+test("waiting jobs go back while a handler blocks the event loop", async (t) => {
+  const { server, app, advance, serve, nextLease } = await warmUp(t);
+  app.blocker = nextLease;
+  const jobs = await serve();
+  await advance(200);
+  assert.equal(server.unstarted, 0);
+  await advance(100);
+  assert.equal(server.unstarted, jobs - 4);
+});
+
+test("waiting jobs go back at once on a stop", async (t) => {
+  const { server, consumer, advance, serve } = await warmUp(t);
+  const jobs = await serve();
+  consumer.stop();
+  await advance(0);
+  assert.equal(server.unstarted, jobs - 4);
+});
+
+test("waiting jobs go back at once on a hold", async (t) => {
+  const { server, consumer, advance, serve, nextLease } = await warmUp(t);
+  const jobs = await serve();
+  void consumer.leases.ask(nextLease, "X-Holdfast-Hold: queue 1s\r\n", "+WPI", false);
+  await advance(0);
+  assert.equal(server.unstarted, jobs - 4);
+});
+
+test("pulls are ordinary once the server has declined", async (t) => {
+  const { consumer, asked, declineAll } = await warmUp(t);
+  declineAll();
+  assert.deepEqual([asked(false), asked(true), consumer.problem], [4, 0, undefined]);
 });

@@ -4,6 +4,7 @@ import { hasCode, HoldfastError, invalid, messageOf } from "../../errors.js";
 import type { Inbox, Link, Message } from "../../transport/link.js";
 import { call, type Declared } from "../../transport/requests.js";
 import { abortable, pause } from "../../transport/transport.js";
+import { Lookahead } from "./ahead.js";
 import { declare } from "./declare.js";
 import { Downloads } from "./downloads.js";
 import { type Emergency, Hangs } from "./hangs.js";
@@ -34,6 +35,7 @@ export class Consumer {
   readonly leases: Leases;
   readonly #loop: LoopMonitor;
   readonly #downloads = new Downloads();
+  readonly #ahead = new Lookahead((fields) => this.leases.giveBack(fields));
   readonly #hangs: Hangs;
   /** Why the queue cannot be declared, and why pulls fail. */
   #declareProblem: string | undefined;
@@ -44,7 +46,7 @@ export class Consumer {
   /** After the event loop was blocked, the number of jobs that may wait for it. It doubles while the loop keeps up. */
   #throttle: { jobs: number; since: number } | undefined;
   /** The open pulls by the last token of their inbox, oldest first. */
-  readonly #pulls = new Map<number, { left: number; lostAt: number }>();
+  readonly #pulls = new Map<number, { left: number; lostAt: number; ahead: boolean }>();
   readonly #stopping = new AbortController();
   #offlineFor = 0;
   #lastToken = 0;
@@ -63,7 +65,7 @@ export class Consumer {
   ) {
     this.#loop = new LoopMonitor(config.loop, config.worker, () => emit({ op: "pulse" }));
     this.#hangs = new Hangs(this.#loop, config, emergency);
-    this.leases = new Leases(link, config, this.#loop, this.#hangs, {
+    this.leases = new Leases(link, config, this.#loop, this.#hangs, this.#ahead, {
       emit,
       overloaded: () => (this.#throttle = { jobs: 1, since: performance.now() }),
       changed: () => this.#update(),
@@ -118,6 +120,7 @@ export class Consumer {
   stop(grace = this.config.grace): void {
     this.#graceEnd = Math.min(this.#graceEnd, performance.now() + grace);
     this.#stopping.abort();
+    this.#ahead.returnAll();
     this.emit({ op: "stopping" });
     this.#update();
   }
@@ -240,30 +243,48 @@ export class Consumer {
 
   /** The number of jobs that the worker can start. */
   get #room(): number {
-    return this.#stopping.signal.aborted || this.#hangs.problem
-      ? 0
-      : Math.max(this.config.concurrency - this.leases.running, 0);
+    return this.#takesJobs ? Math.max(this.config.concurrency - this.leases.running, 0) : 0;
   }
 
-  /** The number of jobs to ask for. Those that would only wait for the event loop are left to other workers. */
+  get #takesJobs(): boolean {
+    return !this.#stopping.signal.aborted && !this.#hangs.problem;
+  }
+
+  /** The number of jobs to lease beyond the slots. */
+  get #extra(): number {
+    const allowed = this.#declared?.lease_ahead && this.#takesJobs && !this.#throttle;
+    return allowed ? this.#ahead.extraSlots(this.config.concurrency) : 0;
+  }
+
+  /** The number of slots to ask jobs for. Jobs that would only wait for the event loop are left to other workers. */
   get #wanted(): number {
-    if (this.leases.replies.congested) return 0;
     if (!this.#throttle) return this.#room;
     if (this.#loop.blocked || (this.#loop.inHandler && this.leases.running > 0)) return 0;
     return Math.min(this.#room, this.#throttle.jobs - this.leases.unstarted);
   }
 
-  /** Sends the pulls that are due, and continues the shutdown. */
+  /** Continues the shutdown, gives free slots to waiting jobs, and asks for more. */
   #update(): void {
     this.#wake?.();
+    for (let jobs; (jobs = this.#ahead.take(this.#room));) this.leases.start(jobs);
+    if (!this.leases.replies.congested) this.#pull();
+  }
+
+  /** Sends the pulls that are due. */
+  #pull(): void {
     const { queue, concurrency, name } = this.config;
     const declared = this.#declared;
     if (!declared || this.#declaring || !this.link.connected || this.leases.replies.open > concurrency + MAX_UNANSWERED)
       return;
-    const wanted = this.#wanted;
+    const extra = this.#extra;
+    const ahead = extra > 0;
+    const wanted = this.#wanted + extra - this.#ahead.waiting;
     const expiry = this.#pullsFailingSince === undefined ? PULL_EXPIRY : SHORT_EXPIRY;
     let asked = 0;
-    for (const pull of this.#pulls.values()) asked += pull.left;
+    for (const pull of this.#pulls.values()) {
+      if (ahead && !pull.ahead) return; // The jobs of an ordinary pull must find free slots.
+      asked += pull.left;
+    }
     // Waiting until a pull is at least as large as the open ones keeps their number small.
     while (wanted - asked >= Math.max(asked, 1)) {
       const batch = Math.min(wanted - asked, declared.max_batch || Infinity);
@@ -274,13 +295,14 @@ export class Consumer {
         expires,
         max_bytes: limit,
         holdfast_coalesce: true,
+        holdfast_ahead: ahead || undefined,
         holdfast_worker: name,
         holdfast_process: PROCESS,
         holdfast_max_attempts: declared.max_attempts,
         holdfast_workflows: true,
         holdfast_versions: this.config.versions,
       });
-      this.#pulls.set(++this.#lastToken, { left: batch, lostAt: performance.now() + expires / 1e6 + PULL_MARGIN });
+      this.#pulls.set(++this.#lastToken, { left: batch, lostAt: performance.now() + expires / 1e6 + PULL_MARGIN, ahead });
       this.#inbox!.request(`$JS.API.CONSUMER.MSG.NEXT.${queue}.${declared.consumer}`, this.#lastToken, body);
       asked += batch;
     }
@@ -305,18 +327,25 @@ export class Consumer {
     this.#pullsFailingSince = this.#pullProblem = undefined;
     let count = fields.length / 4;
     this.#downloads.delivered(count, bytes);
+    let ahead = false;
     for (const token of [...tokens, ...this.#pulls.keys()]) {
       const pull = this.#pulls.get(token);
-      if (!pull) continue;
+      if (!pull || count === 0) continue;
+      ahead = pull.ahead;
       const taken = Math.min(pull.left, count);
       count -= taken;
       if ((pull.left -= taken) === 0) this.#pulls.delete(token);
     }
-    this.leases.start(fields, this.#room);
+    const delivered = { fields, at: performance.now() };
+    this.#ahead.noteDelivery(delivered, bytes);
+    if (ahead && this.#takesJobs) return this.#ahead.add(delivered);
+    this.leases.giveBack(fields.splice(4 * this.#room));
+    this.leases.start(delivered);
   }
 
   #afterStatus(status: string): void {
-    if (status.startsWith("408")) {
+    if (status.startsWith("404")) this.#ahead.pause(); // The server has no more jobs that may wait.
+    if (/^40[48]/.test(status)) {
       this.#pullsFailingSince = this.#pullProblem = undefined;
     } else if (/^503|Consumer Deleted|Server Shutdown/.test(status)) {
       this.#unanswered(250);

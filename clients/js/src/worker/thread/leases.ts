@@ -5,6 +5,7 @@ import { causeOfLoss, tooLarge } from "../../codec/results.js";
 import {
   CANCELLED,
   decodeHeaders,
+  HOLD,
   LEASE_LOST,
   NO_HISTORY,
   parseAck,
@@ -15,6 +16,7 @@ import {
 } from "../../codec/wire.js";
 import type { Link } from "../../transport/link.js";
 import { describeLostResult, joinSuccess, splitSuccess, TRUNCATED, type Unread } from "../../workflow/ending.js";
+import type { Delivered, Lookahead } from "./ahead.js";
 import { Exchange } from "./exchange.js";
 import { type Hangs, OVERRUN } from "./hangs.js";
 import { BLOCK_TIME, type LoopMonitor } from "./loop.js";
@@ -40,6 +42,7 @@ interface Lease {
   readonly subject: string;
   readonly ack: string;
   readonly headers: string;
+  /** When it got its slot. */
   readonly arrived: number;
   /** When the last confirmed renewal was sent. */
   renewed: number;
@@ -90,11 +93,13 @@ export class Leases {
     private readonly config: ConsumerConfig,
     private readonly loop: LoopMonitor,
     private readonly hangs: Hangs,
+    private readonly ahead: Lookahead,
     private readonly listener: LeaseListener,
   ) {
     this.#exchange = new Exchange(config.exchange);
     this.replies = new Replies(link, config.name ?? "", {
       answered: () => listener.changed(),
+      timed: (roundTrip) => ahead.noteRoundTrip(roundTrip),
       failed: (error) => listener.failed(error),
     });
   }
@@ -114,10 +119,13 @@ export class Leases {
     return this.#exchange.unclaimed(this.#nextId);
   }
 
-  /** Passes up to `room` delivered jobs to the handlers, and returns the others to the queue. */
-  start(fields: string[], room: number): void {
-    const excess = fields.splice(4 * room);
-    for (let i = 1; i < excess.length; i += 4) this.replyWithoutLease(excess[i]!, RETURN, UNSTARTED);
+  /** Returns delivered jobs that get no slot to the queue. */
+  giveBack(fields: string[]): void {
+    for (let i = 1; i < fields.length; i += 4) this.replyWithoutLease(fields[i]!, RETURN, UNSTARTED);
+  }
+
+  /** Gives slots to delivered jobs, and passes them to the handlers. */
+  start({ fields, at }: Delivered): void {
     if (fields.length === 0) return;
     this.listener.emit({ op: "jobs", firstLease: this.#nextId, fields, tenantToken: this.tenantToken });
     const now = performance.now();
@@ -129,7 +137,7 @@ export class Leases {
         ack: fields[i + 1]!,
         headers: fields[i + 2]!,
         arrived: now,
-        renewed: now,
+        renewed: at,
         deadline: undefined,
         ending: undefined,
         delayed: 0,
@@ -172,6 +180,7 @@ export class Leases {
         resolve(answer);
       };
       this.replies.add({ lease, headers, body, answered });
+      if (headers.startsWith(HOLD)) this.ahead.returnAll(); // The waiting jobs would reach the same upstream.
     });
   }
 
@@ -182,11 +191,13 @@ export class Leases {
 
   /** Frees the slots of handlers that have returned, and sends their outcomes. */
   finish({ leases, headers, bodies }: Outcomes): void {
+    const now = performance.now();
     leases.forEach((id, i) => {
       const lease = this.#running.get(id);
       this.#running.delete(id);
-      if (lease) this.#end(lease, headers[i]!, bodies[i]!);
-      else this.#finishLate(id, headers[i]!, bodies[i]!);
+      if (!lease) return this.#finishLate(id, headers[i]!, bodies[i]!);
+      this.ahead.noteRun(now - lease.arrived);
+      this.#end(lease, headers[i]!, bodies[i]!);
     });
     // The outcomes go out before the next pull, so that the server can commit both at once.
     queueMicrotask(() => this.listener.changed());

@@ -55,7 +55,7 @@ export class Replies {
   constructor(
     private readonly transport: Transport,
     private readonly worker: string,
-    private readonly listener: { answered(): void; failed(error: unknown): void },
+    private readonly listener: { answered(): void; timed(roundTrip: number): void; failed(error: unknown): void },
   ) {}
 
   /** Whether the link needs seconds for the replies that are open. */
@@ -125,6 +125,7 @@ export class Replies {
       if (replies.length > 1) return void lane.waiting.unshift(...replies);
       answers = [TOO_LARGE];
     } else if (!reply.failure) {
+      this.listener.timed(performance.now() - sent);
       answers = reply.coalesced ? decodeFields(reply.data) : replies.map(() => toText(reply.data) || AGAIN);
     }
     const again = replies.filter((pending, i) => {
