@@ -71,6 +71,9 @@ func (p *Proxy) Limit(up, down int64) {
 	p.down.rate.Store(down)
 }
 
+// Delay holds back each read from the target for a time. A client that waits for replies sees a longer round trip.
+func (p *Proxy) Delay(latency time.Duration) { p.down.latency.Store(int64(latency)) }
+
 // Freeze holds back the bytes of all connections, including new ones, as a stopped server does.
 func (p *Proxy) Freeze() {
 	p.mu.Lock()
@@ -195,7 +198,7 @@ func (p *Proxy) awaitThaw(ctx context.Context) {
 
 // A direction is one half of the link.
 type direction struct {
-	rate, bytes atomic.Int64
+	rate, bytes, latency atomic.Int64
 
 	mu        sync.Mutex
 	busyUntil time.Time
@@ -203,14 +206,17 @@ type direction struct {
 
 // pace waits until the link has carried n more bytes.
 func (d *direction) pace(ctx context.Context, n int) {
-	rate := d.rate.Load()
-	if rate == 0 {
+	wait := time.Duration(d.latency.Load())
+	if rate := d.rate.Load(); rate != 0 {
+		d.mu.Lock()
+		busy := max(time.Until(d.busyUntil), -catchUp) + time.Duration(int64(n)*int64(time.Second)/rate)
+		d.busyUntil = time.Now().Add(busy)
+		d.mu.Unlock()
+		wait += busy
+	}
+	if wait <= 0 {
 		return
 	}
-	d.mu.Lock()
-	wait := max(time.Until(d.busyUntil), -catchUp) + time.Duration(int64(n)*int64(time.Second)/rate)
-	d.busyUntil = time.Now().Add(wait)
-	d.mu.Unlock()
 	select {
 	case <-time.After(wait):
 	case <-ctx.Done():
