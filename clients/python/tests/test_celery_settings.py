@@ -20,7 +20,7 @@ def stored(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """The priorities of the jobs that were sent."""
     priorities = []
 
-    async def store(_link: Link, _prefix: str, _queue: str, job: Outgoing, _timeout: float) -> Stored:
+    def store(_link: Link, _prefix: str, _queue: str, job: Outgoing, _timeout: float) -> Stored:
         priorities.append(job.headers["Holdfast-Priority"])
         return Stored(len(priorities), duplicate=False)
 
