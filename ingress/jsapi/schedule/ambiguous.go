@@ -50,7 +50,7 @@ func (c *cron) ambiguities(words []string) (readings []string) {
 	fields := Jobs.fields()
 	if len(words) < len(fields) {
 		words = slices.Insert(words, 0, "0")
-	} else if words[hourField] == "?" || words[monthField] == "?" { // where AWS has its day fields
+	} else if hasYearLast(words) {
 		return []string{fmt.Sprintf("six fields are read with seconds first, not with a year last as in AWS EventBridge, "+
 			"so it would fire at second %s of minute %s of %s; remove the last field if it is a year, or else write * for ?",
 			words[0], words[1], describeHours(words[hourField]))}

@@ -36,3 +36,14 @@ func TestCheckLeavesInvalidPatternsToParse(t *testing.T) {
 		}
 	}
 }
+
+func TestAnInvalidPatternOfAWSGetsAHint(t *testing.T) {
+	t.Parallel()
+	for pattern, isAWS := range map[string]bool{
+		"0 8 ? * MON-FRI *": true, "0 8 1 JAN ? 2030": true, "0 8 L * ? *": true, "0 0 8 ? * XYZ": false, "0 ? 32 * *": false,
+	} {
+		if _, err := Jobs.Parse(pattern, nil); err == nil || strings.Contains(err.Description, "AWS EventBridge") != isAWS {
+			t.Errorf("%q: got %v", pattern, err)
+		}
+	}
+}

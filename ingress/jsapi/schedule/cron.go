@@ -79,6 +79,10 @@ func (d Dialect) parseCron(text string, zone *time.Location) (*cron, error) {
 	sets, fields := [...]*set{&c.second, &c.minute, &c.hour, &c.day, &c.month, &c.weekday}, d.fields()
 	for i, f := range fields[:] {
 		*sets[i] = f.parse(words[i])
+		if *sets[i] == 0 && len(strings.Fields(text)) == 6 && hasYearLast(words) {
+			return nil, fmt.Errorf("%.64q is read with seconds first, not with a year last as in AWS EventBridge: "+
+				"remove the last field if it is a year, and write days of the week as names such as mon-fri", text)
+		}
 		if *sets[i] == 0 {
 			return nil, fmt.Errorf("bad %s %.64q: use *, or values, rising ranges and steps from %d to %d, such as %s",
 				f.name, words[i], f.low, f.limit(), f.example)
@@ -86,6 +90,9 @@ func (d Dialect) parseCron(text string, zone *time.Location) (*cron, error) {
 	}
 	return c, nil
 }
+
+// hasYearLast reports whether six fields have a ? where AWS has its day fields.
+func hasYearLast(words []string) bool { return words[hourField] == "?" || words[monthField] == "?" }
 
 func isStar(word string) bool { return word[0] == '*' || word[0] == '?' }
 
