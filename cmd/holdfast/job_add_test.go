@@ -61,6 +61,14 @@ func TestJobAddKeepsEveryByte(t *testing.T) {
 	}
 }
 
+func TestJobAddReadsNumbersWithLeadingZeros(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "--max-priority 09")
+	j.job(shell.ExitOK, "add Q a x --priority 08 --max-attempts 010", "Job 1 is stored.")
+	j.job(shell.ExitOK, "info Q 01 --json", `"priority": 8`, `"max_attempts": 10`)
+	j.job(shell.ExitFailed, "add Q a x --priority 010", "Holdfast-Priority")
+}
+
 func TestJobAddOptions(t *testing.T) {
 	t.Parallel()
 	j := newJobTest(startQueueTest(t, ""), "--max-attempts 3")

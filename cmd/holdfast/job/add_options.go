@@ -16,8 +16,11 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// priorityNumber translates the names that the client libraries use.
+// priorityNumber translates the names that the client libraries use, and drops leading zeros.
 func priorityNumber(priority natsclient.Value) string {
+	if n, err := strconv.ParseUint(string(priority), 10, 64); err == nil {
+		return strconv.FormatUint(n, 10)
+	}
 	numbers := map[natsclient.Value]string{"low": "1", "normal": "4", "high": "7", "urgent": "9"}
 	return cmp.Or(numbers[priority], string(priority))
 }
