@@ -3,6 +3,7 @@ package holdfast
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -100,10 +101,13 @@ func (t *TenantHandle) configure(ctx context.Context, service string, patch map[
 	return t.queue.configure(ctx, request)
 }
 
-// checkName rejects an empty name, which the server would read as all tenants.
+// checkName rejects an empty name, which the server would read as all tenants, and one that no job can have.
 func (t *TenantHandle) checkName() error {
 	if isBadName(t.name) {
 		return invalidf("the name of a tenant must have 1 to 255 bytes")
+	}
+	if strings.Trim(strings.TrimSpace(t.name), "\ufeff") != t.name {
+		return invalidf("no job can have the tenant %+q: remove its outer white space or byte order mark", t.name)
 	}
 	return nil
 }

@@ -63,6 +63,9 @@ func configuresATenant(c *trial) {
 	c.acme("configure", object{"weight": 101}).fails("invalid", "from 1 to 100")
 	c.acme("configure", object{"service": "gpu", "weight": 2}).fails("invalid", "whole queue")
 	c.manage("pause", object{"of_tenant": ""}).fails("invalid", "1 to 255 bytes")
+	for _, action := range []string{"pause", "erase"} {
+		c.manage(action, object{"of_tenant": "\ufeffacme"}).fails("invalid", "byte order mark")
+	}
 	c.acmeHas(object{
 		"max_running": "unlimited", "rate": "unlimited", "weight": 5, "max_jobs": 9, "jobs": 0,
 		"services": object{"gpu": object{"max_running": 2}},

@@ -87,6 +87,9 @@ export class TenantHandle {
     if (typeof name !== "string" || name === "" || toBytes(name).length > 255) {
       throw invalid("the name of a tenant must have 1 to 255 bytes");
     }
+    if (name.trim() !== name) {
+      throw invalid(`no job can have the tenant ${JSON.stringify(name)}: remove its outer white space or byte order mark`);
+    }
     this.name = name;
     this.#queue = queue;
     this.#manager = new Manager(queue);

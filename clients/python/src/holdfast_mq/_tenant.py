@@ -70,6 +70,8 @@ class TenantHandle:
     def __init__(self, queue: Management, name: str) -> None:
         if not isinstance(name, str) or not 0 < len(name.encode()) <= 255:  # the server would read none as all tenants
             raise InvalidError(f"the name of a tenant must have 1 to 255 bytes, not {name!r}")
+        if name.strip().strip("\ufeff") != name:
+            raise InvalidError(f"no job can have the tenant {name!r}: remove its outer white space or byte order mark")
         self.name, self._queue = name, queue
 
     def configure(self, **settings: Unpack[TenantSettings]) -> None:
