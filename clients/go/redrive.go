@@ -145,6 +145,7 @@ const (
 	skippedFailureTask = "failure_task"
 	skippedHandled     = "handled"
 	skippedReplay      = "replay"
+	skippedSuperseded  = "superseded"
 )
 
 type redriveReply struct {
@@ -168,6 +169,7 @@ func describeSkip(reason string) string {
 		skippedDuplicate:   "another job has its ID or unique name",
 		skippedFailureTask: "its failure task has not ended, or may have undone its steps",
 		skippedHandled:     "its parent has handled the failure",
+		skippedSuperseded:  "a redrive has restarted its ancestor, which does its work again",
 		skippedReplay:      "it would die of a saved failure again, so choose RetryFailed, Restart or Replay",
 	}
 	return cmp.Or(causes[reason], reason)

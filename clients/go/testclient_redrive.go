@@ -12,6 +12,7 @@ import (
 type memoryRelatives struct {
 	keptFor      *memoryJob // the dead ancestor whose redrive resumes this cancelled job
 	actedBatches []string   // the batches on whose failures the workflow has acted
+	outdated     bool       // a redrive has restarted its parent, which starts new children
 }
 
 func (m *memory) parentOf(job *memoryJob) *memoryJob {
@@ -54,12 +55,17 @@ func (m *memory) cancelForGood(job *memoryJob, reason string) {
 func (q memoryQueue) redrive(request *apiRequest) redriveReply {
 	reply := redriveReply{SkippedFor: map[string]int{}}
 	var moved []*memoryJob
-	for _, job := range q.deadLetters(request) {
-		if job.State != stateDead || (request.Seq != 0 && request.Seq != job.Seq) {
-			continue
-		}
+	letters := slices.DeleteFunc(slices.Clone(q.deadLetters(request)), func(job *memoryJob) bool {
+		return request.Seq != 0 && request.Seq != job.Seq
+	})
+	for _, job := range letters {
 		if request.Restart && q.reasonToSkip(job) != skippedDuplicate {
 			q.forgetWork(job)
+		}
+	}
+	for _, job := range letters {
+		if job.State != stateDead {
+			continue
 		}
 		if reason := q.redriveTree(job, request, &reply); reason != "" {
 			reply.Skipped++
@@ -85,11 +91,20 @@ func (m *memory) forgetWork(job *memoryJob) {
 	job.memoryWorkflow = memoryWorkflow{messageIDs: map[string]bool{}}
 	job.awaitedBatches, job.actedBatches = nil, nil
 	clear(job.output.keys)
+	for _, child := range m.childrenOf(job) {
+		child.outdated = true
+	}
 	for _, other := range m.jobs {
 		if other.keptFor == job {
 			other.keptFor = nil
 		}
 	}
+}
+
+// isOutdated reports whether a restarted ancestor does the work of a dead job again.
+func (m *memory) isOutdated(job *memoryJob) bool {
+	parent := m.parentOf(job)
+	return job.outdated || (parent != nil && parent.hasLetter() && m.isOutdated(parent))
 }
 
 func (j *memoryJob) hasLetter() bool { return j.State == stateDead && !j.letterDeleted }
@@ -102,6 +117,9 @@ func (r *redriveReply) addWarning(format string, args ...any) {
 
 // redriveTree redrives a dead job with the relatives that it needs, or returns why it is skipped.
 func (q memoryQueue) redriveTree(root *memoryJob, request *apiRequest, reply *redriveReply) (reason string) {
+	if q.isOutdated(root) {
+		return skippedSuperseded
+	}
 	if reason := q.reasonToSkip(root); reason != "" {
 		return reason
 	}

@@ -49,6 +49,28 @@ func TestATestClientRedrivesAJobWithItsRelatives(t *testing.T) {
 	equal(t, labels, "[0 1 2]")
 }
 
+func TestATestClientRedrivesNoChildOfAnEarlierRound(t *testing.T) {
+	ctx, c := t.Context(), NewTestClient()
+	ship, order := NewTask[int, int]("Q", "ship"), NewWorkflow[int, []int]("Q", "order")
+	bug := Permanent(errors.New("bug"))
+	handlers := []Handler{
+		ship.Handle(func(_ context.Context, _ *Job, n int) (int, error) { return n, bug }),
+		order.Handle(func(ctx context.Context, job *Job, _ int) ([]int, error) {
+			return Map(ctx, job, "parcels", ship, []int{7})
+		}),
+	}
+	ref := must(order.Enqueue(ctx, c.Client, 0))
+	for must(ref.Info(ctx)).State != stateDead {
+		equal(t, c.Drain(ctx, handlers...) != nil, true)
+	}
+	bug = nil
+	redriven, skipped, err := c.Queue("Q").RedriveWith(ctx, "", RedriveOptions{Restart: true})
+	equal(t, []any{redriven, skipped, err}, "[1 1 <nil>]")
+	equal(t, c.Drain(ctx, handlers...), nil)
+	equal(t, must(ref.Result(ctx)), "[7]")
+	wantError(t, ship.BySeq(c.Client, 2).Redrive(ctx), ErrRejected, "restarted its ancestor")
+}
+
 func TestRetryFailedRepeatsOnlyWhatAJobDiesOf(t *testing.T) {
 	ctx, c := t.Context(), NewTestClient()
 	ship, order := NewTask[string, int]("Q", "ship"), NewWorkflow[int, int]("Q", "order")

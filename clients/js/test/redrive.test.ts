@@ -51,6 +51,13 @@ test("a redrive resumes the dead and the cancelled children, in any order", asyn
   }
 });
 
+test("a dead child stays dead once a redrive has restarted its parent", async () => {
+  const { handle, deadChild } = await killOrder(false);
+  await handle.redrive({ restart: true });
+  assert.deepEqual(await handle.result(), [0, 1, 2]);
+  await assert.rejects(deadChild.redrive(), /restarted its ancestor/);
+});
+
 test("a parent whose cancelled child has a failure job stays dead, with a warning", async () => {
   const { handle, logged } = await killOrder(true);
   await handle.redrive();

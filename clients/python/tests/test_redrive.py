@@ -48,6 +48,31 @@ def test_a_redrive_resumes_the_dead_and_the_cancelled_children(
     assert ("job 1, an ancestor of a redriven job, is still dead" in caplog.text) == (order_of_redrives[0] == 4)
 
 
+def test_a_dead_child_stays_dead_once_a_redrive_has_restarted_its_parent(queue: Queue, memory: TestClient) -> None:
+    fixed = False
+
+    @queue.task("ship")
+    def ship(number: int) -> int:
+        if not fixed:
+            raise PermanentError("bug")
+        return number
+
+    @queue.workflow("order")
+    def order(job: Job) -> list[int]:
+        return job.map("parcels", [ship.call(7)])
+
+    handle = order.enqueue()
+    while handle.info().state != "dead":
+        with pytest.raises((PermanentError, StepFailedError)):
+            memory.drain()
+    fixed = True
+    handle.redrive(restart=True)
+    memory.drain()
+    assert handle.result() == [7]
+    with pytest.raises(RejectedError, match="restarted its ancestor"):
+        queue.handle(seq=2).redrive()
+
+
 def test_retry_failed_repeats_only_what_a_job_dies_of(
     queue: Queue, memory: TestClient, caplog: pytest.LogCaptureFixture
 ) -> None:

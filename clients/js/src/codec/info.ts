@@ -41,4 +41,5 @@ export const SKIP_CAUSES: Record<string, string> = {
   failure_task: "its failure task has not ended, or may have undone its steps",
   handled: "its parent has handled the failure",
   replay: "it would die of a saved failure again, so choose retryFailed, restart or replay",
+  superseded: "a redrive has restarted its ancestor, which does its work again",
 };

@@ -72,9 +72,15 @@ function neededBy(job: FakeJob, relatives: Relatives): FakeJob[] {
 
 /** Prepares a dead job for a redrive that runs every step again. */
 export function forgetWork(job: FakeJob, jobs: FakeJob[]): void {
+  for (const child of jobs) if (child.parent === job) child.outdated = true;
   Object.assign(job, { journal: new FakeJournal(), children: [], acted: undefined, version: undefined });
   job.output.restarted = true;
   for (const other of jobs) if (other.keptFor === job) Object.assign(other, { keptFor: undefined });
+}
+
+/** Reports whether a restarted ancestor does the work of a dead job again. */
+function isOutdated({ outdated, parent }: FakeJob, relatives: Relatives): boolean {
+  return outdated ?? (parent !== undefined && relatives.hasLetter(parent) && isOutdated(parent, relatives));
 }
 
 /** Redrives these dead jobs, and returns the server's reply. */
@@ -111,7 +117,8 @@ export function redrive(letters: FakeJob[], relatives: Relatives): object {
   };
 
   for (const job of letters) {
-    const reason = job.end && (relatives.reasonToSkip(job) ?? redriveTree(job));
+    if (!job.end) continue;
+    const reason = isOutdated(job, relatives) ? "superseded" : (relatives.reasonToSkip(job) ?? redriveTree(job));
     if (!reason) continue;
     reply.skipped_for[reason] = (reply.skipped_for[reason] ?? 0) + 1;
     reply.skipped++;

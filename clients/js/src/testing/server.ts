@@ -75,6 +75,8 @@ export interface FakeJob {
   cascaded?: boolean;
   /** The dead ancestor whose redrive resumes this cancelled job, and the job whose redrive has brought it back. */
   keptFor?: FakeJob | undefined;
+  /** A redrive has restarted its parent, which starts new children. */
+  outdated?: true;
   redrivenWith?: number | undefined;
   /** The batches on whose failures it has acted. */
   acted?: (string | undefined)[];

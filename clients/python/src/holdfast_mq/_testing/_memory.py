@@ -81,6 +81,8 @@ class Record:
     replaced_in_run: bool = False
     kept_for: Record | None = None
     """The dead ancestor whose redrive resumes this cancelled job."""
+    outdated: bool = False
+    """A redrive has restarted its parent, which starts new children."""
     redriven_with: int = 0
     acted: set[str] = field(default_factory=set)
     """The batches on whose failures it has acted."""

@@ -32,7 +32,7 @@ class MemoryRedrive:
         if self.request.get("restart"):
             for job in [job for job in letters if self.reason_to_skip(job) != "duplicate"]:
                 self._forget_work(job)
-        reasons = (self.reason_to_skip(job) or self._redrive_tree(job) for job in letters if job.ended)
+        reasons = (self._redrive_letter(job) for job in letters if job.ended)
         skipped = Counter(filter(None, reasons))
         for job in [job for job in letters if not job.ended]:
             topmost = job
@@ -43,7 +43,12 @@ class MemoryRedrive:
         warnings = [{"text": text} for text in self._warnings]
         return {"redriven": self._redriven, "skipped": skipped.total(), "skipped_for": skipped, "warnings": warnings}
 
+    def _redrive_letter(self, job: Record) -> str | None:
+        return "superseded" if _is_outdated(job) else self.reason_to_skip(job) or self._redrive_tree(job)
+
     def _forget_work(self, job: Record) -> None:
+        for child in [other for other in self.jobs if other.parent is job]:
+            child.outdated = True
         job.journal, job.children, job.acted, job.version = type(job.journal)(), [], set(), 0
         job.output.restarted = True
         for other in [other for other in self.jobs if other.kept_for is job]:
@@ -113,6 +118,11 @@ class MemoryRedrive:
                 needed += [child] if child.ended else self._needed_by(child)
         needed += [other for other in self.jobs if other.kept_for is job]
         return [other for other in needed if other.state in ("dead", "cancelled")]
+
+
+def _is_outdated(job: Record) -> bool:
+    """Report whether a restarted ancestor does the work of a dead job again."""
+    return job.outdated or (job.parent is not None and job.parent.has_letter and _is_outdated(job.parent))
 
 
 def _replayed_failures(job: Record) -> tuple[list[Entry], list[str]]:

@@ -18,6 +18,7 @@ SKIP_CAUSES = {
     "failure_task": "its failure task has not ended, or may have undone its steps",
     "handled": "its parent has handled the failure",
     "replay": "it would die of a saved failure again, so choose retry_failed=True, restart=True or replay=True",
+    "superseded": "a redrive has restarted its ancestor, which does its work again",
 }
 
 
