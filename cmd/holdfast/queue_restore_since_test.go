@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress"
@@ -266,9 +267,73 @@ func TestARestoreUndoesACancelUnlessTheWorkerHasFinished(t *testing.T) {
 		r.shop.send(reply, "+ACK", "")
 	}
 	r.wantID("finishes", `"state":"cancelled"`)
-	r.restore(shell.ExitOK, file+" --replace-empty", "Done since          1 (1)")
+	r.restore(shell.ExitOK, file+" --replace-empty", "Done since          1 (1)", "Cancelled since     1 (2)")
 	r.wantCounts(1, 0)
 	r.wantID("notices", `"state":"running"`)
+}
+
+func TestARestoreListsTheCancelledJobsThatComeBack(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	for _, task := range []string{"purged", "cancelled", "deleted"} {
+		r.enqueue(task, `"seq":`)
+	}
+	r.shop.take("workers", "purged", "")
+	file := r.backUp()
+	r.shop.call("CANCEL", `{"seq":2}`, `"state":"cancelled"`)
+	r.want(shell.ExitOK, "purge SHOP --filter shop.deleted --force")
+	r.want(shell.ExitOK, "purge SHOP --force")
+	r.restore(shell.ExitOK, file+" --dry-run", "cancel them again", "Cancelled since     1 (2)\n")
+}
+
+func TestATemporaryNodeGetsNoLetterThatWasRedriven(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	for _, task := range []string{"done", "stored", "purged", "stays"} {
+		r.enqueue(task, `"seq":`)
+		r.end(task, "+TERM")
+	}
+	r.wantCounts(0, 4)
+	file := r.backUp()
+	for _, seq := range []string{"1", "2", "3"} {
+		r.want(shell.ExitOK, "redrive SHOP --seq "+seq, "Moved 1 dead")
+	}
+	r.end("done", "+ACK")
+	r.want(shell.ExitOK, "purge SHOP --filter shop.purged --force")
+
+	temporary := startRestoreTest(t, "")
+	r.restore(shell.ExitOK, file+" --into "+value(url.Parse(temporary.admin))(t).Port())
+	temporary.wantCounts(0, 2)
+	temporary.want(shell.ExitOK, "redrive SHOP", "Moved 2 dead")
+	temporary.want(shell.ExitOK, "peek SHOP", "shop.purged", "shop.stays")
+}
+
+// heldPublish enqueues a job, and returns how long that took.
+func (r restoreTest) heldPublish(task string) time.Duration {
+	began := time.Now()
+	r.enqueue(task, `"seq":`)
+	return time.Since(began)
+}
+
+func TestARestoreDelaysProducersOnlyWhileThatHelps(t *testing.T) {
+	t.Parallel()
+	const round = 1500 * time.Millisecond
+	r := startShop(t)
+	file := r.backUp()
+	r.enqueue("stuck", `"seq":1`)
+	r.restoreWhile(file+" --replace-empty", "producers are slowed", func() { // the command is as silent as a killed one
+		if took := r.heldPublish("held"); took < round/10 {
+			t.Errorf("a publish has passed after %v, although the restore waits", took)
+		}
+		r.restore(shell.ExitFailed, file+" --replace-empty --timeout 500ms", "nothing was restored", "--into")
+		if took := r.heldPublish("free"); took > round/2 {
+			t.Errorf("a publish has waited for %v, although the queue does not shrink", took)
+		}
+		for _, task := range []string{"stuck", "held", "free"} {
+			r.end(task, "+ACK")
+		}
+	})
+	r.enqueue("held", isDuplicate)
 }
 
 // plantCustomers gives two tenants a record, a dead letter, a waiting job, a schedule and a limit.

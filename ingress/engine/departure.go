@@ -85,6 +85,7 @@ func (d *departure) pause(s *move.Streams) error {
 		e.mgr.leaving.Store(st.key(), e.group)
 	}
 	e.mgr.departures.Add(1)
+	d.transit.hold.release() // the departure parks them
 	d.expireParked()
 	return nil
 }

@@ -256,6 +256,10 @@ func (e *Engine) handleEvents(evs []event) {
 		}
 		switch ev.kind {
 		case evPublish:
+			if ev.stream == e.transit.hold.stream {
+				e.transit.hold.take(ev)
+				continue
+			}
 			e.commits.Received()
 			e.handlePublish(ev, leading)
 		case evAck:

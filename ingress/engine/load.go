@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"math"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -181,7 +182,7 @@ func (e *Engine) deferUntilLoaded(st *stream, ev *event) bool {
 
 // takeWaiting ends all loads with the term. It returns the requests that waited for them, for a move or in the pull gate.
 func (e *Engine) takeWaiting() []event {
-	all := append(e.transit.departure.stop(), e.pullGate.waitingPulls()...)
+	all := slices.Concat(e.transit.hold.stop(), e.transit.departure.stop(), e.pullGate.waitingPulls())
 	for st := range e.loader.all {
 		all = append(all, e.endLoad(st)...)
 	}

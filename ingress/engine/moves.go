@@ -27,6 +27,7 @@ type transit struct {
 	// reread is set once their background tasks have been read.
 	reread bool
 
+	hold      publishHold
 	departure *departure
 	arrivals  map[string]*arrival // by move
 }

@@ -53,6 +53,7 @@ func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(co
 	drained := make(chan struct{})
 	e.events.push(event{kind: evRun, fn: func(e *Engine) {
 		e.handoff = &handoff{parked: newQueue(e.cfg.QueueBytes), drained: drained}
+		e.transit.hold.release() // the handoff parks them
 	}})
 	select {
 	case <-drained:

@@ -40,6 +40,9 @@ func (c Client) FindOutcomes(ctx context.Context, saved *SavedJobs) ([]outcome.O
 	found := make([]outcome.Outcome, len(saved.Jobs))
 	err = inParallel(len(found), func(i int) (err error) {
 		found[i], err = outcome.Of(&saved.Jobs[i], find)
+		if found[i].WasCancelled() {
+			found[i].Kind = outcome.Cancelled
+		}
 		return err
 	})
 	return slices.DeleteFunc(found, func(o outcome.Outcome) bool { return o.Kind == "" }), err
@@ -57,7 +60,7 @@ func (c Client) findJob(ctx context.Context, queue string, ref jsapi.JobRef) (*j
 	return &jsapi.JobInfo{
 		Seq: info.Seq, State: info.State, Published: info.Published, LeaseEnd: info.LeaseEnd, Attempts: info.Attempts,
 		Reason: info.Reason, Errors: info.Errors, FailureSeq: info.FailureSeq, Finished: info.Finished,
-		Result: info.Result, ResultTruncated: info.ResultTruncated,
+		Result: info.Result, ResultTruncated: info.ResultTruncated, Purged: info.Purged,
 	}, nil
 }
 

@@ -74,6 +74,11 @@ func (c *QueueCmd) restore(ctx context.Context, env *shell.Env, q *foundQueue, b
 			Admin: fmt.Sprint("http://127.0.0.1:", c.Into), TokenFile: c.Client.TokenFile, Timeout: c.Client.Timeout,
 		}
 	}
+	if q.DeadLetters > 0 && c.givesOutcomes(q) {
+		if err := readWithProgress(ctx, newProgress(env.Stderr, "Reading dead letters"), backup(), q.readLetters); err != nil {
+			return fmt.Errorf("nothing was restored: %s: %w", c.File, archiveError(err))
+		}
+	}
 	if err := c.readChanges(ctx, q); err != nil {
 		return fmt.Errorf("nothing was restored: %w", err)
 	}
@@ -157,6 +162,7 @@ func (c *QueueCmd) printResult(env *shell.Env, q *foundQueue) error {
 		env.Line("  Past a deadline     %d (their TTLs or waits have timed out since the backup)", q.PassedDeadlines)
 	}
 	c.printEnded(env, q)
+	printCancelled(env, q)
 	c.printErased(env, q)
 	switch {
 	case c.DryRun:

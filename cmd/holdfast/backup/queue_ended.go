@@ -45,32 +45,58 @@ func (q *foundQueue) findErased() {
 	}
 }
 
-// findEnded asks the cluster at --admin what has become of the backup's jobs. It calls keepAlive between its requests.
+// findEnded asks the cluster at --admin what has become of the backup's jobs and dead letters. It calls keepAlive between
+// its requests.
 func (c *QueueCmd) findEnded(ctx context.Context, env *shell.Env, q *foundQueue, keepAlive func() error) error {
+	letters, err := c.findAll(ctx, env, q, q.letters, keepAlive)
+	if err != nil {
+		return fmt.Errorf("cannot find the dead letters that were redriven since the backup: %w", err)
+	}
+	q.outcomes = slices.DeleteFunc(letters, func(o outcome.Outcome) bool {
+		return o.Kind == outcome.Dead || o.Kind == outcome.Cancelled // their letters come back
+	})
+	found, err := c.findAll(ctx, env, q, q.jobs, keepAlive)
+	if err != nil {
+		return fmt.Errorf("cannot find the jobs that have ended since the backup: %w", err)
+	}
+	q.Ended, q.Cancelled = make(map[outcome.Kind][]uint64), nil
+	for _, o := range found {
+		if o.Kind == outcome.Cancelled {
+			q.Cancelled = append(q.Cancelled, o.Seq)
+			continue
+		}
+		q.Ended[o.Kind] = append(q.Ended[o.Kind], o.Seq)
+		if c.givesOutcomes(q) {
+			q.outcomes = append(q.outcomes, o)
+		}
+	}
+	return nil
+}
+
+// givesOutcomes reports whether the command must send outcomes. Otherwise the restored history gets their records.
+func (c *QueueCmd) givesOutcomes(q *foundQueue) bool {
+	return c.SkipEnded && (c.Into != 0 || !q.hasHistory)
+}
+
+// findAll returns the outcomes of the jobs that have one.
+func (c *QueueCmd) findAll(
+	ctx context.Context, env *shell.Env, q *foundQueue, jobs []savedJob, keepAlive func() error,
+) (all []outcome.Outcome, _ error) {
 	report, asked := newProgress(env.Stderr, "Looking for ended jobs"), 0
 	report.next, report.unit = time.Now().Add(time.Second), "jobs"
 	defer report.endLine()
-	ended := make(map[outcome.Kind][]uint64)
-	q.outcomes = nil
-	for page := range slices.Chunk(q.jobs, jobclient.MaxSavedJobs) {
-		report.update(uint64(asked), uint64(len(q.jobs)), int64(asked))
+	for page := range slices.Chunk(jobs, jobclient.MaxSavedJobs) {
+		report.update(uint64(asked), uint64(len(jobs)), int64(asked))
 		asked += len(page)
 		found, err := c.findOutcomes(ctx, env, q.pageOf(page), keepAlive)
 		if err != nil {
-			return fmt.Errorf("cannot find the jobs that have ended since the backup: %w", err)
+			return nil, err
 		}
-		for _, o := range found {
-			if o.Kind == outcome.Stored && c.Into == 0 { // a queue that is replaced has no jobs by then
-				continue
-			}
-			ended[o.Kind] = append(ended[o.Kind], o.Seq)
-			if c.SkipEnded && (c.Into != 0 || !q.hasHistory) { // otherwise the restored history gets their records
-				q.outcomes = append(q.outcomes, o)
-			}
-		}
+		all = append(all, slices.DeleteFunc(found, func(o outcome.Outcome) bool {
+			return o.Kind == outcome.Stored && c.Into == 0 // a queue that is replaced has no jobs by then
+		})...)
 	}
-	q.Ended = ended
-	return nil
+	return all, nil
 }
 
 // findOutcomes waits up to --timeout until no worker runs a removed job of the page, because the worker may still finish it.
@@ -165,6 +191,13 @@ func (c *QueueCmd) printEnded(env *shell.Env, q *foundQueue) {
 		if sequences := q.Ended[kind.kind]; len(sequences) > 0 {
 			env.Line("  %-18s  %d (%s)", kind.label, len(sequences), formatRuns(sequences))
 		}
+	}
+}
+
+func printCancelled(env *shell.Env, q *foundQueue) {
+	if len(q.Cancelled) > 0 {
+		env.Line("These jobs come back, so cancel them again unless their cancel was the mistake:")
+		env.Line("  Cancelled since     %d (%s)", len(q.Cancelled), formatRuns(q.Cancelled))
 	}
 }
 

@@ -45,6 +45,8 @@ type foundQueue struct {
 	// Ended has the sequences of the jobs that have ended since, by their outcomes. It is nil if no node could tell.
 	Ended   map[outcome.Kind][]uint64 `json:"ended"`
 	Skipped bool                      `json:"skipped"`
+	// Cancelled has the sequences of the jobs that come back although they were cancelled since.
+	Cancelled []uint64 `json:"cancelled,omitempty"`
 	// Erased has the sequences of the jobs and schedules that were erased since. Omitted is only known after a restore.
 	Erased  []uint64        `json:"erased,omitempty"`
 	Omitted ingress.Omitted `json:"omitted,omitzero"`
@@ -57,6 +59,9 @@ type foundQueue struct {
 	lineage    lineage.Lineage
 	erasures   erasure.Marks
 	undoneUpTo int64 // see restored.State
+	// letters has the jobs of the dead letters in letterStream, once readLetters has run.
+	letters      []savedJob
+	letterStream record.StreamID
 	// outcomes and tenants are for a restore that cannot read them from a queue that it replaces.
 	outcomes []outcome.Outcome
 	tenants  []jsapi.TenantSettings
@@ -171,6 +176,7 @@ func (f *queueFinder) addStream(s ingress.SavedStream) error {
 		position = len(q.saved.Streams)
 	case d.Config.DeadLetterFor() == f.name:
 		q.DeadLetters += state.Messages
+		q.letterStream = s.ID
 	case d.Config.HistoryFor() == f.name:
 		q.Records += state.Messages
 		q.hasHistory = true

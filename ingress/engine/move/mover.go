@@ -62,6 +62,8 @@ type Engine interface {
 	Freeze(ctx context.Context, s *Streams) error
 	// RemovedRuns returns how many removed jobs of a queue still have a lease.
 	RemovedRuns(ctx context.Context, queue record.StreamID) (uint64, error)
+	// HoldPublishes delays the publishes of a queue for a moment, so that its workers catch up. Calls prolong that.
+	HoldPublishes(ctx context.Context, queue record.StreamID) error
 	// Leave ends the subscriptions of the frozen streams, and gives their parked requests to pass.
 	Leave(pass func(*Handover) error)
 	// Resume ends Expect, Withhold, Freeze and the wait for Mover.Unresolved. The engine follows the directory again.

@@ -133,8 +133,8 @@ func (r *restore) checkEmpty() error {
 		switch {
 		case s.replaces.state.Messages == 0:
 		case i == len(r.streams)-1:
-			return waitError(fmt.Sprintf("the existing queue %q has jobs or schedules; stop its producers and let its "+
-				"workers finish, or restore into a temporary node with --into", s.Name))
+			return waitError(fmt.Sprintf("the existing queue %q has jobs or schedules; its producers are slowed until its "+
+				"workers have emptied it; otherwise raise --timeout, or restore into a temporary node with --into", s.Name))
 		case !r.catchesUp && s.replaces.description.Config.DeadLetterFor() != "":
 			return waitError(fmt.Sprintf(`the existing stream %q has dead letters; run "holdfast queue redrive" or `+
 				`"holdfast queue purge --dead"`, s.Name))
@@ -143,11 +143,24 @@ func (r *restore) checkEmpty() error {
 	return nil
 }
 
-// checkDrained is checkEmpty, but also waits for the workers of removed jobs, which may still finish them.
+// checkDrained is checkEmpty, but first waits for the workers of removed jobs, which may still finish them. While the
+// existing queue has jobs, it holds back the producers.
 func (r *restore) checkDrained(ctx context.Context) error {
-	id := r.queueStream().replaces.id
-	if err := r.checkEmpty(); err != nil || id == 0 || !r.catchesUp || r.queue.RepeatEnded {
+	existing := r.queueStream().replaces
+	if err := r.checkRemovedRuns(ctx, existing.id); err != nil {
 		return err
+	}
+	if existing.state.Messages > 0 {
+		if err := r.m.cfg.Engine.HoldPublishes(ctx, existing.id); err != nil {
+			return waitError(err.Error())
+		}
+	}
+	return r.checkEmpty()
+}
+
+func (r *restore) checkRemovedRuns(ctx context.Context, id record.StreamID) error {
+	if id == 0 || !r.catchesUp || r.queue.RepeatEnded {
+		return nil
 	}
 	leases, err := r.m.cfg.Engine.RemovedRuns(ctx, id)
 	switch {

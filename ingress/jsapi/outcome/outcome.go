@@ -19,6 +19,8 @@ const (
 	Stored Kind = "stored"
 	// Running is a removed job whose worker may still finish it.
 	Running Kind = "running"
+	// Cancelled is a job that runs again although it was cancelled, and not purged. Of never returns it; see WasCancelled.
+	Cancelled Kind = "cancelled"
 )
 
 // A Job is a job of a backup.
@@ -40,6 +42,9 @@ type Outcome struct {
 	// FailureRan is set if the failure job of Last has not been lost.
 	FailureRan bool `json:"failure_ran,omitempty"`
 }
+
+// WasCancelled reports whether the job runs again although it was cancelled, and not purged.
+func (o *Outcome) WasCancelled() bool { return o.Kind == "" && o.Last != nil && !o.Last.Purged }
 
 // A Lookup returns a job or its record, or nil if there is neither.
 type Lookup func(jsapi.JobRef) (*jsapi.JobInfo, error)

@@ -82,14 +82,11 @@ func TestTheGuideRestoresABusyQueueInPlaceThroughKills(t *testing.T) {
 	erased := time.Now()
 	moment, restoreAt := awaitRestoreAt(t, c)
 
-	// The load falls so that the queue is empty at times. A producer repeats some IDs, which the purge may have freed.
-	producers.stop()
-	producers, workers := newClients(t, c.URLs(), jobs), newClients(t, c.URLs(), jobs)
-	producers.rest = 100 * time.Millisecond
-	producers.produce("EMAILS", "later", false)
-	producers.produce("EMAILS", "later-"+failing, false)
-	for range 8 {
-		workers.work("EMAILS", 0)
+	// The producers keep their rate, so the queue is never empty. One repeats some IDs, which the purge may have freed.
+	poll.For(t, "a new backlog", func() bool { return slow.stored(t, "EMAILS") > 100 })
+	workers := newClients(t, c.URLs(), jobs)
+	for range 5 { // so that they can work off the backlog within the default timeout
+		workers.work("EMAILS", 20*time.Millisecond)
 	}
 	repeatIDs := func() {
 		for n := 0; n < 400; n += 7 {
