@@ -36,12 +36,13 @@ const (
 type historyRig struct {
 	*process.Cluster
 
-	t        *testing.T
-	bin      string
-	js       jetstream.JetStream
-	stored   []int // the IDs of the jobs, in the order in which they were stored
-	rejected int   // publishes, for lack of space
-	lastErr  error // of a publish
+	t         *testing.T
+	bin       string
+	js        jetstream.JetStream
+	stored    []int           // the IDs of the jobs, in the order in which they were stored
+	confirmed map[string]bool // by queue and ID
+	rejected  int             // publishes, for lack of space
+	lastErr   error           // of a publish
 }
 
 // newHistoryRig starts one node on each disk.
@@ -52,7 +53,7 @@ func newHistoryRig(t *testing.T, flags []string, disks ...int) (context.Context,
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	t.Cleanup(cancel)
-	r := &historyRig{t: t, bin: binaryWith(ctx, t)}
+	r := &historyRig{t: t, bin: binaryWith(ctx, t), confirmed: make(map[string]bool)}
 	r.Cluster = processtest.NewWithDefaults(t, process.Config{Bin: r.bin, Nodes: len(disks), Args: flags})
 	for i, n := range r.Nodes {
 		dir := filepath.Join(r.Dir, n.ID)
@@ -108,9 +109,11 @@ func (r *historyRig) try(queue string, ids []int) (failed []int) {
 	for i, ack := range acks {
 		select {
 		case ok := <-ack.Ok():
-			if !ok.Duplicate {
+			name := fmt.Sprint(queue, " ", ids[i])
+			if !ok.Duplicate || !r.confirmed[name] { // a try that has timed out may have stored it
 				r.stored = append(r.stored, ids[i])
 			}
+			r.confirmed[name] = true
 		case err := <-ack.Err():
 			if api, ok := errors.AsType[*jetstream.APIError](err); ok && api.ErrorCode == noRoom {
 				r.rejected++
