@@ -49,8 +49,12 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 	if c.IncludeErased && c.At == nil {
 		return shell.Usage(errors.New("--include-erased needs --at, with a moment before the erasure"))
 	}
-	if _, err := os.Lstat(c.File); err == nil || c.File == "" || c.File == standardStream {
-		return shell.Usage(fmt.Errorf("cannot create %q; give the name of a new file", c.File))
+	if c.File == "" || c.File == standardStream {
+		return shell.Usage(errors.New("an export needs a directory for its work, so it cannot write to a pipe; give a file"))
+	}
+	if _, err := os.Lstat(c.File); err == nil {
+		return shell.Usage(fmt.Errorf("%s already exists, and an export replaces nothing; remove it, or give another name",
+			c.File))
 	}
 	scratch, err := os.MkdirTemp(filepath.Dir(c.File), "."+filepath.Base(c.File)+".partial-*")
 	if err != nil {
