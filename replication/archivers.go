@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -70,6 +71,15 @@ func (h *Host) RecordArchiver(ctx context.Context, id string, row ArchiverRow) e
 // ArchiverBehind reports whether an archiver is reading, and does not keep up with the cluster.
 func (h *Host) ArchiverBehind() bool {
 	return slices.ContainsFunc(h.archiversWithin(ArchiverSilence), func(row ArchiverRow) bool { return row.Behind })
+}
+
+// ArchivedIndex returns the last entry of a group that every archiver has reported, or math.MaxUint64 if there is none.
+func (h *Host) ArchivedIndex(group uint32) uint64 {
+	index := uint64(math.MaxUint64)
+	for _, row := range h.archiversWithin(ArchiverExpiry) {
+		index = min(index, row.Stored[group])
+	}
+	return index
 }
 
 // archiversWithin returns the rows that are younger than age.

@@ -32,6 +32,24 @@ func TestTheStatusFailsForALossAtTheEndButNotForAge(t *testing.T) {
 	wantRun(t, shell.ExitOK, status, "Gap") // a later cluster has replaced the first one
 }
 
+func TestTheStatusNamesALossAfterTheArchiverHasRecovered(t *testing.T) {
+	o := newOutageTest(t)
+	base := value(filepath.Glob(o.place + "/*/v1/base/*"))(t)[0]
+	o.must(os.Truncate(base, 20))
+	archiver := startArchiver(t, o.place, o.adminAddress())
+	archiver.await("a new chain.*is corrupt.*up to date")
+	wantRun(t, shell.ExitOK, []string{"archive", "status", o.place}, "were lost", filepath.Base(base)+" is corrupt")
+}
+
+func TestAnExportReplacesNoFile(t *testing.T) {
+	t.Parallel()
+	const sample = "testdata/archives/0.8.0"
+	file := filepath.Join(t.TempDir(), "jobs.backup")
+	queueTest{t: t}.must(os.WriteFile(file, nil, 0o600))
+	wantRun(t, shell.ExitUsage, []string{"archive", "export", sample, file}, file+" already exists")
+	wantRun(t, shell.ExitUsage, []string{"archive", "export", sample, "-"}, "cannot write to a pipe")
+}
+
 func TestARestoredClusterNamesItsSourceToTheArchiver(t *testing.T) {
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)

@@ -97,8 +97,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The archive of {{ $labels.job }} cannot restore the last minute, or its archiver is gone. See the log of holdfast archive run."
+      - alert: HoldfastArchiveGap
+        expr: time() - (max by (job) (max_over_time(holdfast_archive_last_gap_timestamp_seconds[1h])) > 0) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.job }} has lost some moments. holdfast archive status lists them."
+      # The log that is kept for an archiver counts as free, because a node deletes it when space is short.
       - alert: HoldfastDiskLow
-        expr: holdfast_disk_free_bytes < 4 * holdfast_disk_min_free_bytes or predict_linear(holdfast_disk_free_bytes[1h], 4 * 3600) < 0
+        expr: >-
+          (holdfast_disk_free_bytes + holdfast_log_kept_for_archive_bytes or holdfast_disk_free_bytes) < 4 * holdfast_disk_min_free_bytes
+          or predict_linear((holdfast_disk_free_bytes + holdfast_log_kept_for_archive_bytes or holdfast_disk_free_bytes)[1h:1m], 4 * 3600) < 0
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -341,6 +341,34 @@ tests:
           - exp_labels: {severity: warning, job: archive/gone}
             exp_annotations: {summary: "The archive of archive/gone cannot restore the last minute, or its archiver is gone. See the log of holdfast archive run."}
 
+  - name: a gap fires an alert for an hour, also if it is noticed at the start or the archiver restarts
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_archive_last_gap_timestamp_seconds{job="archive/whole"}', values: 0x140}
+      - {series: 'holdfast_archive_last_gap_timestamp_seconds{job="archive/gap"}', values: _x70 4200x2 0x70}
+    alert_rule_test:
+      - eval_time: 100m
+        alertname: HoldfastArchiveGap
+        exp_alerts:
+          - exp_labels: {severity: warning, job: archive/gap}
+            exp_annotations: {summary: "The archive of archive/gap has lost some moments. holdfast archive status lists them."}
+      - {eval_time: 131m, alertname: HoldfastArchiveGap, exp_alerts: []}
+
+  - name: the log that is kept for an archiver does not make a disk low
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_disk_free_bytes{instance="keeps"}', values: 10000-100x60}
+      - {series: 'holdfast_disk_min_free_bytes{instance="keeps"}', values: 2000x60}
+      - {series: 'holdfast_log_kept_for_archive_bytes{instance="keeps"}', values: 0+100x60}
+      - {series: 'holdfast_disk_free_bytes{instance="fills"}', values: 10000-100x60}
+      - {series: 'holdfast_log_kept_for_archive_bytes{instance="fills"}', values: 0+10x60}
+    alert_rule_test:
+      - eval_time: 45m
+        alertname: HoldfastDiskLow
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: fills}
+            exp_annotations: {summary: "The disk of fills is nearly full, or will be within four hours."}
+
   - name: one request of a webhook fires an alert, and a browser's old link does not
     interval: 1m
     input_series:

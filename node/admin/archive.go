@@ -30,6 +30,7 @@ type archiveRoutes struct {
 func (s *Server) registerArchive(routes *router) {
 	a := archiveRoutes{s: s, baseSlot: s.newCheckpointSlot()}
 	routes.handle("POST /archive/cut", a.handler(a.sendCut))
+	routes.handle("POST /archive/kept", a.handler(a.sendKeptCuts))
 	routes.handle("POST /archive/log", a.handler(a.sendLog))
 	routes.handle("POST /archive/base", a.handler(a.sendBase))
 	routes.handle("POST /archive/progress", a.handler(a.recordProgress))
@@ -63,6 +64,16 @@ func (a archiveRoutes) sendCut(ctx context.Context, w http.ResponseWriter, _ *sh
 	cut, err := a.s.node.Backups.Cut(ctx)
 	if err == nil {
 		replyJSON(w, http.StatusOK, cut)
+	}
+	return err
+}
+
+func (a archiveRoutes) sendKeptCuts(ctx context.Context, w http.ResponseWriter, r *shipping.Request) error {
+	ctx, cancel := context.WithTimeout(ctx, cutTimeout)
+	defer cancel()
+	cuts, err := a.s.node.Backups.KeptCuts(ctx, r.After)
+	if err == nil {
+		replyJSON(w, http.StatusOK, json.RawMessage(cuts))
 	}
 	return err
 }

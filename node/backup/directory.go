@@ -140,7 +140,7 @@ func describesCluster(key string) bool {
 	}
 	prefixes := []string{
 		replication.NodePrefix, replication.GroupPrefix, replication.DroppedPrefix, cluster.LeavePrefix, record.MovePrefix,
-		replication.ArchiverPrefix,
+		replication.ArchiverPrefix, keptCutsPrefix,
 	}
 	return slices.Contains(keys, key) ||
 		slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })

@@ -12,9 +12,9 @@
 //
 // # Continuous archive
 //
-// A Source also serves "holdfast archive run", and keeps no state for it: cuts (cut.go), pages of the log, and bases, which
-// are unfiltered checkpoints (ship.go). No log is retained for an archiver. WriteStates turns the states that an export has
-// replayed into a backup, with the code of a Capture.
+// A Source also serves "holdfast archive run": cuts (cut.go), pages of the log, and bases, which are unfiltered checkpoints
+// (ship.go). The leader of group 0 keeps the cuts that an absent archiver would miss (keptcuts.go). WriteStates turns the
+// states that an export has replayed into a backup, with the code of a Capture.
 //
 // # Restore
 //

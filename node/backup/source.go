@@ -31,7 +31,11 @@ func Start(cfg *config.Settings, view *cluster.View, diskStatus func() disk.Stat
 	view.Host.Transport().Handle(cluster.CallCheckpoint, h.onCall)
 	view.Host.Transport().Handle(cluster.CallArchive, h.onArchiveCall)
 	tasks.Go(h.expireCheckpoints)
-	return &Source{cfg: cfg, host: view.Host, view: view}
+	s := &Source{cfg: cfg, host: view.Host, view: view}
+	keeper := &cutKeeper{source: s}
+	view.Host.Transport().Handle(cluster.CallKeptCuts, keeper.onCall)
+	tasks.Go(keeper.run)
+	return s
 }
 
 // Write writes a capture as an archive. After an error, the archive ends with its cause.

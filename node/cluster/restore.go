@@ -18,6 +18,8 @@ const (
 	CallRecover = replication.FirstFreeKind + 162
 	// CallArchive asks a holder for a page of a group's log or, without a payload, the leader for its position.
 	CallArchive = replication.FirstFreeKind + 163
+	// CallKeptCuts asks the leader of group 0 for the cuts that it keeps for archivers.
+	CallKeptCuts = replication.FirstFreeKind + 164
 )
 
 // PartsKey holds a PartsRow in a cluster that was restored in parts. It stays after the cluster has opened.

@@ -79,6 +79,8 @@ type groupReport struct {
 	// Size is the bytes of the leader's state on disk. It and Load are reported only where placement needs them.
 	Size int64            `json:"size,omitempty"`
 	Load *membership.Load `json:"load,omitempty"`
+	// Unarchived means that an archiver lacks some of its entries. It too is reported only for placement.
+	Unarchived bool `json:"unarchived,omitempty"`
 }
 
 // A Survey is the current state of the cluster, collected from the nodes themselves. Gossip is seconds behind.
@@ -128,6 +130,7 @@ func (sv *Surveyor) addMeasurements(r *report) {
 			continue
 		}
 		led.Size = size
+		led.Unarchived = sv.host.ArchivedIndex(g.ID()) < g.Reader().Applied().Index
 		if load, known := sv.gauges.Load(g.ID()); known {
 			led.Load = &load
 		}
@@ -215,6 +218,9 @@ func (s *Survey) Disk(id string) membership.Disk { return s.disks[id] }
 
 // Size returns the bytes of a group's state on its leader's disk, which is what a new replica receives.
 func (s *Survey) Size(group uint32) int64 { return s.groups[group].Size }
+
+// Unarchived reports whether an archiver lacks some entries of a group.
+func (s *Survey) Unarchived(group uint32) bool { return s.groups[group].Unarchived }
 
 // Load returns the load of a group, if its leader reported it.
 func (s *Survey) Load(group uint32) (membership.Load, bool) {

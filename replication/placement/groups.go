@@ -40,7 +40,7 @@ func (r *round) reviewNew(g *group) {
 	}
 }
 
-// retireEmptyGroups drops the retiring groups whose last stream has left.
+// retireEmptyGroups drops the retiring groups whose last stream has left, and whose log the archivers have.
 func (r *round) retireEmptyGroups() {
 	for _, g := range r.groups {
 		switch {
@@ -48,7 +48,7 @@ func (r *round) retireEmptyGroups() {
 			g.memory.emptySince = time.Time{}
 		case g.memory.emptySince.IsZero():
 			g.memory.emptySince = r.Now
-		case r.Now.Sub(g.memory.emptySince) >= min(lingerEmpty, r.Stable):
+		case r.Now.Sub(g.memory.emptySince) >= min(lingerEmpty, r.Stable) && !g.Unarchived:
 			g.retire()
 		}
 	}

@@ -92,6 +92,8 @@ type Group struct {
 	Moving bool
 	// Empty: after Row was read as retiring, the directory had no stream in the group.
 	Empty bool
+	// Unarchived: an archiver lacks some of its entries, which its retirement would delete.
+	Unarchived bool
 }
 
 // A Cluster is the input of Place.

@@ -65,6 +65,7 @@ type clusterStatus struct {
 	Bytes      int64         `json:"bytes"`
 	Restorable []chain.Range `json:"restorable"`
 	Gaps       []chain.Range `json:"gaps"`
+	Losses     []chain.Loss  `json:"losses,omitempty"`
 	// Obstacle is why the newest moments are not restorable.
 	Obstacle string `json:"obstacle,omitempty"`
 	Error    string `json:"error,omitempty"`
@@ -123,6 +124,11 @@ func checkRestorable(clusters []clusterStatus) error {
 
 func statusOf(ctx context.Context, catalog *chain.Catalog) (clusterStatus, error) {
 	s := clusterStatus{Cluster: catalog.Cluster, Objects: catalog.Objects, Bytes: catalog.Bytes, Gaps: []chain.Range{}}
+	var err error
+	s.Losses, err = catalog.ApplyLosses(ctx)
+	if err != nil {
+		return s, err
+	}
 	ranges, err := catalog.Ranges(ctx)
 	if err != nil {
 		return s, err
@@ -163,6 +169,9 @@ func (s *clusterStatus) print(env *shell.Env) {
 		if i < len(s.Gaps) {
 			row("Gap", s.Gaps[i])
 		}
+	}
+	for _, loss := range s.Losses {
+		env.Line("  Warning: moments before %s were lost, because %s.", loss.Noticed.Format(chain.TimeLayout), loss.Cause)
 	}
 	switch {
 	case s.Error != "":

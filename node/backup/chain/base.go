@@ -104,7 +104,7 @@ func (a *Archive) writeParts(ctx context.Context, cluster string, base *Base, r 
 		object := a.encodeObject(part)
 		hash.Write(object)
 		keys = append(keys, base.partKey(cluster, len(keys)))
-		err = a.store.Put(ctx, keys[len(keys)-1], object)
+		err = a.put(ctx, keys[len(keys)-1], object)
 		base.Bytes += int64(len(part))
 		part = part[:0]
 	}

@@ -27,8 +27,8 @@ type Catalog struct {
 	archive *Archive
 	links   map[string]*Link // by ID
 	parts   []*basePart
-	sizes   map[string]int64    // of the parts, by key
-	heads   map[string]*Segment // those that were read, without their entries
+	objects map[string]objectstore.Object // the segments and the parts, by key
+	heads   map[string]*Segment           // those that were read, without their entries
 }
 
 // A Chain is a segment with its ancestors, the oldest first.
@@ -113,7 +113,7 @@ func (a *Archive) CatalogToContinue(ctx context.Context, cut *shipping.Cut) (*Ca
 func (a *Archive) emptyCatalog(cluster string) *Catalog {
 	return &Catalog{
 		Cluster: cluster, archive: a,
-		links: make(map[string]*Link), sizes: make(map[string]int64), heads: make(map[string]*Segment),
+		links: make(map[string]*Link), heads: make(map[string]*Segment), objects: make(map[string]objectstore.Object),
 	}
 }
 
@@ -124,18 +124,18 @@ func (c *Catalog) add(object objectstore.Object, path []string) {
 	if isVersion && found > version {
 		c.Err = fmt.Errorf("%w: it has format %d, and this release reads %d", ErrNewer, found, version)
 	}
-	if _, isListed := c.sizes[object.Key]; isListed || !isVersion || found != version || len(path) != 3 {
+	if _, isListed := c.objects[object.Key]; isListed || !isVersion || found != version || len(path) != 3 {
 		return
 	}
-	if link := parseLink(path[2]); link != nil && path[1] == "log" {
-		link.key, link.size = object.Key, object.Size
+	if link := linkOf(object.Key); link != nil && path[1] == "log" {
 		c.links[link.ID] = link
 	} else if part := parseBasePart(path[2]); part != nil && path[1] == "base" {
-		part.key, c.sizes[object.Key] = object.Key, object.Size
+		part.key = object.Key
 		c.parts = append(c.parts, part)
 	} else {
 		return
 	}
+	c.objects[object.Key] = object
 	c.Objects++
 	c.Bytes += object.Size
 }
@@ -157,6 +157,11 @@ func (c Chain) LastRestorable() int {
 		}
 	}
 	return -1
+}
+
+// ContinuesFrom reports whether each segment after a position continues its parent.
+func (c Chain) ContinuesFrom(position int) bool {
+	return !slices.ContainsFunc(c[position+1:], func(link *Link) bool { return !link.continues })
 }
 
 // floorsAt returns each restorable segment that ends by a moment, and whose next restorable one does not. The last one in
@@ -227,7 +232,7 @@ func (c *Catalog) firstNeeded(chain Chain, s *Segment) (int, error) {
 		first = min(first, from)
 		for number := range base.Parts {
 			key := base.partKey(c.Cluster, number)
-			if _, listed := c.sizes[key]; !listed {
+			if _, listed := c.objects[key]; !listed {
 				return 0, fmt.Errorf("the object %s %w", key, objectstore.ErrMissing)
 			}
 		}

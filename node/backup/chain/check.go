@@ -11,21 +11,24 @@ import (
 // maxHoursListed is how many hours of segments are listed one by one. Beyond that, the whole archive is listed.
 const maxHoursListed = 48
 
-// CheckComplete returns a loss if the archive lacks the segment s with the given ID, or an object that is needed to restore
-// it. It lists only the bases of s and the hours since them, unless a segment is not among those.
+// CheckComplete returns a loss if the segment s with the given ID, or an object that is needed to restore it, is missing or
+// is found to be corrupt. It lists only the bases of s and the hours since them, unless a segment is not among those.
 func (a *Archive) CheckComplete(ctx context.Context, s *Segment, id string) error {
 	catalogs, err := a.list(ctx, prefixesNeededBy(s)...)
 	if err != nil {
 		return err
 	}
 	if len(catalogs) > 0 && catalogs[0].checkComplete(s, id) == nil {
-		return nil
+		return catalogs[0].verifyNeeded(ctx, catalogs[0].ChainTo(id), s)
 	}
 	catalog, err := a.Catalog(ctx, s.Cut.Cluster) // the dates may have gone back
+	if err == nil {
+		err = catalog.checkComplete(s, id)
+	}
 	if err != nil {
 		return err
 	}
-	return catalog.checkComplete(s, id)
+	return catalog.verifyNeeded(ctx, catalog.ChainTo(id), s)
 }
 
 func prefixesNeededBy(s *Segment) (prefixes []string) {

@@ -26,13 +26,8 @@ func (c *Catalog) Period() (period Range) {
 
 // HasObjectsBeyond reports whether the catalog has an object that an earlier one lacks.
 func (c *Catalog) HasObjectsBeyond(earlier *Catalog) bool {
-	for id := range c.links {
-		if earlier.links[id] == nil {
-			return true
-		}
-	}
-	for key := range c.sizes {
-		if _, listed := earlier.sizes[key]; !listed {
+	for key := range c.objects {
+		if _, listed := earlier.objects[key]; !listed {
 			return true
 		}
 	}

@@ -30,6 +30,7 @@ type Archive struct {
 	store   objectstore.Store
 	encoder *zstd.Encoder
 	decoder *zstd.Decoder
+	sound   soundStamps
 }
 
 // New returns the Archive in a store.
@@ -58,8 +59,16 @@ func (a *Archive) decodeObject(key string, object []byte) ([]byte, error) {
 	return contents, nil
 }
 
+// A corruptError wraps ErrCorrupt.
+type corruptError struct {
+	error
+	key string
+}
+
+func (e corruptError) Unwrap() error { return e.error }
+
 func corrupt(key string, cause error) error {
-	return fmt.Errorf("the object %s %w: %w", key, ErrCorrupt, cause)
+	return corruptError{fmt.Errorf("the object %s %w: %w", key, ErrCorrupt, cause), key}
 }
 
 // IsLoss reports whether an error is about a missing or corrupt object.

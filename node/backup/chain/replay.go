@@ -46,8 +46,8 @@ func (p *Plan) Replay(
 	links := slices.Concat(p.complete, p.partial)
 	segments := make([]objectstore.Object, len(links))
 	for i, link := range links {
-		segments[i] = objectstore.Object{Key: link.key, Size: link.size}
-		r.total += link.size
+		segments[i] = p.catalog.objects[link.key]
+		r.total += segments[i].Size
 	}
 	for _, track := range p.floor.Tracks {
 		for _, part := range p.catalog.partsOf(track.Base) {
@@ -84,8 +84,7 @@ func (p *Plan) Replay(
 
 func (c *Catalog) partsOf(base *Base) (parts []objectstore.Object) {
 	for number := range base.Parts {
-		key := base.partKey(c.Cluster, number)
-		parts = append(parts, objectstore.Object{Key: key, Size: c.sizes[key]})
+		parts = append(parts, c.objects[base.partKey(c.Cluster, number)])
 	}
 	return parts
 }

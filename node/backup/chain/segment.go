@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,8 @@ type Segment struct {
 	Parent string           `json:"parent"`
 	Cut    shipping.Cut     `json:"cut"`
 	Tracks map[uint32]Track `json:"tracks"`
+	// Loss is set only at the start of a chain.
+	Loss *Loss `json:"loss,omitempty"`
 }
 
 // A Track is one group in a Segment.
@@ -112,7 +115,6 @@ type Link struct {
 	Time time.Time
 
 	key, parent                       string
-	size                              int64
 	restorable, continues, leaderless bool
 }
 
@@ -149,7 +151,7 @@ func (a *Archive) WriteSegment(ctx context.Context, s, parent *Segment) (id stri
 			return "", err
 		}
 	}
-	return id, a.store.Put(ctx, key, object)
+	return id, a.put(ctx, key, object)
 }
 
 // parseLink returns nil if name is not that of a segment.
@@ -161,6 +163,15 @@ func parseLink(name string) *Link {
 	}
 	has := func(flag string) bool { return strings.Contains(fields[3], flag) }
 	return &Link{ID: fields[1], Time: at, parent: fields[2], restorable: has("r"), continues: has("c"), leaderless: has("l")}
+}
+
+// linkOf returns nil if key is not that of a segment.
+func linkOf(key string) *Link {
+	link := parseLink(path.Base(key))
+	if link != nil {
+		link.key = key
+	}
+	return link
 }
 
 // ReadSegment loads and verifies a segment.

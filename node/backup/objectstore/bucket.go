@@ -160,7 +160,7 @@ func (b *bucket) List(ctx context.Context, prefix string) (objects []Object, err
 			if o.Err != nil {
 				return o.Err
 			}
-			objects = append(objects, Object{strings.TrimPrefix(o.Key, b.prefix), o.Size})
+			objects = append(objects, Object{strings.TrimPrefix(o.Key, b.prefix), o.Size, o.ETag})
 		}
 		return ctx.Err() // a cancelled listing just ends
 	})

@@ -28,6 +28,8 @@ type Store interface {
 type Object struct {
 	Key  string
 	Size int64
+	// Stamp changes when the object is overwritten with other contents. In a bucket, it is the ETag.
+	Stamp string
 }
 
 var (

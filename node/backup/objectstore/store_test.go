@@ -41,12 +41,11 @@ func TestStoresBehaveAlike(t *testing.T) {
 			must(t, store.Put(t.Context(), key, []byte(key)))
 		}
 		must(t, errors.Join(store.Delete(t.Context(), "a/v1/two"), store.Delete(t.Context(), "a/v1/two")))
-		for prefix, want := range map[string][]Object{
-			"": {{"a/v1/one", 8}, {"ab/v1/three", 11}}, "a/": {{"a/v1/one", 8}}, "a/v1/o": {{"a/v1/one", 8}}, "none/": nil,
-		} {
+		one, three := Object{Key: "a/v1/one", Size: 8}, Object{Key: "ab/v1/three", Size: 11}
+		for prefix, want := range map[string][]Object{"": {one, three}, "a/": {one}, "a/v1/o": {one}, "none/": nil} {
 			got, err := store.List(t.Context(), prefix)
 			slices.SortFunc(got, func(a, b Object) int { return strings.Compare(a.Key, b.Key) })
-			if err != nil || !slices.Equal(got, want) {
+			if err != nil || !slices.EqualFunc(got, want, func(a, b Object) bool { return a.Key == b.Key && a.Size == b.Size }) {
 				t.Errorf("%T lists %v in %q: %v", store, got, prefix, err)
 			}
 		}

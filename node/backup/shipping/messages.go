@@ -2,6 +2,7 @@ package shipping
 
 import (
 	"hash/crc32"
+	"maps"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -34,6 +35,12 @@ type Cut struct {
 	ClockOffset *time.Duration `json:"clock_offset,omitempty"`
 	// Predecessors are the clusters that this one was restored from, and whose archives may expire.
 	Predecessors []string `json:"predecessors,omitempty"`
+}
+
+// HasLayoutOf reports whether no stream has moved between two cuts, and both have the same groups, with and without leaders.
+func (c *Cut) HasLayoutOf(other *Cut) bool {
+	isLedAlike := func(a, b Position) bool { return (a.Index == 0) == (b.Index == 0) }
+	return c.Moves == other.Moves && maps.EqualFunc(c.Groups, other.Groups, isLedAlike)
 }
 
 // IsWallDated reports whether one node's wall clock has dated the cut.

@@ -34,8 +34,8 @@ func (p *placer) observeCluster(layout *cluster.Layout, nodes []membership.Node,
 	for _, id := range layout.Groups {
 		g := membership.PlacedGroup{
 			Row: layout.Placement(id), Leader: s.Leader(id), Members: p.placedMembers(layout.Placement(id), s),
-			Moving: moving[id],
-			Data:   s.Size(id), Size: s.Size(id) + cmp.Or(p.cfg.SegmentSize, seglog.DefaultSegmentSize),
+			Moving: moving[id], Unarchived: s.Unarchived(id),
+			Data: s.Size(id), Size: s.Size(id) + cmp.Or(p.cfg.SegmentSize, seglog.DefaultSegmentSize),
 		}
 		if load, ok := s.Load(id); ok {
 			g.Load = &load

@@ -90,7 +90,7 @@ func TestAnOutageOfTenMinutesLeavesNoGap(t *testing.T) {
 		t.Run(part, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t)
-			c := s.startCluster(3)
+			c := s.startCluster(3, "--groups", "2")
 			load := newClients(t, c.URLs(), new(ledger))
 			load.declare(t, "A")
 			s.startArchiver(c)
@@ -105,6 +105,13 @@ func TestAnOutageOfTenMinutesLeavesNoGap(t *testing.T) {
 			before := load.ended.Load()
 			load.awaitEnded(t, before+jobsPerMinute)
 			early := time.Now()
+			load.awaitEnded(t, before+2*jobsPerMinute)
+			for _, to := range []string{"2", "1"} { // at least one of them lacks the queue
+				poll.For(t, "a move", func() error {
+					_, _, err := s.try("cluster", "move", "A", "--to", to, "--admin", c.Nodes[0].Admin)
+					return err
+				})
+			}
 			for i, n := range c.Nodes {
 				load.awaitEnded(t, before+int64(6+i)*jobsPerMinute)
 				if keptLog(t, n) == 0 {

@@ -1,12 +1,14 @@
 package archivetest
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -177,4 +179,20 @@ func TestTheArchiverExitsForAWrongLogin(t *testing.T) {
 			t.Errorf("got %v, want %q", err, text)
 		}
 	}
+}
+
+func TestAnOverwrittenObjectIsNoticedWithinTwoMinutes(t *testing.T) {
+	s := newMinioSite(t)
+	s.startArchiver(s.cluster)
+	s.awaitArchived()
+	base := s.list(false)[0]
+	zeros := bytes.NewReader(make([]byte, base.Size))
+	_, err := s.admin.PutObject(t.Context(), "jobs", base.Key, zeros, base.Size, minio.PutObjectOptions{SendContentMd5: true})
+	must(t, err)
+	poll.Within(t, 2*time.Minute, "a new chain", func() bool { return strings.Contains(s.archiver.Tail(4000), "is corrupt") })
+	s.awaitArchived()
+	if status := s.run("archive", "status", place); !strings.Contains(status, "were lost") {
+		t.Errorf("the status is %s", status)
+	}
+	s.run("restore", s.export().File, "--verify-only")
 }

@@ -48,8 +48,8 @@ type archiver struct {
 	// idle is a later segment that was not stored, because nothing had changed.
 	idle *chain.Segment
 
-	backlog  backlog
 	progress progress
+	gaps     gapWatch
 
 	bases  baseCopier
 	upkeep upkeep
@@ -184,7 +184,7 @@ func (a *archiver) resume(ctx context.Context, cut *shipping.Cut) error {
 	a.beginChain(cut.Cluster)
 	switch {
 	case err != nil:
-		a.monitor.line("Warning: beginning a new chain with new bases, because %v", err)
+		a.noteLoss(err)
 	case link == nil:
 		a.monitor.line("Beginning the archive of cluster %s.", cut.Cluster)
 	default:
@@ -192,6 +192,7 @@ func (a *archiver) resume(ctx context.Context, cut *shipping.Cut) error {
 		links := catalog.ChainTo(a.tipID)
 		if last := links.LastRestorable(); last >= 0 {
 			a.monitor.setRestorable(time.Now().Add(-cut.Ended.Sub(links[last].Time).Abs()))
+			a.gaps = gapWatch{restorable: links[last].Time, isBroken: !links.ContinuesFrom(last)}
 		}
 		a.monitor.line("Continuing the archive of cluster %s from %s.", cut.Cluster, link.Time.Format(chain.TimeLayout))
 	}
@@ -201,8 +202,14 @@ func (a *archiver) resume(ctx context.Context, cut *shipping.Cut) error {
 // beginChain forgets the current chain, and the background tasks that belong to it.
 func (a *archiver) beginChain(cluster string) {
 	a.bases.stop()
-	a.bases, a.upkeep = baseCopier{}, upkeep{}
+	a.bases, a.upkeep, a.gaps = baseCopier{}, upkeep{}, gapWatch{}
 	a.tip, a.tipID, a.idle = &chain.Segment{Cut: shipping.Cut{Cluster: cluster}}, "", nil
 	a.monitor.setRestorable(time.Time{})
 	a.monitor.noteCheck(time.Now(), nil)
+}
+
+// noteLoss reports why a new chain has just begun, and makes its first segment say so.
+func (a *archiver) noteLoss(err error) {
+	a.tip.Loss = chain.LossOf(err)
+	a.monitor.noteGap(fmt.Sprintf("beginning a new chain with new bases, because %v", err))
 }

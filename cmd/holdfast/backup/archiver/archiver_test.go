@@ -45,7 +45,8 @@ type world struct {
 	leaderless bool           // group 1
 	lagging    bool           // both groups
 	cut        shipping.Cut   // has the fields that the test may change
-	directory  uint64         // of group 1
+	kept       []shipping.Cut
+	directory  uint64 // of group 1
 	fence      shipping.Fence
 	clock      worldClock
 	// confirmed is the ledger: the true time of each entry.
@@ -160,6 +161,42 @@ func (w *world) work(rounds int, each time.Duration) {
 	}
 }
 
+// takeCut needs w.mu.
+func (w *world) takeCut() shipping.Cut {
+	cut, last := w.cut, uint64(len(w.log))
+	cut.Began, cut.ClockOffset = w.now.Add(w.clock.ahead), new(w.clock.offset)
+	if w.clock.isWall {
+		cut.Began, cut.ClockOffset = w.now.Add(w.clock.asked), nil
+	} else {
+		cut.FeatureLevel = max(cut.FeatureLevel, replication.ArchiverLevel)
+	}
+	cut.Ended = cut.Began
+	cut.Groups = map[uint32]shipping.Position{
+		0: {Index: last, Lagging: w.lagging},
+		1: {Index: last, Directory: w.directory, Fence: w.fence, Lagging: w.lagging},
+	}
+	if w.leaderless {
+		cut.Groups[1] = shipping.Position{Directory: w.directory}
+	}
+	return cut
+}
+
+// moveUnseen lets the cluster work and move a stream without a round of the archiver.
+func (w *world) moveUnseen() {
+	for i := range 20 {
+		w.change(func() {
+			before := w.takeCut()
+			w.now = w.now.Add(time.Second)
+			if i == 10 {
+				w.cut.Moves += "1"
+				w.kept = append(w.kept, before, w.takeCut())
+			}
+			w.now = w.now.Add(time.Second)
+		})
+		w.appendEntry(1)
+	}
+}
+
 func (w *world) ServeHTTP(out http.ResponseWriter, request *http.Request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -169,20 +206,10 @@ func (w *world) ServeHTTP(out http.ResponseWriter, request *http.Request) {
 	var reply []byte
 	switch path.Base(request.URL.Path) {
 	case "cut":
-		cut := w.cut
-		cut.Began, cut.ClockOffset = w.now.Add(w.clock.ahead), new(w.clock.offset)
-		if w.clock.isWall {
-			cut.Began, cut.ClockOffset = w.now.Add(w.clock.asked), nil
-		}
-		cut.Ended = cut.Began
-		cut.Groups = map[uint32]shipping.Position{
-			0: {Index: last, Lagging: w.lagging},
-			1: {Index: last, Directory: w.directory, Fence: w.fence, Lagging: w.lagging},
-		}
-		if w.leaderless {
-			cut.Groups[1] = shipping.Position{Directory: w.directory}
-		}
-		reply, _ = json.Marshal(cut)
+		reply, _ = json.Marshal(w.takeCut())
+	case "kept":
+		reply, _ = json.Marshal(w.kept)
+	case "progress":
 	case "log":
 		page := shipping.Page{Last: shipping.MarkOf(&w.log[min(r.After.Index, r.Through-1)])}
 		if r.After.Index < w.first {

@@ -113,10 +113,7 @@ func (a *archiver) tendBases(ctx context.Context) {
 }
 
 func (a *archiver) basesToCopy() (missing, due []uint32) {
-	now := a.tip.Cut
-	if a.idle != nil {
-		now = a.idle.Cut
-	}
+	now := a.latest().Cut
 	for _, group := range slices.Sorted(maps.Keys(a.tip.Tracks)) {
 		track := a.tip.Tracks[group]
 		_, isStored := a.bases.stored[group]

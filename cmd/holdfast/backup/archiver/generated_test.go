@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -42,6 +44,7 @@ func TestGeneratedHistories(t *testing.T) {
 			h.upgrade()
 			h.play(25, []step{
 				{"a missing object", h.loseObject}, {"a truncated log", h.truncateLog}, {"a repaired clock", h.gainOffset},
+				{"a move during an outage", h.moveUnseen}, {"a corrupt object", h.corruptObject},
 			})
 			if h.exports == 0 {
 				t.Error("no export at a moment has succeeded")
@@ -107,6 +110,15 @@ func (h *history) stayIdle() {
 func (h *history) loseObject() {
 	keys := h.keys(pick(h, "log", "log", "base"))
 	h.must(h.store.Delete(h.t.Context(), pick(h, keys...)))
+	h.verifyMoments()
+}
+
+// corruptObject truncates an object, which a second time cannot undo.
+func (h *history) corruptObject() {
+	key := pick(h, h.keys(pick(h, "log", "log", "base"))...)
+	object, err := h.store.Get(h.t.Context(), key)
+	h.must(err)
+	h.must(os.Truncate(filepath.Join(h.place, key), int64(len(object)/2)))
 	h.verifyMoments()
 }
 

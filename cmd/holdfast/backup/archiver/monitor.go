@@ -30,7 +30,7 @@ const (
 	readTimeout = 10 * time.Second
 )
 
-// A monitor writes the log, and serves the health check and the metric. It is safe for concurrent use.
+// A monitor writes the log, and serves the health check and the metrics. It is safe for concurrent use.
 type monitor struct {
 	mu  sync.Mutex
 	log io.Writer
@@ -42,6 +42,8 @@ type monitor struct {
 	// checked is when the last successful check began, and checkFailure is the result of the last check.
 	checked      time.Time
 	checkFailure error
+	// lastGap is when lost moments were last noticed, in Unix seconds, or 0.
+	lastGap int64
 
 	warned      map[string]bool
 	warnedSince time.Time
@@ -103,6 +105,21 @@ func (m *monitor) noteCheck(began time.Time, err error) {
 	}
 }
 
+// noteGap reports moments that are lost for good.
+func (m *monitor) noteGap(text string) {
+	m.line("Warning: %s", text)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lastGap = time.Now().Unix()
+}
+
+// lastGapTime is no counter, because a gap is often noticed at the start, and the first scrape would then see no increase.
+func (m *monitor) lastGapTime() float64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return float64(m.lastGap)
+}
+
 func (m *monitor) setRestorable(at time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -147,6 +164,10 @@ func (m *monitor) serve(ctx context.Context, address string) (stop func(), err e
 		Name: "holdfast_archive_age_seconds",
 		Help: "Age of the newest moment to which the archive can restore the cluster; infinite if there is none.",
 	}, m.age))
+	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "holdfast_archive_last_gap_timestamp_seconds",
+		Help: "When this archiver last noticed moments that the archive has lost; 0 if it has not.",
+	}, m.lastGapTime))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", m.serveHealth)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))

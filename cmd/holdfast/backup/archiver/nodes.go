@@ -143,6 +143,15 @@ func (n *node) cut(ctx context.Context) (*shipping.Cut, error) {
 	return cut, nil
 }
 
+func (n *node) keptCuts(ctx context.Context, request *shipping.Request) (cuts []*shipping.Cut, _ error) {
+	reply, err := n.ask(ctx, "kept", request, pageTimeout)
+	if err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(reply, &cuts)
+	return cuts, n.failure(err)
+}
+
 func (n *node) log(ctx context.Context, request *shipping.Request) (shipping.Page, error) {
 	reply, err := n.ask(ctx, "log", request, pageTimeout)
 	if err != nil {

@@ -35,7 +35,7 @@ type progress struct {
 	// These describe the last report. sent is zero before the first one.
 	sent           time.Time
 	behind, failed bool
-	// bytes is the size of the stream groups' entries since then. hasJumped is set if a group's log did not continue.
+	// bytes is the size of the stream groups' entries since then. hasJumped makes a report due at once.
 	bytes     int
 	hasJumped bool
 }

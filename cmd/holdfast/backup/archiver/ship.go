@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -21,34 +22,44 @@ const (
 	parallelGroups = 8
 )
 
-// ship stores the cuts of the backlog and then a new one, and returns the last segment.
-func (a *archiver) ship(ctx context.Context, cut *shipping.Cut) (last *chain.Segment, err error) {
+// ship stores the cuts that the cluster has kept and then a new one, and returns the last segment.
+func (a *archiver) ship(ctx context.Context, newest *shipping.Cut) (*chain.Segment, error) {
 	began := time.Now()
 	if a.progress.caughtUp.IsZero() {
 		a.progress.caughtUp = began
 	}
-	if a.tipID == "" { // a chain begins in the present
-		a.backlog = nil
+	kept, err := a.keptCuts(ctx, newest)
+	if err != nil {
+		return nil, err
 	}
-	a.backlog.add(cut)
-	a.backlog.prune(a.tip)
-	stop := a.takeCutsMeanwhile(ctx)
-	defer stop()
-	for ; len(a.backlog) > 0; a.backlog = a.backlog[1:] {
-		last, err = a.shipCut(ctx, a.backlog[0])
-		if err != nil {
+	for _, cut := range kept {
+		if !a.isBetween(cut, newest) {
+			continue
+		}
+		if _, err := a.shipCut(ctx, cut, newest); err != nil {
 			return nil, err
 		}
 	}
+	last, err := a.shipCut(ctx, newest, newest)
+	if err != nil {
+		return nil, err
+	}
 	a.progress.caughtUp = began
+	if len(kept) > 0 { // the cluster can now drop those cuts, and retire the groups that were emptied
+		a.progress.hasJumped = true
+		a.reportProgress(ctx)
+	}
 	return last, nil
 }
 
+// latest returns the idle segment if there is one, and otherwise the tip.
+func (a *archiver) latest() *chain.Segment { return cmp.Or(a.idle, a.tip) }
+
 // shipCut stores the entries up to a cut, in as many segments as they need, and returns the last of those.
-func (a *archiver) shipCut(ctx context.Context, cut *shipping.Cut) (*chain.Segment, error) {
+func (a *archiver) shipCut(ctx context.Context, cut, newest *shipping.Cut) (*chain.Segment, error) {
 	a.bases.collect(a.monitor)
 	for began := time.Now(); ; {
-		s, err := a.readSegment(ctx, cut)
+		s, err := a.readSegment(ctx, cut, newest)
 		if err != nil {
 			return nil, err
 		}
@@ -64,10 +75,7 @@ func (a *archiver) shipCut(ctx context.Context, cut *shipping.Cut) (*chain.Segme
 		if err := a.store(ctx, s); err != nil {
 			return nil, err
 		}
-		var behind uint64
-		for group, track := range s.Tracks {
-			behind += max(cut.Groups[group].Index, track.Last.Index) - track.Last.Index
-		}
+		behind := entriesLeft(s)
 		if behind == 0 {
 			return s, nil
 		}
@@ -76,6 +84,14 @@ func (a *archiver) shipCut(ctx context.Context, cut *shipping.Cut) (*chain.Segme
 			began = time.Now()
 		}
 	}
+}
+
+// entriesLeft returns how many entries up to the cut of a segment belong to later segments.
+func entriesLeft(s *chain.Segment) (left uint64) {
+	for group, track := range s.Tracks {
+		left += max(s.Cut.Groups[group].Index, track.Last.Index) - track.Last.Index
+	}
+	return left
 }
 
 // isIdle reports whether a segment adds nothing to the tip but a little time.
@@ -94,22 +110,27 @@ func (a *archiver) storeIdle(ctx context.Context) error {
 
 func (a *archiver) store(ctx context.Context, s *chain.Segment) error {
 	s.Parent = a.tipID
+	if s.Parent == "" && a.tip.Loss != nil {
+		s.Loss = a.tip.Loss
+		s.Loss.Noticed = s.Cut.Ended
+	}
 	id, err := a.archive.WriteSegment(ctx, s, a.tip)
 	if err != nil {
 		return fmt.Errorf("cannot store a segment: %w", err)
 	}
 	a.progress.add(s, a.tip)
+	if gap := a.gaps.add(s, a.tip); gap != nil {
+		a.monitor.noteGap(fmt.Sprintf("the moments from %s to %s are not restorable",
+			gap.From.Format(chain.TimeLayout), gap.To.Format(chain.TimeLayout)))
+	}
 	a.tip, a.tipID, a.idle = s, id, nil
 	a.reportProgress(ctx)
 	return nil
 }
 
 // readSegment returns the segment that follows the tip.
-func (a *archiver) readSegment(ctx context.Context, cut *shipping.Cut) (*chain.Segment, error) {
-	previous := a.tip
-	if a.idle != nil {
-		previous = a.idle // it knows better when each group last had a leader
-	}
+func (a *archiver) readSegment(ctx context.Context, cut, newest *shipping.Cut) (*chain.Segment, error) {
+	previous := a.latest() // it knows best when each group last had a leader
 	groups := slices.Collect(maps.Keys(cut.Groups))
 	tracks := make([]*chain.Track, len(groups))
 	share := segmentShare(cut, previous)
@@ -132,7 +153,9 @@ func (a *archiver) readSegment(ctx context.Context, cut *shipping.Cut) (*chain.S
 		}
 		track.Position, track.AsOf = position, cut.Began
 		tracks[i] = &track
-		reads.Go(func() error { return a.follow(ctx, cut, group, &track, share) })
+		if newest.Groups[group].Index != 0 { // of any other group, the archive has all that a kept cut needs
+			reads.Go(func() error { return a.follow(ctx, cut, group, &track, share) })
+		}
 	}
 	if err := reads.Wait(); err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// checkEvery is how soon the archiver notices a missing object.
+	// checkEvery is how soon the archiver notices a missing or overwritten object.
 	checkEvery = time.Minute
 	// checkRetry and pruneRetry are the longest pauses after a failure.
 	checkRetry = 10 * time.Second
@@ -58,8 +58,8 @@ func (a *archiver) start(t *task, every time.Duration, run func() error) {
 func (a *archiver) tendUpkeep(ctx context.Context) {
 	u, tip, tipID := &a.upkeep, a.tip, a.tipID
 	if loss := a.collectUpkeep(); loss != nil {
-		a.monitor.line("Warning: beginning a new chain with new bases, because %v", loss)
 		a.beginChain(tip.Cut.Cluster)
+		a.noteLoss(loss)
 		return
 	}
 	// Pruning begins between two checks, so that it deletes nothing that the tip of a running check needs.
