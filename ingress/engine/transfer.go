@@ -51,7 +51,7 @@ func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(co
 	}
 	mgr.cfg.AnnounceHandover(ctx, group, handover.Announcement(e.Term.Number()))
 	drained := make(chan struct{})
-	e.events.push(event{kind: evRun, fn: func(e *Engine) {
+	e.events.push(event{kind: evRun, fn: func(e *Engine) { //nolint:contextcheck // streams run under the term's context
 		e.handoff = &handoff{parked: newQueue(e.cfg.QueueBytes), drained: drained}
 		e.transit.hold.release() // the handoff parks them
 	}})

@@ -75,7 +75,8 @@ func (c *QueueCmd) restore(ctx context.Context, env *shell.Env, q *foundQueue, b
 		}
 	}
 	if q.DeadLetters > 0 && c.givesOutcomes(q) {
-		if err := readWithProgress(ctx, newProgress(env.Stderr, "Reading dead letters"), backup(), q.readLetters); err != nil {
+		progress := newProgress(env.Stderr, "Reading dead letters")
+		if err := readWithProgress(ctx, progress, backup(), q.readLetters); err != nil {
 			return fmt.Errorf("nothing was restored: %s: %w", c.File, archiveError(err))
 		}
 	}

@@ -100,11 +100,15 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 		len(r.Quota) + len(r.FailureTask) + len(r.TenantLimit)
 	lists := len(r.After) + len(r.Steps) + len(r.WaitingFor) + len(r.Errors) + len(r.RedrivenFrom) + len(r.Checkpoint) +
 		len(r.Signals) + len(r.Waits) + len(r.Unread) + len(r.UnreadMessages)
-	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated || r.CancelsChildren || r.Finished || r.Purged
 	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf | uint64(r.Version) |
 		r.RedrivenWith | r.KeptFor | r.UnfinishedChildren | r.HeldRuns | r.UnreadSeq
-	return required && texts+lists == 0 && !flags && !describesSchedule(r) && seqs == 0 && r.Position == nil &&
+	return required && texts+lists == 0 && !hasFlag(r) && !describesSchedule(r) && seqs == 0 && r.Position == nil &&
 		!hasDeadline(r) && r.Journal == nil && r.ClockOffset == 0
+}
+
+func hasFlag(r *jsapi.JobInfo) bool {
+	return r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated || r.CancelsChildren || r.Finished ||
+		r.Purged
 }
 
 func hasDeadline(r *jsapi.JobInfo) bool {
