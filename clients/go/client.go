@@ -41,6 +41,7 @@ type Client struct {
 	warnedOnce     sync.Map // a key for each warning that is logged only once
 	strict         bool     // true in a strict test client
 
+	journals    journalCache
 	outputBytes atomic.Int64 // in the output buffers of the running jobs
 }
 

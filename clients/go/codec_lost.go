@@ -13,10 +13,13 @@ const (
 	// lostErrorType is the type with which all libraries save a step's [ErrResultLost].
 	lostErrorType = "ResultLostError"
 
-	maxResult = 256 << 10
+	// alwaysStoredResult is the size up to which every queue stores a result.
+	alwaysStoredResult = 64 << 10
 
 	hdrNoFailureJob = "X-Holdfast-No-Failure-Job"
-	hdrTruncated    = "Holdfast-Result-Truncated"
+	// hdrCanTruncate makes the server reject a result above its limit, so that the worker can warn of it.
+	hdrCanTruncate = "X-Holdfast-Can-Truncate"
+	hdrTruncated   = "Holdfast-Result-Truncated"
 )
 
 // notStored returns what is stored in place of a value.

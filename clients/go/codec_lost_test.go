@@ -35,7 +35,7 @@ func TestASettledMapAndAStepPassALostResultOnWithoutAFailureJob(t *testing.T) {
 			return "undone", nil
 		}),
 		parent.Handle(func(ctx context.Context, job *Job, _ int) (any, error) {
-			pages, err := MapSettled(ctx, job, "pages", render, []int{1, 300_000})
+			pages, err := MapSettled(ctx, job, "pages", render, []int{1, testMaxValue})
 			if err != nil {
 				return nil, err
 			}

@@ -229,6 +229,8 @@ func (e *apiError) classify(queue string) error {
 		return fmt.Errorf("%w: %s", errTransient, e.Description)
 	case e.Code == codeNotFound:
 		return fmt.Errorf("%w in queue %s: %s", ErrUnknownJob, queue, e.Description)
+	case e.Reason == "closed":
+		return errAskClosed
 	case e.Reason == "tenant_required":
 		return invalidf("%s", e.Description)
 	case e.Reason == "lease_lost":

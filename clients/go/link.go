@@ -29,6 +29,7 @@ func linkRoutes() map[string]string {
 		"DELETE jobs/*":          "tenant",
 		"POST jobs/*/signals/*":  "tenant value decode" + replyParameters,
 		"POST jobs/*/messages/*": "tenant value decode id_header id_field id_prefix" + replyParameters,
+		"POST asks/*":            "tenant value decode" + replyParameters,
 		"GET jobs/*/events":      "tenant topics after",
 	}
 }
@@ -67,8 +68,8 @@ func (s *LinkSigner) Sign(method string, path []string, lifetime time.Duration, 
 		return "", invalidf("the LinkSigner has no secret; make it with NewLinkSigner")
 	case !slices.Contains([]string{"GET", "POST", "DELETE"}, method):
 		return "", invalidf("a link's method must be GET, POST or DELETE, not %.100q", method)
-	case len(path) < 3 || !slices.Contains([]string{"tasks", "jobs", "ids"}, path[1]):
-		return "", invalidf(`a link's path must begin with a queue, then "tasks", "jobs" or "ids", and a name or number`)
+	case len(path) < 3 || !slices.Contains([]string{"tasks", "jobs", "ids", "asks"}, path[1]):
+		return "", invalidf(`a link's path must begin with a queue, then "tasks", "jobs", "ids" or "asks", and a name`)
 	case lifetime < time.Second:
 		return "", invalidf("a link's lifetime must be at least a second, not %v", lifetime)
 	}

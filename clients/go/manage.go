@@ -108,7 +108,7 @@ type HistorySettings struct {
 	// MaxRecords is how many records are kept, however young they are. Unless it is set, it is 1,000,000 for each day of
 	// the history. -1 removes the limit.
 	MaxRecords int
-	// LargeResults says whether a task's result may have 256 KiB, which is the default, or only 64 KiB.
+	// LargeResults says whether a task's result may have 4 MiB, which is the default, or only 64 KiB.
 	LargeResults *bool
 }
 
@@ -260,6 +260,7 @@ type listedJob struct {
 	TimeZone                       string `json:"time_zone"`
 	Paused                         bool
 	Next                           []time.Time
+	Asks                           []*OpenAsk
 }
 
 func (s *listedJob) scheduleInfo(tenantToken int) *ScheduleInfo {

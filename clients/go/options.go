@@ -102,7 +102,7 @@ func Backoff(base, longest time.Duration) Option {
 	return header{hdrBackoff, base.String() + "," + longest.String()}
 }
 
-// Timeout limits each run of the job, to a second or more. The default is an hour.
+// Timeout limits each run of the job, to a second or more. The default is an hour. In [StepContext], it limits each try.
 func Timeout(d time.Duration) Option { return header{hdrTimeout, d.String()} }
 
 // TTL cancels the job if it has not ended d after it was enqueued.

@@ -199,7 +199,7 @@ func (r *Ref[A, R]) RunNow(ctx context.Context) error {
 }
 
 // Signal stores a named value with the job, before or during its [WaitFor]. The first value of a name wins; a later one
-// is no error. A job takes up to 64 signals of 16 KiB each.
+// is no error. A job takes up to 5,000 signals, with 4 MiB in all. For an approval, use [Ask].
 func (r *Ref[A, R]) Signal(ctx context.Context, name string, value any) error {
 	_, err := r.SendSignal(ctx, name, value)
 	return err
@@ -214,7 +214,8 @@ func (r *Ref[A, R]) SendSignal(ctx context.Context, name string, value any) (dup
 }
 
 // Send adds a message to a topic of a workflow's mailbox, for [Receive] or [WaitForAny]. A mailbox holds 1,000 unread
-// messages of 16 KiB each. With the option [ID], a message is ignored as a duplicate if the job has had that ID before.
+// messages of up to 4 MiB, and 17 MiB in all. With the option [ID], a message is ignored as a duplicate if the job has had
+// that ID before.
 func (r *Ref[A, R]) Send(ctx context.Context, topic string, value any, id ...Option) (duplicate bool, err error) {
 	request := apiRequest{Topic: topic, MessageID: rand.Text()}
 	for _, option := range id {
@@ -291,7 +292,7 @@ type Info[A, R any] struct {
 // StepInfo is a saved step of a job.
 type StepInfo struct {
 	Name string
-	// Kind is "step", "sleep", "signal", "map", "receive" or "any".
+	// Kind is "step", "sleep", "signal", "map", "receive", "any" or "ask".
 	Kind string
 	// State is "starting", "waiting", "retrying", "done", "failed" or "timeout". If a plain task has saved the step,
 	// it is "waiting", "received" or "timeout" for a signal, and "starting" or "waiting" for a map.

@@ -402,7 +402,7 @@ func (m *memory) describeJob(job *memoryJob) *jobInfo {
 	case slices.ContainsFunc(m.awaitedMembers(job), func(other member) bool { return !other.ended() }),
 		slices.ContainsFunc(job.waits, func(w waitSpec) bool { return w.Batch != "" }):
 		info.State, info.HeldBy = "waiting", "batch"
-	case slices.ContainsFunc(job.waits, func(w waitSpec) bool { return len(w.Signals)+len(w.Topics) > 0 }):
+	case slices.ContainsFunc(job.waits, func(w waitSpec) bool { return len(w.Signals)+len(w.Topics)+len(w.Ask) > 0 }):
 		info.State, info.HeldBy = "delayed", "signal"
 	case job.putOff != "":
 		info.State = "delayed"
@@ -443,12 +443,8 @@ func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest
 	case "RESULTS":
 		answer = m.batchResults(batchName{queue, request.Tenant, request.Batch})
 	default:
-		job := m.findJob(queue, request)
-		if job == nil {
-			return fmt.Errorf("%w in queue %s", ErrUnknownJob, queue)
-		}
 		var err error
-		answer, err = m.handleJobRequest(verb, job, request)
+		answer, err = m.handleJobRequest(verb, queue, request)
 		if err != nil {
 			return err
 		}
@@ -477,8 +473,12 @@ func (m *memory) batchResults(batch batchName) resultsPage {
 }
 
 // handleJobRequest serves the requests about one job: INFO, CANCEL, ERASE, RUN and SIGNAL.
-func (m *memory) handleJobRequest(verb string, job *memoryJob, request *apiRequest) (answer any, err error) {
-	switch {
+func (m *memory) handleJobRequest(verb, queue string, request *apiRequest) (answer any, err error) {
+	switch job := m.findJob(queue, request); {
+	case request.Ask != "":
+		return m.answerAsk(queue, request)
+	case job == nil:
+		return nil, fmt.Errorf("%w in queue %s", ErrUnknownJob, queue)
 	case verb == "INFO":
 		return m.handleInfo(job, request)
 	case verb == "CANCEL":
@@ -494,6 +494,7 @@ func (m *memory) handleJobRequest(verb string, job *memoryJob, request *apiReque
 	case verb == "RUN":
 		if first := job.firstDeadline(); first.Until != 0 {
 			job.appendLine(m.now, (&journalEntry{Kind: kindWake, Name: first.Name, Until: m.now.UnixMilli()}).formatLine())
+			job.findAsk(first.Ask).Deadline = m.now
 		}
 		job.awaitedBatches = nil
 		m.makeReady(job)

@@ -44,6 +44,9 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 	for _, job := range q.selectJobs(request) {
 		listed := listedJob{jobInfo: *q.describeJob(job), Subject: q.name + "." + job.task}
 		listed.Result = nil
+		if request.View == viewAsks {
+			listed.Asks = job.openAsks(q.now)
+		}
 		found.Jobs = append(found.Jobs, listed)
 		found.Seqs = append(found.Seqs, job.Seq)
 		counts[listed.State]++

@@ -16,6 +16,8 @@ type memoryOutput struct {
 	// run is the run that has replied last, and received the number of its lines.
 	run, received int
 	incomplete    bool
+	// cancelled keeps the lines of the tries that the job's cancel has ended, since none replaces them.
+	cancelled bool
 }
 
 // apply stores the lines of a reply that holds the lease.
@@ -37,7 +39,9 @@ func (o *memoryOutput) apply(sent *reply, run int) {
 		o.add(outputLine{Type: outputGap}, 0)
 	}
 	for i, line := range carried.Lines {
-		if carried.At+i >= o.received {
+		isOfStep := func(next outputLine) bool { return next.Step == line.Step }
+		voidsLastTry := o.cancelled && line.Type == outputVoid && !slices.ContainsFunc(carried.Lines[i+1:], isOfStep)
+		if carried.At+i >= o.received && !voidsLastTry {
 			o.add(line, sent.job.Attempt)
 		}
 	}

@@ -12,14 +12,13 @@ import (
 
 // The limits of a server with default settings. The shared suite compares the checks in this file with the server's.
 const (
-	testMaxJob      = 1<<20 - 1<<10
 	testMaxHeaders  = 64_511
-	testMaxResult   = 64 << 10
-	testMaxEntry    = 256 << 10 // also of a workflow's result
+	testMaxValue    = 4 << 20 // of arguments, a step, a signal, a message, an answer or a result
 	testMaxEntries  = 10_000
-	testMaxJournal  = 16 << 20
-	testMaxValue    = 16 << 10 // of a signal or message
-	testMaxSignals  = 64
+	testMaxJournal  = 32 << 20
+	testMaxSignals  = 5000
+	testSignalBytes = testMaxValue + 256<<10
+	testMailBytes   = 17 << 20
 	testMaxMessages = 1000
 )
 
@@ -90,9 +89,9 @@ func checkJobHeaders(all headers) error {
 
 func checkJobSize(job *Request) error {
 	switch size := len(job.headers.appendLines(nil)); {
-	case size+len(job.Args) > testMaxJob:
-		return invalidf("the job has %d bytes, and max_payload allows %d; store large data elsewhere",
-			size+len(job.Args), testMaxJob)
+	case len(job.Args) > testMaxValue:
+		return rejectedf("the arguments have %d bytes, and half of max_payload is %d; store large data elsewhere",
+			len(job.Args), testMaxValue)
 	case size > testMaxHeaders:
 		return rejectedf("the headers have %d bytes: use at most %d", size, testMaxHeaders)
 	}
@@ -137,27 +136,32 @@ func (closed batchRules) admit(job *memoryJob) error {
 
 // checkInputSize rejects a signal or message that the job has no space for.
 func (w *memoryWorkflow) checkInputSize(request *apiRequest) error {
-	kind := eventSignal
-	most := testMaxSignals
-	count := 0
+	kind, most, freeBytes := eventSignal, testMaxSignals, testSignalBytes
 	if request.Topic != "" {
-		kind, most = eventMessage, testMaxMessages
+		kind, most, freeBytes = eventMessage, testMaxMessages, testMailBytes
 	}
+	count := 0
 	for _, e := range w.inbox {
 		if e.Type == kind && e.Name != request.Name {
 			count++
+			freeBytes -= len(e.Value)
 		}
 	}
-	if len(request.Value) > testMaxValue || count >= most {
-		return rejectedf("a job holds %d %ss of 16 KiB; send fewer or smaller ones", most, kind)
+	if len(request.Value) > min(testMaxValue, freeBytes) || count >= most {
+		return rejectedf("a job holds %d %ss of up to 4 MiB, and few that large; send fewer or smaller ones", most, kind)
 	}
 	return nil
 }
 
-// checkReplySize returns the answer to a reply that saves too much, or "".
-func (w *memoryWorkflow) checkReplySize(sent *reply, resultLimit int) string {
+// checkReplySize returns the answer to a reply that saves too much, or "". Unless the client is strict, it checks
+// only single values.
+func (r *memoryRun) checkReplySize(sent *reply) string {
+	w, resultLimit := r.stored, testMaxValue
+	if r.strict {
+		resultLimit = r.settings.resultLimit(r.stored.queue)
+	}
 	ackTooLarge := strings.HasPrefix(sent.body, "+ACK ") && len(sent.body) > len("+ACK ")+resultLimit
-	doneTooLarge := strings.HasPrefix(sent.body, "+DONE ") && len(ackedResult(sent.body)) > testMaxEntry
+	doneTooLarge := strings.HasPrefix(sent.body, "+DONE ") && len(ackedResult(sent.body)) > testMaxValue
 	if ackTooLarge || doneTooLarge {
 		return answerTooLarge
 	}
@@ -168,14 +172,23 @@ func (w *memoryWorkflow) checkReplySize(sent *reply, resultLimit int) string {
 	lines, size := strings.Split(text, "\n"), 0
 	options, _ := decode[appendOptions]([]byte(lines[0]))
 	entries := lines[1 : 1+options.Count]
-	if slices.ContainsFunc(entries, func(entry string) bool { return len(entry) > testMaxEntry }) {
-		return answerTooLarge + ": an entry holds 256 KiB; store large values elsewhere, and return a reference"
+	for _, line := range entries {
+		entry := parseEntry(line)
+		if len(entry.value) > testMaxValue {
+			return answerTooLarge + ": a value holds 4 MiB; store large values elsewhere, and return a reference"
+		}
+		if answer := w.checkAsk(&entry, &options); answer != "" {
+			return answer
+		}
+	}
+	if !r.strict {
+		return ""
 	}
 	for _, line := range w.lines {
 		size += len(line)
 	}
 	if size+len(text) > testMaxJournal || len(w.lines)+len(entries) > testMaxEntries {
-		return answerTooLarge + ": a journal holds 16 MiB and 10,000 entries; call Restart in long loops"
+		return answerTooLarge + ": a journal holds 32 MiB and 10,000 entries; call Restart in long loops"
 	}
 	return ""
 }

@@ -176,9 +176,7 @@ func (r *memoryRun) send(sent *reply) {
 	if hold := sent.headers.get(hdrHold); hold != "" {
 		r.holds.add(r.stored, hold, r.now)
 	}
-	if r.strict {
-		sent.answer = r.stored.checkReplySize(sent, r.settings.resultLimit(r.stored.queue))
-	}
+	sent.answer = r.checkReplySize(sent)
 	if sent.answer == "" {
 		sent.answer = r.applyToWorkflow(sent)
 	}
@@ -192,6 +190,7 @@ func (r *memoryRun) send(sent *reply) {
 // applyOutput stores the lines of a reply, unless it is a flush that arrives after the end of its run.
 func (r *memoryRun) applyOutput(sent *reply) {
 	if job := r.stored; job.runs == r.number && (job.State == "running" || job.State == stateCancelled) {
+		job.output.cancelled = job.State == stateCancelled
 		job.output.apply(sent, r.number)
 	}
 }

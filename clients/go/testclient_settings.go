@@ -8,9 +8,9 @@ type memorySettings map[settingName]any
 // resultLimit returns the most bytes that a plain task may return.
 func (s memorySettings) resultLimit(queue string) int {
 	if s[settingName{queue, keyLargeResults}] != "false" {
-		return testMaxEntry
+		return testMaxValue
 	}
-	return testMaxResult
+	return alwaysStoredResult
 }
 
 // apply stores the settings of a CONFIGURE request.

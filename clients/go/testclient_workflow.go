@@ -24,6 +24,7 @@ type memoryWorkflow struct {
 	inbox      []waitEvent
 	arrivals   uint64
 	messageIDs map[string]bool
+	asks       []*memoryAsk
 	waits      []waitSpec // while they suspend the job
 
 	version         int
@@ -117,7 +118,10 @@ func (m *memory) firstEvent(job *memoryJob, waits []waitSpec) []waitEvent {
 				matchesMessage
 		})
 		members := m.batches[batchName{job.queue, job.Tenant, w.Batch}]
-		switch {
+		switch answer := job.findAsk(w.Ask).answer; {
+		case answer != nil:
+			events = append(events, *answer)
+			events[len(events)-1].Wait = w.Name
 		case i >= 0 && (w.Until == 0 || job.inbox[i].Time <= w.Until):
 			events = append(events, job.inbox[i])
 			events[len(events)-1].Wait = w.Name
@@ -245,6 +249,7 @@ func (r *memoryRun) restart(round roundOptions) {
 	topics = topics[max(len(topics)-maxEarlierTopics, 0):]
 	job.lines = nil
 	job.hasBegun = false
+	job.dropAsks()
 	clear(job.output.keys)
 	job.appendLine(r.now, (&journalEntry{Kind: kindRestart, Topics: topics}).formatLine())
 	job.State = ""
@@ -309,7 +314,11 @@ func (r *memoryRun) appendEntries(text string) string {
 		if entry.Kind == kindForget && entry.Topic != "" {
 			job.returnMessage(r.now, &entry)
 		}
+		if entry.Kind == kindAsk && entry.State == stepWaiting {
+			job.openAsk(r.now, &entry)
+		}
 	}
+	job.changeAsks(options.Asks)
 	for _, failure := range options.Errors {
 		job.Errors = append(job.Errors, attemptError{Reason: "step", Text: failure})
 	}
@@ -338,6 +347,7 @@ func (r *memoryRun) awaitEvents(text string) string {
 		return answerEvents + " " + toJSON(awaitAnswer{r.now.UnixMilli(), saved, events})
 	}
 	job.State, job.waits = "", request.Waits
+	job.reopenAsks()
 	job.Attempts--
 	if until := job.firstDeadline().Until; until != 0 {
 		job.Due = time.UnixMilli(until)

@@ -18,6 +18,8 @@ import (
 const (
 	// answerTimeout is how long a request that has reached the server waits for its answer before it is sent again.
 	answerTimeout = 2 * time.Second
+	// timePerMiB lengthens that wait for each whole MiB of a request. Repeats of large ones would keep a busy server busy.
+	timePerMiB = 4 * time.Second
 	// watchAfter is how long a request waits for its answer before watchRequest starts to check why there is none.
 	watchAfter = 50 * time.Millisecond
 	// maxPacked is the maximum size of a coalesced message. It fits the default limit of a node behind another NATS server.
@@ -104,6 +106,7 @@ func (c *conn) request(ctx context.Context, m *nats.Msg, timeout time.Duration, 
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	timeout += time.Duration(len(m.Data)>>20) * timePerMiB
 	earlier := c.LastError()
 	watch := time.AfterFunc(watchAfter, func() { cancel(c.watchRequest(ctx, m.Subject, earlier, timeout, f)) })
 	defer watch.Stop()
@@ -262,6 +265,7 @@ type apiRequest struct {
 	Replay      bool   `json:"replay,omitempty"`
 	Topic       string `json:"topic,omitempty"`
 	MessageID   string `json:"message_id,omitempty"`
+	Ask         string `json:"ask,omitempty"`
 	JournalFrom *int   `json:"journal_from,omitempty"`
 
 	OutputAfter  *uint64  `json:"output_after,omitempty"`

@@ -314,8 +314,8 @@ func (j *Job) sendAck(result []byte) {
 	var marks headers
 	if string(result) == "null" {
 		result = nil
-	} else if len(result) > maxResult {
-		result = tooLargeToStore(len(result))
+	} else if len(result) > alwaysStoredResult {
+		marks = headers{{hdrCanTruncate, "true"}}
 	}
 	if isLost(result) {
 		marks = headers{{hdrTruncated, "true"}}

@@ -16,14 +16,14 @@ import (
 // NewWorkflow declares a task whose handler behaves as if it ran once, without interruption.
 //
 // The handler starts from the top in every run, and its durable calls return what they returned before: [Step], [Sleep],
-// [WaitFor], [Receive], [WaitForAny] and [Map]. Each needs a name that is unique within the job. A call's error is
+// [WaitFor], [Receive], [WaitForAny], [Ask] and [Map]. Each needs a name that is unique within the job. A call's error is
 // a [*StepFailedError], after which the handler may compensate, or it matches [ErrSuspended], and the handler must return
 // it. Deferred functions run at each suspension, so acquire resources inside steps.
 //
 // Calls may run in several goroutines, and one suspension covers all their waits. Which of them ends first may differ
 // between runs; only [WaitForAny] saves the winner of a race. If the handler cancels the context of an unfinished call, as
 // an errgroup does, the call returns the context's cause. If that is a StepFailedError, it also does in later runs.
-// A context's deadline ends no call, so set it inside the step's function.
+// A context's deadline ends no call, so give [StepContext] a [Timeout].
 //
 // A job whose saved arguments or values this code cannot read is put off until a rollback or a fix. Besides the defaults of
 // its jobs, a workflow takes the options [Version], [Children], [OnUnread] and [OnReplace].
@@ -93,10 +93,49 @@ func (c *savedCall) stepError() error {
 
 // StepWith is [Step] with its own [MaxAttempts] or [Backoff] in place of the job's.
 func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, error), options ...Option) (T, error) {
-	var result T
 	if job.engine == nil {
-		return result, job.refuseCall("StepWith")
+		return *new(T), job.refuseCall("StepWith")
 	}
+	return runStep(ctx, job, name, run, options)
+}
+
+// StepContext is [StepWith] for a function that takes a context, and also accepts a [Timeout]. That limits each try: its
+// context ends, and the error that run then returns is retried like any other. A value that arrives late is still saved.
+func StepContext[T any](
+	ctx context.Context, job *Job, name string, run func(context.Context) (T, error), options ...Option,
+) (T, error) {
+	if job.engine == nil {
+		return *new(T), job.refuseCall("StepContext")
+	}
+	var timeout time.Duration
+	options = slices.DeleteFunc(slices.Clone(options), func(option Option) bool {
+		h, _ := option.(header)
+		isTimeout := h.name == hdrTimeout && parseDuration(h.value) > 0
+		if isTimeout {
+			timeout = parseDuration(h.value)
+		}
+		return isTimeout
+	})
+	return runStep(ctx, job, name, func() (T, error) { return callWithin(ctx, timeout, run) }, options)
+}
+
+// callWithin calls a function with a context that ends after timeout, unless that is 0.
+func callWithin[T any](ctx context.Context, timeout time.Duration, run func(context.Context) (T, error)) (T, error) {
+	if timeout == 0 {
+		return run(ctx)
+	}
+	expired := fmt.Errorf("the try has timed out after %v: %w", timeout, context.DeadlineExceeded)
+	bounded, cancel := context.WithTimeoutCause(ctx, timeout, expired)
+	defer cancel()
+	value, err := run(bounded)
+	if err != nil && errors.Is(context.Cause(bounded), expired) && !errors.Is(err, expired) {
+		err = fmt.Errorf("the try has timed out after %v: %w", timeout, err)
+	}
+	return value, err
+}
+
+func runStep[T any](ctx context.Context, job *Job, name string, run func() (T, error), options []Option) (T, error) {
+	var result T
 	err := job.engine.runCall(ctx, name, kindStep, func(c *durableCall) error {
 		policy, err := parseStepOptions(options)
 		if len(options) > 0 && c.origin == fromStep {
@@ -148,8 +187,10 @@ func parseStepOptions(options []Option) (p retryPolicy, err error) {
 			if p.Base < 1 || maxBelowBase {
 				return p, errors.New("its Backoff must start at a millisecond or more, and not above its longest pause")
 			}
+		case hdrTimeout:
+			return p, errors.New("its Timeout must be above 0, and needs StepContext, whose function gets a context")
 		default:
-			return p, errors.New("a step takes no options but MaxAttempts and Backoff")
+			return p, errors.New("a step takes no options but MaxAttempts and Backoff, and Timeout in StepContext")
 		}
 	}
 	return p, nil
@@ -324,10 +365,7 @@ func waitDurably[T any](
 ) (event Event[T], received bool, err error) {
 	err = e.runCall(ctx, wait.Name, wait.Kind, func(c *durableCall) (err error) {
 		if !c.saved().isOutcome() {
-			err = c.awaitOutcome(&wait, timeout, func(value []byte) error {
-				_, err := decode[T](value)
-				return err
-			})
+			err = c.awaitOutcome(&wait, timeout, checkDecodes[T])
 		}
 		if saved := c.saved(); err == nil && saved.State == stepDone {
 			event.Value, err = stepValue[T](c.name, saved.value)
@@ -340,12 +378,21 @@ func waitDurably[T any](
 	return event, received, err
 }
 
+func checkDecodes[T any](value []byte) error {
+	_, err := decode[T](value)
+	return err
+}
+
+func errLongWait(name string, timeout time.Duration) error {
+	return permanentf("step %q waits for %s; the limit is 366 days", name, timeout)
+}
+
 // awaitOutcome validates a wait, saves it if it is new, and blocks until its outcome is saved. check validates a value.
 func (c *durableCall) awaitOutcome(wait *journalEntry, timeout time.Duration, check func([]byte) error) error {
 	sources := slices.Concat(wait.Signals, wait.Topics)
 	switch {
 	case timeout > maxDelay && (timeout != Forever || c.kind == kindSleep):
-		return permanentf("step %q waits for %s; the limit is 366 days", c.name, timeout)
+		return errLongWait(c.name, timeout)
 	case len(sources) == 0 && c.kind != kindSleep:
 		return permanentf("step %q waits for no signal and no topic; name one, or use Sleep", c.name)
 	case slices.ContainsFunc(sources, func(name string) bool { return !isWord(name, "") }):

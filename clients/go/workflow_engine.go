@@ -87,6 +87,9 @@ type engine struct {
 	activeCalls int // the calls that have not returned, including those in waits
 	waits       []*openWait
 	pending     []*pendingEntry
+	closing     []askChange // for the next append
+	// sendsSingly is set once an append of several entries was too large, to find the entry that is.
+	sendsSingly bool
 	linger      time.Duration
 	lastCall    time.Time
 	nextPoll    time.Time
@@ -189,7 +192,7 @@ func (e *engine) endRun(err error) error {
 	defer timer.Stop()
 	e.waitUntil(func() bool {
 		graceIsOver := succeeded && !time.Now().Before(deadline)
-		return len(e.pending) == 0 && (e.activeCalls == 0 || graceIsOver)
+		return len(e.pending)+len(e.closing) == 0 && (e.activeCalls == 0 || graceIsOver)
 	})
 	if succeeded {
 		err = cmp.Or(e.returnMessages(), err)

@@ -18,6 +18,8 @@ const (
 	// pollEvery is how often open waits ask for signals, messages and children while a step runs.
 	pollEvery  = time.Second
 	quotaPause = time.Second
+	// maxQuarantined is the most bytes that the journal keeps of a value that does not decode.
+	maxQuarantined = 16 << 10
 )
 
 // A pendingEntry is a journal entry that is queued, or whose append has not been answered yet.
@@ -52,12 +54,6 @@ type openWait struct {
 func (e *engine) queueEntry(entry *journalEntry, effects appendOptions) *pendingEntry {
 	entry.AutoFinish = e.finishesByDefault && (entry.Kind == kindStep || entry.Kind == kindMap)
 	p := &pendingEntry{journalEntry: entry, line: entry.formatLine(), effects: effects}
-	if size := len(p.line) - 1; size > maxJournalEntryBytes && !p.dropValue() {
-		p.answered = true
-		p.err = permanentf("step %q is too large: it has %d bytes, and the limit is 256 KiB; "+
-			"store large values elsewhere, and return a reference", entry.Name, size)
-		return p
-	}
 	e.pending = append(e.pending, p)
 	e.changed.Broadcast()
 	return p
@@ -96,7 +92,7 @@ func (e *engine) writeLoop() {
 		switch {
 		case waiting && pause <= 0:
 			e.sendAppend(&awaitRequest{Suspend: suspend})
-		case len(e.pending) > 0:
+		case len(e.pending)+len(e.closing) > 0:
 			e.sendAppend(nil)
 		case waiting:
 			timer := time.AfterFunc(pause, e.broadcast)
@@ -118,8 +114,10 @@ func (e *engine) nextAppend() (options appendOptions, lines []byte) {
 	if e.options.onReplace == onReplaceFinish {
 		options.OnReplace = onReplaceFinish
 	}
+	options.Asks = slices.Clone(e.closing)
 	for _, p := range e.pending {
-		if options.Count > 0 && len(lines)+len(p.line) > e.host.appendLimit()/2 { // failed tries travel twice
+		isFull := e.sendsSingly || len(lines)+len(p.line) > e.host.appendLimit()/2 // failed tries travel twice
+		if options.Count > 0 && isFull {
 			break
 		}
 		options.Count++
@@ -127,6 +125,7 @@ func (e *engine) nextAppend() (options appendOptions, lines []byte) {
 		options.Take = append(options.Take, p.effects.Take...)
 		options.Discard = append(options.Discard, p.effects.Discard...)
 		options.Acted = append(options.Acted, p.effects.Acted...)
+		options.Asks = append(options.Asks, p.effects.Asks...)
 		lines = append(lines, p.line...)
 		e.progressed = e.progressed || p.isOutcome()
 	}
@@ -143,7 +142,8 @@ func (e *engine) sendAppend(await *awaitRequest) {
 	body := ""
 	send := e.host.request
 	asked := slices.Clone(e.waits)
-	if options.Count > 0 {
+	closed := len(e.closing)
+	if options.Count+closed > 0 {
 		body = "+JOURNAL " + toJSON(options) + "\n" + string(lines)
 	}
 	if await != nil && options.Count == len(e.pending) && len(options.Take)+len(options.Discard) == 0 {
@@ -160,7 +160,17 @@ func (e *engine) sendAppend(await *awaitRequest) {
 	answer, err := e.sendWithinQuota(send, body, doneSteps(e.pending[:options.Count])...)
 	e.suspended = e.suspending && answer == ""
 	e.suspending = false
-	e.applyAnswer(options.Count, asked, answer, err)
+	if !strings.HasPrefix(answer, answerTooLarge) || !e.shrinkAppend(options.Count) {
+		e.closing = e.closing[closed:]
+		e.applyAnswer(options.Count, asked, answer, err)
+	}
+}
+
+// shrinkAppend is called when an append of count entries was too large, and reports whether a smaller one can follow. The
+// library has no limits of its own, because those of the server depend on its feature level.
+func (e *engine) shrinkAppend(count int) bool {
+	e.sendsSingly = e.sendsSingly || count > 1
+	return count > 1 || (count == 1 && e.pending[0].dropValue())
 }
 
 // applyAnswer handles the answer to an append of count entries, which may have asked for the events of some waits.
@@ -178,7 +188,6 @@ func (e *engine) applyAnswer(count int, asked []*openWait, answer string, err er
 	case verb == answerEvents && json.Unmarshal([]byte(text), &found) == nil:
 		e.confirmEntries(count, found.Saved, nil)
 		e.applyEvents(asked, &found)
-	case count == 1 && strings.HasPrefix(answer, answerTooLarge) && e.pending[0].dropValue(): // it is sent again
 	case count > 0:
 		e.removeEntries(count, cmp.Or(err, errForAnswer(fmt.Sprintf("step %q", e.pending[0].Name), answer)))
 	default:
@@ -298,6 +307,10 @@ func (e *engine) saveEvent(w *openWait, event waitEvent) error {
 		entry.Topic, effects.Take = event.Name, []messageRef{{event.Name, event.Seq}}
 	case event.Type == eventSignal:
 		entry.Signal = event.Name
+	case event.Type == eventAnswer:
+		entry.Ask, effects.Asks = w.Ask, []askChange{{w.Ask, askAnswered}}
+	case w.Ask != "":
+		entry.State, effects.Asks = stepTimeout, []askChange{{w.Ask, askClosed}}
 	case w.kind != kindSleep:
 		entry.State = stepTimeout
 	}
@@ -314,13 +327,16 @@ func (e *engine) saveEvent(w *openWait, event waitEvent) error {
 		e.closeWait(w)
 		return nil
 	}
-	if event.Type == eventSignal {
+	switch event.Type {
+	case eventSignal:
 		effects.Discard = []string{event.Name}
+	case eventAnswer:
+		effects.Asks[0].State = askRejected
 	}
 	entry.Kind = kindQuarantined
 	entry.State = ""
 	entry.Error = cutText(e.host.secrets().mask(err.Error()), maxShortError)
-	entry.value = json.RawMessage(toJSON(event.Value))
+	entry.value = json.RawMessage(toJSON(event.Value[:min(len(event.Value), maxQuarantined)]))
 	e.queueEntry(entry, effects)
 	return err
 }

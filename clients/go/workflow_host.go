@@ -24,14 +24,12 @@ func (h jobHost) runWorkflow(ctx context.Context) (result []byte, err error) {
 	if err != nil || !saved.addCheckpoint(data) {
 		return nil, unreadablef("the job's checkpoint does not hold steps: %.100q", data)
 	}
-	count, inline, _ := strings.Cut(h.Header(hdrJournal), " ")
-	if lines, err := base64.StdEncoding.DecodeString(inline); err == nil {
-		saved.addLines(string(lines))
+	read, err := h.readJournal()
+	if err != nil {
+		return nil, err
 	}
-	for length, _ := strconv.Atoi(count); saved.length < length; {
-		if more, err := h.readPage(saved, ""); !more {
-			return nil, cmp.Or(err, fmt.Errorf("the job's journal ends after %d of %d entries", saved.length, length))
-		}
+	for _, page := range read.pages {
+		saved.addLines(page)
 	}
 	var linger time.Duration
 	if h.client.isTestClient() {
@@ -44,18 +42,54 @@ func (h jobHost) runWorkflow(ctx context.Context) (result []byte, err error) {
 		result, err = h.handler.run(ctx, h.Job)
 		return err
 	})
+	if mayRunAgain := err != nil && !errors.As(err, new(permanentError)); mayRunAgain && read.bytes > minCachedBytes {
+		h.client.journals.put(journalKey{h.Queue, h.Seq}, read)
+	}
 	return result, err
+}
+
+// readJournal returns the lines that the job had at its delivery. It reads those that neither the delivery nor the cache has.
+func (h jobHost) readJournal() (lines journalLines, err error) {
+	count, inline, _ := strings.Cut(h.Header(hdrJournal), " ")
+	length, _ := strconv.Atoi(count)
+	if page, err := base64.StdEncoding.DecodeString(inline); err == nil {
+		lines.add(string(page))
+	}
+	// A line has its time, so an equal last line proves that the cached journal is the start of this one.
+	if cached := h.client.journals.take(journalKey{h.Queue, h.Seq}); lines.count < cached.count && cached.count <= length {
+		page, err := h.requestLines(cached.count-1, "")
+		if err != nil {
+			return lines, err
+		}
+		if rest, isSame := strings.CutPrefix(page, cached.last()); isSame {
+			lines = cached
+			lines.add(strings.Clone(rest))
+		}
+	}
+	for lines.count < length {
+		page, err := h.requestLines(lines.count, "")
+		if page == "" {
+			return lines, cmp.Or(err, fmt.Errorf("the job's journal ends after %d of %d entries", lines.count, length))
+		}
+		lines.add(page)
+	}
+	return lines, nil
 }
 
 // readPage adds the next entries to a journal, and reports whether there were any.
 func (h jobHost) readPage(saved *journal, suffix string) (bool, error) {
-	answer, err := h.request("+READ " + strconv.Itoa(saved.length) + suffix)
+	lines, err := h.requestLines(saved.length, suffix)
+	saved.addLines(lines)
+	return lines != "", err
+}
+
+func (h jobHost) requestLines(from int, suffix string) (string, error) {
+	answer, err := h.request("+READ " + strconv.Itoa(from) + suffix)
 	lines, ok := strings.CutPrefix(answer, answerLines)
 	if !ok {
-		return false, cmp.Or(err, fmt.Errorf("%w: reading the journal: %.200s", ErrRejected, answer))
+		return "", cmp.Or(err, fmt.Errorf("%w: reading the journal: %.200s", ErrRejected, answer))
 	}
-	saved.addLines(lines)
-	return lines != "", nil
+	return lines, nil
 }
 
 func (h jobHost) request(body string, keep ...string) (string, error) {

@@ -14,6 +14,7 @@ import (
 const (
 	kindReceive = "receive"
 	kindAny     = "any"
+	kindAsk     = "ask"
 
 	kindActed       = "acted"
 	kindBusy        = "busy"
@@ -34,9 +35,6 @@ const (
 	stepRetrying = "retrying"
 )
 
-// maxJournalEntryBytes is the most bytes of one entry.
-const maxJournalEntryBytes = 256 << 10
-
 // A journalEntry is one line of a workflow's journal, in the format that all libraries and the console share.
 type journalEntry struct {
 	Kind    string   `json:"kind"`
@@ -51,6 +49,7 @@ type journalEntry struct {
 	Topics  []string `json:"topics,omitempty"`
 	Signal  string   `json:"signal,omitempty"`
 	Topic   string   `json:"topic,omitempty"`
+	Ask     string   `json:"ask,omitempty"`
 	Batch   string   `json:"batch,omitempty"`
 	Count   int      `json:"count,omitempty"`
 	Failed  int      `json:"failed,omitempty"`
@@ -115,6 +114,7 @@ type savedCall struct {
 	journalEntry
 
 	order    int
+	time     int64 // of the entry, in Unix milliseconds
 	acted    bool
 	children []childFailure
 	// dropped has the calls whose contexts this failure has cancelled.
@@ -200,6 +200,8 @@ func (j *journal) addEntry(e *journalEntry, at int64) {
 	switch e.Kind {
 	case kindStep, kindSleep, kindSignal, kindReceive, kindAny, kindMap:
 		j.addCall(e, at)
+	case kindAsk:
+		j.addAsk(e, at)
 	case kindCheckpoint:
 		j.addCheckpoint(e.value)
 	case kindActed:
@@ -233,7 +235,7 @@ func (j *journal) addEntry(e *journalEntry, at int64) {
 // addCall makes an entry the latest of its call. A map keeps the failures of its earlier parts, unless it waits again.
 func (j *journal) addCall(e *journalEntry, at int64) {
 	j.order++
-	c := savedCall{journalEntry: *e, order: j.order}
+	c := savedCall{journalEntry: *e, order: j.order, time: at}
 	if e.MS != nil {
 		c.Until = at + *e.MS
 	}
@@ -245,6 +247,14 @@ func (j *journal) addCall(e *journalEntry, at int64) {
 		c.children = slices.Concat(earlier.children, children)
 	}
 	j.calls[e.Name] = c
+}
+
+// addAsk is addCall for an ask. One that was forgotten has a new ID, so it is announced again.
+func (j *journal) addAsk(e *journalEntry, at int64) {
+	if e.State == stepWaiting {
+		delete(j.calls, e.Name+notifySuffix)
+	}
+	j.addCall(e, at)
 }
 
 func (j *journal) updateCalls(names []string, change func(*savedCall)) {
@@ -320,6 +330,7 @@ type appendOptions struct {
 	Errors    []string     `json:"errors,omitempty"`
 	Take      []messageRef `json:"take,omitempty"`
 	Discard   []string     `json:"discard,omitempty"`
+	Asks      []askChange  `json:"asks,omitempty"`
 	Acted     []actedBatch `json:"acted,omitempty"`
 	Version   int          `json:"version,omitempty"`
 	Children  string       `json:"children,omitempty"`
@@ -346,6 +357,7 @@ type waitSpec struct {
 	Signals []string `json:"signals,omitempty"`
 	Topics  []string `json:"topics,omitempty"`
 	Batch   string   `json:"batch,omitempty"`
+	Ask     string   `json:"ask,omitempty"`
 	Until   int64    `json:"until,omitempty"`
 	Timeout *int64   `json:"timeout,omitempty"`
 	Retry   bool     `json:"retry,omitempty"`
@@ -359,6 +371,7 @@ type awaitAnswer struct {
 const (
 	eventSignal  = "signal"
 	eventMessage = "message"
+	eventAnswer  = "answer"
 	eventBatch   = "batch"
 	eventTimeout = "timeout"
 )

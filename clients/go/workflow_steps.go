@@ -16,7 +16,7 @@ import (
 // [Sleep], [WaitFor] or [Map].
 //
 // An error or a panic of run is retried with the job's [MaxAttempts] and [Backoff]. After the last try, or a [Permanent]
-// error, Step returns a [*StepFailedError]. Each value may have 256 KiB.
+// error, Step returns a [*StepFailedError]. Each value may have 4 MiB.
 //
 // The job becomes a dead letter if the name was used before in this run. If the value is too large or not JSON, the step
 // is saved as having run, and the job dies with [ErrResultLost].

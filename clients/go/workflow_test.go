@@ -520,7 +520,7 @@ func TestMisuseKillsAWorkflowWithoutCompensation(t *testing.T) {
 			return errors.Join(first, again)
 		},
 		"too large": func(ctx context.Context, job *Job) error {
-			return second(Step(ctx, job, "a", value(make([]byte, maxJournalEntryBytes))))
+			return second(Step(ctx, job, "a", value(make([]byte, testMaxValue))))
 		},
 		"not JSON":   func(ctx context.Context, job *Job) error { return second(Step(ctx, job, "a", value(second))) },
 		"no options": func(ctx context.Context, job *Job) error { return second(StepWith(ctx, job, "a", value(1), Key("k"))) },

@@ -13,7 +13,7 @@ func TestCompletionFollowsTheCommandLine(t *testing.T) {
 	for line, want := range map[string]string{
 		"qu": "queue", "queue p": "peek pause purge", "cluster ok": "ok-to-stop", "completion ": "bash zsh fish",
 		"queue rm EMAILS --k": "--keep-dead-letters", "queue rm --force --h": "--help",
-		"job ":     "add info logs ls wait cancel run rerun finish signal send forget skip",
+		"job ":     "add info logs ls wait cancel run rerun finish signal send asks answer forget skip",
 		"queue sc": "schedules", "job ls Q --co": "--count-by",
 		"serve --bin":     "--bind",
 		"serve --config ": "", "serve -c --": "", "serve --config = x --bin": "--bind", "queue info ": "",

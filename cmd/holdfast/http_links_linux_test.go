@@ -92,7 +92,7 @@ func TestHTTPDecodesABodyOnRequest(t *testing.T) {
 	}
 	g.expect("POST /tasks/a", compress("1"), "400.*gzip.*decode=true", compressed)
 	g.expect("POST /tasks/a", marked, "400.*byte order mark.*decode=true", asJSON)
-	g.expect("POST /tasks/a?decode=true", compress(strings.Repeat(" ", 2<<20)), "413.*--max-body", compressed)
+	g.expect("POST /tasks/a?decode=true", compress(strings.Repeat(" ", 5<<20)), "413.*--max-body", compressed)
 	g.expect("POST /tasks/a?decode=true", compress(marked)[:20], "400.*incomplete", compressed)
 	g.expect("POST /tasks/a?decode=true", compress(marked), "202", compressed, asJSON)
 	shop.wantStored("SHOP", 1, "shop.a [1] map[]")

@@ -97,12 +97,12 @@ func TestHTTPStoresEachJobOnceThroughKills(t *testing.T) {
 
 func TestHTTPLimits(t *testing.T) {
 	t.Parallel()
-	g, _ := startShopGateway(t, "--max-requests", "2", "--max-followers", "1", "--max-logins", "2")
-	const huge = 1 << 20
+	g, _ := startShopGateway(t, "--max-requests", "2", "--max-followers", "1", "--max-logins", "2", "--max-body", "5MiB")
+	const huge = 4 << 20
 	g.readUntil(g.sendRaw("POST /tasks/a", "Content-Length: 9999999999\r\n\r\n"))("--max-body")
-	g.readUntil(g.sendRaw("POST /tasks/a", "Transfer-Encoding: chunked\r\n\r\nffffff\r\n"+strings.Repeat("a", 8*huge)))("--max-body")
-	g.expect("POST /tasks/a", strings.Repeat("a", huge), "413.*max_payload")
-	g.expect("POST /tasks/a", strings.Repeat("a", huge-2000), `202 {"seq":1,`)
+	g.readUntil(g.sendRaw("POST /tasks/a", "Transfer-Encoding: chunked\r\n\r\nffffff\r\n"+strings.Repeat("a", 2*huge)))("--max-body")
+	g.expect("POST /tasks/a", strings.Repeat("a", huge+1), "413.*max_payload")
+	g.expect("POST /tasks/a", strings.Repeat("a", huge), `202 {"seq":1,`)
 	g.expect("POST /tasks/a", "", "431", "X-Long: "+strings.Repeat("a", 32<<10))
 
 	follower := g.sendRaw("GET /jobs/1/events", "\r\n")

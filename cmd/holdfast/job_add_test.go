@@ -54,7 +54,7 @@ func TestJobAddKeepsEveryByte(t *testing.T) {
 	}
 	j.job(shell.ExitOK, `add Q --subject q.a.b {"a":1}`)
 	j.wantStored(7, "q.a.b", `{"a":1}`)
-	j.pipe(shell.ExitUsage, "", "finish", "Q", "1", "--result", strings.Repeat("1", jsapi.MaxLargeJobResult+1))
+	j.pipe(shell.ExitUsage, "", "finish", "Q", "1", "--result", strings.Repeat("1", jsapi.MaxJobValue+1))
 	j.pipe(shell.ExitOK, "", "finish", "Q", "1", "--result", `"yes"`)
 	if result, _ := j.pipe(shell.ExitOK, "", "wait", "Q", "1", "--result"); result != `"yes"` {
 		t.Errorf("the result is %s", result)
@@ -91,7 +91,7 @@ func TestJobAddOptions(t *testing.T) {
 	j.job(shell.ExitUsage, `add Q {"a":1}`, "not the name of a task")
 	j.job(shell.ExitUsage, "add Q a --lines --id one", "name one job")
 	j.pipe(shell.ExitUsage, "", "add", "Q", "a", "x", "--key", "k\r\nHoldfast-Priority: 9")
-	if _, text := j.pipe(shell.ExitFailed, strings.Repeat("x", 2<<20), "add", "Q"); !strings.Contains(text, "max_payload") {
+	if _, text := j.pipe(shell.ExitFailed, strings.Repeat("x", 9<<20), "add", "Q"); !strings.Contains(text, "max_payload") {
 		t.Error(text)
 	}
 	j.wantSeqs("", 1, 2)
@@ -121,7 +121,7 @@ func TestJobAddLines(t *testing.T) {
 	j.wantStored(2502, "q.a", large)
 
 	for _, tc := range [][3]string{
-		{"fits\n" + large + large + "\nnot read\n", "Enqueued 1 job.\n", "stopped at line 2, which exceeds"},
+		{"fits\n" + strings.Repeat(large, 14) + "\nnot read\n", "Enqueued 1 job.\n", "stopped at line 2, which exceeds"},
 		{"fits\n\nthe queue is full\n", "Enqueued 1 job.\n", "Line 3 was not stored"},
 	} {
 		if out, text := j.pipe(shell.ExitFailed, tc[0], "add", "Q", "a", "--lines"); out != tc[1] ||

@@ -231,11 +231,11 @@ func TestResultThatIsNotStoredIsAnError(t *testing.T) {
 	t.Parallel()
 	j := newJobTest(startQueueTest(t, ""), "")
 	j.add("q.a")
-	j.reply(j.take(), "+ACK "+strings.Repeat("1", 300_000))
-	if got := j.job(9, "wait Q 1 --result", "job 1 is done, but its result was not stored: it has 300000 bytes"); got != "" {
+	j.reply(j.take(), "+ACK "+strings.Repeat("1", 5_000_000))
+	if got := j.job(9, "wait Q 1 --result", "job 1 is done, but its result was not stored: it has 5000000 bytes"); got != "" {
 		t.Errorf("printed %q", got)
 	}
-	j.job(shell.ExitOK, "info Q 1", "State done", "Result not stored: it has 300000 bytes")
+	j.job(shell.ExitOK, "info Q 1", "State done", "Result not stored: it has 5000000 bytes")
 }
 
 func TestTruncatedResultIsReported(t *testing.T) {

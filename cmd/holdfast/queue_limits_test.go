@@ -33,7 +33,7 @@ func TestWorkKeepsALargeResultIfTheQueueAllowsIt(t *testing.T) {
 		kept       int
 	}{
 		{"--large-results", "70000", 70_000},
-		{"--large-results", "300000", jsapi.MaxLargeJobResult},
+		{"--large-results", "5000000", jsapi.MaxJobValue},
 		{"--no-large-results", "70000", jsapi.MaxJobResult},
 	} {
 		w.want(shell.ExitOK, "edit Q "+c.flag)

@@ -143,7 +143,7 @@ func TestWorkTurnsExitCodesIntoOutcomes(t *testing.T) {
 		malformed.*) yes | head -n 3000 >&2; echo no recipient >&2; exit 65 ;;
 		typo.1) echo snoze 1h >&3 ;;
 		typo.2) echo snooze soon >&3 ;;
-		verbose.*) head -c 3000000 /dev/zero; { printf 'progress '; yes | head -n 9000 | tr -d '\n'; } >&3 ;;
+		verbose.*) head -c 5000000 /dev/zero; { printf 'progress '; yes | head -n 9000 | tr -d '\n'; } >&3 ;;
 		untidy.*) sleep 600 & ;;
 		esac`)
 	w.awaitStored("Q", 0)
@@ -152,7 +152,7 @@ func TestWorkTurnsExitCodesIntoOutcomes(t *testing.T) {
 		"<flaky 1 q.run 3 00-1-2-01>", "<typo 3 q.run 3 >", "<unread 6 q.run 1 >",
 		"failed: exit status 1", "failed: signal: killed", "failed permanently: exit status 65",
 		`"snoze 1h" starts with none of`, `cannot snooze for "soon"`,
-		"its result of 3000000 bytes was cut to 262144", "its progress was cut to 512 bytes",
+		"its result of 5000000 bytes was cut to 4194304", "its progress was cut to 512 bytes",
 	} {
 		if !strings.Contains(p.log(), text) {
 			t.Errorf("the log lacks %q", text)

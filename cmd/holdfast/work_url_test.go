@@ -88,7 +88,7 @@ func TestWorkURLTurnsStatusesIntoOutcomes(t *testing.T) {
 			t.Errorf("the URL is shown:\n%s", out)
 		}
 	}
-	if job := w.job(jsapi.VerbJobInfo, 7); job.State != jsapi.JobDone || len(job.Result) != jsapi.MaxLargeJobResult || !job.ResultTruncated {
+	if job := w.job(jsapi.VerbJobInfo, 7); job.State != jsapi.JobDone || len(job.Result) != jsapi.MaxJobValue || !job.ResultTruncated {
 		t.Errorf("after an endless reply, the job is %s with %d bytes", job.State, len(job.Result))
 	}
 	mu.Lock()

@@ -92,6 +92,8 @@ type Config struct {
 	// UplinkMaxPayload is the largest message sent in an account with an uplink. Zero: 1 MiB with UplinkURLs or Domain,
 	// else max_payload.
 	UplinkMaxPayload int
+	// DefaultMaxPayload is max_payload unless the file sets that, or there is an uplink. Zero: that of nats-server.
+	DefaultMaxPayload int
 	// Domain is the JetStream domain. Empty: the file's, else DefaultDomain with UplinkURLs, else none.
 	Domain string
 

@@ -262,6 +262,9 @@ func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 	}
 	p.cluster(o, routes)
 	p.uplinkOptions(o)
+	if p.usesDefaultMaxPayload() { // it may not exceed max_pending
+		o.MaxPayload = int32(min(int64(c.DefaultMaxPayload), cmp.Or(o.MaxPending, server.MAX_PENDING_SIZE)))
+	}
 	keepCertificatesUnmapped(o)
 	p.extendAckPermissions(o)
 	p.users(o)
@@ -270,6 +273,12 @@ func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 		p.mapDomain(o),
 		p.key.admit(o.TLSConfig, o.TLSPinnedCerts), p.key.admit(o.LeafNode.TLSConfig, o.LeafNode.TLSPinnedCerts),
 	)
+}
+
+// usesDefaultMaxPayload reports whether Config.DefaultMaxPayload applies. A node with an uplink keeps the default of
+// nats-server, because the other server closes the uplink at a message above its own limit.
+func (p *plan) usesDefaultMaxPayload() bool {
+	return p.cfg.DefaultMaxPayload > 0 && p.file.opts.MaxPayload == 0 && !p.hasUplinks()
 }
 
 // keepCertificatesUnmapped turns verify_and_map off where it has no effect in nats-server, which maps certificates only

@@ -28,6 +28,7 @@ type Group struct {
 	mu sync.Mutex
 	// entries are those applied, in order.
 	entries []command.Envelope
+	largest int
 	Index   uint64
 }
 
@@ -58,6 +59,7 @@ func (g *Group) Apply(entry []byte, term uint64) error {
 		return record.ErrUnknownOutcome
 	}
 	g.Index++
+	g.largest = max(g.largest, len(entry))
 	fence := g.Store.Applied().Fence
 	b := g.Store.NewBatch()
 	admitted := fence.Admits(e.Fence, e.Base, term)
@@ -76,6 +78,13 @@ func (g *Group) Apply(entry []byte, term uint64) error {
 		return fmt.Errorf("%w: %v on %v", record.ErrStalePlan, e.Fence, e.Base)
 	}
 	return nil
+}
+
+// LargestEntry returns the size of the largest entry so far.
+func (g *Group) LargestEntry() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.largest
 }
 
 // CommandsOf lists the types of the commands in the entries applied from n on.

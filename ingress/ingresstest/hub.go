@@ -2,6 +2,7 @@ package ingresstest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -180,6 +181,9 @@ func (c *Conn) Subjects() []string {
 
 // Link keeps what is sent.
 type Link struct {
+	// MaxBytes is max_payload, by default 1 MiB.
+	MaxBytes int
+
 	Mu          sync.Mutex
 	Messages    []Sent
 	gone        map[string]bool    // subjects that nobody listens on
@@ -254,7 +258,7 @@ func (l *Link) Interest(subject string, _ time.Time) bool {
 
 func (l *Link) Down() (time.Time, bool) { return time.Time{}, false }
 
-func (l *Link) MaxPayload() int { return 1 << 20 }
+func (l *Link) MaxPayload() int { return cmp.Or(l.MaxBytes, 1<<20) }
 
 func (l *Link) Limit() (int, string) {
 	return l.MaxPayload(), fmt.Sprint("max_payload is ", l.MaxPayload())

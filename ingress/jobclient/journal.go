@@ -17,7 +17,7 @@ import (
 type entry struct {
 	Kind, Name, State    string
 	Signal, Topic, Batch string
-	Error                string
+	Ask, Error           string
 	Names                []string
 	Tries, Count, Failed int
 	Took, MS, Until      int64
@@ -42,7 +42,7 @@ func parseEntry(index int, line string) *entry {
 
 // isCall reports whether the entry is a state of a step, wait or map, and not a note about the job.
 func (e *entry) isCall() bool {
-	return slices.Contains([]string{"step", "sleep", "signal", "receive", "any", "map"}, e.Kind)
+	return slices.Contains([]string{"step", "sleep", "signal", "receive", "any", "ask", "map"}, e.Kind)
 }
 
 // scanJournal calls visit for each entry from an index, or from the first that is kept, until visit returns false.

@@ -20,7 +20,7 @@ func appendSpans(spans []Span, e *entry, deadline int64) []Span {
 		open := &spans[n-1]
 		began = max(began, open.From)
 		open.To = began
-		if deadline >= open.From && began-deadline >= minOverdue && e.Signal+e.Topic == "" {
+		if deadline >= open.From && began-deadline >= minOverdue && e.Signal+e.Topic+e.Ask == "" {
 			open.To = deadline
 			spans = append(spans, Span{"overdue", deadline, began})
 		}

@@ -41,6 +41,7 @@ type Event struct {
 	Took   int64  `json:"took_ms,omitempty"`
 	Signal string `json:"signal,omitempty"`
 	Topic  string `json:"topic,omitempty"`
+	Ask    string `json:"ask,omitempty"`
 	Batch  string `json:"batch,omitempty"`
 	// Value is what the handler got, or the fields of a step's error.
 	Value json.RawMessage `json:"value,omitempty"`
@@ -110,7 +111,7 @@ func (t *Timeline) addEntry(e *entry, open map[string]*Event) {
 func newEvent(e *entry) *Event {
 	event := &Event{
 		Entry: e.index + 1, Time: e.time, Kind: e.Kind, Name: e.Name, State: e.State, Took: e.Took,
-		Signal: e.Signal, Topic: e.Topic, Batch: e.Batch, Error: e.Error, Spans: appendSpans(nil, e, 0),
+		Signal: e.Signal, Topic: e.Topic, Ask: e.Ask, Batch: e.Batch, Error: e.Error, Spans: appendSpans(nil, e, 0),
 	}
 	if e.State == "waiting" && e.MS > 0 {
 		event.deadline = e.time.UnixMilli() + e.MS
@@ -179,7 +180,7 @@ func (e *entry) describe() string {
 		return fmt.Sprintf("failed for good at try %d", e.Tries)
 	case e.Tries > 1:
 		return fmt.Sprintf("%s at try %d", e.State, e.Tries)
-	case e.Signal != "" || e.Topic != "":
+	case e.Signal+e.Topic+e.Ask != "":
 		return "received " + e.describeSource()
 	}
 	return e.State
@@ -212,8 +213,11 @@ func (e *entry) describeNote() string {
 }
 
 func (e *entry) describeSource() string {
-	if e.Topic != "" {
+	switch {
+	case e.Topic != "":
 		return "a message on " + e.Topic
+	case e.Ask != "":
+		return "an answer"
 	}
 	return "the signal " + e.Signal
 }
@@ -237,6 +241,8 @@ func DescribeWaits(waits ...jsapi.JobWait) string {
 		switch {
 		case wait.Batch != "":
 			events = append(events, "the children of "+wait.Name)
+		case wait.Ask != "":
+			events = append(events, "an answer to "+wait.Name)
 		case wait.Retry:
 			events = append(events, "the next try of "+wait.Name)
 		case len(wait.Signals)+len(wait.Topics) == 0:

@@ -11,12 +11,13 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 // parseJournal reads the workflow part of a reply: journal entries to append, and a verb such as +AWAIT. It returns the
 // ordinary reply that follows that part.
 func (r *workerReply) parseJournal(q *Queue, body []byte) (rest []byte, rejection string) {
-	r.journal, rest, rejection = journal.ParseReply(body)
+	r.journal, rest, rejection = journal.ParseReply(body, q.group.Features.JobLimits())
 	if r.journal == nil || rejection != "" {
 		return rest, rejection
 	}
@@ -25,6 +26,10 @@ func (r *workerReply) parseJournal(q *Queue, body []byte) (rest []byte, rejectio
 		return nil, jsapi.ReplyErrUnknown
 	case !q.history.On():
 		return nil, jsapi.ReplyErrNoHistory
+	case r.journal.UsesAsks():
+		if err := q.group.Features.Require(leader.LevelSafeDefaults, "an ask"); err != nil {
+			return nil, jsapi.ReplyErrPrefix + "bad journal: " + err.Description
+		}
 	}
 	return rest, ""
 }
@@ -134,14 +139,14 @@ func (a *journalAck) checkRestart() (rejection string) {
 	if limit := int(q.stream.Config().MaxMsgSize); limit > 0 {
 		freeBytes = min(freeBytes, limit)
 	}
-	return a.journal.CheckArguments(freeBytes - len(m.Header))
+	return a.journal.CheckArguments(min(freeBytes-len(m.Header), q.group.Features.JobLimits().Arguments))
 }
 
 func (a *journalAck) checkAppend(entries *journal.Append) (rejection string) {
 	if !a.gone && !a.queue.batches.canAct(a.seq, entries) {
 		return "-ERR batch changed"
 	}
-	return a.queue.journals.Check(a.seq, entries)
+	return a.queue.journals.Check(a.seq, entries, a.queue.journalLimit(a.seq))
 }
 
 // saveAppend stores the entries, and carries out the options of the append.
@@ -257,6 +262,7 @@ func (a *journalAck) awaitEvents() jobs.Result {
 	await := &a.journal.Await
 	waits := await.Begin(cmp.Or(a.savedAt, a.now))
 	waits.Shift(q.group.Clock.Timeline(), a.scheduler.Attempt(a.seq).Start)
+	q.journals.AlignDeadlines(a.seq, waits, a.now)
 	sources := journal.Sources{
 		Signals: q.steps.Signals(a.seq), Mailbox: q.journals.Mailbox(a.seq),
 		Ended: q.batches.set.Poll(a.seq, a.awaited.batches), Now: a.now,
@@ -284,6 +290,7 @@ func (a *journalAck) awaitEvents() jobs.Result {
 	}
 	result := a.scheduler.Snooze(a.seq, a.consumerSeq, 0, a.now)
 	if result.Outcome == jobs.Retrying && !mapDone {
+		q.journals.ReopenAsks(a.seq, waits, a.now)
 		a.scheduler.Move(&a.awaited.job, q.journals.Suspend(a.seq, a.consumerSeq, waits), a.now)
 		if len(a.awaited.batches) > 0 {
 			q.batches.set.SuspendAny(a.seq, a.awaited.batches, a.now)
@@ -312,7 +319,7 @@ func (a *journalAck) restartJob() jobs.Result {
 		q.journals.Restart(a.seq, a.journal.Arguments, round.Version, a.now)
 	}
 	q.steps.Save(a.seq, nil)
-	q.steps.Discard(a.seq, round.Consumed)
+	q.consumeSignals(a.seq, round.Consumed)
 	q.batches.set.RememberChildren(a.seq)
 	q.batches.set.Restart(a.seq, a.now)
 	q.batches.scheduleNextStep()

@@ -26,7 +26,8 @@ func (x controlIndex) Admit(seq uint64, req *jsapi.JobSignalRequest) *jsapi.Erro
 			return true
 		}
 		return slices.ContainsFunc(q.journals.Waits(seq, now), func(w jsapi.JobWait) bool {
-			return slices.Contains(w.Signals, req.Name) || slices.Contains(w.Topics, req.Topic)
+			answers := req.Ask != "" && w.Ask == req.Ask
+			return answers || slices.Contains(w.Signals, req.Name) || slices.Contains(w.Topics, req.Topic)
 		})
 	})
 }

@@ -29,17 +29,33 @@ func (j *jobConsumer) reserveConsumerSeqs() {
 }
 
 // Signal implements control.Index. It stores a signal, and wakes the job if that waits for it.
-func (x controlIndex) Signal(m *record.Message, name string, value []byte) error {
+func (x controlIndex) Signal(m *record.Message, signal steps.Signal) error {
 	q := x.queue
 	now := x.queue.now()
 	q.postponeIfEarly(m) // after a correction of the clock, its wait may only seem to be over
-	wakes, err := q.steps.Signal(m.Seq, steps.Signal{Name: name, Value: value, Time: q.suspensions.stampArrival()}, now)
+	signal.Time = q.suspensions.stampArrival()
+	wakes, err := q.steps.Signal(m.Seq, signal, q.group.Features.JobLimits(), now)
 	if wakes {
 		q.suspensions.wakeJob(m)
 	} else if err == nil {
-		q.suspensions.wakeIf(m, func(w jsapi.JobWait) bool { return slices.Contains(w.Signals, name) })
+		q.suspensions.wakeIf(m, func(w jsapi.JobWait) bool { return slices.Contains(w.Signals, signal.Name) })
 	}
 	return err
+}
+
+// consumeSignals removes the signals that a restarting job has read. It remembers the senders that count only once.
+func (q *Queue) consumeSignals(seq uint64, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	var senders []string
+	for _, signal := range q.steps.Signals(seq) {
+		if signal.Once != "" && slices.Contains(names, signal.Name) {
+			senders = append(senders, signal.Once)
+		}
+	}
+	q.journals.AddIDs(seq, senders)
+	q.steps.Discard(seq, names)
 }
 
 // Export implements deadletter.Jobs. It returns the checkpoint and signals that a dead letter keeps.

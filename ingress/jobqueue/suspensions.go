@@ -108,10 +108,27 @@ func (s *suspensions) describeWaits(info *jsapi.JobInfo, now int64) {
 // Send implements control.Index. It adds a message to a job's mailbox, and wakes the job if that waits for the topic.
 func (x controlIndex) Send(m *record.Message, topic, id string, value []byte) error {
 	q := x.queue
+	if err := q.checkSpareBytes(m.Seq, len(value)); err != nil {
+		return err
+	}
 	if err := q.journals.Send(m.Seq, topic, id, value, q.suspensions.stampArrival()); err != nil {
 		return err
 	}
 	q.suspensions.wakeIf(m, func(w jsapi.JobWait) bool { return slices.Contains(w.Topics, topic) })
+	return nil
+}
+
+// Answer implements control.Index. It stores the answer to an open ask, and wakes the job if that waits for it.
+func (x controlIndex) Answer(m *record.Message, id string, value []byte) error {
+	q := x.queue
+	if err := q.checkSpareBytes(m.Seq, len(value)); err != nil {
+		return err
+	}
+	q.postponeIfEarly(m) // after a correction of the clock, its wait may only seem to be over
+	if err := q.journals.Answer(m.Seq, id, value, q.suspensions.stampArrival()); err != nil {
+		return err
+	}
+	q.suspensions.wakeIf(m, func(w jsapi.JobWait) bool { return w.Ask == id })
 	return nil
 }
 

@@ -83,6 +83,9 @@ const (
 	JobViewRetrying JobView = "retrying"
 	// JobViewFailing is like JobViewRetrying for JobInfo.Failing, but its cost does grow with the number of jobs.
 	JobViewFailing JobView = "failing"
+	// JobViewAsks selects the jobs that have open asks, and adds JobInfo.Asks. It accepts every condition but a batch. Its
+	// cost grows with the number of workflows.
+	JobViewAsks JobView = "asks"
 	// JobViewNext lists the ready jobs in the order in which they will probably run. It accepts Tenant, Limit and Data. It
 	// has one page, whose Next is not 0 if more jobs are ready.
 	JobViewNext JobView = "next"

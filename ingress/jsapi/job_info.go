@@ -208,6 +208,8 @@ type JobInfo struct {
 	// Journal is set for a workflow that has saved anything, and Waits while it is suspended.
 	Journal *JobJournal `json:"journal,omitempty"`
 	Waits   []JobWait   `json:"waits,omitempty"`
+	// Asks are the job's open asks. A list has them only with JobViewAsks.
+	Asks []JobAsk `json:"asks,omitempty"`
 	// Unread counts the messages that the job has not received, by topic.
 	Unread map[string]int `json:"unread,omitempty"`
 	// UnreadMessages are as many of those messages as fit into the job's record, oldest first.

@@ -22,6 +22,8 @@ type JobWait struct {
 	Signals []string `json:"signals,omitempty"`
 	Topics  []string `json:"topics,omitempty"`
 	Batch   string   `json:"batch,omitempty"`
+	// Ask is the ID of an ask, whose answer ends the wait.
+	Ask string `json:"ask,omitempty"`
 	// Until is the deadline in Unix milliseconds, or 0 for none.
 	Until int64 `json:"until,omitempty"`
 	// Retry marks the backoff of a step that has failed.

@@ -24,14 +24,10 @@ const (
 	ReplyErrBadCheckpoint = ReplyErrPrefix + "bad checkpoint"
 )
 
-// Limits of checkpoints, signals and errors.
+// Limits of checkpoints and errors.
 const (
 	// MaxJobCheckpoint is the most bytes in a checkpoint.
 	MaxJobCheckpoint = 256 << 10
-	// MaxJobSignals is the most signals of a job, MaxJobSignal the most bytes in one value, and MaxJobSignalBytes in all.
-	MaxJobSignals     = 64
-	MaxJobSignal      = 16 << 10
-	MaxJobSignalBytes = 256 << 10
 	// MaxJobErrorBytes is the number of bytes that an error is truncated to from feature level 11.
 	MaxJobErrorBytes = 8 << 10
 )
@@ -40,7 +36,7 @@ const (
 type JobSignal struct {
 	Name  string `json:"name"`
 	Value []byte `json:"value,omitempty"`
-	// Omitted is set if the record of a job that has ended had no space for the value.
+	// Omitted is set if the info or the record of the job had no space for the value.
 	Omitted bool `json:"omitted,omitempty"`
 }
 
@@ -54,6 +50,9 @@ type JobSignalRequest struct {
 	// and feature level 12.
 	Topic     string `json:"topic,omitempty"`
 	MessageID string `json:"message_id,omitempty"`
+	// Ask, in place of Name and of the job, answers the ask with that ID. Tenant then confines the answer to the jobs of
+	// a tenant. It needs feature level 16, and its reply is a JobAnswerResponse.
+	Ask string `json:"ask,omitempty"`
 }
 
 // JobSignalResponse is the reply to JOB.SIGNAL. JobInfo is nil after an error.

@@ -24,7 +24,7 @@ func TestHistoryKeepsResultsErrorsAndProgress(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, jetstream.ConsumerConfig{}).addHistory()
 	q.publish("job", "holdfast-id", "order-17")
-	large := bytes.Repeat([]byte(" \x00\xff\n"), jsapi.MaxJobResult+1)
+	large := bytes.Repeat([]byte(" \x00\xff\n"), jsapi.MaxJobValue/4+1)
 	var warnings []error
 	cfg := worker.Config{Queue: "Q", OnError: func(err error) { warnings = append(warnings, err) }}
 	progress := ""
@@ -51,12 +51,12 @@ func TestHistoryKeepsResultsErrorsAndProgress(t *testing.T) {
 	}
 	if info.State != jsapi.JobDone || info.Attempts != 3 || info.Progress != progress || info.Worker != "tester" ||
 		!info.ResultTruncated ||
-		!bytes.Equal(info.Result, large[:jsapi.MaxLargeJobResult]) || !cmp.Equal(texts, []string{"two\nlines", "5m"}) {
+		!bytes.Equal(info.Result, large[:jsapi.MaxJobValue]) || !cmp.Equal(texts, []string{"two\nlines", "5m"}) {
 		size := len(info.Result)
 		info.Result = nil
 		t.Errorf("the record has a result of %d bytes: %+v", size, info)
 	}
-	if len(warnings) != 1 || !strings.Contains(warnings[0].Error(), "was cut to 262144") {
+	if len(warnings) != 1 || !strings.Contains(warnings[0].Error(), "was cut to 4194304") {
 		t.Errorf("warnings: %v", warnings)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/hub"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/node/secret"
 )
 
@@ -31,7 +32,7 @@ func (s *Settings) HubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Confi
 		ServerName: s.NodeID, NodeID: nodeIDOf, Listen: s.Listen, ConfigFile: s.NATSConfig,
 		DefaultHost: s.clientHost(), AdvertiseHost: s.Advertise,
 		RouteListen: s.RouteListen, RouteAdvertise: s.RouteAdvertise,
-		Log:      log.Named("nats"),
+		DefaultMaxPayload: jsapi.DefaultMaxPayload, Log: log.Named("nats"),
 		LameDuck: lameDuckGrace + lameDuckSpread, LameDuckGrace: lameDuckGrace,
 		DefaultClusterName: "holdfast", RequireLogins: !s.AllowAnonymous, ShortAcks: s.holdsOldLevel(),
 	}

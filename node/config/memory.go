@@ -119,9 +119,10 @@ func (s *Settings) logsCrowdDisk(replicas int) bool {
 const bufferShare = 32
 
 // bufferBytes is the size of each of a group's large buffers: its queue, its uncommitted publishes and its recent
-// messages. Each takes at least four messages of the largest size.
+// messages. Each takes at least four messages of the largest size, or one and 4 MiB more if that is less.
 func bufferBytes(memory int64, groups, maxPayload int) int {
-	return int(min(max(memory/bufferShare/int64(groups), 4*int64(maxPayload)), ingress.DefaultQueueBytes))
+	least := maxPayload + min(3*maxPayload, 4<<20)
+	return int(min(max(memory/bufferShare/int64(groups), int64(least)), ingress.DefaultQueueBytes))
 }
 
 // LogTailBytes is how much of each Raft log stays in memory. Older entries are read from the file.

@@ -55,7 +55,7 @@ func TestMemTablesLeaveTheBlocksTheirShare(t *testing.T) {
 func TestBuffersShrinkWithMemoryAndGroups(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ memory, groups, payload, want int }{ // MiB
-		{16 << 10, 8, 1, 64}, {1 << 10, 1, 1, 32}, {1 << 10, 4, 1, 8}, {256, 64, 1, 4}, {256, 1, 8, 32},
+		{16 << 10, 8, 1, 64}, {1 << 10, 1, 1, 32}, {1 << 10, 4, 1, 8}, {256, 64, 1, 4}, {256, 1, 8, 12},
 	} {
 		if got := bufferBytes(int64(c.memory)<<20, c.groups, c.payload<<20); got != c.want<<20 {
 			t.Errorf("%+v: %d bytes", c, got)

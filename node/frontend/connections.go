@@ -11,13 +11,16 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/node/frontend/origins"
 )
 
 // natsHub implements ports.Hub on the embedded server.
 type natsHub struct {
+	level func() int
 	*backlogMeter
 
 	hub       *hub.Hub
@@ -104,7 +107,10 @@ func (h natsHub) Link(account string) (ports.Link, error) { //nolint:ireturn // 
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // ended by Close
-	out := &leafLink{Link: l, cancel: cancel, max: access.MaxPayload, uplinkMax: access.UplinkMaxPayload}
+	out := &leafLink{Link: l, cancel: cancel, max: access.MaxPayload, currentMax: access.UplinkMaxPayload}
+	if h.hub.UsesDefaultMaxPayload() {
+		out.currentMax = func() int { return h.limitByLevel(access.MaxPayload) }
+	}
 	out.wg.Go(func() {
 		if err := l.Run(ctx); err != nil && !errors.Is(err, context.Canceled) {
 			h.log.Error("the link to the embedded NATS server has failed", zap.String("account", account), zap.Error(err))
@@ -113,13 +119,21 @@ func (h natsHub) Link(account string) (ports.Link, error) { //nolint:ireturn // 
 	return out, nil
 }
 
+// limitByLevel keeps messages within the default max_payload of 0.8.0 while a node of that release may become a leader.
+func (h natsHub) limitByLevel(maxPayload int) int {
+	if h.level() < leader.LevelSafeDefaults {
+		return min(maxPayload, jsapi.MaxPayloadBelow16)
+	}
+	return maxPayload
+}
+
 type leafLink struct {
 	*link.Link
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	max    int
-	// uplinkMax replaces max in an account with an uplink.
-	uplinkMax func() int
+	// currentMax replaces max where the limit can change: with an uplink, and during an upgrade.
+	currentMax func() int
 }
 
 // Send implements ingress.Link.
@@ -140,8 +154,8 @@ func (l *leafLink) Down() (time.Time, bool) {
 
 // MaxPayload implements ingress.Link.
 func (l *leafLink) MaxPayload() int {
-	if l.uplinkMax != nil {
-		return l.uplinkMax()
+	if l.currentMax != nil {
+		return l.currentMax()
 	}
 	return l.max
 }

@@ -92,7 +92,7 @@ assert failed.status == "FAILED" and error.exception_class is KeyError and "shop
 assert (fetched := flaky.get_result(failed.id)).kwargs == {"failures": 1} and fetched.task.priority == 100, fetched
 
 from holdfast_mq.errors import ResultLostError
-for size, is_lost in (300_000, True), (0, True), (70_000, False):
+for size, is_lost in (5_000_000, True), (0, True), (70_000, False):
     result = finished(padded.enqueue(size))
     assert result.status == open(result.id).read() == "SUCCESSFUL", result.errors
     try:

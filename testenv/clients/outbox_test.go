@@ -172,8 +172,8 @@ func TestOutboxRows(t *testing.T) {
 		"Nats-Trace-Only":      {"q.a", `{"Nats-Trace-Only": true, "Nats-Trace-Dest": "trace"}`},
 		"as an atomic batch":   {"q.a", `{"Nats-Batch-Id": "b", "Nats-Batch-Sequence": 1}`},
 		"Holdfast-Delay":       {"q.a", `{"Holdfast-Delay": "soon", "Holdfast-Key": "k"}`},
-		"exceeds the server's": {"q.a", "{}", strings.Repeat("x", 2<<20)},
-		"maximum payload":      {"q.a", "{}", strings.Repeat("x", 1<<20)},
+		"exceeds the server's": {"q.a", "{}", strings.Repeat("x", 9<<20)},
+		"maximum payload":      {"q.a", "{}", strings.Repeat("x", 8<<20)},
 	}
 	for _, row := range invalid {
 		x.insert(row[0], row[1], row[2])

@@ -123,11 +123,11 @@ test("a settled map and an inner step pass a lost value on without a failure job
   const onFailure = queue.task("undo", () => void effects.push("undo"));
   const render = queue.task("render", (size: number) => "x".repeat(size));
   const settled = queue.workflow("settled", { onFailure }, async (_: void, job) => {
-    const [small, large] = await job.map("pages", render, [1, 300_000], { settled: true });
+    const [small, large] = await job.map("pages", render, [1, 5_000_000], { settled: true });
     if (small?.status === "fulfilled" && large?.status === "rejected") throw large.reason;
   });
   const nested = queue.workflow("nested", { onFailure }, (_: void, job) =>
-    job.step("outer", () => job.step("charge", () => (effects.push("charge"), "x".repeat(300_000)))),
+    job.step("outer", () => job.step("charge", () => (effects.push("charge"), "x".repeat(5_000_000)))),
   );
   for (const flow of [settled, nested]) {
     const job = await flow.enqueue();

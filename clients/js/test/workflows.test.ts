@@ -327,7 +327,7 @@ test("mistakes and limits kill the job without its catch blocks", async () => {
     [/"a": the name is used twice/, (job) => job.step("a", () => 1).then(() => job.step("a", () => 2))],
     [/used twice.*waitForAny/, (job) => job.waitFor("a", 1).then(() => job.waitFor("a", 1))],
     [/step "a" ran, but .*is not JSON/, (job) => job.step("a", () => new Map())],
-    [/step "a" ran, but .*too large/, (job) => job.step("a", () => "x".repeat(300_000))],
+    [/step "a" ran, but .*too large/, (job) => job.step("a", () => "x".repeat(5_000_000))],
     [/inside step "a"/, (job) => job.step("a", () => job.sleep("b", 1))],
     [/unknown option "maxAttempts"/, (job) => job.step("a", () => 1, { maxAttempts: 1 } as never)],
     [/needs a function/, (job) => job.step("a", Promise.resolve() as never)],

@@ -35,7 +35,7 @@ def test_a_settled_map_and_a_step_pass_a_lost_result_on_without_a_failure_job() 
 
     @queue.workflow("settled", on_failure=undo)
     def settled(job: Job) -> None:
-        small, large = job.map("pages", [render.call(1), render.call(300_000)], settled=True)
+        small, large = job.map("pages", [render.call(1), render.call(5_000_000)], settled=True)
         assert small == "x" and isinstance(large, JobFailedError)
         raise large
 
@@ -44,7 +44,7 @@ def test_a_settled_map_and_a_step_pass_a_lost_result_on_without_a_failure_job() 
         job.step("read", lost.result)
 
     with TestClient() as jobs:
-        lost = render.enqueue(300_000)
+        lost = render.enqueue(5_000_000)
         for flow in settled, reads:
             handle = flow.enqueue()
             with pytest.raises(StepFailedError, match="ResultLostError"):

@@ -294,7 +294,7 @@ def test_a_suspension_runs_no_except_block_and_no_later_step(h: Harness) -> None
         (lambda job: job.await_for("first", 1), "used twice.*wait_for_any"),
         (lambda job: job.astep("a", lambda: job.task.handle(id="other")), "return the job's number"),
         (lambda job: job.astep("a", object), "not JSON"),
-        (lambda job: job.astep("a", lambda: "x" * 300_000), "'a' ran, but .* too large"),
+        (lambda job: job.astep("a", lambda: "x" * 5_000_000), "'a' ran, but .* too large"),
         (lambda job: job.astep("a", lambda: job.asleep("b", 1).send(None)), "inside a step"),
         (lambda job: job.await_for_any("a", signals="stop"), "lists of names"),
         (lambda job: job.amap("a", [job.task.call()]), "parent's key"),

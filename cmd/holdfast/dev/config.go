@@ -23,7 +23,7 @@ const (
 	defaultConsolePort = 8222
 
 	memoryBytes = 256 << 20
-	// segmentBytes holds the largest message twice. The log switches to larger files if an entry needs them.
+	// segmentBytes holds a message of 1 MiB twice. The log switches to larger files if an entry needs them.
 	segmentBytes = 2 << 20
 	// logBytes is the size at which the Raft log is truncated. No follower ever reads it.
 	logBytes        = 16 << 20

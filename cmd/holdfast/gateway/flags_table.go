@@ -20,11 +20,11 @@ type Command struct {
 }
 
 type limits struct {
-	MaxBody      int `type:"size" env:"HOLDFAST_HTTP_MAX_BODY" default:"1MiB" help:"Largest request body, up to 32MiB. The server's max_payload also applies."`
+	MaxBody      int `type:"size" env:"HOLDFAST_HTTP_MAX_BODY" default:"4MiB" help:"Largest request body, up to 32MiB. The server's max_payload also applies."`
 	MaxRequests  int `env:"HOLDFAST_HTTP_MAX_REQUESTS" default:"2048" help:"Most requests in progress, not counting followers."`
 	MaxFollowers int `env:"HOLDFAST_HTTP_MAX_FOLLOWERS" default:"10000" help:"Most event streams and requests that wait for a job."`
 	MaxLogins    int `env:"HOLDFAST_HTTP_MAX_LOGINS" default:"256" help:"Most NATS connections. Each login in use has one."`
 }
 
 // embeddedLimits are those of "holdfast dev".
-var embeddedLimits = limits{MaxBody: 1 << 20, MaxRequests: 2048, MaxFollowers: 10000, MaxLogins: 256}
+var embeddedLimits = limits{MaxBody: 4 << 20, MaxRequests: 2048, MaxFollowers: 10000, MaxLogins: 256}

@@ -65,7 +65,11 @@ func (x *exchange) serveCancel(context.Context) error {
 }
 
 func (x *exchange) serveSignal(context.Context) error {
-	return x.sendValue(jsapi.JobSignalRequest{Name: x.name})
+	var sender string
+	if x.link != nil { // it counts once, also if the job restarts between two clicks
+		sender = strings.ToLower(x.query.Get("signature"))
+	}
+	return x.sendValue(jsapi.JobSignalRequest{JobRef: x.job, Name: x.name}, sender)
 }
 
 func (x *exchange) serveMessage(context.Context) error {
@@ -76,7 +80,7 @@ func (x *exchange) serveMessage(context.Context) error {
 	if id == "" && x.query.Has("redirect") && x.ignoresBody() { // a second click on the button sends no second message
 		id = fmt.Sprintf("%x", sha256.Sum224([]byte(x.query.Get("signature"))))
 	}
-	return x.sendValue(jsapi.JobSignalRequest{Topic: x.name, MessageID: cmp.Or(id, rand.Text())})
+	return x.sendValue(jsapi.JobSignalRequest{JobRef: x.job, Topic: x.name, MessageID: cmp.Or(id, rand.Text())}, "")
 }
 
 // ignoresBody reports whether the value is fixed. A link with a redirect serves a form, whose fields are not the value.
@@ -84,9 +88,10 @@ func (x *exchange) ignoresBody() bool {
 	return x.query.Has("value") || (x.query.Has("redirect") && !x.isBodyDeclaredAsJSON())
 }
 
-// sendValue accepts only JSON, because a signal's first value is final and the libraries can read no other.
-func (x *exchange) sendValue(request jsapi.JobSignalRequest) error {
-	request.JobRef, request.Value = x.job, x.body
+// sendValue accepts only JSON, because a signal's first value is final and the libraries can read no other. sender is
+// the value of jsapi.HdrJobSender, or empty.
+func (x *exchange) sendValue(request jsapi.JobSignalRequest, sender string) error {
+	request.Value = x.body
 	if x.ignoresBody() {
 		request.Value = []byte(x.query.Get("value"))
 	}
@@ -98,7 +103,7 @@ func (x *exchange) sendValue(request jsapi.JobSignalRequest) error {
 		State     jsapi.JobState `json:"state"`
 		Duplicate bool           `json:"duplicate"`
 	}
-	err := x.session.Change(jsapi.VerbJobSignal, x.queue, request, &reply)
+	err := x.session.Signal(x.queue, request, sender, &reply)
 	hasEnded := jsapi.IsCode(err, jsapi.CodeBadRequest) && strings.Contains(err.Error(), "has ended as")
 	switch {
 	case hasEnded && x.query.Has("redirect"):

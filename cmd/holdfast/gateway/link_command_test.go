@@ -46,7 +46,7 @@ func TestTheTableOfLinkRoutesIsComplete(t *testing.T) {
 		if r.method == http.MethodPost {
 			names = append(names, replyParameters...)
 		}
-		if !r.public {
+		if !r.public && !r.needsLogin {
 			want[r.method+" "+r.pattern] = slices.Sorted(slices.Values(names))
 		}
 	}

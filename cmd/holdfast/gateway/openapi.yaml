@@ -4,7 +4,7 @@ info:
   version: "1"
   description: >-
     Enqueue, await, signal and follow jobs. A request runs as the NATS user in its Authorization header.
-    Each operation on a queue also works as a signed link, which adds the parameters issued, expires and signature.
+    Each operation on a queue but listAsks also works as a signed link, which adds the parameters issued, expires and signature.
     Only a link takes ignore_parameters, and for POST also reply, reply_type, echo_field and redirect. These four replace
     the JSON with their own text and status 200, or with status 303. Each operation for GET also takes HEAD.
     Later releases may add fields, events and reasons.
@@ -193,6 +193,39 @@ paths:
     parameters: *byId
     get: {<<: *followJob, operationId: followJobById}
 
+  /v1/queues/{queue}/asks:
+    get:
+      operationId: listAsks
+      tags: [asks]
+      summary: List the open asks of a queue's workflows. It takes no link.
+      parameters:
+        - $ref: "#/components/parameters/queue"
+        - $ref: "#/components/parameters/tenant"
+        - $ref: "#/components/parameters/inboxPrefix"
+        - {name: from, in: query, schema: {type: integer, format: int64, minimum: 0}, description: "The next of the previous page."}
+      responses:
+        "200":
+          description: A page of asks. It may be empty although more follow.
+          content: {application/json: {schema: {$ref: "#/components/schemas/AskPage"}}}
+        <<: *problems
+
+  /v1/queues/{queue}/asks/{ask}:
+    post:
+      operationId: answerAsk
+      tags: [asks]
+      summary: Answer an ask. A second answer is a duplicate, and one to a closed ask gets 410 with the reason closed.
+      parameters:
+        - $ref: "#/components/parameters/queue"
+        - {name: ask, in: path, required: true, schema: {type: string, pattern: "^[1-9][0-9]{0,18}-[A-Za-z0-9]{16,64}$"}, example: 1-K7Q2MZX4JD5RW3TB6NAHYC2VLE}
+        - $ref: "#/components/parameters/tenant"
+        - $ref: "#/components/parameters/value"
+        - $ref: "#/components/parameters/decode"
+        - $ref: "#/components/parameters/inboxPrefix"
+      requestBody: {description: The answer., content: {application/json: {schema: {}}}}
+      responses:
+        "200": {description: The job., content: *job}
+        <<: *problems
+
   /healthz:
     get:
       operationId: checkHealth
@@ -254,7 +287,7 @@ components:
       required: [seq]
       properties:
         seq: {type: integer, format: int64}
-        duplicate: {type: boolean, description: "The job, signal or message existed already."}
+        duplicate: {type: boolean, description: "The job, signal, message or answer existed already."}
         state: {type: string, enum: [blocked, waiting, delayed, ready, running, schedule, done, dead, cancelled]}
         result: {description: "The result, if it is JSON."}
         result_base64: {type: string, format: byte, description: Any other result.}
@@ -274,6 +307,24 @@ components:
         due: {type: string, format: date-time}
         started: {type: string, format: date-time}
         ended: {type: string, format: date-time}
+    AskPage:
+      type: object
+      required: [asks]
+      properties:
+        asks: {type: array, items: {$ref: "#/components/schemas/Ask"}}
+        next: {type: integer, format: int64, description: The parameter from of the next page. The last page has none.}
+    Ask:
+      type: object
+      required: [id, name, asked, seq, subject]
+      properties:
+        id: {type: string}
+        name: {type: string}
+        question: {description: Any JSON.}
+        asked: {type: string, format: date-time}
+        deadline: {type: string, format: date-time}
+        seq: {type: integer, format: int64, description: The sequence of its job.}
+        subject: {type: string}
+        tenant: {type: string}
     Problem:
       type: object
       required: [title, status, detail, reason]

@@ -65,8 +65,9 @@ func problemOf(err error) *problemError {
 	if fromServer {
 		p.Detail, p.ErrCode, p.Reason = rejection.Description, rejection.ErrCode, cmp.Or(rejection.Reason, p.Reason)
 	}
-	if p.Reason == reason.IDTaken {
-		p.Status, p.Title = http.StatusConflict, http.StatusText(http.StatusConflict)
+	statuses := map[string]int{reason.IDTaken: http.StatusConflict, jsapi.ReasonClosed: http.StatusGone}
+	if status, ok := statuses[p.Reason]; ok {
+		p.Status, p.Title = status, http.StatusText(status)
 	}
 	if p.Status == http.StatusGatewayTimeout {
 		p.Detail += "; repeat it with the same Idempotency-Key"
@@ -85,6 +86,7 @@ func (x *exchange) reportFailure(err error) {
 	switch {
 	case callerLeft:
 		x.status = statusCallerLeft
+	case p.Reason == jsapi.ReasonClosed: // a late click is no fault of the link
 	case p.isTemporary():
 		x.log.printf("Warning: %s requests fail with "+strconv.Itoa(p.Status)+": %s.", x.route.name, p.Detail)
 	case x.link != nil && !x.streaming, x.link != nil && errors.Is(err, natspool.ErrDenied):

@@ -23,6 +23,8 @@ type route struct {
 	parameters            []string
 	// public routes need no login, and count against no limit.
 	public bool
+	// needsLogin routes take no link.
+	needsLogin bool
 }
 
 // target is what a request's path and query say.
@@ -34,7 +36,7 @@ type target struct {
 	route    route
 
 	queue, tenant string
-	name          string // of the task, the signal or the topic
+	name          string // of the task, the signal, the topic or the ask
 	job           jsapi.JobRef
 	wait          time.Duration
 }
@@ -53,7 +55,7 @@ func (x *exchange) parseTarget() (err error) {
 	x.pattern = path
 	rest, found := strings.CutPrefix(path, signedlink.PathPrefix)
 	x.segments = strings.Split(rest, "/")
-	if !found || len(x.segments) < 3 {
+	if !found || len(x.segments) < 2 {
 		return nil
 	}
 	shape := slices.Clone(x.segments)
@@ -99,7 +101,7 @@ func (x *exchange) readArguments() (err error) {
 		return invalid("the parameter tenant and the header %s differ; give one", jsapi.HdrJobTenant)
 	case x.tenant != "" && !isName(x.tenant):
 		return invalidName("the tenant")
-	case !isName(x.segments[2]) || !isName(x.name):
+	case !isName(x.segments[min(2, len(x.segments)-1)]) || !isName(x.name):
 		return invalidName("each name in the path")
 	}
 	if err := x.checkDurations(); err != nil && x.link == nil {
@@ -115,6 +117,9 @@ func (x *exchange) readArguments() (err error) {
 }
 
 func (x *exchange) checkParameters() error {
+	if x.route.needsLogin && x.link != nil {
+		return invalid("this route needs a login, and takes no link")
+	}
 	for name, values := range x.query {
 		ofReply := x.route.method == http.MethodPost && slices.Contains(replyParameters, name)
 		ofLink := ofReply || slices.Contains(linkParameters, name)

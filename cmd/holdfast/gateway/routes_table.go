@@ -17,6 +17,8 @@ var routes = []route{
 	{name: "signal", method: "POST", pattern: "jobs/*/signals/*", serve: (*exchange).serveSignal, parameters: []string{"tenant", "value", "decode"}},
 	{name: "message", method: "POST", pattern: "jobs/*/messages/*", serve: (*exchange).serveMessage, parameters: []string{"tenant", "value", "decode", "id_header", "id_field", "id_prefix"}},
 	{name: "events", method: "GET", pattern: "jobs/*/events", serve: (*exchange).serveEvents, parameters: []string{"tenant", "topics", "after"}},
+	{name: "asks", method: "GET", pattern: "asks", serve: (*exchange).serveAsks, parameters: []string{"tenant", "from"}, needsLogin: true},
+	{name: "answer", method: "POST", pattern: "asks/*", serve: (*exchange).serveAnswer, parameters: []string{"tenant", "value", "decode"}},
 	{name: "openapi", method: "GET", pattern: "/v1/openapi.json", serve: (*exchange).serveOpenAPI, public: true},
 	{name: "probe", method: "GET", pattern: "/healthz", serve: (*exchange).serveHealth, public: true},
 	{name: "probe", method: "GET", pattern: "/readyz", serve: (*exchange).serveReadiness, public: true},

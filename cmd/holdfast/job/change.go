@@ -143,7 +143,7 @@ func (c *runCmd) Run(p *natsclient.Process) error {
 }
 
 // Validate is called by the parser.
-func (c *finishCmd) Validate() error { return c.checkResult(jsapi.MaxLargeJobResult) }
+func (c *finishCmd) Validate() error { return c.checkResult(jsapi.MaxJobValue) }
 
 func (c *finishCmd) checkResult(limit int) error {
 	if len(c.Result.Text) > limit {
@@ -174,7 +174,7 @@ func (c *finishCmd) Run(p *natsclient.Process) error {
 	}
 	finish.describe = func(job *jsapi.JobInfo) string { return fmt.Sprintf("Job %d is done.", job.Seq) }
 	return q.run(p, &c.Client, func(ctx context.Context) error {
-		if err := c.checkResult(q.info.Config.ResultLimit(true)); err != nil {
+		if err := c.checkResult(q.info.Config.ResultLimit(jsapi.CurrentJobLimits())); err != nil {
 			return shell.Usage(err)
 		}
 		return q.changeEach(ctx, c.Jobs, &c.Lookup, finish)

@@ -17,9 +17,11 @@ type Command struct {
 	Cancel cancelCmd `cmd:"" help:"Cancel jobs, schedules or a batch without asking, or with --all every job that matches. The worker of a running job is told to stop."`
 	Run    runCmd    `cmd:"" aliases:"retry" help:"Run waiting jobs now or at another time, or with --all every job that matches. Keys and limits still apply."`
 	Rerun  rerunCmd  `cmd:"" help:"Run jobs that have ended again, as new jobs."`
-	Finish finishCmd `cmd:"" help:"End jobs that are not running as done, for example to give an approval."`
+	Finish finishCmd `cmd:"" help:"End jobs that are not running as done."`
 	Signal signalCmd `cmd:"" help:"Send a named value to a job, which continues if it waits for that signal. The first value stays."`
 	Send   sendCmd   `cmd:"" help:"Send a message to a workflow, which receives the messages of a topic in order."`
+	Asks   asksCmd   `cmd:"" help:"List the open asks of a queue's workflows, with their questions."`
+	Answer answerCmd `cmd:"" help:"Answer an ask. Only the first answer counts; the command fails for a later one, and for an ask that is closed."`
 	Forget forgetCmd `cmd:"" help:"Make a workflow that is not running repeat one step. Its other steps stay saved."`
 	Skip   skipCmd   `cmd:"" help:"Count dead jobs as done, remove their dead letters, and let the jobs that died because of them continue."`
 }
@@ -139,7 +141,7 @@ type rerunCmd struct {
 type finishCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
-	Result natsclient.Verbatim    `once:"" placeholder:"TEXT" help:"The result to record, up to 256 KiB, or 64 KiB if the queue has --no-large-results."`
+	Result natsclient.Verbatim    `once:"" placeholder:"TEXT" help:"The result to record, up to 4 MiB, or 64 KiB if the queue has --no-large-results."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }
@@ -148,7 +150,7 @@ type sendCmd struct {
 	Queue     string                 `arg:"" help:"Name of the queue."`
 	Job       natsclient.Value       `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job. A sequence follows its job through redrives."`
 	Topic     natsclient.Value       `arg:"" help:"Topic of the message."`
-	Value     natsclient.Verbatim    `arg:"" help:"Its value as JSON, up to 16 KiB."`
+	Value     natsclient.Verbatim    `arg:"" help:"Its value as JSON, up to 4 MiB."`
 	MessageID natsclient.Value       `name:"message-id" once:"" placeholder:"ID" help:"The job ignores a second message with this ID (default: a random one)."`
 	Lookup    lookupFlags            `embed:""`
 	Client    natsclient.ClientFlags `embed:""`
@@ -162,11 +164,26 @@ type forgetCmd struct {
 	Client natsclient.ClientFlags `embed:""`
 }
 
+type asksCmd struct {
+	Queue  string                 `arg:"" help:"Name of the queue."`
+	Tenant natsclient.Value       `once:"" placeholder:"NAME" help:"Only the asks of this tenant."`
+	From   uint64                 `placeholder:"SEQ" help:"Start at the job with this sequence."`
+	Limit  int                    `type:"limit" default:"50" placeholder:"N" help:"Stop after the job with which the list has this many asks, or unlimited."`
+	Client natsclient.ClientFlags `embed:""`
+}
+
+type answerCmd struct {
+	Queue  string                 `arg:"" help:"Name of the queue."`
+	Ask    natsclient.Value       `arg:"" help:"ID of the ask."`
+	Value  natsclient.Verbatim    `arg:"" help:"The answer as JSON, such as true."`
+	Client natsclient.ClientFlags `embed:""`
+}
+
 type signalCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Job    natsclient.Value       `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job. A sequence follows its job through redrives."`
 	Name   natsclient.Value       `arg:"" help:"Name of the signal."`
-	Value  natsclient.Verbatim    `arg:"" optional:"" help:"Its value, up to 16 KiB. The client libraries expect JSON."`
+	Value  natsclient.Verbatim    `arg:"" optional:"" help:"Its value, up to 4 MiB. The client libraries expect JSON."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }

@@ -28,7 +28,8 @@ func (c *signalCmd) Run(p *natsclient.Process) error {
 			return err
 		}
 		for _, stored := range job.Signals {
-			if stored.Name == string(c.Name) && string(stored.Value) != c.Value.Text {
+			differs := string(stored.Value) != c.Value.Text && (job.Duplicate || !stored.Omitted)
+			if stored.Name == string(c.Name) && differs {
 				return fmt.Errorf(`job %d already has the signal %q, and keeps its value %.80q; a workflow takes `+
 					`a series of values with "holdfast job send"`, job.Seq, c.Name, stored.Value)
 			}

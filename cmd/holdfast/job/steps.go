@@ -33,7 +33,7 @@ func describeSteps(job *jsapi.JobInfo, row func(name, value string)) {
 	}
 	for _, signal := range job.Signals {
 		if signal.Omitted {
-			signal.Name += " (its value is not in the record)"
+			signal.Name += " (its value is too large to show)"
 		}
 		row("Signal", withValue(signal.Name, string(signal.Value)))
 	}

@@ -121,13 +121,16 @@ func (q *queue) resendCommand(seq uint64, e *jobclient.Event) string {
 	if !json.Valid(e.Data) || len(value) > shownValue || natsclient.Printable(value) != value {
 		value = "JSON"
 	}
+	if e.Ask != "" {
+		return q.answerCommand(e.Ask)
+	}
 	if e.Topic != "" {
 		return q.jobCommand("send", seq, e.Topic, value)
 	}
 	return q.jobCommand("signal", seq, e.Signal, value)
 }
 
-// describeWorkflow writes the rows of a job's checkpoint, signals, waits, unread messages and failure job.
+// describeWorkflow writes the rows of a job's checkpoint, signals, waits, asks, unread messages and failure job.
 func (q *queue) describeWorkflow(job *jsapi.JobInfo, row func(name, value string)) {
 	if job.Version != 0 {
 		row("Version", strconv.Itoa(job.Version))
@@ -142,6 +145,9 @@ func (q *queue) describeWorkflow(job *jsapi.JobInfo, row func(name, value string
 	}
 	if more := len(job.Waits) - shownWaits; more > 0 {
 		row("Wait", fmt.Sprint(more, " more, which --json lists"))
+	}
+	for _, ask := range job.Asks {
+		row("Ask", fmt.Sprintf("%s (%s): %s", ask.Name, ask.ID, natsclient.Clip(string(ask.Question), shownValue)))
 	}
 	for _, topic := range slices.Sorted(maps.Keys(job.Unread)) {
 		row("Unread", natsclient.Count(uint64(job.Unread[topic]), "message")+" on "+topic)
@@ -165,8 +171,10 @@ const shownWaits = 100
 func (q *queue) explainWaits(job *jsapi.JobInfo) string {
 	text := "It waits for " + jobclient.DescribeWaits(job.Waits...) + ". "
 	// Moving a deadline may time out another wait, so a wait that can be answered comes first.
-	answerable := slices.IndexFunc(job.Waits, func(w jsapi.JobWait) bool { return len(w.Signals)+len(w.Topics) > 0 })
-	switch wait := job.Waits[max(answerable, 0)]; {
+	takesValue := func(w jsapi.JobWait) bool { return len(w.Signals)+len(w.Topics)+len(w.Ask) > 0 }
+	switch wait := job.Waits[max(slices.IndexFunc(job.Waits, takesValue), 0)]; {
+	case wait.Ask != "":
+		return text + "To answer: " + q.answerCommand(wait.Ask)
 	case len(wait.Signals) > 0:
 		return text + "To send a signal: " + q.jobCommand("signal", job.Seq, wait.Signals[0], "JSON")
 	case len(wait.Topics) > 0:

@@ -43,7 +43,7 @@ type queueSettings struct {
 	BatchKeep   *time.Duration `type:"period" placeholder:"DURATION" help:"How long a batch is remembered after its last job, 1m to 366d. A new queue has 7d."`
 	MaxBatches  *int           `placeholder:"N" help:"Reject new batches while this many are remembered. A new queue has 10000000."`
 
-	LargeResults *bool `negatable:"" help:"Store a task's results of up to 256 KiB instead of 64 KiB. On by default."`
+	LargeResults *bool `negatable:"" help:"Store a task's results of up to 4 MiB instead of 64 KiB. On by default."`
 }
 
 // historySettings are the settings of the stream that records the jobs that have ended.

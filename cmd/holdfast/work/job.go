@@ -46,7 +46,7 @@ func (r *runner) log(format string, args ...any) { natsclient.Line(r.stderr, for
 func (r *runner) logError(err error) {
 	// Only handle knows the whole size of a result that was not read to its end, so it reports that truncation.
 	var truncated interface{ ResultSize() int }
-	if errors.As(err, &truncated) && truncated.ResultSize() > jsapi.MaxLargeJobResult {
+	if errors.As(err, &truncated) && truncated.ResultSize() > jsapi.MaxJobValue {
 		return
 	}
 	if _, logged := errors.AsType[loggedError](err); !logged {
@@ -68,13 +68,13 @@ func (r *runner) handle(ctx context.Context, job *worker.Job) ([]byte, error) {
 		r.log("Job %d on %s, attempt %d, %s: %s", job.Seq, job.Subject, job.Attempt,
 			time.Since(began).Round(time.Millisecond), summary)
 	}
-	const wasCut = "was cut to 262144 bytes, or to 65536 if the queue has --no-large-results"
+	const wasCut = "was cut to 4194304 bytes, or to 65536 if the queue has --no-large-results"
 	switch {
 	case err != nil:
 		return nil, loggedError{err}
-	case out.resultSize > jsapi.MaxLargeJobResult:
+	case out.resultSize > jsapi.MaxJobValue:
 		out.warn(fmt.Sprintf("its result of %d bytes %s", out.resultSize, wasCut))
-	case len(out.result) > jsapi.MaxLargeJobResult:
+	case len(out.result) > jsapi.MaxJobValue:
 		out.warn("its result " + wasCut)
 	}
 	return out.result, nil

@@ -54,7 +54,7 @@ func (o *output) last(t tail, size int) string {
 // readResult keeps the start and the end of standard output.
 func (o *output) readResult(r io.Reader) {
 	r = io.TeeReader(r, &o.stdout)
-	o.result, _ = io.ReadAll(io.LimitReader(r, jsapi.MaxLargeJobResult+1))
+	o.result, _ = io.ReadAll(io.LimitReader(r, jsapi.MaxJobValue+1))
 	rest, _ := io.Copy(io.Discard, r)
 	o.resultSize = int64(len(o.result)) + rest
 }

@@ -200,7 +200,7 @@ func (h *webhook) roundTrip(ctx context.Context, transport *http.Transport, job 
 	}
 	defer func() { _ = res.Body.Close() }() // only read
 	r := &reply{health: up, status: res.StatusCode}
-	r.body, err = io.ReadAll(io.LimitReader(res.Body, jsapi.MaxLargeJobResult+1))
+	r.body, err = io.ReadAll(io.LimitReader(res.Body, jsapi.MaxJobValue+1))
 	if err != nil && r.status/100 == 2 { // of other replies, the status is enough
 		return nil, fmt.Errorf("reading the reply: %w", err)
 	}

@@ -30,7 +30,7 @@ podLabels: {}
 maxFeatureLevel: 0
 # Further flags of `holdfast serve`, such as --groups=4.
 extraArgs: []
-# Further lines of the NATS configuration, such as "max_payload: 8MB".
+# Further lines of the NATS configuration, such as "max_payload: 16MB".
 natsConfig: ""
 
 # Your own Secret in place of the generated one. The guide lists its keys.

@@ -3,6 +3,7 @@ package control
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -17,7 +18,7 @@ const (
 	// listStep and listStepBytes bound one step of a list. A step reads at least one candidate.
 	listStep      = 100 * time.Microsecond
 	listStepBytes = 256 << 10
-	// maxListData ends a page whose jobs have this many bytes of Data.
+	// maxListData ends a page whose jobs have this many bytes of Data and Asks.
 	maxListData = 256 << 10
 )
 
@@ -130,10 +131,22 @@ func (o *listOp) chooseSource(s *plan.Stream) source {
 		return o.endedSource
 	case req.View == jsapi.JobViewTenants:
 		return o.tenantSource()
+	case req.View == jsapi.JobViewAsks:
+		return o.askSource(s)
 	case !selectsStoredJobs(req.View):
 		return o.viewSource(s)
 	}
 	return o.queue.storedSource(s, &o.req, func(seq uint64) { o.addStored(s, s.Planned(seq)) })
+}
+
+// askSource is the source of JobViewAsks. It reads only the jobs that have a journal or a mailbox.
+func (o *listOp) askSource(s *plan.Stream) source {
+	journals := o.queue.env.Journals
+	return seqSource(journals.Next, func(seq uint64) {
+		if len(journals.Mailbox(seq).Asks()) > 0 {
+			o.addStored(s, s.Planned(seq))
+		}
+	})
 }
 
 // firstFrom returns the first of the sorted sequences at or above from, or 0.
@@ -205,6 +218,14 @@ func (o *listOp) addJobOrRecord(s *plan.Stream, seq uint64) {
 func (o *listOp) addInfo(info *jsapi.JobInfo) {
 	if !o.selectsState(info) {
 		return
+	}
+	if o.req.View == jsapi.JobViewAsks {
+		o.queue.addAsks(info)
+		if info.Asks == nil {
+			return
+		}
+		asks, _ := json.Marshal(info.Asks) // only to measure them
+		o.data += len(asks)
 	}
 	if !o.req.Data {
 		info.Data = nil

@@ -49,9 +49,11 @@ type Index interface {
 	// Admit returns an error if a quota keeps a job from receiving a signal or message now.
 	Admit(seq uint64, req *jsapi.JobSignalRequest) *jsapi.Error
 	// Signal stores a signal that a job does not have, and ends the job's wait for it. The error names a limit.
-	Signal(m *record.Message, name string, value []byte) error
+	Signal(m *record.Message, signal steps.Signal) error
 	// Send is Signal for a message whose ID the job has not seen.
 	Send(m *record.Message, topic, id string, value []byte) error
+	// Answer is Signal for the answer to an open ask.
+	Answer(m *record.Message, id string, value []byte) error
 	// Remember adds the ID of a request to a job's mailbox, if the queue can keep it. It checks no quota, but
 	// HasSpaceToRemember does.
 	Remember(seq uint64, id string)
@@ -234,9 +236,17 @@ func (q *Queue) describeJob(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 	return info
 }
 
-// describeInDetail is describeJob with the checkpoint and the signals.
+// describeInDetail is describeJob with the checkpoint, the signals and the open asks.
 func (q *Queue) describeInDetail(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 	info := q.describeJob(s, m)
 	q.env.Steps.Details(info)
+	q.addAsks(info)
 	return info
+}
+
+// addAsks adds the open asks to the info of a job, unless that has ended.
+func (q *Queue) addAsks(info *jsapi.JobInfo) {
+	if info.Journal != nil && !info.State.Final() {
+		info.Asks = q.env.Journals.OpenAsks(info.Seq, q.stream.Group.Clock.Now(), info.ClockOffset)
+	}
 }

@@ -1,7 +1,11 @@
 package control
 
 import (
+	"crypto/sha256"
+	"fmt"
+
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -10,7 +14,16 @@ import (
 
 func (q *Queue) signalJob(call *api.Call) *jsapi.Error {
 	var req jsapi.JobSignalRequest
-	switch err := q.decodeJobRequest(call, &req, &req.JobRef); {
+	if err := jsapi.DecodeStrict(call.Body, &req); err != nil {
+		return err
+	}
+	if limit := q.stream.Group.Features.JobLimits().Input; len(req.Value) > limit {
+		return badRequest(`"value" has %d bytes: use at most %d, or send a reference`, len(req.Value), limit)
+	}
+	if req.Ask != "" {
+		return q.answerAsk(call, &req)
+	}
+	switch err := q.checkRef(call.Req.Verb, &req.JobRef); {
 	case err != nil:
 		return err
 	case req.Topic != "" || req.MessageID != "":
@@ -20,9 +33,6 @@ func (q *Queue) signalJob(call *api.Call) *jsapi.Error {
 	case !steps.ValidName(req.Name):
 		return badRequest(`invalid "name" %.64q: use 1 to %d bytes without spaces or control characters`,
 			req.Name, steps.MaxName)
-	}
-	if len(req.Value) > jsapi.MaxJobSignal {
-		return badRequest(`"value" has %d bytes: use at most %d`, len(req.Value), jsapi.MaxJobSignal)
 	}
 	q.stream.SubmitCall(&signalOp{jobOp: jobOp{queue: q, call: call, ref: req.JobRef}, req: req}, call)
 	return nil
@@ -70,12 +80,12 @@ func (o *signalOp) storeSignal(m *record.Message) *jsapi.Error {
 	}
 	if req.Topic != "" {
 		o.duplicate = o.hasSeen(m, req.MessageID)
-	} else if m != nil {
-		_, o.duplicate = q.env.Steps.Value(info.Seq, req.Name)
+	} else {
+		o.duplicate = o.hasSignal(m)
 	}
 	switch {
 	case o.duplicate:
-		if req.Topic == "" { // a repeated message is recognized by its own ID
+		if req.Topic == "" && m != nil { // a repeated message is recognized by its own ID
 			o.rememberIfSpace(m, wasIgnored)
 		}
 		return nil
@@ -93,7 +103,7 @@ func (o *signalOp) storeSignal(m *record.Message) *jsapi.Error {
 	if req.Topic != "" {
 		err = q.env.Index.Send(m, req.Topic, req.MessageID, req.Value)
 	} else {
-		err = q.env.Index.Signal(m, req.Name, req.Value)
+		err = q.env.Index.Signal(m, steps.Signal{Name: req.Name, Value: req.Value, Once: o.senderID()})
 	}
 	if err != nil {
 		return badRequest("%v", err)
@@ -103,6 +113,22 @@ func (o *signalOp) storeSignal(m *record.Message) *jsapi.Error {
 	}
 	o.info = q.describeInDetail(q.planned(), m)
 	return nil
+}
+
+// hasSignal reports whether the job has the request's signal, or has consumed one of the same sender.
+func (o *signalOp) hasSignal(m *record.Message) bool {
+	_, stored := o.queue.env.Steps.Value(o.info.Seq, o.req.Name)
+	return (stored && m != nil) || o.hasSeen(m, o.senderID())
+}
+
+// senderID returns the ID under which the job remembers the request's jsapi.HdrJobSender, or "".
+func (o *signalOp) senderID() string {
+	sender := jobs.HeaderValue(o.call.Header, jsapi.HdrJobSender)
+	if len(sender) == 0 || !o.queue.stream.Group.Features.SafeDefaults() {
+		return ""
+	}
+	digest := sha256.Sum256(sender)
+	return fmt.Sprintf("\x00once %x", digest[:12])
 }
 
 // Done implements plan.Op.

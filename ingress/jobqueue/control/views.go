@@ -18,6 +18,10 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 	accepted := jsapi.JobListRequest{View: req.View, Tenant: req.Tenant, Limit: req.Limit, Data: req.Data}
 	switch req.View {
 	case "", jsapi.JobViewRetrying, jsapi.JobViewFailing, viewPending:
+	case jsapi.JobViewAsks:
+		if req.Batch+req.After != "" {
+			return badRequest(`the view "asks" takes no batch`)
+		}
 	case viewEnded:
 		if !req.State.Final() || req.Batch+req.After != "" {
 			return badRequest(`the view "ended" needs the "state" done, dead or cancelled, and takes no batch`)
@@ -45,7 +49,7 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 		}
 	default:
 		return badRequest(
-			`invalid "view" %.64q: use pending, ended, summary, retrying, failing, next, counts, id or tenants`,
+			`invalid "view" %.64q: use pending, ended, summary, retrying, failing, asks, next, counts, id or tenants`,
 			req.View,
 		)
 	}

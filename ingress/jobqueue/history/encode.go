@@ -99,7 +99,7 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 	texts := len(r.HeldBy) + len(r.OnFailure) + len(r.WaitingForSignal) + len(r.Reason) + len(r.Progress) + len(r.PutOff) +
 		len(r.Quota) + len(r.FailureTask) + len(r.TenantLimit)
 	lists := len(r.After) + len(r.Steps) + len(r.WaitingFor) + len(r.Errors) + len(r.RedrivenFrom) + len(r.Checkpoint) +
-		len(r.Signals) + len(r.Waits) + len(r.Unread) + len(r.UnreadMessages)
+		len(r.Signals) + len(r.Waits) + len(r.Unread) + len(r.UnreadMessages) + len(r.Asks)
 	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf | uint64(r.Version) |
 		r.RedrivenWith | r.KeptFor | r.UnfinishedChildren | r.HeldRuns | r.UnreadSeq
 	return required && texts+lists == 0 && !hasFlag(r) && !describesSchedule(r) && seqs == 0 && r.Position == nil &&

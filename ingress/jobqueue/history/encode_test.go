@@ -36,6 +36,7 @@ func TestRecordsAreEncodedAsByMarshal(t *testing.T) {
 		[]jsapi.JobSignal{{Name: "s"}},
 		&jsapi.JobJournal{Entries: 1},
 		[]jsapi.JobWait{{Name: "w"}},
+		[]jsapi.JobAsk{{ID: "a", Asked: at}},
 		map[string]int{"t": 1},
 		[]jsapi.JobMessage{{Topic: "t", Time: at}},
 		[]uint64{1},

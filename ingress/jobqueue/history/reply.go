@@ -61,7 +61,7 @@ func (q *Queue) ParseReply(header, result []byte) (r Reply, rejection string) {
 // level 16, it rejects the reply instead.
 func (q *Queue) applyLimits(r *Reply, header []byte) (rejection string) {
 	shortens := q.stream.Group.Features.SafeDefaults()
-	limit := q.stream.Config().ResultLimit(shortens)
+	limit := q.stream.Config().ResultLimit(q.stream.Group.Features.JobLimits())
 	tooLarge := len(r.Result) > limit
 	switch {
 	case !shortens && len(r.Result) > 0 && !q.On():

@@ -131,7 +131,7 @@ func TestARejectedReplyOfAWorkflowHasNoEffect(t *testing.T) {
 			{appending(0, "", "\xff"), bad + "entry 1"},
 			{strings.TrimSpace(save), bad + "entry 1"},
 			{appending(0, `,"take":[{"topic":"t","seq":1}]`, "a"), bad + "message 1"},
-			{appending(0, "", strings.Repeat("a", journal.MaxEntry+1)), large + "a journal entry"},
+			{appending(0, "", strings.Repeat("a", jsapi.CurrentJobLimits().Entry+1)), large + "a journal entry"},
 			{appending(0, "", slices.Repeat([]string{"a"}, journal.MaxEntries+1)...), large + "a journal may have 10000"},
 			{save + "+READ -1", bad},
 			{save + "+OTHER", jsapi.ReplyErrUnknown},
@@ -158,17 +158,18 @@ func TestAFullJournalIsReadInPagesAndAbridgedInItsRecord(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.PublishJob("s.a")
-		job, large := n.wantWorkflows(1)[0], "h\t"+strings.Repeat("v", journal.MaxEntry-2)
-		entries := slices.Repeat([]string{large}, journal.MaxBytes/journal.MaxEntry)
-		entries[0], entries[63] = "h\t"+strings.Repeat("\x01", journal.MaxEntry-2), "last\t7"
+		const entryBytes = 256 << 10
+		job, large := n.wantWorkflows(1)[0], "h\t"+strings.Repeat("v", entryBytes-2)
+		entries := slices.Repeat([]string{large}, jsapi.CurrentJobLimits().Journal/entryBytes)
+		entries[0], entries[127] = "h\t"+strings.Repeat("\x01", entryBytes-2), "last\t7"
 		for i, entry := range entries {
 			n.wantAnswer(job, appending(i, "", entry), "+SAVED ")
 		}
-		n.wantAnswer(job, appending(64, "", large), "-ERR too large: a journal may have 16777216 bytes")
+		n.wantAnswer(job, appending(128, "", large), "-ERR too large: a journal may have 33554432 bytes")
 		n.confirm(job, "+SNOOZE 0s", "")
 		job = n.wantWorkflows(1)[0]
 		n.wantJournal(job, entries...)
-		n.confirm(job, "+READ 64", "+LINES\n")
+		n.confirm(job, "+READ 128", "+LINES\n")
 		const abridged = "h\t#262142"
 		entries[0] = abridged
 		if !slices.Equal(n.inspectJournal(1), entries) { // its JSON exceeds max_payload
@@ -176,7 +177,7 @@ func TestAFullJournalIsReadInPagesAndAbridgedInItsRecord(t *testing.T) {
 		}
 		n.confirm(job, "+ACK", "")
 		got, size := n.inspectJournal(1), n.jobCall("INFO", m{"seq": 1}).Journal
-		if !slices.Equal(got, []string{abridged, abridged, abridged, "last\t7"}) || size.Omitted != 60 || size.Lines != "" {
+		if !slices.Equal(got, []string{abridged, abridged, abridged, "last\t7"}) || size.Omitted != 124 || size.Lines != "" {
 			t.Errorf("the record has %.60q of %+v", got, size)
 		}
 		n.wantJobRows(1)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress"
-	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -102,16 +101,16 @@ func TestARecordKeepsUnreadMessagesWithinItsLimit(t *testing.T) {
 
 func TestAWorkflowsResultMayBeAsLargeAsAStep(t *testing.T) {
 	t.Parallel()
-	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+	withLargeValues(t, func(t *testing.T, n *node) {
 		n.declareUndo(nil)
 		n.PublishJob("s.trip", hdrBatch, "b", hdrPosition, "0")
 		n.PublishJob("s.trip")
-		trips, result := n.wantWorkflows(1, 2), strings.Repeat("r", journal.MaxEntry)
+		trips, result := n.wantWorkflows(1, 2), strings.Repeat("r", jsapi.MaxJobValue)
 		n.confirm(trips[0], "+DONE {}\n"+result, "")
 		if results, _, _ := n.results("b"); string(n.jobCall("INFO", m{"seq": 1}).Result) != result || string(results[0].Result) != result {
 			t.Error("the result has changed")
 		}
-		n.wantAnswer(trips[1], "+DONE {}\nr"+result, jsapi.ReplyErrTooLarge+": the result has 262145 bytes")
+		n.wantAnswer(trips[1], "+DONE {}\nr"+result, jsapi.ReplyErrTooLarge+": the result has 4194305 bytes")
 		n.Reply(n.Send(trips[1].Reply, header("X-Holdfast-Succeeded", "true"), "+TERM too large"))
 		if r := failureOf(n.wantWorkflows(3)[0]); !r.Succeeded {
 			t.Errorf("the failure is %+v", r)

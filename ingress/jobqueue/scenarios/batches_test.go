@@ -464,7 +464,7 @@ func TestBadWorkflowsAreRejected(t *testing.T) {
 			{"FINISH", `{"seq":1}`, "is running"},
 			{"FINISH", `{"seq":3}`, "ended as cancelled"},
 			{"FINISH", `{"seq":4}`, "is a schedule"},
-			{"FINISH", `{"seq":2,"result":"` + strings.Repeat("AAAA", jsapi.MaxLargeJobResult/3+1) + `"}`, "at most 262144"},
+			{"FINISH", `{"seq":2,"result":"` + strings.Repeat("AAAA", jsapi.MaxJobValue/3+1) + `"}`, "at most 4194304"},
 		} {
 			n.WantError(n.sendJobCall(tc[0], tc[1]), jsapi.CodeBadRequest, tc[2])
 		}

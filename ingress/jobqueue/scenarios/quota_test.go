@@ -242,7 +242,7 @@ func TestAtAFullQuotaApprovedWorkflowsGetTheSlots(t *testing.T) {
 func TestAtAFullQuotaSendersStayWithinTheBound(t *testing.T) {
 	t.Parallel()
 	const limit, count = 1_000_000, 60
-	value := twoHundredKB[:jsapi.MaxJobSignal]
+	value := twoHundredKB[:16<<10]
 	for name, send := range map[string]func(n *node, seq uint64, i int) string{
 		"awaited signals":  func(n *node, seq uint64, _ int) string { return n.sendSignal(seq, "ok", value) },
 		"other signals":    func(n *node, seq uint64, i int) string { return n.sendSignal(seq, fmt.Sprint("s", i), value) },

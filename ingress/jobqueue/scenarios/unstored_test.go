@@ -28,8 +28,8 @@ func TestATermCanLeaveOutTheFailureJob(t *testing.T) {
 
 func TestAJobIsDoneWhateverTheSizeOfItsResult(t *testing.T) {
 	t.Parallel()
-	for setting, limit := range map[string]int{"": jsapi.MaxLargeJobResult, "false": jsapi.MaxJobResult} {
-		withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+	for setting, limit := range map[string]int{"": jsapi.MaxJobValue, "false": jsapi.MaxJobResult} {
+		withLargeValues(t, func(t *testing.T, n *node) {
 			if setting != "" {
 				must[m](n, "JOB.CONFIGURE.S", m{"queue": m{jsapi.MetaLargeResults: setting}})
 			}

@@ -14,6 +14,13 @@ import (
 // MaxStandIns bounds the positions at which one job stands in for duplicates. Its end writes its result to each.
 const MaxStandIns = 64
 
+const (
+	// maxCopiedResults bounds the bytes of those copies, which share one entry of the Raft log.
+	maxCopiedResults = 16 << 20
+	tooManyCopies    = jsapi.NotStoredPrefix + "its job stands in for several duplicates, whose results may have 16 MiB " +
+		"together; return a reference"
+)
+
 // resultAt returns the rows of a result. They have a kind of their own, so that no search through the links reads them.
 func (s *Set) resultAt(id, position uint64) steps.Blob {
 	return steps.Blob{Rows: s.rows, Key: binary.BigEndian.AppendUint64(s.numberKey(kindResult, id), position)}
@@ -95,10 +102,17 @@ func (s *Set) putResults(links jobs.Links, r *jsapi.JobResult) {
 	if links.Positioned {
 		s.putResult(links.Batches[0].Name, links.Position, r)
 	}
+	copied := 0
 	for _, t := range s.readTies(r.Seq) {
-		if !t.isHold() {
-			s.putResult(t.name, t.position, r)
+		if t.isHold() {
+			continue
 		}
+		copied += len(r.Result)
+		if copied > maxCopiedResults {
+			r = new(*r)
+			r.Result, r.ResultTruncated = []byte(tooManyCopies), true
+		}
+		s.putResult(t.name, t.position, r)
 	}
 }
 

@@ -30,7 +30,7 @@ const (
 	hdrFailure = "Holdfast-Failure"
 	// copiedJournal is combined with the sequence of a dead letter or a redriven failure job. The result is the
 	// sequence under which its copy of the failed job's journal is stored.
-	copiedJournal = 1 << 62
+	copiedJournal = journal.FirstUnlisted
 	// ReasonExpired is the Reason of a job that was cancelled by its TTL or by max_age.
 	ReasonExpired = "expired"
 )
@@ -238,7 +238,17 @@ func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 	checkpoint := s.checkpointBlob(seq).Get()
 	to.putRecord(next, r, checkpoint)
 	size := len(r.Error) + len(r.ErrorFields) + len(checkpoint)
-	return uint64(size) + s.journals.CopyTo(to.journals, s.journalOf(seq, r), copiedJournal|next)
+	return uint64(size) + s.journals.CopyLinesTo(to.journals, s.journalOf(seq, r), copiedJournal|next)
+}
+
+// InheritedBytes returns the size of the failed job's journal, which CopyTo copies with the failure job seq, or 0.
+func (s *Store) InheritedBytes(seq uint64) int {
+	r := s.Record(seq)
+	if r == nil {
+		return 0
+	}
+	lines, _ := s.journals.Sizes(s.journalOf(seq, r))
+	return lines
 }
 
 // Deliver returns a job as it is delivered: m itself, or a copy with its Record in a header. If that would exceed

@@ -5,15 +5,12 @@ import (
 	"cmp"
 	"hash/crc32"
 	"unicode/utf8"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// The limits of a journal.
-const (
-	MaxBytes   = 16 << 20
-	MaxEntries = 10_000
-	MaxEntry   = 256 << 10
-	MaxResult  = MaxEntry
-)
+// MaxEntries is the most entries of a journal. Its other limits are among jsapi.JobLimits.
+const MaxEntries = 10_000
 
 // Append is a worker's request to add entries, with the changes that belong to them.
 type Append struct {
@@ -30,6 +27,8 @@ type Append struct {
 		Seq   uint64 `json:"seq"`
 	} `json:"take"`
 	Discard []string `json:"discard"`
+	// Asks opens and closes asks, in order. It needs feature level 16.
+	Asks []AskChange `json:"asks"`
 	// Acted are the batches on whose failures the workflow acts, each with the number of failures that it has seen.
 	Acted []struct {
 		Batch  string `json:"batch"`
@@ -48,7 +47,7 @@ type Append struct {
 }
 
 // parse reads the options and the entries, and returns the rest of the reply.
-func (a *Append) parse(text []byte) (rest []byte, rejection string) {
+func (a *Append) parse(text []byte, limits jsapi.JobLimits) (rest []byte, rejection string) {
 	options, entries, _ := bytes.Cut(text, []byte{'\n'})
 	rejection = decodeOptions(options, a)
 	if rejection != "" {
@@ -62,13 +61,17 @@ func (a *Append) parse(text []byte) (rest []byte, rejection string) {
 	rest = entries
 	for i := range a.Count {
 		entry, after, complete := bytes.Cut(rest, []byte{'\n'})
+		_, value, _ := bytes.Cut(entry, []byte{'\t'})
 		rest = after
 		switch {
 		case !complete || len(entry) == 0 || !utf8.Valid(entry):
 			return nil, badJournal("entry %d of %d must be UTF-8 text that ends with a line feed", i+1, a.Count)
-		case len(entry) > MaxEntry:
+		case len(value) > limits.Value:
+			return nil, tooLarge("a journal entry has a value of %d bytes, and the limit is %d: store large values "+
+				"elsewhere, and return a reference from the step", len(value), limits.Value)
+		case len(entry) > limits.Entry:
 			return nil, tooLarge("a journal entry has %d bytes, and the limit is %d: store large values elsewhere, and "+
-				"return a reference from the step", len(entry), MaxEntry)
+				"return a reference from the step", len(entry), limits.Entry)
 		}
 	}
 	a.Entries = entries[:len(entries)-len(rest)]
@@ -85,8 +88,8 @@ func (s *Store) SavedAt(seq, run uint64, a *Append) int64 {
 }
 
 // Check returns the answer to the worker if a new append does not continue the journal, exceeds a limit, or takes messages
-// out of order. Otherwise it returns "".
-func (s *Store) Check(seq uint64, a *Append) (rejection string) {
+// out of order. Otherwise it returns "". maxBytes bounds the journal.
+func (s *Store) Check(seq uint64, a *Append, maxBytes int) (rejection string) {
 	const remedy = "call restart in long loops, or move work into child jobs"
 	switch h := s.readHead(seq); {
 	case a.At != h.entries:
@@ -94,9 +97,13 @@ func (s *Store) Check(seq uint64, a *Append) (rejection string) {
 	case a.Count == 0:
 	case h.entries+a.Count > MaxEntries:
 		return tooLarge("a journal may have %d entries: %s", MaxEntries, remedy)
-	case h.bytes+uint64(len(a.Entries))+a.Count*timeSize > MaxBytes:
-		return tooLarge("a journal may have %d bytes: save smaller values, %s", MaxBytes, remedy)
+	case h.bytes+uint64(len(a.Entries))+a.Count*timeSize > uint64(maxBytes):
+		return tooLarge("a journal may have %d bytes: save smaller values, %s", maxBytes, remedy)
 	}
+	return cmp.Or(s.checkTakes(seq, a), s.checkAsks(seq, a))
+}
+
+func (s *Store) checkTakes(seq uint64, a *Append) (rejection string) {
 	if len(a.Take) == 0 {
 		return ""
 	}
@@ -111,8 +118,8 @@ func (s *Store) Check(seq uint64, a *Append) (rejection string) {
 	return ""
 }
 
-// Append stores the entries and takes the messages of an append that has passed Check. The caller carries out its other
-// options.
+// Append stores the entries, takes the messages and changes the asks of an append that has passed Check. The caller
+// carries out its other options.
 func (s *Store) Append(seq, run uint64, a *Append, now int64) {
 	h := s.readHead(seq)
 	if a.Children != "" {
@@ -134,4 +141,7 @@ func (s *Store) Append(seq, run uint64, a *Append, now int64) {
 		h.mailBytes = uint64(box.Bytes())
 	}
 	s.putHead(seq, &h)
+	if len(a.Asks) > 0 {
+		s.changeAsks(seq, a, now)
+	}
 }

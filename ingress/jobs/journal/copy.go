@@ -9,7 +9,17 @@ import (
 // CopyTo copies the journal and the mailbox of the job seq to the Store of another stream, for the job next, which must have
 // no state there. It returns their size.
 func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
+	return s.copyState(to, s.readHead(seq), next)
+}
+
+// CopyLinesTo is CopyTo without the mailbox.
+func (s *Store) CopyLinesTo(to *Store, seq, next uint64) uint64 {
 	from := s.readHead(seq)
+	from.mailboxID, from.mailBytes = 0, 0
+	return s.copyState(to, from, next)
+}
+
+func (s *Store) copyState(to *Store, from head, next uint64) uint64 {
 	if from.journalID == 0 && from.mailboxID == 0 {
 		return 0
 	}

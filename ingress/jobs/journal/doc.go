@@ -12,6 +12,7 @@
 //	Deliver, Read                a run gets its journal
 //	Events, Suspend, Resume      a run waits
 //	Mailbox, Send                a client sends a message
+//	IsOpen, Answer, OpenAsks     a client answers an ask
 //	Receives, Withdraw           a workflow ends with unread messages
 //	BeginsWork, MarkBegun        a workflow outlasts its replacement
 //	Restart, WithArguments       a workflow begins again

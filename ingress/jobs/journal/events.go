@@ -51,6 +51,9 @@ func (in *inbox) peekNext(topic string) mailbox.Message {
 
 // firstEvent returns the earliest event that ends a wait. Its Type is empty if the wait is still open.
 func (src *Sources) firstEvent(w *jsapi.JobWait, in *inbox) (first event) {
+	if ask, _ := src.Mailbox.Ask(w.Ask); ask.Answered != 0 { // it was in time, or it would not have been stored
+		return event{Wait: w.Name, Type: "answer", Name: ask.ID, Time: ask.Answered / millisecond, at: ask.Answered, wait: w}
+	}
 	offer := func(e event) {
 		if first.Type == "" || e.at < first.at {
 			first = e
@@ -116,6 +119,9 @@ func (src *Sources) Events(waits Waits, saved int64, freeBytes int) (answer []by
 	}
 	answer = append(answer, `,"events":[`...)
 	src.eachEvent(waits, func(e *event) bool {
+		if e.Type == "answer" {
+			e.Value = src.Mailbox.Answer(e.Name)
+		}
 		text, _ := json.Marshal(e) // texts and numbers
 		if count > 0 {
 			if count == maxTimers || len(answer)+len(text) > min(freeBytes, pageBytes) {

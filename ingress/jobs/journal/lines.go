@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -55,6 +56,13 @@ func (s *Store) putLines(h *head, entries []byte, now int64) {
 	}
 }
 
+// splitLine returns the time of a line in Unix milliseconds, and its entry.
+func splitLine(line []byte) (saved int64, entry []byte) {
+	text, entry, _ := bytes.Cut(line, []byte{'\t'})
+	saved, _ = strconv.ParseInt(string(text), 10, 64) // putLines wrote it
+	return saved, entry
+}
+
 func (s *Store) dropLines(h *head) {
 	if h.entries > maxSingleDeletes || h.flags&flagSplit != 0 {
 		s.rows.DeleteRange(rowKey(kindLine, h.journalID), rowKey(kindLine, h.journalID+1))
@@ -82,10 +90,13 @@ type Note struct {
 	Topics []string `json:"topics,omitempty"`
 }
 
-// Note appends to the journal of a job that is not running, even if that is full.
+// Note appends to the journal of a job that is not running, even if that is full. A call that is forgotten loses its ask.
 func (s *Store) Note(seq uint64, n Note, now int64) {
 	entry, _ := json.Marshal(n) // texts and numbers
 	s.AppendOwn(seq, append(entry, '\n'), now)
+	if n.Kind == "forget" {
+		s.closeAsks(seq, func(ask *mailbox.Ask) bool { return ask.Name == n.Name })
+	}
 }
 
 // AppendOwn appends entries that the server has written. Each ends with a line feed.

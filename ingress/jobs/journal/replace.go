@@ -44,5 +44,5 @@ func (s *Store) FinishesOnlyItsRound(seq uint64) bool {
 	return s.readHead(seq).flags&(flagFinishes|flagBegun) == flagBegun
 }
 
-// Endless reports whether there are waits, and only a signal or a message can end them.
+// Endless reports whether there are waits, and only a signal, a message or an answer can end them.
 func (ws Waits) Endless() bool { return len(ws) > 0 && dueOf(ws.Earliest()) == jobs.Forever }

@@ -198,8 +198,26 @@ func (s *Store) Empty() bool { return s.count == 0 }
 // Has reports whether a job has any state.
 func (s *Store) Has(seq uint64) bool { return s.readHead(seq).stored }
 
+// FirstUnlisted is the lowest number that is no job's sequence. From there on, other packages may store copies of journals.
+const FirstUnlisted = 1 << 62
+
+// Next returns the lowest sequence at or above from whose job has any state, or 0. That job may have ended.
+func (s *Store) Next(from uint64) uint64 {
+	key, _, ok := s.rows.Seek(rowKey(HeadKind, from), rowKey(HeadKind, FirstUnlisted))
+	if !ok {
+		return 0
+	}
+	return binary.BigEndian.Uint64(key[1:])
+}
+
 // Entries returns the length of a job's journal.
 func (s *Store) Entries(seq uint64) int { return int(s.readHead(seq).entries) }
+
+// Sizes returns the bytes of a job's journal and of its mailbox.
+func (s *Store) Sizes(seq uint64) (lines, mail int) {
+	h := s.readHead(seq)
+	return int(h.bytes), int(h.mailBytes)
+}
 
 // Mailbox returns the mailbox of a job, which must only be read.
 func (s *Store) Mailbox(seq uint64) *mailbox.Box {
@@ -209,30 +227,35 @@ func (s *Store) Mailbox(seq uint64) *mailbox.Box {
 	return new(mailbox.Box)
 }
 
-// Send is mailbox.Box.Add for a stored job.
-func (s *Store) Send(seq uint64, topic, id string, value []byte, now int64) error {
+// changeMailbox passes the mailbox of a stored job to change, and creates it if the job has none.
+func (s *Store) changeMailbox(seq uint64, change func(*mailbox.Box)) {
 	h := s.readHead(seq)
 	s.assignID(&h.mailboxID)
 	box := mailbox.Open(s.rows, h.mailboxID)
-	if err := box.Add(topic, id, value, now); err != nil {
-		return err
-	}
+	change(box)
 	h.mailBytes = uint64(box.Bytes())
 	s.putHead(seq, &h)
-	return nil
+}
+
+// Send is mailbox.Box.Add for a stored job.
+func (s *Store) Send(seq uint64, topic, id string, value []byte, now int64) (err error) {
+	s.changeMailbox(seq, func(box *mailbox.Box) { err = box.Add(topic, id, value, now) })
+	return err
 }
 
 // Remember is mailbox.Box.Remember for a stored job.
 func (s *Store) Remember(seq uint64, id string) {
-	h := s.readHead(seq)
-	s.assignID(&h.mailboxID)
-	box := mailbox.Open(s.rows, h.mailboxID)
-	box.Remember(id)
-	h.mailBytes = uint64(box.Bytes())
-	s.putHead(seq, &h)
+	s.changeMailbox(seq, func(box *mailbox.Box) { box.Remember(id) })
 }
 
-// Restart begins a new journal for a stored job, and replaces its payload. The mailbox stays.
+// AddIDs is mailbox.Box.AddIDs for a stored job.
+func (s *Store) AddIDs(seq uint64, ids []string) {
+	if len(ids) > 0 {
+		s.changeMailbox(seq, func(box *mailbox.Box) { box.AddIDs(ids...) })
+	}
+}
+
+// Restart begins a new journal for a stored job, and replaces its payload. Its messages stay, and its asks close.
 func (s *Store) Restart(seq uint64, arguments []byte, version uint32, now int64) {
 	h := s.readHead(seq)
 	s.blobOf(kindArguments, seq).Put(arguments)
@@ -250,6 +273,7 @@ func (s *Store) beginRound(seq uint64, h *head, version uint32, now int64) {
 	h.version = max(h.version, uint64(version))
 	s.putHead(seq, h)
 	s.Note(seq, Note{Kind: "restart", Topics: topics}, now)
+	s.closeAsks(seq, func(*mailbox.Ask) bool { return true })
 }
 
 // WithArguments returns m itself, or a copy with the payload of the job's latest restart.

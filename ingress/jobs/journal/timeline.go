@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"bytes"
 	"strconv"
 
 	"github.com/holdfast-mq/holdfast/storage/timeline"
@@ -16,10 +15,9 @@ func (s *Store) appendShifted(dst, line []byte) []byte {
 	if s.timeline == nil || s.timeline().LastGap().To == 0 {
 		return append(dst, line...)
 	}
-	text, _, _ := bytes.Cut(line, []byte{'\t'})
-	saved, _ := strconv.ParseInt(string(text), 10, 64) // putLines wrote it
+	saved, entry := splitLine(line)
 	shifted := (s.timeline().Shift(saved*millisecond) + millisecond - 1) / millisecond
-	return append(strconv.AppendInt(dst, shifted, 10), line[len(text):]...)
+	return append(append(strconv.AppendInt(dst, shifted, 10), '\t'), entry...)
 }
 
 // Shift corrects the deadlines that the clock has jumped past since the run started and read its journal. The next run

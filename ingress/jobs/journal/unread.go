@@ -81,7 +81,7 @@ func (s *Store) earlierTopics(h *head) []string {
 // CanWithdraw reports whether the journal of a job has space for Withdraw, and for the wait that follows it.
 func (s *Store) CanWithdraw(seq uint64) bool {
 	h := s.readHead(seq)
-	return h.entries+withdrawalEntries <= MaxEntries && h.bytes+withdrawalBytes <= MaxBytes
+	return h.entries+withdrawalEntries <= MaxEntries && h.bytes+withdrawalBytes <= uint64(jsapi.CurrentJobLimits().Journal)
 }
 
 // Withdraw makes the next run of a job repeat a wait that has timed out.
@@ -105,7 +105,7 @@ func (s *Store) ReturnMessages(seq uint64, a *Append, now int64) {
 			continue
 		}
 		h := s.readHead(seq)
-		if entry.Kind != "forget" || entry.Topic == "" || len(value) > jsapi.MaxJobSignal || h.mailboxID == 0 {
+		if entry.Kind != "forget" || entry.Topic == "" || len(value) > jsapi.MaxJobValue || h.mailboxID == 0 {
 			continue
 		}
 		box := mailbox.Open(s.rows, h.mailboxID)

@@ -35,7 +35,7 @@ type Await struct {
 	Batches []string `json:"-"`
 }
 
-func isTimer(w *jsapi.JobWait) bool { return len(w.Signals)+len(w.Topics)+len(w.Batch) == 0 }
+func isTimer(w *jsapi.JobWait) bool { return len(w.Signals)+len(w.Topics)+len(w.Batch)+len(w.Ask) == 0 }
 
 func (a *Await) parse(text []byte) (rejection string) {
 	rejection = decodeOptions(text, a)
@@ -59,8 +59,8 @@ func (a *Await) parse(text []byte) (rejection string) {
 		case w.Until < 0 || hasTwoDeadlines:
 			return badJournal(`wait %.64q takes either a positive "until" or a "timeout"`, w.Name)
 		case counted > maxWaits || size > maxNameBytes:
-			return tooLarge("a workflow may have %d open waits for signals, messages or children, with %d bytes of "+
-				"names: wait in smaller groups, or send the events to one topic", maxWaits, maxNameBytes)
+			return tooLarge("a workflow may have %d open waits for signals, messages, answers or children, with %d "+
+				"bytes of names: wait in smaller groups, or send the events to one topic", maxWaits, maxNameBytes)
 		case w.Batch != "" && !slices.Contains(a.Batches, w.Batch):
 			a.Batches = append(a.Batches, w.Batch)
 		}
@@ -76,6 +76,8 @@ func checkWait(w *jsapi.JobWait) (rejection string) {
 	switch {
 	case w.Name == "" || len(w.Name) > MaxName:
 		return badJournal("invalid name of a wait %.64q: use 1 to %d bytes", w.Name, MaxName)
+	case w.Ask != "" && (jsapi.AskSeq(w.Ask) == 0 || len(names)+len(w.Batch) > 0):
+		return badJournal(`wait %.64q needs the ID of an ask as "ask", and takes no other source with it`, w.Name)
 	case len(names) > maxWaits:
 		return tooLarge("wait %.64q may have %d signals and topics: send the events to one topic", w.Name, maxWaits)
 	}
@@ -171,6 +173,7 @@ func (s *Store) MoveDeadline(seq uint64, until, now int64) (due int64) {
 	w := waits.Earliest()
 	w.Until = until / millisecond
 	s.Note(seq, Note{Kind: "wake", Name: w.Name, Until: w.Until}, now)
+	s.AlignDeadlines(seq, waits, now)
 	return s.Suspend(seq, s.SuspendedBy(seq), waits)
 }
 

@@ -19,6 +19,8 @@ const (
 	MaxUnread = 1000
 	// MaxSeen is how many of the latest messages are recognized by their IDs.
 	MaxSeen = 10_000
+	// MaxBytes bounds the unread messages and answers. It holds MaxUnread messages of 16 KiB, and all remembered IDs.
+	MaxBytes = 17 << 20
 	// Kind is the first byte of every key.
 	Kind = 167
 
@@ -26,6 +28,8 @@ const (
 	rowOverhead = 64
 	digestSize  = 16
 	timeSize    = 8
+	// startSize is the most bytes of a message in its first row, which must stay below 64 KiB.
+	startSize = 32 << 10
 	// maxSingleDeletes is the number of messages up to which a mailbox is deleted row by row. A range deletion slows later
 	// reads.
 	maxSingleDeletes = 32
@@ -38,6 +42,8 @@ const (
 	rowSeen            // the digest of a remembered ID
 	rowRing            // the same digest by the message's number modulo MaxSeen, to forget the oldest ID
 	rowRequests        // like rowRing, for the IDs of requests
+	rowRest            // the part of a message after startSize, by sequence and topic
+	rowAnswer          // the answer to an ask, by the digest of its ID
 	rowEnd
 )
 
@@ -55,13 +61,15 @@ type span struct {
 	Count uint64 `json:"count"`
 }
 
-// index sums up a mailbox. Sent counts all messages that it has ever received, and Requests all calls of Remember.
+// index sums up a mailbox. Sent counts all its messages and the IDs of AddIDs, and Requests all calls of Remember.
 type index struct {
 	Sent   uint64          `json:"sent"`
 	Bytes  int             `json:"bytes"`
 	Topics map[string]span `json:"topics"`
 	// From feature level 14.
 	Requests uint64 `json:"requests,omitempty"`
+	// From feature level 16.
+	Asks []Ask `json:"asks,omitempty"`
 }
 
 // Box is one mailbox. It caches the index, so it is valid only while nothing else changes its rows. The zero Box is empty,
@@ -85,6 +93,10 @@ func (b *Box) key(row byte, rest ...byte) []byte {
 
 func (b *Box) messageKey(topic string, seq uint64) []byte {
 	return append(binary.BigEndian.AppendUint64(b.key(rowMessage), seq), topic...)
+}
+
+func (b *Box) restBlob(topic string, seq uint64) steps.Blob {
+	return steps.Blob{Rows: b.rows, Key: append(binary.BigEndian.AppendUint64(b.key(rowRest), seq), digestOf(topic)...)}
 }
 
 func (b *Box) ringKey(sent uint64) []byte {
@@ -134,13 +146,10 @@ func (b *Box) Add(topic, id string, value []byte, now int64) error {
 	if total >= MaxUnread {
 		return fmt.Errorf("the job has reached the limit of %d unread messages: send again when it has received some", total)
 	}
-	if b.index.Sent >= MaxSeen {
-		b.forgetID(b.ringKey(b.index.Sent))
+	if err := b.checkSpace(len(value)); err != nil {
+		return err
 	}
-	if id != "" {
-		b.putID(b.ringKey(b.index.Sent), id)
-	}
-	b.index.Sent++
+	b.advanceRing(id)
 	unread, ok := b.index.Topics[topic]
 	if !ok {
 		unread.First = b.index.Sent
@@ -149,6 +158,35 @@ func (b *Box) Add(topic, id string, value []byte, now int64) error {
 	b.index.Topics[topic] = span{unread.First, unread.Count + 1}
 	b.saveIndex()
 	return nil
+}
+
+func (b *Box) checkSpace(size int) error {
+	if b.index.Bytes+size > MaxBytes {
+		return fmt.Errorf("the job's unread messages and answers may have %d bytes: send again when it has received some",
+			MaxBytes)
+	}
+	return nil
+}
+
+// advanceRing counts a message, and remembers its ID, unless that is empty, in place of the oldest one.
+func (b *Box) advanceRing(id string) {
+	if b.index.Sent >= MaxSeen {
+		b.forgetID(b.ringKey(b.index.Sent))
+	}
+	if id != "" {
+		b.putID(b.ringKey(b.index.Sent), id)
+	}
+	b.index.Sent++
+}
+
+// AddIDs remembers IDs like those of messages.
+func (b *Box) AddIDs(ids ...string) {
+	for _, id := range ids {
+		if !b.Seen(id) {
+			b.advanceRing(id)
+		}
+	}
+	b.saveIndex()
 }
 
 func (b *Box) putID(ringKey []byte, id string) {
@@ -175,6 +213,9 @@ func (b *Box) Peek(topic string, skip uint64) (m Message, ok bool) {
 	row, _ := b.rows.Get(b.messageKey(topic, unread.First+skip))
 	if len(row) < timeSize { // the read has failed, which ends the term
 		return m, false
+	}
+	if len(row) == timeSize+startSize {
+		row = slices.Concat(row, b.restBlob(topic, unread.First+skip).Get())
 	}
 	return Message{Seq: unread.First + skip, Time: int64(binary.BigEndian.Uint64(row)), Value: row[timeSize:]}, true
 }
@@ -206,6 +247,9 @@ func (b *Box) Take(topic string) {
 		return
 	}
 	b.rows.Delete(b.messageKey(topic, m.Seq))
+	if len(m.Value) > startSize {
+		b.restBlob(topic, m.Seq).Put(nil)
+	}
 	if left := b.index.Topics[topic].Count - 1; left > 0 {
 		b.index.Topics[topic] = span{m.Seq + 1, left}
 	} else {
@@ -217,9 +261,12 @@ func (b *Box) Take(topic string) {
 
 // Delete removes all rows of the mailbox.
 func (b *Box) Delete() {
-	if b.index.Sent+b.index.Requests > maxSingleDeletes {
+	if b.index.Sent+b.index.Requests > maxSingleDeletes || b.index.Bytes > startSize {
 		b.rows.DeleteRange(b.key(rowIndex), b.key(rowEnd))
 		return
+	}
+	for i := range b.index.Asks {
+		b.deleteAnswer(&b.index.Asks[i])
 	}
 	for topic, unread := range b.index.Topics {
 		for i := range unread.Count {

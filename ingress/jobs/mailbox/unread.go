@@ -34,8 +34,12 @@ func (b *Box) CopyTopics(to *Box, topics []string) {
 	to.saveIndex()
 }
 
-// putMessage stores the row of a message, and counts its size. The caller updates the topic's span, and saves the index.
+// putMessage stores the rows of a message, and counts its size. The caller updates the topic's span, and saves the index.
 func (b *Box) putMessage(topic string, m Message) {
-	b.rows.Put(b.messageKey(topic, m.Seq), slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(m.Time)), m.Value))
+	start := m.Value[:min(len(m.Value), startSize)]
+	b.rows.Put(b.messageKey(topic, m.Seq), slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(m.Time)), start))
+	if rest := m.Value[len(start):]; len(rest) > 0 {
+		b.restBlob(topic, m.Seq).Put(rest)
+	}
 	b.index.Bytes += rowOverhead + len(topic) + len(m.Value)
 }

@@ -39,6 +39,8 @@ type Reply struct {
 	// Unsaved is set if the steps that it should save were not saved.
 	Unsaved bool
 	Effect  Effect
+	// Cancelled is set if the job was cancelled. The lines of the tries that this has ended stay, since none replaces them.
+	Cancelled bool
 	// Limit is the most bytes that the queue's output may take now.
 	Limit uint64
 }
@@ -95,7 +97,10 @@ func (a *appender) addBatch() {
 		a.received++
 		switch l := &b.Lines[i]; l.Type {
 		case typeVoid:
-			a.voidScope(l.Step)
+			isOfStep := func(next sentLine) bool { return next.Step == l.Step }
+			if !a.reply.Cancelled || slices.ContainsFunc(b.Lines[i+1:], isOfStep) {
+				a.voidScope(l.Step)
+			}
 		case typeGap:
 			a.addGap(reasonWorker)
 		default:

@@ -3,6 +3,7 @@ package steps
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,13 +27,19 @@ func rowKey(kind byte, seq uint64) []byte {
 // partSize is the size of each part of a Blob but the last. A row holds less than 64 KiB.
 const partSize = 16 << 10
 
-// Blob is a value of up to 4 MiB in the rows whose keys are Key and one more byte. An empty value has no rows.
+// Blob is a value in the rows whose keys are Key and the number of a part. An empty value has no rows.
 type Blob struct {
 	Rows jobs.Rows
 	Key  []byte
 }
 
-func (b Blob) partKey(i int) []byte { return append(slices.Clip(b.Key), byte(i)) }
+// partKey numbers the first 256 parts with one byte, and later ones with the byte 255 and two more.
+func (b Blob) partKey(i int) []byte {
+	if i > math.MaxUint8 {
+		return binary.BigEndian.AppendUint16(append(slices.Clip(b.Key), math.MaxUint8), uint16(i))
+	}
+	return append(slices.Clip(b.Key), byte(i))
+}
 
 // Get returns a copy of the value, which ends with the first part that is not full.
 func (b Blob) Get() (value []byte) {
@@ -101,22 +108,28 @@ type Signal struct {
 	Value []byte
 	// Time is that of its arrival, or 0 below feature level 12.
 	Time int64
+	// Once is the ID that the job remembers when a restart consumes the signal, or "". It needs a Time.
+	Once string
 }
 
-// appendSignal encodes a signal. Its time follows its name after a space, which a name cannot contain.
+// appendSignal encodes a signal. Its time and Once follow its name, each after a space, which a name cannot contain.
 func appendSignal(b []byte, signal Signal) []byte {
 	name := []byte(signal.Name)
 	if signal.Time != 0 {
 		name = strconv.AppendInt(append(name, ' '), signal.Time, 10)
+	}
+	if signal.Once != "" {
+		name = append(append(name, ' '), signal.Once...)
 	}
 	return appendBytes(appendBytes(b, name), signal.Value)
 }
 
 func decodeSignals(r reader) (all []Signal) {
 	for len(r) > 0 {
-		name, arrival, _ := strings.Cut(string(r.nextBytes()), " ")
+		name, rest, _ := strings.Cut(string(r.nextBytes()), " ")
+		arrival, once, _ := strings.Cut(rest, " ")
 		at, _ := strconv.ParseInt(arrival, 10, 64)
-		all = append(all, Signal{Name: name, Value: r.nextBytes(), Time: at})
+		all = append(all, Signal{Name: name, Value: r.nextBytes(), Time: at, Once: once})
 	}
 	return all
 }

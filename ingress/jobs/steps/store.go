@@ -141,7 +141,7 @@ func (s *Store) Discard(seq uint64, names []string) {
 
 // Signal stores a signal that the job does not have yet. It reports whether that ends the job's wait; the caller must then
 // make the job due. The error names the limit that the signal would exceed.
-func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err error) {
+func (s *Store) Signal(seq uint64, sent Signal, limits jsapi.JobLimits, now int64) (wakes bool, err error) {
 	h, _ := s.readHead(seq)
 	blob := s.blobOf(kindSignals, seq)
 	encoded := blob.Get()
@@ -150,11 +150,12 @@ func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err erro
 		size += len(signal.Value)
 	}
 	switch {
-	case h.signalCount >= jsapi.MaxJobSignals:
-		return false, fmt.Errorf("job %d has %d signals, which is the most that a job can have", seq, h.signalCount)
-	case size > jsapi.MaxJobSignalBytes:
+	case h.signalCount >= limits.Signals:
+		return false, fmt.Errorf("job %d has %d signals, which is the most that a job can have: send messages instead",
+			seq, h.signalCount)
+	case size > limits.SignalBytes:
 		return false, fmt.Errorf("the signals of job %d would have %d bytes, and the limit is %d: "+
-			"send a reference in place of the value", seq, size, jsapi.MaxJobSignalBytes)
+			"send a message, or a reference in place of the value", seq, size, limits.SignalBytes)
 	}
 	blob.Put(appendSignal(encoded, sent))
 	wakes = h.awaited == sent.Name && h.until > now
@@ -218,6 +219,9 @@ func (s *Store) Describe(info *jsapi.JobInfo, now int64) {
 	}
 }
 
+// infoSignals is the most bytes of its signals' values that the info of a job holds.
+const infoSignals = 256 << 10
+
 // Details adds the checkpoint and the signals to the info of a stored job.
 func (s *Store) Details(info *jsapi.JobInfo) {
 	h, _ := s.readHead(info.Seq)
@@ -227,6 +231,7 @@ func (s *Store) Details(info *jsapi.JobInfo) {
 	for _, signal := range s.Signals(info.Seq) {
 		info.Signals = append(info.Signals, jsapi.JobSignal{Name: signal.Name, Value: signal.Value})
 	}
+	omitValues(info.Signals, infoSignals)
 }
 
 // End forgets a job that has left the queue.

@@ -26,11 +26,16 @@ func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo) {
 		info.Checkpoint = shortenCheckpoint(info.Checkpoint)
 		info.CheckpointTruncated = true
 	}
-	freeBytes := recordSignals
-	for i := range info.Signals {
-		if signal := &info.Signals[i]; len(signal.Value) > freeBytes {
+	omitValues(info.Signals, recordSignals)
+}
+
+// omitValues leaves the signals those values that fit freeBytes. It copies them, which frees the memory of the others.
+func omitValues(signals []jsapi.JobSignal, freeBytes int) {
+	for i := range signals {
+		if signal := &signals[i]; len(signal.Value) > freeBytes {
 			signal.Value, signal.Omitted = nil, true
 		} else {
+			signal.Value = slices.Clone(signal.Value)
 			freeBytes -= len(signal.Value)
 		}
 	}

@@ -31,3 +31,11 @@ const LevelSafeDefaults = 16
 
 // SafeDefaults reports whether the cluster has reached LevelSafeDefaults.
 func (f Features) SafeDefaults() bool { return f.Current() >= LevelSafeDefaults }
+
+// JobLimits returns the limits of the cluster's level.
+func (f Features) JobLimits() jsapi.JobLimits {
+	if f.SafeDefaults() {
+		return jsapi.CurrentJobLimits()
+	}
+	return jsapi.JobLimitsBelow16()
+}

@@ -70,6 +70,21 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 	return duplicateOf, nil
 }
 
+// checkArguments rejects a new job whose payload could not be returned in base64. A max_payload above the default raises the
+// limit.
+func (t *Target) checkArguments(payload []byte) *jsapi.Error {
+	if len(payload) <= jsapi.MaxJobValue || t.jobs == nil || !t.jobs.SafeDefaults() {
+		return nil
+	}
+	limit := max(jsapi.MaxJobValue, t.MaxPayload()/2)
+	if len(payload) <= limit {
+		return nil
+	}
+	return jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(
+		"message size exceeds the maximum of %d bytes for a job's arguments, which is half of max_payload: "+
+			"store them elsewhere, and pass a reference", limit))
+}
+
 // resolveJob runs the checks of a job or a schedule. If stop is true, the message must not be stored: o.err rejects it, or
 // o.ack marks it as a duplicate.
 func (o *Op) resolveJob(s *plan.Stream) (stop bool) {
@@ -105,6 +120,9 @@ func (o *Op) resolveID(id jobs.Name) {
 // unique name, which Holdfast-Replace clears. The holder of the job's ID, or an equal schedule, then takes precedence.
 func (o *Op) resolveJobIdentity(s *plan.Stream) {
 	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
+	if o.err == nil {
+		o.err = o.target.checkArguments(o.payload)
+	}
 	if m := o.target.batchMembers(); m != nil && o.err == nil && len(o.header) > 0 {
 		o.header, o.err = m.AdaptChild(o.subject, o.header)
 	}

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	maxActionBytes = 4 * jsapi.MaxJobSignal // a value grows by its escapes
+	maxActionBytes = 2 * jsapi.MaxJobValue // a value grows by its escapes
 	// maxSelection is the most messages in one action. The page splits larger selections.
 	maxSelection = 256
 	// indefinitely is the length of a pause without an end, which JetStream does not have.
@@ -55,11 +55,12 @@ type action struct {
 	// Forget is a step to run again. In a redrive, Job is then the job in the dead letter.
 	Forget string `json:"forget"`
 	Job    uint64 `json:"job,string"`
-	// Value is sent as the Signal, or as a message on the Topic.
+	// Value is sent as the Signal, as a message on the Topic, or as the answer to the Ask.
 	Value     string `json:"value"`
 	Signal    string `json:"signal"`
 	Topic     string `json:"topic"`
 	MessageID string `json:"message_id"`
+	Ask       string `json:"ask"`
 }
 
 func (a *api) handleAction(r *http.Request) (any, error) {
@@ -91,8 +92,8 @@ func (a *api) handleAction(r *http.Request) (any, error) {
 	}
 	a.logAction(r, name, act.target, err, zap.String("consumer", act.Consumer), zap.Uint64("seq", act.Seq),
 		zap.Stringers("seqs", act.Seqs), zap.String("batch", act.Batch), zap.String("tenant", act.Tenant),
-		zap.String("name", act.Forget+act.Signal+act.Topic), zap.Bool("restart", act.Restart), zap.Bool("force", act.Force),
-		zap.Bool("children", act.Children), zap.Bool("retry_failed", act.RetryFailed))
+		zap.String("name", act.Forget+act.Signal+act.Topic+act.Ask), zap.Bool("restart", act.Restart),
+		zap.Bool("force", act.Force), zap.Bool("children", act.Children), zap.Bool("retry_failed", act.RetryFailed))
 	switch {
 	case err == nil:
 		return done, nil
@@ -197,7 +198,7 @@ func (act *action) redriveRequest() jsapi.RedriveRequest {
 
 func (act *action) signalRequest() (request jsapi.JobSignalRequest, err error) {
 	request = jsapi.JobSignalRequest{Name: act.Signal, Topic: act.Topic, MessageID: act.MessageID, Value: []byte(act.Value)}
-	request.Seq = act.Seq
+	request.Seq, request.Ask = act.Seq, act.Ask
 	if !json.Valid(request.Value) {
 		err = fail(http.StatusBadRequest, `the value is not JSON; a string needs its quotes, as in "yes"`)
 	}

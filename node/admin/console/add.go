@@ -17,7 +17,7 @@ import (
 )
 
 // maxNewJobBytes bounds the JSON of a job that is added by hand.
-const maxNewJobBytes = 2 << 20
+const maxNewJobBytes = 2 * jsapi.MaxJobValue
 
 // newJob is the body of POST add. The queue validates the options, as it does for any publisher.
 type newJob struct {

@@ -49,6 +49,8 @@ func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
 		for i := range b.Matches {
 			b.Matches[i].hideContents()
 		}
+	case askPage:
+		hideQuestions(b.Asks)
 	case relatives:
 		b.hideContents()
 	case cancelEffects, reasonList: // for the latter, see archive.deadJob
@@ -81,6 +83,7 @@ func (p *preview) hideContents() {
 		return
 	}
 	j.Result, j.Progress, j.UnreadMessages, j.ErrorFields, j.PutOff = nil, "", nil, "", ""
+	hideQuestions(j.Asks)
 	for i := range j.Errors {
 		j.Errors[i].Text = ""
 	}

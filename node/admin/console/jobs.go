@@ -44,6 +44,7 @@ type job struct {
 	// Awaited sums up the waits of a suspended workflow. Timeline is not set in a list.
 	Awaited  string    `json:"awaited,omitempty"`
 	Waits    []wait    `json:"waits,omitempty"`
+	Asks     []ask     `json:"asks,omitempty"`
 	Timeline *timeline `json:"timeline,omitempty"`
 	// UnreadMessages and ErrorFields, which are those of the last error, are not set in a list.
 	UnreadMessages []unreadMessage `json:"unread_messages,omitempty"`
@@ -66,6 +67,10 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	j.Failing = info.Failing()
 	for _, w := range info.Waits {
 		j.Waits = append(j.Waits, wait{w, jobclient.DescribeWaits(w)})
+	}
+	j.JobInfo.Asks = nil
+	for i := range info.Asks {
+		j.Asks = append(j.Asks, newAsk(&info.Asks[i], info.Seq, info.Tenant))
 	}
 	j.Parent, j.FailureSeq, j.FailureOf = info.Parent, info.FailureSeq, info.FailureOf
 	if jobclient.IsSuspended(info) {

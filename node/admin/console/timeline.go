@@ -23,6 +23,9 @@ type event struct {
 	Child uint64           `json:"child,string,omitempty"`
 }
 
+// quarantinedBytes is how much of a quarantined value is shown.
+const quarantinedBytes = 16 << 10
+
 // wait is an open wait with its description.
 type wait struct {
 	jsapi.JobWait
@@ -43,8 +46,8 @@ func (a *api) readTimeline(ctx context.Context, t target, info *jsapi.JobInfo, f
 		shown.Events[i] = event{Event: e, Spans: e.Spans, Child: e.Child}
 		if len(e.Value) > 0 {
 			shown.Events[i].Value = new(newContent(e.Value, textBytes))
-		} else if len(e.Data) > 0 { // all of a quarantined value, so that it can be sent again
-			shown.Events[i].Value = new(newContent(e.Data, jsapi.MaxJobSignal))
+		} else if len(e.Data) > 0 { // all of a small quarantined value, so that it can be sent again
+			shown.Events[i].Value = new(newContent(e.Data, quarantinedBytes))
 		}
 		e.Data = nil
 	}

@@ -9,6 +9,7 @@ import { test } from "node:test";
 import { headers } from "@nats-io/transport-node";
 import { chromium } from "playwright-core";
 
+import { asks } from "./asks.mjs";
 import { onCall } from "./oncall.mjs";
 import { confirm, env, inspect, inspectBoth, markup, open, options, press, sees } from "./page.mjs";
 import { statistics } from "./statistics.mjs";
@@ -192,6 +193,7 @@ test("the console", { concurrency: 2 }, async (t) => {
     t.test("with statistics", { concurrency: 1 }, (t) => statistics(t, browser)),
     t.test("for a workflow", { concurrency: 1 }, (t) => workflows(t, browser)),
     t.test("for a timeline", { concurrency: 1 }, (t) => timeline(t, browser)),
+    t.test("for asks", { concurrency: 1 }, (t) => asks(t, browser)),
   ]);
 
   await t.test("shows counts but no messages if clients authenticate and there is no token", async (t) => {

@@ -286,7 +286,7 @@ func TestErrorsOfProducers(t *testing.T) {
 		p := q.start(l)
 		j := p.enqueue("echo", 1, nil)
 		p.tryEnqueue("echo", 2, nil).fails("rejected", "maximum messages")
-		p.tryEnqueue("echo", strings.Repeat("x", 2<<20), nil).fails("invalid rejected")
+		p.tryEnqueue("echo", strings.Repeat("x", 9<<20), nil).fails("invalid rejected")
 		j.send("cancel").ok()
 		j.result().fails("cancelled")
 		p.send("result", object{"seq": 99}).fails("unknown_job")

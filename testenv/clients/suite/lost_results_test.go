@@ -4,7 +4,15 @@ package suite
 
 var withUndo = object{"workflow": true, "on_failure": true}
 
-var unstorable = []object{{"value": filler(300_000)}, {"value": filler(2 << 20)}, {"invalid": true}}
+var unstorable = []object{{"value": filler(4 << 20)}, {"value": filler(9 << 20)}, {"invalid": true}}
+
+// largestResult returns the most bytes of a result.
+func (c *trial) largestResult() int {
+	if !hasLevel16 && !c.inMemory {
+		return 256 << 10
+	}
+	return 4 << 20
+}
 
 // losesResult requires that a job is done, and that its reader gets an error.
 func (c *trial) losesResult(j job, cause string) {
@@ -48,6 +56,7 @@ var lostResultCases = []parityCase{
 	}},
 	{"a map fails over a child's lost result, and is not undone", func(c *trial) {
 		j := c.add(nil)
+		c.manage("configure", object{"large_results": false}).ok()
 		c.start(withUndo)
 		call := object{"name": "parts", "task": "echo", "items": list{object{"value": filler(300_000)}}, "recover": true}
 		c.runOf(j, 1).send("map", call)
@@ -56,6 +65,7 @@ var lostResultCases = []parityCase{
 		c.hasNoFailureJob(job{Seq: j.Seq + 1})
 	}},
 	{"a join fails over a lost result", func(c *trial) {
+		c.manage("configure", object{"large_results": false}).ok()
 		j := c.send("fan_out", object{"items": list{object{"value": 1}, object{"value": filler(300_000)}}}).job()
 		c.start()
 		c.ends(j, "dead", "not stored")

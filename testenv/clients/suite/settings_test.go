@@ -59,11 +59,11 @@ func configuresTheHistory(c *trial) {
 	if !hasLevel16 && !c.inMemory {
 		c.manage("configure", object{"large_results": true}).ok()
 	}
-	const largest = 256<<10 - len(`""`)
+	largest := c.largestResult() - len(`""`)
 	j := returns(largest)
 	c.becomes(j, "done")
 	j.result().is(strings.Repeat("x", largest))
-	c.losesResult(returns(largest+1), "262145 bytes")
+	c.losesResult(returns(largest+1), fmt.Sprint(c.largestResult()+1, " bytes"))
 	c.manage("configure", object{"large_results": false}).ok()
 	c.losesResult(returns(70_000), "70002 bytes")
 	c.manage("configure", object{"large_results": true}).ok()

@@ -301,7 +301,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
   /**
    * Stores a value for the job's `waitFor`, before or during that wait. The first value for a name wins.
    *
-   * @param value Up to 16 KiB of JSON. The default is `true`.
+   * @param value Up to 4 MiB of JSON. The default is `true`.
    * @returns Whether the job had this signal already, so that the value was ignored.
    */
   async signal(name: string, value: unknown = true): Promise<SignalReceipt> {
@@ -315,7 +315,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
   /**
    * Stores a message for a workflow's `receive` or `waitForAny`, which get a topic's messages once each and in order.
    *
-   * @param value Up to 16 KiB of JSON.
+   * @param value Up to 4 MiB of JSON.
    * @returns Whether the job has had a message with this `id`, so that this one was ignored.
    */
   async send(topic: string, value: unknown, options: { id?: string | undefined } = {}): Promise<{ duplicate: boolean }> {

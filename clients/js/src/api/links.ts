@@ -7,6 +7,7 @@ import type { Task } from "./task.js";
 /** The unescaped segments of a route below `/v1/queues`. */
 export type LinkPath =
   | readonly [queue: string, kind: "tasks", task: string]
+  | readonly [queue: string, kind: "asks", ask: string]
   | readonly [queue: string, kind: "jobs" | "ids", job: string | number]
   | readonly [queue: string, kind: "jobs" | "ids", job: string | number, part: "events"]
   | readonly [queue: string, kind: "jobs" | "ids", job: string | number, part: "signals" | "messages", name: string];
@@ -24,6 +25,7 @@ const PARAMETERS: Record<string, string> = {
   "DELETE jobs/*": "tenant",
   "POST jobs/*/signals/*": `tenant value decode ${OF_REPLY}`,
   "POST jobs/*/messages/*": `tenant value decode id_header id_field id_prefix ${OF_REPLY}`,
+  "POST asks/*": `tenant value decode ${OF_REPLY}`,
   "GET jobs/*/events": "tenant topics after",
 };
 
@@ -60,9 +62,9 @@ export class LinkSigner {
   ): Promise<string> {
     if (!["GET", "POST", "DELETE"].includes(method))
       throw invalid(`a link's method must be GET, POST or DELETE, not ${method}`);
-    if (path.length < 3 || !["tasks", "jobs", "ids"].includes(path[1])) {
+    if (path.length < 3 || !["tasks", "jobs", "ids", "asks"].includes(path[1])) {
       throw invalid(
-        `a link's path must be a list that begins with a queue, then "tasks", "jobs" or "ids", and a name or number`,
+        `a link's path must be a list that begins with a queue, then "tasks", "jobs", "ids" or "asks", and a name`,
       );
     }
     const seconds = Math.floor(toMillis(lifetime, "a link's lifetime") / 1000);

@@ -36,7 +36,7 @@ export interface BurstSettings {
 export interface HistorySettings {
   /** How many records are kept, however young they are. Unless it is set, 1,000,000 for each day of `history`. */
   historyMaxRecords?: number | null | undefined;
-  /** Whether a task may return 256 KiB, as a workflow may, instead of 64 KiB. */
+  /** Whether a task may return 4 MiB, as a workflow may, instead of 64 KiB. */
   largeResults?: boolean | undefined;
 }
 

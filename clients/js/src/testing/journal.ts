@@ -5,12 +5,11 @@ import type { Effects, Wait, WaitEvent } from "../workflow/journal.js";
 import { isName } from "./rules.js";
 
 /** The server's limits, so that a test finds a workflow that exceeds them. */
-const MAX_ENTRY = 256 << 10;
 const MAX_ENTRIES = 10_000;
-const MAX_BYTES = 16 << 20;
+const MAX_BYTES = 32 << 20;
 const MAX_UNREAD = 1000;
-const MAX_SIGNALS = 64;
-const MAX_VALUE = 16 << 10;
+const MAX_SIGNALS = 5000;
+const MAX_VALUE = 4 << 20;
 const MAX_EARLIER_TOPICS = 64;
 
 /** A signal or message. Its value is in base64. */
@@ -37,11 +36,11 @@ export class FakeJournal {
   append(entries: string[], now: number, { take = [], discard = [] }: Effects = {}): string | undefined {
     const sizes = entries.map((entry) => toBytes(entry).length);
     const bytes = sizes.reduce((sum, size) => sum + size, this.#bytes);
-    if (sizes.some((size) => size > MAX_ENTRY)) {
-      return `${TOO_LARGE}: an entry holds 256 KiB; store large values elsewhere, and return a reference`;
+    if (entries.some((entry) => toBytes(entry.slice(entry.indexOf("\t") + 1)).length > MAX_VALUE)) {
+      return `${TOO_LARGE}: a value holds 4 MiB; store large values elsewhere, and return a reference`;
     }
     if (bytes > MAX_BYTES || this.lines.length + entries.length > MAX_ENTRIES) {
-      return `${TOO_LARGE}: a journal holds 16 MiB and 10,000 entries; call restart in long loops`;
+      return `${TOO_LARGE}: a journal holds 32 MiB and 10,000 entries; call restart in long loops`;
     }
     this.#bytes = bytes;
     if (take.length > 0) this.ignoresMessages = false;
@@ -118,10 +117,10 @@ export class FakeJournal {
       return { refused: `invalid name "${word}": use 1 to 255 bytes without spaces` };
     if (topic ? this.#messageIds.has(id) : this.#signal(name)) return { duplicate: true };
     if (topic && (atob(value).length > MAX_VALUE || this.#messages().length >= MAX_UNREAD)) {
-      return { refused: "a mailbox holds 1,000 unread messages of 16 KiB; send fewer or smaller ones" };
+      return { refused: "a mailbox holds 1,000 unread messages of 4 MiB; send fewer or smaller ones" };
     }
     if (!topic && (atob(value).length > MAX_VALUE || this.#inputs.length - this.#messages().length >= MAX_SIGNALS)) {
-      return { refused: "a job holds 64 signals of 16 KiB; send fewer or smaller ones" };
+      return { refused: "a job holds 5,000 signals of 4 MiB; send fewer or smaller ones" };
     }
     if (id) this.#messageIds.add(id);
     this.#inputs.push({ type: topic ? "message" : "signal", name: word, seq: ++this.#arrivals, time, value });

@@ -3,7 +3,7 @@ import { isAmbiguous, parseDuration } from "../codec/options.js";
 import { encodeHeaders, type Headers, toBytes } from "../codec/wire.js";
 
 const MAX_DELAY = 366 * 86_400_000;
-const MAX_JOB = (1 << 20) - 1024;
+const MAX_JOB = 4 << 20;
 const MAX_HEADERS = 64_511;
 
 type Rule = [accepts: string, test: (value: string) => boolean];
@@ -56,8 +56,8 @@ export function checkJob(headers: Headers, payload: string): string | undefined 
     return `the job would expire first: use a delay below its Nats-TTL of ${ttl}`;
   }
   const size = toBytes(encodeHeaders(headers)).length;
-  if (size <= MAX_HEADERS && size + toBytes(payload).length <= MAX_JOB) return undefined;
-  return `the job is too large: max_payload allows ${MAX_JOB} bytes, ${MAX_HEADERS} of them in headers; send a reference`;
+  if (size <= MAX_HEADERS && toBytes(payload).length <= MAX_JOB) return undefined;
+  return `the job is too large: max_payload allows ${MAX_JOB} bytes of arguments and ${MAX_HEADERS} of headers; send a reference`;
 }
 
 const batchKey = (queue: string, headers: Headers, batch: string) =>

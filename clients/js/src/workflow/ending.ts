@@ -6,7 +6,7 @@ export const HELD = "X-Holdfast-Held: true\r\n";
 /** Marks the `+TERM` of a job whose work must not be undone. Below feature level 16, only the second header has an effect. */
 export const NO_FAILURE_JOB = "X-Holdfast-No-Failure-Job: true\r\nX-Holdfast-Succeeded: true\r\n";
 export const TRUNCATED = "Holdfast-Result-Truncated: true\r\n";
-export const MAX_RESULT = 256 << 10;
+export const MAX_RESULT = 4 << 20;
 
 /** Reverses `splitSuccess`. */
 export const joinSuccess = (bare: string, result: string) => bare + (result && (bare === "+ACK" ? " " : "\n") + result);

@@ -25,6 +25,7 @@ _PARAMETERS = {
     "DELETE jobs/*": "tenant",
     "POST jobs/*/signals/*": f"tenant value decode {_OF_REPLY}",
     "POST jobs/*/messages/*": f"tenant value decode id_header id_field id_prefix {_OF_REPLY}",
+    "POST asks/*": f"tenant value decode {_OF_REPLY}",
     "GET jobs/*/events": "tenant topics after",
 }
 
@@ -62,9 +63,9 @@ class LinkSigner:
         """
         if method not in ("GET", "POST", "DELETE"):
             raise InvalidError(f"a link's method must be GET, POST or DELETE, not {method!r}")
-        if len(path) < 3 or path[1] not in ("tasks", "jobs", "ids"):
+        if len(path) < 3 or path[1] not in ("tasks", "jobs", "ids", "asks"):
             raise InvalidError(
-                "a link's path must be a list that begins with a queue, then 'tasks', 'jobs' or 'ids', and a name or number"
+                "a link's path must be a list that begins with a queue, then 'tasks', 'jobs', 'ids' or 'asks', and a name"
             )
         span = int(seconds(lifetime))
         if not 1 <= span <= _MAX_SECONDS:

@@ -52,7 +52,7 @@ class QueueSettings(TypedDict, total=False):
     history_max_records: int | None
     """How many records are kept, however young they are. Unless it is set, 1,000,000 for each day of `history`."""
     large_results: bool
-    """Whether a task may return 256 KiB, as a workflow may, instead of 64 KiB."""
+    """Whether a task may return 4 MiB, as a workflow may, instead of 64 KiB."""
     service: str
     """Each service counts towards the limits separately. With this, one service gets its own, which the queue's leave."""
 

@@ -79,7 +79,25 @@ func (s *Session) Change(verb jsapi.Verb, queue string, request, reply any) erro
 	if err != nil {
 		return err
 	}
-	m.Header = nats.Header{"X-Holdfast-Request-Id": {rand.Text()}}
+	return s.writeOnce(m, nats.Header{}, reply)
+}
+
+// Signal is Change for JOB.SIGNAL. sender is the value of jsapi.HdrJobSender, or empty.
+func (s *Session) Signal(queue string, request jsapi.JobSignalRequest, sender string, reply any) error {
+	m, err := s.newRequest(jsapi.VerbJobSignal, queue, request)
+	if err != nil {
+		return err
+	}
+	header := nats.Header{}
+	if sender != "" {
+		header.Set(jsapi.HdrJobSender, sender)
+	}
+	return s.writeOnce(m, header, reply)
+}
+
+func (s *Session) writeOnce(m *nats.Msg, header nats.Header, reply any) error {
+	m.Header = header
+	m.Header.Set("X-Holdfast-Request-Id", rand.Text())
 	return s.write(m, s.newDeadline(), errNoResponders, reply)
 }
 
@@ -99,7 +117,7 @@ func (s *Session) write(m *nats.Msg, deadline time.Time, ifUnserved error, reply
 		inDoubt = true
 		err = jobclient.DecodeReply(data, reply)
 	}
-	if err != nil && inDoubt {
+	if err != nil && inDoubt && !jobclient.IsClosed(err) { // an answer that had taken effect would be recognized
 		return unconfirmed(err)
 	}
 	return err

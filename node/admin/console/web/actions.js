@@ -60,7 +60,7 @@ export const runEffects = {
   "Run without waiting": "This ends the wait for batches, although their jobs have not finished.",
   "Retry step now": "The step that failed is tried again at once. Other waits stay.",
   "End sleep": "The sleep ends at once, and the job continues. Other waits stay.",
-  "Time out wait": "The wait for a signal or message ends as if its time had run out, and the job continues without one.",
+  "Time out wait": "The wait for a signal, a message or an answer ends as if its time had run out, and the job continues without one.",
   "Wake": "The handler runs, repeats no saved step, and waits again. It then listens for any signal that a deploy has added.",
 };
 
@@ -78,7 +78,7 @@ export function runLabel(job) {
     const earliest = job.waits.filter(({ until }) => until).sort((a, b) => (a.until ?? 0) - (b.until ?? 0)).at(0);
     if (!earliest) return "Wake";
     if (earliest.retry) return "Retry step now";
-    return earliest.signals || earliest.topics ? "Time out wait" : "End sleep";
+    return earliest.signals || earliest.topics || earliest.ask ? "Time out wait" : "End sleep";
   }
   if (job.waiting_for_signal) return "Time out wait";
   if (job.sleeping) return "End sleep";

@@ -155,7 +155,7 @@ export function situation(queue, job) {
   const timed = job.held_by === "time" || job.held_by === "signal" || job.awaited || job.sleeping || job.state === "schedule";
   if (timed && job.due && Date.parse(job.due) < Date.now()) return ["Became due ", moment(job.due)];
   if (job.awaited) {
-    const timesOut = job.waits?.every(({ until, signals, topics }) => !until || signals || topics);
+    const timesOut = job.waits?.every(({ until, signals, topics, ask }) => !until || signals || topics || ask);
     return ["Waits for ", name(job.awaited), job.due && (timesOut ? ", and times out " : ", and is due "), job.due && moment(job.due)];
   }
   if (job.waiting_for) return [`Waits for the batch${job.waiting_for.length > 1 ? "es" : ""} `, batchLinks(queue, job, job.waiting_for)];

@@ -1,6 +1,7 @@
 // A workflow's part of the page of a job: its waits, and the actions on its steps and waits.
 
 import { post } from "./api.js";
+import { askBody } from "./asks.js";
 import { dump } from "./describe.js";
 import { confirm } from "./dialog.js";
 import { h } from "./dom.js";
@@ -72,7 +73,7 @@ export function repeatStep(queue, job, step) {
  */
 export function eventButton(queue, job, event, refresh) {
   const { kind, state, value, name: step = "" } = event;
-  if (kind === "quarantined" && !job.ended) {
+  if (kind === "quarantined" && !job.ended && !event.ask) {
     return actionButton("Send again", () => send(queue, job.seq, event, value?.binary ? "" : value?.text).then(refresh));
   }
   const [source, ...others] = state === "waiting" ? awaitedSources({ waits: job.waits?.filter((wait) => wait.name === step) }) : [];
@@ -103,15 +104,19 @@ export const sendButton = (queue, seq, source, after) =>
   actionButton(source.topic ? `Send to ${source.topic}` : `Signal ${source.signal}`, () => after(send(queue, seq, source)));
 
 /**
- * The job's open waits and unread messages.
+ * The job's open asks, other waits and unread messages.
  * @param {Target} queue
  * @param {Job} job
  * @param {(action: Promise<unknown>) => unknown} after
  * @returns {Step[]}
  */
 export const pendingSteps = (queue, job, after) => [
+  ...(job.asks ?? []).map((ask) => ({
+    time: ask.deadline ?? "", tone: "active future", title: name(ask.name),
+    body: [h("p", { class: "muted small" }, "Waits for an answer"), ...askBody(queue, ask, after)],
+  })),
   // The timeline shows a wait for children.
-  ...(job.waits ?? []).filter(({ batch }) => !batch).map(({ name: label, text, until, retry, signals = [], topics = [] }) => ({
+  ...(job.waits ?? []).filter(({ batch, ask }) => !batch && !ask).map(({ name: label, text, until, retry, signals = [], topics = [] }) => ({
     time: until ? new Date(until).toISOString() : "", tone: `${retry ? "warn" : "active"} future`, title: name(label),
     body: [
       h("p", { class: "muted small" }, "Waits for ", name(text)),

@@ -3,6 +3,7 @@
 import { cancel, finish, purge, remove, runEffects, runLabel, runNow } from "./actions.js";
 import { runAgain } from "./add.js";
 import { access } from "./api.js";
+import { askPanel } from "./asks.js";
 import { changeAll } from "./bulk.js";
 import { h, patch } from "./dom.js";
 import { capital, integer } from "./format.js";
@@ -37,6 +38,7 @@ const parameters = {
   found: common,
   tasks: ["since"],
   tenants: ["tenant", "paused"],
+  asks: ["tenant"],
   workers: /** @type {string[]} */ ([]),
 };
 
@@ -119,7 +121,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     const tab = params.get("tab");
     if (!isJobQueue(queue)) return "messages";
     if (params.get("job") || (params.get("text") && !tab && !params.get("state"))) return "found";
-    if (tab === "tasks" || tab === "workers" || tab === "tenants") return tab;
+    if (tab === "tasks" || tab === "workers" || tab === "tenants" || tab === "asks") return tab;
     return tab === "schedules" || tab === "history" || (tab === "dead" && queue.letters) ? tab : "stored";
   }
 
@@ -133,7 +135,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
   function showForm() {
     const fields = parameters[currentTab()].filter((field) => field in labels || field === "within")
       .filter((field) => !access.hidesPayloads || (field !== "text" && field !== "error"));
-    if (queue.records && currentTab() !== "schedules") fields.splice(fields.indexOf("tenant") + 1, 0, "batch");
+    if (queue.records && currentTab() !== "schedules" && currentTab() !== "asks") fields.splice(fields.indexOf("tenant") + 1, 0, "batch");
     const control = (/** @type {string} */ field) => {
       const label = labels[/** @type {keyof typeof labels} */ (field)];
       return field === "within"
@@ -165,6 +167,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     opened = new AbortController();
     const shown = AbortSignal.any([signal, opened.signal]);
     if (tab === "tasks") return [taskPanel(queue, query.since ?? "1h", shown, go)];
+    if (tab === "asks") return [askPanel(queue, query, shown)];
     if (tab === "workers") return [workerPanel(queue, shown)];
     if (tab === "tenants") return [tenantPanel(queue, query, shown, go, refreshQueue)];
     const list = (/** @type {Source} */ source) => pagedList(queue, source, refreshQueue);
@@ -198,7 +201,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     const tab = (tab, text, n) => counted(text, tab === current, { tab, job: "", state: "", group: "", paused: "" }, n, tab === "dead");
     patch(tabs, jobs ? tab("stored", "Jobs", queue.jobs) : tab("messages", "Messages", queue.messages),
       jobs && tab("tasks", "Tasks"), jobs && tab("workers", "Workers"), jobs && tab("tenants", "Tenants"),
-      jobs && tab("schedules", "Schedules"), jobs && tab("history", "History", queue.records?.messages),
+      jobs && queue.records && tab("asks", "Asks"), jobs && tab("schedules", "Schedules"), jobs && tab("history", "History", queue.records?.messages),
       queue.letters && tab("dead", "Dead letters", queue.letters.messages));
     const counts = current === "stored" ? stateCounts(queue) : {};
     const states = current === "stored"

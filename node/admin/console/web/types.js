@@ -71,15 +71,17 @@
  *   held_runs?: number, waiting_for?: string[], on_failure?: string, forever?: boolean, result_truncated?: boolean, backoff?: string,
  *   waiting_for_signal?: string, sleeping?: boolean, saved?: Saved[], checkpoint_truncated?: boolean,
  *   redriven_from?: string[], redrive_warnings?: string[], redriven_as?: string, payload_cut?: boolean, parent?: string, failure_seq?: string, failure_of?: string,
- *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
+ *   awaited?: string, waits?: Wait[], asks?: Ask[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
  *   version?: number, put_off?: string, error_fields?: string, unread_messages?: { topic: string, time: string, value: Content }[],
  *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean, workflow?: boolean,
  *   redriven_with?: string, kept_for?: string, unfinished_children?: number, failure_task?: string, failing?: boolean, scheduled_at?: string, quota?: string,
  *   has_output?: boolean }} Job
  * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
- *   retry?: boolean }} Wait
+ *   retry?: boolean, ask?: string }} Wait
+ * @typedef {{ id: string, name: string, question?: Content, asked: string, deadline?: string, seq: string, tenant?: string }} Ask
+ * @typedef {{ asks: Ask[], next?: string }} AskPage
  * @typedef {{ time: string, kind: string, name?: string, state?: string, status: string, tries?: number, took_ms?: number, signal?: string,
- *   topic?: string, batch?: string, value?: Content, error?: string, child?: string,
+ *   topic?: string, ask?: string, batch?: string, value?: Content, error?: string, child?: string,
  *   spans: { state: string, from: number, to?: number }[] }} JournalEvent
  * @typedef {{ first: number, last: number, entries: number, limit: number, omitted?: number, events: JournalEvent[] }} Timeline
  * @typedef {{ kind: "step" | "signal" | "checkpoint", name?: string, status?: string, open?: boolean, value?: Content }} Saved
@@ -103,7 +105,7 @@
  *   "lift" | "skip" | "send" | "forget" | "matches" | "schedule" | "pause-tenant" | "resume-tenant"} Verb
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
  *   tenant?: string, result?: string, restart?: boolean, force?: boolean, retry_failed?: boolean, replay?: boolean, relatives?: boolean, forget?: string, job?: string, value?: string,
- *   signal?: string, topic?: string, message_id?: string, action?: string, state?: string, name?: string,
+ *   signal?: string, topic?: string, message_id?: string, ask?: string, action?: string, state?: string, name?: string,
  *   children?: boolean, text?: string, in?: string[] }} Action
  * @typedef {{ letter: string, job: string, ancestors?: string[] }} Choice
  * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,
@@ -119,7 +121,7 @@
  * @typedef {{ session: Session, cluster: Cluster, queues: QueueList, queue: QueueDetail, messages: MessagePage,
  *   job: Preview | null, jobs: MessagePage, records: MessagePage, letters: MessagePage, reasons: ReasonList,
  *   workflow: Workflow, series: Series, tasks: Stats, workers: WorkerList, matches: MatchList, children: ChildPage,
- *   relatives: Relatives, find: Matches, "cancel-effects": CancelEffects, output: OutputPage, tenants: TenantList }} Responses
+ *   relatives: Relatives, find: Matches, "cancel-effects": CancelEffects, output: OutputPage, tenants: TenantList, asks: AskPage }} Responses
  */
 
 /**

@@ -13,14 +13,13 @@ from typing import Any, NamedTuple
 from .._workflow._journal import dump
 from ._memory_rules import Rejection, is_name
 
-MAX_ENTRY = 256 << 10
 MAX_ENTRIES = 10_000
-MAX_BYTES = 16 << 20
+MAX_BYTES = 32 << 20
 MAX_INLINE = 16 << 10
 MAX_WAITS = 64
 MAX_UNREAD = 1000
-MAX_SIGNALS = 64
-MAX_MESSAGE = 16 << 10
+MAX_SIGNALS = 5000
+MAX_VALUE = 4 << 20
 MAX_EARLIER_TOPICS = 64
 
 
@@ -51,10 +50,10 @@ class MemoryJournal:
         """Return the error, if any."""
         if options.get("at", 0) != len(self.lines):
             return b"-ERR bad journal: the append is not at its end"
-        if any(len(entry) > MAX_ENTRY for entry in entries):
-            return b"-ERR too large: a journal's entry may have 256 KiB; save a reference instead"
+        if any(len(entry.partition(b"\t")[2].rstrip(b"\n")) > MAX_VALUE for entry in entries):
+            return b"-ERR too large: a saved value may have 4 MiB; save a reference instead"
         if len(lines := self.lines + entries) > MAX_ENTRIES or sum(map(len, lines)) > MAX_BYTES:
-            return b"-ERR too large: a journal may have 10000 entries and 16 MiB; use restart, or child jobs"
+            return b"-ERR too large: a journal may have 10000 entries and 32 MiB; use restart, or child jobs"
         self.lines += [b"%d\t%b\n" % (now, entry) for entry in entries]
         for message in options.get("take", ()):
             del self.unread[message["seq"]]
@@ -132,11 +131,11 @@ class MemoryJournal:
         if request.get("name") in self.signals or self.has_had_message(request.get("message_id")):
             return {"duplicate": True}
         if "topic" not in request:
-            if len(value) > MAX_MESSAGE or len(self.signals) >= MAX_SIGNALS:
-                raise Rejection("a job may have 64 signals of 16 KiB; send fewer or smaller ones")
+            if len(value) > MAX_VALUE or len(self.signals) >= MAX_SIGNALS:
+                raise Rejection("a job may have 5000 signals of 4 MiB; send fewer or smaller ones")
             self.signals[request["name"]] = Input(now, seq, "signal", request["name"], value)
-        elif len(value) > MAX_MESSAGE or len(self.unread) >= MAX_UNREAD:
-            raise Rejection("a job may have 1000 unread messages of 16 KiB; send a reference, or let it receive some")
+        elif len(value) > MAX_VALUE or len(self.unread) >= MAX_UNREAD:
+            raise Rejection("a job may have 1000 unread messages of 4 MiB; send a reference, or let it receive some")
         else:
             self._message_ids.add(request["message_id"])
             self.unread[seq] = Input(now, seq, "message", request["topic"], value)

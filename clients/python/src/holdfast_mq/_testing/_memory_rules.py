@@ -12,7 +12,7 @@ from .._transport import _wire
 from ..errors import InvalidError
 
 MAX_DELAY = 366 * 86400
-MAX_JOB = (1 << 20) - 1024
+MAX_JOB = 4 << 20
 MAX_HEADERS = 64_511
 
 
@@ -84,8 +84,8 @@ def check_job(headers: dict[str, str], payload: bytes) -> None:
         raise Rejection("Holdfast-Delay and Holdfast-Deliver-At cannot be combined: send only one of them")
     if ttl and (_time_until(at) if at else span(delay)) >= span(ttl):
         raise Rejection(f"the job would expire first: use a delay below its Nats-TTL of {ttl}")
-    if (size := len(_wire.encode_headers(headers))) > MAX_HEADERS or size + len(payload) > MAX_JOB:
-        raise Rejection(f"max_payload allows {MAX_JOB} bytes, {MAX_HEADERS} of them in headers; send a reference")
+    if len(_wire.encode_headers(headers)) > MAX_HEADERS or len(payload) > MAX_JOB:
+        raise Rejection(f"max_payload allows {MAX_JOB} bytes of arguments and {MAX_HEADERS} of headers; send a reference")
 
 
 class BatchRules:

@@ -14,7 +14,7 @@ HELD = b"X-Holdfast-Held: true\r\n"
 NO_FAILURE_JOB = b"X-Holdfast-No-Failure-Job: true\r\nX-Holdfast-Succeeded: true\r\n"
 """Marks the +TERM of a job whose work must not be undone. Below feature level 16, only the second header has an effect."""
 TRUNCATED = b"Holdfast-Result-Truncated: true\r\n"
-MAX_RESULT = 256 << 10
+MAX_RESULT = 4 << 20
 UNREAD = b"+UNREAD "
 UNREADABLE = "X-Holdfast-Unreadable"
 

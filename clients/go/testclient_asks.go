@@ -1,0 +1,122 @@
+package holdfast
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The server's limits of asks.
+const (
+	testMaxQuestion = 8 << 10
+	testMaxAsks     = 64
+)
+
+// A memoryAsk is an ask of a job in a test client.
+type memoryAsk struct {
+	OpenAsk
+
+	// state is askOpen, askClosed or askAnswered. An open ask may have an answer that its job has yet to read.
+	state  string
+	answer *waitEvent
+}
+
+func (a *memoryAsk) takesAnswer(now time.Time) bool {
+	return a.state == askOpen && a.answer == nil && (a.Deadline.IsZero() || a.Deadline.UnixMilli() > now.UnixMilli())
+}
+
+// findAsk returns the ask with an ID, or else one that is closed.
+func (w *memoryWorkflow) findAsk(id string) *memoryAsk {
+	if i := slices.IndexFunc(w.asks, func(a *memoryAsk) bool { return a.ID == id }); i >= 0 {
+		return w.asks[i]
+	}
+	return &memoryAsk{state: askClosed}
+}
+
+// checkAsk returns the answer to an entry that opens an ask beyond a limit, or "".
+func (w *memoryWorkflow) checkAsk(entry *journalEntry, options *appendOptions) string {
+	if entry.Kind != kindAsk || entry.State != stepWaiting {
+		return ""
+	}
+	open := len(slices.DeleteFunc(slices.Clone(w.asks), func(a *memoryAsk) bool { return a.state != askOpen }))
+	for _, change := range options.Asks {
+		open += map[string]int{askOpen: 1, askAnswered: -1, askClosed: -1}[change.State]
+	}
+	switch {
+	case len(entry.value) > testMaxQuestion:
+		return answerTooLarge + ": a question holds 8 KiB; ask with a summary or a reference"
+	case open > testMaxAsks:
+		return answerTooLarge + ": a workflow may have 64 open asks; ask in smaller groups"
+	}
+	return ""
+}
+
+func (w *memoryWorkflow) openAsk(now time.Time, entry *journalEntry) {
+	ask := &memoryAsk{OpenAsk: OpenAsk{ID: entry.Ask, Name: entry.Name, Question: entry.value, Asked: now}, state: askOpen}
+	if entry.MS != nil {
+		ask.Deadline = time.UnixMilli(now.UnixMilli() + *entry.MS)
+	}
+	w.asks = append(w.asks, ask)
+}
+
+func (w *memoryWorkflow) changeAsks(changes []askChange) {
+	for _, change := range changes {
+		switch ask := w.findAsk(change.ID); change.State {
+		case askRejected:
+			ask.answer = nil
+		case askAnswered, askClosed:
+			ask.state, ask.answer = change.State, nil
+		}
+	}
+}
+
+// dropAsks forgets the asks of a round, except that some have been answered.
+func (w *memoryWorkflow) dropAsks() {
+	w.asks = slices.DeleteFunc(w.asks, func(a *memoryAsk) bool { return a.state != askAnswered })
+}
+
+// reopenAsks opens the closed asks on which the job is suspended.
+func (w *memoryWorkflow) reopenAsks() {
+	for _, wait := range w.waits {
+		if ask := w.findAsk(wait.Ask); ask.state == askClosed {
+			ask.state = askOpen
+		}
+	}
+}
+
+func (j *memoryJob) openAsks(now time.Time) (asks []*OpenAsk) {
+	for _, ask := range j.asks {
+		if !j.ended() && ask.takesAnswer(now) {
+			asks = append(asks, &ask.OpenAsk)
+		}
+	}
+	return asks
+}
+
+// answerAsk serves a SIGNAL that answers an ask.
+func (m *memory) answerAsk(queue string, request *apiRequest) (reply signalReply, err error) {
+	number, _, found := strings.Cut(request.Ask, "-")
+	seq, err := strconv.ParseUint(number, 10, 64)
+	if err != nil || !found {
+		return reply, rejectedf(`invalid "ask" %.100q: use the ID of an ask`, request.Ask)
+	}
+	job := m.findJob(queue, &apiRequest{Seq: seq})
+	if job == nil || (request.Tenant != "" && request.Tenant != job.Tenant) {
+		return reply, fmt.Errorf("%w: its job is unknown", errAskClosed)
+	}
+	ask := job.findAsk(request.Ask)
+	switch {
+	case len(request.Value) > testMaxValue && m.strict:
+		return reply, rejectedf("an answer holds 4 MiB; send a reference")
+	case ask.state == askAnswered || (ask.answer != nil && !job.ended()):
+		return signalReply{Duplicate: true}, nil
+	case job.ended() || !ask.takesAnswer(m.now):
+		return reply, errAskClosed
+	}
+	job.arrivals++
+	ask.answer = &waitEvent{Type: eventAnswer, Name: ask.ID, Seq: job.arrivals, Time: m.now.UnixMilli(), Value: request.Value}
+	m.wakeWorkflows()
+	return reply, nil
+}

@@ -1,0 +1,121 @@
+package holdfast
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// notifySuffix turns the name of an ask into that of the step which announces it.
+const notifySuffix = ":notify"
+
+// An askChange is an item of the option "asks" of an append.
+type askChange struct {
+	ID    string `json:"id"`
+	State string `json:"state"`
+}
+
+// The states of an askChange.
+const (
+	askOpen     = "open"
+	askRejected = "rejected"
+	askAnswered = "answered"
+	askClosed   = "closed"
+)
+
+// Ask opens a question that takes one answer, and waits for that like [WaitFor]. Use it for every approval: a second answer,
+// or one that comes after the timeout, is told so, and never reaches another ask.
+//
+// The question is any value of up to 8 KiB as JSON, which [Client.Asks] lists. Unless it is nil, notify runs as the step
+// "<name>:notify" once the ask is open, for example to mail an [OpenAsk.Link]. An answer that does not decode into T is
+// quarantined in the job's timeline, and the ask takes another.
+//
+// The ask also closes if the handler cancels ctx, if notify fails for good, and if the job restarts or ends.
+func Ask[T any](
+	ctx context.Context, job *Job, name string, question any, timeout time.Duration, notify func(*OpenAsk) error,
+) (answer T, answered bool, err error) {
+	if job.engine == nil {
+		return answer, false, job.refuseCall("Ask")
+	}
+	var saved *savedCall
+	err = job.engine.runCall(ctx, name, kindAsk, func(c *durableCall) (err error) {
+		if c.saved().State == "" {
+			err = c.openAsk(job, question, timeout)
+		}
+		saved = c.saved()
+		return err
+	})
+	if err == nil && notify != nil && !saved.isOutcome() {
+		_, err = Step(ctx, job, name+notifySuffix, func() (any, error) { return nil, notify(job.describeAsk(saved)) })
+	}
+	if err == nil {
+		job.engine.releaseName(name)
+		answer, answered, err = awaitAsk[T](ctx, job.engine, name)
+	}
+	if err != nil && saved != nil && !errors.Is(err, ErrSuspended) {
+		job.engine.closeAsk(saved.Ask)
+	}
+	return answer, answered, err
+}
+
+// openAsk saves a new ask, which then takes an answer.
+func (c *durableCall) openAsk(job *Job, question any, timeout time.Duration) error {
+	if timeout > maxDelay && timeout != Forever {
+		return errLongWait(c.name, timeout)
+	}
+	id := fmt.Sprintf("%d-%s", job.Seq, rand.Text())
+	entry := &journalEntry{Kind: kindAsk, Name: c.name, State: stepWaiting, Ask: id, MS: toMillis(timeout)}
+	c.withoutLock(func() { entry.value = job.encodeWork("the question of "+c.name, question) })
+	if isLost(entry.value) {
+		return permanentf("the question of %q cannot be saved: %s", c.name, causeOfLoss(entry.value))
+	}
+	return c.awaitSave(c.queueEntry(entry, appendOptions{Asks: []askChange{{id, askOpen}}}))
+}
+
+func (j *Job) describeAsk(saved *savedCall) *OpenAsk {
+	ask := &OpenAsk{
+		ID: saved.Ask, Name: saved.Name, Question: json.RawMessage(string(saved.value)), Asked: time.UnixMilli(saved.time),
+		Queue: j.Queue, Task: j.Task, Seq: j.Seq, Tenant: j.Tenant, client: j.client,
+	}
+	if saved.Until != 0 {
+		ask.Deadline = time.UnixMilli(saved.Until)
+	}
+	return ask
+}
+
+// releaseName lets the second part of a call use the name of the first.
+func (e *engine) releaseName(name string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	delete(e.entered, name)
+}
+
+// awaitAsk blocks until an ask that has been saved has an outcome.
+func awaitAsk[T any](ctx context.Context, e *engine, name string) (answer T, answered bool, err error) {
+	err = e.runCall(ctx, name, kindAsk, func(c *durableCall) (err error) {
+		if saved := c.saved(); !saved.isOutcome() {
+			err = c.awaitEvent(&openWait{waitSpec: waitSpec{Ask: saved.Ask}, check: checkDecodes[T]}, nil)
+		}
+		if err != nil || c.saved().State != stepDone {
+			return err
+		}
+		answer, err = stepValue[T](name, c.saved().value)
+		answered = err == nil
+		return asUnreadable(err)
+	})
+	return answer, answered, err
+}
+
+// closeAsk closes an ask that the handler no longer waits for. That needs no entry: the server opens the ask again if a
+// later run is suspended on it.
+func (e *engine) closeAsk(id string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if id != "" && e.haltCause == nil {
+		e.closing = append(e.closing, askChange{id, askClosed})
+		e.changed.Broadcast()
+	}
+}
