@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,7 +19,8 @@ import (
 const (
 	// answerTimeout is how long a request that has reached the server waits for its answer before it is sent again.
 	answerTimeout = 2 * time.Second
-	// timePerMiB lengthens that wait for each whole MiB of a request. Repeats of large ones would keep a busy server busy.
+	// timePerMiB lengthens that wait for each whole MiB of a request, and the pause after an overload by up to half as much.
+	// Quick repeats of large requests would keep a busy server busy.
 	timePerMiB = 4 * time.Second
 	// watchAfter is how long a request waits for its answer before watchRequest starts to check why there is none.
 	watchAfter = 50 * time.Millisecond
@@ -106,12 +108,16 @@ func (c *conn) request(ctx context.Context, m *nats.Msg, timeout time.Duration, 
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timeout += time.Duration(len(m.Data)>>20) * timePerMiB
+	extra := time.Duration(len(m.Data)>>20) * timePerMiB
+	timeout += extra
 	earlier := c.LastError()
 	watch := time.AfterFunc(watchAfter, func() { cancel(c.watchRequest(ctx, m.Subject, earlier, timeout, f)) })
 	defer watch.Stop()
 
 	answer, err := c.RequestMsgWithContext(ctx, m)
+	if err == nil && extra > 0 && isOverloaded(answer) {
+		sleep(ctx, rand.N(extra/2)) //nolint:gosec // jitter
+	}
 	switch {
 	case err == nil && len(answer.Data) == 0 && answer.Header.Get("Status") != "":
 		return nil, fmt.Errorf("%w: %s", errTransient, statusText(answer))
@@ -130,6 +136,11 @@ func (c *conn) request(ctx context.Context, m *nats.Msg, timeout time.Duration, 
 		err = nats.ErrTimeout
 	}
 	return nil, fmt.Errorf("%w: %s: %w", errTransient, m.Subject, err)
+}
+
+// isOverloaded reports whether the server had no space for a request, or for one of its jobs.
+func isOverloaded(answer *nats.Msg) bool {
+	return answer.Header.Get("Status") == "429" || bytes.Contains(answer.Data, []byte(`"code":429,`))
 }
 
 // watchRequest returns the cause once a request is denied, has timed out, has lost its connection or has ended. The timeout
