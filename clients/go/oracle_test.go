@@ -70,7 +70,8 @@ func (o *oracleCase) syncClock() {
 		in := o.Inputs[0]
 		m.now = o.began.Add(fromMillis(in.At))
 		request := &apiRequest{Name: in.Signal, Topic: in.Topic, MessageID: fmt.Sprint(len(o.Inputs)), Value: []byte(toJSON(in.Value))}
-		_, _ = m.handleJobRequest("SIGNAL", m.jobs[0], request) // fails after the job's end
+		request.Seq = 1
+		_, _ = m.handleJobRequest("SIGNAL", m.jobs[0].queue, request) // fails after the job's end
 	}
 	m.now = time.Now()
 }

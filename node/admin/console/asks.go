@@ -9,11 +9,11 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// shownAsks is about how many asks a page has.
-const shownAsks = 50
+// asksPerPage is about how many asks a page has.
+const asksPerPage = 50
 
-// ask is an open ask for the page. Its question is text, because the page would round large numbers.
-type ask struct {
+// shownAsk is an open ask for the page. Its question is text, because the page would round large numbers.
+type shownAsk struct {
 	ID       string    `json:"id"`
 	Name     string    `json:"name"`
 	Question *content  `json:"question,omitempty"`
@@ -23,8 +23,8 @@ type ask struct {
 	Tenant   string    `json:"tenant,omitempty"`
 }
 
-func newAsk(open *jsapi.JobAsk, seq uint64, tenant string) ask {
-	shown := ask{ID: open.ID, Name: open.Name, Asked: open.Asked, Deadline: open.Deadline, Seq: seq, Tenant: tenant}
+func newAsk(open *jsapi.JobAsk, seq uint64, tenant string) shownAsk {
+	shown := shownAsk{ID: open.ID, Name: open.Name, Asked: open.Asked, Deadline: open.Deadline, Seq: seq, Tenant: tenant}
 	if len(open.Question) > 0 {
 		shown.Question = new(newContent(open.Question, len(open.Question)))
 	}
@@ -32,8 +32,8 @@ func newAsk(open *jsapi.JobAsk, seq uint64, tenant string) ask {
 }
 
 type askPage struct {
-	Asks []ask  `json:"asks"`
-	Next uint64 `json:"next,string,omitempty"`
+	Asks []shownAsk `json:"asks"`
+	Next uint64     `json:"next,string,omitempty"`
 }
 
 func (a *api) listAsks(ctx context.Context, q url.Values) (any, error) {
@@ -42,8 +42,8 @@ func (a *api) listAsks(ctx context.Context, q url.Values) (any, error) {
 	if err := cmp.Or(targetErr, fromErr); err != nil {
 		return nil, err
 	}
-	found, err := a.client(t.Account).ListAsks(ctx, t.Stream, q.Get("tenant"), from, shownAsks)
-	page := askPage{Asks: []ask{}, Next: found.Next}
+	found, err := a.client(t.Account).ListAsks(ctx, t.Stream, q.Get("tenant"), from, asksPerPage)
+	page := askPage{Asks: []shownAsk{}, Next: found.Next}
 	for i := range found.Asks {
 		open := &found.Asks[i]
 		page.Asks = append(page.Asks, newAsk(&open.JobAsk, open.Seq, open.Tenant))
@@ -51,7 +51,7 @@ func (a *api) listAsks(ctx context.Context, q url.Values) (any, error) {
 	return page, err
 }
 
-func hideQuestions(asks []ask) {
+func hideQuestions(asks []shownAsk) {
 	for i := range asks {
 		asks[i].Question = nil
 	}

@@ -42,10 +42,10 @@ type job struct {
 	// Failing is the result of jsapi.JobInfo.Failing.
 	Failing bool `json:"failing,omitempty"`
 	// Awaited sums up the waits of a suspended workflow. Timeline is not set in a list.
-	Awaited  string    `json:"awaited,omitempty"`
-	Waits    []wait    `json:"waits,omitempty"`
-	Asks     []ask     `json:"asks,omitempty"`
-	Timeline *timeline `json:"timeline,omitempty"`
+	Awaited  string     `json:"awaited,omitempty"`
+	Waits    []wait     `json:"waits,omitempty"`
+	Asks     []shownAsk `json:"asks,omitempty"`
+	Timeline *timeline  `json:"timeline,omitempty"`
 	// UnreadMessages and ErrorFields, which are those of the last error, are not set in a list.
 	UnreadMessages []unreadMessage `json:"unread_messages,omitempty"`
 	ErrorFields    string          `json:"error_fields,omitempty"`
