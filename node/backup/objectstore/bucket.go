@@ -160,7 +160,8 @@ func (b *bucket) List(ctx context.Context, prefix string) (objects []Object, err
 			if o.Err != nil {
 				return o.Err
 			}
-			objects = append(objects, Object{strings.TrimPrefix(o.Key, b.prefix), o.Size, o.ETag})
+			stamp := cmp.Or(o.ETag, stampOf(o.Size, o.LastModified))
+			objects = append(objects, Object{strings.TrimPrefix(o.Key, b.prefix), o.Size, stamp})
 		}
 		return ctx.Err() // a cancelled listing just ends
 	})

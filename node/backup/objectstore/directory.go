@@ -156,7 +156,7 @@ func (d directory) List(ctx context.Context, prefix string) (objects []Object, e
 		case err != nil || info == nil:
 			return err
 		case !strings.HasPrefix(entry.Name(), partialPrefix):
-			objects = append(objects, Object{key, info.Size(), fmt.Sprint(info.Size(), info.ModTime().UnixNano())})
+			objects = append(objects, Object{key, info.Size(), stampOf(info.Size(), info.ModTime())})
 		case time.Since(info.ModTime()) > abandonedAfter:
 			abandoned = append(abandoned, key)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 )
 
 // A Store holds objects, which appear whole or not at all. Keys are paths with slashes. It is safe for concurrent use.
@@ -28,9 +29,11 @@ type Store interface {
 type Object struct {
 	Key  string
 	Size int64
-	// Stamp changes when the object is overwritten with other contents. In a bucket, it is the ETag.
+	// Stamp changes when the object is overwritten with other contents. In a bucket, it is the ETag, if there is one.
 	Stamp string
 }
+
+func stampOf(size int64, modified time.Time) string { return fmt.Sprint(size, modified.UnixNano()) }
 
 var (
 	// ErrMissing reports that an object does not exist.

@@ -55,6 +55,15 @@ func TestStoresBehaveAlike(t *testing.T) {
 		if _, err := store.Get(t.Context(), "a/v1/two"); !errors.Is(err, ErrMissing) {
 			t.Errorf("%T reads a deleted object: %v", store, err)
 		}
+		stampAfter := func(contents string) string {
+			must(t, store.Put(t.Context(), "a/v1/one", []byte(contents)))
+			objects, err := store.List(t.Context(), "a/")
+			must(t, err)
+			return objects[0].Stamp
+		}
+		if stamp := stampAfter("old"); stamp == stampAfter("newer") {
+			t.Errorf("%T keeps the stamp %q of an overwritten object", store, stamp)
+		}
 	}
 }
 

@@ -89,7 +89,7 @@ func TestAnOutageOfTenMinutesLeavesNoGap(t *testing.T) {
 	for _, part := range []string{"storage", "archiver"} {
 		t.Run(part, func(t *testing.T) {
 			t.Parallel()
-			s := newSite(t)
+			s := newLargeSite(t)
 			c := s.startCluster(3, "--groups", "2")
 			load := newClients(t, c.URLs(), new(ledger))
 			load.declare(t, "A")
@@ -210,7 +210,7 @@ func (c *clients) fill(tb testing.TB, bytes int) {
 
 func TestABurstOnASlowLinkLeavesNoGap(t *testing.T) {
 	const burst = 600e6
-	s := newSite(t)
+	s := newLargeSite(t)
 	s.limitUploads()
 	c := s.startCluster(1)
 	load := newClients(t, c.URLs(), new(ledger))
@@ -226,7 +226,7 @@ func TestABurstOnASlowLinkLeavesNoGap(t *testing.T) {
 }
 
 func TestAMoveOnASlowLinkLeavesNoGap(t *testing.T) {
-	s := newSite(t)
+	s := newLargeSite(t)
 	s.limitUploads()
 	c := s.startCluster(1, "--groups", "2")
 	load := newClients(t, c.URLs(), new(ledger))

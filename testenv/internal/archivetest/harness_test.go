@@ -28,6 +28,7 @@ type site struct {
 	address        string // of the S3 server
 	key, secret    string
 	token          string // of a session
+	s3Flags        []string
 	s3, archiver   *process.Child
 	archiverListen string
 }
@@ -39,8 +40,12 @@ func must(tb testing.TB, err error) {
 	}
 }
 
-func newSite(tb testing.TB) *site {
+// newLargeSite has no ETags. rclone computes them in each listing, which would take longer than a request may stay silent.
+func newLargeSite(tb testing.TB) *site { return newSite(tb, "--etag-hash", "") }
+
+func newSite(tb testing.TB, s3Flags ...string) *site {
 	s := newSiteWithoutServer(tb, "RCLONE")
+	s.s3Flags = s3Flags
 	must(tb, os.MkdirAll(filepath.Join(s.dir, "s3", "jobs"), 0o700))
 	s.startS3()
 	return s
@@ -72,8 +77,11 @@ func (s *site) start(name string, env []string, bin string, args ...string) *pro
 }
 
 func (s *site) startS3() {
-	s.s3 = s.start("s3", nil, os.Getenv("RCLONE"), "serve", "s3", filepath.Join(s.dir, "s3"), "--addr", s.address,
-		"--auth-key", "test-key,test-secret", "--config", os.DevNull, "--cache-dir", filepath.Join(s.dir, "cache"))
+	args := []string{
+		"serve", "s3", filepath.Join(s.dir, "s3"), "--addr", s.address,
+		"--auth-key", "test-key,test-secret", "--config", os.DevNull, "--cache-dir", filepath.Join(s.dir, "cache"),
+	}
+	s.s3 = s.start("s3", nil, os.Getenv("RCLONE"), append(args, s.s3Flags...)...)
 	poll.For(s.tb, "the S3 server", func() error {
 		conn, err := net.Dial("tcp", s.address)
 		if err != nil {
