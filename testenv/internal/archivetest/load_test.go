@@ -1,6 +1,7 @@
 package archivetest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -27,6 +28,8 @@ type ledgerJob struct {
 	sent, confirmed time.Time
 	// started has the start of each run that ends the job.
 	started []time.Time
+	// replied is when the request with the outcome of the first such run returned.
+	replied time.Time
 }
 
 func (l *ledger) update(id string, f func(*ledgerJob)) {
@@ -192,6 +195,7 @@ func (c *clients) runJob(job *nats.Msg, each time.Duration) {
 		if _, err := c.send(job.Reply, reply); err == nil {
 			c.ended.Add(1)
 		}
+		c.update(id, func(j *ledgerJob) { j.replied = cmp.Or(j.replied, time.Now()) })
 	}
 }
 

@@ -134,6 +134,8 @@ func TestTheGuideRestoresABusyQueueInPlaceThroughKills(t *testing.T) {
 				t.Errorf("the erased job %s is back: %+v", id, job)
 			}
 		case len(job.started) == 0 && (job.confirmed.IsZero() || wasInFlight):
+		case job.cameBackAfterFailing(id, restoreAt, purged):
+			dead++
 		case len(job.started) != 1:
 			t.Errorf("the job %s has run %d times: %+v", id, len(job.started), job)
 		case strings.Contains(id, failing):
@@ -145,4 +147,10 @@ func TestTheGuideRestoresABusyQueueInPlaceThroughKills(t *testing.T) {
 	if letters := workers.stored(t, "EMAILS_DEAD"); letters != dead || dead == 0 || rescued < 300 {
 		t.Errorf("%d jobs were rescued, and %d dead jobs have %d letters", rescued, dead, letters)
 	}
+}
+
+// cameBackAfterFailing reports whether a job that has run twice was running during a purge. If such a run fails, the guide
+// says that the job comes back.
+func (j *ledgerJob) cameBackAfterFailing(id string, purgeBegan, purgeEnded time.Time) bool {
+	return strings.Contains(id, failing) && len(j.started) == 2 && j.started[0].Before(purgeEnded) && j.replied.After(purgeBegan)
 }
