@@ -43,8 +43,11 @@ func TestGeneratedHistories(t *testing.T) {
 			})
 			h.upgrade()
 			h.play(25, []step{
-				{"a missing object", h.loseObject}, {"a truncated log", h.truncateLog}, {"a repaired clock", h.gainOffset},
-				{"a move during an outage", h.moveUnseen}, {"a corrupt object", h.corruptObject},
+				{"a missing object", h.loseObject},
+				{"a truncated log", h.truncateLog},
+				{"a repaired clock", h.gainOffset},
+				{"a move during an outage", h.moveUnseen},
+				{"a corrupt object", h.corruptObject},
 			})
 			if h.exports == 0 {
 				t.Error("no export at a moment has succeeded")
