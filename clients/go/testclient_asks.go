@@ -116,7 +116,8 @@ func (m *memory) answerAsk(queue string, request *apiRequest) (reply signalReply
 		return reply, errAskClosed
 	}
 	job.arrivals++
-	ask.answer = &waitEvent{Type: eventAnswer, Name: ask.ID, Seq: job.arrivals, Time: m.now.UnixMilli(), Value: request.Value}
+	ask.answer = &waitEvent{Type: eventAnswer, Name: ask.ID, Seq: job.arrivals, Time: m.now.UnixMilli()}
+	ask.answer.Value = request.Value
 	m.wakeWorkflows()
 	return reply, nil
 }

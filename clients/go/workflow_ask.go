@@ -34,6 +34,8 @@ const (
 // quarantined in the job's timeline, and the ask takes another.
 //
 // The ask also closes if the handler cancels ctx, if notify fails for good, and if the job restarts or ends.
+//
+//nolint:revive // argument-limit: every ask needs them all.
 func Ask[T any](
 	ctx context.Context, job *Job, name string, question any, timeout time.Duration, notify func(*OpenAsk) error,
 ) (answer T, answered bool, err error) {

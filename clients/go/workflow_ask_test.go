@@ -157,7 +157,7 @@ func TestACancelledStepKeepsItsOutput(t *testing.T) {
 	ref := must(payTask.Enqueue(t.Context(), c.Client, 0))
 	_ = c.Drain(t.Context(), payTask.Handle(func(ctx context.Context, job *Job, _ int) (string, error) {
 		return Step(ctx, job, "stream", func() (string, error) {
-			job.Emit("token", "Hello")
+			equal(t, job.Emit("token", "Hello"), nil)
 			return "", errors.Join(ref.Cancel(t.Context()), ctx.Err())
 		})
 	}))
@@ -172,7 +172,7 @@ func TestTheJournalCacheHasALimitAndAnExpiry(t *testing.T) {
 			cache.put(journalKey{"Q", seq}, journalLines{count: 1, bytes: maxCachedBytes / 4})
 		}
 		equal(t, fmt.Sprint(cache.take(journalKey{"Q", 0}).count, cache.take(journalKey{"Q", 1}).count), "0 1")
-		time.Sleep(cacheTime)
+		<-time.After(cacheTime)
 		synctest.Wait()
 		equal(t, []any{cache.take(journalKey{"Q", 2}).count, cache.bytes}, []any{0, 0})
 	})

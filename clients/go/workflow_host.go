@@ -48,7 +48,7 @@ func (h jobHost) runWorkflow(ctx context.Context) (result []byte, err error) {
 	return result, err
 }
 
-// readJournal returns the lines that the job had at its delivery. It reads those that neither the delivery nor the cache has.
+// readJournal returns the lines that the job had at its delivery. It reads those that are not inline or cached.
 func (h jobHost) readJournal() (lines journalLines, err error) {
 	count, inline, _ := strings.Cut(h.Header(hdrJournal), " ")
 	length, _ := strconv.Atoi(count)

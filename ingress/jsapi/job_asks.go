@@ -15,8 +15,8 @@ const (
 	MaxJobAsks = 64
 )
 
-// HdrJobSender names a signal's sender, such as a signed link. Once a restart has consumed a signal with this header, a later
-// signal with the same value is a duplicate. It has no effect below feature level 16.
+// HdrJobSender names a signal's sender, such as a signed link. Once a restart has consumed a signal with this header, a
+// later signal with the same header is a duplicate. It has no effect below feature level 16.
 const HdrJobSender = "X-Holdfast-Sender"
 
 // ReasonClosed is the Reason of the error for an answer whose ask is not open, and has had no answer.

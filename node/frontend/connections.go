@@ -20,7 +20,6 @@ import (
 
 // natsHub implements ports.Hub on the embedded server.
 type natsHub struct {
-	level func() int
 	*backlogMeter
 
 	hub       *hub.Hub
@@ -28,6 +27,7 @@ type natsHub struct {
 	log       *zap.Logger
 	receivers *hub.Receivers
 	origins   *origins.Finder
+	level     func() int // the cluster's feature level
 }
 
 func (h natsHub) Receivers() ports.Receivers { return h.receivers } //nolint:ireturn // required by the interface

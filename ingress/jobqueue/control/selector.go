@@ -29,6 +29,8 @@ func (q *Queue) newSelector(req *jsapi.JobListRequest) (_ selector, err *jsapi.E
 	err = cmp.Or(checkView(req), err)
 	switch {
 	case err != nil:
+	case req.View == jsapi.JobViewAsks && req.Batch+req.After != "":
+		err = badRequest(`the view "asks" takes no batch`)
 	case req.Batch != "" && req.After != "":
 		err = badRequest(`"batch" and "after" cannot be combined: send only one of them`)
 	case !slices.Contains(states, req.State) && req.View != viewEnded:

@@ -17,11 +17,7 @@ const maxSearchedTenants = 20_000
 func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 	accepted := jsapi.JobListRequest{View: req.View, Tenant: req.Tenant, Limit: req.Limit, Data: req.Data}
 	switch req.View {
-	case "", jsapi.JobViewRetrying, jsapi.JobViewFailing, viewPending:
-	case jsapi.JobViewAsks:
-		if req.Batch+req.After != "" {
-			return badRequest(`the view "asks" takes no batch`)
-		}
+	case "", jsapi.JobViewRetrying, jsapi.JobViewFailing, viewPending, jsapi.JobViewAsks:
 	case viewEnded:
 		if !req.State.Final() || req.Batch+req.After != "" {
 			return badRequest(`the view "ended" needs the "state" done, dead or cancelled, and takes no batch`)

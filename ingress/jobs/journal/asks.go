@@ -236,7 +236,8 @@ func (s *Store) OpenAsks(seq uint64, now int64, offset time.Duration) (asks []js
 		}
 		s.eachLine(&h, ask.Entry, 0, func(line []byte) bool {
 			_, entry := splitLine(line)
-			if _, question, _ := parseAskEntry(entry, ask.ID); len(question) <= jsapi.MaxJobQuestion && json.Valid(question) {
+			_, question, _ := parseAskEntry(entry, ask.ID)
+			if len(question) <= jsapi.MaxJobQuestion && json.Valid(question) {
 				open.Question = bytes.Clone(question)
 			}
 			return false

@@ -66,7 +66,7 @@ type action struct {
 func (a *api) handleAction(r *http.Request) (any, error) {
 	name := r.PathValue("action")
 	var act action
-	if err := readAction(r, maxActionBytes, &act); err != nil {
+	if err := readAction(r, &act); err != nil {
 		return nil, err
 	}
 	calls, err := act.buildCalls(name)
@@ -172,15 +172,15 @@ func (act *action) buildCalls(name string) ([]apiCall, error) {
 	return calls, nil
 }
 
-// readAction decodes the body of a POST, which has at most limit bytes.
-func readAction(r *http.Request, limit int64, act interface{ check() error }) error {
+// readAction decodes the body of a POST, which has at most maxActionBytes.
+func readAction(r *http.Request, act interface{ check() error }) error {
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
 		return fail(http.StatusUnsupportedMediaType, "the Content-Type must be application/json")
 	}
-	dec := json.NewDecoder(io.LimitReader(r.Body, limit))
+	dec := json.NewDecoder(io.LimitReader(r.Body, maxActionBytes))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(act); err != nil {
-		return fail(http.StatusBadRequest, "the body must be an action of at most %d bytes: %v", limit, err)
+		return fail(http.StatusBadRequest, "the body must be an action of at most %d bytes: %v", maxActionBytes, err)
 	}
 	return act.check()
 }

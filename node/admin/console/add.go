@@ -16,9 +16,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
-// maxNewJobBytes bounds the JSON of a job that is added by hand.
-const maxNewJobBytes = 2 * jsapi.MaxJobValue
-
 // newJob is the body of POST add. The queue validates the options, as it does for any publisher.
 type newJob struct {
 	target
@@ -44,7 +41,7 @@ type added struct {
 
 func (a *api) addJob(r *http.Request) (any, error) {
 	var j newJob
-	if err := readAction(r, maxNewJobBytes, &j); err != nil {
+	if err := readAction(r, &j); err != nil {
 		return nil, err
 	}
 	return a.enqueueJob(r, "add", j.target, func(_ context.Context, queue *jsapi.StreamConfig) (*ports.Msg, error) {
@@ -67,7 +64,7 @@ func (a *api) rerunJob(r *http.Request) (any, error) {
 		Seq   uint64 `json:"seq,string"`
 		MsgID string `json:"msg_id"` // as in newJob
 	}
-	if err := readAction(r, maxActionBytes, &j); err != nil {
+	if err := readAction(r, &j); err != nil {
 		return nil, err
 	}
 	return a.enqueueJob(r, "rerun", j.target, func(ctx context.Context, queue *jsapi.StreamConfig) (*ports.Msg, error) {

@@ -65,7 +65,7 @@ func (a *api) changeMatches(r *http.Request) (any, error) {
 		Seqs     []json.Number     `json:"seqs"`
 		Children bool              `json:"children"`
 	}
-	if err := readAction(r, maxActionBytes, &act); err != nil {
+	if err := readAction(r, &act); err != nil {
 		return nil, err
 	}
 	request := jsapi.JobBulkRequest{Action: act.Action, Text: act.Text, In: act.In, Children: act.Children}

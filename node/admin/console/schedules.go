@@ -18,7 +18,7 @@ func (a *api) changeSchedule(r *http.Request) (any, error) {
 		Name   string               `json:"name"`
 		Tenant *string              `json:"tenant"`
 	}
-	if err := readAction(r, maxActionBytes, &act); err != nil {
+	if err := readAction(r, &act); err != nil {
 		return nil, err
 	}
 	if act.Action != jsapi.ScheduleRun && act.Action != jsapi.SchedulePause && act.Action != jsapi.ScheduleResume {
