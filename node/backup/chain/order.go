@@ -53,24 +53,46 @@ func trust(s *Segment) int {
 	return 1
 }
 
-// inLogOrder sorts segments, the furthest in the cluster's logs first. The dates order the unreadable ones.
+// inLogOrder sorts segments, the furthest in the cluster's logs first. An unreadable segment ranks as its nearest readable
+// ancestor. If it has none, it comes first or last, depending on its date.
 func (c *Catalog) inLogOrder(ctx context.Context, links []*Link) ([]*Link, error) {
 	if len(links) < 2 {
 		return links, nil
 	}
+	var ranked, unranked []*Link
+	ranks := make(map[*Link]*Segment)
 	for _, link := range links {
-		if _, err := c.head(ctx, link); err != nil && !IsLoss(err) {
+		s, err := c.nearestReadable(ctx, link)
+		switch {
+		case err != nil:
 			return nil, err
+		case s == nil:
+			unranked = append(unranked, link)
+		default:
+			ranked, ranks[link] = append(ranked, link), s
 		}
 	}
-	slices.SortStableFunc(links, func(a, b *Link) int {
-		order := 0
-		if c.heads[a.ID] != nil && c.heads[b.ID] != nil {
-			order = compareProgress(c.heads[b.ID], c.heads[a.ID])
-		}
-		return cmp.Or(order, b.Time.Compare(a.Time))
+	slices.SortStableFunc(ranked, func(a, b *Link) int {
+		return cmp.Or(compareProgress(ranks[b], ranks[a]), b.Time.Compare(a.Time))
 	})
-	return links, nil
+	for _, link := range unranked {
+		if len(ranked) > 0 && link.Time.After(ranked[0].Time) {
+			ranked = slices.Insert(ranked, 0, link)
+		} else {
+			ranked = append(ranked, link)
+		}
+	}
+	return ranked, nil
+}
+
+// nearestReadable returns a segment, or else its nearest ancestor that is not lost, or nil.
+func (c *Catalog) nearestReadable(ctx context.Context, link *Link) (*Segment, error) {
+	for ; link != nil; link = c.links[link.parent] {
+		if s, err := c.head(ctx, link); !IsLoss(err) {
+			return s, err
+		}
+	}
+	return nil, nil
 }
 
 // Newest returns the segment that is furthest in the cluster's logs, without its entries. Both results are nil if the

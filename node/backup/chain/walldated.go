@@ -78,13 +78,18 @@ func (c *Catalog) lastWithEntryBefore(
 // last of them has arrived.
 func (c *Catalog) newestEntry(ctx context.Context, chain Chain, position int) (date time.Time, arrival int, err error) {
 	end := c.heads[chain[position].ID]
-	for _, track := range end.Tracks {
+	arrival, err = c.firstWhere(ctx, chain[:position], 0, func(s *Segment) bool { return compareLogs(s, end) >= 0 })
+	return end.newestEntry(), arrival, err
+}
+
+// newestEntry returns the latest date among the last entries of a segment's groups, or the zero time.
+func (s *Segment) newestEntry() (date time.Time) {
+	for _, track := range s.Tracks {
 		if at := time.Unix(0, track.Last.AppendedAt).UTC(); track.Last.AppendedAt != 0 && at.After(date) {
 			date = at
 		}
 	}
-	arrival, err = c.firstWhere(ctx, chain[:position], 0, func(s *Segment) bool { return compareLogs(s, end) >= 0 })
-	return date, arrival, err
+	return date
 }
 
 // reachedBy returns the moment before which the segment at a position has everything. That is the start of its cut, unless
@@ -119,22 +124,39 @@ func (c *Catalog) isDatedBehind(ctx context.Context, chain Chain, position int, 
 }
 
 // isRefuted reports whether a plan ends with a wall-dated cut, and any chain has further entries from before its moment.
+// If the next entries are lost, nothing shows that the cluster was idle, so the plan must end with its newest entry.
 func (c *Catalog) isRefuted(ctx context.Context, p *Plan) (bool, error) {
 	if !p.end.Cut.IsWallDated() {
 		return false, nil
 	}
 	settled := p.Moment.Add(-time.Second) // an entry that is appended just before a cut is confirmed after it
+	newest := p.end.newestEntry()
+	restsOnCut := p.end.Cut.Began.Sub(newest) > clockSlack && p.Moment.After(newest)
 	for _, tip := range c.Tips() {
 		chain := c.ChainTo(tip.ID)
 		further, err := c.firstWhere(ctx, chain, 0, func(s *Segment) bool { return compareLogs(s, p.end) > 0 })
 		if err != nil {
 			return false, err
 		}
-		if further < len(chain) && c.heads[chain[further].ID].addsEntriesBefore(p.end, settled) {
+		if further == len(chain) {
+			continue
+		}
+		isUnproven := restsOnCut && c.followsLoss(chain, further, p.end)
+		if isUnproven || c.heads[chain[further].ID].addsEntriesBefore(p.end, settled) {
 			return true, nil
 		}
 	}
 	return false, nil
+}
+
+// followsLoss reports whether the entries that follow end may be lost, given the position of the first segment that is
+// unreadable or further than end.
+func (c *Catalog) followsLoss(chain Chain, further int, end *Segment) bool {
+	if further == 0 {
+		return chain[0].parent != noParent
+	}
+	previous := c.heads[chain[further-1].ID]
+	return c.heads[chain[further].ID] == nil && previous != nil && compareLogs(previous, end) == 0
 }
 
 // addsEntriesBefore reports whether s has a group that is further than in other, and whose last entry is from before a

@@ -33,7 +33,12 @@ type history struct {
 // To repeat one history, give -run GeneratedHistories/^SEED$ and enough -seeds.
 func TestGeneratedHistories(t *testing.T) {
 	t.Parallel()
-	for seed := range *seeds {
+	// These have forks or wrong wall clocks beside lost objects, which few histories do.
+	rare := []int{44, 132, 185}
+	for seed := range max(*seeds, slices.Max(rare)+1) {
+		if seed >= *seeds && !slices.Contains(rare, seed) {
+			continue
+		}
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			t.Parallel()
 			h := &history{random: rand.New(rand.NewPCG(uint64(seed), 0))}
