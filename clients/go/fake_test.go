@@ -166,6 +166,7 @@ func (s *fakeServer) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (an
 		return nil, err
 	}
 	s.set(func() {
+		m.Data = slices.Clone(m.Data) // as a connection does
 		s.requests = append(s.requests, m)
 		if s.intercept != nil {
 			answer, err = s.intercept(m)

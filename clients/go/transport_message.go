@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"strconv"
@@ -171,21 +172,25 @@ func (m *enqueueMessage) measure() (count, bytes int) {
 }
 
 // body returns the encoded jobs. Those of a withdrawn part are replaced by placeholders, so that they are not stored later
-// and the other jobs keep their indexes.
-func (m *enqueueMessage) body() []byte {
+// and the other jobs keep their indexes. It may use the buffer.
+func (m *enqueueMessage) body(buffer *bytes.Buffer) []byte {
 	if len(m.parts) == 1 && len(m.parts[0].tail) == 0 {
 		return m.parts[0].body
 	}
-	bodies := make([][]byte, 0, 2*len(m.parts))
+	buffer.Reset()
 	for _, p := range m.parts {
 		if p.err != nil {
-			bodies = append(bodies, placeholderJobs(len(p.jobs)))
+			buffer.Write(placeholderJobs(len(p.jobs)))
 		} else {
-			bodies = append(bodies, p.body, p.tail)
+			buffer.Write(p.body)
+			buffer.Write(p.tail)
 		}
 	}
-	return slices.Concat(bodies...)
+	return buffer.Bytes()
 }
+
+// bodyBuffers has the buffers of message bodies. The connection copies a body, so its buffer is free after the request.
+var bodyBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }} //nolint:gochecknoglobals // a cache
 
 // placeholderJobs returns encoded jobs with an empty ID, which the server rejects.
 func placeholderJobs(count int) []byte {

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -290,7 +291,9 @@ func (l *enqueueLane) trySend(m *enqueueMessage) (*enqueueReply, error) {
 	count, size := m.measure()
 	limit := l.conn.bodyLimit()
 	if size <= limit {
-		return l.sendAndRead(m, size, m.body)
+		buffer, _ := bodyBuffers.Get().(*bytes.Buffer)
+		defer bodyBuffers.Put(buffer)
+		return l.sendAndRead(m, size, func() []byte { return m.body(buffer) })
 	}
 	if m.mayBeStored {
 		// The limit has fallen since an earlier try. If that was stored, a repeat without the jobs gets its reply.
