@@ -5,6 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -39,8 +40,12 @@ func (b *Batch) lastPut(key []byte) []byte {
 	}
 }
 
-// payloadOf returns the payload of a message, or nil if there is no such message.
-func (b *Batch) payloadOf(stream record.StreamID, seq uint64) (payload []byte, err error) {
+// payloadOf returns at least the linked part of a message's payload, or nil if there is no such message.
+func (b *Batch) payloadOf(target pack.Target) (payload []byte, err error) {
+	if offered := b.store.offers.take(target); offered != nil {
+		return offered, nil
+	}
+	stream, seq := target.Stream, target.Seq
 	key := messageKey(make([]byte, 0, messageKeySize), stream, seq)
 	row := b.lastPut(key)
 	if row == nil {

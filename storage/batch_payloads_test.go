@@ -53,3 +53,20 @@ func TestLinkedPacksAreStoredLikeWholeOnes(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOfferReplacesOneReadOfTheSameLink(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, testConfig(vfs.NewMem()))
+	b := s.NewBatch()
+	must(t, b.PutMessage(1, 1, record.AppendMessage(nil, &record.Message{Subject: "s", Payload: []byte("stored")})))
+	offered := pack.Target{Stream: 1, Seq: 1, Length: 3}
+	s.OfferPayload(offered, []byte("new"))
+	for _, read := range []struct {
+		target pack.Target
+		want   string
+	}{{pack.Target{Stream: 1, Seq: 1, Length: 6}, "stored"}, {offered, "new"}, {offered, "stored"}} {
+		if got, err := b.payloadOf(read.target); err != nil || string(got) != read.want {
+			t.Errorf("the payload of %+v is %q, want %q: %v", read.target, got, read.want, err)
+		}
+	}
+}

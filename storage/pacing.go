@@ -47,7 +47,7 @@ func (p pacedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, 
 	if err != nil || !strings.HasSuffix(name, ".sst") {
 		return f, err
 	}
-	return &pacedFile{File: f, pacer: p.pacer, resumed: time.Now(), commits: p.pacer.commits.Load()}, nil
+	return &pacedFile{File: newBufferedFile(f), pacer: p.pacer, resumed: time.Now(), commits: p.pacer.commits.Load()}, nil
 }
 
 type pacedFile struct {

@@ -65,6 +65,7 @@ type Store struct {
 	copying *rowCopy // guarded by commitMu; nil unless streams are being moved
 	// missingPayloads is Stats.MissingPayloads.
 	missingPayloads atomic.Uint64
+	offers          offers
 
 	install struct {
 		mu      sync.Mutex

@@ -116,10 +116,22 @@ func (s *Stream) closePack() {
 		encode := pack.Append
 		if s.planner.builder.Size() < maxLinkingEnvelope {
 			encode = pack.AppendLinked
+			s.planner.offerPayloads(k.records)
 		}
 		s.planner.packBuffer = encode(s.planner.packBuffer[:0], k.records)
 		s.planner.builder.StorePack(s.ID, k.key, s.planner.packBuffer)
 		s.packs.open = nil
+	}
+}
+
+// offerPayloads spares the store the reads of the messages that records link to. It leaves out the messages of a tail,
+// because those were never read from the store.
+func (p *Planner) offerPayloads(records []pack.Record) {
+	for i := range records {
+		target, value, ok := records[i].Linked()
+		if source := p.streams[target.Stream]; ok && source != nil && target.Seq < source.tail.Base() {
+			p.store.OfferPayload(target, value)
+		}
 	}
 }
 

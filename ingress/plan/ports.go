@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
@@ -38,6 +39,8 @@ type Store interface {
 	// ReadLimited and ReadSnapshot open views, for reads that may be long.
 	ReadLimited(rows int) (record.View, error)
 	ReadSnapshot(cancel <-chan struct{}) (record.View, error)
+
+	OfferPayload(target pack.Target, value []byte)
 
 	// These list what all streams have.
 	Streams(f func(record.StoredStream) bool) error

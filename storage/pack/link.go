@@ -17,6 +17,24 @@ type link struct {
 	length uint32 // of the value, without its length prefix
 }
 
+// A Target is the start of a message's payload, to which a record links.
+type Target struct {
+	Seq    uint64
+	Stream record.StreamID
+	Length uint32
+}
+
+func (l link) target() Target { return Target{Seq: l.seq, Stream: l.stream, Length: l.length} }
+
+// Linked returns the target of a record that a Writer has made, and its value. It returns false if there is no link.
+func (r *Record) Linked() (target Target, value []byte, ok bool) {
+	if r.link.seq == 0 {
+		return Target{}, nil, false
+	}
+	values := reader{data: r.Values[r.link.offset:]}
+	return r.link.target(), values.readBytes(), true
+}
+
 // Base64Of is Base64 for the start of a message's payload. A record can have one such value.
 func (w *Writer) Base64Of(b []byte, stream record.StreamID, seq uint64) {
 	w.link = link{seq: seq, stream: stream, offset: uint32(len(w.values)), length: uint32(len(b))}
@@ -71,7 +89,7 @@ func appendReplaced(dst, values []byte, offset uint32, value []byte) []byte {
 
 // Resolve turns the result of AppendLinked into that of Append, and returns any other row unchanged. payloadOf returns the
 // payload of a message. If that is nil, the record's value stays empty.
-func Resolve(key uint64, row []byte, payloadOf func(record.StreamID, uint64) ([]byte, error)) ([]byte, error) {
+func Resolve(key uint64, row []byte, payloadOf func(Target) ([]byte, error)) ([]byte, error) {
 	if readMark(row) != markLinked {
 		return row, nil
 	}
@@ -85,7 +103,7 @@ func Resolve(key uint64, row []byte, payloadOf func(record.StreamID, uint64) ([]
 	err := eachWithHead(key, row, func(r Record, head []byte) bool {
 		var payload []byte
 		if r.link.seq != 0 {
-			payload, readErr = payloadOf(r.link.stream, r.link.seq)
+			payload, readErr = payloadOf(r.link.target())
 			payload = payload[:min(len(payload), int(r.link.length))]
 		}
 		parts = append(parts, part{head, r.Values, payload, r.link})

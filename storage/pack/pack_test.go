@@ -103,7 +103,7 @@ func FuzzResolve(f *testing.F) {
 		f.Add(row[:n])
 	}
 	f.Fuzz(func(t *testing.T, row []byte) {
-		whole, err := Resolve(2, row, func(record.StreamID, uint64) ([]byte, error) { return []byte("abcd"), nil })
+		whole, err := Resolve(2, row, func(Target) ([]byte, error) { return []byte("abcd"), nil })
 		if err != nil && !errors.Is(err, record.ErrFormat) {
 			t.Error(err)
 		}

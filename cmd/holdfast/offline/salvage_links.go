@@ -26,8 +26,8 @@ type linkedPayloads struct {
 // noteLinks is called for each item in the first pass over the log.
 func (l *linkedPayloads) noteLinks(_ record.StreamID, it *command.Item) error {
 	// The second pass reports a malformed pack.
-	_, _ = pack.Resolve(it.Seq, it.Body, func(stream record.StreamID, seq uint64) ([]byte, error) {
-		l.wanted[messageID{stream, seq}] = nil
+	_, _ = pack.Resolve(it.Seq, it.Body, func(target pack.Target) ([]byte, error) {
+		l.wanted[messageID{target.Stream, target.Seq}] = nil
 		return nil, nil
 	})
 	return nil
@@ -45,7 +45,8 @@ func (l *linkedPayloads) resolveRow(stream record.StreamID, key uint64, row []by
 	return row
 }
 
-func (l *linkedPayloads) takePayload(stream record.StreamID, seq uint64) ([]byte, error) {
+func (l *linkedPayloads) takePayload(target pack.Target) ([]byte, error) {
+	stream, seq := target.Stream, target.Seq
 	payload := l.wanted[messageID{stream, seq}]
 	delete(l.wanted, messageID{stream, seq})
 	if payload == nil && l.state != nil {
