@@ -21,10 +21,13 @@ func (n *Node) limitBlockCache(ctx context.Context) {
 		if now := n.view.Applied(); now != applied || round%idleRounds == 0 {
 			applied = now
 			var stores []storage.Stats
+			var diskBytes uint64
 			for _, g := range n.host.Groups() {
-				stores = append(stores, g.Reader().Stats())
+				stats := g.Reader().Stats()
+				stores = append(stores, stats)
+				diskBytes += stats.DiskBytes
 			}
-			n.shared.LimitBlocks(config.MaxBlockBytes, stores)
+			n.shared.LimitBlocks(config.BlockLimit(diskBytes), stores)
 		}
 		round++
 		return true

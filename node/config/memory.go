@@ -104,7 +104,7 @@ func (s *Settings) ReplicaBuffers(replicas int) replication.Buffers {
 	planned := sizeCaches(budget, s.plannedReplicas())
 	share := max((planned.Total-planned.Blocks)/memTableCount(replicas), minMemTableBytes)
 	return replication.Buffers{
-		MemTable: int(min(share, storage.DefaultMemTableSize)), LogTail: logTailBytes(budget, replicas),
+		MemTable: int(min(share, s.maxMemTable())), LogTail: logTailBytes(budget, replicas),
 		SmallLog: s.Retention == replication.Retention{} && s.logsCrowdDisk(replicas),
 	}
 }
@@ -159,13 +159,32 @@ func (s *Settings) SizeBuffers(cfg ports.Config, maxPayload, wantedGroups int) p
 const (
 	blockShare    = 16
 	minBlockBytes = 8 << 20
-	// MaxBlockBytes is also the most that blocks take without --memory, when memtables leave more unused.
-	MaxBlockBytes = 128 << 20
+	maxBlockBytes = 128 << 20
 
 	memTableShare    = 8
 	minMemTableBytes = 2 << 20
 	maxMemTableTotal = 2 << 30
 )
+
+// Without --memory, a node takes only what pays off for most loads.
+const (
+	thriftyMemTableBytes = 32 << 20
+	thriftyBlockBytes    = 16 << 20
+	// diskPerBlockByte lets the cached blocks hold the indexes and filters of the tables.
+	diskPerBlockByte = 64
+)
+
+// BlockLimit returns the most that cached blocks take without --memory, given the size of the node's stores.
+func BlockLimit(diskBytes uint64) int64 {
+	return int64(min(max(diskBytes/diskPerBlockByte, thriftyBlockBytes), maxBlockBytes))
+}
+
+func (c *Config) maxMemTable() int64 {
+	if c.Memory == 0 {
+		return thriftyMemTableBytes
+	}
+	return storage.DefaultMemTableSize
+}
 
 // CacheSizes divides memory between the stores of a node. Sizes are in bytes.
 type CacheSizes struct {
@@ -186,7 +205,7 @@ func sizeCaches(memory int64, groups int) CacheSizes {
 	c := CacheSizes{
 		Budget:   memory,
 		MemTable: min(memory/memTableShare, maxMemTableTotal) / memTables,
-		Blocks:   min(max(memory/blockShare, minBlockBytes), MaxBlockBytes),
+		Blocks:   min(max(memory/blockShare, minBlockBytes), maxBlockBytes),
 	}
 	c.MemTable = min(max(c.MemTable, minMemTableBytes), storage.DefaultMemTableSize)
 	c.Total = c.Blocks + memTables*c.MemTable
@@ -200,5 +219,7 @@ func (s *Settings) CacheSizes() CacheSizes {
 		s.Logger.Warn("--memory is more than the container or machine has; the node may be killed under load",
 			zap.Int64("memory_bytes", budget), zap.Int64("available_bytes", limit))
 	}
-	return sizeCaches(budget, s.plannedReplicas())
+	sizes := sizeCaches(budget, s.plannedReplicas())
+	sizes.MemTable = min(sizes.MemTable, s.maxMemTable())
+	return sizes
 }

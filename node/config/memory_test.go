@@ -121,3 +121,16 @@ func TestLogsAreSmallOnASmallDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeWithoutABudgetTakesLessMemory(t *testing.T) {
+	t.Parallel()
+	for diskMiB, want := range map[uint64]int64{0: 16, 1 << 10: 16, 4 << 10: 64, 1 << 20: 128} {
+		if got := BlockLimit(diskMiB << 20); got != want<<20 {
+			t.Errorf("stores of %d MiB get %d bytes for blocks", diskMiB, got)
+		}
+	}
+	unset, large := &Settings{Config: Config{Copies: 1}}, &Settings{Config: Config{Memory: 16 << 30, Copies: 1}}
+	if without, with := unset.ReplicaBuffers(1).MemTable, large.ReplicaBuffers(1).MemTable; without > 32<<20 || with != 64<<20 {
+		t.Errorf("a memtable has %d bytes without --memory, and %d with it", without, with)
+	}
+}

@@ -16,7 +16,7 @@ const (
 	minPercent, defaultPercent = 10, 100
 	// Within these bounds in bytes, the heap may grow so far that collections take cpuShare of the CPU time. Even a heap
 	// with few pointers takes some milliseconds to collect.
-	minHeadroom, maxHeadroom = 40 << 20, 128 << 20
+	minHeadroom, maxHeadroom = 40 << 20, 96 << 20
 	cpuShare                 = 0.04
 	// window is the number of collections over which rates are averaged. Otherwise one new memtable would look like
 	// quick allocation, and raise the peak.
