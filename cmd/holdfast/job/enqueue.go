@@ -17,8 +17,10 @@ import (
 const (
 	maxCoalesced    = 1000
 	maxCoalescedLen = 32 << 20
-	// targetBody is the size up to which jobs share a message. It passes a slow link in seconds.
-	targetBody = 160 << 10
+	// targetBody is the size up to which jobs share a message at first. It passes a slow link in seconds. The size doubles,
+	// up to maxTargetBody, while messages are confirmed within quickReply.
+	targetBody, maxTargetBody = 160 << 10, 4 << 20
+	quickReply                = 100 * time.Millisecond
 	// lengthSize is that of the length before each field.
 	lengthSize = 4
 	// envelopeSize is enough for the headers of a coalesced message.
@@ -33,8 +35,10 @@ type enqueuer struct {
 	subject, headers string
 	// timeout is how long a message is repeated.
 	timeout time.Duration
-	// target starts as targetBody, and falls if a node rejects a message as too large.
+	// target starts as targetBody, and follows the speed of the link.
 	target int
+	// wasSplit is set once a node has rejected a message as too large. The target then only falls.
+	wasSplit bool
 }
 
 // enqueued is the outcome of one job.
@@ -65,17 +69,29 @@ func (e *enqueuer) enqueue(ctx context.Context, payloads [][]byte) (outcomes []e
 		for limit := min(e.target, e.maxBody()); count < len(payloads) && size+e.entrySize(len(payloads[count])) <= limit; {
 			count, size = count+1, size+e.entrySize(len(payloads[count]))
 		}
+		began := time.Now()
 		stored, err := e.enqueueMessage(ctx, payloads[:count])
 		switch {
 		case errors.Is(err, errSplit):
-			e.target = size / 2
+			e.target, e.wasSplit = size/2, true
 		case err != nil:
 			return outcomes, err
 		default:
 			outcomes, payloads = append(outcomes, stored...), payloads[count:]
+			e.adjustTarget(size, time.Since(began))
 		}
 	}
 	return outcomes, nil
+}
+
+// adjustTarget takes the size of a confirmed message, and how long that took.
+func (e *enqueuer) adjustTarget(size int, took time.Duration) {
+	switch {
+	case took > quickReply:
+		e.target = min(e.target, max(size/2, targetBody))
+	case !e.wasSplit:
+		e.target = max(e.target, min(2*size, maxTargetBody))
+	}
 }
 
 // errSplit means that a message stored nothing, because of its size. A node behind another NATS server may accept less than

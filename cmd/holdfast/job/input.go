@@ -7,7 +7,7 @@ import (
 )
 
 // An input reads ahead by up to maxChunks reads of chunkSize, which is the most that decodeText returns at once.
-const chunkSize, maxChunks = 4 << 10, 256
+const chunkSize, maxChunks = 4 << 10, 1024
 
 // An input is read in the background, so that the lines that arrive during one message can share the next.
 type input struct {
