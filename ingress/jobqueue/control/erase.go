@@ -101,10 +101,14 @@ func (q *Queue) checkBulkErase(req *jsapi.JobBulkRequest) *jsapi.Error {
 	return nil
 }
 
+// eraseStepJobs is the most jobs that a JOB.BULK erases in one commit. It exceeds bulkStep, because an erased job starts no
+// other work.
+const eraseStepJobs = 128
+
 // eraseStep is a step of a JOB.BULK with "erase".
 func (o *bulkOp) eraseStep() uint64 {
 	e, step := &eraser{queue: o.queue}, &o.planned
-	for n := 0; o.err == nil && len(step.left) > 0 && n < bulkStep && e.bytes < listStepBytes; n++ {
+	for n := 0; o.err == nil && len(step.left) > 0 && n < eraseStepJobs && e.bytes < plan.StepBytes; n++ {
 		var found bool
 		found, o.err = e.eraseIfSelected(step.left[0], &o.wanted)
 		if found {
