@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 // secretNames matches the names of the query parameters that hold credentials.
@@ -76,9 +77,19 @@ func (patterns secretPatterns) check() error {
 	return nil
 }
 
+// An environmentScan has the secrets among some variables.
+type environmentScan struct{ variables, secrets []string }
+
+// lastScan saves most of the time that masking a short error takes.
+var lastScan atomic.Pointer[environmentScan] //nolint:gochecknoglobals // a cache
+
 // secretsOfEnvironment returns the longest first, because one may contain another. A program may set them at any time.
 func secretsOfEnvironment() (values []string) {
-	for _, variable := range os.Environ() {
+	variables := os.Environ()
+	if last := lastScan.Load(); last != nil && slices.Equal(last.variables, variables) {
+		return last.secrets
+	}
+	for _, variable := range variables {
 		name, value, _ := strings.Cut(variable, "=")
 		value = strings.TrimSpace(value)
 		if len(value) >= minSecretValue && credentialVariable.MatchString(name) {
@@ -86,6 +97,7 @@ func secretsOfEnvironment() (values []string) {
 		}
 	}
 	slices.SortFunc(values, func(a, b string) int { return len(b) - len(a) })
+	lastScan.Store(&environmentScan{variables, values})
 	return values
 }
 

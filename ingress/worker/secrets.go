@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 // secretNames matches the names of the query parameters that hold credentials.
@@ -57,9 +58,19 @@ var (
 		`(\[(?:generated in|cached since|no key|raw sql|caching disabled|insertmanyvalues)[^\]\n]{0,99}\] )[(\[{][^\n]+`)
 )
 
+// An environmentScan has the secrets among some variables.
+type environmentScan struct{ variables, secrets []string }
+
+// lastScan saves most of the time that masking a short error takes.
+var lastScan atomic.Pointer[environmentScan] //nolint:gochecknoglobals // a cache
+
 // secretsOfEnvironment returns the longest first, because one may contain another. A program may set them at any time.
 func secretsOfEnvironment() (values []string) {
-	for _, variable := range os.Environ() {
+	variables := os.Environ()
+	if last := lastScan.Load(); last != nil && slices.Equal(last.variables, variables) {
+		return last.secrets
+	}
+	for _, variable := range variables {
 		name, value, _ := strings.Cut(variable, "=")
 		value = strings.TrimSpace(value)
 		if len(value) >= minSecretValue && credentialVariable.MatchString(name) {
@@ -67,6 +78,7 @@ func secretsOfEnvironment() (values []string) {
 		}
 	}
 	slices.SortFunc(values, func(a, b string) int { return len(b) - len(a) })
+	lastScan.Store(&environmentScan{variables, values})
 	return values
 }
 
