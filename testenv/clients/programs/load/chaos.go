@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
 )
 
@@ -21,11 +23,14 @@ const (
 	plainPerCall = 4
 	children     = 3
 	jobsPerTick  = 2*plainPerCall + 2 + children
+	// In one of burstEvery ticks it also enqueues a backlog of quick jobs, which their workers lease ahead.
+	burstEvery, burstSize = 20, 200
 )
 
 // The argument of each task is the job's name, which is unique.
 var (
 	plain = holdfast.NewTask[string, string](queue, "plain")
+	quick = holdfast.NewTask[string, string](queue, "quick")
 	order = holdfast.NewWorkflow[string, string](queue, "order")
 )
 
@@ -52,21 +57,17 @@ func produce(ctx context.Context, c *holdfast.Client, every time.Duration) error
 	}
 	for pause(ctx, every) == nil {
 		var tick sync.WaitGroup
-		items := make([]holdfast.Item[string], plainPerCall)
-		for i := range items {
-			items[i].Args = rand.Text()
+		for range plainPerCall {
 			tick.Go(func() {
 				name := rand.Text()
 				job, err := plain.Enqueue(calls, c, name)
 				reportEnqueue(name, job, err)
 			})
 		}
-		tick.Go(func() {
-			outcomes, _ := plain.EnqueueMany(calls, c, items) // each outcome has its error
-			for i, outcome := range outcomes {
-				reportEnqueue(items[i].Args, outcome.Job, outcome.Err)
-			}
-		})
+		tick.Go(func() { enqueueMany(calls, c, plain, plainPerCall) })
+		if mathrand.N(burstEvery) == 0 {
+			tick.Go(func() { enqueueMany(calls, c, quick, burstSize) })
+		}
 		tick.Go(func() { start(order, approve) })
 		switch mathrand.N(4) {
 		case 0:
@@ -81,6 +82,17 @@ func produce(ctx context.Context, c *holdfast.Client, every time.Duration) error
 		tick.Wait()
 	}
 	return nil
+}
+
+func enqueueMany(ctx context.Context, c *holdfast.Client, task *holdfast.Task[string, string], count int) {
+	items := make([]holdfast.Item[string], count)
+	for i := range items {
+		items[i].Args = rand.Text()
+	}
+	outcomes, _ := task.EnqueueMany(ctx, c, items) // each outcome has its error
+	for i, outcome := range outcomes {
+		reportEnqueue(items[i].Args, outcome.Job, outcome.Err)
+	}
 }
 
 func reportEnqueue(name string, job *holdfast.Ref[string, string], err error) {
@@ -111,9 +123,18 @@ func approve(ctx context.Context, job *holdfast.Ref[string, string], name string
 	}
 }
 
+// work runs the quick jobs in a service of their own, because the other handlers are too slow for leasing ahead.
 func work(ctx context.Context, c *holdfast.Client) error {
-	return c.Work(ctx, holdfast.Worker{}, handle(plain, runPlain), handle(order, runOrder),
-		handle(saga, runSaga), undo.Handle(runUndo), handle(race, runRace), handle(chat, runChat), handle(agent, runAgent))
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		runQuick := func(context.Context, *holdfast.Job, string) error { return nil }
+		return c.Work(ctx, holdfast.Worker{Service: "quick", Concurrency: 2}, handle(quick, runQuick))
+	})
+	g.Go(func() error {
+		return c.Work(ctx, holdfast.Worker{}, handle(plain, runPlain), handle(order, runOrder), handle(saga, runSaga),
+			undo.Handle(runUndo), handle(race, runRace), handle(chat, runChat), handle(agent, runAgent))
+	})
+	return g.Wait()
 }
 
 func jobName(args string) string {
