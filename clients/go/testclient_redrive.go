@@ -140,6 +140,10 @@ func (q memoryQueue) redriveTree(root *memoryJob, request *apiRequest, reply *re
 			}
 		}
 	}
+	return q.reviveUnlessReplayed(tree, request, reply)
+}
+
+func (q memoryQueue) reviveUnlessReplayed(tree []*memoryJob, request *apiRequest, reply *redriveReply) (reason string) {
 	if !request.RetryFailed && !request.Replay && reply.warnOfReplays(tree) {
 		return skippedReplay
 	}

@@ -339,7 +339,7 @@ func (w *worker) runJob(job *Job) (next *Job) {
 		}
 		w.mu.Unlock()
 		job.sendPendingNak()
-		if next == nil && (!w.hasFewSlots() || !job.lease.replies.others.aboutToSend()) { // or that sender pulls for the slot
+		if next == nil && (!w.hasFewSlots() || !job.lease.replies.others.aboutToSend()) { // otherwise that sender pulls
 			w.signalWake()
 		}
 	}()

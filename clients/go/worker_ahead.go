@@ -6,12 +6,12 @@ import (
 
 const (
 	// A worker holds at most aheadFactor times its slots in jobs, and aheadBytes, that it does not run yet.
-	aheadFactor = 4
+	aheadFactor = 8
 	aheadBytes  = 8 << 20
 	// A held job goes back after holdTrips round trips, but within these bounds.
 	holdTrips        = 4
 	minHold, maxHold = 20 * time.Millisecond, 250 * time.Millisecond
-	// pauseTrips is how many round trips a worker does not lease ahead, after the server has declined or a job has gone back.
+	// pauseTrips is how many round trips a worker does not lease ahead, after a rejected pull or a returned job.
 	pauseTrips = 100
 
 	// statusNoJobsAhead ends a pull that leases ahead, if the next job must not wait in a worker.

@@ -311,8 +311,8 @@ func (w *worker) acceptJobs(inbox string, jobs []*Job) {
 	}
 }
 
-// assignSlots gives the free slots to jobs, and holds the others if their pull leases ahead. It returns the jobs that it does
-// not hold. The caller holds w.mu.
+// assignSlots gives the free slots to jobs, and holds the others if their pull leases ahead. It returns the jobs that it
+// does not hold. The caller holds w.mu.
 func (w *worker) assignSlots(jobs []*Job, from pull) []*Job {
 	before, free := len(w.running), w.freeSlots()
 	mayHold := from.ahead && w.takesJobs()
@@ -333,8 +333,8 @@ func (w *worker) assignSlots(jobs []*Job, from pull) []*Job {
 	return jobs
 }
 
-// deductFromPulls subtracts delivered jobs from their pull, and returns that pull. A single job does not name its pull, so it
-// counts against the oldest. The caller holds w.mu.
+// deductFromPulls subtracts delivered jobs from their pull, and returns that pull. A single job does not name its pull, so
+// it counts against the oldest. The caller holds w.mu.
 func (w *worker) deductFromPulls(inbox string, count int) (from pull) {
 	for count > 0 && len(w.pulls) > 0 {
 		i := slices.IndexFunc(w.pulls, func(p pull) bool { return p.inbox == inbox })

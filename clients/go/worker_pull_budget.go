@@ -37,7 +37,7 @@ func (b *pullBudget) limit(batch int, now time.Time) int {
 
 // sawBacklog reports whether a recent delivery has left at least so many jobs in the queue.
 func (b *pullBudget) sawBacklog(jobs int, now time.Time) bool {
-	return b.backlog >= uint64(jobs) && now.Sub(b.delivered) < time.Second //nolint:gosec // jobs is positive
+	return b.backlog >= uint64(jobs) && now.Sub(b.delivered) < time.Second
 }
 
 // noteDelivery records the mean size of the jobs in a delivery, and the backlog.

@@ -69,8 +69,8 @@ func (o *ackOp) awaitSignal(job *jobs.Job, now int64) jobs.Result {
 	return result
 }
 
-// planSnooze ends the lease, and delays the job without using an attempt. A job that has only waited in its worker regains its
-// position.
+// planSnooze ends the lease, and delays the job without using an attempt. A job that has only waited in its worker regains
+// its position.
 func (o *ackOp) planSnooze(now int64) jobs.Result {
 	if o.unstarted && o.delay == 0 && o.consumer.scheduler.IsAhead(o.seq, o.consumerSeq) {
 		return o.consumer.scheduler.Return(o.seq, o.consumerSeq, now)

@@ -52,5 +52,6 @@ func (s *Scheduler) isLimited(tenant Name) bool {
 	cfg := &s.policy.cfg
 	own := s.policy.limitsOf(tenant)
 	nearLeaseLimit := cfg.MaxAckPending > 0 && len(s.leases.bySeq)+aheadHeadroom >= cfg.MaxAckPending
-	return nearLeaseLimit || cfg.RateCount > 0 || cfg.maxRunningUnder(own) > 0 || cfg.rateUnder(own).count > 0 || own.Weight > 1
+	tenantIsLimited := cfg.maxRunningUnder(own) > 0 || cfg.rateUnder(own).count > 0 || own.Weight > 1
+	return nearLeaseLimit || cfg.RateCount > 0 || tenantIsLimited
 }

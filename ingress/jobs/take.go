@@ -183,8 +183,8 @@ func (s *Scheduler) take(job *Job, ahead bool, now int64) Delivery {
 	return Delivery{Seq: e.seq, ConsumerSeq: l.consumerSeq, Deliveries: e.deliveries, Pending: s.index.pendingJobs()}
 }
 
-// Return takes back a delivery that could not be sent, or that was ahead and has not started. The attempt is not counted, and
-// the job regains its position. It does nothing if the lease has ended.
+// Return takes back a delivery that could not be sent, or that was ahead and has not started. The attempt is not counted,
+// and the job regains its position. It does nothing if the lease has ended.
 func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) Result {
 	l := s.leaseOf(seq, consumerSeq, now)
 	if l == nil {

@@ -36,7 +36,7 @@ type NextRequest struct {
 	Workflows bool
 	// DefaultIDs makes a job queue give default IDs to its jobs. It is the field holdfast_default_ids.
 	DefaultIDs bool
-	// Ahead asks a job queue for jobs that may wait in the worker. The request does not wait. It is the field holdfast_ahead.
+	// Ahead asks a job queue for jobs that may wait in the worker. It is the field holdfast_ahead.
 	Ahead bool
 	// Versions is the field holdfast_versions as encoding/json writes it, or empty: the versions of the worker's workflows.
 	Versions string

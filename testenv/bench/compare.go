@@ -87,7 +87,7 @@ func workDir(parent, root string) (string, error) {
 	if parent == "" {
 		parent = filepath.Join(root, "bin") // ignored by git, and surely on a disk if the module is
 	}
-	if err := os.MkdirAll(parent, 0o755); err != nil { //nolint:gosec // PostgreSQL runs as another user
+	if err := os.MkdirAll(parent, 0o755); err != nil { // PostgreSQL runs as another user
 		return "", err
 	}
 	parent, err := filepath.Abs(parent)

@@ -59,9 +59,9 @@ func (w *largeWorker) run(ctx context.Context, job *holdfast.Job, arguments stri
 	return message, nil
 }
 
-func wantLargestResult(t *testing.T, job *holdfast.Ref[string, string]) {
+func wantLargestResult(ctx context.Context, t *testing.T, job *holdfast.Ref[string, string]) {
 	t.Helper()
-	if result, err := job.Result(bounded(t)); result != largestText() {
+	if result, err := job.Result(ctx); result != largestText() {
 		t.Errorf("job %d has a result of %d bytes: %v", job.Seq, len(result), err)
 	}
 }
@@ -89,7 +89,7 @@ func TestLargeValuesSurviveACrashADeathABackupAndTheArchive(t *testing.T) {
 	check(t, node.Start())
 	_, err = done.Send(ctx, "chat", largestText())
 	check(t, err)
-	wantLargestResult(t, done)
+	wantLargestResult(bounded(t), t, done)
 	worker.dies.Store(true)
 	_, err = dead.Send(ctx, "chat", largestText())
 	check(t, err)
@@ -109,9 +109,9 @@ func TestLargeValuesSurviveACrashADeathABackupAndTheArchive(t *testing.T) {
 		c.holdfast(t, "restore", file, "--data-dir", filepath.Join(dir, "n1"), "--node-id", "n1")
 		restored := connectLibrary(t, startClusterIn(t, dir, 1).url)
 		workInBackground(t, restored, holdfast.Worker{}, largeFlow.Handle(worker.run))
-		wantLargestResult(t, largeFlow.BySeq(restored, done.Seq))
+		wantLargestResult(bounded(t), t, largeFlow.BySeq(restored, done.Seq))
 		check(t, largeFlow.BySeq(restored, dead.Seq).Redrive(ctx))
-		wantLargestResult(t, largeFlow.BySeq(restored, dead.Seq))
+		wantLargestResult(bounded(t), t, largeFlow.BySeq(restored, dead.Seq))
 	}
 	if worker.steps.Load() != 2 {
 		t.Errorf("the steps of two jobs ran %d times", worker.steps.Load())
@@ -135,7 +135,7 @@ func TestThirtyLargeJobsKeepANodeWithinItsMemory(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			wantLargestResult(t, job)
+			wantLargestResult(ctx, t, job)
 		})
 	}
 	producers.Wait()

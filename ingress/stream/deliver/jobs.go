@@ -14,7 +14,7 @@ type JobSource interface {
 	Peek(now int64) (a Action, searching bool)
 	// Take records the delivery that Peek has just returned.
 	Take(a *Action, now int64)
-	// TakeAhead is Take for a request that asks for jobs ahead. It records nothing and returns false if the job must not wait.
+	// TakeAhead is Take for a request that asks for jobs ahead. It rejects a job that must not wait in its worker.
 	TakeAhead(a *Action, now int64) bool
 	// Return undoes a delivery that was recorded but not sent. It must not call the Consumer.
 	Return(seq, consumerSeq uint64)

@@ -161,9 +161,6 @@ func (c *Consumer) PullFrom(
 		process:     q.Process,
 		versions:    q.Versions,
 	}
-	if q.Ahead && c.jobs != nil {
-		r.ahead, r.noWait = true, true
-	}
 	if q.Expires != 0 {
 		r.expires = jsapi.After(now, int64(q.Expires))
 	}
@@ -175,6 +172,7 @@ func (c *Consumer) PullFrom(
 	}
 	c.jobs.identifyWorker(&r)
 	c.jobs.noteDefaultIDs(q)
+	c.jobs.markAhead(&r, q)
 	queue.push(&r)
 	c.ready = true
 	return out

@@ -60,6 +60,13 @@ func (d *dispatcher) noteDefaultIDs(q *jsapi.NextRequest) {
 	}
 }
 
+// markAhead marks a new request that asks for jobs ahead. d may be nil.
+func (d *dispatcher) markAhead(r *request, q *jsapi.NextRequest) {
+	if d != nil && q.Ahead {
+		r.ahead, r.noWait = true, true
+	}
+}
+
 // jobPulls is a view of the waiting requests that implements workerPulls. With workflows set it implements
 // workflowPulls, and includes only the requests that support workflows.
 type jobPulls struct {

@@ -4,7 +4,7 @@
 // connection thread, so a blocked event loop does not keep them from other workers.
 
 /** At most this many times a worker's slots in jobs, and this many bytes, wait in it. */
-const MAX_FACTOR = 4;
+const MAX_FACTOR = 8;
 const MAX_BYTES = 8 << 20;
 /** A waiting job goes back after this many round trips, but within these bounds. */
 const WAIT_TRIPS = 4;

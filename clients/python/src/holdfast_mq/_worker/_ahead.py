@@ -14,7 +14,7 @@ from collections.abc import Callable
 from .._runtime import _clock as time
 from .._transport._lease import Lease
 
-MAX_FACTOR = 4  # times its slots is the most jobs that wait in a worker
+MAX_FACTOR = 8  # times its slots is the most jobs that wait in a worker
 MAX_BYTES = 8 << 20
 WAIT_TRIPS = 4  # round trips, before a waiting job goes back, but within these bounds:
 MIN_WAIT, MAX_WAIT = 0.02, 0.25
