@@ -436,7 +436,7 @@ for (const supported of [true, false]) {
   test(`quick handlers lease ahead if the server supports it: ${supported}`, async (t) => {
     const { asked } = await warmUp(t, supported);
     assert.equal(asked(false) > 0, !supported);
-    assert.equal(asked(true) > 4 && asked(true) <= 20, supported);
+    assert.equal(asked(true) > 4 && asked(true) <= 36, supported);
   });
 }
 

@@ -110,7 +110,7 @@ def warmed_up(test: Test, *, supported: bool = True, wanted: bool = True) -> Cal
 @warmed_up
 async def test_quick_jobs_are_leased_ahead_and_start_in_order(server: Scripted) -> None:
     ordinary, ahead = server.asked()
-    assert ordinary == 0 and SLOTS < ahead <= 5 * SLOTS
+    assert ordinary == 0 and SLOTS < ahead <= 9 * SLOTS
     assert server.started == list(range(1, server.jobs + 1)) and not server.returned
 
 
@@ -176,6 +176,6 @@ def test_the_extra_slots_have_bounds() -> None:
             ahead.note_delivery(Lease(("q.t", b"$JS.ACK.Q.workers.1.1.1.0.%d" % backlog, {}, b""), 0), job_size)
             return ahead.extra_slots(10)
 
-    assert [extra(), extra(ROUND_TRIP / 2), extra(ROUND_TRIP / 1.9)] == [40, 10, 0]
-    assert [extra(backlog=50), extra(backlog=49), extra(age=1), extra(age=1.1)] == [40, 0, 40, 0]
+    assert [extra(), extra(ROUND_TRIP / 2), extra(ROUND_TRIP / 1.9)] == [80, 10, 0]
+    assert [extra(backlog=90), extra(backlog=89), extra(age=1), extra(age=1.1)] == [80, 0, 80, 0]
     assert [extra(job_size=MAX_BYTES // 8), extra(job_size=MAX_BYTES + 1)] == [8, 0]

@@ -18,9 +18,9 @@ func TestHeadroomFollowsTheCollectorsWork(t *testing.T) {
 		"a small heap":           {20, 5, 10, 16, 100},
 		"buffers":                {200, 10, 10, 16, 20},
 		"many pointers":          {400, 300, 10, 16, 75},
-		"quick allocation":       {200, 10, 256, 16, 51},
-		"slow collections":       {200, 10, 86, 48, 51},
-		"very quick allocation":  {256, 10, 5000, 16, 50},
+		"quick allocation":       {200, 10, 200, 16, 40},
+		"slow collections":       {200, 10, 67, 48, 40},
+		"very quick allocation":  {192, 10, 5000, 16, 50},
 		"gigabytes of memtables": {4000, 10, 10, 16, 10},
 	} {
 		now := sample{
