@@ -33,8 +33,6 @@ type lease struct {
 	renewed  atomic.Pointer[time.Time] // when the last confirmed renewal was sent, or else the job arrived
 	err      error                     // the handler's, once the run is done
 	log      runLog
-	// onSuccess, unless it is nil, is called before the ack of a handler that was not abandoned.
-	onSuccess func()
 }
 
 func (w *worker) newLease(m *nats.Msg, delivery *jsapi.AckReply) *lease {
@@ -98,9 +96,6 @@ func (l *lease) report(jobs context.Context, result []byte, cause error) error {
 	_, saves := errors.AsType[checkpointError](l.err)
 	switch {
 	case l.err == nil:
-		if l.onSuccess != nil {
-			l.onSuccess()
-		}
 		return l.ack(jobs, result)
 	case errors.Is(cause, errNotRenewed): // after an outage of the cluster, the lease is still ours
 		return errors.Join(withCause(cause, l.err), l.snooze(jobs, 0))

@@ -108,7 +108,6 @@ func TestPullsOnlyForFreeSlots(t *testing.T) {
 		for range step.batch {
 			receive(t, started)
 		}
-		poll.For(t, "the last ack is stored", func() bool { return q.consumer().NumAckPending == 4 })
 		if info := q.consumer(); info.NumAckPending != 4 || info.NumWaiting != 0 || int(info.Delivered.Consumer) != step.delivered {
 			t.Fatalf("with four busy slots: %+v", info)
 		}
