@@ -287,6 +287,26 @@ func TestAFullDiskIsRelievedWithoutWaiting(t *testing.T) {
 	w.wantVoters(1, 1, 2, 4)
 }
 
+func TestARepairMakesRoomIfOnlyItsOwnNodesHaveSpace(t *testing.T) {
+	t.Parallel()
+	w := fourNodes(t)
+	for i, disk := range []int64{150, 150, 260, 400} {
+		w.nodes[name(i)].disk = disk * mib
+	}
+	second := &simGroup{
+		row:    Row{Group: 2, State: Open, Voters: []string{name(2), name(3)}},
+		leader: name(3), members: map[string]bool{name(2): true, name(3): true}, streams: equalStreams(1, 100*mib),
+	}
+	w.groups[2], w.last.LastGroup = second, 2
+	w.repairOnly = true // as after a restore
+	w.settle(5 * time.Minute)
+	w.wantVoters(1, 1, 2, 3)
+	w.wantVoters(2, 0, 2, 3)
+	if waiting := w.waiting(); len(waiting) > 0 {
+		t.Errorf("groups still wait: %q", waiting)
+	}
+}
+
 func TestANodeThatIsBehindRelievesNoOther(t *testing.T) {
 	t.Parallel()
 	for healthy, wantMoves := range map[bool]int{true: 1, false: 0} {

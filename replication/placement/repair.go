@@ -62,6 +62,9 @@ func (r *round) repairOne(g *group, kept []*node) {
 		g.newRow.Waiting = "no node can take " + what + ": the others hold the group already, or are stopping or unreachable"
 	case to == nil:
 		g.newRow.Waiting = "no node has the disk space to take " + what + "; add a node or delete messages"
+		if r.makeRoomFor(g) {
+			g.newRow.Waiting = what + " waits until another group's copy has moved out of its way"
+		}
 	case !target.Healthy && (to.repairsIn >= maxRepairs || r.node(g.Leader).repairsOut >= maxRepairs):
 		g.newRow.Waiting = what + " is queued behind other repairs"
 	default:
@@ -71,6 +74,29 @@ func (r *round) repairOne(g *group, kept []*node) {
 		move.To = to.ID
 		r.startMove(g, move)
 	}
+}
+
+// makeRoomFor moves another group's copy off a node that could then take a copy of g, and reports whether such a move is in
+// progress. That helps if the only nodes with space hold g already.
+func (r *round) makeRoomFor(g *group) bool {
+	candidates := slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool {
+		return !n.up() || slices.Contains(g.desired, n)
+	})
+	if slices.ContainsFunc(candidates, func(n *node) bool { return n.fits(g.Size-n.outgoing, repairLimit) }) {
+		return true
+	}
+	for _, n := range candidates {
+		for _, other := range bySize(n.groups) {
+			if !r.mayMoveForBalance(other) || !n.fits(g.Size-other.Size, repairLimit) {
+				continue
+			}
+			if to := r.bestTarget(other, n, 0); to != nil {
+				r.startMove(other, Move{From: n.ID, To: to.ID})
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // repairTarget returns the best node for another copy of a group, and how many could take it if they had the space.
