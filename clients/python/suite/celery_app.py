@@ -155,7 +155,7 @@ def results() -> None:
     assert len(odd.get()) == 900_000
     odd.forget()
     assert odd.state == "PENDING"
-    fails(repeat.delay("x", 2_000_000), "the result is too large")
+    fails(repeat.delay("x", 9_000_000), "the result is too large")
     fails(repeat.delay("x", 2_000_000, fail=True), "ValueError")
     progress.delay().get(on_message=lambda meta: Path(meta["status"]).touch())
     with ThreadPoolExecutor(4) as threads:
