@@ -156,7 +156,7 @@ def results() -> None:
     odd.forget()
     assert odd.state == "PENDING"
     fails(repeat.delay("x", 9_000_000), "the result is too large")
-    fails(repeat.delay("x", 2_000_000, fail=True), "ValueError")
+    fails(repeat.delay("x", 9_000_000, fail=True), "ValueError")
     progress.delay().get(on_message=lambda meta: Path(meta["status"]).touch())
     with ThreadPoolExecutor(4) as threads:
         assert list(threads.map(lambda result: result.get(), [divide.delay(n, 1) for n in range(8)])) == list(range(8))
@@ -166,7 +166,7 @@ def results() -> None:
     assert chord(twice.s(n) for n in range(5))(repeat.s(1)).get() == list(range(5))
     with contextlib.suppress(ZeroDivisionError):  # and not ChordError
         raise AssertionError(chord([divide.s(1, 1), divide.s(1, 0)])(repeat.s(1)).get())
-    failed = chord([divide.s(1, 1), repeat.s("x", 2_000_000)])(repeat.s(1))
+    failed = chord([divide.s(1, 1), repeat.s("x", 9_000_000)])(repeat.s(1))
     fails(app.AsyncResult(failed.id), "the result is too large")
     until(lambda: brief.get_state("brief") == "PENDING")
 
