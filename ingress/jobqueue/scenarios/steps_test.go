@@ -73,7 +73,8 @@ func TestABadCheckpointOrSignalHasNoEffect(t *testing.T) {
 		n.replyWith(both[1], "+TERM", "", saving(most)...)
 		deadPair{n}.wantRedriven(n.Send(redriveS, "", ""), 1, 0, 0)
 		job := n.WantJobs(3)[0]
-		if n.replyWith(job, "+SIGNAL 15 0s", "+VALUE "+most[:limits.Input]); checkpointOf(job) != most {
+		n.replyWith(job, "+SIGNAL 15 0s", "+VALUE "+most[:limits.Input])
+		if checkpointOf(job) != most {
 			t.Error("the largest checkpoint did not survive a redrive")
 		}
 		if listed := must[jsapi.JobListResponse](n, "JOB.LIST.S", nil).Jobs[1]; listed.Checkpoint != nil || listed.Signals != nil {
