@@ -4,6 +4,7 @@ export { Holdfast } from "./api/holdfast.js";
 export { type LinkPath, LinkSigner } from "./api/links.js";
 export { Transcript } from "./api/transcript.js";
 export { HoldfastError, JobFailedError, PermanentError, ResultLostError, RetryError, StepFailedError } from "./errors.js";
+export type { AnswerOutcome, Ask, AskOptions } from "./api/ask.js";
 export type { EnqueuedJob, JobHandle, JobInfo } from "./api/handle.js";
 export type { HoldfastOptions, Middleware } from "./api/options.js";
 export type { Job } from "./api/job.js";

@@ -13,6 +13,7 @@ import type { Run } from "../worker/run.js";
 import type { WorkerThread } from "../worker/thread/protocol.js";
 import type { SharedThread } from "../worker/thread/shared.js";
 import type { AroundEnqueue } from "./enqueuer.js";
+import { JournalCache } from "../workflow/cache.js";
 import { Job } from "./job.js";
 import type { HoldfastOptions } from "./options.js";
 
@@ -36,6 +37,7 @@ function rejectCompat(): void {
 export class Client implements WorkerClient {
   readonly queues = new Map<string, QueueState>();
   readonly workers = new Set<StoppableWorker>();
+  readonly journals = new JournalCache();
   readonly aroundEnqueue: AroundEnqueue;
   readonly log: Log;
   readonly patience: number;

@@ -75,10 +75,10 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   /** Why it is dead or was cancelled. */
   reason: string | undefined;
   progress: string | undefined;
-  /** The saved steps, sleeps, waits and maps. A `receive` and a `waitForAny` have the kind `signal`. */
+  /** The saved steps, sleeps, waits, asks and maps. A `receive` and a `waitForAny` have the kind `signal`. */
   steps: {
     name: string;
-    kind: "step" | "sleep" | "signal" | "map";
+    kind: "step" | "sleep" | "signal" | "ask" | "map";
     state?: string;
     value?: unknown;
     /** Set if the value was too large for the record of a job that has ended. */

@@ -1,4 +1,4 @@
-import type { Json, Stored } from "../codec/json.js";
+import { fromJson, type Json, type Stored } from "../codec/json.js";
 import type { StepOptions, WaitOptions } from "../codec/options.js";
 import type { LogLevel } from "../codec/output.js";
 import type { JobFailure } from "../codec/results.js";
@@ -6,6 +6,10 @@ import { cut, encodeHeaders, parseAck } from "../codec/wire.js";
 import { messageOf, type StepFailedError } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import type { Run } from "../worker/run.js";
+import type { AskSettings } from "../workflow/ask.js";
+import type { Saved } from "../workflow/history.js";
+import { StepTry } from "../workflow/scope.js";
+import { Ask, type AskOptions } from "./ask.js";
 import type { Task } from "./task.js";
 
 type Settled<Value> = { status: "fulfilled"; value: Value } | { status: "rejected"; reason: StepFailedError };
@@ -43,7 +47,7 @@ export class Job {
 
   /** The job's sequence number in its queue. A redrive gives it a new one. */
   get seq(): number {
-    return parseAck(this.#run.delivery.ack).seq;
+    return this.#run.seq;
   }
 
   /** The number of this attempt, from 1. */
@@ -119,9 +123,10 @@ export class Job {
   /**
    * Aborted when the handler should stop. The reason is a `HoldfastError` with the code `cancelled`, `timeout`,
    * `lease_lost` or `closed`. Stop by throwing: a handler that returns has finished its job.
+   * Inside a step with a `timeout`, it is also aborted by that.
    */
   get abortSignal(): AbortSignal {
-    return this.#run.signal;
+    return StepTry.current(this.#run)?.signal ?? this.#run.signal;
   }
 
   /** Whether the job is suspended. The error that then unwinds middleware, or a plain task, is no failure. */
@@ -174,6 +179,15 @@ export class Job {
     return this.#run.durably("step", (workflow) => workflow.step(name, work, options)) as Promise<Json<Value>>;
   }
 
+  /**
+   * Runs the tool of an agent as a step that may make any durable call.
+   *
+   * @internal
+   */
+  nestingStep(name: string, work: () => unknown): Promise<unknown> {
+    return this.#run.durably("step", (workflow) => workflow.nestingStep(name, work));
+  }
+
   /** Suspends the job for this long, once. */
   sleep(name: string, duration: Duration): Promise<void> {
     return this.#run.durably("sleep", (workflow) => workflow.sleep(name, duration));
@@ -185,6 +199,35 @@ export class Job {
   waitFor<Value = unknown>(name: string, timeout: Duration | undefined): Promise<Json<Value> | undefined>;
   waitFor(name: string, timeout?: Duration): Promise<unknown> {
     return this.#run.durably("waitFor", (workflow) => workflow.waitFor(name, timeout));
+  }
+
+  /**
+   * Opens a question that takes one answer, suspends the job until it has that, and returns it. Use it for every approval:
+   * a second or late answer is told so, and never reaches another ask.
+   *
+   * The ask also closes if it loses a race against a durable call, if `notify` fails for good, and if the job restarts or ends.
+   *
+   * @param question Up to 8 KiB of JSON, which `Queue.asks` lists.
+   */
+  ask<Answer = unknown>(
+    name: string,
+    question: unknown,
+    options?: AskOptions<Answer> & { timeout?: undefined },
+  ): Promise<Answer>;
+  /** Returns `undefined` after the timeout. */
+  ask<Answer = unknown>(name: string, question: unknown, options: AskOptions<Answer>): Promise<Answer | undefined>;
+  ask(name: string, question: unknown, options: AskOptions = {}): Promise<unknown> {
+    const notify = options?.notify;
+    // The workflow rejects any other options.
+    const settings =
+      typeof notify === "function" ? { ...options, notify: (opened: Saved) => notify(this.#toAsk(opened)) } : options;
+    return this.#run.durably("ask", (workflow) => workflow.ask(name, question, settings as AskSettings));
+  }
+
+  #toAsk({ ask: id = "", name, value, time, until }: Saved): Ask {
+    const { epoch = 0 } = this.#run.leases;
+    const deadline = until === undefined ? undefined : epoch + until;
+    return new Ask(this.#run.queue, { id, name, question: fromJson(value, name), asked: epoch + time, deadline }, this);
   }
 
   /** Takes the oldest message that `JobHandle.send` has stored for `topic`, or waits for one. */

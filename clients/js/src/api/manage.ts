@@ -1,5 +1,6 @@
 // The requests with which an application manages a queue.
 import type { WireInfo, WireSchedule } from "../codec/info.js";
+import { parse } from "../codec/json.js";
 import { checkOptions, toRetention } from "../codec/options.js";
 import { taskOf } from "../codec/wire.js";
 import { hasCode, invalid } from "../errors.js";
@@ -7,6 +8,7 @@ import type { Duration } from "../runtime/duration.js";
 import { performance } from "../runtime/globals.js";
 import type { RemoteQueue } from "../transport/queue.js";
 import type { CallOptions } from "../transport/requests.js";
+import { type AnswerOutcome, answerAsk, Ask } from "./ask.js";
 import { type JobInfo, toInfo } from "./handle.js";
 import { logWarnings, type RedriveOptions, type RedriveReply, toRedriveFields } from "./redrive.js";
 
@@ -172,6 +174,20 @@ export class Manager {
     }
   }
 
+  async *asks<Question>(filter: Pick<JobFilter, "task" | "tenant">): AsyncGenerator<Ask<Question>> {
+    checkOptions(filter, ["task", "tenant"]);
+    this.#checkDefined("asks", filter, ["tenant"]);
+    for await (const [job, token] of this.#list<WireInfo>({ ...toConditions(filter), view: "asks" }, { parse })) {
+      for (const ask of job.asks ?? []) yield new Ask(this.queue, ask, { ...job, task: taskOf(job.subject, token) });
+    }
+  }
+
+  async answer(id: string, value: unknown, filter: Pick<JobFilter, "tenant">): Promise<AnswerOutcome> {
+    checkOptions(filter, ["tenant"]);
+    this.#checkDefined("answer", filter, ["tenant"]);
+    return answerAsk(this.queue, id, value, toConditions(filter).tenant);
+  }
+
   async *schedules(): AsyncGenerator<ScheduleInfo & { tenant?: string }> {
     for await (const [schedule, token] of this.#list<WireSchedule>({ state: "schedule" })) {
       const { name = "", target, pattern, time_zone: timeZone, paused = false, next = [], tenant } = schedule;
@@ -227,15 +243,16 @@ export class Manager {
   }
 
   /** Yields each entry of a list with the queue's tenant token. */
-  async *#list<Entry>(request: object): AsyncGenerator<[Entry, number]> {
-    for await (const page of this.#pages<{ jobs: Entry[]; tenant_token?: number }>("LIST", { ...request, limit: PAGE })) {
+  async *#list<Entry>(request: object, options?: CallOptions): AsyncGenerator<[Entry, number]> {
+    const pages = this.#pages<{ jobs: Entry[]; tenant_token?: number }>("LIST", { ...request, limit: PAGE }, options);
+    for await (const page of pages) {
       for (const entry of page.jobs) yield [entry, page.tenant_token ?? this.queue.tenantToken ?? 0];
     }
   }
 
-  async *#pages<Page>(verb: string, request: object) {
+  async *#pages<Page>(verb: string, request: object, options?: CallOptions) {
     for (let position = {}; ;) {
-      const page = await this.call<Page & { next?: number; to?: number }>(verb, { ...request, ...position });
+      const page = await this.call<Page & { next?: number; to?: number }>(verb, { ...request, ...position }, options);
       yield page;
       if (!page.next) return;
       position = { from: page.next, to: page.to };

@@ -7,6 +7,7 @@ import type { RunningWorker, WorkerOptions } from "../worker/options.js";
 import type { QueueState } from "../worker/queue.js";
 import { Worker } from "../worker/worker.js";
 import type { WorkflowOptions } from "../workflow/options.js";
+import type { AnswerOutcome, Ask } from "./ask.js";
 import { type AroundEnqueue, Enqueuer } from "./enqueuer.js";
 import { JobHandle, type JobInfo, type JobRef, readTenant } from "./handle.js";
 import type { Job } from "./job.js";
@@ -159,6 +160,16 @@ export class Queue {
    */
   jobs(filter: JobFilter = {}): AsyncIterable<JobInfo> {
     return this.#manager.jobs(filter);
+  }
+
+  /** Lists the open asks of `Job.ask`, by the sequence of their jobs. It reads them in pages, and is no snapshot. */
+  asks<Question = unknown>(filter: Pick<JobFilter, "task" | "tenant"> = {}): AsyncIterable<Ask<Question>> {
+    return this.#manager.asks(filter);
+  }
+
+  /** Answers the ask with this ID, like `Ask.answer`. With `tenant`, the ask of another tenant counts as closed. */
+  answer(id: string, value: unknown, options: { tenant?: string | undefined } = {}): Promise<AnswerOutcome> {
+    return this.#manager.answer(id, value, options);
   }
 
   /** Gives dead jobs new attempts. It skips those whose failure was handled, or whose ID or unique name another job has. */

@@ -4,7 +4,7 @@ import { fromBase64 } from "./wire.js";
 
 export interface Step {
   name: string;
-  kind: "step" | "sleep" | "signal" | "map";
+  kind: "step" | "sleep" | "signal" | "ask" | "map";
   state?: string;
   value?: unknown;
   batch?: string;

@@ -20,9 +20,18 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   duplicate?: boolean;
   result_truncated?: boolean;
   unread?: Record<string, number>;
+  asks?: WireAsk[] | undefined;
   journal?: { lines?: string; next?: number; omitted?: number };
   checkpoint_truncated?: boolean;
   errors?: { time: string; reason: string; text?: string; fields?: Record<string, unknown> }[];
+}
+
+export interface WireAsk {
+  id: string;
+  name: string;
+  question?: unknown;
+  asked: string | number;
+  deadline?: string | number | undefined;
 }
 
 export interface WireSchedule {

@@ -49,6 +49,8 @@ export interface EnqueueOptions extends TaskOptions {
 export interface StepOptions extends Pick<TaskOptions, "backoff"> {
   /** After this many failed tries the step throws a `StepFailedError`. */
   attempts?: number | undefined;
+  /** The longest time for one try. The try then fails, and the `job.abortSignal` that its function has read is aborted. */
+  timeout?: Duration | undefined;
 }
 
 /** The events that end a wait. */

@@ -62,7 +62,7 @@ export interface JobFailure {
   /** Its work must not be undone. Only workers of 0.8.0 and feature levels below 16 start the failure task of such a job. */
   succeeded: boolean;
   /**
-   * The values of its finished steps, the signals and messages that it has received, and the results of each map whose
+   * The values of its finished steps, the signals, messages and answers that it has received, and the results of each map whose
    * children are all done, by the call's name.
    */
   steps: Record<string, unknown>;

@@ -1,7 +1,8 @@
-// The journal, signals and mailbox of one job in the test client's server.
+// The journal, signals, asks and mailbox of one job in the test client's server.
 import { toBase64, toBytes, TOO_LARGE } from "../codec/wire.js";
 import type { Head } from "../workflow/history.js";
 import type { Effects, Wait, WaitEvent } from "../workflow/journal.js";
+import { FakeAsks } from "./asks.js";
 import { isName } from "./rules.js";
 
 /** The server's limits, so that a test finds a workflow that exceeds them. */
@@ -10,10 +11,20 @@ const MAX_BYTES = 32 << 20;
 const MAX_UNREAD = 1000;
 const MAX_SIGNALS = 5000;
 const MAX_VALUE = 4 << 20;
+const MAX_SIGNAL_BYTES = MAX_VALUE + (256 << 10);
+const MAX_MAILBOX_BYTES = 17 << 20;
 const MAX_EARLIER_TOPICS = 64;
 
 /** A signal or message. Its value is in base64. */
 type Input = Required<Omit<WaitEvent, "wait">>;
+
+const sizeOf = (base64: string) => Math.floor(((base64.endsWith("=") ? base64.indexOf("=") : base64.length) * 3) / 4);
+const totalSize = (inputs: { value?: string }[]) => inputs.reduce((sum, { value = "" }) => sum + sizeOf(value), 0);
+
+function parseEntry(entry: string): [Head, string] {
+  const [head = "", ...value] = entry.split("\t");
+  return [JSON.parse(head) as Head, value.join("\t")];
+}
 
 const byArrival = (a: WaitEvent, b: WaitEvent) => a.time - b.time || (a.seq ?? Infinity) - (b.seq ?? Infinity) || 0;
 
@@ -27,13 +38,14 @@ export class FakeJournal {
   ignoresMessages = false;
   /** The job has saved work in this round, which it finishes although it is replaced. */
   hasBegun = false;
+  readonly asks = new FakeAsks();
   #bytes = 0;
   #inputs: Input[] = [];
   #arrivals = 0;
   readonly #messageIds = new Set<string | undefined>();
 
   /** Appends entries, or returns the error. */
-  append(entries: string[], now: number, { take = [], discard = [] }: Effects = {}): string | undefined {
+  append(entries: string[], now: number, { take = [], discard = [], asks = [] }: Effects = {}): string | undefined {
     const sizes = entries.map((entry) => toBytes(entry).length);
     const bytes = sizes.reduce((sum, size) => sum + size, this.#bytes);
     if (entries.some((entry) => toBytes(entry.slice(entry.indexOf("\t") + 1)).length > MAX_VALUE)) {
@@ -42,17 +54,19 @@ export class FakeJournal {
     if (bytes > MAX_BYTES || this.lines.length + entries.length > MAX_ENTRIES) {
       return `${TOO_LARGE}: a journal holds 32 MiB and 10,000 entries; call restart in long loops`;
     }
+    const parsed = entries.map(parseEntry);
+    const problem = this.asks.check(parsed, asks);
+    if (problem) return problem;
+    this.asks.apply(parsed, asks, now);
     this.#bytes = bytes;
     if (take.length > 0) this.ignoresMessages = false;
     this.lines.push(...entries.map((entry) => `${now}\t${entry}\n`));
     this.#inputs = this.#inputs.filter(({ type, name, seq }) =>
       type === "signal" ? !discard.includes(name) : !take.some((taken) => taken.seq === seq),
     );
-    for (const entry of entries) {
-      const [head = "", ...value] = entry.split("\t");
-      const { kind, state, topic, auto_finish: marked } = JSON.parse(head) as Head;
+    for (const [{ kind, state, topic, auto_finish: marked }, value] of parsed) {
       if (marked && state !== "retrying") this.hasBegun = true;
-      if (kind === "forget" && topic !== undefined) this.#returnMessage(topic, value.join("\t"), now);
+      if (kind === "forget" && topic !== undefined) this.#returnMessage(topic, value, now);
     }
     return undefined;
   }
@@ -65,6 +79,7 @@ export class FakeJournal {
 
   restart(signals: string[], now: number): void {
     const topics = this.#topics().slice(-MAX_EARLIER_TOPICS);
+    this.asks.restart();
     [this.lines, this.#bytes, this.ignoresMessages, this.hasBegun] = [[], 0, false, false];
     this.append([JSON.stringify({ kind: "restart", topics: topics[0] && topics })], now, { discard: signals });
   }
@@ -116,15 +131,24 @@ export class FakeJournal {
     if (!isName(word) || /[\s\p{Cc}]/u.test(word))
       return { refused: `invalid name "${word}": use 1 to 255 bytes without spaces` };
     if (topic ? this.#messageIds.has(id) : this.#signal(name)) return { duplicate: true };
-    if (topic && (atob(value).length > MAX_VALUE || this.#messages().length >= MAX_UNREAD)) {
-      return { refused: "a mailbox holds 1,000 unread messages of 4 MiB; send fewer or smaller ones" };
-    }
-    if (!topic && (atob(value).length > MAX_VALUE || this.#inputs.length - this.#messages().length >= MAX_SIGNALS)) {
-      return { refused: "a job holds 5,000 signals of 4 MiB; send fewer or smaller ones" };
+    const type = topic ? "message" : "signal";
+    const stored = this.#inputs.filter((input) => input.type === type);
+    const [maxCount, maxBytes] = topic ? [MAX_UNREAD, MAX_MAILBOX_BYTES] : [MAX_SIGNALS, MAX_SIGNAL_BYTES];
+    if (sizeOf(value) > MAX_VALUE || stored.length >= maxCount || totalSize(stored) + sizeOf(value) > maxBytes) {
+      const limits = topic
+        ? "a mailbox holds 1,000 unread messages of 4 MiB, and 17 MiB in all"
+        : "a job holds 5,000 signals of 4 MiB, and 4.25 MiB in all";
+      return { refused: `${limits}; send fewer or smaller ones` };
     }
     if (id) this.#messageIds.add(id);
-    this.#inputs.push({ type: topic ? "message" : "signal", name: word, seq: ++this.#arrivals, time, value });
+    this.#inputs.push({ type, name: word, seq: ++this.#arrivals, time, value });
     return {};
+  }
+
+  /** Stores the answer to an ask. */
+  answer(id: string, value: string, time: number, hasEnded: boolean): "stored" | "duplicate" | "closed" | "too large" {
+    if (sizeOf(value) > MAX_VALUE) return "too large";
+    return this.asks.answer({ type: "answer", name: id, seq: ++this.#arrivals, time, value }, hasEnded);
   }
 
   unread(): Record<string, number> | undefined {
@@ -136,7 +160,8 @@ export class FakeJournal {
   /** Returns each wait's earliest event, oldest first. The time of a timeout may be in the future. */
   events(waits: Wait[], batchEnd: (batch: string) => number): WaitEvent[] {
     const taken = new Set<Input>();
-    const first = ({ name: wait, signals, topics, batch, until = Infinity }: Wait): WaitEvent => {
+    const first = ({ name: wait, signals, topics, ask, batch, until = Infinity }: Wait): WaitEvent => {
+      if (ask) return { wait, type: "timeout", time: until, ...this.asks.answerTo(ask) };
       if (batch) return { wait, type: "batch", time: batchEnd(batch) };
       const input = this.#inputs.find(
         (it) => (it.type === "signal" ? signals : topics)?.includes(it.name) && !taken.has(it),

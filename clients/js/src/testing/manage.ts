@@ -123,6 +123,7 @@ export class FakeManagement {
       const load = { running: count("running"), queued: count("ready", "delayed", "waiting") };
       return { tenants: [{ ...this.tenants.describe(queue, request.tenant), ...load }] };
     }
+    if (request.view === "asks") return { jobs: infos.filter(({ asks }) => asks?.length) };
     if (request.view !== "summary") return { jobs: infos };
     const counts: Record<string, number> = { dead: this.#select(queue, { state: "dead", view: "ended" }).length };
     for (const { state } of infos) counts[state] = (counts[state] ?? 0) + 1;

@@ -33,12 +33,16 @@ export class FakeOutput {
     for (const step of this.#open.keys()) this.#void(step);
   }
 
-  /** Stores the lines of an accepted reply. */
-  apply(header: string | undefined): void {
+  /** Stores the lines of an accepted reply. After a cancel, a `void` counts only if later lines replace those before it. */
+  apply(header: string | undefined, isCancelled: boolean): void {
     if (!header) return;
     const { at, lines, keep } = parse(fromBase64(header)) as { at: number; lines: SentLine[]; keep: string[] };
     if (at > this.#received) this.#add({ type: "gap" });
-    for (const line of lines.slice(Math.max(this.#received - at, 0))) this.#add(line);
+    for (const [index, line] of lines.entries()) {
+      const isReplaced = () => lines.slice(index + 1).some(({ step, type }) => step === line.step && type !== "void");
+      const isIgnored = isCancelled && line.type === "void" && !isReplaced();
+      if (at + index >= this.#received && !isIgnored) this.#add(line);
+    }
     this.#received = Math.max(this.#received, at + lines.length);
     for (const step of keep) this.#open.delete(step);
   }

@@ -12,7 +12,15 @@ import type { Receipt } from "../transport/producer.js";
 import type { Reply, Request, Transport } from "../transport/transport.js";
 import type { QueueState } from "../worker/queue.js";
 import { type Delivery, findHandler, hasJournal, type Leases, type Outcome, Run } from "../worker/run.js";
-import { describeJob, describePutOff, describeUnread, putOff, splitSuccess, type Unread } from "../workflow/ending.js";
+import {
+  describeJob,
+  describeLostResult,
+  describePutOff,
+  describeUnread,
+  putOff,
+  splitSuccess,
+  type Unread,
+} from "../workflow/ending.js";
 import { type Clock, systemClock } from "../workflow/host.js";
 import type { Effects, Wait } from "../workflow/journal.js";
 import { idleThread } from "./idle.js";
@@ -25,6 +33,7 @@ import { FakeSchedules, type ScheduleRequest } from "./schedules.js";
 /** Ends a test whose job snoozes for ever. */
 const MAX_RUNS = 10_000;
 /** The server's limits, so that a test finds a value that is too large. */
+const MAX_RESULT = 4 << 20;
 const MAX_SMALL_RESULT = 64 << 10;
 const MAX_WAITS = 64;
 /** The headers that a failure job does not take from the failed job. */
@@ -97,7 +106,9 @@ interface NextRound {
   on_unread?: "restart";
 }
 
-type Body = Partial<Record<"id" | "tenant" | "batch" | "name" | "topic" | "message_id" | "value" | "wait", string>> & {
+type Body = Partial<
+  Record<"id" | "tenant" | "batch" | "name" | "topic" | "message_id" | "ask" | "value" | "wait", string>
+> & {
   seq?: number;
 } & OutputRequest;
 
@@ -119,12 +130,12 @@ const nameOf = ({ seq, task, queue }: FakeJob) => describeJob(seq, task, queue.n
 const isSuperseded = ({ journal, alwaysFinishes, headers }: FakeJob) =>
   journal.hasBegun && !alwaysFinishes && !("Holdfast-Unique" in headers);
 const areEndless = (waits: Wait[]) => waits.every(({ until, batch }) => until === Infinity && !batch);
-const refusal = (code: number, description: string) => ({ error: { err_code: code, description } });
+const refusal = (code: number, description: string, reason?: string) => ({ error: { err_code: code, description, reason } });
 
 /** Counts the waits of a reply that are more than a timer. */
 function countWaits(body: string): number {
   const { waits = [] } = JSON.parse(/(?:^|\n)\+AWAIT (.*)/s.exec(body)?.[1] ?? "{}") as { waits?: Wait[] };
-  return waits.filter(({ signals, topics, batch }) => signals ?? topics ?? batch).length;
+  return waits.filter(({ signals, topics, ask, batch }) => signals ?? topics ?? ask ?? batch).length;
 }
 
 function policy({ headers }: FakeJob) {
@@ -159,7 +170,7 @@ export class FakeServer implements Transport, Leases {
       );
     },
   });
-  readonly #epoch = Date.now();
+  readonly epoch = Date.now();
   /** The virtual clock, which counts from the epoch. */
   now = 0;
 
@@ -173,7 +184,10 @@ export class FakeServer implements Transport, Leases {
     const answer = headers?.["Holdfast-Jobs"]
       ? this.#enqueue(subject, wire.decodeFields(data))
       : await this.#answer(verb, this.client.queues.get(name)!, JSON.parse(wire.toText(data)) as Body);
-    return { data: wire.toBytes("lines" in answer ? stringify(answer) : JSON.stringify(answer)), coalesced: false };
+    return {
+      data: wire.toBytes("lines" in answer || "jobs" in answer ? stringify(answer) : JSON.stringify(answer)),
+      coalesced: false,
+    };
   }
 
   problem = () => Promise.resolve(undefined);
@@ -199,10 +213,10 @@ export class FakeServer implements Transport, Leases {
   async advance(until: number): Promise<void> {
     for (let more = true; more;) {
       await this.drain(this.now);
-      const firing = this.strict ? this.schedules.nextFiring - this.#epoch : Infinity;
+      const firing = this.strict ? this.schedules.nextFiring - this.epoch : Infinity;
       await this.drain(Math.min(firing, until));
       more = firing <= until;
-      if (more) for (const job of this.schedules.fire(this.#epoch + this.now)) this.#store(this.#create(...job));
+      if (more) for (const job of this.schedules.fire(this.epoch + this.now)) this.#store(this.#create(...job));
     }
   }
 
@@ -246,7 +260,7 @@ export class FakeServer implements Transport, Leases {
     const { [OUTPUT]: output, [wire.HOLD]: hold, ...others } = wire.decodeHeaders(headers);
     if (hold) this.#management.holds.add(job, hold, this.now);
     const answer = this.#reply(job, others, body);
-    if (!answer.startsWith("-ERR")) job.output.apply(output);
+    if (!answer.startsWith("-ERR")) job.output.apply(output, job.end?.state === "cancelled");
     return Promise.resolve(answer);
   }
 
@@ -302,6 +316,7 @@ export class FakeServer implements Transport, Leases {
     if (events.length > 0 || !suspend) return `+EVENTS ${JSON.stringify({ now, saved: now, events })}`;
     if (areEndless(waits) && isSuperseded(job)) this.#end(job, { state: "cancelled", reason: "replaced" });
     else job.waits = waits;
+    job.journal.asks.suspendOn(waits);
     return "";
   }
 
@@ -331,6 +346,7 @@ export class FakeServer implements Transport, Leases {
     if (first && first.until === Infinity) job.waits = undefined;
     else if (first) {
       first.until = this.now;
+      job.journal.asks.suspendOn([first]);
       job.journal.append([JSON.stringify({ kind: "wake", name: first.name, until: this.now })], this.now);
     }
     return this.#info(Object.assign(job, { due: this.now, after: [] }));
@@ -369,7 +385,7 @@ export class FakeServer implements Transport, Leases {
       seqs: receipts.map(({ seq }) => seq),
       duplicates: receipts.flatMap(({ duplicate }, i) => (duplicate ? [i] : [])),
       errors: receipts.flatMap(({ problem, reason }, index) =>
-        problem ? { index, reason, ...refusal(reason === "tenant_full" ? 10077 : 10003, problem).error } : [],
+        problem ? { index, ...refusal(reason === "tenant_full" ? 10077 : 10003, problem, reason).error } : [],
       ),
     };
   }
@@ -453,6 +469,7 @@ export class FakeServer implements Transport, Leases {
     const managed = this.#manage(verb, queue, body);
     if (managed) return managed;
     if (verb === "RESULTS") return this.#results(this.#find(queue, body.tenant, "Holdfast-Batch", body.batch));
+    if (body.ask !== undefined) return this.#answerAsk(queue, body);
     const named = this.#management.holder(queue, body) ?? this.#find(queue, body.tenant, "Holdfast-Id", body.id).at(-1);
     const hasDefaultId = (other: FakeJob) =>
       idOf(other) === body.id && (other.headers["Holdfast-Tenant"] ?? "") === (body.tenant ?? "");
@@ -479,16 +496,26 @@ export class FakeServer implements Transport, Leases {
     return follows ? { seq: job.seq, ...job.output.page(body), end: job.end } : this.#info(job);
   }
 
+  #answerAsk(queue: QueueState, { ask = "", tenant, value = "" }: Body): object {
+    const seq = /^(\d+)-[a-z\d]{16,64}$/i.exec(ask)?.[1];
+    if (!seq) return refusal(10003, `invalid "ask" "${ask.slice(0, 100)}": use the ID of an ask`);
+    const job = this.jobs[Number(seq) - 1];
+    const isKnown = job?.queue === queue && !job.erased && (!tenant || tenant === job.headers["Holdfast-Tenant"]);
+    const outcome = isKnown ? job.journal.answer(ask, value, this.now, job.end !== undefined) : "closed";
+    if (outcome === "too large") return refusal(10003, "an answer holds 4 MiB; send a reference");
+    return outcome === "closed" ? refusal(10003, "the ask is closed", outcome) : { duplicate: outcome === "duplicate" };
+  }
+
   #obstacle(job: FakeJob): string {
     const unreadable = [job, ...descendants(job)].find((other) => this.#putOff.has(other));
     return unreadable
       ? describePutOff(nameOf(unreadable), unreadable.putOff!)
-      : "it lacks a handler, or waits for a signal or another job";
+      : "it lacks a handler, or waits for a signal, an answer or another job";
   }
 
   #manage(verb: string, queue: QueueState, body: Body): object | undefined {
     try {
-      if (verb === "SCHEDULE") return this.schedules.apply(queue, body as ScheduleRequest, this.#epoch + this.now);
+      if (verb === "SCHEDULE") return this.schedules.apply(queue, body as ScheduleRequest, this.epoch + this.now);
       return this.#management.answer(verb, queue, body);
     } catch (error) {
       return refusal(10003, messageOf(error));
@@ -510,11 +537,11 @@ export class FakeServer implements Transport, Leases {
     if (due <= this.now && this.#management.tenants.isPaused(job)) return { state: "ready", held_by: "tenant_paused" };
     const heldUntil = this.#management.holds.until(job);
     if (due <= this.now && heldUntil > this.now) {
-      return { state: "ready", held_by: "hold", held_until: new Date(this.#epoch + heldUntil).toISOString() };
+      return { state: "ready", held_by: "hold", held_until: new Date(this.epoch + heldUntil).toISOString() };
     }
     if (due <= this.now) return { state: "ready" };
-    const held_by = waits.some(({ signals, topics }) => signals ?? topics) ? "signal" : "time";
-    return { state: "delayed", held_by, due: due < Infinity ? new Date(this.#epoch + due).toISOString() : undefined };
+    const held_by = waits.some(({ signals, topics, ask }) => signals ?? topics ?? ask) ? "signal" : "time";
+    return { state: "delayed", held_by, due: due < Infinity ? new Date(this.epoch + due).toISOString() : undefined };
   }
 
   #info(job: FakeJob): WireInfo {
@@ -545,6 +572,7 @@ export class FakeServer implements Transport, Leases {
         fields: i === all.length - 1 ? job.errorFields : undefined,
       })),
       unread: journal.unread(),
+      asks: end ? undefined : journal.asks.list(this.now, this.epoch),
       journal: journal.lines.length > 0 ? { lines: journal.lines.join("") } : undefined,
     };
   }
@@ -694,7 +722,7 @@ export class FakeServer implements Transport, Leases {
   finish(job: FakeJob, outcome: Outcome, timedOut = false): Outcome["failure"] {
     const { failure, unreadable } = outcome;
     const headers = wire.decodeHeaders(outcome.headers);
-    job.output.apply(headers[OUTPUT]);
+    job.output.apply(headers[OUTPUT], job.end?.state === "cancelled");
     const success = splitSuccess(outcome.body);
     if (success) return this.#succeed(job, ...success);
     if (job.replaced && !finishes(job)) return void this.#end(job, { state: "cancelled", reason: "replaced" });
@@ -706,7 +734,7 @@ export class FakeServer implements Transport, Leases {
     }
     if (outcome.postponed !== undefined) job.due = this.now + outcome.postponed;
     if (!failure) return undefined;
-    job.output.endRun(false);
+    if (!job.end) job.output.endRun(false);
     job.errorFields = JSON.parse(wire.fromBase64(headers["X-Holdfast-Error-Fields"]) || "{}") as Record<string, unknown>;
     const reason = outcome.body.startsWith("+TERM") ? "term" : timedOut ? "timeout" : "nak";
     const { attempts, base, max } = policy(job);
@@ -735,7 +763,10 @@ export class FakeServer implements Transport, Leases {
     };
     const options = reply === "+ACK" ? undefined : (JSON.parse(reply.slice("+DONE ".length)) as NextRound);
     const mustBeSmall = options === undefined && this.#management.settings.smallResults.has(job.queue);
-    if (mustBeSmall && wire.byteLength(result) > MAX_SMALL_RESULT) result = tooLarge(result);
+    if (wire.byteLength(result) > (mustBeSmall ? MAX_SMALL_RESULT : MAX_RESULT)) {
+      result = tooLarge(result);
+      job.queue.log.write("warn", `${nameOf(job)} ${describeLostResult(result)}`);
+    }
     const topics = options && !job.end ? job.journal.unread() : undefined;
     const restarts = options?.on_unread && !isSuperseded(job);
     const isLastRun = job.replaced && !finishes(job);

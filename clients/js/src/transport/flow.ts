@@ -14,6 +14,9 @@ const WINDOW_TIME = 2000;
 /** The size of bulk messages while the speed of the link is unknown. */
 export const FIRST_MESSAGE_SIZE = MIN_WINDOW / 2;
 
+/** How much longer a request of 1 MiB or more waits for its reply. Quick repeats would keep a busy server busy. */
+export const extraTime = (data: Uint8Array) => (data.length >> 20) * 4000;
+
 export interface Wire {
   send(request: Request): Promise<Reply>;
   ping(): Promise<unknown>;
@@ -136,7 +139,7 @@ export class Flow {
   #write(flight: Flight): void {
     this.#enter(flight, "written");
     // This class decides when the request has failed. The timeout only frees the memory that nats.js holds for it.
-    const timeout = flight.request.timeout + 60_000 + this.#allowance;
+    const timeout = flight.request.timeout + extraTime(flight.request.data) + 60_000 + this.#allowance;
     this.wire.send({ ...flight.request, timeout }).then(
       (reply) => {
         if (!this.#flights.delete(flight)) return;
@@ -212,8 +215,8 @@ export class Flow {
   }
 
   #check(flight: Flight, now: number): void {
-    const { timeout, limit = Infinity } = flight.request;
-    if (flight.state === "arrived" && now - flight.since >= timeout) this.#enter(flight, "overdue");
+    const { data, timeout, limit = Infinity } = flight.request;
+    if (flight.state === "arrived" && now - flight.since >= timeout + extraTime(data)) this.#enter(flight, "overdue");
     const { state, started, since } = flight;
     if (state === "overdue" || (state === "written" && now - since >= TICK)) this.probe();
     const travels = state === "queued" || state === "written";

@@ -187,6 +187,7 @@ export class Producer {
     const fields: string[] = [];
     for (const entry of entries) fields.push(entry.headers, entry.payload);
     const data = encodeFields(fields);
+    retry.allowFor(data);
     const headers: Headers = { "Holdfast-Jobs": String(entries.length), "Nats-Msg-Id": randomUUID() };
     if (!this.#takesBareSubjects && entries.every((entry) => entry.guessed)) headers[NO_TENANT] = "true";
     let declared: { denied?: HoldfastError } | undefined;

@@ -2,6 +2,7 @@
 import { toBytes, toText } from "../codec/wire.js";
 import { HoldfastError } from "../errors.js";
 import { performance, randomUUID } from "../runtime/globals.js";
+import { extraTime } from "./flow.js";
 import { abortable, pause, type Reply, type Transport } from "./transport.js";
 
 /** How long a request is repeated without an answer, unless the client has a `requestTimeout`. */
@@ -52,6 +53,9 @@ export class ParentLost extends HoldfastError {}
 /** The server runs one redrive per queue at a time, and has rejected a second one. */
 export class RedriveRunning extends HoldfastError {}
 
+/** The ask takes no answer. */
+export class AskClosed extends HoldfastError {}
+
 export function toError(error: ApiError, queue: string): HoldfastError {
   const { err_code: code, description, reason } = error;
   if (code === 10037) {
@@ -60,6 +64,7 @@ export function toError(error: ApiError, queue: string): HoldfastError {
     const hint = `a finished job and its result are kept only in the queue's history ("holdfast queue edit ${queue} --history")`;
     return new HoldfastError("unknown_job", `queue ${queue}: ${description}; ${hint}`);
   }
+  if (reason === "closed") return new AskClosed("rejected", `queue ${queue}: ${description}`);
   if (reason === "tenant_required") return new HoldfastError("invalid", description);
   if (reason === "tenant_full") return new HoldfastError("rejected", `queue ${queue}: ${description}`, { tenantFull: true });
   if (reason === "id_taken") return new HoldfastError("rejected", `queue ${queue}: ${description}`, { idTaken: true });
@@ -108,6 +113,11 @@ export class Retry {
     return Math.min(2000 + 500 * this.#tries, 4000, this.patience / 2, this.limit);
   }
 
+  /** Gives a large request the time for one slow answer. */
+  allowFor(data: Uint8Array): void {
+    if (!this.sent) this.deadline += extraTime(data);
+  }
+
   /** Moves the deadline by the time that the first try has spent on a slow link. Repeats are no progress. */
   record({ failure, transit = 0 }: Reply): void {
     if (!this.sent) this.deadline += transit;
@@ -151,6 +161,7 @@ export async function call<Body>(
   const subject = `$JS.API.${verb === "REDRIVE" ? "STREAM" : "JOB"}.${verb}.${queue}`;
   const data = toBytes(JSON.stringify(body));
   const retry = new Retry(patience, deadline);
+  retry.allowFor(data);
   const bulk = data.length > BULK_SIZE;
   const headers: Record<string, string> = {};
   if (NEED_AN_ID.includes(verb)) headers["X-Holdfast-Request-Id"] = randomUUID();

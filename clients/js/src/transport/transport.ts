@@ -1,8 +1,8 @@
-import type { MsgHdrs, NatsConnection } from "@nats-io/nats-core";
-import { checkToken, type Headers, toBytes } from "../codec/wire.js";
+import type { Msg, MsgHdrs, NatsConnection } from "@nats-io/nats-core";
+import { checkToken, type Headers, toBytes, toText } from "../codec/wire.js";
 import { closed, HoldfastError, messageOf } from "../errors.js";
 import { timers } from "../runtime/globals.js";
-import { FIRST_MESSAGE_SIZE, Flow } from "./flow.js";
+import { extraTime, FIRST_MESSAGE_SIZE, Flow } from "./flow.js";
 
 export interface Request {
   subject: string;
@@ -91,6 +91,9 @@ export function apiPrefix(option: string | undefined): string {
 export const inDomain = (subject: string, api: string) =>
   subject.startsWith(API) ? api + subject.slice(API.length) : subject;
 
+/** Reports whether the server had no space for a request, or for one of its jobs. */
+const isOverloaded = ({ headers, data }: Msg) => headers?.code === 429 || toText(data).includes('"code":429,');
+
 export async function send(nc: NatsConnection, newHeaders: () => MsgHdrs, request: Request, api: string): Promise<Reply> {
   const { subject, data, timeout } = request;
   const headers = request.headers && newHeaders();
@@ -105,6 +108,7 @@ export async function send(nc: NatsConnection, newHeaders: () => MsgHdrs, reques
     return { failure: "too_large", detail: `${size} bytes exceed the server's max_payload of ${limit}`, limit };
   try {
     const reply = await nc.request(inDomain(subject, api), data, { timeout, headers });
+    if (extraTime(data) > 0 && isOverloaded(reply)) await pause((Math.random() * extraTime(data)) / 2);
     if (reply.headers?.hasError) return { failure: "no_reply", detail: `the server replied ${reply.headers.status}` };
     return { data: reply.data, coalesced: reply.headers?.has("Holdfast-Jobs") ?? false };
   } catch (error) {

@@ -2,6 +2,7 @@
 import type { FieldOptions } from "../codec/redaction.js";
 import { invalid } from "../errors.js";
 import { type Connection, RemoteQueue } from "../transport/queue.js";
+import type { JournalCache } from "../workflow/cache.js";
 import type { Definition } from "./definition.js";
 import type { JobView, Run } from "./run.js";
 import type { WorkerThread } from "./thread/protocol.js";
@@ -19,6 +20,7 @@ export interface WorkerClient extends Connection {
   /** Why workers have ended without the application asking for it, by queue. */
   readonly stopped: Map<string, string>;
   readonly fieldOptions: FieldOptions;
+  readonly journals: JournalCache;
   /** Returns the thread for a new worker. */
   workerThread(): WorkerThread;
   /** Returns the `Job` of the public API for a run. */

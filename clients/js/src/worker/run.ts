@@ -1,7 +1,7 @@
 // One run of a handler, from its delivery to its outcome. Workers and the test client share it.
 import { fromJson, hasBigInts, UndeclaredKeys, validate } from "../codec/json.js";
 import { orNow, toSpan } from "../codec/options.js";
-import { causeOfLoss, type JobFailure, notStored, tooLarge } from "../codec/results.js";
+import { causeOfLoss, type JobFailure, notStored } from "../codec/results.js";
 import { DEFAULT_HOLD, delayOf } from "../codec/retries.js";
 import type { Values } from "../codec/values.js";
 import {
@@ -13,6 +13,7 @@ import {
   HOLD,
   LEASE_LOST,
   OVER_QUOTA,
+  parseAck,
   RETURN,
 } from "../codec/wire.js";
 import {
@@ -35,12 +36,13 @@ import {
 import { asHandler } from "../runtime/caller.js";
 import type { Duration } from "../runtime/duration.js";
 import {
+  ALWAYS_STORED,
+  CAN_TRUNCATE,
   putOff,
   putOffPlainTask,
   describeLostResult,
   HELD,
   joinSuccess,
-  MAX_RESULT,
   NO_FAILURE_JOB,
   TRUNCATED,
 } from "../workflow/ending.js";
@@ -98,6 +100,8 @@ export interface Leases {
   /** The queue has no history, so it stores no output. */
   readonly lacksHistory?: boolean | undefined;
   readonly maxPayload?: number | undefined;
+  /** The time from which the server's clock counts, unless that is 1970. */
+  readonly epoch?: number;
   /** Sends a reply until the server answers it. If it `suspends`, an empty answer ends the lease. */
   ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string>;
   /** Sends a reply for a lease that has ended. */
@@ -197,6 +201,14 @@ export class Run implements Host {
     this.queue = definition.queue;
     this.task = definition.name;
     this.job = this.queue.client.createJob(this);
+  }
+
+  get seq(): number {
+    return parseAck(this.delivery.ack).seq;
+  }
+
+  get #cacheKey(): string {
+    return `${this.queue.name} ${this.seq}`;
   }
 
   get values(): Values {
@@ -379,7 +391,7 @@ export class Run implements Host {
   }
 
   async #runHandler(): Promise<Outcome> {
-    const { schema, what, handler, isWorkflow, workflowOptions } = this.definition;
+    const { schema, what, handler, isWorkflow } = this.definition;
     const mismatch = isWorkflow && this.#mismatch();
     if (mismatch) return putOff(mismatch);
     let value: unknown;
@@ -399,7 +411,7 @@ export class Run implements Host {
       const { args, job } = this;
       const failed = failureOf(this.delivery);
       if (failed) this.failure = await this.#readFailure(failed);
-      const journal = isWorkflow && (await Journal.load(this, this.headers, workflowOptions));
+      const journal = isWorkflow && (await this.#loadJournal());
       const handle = () => handler!(args, job);
       const inner = journal ? () => this.#runWorkflow(journal, handle) : () => this.#runTask(handle);
       value = await this.queue.client.wrapRun(job, inner);
@@ -420,8 +432,7 @@ export class Run implements Host {
 
   #encodeResult(value: unknown): string {
     try {
-      const json = this.values.encodeOutput(value ?? undefined, "its result", "it");
-      return json.length > MAX_RESULT / 3 && byteLength(json) > MAX_RESULT ? tooLarge(json) : json;
+      return this.values.encodeOutput(value ?? undefined, "its result", "it");
     } catch (error) {
       return notStored(this.errorFields.mask(messageOf(error)));
     }
@@ -432,7 +443,8 @@ export class Run implements Host {
     const bare = this.definition.isWorkflow ? `+DONE ${JSON.stringify(this.#workflow?.doneOptions() ?? {})}` : "+ACK";
     const isLost = causeOfLoss(result) !== undefined;
     if (isLost) this.warn(`job ${this.job.seq} ${describeLostResult(result)}`, "result");
-    return { headers: isLost ? TRUNCATED : "", body: joinSuccess(bare, result) };
+    const isLarge = result.length > ALWAYS_STORED / 3 && byteLength(result) > ALWAYS_STORED;
+    return { headers: isLost ? TRUNCATED : isLarge ? CAN_TRUNCATE : "", body: joinSuccess(bare, result) };
   }
 
   /** Returns why this workflow must not run the job. A worker meets that only if it got the handler after its start. */
@@ -459,11 +471,18 @@ export class Run implements Host {
     }
   }
 
+  #loadJournal(): Promise<Journal> {
+    const cached = this.queue.client.journals.take(this.#cacheKey);
+    return Journal.load(this, this.headers, this.definition.workflowOptions, cached);
+  }
+
   /** The handler of a suspended workflow never returns, but the middleware around it must. */
   async #runWorkflow(journal: Journal, handler: () => unknown): Promise<unknown> {
     if (this.suspension) throw this.suspension;
     const ending = await (this.#workflow = new Workflow(this, journal, this.definition)).run(handler);
     if ("value" in ending) return ending.value;
+    const isFinal = this.#stopped?.cause === "cancelled" || ("error" in ending && isPermanent(ending.error));
+    if (!isFinal && !("restart" in ending)) this.queue.client.journals.put(this.#cacheKey, journal.lines);
     this.#interrupted = this.#stopped !== undefined;
     if ("error" in ending && ending.error instanceof Unreadable) this.#unreadable = ending.error.message;
     throw "error" in ending && this.#unreadable === undefined ? ending.error : (this.suspension = new Suspension());

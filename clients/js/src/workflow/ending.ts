@@ -6,7 +6,10 @@ export const HELD = "X-Holdfast-Held: true\r\n";
 /** Marks the `+TERM` of a job whose work must not be undone. Below feature level 16, only the second header has an effect. */
 export const NO_FAILURE_JOB = "X-Holdfast-No-Failure-Job: true\r\nX-Holdfast-Succeeded: true\r\n";
 export const TRUNCATED = "Holdfast-Result-Truncated: true\r\n";
-export const MAX_RESULT = 4 << 20;
+/** Every server stores a result of this size. */
+export const ALWAYS_STORED = 64 << 10;
+/** Makes the server reject a result above its limit, so that the worker can warn of it. */
+export const CAN_TRUNCATE = "X-Holdfast-Can-Truncate: true\r\n";
 
 /** Reverses `splitSuccess`. */
 export const joinSuccess = (bare: string, result: string) => bare + (result && (bare === "+ACK" ? " " : "\n") + result);

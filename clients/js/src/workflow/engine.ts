@@ -6,12 +6,12 @@ import { RETURN } from "../codec/wire.js";
 import { failedSteps } from "../errors.js";
 import { type Head, isFailure, isOutcome, type Saved } from "./history.js";
 import type { Host } from "./host.js";
-import { BATCH_CHANGED, type Entry, type Journal, parseEvents, type Wait, type WaitEvent } from "./journal.js";
+import { BATCH_CHANGED, type Effects, type Entry, type Journal, parseEvents, type Wait, type WaitEvent } from "./journal.js";
 import { watchRaces } from "./races.js";
 
 /** How long a run stays before it suspends for waits that may only be the losers of a race. */
 const LINGER = 50;
-/** How often signals, topics and batches are polled while the job cannot suspend, and how often a far deadline is. */
+/** How often signals, topics, asks and batches are polled while the job cannot suspend, and how often a far deadline is. */
 const POLL = 1000;
 const TIMER_POLL = 60_000;
 /** How long a handler's success waits for the steps that it has left running. */
@@ -29,6 +29,8 @@ export interface OpenWait {
   wait: Wait;
   /** The entry that begins the wait, until it is appended. */
   head?: Head;
+  /** The server has been asked for its event. */
+  polled?: boolean;
   /** Returns the entries that record the event. */
   ended(event: WaitEvent): Entry[] | Promise<Entry[]>;
 }
@@ -41,9 +43,13 @@ export class Engine {
   readonly #ready: Saved[] = [];
   readonly #startable = new Map<string, () => void>();
   readonly #running = new Set<string>();
+  /** The unsettled calls inside each nesting step. While it has one, it does not count as running. */
+  readonly #inner = new Map<string, Set<string>>();
   readonly #waits = new Map<string, OpenWait>();
   /** For each open call that waits for messages, whether it has lost a race. The waits of those that have are paused. */
   readonly #receiving = new Map<string, () => boolean>();
+  /** The same for each open ask, whose wait is paused once it is `closed`. */
+  readonly #asks = new Map<string, { hasLost: () => boolean; closed: boolean }>();
   readonly #paused = new Map<string, OpenWait>();
   /** The unused events of the last poll. */
   #events: WaitEvent[] = [];
@@ -72,6 +78,11 @@ export class Engine {
   /** Whether the handler is running, and waits for no durable call. */
   get outsideCalls(): boolean {
     return !this.ended && this.#open.size === 0;
+  }
+
+  /** The steps that keep the job from suspending. */
+  get #busy(): string[] {
+    return [...this.#running].filter((name) => !this.#inner.get(name)?.size);
   }
 
   /** Makes the loop decide again. */
@@ -108,10 +119,50 @@ export class Engine {
     return this.#offer(name);
   }
 
+  /** Records that a nesting step has begun a call, and returns the function that records its end. */
+  nest(outer: string, name: string): () => void {
+    const calls = this.#inner.get(outer) ?? new Set();
+    this.#inner.set(outer, calls.add(name));
+    return () => calls.delete(name);
+  }
+
+  /** Drops the calls that a nesting step has left open. */
+  dropInner(outer: string): void {
+    for (const name of this.#inner.get(outer) ?? []) {
+      // Its function waits for a call that is dropped too, so it never ends.
+      if (this.#inner.get(name)?.size) this.#running.delete(name);
+      this.dropInner(name);
+      this.drop(name);
+    }
+    this.#inner.delete(outer);
+  }
+
+  /** Ends a call without an outcome. A step that is running is still saved. */
+  drop(name: string): void {
+    const index = this.#ready.findIndex((saved) => saved.name === name);
+    if (index >= 0) this.#ready.splice(index, 1);
+    this.#closeAsk(name);
+    this.#remove(name);
+    this.#events = this.#events.filter(({ wait }) => wait !== name);
+  }
+
+  /** Records that a call has begun to wait only now. */
+  markRecent(name: string): void {
+    this.#recent.add(name);
+  }
+
   /** Watches the promise of a call that waits for messages. While it has lost a race, the call takes none. */
   watchReceive(name: string, promise: Promise<unknown>): void {
-    const hasLost = watchRaces(promise, () => this.#paused.has(name) && this.stir());
-    this.#receiving.set(name, hasLost);
+    if (!this.#receiving.has(name)) this.#receiving.set(name, this.#watch(name, promise));
+  }
+
+  /** Watches the promise of an ask. While it has lost a race, the ask is closed. */
+  watchAsk(name: string, promise: Promise<unknown>): void {
+    if (!this.#asks.has(name)) this.#asks.set(name, { hasLost: this.#watch(name, promise), closed: false });
+  }
+
+  #watch(name: string, promise: Promise<unknown>): () => boolean {
+    return watchRaces(promise, () => this.#paused.has(name) && this.stir());
   }
 
   save(entry: Entry): void {
@@ -119,9 +170,9 @@ export class Engine {
     this.notify();
   }
 
-  saveAndWait(head: Head, value?: string): Promise<void> {
+  saveAndWait(head: Head, value?: string, effects?: Effects): Promise<void> {
     return new Promise((resolve, reject) =>
-      this.save({ head, value, settled: (error) => (error ? reject(error) : resolve()) }),
+      this.save({ head, value, effects, settled: (error) => (error ? reject(error) : resolve()) }),
     );
   }
 
@@ -144,6 +195,7 @@ export class Engine {
   }
 
   wait(open: OpenWait): void {
+    if (!this.#open.has(open.wait.name)) return;
     this.#waits.set(open.wait.name, open);
     // The new wait's event may be older than those that are known.
     this.#events = [];
@@ -164,19 +216,24 @@ export class Engine {
   #advance(): Promise<unknown> | void {
     const { host, journal } = this;
     if (this.#stirred) return this.#awaitQuiet();
-    if (this.#open.size === 0) return this.#idle(Infinity);
+    if (this.#open.size + journal.closing.length === 0) return this.#idle(Infinity);
     if (host.stopped) throw host.stopped;
     if (this.#acted.length > 0) return this.#saveActed();
     if (this.#ready.length > 0) return this.#deliver(this.#ready.shift()!);
     if (this.#events.length > 0) return this.#saveEvent(this.#events.shift()!);
+    // This follows the replay, in which an ask may lose a race and then be awaited again.
+    const lost = this.#lostAsks();
+    if (lost.length > 0) return this.#closeLost(lost);
     // An event that came before a step's end must be saved before it.
     if (journal.pending.length > 0) return this.#polled || this.#waits.size === 0 ? journal.flush() : this.#poll(false);
+    if (journal.closing.length > 0) return journal.flush();
 
     const now = host.clock.now();
-    const suspendAt = this.#running.size + this.#startable.size > 0 ? Infinity : this.#lastActive + this.#linger();
+    const busy = this.#busy.length;
+    const suspendAt = busy + this.#startable.size > 0 ? Infinity : this.#lastActive + this.#linger();
     const pollAt = this.#waits.size > 0 ? Math.min(this.#nextPoll, suspendAt) : Infinity;
     if (now >= pollAt) return this.#poll(now >= suspendAt);
-    if (host.draining && this.#running.size === 0) return this.end({ reply: RETURN });
+    if (host.draining && busy === 0) return this.end({ reply: RETURN });
     this.#startSteps(this.#startable.keys());
     return this.#idle(pollAt - now);
   }
@@ -190,6 +247,38 @@ export class Engine {
       if (hasLost()) this.#pauseWait(name);
       else this.#resumeWait(name);
     }
+    for (const [name, ask] of this.#asks) {
+      ask.closed &&= ask.hasLost();
+      if (ask.closed) this.#pauseWait(name);
+      else this.#resumeWait(name);
+    }
+  }
+
+  /** Returns the asks that have lost a race, and that the server may still have open. */
+  #lostAsks(): string[] {
+    const { calls } = this.journal.history;
+    return [...this.#asks].flatMap(([name, { closed, hasLost }]) => (!closed && calls.has(name) && hasLost() ? name : []));
+  }
+
+  /** An answer that is stored already is fetched first, because the handler may await its ask again. */
+  #closeLost(names: string[]): Promise<void> | void {
+    if (this.#nextPoll === -Infinity && names.some((name) => this.#waits.get(name)?.polled)) return this.#poll(false);
+    for (const name of names) {
+      this.#asks.get(name)!.closed = true;
+      this.#pauseWait(name);
+      this.#closeAsk(name);
+    }
+  }
+
+  /** This needs no entry: the server opens the ask again if a later run is suspended on it. */
+  #closeAsk(name: string): void {
+    const { ask, state } = this.journal.history.calls.get(name) ?? {};
+    if (ask !== undefined && state === "waiting") this.journal.closing.push(ask);
+  }
+
+  #remove(name: string): void {
+    for (const calls of [this.#open, this.#startable, this.#waits, this.#paused, this.#receiving, this.#asks])
+      calls.delete(name);
   }
 
   #pauseWait(name: string): void {
@@ -212,7 +301,7 @@ export class Engine {
 
   async #idle(millis: number): Promise<void> {
     const cancel =
-      millis === Infinity ? undefined : this.host.clock.after(millis, () => this.notify(), this.#running.size > 0);
+      millis === Infinity ? undefined : this.host.clock.after(millis, () => this.notify(), this.#busy.length > 0);
     await new Promise<void>((resolve) => (this.#resume = resolve));
     cancel?.();
   }
@@ -225,7 +314,7 @@ export class Engine {
 
   #offer(name: string): boolean {
     const saved = this.journal.history.calls.get(name);
-    if (!saved || !isOutcome(saved)) return false;
+    if (!saved || !isOutcome(saved) || !this.#open.has(name)) return false;
     this.#ready.splice(this.#ready.findLastIndex(({ order }) => order < saved.order) + 1, 0, saved);
     return true;
   }
@@ -237,8 +326,7 @@ export class Engine {
 
   #deliver(saved: Saved): void | Promise<void> {
     const deliver = this.#open.get(saved.name)!;
-    this.#open.delete(saved.name);
-    this.#receiving.delete(saved.name);
+    this.#remove(saved.name);
     this.#recent.clear();
     this.#stirred = true;
     if (isFailure(saved) && !saved.acted) this.#seen.push(saved);
@@ -248,6 +336,8 @@ export class Engine {
   #startSteps(names: Iterable<string>): void {
     if (this.host.draining || this.host.stopped) return;
     for (const name of names) {
+      // A step that an earlier try of its nesting step has left running is not started twice.
+      if (this.#running.has(name)) continue;
       this.#startable.get(name)?.();
       if (this.#startable.delete(name)) this.#running.add(name);
     }
@@ -280,7 +370,7 @@ export class Engine {
     const { journal, host } = this;
     const opens = [...this.#waits.values()];
     const entries = opens.flatMap(({ head }) => (head ? { head } : []));
-    for (const open of opens) open.head = undefined;
+    for (const open of opens) Object.assign(open, { head: undefined, polled: true });
     const waits = () => opens.map(({ wait }) => this.#withDeadline(wait));
     this.#nextPoll = Infinity;
     this.#polled = true;
@@ -292,10 +382,10 @@ export class Engine {
     }
     if (this.#nextPoll === -Infinity) return; // The answer lacks a wait that began meanwhile.
     const { now, events } = parseEvents(answer);
-    this.#events = events ?? [];
+    this.#events = events?.filter(({ wait }) => this.#waits.has(wait)) ?? [];
     let pause = this.#events.length > 0 ? 0 : TIMER_POLL;
-    for (const { until = Infinity, signals, topics, batch } of waits()) {
-      pause = Math.min(pause, Math.max(until - now, 1), (signals ?? topics ?? batch) ? POLL : Infinity);
+    for (const { until = Infinity, signals, topics, ask, batch } of waits()) {
+      pause = Math.min(pause, Math.max(until - now, 1), (signals ?? topics ?? ask ?? batch) ? POLL : Infinity);
     }
     this.#nextPoll = host.clock.now() + pause;
   }
@@ -338,11 +428,11 @@ export class Engine {
     // A missing await must not skip a step.
     if (succeeded()) this.#startSteps(this.#recent);
     const deadline = succeeded() ? host.clock.now() + STRAGGLER_TIME : Infinity;
-    while (journal.pending.length + this.#running.size > 0) {
+    while (journal.pending.length + this.#busy.length > 0) {
       const left = deadline - host.clock.now();
       if (journal.pending.length > 0) await journal.flush().catch(abort);
       else if (left > 0) await this.#idle(left);
-      else return host.warn(`step "${[...this.#running][0]}" outlasted its handler, and is not saved; await it`);
+      else return host.warn(`step "${this.#busy[0]}" outlasted its handler, and is not saved; await it`);
     }
   }
 }

@@ -2,7 +2,7 @@
 import { decodeResult, readBatch, type ResultPage } from "../codec/results.js";
 import { History, type Saved } from "./history.js";
 import type { Host } from "./host.js";
-import { readPage } from "./journal.js";
+import { addPage, requestLines } from "./journal.js";
 
 interface FailedWork {
   steps: Record<string, unknown>;
@@ -11,7 +11,9 @@ interface FailedWork {
 
 export async function readFailedWork(host: Host): Promise<FailedWork> {
   const history = new History();
-  for (let from = 0, added = 1; added > 0; from += added) added = await readPage(host, history, `+READ ${from} failure`);
+  for (let from = 0, added = 1; added > 0; from += added) {
+    added = addPage(history, await requestLines(host, `+READ ${from} failure`));
+  }
   const steps = Object.entries(history.values());
   const children: [string, Record<number, unknown>][] = [];
   for (const map of history.maps()) {

@@ -27,7 +27,7 @@ export interface Tries {
 }
 
 export function toPolicy(options: StepOptions, warn: Warn): Partial<Policy> {
-  checkOptions(options, ["attempts", "backoff"]);
+  checkOptions(options, ["attempts", "backoff", "timeout"]);
   const { attempts, backoff } = options;
   if (attempts !== undefined && !(Number.isInteger(attempts) && attempts > 0)) {
     throw new RangeError(`attempts must be 1 or more, not ${attempts}`);
@@ -35,6 +35,12 @@ export function toPolicy(options: StepOptions, warn: Warn): Partial<Policy> {
   const spans = typeof backoff === "object" ? [backoff.base, backoff.max] : backoff === undefined ? [] : [backoff];
   const [base, max] = spans.map((span) => toMillis(span, "backoff", warn));
   return { attempts, base, max };
+}
+
+export function toTimeout({ timeout }: StepOptions, warn: Warn): number | undefined {
+  const millis = timeout === undefined ? undefined : toMillis(timeout, "timeout", warn);
+  if (millis === 0) throw new RangeError("timeout must be more than 0; leave it out for no limit");
+  return millis;
 }
 
 /** Returns the pause after a failed try, or nothing if that was the last one. `heldFor` is the time since its first hold. */

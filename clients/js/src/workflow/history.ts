@@ -3,7 +3,7 @@ import { decodeCheckpoint, type Step } from "../codec/checkpoint.js";
 import { fromJson, parse, stringify } from "../codec/json.js";
 import { causeOfLoss, type Member } from "../codec/results.js";
 
-const KINDS = ["step", "sleep", "signal", "receive", "any", "map"] as const;
+const KINDS = ["step", "sleep", "signal", "receive", "any", "ask", "map"] as const;
 export type Kind = (typeof KINDS)[number];
 
 export interface Head {
@@ -18,6 +18,10 @@ export interface Head {
   took?: number;
   ms?: number;
   until?: number;
+  /** The ID of an ask. */
+  ask?: string;
+  /** The nesting step that has made the call. Once that is saved, no run reaches the call again. */
+  in?: string;
   signal?: string;
   topic?: string;
   signals?: readonly string[];
@@ -39,12 +43,17 @@ export interface Saved extends Head {
   /** It stays JSON, because the handler may change the values that it gets. */
   value: string;
   order: number;
+  /** When the server has saved it. */
+  time: number;
   /** The lists of a map's failures that did not fit into `value`. */
   parts?: string[];
   acted?: boolean;
   /** Set for a step's failure that was saved after one which a redrive has retried. */
   retryIfFatal?: boolean;
 }
+
+/** Returns the name of the step that announces an ask. */
+export const notifyStep = (ask: string) => `${ask}:notify`;
 
 export const isOutcome = ({ state }: Head) => state === "done" || state === "failed" || state === "timeout";
 export const isFailure = ({ state, failed }: Head) => state === "failed" || (state === "done" && Boolean(failed));
@@ -87,8 +96,10 @@ export class History {
       if (state === "part") return this.#change(name, { parts: [...(before?.parts ?? []), value] });
       const parts = isOutcome(head) ? before?.parts : undefined;
       const until = ms === undefined ? undefined : time + ms;
+      // An ask that was forgotten has a new ID, so it is announced again.
+      if (kind === "ask" && state === "waiting") this.calls.delete(notifyStep(name));
       this.calls.delete(name); // The map stays in the journal's order.
-      this.calls.set(name, { name, value, order: this.#order++, parts, until, ...head });
+      this.calls.set(name, { name, value, order: this.#order++, time, parts, until, ...head });
       if (isOutcome(head)) this.busyAtEnd = false;
     } else if (kind === "acted") for (const failed of head.names ?? []) this.#change(failed, { acted: true });
     else if (kind === "wake") this.#change(name, { until: head.until });
@@ -125,7 +136,7 @@ export class History {
   list(): Step[] {
     return Array.from(this.calls.values(), ({ name, kind, state, value }) => ({
       name,
-      kind: kind === "step" || kind === "sleep" || kind === "map" ? kind : "signal",
+      kind: kind === "step" || kind === "sleep" || kind === "ask" || kind === "map" ? kind : "signal",
       state,
       ...(value.startsWith("#") || causeOfLoss(value)
         ? { value: undefined, omitted: true }

@@ -62,11 +62,14 @@ export interface Children {
 
 /** One run of a job, on a worker or in the test client. */
 export interface Host {
+  readonly seq: number;
   readonly clock: Clock;
   readonly batches: Children;
   readonly errorFields: ErrorFields;
   /** Why the handler must stop, if it must. */
   readonly stopped: Error | undefined;
+  /** Aborted with `stopped`. */
+  readonly signal: AbortSignal;
   /** The worker is shutting down, and lets running steps finish. */
   readonly draining: boolean;
   /**

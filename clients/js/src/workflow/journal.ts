@@ -2,6 +2,7 @@
 import { causeOfLoss, tooLarge } from "../codec/results.js";
 import { CANCELLED, fromBase64, type Headers, LEASE_LOST, NO_HISTORY, TOO_LARGE } from "../codec/wire.js";
 import { orPermanent, PermanentError } from "../errors.js";
+import { Lines } from "./cache.js";
 import { type Head, History, isOutcome } from "./history.js";
 import type { Host } from "./host.js";
 import type { WorkflowOptions } from "./options.js";
@@ -16,11 +17,17 @@ const REMEDIES: Record<string, string> = {
   [NO_HISTORY]: 'workflows need a history; add one with "holdfast queue edit --history"',
 };
 
+export interface AskChange {
+  id: string;
+  state: "open" | "answered" | "rejected" | "closed";
+}
+
 /** The changes that the server commits together with an entry. */
 export interface Effects {
   errors?: string[];
   take?: { topic: string; seq: number }[];
   discard?: string[];
+  asks?: AskChange[];
   acted?: { batch?: string; failed?: number }[];
 }
 
@@ -36,6 +43,7 @@ export interface Wait {
   name: string;
   signals?: readonly string[];
   topics?: readonly string[];
+  ask?: string;
   batch?: string;
   until?: number;
   timeout?: number;
@@ -44,7 +52,7 @@ export interface Wait {
 
 export interface WaitEvent {
   wait: string;
-  type: "signal" | "message" | "batch" | "timeout";
+  type: "signal" | "message" | "answer" | "batch" | "timeout";
   name?: string;
   seq?: number;
   time: number;
@@ -54,11 +62,36 @@ export interface WaitEvent {
 export const parseEvents = (answer: string) =>
   JSON.parse(answer.slice("+EVENTS ".length)) as { now: number; saved?: number; events?: WaitEvent[] };
 
-/** Adds the page that `request` returns to a history, and returns its number of lines. */
-export async function readPage(host: Host, history: History, request: string): Promise<number> {
+export async function requestLines(host: Host, request: string): Promise<string> {
   const answer = await host.ask(request);
   if (!answer.startsWith("+LINES")) throw host.stopped ?? new Error(`the server replied "${answer}" to ${request}`);
-  return orPermanent(() => history.addLines(answer.slice("+LINES\n".length)), FOREIGN);
+  return answer.slice("+LINES\n".length);
+}
+
+/** Adds a page to a history, and returns its number of lines. */
+export const addPage = (history: History, page: string) => orPermanent(() => history.addLines(page), FOREIGN);
+
+/** Returns the lines that the job had at its delivery. It reads those that are neither in `header` nor cached. */
+async function readLines(host: Host, header: string | undefined, cached: Lines | undefined): Promise<Lines> {
+  const [count = 0, inline] = header?.split(" ") ?? [];
+  const length = Number(count);
+  let lines = new Lines();
+  lines.add(orPermanent(() => fromBase64(inline), FOREIGN));
+  if (cached && lines.count < cached.count && cached.count <= length) {
+    const page = await requestLines(host, `+READ ${cached.count - 1}`);
+    const { last } = cached;
+    // A line has its time, so an equal last line proves that the cached journal is the start of this one.
+    if (page.startsWith(last)) {
+      lines = cached;
+      lines.add(page.slice(last.length));
+    }
+  }
+  while (lines.count < length) {
+    const page = await requestLines(host, `+READ ${lines.count}`);
+    if (page === "") throw new Error(`the server returned only ${lines.count} of the journal's ${length} entries`);
+    lines.add(page);
+  }
+  return lines;
 }
 
 /** Replaces the value of a step that has run, so that the step can be saved. It reports whether the entry has changed. */
@@ -69,8 +102,13 @@ function dropValue(entry: Entry | undefined): boolean {
 }
 
 export class Journal {
+  length: number;
   /** The entries for the next append. */
   readonly pending: Entry[] = [];
+  /** The IDs of the asks that the next append closes. */
+  readonly closing: string[] = [];
+  /** The nesting step of each call that was made inside one. */
+  readonly outers = new Map<string | undefined, string>();
   /** The name of the newest outcome of earlier runs, until this run reaches it. */
   unreached: string | undefined;
   /** The name of the newest call of earlier runs, until this run reaches it. */
@@ -83,32 +121,28 @@ export class Journal {
   private constructor(
     private readonly host: Host,
     readonly history: History,
-    public length: number,
+    /** What this run has read at its start. */
+    readonly lines: Lines,
     private readonly options: WorkflowOptions,
     /** Whether the job's steps and maps ask the server to let it finish although it is replaced. */
     private readonly finishesByDefault: boolean,
   ) {
-    this.unreached = history.outcomes().at(-1)?.name;
-    this.#replayEnd = [...history.calls.keys()].at(-1);
+    const calls = [...history.calls.values()].filter((saved) => saved.in === undefined);
+    this.length = lines.count;
+    this.unreached = calls.findLast(isOutcome)?.name;
+    this.#replayEnd = calls.at(-1)?.name;
     this.#unreachedWaits = new Set(history.checkpointWaits);
   }
 
-  static load(host: Host, headers: Headers, options: WorkflowOptions): Promise<Journal> {
-    return Journal.#read(host, headers, options).catch((error: unknown) => {
+  static async load(host: Host, headers: Headers, options: WorkflowOptions, cached?: Lines): Promise<Journal> {
+    try {
+      const history = orPermanent(() => new History(headers["Holdfast-Checkpoint"]), FOREIGN);
+      const lines = await readLines(host, headers["Holdfast-Journal"], cached);
+      for (const page of lines.pages) addPage(history, page);
+      return new Journal(host, history, lines, options, !options.onReplace && "Holdfast-Unique" in headers);
+    } catch (error) {
       throw error instanceof PermanentError ? new Unreadable(error.message) : error;
-    });
-  }
-
-  static async #read(host: Host, headers: Headers, options: WorkflowOptions): Promise<Journal> {
-    const [count = 0, lines] = headers["Holdfast-Journal"]?.split(" ") ?? [];
-    const history = orPermanent(() => new History(headers["Holdfast-Checkpoint"]), FOREIGN);
-    let length = lines ? orPermanent(() => history.addLines(fromBase64(lines)), FOREIGN) : 0;
-    while (length < Number(count)) {
-      const added = await readPage(host, history, `+READ ${length}`);
-      if (added === 0) throw new Error(`the server returned only ${length} of the journal's ${count} entries`);
-      length += added;
     }
-    return new Journal(host, history, length, options, !options.onReplace && "Holdfast-Unique" in headers);
   }
 
   /** Whether an earlier run got further than this one has. */
@@ -168,10 +202,13 @@ export class Journal {
 
   async #send(entries: Entry[], reply: string, suspends: boolean): Promise<string> {
     const progress = !this.#progressed && this.unreached === undefined && entries.some(({ head }) => isOutcome(head));
-    const lists: Record<string, unknown[]> = {};
+    const closed = this.closing.map((id) => ({ id, state: "closed" }));
+    const closes = closed.length;
+    const lists: Record<string, unknown[]> = closes > 0 ? { asks: closed } : {};
     let lines = "";
     for (const { head, value, effects } of entries) {
       if (this.finishesByDefault && (head.kind === "step" || head.kind === "map")) head.auto_finish = true;
+      if (head.state) head.in = this.outers.get(head.name);
       lines += value ? `${JSON.stringify(head)}\t${value}\n` : `${JSON.stringify(head)}\n`;
       for (const name in effects) (lists[name] ??= []).push(...effects[name as keyof Effects]!);
     }
@@ -184,10 +221,12 @@ export class Journal {
       on_replace: onReplace === "finish" ? onReplace : undefined,
     };
     const options = { at: this.length, count: entries.length, progress: progress || undefined, ...lists, ...declared };
-    const body = lines ? `+JOURNAL ${JSON.stringify(options)}\n${lines}${reply}` : reply;
+    const body = lines || closes > 0 ? `+JOURNAL ${JSON.stringify(options)}\n${lines}${reply}` : reply;
     const keep = entries.filter(({ head }) => head.kind === "step" && head.state === "done").map(({ head }) => head.name!);
     const answer = await this.host.ask(body, suspends, "", keep);
-    if (progress && !answer.startsWith("-ERR")) this.#progressed = true;
+    if (answer.startsWith("-ERR")) return answer;
+    this.#progressed ||= progress;
+    this.closing.splice(0, closes);
     return answer;
   }
 

@@ -2,7 +2,6 @@
 import { fromJson } from "../codec/json.js";
 import { checkOptions, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../codec/options.js";
 import { causeOfLoss, notStored } from "../codec/results.js";
-import { fromBase64, toBase64 } from "../codec/wire.js";
 import {
   describe,
   failedSteps,
@@ -16,12 +15,14 @@ import {
   StepFailedError,
 } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
+import { AskCall, type AskSettings } from "./ask.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
-import { decodeError, encodeError, type Policy, type Tries, retryDelay, toPolicy } from "./failures.js";
-import { type Head, type Kind, type Saved } from "./history.js";
+import { decodeError, encodeError, type Policy, type Tries, retryDelay, toPolicy, toTimeout } from "./failures.js";
+import { type Head, type Kind, notifyStep, type Saved } from "./history.js";
 import type { ChildTask, Host, TaskDefinition } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
 import { MapCall } from "./map.js";
+import { decodeInput, quarantine } from "./quarantine.js";
 import { watchRaces } from "./races.js";
 import { stepScope, StepTry } from "./scope.js";
 import { orUnreadable, Unreadable } from "./unreadable.js";
@@ -29,7 +30,14 @@ import { orUnreadable, Unreadable } from "./unreadable.js";
 interface StepCall extends Tries {
   name: string;
   work: () => unknown;
+  timeout: number | undefined;
+  /** The nesting step that has made the call, and whether this is one itself. */
+  nest: StepTry | undefined;
+  nests: boolean;
 }
+
+/** Starts a call whose outcome is not saved. With `settle`, it ends the call without one. */
+type Begin = (saved: Saved | undefined, settle: (value: unknown) => void) => void;
 
 const UNSAVED_FAILURE = "the step failed before the task became a workflow, and its error was not saved";
 
@@ -115,14 +123,39 @@ export class Workflow {
 
   step(name: string, work: () => unknown, options?: StepOptions): Promise<unknown> {
     const outer = this.#currentTry();
-    if (outer && !options) return this.#innerStep(outer, name, work);
-    return this.#call("step", name, readStep, (saved) => {
-      if (typeof work !== "function") throw new TypeError("it needs a function; write step(name, () => work(), options)");
-      const policy = options ? toPolicy(options, this.#warn) : {};
-      const step = { name, work, policy, tries: saved?.tries ?? 0, held: saved?.held ?? 0 };
-      if (saved) this.#engine.wait(this.#backoff(step));
-      else this.#engine.prepare(name, () => this.#try(step))();
-    });
+    if (outer && !options) return this.#innerStep(outer, this.#qualify(name), work);
+    return this.#step(this.#qualify(name), work, options);
+  }
+
+  /**
+   * Runs a step whose function may make any durable call, as the tool of an agent does. The function starts again after
+   * each suspension. Its calls are saved under `<name>/<their name>`, so that they never get the outcomes of another such step.
+   */
+  nestingStep(name: string, work: () => unknown): Promise<unknown> {
+    return this.#step(this.#qualify(name), work, undefined, true);
+  }
+
+  ask(given: string, question: unknown, settings: AskSettings): Promise<unknown> {
+    const name = this.#qualify(given);
+    const call = new AskCall(this.#engine, this.journal, this.host, name, settings);
+    const begin: Begin = (saved, settle) => {
+      call.checkSettings();
+      const { notify } = settings;
+      const fail = (error: unknown) => {
+        this.#engine.drop(name);
+        settle(error);
+      };
+      const announce = () => {
+        if (!notify) return call.wait();
+        const opened = this.journal.history.calls.get(name)!;
+        this.#step(notifyStep(name), async () => void (await notify(opened))).then(() => call.wait(), fail);
+      };
+      if (saved) announce();
+      else call.open(this.definition.values.encodeOutput(question ?? null, "its question"), announce);
+    };
+    const promise = this.#open("ask", name, (saved) => call.read(saved), begin);
+    this.#engine.watchAsk(name, promise);
+    return promise;
   }
 
   sleep(name: string, duration: Duration): Promise<void> {
@@ -141,7 +174,8 @@ export class Workflow {
     return this.#wait("any", name, options);
   }
 
-  map(name: string, child: ChildTask, items: readonly unknown[], options: { settled?: boolean } = {}): Promise<unknown> {
+  map(given: string, child: ChildTask, items: readonly unknown[], options: { settled?: boolean } = {}): Promise<unknown> {
+    const name = this.#qualify(given);
     const call = new MapCall(this.#engine, this.journal, this.host.batches, name, options.settled ?? false);
     const begin = (saved: Saved | undefined) => {
       checkOptions(options, ["settled"]);
@@ -189,10 +223,23 @@ export class Workflow {
     return new Unreadable(`${problem}; catch its StepFailedError, or remove the step if it is new`);
   }
 
+  /** Returns the outermost try of an ordinary step in which the caller runs. */
   #currentTry(): StepTry | undefined {
     const innermost = StepTry.current(this.host);
     const scope = innermost?.outer ?? innermost;
-    return scope?.ended ? undefined : scope;
+    return scope?.ended || scope?.nest === scope ? undefined : scope;
+  }
+
+  /** Returns the name under which the caller's call is saved. */
+  #qualify(name: string): string {
+    const nest = StepTry.current(this.host)?.nest;
+    return nest && typeof name === "string" && name !== "" ? `${nest.name}/${name}` : name;
+  }
+
+  /** Keeps the caller's nesting step, if it has one, from counting as running until the result is called. */
+  #pauseNest(name: string): () => void {
+    const scope = StepTry.current(this.host);
+    return scope?.nest && !scope.abandoned && !this.#currentTry() ? this.#engine.nest(scope.nest.name, name) : ignore;
   }
 
   /** Kills the job for a mistake in a call, or puts it off if the call does not match what is saved. */
@@ -206,6 +253,7 @@ export class Workflow {
 
   /** Returns the promise for a call that cannot begin. After the run's end it stays pending, so that no `catch` runs. */
   #refuse(what: string): Promise<never> | undefined {
+    if (StepTry.current(this.host)?.abandoned) return never();
     const outer = this.#currentTry();
     if (outer) {
       const refusal = Promise.reject(
@@ -220,6 +268,7 @@ export class Workflow {
   }
 
   async #end(what: string, ending: () => Ending | Promise<Ending>): Promise<never> {
+    this.#pauseNest(what);
     await this.#refuse(what);
     try {
       this.#engine.end(await ending());
@@ -239,6 +288,8 @@ export class Workflow {
       throw journal.replaying ? new Unreadable(problem) : new Error(problem);
     }
     this.#used.add(name);
+    const nest = StepTry.current(this.host)?.nest;
+    if (nest) journal.outers.set(name, nest.name);
     journal.reach(name);
     const saved = journal.history.calls.get(name);
     if (saved && saved.kind !== kind) throw new Unreadable(`it was saved as a ${saved.kind}; give it a new name`);
@@ -246,19 +297,21 @@ export class Workflow {
   }
 
   /** Opens a call that takes no message. Its promise is watched, because it may win a race against one that does. */
-  #call(kind: Kind, name: string, read: (saved: Saved) => unknown, begin: (saved?: Saved) => void): Promise<unknown> {
+  #call(kind: Kind, name: string, read: (saved: Saved) => unknown, begin: Begin): Promise<unknown> {
     const promise = this.#open(kind, name, read, begin);
     watchRaces(promise);
     return promise;
   }
 
   /** Opens a call. `begin` runs unless its outcome is saved, and `read` returns that outcome's value or error. */
-  #open(kind: Kind, name: string, read: (saved: Saved) => unknown, begin: (saved?: Saved) => void): Promise<unknown> {
+  #open(kind: Kind, name: string, read: (saved: Saved) => unknown, begin: Begin): Promise<unknown> {
     const what = `${kind} "${name}"`;
+    const resumeNest = this.#pauseNest(name);
     const promise: Promise<unknown> =
       this.#refuse(what) ??
       new Promise((resolve, reject) => {
         const settle = (value: unknown) => {
+          resumeNest();
           if (!(value instanceof StepFailedError)) return resolve(value);
           promise.catch(ignore); // The handler may await it later, and the process must not end meanwhile.
           reject(value);
@@ -273,7 +326,7 @@ export class Workflow {
             // Nothing is saved, so that other code can still continue the job if the step is merely new.
             this.#unsavedFailures.add(name);
             void Promise.resolve().then(() => settle(new StepFailedError(name, new Error(UNSAVED_FAILURE))));
-          } else if (!this.#engine.open(name, deliver)) begin(saved);
+          } else if (!this.#engine.open(name, deliver)) begin(saved, settle);
         } catch (error) {
           this.#misuse(what, error);
         }
@@ -281,23 +334,36 @@ export class Workflow {
     return promise;
   }
 
+  #step(name: string, work: () => unknown, options?: StepOptions, nests = false): Promise<unknown> {
+    const nest = StepTry.current(this.host)?.nest;
+    return this.#call("step", name, readStep, (saved) => {
+      if (typeof work !== "function") throw new TypeError("it needs a function; write step(name, () => work(), options)");
+      const policy = options ? toPolicy(options, this.#warn) : {};
+      const timeout = options && toTimeout(options, this.#warn);
+      const step = { name, work, policy, timeout, nest, nests, tries: saved?.tries ?? 0, held: saved?.held ?? 0 };
+      if (saved) this.#engine.wait(this.#backoff(step));
+      else this.#engine.prepare(name, () => this.#try(step))();
+    });
+  }
+
   async #try(step: StepCall): Promise<void> {
     const { clock } = this.host;
     const { name } = step;
-    const scope = new StepTry(this.host, name);
+    const scope = new StepTry(this.host, name, step);
     const started = clock.now();
     const elapsed = () => Math.floor(clock.now() - started) || undefined;
     let result: unknown;
     step.tries++;
     try {
-      result = await stepScope().run(scope, step.work);
+      result = await scope.call(step.work, step.timeout);
     } catch (error) {
       scope.fail();
       if (hasHold(error)) await this.host.hold(error);
-      for (const inner of scope.inner) this.#used.delete(inner);
+      this.#release(scope);
       return this.#saveFailure(step, error, elapsed());
     } finally {
       scope.ended = true;
+      if (step.nests) this.#endNest(name);
       if (step.tries === 1) this.#warnOfPassedSteps(name);
     }
     const took = elapsed();
@@ -305,6 +371,18 @@ export class Workflow {
       head: { kind: "step", name, state: "done", tries: step.tries > 1 ? step.tries : undefined, took },
       value: this.#encodeValue(name, result),
     });
+  }
+
+  /** Lets the next try use the names of a failed one. */
+  #release({ name, inner, nest }: StepTry): void {
+    const nested = nest?.name === name ? [...this.#used].filter((used) => used.startsWith(`${name}/`)) : inner;
+    for (const used of nested) this.#used.delete(used);
+  }
+
+  /** Its function may have ended although the job is suspended on one of its calls. */
+  #endNest(name: string): void {
+    this.#engine.dropInner(name);
+    this.#engine.stir();
   }
 
   /** A step whose value is not JSON has still run, so the cause is saved in place of the value. */
@@ -367,10 +445,10 @@ export class Workflow {
     const saved = orAbort(() => this.#claim("step", name));
     outer.inner.push(name);
     if (saved?.state === "done") return orAbort(() => orUnreadable(() => readStep(saved)));
-    const scope = new StepTry(this.host, name, outer);
+    const scope = new StepTry(this.host, name, { outer });
     let result: unknown;
     try {
-      result = await stepScope().run(scope, work);
+      result = await scope.call(work);
     } catch (error) {
       scope.fail();
       if (hasHold(error)) await this.host.hold(error);
@@ -378,11 +456,13 @@ export class Workflow {
     } finally {
       scope.ended = true;
     }
+    if (scope.timedOut) return never();
     await this.#engine.saveAndWait({ kind: "step", name, state: "done" }, this.#encodeValue(name, result));
     return orAbort(() => readStep(this.journal.history.calls.get(name)!));
   }
 
-  #wait(kind: Kind, name: string, options: WaitOptions): Promise<unknown> {
+  #wait(kind: Kind, given: string, options: WaitOptions): Promise<unknown> {
+    const name = this.#qualify(given);
     const begin = (saved: Saved | undefined) => {
       checkOptions(options, ["signals", "topics", "timeout"]);
       const { signals, topics, timeout } = options;
@@ -411,15 +491,12 @@ export class Workflow {
     const origin = type === "signal" ? { signal: source } : { topic: source };
     const effects = type === "signal" ? undefined : { take: [{ topic: source, seq }] };
     try {
-      const json = fromBase64(value);
-      if (toBase64(json) !== value) throw new TypeError("the value is not UTF-8");
-      fromJson(json, "the value");
-      return { head: { kind, name, state: "done", ...origin }, value: json.replaceAll("\n", " "), effects };
+      return { head: { kind, name, state: "done", ...origin }, value: decodeInput(value), effects };
     } catch (error) {
       this.host.warn(`a ${type} for "${source}" is not JSON, and is quarantined in its job's timeline; send it again`);
       this.#listen(kind, wait);
-      const head: Head = { kind: "quarantined", name, ...origin, error: this.host.errorFields.mask(messageOf(error)) };
-      return { head, value: JSON.stringify(value), effects: effects ?? { discard: [source] } };
+      const entry = quarantine({ name, ...origin }, value, this.host.errorFields.mask(messageOf(error)));
+      return { ...entry, effects: effects ?? { discard: [source] } };
     }
   }
 }

@@ -1,0 +1,90 @@
+// One call of `job.ask` in a workflow.
+import { fromJson, type Schema, validate } from "../codec/json.js";
+import { checkOptions, orNow, toMillis } from "../codec/options.js";
+import { messageOf } from "../errors.js";
+import type { Duration } from "../runtime/duration.js";
+import { randomUUID } from "../runtime/globals.js";
+import type { Engine } from "./engine.js";
+import type { Saved } from "./history.js";
+import type { Host } from "./host.js";
+import type { Entry, Journal, WaitEvent } from "./journal.js";
+import { decodeInput, quarantine } from "./quarantine.js";
+import { Unreadable } from "./unreadable.js";
+
+export interface AskSettings {
+  timeout?: Duration | undefined;
+  schema?: Schema<unknown, unknown> | undefined;
+  /** Gets the entry that has opened the ask. */
+  notify?: ((opened: Saved) => unknown) | undefined;
+}
+
+export class AskCall {
+  constructor(
+    private readonly engine: Engine,
+    private readonly journal: Journal,
+    private readonly host: Host,
+    private readonly name: string,
+    private readonly settings: AskSettings,
+  ) {}
+
+  /** Saves a new ask with this question, and then calls `opened`. */
+  open(question: string, opened: () => void): void {
+    const { engine, name, host } = this;
+    const { timeout } = this.settings;
+    const ms = timeout === undefined ? undefined : toMillis(orNow(timeout), "its timeout", (text) => host.warn(text));
+    const ask = `${host.seq}-${randomUUID().replaceAll("-", "")}`;
+    engine.prepare(name, async () => {
+      const head = { kind: "ask", name, state: "waiting", ask, ms } as const;
+      await engine.saveAndWait(head, question, { asks: [{ id: ask, state: "open" }] });
+      opened();
+    })();
+  }
+
+  checkSettings(): void {
+    checkOptions(this.settings, ["timeout", "notify", "schema"]);
+    const { notify, schema } = this.settings;
+    if (notify !== undefined && typeof notify !== "function") throw new TypeError("notify must be a function");
+    if (schema !== undefined && !("~standard" in Object(schema)))
+      throw new TypeError("schema must be a Standard Schema, such as z.boolean()");
+  }
+
+  wait(): void {
+    const { name } = this;
+    const id = this.journal.history.calls.get(name)!.ask!;
+    this.engine.wait({ wait: { name, ask: id }, ended: async (event) => [await this.#toEntry(id, event)] });
+    this.engine.markRecent(name);
+  }
+
+  /** Returns what the handler gets. */
+  async read({ state, value }: Saved): Promise<unknown> {
+    if (state === "timeout") return undefined;
+    return this.#decode(value).catch((error: unknown) => {
+      throw new Unreadable(messageOf(error));
+    });
+  }
+
+  async #decode(json: string): Promise<unknown> {
+    const { schema } = this.settings;
+    const what = `the answer to "${this.name}"`;
+    const value = fromJson(json, what) ?? null;
+    return schema ? await validate(schema, value, what) : value;
+  }
+
+  /** Returns the outcome. An answer that does not decode is quarantined instead, and the ask takes another. */
+  async #toEntry(id: string, { type, value = "" }: WaitEvent): Promise<Entry> {
+    const { name, host } = this;
+    if (type === "timeout")
+      return { head: { kind: "ask", name, state: "timeout" }, effects: { asks: [{ id, state: "closed" }] } };
+    try {
+      const json = decodeInput(value);
+      await this.#decode(json);
+      const effects = { asks: [{ id, state: "answered" } as const] };
+      return { head: { kind: "ask", name, state: "done", ask: id }, value: json, effects };
+    } catch (error) {
+      host.warn("an answer does not fit its ask, and is quarantined in its job's timeline; answer again");
+      this.wait();
+      const entry = quarantine({ name, ask: id }, value, host.errorFields.mask(messageOf(error)));
+      return { ...entry, effects: { asks: [{ id, state: "rejected" }] } };
+    }
+  }
+}

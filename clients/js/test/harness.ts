@@ -1,0 +1,25 @@
+import "../src/runtime/context.js";
+import { type Ask, Holdfast, type Queue } from "../src/index.js";
+import { TestClient } from "../src/testing.js";
+import type { FakeServer } from "../src/testing/server.js";
+
+/** Returns a queue on a test client, with its server and the lines that it logs. */
+export function setUp(options: { strict?: boolean } = {}) {
+  const logged: string[] = [];
+  const log = (text: string) => void logged.push(text);
+  const holdfast = new Holdfast({ logger: { warn: log, error: log } });
+  const jobs = new TestClient(holdfast, options);
+  return { holdfast, jobs, logged, queue: holdfast.queue("Q"), server: holdfast.client.fake as FakeServer };
+}
+
+export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const all: Item[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
+
+/** Runs the jobs that are ready, and returns the asks that are then open. */
+export async function openAsks({ jobs, queue }: { jobs: TestClient; queue: Queue }): Promise<Ask[]> {
+  await jobs.advance(0);
+  return collect(queue.asks());
+}
