@@ -117,6 +117,7 @@ class Run:
     """One run of the handler, and its channel to the server."""
 
     stores_output = True
+    parks_handlers = False
 
     def __init__(self, case: "Case") -> None:
         self.case, self.stopping, self.crashed = case, False, False

@@ -345,9 +345,10 @@ HIDING: dict[str, Callable[[Awaitable[Any]], Awaitable[Any]]] = {
 }
 
 
+@pytest.mark.parametrize("suspend", [None, "always"])
 @pytest.mark.parametrize("hide", HIDING)
-def test_a_hidden_wait_suspends_with_the_option(queue: Queue, memory: TestClient, hide: str) -> None:
-    @queue.workflow("flow", suspend="always")
+def test_a_hidden_wait_suspends(queue: Queue, memory: TestClient, hide: str, suspend: Any) -> None:
+    @queue.workflow("flow", suspend=suspend)
     async def flow(job: Job) -> Any:
         return await asyncio.gather(HIDING[hide](job.await_for("approval")), job.astep("slow", asyncio.sleep, 0.05, "done"))
 
@@ -374,23 +375,6 @@ def test_a_suspension_waits_for_a_branch_that_is_on_its_way_to_a_saved_wait(queu
     handle.signal("b")
     memory.drain()
     assert handle.info().steps == {"b": True}
-
-
-def test_a_hidden_wait_without_the_option_gets_one_warning(
-    queue: Queue, memory: TestClient, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    @queue.workflow("flow")
-    async def flow(job: Job) -> None:
-        wait = asyncio.shield(job.await_for("approval"))
-        while not (memory._memory.jobs[job.seq - 1].journal.lines and 'suspend="always"' in caplog.text):
-            await asyncio.sleep(0.01)
-        wait.cancel()
-
-    monkeypatch.setattr(_rules, "PATIENCE", 0)
-    flow.enqueue()
-    flow.enqueue()
-    memory.drain()
-    assert caplog.text.count('suspend="always"') == 1
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ class Blocking:
         async def twin(*args: Any, **kwargs: Any) -> Any:
             return getattr(self._target, name[1:])(*args, **kwargs)
 
-        return twin if hasattr(self._target, name[1:]) else getattr(self._target, name)
+        return twin if name.startswith("a") and hasattr(self._target, name[1:]) else getattr(self._target, name)
 
 
 class Harness:

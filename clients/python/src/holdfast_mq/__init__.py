@@ -14,6 +14,7 @@ A method that waits for the server has a twin for asyncio whose name starts with
 `holdfast_mq.celery` is a broker for Celery, and `holdfast_mq.django` a backend for `django.tasks`.
 """
 
+from ._ask import Ask
 from ._calls import Received
 from ._client import Holdfast, Middleware, Queue
 from ._current import JobLogHandler, current_job
@@ -30,6 +31,7 @@ from ._worker import Worker
 from .errors import HoldfastError, PermanentError, RetryAfter, Snooze, StepFailedError
 
 __all__ = [
+    "Ask",
     "Call",
     "Counts",
     "Debounce",

@@ -250,8 +250,8 @@ class Queue(Management):
         or waits without a deadline, it is cancelled, and `on_failure` runs. With `on_replace="finish"`, a job that has saved
         anything runs to its end. With "cancel", it is cancelled where it stands.
 
-        With `suspend="always"`, a waiting job is suspended once no step runs, which cancels all other work of its handler.
-        Use it for waits inside a Pydantic AI tool, `asyncio.shield` or `asyncio.wait_for`, which otherwise keep their slot.
+        An `async def` handler that seems busy outside a step may continue for 60 s after its job is suspended. With
+        `suspend="always"`, it is cancelled at once.
         """
         declare = self._declarer(name, options, discard_result)
         workflow = WorkflowOptions(version, children, on_unread, suspend, on_replace)

@@ -4,21 +4,25 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import inspect
+import secrets
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, cast, overload
 
+from . import _codec
+from ._ask import Ask
 from ._calls import Received
-from ._codec import parse_time
 from ._codec._changes import Guard
 from ._runtime import _io, _threads
 from ._transport._results import failure, result_of
 from ._transport._wire import Duration, check_text, milliseconds, or_now, seconds
 from ._worker._handler import Run, current_run
 from ._worker._log_arguments import join_line, progress_line, read_level
-from ._workflow._calls import Durable, Map, Restart, Step, Wait
+from ._workflow._calls import Durable, Map, Question, Restart, Step, Wait
+from ._workflow._journal import NOTIFY, Entry
 from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError, ResultLostError
 
 if TYPE_CHECKING:
@@ -31,6 +35,7 @@ MAX_WAIT = 366 * 86_400_000
 _METHODS = {"signal": "wait_for", "any": "wait_for_any"}  # the kinds of calls that are not named like their methods
 
 Sources = Iterable[str] | Mapping[str, Any]
+Notify = Callable[[Ask], object]
 
 
 class Job(Run):
@@ -39,7 +44,7 @@ class Job(Run):
     A workflow starts from the top in every run, so put its side effects into steps. Sleeps, waits and maps suspend the job,
     which frees the worker and uses no attempt. Each of these needs a name that is unique within the handler.
 
-    Only a workflow has steps, sleeps, waits, maps and restarts. In a plain task, these calls put the job off.
+    Only a workflow has steps, sleeps, waits, asks, maps and restarts. In a plain task, these calls put the job off.
     """
 
     task: Task[..., Any]
@@ -69,7 +74,7 @@ class Job(Run):
         Retries and redrives keep it, so it can name a billing period or be an idempotency key.
         """
         if time := self.headers.get("X-Holdfast-Scheduled-At"):
-            return parse_time(time)
+            return _codec.parse_time(time)
         if "Nats-Scheduler" in self.headers:
             cause = "the schedule fired before every node had Holdfast 0.7.0"
             self.task._warn_once("scheduled_at", f"job.scheduled_at is None, because {cause}")
@@ -222,6 +227,95 @@ class Job(Run):
         return cast(Received | None, await self._acall(self._wait("any", name, timeout, signals, topics)))
 
     @overload
+    def ask(
+        self, name: str, question: object = None, timeout: Duration | None = None, *, notify: Notify | None = None
+    ) -> bool | None: ...
+    @overload
+    def ask(
+        self,
+        name: str,
+        question: object = None,
+        timeout: Duration | None = None,
+        *,
+        type: type[T],
+        notify: Notify | None = None,
+    ) -> T | None: ...
+    @overload
+    def ask(
+        self,
+        name: str,
+        question: object = None,
+        timeout: Duration | None = None,
+        *,
+        type: Any = bool,
+        default: Any = None,
+        notify: Notify | None = None,
+    ) -> Any: ...
+    def ask(
+        self,
+        name: str,
+        question: object = None,
+        timeout: Duration | None = None,
+        *,
+        type: Any = bool,
+        default: Any = None,
+        notify: Notify | None = None,
+    ) -> Any:
+        """Open a question that takes one answer, and return that as `type`, or `default` on timeout.
+
+        Use it for every approval: a second or late answer is told so, and never reaches another ask. The question is any
+        value of up to 8 KiB as JSON, which `Queue.asks` lists. Once the ask is open, `notify` gets its `Ask` in the step
+        "<name>:notify", for example to mail a link. After an answer that does not fit `type`, the ask takes another.
+        """
+        saved = self._call("aask", self._question(name, question, timeout))
+        with self._durable("ask").closing_on_error(name):
+            if notify and not saved.is_outcome:
+                self.step(name + NOTIFY, _notify, notify, self._describe_ask(saved))
+            return self._call("aask", self._answer(saved, type, default))
+
+    @overload
+    async def aask(
+        self, name: str, question: object = None, timeout: Duration | None = None, *, notify: Notify | None = None
+    ) -> bool | None: ...
+    @overload
+    async def aask(
+        self,
+        name: str,
+        question: object = None,
+        timeout: Duration | None = None,
+        *,
+        type: type[T],
+        notify: Notify | None = None,
+    ) -> T | None: ...
+    @overload
+    async def aask(
+        self,
+        name: str,
+        question: object = None,
+        timeout: Duration | None = None,
+        *,
+        type: Any = bool,
+        default: Any = None,
+        notify: Notify | None = None,
+    ) -> Any: ...
+    async def aask(
+        self,
+        name: str,
+        question: object = None,
+        timeout: Duration | None = None,
+        *,
+        type: Any = bool,
+        default: Any = None,
+        notify: Notify | None = None,
+    ) -> Any:
+        """Like `ask`, for an `async def` handler. `notify` may be `async def` too. Cancelling the call closes the ask."""
+        saved = await self._acall(self._question(name, question, timeout))
+        with self._durable("ask").closing_on_error(name):
+            if notify and not saved.is_outcome:
+                await self.astep(name + NOTIFY, _anotify, notify, self._describe_ask(saved))
+            return await self._acall(self._answer(saved, type, default))
+
+    @overload
     def map(self, name: str, calls: Iterable[Call[T]], *, settled: Literal[False] = False) -> list[T]: ...
     @overload
     def map(self, name: str, calls: Iterable[Call[T]], *, settled: bool) -> list[T | JobFailedError]: ...
@@ -302,10 +396,38 @@ class Job(Run):
             raise self._misuse(f"a wait may last at most 366 days, not {span!r}; use several")
         return ms
 
+    def _timeout(self, timeout: Duration | None) -> int | None:
+        return None if timeout is None or timeout == "forever" else self._span(timeout)
+
+    def _question(self, name: str, question: object, timeout: Duration | None) -> Question:
+        try:
+            data = _codec.encode(question)
+        except Exception as error:
+            raise self._misuse(f"the question of {name!r} is not JSON: {error}") from None
+        return Question(name, f"{self.seq}-{secrets.token_hex(16)}", data, self._timeout(timeout))
+
+    def _answer(self, saved: Entry, kind: Any, default: Any) -> Wait:
+        return Wait("ask", saved.name, None, default=default, guard=self.task._signature.guard, answer_type=kind)
+
+    def _describe_ask(self, saved: Entry) -> Ask:
+        head, asked, date = saved.head, saved.time or 0, self._channel.connection.date
+        until = head.get("until", asked + head["ms"] if "ms" in head else None)
+        return Ask(
+            id=head["ask"],
+            name=saved.name,
+            question=_codec.loads(saved.value),
+            asked=date(asked),
+            deadline=None if until is None else date(until),
+            task=self.task.name,
+            seq=self.seq,
+            tenant=self.tenant,
+            _queue=self.task.queue,
+        )
+
     def _wait(
         self, kind: str, name: str, timeout: Duration | None, signals: Sources, topics: Sources, default: Any = None
     ) -> Wait:
-        ms = None if timeout is None or timeout == "forever" else self._span(timeout)
+        ms = self._timeout(timeout)
         wait = Wait(kind, name, ms, self._types(signals), self._types(topics), default, self.task._signature.guard)
         if not wait.sources():
             raise self._misuse(f"{name!r} needs at least one signal or topic")
@@ -357,6 +479,17 @@ class Retrying:
     async def astep(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """See `Job.astep`."""
         return await self._acall(Step(name, functools.partial(function, *args, **kwargs), self._guard, self._policy))
+
+
+def _notify(notify: Notify, ask: Ask) -> None:
+    if inspect.iscoroutine(result := notify(ask)):
+        result.close()
+        raise PermanentError("notify has returned a coroutine; use `await job.aask(...)` in an `async def` handler")
+
+
+async def _anotify(notify: Notify, ask: Ask) -> None:
+    if inspect.isawaitable(result := notify(ask)):
+        await result
 
 
 def _results(members: list[dict[str, Any]], task: Task[..., T]) -> list[T]:

@@ -9,6 +9,8 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict
 
 from . import _codec
+from ._ask import AnswerOutcome, Ask, answer_request, asks_of, send_answer
+from ._codec._changes import Guard
 from ._handle import Info, to_info
 from ._runtime import _io
 from ._task import Task
@@ -93,6 +95,8 @@ class Redriven(NamedTuple):
 class Management(abc.ABC):
     """A part of `Queue`. Its calls reach the jobs of all tenants, and need permissions that producers and workers lack."""
 
+    _guard: Guard
+
     @property
     @abc.abstractmethod
     def _endpoint(self) -> Endpoint: ...
@@ -152,6 +156,32 @@ class Management(abc.ABC):
         while listing.requests:
             for info in await _io.acall(listing.jobs()):
                 yield info
+
+    def asks(self, *, tenant: str = _OMITTED) -> Iterator[Ask]:
+        """List the open asks of `Job.ask`, those of the oldest job first. It reads them in pages, and is no snapshot."""
+        listing = _Listing(self._endpoint, self._conditions("asks", tenant=tenant), "asks")
+        while listing.requests:
+            yield from _io.call(listing.asks(self))
+
+    async def aasks(self, *, tenant: str = _OMITTED) -> AsyncIterator[Ask]:
+        """Like `asks`, for `async for`."""
+        listing = _Listing(self._endpoint, self._conditions("asks", tenant=tenant), "asks")
+        while listing.requests:
+            for ask in await _io.acall(listing.asks(self)):
+                yield ask
+
+    def answer(self, id: str, value: object, *, tenant: str = _OMITTED) -> AnswerOutcome:
+        """Like `Ask.answer`, for the ask with this ID. With `tenant`, the ask of another tenant counts as closed.
+
+        It needs only the permission to send a signal.
+        """
+        request = answer_request(self, id, value) | self._conditions("answer", tenant=tenant)
+        return _io.call(send_answer(self, request))
+
+    async def aanswer(self, id: str, value: object, *, tenant: str = _OMITTED) -> AnswerOutcome:
+        """Like `answer`, for asyncio."""
+        request = answer_request(self, id, value) | self._conditions("answer", tenant=tenant)
+        return await _io.acall(send_answer(self, request))
 
     def schedules(self) -> Iterator[ScheduleInfo]:
         """List the schedules."""
@@ -224,13 +254,16 @@ class Management(abc.ABC):
 class _Listing:
     """Reads one page per call, while `requests` is not empty."""
 
-    def __init__(self, endpoint: Endpoint, conditions: Json) -> None:
-        views = {"dead": ["", "ended"], "done": ["ended"], "cancelled": ["ended"]}.get(conditions.get("state", ""), [""])
-        self.requests = [conditions | {"view": view, "limit": PAGE, "data": True} for view in views]
+    def __init__(self, endpoint: Endpoint, conditions: Json, view: str = "") -> None:
+        views = {"dead": ["", "ended"], "done": ["ended"], "cancelled": ["ended"]}.get(conditions.get("state", ""), [view])
+        self.requests = [conditions | {"view": name, "limit": PAGE, "data": name != "asks"} for name in views]
         self._endpoint = endpoint
 
     async def jobs(self) -> list[Info]:
         return [to_info(job, self._endpoint) for job in await self._read() if job["state"] != "schedule"]
+
+    async def asks(self, queue: Management) -> list[Ask]:
+        return [ask for job in await self._read() for ask in asks_of(queue, job)]
 
     async def schedules(self) -> list[ScheduleInfo]:
         return [

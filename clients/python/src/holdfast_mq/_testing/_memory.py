@@ -29,6 +29,7 @@ from .._workflow._journal import dump
 from .._workflow._journal_link import FAILURE, JOURNAL, VERSION
 from .._workflow._retries import MAX_HELD_TIME
 from ..errors import HoldfastError
+from ._memory_asks import AskClosed
 from ._memory_journal import MemoryJournal
 from ._memory_manage import VERBS, MemoryManagement
 from ._memory_output import MemoryOutput
@@ -151,6 +152,7 @@ class Memory(Connection):
     stopping = False
     max_attempts = 30
     stores_output = True
+    parks_handlers = False
 
     def __init__(self, strict: bool = False) -> None:
         super().__init__(Settings())
@@ -226,7 +228,7 @@ class Memory(Connection):
         """Return the jobs that can run next, in order, and advance the clock to their time, but not past `until`."""
         fires = self.strict and until < math.inf
         while True:
-            for firing in self.schedules.fire(self._date(self.now)) if fires else ():
+            for firing in self.schedules.fire(self.date(self.now)) if fires else ():
                 with contextlib.suppress(TenantFull):
                     self._store(*firing)
             jobs = self._unblocked()
@@ -440,6 +442,7 @@ class Memory(Connection):
                 journal.waits = []
                 return b"+EVENTS " + dump({"now": self.now, "saved": self.now, "events": events})
             job.state = "ready"
+            journal.asks.follow(journal.waits, suspended=True)
             if journal.waits_endlessly() and self._is_superseded(job):
                 self._end(job, "cancelled", "replaced")
         elif verb == b"+WAKE" and journal.waits:
@@ -499,7 +502,7 @@ class Memory(Connection):
         delayed, waits = self.due(job) > self.now, job.journal.waits
         if any(not m.ended for m in self._members(job)) or (delayed and any("batch" in wait for wait in waits)):
             return "waiting", "batch"
-        signalled = any(wait.get("signals") or wait.get("topics") for wait in waits)
+        signalled = any(wait.get("signals") or wait.get("topics") or wait.get("ask") for wait in waits)
         if delayed:
             return "delayed", "signal" if signalled else "time"
         if self._management.tenants.is_paused(job.scope):
@@ -513,7 +516,7 @@ class Memory(Connection):
             "subject": job.subject,
             "state": state,
             "held_by": held_by,
-            "held_until": held_by == "hold" and self._date(self._management.holds.until(*job.scope)).isoformat(),
+            "held_until": held_by == "hold" and self.date(self._management.holds.until(*job.scope)).isoformat(),
             "published": job.published.isoformat(),
             "scheduled_at": job.headers.get("X-Holdfast-Scheduled-At"),
             "priority": job.priority,
@@ -527,16 +530,17 @@ class Memory(Connection):
             "waiting_for_signal": next((s for wait in journal.waits for s in wait.get("signals", ())), None),
             "journal": journal.lines and {"lines": b"".join(journal.lines).decode()},
             "unread": journal.count_unread(),
+            "asks": not job.ended and journal.asks.describe(self.now, self.date),
             "data": base64.b64encode(job.payload).decode(),
             "result": base64.b64encode(job.result).decode(),
-            "due": self.now < due < math.inf and self._date(due).isoformat(),
+            "due": self.now < due < math.inf and self.date(due).isoformat(),
         }
         info |= {
             name: job.headers.get(f"Holdfast-{name.title()}") for name in ("id", "tenant", "key", "progress", "checkpoint")
         }
         return {name: value for name, value in info.items() if value}
 
-    def _date(self, millis: float) -> datetime:
+    def date(self, millis: float) -> datetime:
         return self._epoch + timedelta(milliseconds=millis)
 
     def _millis(self, date: datetime) -> float:
@@ -607,7 +611,7 @@ class Memory(Connection):
 
     def _api(self, verb: str, queue: str, request: dict[str, Any]) -> dict[str, Any]:
         if verb == "SCHEDULE":
-            self.schedules.apply(queue, request, self._date(self.now))
+            self.schedules.apply(queue, request, self.date(self.now))
             return {}
         if verb == "DECLARE":
             return {}
@@ -615,6 +619,8 @@ class Memory(Connection):
             return self._management.answer(verb, queue, request)
         if verb == "RESULTS":
             return self._results((queue, request.get("tenant") or ""), request["batch"])
+        if "ask" in request:
+            return self._answer_ask(queue, request)
         job = self._named.get(("Holdfast-Id", queue, request.get("tenant", ""), request.get("id", "")))
         if job is None and "id" in request:
             scope = queue, request.get("tenant", "")
@@ -643,6 +649,14 @@ class Memory(Connection):
         elif verb == "RUN":
             self._run_now(job)
         return (job.journal.receive(request, self.now) if verb == "SIGNAL" else {}) | self.info(job)
+
+    def _answer_ask(self, queue: str, request: dict[str, Any]) -> dict[str, Any]:
+        if not (parts := re.fullmatch(r"([0-9]+)-[0-9A-Za-z]{16,64}", request["ask"])):
+            raise Rejection(f'invalid "ask" "{request["ask"]:.100}": use the ID of an ask')
+        job = self.jobs[seq - 1] if 0 < (seq := int(parts[1])) <= len(self.jobs) else None
+        if job is None or job.erased or job.scope != (queue, request.get("tenant", job.scope[1])):
+            raise AskClosed
+        return job.journal.answer(request, self.now, has_ended=job.ended)
 
     def _obstacle(self, job: Record) -> str:
         for other in [job, *job.descendants()]:

@@ -8,10 +8,11 @@ import json
 import math
 from collections import Counter
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any
 
 from .._workflow._journal import dump
-from ._memory_rules import Rejection, is_name
+from ._memory_asks import MemoryAsks
+from ._memory_rules import Input, Rejection, is_name
 
 MAX_ENTRIES = 10_000
 MAX_BYTES = 32 << 20
@@ -23,22 +24,13 @@ MAX_VALUE = 4 << 20
 MAX_EARLIER_TOPICS = 64
 
 
-class Input(NamedTuple):
-    """A signal or a message. `seq` is the order of their arrival."""
-
-    time: int
-    seq: int
-    type: str
-    name: str
-    value: bytes
-
-
 class MemoryJournal:
     def __init__(self) -> None:
         self.lines: list[bytes] = []
         self.waits: list[dict[str, Any]] = []
         self.signals: dict[str, Input] = {}
         self.unread: dict[int, Input] = {}
+        self.asks = MemoryAsks()
         self.ignores_messages = False
         """Whether the job has restarted for unread messages, and has taken none since."""
         self.has_begun = False
@@ -54,6 +46,8 @@ class MemoryJournal:
             return b"-ERR too large: a saved value may have 4 MiB; save a reference instead"
         if len(lines := self.lines + entries) > MAX_ENTRIES or sum(map(len, lines)) > MAX_BYTES:
             return b"-ERR too large: a journal may have 10000 entries and 32 MiB; use restart, or child jobs"
+        if error := self.asks.apply(entries, options.get("asks", []), now):
+            return error
         self.lines += [b"%d\t%b\n" % (now, entry) for entry in entries]
         for message in options.get("take", ()):
             del self.unread[message["seq"]]
@@ -77,6 +71,7 @@ class MemoryJournal:
     def restart(self, signals: list[str], now: int) -> None:
         topics = self._topics()[-MAX_EARLIER_TOPICS:]
         self.lines, self.ignores_messages, self.has_begun = [], False, False
+        self.asks.end_round()
         self.append([dump({"kind": "restart"} | ({"topics": topics} if topics else {}))], {"discard": signals}, now)
 
     def _heads(self) -> list[dict[str, Any]]:
@@ -141,11 +136,19 @@ class MemoryJournal:
             self.unread[seq] = Input(now, seq, "message", request["topic"], value)
         return {}
 
+    def answer(self, request: dict[str, Any], now: int, *, has_ended: bool) -> dict[str, Any]:
+        """Store the answer to an ask, and return the fields that the reply gains."""
+        if len(value := base64.b64decode(request["value"])) > MAX_VALUE:
+            raise Rejection("an answer holds 4 MiB; send a reference")
+        answer = Input(now, next(self._seqs), "answer", request["ask"], value)
+        return {} if self.asks.store(answer, has_ended=has_ended) else {"duplicate": True}
+
     def open_waits(self, waits: list[dict[str, Any]], now: int) -> bytes:
         """Return the error, if any."""
-        if sum(not wait.keys().isdisjoint(("signals", "topics", "batch")) for wait in waits) > MAX_WAITS:
+        if sum(not wait.keys().isdisjoint(("signals", "topics", "ask", "batch")) for wait in waits) > MAX_WAITS:
             return b"-ERR too large: a job may have 64 open waits for signals, topics and batches; open fewer at once"
         self.waits = [{"until": now + wait.get("timeout", math.inf)} | wait for wait in waits]
+        self.asks.follow(self.waits, suspended=False)
         return b""
 
     def events(self, batch_end: Callable[[str], float]) -> list[dict[str, Any]]:
@@ -156,6 +159,8 @@ class MemoryJournal:
             inputs += [message for message in unread.values() if message.name in wait.get("topics", ())]
             if "batch" in wait:
                 event = {"type": "batch", "time": batch_end(wait["batch"])}
+            elif answer := self.asks.answer_of(wait.get("ask", "")):
+                event = answer._asdict() | {"value": base64.b64encode(answer.value).decode()}
             elif inputs and (first := min(inputs)).time <= wait["until"]:
                 unread.pop(first.seq, None)
                 event = first._asdict() | {"value": base64.b64encode(first.value).decode()}
@@ -168,3 +173,4 @@ class MemoryJournal:
         if now < (wait := min(self.waits, key=lambda wait: wait["until"]))["until"] < math.inf:
             wait["until"] = now
             self.note(now, kind="wake", name=wait["name"], until=now)
+            self.asks.follow([wait], suspended=False)

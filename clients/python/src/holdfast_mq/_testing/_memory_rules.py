@@ -6,6 +6,7 @@ import math
 import re
 import time
 from collections.abc import Callable
+from typing import NamedTuple
 
 from .. import _codec
 from .._transport import _wire
@@ -14,6 +15,16 @@ from ..errors import InvalidError
 MAX_DELAY = 366 * 86400
 MAX_JOB = 4 << 20
 MAX_HEADERS = 64_511
+
+
+class Input(NamedTuple):
+    """A signal, a message or an answer. `seq` is the order of their arrival."""
+
+    time: int
+    seq: int
+    type: str
+    name: str
+    value: bytes
 
 
 class Rejection(Exception):

@@ -9,6 +9,7 @@ import os
 import random
 import ssl
 from collections.abc import Awaitable, Callable
+from datetime import datetime, timezone
 
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
@@ -82,6 +83,10 @@ class Connection:
         """The way for a blocked thread to send by itself. A greenlet has none, because its sockets belong to its hub."""
         session = self._session
         return session.direct if session and session.usable and not _threads.gevent() else None
+
+    def date(self, millis: float) -> datetime:
+        """Convert a time of the server's clock."""
+        return datetime.fromtimestamp(millis / 1000, timezone.utc)
 
     def caught_up(self, moment: float) -> bool:
         """Report whether nothing that the server had sent by a monotonic time can still arrive. If not, ask again soon."""

@@ -27,6 +27,7 @@ from .._transport._lease import CANCELLED, LEASE_LOST, NO_HISTORY, RETURN, Cause
 from .._transport._replies import AGAIN, TOO_LARGE, Replies, Reply
 from .._transport._results import NOT_STORED, too_large
 from .._workflow._holds import HOLD
+from .._workflow._parking import evict_worker
 from ..errors import HoldfastError, InvalidError
 from ._ahead import Lookahead
 from ._health import Health, Obstacle
@@ -60,6 +61,8 @@ class Runner(Protocol):
 
 class LeaseLoop:
     """Pulls jobs for free slots and passes them to `start`, which must not block. Each needs one call of `finish`."""
+
+    parks_handlers = True
 
     def __init__(
         self,
@@ -166,6 +169,7 @@ class LeaseLoop:
             await self._stopping.wait()
             self._ahead.return_all()
             await self._pulls.close()
+            self._wake_parked()
             if self._running and 0 < (left := self.grace_end - time.monotonic()) < math.inf:
                 _io.log.info("shutting down: waiting up to %.0f s for running jobs (%d)", left, len(self._running))
             await _until(lambda: not (self._running or self._kept) or time.monotonic() >= self.grace_end)
@@ -177,6 +181,7 @@ class LeaseLoop:
             await _until(lambda: not self._running, UNWIND_TIME)
             self._replies.send([self._end(lease, RETURN) for lease in self._running if lease.outcome is None])
             self._release_kept(list(self._kept))
+            self._wake_parked()
             await _until(lambda: not self._unanswered, 1 if self._error else CONFIRM_TIME)
             if self._unanswered:
                 self._report(HoldfastError(f"{self._unanswered} outcomes were not confirmed; those jobs may run again"))
@@ -284,6 +289,10 @@ class LeaseLoop:
         self._running.update(leases)
         self._held.update(leases)
         self._start(leases)
+
+    def _wake_parked(self) -> None:
+        """Leave the work of the parked handlers to other workers."""
+        self._replies.send([self._end(lease, b"+WAKE 1") for lease in evict_worker(self)])
 
     def _return_unstarted(self, leases: list[Lease]) -> None:
         if leases:

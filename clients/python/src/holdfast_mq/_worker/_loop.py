@@ -23,6 +23,7 @@ BLOCKED_TIME = 0.5  # a loop that runs no callback for this long is blocked
 
 _loops: dict[int, asyncio.AbstractEventLoop] = {}  # by process, since a fork does not copy the thread
 _runs: dict[asyncio.Task[Any], Lease] = {}  # of all queues, which share a loop
+_adopted: dict[asyncio.Task[Any], Lease] = {}  # further tasks of runs, which may outlast those
 _current: contextvars.ContextVar[Lease | None] = contextvars.ContextVar("holdfast_run", default=None)
 _thread_calls: dict[Future[Any], Lease | None] = {}
 _leaked_calls: set[Future[Any]] = set()  # those of stopped handlers
@@ -63,8 +64,8 @@ def process_loop() -> asyncio.AbstractEventLoop:
 def adopt(task: asyncio.Task[Any]) -> None:
     """Have the current job blamed if this task blocks the loop."""
     if lease := _current.get():
-        _runs[task] = lease
-        task.add_done_callback(_runs.pop)
+        _adopted[task] = lease
+        task.add_done_callback(_adopted.pop)
 
 
 def _new_loop() -> asyncio.AbstractEventLoop:
@@ -185,6 +186,8 @@ class LoopGuard:
     def _find_victims(self, now: float) -> list[Lease]:
         """Decide whether the loop is hung, and return the started jobs that cannot wait for it any longer."""
         runs = {task: run for task, run in _runs.copy().items() if task.get_loop() is self._loop}
+        current = set(runs.values())
+        runs |= {task: run for task, run in _adopted.copy().items() if run in current}
         culprit = _find_owner(asyncio.current_task(self._loop), runs)
         suspects = [culprit] if culprit else list(runs.values())
         if self._blocked >= STOP_TIME - 2 and not self.hung:

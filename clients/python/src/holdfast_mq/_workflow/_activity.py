@@ -3,23 +3,30 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Container, Iterable
+from collections.abc import Callable, Container, Iterable
 from contextvars import ContextVar
 from typing import Any
 
 MAX_TURNS = 100
 
 
-async def catch_up(variable: ContextVar[Any], owner: object) -> None:
-    """Let the loop run the callbacks in whose context the variable has this value, and all that follow from them.
+async def catch_up(variable: ContextVar[Any], is_own: Callable[[Any], bool]) -> None:
+    """Let the loop run the callbacks in whose context the variable has such a value, and all that follow from them.
 
     An outcome needs a few turns for each `gather` or `wait` around it. uvloop hides its callbacks, but has cheap turns.
     """
     ready: Any = getattr(asyncio.get_running_loop(), "_ready", None)
     for _ in range(MAX_TURNS):
-        if ready is not None and not any(handle._context.get(variable) is owner for handle in ready.copy()):
+        if ready is not None and not any(is_own(handle._context.get(variable)) for handle in ready.copy()):
             return
         await asyncio.sleep(0)
+
+
+def has_timer(variable: ContextVar[Any], is_own: Callable[[Any], bool], within: float) -> bool:
+    """Report whether a timer is due within some seconds, in whose context the variable has such a value."""
+    loop: Any = asyncio.get_running_loop()
+    timers = [timer for timer in getattr(loop, "_scheduled", ()) if timer.when() < loop.time() + within]
+    return any(not timer.cancelled() and is_own(timer._context.get(variable)) for timer in timers)
 
 
 class Activity:
@@ -31,6 +38,7 @@ class Activity:
     def __init__(self, tasks: Iterable[asyncio.Future[Any]], durable: Container[object]) -> None:
         self.busy = False
         """Whether a task awaits anything but a durable call or another task, such as a socket or a timer."""
+        self.awaits_thread = False
         self.locks: list[asyncio.Lock | asyncio.Semaphore] = []
         self.detached: list[asyncio.Future[Any]] = []
         """The members of `asyncio.wait`, to which it does not pass a cancellation."""
@@ -48,6 +56,8 @@ class Activity:
                     self._todo += children
                 else:
                     self.busy = True
+                    callbacks = getattr(future, "_callbacks", None) or ()
+                    self.awaits_thread |= any(getattr(f, "__name__", "") == "_call_check_cancel" for f, _ in callbacks)
         self.busy = self.busy or not all(map(self._is_shared, self._awaited))
 
     def _is_shared(self, awaited: object) -> bool:

@@ -44,6 +44,8 @@ class Step:
     guard: Guard
     policy: Mapping[str, int] = field(default_factory=dict)
     """The step's own retry settings, named as in the answer to +POLICY."""
+    nests: bool = False
+    """Set by the adapters of agents. The function may then make every durable call but a restart, as a handler does."""
 
     def __post_init__(self) -> None:
         self._type = _codec.return_type(self.function)
@@ -97,6 +99,8 @@ class Wait:
     topics: Mapping[str, Any] = field(default_factory=dict)
     default: Any = None
     guard: Guard = field(default_factory=Guard)
+    answer_type: Any = Any
+    """For the kind ask, which continues the `Question` of the same name."""
 
     def sources(self) -> dict[str, list[str]]:
         return {key: list(names) for key, names in [("signals", self.signals), ("topics", self.topics)] if names}
@@ -108,8 +112,22 @@ class Wait:
         types = self.topics if "topic" in entry.head else self.signals
         what = f"the value for the wait {self.name!r}"
         exact = not entry.from_checkpoint  # a task accepted values that a workflow quarantines
-        value = _codec.read_signal(types.get(source, Any), self.guard, what, _marked(entry), exact=exact)
+        value = _codec.read_signal(types.get(source, self.answer_type), self.guard, what, _marked(entry), exact=exact)
         return Received(source, value) if self.kind == "any" else value
+
+
+@dataclass
+class Question:
+    """The first part of an ask. It returns the ask's latest entry as soon as there is one."""
+
+    kind = "ask"
+    name: str
+    id: str
+    value: bytes
+    ms: int | None
+
+    def decode(self, entry: Entry) -> Entry:
+        return entry
 
 
 class Child(Protocol):
@@ -171,7 +189,7 @@ class Restart:
     payload: bytes
 
 
-Saved = Step | Wait | Map
+Saved = Step | Wait | Question | Map
 Durable = Saved | Restart
 
 

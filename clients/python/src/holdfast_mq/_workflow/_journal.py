@@ -10,12 +10,15 @@ from typing import Any
 from .._codec._json import loads
 from .._transport._results import NOT_STORED
 
-_CALLS = ("step", "sleep", "signal", "receive", "any", "map")
+_CALLS = ("step", "sleep", "signal", "receive", "any", "ask", "map")
+NOTIFY = ":notify"
+"""Turns the name of an ask into that of the step which announces it."""
 
 
 @dataclass(eq=False)
 class Entry:
     head: dict[str, Any]
+    """If it is empty, only the options are sent."""
     value: bytes = b""
     options: dict[str, list[Any]] = field(default_factory=dict)
     """The changes that the server commits together with the entry."""
@@ -29,6 +32,7 @@ class Entry:
         self.kind: str = self.head.get("kind", "")
         self.name: str = self.head.get("name", "")
         self.state: str = self.head.get("state", "")
+        self.outer: str = self.head.get("in", "")
         self.is_outcome = self.state in ("done", "failed", "timeout")
         self.is_value = self.state in ("done", "timeout")
         self.is_failure = self.state == "failed" or bool(self.head.get("failed"))
@@ -39,7 +43,8 @@ class Entry:
 
     def with_batch(self, state: str, value: bytes = b"", **fields: object) -> Entry:
         """Return another entry of the same map."""
-        return Entry({key: self.head[key] for key in ("kind", "name", "batch", "count")} | fields | {"state": state}, value)
+        kept = {key: self.head[key] for key in ("kind", "name", "batch", "count", "in") if key in self.head}
+        return Entry(kept | fields | {"state": state}, value)
 
 
 class Journal:
@@ -93,6 +98,9 @@ class Journal:
             case kind if kind in _CALLS:
                 if (parts := self._parts.pop(name, None)) and entry.is_outcome:
                     entry.value = dump(parts + (_plain(entry.value) or []))
+                if kind == "ask" and entry.state == "waiting":  # a forgotten ask has a new ID
+                    self.calls.pop(name + NOTIFY, None)
+                    self.acted.discard(name + NOTIFY)
                 self.calls.pop(name, None)
                 self.calls[name] = entry
                 self.names.add(name)
@@ -128,6 +136,18 @@ class Journal:
             case "redrive":
                 self.escaped = []
                 self._drop_failures()
+
+    def reachable(self) -> dict[str, Entry]:
+        """Return the calls that a replay must reach: not those inside a try that has ended, nor an ended ask's notify."""
+        passed: set[str] = set()
+        later: set[str] = set()
+        for name, entry in reversed(self.calls.items()):
+            if entry.outer in later:
+                passed.add(name)
+            if entry.kind == "ask" and entry.is_outcome:
+                passed.add(name + NOTIFY)
+            later.add(name)
+        return {name: entry for name, entry in self.calls.items() if name not in passed}
 
     def values(self, omitted: Callable[[int], Any] = lambda _: None) -> dict[str, Any]:
         """Return the values of the calls that are done, as plain JSON. `omitted` gets the size of a missing one."""

@@ -77,6 +77,11 @@ class JournalLink:
         return self._channel
 
     @property
+    def key(self) -> tuple[object, int]:
+        """Identifies the job within this process."""
+        return self._endpoint, self._lease.seq
+
+    @property
     def cause(self) -> str | None:
         """Why the handler must stop now."""
         return self._lease.cause.value if self._lease.cause else None
@@ -158,8 +163,9 @@ class JournalLink:
     ) -> dict[str, Any]:
         """Save entries, and return the answer for the waits. Raise `Released` if the job is now suspended."""
         body = b"+AWAIT " + dump({"suspend": suspend, "waits": waits}) if waits else b""
+        lines = [entry for entry in entries if entry.head]
         if entries:
-            options: dict[str, Any] = {"at": self.journal.length, "count": len(entries), "progress": progress}
+            options: dict[str, Any] = {"at": self.journal.length, "count": len(lines), "progress": progress}
             options |= self._version() | ({"children": "cancel"} if self._cancels_children() else {})
             if self.options.on_replace == "finish":
                 options["on_replace"] = "finish"
@@ -168,13 +174,13 @@ class JournalLink:
                     entry.head["auto_finish"] = True
                 for name, items in entry.options.items():
                     options.setdefault(name, []).extend(items)
-            body = b"+JOURNAL %b\n%b%b" % (dump(options), b"".join([entry.encode() for entry in entries]), body)
+            body = b"+JOURNAL %b\n%b%b" % (dump(options), b"".join([entry.encode() for entry in lines]), body)
         keep = [entry.name for entry in entries if entry.kind == "step" and entry.is_value]
-        failure = f"{entries[-1].name!r} was not saved" if entries else "a wait failed"
+        failure = f"{lines[-1].name!r} was not saved" if lines else "a wait failed"
         try:
             answer = await self._ask(body, failure, suspend, keep)
         except Interrupted:
-            self.journal.length += len(entries)  # the server keeps them for a failure task
+            self.journal.length += len(lines)  # the server keeps them for a failure task
             raise
         except _TooLarge as error:
             if len(entries) != 1 or entries[0].value.startswith(NOT_STORED):
@@ -183,7 +189,7 @@ class JournalLink:
             return await self.append(entries, progress, waits, suspend)
         parsed = json.loads(answer.partition(b" ")[2])
         events: dict[str, Any] = parsed if waits else {"saved": parsed}
-        for entry in entries:
+        for entry in lines:
             entry.time = events["saved"]
             self.journal.add(entry)
         return events

@@ -13,7 +13,7 @@ import math
 import random
 import secrets
 import sys
-from collections import deque
+from collections import defaultdict, deque
 from typing import Any, NamedTuple, Protocol
 
 from .._journal_link import Released
@@ -23,9 +23,9 @@ from .._transport._endings import Unreadable
 from .._transport._results import lost_result
 from .._transport._wire import milliseconds, or_now
 from ..errors import Interrupted, PermanentError, Snooze
-from ._calls import Durable, Map, Restart, Saved, Step, Wait, encode_error
+from ._calls import Durable, Map, Question, Restart, Saved, Step, Wait, encode_error
 from ._children import check_new_map
-from ._failures import describe, is_permanent, message_of
+from ._failures import describe, failed_steps, follows_failed_step, is_permanent, message_of
 from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
 from ._journal_link import BatchChanged, JournalLink
@@ -33,7 +33,10 @@ from ._retries import MAX_HELD_TIME, delay_of, is_held, uses_no_attempt
 
 MAX_ESCAPED = 256
 """The most names in an entry of the kind escaped."""
+MAX_CAUSES = 16
+"""The most inner failures that the failure of a step names."""
 LINGER_TIME = 0.02
+BUSY_LINGER_TIME = 1.0
 POLL_TIME = 1.0
 PATIENCE = 5.0  # for a handler that is busy outside a step, and for steps that outlast a successful handler
 BUSY = "is busy outside a step while a wait is open, which delays its suspension"
@@ -43,6 +46,7 @@ UNSAVED_ERROR = dump(
 QUICK_HOLDS = 100
 """Each further hold of a step adds a second to its shortest pause, so that three days of holds fit into a journal."""
 MAX_APPEND = 64 << 10
+MAX_QUARANTINED = 16 << 10
 MAX_TIMERS = 100  # later ones cannot end a suspension
 FAILURES_PER_ENTRY = 64
 MAX_MAP_FIELDS = 32 << 10  # for the error fields of all failures of one map
@@ -60,6 +64,9 @@ class Caller(Protocol):
 
     def resolve(self, outcome: Entry) -> None: ...
 
+    def cancel(self) -> None:
+        """Interrupt the call, because the try of the step around it has ended."""
+
     def has_lost_race(self) -> bool:
         """Report whether the call waits for a message that the handler would not get."""
 
@@ -73,6 +80,9 @@ class Handler(Protocol):
 
     async def check(self, wait: Wait, entry: Entry) -> None:
         """Raise an error if a received value does not decode."""
+
+    async def park(self) -> bool:
+        """Let a busy handler continue for a while after its job's suspension, and report whether it has moved."""
 
     async def unwind(self) -> None:
         """Interrupt the handler and its open calls. It may be called again."""
@@ -88,10 +98,15 @@ class Workflow:
     def __init__(self, journal: Journal, link: JournalLink, handler: Handler, loop: asyncio.AbstractEventLoop) -> None:
         self._journal, self._link, self._handler, self._loop = journal, link, handler, loop
         self._reached: dict[str, tuple[str, object]] = {}
-        self._unreached = deque(entry for entry in journal.calls.values() if entry.is_outcome)
-        self._newest = next((entry.name for entry in reversed(self._unreached) if entry.is_value), None)
-        self._last_outcome = self._unreached[-1].name if self._unreached else None
-        self._last_call = next(reversed(journal.calls), None)
+        self._reachable = journal.reachable()
+        outcomes = [entry for entry in self._reachable.values() if entry.is_outcome]
+        self._unreached: defaultdict[str, deque[Entry]] = defaultdict(deque)  # by the step around them
+        for entry in journal.calls.values():
+            if entry.is_outcome and (entry.outer or entry.name in self._reachable):
+                self._unreached[entry.outer].append(entry)
+        self._newest = next((entry.name for entry in reversed(outcomes) if entry.is_value), None)
+        self._last_outcome = next((entry.name for entry in reversed(outcomes) if not entry.outer), None)
+        self._last_call = next(reversed(self._reachable), None)
         self._initial_length = journal.length
         self._has_acted = bool(journal.acted)  # even if that is not saved yet
         self._retries = False  # the job runs again, without the failures that have ended the handler
@@ -110,13 +125,14 @@ class Workflow:
         self._outcomes: list[tuple[int, str]] = []  # a heap
         self._receiving: dict[str, Caller] = {}  # the open calls that wait for messages
         self._dropped: set[str] = set()
+        self._ask_ids: dict[str, str] = {}  # of the asks that this run may have to close
 
         self._changed = asyncio.Event()
         self._moves = 0  # counts the handler's calls, and the outcomes that it has seen
         self._now = _io.loop().time  # a test may freeze the clock of the handler's loop
         self._moved = self._suspended = self._now()
         self._poll_due = -math.inf
-        self._may_wake = False
+        self._may_wake = self._seems_busy = False
         self._ended = self._stop_noted = False
         self._steps_deadline = math.inf
         self._restart: Restart | None = None
@@ -128,17 +144,24 @@ class Workflow:
         """Whether the handler repeats an earlier run. Changed code may never catch up, so a new entry ends that too."""
         return self._is_behind(self._last_call) and self._journal.length == self._initial_length and not self._ended
 
+    @property
+    def _working(self) -> bool:
+        """Whether a step runs, other than to await a durable call of its own."""
+        return bool(self._running) and not self._running.keys() <= {self._reached[name][0] for name in self._open}
+
     async def run(self) -> BaseException | None:
         """Serve calls until the run is over. Return the exception that replaces the handler's own ending, if any."""
         try:
             await self._serve()
         except (Exception, Interrupted) as error:
             self.fail(error)
-        while self._running or self._finished or self._unsaved or self._must_return_messages or self._restart:
+        while self._working or self._finished or self._unsaved or self._must_return_messages or self._restart:
             try:
                 await self._wind_down()
             except (Exception, Interrupted) as error:
                 self.fail(error)
+        if self._may_wake and self._seems_busy and not self._link.options.suspend and await self._handler.park():
+            await self.wake(certain=True)
         await self._handler.unwind()
         return self._error or (Released("a failed step is tried again") if self._retries else None)
 
@@ -157,17 +180,25 @@ class Workflow:
             raise Unreadable(f"{name!r} was saved as a {saved.kind}, but is now a {call.kind}; give it a new name")
         return saved
 
-    def open(self, caller: Caller) -> None:
+    def open(self, caller: Caller, outer: str = "", outer_try: object = None) -> None:
+        if not self._ended:
+            self._begin(caller, outer, outer_try)
+        if self._ended and outer in self._running:  # it can no longer finish
+            del self._running[outer]
+            self._changed.set()
+
+    def _begin(self, caller: Caller, outer: str, outer_try: object) -> None:
         call = caller.call
-        if self._ended:
-            return
         self._note_move()
         if isinstance(call, Restart):
             self._restart = call
             self.end(None)
             return
         try:
-            saved = self.reach(call) or self._infer_task_failure(call)
+            if isinstance(call, Wait) and call.kind == "ask":
+                saved: Entry | None = self._journal.calls[call.name]
+            else:
+                saved = self.reach(call, outer, outer_try) or self._infer_task_failure(call)
             if not saved and isinstance(call, Map):
                 check_new_map(call, self._link.lease)
         except (PermanentError, Unreadable) as error:
@@ -178,8 +209,14 @@ class Workflow:
         self._open[call.name] = call, caller
         if isinstance(call, Wait) and call.topics:
             self._receiving[call.name] = caller
+        if isinstance(call, Question) and not (saved and saved.is_outcome):
+            self._ask_ids[call.name] = saved.head["ask"] if saved else call.id
         if saved:
             self._place(saved)
+        elif isinstance(call, Question):
+            entry = _entry(call, "waiting", call.value, ask=call.id, ms=call.ms)
+            entry.options = _ask_change(call.id, "open")
+            self._save(entry)
         elif isinstance(call, Step):
             self._startable[call.name] = caller
         elif isinstance(call, Wait):
@@ -193,14 +230,25 @@ class Workflow:
         if not self._ended:
             self._note_move()
         self._dropped.add(name)
+        if name in self._running:
+            self._cancel_inside(name)
         for calls in (self._open, self._startable, self._waiting, self._paused, self._receiving):
             calls.pop(name, None)
+        self.close_ask(name)
+
+    def close_ask(self, name: str) -> None:
+        """Close an ask that the handler no longer awaits. The server opens it again if a later run is suspended on it."""
+        if (id := self._ask_ids.pop(name, None)) and not self._ended and not self._link.cause:
+            self._save(Entry({}, options=_ask_change(id, "closed")))
+            self._changed.set()
 
     def report(self, call: Saved, result: bytes | BaseException | None) -> None:
         """Take the value or error of a started call, or None if it has neither."""
         now = self._now()
         if isinstance(call, Step) and call.name in self._running and result is not None:
             self._warn_of_passed_steps(call.name)
+        if isinstance(call, Step) and call.nests:
+            self._cancel_inside(call.name)
         took = int(1000 * (now - self._running.pop(call.name, now)))
         interrupted = self._link.cause or isinstance(self._error, Unreadable)
         if isinstance(result, bytes) or (result is not None and call.name in self._open and not interrupted):
@@ -221,7 +269,7 @@ class Workflow:
                 problem = f"the step {name!r} precedes a wait that the job saved as a task, so it replays as failed"
                 self.fail(Unreadable(f"{problem}; catch its StepFailedError, or remove the step if it is new"))
             else:
-                self._save_escaped(failure[:MAX_ESCAPED])
+                self._save_escaped(self._with_causes(failure)[:MAX_ESCAPED])
 
     def fail(self, error: BaseException) -> None:
         """End the run with an error that the handler does not get to catch."""
@@ -257,7 +305,7 @@ class Workflow:
                 await self._exchange()
             elif self._finished:
                 await self._save_tries()
-            elif self._link.stopping and self._open and not self._running and self._time_to_suspend() > 0:
+            elif self._link.stopping and self._open and not self._working and self._time_to_suspend() > 0:
                 raise Released("the worker is shutting down")
             elif self._startable and not self._link.stopping and self._running.keys() <= self._open.keys():
                 self._start_calls()  # only after cancelled steps have returned, as a TaskGroup promises
@@ -275,9 +323,9 @@ class Workflow:
             await self._save_tries()
         elif self._unsaved:
             await self._exchange()
-        elif self._running and (left := self._steps_deadline - self._now()) > 0:
+        elif self._working and (left := self._steps_deadline - self._now()) > 0:
             await self._pause(left)
-        elif self._running:
+        elif self._working:
             log.warning("%s has ended before its steps %s, which are not saved", self._link, list(self._running))
             self._running.clear()
         elif self._must_return_messages:
@@ -341,6 +389,23 @@ class Workflow:
             if "topic" in entry.head and (name in self._open or name in self._dropped):
                 self._save(Entry({"kind": "forget", "name": name, "topic": entry.head["topic"]}, entry.value))
 
+    def _cancel_inside(self, outer: str) -> None:
+        """Cancel the calls that a step's try has left open."""
+        inner = [(name, caller) for name, (_, caller) in self._open.items() if self._reached[name][0] == outer]
+        for name, caller in inner:
+            self.drop(name)
+            caller.cancel()
+        for name in [name for name in self._ask_ids if self._reached[name][0] == outer]:
+            self.close_ask(name)
+
+    def _with_causes(self, failure: list[str]) -> list[str]:
+        """Add the inner failures that have ended these steps, without which a retry would fail again."""
+        names = list(failure)
+        for name in names:
+            causes = entry.head.get("after", ()) if (entry := self._journal.calls.get(name)) else ()
+            names += [cause for cause in causes if cause not in names]
+        return names
+
     def _start_calls(self) -> None:
         for name, caller in self._startable.items():
             self._running[name] = self._now()
@@ -349,7 +414,7 @@ class Workflow:
 
     def _place(self, saved: Entry) -> None:
         """Move an open call to the stage that follows its saved entry."""
-        if saved.is_outcome:
+        if saved.is_outcome or isinstance(self._open[saved.name][0], Question):
             self._waiting.pop(saved.name, None)
             heapq.heappush(self._outcomes, (saved.order, saved.name))
         elif saved.state == "starting":
@@ -359,7 +424,7 @@ class Workflow:
 
     async def _deliver(self) -> None:
         """Let the handler see the earliest outcome of its open calls."""
-        order, name = self._outcomes[0]
+        _, name = self._outcomes[0]
         if name not in self._open:
             heapq.heappop(self._outcomes)
             return
@@ -367,21 +432,23 @@ class Workflow:
         if isinstance(call, Map) and call.members is None and outcome.state == "done" and outcome.head.get("count"):
             batch, all_failed = outcome.head["batch"], outcome.head.get("failed") == outcome.head["count"]
             call.members = [] if all_failed else self._journal.members(batch) or (await self._link.results(batch))[0]
-        elif self._may_reach_earlier(order):
+        elif self._may_reach_earlier(outcome):
             await self._pause(LINGER_TIME)
         else:
             heapq.heappop(self._outcomes)
             self._note_move()
             del self._open[name]
+            if outcome.is_outcome:
+                self._ask_ids.pop(name, None)
             self._receiving.pop(name, None)
             if outcome.is_failure and name not in self._journal.acted and name not in self._task_failures:
                 self._seen_failures.append(outcome)
             caller.resolve(outcome)
 
-    def _may_reach_earlier(self, order: int) -> bool:
+    def _may_reach_earlier(self, outcome: Entry) -> bool:
         """Report whether a busy branch may still be on its way to an outcome that was saved before this one."""
-        unreached, patient = self._unreached, self._now() < self._moved + PATIENCE
-        while unreached and unreached[0].order < order:
+        unreached, patient = self._unreached[outcome.outer], self._now() < self._moved + PATIENCE
+        while unreached and unreached[0].order < outcome.order:
             if unreached[0].name not in self._reached and patient and (patient := self._handler.linger_time() == math.inf):
                 return True
             unreached.popleft()
@@ -389,26 +456,24 @@ class Workflow:
 
     def _time_to_suspend(self) -> float:
         """Return how long to wait before considering a suspension again, or at most 0 if it is due."""
-        if not self._waiting or self._running or self._startable or self._finished or self._unsaved:
+        if not self._waiting or self._startable or self._finished or self._unsaved or self._working:
             return math.inf
         journal, linger, silence = self._journal, self._handler.linger_time(), self._now() - self._moved
-        if linger == math.inf and self._link.options.suspend:
+        self._seems_busy = linger == math.inf
+        if self._seems_busy:
             # A busy branch may be on its way to a saved wait, which a suspension without it would no longer await.
-            saved = [self._last_call, *(name for name, entry in journal.calls.items() if not entry.is_outcome)]
-            linger = PATIENCE if any(map(self._is_behind, saved)) else LINGER_TIME
-        elif linger == math.inf:
-            if silence > PATIENCE:
-                hidden = "if the wait is inside a Pydantic AI tool, asyncio.shield or asyncio.wait_for"
-                remedy = f'move that into a step, or {hidden}, set the option suspend="always"'
-                self._link.warn_once("suspend", f"a job {BUSY}; {remedy}")
-            return max(LINGER_TIME, silence / 4)
-        if journal.busy_time and (journal.busy_runs or not journal.calls.keys() <= self._reached.keys()):
+            saved = [self._last_call, *(name for name, entry in self._reachable.items() if not entry.is_outcome)]
+            usual = LINGER_TIME if self._link.options.suspend else BUSY_LINGER_TIME
+            linger = PATIENCE if any(map(self._is_behind, saved)) else usual
+        if journal.busy_time and (journal.busy_runs or not self._reachable.keys() <= self._reached.keys()):
             linger = max(linger, 2 * journal.busy_time)
         return linger - silence
 
     def _save(self, entry: Entry) -> None:
+        if entry.state and (outer := self._reached[entry.name][0]):
+            entry.head["in"] = entry.outer = outer
         self._unsaved.append(entry)
-        if entry.state in ("waiting", "retrying") and entry.name in self._open:
+        if entry.state in ("waiting", "retrying") and entry.kind != "ask" and entry.name in self._open:
             self._waiting[entry.name] = entry
 
     def _save_acted(self) -> None:
@@ -457,7 +522,7 @@ class Workflow:
     async def _exchange(self) -> None:
         """Append unsaved entries. Unless the handler can continue with those, also ask for events, or suspend the job."""
         entries = _take_append(self._unsaved)
-        asks = not (self._ended or self._unsaved or any(e.is_outcome or e.state == "starting" for e in entries))
+        asks = not (self._ended or self._unsaved or any(map(_lets_handler_continue, entries)))
         asked = dict(self._waiting) if asks else {}
         waits = [_wait(self._open[name][0], entry) for name, entry in asked.items()]
         # A handler whose names change from run to run makes no progress.
@@ -475,7 +540,7 @@ class Workflow:
                 await self.wake(certain=True)
             raise
         for entry in entries:
-            if entry.name in self._open:
+            if entry.state and entry.name in self._open:
                 self._place(entry)
         if not waits or self._ended or not self._waiting.keys() <= asked.keys():
             return
@@ -511,8 +576,11 @@ class Workflow:
                 for entry in [waiting.with_batch("waiting")] if pending else _map_outcome(waiting, members, call.settled):
                     self._save(entry)
             elif event["type"] == "timeout":
-                self._save(_entry(call, "done" if call.kind == "sleep" else "timeout"))
+                entry = _entry(call, "done" if call.kind == "sleep" else "timeout")
+                entry.options = _ask_change(waiting.head["ask"], "closed") if call.kind == "ask" else {}
+                self._save(entry)
             else:
+                assert isinstance(call, Wait)
                 await self._receive(call, waiting, event)
 
     def _save_results(self, waiting: Entry, members: list[dict[str, Any]]) -> None:
@@ -524,17 +592,18 @@ class Workflow:
             self._save(Entry({"kind": "results", "name": waiting.name, "batch": waiting.head["batch"]}, value))
 
     async def _receive(self, call: Wait, waiting: Entry, event: dict[str, Any]) -> None:
-        name, is_message = event["name"], event["type"] == "message"
-        source = {"topic" if is_message else "signal": name}
-        entry = _entry(call, "done", base64.b64decode(event.get("value") or ""), **source)
-        entry.options = {"take": [{"topic": name, "seq": event["seq"]}]} if is_message else {}
+        name, value = event["name"], base64.b64decode(event.get("value") or "")
+        source, taken, rejected = _receipt(event)
+        entry = _entry(call, "done", value, **source)
+        entry.options = taken
         try:
             await self._handler.check(call, entry)
         except ValueError as error:
-            log.warning("%s has quarantined a value for %r, and waits for a valid one: %s", self._link, name, error)
+            label = call.name if call.kind == "ask" else name
+            log.warning("%s has quarantined a value for %r, and waits for a valid one: %s", self._link, label, error)
             text = self._link.error_fields.options.mask(str(error))
             head = {"kind": "quarantined", "name": call.name, **source, "error": text[:512]}
-            entry = Entry(head, dump(event.get("value") or ""), entry.options or {"discard": [name]})
+            entry = Entry(head, dump(base64.b64encode(value[:MAX_QUARANTINED]).decode()), rejected)
             self._place(waiting)
         self._save(entry)
 
@@ -542,6 +611,25 @@ class Workflow:
 def _entry(call: Saved, state: str, value: bytes = b"", /, **fields: object) -> Entry:
     head = {"kind": call.kind, "name": call.name, "state": state, **fields}
     return Entry({key: field for key, field in head.items() if field is not None}, value)
+
+
+def _ask_change(id: str, state: str) -> dict[str, list[Any]]:
+    return {"asks": [{"id": id, "state": state}]}
+
+
+def _receipt(event: dict[str, Any]) -> tuple[dict[str, str], dict[str, list[Any]], dict[str, list[Any]]]:
+    """Return the source of an event's value, and the options of the appends that take it and that reject it."""
+    name = event["name"]
+    if event["type"] == "answer":
+        return {"ask": name}, _ask_change(name, "answered"), _ask_change(name, "rejected")
+    if event["type"] == "message":
+        take: dict[str, list[Any]] = {"take": [{"topic": name, "seq": event["seq"]}]}
+        return {"topic": name}, take, take
+    return {"signal": name}, {}, {"discard": [name]}
+
+
+def _lets_handler_continue(entry: Entry) -> bool:
+    return entry.is_outcome or entry.state == "starting" or entry.kind == "ask"
 
 
 def _take_append(unsaved: deque[Entry]) -> list[Entry]:
@@ -574,7 +662,9 @@ def _failed_try(step: Step, error: BaseException, previous: Entry, policy: dict[
     else:
         tries += 1
         is_last = 0 < policy["attempts"] <= tries
-    if is_permanent(error) or is_last:
+    if step.nests and follows_failed_step(error):
+        entry = _entry(step, "failed", value, tries=tries, held=held or None, after=failed_steps(error)[:MAX_CAUSES])
+    elif is_permanent(error) or is_last:
         entry = _entry(step, "failed", value, tries=tries, held=held or None)
     else:
         longest = min(policy["base"] << min(tries + held - 1, 40), max(policy["max"], policy["base"]))
@@ -615,7 +705,10 @@ def _wait(call: Saved, entry: Entry) -> dict[str, Any]:
     head, wait = entry.head, dict[str, Any](name=call.name)
     if isinstance(call, Map):
         return wait | {"batch": head["batch"]}
-    wait |= call.sources() if isinstance(call, Wait) else {"retry": True}
+    if isinstance(call, Wait):
+        wait |= {"ask": head["ask"]} if call.kind == "ask" else call.sources()
+    else:
+        wait["retry"] = True
     if "until" in head:
         wait["until"] = head["until"]
     elif "ms" in head:
@@ -624,7 +717,7 @@ def _wait(call: Saved, entry: Entry) -> dict[str, Any]:
 
 
 def _is_timer(wait: dict[str, Any]) -> bool:
-    return wait.keys().isdisjoint(("signals", "topics", "batch"))
+    return wait.keys().isdisjoint(("signals", "topics", "ask", "batch"))
 
 
 def _nearest(waits: list[dict[str, Any]]) -> list[dict[str, Any]]:

@@ -1,0 +1,246 @@
+"""Asks, in `def` and `async def` handlers."""
+
+import asyncio
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from typing import Any
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+from workflow_harness import Harness, race
+
+from holdfast_mq import Ask, Job, LinkSigner, PermanentError, Queue, StepFailedError
+from holdfast_mq.errors import InvalidError, RejectedError
+from holdfast_mq.testing import TestClient
+
+
+@pytest.fixture(params=["def", "async"])
+def h(queue: Queue, memory: TestClient, request: pytest.FixtureRequest) -> Harness:
+    return Harness(queue, memory, blocking=request.param == "def")
+
+
+@dataclass
+class Decision:
+    amount: int
+
+
+def test_three_clicks_pay_one_invoice(h: Harness) -> None:
+    mails: list[Ask] = []
+
+    async def flow(job: Job, invoice: int = 1) -> None:
+        if await job.aask("approve", {"invoice": invoice}, notify=mails.append):
+            await job.astep("pay", h.do, invoice)
+        await job.arestart(invoice=invoice + 1)
+
+    h.run(flow)
+    outcomes = []
+    for _ in range(3):
+        outcomes.append(mails[0].answer(True))
+        h.client.drain()
+    assert (outcomes, h.effects) == (["stored", "duplicate", "duplicate"], [1])
+    assert [mail.question for mail in mails] == [{"invoice": 1}, {"invoice": 2}]
+    assert list(h.queue.asks()) == mails[1:]
+
+
+@pytest.mark.parametrize("end", ["timeout", "run_now"])
+def test_a_late_answer_reaches_no_other_ask(h: Harness, end: str) -> None:
+    async def flow(job: Job) -> Any:
+        return [await job.aask(f"invoice-{i}", i, "1h", default="late") for i in range(2)]
+
+    handle = h.deploy(flow).enqueue()
+    h.client.advance(0)
+    [first] = h.queue.asks()
+    assert first.deadline == first.asked + timedelta(hours=1)
+    if end == "run_now":
+        handle.run_now()
+        assert first.answer(True) == "closed"
+    h.client.advance("1h" if end == "timeout" else 0)
+    assert first.answer(True) == "closed"
+    [second] = h.queue.asks()
+    assert h.queue.answer(second.id, False) == "stored"
+    h.client.drain()
+    assert handle.result() == ["late", False]
+    assert handle.info().steps == {"invoice-1": False}
+
+
+def test_an_ask_takes_another_answer_after_a_wrong_type(h: Harness) -> None:
+    async def flow(job: Job) -> int:
+        decision = await job.aask("approve", type=Decision)
+        assert decision
+        return decision.amount
+
+    handle = h.run(flow)
+    [ask] = h.queue.asks()
+    assert ask.answer("x" * 4_000_000) == "stored"
+    h.client.drain()
+    assert sum(map(len, h.server.jobs[0].journal.lines)) < 30_000
+    assert ask.answer(Decision(7)) == "stored"
+    h.client.drain()
+    assert handle.result() == 7
+
+
+def test_notify_can_answer(h: Harness) -> None:
+    async def flow(job: Job) -> Any:
+        return [await job.aask(f"ask-{i}", i, type=int, notify=lambda ask: ask.answer(ask.question)) for i in range(70)]
+
+    assert h.run(flow).result() == [*range(70)]
+
+
+def test_notify_is_retried_with_the_same_ask(h: Harness) -> None:
+    async def flow(job: Job) -> Any:
+        return await job.aask("approve", notify=lambda ask: h.do(ask.id, 2, OSError))
+
+    h.run(flow)
+    assert h.effects == [ask.id for ask in h.queue.asks()] * 3 != []
+
+
+def test_an_ask_closes_if_notify_fails_for_good(h: Harness) -> None:
+    async def flow(job: Job) -> None:
+        with pytest.raises(StepFailedError, match="approve:notify"):
+            await job.aask("approve", notify=lambda ask: h.do(ask.id, 1))
+        await job.await_for("end")
+
+    handle = h.run(flow)
+    assert (h.queue.answer(h.effects[0], True), handle.info().waiting_for_signal) == ("closed", "end")
+
+
+def test_a_forgotten_ask_is_announced_again(h: Harness) -> None:
+    async def flow(job: Job) -> Any:
+        return await job.aask("approve", notify=lambda ask: h.do(ask.id))
+
+    handle = h.run(flow)
+    h.server.jobs[0].journal.note(0, kind="forget", name="approve")
+    handle.run_now()
+    h.client.drain()
+    assert len(set(h.effects)) == 2
+
+
+@pytest.mark.parametrize("in_notify", [False, True])
+def test_an_ask_that_loses_a_race_closes(queue: Queue, memory: TestClient, in_notify: bool) -> None:
+    mails: list[Ask] = []
+
+    async def mail(ask: Ask) -> None:
+        mails.append(ask)
+        if in_notify:
+            raise OSError
+
+    @queue.workflow("flow")
+    async def flow(job: Job) -> None:
+        await race(job.aask("approve", notify=mail), job.await_for("withdrawn"))
+        await job.await_for("end")
+
+    handle = flow.enqueue()
+    memory.advance(0)
+    handle.signal("withdrawn")
+    memory.drain()
+    assert (asyncio.run(mails[0].aanswer(True)), list(queue.asks())) == ("closed", [])
+
+
+def test_the_asks_of_a_dead_job_open_again_after_a_redrive(queue: Queue, memory: TestClient) -> None:
+    h = Harness(queue, memory)
+
+    async def flow(job: Job) -> Any:
+        async def fail_once() -> None:
+            await job.asleep("rest", 1)
+            h.do("fail", 1)
+
+        return await asyncio.gather(job.aask("approve"), fail_once())
+
+    handle = h.deploy(flow).enqueue()
+    memory.advance(0)
+    [ask] = queue.asks()
+    h.drain_through(PermanentError)
+    assert ask.answer(True) == "closed"
+    handle.redrive()
+    assert ask.answer(True) == "stored"
+    memory.drain()
+    assert handle.result() == [True, None]
+
+
+def test_a_cancel_closes_an_ask(h: Harness) -> None:
+    async def flow(job: Job) -> Any:
+        return await job.aask("approve")
+
+    handle = h.run(flow)
+    [ask] = h.queue.asks()
+    handle.cancel()
+    assert (ask.answer(True), list(h.queue.asks())) == ("closed", [])
+
+
+def test_a_tenant_reaches_only_its_own_asks(queue: Queue, memory: TestClient) -> None:
+    @queue.workflow("flow")
+    def flow(job: Job) -> Any:
+        return job.ask("approve", job.tenant)
+
+    async def list_asks() -> list[Ask]:
+        return [ask async for ask in queue.aasks(tenant="b")]
+
+    handles = [flow.using(tenant=tenant).enqueue() for tenant in "ab"]
+    memory.drain()
+    [ask] = asyncio.run(list_asks())
+    assert (ask.question, ask.tenant, ask.task, ask.seq, ask.deadline) == ("b", "b", "flow", handles[1].seq, None)
+    assert [queue.answer(ask.id, True, tenant=tenant) for tenant in "ab"] == ["closed", "stored"]
+    missing: Any = None
+    with pytest.raises(InvalidError, match="every tenant"):
+        list(queue.asks(tenant=missing))
+    with pytest.raises(InvalidError, match="every tenant"):
+        queue.answer(ask.id, True, tenant=missing)
+    with pytest.raises(InvalidError, match="ID of an ask"):
+        queue.answer(missing, True)
+    with pytest.raises(RejectedError, match="ID of an ask"):
+        queue.answer("approve", True)
+
+
+@pytest.mark.parametrize(("timeout", "days"), [("48h", 32), (None, 396)])
+def test_a_link_outlasts_its_ask(h: Harness, timeout: str | None, days: int) -> None:
+    signer = LinkSigner("https://jobs.example.com", "s" * 32)
+
+    async def flow(job: Job) -> Any:
+        return await job.aask("approve", None, timeout, notify=lambda ask: h.do(ask.link(signer, True, reply="Thanks")))
+
+    h.deploy(flow).enqueue()
+    h.client.advance(0)
+    [ask], link = h.queue.asks(), urlsplit(h.effects[0])
+    query = parse_qs(link.query)
+    assert (link.path, query["value"], query["reply"]) == (f"/v1/queues/Q/asks/{ask.id}", ["true"], ["Thanks"])
+    expiry = datetime.now(timezone.utc) + timedelta(days=days)
+    assert int(query["expires"][0]) == pytest.approx(expiry.timestamp(), abs=60)
+
+
+@pytest.mark.parametrize(
+    ("question", "problem"),
+    [("x" * 8190, ""), ("x" * 8191, "8 KiB"), (object(), "not JSON")],
+    ids=["full", "large", "object"],
+)
+def test_a_question_is_json_of_up_to_8_kib(h: Harness, question: object, problem: str) -> None:
+    async def flow(job: Job) -> Any:
+        return await job.aask("approve", question)
+
+    if problem:
+        with pytest.raises(PermanentError, match=problem):
+            h.run(flow)
+    else:
+        h.run(flow)
+    assert [ask.question for ask in h.queue.asks()] == ([] if problem else [question])
+
+
+def test_64_asks_may_be_open(queue: Queue, memory: TestClient) -> None:
+    @queue.workflow("flow")
+    async def flow(job: Job, count: int) -> None:
+        await asyncio.gather(*(job.aask(f"ask-{i}") for i in range(count)))
+
+    flow.enqueue(64)
+    flow.enqueue(65)
+    with pytest.raises(PermanentError, match="64 open"):
+        memory.drain()
+    assert len(list(queue.asks())) == 64
+
+
+def test_a_def_handler_rejects_an_async_notify(queue: Queue, memory: TestClient) -> None:
+    queue.workflow("flow")(_with_async_notify).enqueue()
+    with pytest.raises(StepFailedError, match="aask"):
+        memory.drain()
+
+
+def _with_async_notify(job: Job) -> Any:
+    return job.ask("approve", notify=lambda _: asyncio.sleep(0))
