@@ -82,7 +82,7 @@ func (w *worker) keepPulling(ctx context.Context) error {
 		}
 		select {
 		case <-w.wake:
-			w.starting.wait() // handlers that return at once free their slots first
+			w.awaitQuickHandlers()
 		case <-ticker.C:
 			w.dropLostPulls()
 			if err := w.conn.checkDenied(w.pullSubject(), w.inbox, earlier); err != nil {
@@ -92,6 +92,17 @@ func (w *worker) keepPulling(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// awaitQuickHandlers lets the handlers that return at once free their slots, so that the next pull asks for more jobs. A
+// pull that leases ahead needs no free slot, and the server prepares its jobs while the handlers run.
+func (w *worker) awaitQuickHandlers() {
+	w.mu.Lock()
+	extra := w.extraSlots(time.Now())
+	w.mu.Unlock()
+	if extra == 0 {
+		w.starting.wait()
+	}
 }
 
 // redeclare restores a deleted queue or consumer, and reads its settings again.
