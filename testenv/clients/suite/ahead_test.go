@@ -49,6 +49,16 @@ func (q queue) leases() int {
 	return decode[nats.ConsumerInfo](q.t, q.request("$JS.API.CONSUMER.INFO."+q.name+".workers", "")).NumAckPending
 }
 
+// countReturnedJobs counts the jobs that workers give back from now on.
+func (q queue) countReturnedJobs() *atomic.Int64 {
+	var returned atomic.Int64
+	_, err := q.nc.Subscribe("$JS.ACK."+q.name+".>", func(m *nats.Msg) {
+		returned.Add(int64(bytes.Count(m.Data, []byte("+SNOOZE 0s"))))
+	})
+	check(q.t, err)
+	return &returned
+}
+
 func TestJobsThatAKilledWorkerHeldKeepTheirAttempts(t *testing.T) {
 	t.Parallel()
 	inEachLanguage(t, func(t *testing.T, l language) {
@@ -87,11 +97,7 @@ func TestHeldJobsGoToAnIdleWorkerWhenHandlersBecomeSlow(t *testing.T) { //nolint
 	inEachLanguage(t, func(t *testing.T, l language) {
 		untilAWorkerHasHeldJobs(t, func() bool {
 			q := newQueue(t)
-			var returned atomic.Int64
-			_, err := q.nc.Subscribe("$JS.ACK."+q.name+".>", func(m *nats.Msg) {
-				returned.Add(int64(bytes.Count(m.Data, []byte("+SNOOZE 0s"))))
-			})
-			check(t, err)
+			returned := q.countReturnedJobs()
 			p := q.start(l)
 			p.enqueueMany("echo", aheadWarmUp, object{"value": 1}, object{})
 			slow := p.enqueueMany("busy", aheadFollowers, object{"ms": time.Hour.Milliseconds()}, object{})
@@ -108,6 +114,39 @@ func TestHeldJobsGoToAnIdleWorkerWhenHandlersBecomeSlow(t *testing.T) { //nolint
 
 			p.work(object{"tasks": list{"busy"}, "concurrency": aheadFollowers})
 			equal(t, "attempts", q.await(slow[2*aheadSlots], "running").Attempts, 1)
+			worker.kill()
+			p.kill()
+			return returned.Load() > aheadSlots
+		})
+	})
+}
+
+func TestAnUrgentJobGetsTheNextSlotWhenHandlersBecomeSlow(t *testing.T) {
+	t.Parallel()
+	inEachLanguage(t, func(t *testing.T, l language) {
+		untilAWorkerHasHeldJobs(t, func() bool {
+			q := newQueue(t)
+			returned := q.countReturnedJobs()
+			p := q.start(l)
+			p.enqueueMany("echo", aheadWarmUp, object{"value": 1}, object{})
+			p.enqueueMany("remote", aheadFollowers, object{"value": 1}, object{})
+
+			link := sharedLink(t)
+			link.Delay(aheadRoundTrip)
+			worker := q.start(l, via(link))
+			worker.work(object{"tasks": list{"echo", "remote"}, "concurrency": aheadSlots})
+			slow := worker.nextRun()
+			worker.nextRun()
+			urgent := p.enqueue("remote", 1, object{"priority": "high"})
+			eventually(t, func() error {
+				if leases := q.leases(); leases > aheadSlots {
+					return fmt.Errorf("a worker with %d slots has %d jobs", aheadSlots, leases)
+				}
+				return nil
+			})
+
+			slow.finish(nil)
+			equal(t, "the job that gets the free slot", worker.nextRun().Seq, urgent.Seq)
 			worker.kill()
 			p.kill()
 			return returned.Load() > aheadSlots
