@@ -21,12 +21,15 @@ type PushSender interface {
 	MaxPayload() int
 }
 
-// rateBurst is how many bytes a consumer with a rate limit may send at once: the largest message.
+// maxRateBurst is the burst on nats-server with its default max_payload. A larger message waits for a full burst.
+const maxRateBurst = 1 << 20
+
+// rateBurst is how many bytes a consumer with a rate limit may send at once.
 func (st *Set) rateBurst() int {
 	if size := st.Config().MaxMsgSize; size > 0 {
 		return int(size)
 	}
-	return st.out.MaxPayload()
+	return min(st.out.MaxPayload(), maxRateBurst)
 }
 
 // watchSubscribers makes a push consumer follow the subscriptions of its present deliver subject.
