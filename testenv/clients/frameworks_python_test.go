@@ -36,7 +36,7 @@ func TestPythonRecipesQuoteTheirExamples(t *testing.T) {
 func (p pythonProject) testFrameworks(t *testing.T) {
 	check(t, os.CopyFS(p.dir, os.DirFS("testdata/python")))
 	p.serves(t, `"sent invitation to ada"`, "uvicorn", "--fd=3", "service:app")
-	programs := []string{"greenlets.py", "frozen_time.py", "sentry_scopes.py", "real_node.py"}
+	programs := []string{"greenlets.py", "frozen_time.py", "sentry_scopes.py", "real_node.py", "waiting.py", "large_values.py"}
 	installed, err := filepath.Glob(p.venv + "/lib/*/site-packages")
 	check(t, err)
 	for _, program := range programs { // PYTHON has the frameworks already, and the project has the wheel

@@ -129,3 +129,20 @@ def test_an_error_names_a_variable_that_may_be_meant_for_other_programs(monkeypa
     monkeypatch.setenv("NATS_JS_DOMAIN", "hub")
     assert "NATS_JS_DOMAIN is set, so unset it" in Settings().variable_hint("js_domain")
     assert not Settings(js_domain="hub").variable_hint("js_domain")
+
+
+@pytest.mark.parametrize(("size", "extra"), [((1 << 20) - 1, 0), (1 << 20, 4), (4 << 20, 16)])
+@pytest.mark.parametrize("overloaded", [False, True])
+def test_a_large_request_waits_longer(size: int, extra: int, overloaded: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    timeouts: list[float] = []
+    pauses: list[tuple[float, float]] = []
+
+    async def ask(request: Any, *_: object) -> Any:
+        timeouts.append(request.timeout)
+        return SimpleNamespace(headers=None, data=b'{"error":{"code":429,"err_code":10167}}' if overloaded else b"{}")
+
+    connection: Any = Connection(Settings())
+    connection._session = SimpleNamespace(usable=True, max_payload=8 << 20, ask=ask)
+    monkeypatch.setattr("random.uniform", lambda *span: pauses.append(span) or 0)
+    _io.call(connection.request("subject", bytes(size), 2))
+    assert (timeouts, pauses) == ([2 + extra], [(0, extra / 2)] if overloaded and extra else [])

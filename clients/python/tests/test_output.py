@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from workflow_harness import Harness
 
-from holdfast_mq import Handle, HoldfastError, Job, JobLogHandler, Queue, Transcript, current_job
+from holdfast_mq import Handle, Holdfast, HoldfastError, Job, JobLogHandler, Queue, Transcript, current_job
 from holdfast_mq._supervisor._supervisor import configure_logging
 from holdfast_mq._transport import _output_buffer
 from holdfast_mq._transport._output_buffer import OutputBuffer
@@ -140,6 +140,24 @@ def test_a_waiting_job_shows_its_lines_and_a_cancel_ends_them(flow: Harness, cap
     handle.cancel()
     first, *lines, last = handle.follow(after=99)
     assert first.reset and len(lines) == 2 and (last.state, last.incomplete) == ("cancelled", True)
+
+
+def test_a_cancel_keeps_the_values_of_the_last_try() -> None:
+    with TestClient(strict=True) as client:
+        queue = Holdfast().queue("Q")
+
+        @queue.workflow("flow")
+        def flow(job: Job) -> None:
+            def answer() -> None:
+                job.emit("token", "Hel")
+                queue.handle(seq=job.seq).cancel()
+                job.check()
+
+            job.step("answer", answer)
+
+        handle = flow.enqueue()
+        client.drain()
+        assert (handle.info().state, [line.value for line in read(handle).lines]) == ("cancelled", ["Hel"])
 
 
 def test_the_logging_handler_finds_its_job(flow: Harness) -> None:

@@ -130,8 +130,8 @@ class Job(Run):
                     self._lease.on_stop = self._lease.on_stop or _threads.relay(self._stop_event.set)
             if not self.stopped:
                 self._stop_event.wait(seconds(wait))
-        if cause := self._lease.cause:
-            raise Interrupted(cause.value)
+        if self.stopped:
+            raise Interrupted(cause.value if (cause := self._lease.cause) else "the step timed out")
 
     def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Return the saved value of the step, or call the function and save its value. It runs at least once.
@@ -150,15 +150,27 @@ class Job(Run):
         return await self._acall(Step(name, functools.partial(function, *args, **kwargs), self.task._signature.guard))
 
     def retrying(
-        self, *, attempts: int | None = None, backoff: Duration | tuple[Duration, Duration] | None = None
+        self,
+        *,
+        attempts: int | None = None,
+        backoff: Duration | tuple[Duration, Duration] | None = None,
+        timeout: Duration | None = None,
     ) -> Retrying:
-        """Replace the workflow's `max_attempts` or `backoff` for a step: `job.retrying(attempts=3).step(...)`."""
+        """Replace the workflow's `max_attempts` or `backoff` for a step: `job.retrying(attempts=3).step(...)`.
+
+        A try that outlasts `timeout` fails with TimeoutError. `astep` cancels its function. `step` then runs the function
+        in a thread of its own, and abandons that at the timeout; `check` raises `Interrupted` there.
+        """
         pauses = () if backoff is None else backoff if isinstance(backoff, tuple) else (backoff,)
         policy = dict(zip(["base", "max"], map(self._span, pauses), strict=False))
         if attempts is not None:
             if type(attempts) is not int or attempts < 1:
                 raise self._misuse(f"attempts must be at least 1, not {attempts!r}")
             policy["attempts"] = attempts
+        if (ms := self._timeout(timeout)) is not None:
+            if not ms:
+                raise self._misuse(f"the timeout of a step must be above 0, not {timeout!r}")
+            policy["timeout"] = ms
         return Retrying(self._call, self._acall, self.task._signature.guard, policy)
 
     def sleep(self, name: str, delay: Duration) -> None:

@@ -29,10 +29,15 @@ from ._transport._endings import (
     NeedsWorkflow,
     Unreadable,
     describe_job,
+    describe_lost_result,
     describe_put_off,
+    join_success,
     log_unread,
+    split_success,
 )
 from ._transport._lease import Cause
+from ._transport._replies import TOO_LARGE
+from ._transport._results import too_large
 from ._transport._settings import VARIABLES, Settings
 from ._transport._wire import Duration, milliseconds, seconds
 from ._worker import _run
@@ -168,6 +173,10 @@ class TestClient:
         memory, lease, error = self._memory, job._lease, ending.error
         record, name = memory.jobs[job.seq - 1], describe_job(job.seq, job.task.name, job.task.queue.name)
         answer = _io.call(memory.ask(lease, ending.body, ending.headers)) if lease.outcome is None else b""
+        if answer == TOO_LARGE:
+            bare, result = split_success(ending.body)
+            _io.log.warning("%s %s", name, describe_lost_result(too_large(result)))
+            answer = _io.call(memory.ask(lease, join_success(bare, too_large(result)), ending.headers))
         if answer.startswith(UNREAD):
             log_unread(name, answer)
             error = PermanentError(record.errors[-1]) if record.state == "dead" else None

@@ -25,7 +25,7 @@ async def refund(context: RunContext[Job]) -> str:
     return f"approved by {approver}"
 
 
-@queue.workflow("support", suspend="always", timeout=TIMEOUT, max_attempts=1)
+@queue.workflow("support", timeout=TIMEOUT, max_attempts=1)
 async def support(job: Job) -> str:
     return (await agent.run("Refund my order.", deps=job)).output
 

@@ -74,14 +74,14 @@ class _GeventLoop(Loop):
         if executor:
             return super().run_in_executor(executor, func, *args)
         future: Future[T] = Future()
-        gevent().spawn(_resolve, future, lambda: func(*args))  # the main thread could not join a pool of these greenlets
+        gevent().spawn(resolve, future, lambda: func(*args))  # the main thread could not join a pool of these greenlets
         return asyncio.wrap_future(future, loop=self)
 
     async def getaddrinfo(self, *args: Any, **kwargs: Any) -> Any:
         future: Future[Any] = Future()
         found = asyncio.wrap_future(future, loop=self)
         lookup = functools.partial(_unpatched("socket", "getaddrinfo"), *args, **kwargs)
-        _unpatched("_thread", "start_new_thread")(_resolve, (future, lookup))
+        _unpatched("_thread", "start_new_thread")(resolve, (future, lookup))
         return await found
 
     def _leave_hub(self, pid: int) -> None:
@@ -103,7 +103,7 @@ def start_loop(name: str, make: Callable[[], L], kind: type[threading.Thread] = 
     made: Future[L] = Future()
 
     def run() -> None:
-        _resolve(made, make)
+        resolve(made, make)
         if made.exception():
             started.release()
             return
@@ -139,7 +139,7 @@ def relay_future(source: Future[T]) -> Future[T]:
 
     def finish() -> None:
         pending.close()
-        _resolve(future, source.result)
+        resolve(future, source.result)
 
     pending.start(lambda: None)
     notify = relay(finish)
@@ -148,7 +148,8 @@ def relay_future(source: Future[T]) -> Future[T]:
     return future
 
 
-def _resolve(future: Future[T], function: Callable[[], T]) -> None:
+def resolve(future: Future[T], function: Callable[[], T]) -> None:
+    """Give a future the outcome of a function."""
     if future.set_running_or_notify_cancel():
         try:
             future.set_result(function())

@@ -18,10 +18,10 @@ from nats.aio.msg import Msg
 from .. import _codec
 from .._transport import _wire
 from .._transport._connection import Connection
-from .._transport._endings import UNREAD, UNREADABLE, describe_job, describe_put_off, split_success
+from .._transport._endings import SMALL_RESULT, UNREAD, UNREADABLE, describe_job, describe_put_off, split_success
 from .._transport._lease import CANCELLED, LEASE_LOST, Cause, Lease
 from .._transport._output_buffer import OUTPUT, is_accepted
-from .._transport._results import too_large
+from .._transport._replies import TOO_LARGE
 from .._transport._settings import Settings
 from .._worker._handler import Handler, Registry, declare_failure_task
 from .._workflow._holds import HOLD
@@ -30,7 +30,7 @@ from .._workflow._journal_link import FAILURE, JOURNAL, VERSION
 from .._workflow._retries import MAX_HELD_TIME
 from ..errors import HoldfastError
 from ._memory_asks import AskClosed
-from ._memory_journal import MemoryJournal
+from ._memory_journal import MAX_VALUE, MemoryJournal
 from ._memory_manage import VERBS, MemoryManagement
 from ._memory_output import MemoryOutput
 from ._memory_redrive import MemoryRedrive
@@ -38,7 +38,6 @@ from ._memory_rules import BatchRules, IdTaken, Rejection, check_job
 from ._memory_schedules import MemorySchedules
 from ._memory_tenants import TenantFull
 
-MAX_SMALL_RESULT = 64 << 10
 _NOT_IN_UNREAD_LETTER = re.compile(
     r"(Nats|X-Holdfast|Holdfast)-(?!(Tenant|Key|Priority|Max-Attempts|Backoff|Timeout|Scheduled-At|Failure)$)"
 )
@@ -296,9 +295,10 @@ class Memory(Connection):
         if output and lease is not job.lease:
             return LEASE_LOST
         answer, has_failed = self._answer(lease, body, headers), body.startswith((b"-NAK", b"+TERM"))
+        is_cancelled = job.state == "cancelled"
         if output and (is_accepted(answer) or has_failed):
-            job.output.apply(output)
-        if is_accepted(answer) and (job.ended or has_failed):
+            job.output.apply(output, is_cancelled=is_cancelled)
+        if is_accepted(answer) and not is_cancelled and (job.ended or has_failed):
             job.output.end_run(succeeded=job.state == "done")
         if job.state == "ready" and job.in_last_run:
             self._end(job, "cancelled", "replaced")
@@ -315,12 +315,9 @@ class Memory(Connection):
         if job.ended:
             return CANCELLED
         success, result = split_success(body)
-        if (
-            verb == b"+ACK"
-            and len(result) > MAX_SMALL_RESULT
-            and not self._management.settings.has_large_results(job.scope[0])
-        ):
-            result = too_large(result)
+        is_small = verb == b"+ACK" and not self._management.settings.has_large_results(job.scope[0])
+        if len(result) > (SMALL_RESULT if is_small else MAX_VALUE):
+            return TOO_LARGE
         if lease.progress is not None:
             job.headers["Holdfast-Progress"] = lease.progress
         if verb == b"+DONE":
@@ -448,6 +445,8 @@ class Memory(Connection):
         elif verb == b"+WAKE" and journal.waits:
             journal.note(self.now, kind="busy", ms=int(text))
             journal.waits, job.due = [], self.now
+        elif verb == b"+RESTART" and len(text.partition("\n")[2].encode()) > MAX_VALUE:
+            return TOO_LARGE + b": the arguments of a restart may have 4 MiB; pass a reference"
         elif verb == b"+RESTART" and self._is_superseded(job):
             self._end(job, "cancelled", "replaced")
         elif verb == b"+RESTART":

@@ -72,6 +72,9 @@ class MemoryAsks:
     def answer_of(self, id: str) -> Input | None:
         return ask.answer if (ask := self._asks.get(id)) else None
 
+    def unread(self) -> list[Input]:
+        return [ask.answer for ask in self._asks.values() if ask.answer]
+
     def store(self, answer: Input, *, has_ended: bool) -> bool:
         """Report whether an answer is the first."""
         ask = self._asks.get(answer.name)

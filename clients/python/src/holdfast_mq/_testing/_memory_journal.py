@@ -21,6 +21,8 @@ MAX_WAITS = 64
 MAX_UNREAD = 1000
 MAX_SIGNALS = 5000
 MAX_VALUE = 4 << 20
+MAX_SIGNAL_BYTES = (4 << 20) + (256 << 10)
+MAX_UNREAD_BYTES = 17 << 20
 MAX_EARLIER_TOPICS = 64
 
 
@@ -126,11 +128,15 @@ class MemoryJournal:
         if request.get("name") in self.signals or self.has_had_message(request.get("message_id")):
             return {"duplicate": True}
         if "topic" not in request:
-            if len(value) > MAX_VALUE or len(self.signals) >= MAX_SIGNALS:
-                raise Rejection("a job may have 5000 signals of 4 MiB; send fewer or smaller ones")
+            room = MAX_SIGNAL_BYTES - sum(len(signal.value) for signal in self.signals.values())
+            if len(value) > min(MAX_VALUE, room) or len(self.signals) >= MAX_SIGNALS:
+                raise Rejection(
+                    "a job may have 5000 signals of up to 4 MiB, and 4.25 MiB in all; send fewer or smaller ones"
+                )
             self.signals[request["name"]] = Input(now, seq, "signal", request["name"], value)
-        elif len(value) > MAX_VALUE or len(self.unread) >= MAX_UNREAD:
-            raise Rejection("a job may have 1000 unread messages of 4 MiB; send a reference, or let it receive some")
+        elif len(value) > self._room_in_mailbox() or len(self.unread) >= MAX_UNREAD:
+            problem = "a job may have 1000 unread messages of up to 4 MiB, and 17 MiB in all"
+            raise Rejection(f"{problem}; send a reference, or let it receive some")
         else:
             self._message_ids.add(request["message_id"])
             self.unread[seq] = Input(now, seq, "message", request["topic"], value)
@@ -138,10 +144,15 @@ class MemoryJournal:
 
     def answer(self, request: dict[str, Any], now: int, *, has_ended: bool) -> dict[str, Any]:
         """Store the answer to an ask, and return the fields that the reply gains."""
-        if len(value := base64.b64decode(request["value"])) > MAX_VALUE:
-            raise Rejection("an answer holds 4 MiB; send a reference")
+        if len(value := base64.b64decode(request["value"])) > self._room_in_mailbox():
+            raise Rejection("an answer holds 4 MiB, and a job's unread messages and answers 17 MiB; send a reference")
         answer = Input(now, next(self._seqs), "answer", request["ask"], value)
         return {} if self.asks.store(answer, has_ended=has_ended) else {"duplicate": True}
+
+    def _room_in_mailbox(self) -> int:
+        """Return the largest size of a further message or answer."""
+        unread = [*self.unread.values(), *self.asks.unread()]
+        return min(MAX_VALUE, MAX_UNREAD_BYTES - sum(len(item.value) for item in unread))
 
     def open_waits(self, waits: list[dict[str, Any]], now: int) -> bytes:
         """Return the error, if any."""

@@ -28,13 +28,16 @@ class MemoryOutput:
         for step in list(self._open):
             self._void(step)
 
-    def apply(self, header: str) -> None:
-        """Store the lines of an accepted reply."""
+    def apply(self, header: str, *, is_cancelled: bool) -> None:
+        """Store the lines of an accepted reply. Those of a cancelled job's last tries stay, since nothing replaces them."""
         reply = json.loads(base64.b64decode(header))
         if reply["at"] > self._received:
             self._add({"type": "gap"})
-        for line in reply["lines"][max(self._received - reply["at"], 0) :]:
-            self._add(line)
+        lines = reply["lines"][max(self._received - reply["at"], 0) :]
+        last_of_step = {line.get("step"): line for line in lines}
+        for line in lines:
+            if not (is_cancelled and line.get("type") == "void" and line is last_of_step[line["step"]]):
+                self._add(line)
         self._received = max(self._received, reply["at"] + len(reply["lines"]))
         for step in reply["keep"]:
             self._open.pop(step, None)

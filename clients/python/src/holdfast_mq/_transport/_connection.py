@@ -30,6 +30,7 @@ from ._wire import MESSAGE_OVERHEAD
 
 DEFAULT_MAX_PAYLOAD = 1 << 20
 WARN_EVERY = 30.0
+TIME_PER_MIB = 4.0
 LEAVE_AFTER = 1.0  # after the advice to leave; a stopping node sends its last replies and closes the connection sooner
 
 
@@ -134,7 +135,10 @@ class Connection:
     async def request(self, subject: str, data: bytes, timeout: float, headers: dict[str, str] | None = None) -> Msg:
         """Send a request once. It fails at once while the connection is down. Time on a slow link does not count."""
         session = self._live(len(data) + (MESSAGE_OVERHEAD if headers else 0))
-        message = await session.ask(Request(subject, len(data), timeout, self.loop.create_future()), data, headers)
+        extra = extra_time(data)
+        message = await session.ask(Request(subject, len(data), timeout + extra, self.loop.create_future()), data, headers)
+        if extra and (status(message).startswith("429") or b'"code":429,' in message.data):
+            await asyncio.sleep(random.uniform(0, extra / 2))
         if problem := status(message):
             if problem.startswith("503"):
                 raise NoResponders(f"no responders{self.settings.variable_hint('js_domain')}")
@@ -277,6 +281,11 @@ def status(message: Msg) -> str:
     if not message.headers or message.data or "Status" not in message.headers:
         return ""
     return f"{message.headers['Status']} {message.headers.get('Description', '')}".strip()
+
+
+def extra_time(data: bytes) -> float:
+    """Return how much longer a request may wait for its answer. Early repeats of large ones would starve a busy node."""
+    return (len(data) >> 20) * TIME_PER_MIB
 
 
 def backoff(failures: int) -> float:

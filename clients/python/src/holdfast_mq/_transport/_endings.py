@@ -14,7 +14,10 @@ HELD = b"X-Holdfast-Held: true\r\n"
 NO_FAILURE_JOB = b"X-Holdfast-No-Failure-Job: true\r\nX-Holdfast-Succeeded: true\r\n"
 """Marks the +TERM of a job whose work must not be undone. Below feature level 16, only the second header has an effect."""
 TRUNCATED = b"Holdfast-Result-Truncated: true\r\n"
-MAX_RESULT = 4 << 20
+CAN_TRUNCATE = b"X-Holdfast-Can-Truncate: true\r\n"
+"""Has the server reject a result above its limit, so that the worker can warn of it."""
+SMALL_RESULT = 64 << 10
+"""Every queue stores a result of this size."""
 UNREAD = b"+UNREAD "
 UNREADABLE = "X-Holdfast-Unreadable"
 

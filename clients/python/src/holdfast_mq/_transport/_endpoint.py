@@ -25,7 +25,7 @@ from ..errors import (
     UnconfirmedError,
     UnknownJobError,
 )
-from ._connection import Connection, Unavailable, backoff
+from ._connection import Connection, Unavailable, backoff, extra_time
 from ._origin import ANY_QUEUE, Origin
 from ._setup import Setup
 from ._waits import Waits
@@ -113,7 +113,7 @@ class Endpoint:
     ) -> dict[str, Any]:
         """Send a request until it is answered. `wait` is how long the server may hold it."""
         subject, data = f"{self.api}.{api}.{verb}.{self.name}", json.dumps(body).encode()
-        deadline = deadline or time.monotonic() + self.connection.settings.timeout
+        deadline = deadline or time.monotonic() + self.connection.settings.timeout + extra_time(data)
         headers = origin.headers() | ({"X-Holdfast-Request-Id": secrets.token_hex(12)} if verb in _NEED_AN_ID else {})
         effect = "it was not sent"
         for tries in itertools.count():

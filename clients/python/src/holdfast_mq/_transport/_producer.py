@@ -17,7 +17,7 @@ from .._runtime import _clock as time
 from .._runtime import _io
 from ..errors import HoldfastError, InvalidError, NoQueueError, PermissionDeniedError, UnconfirmedError
 from . import _wire
-from ._connection import NoResponders, Unavailable, backoff
+from ._connection import NoResponders, Unavailable, backoff, extra_time
 from ._direct import PATIENCE
 from ._endpoint import NO_TENANT, TENANT, Endpoint, parse_reply, try_timeout
 from ._session import LimitLowered
@@ -179,7 +179,7 @@ class Producer:
     ) -> asyncio.Future[Outcome]:
         subject, headers = await self.endpoint.route(job.task, job.headers)
         data = _wire.pack(_wire.encode_headers(headers), job.payload)
-        entry = _Entry(data, started, timeout, self.endpoint.connection.loop.create_future(), previous)
+        entry = _Entry(data, started, timeout + extra_time(data), self.endpoint.connection.loop.create_future(), previous)
         key = subject, bool(self.endpoint.tenant_token)
         lane = self._lanes.get(key) or self._lanes.setdefault(key, _Lane(*key))
         if lane.senders < MAX_IN_FLIGHT and len(lane.waiting) % _wire.MAX_ENTRIES == 0:

@@ -142,11 +142,12 @@ class Run:
 
     @property
     def stopped(self) -> bool:
-        """Whether the handler should stop, after a cancel, a timeout, a lost lease or a shutdown.
+        """Whether the handler should stop, after a cancel, a timeout of the job or its step, a lost lease or a shutdown.
 
         An `async def` handler is cancelled then. A thread gets `Interrupted` from its next step or `check`.
         """
-        return self._lease.cause is not None
+        step = current_try(self._lease)
+        return self._lease.cause is not None or (step is not None and step.timed_out)
 
     def _open_output(self) -> Output:
         if self._output:

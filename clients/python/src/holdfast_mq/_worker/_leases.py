@@ -14,6 +14,7 @@ from .._runtime._io import log
 from .._transport import _wire
 from .._transport._connection import Connection
 from .._transport._endings import (
+    CAN_TRUNCATE,
     TRUNCATED,
     UNREAD,
     describe_job,
@@ -354,7 +355,7 @@ class LeaseLoop:
             return bare, b""
         if answer == TOO_LARGE and result and lease.output:
             lease.output = None
-            return outcome, b""  # a large outcome has no lines, but even their empty header takes space
+            return outcome, CAN_TRUNCATE  # a large outcome has no lines, but even their empty header takes space
         if answer.startswith(TOO_LARGE) and result and not result.startswith(NOT_STORED):
             log.warning("%s %s", job, describe_lost_result(too_large(result)))
             return join_success(bare, too_large(result)), TRUNCATED

@@ -12,10 +12,18 @@ from typing import Any, NamedTuple
 from .. import _codec
 from .._journal_link import Released
 from .._runtime import _io
-from .._transport._endings import HELD, MAX_RESULT, NO_FAILURE_JOB, TRUNCATED, Unreadable, describe_lost_result
+from .._transport._endings import (
+    CAN_TRUNCATE,
+    HELD,
+    NO_FAILURE_JOB,
+    SMALL_RESULT,
+    TRUNCATED,
+    Unreadable,
+    describe_lost_result,
+)
 from .._transport._lease import RETURN, Cause
 from .._transport._output_buffer import OutputBuffer
-from .._transport._results import NOT_STORED, not_stored, too_large
+from .._transport._results import NOT_STORED, not_stored
 from .._transport._wire import duration, or_now
 from .._workflow._calls import fields_header
 from .._workflow._children import Children
@@ -205,9 +213,7 @@ async def _load_journals(job: Run) -> WorkflowRun | None:
 
 def succeeded(job: Run, result: bytes) -> Ending:
     """Return the outcome of a handler that has returned, also if its result cannot be stored."""
-    if len(result) > MAX_RESULT:
-        result = too_large(result)
-    headers = b""
+    headers = CAN_TRUNCATE if len(result) > SMALL_RESULT else b""
     if result.startswith(NOT_STORED):
         job.task._warn_once("result", f"job {job.seq} {describe_lost_result(result)}")
         headers = TRUNCATED

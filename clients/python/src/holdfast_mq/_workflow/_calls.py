@@ -23,6 +23,7 @@ from ._fields import ErrorFields
 from ._holds import ahold, hold
 from ._journal import Entry, dump
 from ._scope import StepTry
+from ._timeouts import TimeLimit
 
 MAX_ERROR = 8 << 10
 
@@ -43,7 +44,7 @@ class Step:
     function: Callable[[], Any]
     guard: Guard
     policy: Mapping[str, int] = field(default_factory=dict)
-    """The step's own retry settings, named as in the answer to +POLICY."""
+    """The step's own retry settings, named as in the answer to +POLICY, and the `timeout` of a try."""
     nests: bool = False
     """Set by the adapters of agents. The function may then make every durable call but a restart, as a handler does."""
 
@@ -51,19 +52,20 @@ class Step:
         self._type = _codec.return_type(self.function)
         self._what = f"the value of the step {self.name!r}"
 
-    def call_function(self, run: Leased) -> Any:
+    def call_function(self, run: Leased, limit: TimeLimit | None) -> Any:
         try:
-            with StepTry(run.lease, self.name):
-                return self.function()
+            with StepTry(run.lease, self.name) as step:
+                return limit.call(step, self.function) if limit else self.function()
         except Exception as error:
             hold(run.channel, run.lease, error)
             raise
 
-    async def await_function(self, run: Leased) -> Any:
+    async def await_function(self, run: Leased, limit: TimeLimit | None) -> Any:
         try:
-            with StepTry(run.lease, self.name):
-                value = self.function()
-                return await value if inspect.isawaitable(value) else value
+            with StepTry(run.lease, self.name) as step:
+                if not inspect.isawaitable(value := self.function()):
+                    return value
+                return await (limit.wait(step, value) if limit else value)
         except Exception as error:
             await ahold(run.channel, run.lease, error)
             raise

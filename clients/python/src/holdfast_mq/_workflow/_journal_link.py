@@ -17,8 +17,9 @@ from .._transport._endings import Unreadable
 from .._transport._endpoint import TENANT, Endpoint
 from .._transport._lease import LEASE_LOST, NO_HISTORY, Cause, Lease
 from .._transport._replies import TOO_LARGE
-from .._transport._results import NOT_STORED, too_large
+from .._transport._results import NOT_STORED, not_stored, too_large
 from ..errors import HoldfastError, Interrupted, PermanentError
+from ._cache import Lines, journals
 from ._channel import STOPS, Channel, ask_within_quota
 from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
@@ -39,8 +40,16 @@ class BatchChanged(Exception):
     """A failed child was redriven before the handler acted on its failure."""
 
 
+class TooManyEntries(Exception):
+    """An append with a step's value was too large, and its entries must be sent one by one."""
+
+
 class _TooLarge(PermanentError):
     """An append with a step's value exceeds a limit of the server or the connection."""
+
+    def __init__(self, failure: str, problem: str) -> None:
+        super().__init__(f"{failure}: {problem}")
+        self.problem = problem
 
 
 def failed_job(lease: Lease) -> dict[str, Any]:
@@ -62,6 +71,7 @@ class JournalLink:
         self.journal, self.options, self.warn_once = Journal(), task._workflow_options, task._warn_once
         self._lease, self._channel, self._task, self._endpoint = lease, channel, task, endpoint
         self._policy: dict[str, int] = {}
+        self._lines = Lines()  # those that the job had at its delivery
         self._warned = False
         self._finishes_by_default = not self.options.on_replace and "Holdfast-Unique" in lease.headers
 
@@ -110,17 +120,28 @@ class JournalLink:
             _io.log.warning("%s %s", self, problem)
 
     async def load(self) -> None:
-        journal, headers = self.journal, self._lease.headers
-        length, _, lines = headers.get(JOURNAL, "0").partition(" ")
+        headers = self._lease.headers
+        length, _, inline = headers.get(JOURNAL, "0").partition(" ")
         try:
-            journal.read_checkpoint(base64.b64decode(headers.get("Holdfast-Checkpoint", "")))
-            journal.read(base64.b64decode(lines))
-            while journal.length < int(length):
-                if not (page := await self._read(b"+READ %d" % journal.length)):
-                    raise HoldfastError(f"the job's journal ends after {journal.length} of {length} entries")
-                journal.read(page)
+            self.journal.read_checkpoint(base64.b64decode(headers.get("Holdfast-Checkpoint", "")))
+            self._lines.add(base64.b64decode(inline))
+            if self._lines.count < int(length):
+                await _on_io_loop(self._read_lines(int(length)))
+            for page in self._lines.pages:
+                self.journal.read(page)
         except (ValueError, TypeError, KeyError) as error:
             raise Unreadable(f"the job's saved steps are not readable; redrive it with a restart: {error!r}") from None
+
+    async def _read_lines(self, length: int) -> None:
+        if (cached := journals.take(self.key)) and cached.count <= length:
+            page, last = await self._read(b"+READ %d" % (cached.count - 1)), cached.last
+            if page.startswith(last):  # a line has its time, so the cached lines are the start of this journal
+                cached.add(page[len(last) :])
+                self._lines = cached
+        while self._lines.count < length:
+            if not (page := await self._read(b"+READ %d" % self._lines.count)):
+                raise HoldfastError(f"the job's journal ends after {self._lines.count} of {length} entries")
+            self._lines.add(page)
 
     async def load_failure(self) -> Failure:
         """Read the job that has failed."""
@@ -179,13 +200,20 @@ class JournalLink:
         failure = f"{lines[-1].name!r} was not saved" if lines else "a wait failed"
         try:
             answer = await self._ask(body, failure, suspend, keep)
+        except Released:
+            _io.loop().call_soon_threadsafe(journals.put, self.key, self._lines)
+            raise
         except Interrupted:
             self.journal.length += len(lines)  # the server keeps them for a failure task
             raise
         except _TooLarge as error:
-            if len(entries) != 1 or entries[0].value.startswith(NOT_STORED):
+            if len(entries) > 1:
+                raise TooManyEntries from None
+            if entries[0].value.startswith(NOT_STORED):
                 raise PermanentError(str(error)) from None
-            entries[0].value = too_large(entries[0].value)  # the step has run, and must not run again
+            # The step has run, and must not run again.
+            is_full = "a journal may have" in error.problem
+            entries[0].value = not_stored(error.problem) if is_full else too_large(entries[0].value)
             return await self.append(entries, progress, waits, suspend)
         parsed = json.loads(answer.partition(b" ")[2])
         events: dict[str, Any] = parsed if waits else {"saved": parsed}
@@ -236,8 +264,9 @@ class JournalLink:
             TOO_LARGE: f"{len(body)} bytes are too large for the connection's max_payload; save a reference instead",
             NO_HISTORY: f"the queue has no history; run `holdfast queue edit {self._endpoint.name} --history`",
         }.get(answer, answer.decode(errors="replace").removeprefix("-ERR "))
-        kind = _TooLarge if keep and answer.startswith(TOO_LARGE) else PermanentError
-        raise kind(f"{failure}: {problem}")
+        if keep and answer.startswith(TOO_LARGE):
+            raise _TooLarge(failure, problem)
+        raise PermanentError(f"{failure}: {problem}")
 
     async def _send(self, body: bytes, releases: bool, keep: Sequence[str] | None = None) -> bytes:
         lease = self._lease

@@ -28,7 +28,7 @@ from ._children import check_new_map
 from ._failures import describe, failed_steps, follows_failed_step, is_permanent, message_of
 from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
-from ._journal_link import BatchChanged, JournalLink
+from ._journal_link import BatchChanged, JournalLink, TooManyEntries
 from ._retries import MAX_HELD_TIME, delay_of, is_held, uses_no_attempt
 
 MAX_ESCAPED = 256
@@ -132,6 +132,7 @@ class Workflow:
         self._now = _io.loop().time  # a test may freeze the clock of the handler's loop
         self._moved = self._suspended = self._now()
         self._poll_due = -math.inf
+        self._append_size = MAX_APPEND
         self._may_wake = self._seems_busy = False
         self._ended = self._stop_noted = False
         self._steps_deadline = math.inf
@@ -164,6 +165,10 @@ class Workflow:
             await self.wake(certain=True)
         await self._handler.unwind()
         return self._error or (Released("a failed step is tried again") if self._retries else None)
+
+    def has_inner_call(self, outer: str) -> bool:
+        """Report, to any thread, whether a step awaits a durable call of its own."""
+        return any(self._reached[name][0] == outer for name in self._open.copy())
 
     def reach(self, call: Saved, outer: str = "", outer_try: object = None) -> Entry | None:
         """Reserve a name, from any thread, and return its entry. Each try of an outer step may use its inner names again."""
@@ -521,7 +526,7 @@ class Workflow:
 
     async def _exchange(self) -> None:
         """Append unsaved entries. Unless the handler can continue with those, also ask for events, or suspend the job."""
-        entries = _take_append(self._unsaved)
+        entries = _take_append(self._unsaved, self._append_size)
         asks = not (self._ended or self._unsaved or any(map(_lets_handler_continue, entries)))
         asked = dict(self._waiting) if asks else {}
         waits = [_wait(self._open[name][0], entry) for name, entry in asked.items()]
@@ -530,6 +535,10 @@ class Workflow:
         moves, moved = self._moves, self._moved
         try:
             answer = await self._link.append(entries, progress, _nearest(waits), asks and self._time_to_suspend() <= 0)
+        except TooManyEntries:
+            self._unsaved.extendleft(reversed(entries))
+            self._append_size = 0
+            return
         except BatchChanged:
             self._await_maps_again(entries)
             raise Released("a failed child was redriven") from None
@@ -632,13 +641,13 @@ def _lets_handler_continue(entry: Entry) -> bool:
     return entry.is_outcome or entry.state == "starting" or entry.kind == "ask"
 
 
-def _take_append(unsaved: deque[Entry]) -> list[Entry]:
+def _take_append(unsaved: deque[Entry], most_bytes: int) -> list[Entry]:
     """Take the entries of one append. A large one travels alone, so that its rejection loses no other."""
     entries: list[Entry] = []
     size = 0
     while unsaved:
         size += len(unsaved[0].encode()) + sum(map(len, unsaved[0].options.get("errors", ())))
-        if entries and size > MAX_APPEND:
+        if entries and size > most_bytes:
             break
         entries.append(unsaved.popleft())
     return entries

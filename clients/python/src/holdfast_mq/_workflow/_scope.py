@@ -13,14 +13,15 @@ _current: ContextVar[StepTry | None] = ContextVar("holdfast_try", default=None)
 class StepTry:
     """Surrounds one call of a step's function, and withdraws its values if it fails."""
 
-    ended = emitted = False
+    ended = emitted = timed_out = False
 
     def __init__(self, lease: Lease, name: str) -> None:
         self.lease, self.name = lease, name
 
-    def __enter__(self) -> None:
+    def __enter__(self) -> StepTry:
         self._outer = _current.get()
         _current.set(self)
+        return self
 
     def __exit__(self, error_type: object, *_: object) -> None:
         self.ended = True

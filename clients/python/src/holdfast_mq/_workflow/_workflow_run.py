@@ -27,6 +27,7 @@ from ._journal import Entry
 from ._journal_link import JournalLink
 from ._pools import current_branch, expecting_tasks
 from ._rules import LINGER_TIME, Workflow
+from ._timeouts import TimeLimit
 
 OVER = "the job is suspended, or its run is over"
 TRY_IS_OVER = "the try of the step around this call has ended"
@@ -196,7 +197,9 @@ class WorkflowRun:
         if (outer := self._outer_step(call)) and not outer.nests:
             assert isinstance(call, Step)
             saved = self._saved_inner(call, outer)
-            return self._decode(call, saved or self._save_inner(call, call.call_function(self._link)))
+            return self._decode(
+                call, saved or self._save_inner(call, call.call_function(self._link, self._time_limit(call)))
+            )
         caller = _Thread(call, outer)
         if caller.thread is not self._root_thread and not outer and isinstance(call, Wait | Map):
             self._link.warn_once("thread", f"{call.name!r} {WAITS_IN_THREAD}")
@@ -215,7 +218,9 @@ class WorkflowRun:
         if (outer := self._outer_step(call)) and not outer.nests:
             assert isinstance(call, Step)
             saved = self._saved_inner(call, outer)
-            return self._decode(call, saved or self._save_inner(call, await call.await_function(self._link)))
+            return self._decode(
+                call, saved or self._save_inner(call, await call.await_function(self._link, self._time_limit(call)))
+            )
         task = asyncio.current_task()
         if task is None or task.get_loop() is not self._loop:
             raise self.abort(PermanentError(f"{call.name!r} is awaited on another event loop; use an `async def` handler"))
@@ -386,6 +391,11 @@ class WorkflowRun:
         scope = _scope.get()
         return scope if isinstance(scope, _InStep) and scope.run is self else None
 
+    def _time_limit(self, step: Step) -> TimeLimit | None:
+        if "timeout" not in step.policy:
+            return None
+        return TimeLimit(step.policy["timeout"] / 1000, lambda: self._workflow.has_inner_call(step.name))
+
     def _new_try(self, call: Step | Map) -> _InStep:
         return _InStep(self, call.name, isinstance(call, Step) and call.nests, self._current_try())
 
@@ -400,7 +410,7 @@ class WorkflowRun:
         outer = _scope.set(scope)
         try:
             if isinstance(call, Step):
-                return self._encode(call, call.call_function(self._link))
+                return self._encode(call, call.call_function(self._link, self._time_limit(call)))
             self._children.enqueue(call, self._link.journal.calls[call.name].head)
             return b""
         except BaseException as error:
@@ -411,7 +421,7 @@ class WorkflowRun:
     async def _atry(self, call: Step | Map) -> bytes | BaseException | None:
         try:
             if isinstance(call, Step):
-                return self._encode(call, await call.await_function(self._link))
+                return self._encode(call, await call.await_function(self._link, self._time_limit(call)))
             await self._children.aenqueue(call, self._link.journal.calls[call.name].head)
             return b""
         except BaseException as error:
