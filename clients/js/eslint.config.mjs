@@ -2,8 +2,17 @@ import js from "@eslint/js";
 import ts from "typescript-eslint";
 
 /** The layers of src, from the top. A folder imports only from itself and from lower layers, also for types. */
-const LAYERS = [["api"], ["supervisor", "testing"], ["worker"], ["workflow"], ["transport"], ["codec"], ["runtime"]];
-const ENTRY_POINTS = "(index|node|otel|testing)\\.js$";
+const LAYERS = [
+  ["agents"],
+  ["api"],
+  ["supervisor", "testing"],
+  ["worker"],
+  ["workflow"],
+  ["transport"],
+  ["codec"],
+  ["runtime"],
+];
+const ENTRY_POINTS = "(ai|index|node|otel|testing)\\.js$";
 
 function forbidImports(files, parent, folders) {
   const targets = [ENTRY_POINTS, ...folders.map((folder) => `${folder}/`)].join("|");

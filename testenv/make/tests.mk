@@ -53,6 +53,9 @@ test-libraries: $(JS_MODULES) clients-python ## unit tests of the TypeScript and
 	cd clients/js && npm test --silent
 	cd clients/python && pytest -q
 
+typescript-node: bin/holdfast $(JS_MODULES) ## the TypeScript library on real nodes: 4 MiB values, asks, and an agent that is killed after every append
+	cd clients/js && npm run --silent build && HOLDFAST_BINARY=$(CURDIR)/bin/holdfast npm run --silent test:node
+
 # The library needs an older Go than the server, so its other tests may run with that. These run with the server's.
 race-library: ## the Go library under the race detector
 	GOTOOLCHAIN=$$(go env GOVERSION) go test -C clients/go -race -vet=off -count=1 .

@@ -110,6 +110,11 @@ export class PermanentError extends Error {
   override name = "PermanentError";
 }
 
+/** Makes another library's error count as a `PermanentError`, and keeps its type for the application's `catch`. */
+export function markPermanent(error: Error): void {
+  Object.defineProperty(error, Symbol.for("holdfast.PermanentError"), { value: true });
+}
+
 // The keys of a `RetryError`'s options. A name could collide with a member of a subclass.
 const HOLD = Symbol.for("holdfast.hold");
 const NO_ATTEMPT = Symbol.for("holdfast.noAttempt");

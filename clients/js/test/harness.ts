@@ -1,5 +1,5 @@
 import "../src/runtime/context.js";
-import { type Ask, Holdfast, type Queue } from "../src/index.js";
+import { type Ask, Holdfast, type JobHandle, type Queue, Transcript } from "../src/index.js";
 import { TestClient } from "../src/testing.js";
 import type { FakeServer } from "../src/testing/server.js";
 
@@ -22,4 +22,11 @@ export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]>
 export async function openAsks({ jobs, queue }: { jobs: TestClient; queue: Queue }): Promise<Ask[]> {
   await jobs.advance(0);
   return collect(queue.asks());
+}
+
+/** Returns the text that a follower is left with at the job's end. */
+export async function tokensOf(job: Pick<JobHandle, "follow">): Promise<string> {
+  const transcript = new Transcript();
+  for await (const event of job.follow({ topics: ["token"] })) transcript.add(event);
+  return transcript.text("token");
 }

@@ -188,6 +188,15 @@ export class Job {
     return this.#run.durably("step", (workflow) => workflow.nestingStep(name, work));
   }
 
+  /**
+   * Masks the secrets in the message of an error that an adapter saves as a value.
+   *
+   * @internal
+   */
+  mask(text: string): string {
+    return this.#run.errorFields.mask(text);
+  }
+
   /** Suspends the job for this long, once. */
   sleep(name: string, duration: Duration): Promise<void> {
     return this.#run.durably("sleep", (workflow) => workflow.sleep(name, duration));

@@ -123,7 +123,7 @@ export class Workflow {
 
   step(name: string, work: () => unknown, options?: StepOptions): Promise<unknown> {
     const outer = this.#currentTry();
-    if (outer && !options) return this.#innerStep(outer, this.#qualify(name), work);
+    if (outer && !outer.timedOut && !options) return this.#innerStep(outer, this.#qualify(name), work);
     return this.#step(this.#qualify(name), work, options);
   }
 

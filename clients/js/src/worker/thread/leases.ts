@@ -15,7 +15,14 @@ import {
   UNSTARTED,
 } from "../../codec/wire.js";
 import type { Link } from "../../transport/link.js";
-import { describeLostResult, joinSuccess, splitSuccess, TRUNCATED, type Unread } from "../../workflow/ending.js";
+import {
+  CAN_TRUNCATE,
+  describeLostResult,
+  joinSuccess,
+  splitSuccess,
+  TRUNCATED,
+  type Unread,
+} from "../../workflow/ending.js";
 import type { Delivered, Lookahead } from "./ahead.js";
 import { Exchange } from "./exchange.js";
 import { type Hangs, OVERRUN } from "./hangs.js";
@@ -377,7 +384,7 @@ export class Leases {
       instead(body, withoutOutput(headers)); // A large outcome has no lines, but even their empty header takes space.
     } else if (answer.startsWith(TOO_LARGE) && result && causeOfLoss(result) === undefined) {
       this.#problem(lease, describeLostResult(tooLarge(result)));
-      instead(joinSuccess(bare, tooLarge(result)), TRUNCATED);
+      instead(joinSuccess(bare, tooLarge(result)), headers.replace(CAN_TRUNCATE, "") + TRUNCATED);
     } else {
       this.#problem(lease, `got "${answer}" for its outcome ${body.split(" ", 1)[0]}`);
       if (bare.startsWith("+DONE")) return; // A part of it would be invalid, or finish the job with a part of its result.

@@ -1,0 +1,159 @@
+// One run of an agent: the names of its steps, its tools and callbacks, and its approvals.
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { Ask } from "../api/ask.js";
+import type { Job } from "../api/job.js";
+import type { Schema } from "../codec/json.js";
+import { byteLength, cut } from "../codec/wire.js";
+import { PermanentError, RetryError } from "../errors.js";
+import type { Duration } from "../runtime/duration.js";
+import { processWide } from "../runtime/globals.js";
+import { applyChanges, type Change, changesSince, snapshot } from "./context.js";
+import { decode, encode } from "./values.js";
+
+/** The server's limit for a question, and a start of the arguments that stays below it even if each byte needs an escape. */
+const MAX_QUESTION = 8 << 10;
+const ARGS_START = 3 << 10;
+
+/** The options that `runAgent` adds to those of the AI SDK. */
+export interface AgentOptions {
+  /** Begins the names of the agent's steps. The default is the agent's `id`, or else `agent`. */
+  name?: string | undefined;
+  /** The topic to which the model's text is streamed, or `null` for none. The default is `token`, and none for a sub-agent. */
+  topic?: string | null | undefined;
+  /** Announces each approval, as in `Job.ask`. A sub-agent inherits it. */
+  notify?: ((ask: Ask) => unknown) | undefined;
+  /** After this time a call that needs approval is denied. By default it waits for ever. A sub-agent inherits it. */
+  approvalTimeout?: Duration | undefined;
+  /** The longest time for one try of a model's call. A sub-agent inherits it. */
+  modelTimeout?: Duration | undefined;
+}
+
+/** Numbers the repeats of a name. */
+class Names {
+  readonly #counts = new Map<string, number>();
+
+  next(name: string): string {
+    const count = (this.#counts.get(name) ?? 0) + 1;
+    this.#counts.set(name, count);
+    return count === 1 ? name : `${name}#${count}`;
+  }
+}
+
+/** The try of a tool or callback in which the caller runs. */
+export interface Scope {
+  run: AgentRun;
+  /** The names of its sub-agents. */
+  agents: Names;
+  /** The signal that the SDK has given the tool. */
+  signal: unknown;
+}
+
+export const scopes = processWide("agentScopes", new AsyncLocalStorage<Scope>());
+const agentsOfJobs = processWide("agentNames", new WeakMap<Job, Names>());
+
+/** What is saved of a function's call. */
+interface Outcome {
+  value?: unknown;
+  /** An `Error` with its text, or anything else that it has thrown. */
+  error?: { name: string; message: string; text: string };
+  thrown?: [unknown];
+  changes?: Change[];
+}
+
+const BOOLEAN: Schema<unknown, boolean> = {
+  "~standard": {
+    validate: (value) => (typeof value === "boolean" ? { value } : { issues: [{ message: "it must be true or false" }] }),
+  },
+};
+
+function toQuestion(tool: string, input: unknown): object {
+  const args = JSON.stringify(input ?? null, (_, item: unknown) => (typeof item === "bigint" ? String(item) : item));
+  const question = { tool, args: JSON.parse(args) as unknown };
+  if (byteLength(JSON.stringify(question)) <= MAX_QUESTION) return question;
+  return { tool, args: cut(args, ARGS_START), truncated: true };
+}
+
+function replay({ value, error, thrown }: Outcome): unknown {
+  if (thrown) throw decode(thrown[0]);
+  if (!error) return decode(value);
+  const { name, message, text } = error;
+  throw Object.defineProperties(new Error(message), { name: { value: name }, toString: { value: () => text } });
+}
+
+/** A value that cannot be encoded, such as a cycle, is left to the step, which saves why it is lost. */
+function encodeOrKeep(value: unknown): unknown {
+  try {
+    return encode(value);
+  } catch {
+    return value;
+  }
+}
+
+export class AgentRun {
+  readonly options: AgentOptions & { topic: string | null };
+  /** The tool in which this agent runs, if it is a sub-agent. */
+  readonly parent: Scope | undefined;
+  /** Rejects when the step of a tool or callback fails for good. The SDK would show that to the model, or ignore it. */
+  readonly failure: Promise<never>;
+  readonly #prefix: string;
+  readonly #names = new Names();
+  #fail!: (error: unknown) => void;
+
+  constructor(
+    readonly job: Job,
+    given: AgentOptions,
+  ) {
+    const scope = scopes.getStore();
+    this.parent = scope?.run.job === job ? scope : undefined;
+    const inherited = this.parent?.run.options;
+    const { notify = inherited?.notify, topic = inherited ? null : "token" } = given;
+    const { approvalTimeout = inherited?.approvalTimeout, modelTimeout = inherited?.modelTimeout } = given;
+    this.options = { topic, notify, approvalTimeout, modelTimeout };
+    if (!agentsOfJobs.has(job)) agentsOfJobs.set(job, new Names());
+    this.#prefix = (this.parent?.agents ?? agentsOfJobs.get(job)!).next(given.name ?? "agent");
+    this.failure = new Promise((_, reject) => (this.#fail = reject));
+  }
+
+  /** Returns the name for the agent's next step with this label. */
+  name(label: string): string {
+    return `${this.#prefix}/${this.#names.next(label)}`;
+  }
+
+  /** Calls a function of the application as a step. Every run gets its value or error, and its changes to `context`. */
+  async once(label: string, work: () => unknown, context?: unknown, signal?: unknown): Promise<unknown> {
+    let hasRun = false;
+    const step = this.job.nestingStep(this.name(label), async () => {
+      hasRun = true;
+      const before = snapshot(context);
+      const outcome = await scopes.run({ run: this, agents: new Names(), signal }, () => this.#attempt(work));
+      const changes = changesSince(before, context);
+      return changes.length > 0 ? { ...outcome, changes } : outcome;
+    });
+    const outcome = (await step.catch((error: unknown) => new Promise(() => this.#fail(error)))) as Outcome;
+    if (!hasRun) applyChanges(context, outcome.changes ?? []);
+    return replay(outcome);
+  }
+
+  async #attempt(work: () => unknown): Promise<Outcome> {
+    const { job } = this;
+    try {
+      return { value: encodeOrKeep(await work()) };
+    } catch (error) {
+      if (error instanceof RetryError || error instanceof PermanentError || job.abortSignal.aborted) throw error;
+      if (!(error instanceof Error)) return { thrown: [typeof error === "string" ? job.mask(error) : encodeOrKeep(error)] };
+      return { error: { name: error.name, message: job.mask(error.message), text: job.mask(String(error)) } };
+    }
+  }
+
+  /** Asks whether a tool may be called. */
+  async approve(call: {
+    toolCallId: string;
+    toolName: string;
+    input: unknown;
+  }): Promise<{ approved: boolean; reason?: string }> {
+    const { notify, approvalTimeout: timeout } = this.options;
+    const name = this.name(`approve:${call.toolCallId}`);
+    const approved = await this.job.ask(name, toQuestion(call.toolName, call.input), { timeout, notify, schema: BOOLEAN });
+    return approved === undefined ? { approved: false, reason: "Nobody has approved this call in time." } : { approved };
+  }
+}

@@ -1,0 +1,150 @@
+// Runs an agent of the AI SDK in a workflow.
+import type * as Sdk from "ai" with { "resolution-mode": "import" };
+import type { Model } from "./agents/model.js";
+import { type AgentOptions, AgentRun, scopes } from "./agents/run.js";
+import { checkSettings, durableSettings, type Settings, unsupported, withSavedCallbacks } from "./agents/settings.js";
+import type { Job } from "./api/job.js";
+import { markPermanent, PermanentError } from "./errors.js";
+
+export type { AgentOptions };
+
+/** A job may have 64 open asks, which its parallel agents share. */
+const APPROVALS_AT_ONCE = 32;
+/** The errors that the SDK derives from the arguments and the saved replies, so that each further attempt would repeat them. */
+const REPEATING =
+  /^AI_(NoObjectGenerated|NoOutputGenerated|ToolChoiceViolation|MissingToolResults|InvalidPrompt|InvalidArgument|TypeValidation)Error$/;
+
+interface Conversation {
+  /** The given messages and all new ones, including the approvals. Pass them as `messages` to continue. */
+  messages: Sdk.ModelMessage[];
+}
+
+interface Agent {
+  generate(call: never): PromiseLike<unknown>;
+}
+
+type Without<Union, Key extends string> = Union extends unknown ? Omit<Union, Key> : never;
+type Generate<Tools extends Sdk.ToolSet> = typeof Sdk.generateText<Tools>;
+
+interface ApprovalRequest {
+  type: string;
+  approvalId: string;
+  isAutomatic?: boolean;
+  toolCall: { toolCallId: string; toolName: string; input: unknown; providerExecuted?: boolean };
+}
+
+interface Result {
+  content: ApprovalRequest[];
+  /** From version 7 on. The messages of `response` are then only those of the last step. */
+  responseMessages?: Sdk.ModelMessage[];
+  response: { messages: Sdk.ModelMessage[] };
+}
+
+/** Version 7 is an ES module, which Node cannot require while it is still importing the application. */
+// eslint-disable-next-line @typescript-eslint/no-require-imports
+const loadSdk = () => require("ai") as typeof Sdk;
+
+/**
+ * Takes the place of `agent.generate(call)` in a workflow. Each call of the model or of a tool is a step, the model's text
+ * is streamed to the job's output, and each tool call that needs approval opens an ask.
+ *
+ * @returns The result of the agent's last `generate`, which follows the last approval.
+ * @throws {StepFailedError} If the model has failed for good, or a tool has thrown a `PermanentError`.
+ * @example
+ * const support = queue.workflow("support", async (prompt: string, job) => (await runAgent(job, agent, { prompt })).text);
+ */
+export function runAgent<Given extends Agent>(
+  job: Job,
+  agent: Given,
+  call: Parameters<Given["generate"]>[0] & AgentOptions,
+): Promise<Awaited<ReturnType<Given["generate"]>> & Conversation>;
+/** Takes the place of `generateText(settings)` or `streamText(settings)` in a workflow. */
+export function runAgent<Tools extends Sdk.ToolSet, Output extends Sdk.Output.Output = Sdk.Output.Output<string, string>>(
+  job: Job,
+  settings: Without<Parameters<Generate<NoInfer<Tools>>>[0], "tools" | "output"> & {
+    tools?: Tools;
+    output?: Output;
+  } & AgentOptions,
+): Promise<
+  Omit<Awaited<ReturnType<Generate<Tools>>>, "output"> & { output: Sdk.InferGenerateOutput<Output> } & Conversation
+>;
+export async function runAgent(job: Job, first: object, second?: object): Promise<unknown> {
+  if (typeof job?.nestingStep !== "function" || typeof first !== "object" || first === null)
+    throw new PermanentError("write runAgent(job, agent, { prompt }), or runAgent(job, { model, tools, prompt })");
+  const agent = "generate" in first ? settingsOf(first) : undefined;
+  const { name, topic, notify, approvalTimeout, modelTimeout, ...call } = { ...(!agent && first), ...second } as Settings &
+    AgentOptions;
+  const run = new AgentRun(job, {
+    name: name ?? (agent?.id as string | undefined),
+    topic,
+    notify,
+    approvalTimeout,
+    modelTimeout,
+  });
+  checkSettings(run, { ...agent, ...call });
+  try {
+    return await Promise.race([run.failure, converse(run, agent, call)]);
+  } catch (error) {
+    // The error of a sub-agent is that of a tool, which the model sees.
+    if (!run.parent && error instanceof Error && REPEATING.test(error.name)) markPermanent(error);
+    throw error;
+  }
+}
+
+/** Returns the job in whose `runAgent` the calling tool runs. The tool may make any durable call, and run a sub-agent. */
+export function toolJob(): Job {
+  const scope = scopes.getStore();
+  if (!scope) throw new PermanentError("toolJob was called outside a tool of runAgent");
+  return scope.run.job;
+}
+
+/** The adapter builds an equal agent from the settings, which would bypass the `generate` of any other class. */
+function settingsOf(agent: object): Settings {
+  const { settings } = agent as { settings?: Settings };
+  let definitions = 0;
+  for (let owner: object | null = agent; owner; owner = Reflect.getPrototypeOf(owner)) {
+    if (Object.hasOwn(owner, "generate")) definitions++;
+  }
+  if (settings?.model && definitions === 1) return settings;
+  throw unsupported(`the method generate of ${agent.constructor.name}`, "pass a ToolLoopAgent, or its settings");
+}
+
+/** Continues the conversation after each round of approvals, as an application does without Holdfast. */
+async function converse(run: AgentRun, agent: Settings | undefined, call: Settings): Promise<Result & Conversation> {
+  const { prompt, messages: given, ...rest } = call;
+  const start = typeof prompt === "string" ? [{ role: "user", content: prompt }] : (prompt ?? given ?? []);
+  const messages = [...(start as Sdk.ModelMessage[])];
+  for (let next = call; ; next = { ...rest, messages: [...messages] }) {
+    const result = await generate(run, agent, next);
+    messages.push(...(result.responseMessages ?? result.response.messages.map(withPlainOutputs)));
+    const requests = result.content.filter(({ type, isAutomatic }) => type === "tool-approval-request" && !isAutomatic);
+    if (requests.length === 0) return Object.assign(result, { messages });
+    const content: Sdk.ToolApprovalResponse[] = [];
+    while (requests.length > 0) {
+      content.push(...(await Promise.all(requests.splice(0, APPROVALS_AT_ONCE).map((request) => respond(run, request)))));
+    }
+    messages.push({ role: "tool", content });
+  }
+}
+
+/** Version 6 leaves dates in the outputs of tools, and then rejects those messages as its input. */
+function withPlainOutputs(message: Sdk.ModelMessage): Sdk.ModelMessage {
+  return message.role === "tool" ? (JSON.parse(JSON.stringify(message)) as Sdk.ModelMessage) : message;
+}
+
+async function respond(run: AgentRun, { approvalId, toolCall }: ApprovalRequest): Promise<Sdk.ToolApprovalResponse> {
+  const { providerExecuted } = toolCall;
+  return { type: "tool-approval-response", approvalId, providerExecuted, ...(await run.approve(toolCall)) };
+}
+
+async function generate(run: AgentRun, agent: Settings | undefined, call: Settings): Promise<Result> {
+  const { gateway, generateText, ToolLoopAgent } = loadSdk();
+  const { abortSignal } = run.job;
+  const resolve = (id: string) => (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(id) as unknown as Model;
+  if (!agent)
+    return (await generateText({ ...durableSettings(run, call, resolve), abortSignal } as never)) as unknown as Result;
+  const prepare = agent.prepareCall as ((settings: Settings) => PromiseLike<Settings | undefined>) | undefined;
+  const prepareCall = async (settings: Settings) => durableSettings(run, (await prepare?.(settings)) ?? settings, resolve);
+  const durable = new ToolLoopAgent({ ...withSavedCallbacks(run, agent), prepareCall } as never);
+  return (await durable.generate({ ...withSavedCallbacks(run, call), abortSignal } as never)) as unknown as Result;
+}
