@@ -150,6 +150,7 @@ class Record:
 class Memory(Connection):
     stopping = False
     max_attempts = 30
+    max_payload = 8 << 20
     stores_output = True
     parks_handlers = False
 
