@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Holdfast, HoldfastError, PermanentError, RetryError, StepFailedError } from "@holdfast-mq/client";
 import type { EnqueuedJob, EnqueueOptions, Job, JobHandle, Middleware, Queue, Task } from "@holdfast-mq/client";
 import { TestClient } from "@holdfast-mq/client/testing";
+import { answer, ask, type AskCommand, listAsks } from "./asks.js";
 import { manage, workers } from "./manage.js";
 import { follow, type FollowCommand, stream } from "./output.js";
 
@@ -23,7 +24,7 @@ interface Options extends Pick<EnqueueOptions, "id" | "priority" | "key" | "uniq
 }
 
 /** The fields of all commands. Each command has only some of them. */
-interface Command extends FollowCommand {
+interface Command extends AskCommand, FollowCommand {
   id: number;
   do: string;
   queue: string;
@@ -36,7 +37,6 @@ interface Command extends FollowCommand {
   items?: unknown[];
   handle?: number;
   job_id?: string;
-  tenant?: string;
   seq: number;
   number?: never;
   strict?: boolean;
@@ -45,8 +45,6 @@ interface Command extends FollowCommand {
   resizable?: boolean;
   call: string;
   with?: Record<string, never>;
-  name: string;
-  value: unknown;
   pattern: string;
   time_zone?: string;
   tasks: string[];
@@ -55,7 +53,7 @@ interface Command extends FollowCommand {
   grace_ms?: number;
   signals?: Record<string, unknown>;
   run?: number;
-  ms: number;
+  timeout_ms?: number;
   retry_ms?: number;
   hold?: "tenant" | "queue";
   retry_after?: string | null;
@@ -217,10 +215,12 @@ async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
       let ran = false;
       const work = () => {
         ran = true;
+        if (command.timeout_ms) return new Promise(() => {});
         return command.remote ? remoteStep(queue, command, job) : command.invalid ? NOT_JSON : command.value;
       };
-      const { attempts, backoff_ms: backoff } = command;
-      const value = await job.step(command.name, work, (attempts ?? backoff) ? { attempts, backoff } : undefined);
+      const { attempts, backoff_ms: backoff, timeout_ms: timeout } = command;
+      const options = (attempts ?? backoff ?? timeout) ? { attempts, backoff, timeout } : undefined;
+      const value = await job.step(command.name, work, options);
       return { ran, value: value ?? null };
     }
     case "sleep":
@@ -233,6 +233,8 @@ async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
       const value = await job.receive(command.name, command.topic, command.ms);
       return { received: value !== undefined, value: value ?? null };
     }
+    case "ask":
+      return ask(job, command);
     case "wait_any":
       return job.waitForAny(command.name, { ...command.of, timeout: command.ms });
     case "restart":
@@ -430,6 +432,10 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
       return job().signal(command.name, command.value ?? null);
     case "send":
       return job().send(command.name, command.value, { id: command.message_id });
+    case "asks":
+      return listAsks(queue(), command);
+    case "answer":
+      return answer(queue(), command);
     case "schedule":
       return void (await task().schedule(command.name, command.pattern, command.args, {
         ...toOptions(command.options),

@@ -22,11 +22,13 @@ from datetime import datetime
 from typing import Any
 
 from holdfast_mq import (
+    Ask,
     Call,
     Debounce,
     Handle,
     Holdfast,
     Job,
+    LinkSigner,
     Middleware,
     OutputEvent,
     PermanentError,
@@ -164,7 +166,13 @@ def end(action: Command) -> Any:
 
 
 def retrying(job: Job, action: Command) -> Any:
-    return job.retrying(attempts=action.get("attempts") or None, backoff=action.get("backoff_ms", 0) / 1000 or None)
+    times = {name: action[f"{name}_ms"] / 1000 for name in ("backoff", "timeout") if action.get(f"{name}_ms")}
+    return job.retrying(attempts=action.get("attempts") or None, **times)
+
+
+def asking(action: Command, method: Callable[[Ask, object], object]) -> dict[str, Any]:
+    notify = (lambda ask: method(ask, action["answer"])) if "answer" in action else None
+    return {"question": action["question"], "timeout": wait_time(action), "default": TIMED_OUT, "notify": notify}
 
 
 def sources(action: Command) -> dict[str, Any]:
@@ -181,6 +189,8 @@ def act(job: Job, action: Command) -> Any:
             job.sleep(action["name"], action["ms"] / 1000)
         case "wait_for":
             return received(job.wait_for(action["name"], wait_time(action), default=TIMED_OUT))
+        case "ask":
+            return received(job.ask(action["name"], **asking(action, Ask.answer)))
         case "map":
             return job.map(action["name"], children(job, action))
         case "enqueue":
@@ -223,6 +233,8 @@ async def aact(job: Job, action: Command) -> Any:
             await job.asleep(action["name"], action["ms"] / 1000)
         case "wait_for":
             return received(await job.await_for(action["name"], wait_time(action), default=TIMED_OUT))
+        case "ask":
+            return received(await job.aask(action["name"], **asking(action, Ask.aanswer)))
         case "map":
             return await job.amap(action["name"], children(job, action))
         case "enqueue":
@@ -308,12 +320,16 @@ async def arun_pool(job: Job, action: Command) -> None:
 
 def record(job: Job, ran: list[object], action: Command) -> Any:
     ran.append(True)
+    if "timeout_ms" in action:
+        job.check("1h")
     if not action.get("remote"):
         return value_of(action)
     return obey(job, lambda deliver: announce_step(action, deliver))
 
 
 async def arecord(job: Job, ran: list[object], action: Command) -> Any:
+    if "timeout_ms" in action:
+        await asyncio.Event().wait()
     if not action.get("remote"):
         return record(job, ran, action)
     ran.append(True)
@@ -634,12 +650,24 @@ def manage(jobs: Queue, call: str, fields: Command) -> Any:
     return invoke(jobs, call, **fields)
 
 
+def describe_ask(ask: Ask, command: Command) -> dict[str, Any]:
+    facts = {"id": ask.id, "name": ask.name, "question": ask.question, "seq": ask.seq, "tenant": ask.tenant}
+    if "gateway" in command:
+        facts["link"] = ask.link(LinkSigner(command["gateway"], os.environ["HOLDFAST_LINK_SECRET"]), command["value"])
+    return facts
+
+
 def execute(command: Command) -> Any:
     if command["do"] == "drain":
         return drain(command)
     own = test_client(command)[0] if os.environ.get("TEST_CLIENT") == "1" else client
     jobs = own.queue(command["queue"], tenant_token=command.get("tenant_token") or None)
+    tenant = {"tenant": command["tenant"]} if "tenant" in command else {}
     match command["do"]:
+        case "asks":
+            return [describe_ask(ask, command) for ask in collect(jobs, "asks", tenant)]
+        case "answer":
+            return invoke(jobs, "answer", command["ask"], command["value"], **tenant)
         case "enqueue":
             variable.set("producer")
             [outcome] = enqueue_many(jobs, command["task"], [command])

@@ -4,14 +4,14 @@ package suite
 
 var withUndo = object{"workflow": true, "on_failure": true}
 
-var unstorable = []object{{"value": filler(4 << 20)}, {"value": filler(9 << 20)}, {"invalid": true}}
+var unstorable = []object{{"value": ofBytes(maxValue + 1)}, {"value": filler(9 << 20)}, {"invalid": true}}
 
 // largestResult returns the most bytes of a result.
 func (c *trial) largestResult() int {
 	if !hasLevel16 && !c.inMemory {
 		return 256 << 10
 	}
-	return 4 << 20
+	return maxValue
 }
 
 // losesResult requires that a job is done, and that its reader gets an error.

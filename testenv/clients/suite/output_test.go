@@ -114,23 +114,23 @@ var outputCases = []parityCase{
 	{"a replay repeats no output, and a restart continues it", func(c *trial) {
 		j := c.add(nil)
 		c.start(asWorkflow)
-		untilApproval := func() run {
+		untilPayment := func() run {
 			r := c.runOf(j, 1)
 			r.log("began")
 			r.emit("tick", "tick")
-			r.send("wait_for", forAnHour("approval"))
+			r.send("wait_for", forAnHour("payment"))
 			return r
 		}
-		untilApproval()
+		untilPayment()
 		c.becomes(j, "delayed")
-		j.deliver("signal", "approval", true)
-		r := untilApproval()
-		r.emit("approved", "tick")
+		j.deliver("signal", "payment", true)
+		r := untilPayment()
+		r.emit("paid", "tick")
 		r.send("restart", object{"args": object{"value": nil}})
 		r = c.runOf(j, 1)
-		r.emit("approved")
+		r.emit("paid")
 		r.finish(nil)
-		c.endsWithOutput(j, "done", "info#1:began tick tick approved tick approved")
+		c.endsWithOutput(j, "done", "info#1:began tick tick paid tick paid")
 	}},
 	{"a dead job keeps its log, and a redrive continues it", func(c *trial) {
 		j := c.add(nil)
@@ -145,6 +145,20 @@ var outputCases = []parityCase{
 		r.emit("fixed")
 		r.finish(nil)
 		c.endsWithOutput(j, "done", "info#1:bug fixed")
+	}},
+	{"a cancelled step keeps its output", func(c *trial) {
+		j := c.add(nil)
+		c.start(asWorkflow)
+		r := c.runOf(j, 1)
+		r.enterStep("answer")
+		r.emit("one", "two")
+		if !c.inMemory {
+			j.send("follow", object{"until": 2}).ok()
+		}
+		j.send("cancel").ok()
+		r.send("fail", object{"text": "the stream was closed"}).ok()
+		c.finishInOrder(c.add(nil)) // it gets the only slot once the run has ended
+		c.endsWithOutput(j, "cancelled", "one two")
 	}},
 	{"a bad topic or value is a gap", func(c *trial) {
 		j := c.add(nil)

@@ -107,21 +107,9 @@ var parityCases = []parityCase{
 		c.holds(1)
 	}},
 
-	{"oversized arguments", func(c *trial) { c.tryEnqueue("remote", filler(4<<20), nil).fails(refused, "max_payload") }},
-	{"the largest result, and one byte more", func(c *trial) {
-		c.start()
-		fits := c.add(nil)
-		c.runOf(fits, 1).send("return", object{"value": filler(c.largestResult() - len(`""`))}).ok()
-		c.becomes(fits, "done")
-		fits.result().ok()
-		exceeds := c.add(nil)
-		c.runOf(exceeds, 1).send("return", object{"value": filler(c.largestResult() - 1)}).ok()
-		c.losesResult(exceeds, "too large")
-	}},
 	{"bad signals and messages", func(c *trial) {
 		j := c.add(nil)
 		for _, do := range []string{"signal", "send"} {
-			j.send(do, object{"name": "a", "value": filler(4 << 20)}).fails(refused)
 			j.send(do, object{"name": "a b", "value": 1}).fails(refused)
 		}
 	}},

@@ -23,15 +23,15 @@ func TestTestClientsAgreeWithTheServer(t *testing.T) {
 			env = []string{"TEST_CLIENT=1", "NATS_URL=not a URL"}
 		}
 		cases := slices.Concat(parityCases, outputCases, holdCases, workflowCases, lostResultCases)
-		if !hasLevel16 && !b.inMemory {
-			cases = slices.DeleteFunc(cases, func(c parityCase) bool { return slices.Contains(needLevel16, c.name) })
+		if b.inMemory { // TestAsks and TestLargeValues run these on the server
+			cases = slices.Concat(cases, askCases, largeValueCases)
 		}
 		playCases(q, q.start(b.library, env...), b.inMemory, cases)
 	})
 }
 
 var needLevel16 = []string{
-	"the largest result, and one byte more",
+	"a cancelled step keeps its output",
 	"a replaced workflow finishes",
 	"a workflow that is replaced in its first step continues",
 	"a replaced workflow waits for its children",
@@ -49,6 +49,9 @@ var needLevel16 = []string{
 func playCases(q queue, p *program, inMemory bool, cases []parityCase) {
 	prefix := q.name
 	for i, c := range cases {
+		if !hasLevel16 && !inMemory && slices.Contains(needLevel16, c.name) {
+			continue
+		}
 		q.name = fmt.Sprint(prefix, "_", i)
 		p.queue = q.name
 		q.t.Log(c.name)

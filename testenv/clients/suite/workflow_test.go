@@ -20,6 +20,7 @@ func TestWorkflow(t *testing.T) {
 		firstEventWins(q, p)
 		monthlyFailuresDoNotAddUp(q, p)
 		progressRestartsTheAttempts(p)
+		hungStepTimesOut(q, p)
 		agentSavesAMegabyte(q, p)
 		invalidSignalCanBeCorrected(q, p)
 		restartForgetsOldRounds(q, p)
@@ -165,6 +166,15 @@ func progressRestartsTheAttempts(p *program) {
 	s.finish()
 }
 
+func hungStepTimesOut(q queue, p *program) {
+	s := p.newScript(nil)
+	hung := object{"name": "fetch", "timeout_ms": 50, "attempts": 2, "backoff_ms": 10, "catch": true}
+	s.do("step", hung).fails("step_failed", "fetch", "time")
+	equal(q.t, "failed tries", len(q.info(s.job.Seq).Errors), 2)
+	s.step("fallback", 1)
+	s.finish()
+}
+
 func agentSavesAMegabyte(q queue, p *program) {
 	s := p.newScript(nil)
 	for i := range 200 {
@@ -191,6 +201,7 @@ func restartForgetsOldRounds(q queue, p *program) {
 	s := &script{job: p.enqueue("remote", 1, nil), worker: p}
 	message := object{"name": "chat", "value": "unread", "message_id": "m1"}
 	s.job.send("send", message).is(object{"duplicate": false})
+	s.job.deliver("signal", "cancel", "unread")
 	for month := 1; month < 12; month++ {
 		s.step("charge", month)
 		s.job.deliver("signal", "renewed", month)
@@ -204,6 +215,7 @@ func restartForgetsOldRounds(q queue, p *program) {
 	s.step("receipt", 12)
 	s.job.send("send", message).is(object{"duplicate": true})
 	s.do("receive", fromChat("note")).is(arrived("unread"))
+	s.do("wait_for", forAnHour("cancel")).is(arrived("unread"))
 	s.finish()
 }
 

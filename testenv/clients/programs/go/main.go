@@ -81,6 +81,11 @@ type command struct {
 	Limit            int
 	Style            string
 
+	Ask, Gateway string
+	Question     json.RawMessage
+	Answer       *bool
+	TimeoutMS    *millis `json:"timeout_ms"`
+
 	Topics           []string
 	Reconnect, Until int
 }

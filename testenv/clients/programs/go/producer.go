@@ -107,6 +107,10 @@ func (p *program) execute(ctx context.Context, c *command) (any, error) {
 	case "schedule":
 		schedule := holdfast.Schedule{Name: c.Name, Pattern: c.Pattern, TimeZone: c.TimeZone}
 		return nil, task.Schedule(ctx, client, schedule, c.Args, c.Options.list()...)
+	case "asks":
+		return listAsks(ctx, client, c)
+	case "answer":
+		return client.Answer(ctx, c.Queue, c.Ask, c.Value, c.tenantOption()...)
 	case "unschedule":
 		if c.Options.Tenant != nil {
 			return nil, task.UnscheduleFor(ctx, client, c.Name, *c.Options.Tenant)

@@ -253,12 +253,21 @@ func (c *command) runStep(ctx context.Context, job *holdfast.Job, remote remoteF
 	var retries []holdfast.Option
 	add(&retries, c.Attempts, holdfast.MaxAttempts)
 	add(&retries, c.BackoffMS, func(m millis) holdfast.Option { return holdfast.Backoff(m.duration(), 0) })
-	if retries == nil {
+	switch {
+	case c.TimeoutMS != nil:
+		retries = append(retries, holdfast.Timeout(c.TimeoutMS.duration()))
+		value, err = holdfast.StepContext(ctx, job, c.Name, hang, retries...)
+	case retries == nil:
 		value, err = holdfast.Step(ctx, job, c.Name, run)
-	} else {
+	default:
 		value, err = holdfast.StepWith(ctx, job, c.Name, run, retries...)
 	}
 	return object{"ran": ran, "value": value}, err
+}
+
+func hang(ctx context.Context) (any, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
 }
 
 func (c *command) actInParallel(ctx context.Context, job *holdfast.Job, remoteStep remoteFunc) (any, error) {
@@ -317,6 +326,8 @@ func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep remoteF
 			return nil, err
 		}
 		return object{"name": event.Name, "value": event.Value}, nil
+	case "ask":
+		return c.ask(ctx, job)
 	case "restart":
 		return nil, newRawTask(job.Queue, job.Task).Restart(ctx, job, c.Args)
 	case "sleep":

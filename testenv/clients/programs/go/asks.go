@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"os"
+
+	holdfast "github.com/holdfast-mq/holdfast/clients/go"
+)
+
+func (c *command) ask(ctx context.Context, job *holdfast.Job) (any, error) {
+	var notify func(*holdfast.OpenAsk) error
+	if c.Answer != nil {
+		notify = func(ask *holdfast.OpenAsk) error {
+			_, err := ask.Answer(ctx, *c.Answer)
+			return err
+		}
+	}
+	answer, received, err := holdfast.Ask[*bool](ctx, job, c.Name, c.Question, c.MS.duration(), notify)
+	return object{"received": received, "value": answer}, err
+}
+
+func (c *command) tenantOption() []holdfast.Option {
+	if c.Tenant == "" {
+		return nil
+	}
+	return []holdfast.Option{holdfast.Tenant(c.Tenant)}
+}
+
+func listAsks(ctx context.Context, client *holdfast.Client, c *command) ([]object, error) {
+	found := []object{}
+	for ask, err := range client.Asks(ctx, c.Queue, c.tenantOption()...) {
+		if err != nil {
+			return nil, err
+		}
+		item := object{"id": ask.ID, "name": ask.Name, "question": ask.Question, "seq": ask.Seq, "tenant": ask.Tenant}
+		if c.Gateway != "" {
+			item["link"], err = signLink(ask, c)
+			if err != nil {
+				return nil, err
+			}
+		}
+		found = append(found, item)
+	}
+	return found, nil
+}
+
+func signLink(ask *holdfast.OpenAsk, c *command) (string, error) {
+	signer, err := holdfast.NewLinkSigner(c.Gateway, os.Getenv("HOLDFAST_LINK_SECRET"))
+	if err != nil {
+		return "", err
+	}
+	return ask.Link(signer, c.Value)
+}
