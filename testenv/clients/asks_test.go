@@ -99,3 +99,38 @@ func TestOfTwentyAnswersOneCountsDuringALeaderKill(t *testing.T) {
 		t.Errorf("an unknown ask is %q: %v", outcome, err)
 	}
 }
+
+// Each parent holds a lock that its child needs, and waits for the child in a goroutine that the library cannot see.
+func TestParentsWithHiddenWaitsFreeTheirSlotsAndTheirTenant(t *testing.T) {
+	t.Parallel()
+	c, ctx := startCluster(t, 1), bounded(t)
+	client := connectLibrary(t, c.URLs())
+	parent, child := holdfast.NewWorkflow[int, []int]("AGENTS", "parent"), holdfast.NewTask[int, int]("AGENTS", "child")
+	var lock sync.RWMutex
+	workInBackground(t, client, holdfast.Worker{Concurrency: 2},
+		parent.Handle(func(ctx context.Context, job *holdfast.Job, n int) (results []int, err error) {
+			lock.RLock()
+			defer lock.RUnlock()
+			var tool sync.WaitGroup
+			tool.Go(func() { results, err = holdfast.Map(ctx, job, "sub-agent", child, []int{n}) })
+			tool.Wait()
+			return results, err
+		}),
+		child.Handle(func(_ context.Context, _ *holdfast.Job, n int) (int, error) {
+			lock.Lock()
+			defer lock.Unlock()
+			return 2 * n, nil
+		}))
+	check(t, client.Queue("AGENTS").Configure(ctx, holdfast.QueueSettings{TenantMaxRunning: 2}))
+	var jobs []*holdfast.Ref[int, []int]
+	for n := range 10 {
+		job, err := parent.Enqueue(ctx, client, n, holdfast.Tenant("free-plan"))
+		check(t, err)
+		jobs = append(jobs, job)
+	}
+	for n, job := range jobs {
+		if got, err := job.Result(ctx); err != nil || fmt.Sprint(got) != fmt.Sprint([]int{2 * n}) {
+			t.Errorf("parent %d got %v, %v", n, got, err)
+		}
+	}
+}
