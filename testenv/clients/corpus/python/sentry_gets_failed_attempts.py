@@ -15,7 +15,13 @@ def drop(event: Any, hint: Any) -> None:
     reported.append(str(hint["exc_info"][1]))
 
 
-sentry_sdk.init(dsn="http://key@127.0.0.1:9/1", before_send=drop, send_client_reports=False, auto_session_tracking=False)
+sentry_sdk.init(
+    dsn="http://key@127.0.0.1:9/1",
+    before_send=drop,
+    send_client_reports=False,
+    auto_session_tracking=False,
+    auto_enabling_integrations=False,  # they would import the agent frameworks, which takes seconds
+)
 queue = Holdfast().queue(os.environ["QUEUE"])
 
 

@@ -1,0 +1,48 @@
+"""Asks for the approval of an agent's tool calls."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from .._codec._json import to_plain
+from .._workflow._journal import dump
+from ._steps import AgentRun, current_branch
+
+DENIED = "The user has denied this call."
+EXPIRED = "Nobody has approved this call in time."
+MAX_QUESTION = 8 << 10
+MAX_AT_ONCE = 16  # a job may have 64 open asks, and its sub-agents ask too
+
+
+class ToolCall(NamedTuple):
+    id: str
+    tool: str
+    args: Any
+
+
+async def ask_for_approvals(run: AgentRun, calls: Sequence[ToolCall]) -> list[str | None]:
+    """Return None for each approved call, and for any other the text that the model gets as its result."""
+    denials: list[str | None] = []
+    for start in range(0, len(calls), MAX_AT_ONCE):
+        denials += await asyncio.gather(*(_ask(run, call) for call in calls[start : start + MAX_AT_ONCE]))
+    return denials
+
+
+async def _ask(run: AgentRun, call: ToolCall) -> str | None:
+    name = current_branch(run.job).next_name(f"approve:{call.id}")
+    answer = await run.job.aask(name, _question(call), run.settings.approval_timeout, notify=run.settings.notify)
+    if answer is None:
+        return EXPIRED
+    return None if answer else DENIED
+
+
+def _question(call: ToolCall) -> dict[str, Any]:
+    """Arguments that do not fit into a question become the start of their JSON."""
+    question = {"tool": call.tool, "args": to_plain(call.args)}
+    text = dump(question["args"]).decode()[:MAX_QUESTION]
+    while len(dump(question)) > MAX_QUESTION and text:
+        text = text[: len(text) * 9 // 10]
+        question |= {"args": text, "truncated": True}
+    return question

@@ -1,0 +1,56 @@
+"""Makes steps of the requests that the Agents SDK sends to an MCP server."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from typing import Any
+
+from agents.mcp import MCPServer
+from mcp.types import CallToolResult, Tool
+
+from ._openai_steps import durable_guardrails, durable_run, is_marked, mark
+from ._steps import current_branch, step
+
+
+def make_server_durable(server: MCPServer, position: int) -> None:
+    """Replace two methods of the instance. A proxy would bypass the checks that tie an approval to the server."""
+    if is_marked(server.call_tool):
+        return
+    list_tools, call_tool = server.list_tools, server.call_tool
+    label = f"list_tools:{position}"  # a server's name may be a URL with credentials
+
+    async def list_in_step(*args: Any, **kwargs: Any) -> list[Tool]:
+        if (run := durable_run()) is None:
+            return await list_tools(*args, **kwargs)
+        memo = current_branch(run.job).memo
+
+        async def save() -> list[Any] | None:
+            tools = [_to_json(tool) for tool in await list_tools(*args, **kwargs)]
+            return None if tools == memo.get(label) else tools  # the runner lists them in every turn
+
+        if (saved := await step(run.job, label, save)) is not None:
+            memo[label] = saved
+        return [Tool.model_validate(tool) for tool in memo[label]]
+
+    @mark
+    async def call_in_step(tool_name: str, arguments: dict[str, Any] | None, *args: Any, **kwargs: Any) -> CallToolResult:
+        if (run := durable_run()) is None:
+            return await call_tool(tool_name, arguments, *args, **kwargs)
+
+        async def save() -> Any:
+            return _to_json(await call_tool(tool_name, arguments, *args, **kwargs))
+
+        # The server does not get the call's ID, so the arguments tell parallel calls apart.
+        digest = hashlib.sha256(json.dumps([position, arguments], sort_keys=True).encode()).hexdigest()[:12]
+        saved = await step(run.job, f"{tool_name}:{digest}", save, attempts=1)  # the SDK tells the model of an error
+        return CallToolResult.model_validate(saved)
+
+    vars(server).update(list_tools=list_in_step, call_tool=call_in_step)
+    for name in ("tool_input_guardrails", "tool_output_guardrails"):
+        if guardrails := getattr(server, name, None):
+            setattr(server, name, durable_guardrails(guardrails))
+
+
+def _to_json(message: Tool | CallToolResult) -> Any:
+    return message.model_dump(mode="json", by_alias=True, exclude_unset=True)

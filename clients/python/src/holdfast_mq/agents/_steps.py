@@ -1,0 +1,166 @@
+"""Runs the calls of an agent as steps, under names that are the same in every run of the job."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import weakref
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterator
+from contextvars import ContextVar
+from dataclasses import dataclass, field, replace
+from types import EllipsisType
+from typing import Any
+
+from .._ask import Ask
+from .._current import current_job
+from .._job import Job
+from .._transport._wire import Duration, seconds
+from .._worker._output import check_topic
+from .._workflow._calls import Step
+from .._workflow._scope import current_try
+from ..errors import InvalidError, PermanentError
+from ._context import Changes, snapshot
+
+DEFAULT_TOPIC = "token"
+MAX_NAME = 200  # bytes; an ask adds a suffix
+
+Notify = Callable[[Ask], object]
+Topic = str | EllipsisType | None
+
+
+class NotDurableError(InvalidError, PermanentError):
+    """An agent uses a feature that a replay would repeat or lose."""
+
+
+def not_durable(feature: str, remedy: str) -> NotDurableError:
+    return NotDurableError(f"Holdfast cannot make {feature} durable; {remedy}")
+
+
+@dataclass(frozen=True)
+class Settings:
+    """The options that both adapters take."""
+
+    topic: Topic = ...
+    approval_timeout: Duration | None = None
+    notify: Notify | None = None
+
+    def __post_init__(self) -> None:
+        if self.topic is not None and self.topic is not ...:
+            check_topic(self.topic)
+        if self.approval_timeout not in (None, "forever"):
+            seconds(self.approval_timeout)
+        if self.notify is not None and not callable(self.notify):
+            raise InvalidError(f"notify must be a function that takes an Ask, not {self.notify!r}")
+
+    def inside(self, outer: Settings | None) -> Settings:
+        """Apply the defaults. A sub-agent asks like the agent that runs it, but its text is not for the user."""
+        if outer is None:
+            return replace(self, topic=DEFAULT_TOPIC) if self.topic is ... else self
+        return Settings(
+            None if self.topic is ... else self.topic,
+            outer.approval_timeout if self.approval_timeout is None else self.approval_timeout,
+            self.notify or outer.notify,
+        )
+
+
+@dataclass
+class Branch:
+    """A sequence of calls. A name depends only on the earlier calls of its branch, whatever runs beside that."""
+
+    prefix: str
+    counts: Counter[str] = field(default_factory=Counter)
+    memo: dict[str, Any] = field(default_factory=dict)
+
+    def next_name(self, label: str) -> str:
+        self.counts[label] += 1
+        name = self.prefix + label + (f"#{self.counts[label]}" if self.counts[label] > 1 else "")
+        data = name.encode(errors="replace")
+        if len(data) <= MAX_NAME:
+            return name
+        return f"{data[: MAX_NAME - 17].decode(errors='ignore')}~{hashlib.sha256(data).hexdigest()[:16]}"
+
+
+@dataclass(frozen=True)
+class AgentRun:
+    job: Job
+    settings: Settings
+    branch: Branch
+    owner: object
+    """The try of a step in which the run has begun, or else the job."""
+
+
+_current: ContextVar[AgentRun | None] = ContextVar("holdfast_agent", default=None)
+_branches: weakref.WeakKeyDictionary[object, Branch] = weakref.WeakKeyDictionary()  # by owner
+_changes: weakref.WeakKeyDictionary[Job, Changes] = weakref.WeakKeyDictionary()
+
+
+def workflow_job() -> Job | None:
+    job = current_job()
+    return job if job and job.task._is_workflow else None
+
+
+def current_run() -> AgentRun | None:
+    """Return the innermost durable run of an agent."""
+    run = _current.get()
+    return run if run and run.job is current_job() else None
+
+
+def in_step(job: Job) -> bool:
+    return current_try(job._lease) is not None
+
+
+def current_branch(job: Job) -> Branch:
+    """Each try of a step is a branch, because a replay skips the calls inside a saved step."""
+    step, run = current_try(job._lease), current_run()
+    owner = step or job
+    if run and run.owner is owner:
+        return run.branch
+    return _branches.setdefault(owner, Branch(f"{step.name}/" if step else ""))
+
+
+@contextlib.contextmanager
+def agent_run(job: Job, label: str, settings: Settings) -> Iterator[None]:
+    """Surround the run of an agent, which is a branch of its own."""
+    if not job.task._signature.is_async:
+        raise not_durable("run_sync, or any run in a `def` handler,", "await the run in an `async def` handler")
+    outer, branch = current_run(), Branch(f"{current_branch(job).next_name(label)}/")
+    settings = settings.inside(outer.settings if outer else None)
+    token = _current.set(AgentRun(job, settings, branch, current_try(job._lease) or job))
+    try:
+        yield
+    finally:
+        _current.reset(token)
+
+
+def warn_in_plain_task() -> None:
+    if job := current_job():
+        problem = "a durable agent runs in a plain task, which saves none of its calls"
+        job.task._warn_once("agent", f"{problem}; declare the handler with queue.workflow")
+
+
+def emit_text(text: str) -> None:
+    if (run := current_run()) and isinstance(run.settings.topic, str) and text:
+        run.job.emit(run.settings.topic, text)
+
+
+async def step(
+    job: Job, label: str, body: Callable[[], Awaitable[Any]], *, context: object = None, attempts: int | None = None
+) -> Any:
+    """Return the plain JSON that `body` has returned, and give `context` the changes that it has made."""
+    name = current_branch(job).next_name(label)
+    changes = _changes.setdefault(job, Changes())
+    before: dict[Any, Any] | None = None
+
+    async def one_try() -> Any:
+        nonlocal before
+        if before is None:  # the changes of failed tries stay in the context
+            before = snapshot(context)
+        value = await body()
+        changed = changes.since(before, context, name)
+        return {"value": value} | ({"context": changed} if changed else {})
+
+    policy = {"attempts": attempts} if attempts else {}
+    saved = await job._acall(Step(name, one_try, job.task._signature.guard, policy, nests=True))
+    changes.restore(saved.get("context", []), context)
+    return saved["value"]

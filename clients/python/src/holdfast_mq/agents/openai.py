@@ -1,0 +1,138 @@
+"""Runs an agent of the OpenAI Agents SDK in a workflow: `durable(agent, *sub_agents)`, then `await run(agent, input)`."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import json
+from typing import Any
+
+import agents
+
+from .._transport._wire import Duration
+from ..errors import InvalidError
+from ._approvals import ToolCall, ask_for_approvals
+from ._openai_internals import has_persistent_reasoning
+from ._openai_models import DurableProvider, durable_model
+from ._openai_sessions import DurableSession
+from ._openai_steps import Agents, durable_guardrails, durable_handoff, durable_tool
+from ._steps import Notify, Settings, Topic, agent_run, current_run, not_durable, warn_in_plain_task, workflow_job
+
+__all__ = ["durable", "run"]
+
+
+def durable(agent: agents.Agent[Any], *sub_agents: agents.Agent[Any]) -> None:
+    """Prepare agents for `run`, in place. Outside a workflow, they behave as before.
+
+    Pass every agent that was given to `Agent.as_tool` or `handoff`, also by a sub-agent.
+    """
+    found: dict[int, agents.Agent[Any]] = {}
+    pending = [agent, *sub_agents]
+    for member in pending:
+        if not isinstance(member, agents.Agent):
+            raise InvalidError(f"durable takes agents, not {member!r}")
+        if id(member) not in found:
+            found[id(member)] = member
+            pending += [target for target in member.handoffs if isinstance(target, agents.Agent)]
+    known = {member.name: member for member in found.values()}
+    for member in found.values():
+        _make_durable(member, known)
+
+
+async def run(
+    agent: agents.Agent[Any],
+    input: str | list[agents.TResponseInputItem] | agents.RunState[Any],
+    *,
+    topic: Topic = ...,
+    approval_timeout: Duration | None = None,
+    notify: Notify | None = None,
+    **options: Any,
+) -> agents.RunResult:
+    """Like `Runner.run`, whose options it takes. In a workflow, each call is a step, and each approval is an ask.
+
+    The model's text is emitted to `topic`, which is "token" unless the agent runs inside another one. None turns streaming
+    off. `notify` gets each ask, and a call that is not approved within `approval_timeout` is denied.
+    """
+    settings, job = Settings(topic, approval_timeout, notify), workflow_job()
+    if job is None:
+        warn_in_plain_task()
+        return await agents.Runner.run(agent, input, **options)
+    durable(agent)
+    if options.get("session") is not None:
+        options["session"] = DurableSession(job, options["session"])
+    given = options.pop("run_config", None) or {}
+    config = _durable_config(agents.RunConfig(**given) if isinstance(given, dict) else given)
+    async with contextlib.AsyncExitStack() as stack:
+        if isinstance(given, dict) and "model_provider" not in given:
+            stack.push_async_callback(config.model_provider.aclose)
+        stack.enter_context(agent_run(job, agent.name, settings))
+        result = await agents.Runner.run(agent, input, run_config=config, **options)
+        options.pop("context", None)  # the state has it, together with the approvals
+        while result.interruptions:
+            result = await agents.Runner.run(agent, await _decide(result), run_config=config, **options)
+    return result
+
+
+async def _decide(result: agents.RunResult) -> agents.RunState[Any]:
+    """Return the state with which an interrupted run continues."""
+    state, items, run = result.to_state(), result.interruptions, current_run()
+    assert run
+    calls = [ToolCall(item.call_id or "", item.name or "", _parse_arguments(item.arguments)) for item in items]
+    for item, denial in zip(items, await ask_for_approvals(run, calls), strict=True):
+        if denial:
+            state.reject(item, rejection_message=denial)
+        else:
+            state.approve(item)
+    return state
+
+
+def _parse_arguments(text: str | None) -> Any:
+    try:
+        return json.loads(text or "{}", parse_constant=str)
+    except ValueError:
+        return text
+
+
+def _make_durable(agent: agents.Agent[Any], known: Agents) -> None:
+    """Wrap the parts of an agent that are not wrapped yet."""
+    if any(kind.__name__ == "SandboxAgent" for kind in type(agent).__mro__):
+        raise not_durable(f"the SandboxAgent {agent.name!r}", "use an Agent with function tools")
+    _check_model_settings(agent.model_settings)
+    tools = [durable_tool(tool, known) for tool in agent.tools]
+    if any(new is not old for new, old in zip(tools, agent.tools, strict=True)):  # or the SDK would fail concurrent runs
+        agent.tools = tools
+    agent.handoffs = [durable_handoff(h, known) if isinstance(h, agents.Handoff) else h for h in agent.handoffs]
+    agent.input_guardrails = durable_guardrails(agent.input_guardrails)
+    agent.output_guardrails = durable_guardrails(agent.output_guardrails)
+    if isinstance(agent.model, agents.Model):
+        agent.model = durable_model(agent.model)
+    if agent.mcp_servers:
+        from ._openai_mcp import make_server_durable  # importing mcp takes long
+
+        for position, server in enumerate(agent.mcp_servers):
+            make_server_durable(server, position)
+
+
+def _durable_config(config: agents.RunConfig) -> agents.RunConfig:
+    if config.sandbox is not None:
+        raise not_durable("RunConfig.sandbox", "use function tools")
+    if config.input_queue is not None:
+        raise not_durable("RunConfig.input_queue", "take new input with job.areceive between runs")
+    if config.model_settings:
+        _check_model_settings(config.model_settings)
+    return dataclasses.replace(
+        config,
+        model=durable_model(config.model) if isinstance(config.model, agents.Model) else config.model,
+        model_provider=DurableProvider(config.model_provider),
+        input_guardrails=durable_guardrails(config.input_guardrails),
+        output_guardrails=durable_guardrails(config.output_guardrails),
+    )
+
+
+def _check_model_settings(settings: agents.ModelSettings) -> None:
+    if settings.timeout is not None:
+        raise not_durable("ModelSettings.timeout", "set the timeout of the model's client instead")
+    if settings.retry is not None:
+        raise not_durable("ModelSettings.retry", "remove it, because the workflow's max_attempts and backoff apply")
+    if has_persistent_reasoning(settings):
+        raise not_durable("persistent reasoning", "remove it from ModelSettings.reasoning")

@@ -1,0 +1,306 @@
+"""Runs an agent of Pydantic AI in a workflow: `Agent(model, name="support", capabilities=[Durable()])`."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterator, Mapping
+from contextvars import ContextVar
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied, exceptions
+from pydantic_ai import durable_exec as engine
+from pydantic_ai.agent import AgentRunResult
+from pydantic_ai.capabilities import ModelFallback
+from pydantic_ai.messages import AgentStreamEvent, ModelResponse, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
+from pydantic_ai.models import Model
+from pydantic_ai.models.function import FunctionModel
+from pydantic_ai.toolsets import AbstractToolset
+from pydantic_ai.usage import RunUsage
+
+from .._job import Job
+from .._transport._wire import Duration
+from ..errors import PermanentError, StepFailedError
+from ._approvals import ToolCall, ask_for_approvals
+from ._model_errors import MAX_RETRY_AFTER, is_rejection, step_error, unsupported_call
+from ._steps import (
+    NotDurableError,
+    Notify,
+    Settings,
+    Topic,
+    agent_run,
+    current_branch,
+    current_run,
+    emit_text,
+    not_durable,
+    step,
+    warn_in_plain_task,
+    workflow_job,
+)
+
+__all__ = ["Durable"]
+
+_Body = Callable[[], Awaitable[object]]
+_MODEL_OPERATIONS = (
+    engine.ModelRequestId,
+    engine.ModelCompactMessagesId,
+    engine.ModelCountTokensId,
+    engine.ModelCancelSuspendedResponseId,
+)
+
+
+class Durable(engine.BaseDurabilityCapability[Any]):
+    """Makes each call of the model and of a tool a step, and each approval an ask. It does nothing outside a workflow.
+
+    The model's text is emitted to `topic`, which is "token" unless the agent runs inside another one. None turns streaming
+    off. `notify` gets each ask, and a call that is not approved within `approval_timeout` is denied. `models` registers
+    further instances that a run may choose, and `name` replaces the agent's name in the names of steps.
+    """
+
+    engine_spec = engine.DurabilityEngineSpec(
+        engine_name="Holdfast",
+        durable_unit_noun="step",
+        durable_container_noun="workflow",
+        codec=engine.JSON_CODEC,
+        serialization_failure=lambda error: PermanentError(f"a value of the agent is not JSON: {error}"),
+        unsupported_runtime_toolset_kinds=frozenset({"function", "mcp", "dynamic"}),
+    )
+
+    def __init__(
+        self,
+        *,
+        topic: Topic = ...,
+        approval_timeout: Duration | None = None,
+        notify: Notify | None = None,
+        models: Mapping[str, Model] | None = None,
+        name: str | None = None,
+    ) -> None:
+        self._settings = Settings(topic, approval_timeout, notify)
+        super().__init__(models=models, event_stream_handler=None if topic is None else _emit_text, name=name)
+
+    @property
+    def in_durable_context(self) -> bool:
+        return workflow_job() is not None
+
+    @property
+    def has_wrap_run_event_stream(self) -> bool:
+        return self._settings.topic is not None and self.in_durable_context and _can_stream(self.agent)
+
+    async def wrap_run_event_stream(
+        self, ctx: RunContext[Any], *, stream: AsyncIterable[AgentStreamEvent]
+    ) -> AsyncIterable[AgentStreamEvent]:
+        """The model's step has emitted the text already. The base class would make a step of each other event."""
+        try:
+            async for event in stream:
+                yield event
+        finally:
+            if close := getattr(stream, "aclose", None):
+                await close()
+
+    def get_durable_operation_backend(self) -> engine.DurableOperationBackend[None]:
+        config = engine.RoleBasedOperationConfig(model=None, event=None, capability=None, tool=None)
+        return _Backend(agent_name=self.name, default_model_id=self.default_model_id, config=config)
+
+    def get_wrapper_toolset(self, toolset: AbstractToolset[Any]) -> AbstractToolset[Any] | None:
+        if self.in_durable_context:
+            toolset.apply(_check_toolset)
+        try:
+            return super().get_wrapper_toolset(toolset)
+        except exceptions.UserError as error:
+            raise NotDurableError(str(error)) from None
+
+    async def get_run_start_time(self, run_id: str) -> datetime | None:
+        """Pydantic AI calls this only for a run with a timeout, which would expire in a replay too."""
+        if self.in_durable_context:
+            raise not_durable("the option timeout of a run", "set timeouts for the model, the tools and the approvals")
+        return None
+
+    async def wrap_run(self, ctx: RunContext[Any], *, handler: Any) -> AgentRunResult[Any]:
+        job = workflow_job()
+        if job is None:
+            warn_in_plain_task()
+            return await super().wrap_run(ctx, handler=handler)
+        with agent_run(job, self.name, self._settings), engine.replay_scope():
+            return await super().wrap_run(ctx, handler=handler)
+
+    async def durable_sleep(self, seconds: float) -> None:
+        job = _job()
+        await job.asleep(current_branch(job).next_name("sleep"), max(seconds, 0))
+
+    async def after_model_request(self, ctx: RunContext[Any], *, request_context: Any, response: ModelResponse) -> Any:
+        if self.in_durable_context:
+            _charge_tools(ctx.usage, RunUsage(requests=1) + response.usage)
+        return response
+
+    async def after_tool_execute(self, ctx: RunContext[Any], *, result: Any, **_: Any) -> Any:
+        if self.in_durable_context:
+            _charge_tools(ctx.usage, RunUsage(tool_calls=1))
+        return result
+
+    async def handle_deferred_tool_calls(
+        self, ctx: RunContext[Any], *, requests: DeferredToolRequests
+    ) -> DeferredToolResults | None:
+        run = current_run()
+        if run is None or not requests.approvals:
+            return None
+        args = requests.validated_args  # what each tool will get
+        calls = [ToolCall(c.tool_call_id, c.tool_name, args.get(c.tool_call_id, c.args)) for c in requests.approvals]
+        denials = zip(calls, await ask_for_approvals(run, calls), strict=True)
+        return requests.build_results(approvals={call.id: ToolDenied(text) if text else True for call, text in denials})
+
+
+class _Backend(engine.JournalCallableOperationBackend[None]):
+    async def execute(
+        self, *, operation_id: engine.DurableOperationId, name: str, body: _Body, cache_key: tuple[object, ...], config: None
+    ) -> object:
+        ctx = next((part for part in cache_key if isinstance(part, RunContext)), None)
+        operation = name.partition("__")[2]  # without the agent's name, which its branch has
+        has_run = False
+
+        async def classified() -> object:
+            nonlocal has_run
+            has_run = True
+            try:
+                return await body()
+            except Exception as error:
+                if isinstance(operation_id, _MODEL_OPERATIONS) and (failure := _save_model_error(error)):
+                    raise failure from error
+                if engine.is_non_retryable(error):
+                    raise PermanentError(f"{type(error).__name__}: {error}") from error
+                raise
+
+        try:
+            if isinstance(operation_id, _MODEL_OPERATIONS):
+                label = "model" if isinstance(operation_id, engine.ModelRequestId) else operation
+                return await _model_step(label, classified, ctx)
+            if ctx and isinstance(operation_id, engine.ToolsetCallToolId):
+                return await _tool_step(f"{ctx.tool_name}:{ctx.tool_call_id}", classified, ctx)
+            label = f"{operation}:{ctx.tool_call_id}" if ctx and ctx.tool_call_id else operation
+            return await step(_job(), label, classified, context=ctx.deps if ctx else None)
+        finally:
+            engine.record_durable_unit(executed=has_run)
+
+
+def _job() -> Job:
+    job = workflow_job()
+    assert job
+    return job
+
+
+def _can_stream(agent: Any) -> bool:
+    model = getattr(agent, "model", None)
+    if isinstance(model, FunctionModel):
+        return model.stream_function is not None
+    return not isinstance(model, Model) or type(model).request_stream is not Model.request_stream
+
+
+async def _emit_text(_: RunContext[Any], events: AsyncIterable[AgentStreamEvent]) -> None:
+    async for event in events:
+        if isinstance(event, PartStartEvent) and isinstance(event.part, TextPart):
+            emit_text(event.part.content)
+        elif isinstance(event, PartDeltaEvent) and isinstance(event.delta, TextPartDelta):
+            emit_text(event.delta.content_delta)
+
+
+def _check_toolset(leaf: AbstractToolset[Any]) -> None:
+    """The base class makes steps only for the calls of Pydantic AI's own kinds of toolsets."""
+    if [base for base in type(leaf).__mro__ if base.__module__.startswith("pydantic_ai.")] == [AbstractToolset]:
+        raise not_durable(f"the toolset {type(leaf).__name__}", "return it from the function of a DynamicToolset")
+
+
+async def _model_step(label: str, body: _Body, ctx: RunContext[Any] | None) -> object:
+    capabilities: list[object] = []
+    if ctx and ctx.root_capability:
+        ctx.root_capability.apply(capabilities.append)
+    has_fallback = any(isinstance(capability, ModelFallback) for capability in capabilities)
+    try:
+        return await step(_job(), label, body, attempts=1 if has_fallback else None)  # or it would wait for days
+    except StepFailedError as failure:
+        if "category" not in failure.fields:
+            raise
+        raise _restore_model_error(failure) from failure
+
+
+def _save_model_error(error: Exception) -> Exception | None:
+    """Return the error for the step if the provider has failed."""
+    if isinstance(error, exceptions.FallbackExceptionGroup):
+        return PermanentError(f"{error}: {error.exceptions}") if all(map(_is_rejection, error.exceptions)) else None
+    if isinstance(error, NotImplementedError):
+        return unsupported_call(error)
+    if not isinstance(error, exceptions.ModelAPIError):
+        return None
+    return step_error(
+        str(error),
+        rejected=_is_rejection(error),
+        retry_after=engine.model_error_retry_after(error, maximum=MAX_RETRY_AFTER),
+        category=_category(error),
+        model_name=error.model_name,
+        status_code=getattr(error, "status_code", None),
+        body=error.body,
+    )
+
+
+def _is_rejection(error: Exception) -> bool:
+    rejected = isinstance(error, exceptions.ModelRequestRejectedError) or engine.is_non_retryable(error)
+    return rejected or is_rejection(getattr(error, "status_code", None))
+
+
+def _category(error: exceptions.ModelAPIError) -> str:
+    """Return the name of the error's most specific public class, other than ModelHTTPError."""
+    public: Iterator[type] = (kind for kind in type(error).__mro__ if getattr(exceptions, kind.__name__, None) is kind)
+    return next(k.__name__ for k in public if k is not exceptions.ModelHTTPError and not k.__name__.startswith("_"))
+
+
+def _restore_model_error(failure: StepFailedError) -> exceptions.ModelAPIError:
+    """Return the error that the agent's hooks and fallbacks expect."""
+    fields = failure.fields
+    category: Any = getattr(exceptions, fields["category"], exceptions.ModelAPIError)
+    model_name, body = fields.get("model_name", ""), fields.get("body")
+    try:
+        if status_code := fields.get("status_code"):
+            category = None if category is exceptions.ModelAPIError else category
+            return exceptions.ModelHTTPError.for_category(
+                category, status_code=status_code, model_name=model_name, body=body
+            )
+        error: exceptions.ModelAPIError = category(model_name, failure.message, body=body)
+    except TypeError:  # the class takes other arguments
+        return exceptions.ModelAPIError(model_name, failure.message, body=body)
+    return error
+
+
+class _Bill(NamedTuple):
+    """What the sub-agents inside a tool's step have added to the usage of the tool's run."""
+
+    total: RunUsage
+    added: RunUsage
+
+
+_bills: ContextVar[tuple[_Bill, ...]] = ContextVar("holdfast_usage", default=())
+
+
+def _charge_tools(total: RunUsage, usage: RunUsage) -> None:
+    for bill in _bills.get():
+        if bill.total is total:
+            bill.added.incr(usage)
+
+
+async def _tool_step(label: str, body: _Body, ctx: RunContext[Any]) -> object:
+    """A replay skips the sub-agents of a saved tool, so it adds their usage itself."""
+    bill = _Bill(ctx.usage, RunUsage())
+    has_returned = False
+
+    async def billed() -> object:
+        nonlocal has_returned
+        token = _bills.set((*_bills.get(), bill))
+        try:
+            saved = {"result": await body()}
+        finally:
+            _bills.reset(token)
+        has_returned = True
+        return saved | ({"usage": engine.JSON_CODEC.dump(RunUsage, bill.added)} if bill.added.requests else {})
+
+    saved = await step(_job(), label, billed, context=ctx.deps)
+    if "usage" in saved and not has_returned:
+        usage = engine.JSON_CODEC.load(RunUsage, saved["usage"])
+        ctx.usage.incr(usage)
+        _charge_tools(ctx.usage, usage)
+    return saved["result"]
