@@ -78,6 +78,9 @@ clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $
 	cd testenv/clients && PYTHON=$(VENV)/bin/python DJANGO_PYTHON=$(DJANGO_PYTHON) NEWEST_PYTHON=$(NEWEST_PYTHON) \
 	  go test -vet=off -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
 
+agent-kills: bin/holdfast clients-python ## an agent of each Python framework, whose worker is killed after every append
+	AGENT_KILLS=1 PYTHON=$(VENV)/bin/python go test -C testenv/clients -vet=off -count=1 -v -run PythonAgentsAreKilled $(ARGS) .
+
 clients-python: $(VENV)/installed ## install the Python packages of the tests (needs Python 3.11 and PyPI)
 
 ## Compatibility
