@@ -46,6 +46,20 @@ def test_a_hanging_coroutine_fails_its_try(h: Harness) -> None:
     assert ["TimeoutError: the step 'call' timed out after 0.01 s" in error for error in info.errors] == [True] * 2
 
 
+def test_a_check_after_the_timeout_fails_only_the_try(h: Harness) -> None:
+    async def hang(job: Job) -> None:
+        try:
+            await asyncio.Event().wait()
+        finally:
+            job.check()
+
+    async def flow(job: Job) -> None:
+        with pytest.raises(StepFailedError, match="TimeoutError"):
+            await job.retrying(timeout=0.01, attempts=1).astep("call", hang, job)
+
+    assert h.run(flow).info().state == "done"
+
+
 def test_a_hanging_thread_is_abandoned_and_told_to_stop(h: Harness, release: threading.Event) -> None:
     stopped = threading.Event()
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from .._runtime import _io, _threads
+from ..errors import Interrupted
 from ._scope import StepTry
 
 MAX_ABANDONED = 100
@@ -56,7 +57,7 @@ class TimeLimit:
         timer = contextvars.Context().run(_io.call_later, loop, self.seconds, expire)  # it is no work of the handler
         try:
             return await work
-        except asyncio.CancelledError as cancelled:
+        except (asyncio.CancelledError, Interrupted) as cancelled:  # the latter from `Job.check`
             if not step.timed_out:
                 raise
             if sys.version_info >= (3, 11):
