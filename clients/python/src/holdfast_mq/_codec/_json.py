@@ -29,7 +29,7 @@ def simplify(value: Any) -> Any:
     if hasattr(value, "model_dump"):
         return value.model_dump(mode="json", by_alias=True)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
+        return _fields(value)
     if isinstance(value, enum.Enum):
         return value.value
     if isinstance(value, date | time):
@@ -40,6 +40,14 @@ def simplify(value: Any) -> Any:
         return list(value)
     remedy = f"; {SECRET_REMEDY}" if hasattr(value, "get_secret_value") else ""
     raise ValueError(f"a value of the type {type(value).__name__} has no JSON form{remedy}")
+
+
+def _fields(record: Any) -> dict[str, Any]:
+    """A dataclass of Pydantic can declare that its bytes are base64, as an image in a message of Pydantic AI does."""
+    fields = {field.name: getattr(record, field.name) for field in dataclasses.fields(record) if field.init}
+    if getattr(record, "__pydantic_config__", {}).get("val_json_bytes") != "base64":
+        return fields
+    return {name: to_plain(value) if isinstance(value, bytes) else value for name, value in fields.items()}
 
 
 _decoder = json.JSONDecoder()
