@@ -175,7 +175,7 @@ def test_middleware_and_traces(memory: TestClient) -> None:
     provider.add_span_processor(SimpleSpanProcessor(spans))
     queue = Holdfast(middleware=[Tracing(provider), Stamp()]).queue("Q")
     task = queue.task("who")(lambda job, pad="": job.headers["User"])
-    too_large, handle = queue.enqueue_many([task.call("x" * 2_000_000), task.call()], strict=False)
+    too_large, handle = queue.enqueue_many([task.call("x" * 9_000_000), task.call()], strict=False)
     memory.drain()
     assert (handle.result(), seen) == ("ada", [type(too_large)])
     stored, failed, run = spans.get_finished_spans()
@@ -201,7 +201,7 @@ def test_a_long_error_keeps_its_type_and_innermost_frame() -> None:
 
 def test_a_bulk_enqueue_raises_with_all_outcomes(queue: Queue) -> None:
     task = queue.task("note")(lambda text: None)
-    calls = [task.call("short"), task.call("x" * 2_000_000)]
+    calls = [task.call("short"), task.call("x" * 9_000_000)]
     for enqueue in (queue.enqueue_many, lambda calls: asyncio.run(queue.aenqueue_many(calls))):
         with pytest.raises(errors.InvalidError, match="1 of 2 jobs were not enqueued") as caught:
             enqueue(calls)
