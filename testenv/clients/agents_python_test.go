@@ -15,7 +15,7 @@ func TestPythonAgentsAreKilledAfterEveryAppend(t *testing.T) {
 	if os.Getenv("AGENT_KILLS") != "1" {
 		t.Skip("each kill waits for a lease to expire; run make agent-kills")
 	}
-	runSupportDesk(t, "kills", "--ack-wait=2s")
+	runSupportDesk(t, "kills", "--ack-wait=1s")
 }
 
 // runSupportDesk runs a test with the agent of each framework. PYTHON has the frameworks, and the model is a mock.

@@ -5,8 +5,9 @@ import dataclasses
 import functools
 import hashlib
 import random
+import ssl
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
 import agents
@@ -33,6 +34,7 @@ SCRIPTS = {
         Turn("Two refunds. ", (("refund", {"amount": 12}), ("refund", {"amount": 99}))),
         Turn("All is done."),
     ],
+    "lead": [Turn("", (("delegate", {}),)), Turn("Delegated.")],
     "dig": [Turn("Digging. ", (("lookup", {"order": 8}), ("refund", {"amount": 5}))), Turn("Found it.")],
 }
 TEXT = "".join(turn.text for turn in SCRIPTS["help"])
@@ -64,8 +66,6 @@ def add_faults(mock: MockModel) -> None:
 
 @functools.cache
 def _tls_context() -> Any:
-    import ssl
-
     return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # loading the certificates would take longer than most tests
 
 
@@ -85,6 +85,10 @@ class Desk:
         raise NotImplementedError
 
     async def plainly(self) -> dict[str, Any]:
+        raise NotImplementedError
+
+    async def lead(self, delegate: Callable[[], Awaitable[str]]) -> str:
+        """Run another durable agent, whose only tool is `delegate`."""
         raise NotImplementedError
 
     def _note(self, what: str) -> None:
@@ -123,6 +127,10 @@ class PydanticDesk(Desk):
             )
 
         return await self._run(lambda: [HandleDeferredToolCalls(decide)])
+
+    async def lead(self, delegate: Callable[[], Awaitable[str]]) -> str:
+        model = OpenAIChatModel("mock", provider=OpenAIProvider(openai_client=self._client))
+        return (await pydantic_ai.Agent(model, name="lead", tools=[delegate], capabilities=[Durable()]).run("lead")).output
 
     async def _run(self, capabilities: Callable[[], list[Any]]) -> dict[str, Any]:
         def lookup(ctx: pydantic_ai.RunContext[Ticket], order: int) -> Order:
@@ -175,6 +183,10 @@ class OpenAIDesk(Desk):
                     state.approve(item)
             result = await agents.Runner.run(agent, state)
         return self._outcome(result.final_output, ticket, result.context_wrapper.usage)
+
+    async def lead(self, delegate: Callable[[], Awaitable[str]]) -> str:
+        model = agents.OpenAIResponsesModel("mock", self._client)
+        return (await run(agents.Agent("lead", model=model, tools=[agents.function_tool(delegate)]), "lead")).final_output
 
     def _agents(self) -> tuple[agents.Agent, agents.Agent]:
         @agents.function_tool

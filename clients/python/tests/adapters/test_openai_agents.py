@@ -8,6 +8,7 @@ import pytest
 from agent_harness import Harness
 from agents import Agent, ModelSettings, RunConfig, function_tool
 from agents.mcp import MCPServerStdio
+from agents.sandbox import SandboxAgent
 from mock_model import MockModel, Turn
 from support_desk import Order, client_of
 
@@ -329,6 +330,12 @@ HOSTED_MCP = {"type": "mcp", "server_label": "x", "connector_id": "x"}
         ({"tools": [Agent("other").as_tool("t", "")]}, "pass its agent 'other' to durable too"),
         ({"tools": [SUB.as_tool("t", "", session=agents.SQLiteSession("s"))]}, "the option session of the agent tool 't'"),
         ({"tools": [SUB.as_tool("t", "", run_config=RunConfig())]}, "the option run_config of the agent tool 't'"),
+        ({"tools": [SUB.clone().as_tool("t", "")]}, "pass its agent 'sub' to durable too"),
+        ({"handoffs": [agents.handoff(SUB), SUB.clone()]}, "give its agent 'sub' a unique name"),
+        (
+            {"model_settings": ModelSettings(reasoning={"experimental": {"persistent": {"deadline": "24h"}}})},
+            "persistent reasoning",
+        ),
         ({"handoffs": [agents.handoff(Agent("other"))]}, "pass its agent 'other' to durable too"),
         ({"model_settings": ModelSettings(timeout=1)}, "ModelSettings.timeout"),
         ({"model_settings": ModelSettings(retry={"max_retries": 1})}, "ModelSettings.retry"),
@@ -359,6 +366,17 @@ def test_run_rejects_by_name(h: Harness, mock: MockModel, option: Any, feature: 
     with pytest.raises(PermanentError, match=feature):
         h.run(lambda: output_of(agent, **option(client_of(mock.url))))
     assert (mock.requests, h.handle.info().state) == ([], "dead")
+
+
+def test_a_rejection_inside_a_tool_ends_the_job(h: Harness, mock: MockModel) -> None:
+    @function_tool
+    async def delegate() -> str:
+        return await output_of(SandboxAgent("inner"))
+
+    agent = Agent("a", model=model_of(mock, calls("delegate")), tools=[delegate])
+    with pytest.raises(PermanentError, match="the SandboxAgent 'inner'"):
+        h.run(lambda: output_of(agent))
+    assert len(mock.requests) == 1
 
 
 def test_the_runner_is_rejected_in_a_workflow(h: Harness, mock: MockModel) -> None:

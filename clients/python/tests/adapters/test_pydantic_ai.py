@@ -1,11 +1,14 @@
 import asyncio
 import dataclasses
 import json
+from datetime import date
+from decimal import Decimal
 from typing import Any
 
 import pytest
 from agent_harness import Harness
 from mock_model import MockModel, Turn
+from pydantic import HttpUrl
 from pydantic_ai import Agent, FunctionToolset, RunContext, Tool, exceptions
 from pydantic_ai.capabilities import ModelFallback
 from pydantic_ai.models.fallback import FallbackModel
@@ -125,6 +128,32 @@ def test_large_arguments_are_cut_in_the_question(h: Harness, mock: MockModel, si
     [question] = [ask.question for ask in h.asks]
     assert question.get("truncated", False) is is_cut
     assert question["args"].startswith('{"note":"xxx') if is_cut else question["args"] == {"note": "x" * size}
+
+
+def test_a_tool_may_require_an_approval_for_arguments_that_are_not_json(h: Harness, mock: MockModel) -> None:
+    def fetch(ctx: RunContext[None], url: HttpUrl, limit: float) -> str:
+        if not ctx.tool_call_approved:
+            raise exceptions.ApprovalRequired
+        return "fetched"
+
+    args = {"url": "http://127.0.0.1/", "limit": "Infinity"}
+    agent = agent_of(model_of(mock, Turn("", (("fetch", args),)), Turn("done")), fetch)
+    h.run(lambda: output_of(agent))
+    assert (h.asks[0].question["args"], mock.requests[-1].body["messages"][-1]["content"]) == (args, "fetched")
+
+
+def test_the_model_gets_the_same_text_for_each_kind_of_output(h: Harness, mock: MockModel) -> None:
+    values = [None, (1, 2), {1: 0.5}, {"mean": float("nan")}, b"\xff", [Order(number=1)], date(2027, 1, 1), Decimal("1.10")]
+
+    def get(index: int) -> Any:
+        return values[index]
+
+    turn = Turn("", tuple(("get", {"index": index}) for index in range(len(values))))
+    agent = agent_of(model_of(mock, turn, Turn("done")), get)
+    asyncio.run(output_of(agent))
+    plain = mock.requests[-1].body["messages"]
+    h.run(lambda: output_of(agent))
+    assert mock.requests[-1].body["messages"] == plain
 
 
 def test_more_approvals_than_a_job_may_have_open_asks(h: Harness, mock: MockModel) -> None:

@@ -15,7 +15,7 @@ from typing import Any
 from mock_model import RETRY_AFTER, MockModel
 from support_desk import DESKS, OUTCOME, SCRIPTS, TEXT, Event, add_faults, approves, repeated_calls, tool_calls
 
-from holdfast_mq import Handle, Holdfast, Transcript
+from holdfast_mq import Handle, Holdfast, Job, Transcript
 from holdfast_mq._workflow._journal_link import JournalLink
 
 framework, test = sys.argv[1:]
@@ -36,23 +36,32 @@ async def desk() -> dict[str, Any]:
     return await DESKS[framework](mock.url, record).durably()
 
 
+@queue.workflow("lead")
+async def lead(job: Job) -> str:
+    async def delegate() -> str:
+        return json.dumps(await job.amap("desk", [desk.call()]))
+
+    return await DESKS[framework](mock.url, record).lead(delegate)
+
+
 def answer_asks_until_done(jobs: Sequence[Handle[Any]]) -> None:
-    deadline = time.monotonic() + 240
+    deadline = time.monotonic() + 170
     while running := [info for job in jobs if (info := job.info()).state != "done"]:
         assert time.monotonic() < deadline and all(info.state != "dead" for info in running), running
-        suspended = {info.seq for info in running if info.state == "delayed"}
+        suspended = {info.seq for info in queue.jobs(state="delayed")}
         for ask in queue.asks():
             if ask.seq in suspended:
                 ask.answer(approves(ask.question["args"]))
         time.sleep(0.05)
-    assert [job.result() for job in jobs] == [OUTCOME] * len(jobs)
 
 
 def ten_agents() -> None:
-    """Each agent suspends while its sub-agent awaits an approval, so the default slots suffice."""
+    """Each agent awaits a child job inside a tool. That child has a sub-agent, which awaits an approval."""
     with mock, queue.worker():
-        answer_asks_until_done([desk.enqueue() for _ in range(10)])
-    assert len(mock.requests) == 10 * OUTCOME["requests"]
+        answer_asks_until_done([lead.enqueue() for _ in range(10)])
+    last = [json.dumps(request.body) for request in mock.requests if (request.prompt, request.turn) == ("lead", 1)]
+    assert len(last) == 10 and all(json.dumps(json.dumps([OUTCOME])) in body for body in last), last
+    assert len(mock.requests) == 10 * (2 + OUTCOME["requests"])
 
 
 def work_until_an_append() -> None:
@@ -102,6 +111,7 @@ def kills() -> None:
     for event in job.follow():
         transcript.add(event)
     limited, retried, *_ = (request.time for request in mock.requests if (request.prompt, request.turn) == ("help", 1))
+    assert job.result() == OUTCOME
     assert repeated_calls(events) == []
     assert tool_calls(events) == tool_calls(plain_events)
     assert mock.distinct_requests() == plain_requests

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from .._codec._json import to_plain
+from pydantic_core import to_json
+
 from .._workflow._journal import dump
 from ._steps import AgentRun, current_branch
 
@@ -40,8 +42,9 @@ async def _ask(run: AgentRun, call: ToolCall) -> str | None:
 
 def _question(call: ToolCall) -> dict[str, Any]:
     """Arguments that do not fit into a question become the start of their JSON."""
-    question = {"tool": call.tool, "args": to_plain(call.args)}
-    text = dump(question["args"]).decode()[:MAX_QUESTION]
+    data = to_json(call.args, fallback=str, bytes_mode="base64", inf_nan_mode="strings")
+    question = {"tool": call.tool, "args": json.loads(data)}
+    text = data.decode()[:MAX_QUESTION]
     while len(dump(question)) > MAX_QUESTION and text:
         text = text[: len(text) * 9 // 10]
         question |= {"args": text, "truncated": True}

@@ -7,12 +7,10 @@ import json
 from typing import Any
 
 import agents
-from agents.models._persistent_reasoning import has_persistent_reasoning
+from agents.models._persistent_reasoning import has_persistent_reasoning as has_persistent_reasoning
 from agents.tool import _DEFAULT_FAILURE_HANDLED_ATTR, _invoke_function_tool_with_metadata
 from agents.tool_context import ToolContext
 from agents.util._approvals import evaluate_function_tool_approval
-
-__all__ = ["ModelWrapper", "agent_tool_options", "has_persistent_reasoning", "invoke", "mark_as_error", "needs_approval"]
 
 
 class ModelWrapper(agents.Model):
@@ -46,6 +44,11 @@ async def needs_approval(tool: agents.FunctionTool, context: Any, args: dict[str
     """Apply the tool's policy. The SDK also requires an approval if validation would change what the policy has seen."""
     approval = await evaluate_function_tool_approval(tool, context, json.dumps(args), call_id)
     return approval.outcome != "invoke"
+
+
+def agent_of(tool: agents.FunctionTool) -> object:
+    """Return the agent on which `as_tool` was called. Its clones have the same name."""
+    return tool._agent_instance
 
 
 def agent_tool_options(tool: agents.FunctionTool) -> dict[str, Any]:

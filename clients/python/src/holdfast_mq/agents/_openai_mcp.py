@@ -9,8 +9,8 @@ from typing import Any
 from agents.mcp import MCPServer
 from mcp.types import CallToolResult, Tool
 
-from ._openai_steps import durable_guardrails, durable_run, is_marked, mark
-from ._steps import current_branch, step
+from ._openai_steps import durable_guardrails, is_marked, mark
+from ._steps import current_branch, current_run, step
 
 
 def make_server_durable(server: MCPServer, position: int) -> None:
@@ -21,7 +21,7 @@ def make_server_durable(server: MCPServer, position: int) -> None:
     label = f"list_tools:{position}"  # a server's name may be a URL with credentials
 
     async def list_in_step(*args: Any, **kwargs: Any) -> list[Tool]:
-        if (run := durable_run()) is None:
+        if (run := current_run()) is None:
             return await list_tools(*args, **kwargs)
         memo = current_branch(run.job).memo
 
@@ -35,7 +35,7 @@ def make_server_durable(server: MCPServer, position: int) -> None:
 
     @mark
     async def call_in_step(tool_name: str, arguments: dict[str, Any] | None, *args: Any, **kwargs: Any) -> CallToolResult:
-        if (run := durable_run()) is None:
+        if (run := current_run()) is None:
             return await call_tool(tool_name, arguments, *args, **kwargs)
 
         async def save() -> Any:

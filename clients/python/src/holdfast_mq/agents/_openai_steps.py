@@ -6,7 +6,7 @@ import contextlib
 import copy
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
 import agents
@@ -22,8 +22,8 @@ from ._values import pack, unpack
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 
-Agents = Mapping[str, agents.Agent[Any]]
-"""The agents that were passed to `durable`, by name."""
+Agents = Sequence[agents.Agent[Any]]
+"""The agents that were passed to `durable`."""
 
 _MARK = "_holdfast_durable"
 _HOSTED_TOOLS = (  # they are a part of the model's call
@@ -83,7 +83,7 @@ def _check_hosted(tool: agents.Tool) -> None:
 
 
 def _check_agent_tool(tool: agents.FunctionTool, agent_name: str | None, known: Agents) -> None:
-    if agent_name not in known:
+    if not any(agent is internals.agent_of(tool) for agent in known):
         raise not_durable(f"the tool {tool.name!r}", f"pass its agent {agent_name!r} to durable too")
     options = internals.agent_tool_options(tool) | {"timeout_seconds": tool.timeout_seconds}
     for option in ("session", "run_config", "timeout_seconds"):
@@ -191,9 +191,11 @@ def durable_handoff(handoff: agents.Handoff[Any, Any], known: Agents) -> agents.
         return handoff
 
     def find(name: str) -> agents.Agent[Any]:
-        if name not in known:
-            raise not_durable(f"the handoff {handoff.tool_name!r}", f"pass its agent {name!r} to durable too")
-        return known[name]
+        matches = [agent for agent in known if agent.name == name]
+        if len(matches) != 1:
+            remedy = f"give its agent {name!r} a unique name" if matches else f"pass its agent {name!r} to durable too"
+            raise not_durable(f"the handoff {handoff.tool_name!r}", remedy)
+        return matches[0]
 
     async def save(context: agents.RunContextWrapper[Any], arguments: str) -> str:
         try:
@@ -201,7 +203,7 @@ def durable_handoff(handoff: agents.Handoff[Any, Any], known: Agents) -> agents.
         except (agents.ModelBehaviorError, agents.UserError) as error:
             raise PermanentError(f"{type(error).__name__}: {error}") from error
         if find(target.name) is not target:
-            raise not_durable(f"the handoff {handoff.tool_name!r}", f"give its agent {target.name!r} a unique name")
+            raise not_durable(f"the handoff {handoff.tool_name!r}", f"pass its agent {target.name!r} to durable too")
         return str(target.name)
 
     @mark

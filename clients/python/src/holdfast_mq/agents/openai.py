@@ -16,7 +16,17 @@ from ._openai_internals import has_persistent_reasoning
 from ._openai_models import DurableProvider, durable_model
 from ._openai_sessions import DurableSession
 from ._openai_steps import Agents, durable_guardrails, durable_handoff, durable_tool
-from ._steps import Notify, Settings, Topic, agent_run, current_run, not_durable, warn_in_plain_task, workflow_job
+from ._steps import (
+    NotDurableError,
+    Notify,
+    Settings,
+    Topic,
+    agent_run,
+    current_run,
+    not_durable,
+    warn_in_plain_task,
+    workflow_job,
+)
 
 __all__ = ["durable", "run"]
 
@@ -34,8 +44,8 @@ def durable(agent: agents.Agent[Any], *sub_agents: agents.Agent[Any]) -> None:
         if id(member) not in found:
             found[id(member)] = member
             pending += [target for target in member.handoffs if isinstance(target, agents.Agent)]
-    known = {member.name: member for member in found.values()}
-    for member in found.values():
+    known = list(found.values())
+    for member in known:
         _make_durable(member, known)
 
 
@@ -57,11 +67,14 @@ async def run(
     if job is None:
         warn_in_plain_task()
         return await agents.Runner.run(agent, input, **options)
-    durable(agent)
-    if options.get("session") is not None:
-        options["session"] = DurableSession(job, options["session"])
     given = options.pop("run_config", None) or {}
-    config = _durable_config(agents.RunConfig(**given) if isinstance(given, dict) else given)
+    try:
+        durable(agent)
+        config = _durable_config(agents.RunConfig(**given) if isinstance(given, dict) else given)
+        if options.get("session") is not None:
+            options["session"] = DurableSession(job, options["session"])
+    except NotDurableError as error:  # inside a tool, the SDK would hide it from everyone but the model
+        raise job._misuse(str(error)) from None
     async with contextlib.AsyncExitStack() as stack:
         if isinstance(given, dict) and "model_provider" not in given:
             stack.push_async_callback(config.model_provider.aclose)
@@ -88,7 +101,7 @@ async def _decide(result: agents.RunResult) -> agents.RunState[Any]:
 
 def _parse_arguments(text: str | None) -> Any:
     try:
-        return json.loads(text or "{}", parse_constant=str)
+        return json.loads(text or "{}")
     except ValueError:
         return text
 

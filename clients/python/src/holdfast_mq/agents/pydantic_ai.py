@@ -7,6 +7,7 @@ from contextvars import ContextVar
 from datetime import datetime
 from typing import Any, NamedTuple
 
+from pydantic import ConfigDict, TypeAdapter
 from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied, exceptions
 from pydantic_ai import durable_exec as engine
 from pydantic_ai.agent import AgentRunResult
@@ -48,6 +49,22 @@ _MODEL_OPERATIONS = (
 )
 
 
+class _Codec:
+    """Saves the bytes in a tool's result as the model gets them, in Base64. JSON_CODEC would read them as UTF-8."""
+
+    def __init__(self) -> None:
+        config = ConfigDict(ser_json_bytes="base64", defer_build=True)
+        self._tool_results: TypeAdapter[Any] = TypeAdapter(engine.CallToolResult, config=config)
+
+    def dump(self, tp: Any, value: Any) -> Any:
+        if tp is engine.CallToolResult:
+            return self._tool_results.dump_python(value, mode="json")
+        return engine.JSON_CODEC.dump(tp, value)
+
+    def load(self, tp: Any, payload: Any) -> Any:
+        return engine.JSON_CODEC.load(tp, payload)
+
+
 class Durable(engine.BaseDurabilityCapability[Any]):
     """Makes each call of the model and of a tool a step, and each approval an ask. It does nothing outside a workflow.
 
@@ -60,7 +77,7 @@ class Durable(engine.BaseDurabilityCapability[Any]):
         engine_name="Holdfast",
         durable_unit_noun="step",
         durable_container_noun="workflow",
-        codec=engine.JSON_CODEC,
+        codec=_Codec(),
         serialization_failure=lambda error: PermanentError(f"a value of the agent is not JSON: {error}"),
         unsupported_runtime_toolset_kinds=frozenset({"function", "mcp", "dynamic"}),
     )
