@@ -129,3 +129,18 @@ test("an ordinary step may not wait, also inside a tool, and a mistake in a tool
     await assert.rejects(jobs.drain(), message);
   }
 });
+
+test("a stopping worker returns a job between two steps of a tool", async () => {
+  const { queue, server } = setUp();
+  const flow = queue.workflow("w", (_: void, job) =>
+    job.nestingStep("tool", async () => {
+      const stored = server.jobs[0]!;
+      const stop = () => {
+        stored.run!.drain();
+        return stored.runs;
+      };
+      return [await job.step("first", stop), await job.step("second", () => stored.runs)];
+    }),
+  );
+  assert.deepEqual(await (await flow.enqueue()).result(), [1, 2]);
+});
