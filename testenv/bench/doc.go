@@ -2,6 +2,7 @@
 // prints a markdown table. `make bench-compare` runs it; docs/contributing/benchmarks.md explains it.
 // `bench jobs` measures job queues instead: speed beside other job systems, memory, timing and large loads.
 // `bench workflows` measures durable workflows beside Restate and DBOS.
+// `bench agents` measures Pydantic AI's agents beside the same agents on DBOS.
 // `bench output` measures the delay of streamed tokens beside an ordinary stream and DBOS.
 // `bench http` measures the HTTP gateway beside Restate's ingress and the Go library, and its memory with many followers.
 // `bench cluster` measures replicated systems on a simulated slow disk (./slowdisk), and compares releases.

@@ -23,6 +23,7 @@ func main() {
 		Growth   growthConfig   `cmd:"" help:"Measure how much of its rate each work keeps at ten times its size."`
 
 		Workflows workflowsConfig `cmd:"" help:"Measure durable workflows beside Restate and DBOS."`
+		Agents    agentsConfig    `cmd:"" help:"Measure Pydantic AI's agents beside the same agents on DBOS."`
 		Output    outputConfig    `cmd:"" help:"Measure the delay of streamed tokens beside an ordinary stream and DBOS."`
 		HTTP      httpConfig      `cmd:"" help:"Measure the HTTP gateway beside Restate's ingress and the Go library."`
 		Cluster   clusterConfig   `cmd:"" help:"Measure replicated systems on a slow disk, and Holdfast against a baseline."`
@@ -38,6 +39,8 @@ func main() {
 		err = measureJobs(ctx, &cli.Jobs, os.Stdout, os.Stderr)
 	case "workflows":
 		err = measureWorkflows(ctx, &cli.Workflows, os.Stdout, os.Stderr)
+	case "agents":
+		err = measureAgents(ctx, &cli.Agents, os.Stdout, os.Stderr)
 	case "output":
 		err = measureOutput(ctx, &cli.Output, os.Stdout, os.Stderr)
 	case "http":

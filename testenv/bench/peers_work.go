@@ -58,6 +58,7 @@ type stepResult struct {
 	Median   float64   `json:"median_ms"`
 	Delays   []float64 `json:"delays_ms"`
 	Versions string    `json:"versions"`
+	Bytes    int       `json:"bytes"` // what the agents have read from Holdfast
 }
 
 // A jobClient loads one job system.

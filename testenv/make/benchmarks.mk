@@ -21,6 +21,17 @@ bench-workflows bench-http:
 	PATH=$$(echo $(CURDIR)/.cache/restate/node_modules/@restatedev/restate-server-*/bin):$$PATH \
 	  unshare --net sh -c 'ip link set lo up && exec "$$@"' - bin/bench-compare $(@:bench-%=%) $(ARGS)
 
+# Only this benchmark installs DBOS for Python. Its network namespace keeps the packages' telemetry on the machine.
+AGENTS_VENV := $(CURDIR)/.cache/venv-agents
+$(AGENTS_VENV)/installed: testenv/bench/agents-requirements.txt
+	python3 -m venv --clear $(@D)
+	$(@D)/bin/pip install --quiet -r $<
+	touch $@
+
+bench-agents: bin/bench-compare $(AGENTS_VENV)/installed ## Pydantic AI's agents beside DBOS; needs root and PostgreSQL (ARGS="--only=64")
+	go mod download
+	unshare --net sh -c 'ip link set lo up && exec "$$@"' - bin/bench-compare agents --python=$(AGENTS_VENV)/bin/python $(ARGS)
+
 bench-output: bin/bench-compare packages testenv/clients/node_modules/.package-lock.json ## the delay of streamed tokens beside an ordinary stream and DBOS; needs PostgreSQL (ARGS="--jobs=10")
 	bin/bench-compare output $(ARGS)
 
