@@ -98,6 +98,6 @@ func runGoTutorial(t *testing.T, dir string, c, operator cluster) {
 	checkOrder(t, out, "Lisbon[320.jpg 1280.jpg] <nil>")
 
 	out = c.run(t, "bash", "-ec", dir+"/workflows")
-	checkOrder(t, out, "flight-1, hotel-Lisbon", "cancelling flight-2", "no hotel in Atlantis", "paying 120", "approved by Ada",
-		"charging ada-1", "months: 1", "[you said hello]", "screening O1", "[parcel with book parcel with lamp]")
+	checkOrder(t, out, "flight-1, hotel-Lisbon", "cancelling flight-2", "no hotel in Atlantis", "to the manager", "paying 120", "paid",
+		"charging ada-1", "months: 1", "screening O1", "[parcel with book parcel with lamp]")
 }

@@ -68,13 +68,11 @@ flight-1, hotel in Lisbon
 booking flight-2
 cancelling flight-2
 no hotel in Atlantis
-please approve 120
+to the manager: Pay 120 EUR?
 paying 120
-approved by Ada
+paid
 charging ada-1
 cancelled in month 1
-['hello', 'you said hello']
-you said hello
 screening O1
 charging O1
 ['parcel with book', 'parcel with lamp']
@@ -104,7 +102,7 @@ func TestPythonTutorial(t *testing.T) {
 	}
 
 	p.install(t, "pytest", "gunicorn", "fastapi", "uvicorn")
-	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "22 passed") {
+	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "20 passed") {
 		t.Errorf("pytest: %v\n%s", err, out)
 	}
 	p.serves(t, "sent a test to a child", "gunicorn", "--preload", "--workers=2", "--bind=fd://3", "preloaded:app")

@@ -82,13 +82,11 @@ console.log(response.status, await mail.job({ seq }).result());
 const typeScriptWorkflowsOutput = `flight T1, hotel in Lisbon
 cancelled flight T2
 no hotel in Atlantis
-please approve 120
-paid 120
-approved by Ada
+to the manager: Pay 120 EUR?
+paying 120
+paid
 charged ada-1
 1
-[ 'hello', 'you said hello' ]
-you said hello
 screened O1
 charged O1
 [ 'parcel with book', 'parcel with lamp' ]

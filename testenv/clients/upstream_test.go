@@ -9,9 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -59,7 +57,7 @@ func TestUpstreamRecipes(t *testing.T) {
 		checkOrder(t, readPage(t, "docs/examples/go/contacts/main.go"), block[1])
 	}
 	node := newNodeProject(t, upstreamExamples)
-	node.succeeds(t, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "--skipLibCheck", "contacts.ts", "answer.ts")
+	node.succeeds(t, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "--skipLibCheck", "contacts.ts")
 	venv := newVenv(t, cmp.Or(os.Getenv("PYTHON"), "python3"), "otel", "httpx==0.29.0")
 	goProgram := filepath.Join(t.TempDir(), "contacts")
 	runGo(t, goExample, "go build -o "+goProgram+" ./contacts")
@@ -76,7 +74,6 @@ func TestUpstreamRecipes(t *testing.T) {
 			checks = append(checks, startBacklog(t, c, cmd, form, &limitedUpstream{retryAfter: retryAfter}))
 		}
 	}
-	checkAISDKRecipe(t, node)
 	for _, finishes := range checks {
 		finishes(t)
 	}
@@ -99,30 +96,5 @@ func startBacklog(t *testing.T, c cluster, worker *exec.Cmd, form string, upstre
 			t.Errorf("%s; want 100 served, and some rejected", result)
 		}
 		t.Log(result)
-	}
-}
-
-// checkAISDKRecipe lets a model reject two calls, and fail in the middle of the third, for a job with two attempts.
-func checkAISDKRecipe(t *testing.T, node nodeProject) {
-	var calls atomic.Int32
-	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		const chunk = "data: {\"choices\":[{\"index\":0,\"delta\":{\"content\":%q},\"finish_reason\":%s}]}\n\n"
-		switch calls.Add(1) {
-		case 1, 2:
-			http.Error(w, `{"error":{"message":"rate limit reached"}}`, http.StatusTooManyRequests)
-		case 3:
-			_, _ = fmt.Fprintf(w, chunk+"data: {\"error\":{\"message\":\"overloaded\"}}\n\n", "Let me", "null")
-		default:
-			_, _ = fmt.Fprintf(w, chunk+"data: [DONE]\n\n", "Because", `"stop"`)
-		}
-	}))
-	defer model.Close()
-	worker := node.command(t, "node", "answer.js")
-	worker.Env = append(worker.Env, "OPENAI_API_KEY=test", "OPENAI_BASE_URL="+model.URL)
-	node.server.holdfast(t, "queue", "add", "AGENTS")
-	startLogging(t, worker, "")
-	answer := node.server.holdfast(t, "job", "add", "AGENTS", "answer", `{"question":"why?"}`, "--max-attempts", "2", "--wait")
-	if !strings.Contains(answer, `"Because"`) || calls.Load() != 4 {
-		t.Errorf("after %d calls the result is %s; want the answer of the fourth", calls.Load(), answer)
 	}
 }

@@ -21,7 +21,7 @@ check-libraries: $(JS_MODULES) clients-python ## types and linters of the TypeSc
 	cd clients/python && ruff check && ruff format --diff && mypy && PYTHONPATH=src lint-imports --no-cache
 	cd docs/examples/python && ruff check --no-cache && ruff format --no-cache --diff && \
 	  MYPYPATH=../../../clients/python/src mypy --strict --cache-dir $(VENV)/mypy .
-	ruff check --no-cache --config docs/examples/python/ruff.toml docs/examples/{webhooks,upstream}
+	ruff check --no-cache --config docs/examples/python/ruff.toml docs/examples/{agents,webhooks,upstream}
 	cd clients/python && ruff check ../../testenv/clients/{.,corpus/python}/*.py --config pyproject.toml
 
 check-scripts: testenv/clients/node_modules/.package-lock.json $(JS_MODULES) clients-python ## types and linters of the web console, the launchers and the scripts

@@ -1,10 +1,9 @@
 from holdfast_mq.testing import TestNode
 
-from workflows import expense, queue
+from workflows import queue, trip
 
 
-def test_an_expense_is_paid(holdfast_node: TestNode) -> None:
+def test_a_trip_is_booked(holdfast_node: TestNode) -> None:
     with queue.worker():
-        claim = expense.enqueue(120)
-        claim.signal("approve", "Ada")
-        assert claim.result(timeout=30) == "approved by Ada"
+        booking = trip.enqueue("1", "Lisbon")
+        assert booking.result(timeout=30) == "flight-1, hotel in Lisbon"

@@ -2,18 +2,27 @@ from unittest.mock import patch
 
 import pytest
 from holdfast_mq import PermanentError, StepFailedError
+from holdfast_mq.errors import ResultLostError
 from holdfast_mq.testing import TestClient
 
-from workflows import agent, expense, order, say, subscription, trip
+from workflows import approve_all, expense, order, queue, subscription, trip
 
 
-def test_a_late_approval_follows_a_reminder(holdfast: TestClient) -> None:
+def test_the_director_approves_after_a_day(holdfast: TestClient) -> None:
     claim = expense.enqueue(120)
     holdfast.advance("25h")
-    assert "remind" in claim.info().steps
-    claim.signal("approve", "Ada")
+    assert [ask.name for ask in queue.asks()] == ["director"]
+    approve_all()
     holdfast.drain()
-    assert claim.result() == "approved by Ada"
+    assert claim.result() == "paid"
+
+
+def test_a_rejection_is_no_timeout(holdfast: TestClient) -> None:
+    rejected, ignored = expense.enqueue(120), expense.enqueue(80)
+    holdfast.advance("1h")
+    next(queue.asks()).answer(False)
+    holdfast.drain()
+    assert (rejected.result(), ignored.result()) == ("rejected", "expired")
 
 
 def test_a_subscription_charges_each_month(holdfast: TestClient, capsys: pytest.CaptureFixture[str]) -> None:
@@ -42,39 +51,23 @@ def test_a_failed_order_is_recalled_and_refunded(holdfast: TestClient, capsys: p
 
 
 def test_a_trip_whose_result_is_too_large_keeps_its_flight(holdfast: TestClient, capsys: pytest.CaptureFixture[str]) -> None:
-    handle = trip.enqueue("4" * 140_000, "x" * 140_000)
-    holdfast.drain()
-    assert handle.info().state == "done"
+    handle = trip.enqueue("4" * 2**20, "Lisbon")
+    with patch("workflows.book_hotel", lambda city: "x" * 3 * 2**20):
+        holdfast.drain()
+    with pytest.raises(ResultLostError):
+        handle.result()
     assert "cancelling" not in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("value", ["", False, 0, None])
-def test_empty_and_false_values_count_as_answers(holdfast: TestClient, value: object) -> None:
-    plan, claim = subscription.enqueue("ada", 1), expense.enqueue(0)
+def test_empty_and_false_values_count_as_signals(holdfast: TestClient, value: object) -> None:
+    plan = subscription.enqueue("ada", 1)
     plan.signal("cancel", value)
-    claim.signal("reject", value)
     holdfast.advance(0)
-    assert (plan.result(), claim.result()) == (1, f"rejected by {value}")
+    assert plan.result() == 1
 
 
 def test_an_order_may_be_empty(holdfast: TestClient) -> None:
     purchase = order.enqueue("", [])
     holdfast.drain()
     assert purchase.result() == []
-
-
-@pytest.mark.parametrize("text", ["", "a\n\x1b" + "🙂" * 600], ids=["empty", "long"])
-def test_any_message_is_answered(holdfast: TestClient, text: str) -> None:
-    chat = say("ada", text, "m1")
-    holdfast.drain()
-    assert chat.result() == [text, f"you said {text}"]
-
-
-def test_a_message_for_a_chat_that_has_just_ended_starts_another(holdfast: TestClient) -> None:
-    unique = agent.using(unique="ada")
-    ended = unique.enqueue()
-    holdfast.drain()
-    with patch.object(type(agent), "enqueue", side_effect=[ended, unique.enqueue()]):
-        chat = say("ada", "hello", "m1")
-    holdfast.drain()
-    assert chat.result() == ["hello", "you said hello"]

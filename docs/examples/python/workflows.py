@@ -1,11 +1,9 @@
-import asyncio
-import itertools
-from collections.abc import AsyncIterator
+from queue import SimpleQueue
 
-from holdfast_mq import Handle, Holdfast, Job, PermanentError, StepFailedError
-from holdfast_mq.errors import RejectedError
+from holdfast_mq import Ask, Holdfast, Job, PermanentError, StepFailedError
 
 queue = Holdfast().queue("FLOWS")
+inbox: SimpleQueue[Ask] = SimpleQueue()
 
 
 def book_flight(id: str) -> str:
@@ -25,8 +23,9 @@ def book_hotel(city: str) -> str:
     return f"hotel in {city}"
 
 
-def notify(text: str) -> None:
-    print(text)
+def send_mail(ask: Ask) -> None:
+    print(f"to the {ask.name}: {ask.question}")
+    inbox.put(ask)
 
 
 def pay(amount: int) -> None:
@@ -53,12 +52,6 @@ def send_parcel(item: str) -> str:
 
 def recall(parcel: str) -> None:
     print(f"recalling {parcel}")
-
-
-async def ask_model(history: list[str]) -> AsyncIterator[str]:
-    for word in ("you ", "said ", history[-1]):
-        await asyncio.sleep(0.01)
-        yield word
 
 
 @queue.task("undo-trip")
@@ -107,17 +100,16 @@ def order(job: Job, id: str, items: list[str]) -> list[str]:
 
 @queue.workflow("expense")
 def expense(job: Job, amount: int) -> str:
-    job.step("ask", notify, f"please approve {amount}")
-    decision = job.wait_for_any("decision", signals=["approve", "reject"], timeout="1d")
-    if decision is None:
-        job.step("remind", notify, f"please approve {amount} soon")
-        decision = job.wait_for_any("last-call", signals=["approve", "reject"], timeout="2d")
-    if decision is None:
+    question = f"Pay {amount} EUR?"
+    approved = job.ask("manager", question, "1d", type=bool, notify=send_mail)
+    if approved is None:
+        approved = job.ask("director", question, "2d", type=bool, notify=send_mail)
+    if approved is None:
         return "expired"
-    if decision.name == "reject":
-        return f"rejected by {decision.value}"
+    if not approved:
+        return "rejected"
     job.step("pay", pay, amount)
-    return f"approved by {decision.value}"
+    return "paid"
 
 
 @queue.workflow("subscription")
@@ -128,54 +120,22 @@ def subscription(job: Job, customer: str, month: int) -> int:
     job.restart(customer, month + 1)
 
 
-@queue.workflow("agent", on_unread="restart")
-async def agent(job: Job) -> list[str]:
-    history: list[str] = []
-
-    async def answer() -> str:
-        text = ""
-        async for word in ask_model(history):
-            text += word
-            job.set_progress(text[-120:])
-        return text
-
-    for turn in itertools.count():
-        question = await job.areceive(f"question-{turn}", "chat", "1h", type=str)
-        if question is None or question == "bye":
-            break
-        history.append(question)
-        history.append(await job.astep(f"answer-{turn}", answer))
-    return history[-20:]
-
-
-def say(user: str, text: str, id: str) -> Handle[list[str]]:
-    while True:
-        chat = agent.using(unique=user).enqueue()
-        try:
-            chat.send("chat", text, id=id)
-            return chat
-        except RejectedError:
-            if chat.info().state not in ("done", "dead", "cancelled"):
-                raise
+def approve_all() -> None:
+    for ask in queue.asks():
+        print(ask.question, ask.answer(True))
 
 
 def main() -> None:
     print(trip.enqueue("1", "Lisbon").result())
     print(trip.enqueue("2", "Atlantis").result())
 
-    expense.using(id="expense-7").enqueue(120)
-    claim = expense.handle(id="expense-7")
-    claim.signal("approve", "Ada")
+    claim = expense.enqueue(120)
+    inbox.get().answer(True)
     print(claim.result())
 
     plan = subscription.enqueue("ada", 1)
     plan.signal("cancel")
     print(f"cancelled in month {plan.result()}")
-
-    say("ada", "hello", "m1")
-    chat = say("ada", "bye", "m2")
-    print(chat.result())
-    print(chat.info().progress)
 
     print(order.enqueue("O1", ["book", "lamp"]).result())
 

@@ -1,16 +1,24 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TestClient } from "@holdfast-mq/client/testing";
-import { agent, expense, holdfast, order, say, subscription, trip } from "./workflows.js";
+import { approveAll, expense, flows, holdfast, order, subscription, trip } from "./workflows.js";
 
-test("an expense is approved after a reminder", async () => {
+test("the director approves after a day", async () => {
   const jobs = new TestClient(holdfast);
   const request = await expense.enqueue({ amount: 120 });
   await jobs.advance("25h");
-  const { steps } = await request.info();
-  assert.equal(steps.find((step) => step.name === "remind")?.state, "done");
-  await request.signal("approve", "Ada");
-  assert.equal(await request.result(), "approved by Ada");
+  for await (const ask of flows.asks()) assert.equal(ask.name, "director");
+  await approveAll();
+  assert.equal(await request.result(), "paid");
+});
+
+test("a rejection is no timeout", async () => {
+  const jobs = new TestClient(holdfast);
+  const rejected = await expense.enqueue({ amount: 120 });
+  await jobs.advance("1h");
+  for await (const ask of flows.asks()) await ask.answer(false);
+  const ignored = await expense.enqueue({ amount: 80 });
+  assert.deepEqual([await rejected.result(), await ignored.result()], ["rejected", "expired"]);
 });
 
 test("a subscription charges each month until it is cancelled", async (t) => {
@@ -45,24 +53,12 @@ test("an order that fails recalls its parcels and is refunded", async (t) => {
   assert.deepEqual(lines, ["screened O2", "charged O2", "recalled parcel with book", "refunded O2"]);
 });
 
-test("empty and false values count as answers", async (t) => {
+test("empty and false values count as signals", async (t) => {
   t.mock.method(console, "log", () => {});
   for (const value of ["", false, 0, null]) {
     new TestClient(holdfast);
     const plan = await subscription.enqueue({ customer: "ada", month: 1 });
     await plan.signal("cancel", value);
     assert.equal(await plan.result(), 1);
-    const request = await expense.enqueue({ amount: 0 });
-    await request.signal("reject", value);
-    assert.equal(await request.result(), `rejected by ${value}`);
   }
-  assert.deepEqual(await (await say("ada", "", "m1")).result(), ["", "you said "]);
-});
-
-test("a message for a chat that has just ended starts another", async (t) => {
-  const jobs = new TestClient(holdfast);
-  const ended = await agent.enqueue(undefined, { unique: "ada" });
-  await jobs.drain();
-  t.mock.method(agent, "enqueue", async () => ended, { times: 1 });
-  assert.deepEqual(await (await say("ada", "hello", "m1")).result(), ["hello", "you said hello"]);
 });

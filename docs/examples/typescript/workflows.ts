@@ -1,14 +1,21 @@
-import { Holdfast, PermanentError, StepFailedError } from "@holdfast-mq/client";
+import { EventEmitter, once } from "node:events";
+import { type Ask, Holdfast, PermanentError, StepFailedError } from "@holdfast-mq/client";
 
 // These functions stand for other services.
 const bookFlight = async (id: string) => `flight ${id}`;
 const cancelFlight = async (flight: string) => console.log(`cancelled ${flight}`);
-const notify = async (text: string) => console.log(text);
-const pay = async (amount: number) => console.log(`paid ${amount}`);
+const pay = async (amount: number) => console.log(`paying ${amount}`);
 const charge = async (idempotencyKey: string) => console.log(`charged ${idempotencyKey}`);
 const refund = async (idempotencyKey: string) => console.log(`refunded ${idempotencyKey}`);
 const screenForFraud = async (id: string) => console.log(`screened ${id}`);
 const recall = async (parcel: string) => console.log(`recalled ${parcel}`);
+
+const inbox = new EventEmitter();
+
+function sendMail(ask: Ask) {
+  console.log(`to the ${ask.name}: ${ask.question}`);
+  inbox.emit("mail", ask);
+}
 
 async function sendParcel(item: string) {
   if (item === "piano") throw new PermanentError("too heavy");
@@ -19,10 +26,6 @@ async function bookHotel(city: string) {
   if (city === "Atlantis") throw new PermanentError("no such city");
   if (city === "Venice") throw new Error("the booking service is busy");
   return `hotel in ${city}`;
-}
-
-async function* askModel(history: string[]) {
-  yield* ["you ", "said ", history.at(-1)];
 }
 
 export const holdfast = new Holdfast();
@@ -70,17 +73,13 @@ export const order = flows.workflow(
 );
 
 export const expense = flows.workflow("expense", async ({ amount }: { amount: number }, job) => {
-  const signals = ["approve", "reject"];
-  await job.step("ask", () => notify(`please approve ${amount}`));
-  let decision = await job.waitForAny<string>("decision", { signals, timeout: "1d" });
-  if (!decision) {
-    await job.step("remind", () => notify(`${amount} still needs your approval`));
-    decision = await job.waitForAny<string>("last-call", { signals, timeout: "2d" });
-  }
-  if (!decision) return "expired";
-  if (decision.name === "reject") return `rejected by ${decision.value}`;
+  const question = `Pay ${amount} EUR?`;
+  let approved = await job.ask<boolean>("manager", question, { timeout: "1d", notify: sendMail });
+  approved ??= await job.ask<boolean>("director", question, { timeout: "2d", notify: sendMail });
+  if (approved === undefined) return "expired";
+  if (approved !== true) return "rejected";
   await job.step("pay", () => pay(amount));
-  return `approved by ${decision.value}`;
+  return "paid";
 });
 
 type Subscription = { customer: string; month: number };
@@ -91,33 +90,9 @@ export const subscription = flows.workflow("subscription", async ({ customer, mo
   return job.restart({ customer, month: month + 1 });
 });
 
-export const agent = flows.workflow("agent", { onUnread: "restart" }, async (_: void, job) => {
-  const history: string[] = [];
-  for (let turn = 0; ; turn++) {
-    const question = await job.receive<string>(`question-${turn}`, "chat", "1h");
-    if (question === undefined || question === "bye") return history.slice(-20);
-    const answer = await job.step(`answer-${turn}`, async () => {
-      let text = "";
-      for await (const word of askModel([...history, question])) {
-        text += word;
-        job.progress(text.slice(-150));
-      }
-      return text;
-    });
-    history.push(question, answer);
-  }
-});
-
-export async function say(user: string, text: string, id: string) {
-  for (;;) {
-    const chat = await agent.enqueue(undefined, { unique: user });
-    try {
-      await chat.send("chat", text, { id });
-      return chat;
-    } catch (error) {
-      const { state } = await chat.info();
-      if (!["done", "dead", "cancelled"].includes(state)) throw error;
-    }
+export async function approveAll() {
+  for await (const ask of flows.asks()) {
+    console.log(ask.question, await ask.answer(true));
   }
 }
 
@@ -127,19 +102,15 @@ async function main() {
   console.log(await (await trip.enqueue({ id: "T1", city: "Lisbon" })).result());
   console.log(await (await trip.enqueue({ id: "T2", city: "Atlantis" })).result());
 
-  await expense.enqueue({ amount: 120 }, { id: "expense-7" });
-  const request = expense.job({ id: "expense-7" }); // usually in another process
-  await request.signal("approve", "Ada");
+  const mail = once(inbox, "mail");
+  const request = await expense.enqueue({ amount: 120 });
+  const [ask] = (await mail) as [Ask];
+  await ask.answer(true);
   console.log(await request.result());
 
   const plan = await subscription.enqueue({ customer: "ada", month: 1 });
   await plan.signal("cancel");
   console.log(await plan.result());
-
-  await say("ada", "hello", "m1");
-  const chat = await say("ada", "bye", "m2");
-  console.log(await chat.result());
-  console.log((await chat.info()).progress); // a page would poll this during the chat
 
   console.log(await (await order.enqueue({ id: "O1", items: ["book", "lamp"] })).result());
 

@@ -6,11 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"iter"
 	"log"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -41,7 +39,13 @@ func bookHotel(city string) (string, error) {
 
 func cancelFlight(flight string) (any, error) { return call("cancelling", flight) }
 
-func notify(text string) (any, error) { return call(text) }
+var inbox = make(chan *holdfast.OpenAsk, 10)
+
+func sendMail(ask *holdfast.OpenAsk) error {
+	fmt.Printf("to the %s: %s\n", ask.Name, ask.Question)
+	inbox <- ask
+	return nil
+}
 
 func pay(amount int) (any, error) { return call("paying", amount) }
 
@@ -58,10 +62,6 @@ func sendParcel(item string) (string, error) {
 		return "", holdfast.Permanent(errors.New("too heavy"))
 	}
 	return "parcel with " + item, nil
-}
-
-func askModel(question string) iter.Seq[string] {
-	return strings.SplitAfterSeq("you said "+question, " ")
 }
 
 const day = 24 * time.Hour
@@ -155,29 +155,21 @@ type Claim struct{ Amount int }
 var Expense = holdfast.NewWorkflow[Claim, string]("FLOWS", "expense")
 
 func expense(ctx context.Context, job *holdfast.Job, claim Claim) (string, error) {
-	_, err := holdfast.Step(ctx, job, "ask", func() (any, error) { return notify("please approve") })
-	if err != nil {
-		return "", err
-	}
-	answers := holdfast.Sources{Signals: []string{"approve", "reject"}}
-	decision, decided, err := holdfast.WaitForAny[string](ctx, job, "decision", answers, day)
-	if err == nil && !decided {
-		_, err = holdfast.Step(ctx, job, "remind", func() (any, error) { return notify("last call") })
-		if err != nil {
-			return "", err
-		}
-		decision, decided, err = holdfast.WaitForAny[string](ctx, job, "last-call", answers, 2*day)
+	question := fmt.Sprintf("Pay %d EUR?", claim.Amount)
+	approved, answered, err := holdfast.Ask[bool](ctx, job, "manager", question, day, sendMail)
+	if err == nil && !answered {
+		approved, answered, err = holdfast.Ask[bool](ctx, job, "director", question, 2*day, sendMail)
 	}
 	switch {
 	case err != nil:
 		return "", err
-	case !decided:
+	case !answered:
 		return "expired", nil
-	case decision.Name == "reject":
-		return "rejected by " + decision.Value, nil
+	case !approved:
+		return "rejected", nil
 	}
 	_, err = holdfast.Step(ctx, job, "pay", func() (any, error) { return pay(claim.Amount) })
-	return "approved by " + decision.Value, err
+	return "paid", err
 }
 
 type Period struct {
@@ -198,30 +190,6 @@ func subscription(ctx context.Context, job *holdfast.Job, p Period) (int, error)
 	return 0, Subscription.Restart(ctx, job, Period{p.Customer, p.Month + 1})
 }
 
-var Agent = holdfast.NewWorkflow[struct{}, []string]("FLOWS", "agent", holdfast.OnUnread("restart"))
-
-func agent(ctx context.Context, job *holdfast.Job, _ struct{}) ([]string, error) {
-	var history []string
-	for turn := 0; ; turn++ {
-		question, ok, err := holdfast.Receive[string](ctx, job, fmt.Sprint("question-", turn), "chat", time.Hour)
-		if err != nil || !ok || question == "bye" {
-			return history[max(len(history)-20, 0):], err
-		}
-		answer, err := holdfast.Step(ctx, job, fmt.Sprint("answer-", turn), func() (string, error) {
-			var text strings.Builder
-			for word := range askModel(question) {
-				text.WriteString(word)
-				_ = job.SetProgress(text.String()[max(text.Len()-500, 0):])
-			}
-			return text.String(), nil
-		})
-		if err != nil {
-			return nil, err
-		}
-		history = append(history, answer)
-	}
-}
-
 func bookTrips(ctx context.Context, c *holdfast.Client) {
 	for _, booking := range []Booking{{1, "Lisbon"}, {2, "Atlantis"}} {
 		job := must(Trip.Enqueue(ctx, c, booking))
@@ -229,12 +197,16 @@ func bookTrips(ctx context.Context, c *holdfast.Client) {
 	}
 }
 
-func approveExpense(ctx context.Context, c *holdfast.Client) {
-	if must(Expense.Enqueue(ctx, c, Claim{120}, holdfast.ID("expense-7"))).Duplicate {
-		return // an earlier run of this program has approved it
+func approveAll(ctx context.Context, c *holdfast.Client) {
+	for ask, err := range c.Asks(ctx, "FLOWS") {
+		check(err)
+		fmt.Println(string(ask.Question), must(ask.Answer(ctx, true)))
 	}
-	job := Expense.ByID(c, "expense-7")
-	check(job.Signal(ctx, "approve", "Ada"))
+}
+
+func approveExpense(ctx context.Context, c *holdfast.Client) {
+	job := must(Expense.Enqueue(ctx, c, Claim{120}))
+	must((<-inbox).Answer(ctx, true))
 	fmt.Println(must(job.Result(ctx)))
 }
 
@@ -242,29 +214,6 @@ func subscribe(ctx context.Context, c *holdfast.Client) {
 	job := must(Subscription.Enqueue(ctx, c, Period{"ada", 1}))
 	check(job.Signal(ctx, "cancel", nil))
 	fmt.Println("months:", must(job.Result(ctx)))
-}
-
-func say(ctx context.Context, c *holdfast.Client, user, text, id string) (*holdfast.Ref[struct{}, []string], error) {
-	for {
-		chat, err := Agent.Enqueue(ctx, c, struct{}{}, holdfast.Unique(user))
-		if err != nil {
-			return nil, err
-		}
-		_, err = chat.Send(ctx, "chat", text, holdfast.ID(id))
-		if err == nil {
-			return chat, nil
-		}
-		if info, unknown := chat.Info(ctx); unknown != nil || info.Ended.IsZero() {
-			return nil, err
-		}
-	}
-}
-
-func chat(ctx context.Context, c *holdfast.Client) {
-	job := must(say(ctx, c, "ada", "hello", "m1"))
-	fmt.Println("so far:", must(job.Info(ctx)).Progress)
-	job = must(say(ctx, c, "ada", "bye", "m2"))
-	fmt.Println(must(job.Result(ctx)))
 }
 
 func main() {
@@ -275,12 +224,11 @@ func main() {
 	worker.Go(func() {
 		check(c.Work(ctx, holdfast.Worker{}, Trip.Handle(trip), UndoTrip.Handle(undoTrip),
 			Order.Handle(order), Ship.Handle(ship), UndoOrder.Handle(undoOrder),
-			Expense.Handle(expense), Subscription.Handle(subscription), Agent.Handle(agent)))
+			Expense.Handle(expense), Subscription.Handle(subscription)))
 	})
 	bookTrips(ctx, c)
 	approveExpense(ctx, c)
 	subscribe(ctx, c)
-	chat(ctx, c)
 	fmt.Println(must(must(Order.Enqueue(ctx, c, Purchase{"O1", []string{"book", "lamp"}})).Result(ctx)))
 	stop()
 	worker.Wait()

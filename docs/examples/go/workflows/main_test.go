@@ -3,23 +3,19 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
 )
 
-func TestApprovalAfterTheReminder(t *testing.T) {
+func TestTheDirectorApprovesAfterADay(t *testing.T) {
 	ctx, c := t.Context(), holdfast.NewTestClient()
 	job := must(Expense.Enqueue(ctx, c.Client, Claim{120}))
 	check(c.Advance(ctx, 25*time.Hour, Expense.Handle(expense)))
-	if step := must(job.Info(ctx)).Steps[2]; step.Name != "remind" || step.State != "done" {
-		t.Errorf("got %v, want the reminder", step)
-	}
-	check(job.Signal(ctx, "approve", "Ada"))
+	approveAll(ctx, c.Client)
 	check(c.Drain(ctx, Expense.Handle(expense)))
-	if got := must(job.Result(ctx)); got != "approved by Ada" {
+	if got := must(job.Result(ctx)); got != "paid" {
 		t.Error(got)
 	}
 }
@@ -49,15 +45,6 @@ func Example_cancelledTrip() {
 	// cancelling flight-3
 }
 
-func Example_agentProgress() {
-	ctx, c := context.Background(), holdfast.NewTestClient()
-	job := must(Agent.Enqueue(ctx, c.Client, struct{}{}))
-	must(job.Send(ctx, "chat", "hello"))
-	check(c.Advance(ctx, time.Minute, Agent.Handle(agent)))
-	fmt.Println(must(job.Info(ctx)).Progress)
-	// Output: you said hello
-}
-
 func Example_failedOrder() {
 	ctx, c := context.Background(), holdfast.NewStrictTestClient()
 	must(Order.Enqueue(ctx, c.Client, Purchase{"O2", []string{"book", "piano"}}))
@@ -82,15 +69,5 @@ func TestEmptyValuesCount(t *testing.T) {
 		if months := must(plan.Result(ctx)); months != 1 {
 			t.Errorf("a cancel with %#v ends after %d months", value, months)
 		}
-	}
-}
-
-func TestAgentAnswersEmptyAndLongMessages(t *testing.T) {
-	ctx, c := t.Context(), holdfast.NewStrictTestClient()
-	must(say(ctx, c.Client, "bob", "", "m1"))
-	chat := must(say(ctx, c.Client, "bob", strings.Repeat("größe\n", 200)+"end", "m2"))
-	check(c.Drain(ctx, Agent.Handle(agent)))
-	if progress := must(chat.Info(ctx)).Progress; len(must(chat.Result(ctx))) != 2 || !strings.HasSuffix(progress, "end") {
-		t.Errorf("got %q with the progress %q", must(chat.Result(ctx)), progress)
 	}
 }

@@ -2,7 +2,8 @@ import { Holdfast } from "@holdfast-mq/client";
 import { TestClient } from "@holdfast-mq/client/testing";
 
 const holdfast = new Holdfast();
-const approval = holdfast.queue("EXPENSES").workflow("approval", (_: void, job) => job.waitFor("approved", "3d"));
+const expenses = holdfast.queue("EXPENSES");
+const approval = expenses.workflow("approval", (_: void, job) => job.ask("manager", "Pay 120 EUR?", { timeout: "3d" }));
 
 test("an approval may take two days", async () => {
   jest.useFakeTimers();
@@ -10,6 +11,6 @@ test("an approval may take two days", async () => {
   const job = await approval.enqueue();
   await jobs.advance("2d");
   expect(await job.info()).toMatchObject({ state: "delayed", heldBy: "signal" });
-  await job.signal("approved", "by Ada");
-  expect(await job.result()).toBe("by Ada");
+  for await (const ask of expenses.asks()) await ask.answer(true);
+  expect(await job.result()).toBe(true);
 });

@@ -1,7 +1,7 @@
 // The page needs no library: EventSource reconnects, and continues after the last event that it has received.
-import type { Links } from "./server.js";
+import type { Review } from "./server.js";
 
-type Line = { position: number; topic: string; step?: string; value: string };
+type Line = { position: number; topic: string; step?: string; value: unknown };
 
 const form = document.querySelector("form")!;
 const draft = document.querySelector("blockquote")!;
@@ -10,18 +10,19 @@ const status = document.querySelector("output")!;
 let source: EventSource | undefined;
 let retry: number | undefined;
 
-function follow(links: Links, failures = 0): void {
+function follow(link: string, failures = 0): void {
   source?.close();
   clearTimeout(retry);
-  const events = new EventSource(links.events);
+  const events = new EventSource(link);
   source = events;
   let lines: Line[] = [];
+  let review: Review | undefined;
 
   function show(current: Line[]): void {
     lines = current;
     // The review has the whole draft, so nobody approves a text that lacks a token.
-    const review = lines.find((line) => line.topic === "review");
-    draft.textContent = review?.value ?? lines.map((line) => line.value).join("");
+    review = lines.find((line) => line.topic === "review")?.value as Review | undefined;
+    draft.textContent = review?.draft ?? lines.map((line) => line.value).join("");
     decision.disabled = !review;
     status.value = review ? "Waiting for your decision." : "Writing…";
   }
@@ -46,13 +47,13 @@ function follow(links: Links, failures = 0): void {
     status.value = "Reconnecting…";
     if (events.readyState !== EventSource.CLOSED) return;
     // EventSource gives up after an error status, such as a proxy's 502.
-    if (failures < 5) retry = window.setTimeout(() => follow(links, failures + 1), 1000 * 2 ** failures);
+    if (failures < 5) retry = window.setTimeout(() => follow(link, failures + 1), 1000 * 2 ** failures);
     else status.value = "The link has expired, or the gateway is down.";
   };
 
   decision.disabled = true;
   for (const choice of ["approve", "discard"] as const) {
-    document.getElementById(choice)!.onclick = () => post(links[choice]).catch(report);
+    document.getElementById(choice)!.onclick = () => post(review![choice]).catch(report);
   }
 }
 
@@ -67,9 +68,9 @@ function report(error: Error): void {
 }
 
 async function start(): Promise<void> {
-  const links = await post("/posts", form.querySelector("input")!.value);
-  sessionStorage.setItem("links", links);
-  follow(JSON.parse(links) as Links);
+  const link = await post("/posts", form.querySelector("input")!.value);
+  sessionStorage.setItem("link", link);
+  follow(link);
 }
 
 form.onsubmit = (event) => {
@@ -77,5 +78,5 @@ form.onsubmit = (event) => {
   start().catch(report);
 };
 
-const saved = sessionStorage.getItem("links");
-if (saved) follow(JSON.parse(saved) as Links);
+const saved = sessionStorage.getItem("link");
+if (saved) follow(saved);

@@ -25,25 +25,25 @@ const announce = posts.workflow("announce", async ({ subject }: { subject: strin
     }
     return written;
   });
-  job.emit("review", draft);
-  const approved = await job.waitFor<boolean>("approval", "1h");
-  if (!approved) return "Discarded.";
+  const approved = await job.ask<boolean>("approval", "Publish the draft?", {
+    timeout: "1h",
+    async notify(ask) {
+      job.emit("review", { draft, approve: await ask.link(links, true), discard: await ask.link(links, false) });
+    },
+  });
+  if (approved !== true) return "Discarded.";
   await job.step("publish", () => console.log(`published ${JSON.stringify(draft)}`));
   return "Published.";
 });
 
 const links = new LinkSigner(process.env.GATEWAY_URL ?? "http://127.0.0.1:8222", process.env.HOLDFAST_LINK_SECRET);
 
-async function start(subject: string) {
+async function start(subject: string): Promise<string> {
   const { seq } = await announce.enqueue({ subject });
-  return {
-    events: await links.sign("GET", ["POSTS", "jobs", seq, "events"], "2h", { topics: ["token", "review"] }),
-    approve: await links.sign("POST", ["POSTS", "jobs", seq, "signals", "approval"], "2h", { value: "true" }),
-    discard: await links.sign("POST", ["POSTS", "jobs", seq, "signals", "approval"], "2h", { value: "false" }),
-  };
+  return links.sign("GET", ["POSTS", "jobs", seq, "events"], "2h", { topics: ["token", "review"] });
 }
 
-export type Links = Awaited<ReturnType<typeof start>>;
+export type Review = { draft: string; approve: string; discard: string };
 
 async function serve(request: IncomingMessage, response: ServerResponse): Promise<ServerResponse> {
   const reply = (status: number, type: string, body: string | Buffer) =>
@@ -57,7 +57,7 @@ async function serve(request: IncomingMessage, response: ServerResponse): Promis
       // A real application checks its user's login here.
       if (request.headers["sec-fetch-site"] !== "same-origin") return reply(403, "text/plain", "Use the page.");
       if (Number(request.headers["content-length"] ?? Infinity) > 4096) return reply(413, "text/plain", "That is too long.");
-      return reply(200, "application/json", JSON.stringify(await start(await text(request))));
+      return reply(200, "text/plain", await start(await text(request)));
     default:
       return reply(404, "text/plain", "There is no such page.");
   }
