@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from importlib.metadata import version
 from typing import Any
 
-from pydantic_ai import Agent, ModelMessage, ModelResponse, TextPart, Tool, ToolCallPart, UsageLimits
+from pydantic_ai import Agent, ModelMessage, ModelResponse, RequestUsage, TextPart, Tool, ToolCallPart, UsageLimits
 from pydantic_ai.models.function import AgentInfo, DeltaToolCall, DeltaToolCalls, FunctionModel
 
 from holdfast_mq import Holdfast
@@ -48,8 +48,11 @@ async def reply(messages: list[ModelMessage], _: AgentInfo) -> ModelResponse:
     turns, size = map(int, messages[0].parts[0].content.split())
     turn = len(messages) // 2
     if turn < turns:
-        return ModelResponse([ToolCallPart("fetch", json.dumps({"size": size}), f"call-{turn}")])
-    return ModelResponse([TextPart(str(sum(len(message.parts[0].content) == size for message in messages[2::2])))])
+        part = ToolCallPart("fetch", json.dumps({"size": size}), f"call-{turn}")
+    else:
+        part = TextPart(str(sum(len(message.parts[0].content) == size for message in messages[2::2])))
+    # Without a usage, FunctionModel counts the words of all messages, but only for a request that does not stream.
+    return ModelResponse([part], usage=RequestUsage(input_tokens=1, output_tokens=1))
 
 
 async def stream_reply(messages: list[ModelMessage], info: AgentInfo) -> AsyncIterator[str | DeltaToolCalls]:
@@ -100,7 +103,7 @@ def approve_suspended_jobs(url: str) -> None:
         for ask in queue.asks():
             if queue.counts().running == 0:
                 ask.answer(True)
-        time.sleep(0.01)
+        time.sleep(0.05)
 
 
 def start_holdfast(url: str, **options: Any) -> Run:
