@@ -199,7 +199,7 @@ var anyTime = regexp.MustCompile(`\d{4}-\d\d-\d\d[T ][\d:.]+(Z| \+0000 UTC)`)
 
 // addedKeys matches the JSON keys that replies have gained since a release. Of the records, only that of a purged job has a
 // lease.
-var addedKeys = regexp.MustCompile(`,"queue_id":"\w+"|,"lease_end":"[^"]+"(,"ended")`)
+var addedKeys = regexp.MustCompile(`,"queue_id":"\w+"|,"purged":true|,"lease_end":"[^"]+"(,"ended")`)
 
 func (r *readers) note(format string, args ...any) {
 	text := addedKeys.ReplaceAllString(fmt.Sprintf(format, args...), "$1")
