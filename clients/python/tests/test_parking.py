@@ -3,7 +3,7 @@
 import asyncio
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from typing import Any
 
 import pytest
@@ -47,6 +47,24 @@ def test_a_busy_handler_keeps_its_job_for_a_second(queue: Queue, memory: TestCli
     started = time.monotonic()
     assert h.run(hidden_wait(h)).info().held_by == "signal"
     assert 1 <= time.monotonic() - started < _parking.PARK_TIME
+
+
+def test_a_wait_behind_an_async_generator_parks_no_handler(h: Harness) -> None:
+    """Pydantic AI awaits its tools and approvals like this."""
+
+    async def events(job: Job) -> AsyncIterator[object]:
+        yield await asyncio.wait([asyncio.create_task(job.await_for("ok"))])
+
+    async def flow(job: Job) -> None:
+        async for _ in events(job):
+            pass
+
+    async def scenario() -> None:
+        handle = h.deploy(flow).enqueue()
+        await h.client.adrain()
+        assert (handle.info().held_by, _parking._spots) == ("signal", {})
+
+    asyncio.run(scenario())
 
 
 @pytest.mark.parametrize("move", ["step", "blocking step", "return", "exit"])

@@ -31,7 +31,7 @@ class Harness:
             self.runs += 1
             return await main()
 
-        return self.queue.workflow("flow", suspend="always", **options)(flow).enqueue()
+        return self.queue.workflow("flow", **options)(flow).enqueue()
 
     async def finish(self, handle: Handle[Any], approves: Callable[[Any], bool] = lambda _: True) -> Any:
         """Answer one ask at a time, so that the job replays after each."""

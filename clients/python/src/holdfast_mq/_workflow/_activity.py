@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Iterable
+import gc
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextvars import ContextVar
+from types import FrameType
 from typing import Any
 
 MAX_TURNS = 100
@@ -27,6 +29,19 @@ def has_timer(variable: ContextVar[Any], is_own: Callable[[Any], bool], within: 
     loop: Any = asyncio.get_running_loop()
     timers = [timer for timer in getattr(loop, "_scheduled", ()) if timer.when() < loop.time() + within]
     return any(not timer.cancelled() and is_own(timer._context.get(variable)) for timer in timers)
+
+
+def _frames(awaitable: Any) -> Iterator[FrameType]:
+    """Yield the frames of a suspended coroutine and of all that it awaits, outermost first."""
+    while True:
+        if type(awaitable).__name__ == "async_generator_asend":  # it has no attribute for its generator
+            generator = gc.get_referents(awaitable)[0]
+            frame, awaitable = generator.ag_frame, generator.ag_await
+        else:
+            frame, awaitable = getattr(awaitable, "cr_frame", None), getattr(awaitable, "cr_await", None)
+        if frame is None:
+            return
+        yield frame
 
 
 class Activity:
@@ -69,10 +84,10 @@ class Activity:
         return False
 
     def _visit(self, task: Any) -> None:
-        coroutine, modules, function, variables = task.get_coro(), [""], "", {}
+        modules, function, variables = [""], "", {}
         values: list[Any] = []
-        while frame := getattr(coroutine, "cr_frame", None):
-            coroutine, function, variables = coroutine.cr_await, frame.f_code.co_name, frame.f_locals
+        for frame in _frames(task.get_coro()):
+            function, variables = frame.f_code.co_name, frame.f_locals
             modules.append(frame.f_globals.get("__name__", ""))
             self.busy |= modules[-1] == "asyncio.tasks" and variables.get("timeout") is not None
             values += variables.values()
