@@ -39,7 +39,7 @@ func (st *stream) rejectOversized(m *ports.Msg) bool {
 	switch {
 	case st.account.Uplink:
 	case limit == jsapi.MaxPayloadBelow16 && !st.e.Features.SafeDefaults():
-		cause = "the cluster takes at most %d below feature level 16; upgrade every node"
+		cause = "max_payload is %d until the upgrade of the cluster is complete"
 	default: // a subject mapping or an import has lengthened it
 		return false
 	}
