@@ -7,7 +7,7 @@
 //	raftlogger  adapts Raft's log lines
 //	planted     switches for injected bugs
 //
-// docs/contributing/replication.md explains the repair of corrupt replicas and the workarounds for hashicorp/raft.
+// docs/contributing/failure-handling.md explains the repair of corrupt replicas and the workarounds for Raft.
 //
 // # Types
 //

@@ -14,6 +14,8 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 DOCS = ROOT / "docs"
 GENERATED = ROOT / ".cache/site"
+# Pages for contributors that are kept beside their code.
+BESIDE_CODE = ("testenv/testing.md", "testenv/durability.md", "testenv/bench/benchmarks.md", "clients/libraries.md")
 # The READMEs of the packages link to the manual in this form, because registries show them too.
 HOSTED = "](https://github.com/holdfast-mq/holdfast/blob/main/"
 # Matches code, to skip it, or else the path of a relative link.
@@ -41,7 +43,7 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
         {"Home": ["README.md", {"Overview": "source/README.md"}, "examples/README.md", "source/CHANGELOG.md"]},
         *({name.title(): section_pages(name)} for name in ("guide", "operations", "reference")),
         {"API": ["api/go.md", "api/go-otel.md", "api/typescript/README.md", "api/python.md"]},
-        {"Contributing": section_pages("contributing")},
+        {"Contributing": section_pages("contributing") + [f"source/{page}" for page in BESIDE_CODE]},
     ]
     return files
 
@@ -100,6 +102,8 @@ def section_pages(name: str) -> list[str]:
 def site_path(path: Path) -> str:
     if path.is_relative_to(DOCS) and path.suffix in (".md", ".png", ".svg"):
         return str(path.relative_to(DOCS))
+    if path.suffix == ".svg":
+        return f"source/{path.relative_to(ROOT)}"
     # MkDocs excludes names that begin with a dot.
     return f"source/{path.relative_to(ROOT)}".replace("/.", "/").removesuffix(".md") + ".md"
 
@@ -110,7 +114,7 @@ def rewrite_links(path: Path, pending: list[Path]) -> str:
     def rewrite(match: re.Match[str]) -> str:
         if not match["path"] or not (target := (path.parent / match["path"]).resolve()).exists():
             return match[0]  # MkDocs reports a missing target
-        if site_path(target).endswith(".md"):
+        if site_path(target).endswith(".md") or not target.is_relative_to(DOCS):
             pending.append(target)
         return os.path.relpath(site_path(target), Path(site_path(path)).parent)
 
@@ -118,7 +122,7 @@ def rewrite_links(path: Path, pending: list[Path]) -> str:
 
 
 def as_markdown(path: Path) -> str:
-    if path.suffix == ".md":
+    if path.suffix in (".md", ".svg"):
         return path.read_text().replace(HOSTED, f"]({os.path.relpath(ROOT, path.parent)}/")
     head = f"---\nsearch:\n  exclude: true\n---\n# `{path.relative_to(ROOT)}`\n\n"
     if path.is_file():

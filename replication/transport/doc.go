@@ -1,6 +1,6 @@
 // Package transport carries the traffic of all Raft groups, and calls between nodes, on one port. It replaces the
 // transport of hashicorp/raft, because some of that library's bugs can only be avoided here;
-// docs/contributing/replication.md lists them. A GroupTransport belongs to one Raft instance: to restart the instance,
+// docs/contributing/failure-handling.md lists them. A GroupTransport belongs to one Raft instance: to restart the instance,
 // close it and open another.
 //
 // # The path of an append

@@ -12,7 +12,7 @@ import (
 
 func TestDocumentsHaveClusterMarkers(t *testing.T) {
 	t.Parallel()
-	users, methods := filepath.Join("..", "..", usersPage), filepath.Join("..", "..", "docs", "contributing", "benchmarks.md")
+	users, methods := filepath.Join("..", "..", usersPage), filepath.Join("..", "..", methodsPage)
 	if err := errors.Join(clusterSection("peers").update(users, nil), scaleOutSection().update(methods, nil)); err != nil {
 		t.Error(err)
 	}

@@ -14,6 +14,9 @@ import (
 	"go.uber.org/goleak"
 )
 
+// methodsPage has the full reports. Its path is relative to the module.
+const methodsPage = "testenv/bench/benchmarks.md"
+
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
@@ -41,7 +44,7 @@ func TestBetween(t *testing.T) {
 
 func TestDocumentHasMarkers(t *testing.T) {
 	t.Parallel()
-	if err := compareSection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {
+	if err := compareSection().update(filepath.Join("..", "..", methodsPage), nil); err != nil {
 		t.Error(err)
 	}
 }

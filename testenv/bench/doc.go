@@ -1,5 +1,5 @@
 // Command bench compares Holdfast with nats-server's JetStream on one machine, in one interleaved run, and
-// prints a markdown table. `make bench-compare` runs it; docs/contributing/benchmarks.md explains it.
+// prints a markdown table. `make bench-compare` runs it; testenv/bench/benchmarks.md explains it.
 // `bench jobs` measures job queues instead: speed beside other job systems, memory, timing and large loads.
 // `bench workflows` measures durable workflows beside Restate and DBOS.
 // `bench agents` measures Pydantic AI's agents beside the same agents on DBOS.
@@ -48,5 +48,5 @@
 // `bench verify` measures that delay while the cluster verifies a large stream.
 // `bench growth` measures how much of its rate each work keeps at ten times its size.
 // `bench scale-out` reports the measurements in testenv/hosts.
-// The methods are in docs/contributing/benchmarks.md.
+// The methods are in testenv/bench/benchmarks.md.
 package main

@@ -68,7 +68,7 @@ func TestStallRowShowsALeaderThatWasNotReplaced(t *testing.T) {
 
 func TestDocumentHasFailoverMarkers(t *testing.T) {
 	t.Parallel()
-	if err := failoverSection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {
+	if err := failoverSection().update(filepath.Join("..", "..", methodsPage), nil); err != nil {
 		t.Error(err)
 	}
 }

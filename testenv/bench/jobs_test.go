@@ -18,7 +18,7 @@ func TestDocumentHasJobsMarkers(t *testing.T) {
 	}
 	for _, p := range jobsParts(&jobsConfig{}) {
 		if p.name != "peers" && p.name != "memory" {
-			check(p.name, "docs/contributing/benchmarks.md")
+			check(p.name, methodsPage)
 		}
 	}
 	check("peers", "docs/reference/benchmarks.md")

@@ -25,7 +25,7 @@ func TestLongestTurnIsTheLowestBoundOfTheNewTurns(t *testing.T) {
 
 func TestDocumentHasNoisyMarkers(t *testing.T) {
 	t.Parallel()
-	if err := noisySection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {
+	if err := noisySection().update(filepath.Join("..", "..", methodsPage), nil); err != nil {
 		t.Error(err)
 	}
 }

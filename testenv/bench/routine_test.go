@@ -85,7 +85,7 @@ func TestRoutineLimitsStrandingsWhateverJetStreamDoes(t *testing.T) {
 
 func TestDocumentHasRoutineMarkers(t *testing.T) {
 	t.Parallel()
-	if err := routineSection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {
+	if err := routineSection().update(filepath.Join("..", "..", methodsPage), nil); err != nil {
 		t.Error(err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 func TestDocumentHasScaleMarkers(t *testing.T) {
 	t.Parallel()
-	if err := scaleSection().update(filepath.Join("..", "..", "docs", "contributing", "benchmarks.md"), nil); err != nil {
+	if err := scaleSection().update(filepath.Join("..", "..", methodsPage), nil); err != nil {
 		t.Error(err)
 	}
 }

@@ -55,7 +55,7 @@ func TestKubernetesChartLosesNothing(t *testing.T) {
 	r.install()
 	for _, name := range names {
 		if steps[name] == nil {
-			t.Fatalf("STEPS: there is no step %q; see docs/contributing/testing.md", name)
+			t.Fatalf("STEPS: there is no step %q; see testenv/testing.md", name)
 		}
 		begin := time.Now()
 		steps[name]()
