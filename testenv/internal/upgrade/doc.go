@@ -7,5 +7,5 @@
 // `make test-slow` opens every fixture and restores every backup and archive.
 // `make upgrade` builds releases from git history. It upgrades a cluster of each one after a full stop. From the previous
 // release, it also upgrades one node at a time, and returns to that release while the feature level is held.
-// testenv/testing.md explains how to add a fixture.
+// docs/contributing/releasing.md explains how to add a fixture.
 package upgrade
