@@ -17,10 +17,13 @@ func TestPythonRecipesQuoteTheirExamples(t *testing.T) {
 		check(t, err)
 		sources.Write(source)
 	}
-	for _, name := range []string{"python-frameworks.md", "observability.md"} {
-		page, err := os.ReadFile("../../docs/guide/" + name)
-		check(t, err)
-		blocks := regexp.MustCompile("(?s)```(?:python|js|go)\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	_, nativeTasks, _ := strings.Cut(readPage(t, "docs/guide/django.md"), "\n## Native tasks\n")
+	for name, page := range map[string]string{
+		"django.md":            nativeTasks,
+		"python-frameworks.md": readPage(t, "docs/guide/python-frameworks.md"),
+		"observability.md":     readPage(t, "docs/guide/observability.md"),
+	} {
+		blocks := regexp.MustCompile("(?s)```(?:python|js|go)\n(.*?)```").FindAllStringSubmatch(page, -1)
 		if len(blocks) == 0 {
 			t.Errorf("%s has no code", name)
 		}

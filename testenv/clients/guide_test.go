@@ -64,11 +64,13 @@ func TestJobGuide(t *testing.T) {
 	onOneAndThreeNodes(t, func(t *testing.T, c cluster) {
 		checkOrder(t, c.runGuide(t, "docs/guide/jobs.md"),
 			"Job 1 is stored", "ready", "welcome-ada", "delayed", "tips-bob", "Job 2 is cancelled",
-			"it is dead", "unknown column", "Moved 1 dead letter",
 			"Nothing was stored, because job 1", "Job 8 is stored",
-			"Schedule digest of EMAILS is stored", "has enqueued job 10", "0 8 * * *",
 			"waits for v17", "ran video.notify v17", "0 pending, 2 done, 0 failed",
-			"waits for the members of r9", "Job 1 is done", "paid 120 EUR", "notifier")
+			"waits for the members of r9", "Job 1 is done", "paid 120 EUR")
+		checkOrder(t, c.runGuide(t, "docs/guide/dead-letters.md"), "it is dead", "unknown column", "Moved 1 dead letter")
+		checkOrder(t, c.runGuide(t, "docs/guide/schedules.md"),
+			"Schedule digest of EMAILS is stored", "has enqueued job 10", "0 8 * * *")
+		checkOrder(t, c.runScript(t, commandsOf(t, "docs/operations/queues.md", "Services")), "notifier")
 		checkOrder(t, c.holdfast(t, "job", "ls", "EMAILS", "--next"), "4  ", "1  ")
 		checkOrder(t, c.holdfast(t, "job", "ls", "EMAILS", "--key", "order-17"), "ready", "key held by job 5")
 		checkOrder(t, c.holdfast(t, "job", "info", "EMAILS", "7"), "cancelled", "replaced")

@@ -19,7 +19,7 @@ import (
 const pythonExamples = "../../docs/examples/python"
 
 func TestPythonTutorialQuotesItsExamples(t *testing.T) {
-	page := firstJob.ReplaceAllString(readPage(t, "docs/guide/python.md"), "") + readPage(t, "docs/guide/python-reference.md")
+	page := firstJob.ReplaceAllString(readPage(t, "docs/guide/python.md"), "") + readPage(t, "docs/reference/python.md")
 	page += readPage(t, "docs/guide/output.md") + readPage(t, "docs/guide/rates.md")
 	paths, err := filepath.Glob(filepath.Join(pythonExamples, "*.py"))
 	check(t, err)
