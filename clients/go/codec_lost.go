@@ -15,6 +15,8 @@ const (
 
 	// alwaysStoredResult is the size up to which every queue stores a result.
 	alwaysStoredResult = 64 << 10
+	// maxStoredValue is the size above which no queue stores a result or a step's value.
+	maxStoredValue = 4 << 20
 
 	hdrNoFailureJob = "X-Holdfast-No-Failure-Job"
 	// hdrCanTruncate makes the server reject a result above its limit, so that the worker can warn of it.
@@ -28,7 +30,11 @@ func notStored(cause string) []byte {
 }
 
 func tooLargeToStore(size int) []byte {
-	return notStored(fmt.Sprintf("its %d bytes are too large; store it elsewhere, and return a reference", size))
+	limit := "for the server"
+	if size > maxStoredValue {
+		limit = "(the limit is 4 MiB)"
+	}
+	return notStored(fmt.Sprintf("its %d bytes are too large %s; store it elsewhere, and return a reference", size, limit))
 }
 
 func isLost(stored []byte) bool { return bytes.HasPrefix(stored, []byte(notStoredPrefix)) }

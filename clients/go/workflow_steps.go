@@ -86,8 +86,8 @@ func (j *Job) refuseCall(call string) error {
 
 func stepValue[T any](name string, saved []byte) (T, error) {
 	if isLost(saved) {
-		return *new(T), permanentf("%w: step %q ran, but its value was not stored: %s; a redrive repeats the step only "+
-			"if it forgets it", ErrResultLost, name, causeOfLoss(saved))
+		return *new(T), permanentf("%w: step %q ran, but its value was not stored: %s; after a fix, run the step again "+
+			"with `holdfast queue redrive QUEUE --forget %q`", ErrResultLost, name, causeOfLoss(saved), name)
 	}
 	value, err := decode[T](saved)
 	if err != nil {

@@ -43,9 +43,9 @@ for approved in True, False:
     while not (asks := list(queue.asks())):
         time.sleep(0.05)
     asks[0].answer(approved)
-while len(history := job.info().args["history"]) < 8:
+while len(rounds := job.info().args["rounds"]) < 2:
     time.sleep(0.05)
-print(*(message["parts"][0]["content"] for message in history[3::4]), sep="\n")
+print(*(messages[3]["parts"][0]["content"] for messages in rounds), sep="\n")
 `
 
 func TestAgentGuide(t *testing.T) {

@@ -1,6 +1,7 @@
 """A Pydantic AI agent runs as a workflow. A web page shows its tokens, and approves its refunds."""
 
 import os
+from itertools import chain
 from pathlib import Path
 from typing import Annotated
 
@@ -8,7 +9,7 @@ from fastapi import Body, FastAPI
 from fastapi.responses import FileResponse
 from holdfast_mq import Ask, Holdfast, Job, LinkSigner, current_job
 from holdfast_mq.agents.pydantic_ai import Durable
-from pydantic_ai import Agent, ModelMessage
+from pydantic_ai import Agent, ModelMessage, ModelMessagesTypeAdapter
 from scripted import model
 
 queue = Holdfast().queue("SUPPORT")
@@ -37,11 +38,14 @@ async def support(prompt: str) -> str:
 
 
 @queue.workflow("chat")
-async def chat(job: Job, history: list[ModelMessage]) -> None:
+async def chat(job: Job, rounds: list[list[ModelMessage]]) -> None:
     prompt = await job.areceive("prompt", "prompts", "1h", type=str)
     if prompt is not None:
-        result = await agent.run(prompt, message_history=history)
-        await job.arestart(result.all_messages())
+        result = await agent.run(prompt, message_history=list(chain(*rounds)))
+        rounds = [*rounds, result.new_messages()]
+        while sum(len(ModelMessagesTypeAdapter.dump_json(messages)) for messages in rounds) > 1_000_000:
+            del rounds[0]
+        await job.arestart(rounds)
 
 
 @app.post("/prompts")

@@ -17,7 +17,7 @@ from ._ask import Ask
 from ._calls import Received
 from ._codec._changes import Guard
 from ._runtime import _io, _threads
-from ._transport._results import failure, result_of
+from ._transport._results import MAX_VALUE, failure, result_of
 from ._transport._wire import Duration, check_text, milliseconds, or_now, seconds
 from ._worker._handler import Run, current_run
 from ._worker._log_arguments import join_line, progress_line, read_level
@@ -464,6 +464,9 @@ class Job(Run):
         try:
             call = self.task.call(*args, **kwargs)
             call._check_new()
+            if (size := len(call.payload)) > MAX_VALUE:
+                remedy = "trim what grows in each round, such as a chat's history, or pass a reference"
+                raise InvalidError(f"its arguments of {size} bytes are too large (the limit is 4 MiB); {remedy}")
             return Restart(call.payload)
         except InvalidError as error:
             raise self._misuse(f"the job was not restarted: {error}") from None

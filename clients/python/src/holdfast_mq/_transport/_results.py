@@ -10,6 +10,8 @@ from ..errors import HoldfastError, JobCancelledError, JobDeadError, JobFailedEr
 
 NOT_STORED = b"not stored: "
 """With a cause, it takes the place of a result or a step's value. It is not JSON, so no reader takes it for a value."""
+MAX_VALUE = 4 << 20
+"""The most bytes in a step's value, a result, or the arguments of a restart."""
 
 
 def not_stored(cause: str) -> bytes:
@@ -19,7 +21,8 @@ def not_stored(cause: str) -> bytes:
 
 
 def too_large(value: bytes) -> bytes:
-    return not_stored(f"its {len(value)} bytes are too large; store it elsewhere, and return a reference")
+    limit = "(the limit is 4 MiB)" if len(value) > MAX_VALUE else "for the server"
+    return not_stored(f"its {len(value)} bytes are too large {limit}; store it elsewhere, and return a reference")
 
 
 def cause_of_loss(stored: bytes) -> str | None:

@@ -86,7 +86,7 @@ class Step:
             value = _codec.loads(entry.value)
             raise StepFailedError(self.name, value["type"], value["message"], value.get("fields"))
         if (cause := cause_of_loss(entry.value)) is not None:
-            remedy = "a redrive repeats the step only if it forgets it"
+            remedy = f"after a fix, run the step again with `holdfast queue redrive QUEUE --forget {self.name!r}`"
             raise ResultLostError(f"the step {self.name!r} ran, but its value was not stored: {cause}; {remedy}")
         return _codec.read(shape_of(self._type), self.guard, self._what, _marked(entry))
 

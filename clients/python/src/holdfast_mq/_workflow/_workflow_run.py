@@ -139,6 +139,10 @@ class WorkflowRun:
     def replaying(self) -> bool:
         return self._workflow.replaying
 
+    @property
+    def saved_calls(self) -> dict[str, Entry]:
+        return self._link.journal.calls
+
     def run(self, handler: Callable[[], Any]) -> Any:
         """Run a `def` handler."""
         self._root_thread, failure = threading.current_thread(), None

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from pydantic_core import to_json
 
 from .._workflow._journal import dump
+from ._deploys import ask_label, past_of
 from ._steps import AgentRun, current_branch
 
 DENIED = "The user has denied this call."
@@ -33,7 +34,13 @@ async def ask_for_approvals(run: AgentRun, calls: Sequence[ToolCall]) -> list[st
 
 
 async def _ask(run: AgentRun, call: ToolCall) -> str | None:
-    name = current_branch(run.job).next_name(f"approve:{call.id}")
+    label = f"{call.tool}:{call.id}"
+    past = past_of(run, call.id, label)
+    if past.needs_approval is False:  # a deploy has added the approval
+        if not past.was_asked:
+            return None
+        run.branch.next_name(label)  # passes the step in which the tool itself has required the ask
+    name = current_branch(run.job).next_name(ask_label(call.id))
     answer = await run.job.aask(name, _question(call), run.settings.approval_timeout, notify=run.settings.notify)
     if answer is None:
         return EXPIRED

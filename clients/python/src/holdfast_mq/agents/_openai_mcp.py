@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import hashlib
-import json
 from typing import Any
 
 from agents.mcp import MCPServer
 from mcp.types import CallToolResult, Tool
 
+from ._openai_deploys import mcp_label, note_mcp_tools
 from ._openai_steps import durable_guardrails, is_marked, mark
-from ._steps import current_branch, current_run, step
+from ._steps import current_branch, current_run, step, too_large_for_model
 
 
 def make_server_durable(server: MCPServer, position: int) -> None:
@@ -31,6 +30,7 @@ def make_server_durable(server: MCPServer, position: int) -> None:
 
         if (saved := await step(run.job, label, save)) is not None:
             memo[label] = saved
+        note_mcp_tools(run, [tool["name"] for tool in memo[label]], position)
         return [Tool.model_validate(tool) for tool in memo[label]]
 
     @mark
@@ -41,15 +41,19 @@ def make_server_durable(server: MCPServer, position: int) -> None:
         async def save() -> Any:
             return _to_json(await call_tool(tool_name, arguments, *args, **kwargs))
 
-        # The server does not get the call's ID, so the arguments tell parallel calls apart.
-        digest = hashlib.sha256(json.dumps([position, arguments], sort_keys=True).encode()).hexdigest()[:12]
-        saved = await step(run.job, f"{tool_name}:{digest}", save, attempts=1)  # the SDK tells the model of an error
+        name = mcp_label(position, tool_name, arguments)
+        saved = await step(run.job, name, save, attempts=1, if_too_large=_as_error)  # the SDK tells the model of an error
         return CallToolResult.model_validate(saved)
 
     vars(server).update(list_tools=list_in_step, call_tool=call_in_step)
     for name in ("tool_input_guardrails", "tool_output_guardrails"):
         if guardrails := getattr(server, name, None):
             setattr(server, name, durable_guardrails(guardrails))
+
+
+def _as_error(saved: dict[str, Any], size: int) -> dict[str, Any]:
+    error_text = "\n".join(part.get("text", "") for part in saved["content"]) if saved.get("isError") else None
+    return {"content": [{"type": "text", "text": too_large_for_model(size, error_text)}], "isError": True}
 
 
 def _to_json(message: Tool | CallToolResult) -> Any:

@@ -14,6 +14,7 @@ from openai.types.responses import Response, ResponseCompletedEvent
 from .._workflow._retries import _upstream_seconds
 from ..errors import PermanentError
 from ._model_errors import is_rejection, step_error, unsupported_call
+from ._openai_deploys import called_tools, follow_journal
 from ._openai_internals import ModelWrapper
 from ._openai_steps import durable_run
 from ._steps import AgentRun, emit_text, step
@@ -52,16 +53,19 @@ class DurableModel(ModelWrapper):
 
     async def _step(self, run: AgentRun, args: Any, kwargs: Any) -> dict[str, Any]:
         request = self._request if run.settings.topic is None else self._stream
+        tools, handoffs = (kwargs["tools"], kwargs["handoffs"]) if "tools" in kwargs else (args[3], args[5])
 
         async def classified() -> dict[str, Any]:
             try:
-                return await request(args, kwargs)
+                reply = await request(args, kwargs)
             except Exception as error:
                 if failure := _step_error(error):
                     raise failure from error
                 raise
+            return reply | {"tools": called_tools(reply["output"], tools, handoffs)}
 
         saved: dict[str, Any] = await step(run.job, "model", classified)
+        follow_journal(run, saved, tools, handoffs)
         return saved
 
     async def _request(self, args: Any, kwargs: Any) -> dict[str, Any]:

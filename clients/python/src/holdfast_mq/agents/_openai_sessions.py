@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Any, NoReturn
 
 import agents
 from pydantic_core import to_jsonable_python
 
 from .._job import Job
+from ..errors import PermanentError
 from ._steps import not_durable, step
 
 _METHODS = ("get_items", "add_items", "pop_item", "clear_session")
@@ -49,7 +50,11 @@ class DurableSession:
         await self._step("clear_session", lambda: self._call("clear_session", wrapper))
 
     async def _step(self, method: str, body: Callable[[], Awaitable[Any]]) -> Any:
-        return await step(self._job, f"session.{method}", body)
+        return await step(self._job, f"session.{method}", body, if_too_large=self._reject)
+
+    def _reject(self, _: object, size: int) -> NoReturn:
+        problem = f"the history of the session {self.session_id!r} has {size} bytes, and a workflow can save only 4 MiB"
+        raise PermanentError(f"{problem}; read fewer items with SessionSettings(limit=...), or remove old ones")
 
     async def _call(self, method: str, wrapper: Any, *args: Any, **kwargs: Any) -> Any:
         if self._takes_wrapper and wrapper is not None:

@@ -16,7 +16,7 @@ from pydantic_core import to_json, to_jsonable_python
 
 from ..errors import PermanentError
 from . import _openai_internals as internals
-from ._steps import AgentRun, Settings, agent_run, current_run, in_step, not_durable, step, workflow_job
+from ._steps import AgentRun, Settings, agent_run, current_run, in_step, not_durable, step, too_large_for_model, workflow_job
 from ._values import pack, unpack
 
 T = TypeVar("T")
@@ -99,7 +99,7 @@ def _invoke_as_branch(tool: agents.FunctionTool) -> Callable[[ToolContext[Any], 
     async def invoke(context: ToolContext[Any], arguments: str) -> Any:
         if (run := durable_run()) is None:
             return await tool.on_invoke_tool(context, arguments)
-        with agent_run(run.job, f"{tool.name}:{context.tool_call_id}", Settings()):
+        with agent_run(run.job, f"{tool.name}:{context.tool_call_id}", Settings(), asker=run.asker):
             return await tool.on_invoke_tool(context, arguments)
 
     return invoke
@@ -117,7 +117,9 @@ def _invoke_as_step(tool: agents.FunctionTool) -> Callable[[ToolContext[Any], st
     async def invoke(context: ToolContext[Any], arguments: str) -> Any:
         if run := durable_run():
             label = f"{tool.name}:{context.tool_call_id}"
-            saved = await step(run.job, label, lambda: save(context, arguments), context=context.context)
+            saved = await step(
+                run.job, label, lambda: save(context, arguments), context=context.context, if_too_large=_as_error
+            )
             output, is_error = unpack(saved["output"]), "is_error" in saved
         else:
             output, is_error = await internals.invoke(tool, context, arguments)
@@ -126,6 +128,13 @@ def _invoke_as_step(tool: agents.FunctionTool) -> Callable[[ToolContext[Any], st
         return output
 
     return invoke
+
+
+def _as_error(saved: dict[str, Any], size: int) -> dict[str, Any]:
+    """The text of a `failure_error_function` looks like a result, so the model also gets a result's start."""
+    start = too_large_for_model(size, str(unpack(saved["output"])))
+    text = start if "is_error" in saved else f"{too_large_for_model(size, None)} It begins: {start}"
+    return {"output": pack(text), "is_error": True}
 
 
 def _pack_output(tool: agents.FunctionTool, output: Any) -> list[Any]:

@@ -15,15 +15,19 @@ from typing import Any
 from .._ask import Ask
 from .._current import current_job
 from .._job import Job
+from .._transport._results import MAX_VALUE
 from .._transport._wire import Duration, seconds
 from .._worker._output import check_topic
 from .._workflow._calls import Step
+from .._workflow._journal import dump
 from .._workflow._scope import current_try
 from ..errors import InvalidError, PermanentError
 from ._context import Changes, snapshot
 
 DEFAULT_TOPIC = "token"
 MAX_NAME = 200  # bytes; an ask adds a suffix
+MAX_TEXT_PART = 8 << 10  # characters; a value of the output may have 64 KiB, and JSON takes up to 6 bytes for each
+MAX_ERROR_TEXT = 8 << 10  # characters
 
 Notify = Callable[[Ask], object]
 Topic = str | EllipsisType | None
@@ -73,8 +77,12 @@ class Branch:
     memo: dict[str, Any] = field(default_factory=dict)
 
     def next_name(self, label: str) -> str:
+        name = self.peek_name(label)
         self.counts[label] += 1
-        name = self.prefix + label + (f"#{self.counts[label]}" if self.counts[label] > 1 else "")
+        return name
+
+    def peek_name(self, label: str) -> str:
+        name = self.prefix + label + (f"#{self.counts[label] + 1}" if self.counts[label] else "")
         data = name.encode(errors="replace")
         if len(data) <= MAX_NAME:
             return name
@@ -88,6 +96,8 @@ class AgentRun:
     branch: Branch
     owner: object
     """The try of a step in which the run has begun, or else the job."""
+    asker: Branch
+    """The branch that asks for the run's approvals."""
 
 
 _current: ContextVar[AgentRun | None] = ContextVar("holdfast_agent", default=None)
@@ -120,13 +130,13 @@ def current_branch(job: Job) -> Branch:
 
 
 @contextlib.contextmanager
-def agent_run(job: Job, label: str, settings: Settings) -> Iterator[None]:
+def agent_run(job: Job, label: str, settings: Settings, *, asker: Branch | None = None) -> Iterator[None]:
     """Surround the run of an agent, which is a branch of its own."""
     if not job.task._signature.is_async:
         raise not_durable("run_sync, or any run in a `def` handler,", "await the run in an `async def` handler")
     outer, branch = current_run(), Branch(f"{current_branch(job).next_name(label)}/")
     settings = settings.inside(outer.settings if outer else None)
-    token = _current.set(AgentRun(job, settings, branch, current_try(job._lease) or job))
+    token = _current.set(AgentRun(job, settings, branch, current_try(job._lease) or job, asker or branch))
     try:
         yield
     finally:
@@ -140,14 +150,31 @@ def warn_in_plain_task() -> None:
 
 
 def emit_text(text: str) -> None:
-    if (run := current_run()) and isinstance(run.settings.topic, str) and text:
-        run.job.emit(run.settings.topic, text)
+    if (run := current_run()) and isinstance(run.settings.topic, str):
+        for start in range(0, len(text), MAX_TEXT_PART):
+            run.job.emit(run.settings.topic, text[start : start + MAX_TEXT_PART])
+
+
+def too_large_for_model(size: int, error_text: str | None) -> str:
+    """Return the error that the model gets in place of a tool's outcome which cannot be saved."""
+    if error_text is not None:
+        return f"{error_text[:MAX_ERROR_TEXT]}…"
+    return f"The tool ran, but its result of {size} bytes exceeds the limit of 4 MiB. Ask for less data."
 
 
 async def step(
-    job: Job, label: str, body: Callable[[], Awaitable[Any]], *, context: object = None, attempts: int | None = None
+    job: Job,
+    label: str,
+    body: Callable[[], Awaitable[Any]],
+    *,
+    context: object = None,
+    attempts: int | None = None,
+    if_too_large: Callable[[Any, int], Any] | None = None,
 ) -> Any:
-    """Return the plain JSON that `body` has returned, and give `context` the changes that it has made."""
+    """Return the plain JSON that `body` has returned, and give `context` the changes that it has made.
+
+    `if_too_large` gets a value that cannot be saved and its size, and returns the value that takes its place.
+    """
     name = current_branch(job).next_name(label)
     changes = _changes.setdefault(job, Changes())
     before: dict[Any, Any] | None = None
@@ -158,7 +185,10 @@ async def step(
             before = snapshot(context)
         value = await body()
         changed = changes.since(before, context, name)
-        return {"value": value} | ({"context": changed} if changed else {})
+        outcome = {"value": value} | ({"context": changed} if changed else {})
+        if if_too_large and (size := len(dump(outcome))) > MAX_VALUE:
+            outcome["value"] = if_too_large(value, size)
+        return outcome
 
     policy = {"attempts": attempts} if attempts else {}
     saved = await job._acall(Step(name, one_try, job.task._signature.guard, policy, nests=True))

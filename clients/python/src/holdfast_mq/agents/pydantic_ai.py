@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from pydantic import ConfigDict, TypeAdapter
-from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied, exceptions
+from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunContext, ToolCallPart, ToolDenied, exceptions
 from pydantic_ai import durable_exec as engine
 from pydantic_ai.agent import AgentRunResult
 from pydantic_ai.capabilities import ModelFallback
@@ -22,8 +22,10 @@ from .._job import Job
 from .._transport._wire import Duration
 from ..errors import PermanentError, StepFailedError
 from ._approvals import ToolCall, ask_for_approvals
+from ._deploys import missing_tool, past_of
 from ._model_errors import MAX_RETRY_AFTER, is_rejection, step_error, unsupported_call
 from ._steps import (
+    AgentRun,
     NotDurableError,
     Notify,
     Settings,
@@ -34,6 +36,7 @@ from ._steps import (
     emit_text,
     not_durable,
     step,
+    too_large_for_model,
     warn_in_plain_task,
     workflow_job,
 )
@@ -146,7 +149,17 @@ class Durable(engine.BaseDurabilityCapability[Any]):
     async def after_model_request(self, ctx: RunContext[Any], *, request_context: Any, response: ModelResponse) -> Any:
         if self.in_durable_context:
             _charge_tools(ctx.usage, RunUsage(requests=1) + response.usage)
+        if run := current_run():
+            for call in response.tool_calls:
+                if call.tool_name not in ctx.tools and _needed_approval(run, call) is not None:
+                    raise missing_tool(run, call.tool_name)
         return response
+
+    async def after_tool_validate(self, ctx: RunContext[Any], *, call: ToolCallPart, args: Any, **_: Any) -> Any:
+        """An ask of an earlier run binds, even if the tool no longer requires one."""
+        if (run := current_run()) and not ctx.tool_call_approved and _needed_approval(run, call):
+            raise exceptions.ApprovalRequired
+        return args
 
     async def after_tool_execute(self, ctx: RunContext[Any], *, result: Any, **_: Any) -> Any:
         if self.in_durable_context:
@@ -201,6 +214,10 @@ def _job() -> Job:
     job = workflow_job()
     assert job
     return job
+
+
+def _needed_approval(run: AgentRun, call: ToolCallPart) -> bool | None:
+    return past_of(run, call.tool_call_id, f"{call.tool_name}:{call.tool_call_id}").needs_approval
 
 
 def _can_stream(agent: Any) -> bool:
@@ -300,6 +317,13 @@ def _charge_tools(total: RunUsage, usage: RunUsage) -> None:
             bill.added.incr(usage)
 
 
+def _as_tool_error(saved: dict[str, Any], size: int) -> dict[str, Any]:
+    """Pydantic AI keeps the saved forms of `ModelRetry` and `ToolFailed` loadable."""
+    result = saved["result"]
+    kind = result["kind"] if "message" in result else "tool_failed"
+    return saved | {"result": {"kind": kind, "message": too_large_for_model(size, result.get("message"))}}
+
+
 async def _tool_step(label: str, body: _Body, ctx: RunContext[Any]) -> object:
     """A replay skips the sub-agents of a saved tool, so it adds their usage itself."""
     bill = _Bill(ctx.usage, RunUsage())
@@ -315,7 +339,7 @@ async def _tool_step(label: str, body: _Body, ctx: RunContext[Any]) -> object:
         has_returned = True
         return saved | ({"usage": engine.JSON_CODEC.dump(RunUsage, bill.added)} if bill.added.requests else {})
 
-    saved = await step(_job(), label, billed, context=ctx.deps)
+    saved = await step(_job(), label, billed, context=ctx.deps, if_too_large=_as_tool_error)
     if "usage" in saved and not has_returned:
         usage = engine.JSON_CODEC.load(RunUsage, saved["usage"])
         ctx.usage.incr(usage)
