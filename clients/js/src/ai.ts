@@ -74,7 +74,7 @@ export async function runAgent(job: Job, first: object, second?: object): Promis
   const agent = "generate" in first ? settingsOf(first) : undefined;
   const { name, topic, notify, approvalTimeout, modelTimeout, ...call } = { ...(!agent && first), ...second } as Settings &
     AgentOptions;
-  const run = new AgentRun(job, {
+  const run = new AgentRun(job, await job.savedCalls(), {
     name: name ?? (agent?.id as string | undefined),
     topic,
     notify,
@@ -115,7 +115,7 @@ async function converse(run: AgentRun, agent: Settings | undefined, call: Settin
   const start = typeof prompt === "string" ? [{ role: "user", content: prompt }] : (prompt ?? given ?? []);
   const messages = [...(start as Sdk.ModelMessage[])];
   for (let next = call; ; next = { ...rest, messages: [...messages] }) {
-    const result = await generate(run, agent, next);
+    const result = await generate(run, agent, next).finally(() => run.calls.checkAccepted());
     messages.push(...(result.responseMessages ?? result.response.messages.map(withPlainOutputs)));
     const requests = result.content.filter(({ type, isAutomatic }) => type === "tool-approval-request" && !isAutomatic);
     if (requests.length === 0) return Object.assign(result, { messages });

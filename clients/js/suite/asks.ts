@@ -15,9 +15,8 @@ export interface AskCommand {
 const ofTenant = ({ tenant }: AskCommand) => (tenant === undefined ? {} : { tenant });
 
 export async function ask(job: Job, { name, question, ms, answer }: AskCommand): Promise<unknown> {
-  const { z } = await import("zod");
   const notify = answer === undefined ? undefined : (open: Ask) => open.answer(answer);
-  const value = await job.ask(name, question, { timeout: ms, schema: z.boolean(), notify });
+  const value = await job.ask(name, question, { timeout: ms, notify });
   return { received: value !== undefined, value: value ?? null };
 }
 

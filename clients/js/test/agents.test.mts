@@ -190,7 +190,7 @@ test("an approval takes only a boolean, shows the start of large arguments, and 
   const { env, job, toolResults } = await start(script, () => ({ tools: { write }, approvalTimeout: "1h" }));
   const [ask] = await openAsks(env);
   assert.match(JSON.stringify(ask!.question), /^\{"tool":"write","args":"\{\\"text.*","truncated":true\}$/);
-  await ask!.answer("no");
+  await ask!.answer("false");
   assert.equal(await job.result(), "Sorry");
   assert.deepEqual(toolResults(), ["Nobody has approved this call in time."]);
 });
@@ -207,7 +207,7 @@ test("each call of a tool gets its own asks, and a tool may yield its results", 
     inputSchema: anyInput,
     async *execute() {
       yield "asking";
-      yield await toolJob().ask<string>("confirm", null);
+      yield await toolJob().ask("confirm", null, { schema: z.string() });
     },
   });
   const { env, job, toolResults } = await start([[["confirm", {}]], [["confirm", {}]], "Done"], () => ({
@@ -233,12 +233,29 @@ test("a tool's RetryError is retried, its PermanentError ends the agent, and any
   assert.match(toolResults().join(), /no postgres:\/\/app:(?!hunter2).*@db$/);
 });
 
-test("a result of a tool that is too large ends the job with its cause, and does not run again", async () => {
-  let calls = 0;
-  const page = tool({ inputSchema: anyInput, execute: () => "x".repeat((4 << 20) + calls++) });
-  const { env } = await start([[["page", {}]], "Done"], () => ({ tools: { page } }));
-  await assert.rejects(env.jobs.drain(), /step "agent\/page:m-1-0" ran, but its value was not stored/);
-  assert.equal(calls, 1);
+test("the model gets a result that fits, an error for a larger one, and the start of a huge error", async () => {
+  const largest = '"'.repeat(((4 << 20) - '{"value":""}'.length) / 2);
+  const cases: [() => Promise<string>, (text: string) => boolean][] = [
+    [() => Promise.resolve(largest), (text) => text === largest],
+    [() => Promise.resolve(`${largest}x`), (text) => text.includes("result of 4194305 bytes exceeds the limit of 4 MiB")],
+    [() => Promise.reject(new Error("no ".repeat(2 << 20))), (text) => /^.{8192}…$/.test(text)],
+  ];
+  for (const [work, isExpected] of cases) {
+    let calls = 0;
+    const page = tool({ inputSchema: anyInput, execute: () => work().finally(() => calls++) });
+    const pay = tool({ inputSchema: anyInput, needsApproval: true, execute: () => "paid" });
+    const { env, job, toolResults } = await start([[["page", {}]], [["pay", {}]], "Done"], () => ({ tools: { page, pay } }));
+    assert.deepEqual([(await finish(env, job)).result, calls], ["Done", 1]);
+    assert.ok(isExpected(toolResults()[0] as string));
+  }
+});
+
+test("a delta that exceeds a line of output is emitted in parts", async () => {
+  const text = `x${"😀".repeat(20_000)}${"\u0001".repeat(20_000)}\n`;
+  const { env, job } = await start([text], () => ({}));
+  await job.result();
+  assert.ok((await tokensOf(job)) === text);
+  assert.deepEqual(env.logged, []);
 });
 
 test("the models and tools that an agent chooses late are durable, and a chat continues from the messages", async () => {

@@ -11,7 +11,7 @@ test("of twenty answers one counts, and none reaches the ask of the next round",
   const env = setUp();
   const paid: number[] = [];
   const flow = env.queue.workflow("pay", async (invoice: number, job) => {
-    if (await job.ask<boolean>("approve", { invoice }, { timeout: "1d" })) await job.step("pay", () => paid.push(invoice));
+    if (await job.ask("approve", { invoice }, { timeout: "1d" })) await job.step("pay", () => paid.push(invoice));
     return job.restart(invoice + 1);
   });
   await flow.enqueue(1);
@@ -31,7 +31,7 @@ test("notify runs once with the open ask, which it may answer", async () => {
   const notified: [Ask, Ask[], string][] = [];
   const notify = async (ask: Ask) => notified.push([ask, await collect(env.queue.asks()), await ask.answer("yes")]);
   const flow = env.queue.workflow("w", async (_: void, job) => {
-    const answer = await job.ask<string>("q", { n: 1 }, { timeout: "1h", notify });
+    const answer = await job.ask("q", { n: 1 }, { timeout: "1h", notify, schema: z.string() });
     await job.sleep("later", "1d");
     return answer;
   });
@@ -74,16 +74,16 @@ test("tenants see and answer only their own asks", async () => {
   await assert.rejects(env.queue.answer("approve", true), /use the ID of an ask/);
 });
 
-test("an answer that the schema rejects is quarantined, and the ask takes another", async () => {
+test("without a schema, an answer that is no boolean is quarantined, and the ask takes another", async () => {
   const env = setUp();
-  const job = await env.queue.workflow("w", (_: void, job) => job.ask("q", null, { schema: z.boolean() })).enqueue();
-  for (const value of ["no", "x".repeat((4 << 20) - 2), false])
+  const job = await env.queue.workflow("w", (_: void, job) => job.ask("q", null)).enqueue();
+  for (const value of ["false", "x".repeat((4 << 20) - 2), false])
     assert.equal(await (await openAsks(env))[0]!.answer(value), "stored");
   assert.equal(await job.result(), false);
   const kept = env.server.jobs[0]!.journal.lines.filter((line) => line.includes("quarantined"));
   assert.deepEqual(
     kept.map((line) => atob(JSON.parse(line.split("\t")[2]!) as string).length),
-    [4, 16 << 10],
+    [7, 16 << 10],
   );
   assert.match(env.logged.join(), /an answer does not fit its ask/);
 });
@@ -109,7 +109,7 @@ test("a loser that is awaited again opens again, and keeps an answer that was st
   for (const isEarly of [false, true]) {
     const env = setUp();
     const flow = env.queue.workflow("w", async (_: void, job) => {
-      const approval = job.ask("q", null);
+      const approval = job.ask("q", null, { schema: z.string() });
       await Promise.race([approval, job.waitFor("nudge")]);
       await job.sleep("pause", "1h");
       return await approval;
@@ -142,7 +142,7 @@ test("the ask of a cancelled or dead job is closed, and a redrive opens it again
   let isBroken = true;
   const flow = env.queue.workflow("w", async (_: void, job) => {
     const check = job.waitFor("check").then(() => assert.ok(!isBroken));
-    return (await Promise.all([job.ask("q", null), check]))[0];
+    return (await Promise.all([job.ask("q", null, { schema: z.string() }), check]))[0];
   });
   const [cancelled, dead] = [await flow.enqueue(), await flow.enqueue()];
   const asks = await openAsks(env);

@@ -87,8 +87,8 @@ test("a job is not suspended while one tool works and another waits", async () =
   const job = await flow.enqueue();
   const [ask] = await openAsks(env);
   assert.deepEqual([ask!.name, finished], ["a/b/q", 1]);
-  await ask!.answer("yes");
-  assert.deepEqual([await job.result(), env.logged], [["yes", 1], []]);
+  await ask!.answer(true);
+  assert.deepEqual([await job.result(), env.logged], [[true, 1], []]);
 });
 
 test("the next try of a tool keeps its saved calls and its open ask, and a tool that ends closes its ask", async () => {
@@ -110,10 +110,10 @@ test("the next try of a tool keeps its saved calls and its open ask, and a tool 
     asks.map(({ name }) => name),
     ["tool/ignored", "tool/q"],
   );
-  await asks[1]!.answer("yes");
+  await asks[1]!.answer(true);
   assert.deepEqual(await openAsks(env), []);
   await job.signal("end");
-  assert.deepEqual([await job.result(), ran.filter((name) => name === "inner")], [["yes", true], ["inner"]]);
+  assert.deepEqual([await job.result(), ran.filter((name) => name === "inner")], [[true, true], ["inner"]]);
 });
 
 test("an ordinary step may not wait, also inside a tool, and a mistake in a tool ends the run", async () => {

@@ -86,6 +86,12 @@ export async function workflows(job: Job): Promise<void> {
   queue.workflow("mismatch", { onFailure: remote }, (order: Order, job) => order.number + job.seq);
   typeOf(await job.receive<string>("next", "chat", "1h")).is<string | undefined>();
   typeOf(await job.waitForAny<number>("next", { topics: ["chat"] })).is<{ name: string; value: number }>();
+  typeOf(await job.ask("q", null)).is<boolean>();
+  typeOf(await job.ask("q", null, { timeout: "1h" })).is<boolean | undefined>();
+  typeOf(await job.ask("q", null, { schema: z.string() })).is<string>();
+  typeOf(await job.ask("q", null, { schema: z.number(), timeout: "1h" })).is<number | undefined>();
+  // @ts-expect-error: only a schema gives the answer another type
+  await job.ask<string>("q", null, {});
   const [first] = await job.map("all", remote, [{ url: "u" }], { settled: true });
   typeOf(first!.status === "fulfilled" ? first!.value : first!.reason.step).is<string>();
   typeOf((await flow.job("id").signal("go")).duplicate).is<boolean>();

@@ -74,10 +74,10 @@ export const order = flows.workflow(
 
 export const expense = flows.workflow("expense", async ({ amount }: { amount: number }, job) => {
   const question = `Pay ${amount} EUR?`;
-  let approved = await job.ask<boolean>("manager", question, { timeout: "1d", notify: sendMail });
-  approved ??= await job.ask<boolean>("director", question, { timeout: "2d", notify: sendMail });
+  let approved = await job.ask("manager", question, { timeout: "1d", notify: sendMail });
+  approved ??= await job.ask("director", question, { timeout: "2d", notify: sendMail });
   if (approved === undefined) return "expired";
-  if (approved !== true) return "rejected";
+  if (!approved) return "rejected";
   await job.step("pay", () => pay(amount));
   return "paid";
 });

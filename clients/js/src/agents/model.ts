@@ -1,7 +1,7 @@
 // Makes each call of a language model a step. The types are the parts that all versions of the model interface share.
-import type { Job } from "../api/job.js";
 import type { StepOptions } from "../codec/options.js";
 import { messageOf, PermanentError, RetryError } from "../errors.js";
+import type { AgentRun } from "./run.js";
 import { decode, encode } from "./values.js";
 
 const MAX_RETRY_AFTER = 3_600_000;
@@ -11,8 +11,12 @@ const TRANSIENT = [408, 409, 429];
 const INVALID = ["AI_InvalidPromptError", "AI_InvalidArgumentError", "AI_UnsupportedFunctionalityError"];
 /** The parts of a stream that are no content. */
 const TRANSPORT = /^(tool-input-\w+|raw|ping)$/;
+/** Splits a text into parts that fit a line of output, even if each character needs an escape. */
+const EMITTED_PART = /.{1,8192}/gsu;
 
 interface CallOptions {
+  prompt?: unknown;
+  tools?: { name: string }[];
   abortSignal?: AbortSignal;
   responseFormat?: { type: string };
 }
@@ -50,19 +54,27 @@ export interface ModelStep {
 }
 
 /** Returns a model for one call of `generateText`, which needs only `doGenerate`. */
-export function durableModel(job: Job, model: Model, { name, options, topic }: ModelStep): Omit<Model, "doStream"> {
+export function durableModel(run: AgentRun, model: Model, { name, options, topic }: ModelStep): Omit<Model, "doStream"> {
+  const { job, calls } = run;
   const { specificationVersion, provider, modelId, supportedUrls } = model;
   const tryOnce = async (given: CallOptions) => {
     const call = { ...given, abortSignal: job.abortSignal };
     const streams = topic !== null && call.responseFormat?.type !== "json";
+    const digest = run.identify([call.prompt, call.tools?.map((tool) => tool.name)]);
     try {
       const reply = await (streams ? readStream(model, call, (text) => job.emit(topic, text)) : model.doGenerate(call));
-      return encode(withoutBodies(reply));
+      return encode({ digest, ...withoutBodies(reply) });
     } catch (error) {
       throw classify(error);
     }
   };
-  const doGenerate = async (call: CallOptions) => decode(await job.step(name, () => tryOnce(call), options)) as Reply;
+  const doGenerate = async (call: CallOptions) => {
+    const reply = decode(await job.step(name, () => tryOnce(call), options)) as Reply;
+    for (const { type, toolName, toolCallId, providerExecuted } of reply.content) {
+      if (type === "tool-call" && !providerExecuted) calls.add(toolName as string, toolCallId as string);
+    }
+    return reply;
+  };
   return { specificationVersion, provider, modelId, supportedUrls, doGenerate };
 }
 
@@ -79,7 +91,7 @@ async function readStream(model: Model, call: CallOptions, emit: (text: string) 
     const { type, ...fields } = part;
     const kind = /^(text|reasoning)-(start|delta|end)$/.exec(type)?.[1];
     if (type === "error") throw part.error;
-    if (type === "text-delta" && part.delta) emit(part.delta);
+    if (type === "text-delta") for (const text of part.delta?.match(EMITTED_PART) ?? []) emit(text);
     if (kind) addToBlock(reply.content, blocks, kind, part);
     else if (type === "finish" || type === "stream-start") Object.assign(reply, fields);
     else if (type === "response-metadata") reply.response = { ...reply.response, ...fields };

@@ -2,17 +2,21 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Ask } from "../api/ask.js";
 import type { Job } from "../api/job.js";
-import type { Schema } from "../codec/json.js";
+import { MAX_VALUE } from "../codec/results.js";
 import { byteLength, cut } from "../codec/wire.js";
 import { PermanentError, RetryError } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { processWide } from "../runtime/globals.js";
+import type { SavedCalls } from "../workflow/workflow.js";
+import { checkNotRenamed, Names, ToolCalls } from "./calls.js";
 import { applyChanges, type Change, changesSince, snapshot } from "./context.js";
 import { decode, encode } from "./values.js";
 
 /** The server's limit for a question, and a start of the arguments that stays below it even if each byte needs an escape. */
 const MAX_QUESTION = 8 << 10;
 const ARGS_START = 3 << 10;
+/** The characters that are kept of an error's text. */
+const MAX_ERROR = 8192;
 
 /** The options that `runAgent` adds to those of the AI SDK. */
 export interface AgentOptions {
@@ -26,17 +30,6 @@ export interface AgentOptions {
   approvalTimeout?: Duration | undefined;
   /** The longest time for one try of a model's call. A sub-agent inherits it. */
   modelTimeout?: Duration | undefined;
-}
-
-/** Numbers the repeats of a name. */
-class Names {
-  readonly #counts = new Map<string, number>();
-
-  next(name: string): string {
-    const count = (this.#counts.get(name) ?? 0) + 1;
-    this.#counts.set(name, count);
-    return count === 1 ? name : `${name}#${count}`;
-  }
 }
 
 /** The try of a tool or callback in which the caller runs. */
@@ -59,12 +52,6 @@ interface Outcome {
   thrown?: [unknown];
   changes?: Change[];
 }
-
-const BOOLEAN: Schema<unknown, boolean> = {
-  "~standard": {
-    validate: (value) => (typeof value === "boolean" ? { value } : { issues: [{ message: "it must be true or false" }] }),
-  },
-};
 
 function toQuestion(tool: string, input: unknown): object {
   const args = JSON.stringify(input ?? null, (_, item: unknown) => (typeof item === "bigint" ? String(item) : item));
@@ -89,18 +76,37 @@ function encodeOrKeep(value: unknown): unknown {
   }
 }
 
+const shorten = (text: string) => (text.length > MAX_ERROR ? `${text.slice(0, MAX_ERROR).replace(/\p{Cs}$/u, "")}…` : text);
+
+/** Replaces a value that is too large to save by an error, with which the model can continue. */
+function fitted(outcome: Outcome): Outcome {
+  let size: number;
+  try {
+    size = byteLength(JSON.stringify(outcome));
+  } catch {
+    return outcome; // The step saves why it is lost.
+  }
+  if (size <= MAX_VALUE) return outcome;
+  const message = `The tool ran, but its result of ${size} bytes exceeds the limit of 4 MiB. Ask for less data.`;
+  return { error: { name: "Error", message, text: message }, changes: outcome.changes };
+}
+
 export class AgentRun {
   readonly options: AgentOptions & { topic: string | null };
   /** The tool in which this agent runs, if it is a sub-agent. */
   readonly parent: Scope | undefined;
   /** Rejects when the step of a tool or callback fails for good. The SDK would show that to the model, or ignore it. */
   readonly failure: Promise<never>;
+  readonly calls: ToolCalls;
+  /** The names of this agent and of the others beside it. */
+  readonly #agents: Names;
   readonly #prefix: string;
   readonly #names = new Names();
   #fail!: (error: unknown) => void;
 
   constructor(
     readonly job: Job,
+    private readonly saved: SavedCalls,
     given: AgentOptions,
   ) {
     const scope = scopes.getStore();
@@ -110,13 +116,25 @@ export class AgentRun {
     const { approvalTimeout = inherited?.approvalTimeout, modelTimeout = inherited?.modelTimeout } = given;
     this.options = { topic, notify, approvalTimeout, modelTimeout };
     if (!agentsOfJobs.has(job)) agentsOfJobs.set(job, new Names());
-    this.#prefix = (this.parent?.agents ?? agentsOfJobs.get(job)!).next(given.name ?? "agent");
+    this.#agents = this.parent?.agents ?? agentsOfJobs.get(job)!;
+    this.#prefix = this.#agents.next(given.name ?? "agent");
+    this.calls = new ToolCalls(saved, this.#prefix);
     this.failure = new Promise((_, reject) => (this.#fail = reject));
   }
 
   /** Returns the name for the agent's next step with this label. */
   name(label: string): string {
     return `${this.#prefix}/${this.#names.next(label)}`;
+  }
+
+  /** Returns the digest that the agent saves with its first reply, by which a later run recognizes it under a new name. */
+  identify(request: unknown): string | undefined {
+    return this.#names.count("model") > 1 ? undefined : checkNotRenamed(this.saved, this.#agents, this.#prefix, request);
+  }
+
+  /** Whether this run has passed the ask of a call. */
+  hasAsked(id: string): boolean {
+    return this.#names.count(this.calls.label("approve", id)) > 0;
   }
 
   /** Calls a function of the application as a step. Every run gets its value or error, and its changes to `context`. */
@@ -127,7 +145,7 @@ export class AgentRun {
       const before = snapshot(context);
       const outcome = await scopes.run({ run: this, agents: new Names(), signal }, () => this.#attempt(work));
       const changes = changesSince(before, context);
-      return changes.length > 0 ? { ...outcome, changes } : outcome;
+      return fitted(changes.length > 0 ? { ...outcome, changes } : outcome);
     });
     const outcome = (await step.catch((error: unknown) => new Promise(() => this.#fail(error)))) as Outcome;
     if (!hasRun) applyChanges(context, outcome.changes ?? []);
@@ -136,12 +154,13 @@ export class AgentRun {
 
   async #attempt(work: () => unknown): Promise<Outcome> {
     const { job } = this;
+    const clean = (text: string) => shorten(job.mask(text));
     try {
       return { value: encodeOrKeep(await work()) };
     } catch (error) {
       if (error instanceof RetryError || error instanceof PermanentError || job.abortSignal.aborted) throw error;
-      if (!(error instanceof Error)) return { thrown: [typeof error === "string" ? job.mask(error) : encodeOrKeep(error)] };
-      return { error: { name: error.name, message: job.mask(error.message), text: job.mask(String(error)) } };
+      if (!(error instanceof Error)) return { thrown: [typeof error === "string" ? clean(error) : encodeOrKeep(error)] };
+      return { error: { name: error.name, message: clean(error.message), text: clean(String(error)) } };
     }
   }
 
@@ -152,8 +171,8 @@ export class AgentRun {
     input: unknown;
   }): Promise<{ approved: boolean; reason?: string }> {
     const { notify, approvalTimeout: timeout } = this.options;
-    const name = this.name(`approve:${call.toolCallId}`);
-    const approved = await this.job.ask(name, toQuestion(call.toolName, call.input), { timeout, notify, schema: BOOLEAN });
+    const name = this.name(this.calls.label("approve", call.toolCallId));
+    const approved = await this.job.ask(name, toQuestion(call.toolName, call.input), { timeout, notify });
     return approved === undefined ? { approved: false, reason: "Nobody has approved this call in time." } : { approved };
   }
 }

@@ -1,5 +1,6 @@
 // Turns the settings of an agent or of generateText into durable ones, and rejects those that cannot be.
 import { PermanentError } from "../errors.js";
+import { boundFlag, boundRule, unlessDenied } from "./approvals.js";
 import { durableModel, type Model } from "./model.js";
 import type { AgentRun } from "./run.js";
 
@@ -68,7 +69,7 @@ function asStep(run: AgentRun, label: string, value: unknown, { owner = {}, isLi
     const context = event.context ?? event.experimental_context ?? event.runtimeContext;
     const call = () => lastOf((value as Callback).apply(owner, args));
     const work = isListener ? async () => void (await call()) : call;
-    return run.once(id === undefined ? label : `${label}:${id}`, work, context, event.abortSignal);
+    return run.once(id === undefined ? label : run.calls.label(label, id), work, context, event.abortSignal);
   };
   steps.add(step);
   return step;
@@ -92,10 +93,15 @@ export function withSavedCallbacks(run: AgentRun, owner: Settings, prefix = ""):
   return saved;
 }
 
-const durableTool = (run: AgentRun, name: string, tool: Settings): Settings => ({
-  ...withSavedCallbacks(run, tool, `${name}.`),
-  execute: asStep(run, name, tool.execute, { owner: tool }),
-});
+function durableTool(run: AgentRun, name: string, tool: Settings): Settings {
+  const saved = withSavedCallbacks(run, tool, `${name}.`);
+  const execute = asStep(run, name, tool.execute, { owner: tool }) as Callback | undefined;
+  return {
+    ...saved,
+    needsApproval: boundFlag(run, name, saved.needsApproval),
+    execute: execute && unlessDenied(run, name, execute),
+  };
+}
 
 /** Returns the settings for one call of `generateText`. `resolve` returns the model that a string names. */
 export function durableSettings(run: AgentRun, given: Settings, resolve: (id: string) => Model): Settings {
@@ -104,8 +110,12 @@ export function durableSettings(run: AgentRun, given: Settings, resolve: (id: st
   const { toolApproval, maxRetries } = settings;
   if (settings.tools)
     settings.tools = Object.fromEntries(toolsOf(settings).map(([name, tool]) => [name, durableTool(run, name, tool)]));
+  if (typeof toolApproval === "function") settings.toolApproval = boundRule(run, toolApproval);
   if (typeof toolApproval === "object" && toolApproval !== null) {
-    const rules = Object.entries(toolApproval).map(([name, rule]) => [name, asStep(run, `${name}.toolApproval`, rule)]);
+    const rules = Object.entries(toolApproval as Settings).map(([name, rule]) => [
+      name,
+      rule && boundRule(run, asStep(run, `${name}.toolApproval`, rule), name),
+    ]);
     settings.toolApproval = Object.fromEntries(rules);
   }
   const { topic, modelTimeout: timeout } = run.options;
@@ -113,10 +123,11 @@ export function durableSettings(run: AgentRun, given: Settings, resolve: (id: st
   const prepare = (settings.prepareStep ?? settings.experimental_prepareStep) as PrepareStep | undefined;
   // The model is wrapped last, because the agent's own function may choose another one.
   const prepareStep = async (step: { model: Model }) => {
+    await run.calls.checkAccepted();
     const prepared = await prepare?.(step);
     const chosen = prepared?.model ?? step.model;
     const model = typeof chosen === "string" ? resolve(chosen) : chosen;
-    return { ...prepared, model: durableModel(run.job, model, { name: run.name("model"), options, topic }) };
+    return { ...prepared, model: durableModel(run, model, { name: run.name("model"), options, topic }) };
   };
   return { ...settings, prepareStep, maxRetries: 0 };
 }

@@ -14,12 +14,12 @@ const LINK_TIME = 366 * DAY;
 const LINK_GRACE = 30 * DAY;
 
 /** The options of `Job.ask`. */
-export interface AskOptions<Answer = unknown> {
+export interface AskOptions<Answer = boolean> {
   /** After this time the ask closes, and the call returns `undefined`. By default it has no deadline. */
   timeout?: Duration | undefined;
   /** Runs as the step `<name>:notify` once the ask is open, for example to mail its links. */
   notify?: ((ask: Ask) => unknown) | undefined;
-  /** A Standard Schema for the answer. An answer that it rejects is quarantined, and the ask takes another. */
+  /** A Standard Schema for an answer other than `true` or `false`. An answer that does not fit is quarantined, and the ask takes another. */
   schema?: Schema<unknown, Answer> | undefined;
 }
 

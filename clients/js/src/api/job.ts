@@ -9,9 +9,11 @@ import type { Run } from "../worker/run.js";
 import type { AskSettings } from "../workflow/ask.js";
 import type { Saved } from "../workflow/history.js";
 import { StepTry } from "../workflow/scope.js";
+import type { SavedCalls } from "../workflow/workflow.js";
 import { Ask, type AskOptions } from "./ask.js";
 import type { Task } from "./task.js";
 
+type WithSchema<Answer> = AskOptions<Answer> & { schema: object };
 type Settled<Value> = { status: "fulfilled"; value: Value } | { status: "rejected"; reason: StepFailedError };
 
 /**
@@ -189,6 +191,15 @@ export class Job {
   }
 
   /**
+   * Lets an adapter compare an agent with what the job has saved.
+   *
+   * @internal
+   */
+  savedCalls(): Promise<SavedCalls> {
+    return this.#run.durably("runAgent", (workflow) => Promise.resolve(workflow.savedCalls()));
+  }
+
+  /**
    * Masks the secrets in the message of an error that an adapter saves as a value.
    *
    * @internal
@@ -212,20 +223,20 @@ export class Job {
 
   /**
    * Opens a question that takes one answer, suspends the job until it has that, and returns it. Use it for every approval:
-   * a second or late answer is told so, and never reaches another ask.
+   * a second or late answer is told so, and never reaches another ask. Without a `schema`, the answer is `true` or `false`.
    *
    * The ask also closes if it loses a race against a durable call, if `notify` fails for good, and if the job restarts or ends.
    *
    * @param question Up to 8 KiB of JSON, which `Queue.asks` lists.
    */
-  ask<Answer = unknown>(
-    name: string,
-    question: unknown,
-    options?: AskOptions<Answer> & { timeout?: undefined },
-  ): Promise<Answer>;
+  ask(name: string, question: unknown, options?: AskOptions & { timeout?: undefined }): Promise<boolean>;
   /** Returns `undefined` after the timeout. */
-  ask<Answer = unknown>(name: string, question: unknown, options: AskOptions<Answer>): Promise<Answer | undefined>;
-  ask(name: string, question: unknown, options: AskOptions = {}): Promise<unknown> {
+  ask(name: string, question: unknown, options: AskOptions): Promise<boolean | undefined>;
+  /** Takes any answer that fits the schema. */
+  ask<Answer>(name: string, question: unknown, options: WithSchema<Answer> & { timeout?: undefined }): Promise<Answer>;
+  /** Takes any answer that fits the schema, and returns `undefined` after the timeout. */
+  ask<Answer>(name: string, question: unknown, options: WithSchema<Answer>): Promise<Answer | undefined>;
+  ask(name: string, question: unknown, options: AskOptions<unknown> = {}): Promise<unknown> {
     const notify = options?.notify;
     // The workflow rejects any other options.
     const settings =

@@ -9,8 +9,14 @@ const NOT_STORED = "not stored: ";
 /** Returns what is stored in place of a value. */
 export const notStored = (cause: string) => NOT_STORED + cut(cause.replace(/\s+/g, " "), 1024);
 
-export const tooLarge = (value: string) =>
-  notStored(`its ${byteLength(value)} bytes are too large; store it elsewhere, and return a reference`);
+/** The server's limit for a result or a step's value. */
+export const MAX_VALUE = 4 << 20;
+
+export function tooLarge(value: string): string {
+  const size = byteLength(value);
+  const limit = size > MAX_VALUE ? "(the limit is 4 MiB)" : "for the server";
+  return notStored(`its ${size} bytes are too large ${limit}; store it elsewhere, and return a reference`);
+}
 
 export const causeOfLoss = (stored: string) => (stored.startsWith(NOT_STORED) ? stored.slice(NOT_STORED.length) : undefined);
 

@@ -18,6 +18,15 @@ export interface AskSettings {
   notify?: ((opened: Saved) => unknown) | undefined;
 }
 
+const BOOLEAN: Schema<unknown, boolean> = {
+  "~standard": {
+    validate: (value) =>
+      typeof value === "boolean"
+        ? { value }
+        : { issues: [{ message: "it must be true or false, unless the ask has a schema" }] },
+  },
+};
+
 export class AskCall {
   constructor(
     private readonly engine: Engine,
@@ -64,10 +73,10 @@ export class AskCall {
   }
 
   async #decode(json: string): Promise<unknown> {
-    const { schema } = this.settings;
+    const { schema = BOOLEAN } = this.settings;
     const what = `the answer to "${this.name}"`;
     const value = fromJson(json, what) ?? null;
-    return schema ? await validate(schema, value, what) : value;
+    return await validate(schema, value, what);
   }
 
   /** Returns the outcome. An answer that does not decode is quarantined instead, and the ask takes another. */

@@ -67,6 +67,8 @@ export class History {
   readonly forgotten = new Set<string>();
   /** The names of the checkpoint's sleeps, signal waits and maps, whatever entries have followed. */
   readonly checkpointWaits = new Set<string>();
+  /** The nesting steps that have saved a call. They have no entry of their own during their first try. */
+  readonly nests = new Set<string>();
   /** The failures with which the handler has ended since the last redrive. */
   escaped: string[] = [];
   /** The size of all `results` entries. */
@@ -94,6 +96,7 @@ export class History {
     const before = this.calls.get(name);
     if (KINDS.includes(kind as Kind)) {
       if (state === "part") return this.#change(name, { parts: [...(before?.parts ?? []), value] });
+      if (head.in !== undefined) this.nests.add(head.in);
       const parts = isOutcome(head) ? before?.parts : undefined;
       const until = ms === undefined ? undefined : time + ms;
       // An ask that was forgotten has a new ID, so it is announced again.

@@ -36,6 +36,14 @@ interface StepCall extends Tries {
   nests: boolean;
 }
 
+/** What the handler, or one nesting step, has saved. The names are those that its code uses. */
+export interface SavedCalls {
+  has(name: string): boolean;
+  list(): { name: string; value: string }[];
+  /** Ends the run, because the code does not match these calls. Only a step's function may throw the error that it returns. */
+  putOff(what: string, why: string): Error;
+}
+
 /** Starts a call whose outcome is not saved. With `settle`, it ends the call without one. */
 type Begin = (saved: Saved | undefined, settle: (value: unknown) => void) => void;
 
@@ -51,7 +59,7 @@ function readStep({ name, state, value }: Saved): unknown {
   if (state === "failed") return decodeError(name, value);
   const cause = causeOfLoss(value);
   if (cause === undefined) return fromJson(value, name);
-  const remedy = "a redrive repeats the step only if it forgets it";
+  const remedy = `after a fix, run the step again with \`holdfast queue redrive QUEUE --forget "${name}"\``;
   throw new ResultLostError(`step "${name}" ran, but its value was not stored: ${cause}; ${remedy}`);
 }
 
@@ -133,6 +141,21 @@ export class Workflow {
    */
   nestingStep(name: string, work: () => unknown): Promise<unknown> {
     return this.#step(this.#qualify(name), work, undefined, true);
+  }
+
+  savedCalls(): SavedCalls {
+    const { calls, nests } = this.journal.history;
+    const nest = StepTry.current(this.host)?.nest?.name;
+    const prefix = nest === undefined ? "" : `${nest}/`;
+    const own = () => [...calls.values()].filter((saved) => saved.in === nest);
+    return {
+      has: (name) => calls.has(prefix + name) || nests.has(prefix + name),
+      list: () => own().map(({ name, value }) => ({ name: name.slice(prefix.length), value })),
+      putOff: (what, why) => {
+        this.#pauseNest(what);
+        return this.#misuse(what, new Unreadable(why));
+      },
+    };
   }
 
   ask(given: string, question: unknown, settings: AskSettings): Promise<unknown> {

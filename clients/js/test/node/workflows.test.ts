@@ -5,6 +5,7 @@ import { test, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Ask, Holdfast, type Job, type JobHandle, Transcript } from "@holdfast-mq/client";
 import { TestNode } from "@holdfast-mq/client/testing";
+import { z } from "zod";
 import { observeReplies } from "./internals.js";
 
 const LARGEST = "x".repeat((4 << 20) - 2);
@@ -38,7 +39,11 @@ test("values of 4 MiB of every kind arrive whole, and an input of one byte more 
   const echo = queue.task("echo", (text: string) => text);
   const flow = queue.workflow("w", async (text: string, job) => {
     const values = [text, await job.step("copy", () => text), ...(await job.map("child", echo, [text]))];
-    values.push(await job.waitFor("signal"), await job.receive("message", "chat"), await job.ask("q", null, { notify }));
+    values.push(
+      await job.waitFor("signal"),
+      await job.receive("message", "chat"),
+      await job.ask("q", null, { notify, schema: z.string() }),
+    );
     assert.ok(values.every((value) => value === LARGEST));
     return text;
   });
@@ -71,7 +76,7 @@ test("finished work whose value has one byte more gets a clear error, and does n
   queue.worker();
   for (const task of tasks) {
     const job = await task.enqueue();
-    await assert.rejects(job.result(), /not stored: its 4194305 bytes are too large/);
+    await assert.rejects(job.result(), /not stored: its 4194305 bytes are too large \(the limit is 4 MiB\)/);
     assert.equal(await tokensOf(job), "done");
   }
   assert.deepEqual(ran, ["task", "workflow", "step"]);

@@ -25,13 +25,13 @@ const announce = posts.workflow("announce", async ({ subject }: { subject: strin
     }
     return written;
   });
-  const approved = await job.ask<boolean>("approval", "Publish the draft?", {
+  const approved = await job.ask("approval", "Publish the draft?", {
     timeout: "1h",
     async notify(ask) {
       job.emit("review", { draft, approve: await ask.link(links, true), discard: await ask.link(links, false) });
     },
   });
-  if (approved !== true) return "Discarded.";
+  if (!approved) return "Discarded.";
   await job.step("publish", () => console.log(`published ${JSON.stringify(draft)}`));
   return "Published.";
 });

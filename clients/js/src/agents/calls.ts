@@ -1,0 +1,102 @@
+// Holds an agent to what its job has saved, whatever a deploy has changed.
+import { createHash } from "node:crypto";
+import type { SavedCalls } from "../workflow/workflow.js";
+import { encode } from "./values.js";
+
+const FIRST_MODEL_STEP = "/model";
+
+/** Numbers the repeats of a name. */
+export class Names {
+  readonly #counts = new Map<string, number>();
+
+  next(name: string): string {
+    const count = this.count(name) + 1;
+    this.#counts.set(name, count);
+    return count === 1 ? name : `${name}#${count}`;
+  }
+
+  count(name: string): number {
+    return this.#counts.get(name) ?? 0;
+  }
+}
+
+/** What the journal has for a call of a tool. */
+interface CallState {
+  isAsked: boolean;
+  hasBegun: boolean;
+  /** A rule of `toolApproval` has denied it. */
+  isDenied: boolean;
+}
+
+/** The tool calls of one run of an agent. */
+export class ToolCalls {
+  readonly #ids = new Names();
+  /** The tools of the last reply's calls, by their IDs, until the SDK accepts each call. */
+  readonly #pending = new Map<string, string>();
+
+  constructor(
+    private readonly saved: SavedCalls,
+    private readonly prefix: string,
+  ) {}
+
+  /** Records a call in the model's reply. */
+  add(tool: string, id: string): void {
+    this.#ids.next(id);
+    this.#pending.set(id, tool);
+  }
+
+  /** Returns the label of a step or ask that belongs to a call. Some providers use the same IDs in each reply. */
+  label(kind: string, id: string): string {
+    const count = this.#ids.count(id);
+    return count > 1 ? `${kind}:${id}@${count}` : `${kind}:${id}`;
+  }
+
+  state(tool: string, id: string): CallState {
+    const has = (kind: string) => this.saved.has(`${this.prefix}/${this.label(kind, id)}`);
+    return { isAsked: has("approve"), hasBegun: has(tool), isDenied: has("deny") };
+  }
+
+  /** Records that the SDK has found a tool for a call. After `repairToolCall`, that may be another one than the model's. */
+  async accept(tool: string, id: string): Promise<void> {
+    const called = this.#pending.get(id) ?? tool;
+    this.#pending.delete(id);
+    if (called !== tool && this.state(called, id).hasBegun) await this.#putOff(called);
+  }
+
+  /** Puts the job off if the SDK has passed over a saved call. */
+  async checkAccepted(): Promise<void> {
+    for (const [id, tool] of this.#pending) {
+      const { isAsked, hasBegun } = this.state(tool, id);
+      if (isAsked || hasBegun) await this.#putOff(tool);
+    }
+    this.#pending.clear();
+  }
+
+  /** It stays pending, so that no `catch` block runs. */
+  #putOff(tool: string): Promise<never> {
+    const problem = `the job has saved a call of the tool "${tool}", which is missing or rejects the call's arguments`;
+    this.saved.putOff(`agent "${this.prefix}"`, `${problem}; restore the tool, and keep it until its jobs have ended`);
+    return new Promise(() => {});
+  }
+}
+
+/**
+ * Returns the digest of an agent's first request. It puts the job off if an agent that this run lacks has saved the same one.
+ * The name alone proves nothing, because a deploy may add an agent, and a parallel one may begin late.
+ */
+export function checkNotRenamed(saved: SavedCalls, agents: Names, prefix: string, request: unknown): string {
+  const digest = createHash("sha256")
+    .update(JSON.stringify(encode(request)))
+    .digest("hex")
+    .slice(0, 16);
+  for (const { name, value } of saved.list()) {
+    if (!name.endsWith(FIRST_MODEL_STEP) || !value.includes(`"digest":"${digest}"`)) continue;
+    const old = name.slice(0, -FIRST_MODEL_STEP.length).replace(/#\d+$/, "");
+    if (agents.count(old) > 0) continue;
+    throw saved.putOff(
+      `agent "${prefix}"`,
+      `the job has saved its calls under the name "${old}"; pass { name: "${old}" } to runAgent`,
+    );
+  }
+  return digest;
+}

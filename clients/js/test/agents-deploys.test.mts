@@ -1,0 +1,147 @@
+// An agent whose code changes while its job waits.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import * as sdk from "ai";
+import { z } from "zod";
+import { runAgent, toolJob } from "../src/ai.js";
+import type { Job } from "../src/index.js";
+import { openAsks, setUp } from "./harness.js";
+import { modelAt, type Script, startModel } from "./support-agent.mjs";
+
+type Settings = Record<string, unknown>;
+
+const REFUND: Script = [[["refund", {}]], "Done"];
+/** Version 6 ignores `toolApproval`. */
+const HAS_RULES = "isStepCount" in sdk;
+
+/** The workflow runs an agent, which `nested` makes a sub-agent, and then waits for the signal `end`. */
+async function prepare({ script = REFUND, nested = false, fetch = globalThis.fetch } = {}) {
+  const env = setUp();
+  const mock = await startModel({ m: script, outer: [[["delegate", {}]], "Done"] });
+  const ran: string[] = [];
+  const refund = (fields: Settings = {}) => ({
+    inputSchema: z.looseObject({}),
+    execute: () => ran.push("refund") && "refunded",
+    ...fields,
+  });
+  const run = (job: Job, name: string, settings: Settings) =>
+    runAgent(job, { model: modelAt(mock.url, name, fetch), prompt: "Go", stopWhen: sdk.stepCountIs(9), ...settings });
+  const deploy = (settings: Settings) =>
+    env.queue.workflow("w", async (_: void, job) => {
+      const delegate = refund({ execute: async () => (await run(toolJob(), "m", settings)).text });
+      const running = nested ? run(job, "outer", { tools: { delegate } }) : run(job, "m", settings);
+      const { messages } = await running.finally(() => ran.includes("ended") || ran.push("ended"));
+      await job.waitFor("end");
+      return JSON.stringify(messages);
+    });
+  const start = async (settings: Settings) => {
+    const job = await deploy(settings).enqueue();
+    await env.jobs.advance(0);
+    const finish = () => job.signal("end").then(() => job.result());
+    return { job, finish };
+  };
+  const answer = async (value: boolean) => {
+    const [ask, ...others] = await openAsks(env);
+    assert.deepEqual([await ask!.answer(value), others], ["stored", []]);
+  };
+  return { env, mock, ran, refund, run, deploy, start, answer };
+}
+
+test("an ask binds after a deploy has removed the need for approval", async () => {
+  const changes = [{}, { toolApproval: { refund: "approved" } }, { toolApproval: () => undefined }];
+  for (const change of changes) {
+    for (const isOpen of [false, true]) {
+      for (const approved of [false, true]) {
+        const { env, ran, refund, deploy, start, answer } = await prepare();
+        const { finish } = await start({ tools: { refund: refund({ needsApproval: true }) } });
+        if (!isOpen) await answer(approved).then(() => env.jobs.advance(0));
+        deploy({ tools: { refund: refund() }, ...change });
+        if (isOpen) await answer(approved);
+        assert.match(await finish(), approved ? /refunded/ : /execution-denied/);
+        assert.deepEqual(ran, approved ? ["refund", "ended"] : ["ended"]);
+      }
+    }
+  }
+});
+
+test("a call that is saved or under way needs no approval after a deploy has added one", async () => {
+  const changes = [{}, { toolApproval: { refund: "user-approval" } }, { toolApproval: () => "denied" }];
+  for (const change of changes) {
+    for (const waits of [false, true]) {
+      const { ran, refund, deploy, start } = await prepare();
+      const pay = () => toolJob().step("pay", () => ran.push("refund") && "refunded");
+      const fields = waits ? { execute: () => pay().finally(() => toolJob().sleep("settle", "1h")) } : {};
+      const { finish } = await start({ tools: { refund: refund(fields) } });
+      deploy({ tools: { refund: refund({ ...fields, needsApproval: true }) }, ...change });
+      assert.match(await finish(), /refunded/);
+      assert.deepEqual(ran, ["refund", "ended"]);
+    }
+  }
+});
+
+if (HAS_RULES) {
+  test("a call that a rule has denied stays denied without the rule", async () => {
+    for (const change of [{}, { toolApproval: { refund: "approved" } }]) {
+      const { ran, refund, deploy, start } = await prepare();
+      const { finish } = await start({ tools: { refund: refund() }, toolApproval: { refund: "denied" } });
+      deploy({ tools: { refund: refund({ needsApproval: true }) }, ...change });
+      assert.match(await finish(), /denied/);
+      assert.deepEqual(ran, ["ended"]);
+    }
+  });
+}
+
+test("a call does not inherit the approval or the step of another call with its ID", async () => {
+  const fetch: typeof globalThis.fetch = async (...request) => {
+    const response = await globalThis.fetch(...request);
+    return new Response((await response.text()).replace(/m-\d-0/, "same"), response);
+  };
+  const script: Script = [[["refund", { large: false }]], [["refund", { large: true }]], "Done"];
+  const { ran, refund, start, answer } = await prepare({ script, fetch });
+  const { finish } = await start({ tools: { refund: refund({ needsApproval: ({ large }: Settings) => large }) } });
+  await answer(false);
+  await finish();
+  assert.deepEqual(ran, ["refund", "ended"]);
+});
+
+test("a job is put off while its tool or its agent's name is gone, and continues after a rollback", async () => {
+  const lacksTool = /agent "agent": the job has saved a call of the tool "refund", .*; restore the tool/;
+  for (const nested of [false, true]) {
+    for (const isSaved of [false, true]) {
+      for (const kind of ["renamed", "removed", "schema", "agent"] as const) {
+        const script: Script = isSaved ? [[["refund", {}]], [["confirm", {}]], "Done"] : REFUND;
+        const { env, mock, ran, refund, deploy, start, answer } = await prepare({ script, nested });
+        const confirm = refund({ needsApproval: true, execute: () => "confirmed" });
+        const good = { tools: { confirm, refund: refund({ needsApproval: !isSaved }) } };
+        const { job, finish } = await start(good);
+        const requests = mock.requests.length;
+        const bad = {
+          renamed: { tools: { confirm, repay: good.tools.refund } },
+          removed: {},
+          schema: { tools: { confirm, refund: refund({ inputSchema: z.object({ id: z.string() }) }) } },
+          agent: { ...good, name: "support" },
+        };
+        deploy(bad[kind]);
+        await answer(true);
+        await env.jobs.drain();
+        const { heldBy, attempts } = await job.info();
+        assert.deepEqual([heldBy, attempts, mock.requests.length], ["unreadable", 0, requests]);
+        assert.deepEqual(ran, isSaved ? ["refund"] : []);
+        await assert.rejects(job.result(), kind === "agent" ? /agent "support": .*pass \{ name: "agent" \}/ : lacksTool);
+        deploy(good);
+        await finish();
+        assert.deepEqual(ran, ["refund", "ended"]);
+      }
+    }
+  }
+});
+
+test("a tool that the model has made up, and an agent that a deploy adds, put no job off", async () => {
+  const { env, run, start } = await prepare();
+  const { finish } = await start({ tools: {} });
+  env.queue.workflow("w", async (_: void, job) => {
+    await run(job, "m", { name: "guard", prompt: "Check" });
+    return (await run(job, "m", { tools: {} })).text;
+  });
+  assert.equal(await finish(), "Done");
+});
