@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"os"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -53,8 +55,13 @@ func newRiver(ctx context.Context, url string, connections int32) (*riverSystem,
 	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
 		return nil, err
 	}
-	s.producer, err = river.NewClient(riverpgxv5.New(s.pool), &river.Config{})
+	s.producer, err = river.NewClient(riverpgxv5.New(s.pool), &river.Config{Logger: riverLogger()})
 	return s, err
+}
+
+// riverLogger takes the place of River's own, which writes its warnings between the replies on standard output.
+func riverLogger() *slog.Logger {
+	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
 func (s *riverSystem) reset(ctx context.Context, _ *request) (string, error) {
@@ -94,7 +101,7 @@ func (s *riverSystem) work(ctx context.Context, handlers int, handle func(string
 		return nil
 	}))
 	client, err := river.NewClient(riverpgxv5.New(s.pool), &river.Config{
-		FetchCooldown: river.FetchCooldownMin, FetchPollInterval: riverPoll, Workers: workers,
+		FetchCooldown: river.FetchCooldownMin, FetchPollInterval: riverPoll, Workers: workers, Logger: riverLogger(),
 		PollOnly: handlers == 1, // each of the many small workers would otherwise keep a connection
 		Queues:   map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: handlers}},
 	})
