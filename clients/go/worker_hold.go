@@ -63,14 +63,19 @@ func UseNoAttempt(err error) error {
 }
 
 // ParseRetryAfter returns the delay in the value of the HTTP header Retry-After, which has seconds or an HTTP date. It
-// returns 0 if the value is empty, invalid or in the past.
+// returns a second for a date that has passed within the last minute, as in the reply of a slow call. It returns 0 if the
+// value is empty, invalid or an earlier date.
 func ParseRetryAfter(value string) time.Duration {
 	value = strings.TrimSpace(value)
 	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds > 0 {
 		return time.Duration(min(seconds, maxDelay.Seconds()) * float64(time.Second))
 	}
 	date, _ := http.ParseTime(value) // an invalid value gives the zero time
-	return max(time.Until(date), 0)
+	left := time.Until(date)
+	if left <= 0 && left > -time.Minute {
+		return defaultHold
+	}
+	return max(left, 0)
 }
 
 type noAttemptError struct{ error }

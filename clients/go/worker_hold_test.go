@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"os"
 	"testing"
 	"time"
@@ -54,4 +55,13 @@ func TestThreeDaysOfShortHoldsFitIntoAJournal(t *testing.T) {
 		now = max(now, saved.calls["call"].Until)
 	}
 	equal(t, []any{saved.length < 1000, fromMillis(now).Truncate(time.Hour)}, "[true 72h0m0s]")
+}
+
+func TestADateThatHasJustPassedCausesNoBackoff(t *testing.T) {
+	for ago, want := range map[time.Duration]time.Duration{time.Second: time.Second, 61 * time.Second: 0} {
+		date := time.Now().Add(-ago).UTC().Format(http.TimeFormat)
+		if got := ParseRetryAfter(date); got != want {
+			t.Errorf("the delay for a date %v ago is %v, want %v", ago, got, want)
+		}
+	}
 }

@@ -147,7 +147,7 @@ export class RetryError extends Error {
   constructor(message: string, options: { after?: unknown; cause?: unknown; hold?: unknown; usesAttempt?: unknown }) {
     super(message, options);
     const { after, hold } = options;
-    this.after = (hold && after instanceof Date ? after.getTime() - Date.now() : after) as Duration;
+    this.after = (hold && after instanceof Date ? holdUntil(after.getTime()) : after) as Duration;
     if (hold !== undefined) Object.defineProperty(this, HOLD, { value: hold });
     if (options.usesAttempt === false) Object.defineProperty(this, NO_ATTEMPT, { value: true });
     if (options.usesAttempt === true) Object.defineProperty(this, USES_ATTEMPT, { value: true });
@@ -277,4 +277,10 @@ export function describe(thrown: unknown, mask = (text: string) => text, depth =
   } catch {
     return `Error: ${UNPRINTABLE}`;
   }
+}
+
+/** Returns the delay of a hold that ends at a time. A time that has just passed is no reason to back off. */
+export function holdUntil(time: number): number {
+  const left = time - Date.now();
+  return left <= 0 && left > -60_000 ? 1000 : left;
 }

@@ -89,6 +89,17 @@ test("the date of a Retry-After does not depend on the local time zone", (t) => 
   }
 });
 
+test("a date that has passed within the last minute holds for a second, without a backoff", (t) => {
+  const now = Date.UTC(2027, 0, 5, 8);
+  t.mock.method(Date, "now", () => now);
+  for (const [seconds, want] of [[0, 1000], [59, 1000], [60]] as [number, number?][]) {
+    const date = new Date(now - 1000 * seconds);
+    for (const after of [date, date.toUTCString()]) {
+      assert.equal(delayOf(new RetryError("busy", { after, hold: "queue" })), want);
+    }
+  }
+});
+
 test("holds end after three days, and as many as there are attempts", async () => {
   const cases = [
     { after: "1h", maxAttempts: 2, alive: "71h", want: 73 },

@@ -11,6 +11,7 @@ from holdfast_mq._codec._changes import Guard
 from holdfast_mq._workflow._calls import Step
 from holdfast_mq._workflow._fields import ErrorFields
 from holdfast_mq._workflow._journal import Entry
+from holdfast_mq._workflow._retries import delay_of
 from holdfast_mq._workflow._rules import _failed_try
 from holdfast_mq.errors import InvalidError
 from holdfast_mq.testing import TestClient
@@ -41,6 +42,13 @@ def test_a_hold_from_a_process_pool_or_a_task_group_counts(error: Exception) -> 
         assert len(calls) == 1
         jobs.advance(1)
         assert len(calls) == 2
+
+
+@pytest.mark.parametrize(("seconds_ago", "delay"), [(1, 1), (61, None)])
+def test_a_date_that_has_just_passed_causes_no_backoff(seconds_ago: int, delay: int | None) -> None:
+    date = datetime.now(timezone.utc) - timedelta(seconds=seconds_ago)
+    for value in (date, date.strftime("%a, %d %b %Y %H:%M:%S GMT")):
+        assert delay_of(RetryAfter(value, hold="queue")) == delay
 
 
 @pytest.mark.parametrize("pattern", [None, "%a, %d %b %Y %H:%M:%S GMT", "%a %b %d %H:%M:%S %Y"])

@@ -1,5 +1,5 @@
 // Reads the delay of a RetryError. The delay of a hold usually comes from an upstream's reply, so any value must work.
-import { holdOf, isHoldScope, type RetryError, usesNoAttempt } from "../errors.js";
+import { holdOf, holdUntil, isHoldScope, type RetryError, usesNoAttempt } from "../errors.js";
 import type { Warn } from "../runtime/log.js";
 import { isAmbiguous, orNow, parseDuration, toMillis } from "./options.js";
 
@@ -20,7 +20,7 @@ export function delayOf(error: RetryError, warn?: Warn): number | undefined {
 function parseRetryAfter(text: string, warn?: Warn): number {
   if (!Number.isNaN(Number(text))) return Number(text) * 1000;
   const span = isAmbiguous(text) ? NaN : parseDuration(text, warn);
-  const millis = text.includes(":") ? parseDate(text) - Date.now() : span;
+  const millis = text.includes(":") ? holdUntil(parseDate(text)) : span;
   if (Number.isNaN(millis)) warn?.("the delay of a hold is not a number, a duration or a date, so the hold lasts 1 s");
   return millis;
 }

@@ -121,7 +121,7 @@ class RetryAfter(Exception):
 
     With `hold`, no other job of this job's tenant or queue starts until then, for at most an hour.
     `delay` may then also be a date, or the value of the header `Retry-After`. If it is None or not in the future, the hold
-    lasts 1 s, and the job backs off.
+    lasts 1 s, and the job backs off, unless the date has passed within the last minute.
 
     A hold uses no attempt, and in a step no try. The job or step fails for good once it has been held for three days, and
     at least as often as it has attempts. `uses_attempt=False` removes that bound, and with True each hold is an attempt.

@@ -17,6 +17,7 @@ DEFAULT_HOLD = 1.0
 MAX_HELD_TIME = 3 * 86_400_000
 """The milliseconds for which a job or a step may be held."""
 _MAX_DELAY = 366 * 86400
+_RECENT = 60
 
 
 def find_hold(error: BaseException) -> RetryAfter | None:
@@ -49,11 +50,17 @@ def delay_of(error: BaseException) -> float | None:
     return min(max(delay, 0.001), _MAX_DELAY) if 0 < delay < math.inf else None
 
 
+def _seconds_until(date: datetime) -> float:
+    """A date that has just passed is the reply of a slow call or another clock, which is no reason to back off."""
+    left = date.timestamp() - time.time()
+    return DEFAULT_HOLD if -_RECENT < left <= 0 else left
+
+
 def _upstream_seconds(value: object) -> float:
     if isinstance(value, timedelta):
         return value.total_seconds()
     if isinstance(value, datetime):
-        return value.timestamp() - time.time()
+        return _seconds_until(value)
     if not value:
         return 0
     with contextlib.suppress(TypeError, ValueError, OverflowError):
@@ -62,6 +69,6 @@ def _upstream_seconds(value: object) -> float:
         if ":" not in (text := str(value)):
             return seconds(text)
         date = parsedate_to_datetime(text)
-        return date.replace(tzinfo=date.tzinfo or timezone.utc).timestamp() - time.time()  # HTTP's dates are in UTC
+        return _seconds_until(date.replace(tzinfo=date.tzinfo or timezone.utc))  # HTTP's dates are in UTC
     _io.warn_once("the delay of a hold is not a number, a duration, a datetime or an HTTP date, so the hold lasts 1 s")
     return 0
