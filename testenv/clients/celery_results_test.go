@@ -110,17 +110,3 @@ func (x celeryTest) largeChord() {
 		t.Errorf("the callback did not run once:\n%s", runs)
 	}
 }
-
-// failedChord follows the guide's recipe for a chord whose member has died.
-func (x celeryTest) failedChord() {
-	t := x.t
-	x = x.on(startCluster(t, 1))
-	_, stop := x.worker("w", "-P", "solo", "--without-mingle")
-	succeed(t, x.python("failed_chord()"))
-	x.awaitOutput(t, "job info CELERY member", "To retry the job")
-	x.write(t, "fixed", "")
-	x.holdfast(t, "queue", "redrive", "CELERY")
-	succeed(t, x.python("finish_chord()"))
-	x.await("runs", "total 42")
-	check(t, stop())
-}

@@ -56,13 +56,6 @@ def divide(a: int, b: int) -> int:
     return a // b
 
 
-@app.task(name="repaired", ignore_result=False)
-def repaired(number: int) -> int:
-    """Fail until there is a file `fixed`."""
-    Path("fixed").stat()
-    return number
-
-
 @app.task(name="total")
 def total(numbers: list[int]) -> None:
     record("total", sum(numbers))
@@ -169,21 +162,6 @@ def results() -> None:
     failed = chord([divide.s(1, 1), repeat.s("x", 9_000_000)])(repeat.s(1))
     fails(app.AsyncResult(failed.id), "the result is too large")
     until(lambda: brief.get_state("brief") == "PENDING")
-
-
-def failed_chord() -> None:
-    result = chord([divide.s(40, 1), repaired.s(2).set(task_id="member")])(total.s())
-    result.parent.save()
-    Path("group").write_text(result.parent.id)
-    fails(app.AsyncResult(result.id), "ChordError")
-
-
-def finish_chord() -> None:
-    """Follow the guide, after the dead member was redriven."""
-    members = app.GroupResult.restore(Path("group").read_text())
-    until(members.successful)
-    assert "total" not in Path("runs").read_text()
-    total.delay(members.get())
 
 
 def large_chord() -> None:

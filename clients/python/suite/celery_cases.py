@@ -3,6 +3,7 @@
 # mypy: disable-error-code="untyped-decorator"
 
 import contextlib
+import functools
 import json
 import os
 import subprocess
@@ -10,11 +11,15 @@ import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 
 from celery import Celery, chord, group
-from celery_app import app, crash, divide, fails, hold, note, record, rejected, repeat, until
+from celery_app import app, crash, divide, fails, hold, note, record, rejected, repeat, total, until
 from kombu.exceptions import OperationalError
+
+from holdfast_mq.celery._broker import Link
 
 
 @app.task(name="early", acks_late=False, ignore_result=False, track_started=True)
@@ -64,6 +69,35 @@ def retry_and_hold(self: Any) -> None:
     else:
         self.retry(countdown=3600, throw=False)
         hold("first")
+
+
+@app.task(name="repaired", ignore_result=False)
+def repaired(name: str) -> int:
+    """Fail until there is a file with this name."""
+    record("start", name)
+    Path(name).stat()
+    return 1
+
+
+@app.task(name="complain")
+def complain(request: Any, error: Exception, traceback: object) -> None:
+    record("failed", request.id)
+
+
+@app.task(name="poll", bind=True, acks_late=False, ignore_result=False)
+def poll(self: Any, left: int) -> None:
+    """Send itself twice, and then retry once, which fails."""
+    record("start", f"{left}.{self.request.retries}")
+    if left and not self.request.retries:
+        for _ in range(2):
+            poll.apply_async([left - 1], headers=self.request.headers)
+        raise self.retry(countdown=0)
+    raise ValueError(left)
+
+
+@app.task(name="leak", ignore_result=False)
+def leak() -> None:
+    raise ValueError("postgres://shop:hunterhunter@db/orders", {"code": 7, "password": "hunterhunter"}, "sk_42")
 
 
 @contextlib.contextmanager
@@ -295,3 +329,114 @@ def keyed_retry_of_a_lost_worker() -> None:
         holdfast("job", "run", "CELERY", "1")
         until(lambda: len(runs("end")) == 2)
     assert runs("end") == ["retried", "shipped"]
+
+
+def redriven_chords() -> None:
+    """Each chord has two members that fail. The one that has reported the failure is repaired first."""
+
+    def members(name: str) -> list[Any]:
+        return [divide.s(40, 1), *(repaired.s(f"{name}{n}").set(task_id=f"{name}{n}") for n in (1, 2))]
+
+    def redrive(task_id: str) -> None:
+        Path(task_id).touch()
+        until(lambda: task_id in holdfast("queue", "dead", "CELERY", "--json"))
+        holdfast("queue", "redrive", "CELERY", "--id", task_id)
+        until(lambda: app.AsyncResult(task_id).successful())
+
+    plain = chord(members("a"))(repeat.s(1).set(task_id="plain").on_error(complain.s()))
+    chord(members("b"))(group(total.s().set(task_id="grouped"), total.s()))
+    with worker("-P", "solo"):
+        fails(app.AsyncResult(plain.id), "ChordError")
+        fails(app.AsyncResult("grouped"), "FileNotFoundError")
+        for task_id in ("a2", "a1", "b2", "b1"):
+            redrive(task_id)
+        until(lambda: app.AsyncResult(plain.id).successful() and len(runs("total")) == 2)
+        assert app.AsyncResult(plain.id).result == [40, 1, 1]
+        assert (runs("total"), runs("failed")) == (["42", "42"], ["plain"])
+
+        frozen = chord([repaired.s("c"), repaired.s("a1")], repeat.s(1))
+        callback_id = frozen.freeze().id
+        frozen.delay()
+        fails(app.AsyncResult(callback_id), "ChordError")
+        until(lambda: stored() == 0)
+        frozen.body.link_error(complain.s())
+        frozen.delay()
+        until(lambda: runs("failed") == ["plain", callback_id])
+
+
+def repeated_member() -> None:
+    """A worker is lost between the callback and the chord's end. The server soon forgets the IDs of publishes."""
+    holdfast("queue", "add", "CELERY")
+    with app.connection_for_write() as connection:
+        ask = functools.partial(connection.default_channel._stream_request, "celery")
+        ask("UPDATE", ask("INFO", {})["config"] | {"duplicate_window": 100_000_000})
+    callback = group(total.s(), total.s())
+    callback.freeze()
+    app.backend.set_chord_size("chord", 1)
+    request = SimpleNamespace(id="member", group="chord", group_index=0, chord=json.loads(json.dumps(callback)))
+    store = Link.store
+
+    def store_and_die(*args: Any) -> None:
+        store(*args)
+        raise SystemExit
+
+    with mock.patch.object(Link, "store", store_and_die), contextlib.suppress(SystemExit):
+        app.backend.on_chord_part_return(request, "SUCCESS", 42)
+    with worker("-P", "solo"):
+        until(lambda: runs("total"))
+        app.backend.on_chord_part_return(request, "SUCCESS", 42)
+        until(lambda: stored() == 0)
+    assert runs("total") == ["42", "42"]
+
+
+def purged_results() -> None:
+    """A purge of the whole queue leaves no records."""
+    elsewhere("divide.apply_async([1, 1], task_id='seen')")
+    assert app.AsyncResult("seen").state == "PENDING"
+    sent, removed = divide.delay(1, 1), divide.apply_async([1, 1], queue="removed")
+    ignored = note.delay("ignored")
+    holdfast("queue", "purge", "CELERY", "--force")
+    holdfast("queue", "rm", "REMOVED", "--force")
+    for task_id in ("seen", sent.id, removed.id):
+        assert app.AsyncResult(task_id).state == "REVOKED", task_id
+        fails(app.AsyncResult(task_id), "purged")
+    sent.forget()
+    holdfast("queue", "add", "BARE", "--no-history")
+    bare = divide.apply_async([1, 1], queue="bare")
+    holdfast("job", "cancel", "BARE", "1")
+    assert [app.AsyncResult(result.id).state for result in (sent, ignored, bare)] == ["PENDING"] * 3
+
+
+def unique_tasks() -> None:
+    """Tasks are acknowledged early, as by default."""
+    holdfast("queue", "add", "CELERY", "--ack-wait", "2s")
+    result = early.apply_async(["killed"], headers={"holdfast_unique": "u"})
+    with worker("-P", "solo") as victim:
+        until(lambda: runs("start") and "without acks_late" in holdfast("job", "info", "CELERY", "1"))
+        victim.kill()
+    with worker("-P", "solo"):
+        fails(result, "WorkerLostError")
+        for headers in ({}, {"holdfast_key": "k"}):
+            Path("runs").write_text("")
+            fails(poll.apply_async([2], headers={"holdfast_unique": "u", **headers}), "ValueError")
+            until(lambda: stored() == 0)
+            assert sorted(runs("start")) == ["0.0", "1.0", "1.1", "2.0", "2.1"], runs("start")
+
+
+def secrets() -> None:
+    os.environ["SETTINGS"] = json.dumps({"broker_transport_options": {"secret_patterns": [r"sk_\d+"]}})
+    result = leak.delay()
+    joined = chord([leak.s()])(repeat.s(1))
+    with worker("-P", "solo", "-f", "log"):
+        error = result.get(timeout=60, propagate=False)
+        fails(app.AsyncResult(joined.id), "shop:***@db")
+    assert type(error) is ValueError, error
+    assert "postgres://shop:***@db/orders" in result.traceback and "hunterhunter" not in result.traceback
+    assert repr(error) == repr(ValueError("postgres://shop:***@db/orders", {"code": 7, "password": "***"}, "***"))
+    assert "hunterhunter" not in holdfast("job", "info", "CELERY", result.id, "--json")
+
+    settings = {"result_serializer": "pickle", "result_accept_content": ["pickle"]}
+    backend = Celery(backend="holdfast://", set_as_current=False, changes=settings).backend
+    backend.mark_as_failure("pickled", ValueError(OSError("password=hunter2")))
+    assert b"hunter2" not in backend.get(backend.get_key_for_task("pickled"))
+    assert type(backend.get_result("pickled")) is ValueError

@@ -13,7 +13,7 @@ from typing import Any
 
 from celery import exceptions, states
 from celery.backends.base import KeyValueStoreBackend
-from celery.canvas import maybe_signature
+from celery.canvas import group, maybe_signature
 from celery.result import GroupResult, ResultSet, allow_join_result
 from kombu.exceptions import EncodeError
 from kombu.utils.encoding import ensure_bytes
@@ -22,8 +22,9 @@ from kombu.utils.url import maybe_sanitize_url
 from .._runtime import _clock as time
 from .._runtime import _io
 from .._runtime._io import log
+from .._runtime._secrets import Mask
 from ..errors import UnconfirmedError
-from . import _apps, _broker, _failures, _messages, _quota, _startup
+from . import _apps, _broker, _failures, _masking, _messages, _quota, _startup
 from ._chords import Chord, Completed, Part
 from ._jobs import Job
 from ._store import Store, token
@@ -44,6 +45,7 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
         super().__init__(app, url=url or "holdfast://", **options)
         settings, self._stream, self._timeout = _startup.backend_settings(app, self.url)
         self._broker, self.thread_safe = _broker.shared(settings), True
+        self._mask = Mask.of(app.conf.broker_transport_options.get(_startup.SECRETS_OPTION) or ())
         self._failure_ttl = self.prepare_expires(app.conf.get("result_failure_expires"))
         self._chord_ttl = self.prepare_expires(app.conf.get("result_chord_expires"))
         for name, ttl in {"": self.expires, "failure_": self._failure_ttl, "chord_": self._chord_ttl}.items():
@@ -83,6 +85,8 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
         _quota.write_patiently(lambda: _io.call(self._store().put(token(key), ensure_bytes(value), ttl)))
 
     def store_result(self, task_id: str, result: Any, state: str, traceback: Any = None, *args: Any, **kwargs: Any) -> Any:
+        if isinstance(traceback, str):
+            traceback = self._mask(traceback)
         try:
             return super().store_result(task_id, result, state, traceback, *args, **kwargs)
         except EncodeError as error:
@@ -94,8 +98,17 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
         self._set_with_state(self.get_key_for_task(task_id), self.encode(meta | {"task_id": task_id, "children": []}), state)
         return result
 
+    def prepare_exception(self, exc: BaseException, serializer: str | None = None) -> Any:
+        prepared = super().prepare_exception(exc, serializer)
+        if isinstance(prepared, BaseException):
+            if not _masking.has_secret(prepared, self._mask):
+                return prepared
+            prepared = super().prepare_exception(exc, "json")  # a pickle would have the secret in its attributes too
+        return prepared | {"exc_message": [_masking.masked(value, self._mask) for value in prepared["exc_message"]]}
+
     def _shorten(self, error: BaseException) -> Any:
-        return self.prepare_exception(EncodeError(f"the failure cannot be stored in full: {repr(error)[:2000]}"))
+        text = self._mask(repr(error))[:2000]
+        return self.prepare_exception(EncodeError(f"the failure cannot be stored in full: {text}"))
 
     def store_duplicate(self, task_id: str, original: str, delay: float) -> None:
         """Let a dropped task have the result of another one, which is due after a delay."""
@@ -243,6 +256,7 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
     def apply_chord(self, header_result_args: Any, body: Any, **_: object) -> None:
         """Save the structure of a header with nested groups. A generator is left unread, so that its tasks start at once."""
         group_id, members = header_result_args[:2]
+        _io.call(self._chord(group_id).begin())
         if type(members) in (list, tuple) and any(isinstance(member, GroupResult) for member in members):
             header = ensure_bytes(self.encode({"result": self.app.GroupResult(*header_result_args).as_tuple()}))
             _io.call(self._store().put(token(self.get_key_for_group(group_id)), header, self._chord_ttl))
@@ -274,12 +288,16 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
         callback, step = maybe_signature(request.chord, app=self.app), "Join"
         try:
             values, step = self._join(request.group, completed.parts), "Callback"
-            _call_with(_messages.fixed_publish_id, completed.run, lambda: callback.delay(values))
+            _call_with(
+                _messages.callback, _messages.Callback(completed.run, completed.sent_since), lambda: callback.delay(values)
+            )
         except Exception as error:
             log.exception("the chord %s has failed", request.group)
             known = isinstance(error, exceptions.ChordError)
+            if completed.failed and isinstance(callback, group):
+                _spare_from_revoke(callback)
             self.chord_error_from_stack(callback, error if known else exceptions.ChordError(f"{step} error: {error!r}"))
-        _io.call(chord.delete())
+        _quota.write_patiently(lambda: _io.call(chord.keep_failed() if completed.failed else chord.delete()))
 
     def _join(self, group_id: str, parts: list[Part]) -> Any:
         """Return the argument of a chord's callback."""
@@ -292,6 +310,13 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
                 cause = self.exception_to_python(self.decode(part.result)[0])
                 raise exceptions.ChordError(f"Dependency {part.task_id} raised {cause!r}") from cause
         return [self.decode(part.result)[0] for part in parts]
+
+
+def _spare_from_revoke(callback: Any) -> None:
+    """Celery revokes the group of a failed chord, which was never sent. Workers would then drop it after a redrive."""
+    frozen = callback.freeze()
+    frozen.revoke = lambda: None
+    callback.freeze = lambda: frozen
 
 
 def _ancestors(result: Any) -> Iterator[Any]:

@@ -16,12 +16,12 @@ from .._runtime import _io
 from .._runtime._io import log
 from .._transport import _wire
 from .._transport._connection import Connection, Unavailable
-from .._transport._endpoint import TENANT, Endpoint
+from .._transport._endpoint import Endpoint
 from .._transport._producer import NOT_STORED, Outcome, Outgoing, Producer, Stored
 from .._transport._settings import Settings
 from ..errors import HoldfastError, InvalidError, UnconfirmedError
 from ._jobs import Jobs
-from ._messages import ALIAS, Fields, subject_part
+from ._messages import Fields, subject_part
 from ._priorities import maximum_of
 from ._sources import Feed, Mailbox
 from ._startup import check_queue_names, uses_holdfast
@@ -94,10 +94,6 @@ class Link:
                 # kombu repeats the call, so one try cannot tell that the task is not stored.
                 raise Unavailable(str(outcome).removeprefix(NOT_STORED))
             raise outcome
-        if alias := job.headers.get(ALIAS):
-            self.jobs.remember(
-                prefix, alias, self.producer(prefix + queue).endpoint.name, job.headers.get(TENANT), outcome.seq
-            )
         return outcome
 
     async def _enqueue(self, queue: str, job: Outgoing, timeout: float) -> Outcome:

@@ -1,4 +1,7 @@
-"""Gives an outcome to a task that was dropped, because a stored job has its `holdfast_unique`."""
+"""Gives an outcome to a task that was dropped, because a stored job has its `holdfast_unique`.
+
+A task that sends itself is no duplicate: its job hands the name over, and continues without it.
+"""
 
 from __future__ import annotations
 
@@ -7,10 +10,29 @@ from typing import Any
 
 from .. import _codec
 from .._runtime import _io
+from .._transport._connection import Connection
 from ..errors import HoldfastError
-from . import _apps, _messages
+from . import _apps, _messages, _retries
 from ._backend import Backend
 from ._messages import Fields
+
+_HANDOVER = b'+JOURNAL {"at":%d,"count":1,"on_replace":"finish"}\n{"kind":"celery-handover"}\t\n'
+
+
+async def hand_over(connection: Connection, request: Any, place: _retries.Place, timeout: float) -> bool:
+    """Let a running task's job outlast its replacement, and report whether the server has agreed."""
+    entries = 0
+    while True:
+        answer = await _retries.send_offer(connection, place, b"+READ %d" % entries, timeout)
+        if not (lines := answer.split(b"\n")[1:-1]):
+            break
+        entries += len(lines)
+    answer = await _retries.send_offer(connection, place, _HANDOVER % entries, timeout)
+    if not answer.startswith(b"+SAVED"):
+        return False
+    if place.entries == entries:  # a retry follows the new entry
+        request.properties[_retries.PROPERTY] = place._replace(entries=entries + 1)
+    return True
 
 
 def resolve(transport: Any, queue: str, seq: int, message: Fields) -> None:

@@ -25,7 +25,7 @@ def outcome_of(job: Job) -> tuple[str, Exception]:
     """Return the state and the exception of a task whose job is dead or cancelled."""
     name = f"the job {job.info['seq']} of {job.queue}"
     if job.info["state"] == "cancelled":
-        return states.REVOKED, exceptions.TaskRevokedError(f"{name} was cancelled")
+        return states.REVOKED, exceptions.TaskRevokedError(f"{name} was cancelled or purged")
     cause = (job.info.get("errors") or [{}])[-1].get("text") or job.info.get("reason", "")
     is_lost = job.info.get("reason") == "ack_wait" or cause.startswith("WorkerLostError")
     kind = exceptions.WorkerLostError if is_lost else exceptions.TaskError

@@ -10,8 +10,10 @@ import asyncio
 import contextlib
 from collections import OrderedDict
 from collections.abc import Iterable
+from datetime import datetime, timezone
 from typing import Any, NamedTuple
 
+from .. import _codec
 from .._runtime import _clock as time
 from .._runtime import _io
 from .._transport import _wire
@@ -47,21 +49,23 @@ class Job(NamedTuple):
         return self.info["state"] in _ENDED
 
 
-class _Location(NamedTuple):
+class Location(NamedTuple):
     queue: str
     tenant: str | None = None
     seq: int = 0
+    awaited_at: datetime | None = None
+    """When the job was last known to be unfinished, if its task will store a result."""
 
 
 class Jobs:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
-        self._locations: OrderedDict[tuple[str, str], _Location] = OrderedDict()
+        self._locations: OrderedDict[tuple[str, str], Location] = OrderedDict()
         self._denied: dict[tuple[str, str], tuple[float, str]] = {}
         self._names: tuple[float, asyncio.Task[set[str]]] | None = None
 
-    def remember(self, prefix: str, alias: str, queue: str, tenant: str | None, seq: int) -> None:
-        self._locations[prefix, alias] = _Location(queue, tenant, seq)
+    def remember(self, prefix: str, alias: str, location: Location, *, awaited: bool) -> None:
+        self._locations[prefix, alias] = location._replace(awaited_at=datetime.now(timezone.utc)) if awaited else location
         if len(self._locations) > MAX_REMEMBERED:
             self._locations.popitem(last=False)
 
@@ -76,6 +80,15 @@ class Jobs:
                 self._denied[queue, verb] = time.monotonic() + DENIED_TIME, str(error)
             raise
 
+    async def was_stored(self, queue: str, task_id: str, since: datetime) -> bool:
+        """Report whether a queue has got a job of this task since a time on the server's clock."""
+        try:
+            infos = await self._infos(Location(queue), _messages.alias_of(task_id))
+        except PermissionDeniedError as error:
+            _io.warn_once(f"a chord's callback may be sent twice: {error}")
+            return False
+        return any(_codec.parse_time(info["published"]) >= since for info in infos)
+
     async def find_failed(self, scope: Scope, task_ids: list[str]) -> dict[str, Job]:
         """Return the jobs of those tasks that are dead or cancelled, and that no worker runs any more."""
         jobs: list[Job | None] = []
@@ -84,8 +97,13 @@ class Jobs:
         return {task_id: job for task_id, job in zip(task_ids, jobs, strict=True) if job}
 
     async def _failed(self, scope: Scope, task_id: str) -> Job | None:
+        alias = _messages.alias_of(task_id)
+        known = self._locations.get((scope.prefix, alias))
         try:
             jobs = await self.find(scope, task_id)
+            if known and known.awaited_at and await self._was_purged(known, alias, jobs):
+                self._locations[scope.prefix, alias] = known
+                return Job(known.queue, {"seq": known.seq, "state": "cancelled", "ended": known.awaited_at.isoformat()})
         except PermissionDeniedError as error:
             _io.warn_once(f"a task whose job is dead or cancelled stays PENDING: {error}")
             return None
@@ -95,6 +113,18 @@ class Jobs:
         if job.info["state"] == "done" or job.info.get("reason") == "replaced" or await self._still_runs(job):
             return None
         return job
+
+    async def _was_purged(self, known: Location, alias: str, jobs: list[Job]) -> bool:
+        """Report whether a job has gone without a record, as in a purge of its whole queue."""
+        if any(not job.has_ended or (job.queue == known.queue and job.info["seq"] >= known.seq) for job in jobs):
+            return False
+        try:
+            info = await self.request(known.queue, "INFO", _by_id(alias, known.tenant))
+        except (UnknownJobError, NoQueueError):
+            return True
+        except RejectedError:  # without history, no job leaves a record
+            return False
+        return bool(info["seq"] < known.seq)
 
     async def _still_runs(self, job: Job) -> bool:
         """A cancel does not stop a running task, which then stores its result."""
@@ -115,14 +145,16 @@ class Jobs:
         async def search(queue: str) -> None:
             is_own = queue in scope.queues or queue in first
             try:
-                infos = await self._infos(location if location and queue in first else _Location(queue), alias)
+                infos = await self._infos(location if location and queue in first else Location(queue), alias)
             except PermissionDeniedError as error:
                 denials.extend([error] if is_own else [])
                 return
             for info in infos:
                 if is_own or _messages.was_sent_with(info, scope.prefix):
-                    jobs.append(Job(queue, info))
-                    self.remember(scope.prefix, alias, queue, info.get("tenant"), info["seq"])
+                    jobs.append(job := Job(queue, info))
+                    was_awaited = bool(location and location.awaited_at)
+                    awaited = not job.has_ended and (was_awaited or _messages.will_have_result(info))
+                    self.remember(scope.prefix, alias, Location(queue, info.get("tenant"), info["seq"]), awaited=awaited)
 
         async def finds_unfinished(queues: Iterable[str]) -> bool:
             await asyncio.gather(*map(search, queues))
@@ -137,10 +169,10 @@ class Jobs:
             _io.warn_once(f"a queue is not searched for the jobs of tasks: {denial}")
         return jobs
 
-    async def _infos(self, location: _Location, alias: str) -> list[dict[str, Any]]:
-        queue, tenant, seq = location
+    async def _infos(self, location: Location, alias: str) -> list[dict[str, Any]]:
+        queue, tenant, seq, _ = location
         try:
-            return [await self.request(queue, "INFO", {"id": alias} | ({"tenant": tenant} if tenant else {}))]
+            return [await self.request(queue, "INFO", _by_id(alias, tenant))]
         except UnknownJobError:
             seqs = await self._seqs_of_tenants(queue, alias)
         except (NoQueueError, RejectedError):  # without history, only the sequence names a job
@@ -176,3 +208,7 @@ class Jobs:
             return set()
         except Unavailable as problem:
             raise UnconfirmedError(f"no answer to {subject} ({problem})") from None
+
+
+def _by_id(alias: str, tenant: str | None) -> dict[str, str]:
+    return {"id": alias} | ({"tenant": tenant} if tenant else {})

@@ -13,7 +13,7 @@ import functools
 import json
 import re
 from datetime import datetime, timezone
-from typing import Any
+from typing import Any, NamedTuple
 
 from kombu.utils import json as kombu_json
 
@@ -35,7 +35,14 @@ _CLOCK_SKEW = 5.0  # seconds
 _scan = json.JSONDecoder().raw_decode
 _to_json = kombu_json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 
-fixed_publish_id: contextvars.ContextVar[str] = contextvars.ContextVar("holdfast_publish_id")
+
+class Callback(NamedTuple):
+    publish_id: str
+    sent_since: datetime | None
+    """The server forgets a publish ID within minutes, so a job that was stored after this time counts as a copy."""
+
+
+callback: contextvars.ContextVar[Callback | None] = contextvars.ContextVar("holdfast_callback", default=None)
 """Set while a process sends tasks that another one may have sent already."""
 
 
@@ -113,6 +120,18 @@ def _mark_of(prefix: str) -> str:
 def was_sent_with(info: dict[str, Any], prefix: str) -> bool:
     """Report whether Celery has sent a job with this queue_prefix. Another application's job may have the same ID."""
     return bool(re.fullmatch(rf"{re.escape(info['id'])}/\w+{re.escape(_mark_of(prefix))}", info.get("msg_id", "")))
+
+
+def has_result(fields: Fields) -> bool:
+    return "task" in fields["headers"] and not fields["headers"].get("ignore_result")
+
+
+def will_have_result(info: dict[str, Any]) -> bool:
+    """Report whether an unfinished job will store a result, as far as its info shows the payload."""
+    try:
+        return has_result(decode(base64.b64decode(info.get("data", ""))))
+    except ValueError:
+        return False
 
 
 def end_of(info: dict[str, Any]) -> datetime:

@@ -37,6 +37,10 @@ class Place(NamedTuple):
     entries: int | None
     """The length of the job's journal, if the job has a key and can keep its retry."""
 
+    @property
+    def seq(self) -> int:
+        return int(self.ack.rsplit(".", 5)[2])
+
 
 def place_of(request: Any, connection: Connection) -> Place | None:
     place = (request.properties or {}).get(PROPERTY)

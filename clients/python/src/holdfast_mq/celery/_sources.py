@@ -51,7 +51,7 @@ class JobReceipt:
 
     def place(self, *, acks_late: bool) -> _retries.Place | None:
         """Return None if the job ends as soon as its task starts."""
-        if not acks_late and not self._can_mark():
+        if not acks_late and not self._feed.has_history:
             return None
         self._keeps_retry = self._feed.has_history and "Holdfast-Key" in self._lease.headers
         entries = _in_place.entries_of(self._lease) if self._keeps_retry else None
@@ -60,7 +60,7 @@ class JobReceipt:
 
     def forbid_rerun(self) -> bool:
         """Mark the job as started, in place of an early acknowledgement. Return False if the job needs a real one."""
-        if self._finished or not self._can_mark():
+        if self._finished or not self._feed.has_history:
             return False
         self._lease.progress = self._lease.progress_sent = _STARTED
         _io.loop().call_soon_threadsafe(self._send_mark)
@@ -76,10 +76,6 @@ class JobReceipt:
         if self._lease.progress:
             self._lease.progress = self._lease.progress_sent = ""
         self._feed.finish(self._lease, outcome, headers)
-
-    def _can_mark(self) -> bool:
-        """A unique name must be free from the start of the task, as for a task that sends itself."""
-        return self._feed.has_history and "Holdfast-Unique" not in self._lease.headers
 
     def _send_mark(self) -> None:
         if not self._finished:

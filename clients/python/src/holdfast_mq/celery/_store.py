@@ -58,7 +58,7 @@ class Store:
     async def append(self, key: str, value: bytes, ttl: float | None) -> None:
         await self._write(key, value, ttl, {})
 
-    async def claim(self, key: str, owner: bytes, ttl: float) -> bool:
+    async def claim(self, key: str, owner: bytes, ttl: float | None) -> bool:
         """Set a key unless it exists, and report whether it has this value."""
         try:
             await self._write(key, owner, ttl, {"Nats-Expected-Last-Subject-Sequence": "0"})

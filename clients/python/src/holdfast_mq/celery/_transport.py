@@ -25,12 +25,13 @@ from .._runtime import _io
 from .._runtime._io import log
 from .._runtime._secrets import Mask
 from .._transport._connection import Unavailable
-from .._transport._endpoint import Endpoint
+from .._transport._endpoint import TENANT, Endpoint
 from .._transport._lease import RETURN
 from .._transport._producer import Stored
 from .._transport._settings import DEFAULT_TIMEOUT
 from ..errors import HoldfastError, NoQueueError, RejectedError, UnconfirmedError
 from . import _broker, _duplicates, _keys, _messages, _priorities, _quota, _retries, _revokes, _startup
+from ._jobs import Location
 from ._messages import Fields
 from ._outcomes import Message
 from ._prefetch import MAX_PREFETCH, Prefetch
@@ -136,7 +137,8 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         properties: Any,
     ) -> Fields:
         # The server recognizes a repeat by this ID. kombu passes the same properties to each try of a publish.
-        properties.setdefault(PUBLISH_ID, _messages.fixed_publish_id.get("") or os.urandom(8).hex())
+        callback = _messages.callback.get()
+        properties.setdefault(PUBLISH_ID, callback.publish_id if callback else os.urandom(8).hex())
         return {
             "body": body,
             "content_type": content_type,
@@ -156,7 +158,8 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         link.publishing.add(task_id := str(headers.get("id")))
         try:
             for queue in queues:
-                self._store(queue, message, message_id, timeout)
+                if not self._has_callback(queue, task_id):
+                    self._store(queue, message, message_id, timeout)
         except exceptions.ConnectionError:
             if "task" in headers:  # Celery's own retries, as for the next task of a chain, keep only the headers
                 headers[PUBLISH_ID] = message_id
@@ -167,6 +170,13 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             _call(link.broadcast(subject, _messages.encode(message), timeout))
         if exchange.endswith(".pidbox") and not exchange.startswith("reply."):
             _revokes.follow_command(self._transport, message)
+
+    def _has_callback(self, queue: str, task_id: str) -> bool:
+        """Report whether this is a chord's callback that an earlier run of a member has stored."""
+        callback = _messages.callback.get()
+        if not callback or not callback.sent_since:
+            return False
+        return _call(self._broker.link.jobs.was_stored(self._endpoint(queue).name, task_id, callback.sent_since))
 
     def _store(self, queue: str, message: Fields, message_id: str, timeout: float) -> None:
         request, maximum = _quota.running_task(), self._broker.max_priorities.get(queue)
@@ -179,17 +189,33 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         is_retry = sender is not None and sender.id == message["headers"].get("id")
         place = _retries.place_of(sender, link.connection) if is_retry else None
 
+        def store() -> Stored:
+            stored = _translate_errors(lambda: link.store(self._transport.prefix, queue, job, timeout))
+            if alias := job.headers.get(_messages.ALIAS):
+                awaited = not stored.duplicate and _messages.has_result(message)
+                location = Location(self._endpoint(queue).name, job.headers.get(TENANT), stored.seq)
+                link.jobs.remember(self._transport.prefix, alias, location, awaited=awaited)
+            return stored
+
         def send() -> Stored | None:
             if place:
                 offer = _retries.offer_of(sender, place, self._endpoint(queue).name, message)
                 if not _retries.needs_job(sender, _call(_retries.send_offer(link.connection, place, offer, timeout))):
                     return None
-            return _translate_errors(lambda: link.store(self._transport.prefix, queue, job, timeout))
+            return store()
 
         # A retry takes the place of its task. Other tasks must not wait, because they may hold the slots that free space.
         stored = _quota.write_patiently(send) if is_retry else send()
-        if stored and stored.duplicate and "Holdfast-Unique" in job.headers:
-            _duplicates.resolve(self._transport, self._endpoint(queue).name, stored.seq, message)
+        if not stored or not stored.duplicate or "Holdfast-Unique" not in job.headers:
+            return
+        name = self._endpoint(queue).name
+        own = _retries.place_of(request, link.connection) if request else None
+        is_own = own is not None and (own.queue, own.seq) == (name, stored.seq)
+        if own and is_own and _call(_duplicates.hand_over(link.connection, request, own, timeout)):
+            job.headers["Holdfast-Replace"] = "true"
+            store()
+        else:
+            _duplicates.resolve(self._transport, name, stored.seq, message)
 
     def basic_consume(
         self, queue: str, no_ack: bool, callback: Callable[[Any], object], consumer_tag: str, **_: object
