@@ -133,6 +133,37 @@ result = HoldfastBackend("default", {"OPTIONS": {"queue_prefix": "web_"}}).enque
 assert Holdfast().queue("WEB_DEFAULT").handle(result.id).info().state == "ready"
 `
 
+// djangoUnsent commits tasks in a process that dies at once, and in one that cannot reach the server.
+const djangoUnsent = `
+import os, socket, subprocess, sys
+from holdfast_mq.django import HoldfastBackend
+from holdfast_mq.django.models import UnsentTask
+
+crash = """
+import os
+from django.db import transaction
+from shop.tasks import greet
+with transaction.atomic():
+    transaction.on_commit(lambda: os._exit(0))
+    print(greet.enqueue("crash").id, flush=True)
+"""
+crashed = subprocess.check_output([sys.executable, "manage.py", "shell", "-v0", "-c", crash], text=True).strip()
+assert finished(greet.get_result(crashed)).return_value == "Hello, crash"
+
+with socket.socket() as closed:
+    closed.bind(("127.0.0.1", 0))
+    options = {"url": "127.0.0.1:%d" % closed.getsockname()[1], "request_timeout": 0.2}
+    cut_off = HoldfastBackend("default", {"OPTIONS": options})
+    with transaction.atomic():
+        results = [cut_off.enqueue(greet, [str(n)], {}) for n in range(101)]
+        assert greet.get_result(results[0].id).args == ["0"]
+for n, result in enumerate(results):
+    assert finished(greet.get_result(result.id)).return_value == f"Hello, {n}"
+while UnsentTask.objects.exists():
+    time.sleep(0.05)
+subprocess.run([sys.executable, "manage.py", "makemigrations", "--check"], check=True)
+`
+
 const djangoOutbox = `
 with connection.cursor() as cursor:
     cursor.execute("SELECT count(*) FROM holdfast_outbox")
@@ -162,6 +193,7 @@ func TestDjangoGuide(t *testing.T) {
 	p.write(t, "shop/settings.py", settings)
 	p.write(t, "shop/tasks.py", blocks["shop/tasks.py"]+djangoTasks)
 	p.write(t, "shop/urls.py", blocks["shop/urls.py"])
+	succeed(t, p.tool(t, "python", "manage.py", "migrate"))
 	work := strings.Fields(commandsOf(t, "docs/guide/django.md", "Enqueue from a view"))
 	shell := func(code string) string {
 		return strings.TrimSpace(succeed(t, p.tool(t, "python", "manage.py", "shell", "-v0", "-c", djangoPrelude+code)))
@@ -176,6 +208,7 @@ func TestDjangoGuide(t *testing.T) {
 	awaitJSON(t, site+"/results/"+id, "value", "Hello, Ada")
 	checkOrder(t, p.holdfast(t, "job", "info", "DEFAULT", id), "default.shop.tasks.greet", `["Ada"]`)
 	p.awaitOutput(t, "job info DEFAULT --json "+shell(djangoResults), `"delayed"`, `"priority": 3`)
+	shell(djangoUnsent)
 	check(t, stop())
 	checkOrder(t, shell(djangoSupervisor), "reached --max-jobs 4", "closing the pool")
 

@@ -28,6 +28,7 @@ from .._options import to_headers
 from .._runtime._environment import check_variables
 from .._transport._wire import queue_for
 from ..errors import InvalidError, NoQueueError, ResultLostError, UnknownJobError
+from ._unsent import Enqueue, Unsent
 
 _CLIENT_OPTIONS = tuple(inspect.signature(Holdfast).parameters)
 _JOB_OPTIONS = ("max_attempts", "backoff", "timeout")
@@ -69,6 +70,7 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
             del self._job_options["max_attempts"]  # the server still retries the task of a worker that has died
         settings = {name: self.options[name] for name in _CLIENT_OPTIONS if name in self.options}
         self._client = _clients.setdefault(repr(settings), Holdfast(**settings))
+        self._unsent = Unsent(alias, self._database, self._send)
 
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
         """Store a job. In a transaction, that happens only if it commits."""
@@ -78,17 +80,16 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
         run_after = task.run_after
         if run_after and timezone.is_naive(run_after):
             run_after = timezone.make_aware(run_after)
-        queue = self._queue(task.queue_name)
-        call = (
-            _declare(queue, task.module_path)
-            .using(id=result.id, priority=_priority(task.priority), at=run_after, **self._job_options)
-            .call(args=result.args, kwargs=result.kwargs, priority=int(task.priority), run_after=run_after)
+        due, now = run_after and run_after.isoformat(), result.enqueued_at.isoformat()
+        enqueue = Enqueue(
+            row_id.hex, task.queue_name, task.module_path, result.args, result.kwargs, int(task.priority), due, now
         )
         announce = functools.partial(task_enqueued.send, type(self), task_result=result)
         if not connections[self._database].in_atomic_block:
-            queue.enqueue_many([call])
+            self._send(enqueue)
             announce()
             return result
+        call = self._call(enqueue)  # an invalid call fails before the commit
         if self.options.get("outbox"):
             row = call.outbox_row()
             with connections[self._database].cursor() as cursor:
@@ -97,17 +98,34 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
                     [row_id, row["subject"], row["headers"], row["payload_text"]],
                 )
         else:
-            transaction.on_commit(lambda: queue.enqueue_many([call]), self._database)
+            self._unsent.add(enqueue)
         transaction.on_commit(announce, self._database)
         return result
+
+    def _call(self, enqueue: Enqueue) -> _task.Call[Any]:
+        run_after = datetime.fromisoformat(enqueue.run_after) if enqueue.run_after else None
+        return (
+            _declare(self._queue(enqueue.queue), enqueue.path)
+            .using(
+                id=f"{enqueue.queue}:{enqueue.row_id}",
+                priority=_priority(enqueue.priority),
+                at=run_after,
+                **self._job_options,
+            )
+            .call(args=enqueue.args, kwargs=enqueue.kwargs, priority=enqueue.priority, run_after=run_after)
+        )
+
+    def _send(self, enqueue: Enqueue) -> None:
+        self._queue(enqueue.queue).enqueue_many([self._call(enqueue)])
 
     def get_result(self, result_id: str) -> Any:
         queue_name, _, row_id = str(result_id).rpartition(":")
         if not re.fullmatch(r"[0-9a-f]{32}", row_id) or not queue_name or (self.queues and queue_name not in self.queues):
             raise TaskResultDoesNotExist(result_id)
         info = self._job_info(queue_name, result_id)
-        if not info and self.options.get("outbox"):
-            info = self._row_info(row_id) or self._job_info(queue_name, result_id)  # the relay may have just moved it
+        if not info:
+            info = self._row_info(row_id) if self.options.get("outbox") else self._unsent_info(row_id)
+            info = info or self._job_info(queue_name, result_id)  # its row may have just become a job
         if not info:
             raise TaskResultDoesNotExist(result_id)
         status = TaskResultStatus(_STATUS.get(info.state, "READY"))
@@ -141,6 +159,12 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
             return self._queue(queue_name).handle(result_id).info()
         except (UnknownJobError, NoQueueError):
             return None
+
+    def _unsent_info(self, row_id: str) -> Info | None:
+        if not (enqueue := self._unsent.find(row_id)):
+            return None
+        info = to_info({"seq": 0, "subject": f"unsent.{enqueue.path}", "state": "ready"})
+        return dataclasses.replace(info, args=enqueue._asdict(), published=datetime.fromisoformat(enqueue.enqueued_at))
 
     def _row_info(self, row_id: str) -> Info | None:
         with connections[self._database].cursor() as cursor:

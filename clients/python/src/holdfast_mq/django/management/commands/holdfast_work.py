@@ -63,10 +63,11 @@ class Command(BaseCommand):  # type: ignore[misc]
             ]
             self.stdout.write(f"Working on {', '.join(names)}")
             self.stdout.flush()
-            if not link:
-                work_alone(engines, flags)
-            elif code := WorkerProcess(engines, flags, link).run():
-                sys.exit(code)
+            with chosen._unsent.sweeping():
+                if not link:
+                    work_alone(engines, flags)
+                elif code := WorkerProcess(engines, flags, link).run():
+                    sys.exit(code)
         except HoldfastError as error:
             raise CommandError(str(error)) from None
 
