@@ -39,6 +39,8 @@ func TestWebhookRecipes(t *testing.T) {
 	t.Run("TypeScript", func(t *testing.T) {
 		t.Parallel()
 		p := newNodeProject(t, webhookExamples)
+		insertBefore(t, filepath.Join(p.dir, "hooks.ts"), `console.log("handled"`,
+			`if (process.env.BROKEN) throw new PermanentError("broken");`)
 		succeed(t, p.command(t, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "--skipLibCheck", "hooks.ts"))
 		checkWebhookRecipes(t, p.server, p.command(t, "node", "hooks.js", "links"), func() *exec.Cmd { return p.command(t, "node", "hooks.js") })
 	})
@@ -47,27 +49,45 @@ func TestWebhookRecipes(t *testing.T) {
 		python := cmp.Or(os.Getenv("PYTHON"), "python3")
 		p := pythonProject{cluster: startCluster(t, 1), dir: t.TempDir(), venv: newVenv(t, python, "otel", "stripe==17.2.0", "slack_sdk==3.53.0")}
 		check(t, os.CopyFS(p.dir, os.DirFS(webhookExamples)))
+		insertBefore(t, filepath.Join(p.dir, "hooks.py"), `print(f"handled`,
+			`if os.getenv("BROKEN"): raise PermanentError("broken")`+"\n    ")
 		succeed(t, p.command(t, python, "-m", "mypy", "--strict", "--python-executable", filepath.Join(p.venv, "bin", "python"),
 			"--cache-dir", os.DevNull, filepath.Join(p.dir, "hooks.py")))
 		checkWebhookRecipes(t, p.cluster, p.tool(t, "python", "hooks.py"), func() *exec.Cmd { return p.tool(t, "holdfast-mq", "hooks") })
 	})
 }
 
+// insertBefore adds code to the copy of an example.
+func insertBefore(t *testing.T, path, anchor, code string) {
+	t.Helper()
+	source, err := os.ReadFile(path)
+	check(t, err)
+	if count := strings.Count(string(source), anchor); count != 1 {
+		t.Fatalf("%s has %q %d times, want once", path, anchor, count)
+	}
+	check(t, os.WriteFile(path, []byte(strings.Replace(string(source), anchor, code+anchor, 1)), 0o600))
+}
+
 func checkWebhookRecipes(t *testing.T, c cluster, printLinks *exec.Cmd, newWorker func() *exec.Cmd) {
 	c.runScript(t, firstMatch(t, "docs/guide/webhooks.md", "(holdfast queue add .*)"))
 	printLinks.Env = append(printLinks.Env, "GATEWAY_URL="+startGatewayBehindNginx(t, c), "HOLDFAST_LINK_SECRET="+linkSecret)
 	links := regexp.MustCompile(`(?m)^http\S+`).FindAllString(succeed(t, printLinks), -1)
-	send := func(event, secret string, age time.Duration, want string) {
+	const stored = `"duplicate":false`
+	send := func(event, secret string, age time.Duration) {
 		for i, sender := range senders {
 			body, headers := signEvent(sender, event, secret, time.Now().Add(-age))
-			checkOrder(t, postWebhook(t, links[i], body, headers), "202", want)
+			if secret != senderSecret { // a link must not let a request choose its job's ID
+				headers["Idempotency-Key"] = sender + ":" + sender + "_" + event
+			}
+			checkOrder(t, postWebhook(t, links[i], body, headers), "202", stored)
 		}
 	}
 	// work runs a worker until the queue is empty, and checks which events of each sender it has handled.
-	work := func(secret string, events ...string) {
+	// The variables in env override those of a healthy worker.
+	work := func(env []string, events ...string) {
 		t.Helper()
 		worker := newWorker()
-		worker.Env = append(worker.Env, "STRIPE_SECRET="+secret, "GITHUB_SECRET="+secret, "SLACK_SECRET="+secret)
+		worker.Env = slices.Concat(worker.Env, secretVariables(senderSecret), env)
 		log := startLogging(t, worker, "")
 		c.awaitOutput(t, "job ls HOOKS", "No jobs found")
 		check(t, worker.Process.Signal(syscall.SIGTERM))
@@ -79,7 +99,7 @@ func checkWebhookRecipes(t *testing.T, c cluster, printLinks *exec.Cmd, newWorke
 			}
 		}
 		var got []string
-		for _, match := range regexp.MustCompile(`handled (?:github-)?(\w+)`).FindAllStringSubmatch(log(), -1) {
+		for _, match := range regexp.MustCompile(`handled \w+:(\w+)`).FindAllStringSubmatch(log(), -1) {
 			got = append(got, match[1])
 		}
 		slices.Sort(got)
@@ -88,7 +108,6 @@ func checkWebhookRecipes(t *testing.T, c cluster, printLinks *exec.Cmd, newWorke
 			t.Fatalf("the worker has handled %q, want %q", got, want)
 		}
 	}
-	const stored, duplicate = `"duplicate":false`, `"duplicate":true`
 	checkOrder(t, postWebhook(t, links[2], `{"type":"url_verification","challenge":"3eZb"}`, nil), "200 3eZb")
 
 	// Outside the soak, the signatures are almost too old when they arrive, so that the worker need not be away for long.
@@ -96,24 +115,37 @@ func checkWebhookRecipes(t *testing.T, c cluster, printLinks *exec.Cmd, newWorke
 	if os.Getenv("SOAK") == "1" {
 		away = tolerance
 	}
-	send("resent", senderSecret, tolerance-away, stored)
-	send("redriven", senderSecret, tolerance-away, stored)
-	work("whsec_wrong")
-	send("late", senderSecret, tolerance-away, stored)
-	send("forged", "whsec_forged", 0, stored)
+	send("resent", senderSecret, tolerance-away)
+	send("redriven", senderSecret, tolerance-away)
+	work(secretVariables("whsec_wrong"))
+	send("late", senderSecret, tolerance-away)
+	send("forged", "whsec_forged", 0)
+	send("contested", "whsec_forged", 0)
+	send("contested", senderSecret, 0)
+	send("repeated", senderSecret, 0)
+	send("repeated", senderSecret, 0)
 	for _, i := range []int{0, 2} { // GitHub signs no time
 		body, headers := signEvent(senders[i], "replayed", senderSecret, time.Now().Add(-2*tolerance))
 		checkOrder(t, postWebhook(t, links[i], body, headers), stored)
 	}
 	<-time.After(away + 2*time.Second)
-	send("late", senderSecret, 0, duplicate)
-	send("resent", senderSecret, 0, stored)
-	work(senderSecret, "late", "resent")
+	send("resent", senderSecret, 0)
+	work(nil, "late", "resent", "contested", "repeated")
 
-	send("late", senderSecret, 0, duplicate)
-	send("forged", senderSecret, 0, stored) // the genuine event of that ID
+	send("workResent", senderSecret, 0)
+	send("workRedriven", senderSecret, 0)
+	work([]string{"BROKEN=1"})
+	send("workResent", senderSecret, 0)
+	send("late", senderSecret, 0)
+	send("forged", senderSecret, 0) // the genuine event of that ID
+	work(nil, "workResent", "forged")
+
 	c.holdfast(t, "queue", "redrive", "HOOKS")
-	work(senderSecret, "redriven", "forged")
+	work(nil, "redriven", "workRedriven")
+}
+
+func secretVariables(secret string) []string {
+	return []string{"STRIPE_SECRET=" + secret, "GITHUB_SECRET=" + secret, "SLACK_SECRET=" + secret}
 }
 
 // signEvent follows each sender's documented format.

@@ -17,6 +17,11 @@ def make_signer() -> LinkSigner:
     return LinkSigner(os.environ.get("GATEWAY_URL", "http://127.0.0.1:8222"), os.environ["HOLDFAST_LINK_SECRET"])
 
 
+@queue.task("event", timeout="1m", reuse_id=True, headers={"X-Holdfast-Once": "true"})
+def on_event(job: Job, kind: str, body: str) -> None:
+    print(f"handled {job.id} {kind}", flush=True)  # do the work here
+
+
 @queue.task("stripe", timeout="1m")
 def on_stripe(job: Job, body: str, received_at: int) -> None:
     waited = max(int(time.time()) - received_at, 0)
@@ -25,20 +30,12 @@ def on_stripe(job: Job, body: str, received_at: int) -> None:
         event = stripe.Webhook.construct_event(body, signature, os.environ["STRIPE_SECRET"], tolerance=300 + waited)
     except stripe.SignatureVerificationError:
         raise PermanentError("the signature is invalid or was too old") from None
-    print(f"handled {event.id} {event.type}", flush=True)
+    on_event.using(id=f"stripe:{event.id}").enqueue(event.type, body)
 
 
 def stripe_link() -> str:
-    return make_signer().sign_task(
-        on_stripe,
-        "365d",
-        id_field="id",
-        id_prefix="stripe-",
-        reuse_id=True,
-        headers=["Stripe-Signature"],
-        body_field="body",
-        time_field="received_at",
-    )
+    headers = ["Stripe-Signature"]
+    return make_signer().sign_task(on_stripe, "365d", headers=headers, body_field="body", time_field="received_at")
 
 
 @queue.task("github", timeout="1m")
@@ -46,20 +43,12 @@ def on_github(job: Job, body: str) -> None:
     expected = "sha256=" + hmac.digest(os.environ["GITHUB_SECRET"].encode(), body.encode(), "sha256").hex()
     if not hmac.compare_digest(expected.encode(), job.headers.get("X-Hub-Signature-256", "").encode()):
         raise PermanentError("the signature is invalid")
-    event = json.loads(body)
-    print(f"handled {job.id} {job.headers['X-GitHub-Event']} {event.get('action')}", flush=True)
+    on_event.using(id=f"github:{job.headers['X-GitHub-Delivery']}").enqueue(job.headers["X-GitHub-Event"], body)
 
 
 def github_link() -> str:
-    return make_signer().sign_task(
-        on_github,
-        "365d",
-        id_header="X-GitHub-Delivery",
-        id_prefix="github-",
-        reuse_id=True,
-        headers=["X-Hub-Signature-256", "X-GitHub-Event"],
-        body_field="body",
-    )
+    headers = ["X-Hub-Signature-256", "X-GitHub-Delivery", "X-GitHub-Event"]
+    return make_signer().sign_task(on_github, "365d", headers=headers, body_field="body")
 
 
 @dataclass
@@ -76,16 +65,13 @@ def on_slack(job: Job, body: str, received_at: int) -> None:
     if not verifier.is_valid_request(body, job.headers):
         raise PermanentError("the signature is invalid or was too old")
     callback = json.loads(body)
-    print(f"handled {callback['event_id']} {callback['event']['type']}", flush=True)
+    on_event.using(id=f"slack:{callback['event_id']}").enqueue(callback["event"]["type"], body)
 
 
 def slack_link() -> str:
     return make_signer().sign_task(
         on_slack,
         "365d",
-        id_field="event_id",
-        id_prefix="slack-",
-        reuse_id=True,
         headers=["X-Slack-Signature", "X-Slack-Request-Timestamp"],
         body_field="body",
         time_field="received_at",

@@ -16,7 +16,15 @@ function readSecret(name: string): string {
 
 const makeSigner = () => new LinkSigner(process.env.GATEWAY_URL ?? "http://127.0.0.1:8222", process.env.HOLDFAST_LINK_SECRET);
 
-const onStripe = queue.task("stripe", { timeout: "1m" }, ({ body, receivedAt }: Webhook, job) => {
+const onEvent = queue.task(
+  "event",
+  { timeout: "1m", headers: { "X-Holdfast-Once": "true" } },
+  ({ kind }: { kind: string; body: string }, job) => {
+    console.log("handled", job.id, kind); // do the work here
+  },
+);
+
+const onStripe = queue.task("stripe", { timeout: "1m" }, async ({ body, receivedAt }: Webhook, job) => {
   const signature = job.headers["Stripe-Signature"] ?? "";
   const secret = readSecret("STRIPE_SECRET");
   let event: Stripe.Event;
@@ -25,37 +33,28 @@ const onStripe = queue.task("stripe", { timeout: "1m" }, ({ body, receivedAt }: 
   } catch {
     throw new PermanentError("the signature is invalid or was too old");
   }
-  console.log("handled", event.id, event.type);
+  await onEvent.enqueue({ kind: event.type, body }, { id: `stripe:${event.id}`, reuseId: true });
 });
 
 const stripeLink = () =>
-  makeSigner().signTask(onStripe, "365d", {
-    id_field: "id",
-    id_prefix: "stripe-",
-    reuse_id: true,
-    headers: ["Stripe-Signature"],
-    body_field: "body",
-    time_field: "receivedAt",
-  });
+  makeSigner().signTask(onStripe, "365d", { headers: ["Stripe-Signature"], body_field: "body", time_field: "receivedAt" });
 
 const onGitHub = queue.task("github", { timeout: "1m" }, async ({ body }: { body: string }, job) => {
   const secret = readSecret("GITHUB_SECRET");
   const isGenuine = await verify(secret, body, job.headers["X-Hub-Signature-256"] ?? "").catch(() => false);
   if (!isGenuine) throw new PermanentError("the signature is invalid");
-  const event = JSON.parse(body) as { action?: string };
-  console.log("handled", job.id, job.headers["X-GitHub-Event"], event.action);
+  const { "X-GitHub-Delivery": delivery, "X-GitHub-Event": kind } = job.headers;
+  if (!delivery || !kind) throw new PermanentError("a header of GitHub is missing");
+  await onEvent.enqueue({ kind, body }, { id: `github:${delivery}`, reuseId: true });
 });
 
 const gitHubLink = () =>
   makeSigner().signTask(onGitHub, "365d", {
-    id_header: "X-GitHub-Delivery",
-    id_prefix: "github-",
-    reuse_id: true,
-    headers: ["X-Hub-Signature-256", "X-GitHub-Event"],
+    headers: ["X-Hub-Signature-256", "X-GitHub-Delivery", "X-GitHub-Event"],
     body_field: "body",
   });
 
-const onSlack = queue.task("slack", { timeout: "1m" }, ({ body, receivedAt }: Webhook, job) => {
+const onSlack = queue.task("slack", { timeout: "1m" }, async ({ body, receivedAt }: Webhook, job) => {
   const isGenuine = isValidSlackRequest({
     signingSecret: readSecret("SLACK_SECRET"),
     body,
@@ -67,14 +66,11 @@ const onSlack = queue.task("slack", { timeout: "1m" }, ({ body, receivedAt }: We
   });
   if (!isGenuine) throw new PermanentError("the signature is invalid or was too old");
   const callback = JSON.parse(body) as { event_id: string; event: { type: string } };
-  console.log("handled", callback.event_id, callback.event.type);
+  await onEvent.enqueue({ kind: callback.event.type, body }, { id: `slack:${callback.event_id}`, reuseId: true });
 });
 
 const slackLink = () =>
   makeSigner().signTask(onSlack, "365d", {
-    id_field: "event_id",
-    id_prefix: "slack-",
-    reuse_id: true,
     headers: ["X-Slack-Signature", "X-Slack-Request-Timestamp"],
     body_field: "body",
     time_field: "receivedAt",

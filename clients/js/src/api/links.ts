@@ -90,7 +90,7 @@ export class LinkSigner {
    * Returns a link that enqueues jobs of a task, with that task's options. The queue must exist already.
    *
    * @param query Further parameters of the link, which override the task's options.
-   * @example await links.signTask(onPush, "365d", { id_header: "X-GitHub-Delivery", reuse_id: true })
+   * @example await links.signTask(onPush, "365d", { id_header: "X-Event-Id", reuse_id: true })
    */
   async signTask<Args, Result, Parsed>(
     task: Task<Args, Result, Parsed>,

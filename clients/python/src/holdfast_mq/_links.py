@@ -80,7 +80,7 @@ class LinkSigner:
     def sign_task(self, task: Task[..., Any], lifetime: Duration, **query: str | int | Sequence[str]) -> str:
         """Return a link that enqueues jobs of a task, with that task's options.
 
-            links.sign_task(on_push, "365d", id_header="X-GitHub-Delivery", reuse_id=True)
+            links.sign_task(on_push, "365d", id_header="X-Event-Id", reuse_id=True)
 
         The keywords are further parameters of the link, and override the task's options. The queue must exist already.
         """

@@ -17,7 +17,7 @@ func (*Command) Help() string {
 	return `It contacts no server. Make a link after its queue and its job exist.
 
     holdfast link GET 'https://jobs.example.com/v1/queues/CHAT/jobs/17/events?topics=token'
-    holdfast link POST '/v1/queues/HOOKS/tasks/push?id_header=X-GitHub-Delivery' --expires 365d`
+    holdfast link POST '/v1/queues/HOOKS/tasks/push?id_header=X-Event-Id' --expires 365d`
 }
 
 // Run prints a link.
