@@ -141,6 +141,7 @@ func (q *Queue) hasDeadLetter(ctx context.Context, job *jobInfo) (bool, error) {
 // The reasons for which a redrive skips a dead letter.
 const (
 	skippedChildren    = "children"
+	skippedDone        = "done"
 	skippedDuplicate   = "duplicate"
 	skippedFailureTask = "failure_task"
 	skippedHandled     = "handled"
@@ -166,6 +167,7 @@ func (r *redriveReply) skipCause() string {
 
 func describeSkip(reason string) string {
 	causes := map[string]string{
+		skippedDone:        "it has the unread messages of a job that is done; choose Restart to run all steps again",
 		skippedDuplicate:   "another job has its ID or unique name",
 		skippedFailureTask: "its failure task has not ended, or may have undone its steps",
 		skippedHandled:     "its parent has handled the failure",

@@ -89,8 +89,9 @@ func (m *memory) storeUnreadLetter(done *memoryJob) uint64 {
 	})
 	job := m.newJob(request)
 	job.inbox, job.arrivals, job.failureOf = messages, done.arrivals, done.failureOf
+	job.passedOn = true
 	job.State, job.Reason, job.Ended = stateDead, "term", m.now
-	text := fmt.Sprintf("unread messages: job %d is done. After a redrive, all of its steps will run again", done.Seq)
+	text := fmt.Sprintf("unread messages: job %d is done. After a restart, all of its steps will run again", done.Seq)
 	job.Errors = []attemptError{{Reason: job.Reason, Text: text}}
 	m.jobs = append(m.jobs, job)
 	return job.Seq

@@ -54,8 +54,8 @@ func describeUnreadLetter(done *record.Message, unread map[string]int) string {
 		name += fmt.Sprintf(" with the ID %q", id)
 	}
 	topics, _ := json.Marshal(unread) // texts and numbers
-	return fmt.Sprintf("unread messages: %s is done, but has not received %.1024s. A redrive starts a new job with these "+
-		"messages and the same arguments, so all steps of the workflow will run again", name, topics)
+	return fmt.Sprintf("unread messages: %s is done, but has not received %.1024s. A redrive with the option restart "+
+		"starts a new job with these messages and the same arguments, so all steps of the workflow will run again", name, topics)
 }
 
 // unreadLetterHeader returns the header block of the job that gets the unread messages of the job done. It has none of that

@@ -424,6 +424,8 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
       return job().redrive();
     case "retry_failed":
       return job().redrive({ retryFailed: true });
+    case "redrive_anew":
+      return job().redrive({ restart: true });
     case "erase":
       return job().erase();
     case "run_now":

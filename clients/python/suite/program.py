@@ -722,6 +722,8 @@ def execute(command: Command) -> Any:
         return {"duplicate": not invoke(handle, command["do"], command["name"], command.get("value"), **options)}
     if command["do"] == "retry_failed":
         return invoke(handle, "redrive", retry_failed=True)
+    if command["do"] == "redrive_anew":
+        return invoke(handle, "redrive", restart=True)
     return invoke(handle, command["do"])
 
 

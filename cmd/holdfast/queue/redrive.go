@@ -150,6 +150,8 @@ func (r *redriven) describeSkipped(w io.Writer, queue string) {
 	explain(r.SkippedFor.Replay, "the job, or one that it needs, would die of a saved failure again. "+
 		"Add --retry-failed, --restart or --replay, as the warning explains")
 	explain(r.SkippedFor.Superseded, "a restarted ancestor does their work again, so they must not run. Delete the letters")
+	explain(r.SkippedFor.Done, "the letter has the unread messages of a job that is done. "+
+		"Add --restart to run all steps again with these messages, or delete the letter")
 	explain(r.WithoutStep, "the job lacks a step of --forget. Correct the name, or redrive it without that flag")
 	explain(rest, "the server did not report the cause. If the leader has changed, redrive again to see it")
 }
@@ -167,6 +169,7 @@ func (r *redriven) add(one *redriven) {
 	r.SkippedFor.Children += one.SkippedFor.Children
 	r.SkippedFor.Replay += one.SkippedFor.Replay
 	r.SkippedFor.Superseded += one.SkippedFor.Superseded
+	r.SkippedFor.Done += one.SkippedFor.Done
 	r.WithoutStep, r.stepErr = r.WithoutStep+one.WithoutStep, cmp.Or(r.stepErr, one.stepErr)
 	r.Choices = append(r.Choices, one.Choices...)
 	r.Relatives += one.Relatives

@@ -31,6 +31,7 @@ const (
 	skipChildren
 	skipReplay
 	skipSuperseded
+	skipDone
 	skipCauses // the number of causes
 )
 
@@ -43,7 +44,7 @@ func (c *skipCounts) toResponse() jsapi.RedriveSkips {
 		NotAccepted: c[skipNotAccepted], Duplicate: c[skipDuplicate],
 		BatchForgotten: c[skipForgotten], BatchCancelled: c[skipCancelled],
 		Handled: c[skipHandled], FailureTask: c[skipFailureTask], Children: c[skipChildren], Replay: c[skipReplay],
-		Superseded: c[skipSuperseded],
+		Superseded: c[skipSuperseded], Done: c[skipDone],
 	}
 }
 
@@ -56,6 +57,7 @@ func (c skipCause) explain() string {
 		skipCancelled:   "its batch was cancelled",
 		skipHandled:     "its parent has handled the failure",
 		skipFailureTask: "its failure task has not ended, or may have undone its steps",
+		skipDone:        "it has the unread messages of a job that is done",
 	}[c]
 }
 
@@ -67,6 +69,8 @@ func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*reco
 	case how.force:
 	case headerText(job.Header, hdrOnce) == "true" && q.jobs.IsIDDone(job):
 		return nil, skipDuplicate
+	case !how.restart && headerNumber(letter.Header, HdrUnreadOf) != 0 && q.Journals().HasOnlyPassedOnMessages(letter.Seq):
+		return nil, skipDone
 	case !how.reopens && q.jobs.Handled(oldSeq, job):
 		return nil, skipHandled
 	case hasFailureJob(letter) && !how.restart && !q.canFollowFailureJob(letter):

@@ -95,7 +95,7 @@ func TestATimeoutIsWithdrawnWhileTheJournalHasSpace(t *testing.T) {
 
 func TestTheLetterOfUnreadMessagesStartsANewJob(t *testing.T) {
 	t.Parallel()
-	for _, request := range []m{{}, {"restart": true}} {
+	for _, request := range []m{{"force": true}, {"restart": true}} {
 		disturbed(t, func(t *testing.T, n *node, disturb func()) {
 			n.declareUndo(nil)
 			job := n.beginChat([]string{
@@ -118,6 +118,7 @@ func TestTheLetterOfUnreadMessagesStartsANewJob(t *testing.T) {
 			if done := n.jobCall("INFO", m{"id": "order", "tenant": "acme"}); done.Seq != 1 {
 				t.Errorf("the ID belongs to job %d", done.Seq)
 			}
+			n.wantRedrive(m{}, 0, jsapi.RedriveSkips{Done: 1})
 			n.wantRedrive(request, 1, jsapi.RedriveSkips{})
 			job = n.wantWorkflows(3)[0]
 			n.wantJournal(job)
@@ -182,7 +183,7 @@ func TestAMessageThatTheHandlerHasNotSeenIsUnreadAgain(t *testing.T) {
 			}
 			n.wantAnswer(job, appending(3, "", unseen), "+SAVED") // no further message was ever taken
 			n.confirm(job, doneWithBye, letterAnswer(len(messages), 2))
-			n.wantRedrive(m{}, 1, jsapi.RedriveSkips{})
+			n.wantRedrive(m{"restart": true}, 1, jsapi.RedriveSkips{})
 			n.wantEvents(n.wantWorkflows(3)[0], awaiting(chatWait), "next message one")
 		})
 	}

@@ -98,7 +98,8 @@ var workflowCases = []parityCase{
 		c.awaitLog("dead letter of job 2")
 		letter := object{"seq": 2}
 		c.send("result", letter).fails("dead", "unread messages", "will run again")
-		c.send("redrive", letter).ok()
+		c.send("redrive", letter).fails("rejected", "a job that is done")
+		c.send("redrive_anew", letter).ok()
 		r = c.next()
 		equal(c.t, "the failure", r.Failure.State, "")
 		r.runStep("greet", "again")

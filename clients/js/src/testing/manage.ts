@@ -152,6 +152,7 @@ export class FakeManagement {
       alone: !relatives,
       retryFailed,
       replay,
+      restart: request.restart ?? false,
       hasLetter: (job) => this.#hasLetter(job),
       reasonToSkip: (job) => this.#reasonToSkip(job),
       revive: (job) => {

@@ -10,6 +10,7 @@ export interface Relatives {
   alone: boolean;
   retryFailed: boolean;
   replay: boolean;
+  restart: boolean;
   hasLetter(job: FakeJob): boolean;
   /** Returns why a job that has failed cannot run again. */
   reasonToSkip(job: FakeJob): string | undefined;
@@ -70,8 +71,11 @@ function neededBy(job: FakeJob, relatives: Relatives): FakeJob[] {
   ].filter(({ end }) => end && end.state !== "done");
 }
 
+const hasOnlyPassedOnMessages = (job: FakeJob) => job.passedOn && job.journal.lines.length === 0;
+
 /** Prepares a dead job for a redrive that runs every step again. */
 export function forgetWork(job: FakeJob, jobs: FakeJob[]): void {
+  if (hasOnlyPassedOnMessages(job)) return;
   for (const child of jobs) if (child.parent === job) child.outdated = true;
   Object.assign(job, { journal: new FakeJournal(), children: [], acted: undefined, version: undefined });
   job.output.restarted = true;
@@ -89,6 +93,7 @@ export function redrive(letters: FakeJob[], relatives: Relatives): object {
   const warnings = new Set<string>();
 
   const redriveTree = (root: FakeJob): string | undefined => {
+    if (hasOnlyPassedOnMessages(root) && !relatives.restart) return "done";
     const tree = new Set([root]);
     for (const job of tree) {
       for (const other of neededBy(job, relatives)) {

@@ -86,6 +86,8 @@ export interface FakeJob {
   keptFor?: FakeJob | undefined;
   /** A redrive has restarted its parent, which starts new children. */
   outdated?: true;
+  /** It began with the unread messages of a job that is done. */
+  passedOn?: true;
   redrivenWith?: number | undefined;
   /** The batches on whose failures it has acted. */
   acted?: (string | undefined)[];
@@ -630,8 +632,9 @@ export class FakeServer implements Transport, Leases {
     if (!journal.unread()) return undefined;
     const headers = Object.entries(done.headers).filter(([name]) => !NOT_IN_UNREAD_LETTER.test(name));
     const job = this.#create(done.queue, done.subject, Object.fromEntries(headers), done.payload);
-    const error = `unread messages: job ${done.seq} is done. After a redrive, all of its steps will run again`;
+    const error = `unread messages: job ${done.seq} is done. After a restart, all of its steps will run again`;
     const end = { state: "dead", reason: "term", error };
+    job.passedOn = true;
     this.jobs.push(Object.assign(job, { journal, failed: done.failed, errors: [error], end, endedAt: this.now }));
     this.#sharing(job, "Holdfast-Key").push(job);
     return job.seq;

@@ -201,6 +201,8 @@ func control(ctx context.Context, job *rawRef, c *command) (any, error) {
 		return nil, job.Redrive(ctx)
 	case "retry_failed":
 		return nil, job.RedriveWith(ctx, holdfast.RedriveOptions{RetryFailed: true})
+	case "redrive_anew":
+		return nil, job.RedriveWith(ctx, holdfast.RedriveOptions{Restart: true})
 	case "signal":
 		duplicate, err := job.SendSignal(ctx, c.Name, c.Value)
 		return object{"duplicate": duplicate}, err

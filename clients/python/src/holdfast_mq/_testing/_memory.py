@@ -81,6 +81,8 @@ class Record:
     replaced_in_run: bool = False
     kept_for: Record | None = None
     """The dead ancestor whose redrive resumes this cancelled job."""
+    passed_on: bool = False
+    """It began with the unread messages of a job that is done."""
     outdated: bool = False
     """A redrive has restarted its parent, which starts new children."""
     redriven_with: int = 0
@@ -368,7 +370,8 @@ class Memory(Connection):
         headers = {name: value for name, value in done.headers.items() if not _NOT_IN_UNREAD_LETTER.match(name)}
         job = Record(len(self.jobs) + 1, done.subject, headers, done.payload, self.now, [], "dead", reason="term")
         job.journal, job.failure_of, job.end_time = journal, done.failure_of, self.now
-        job.errors.append(f"unread messages: job {done.seq} is done. After a redrive, all of its steps will run again")
+        job.passed_on = True
+        job.errors.append(f"unread messages: job {done.seq} is done. After a restart, all of its steps will run again")
         self.jobs.append(job)
         return job
 
