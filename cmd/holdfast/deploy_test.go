@@ -115,6 +115,9 @@ func TestSystemdUnitStartsANode(t *testing.T) {
 	if lineValue(t, unit, "Type=") != "notify" || lineValue(t, unit, "TimeoutStartSec=") != "infinity" {
 		t.Error("a start does not wait until the node has caught up")
 	}
+	if cfg.AdminListen != "0.0.0.0:8222" {
+		t.Errorf("the archiver cannot reach the admin listener at %s", cfg.AdminListen)
+	}
 	if cfg.Bind == "" || len(cfg.Join) == 0 {
 		t.Errorf("bind %q, join %q: the environment file has no effect", cfg.Bind, cfg.Join)
 	}

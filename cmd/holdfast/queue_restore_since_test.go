@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -377,7 +379,7 @@ func TestARestoreOmitsWhatWasErased(t *testing.T) {
 	r.tenant("pause SHOP stays")
 
 	const listed = "Jobs and schedules  6 (3-4, 9-12)"
-	r.restore(shell.ExitOK, file+" --dry-run", listed)
+	r.restore(shell.ExitOK, file+" --dry-run", listed, "only the restore counts")
 	temporary := startRestoreTest(t, "")
 	for _, target := range []restoreTest{temporary, r} {
 		flags := " --replace-empty"
@@ -431,6 +433,50 @@ func TestAnExportAppliesTheLaterErasures(t *testing.T) {
 	kept := restoreShop(t, wantExport(t, shell.ExitOK, place, at+" --include-erased"), 1)
 	kept.wantCustomer("leaves", `"state":"done"`, `"state":"dead"`, `"state":"delayed"`)
 	wantExport(t, shell.ExitUsage, place, "--include-erased", "needs --at")
+}
+
+func TestAnExportAppliesTheErasuresOfTheRestoredCluster(t *testing.T) {
+	t.Parallel()
+	r, _ := startTrailTest(t)
+	place := t.TempDir()
+	archiver := startArchiver(t, place, r.admin)
+	archiver.await("up to date")
+	r.shop.call("DECLARE", "", `"created":true`)
+	r.plantCustomers()
+	archiver.stop()
+	lost := "--cluster " + value(os.ReadDir(place))(t)[0].Name()
+
+	dir := t.TempDir()
+	file := wantExport(t, shell.ExitOK, place, "")
+	wantRun(t, shell.ExitOK, []string{"restore", file, "--data-dir", filepath.Join(dir, "a"), "--node-id", "a"})
+	restored := backupCluster(t, testcluster.Options{Dir: dir, Configure: func(c *node.Config) { c.Groups = 1 }}, "a")
+	r.must(restored.Start(t.Context()))
+	archiver = startArchiver(t, place, restored.Nodes[0].Config().AdminListen)
+	archiver.await("up to date")
+	wantRun(t, shell.ExitOK, []string{"tenant", "erase", "SHOP", "leaves", "--force", "--server", restored.Nodes[0].URL()})
+	archiver.stop()
+
+	shop := restoreShop(t, wantExport(t, shell.ExitOK, place, lost, "tenants: 1, jobs: 0"), 1)
+	shop.wantCustomer("leaves", isUnknown)
+	shop.wantCustomer("stays", `"state":"done"`, `"state":"dead"`, `"state":"delayed"`)
+	kept := restoreShop(t, wantExport(t, shell.ExitOK, place, lost+" --include-erased"), 1)
+	kept.wantCustomer("leaves", `"state":"done"`, `"state":"dead"`, `"state":"delayed"`)
+}
+
+func TestAnExportReachesAPurgeThatFollowsARestore(t *testing.T) {
+	t.Parallel()
+	r, lineOf := startTrailTest(t)
+	place := t.TempDir()
+	r.shop.call("DECLARE", "", `"created":true`)
+	file := r.backUp()
+	archiver := startArchiver(t, place, r.admin, "--interval", "30s")
+	archiver.await("up to date")
+	r.restore(shell.ExitOK, file+" --replace-empty")
+	r.enqueue("pay", `"seq":`)
+	r.want(shell.ExitOK, "purge SHOP --force")
+	archiver.stop()
+	file = wantExport(t, shell.ExitOK, place, fmt.Sprint("--at ", lineOf("purge")["restore_at"]))
+	r.restore(shell.ExitOK, file+" --dry-run", "Jobs and schedules  1")
 }
 
 func TestAHeldLevelDoesNotLetARestoreDropTheHistoryUnasked(t *testing.T) {

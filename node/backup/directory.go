@@ -37,6 +37,7 @@ type directoryEntry struct {
 	group    uint32
 	version  uint64
 	subjects []string
+	isLive   bool
 }
 
 // readDirectory returns group 0 with everything that was committed before the call.
@@ -79,7 +80,7 @@ func (d *directory) addRow(row record.MetaRow) (err error) {
 		d.groups = append(d.groups, placement.Group)
 	case strings.HasPrefix(row.Key, replication.StreamPrefix):
 		if stream := (record.StreamRow{}); json.Unmarshal(row.Value, &stream) == nil {
-			d.streams[stream.ID] = directoryEntry{stream.Group, row.Version, stream.Subjects}
+			d.streams[stream.ID] = directoryEntry{stream.Group, row.Version, stream.Subjects, stream.Phase == record.StreamLive}
 			if stream.Phase == record.StreamLive {
 				d.newestLive[stream.Group] = max(d.newestLive[stream.Group], row.Version)
 			}

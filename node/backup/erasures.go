@@ -77,20 +77,25 @@ func ApplyErasures(states map[uint32]*storage.Store, later []record.MetaRow) (qu
 // addErasures stores the later rows, and returns their new marks by the erasure.Prefix of their queues.
 func addErasures(metadata *storage.Store, later []record.MetaRow) (map[string]erasure.Marks, error) {
 	added, batch := make(map[string]erasure.Marks), metadata.NewBatch()
-	for _, row := range later {
-		old, err := metadata.Meta(row.Key)
+	byRow := make(map[string][]byte)
+	for _, row := range later { // several clusters may have the same row
+		byRow[row.Key] = append(byRow[row.Key], row.Value...)
+	}
+	for name, value := range byRow {
+		old, err := metadata.Meta(name)
 		if err != nil && !errors.Is(err, record.ErrNotFound) {
 			return nil, err
 		}
 		known, marks := make(erasure.Marks), make(erasure.Marks)
 		known.AddRow(old.Value)
-		marks.AddRow(row.Value)
+		marks.AddRow(value)
 		maps.DeleteFunc(marks, func(key erasure.Key, at int64) bool { return at <= known[key] })
 		if len(marks) == 0 {
 			continue
 		}
-		batch.PutMeta(record.MetaRow{Key: row.Key, Version: max(old.Version, 1), Value: row.Value})
-		prefix := row.Key[:strings.LastIndexByte(row.Key, '/')+1]
+		maps.Copy(known, marks)
+		batch.PutMeta(record.MetaRow{Key: name, Version: max(old.Version, 1), Value: known.Encode()})
+		prefix := name[:strings.LastIndexByte(name, '/')+1]
 		if added[prefix] == nil {
 			added[prefix] = make(erasure.Marks)
 		}

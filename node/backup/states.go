@@ -50,3 +50,29 @@ func WriteStates(
 	}
 	return c.Write(ctx, w)
 }
+
+// CheckMoves returns an error if a stream is not in the group that group 0 names. That happens if the groups have stopped on
+// different sides of a move, because the clocks of their leaders differ.
+func CheckMoves(states map[uint32]*storage.Store) error {
+	d, err := directoryOf(states[replication.Metadata])
+	if err != nil {
+		return err
+	}
+	for group, state := range states {
+		streams, err := readStreams(state)
+		if err != nil {
+			return fmt.Errorf("group %d: %w", group, err)
+		}
+		for _, s := range streams {
+			if s.State != copyPartial && d.streams[s.Row.ID].group == group {
+				delete(d.streams, s.Row.ID)
+			}
+		}
+	}
+	for _, missing := range d.streams {
+		if missing.isLive {
+			return fmt.Errorf("a stream of group %d has moved at that moment; choose a moment 0.2 s earlier or later", missing.group)
+		}
+	}
+	return nil
+}

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node/backup"
 	"github.com/holdfast-mq/holdfast/node/backup/chain"
+	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -22,24 +24,50 @@ type laterErasures struct {
 	upTo time.Time
 }
 
-// readLaterErasures only warns of a lost object, because the export of an earlier moment is the remedy for that.
-func readLaterErasures(
-	ctx context.Context, env *shell.Env, catalog *chain.Catalog, scratch string,
-) (later laterErasures, _ error) {
+// read adds the erasures of a cluster. It only warns of a lost object, because the export of an earlier moment is the remedy
+// for that.
+func (l *laterErasures) read(ctx context.Context, env *shell.Env, catalog *chain.Catalog, scratch string) error {
 	dir := filepath.Join(scratch, "latest")
 	plan, err := planLatest(ctx, env, catalog)
 	if err == nil {
-		err = plan.OnlyMetadata().Replay(ctx, dir, func(_, _ int64) {}, func(states map[uint32]*storage.Store) (err error) {
-			later.upTo = plan.Moment
-			later.rows, err = backup.ReadErasures(states[replication.Metadata])
+		err = plan.OnlyMetadata().Replay(ctx, dir, func(_, _ int64) {}, func(states map[uint32]*storage.Store) error {
+			rows, err := backup.ReadErasures(states[replication.Metadata])
+			l.rows = append(l.rows, rows...)
+			if plan.Moment.After(l.upTo) {
+				l.upTo = plan.Moment
+			}
 			return err
 		})
 	}
 	if chain.IsLoss(err) {
-		warn(env, "the erasures after --at are unknown, so repeat them if you restore the whole backup: %v", err)
+		warn(env, "the later erasures are unknown, so repeat them if you restore the whole backup: %v", err)
 		err = nil
 	}
-	return later, errors.Join(err, os.RemoveAll(dir))
+	return errors.Join(err, os.RemoveAll(dir))
+}
+
+// readSuccessors adds the erasures of the clusters that were restored from a lost one. The cluster of a restore drill began
+// while its source still ran, so its erasures do not count.
+func (l *laterErasures) readSuccessors(
+	ctx context.Context, env *shell.Env, store objectstore.Store, lost *chain.Catalog, scratch string,
+) error {
+	catalogs, err := listArchive(ctx, env, store, "")
+	if err != nil {
+		return err
+	}
+	for _, other := range catalogs {
+		if other.Err != nil || !other.Period().From.After(lost.Period().To) {
+			continue
+		}
+		_, newest, err := other.Newest(ctx)
+		if newest != nil && other.HasMoment() && slices.Contains(newest.Cut.Predecessors, lost.Cluster) {
+			err = l.read(ctx, env, other, scratch)
+		}
+		if err != nil && !chain.IsLoss(err) {
+			return err
+		}
+	}
+	return nil
 }
 
 func printErasures(env *shell.Env, result *exportResult) {

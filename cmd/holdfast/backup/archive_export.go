@@ -46,7 +46,7 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 			return shell.Usage(fmt.Errorf("--at: %w", err))
 		}
 	}
-	if c.IncludeErased && c.At == nil {
+	if c.IncludeErased && c.At == nil && c.Cluster == "" {
 		return shell.Usage(errors.New("--include-erased needs --at, with a moment before the erasure"))
 	}
 	if c.File == "" || c.File == standardStream {
@@ -72,7 +72,8 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 		return fmt.Errorf("no backup was written: %w", placeError(err))
 	}
 	if at.After(result.Created) {
-		warn(env, "the backup ends %v before --at, so it lacks the jobs of that period",
+		warn(env, "the backup ends %v before --at and lacks the jobs of that period, because the number of groups "+
+			"changed or the archive has a short gap there; an export of a later moment has those that were still stored",
 			at.Sub(result.Created).Round(time.Microsecond))
 	}
 	for _, group := range slices.Sorted(maps.Keys(result.Stale)) {
@@ -111,6 +112,9 @@ func (c *archiveExportCmd) export(ctx context.Context, env *shell.Env, at time.T
 		return nil, err
 	}
 	plan, err := c.plan(ctx, env, catalog, at, scratch)
+	if err == nil && c.Cluster != "" && !c.IncludeErased {
+		err = plan.later.readSuccessors(ctx, env, patient, catalog, scratch)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +181,7 @@ func (c *archiveExportCmd) plan(
 	}
 	plan.Plan, err = catalog.PlanAt(ctx, at)
 	if err == nil && !c.IncludeErased {
-		plan.later, err = readLaterErasures(ctx, env, catalog, scratch)
+		err = plan.later.read(ctx, env, catalog, scratch)
 	}
 	return plan, err
 }
@@ -223,6 +227,11 @@ func replayInto(ctx context.Context, env *shell.Env, plan *exportPlan, scratch s
 	}
 	err := plan.Replay(ctx, scratch, report, func(states map[uint32]*storage.Store) (err error) {
 		replaying.printFinal(size, nil)
+		if plan.CrossesMove() {
+			if err := backup.CheckMoves(states); err != nil {
+				return err
+			}
+		}
 		plan.erased, err = backup.ApplyErasures(states, plan.later.rows)
 		if err != nil {
 			return err

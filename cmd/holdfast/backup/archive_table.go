@@ -30,7 +30,7 @@ type archiveExportCmd struct {
 	Place         string  `arg:"" help:"Directory or s3://BUCKET/FOLDER of the archive."`
 	File          string  `arg:"" placeholder:"FILE" help:"File to create. Its directory needs space for about twice the cluster's data."`
 	At            *string `placeholder:"TIME" help:"Moment to restore, such as the restore_at of a line in the trail, or 2027-01-02T08:00:00Z (default: the latest one)."`
-	IncludeErased bool    `help:"With --at, keep the tenants and jobs that were erased after that moment."`
+	IncludeErased bool    `help:"Keep the tenants and jobs that were erased after --at, or in a cluster that was restored from this one."`
 	Cluster       string  `placeholder:"ID" help:"Cluster to export, if the archive has several."`
 	JSON          bool    `name:"json" help:"Print the result as JSON."`
 }

@@ -202,8 +202,9 @@ func printCancelled(env *shell.Env, q *foundQueue) {
 }
 
 func (c *QueueCmd) printErased(env *shell.Env, q *foundQueue) {
+	isUncounted := c.DryRun && len(q.erasures.After(max(q.undoneUpTo, q.Created.UnixNano()))) > 0
 	switch omitted := q.Omitted; {
-	case len(q.Erased) == 0 && omitted == (ingress.Omitted{}):
+	case len(q.Erased) == 0 && omitted == (ingress.Omitted{}) && !isUncounted:
 		return
 	case c.IncludeErased:
 		env.Line("These erased jobs come back, because of --include-erased:")
@@ -212,6 +213,9 @@ func (c *QueueCmd) printErased(env *shell.Env, q *foundQueue) {
 	}
 	if len(q.Erased) > 0 {
 		env.Line("  Jobs and schedules  %d (%s)", len(q.Erased), formatRuns(q.Erased))
+	}
+	if isUncounted {
+		env.Line("  Any dead letters, history records and settings of the erased tenants and jobs, which only the restore counts")
 	}
 	if omitted := q.Omitted; omitted != (ingress.Omitted{}) {
 		env.Line("  Dead letters        %d\n  History records     %d\n  Tenants' settings   %d",

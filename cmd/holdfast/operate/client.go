@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
@@ -90,6 +91,9 @@ func (f *Flags) SendBody(ctx context.Context, method, admin, path string, body i
 	if err != nil {
 		if req.URL.Port() == "" {
 			err = fmt.Errorf("%w; the address has no port, and admin listeners use %s by default", err, DefaultPort)
+		}
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			err = fmt.Errorf("%w; start the node, or set its --admin-listen, which is on loopback by default", err)
 		}
 		return nil, fmt.Errorf("no answer from the admin listener at %s (--admin): %w", admin, withTLSRemedy(err))
 	}

@@ -17,7 +17,7 @@
 // segments. FLAGS is "f" and any of:
 //
 //	r  restorable: every group has a base, and its entries up to the cut
-//	c  continues: no move, break or change of groups lies between the parent and this segment
+//	c  continues: no break or change of groups lies between the parent and this segment
 //	l  leaderless: a group had no leader, and keeps its earlier position
 //
 // An object is "HFAR", the version as a big-endian u32, and one zstd frame with a checksum. Package shipping defines the

@@ -33,6 +33,10 @@ type Plan struct {
 	partial  Chain    // the later ones
 }
 
+// CrossesMove reports whether a stream has moved, or a queue was restored, shortly before or after the moment. The groups
+// then agree on that stream only as far as the clocks of their leaders do.
+func (p *Plan) CrossesMove() bool { return p.floor.Cut.Moves != p.end.Cut.Moves }
+
 // PlanAt returns a plan that ends at most MaxShortfall before a moment. Otherwise the error names the nearest moments.
 // A moment after the end of the archive always fails, because the archiver may be about to store it.
 func (c *Catalog) PlanAt(ctx context.Context, moment time.Time) (*Plan, error) {
@@ -90,6 +94,9 @@ func (c *Catalog) reaches(moment time.Time) bool {
 	return false
 }
 
+// HasMoment reports whether any segment is restorable.
+func (c *Catalog) HasMoment() bool { return c.reaches(time.Time{}) }
+
 // PlanLatest returns the plan for the restorable segment that is furthest in the cluster's logs.
 func (c *Catalog) PlanLatest(ctx context.Context) (*Plan, error) {
 	newest, err := c.newestRestorable(ctx)
@@ -124,7 +131,7 @@ func (c *Catalog) planToEnd(ctx context.Context, chain Chain) (*Plan, error) {
 	clocksAgree := reached.Equal(last.Cut.Began) && !last.hasEntryAfter(last.Cut.Ended)
 	earlier := chain.previousRestorable(floor)
 	if earlier >= 0 && clocksAgree && !chain[earlier].Time.After(reached) {
-		if p, err := c.planFrom(ctx, chain, earlier, reached); !IsLoss(err) {
+		if p, err := c.planFrom(ctx, chain, earlier, reached); !IsLoss(err) && (err != nil || !p.CrossesMove()) {
 			return p, err
 		}
 	}

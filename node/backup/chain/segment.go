@@ -74,7 +74,7 @@ func (s *Segment) Obstacle() error {
 
 // Continues reports whether each group may stop at any entry between the cuts of parent and s.
 func (s *Segment) Continues(parent *Segment) bool {
-	return s.Cut.Moves == parent.Cut.Moves && len(s.Cut.Groups) == len(parent.Cut.Groups) &&
+	return len(s.Cut.Groups) == len(parent.Cut.Groups) &&
 		maps.EqualFunc(s.Tracks, parent.Tracks, func(a, b Track) bool { return a.Breaks == b.Breaks })
 }
 

@@ -365,13 +365,17 @@ func TestAnIdleClusterGetsOneSegmentAMinute(t *testing.T) {
 	w.wantExact(w.now)
 }
 
-func TestNoGroupContinuesPastAMove(t *testing.T) {
+func TestOnlyTheLatestMomentAvoidsTheMiddleOfAMove(t *testing.T) {
 	w := newWorld(t)
-	before := w.now
 	w.change(func() { w.cut.Moves = "1" })
 	w.work(1, time.Second)
-	if index, plan, err := w.replay(w.now.Add(-time.Millisecond)); err != nil || index != 2 || !plan.Moment.Equal(before) {
-		t.Errorf("reached entry %d and %+v: %v", index, plan, err)
+	moment := w.now.Add(-time.Millisecond)
+	w.wantExact(moment)
+	if _, plan, err := w.replay(moment); err != nil || !plan.Moment.Equal(moment) || !plan.CrossesMove() {
+		t.Errorf("the plan is %+v: %v", plan, err)
+	}
+	if plan, err := w.catalog().PlanLatest(t.Context()); err != nil || plan.CrossesMove() {
+		t.Errorf("the latest plan is %+v: %v", plan, err)
 	}
 }
 
