@@ -55,7 +55,8 @@ func describeUnreadLetter(done *record.Message, unread map[string]int) string {
 	}
 	topics, _ := json.Marshal(unread) // texts and numbers
 	return fmt.Sprintf("unread messages: %s is done, but has not received %.1024s. A redrive with the option restart "+
-		"starts a new job with these messages and the same arguments, so all steps of the workflow will run again", name, topics)
+		"starts a new job with these messages and the same arguments, so all steps of the workflow will run again",
+		name, topics)
 }
 
 // unreadLetterHeader returns the header block of the job that gets the unread messages of the job done. It has none of that

@@ -80,8 +80,9 @@ func (d *directory) addRow(row record.MetaRow) (err error) {
 		d.groups = append(d.groups, placement.Group)
 	case strings.HasPrefix(row.Key, replication.StreamPrefix):
 		if stream := (record.StreamRow{}); json.Unmarshal(row.Value, &stream) == nil {
-			d.streams[stream.ID] = directoryEntry{stream.Group, row.Version, stream.Subjects, stream.Phase == record.StreamLive}
-			if stream.Phase == record.StreamLive {
+			isLive := stream.Phase == record.StreamLive
+			d.streams[stream.ID] = directoryEntry{stream.Group, row.Version, stream.Subjects, isLive}
+			if isLive {
 				d.newestLive[stream.Group] = max(d.newestLive[stream.Group], row.Version)
 			}
 		}

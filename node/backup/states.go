@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -71,7 +72,7 @@ func CheckMoves(states map[uint32]*storage.Store) error {
 	}
 	for _, missing := range d.streams {
 		if missing.isLive {
-			return fmt.Errorf("a stream of group %d has moved at that moment; choose a moment 0.2 s earlier or later", missing.group)
+			return errors.New("a stream has moved at that very moment; choose a moment 0.2 s earlier or later")
 		}
 	}
 	return nil

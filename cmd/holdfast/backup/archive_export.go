@@ -71,20 +71,7 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 		}
 		return fmt.Errorf("no backup was written: %w", placeError(err))
 	}
-	if at.After(result.Created) {
-		warn(env, "the backup ends %v before --at and lacks the jobs of that period, because the number of groups "+
-			"changed or the archive has a short gap there; an export of a later moment has those that were still stored",
-			at.Sub(result.Created).Round(time.Microsecond))
-	}
-	for _, group := range slices.Sorted(maps.Keys(result.Stale)) {
-		asOf := result.Stale[group]
-		warn(env, "group %d had no leader, so its streams are as of %s, which is %v earlier",
-			group, asOf.Format(chain.TimeLayout), result.Created.Sub(asOf).Round(time.Second))
-	}
-	for _, group := range result.Lagging {
-		warn(env, "group %d was slow, so the backup can lack its latest messages with the ack level leader; "+
-			"if the cluster still runs, let the archiver catch up, and export again", group)
-	}
+	result.warnOfOmissions(env, at)
 	if printed, err := (&operate.Flags{JSON: c.JSON}).Print(env, result); printed {
 		return err
 	}
@@ -97,6 +84,23 @@ func (c *archiveExportCmd) Run(env *shell.Env) (err error) {
 		subject, result.Created.Format(chain.TimeLayout), time.Since(result.Created).Round(time.Second))
 	printErasures(env, result)
 	return nil
+}
+
+func (r *exportResult) warnOfOmissions(env *shell.Env, at time.Time) {
+	if at.After(r.Created) {
+		warn(env, "the backup ends %v before --at and lacks the jobs of that period, because the number of groups "+
+			"changed or the archive has a short gap there; an export of a later moment has those that were still stored",
+			at.Sub(r.Created).Round(time.Microsecond))
+	}
+	for _, group := range slices.Sorted(maps.Keys(r.Stale)) {
+		asOf := r.Stale[group]
+		warn(env, "group %d had no leader, so its streams are as of %s, which is %v earlier",
+			group, asOf.Format(chain.TimeLayout), r.Created.Sub(asOf).Round(time.Second))
+	}
+	for _, group := range r.Lagging {
+		warn(env, "group %d was slow, so the backup can lack its latest messages with the ack level leader; "+
+			"if the cluster still runs, let the archiver catch up, and export again", group)
+	}
 }
 
 func (c *archiveExportCmd) export(ctx context.Context, env *shell.Env, at time.Time, scratch string) (*exportResult, error) {

@@ -215,7 +215,7 @@ func (c *QueueCmd) printErased(env *shell.Env, q *foundQueue) {
 		env.Line("  Jobs and schedules  %d (%s)", len(q.Erased), formatRuns(q.Erased))
 	}
 	if isUncounted {
-		env.Line("  Any dead letters, history records and settings of the erased tenants and jobs, which only the restore counts")
+		env.Line("  Any erased dead letters, history records and settings, which only the restore counts")
 	}
 	if omitted := q.Omitted; omitted != (ingress.Omitted{}) {
 		env.Line("  Dead letters        %d\n  History records     %d\n  Tenants' settings   %d",

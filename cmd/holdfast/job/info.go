@@ -251,6 +251,10 @@ func (q *queue) explainHold(ctx context.Context, job *jsapi.JobInfo) string {
 
 // explainTenantLimit explains a job that is held by its tenant's own limit, or by the default for all tenants.
 func explainTenantLimit(job *jsapi.JobInfo, cause, flag string) string {
+	if job.Tenant == "" {
+		return fmt.Sprintf(`%s, because the jobs without a tenant count as one; "holdfast queue edit --tenant-%s" raises `+
+			"the limit.", cause, flag)
+	}
 	if job.TenantLimit == "" {
 		return fmt.Sprintf(`%s; "holdfast queue edit --tenant-%s" raises the limit, or "holdfast tenant edit" for this `+
 			"tenant, with --service if a service runs the job.", cause, flag)

@@ -83,8 +83,9 @@ func (r *replaySearch) visitRedriven(letter *record.Message, how options) {
 	}
 	// A pool throws only one of its failures, and the others look like those that the handler has survived.
 	if others := slices.DeleteFunc(replay.Others, how.forgets); len(others) > 0 && len(replay.Fatal) == 0 {
-		r.warnings = append(r.warnings, fmt.Sprintf(`job %d keeps the saved failure of %s, which it did not die of. Only `+
-			`if it dies of that next, check the later steps with "holdfast job info", and use --retry-failed`,
+		r.warnings = append(r.warnings, fmt.Sprintf(`job %d keeps the saved failure of %s, which it did not die of. No `+
+			`action is needed. If it dies of that failure, check its later steps with "holdfast job info", `+
+			`and use --retry-failed`,
 			headerNumber(letter.Header, jsapi.HdrDeadSequence), listCalls(others)))
 	}
 	r.visitReplay(letter, &replay)
