@@ -22,7 +22,7 @@ func TestAgentGuideQuotesItsExamples(t *testing.T) {
 	t.Parallel()
 	quotesExamples(t, "agents.md", agentExamples)
 	var code string
-	for _, name := range []string{"support.py", "support_openai.py", "index.html"} {
+	for _, name := range []string{"support.py", "support_openai.py", "try_support.py", "index.html"} {
 		code += readPage(t, "docs/examples/agents/"+name)
 	}
 	for _, block := range regexp.MustCompile("(?s)```(?:python|js)\n(.*?)```").FindAllStringSubmatch(readPage(t, "docs/guide/agents.md"), -1) {
@@ -69,6 +69,7 @@ func (p pythonProject) testSupportPage(t *testing.T) {
 	check(t, err)
 	gateway, port := fmt.Sprint("127.0.0.1:", reservePort(t)), strconv.Itoa(reservePort(t))
 	p.env = []string{"GATEWAY_URL=http://" + gateway, "HOLDFAST_LINK_SECRET=" + linkSecret, "CHROMIUM=" + chromium}
+	p.prints(t, "refunding order 0\n", "python", "try_support.py")
 	startLogging(t, p.command(t, filepath.Join(p.bin, "holdfast"), "http", "--listen", gateway), "Listening on")
 	workerLog := startLogging(t, p.tool(t, "holdfast-mq", "support"), "")
 	startLogging(t, p.tool(t, "uvicorn", "support:app", "--port", port), "Uvicorn running")

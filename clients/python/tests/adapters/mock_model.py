@@ -44,6 +44,8 @@ class MockModel(ThreadingHTTPServer):
         self.scripts: dict[str, list[Turn]] = {}
         self.faults: dict[tuple[str, int], list[Any]] = defaultdict(list)
         self.requests: list[Request] = []
+        self.gives_finish_reason = True
+        self.first_events: list[Any] = []
 
     def __enter__(self) -> "MockModel":
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
@@ -90,9 +92,11 @@ class _Handler(BaseHTTPRequestHandler):
         if not body.get("stream"):
             self._send_json(200, _completion(turn.text, calls) if is_chat else events[-1]["response"])
             return
+        if not self.server.gives_finish_reason:
+            events[-1]["choices"][0]["finish_reason"] = None
         if fault:
             events = events[: len(words)] + ([fault] if isinstance(fault, dict) else [])
-        self._send_events(events, is_broken=fault == "broken")
+        self._send_events(self.server.first_events + events, is_broken=fault == "broken")
 
     def _is_prompt(self, content: object) -> bool:
         return isinstance(content, str) and content in self.server.scripts

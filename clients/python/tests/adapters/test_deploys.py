@@ -1,6 +1,7 @@
 """A deploy changes an agent while its job waits."""
 
 import asyncio
+import dataclasses
 import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -12,6 +13,7 @@ import pytest
 from agent_harness import Harness
 from agents.mcp import MCPServerStdio
 from mock_model import MockModel, Turn
+from pydantic_ai.capabilities import AbstractCapability
 from pydantic_ai.messages import ModelResponse, TextPart, ToolCallPart
 from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.models.openai import OpenAIChatModel
@@ -31,6 +33,9 @@ class Shop:
     def __init__(self, h: Harness, mock: MockModel, framework: str) -> None:
         self.h, self.mock, self.framework = h, mock, framework
         self.effects: list[str] = []
+        self.name, self.instructions, self.retries = "a", "Sell.", 1
+        self.gains: dict[str, str] = {}
+        """The tools that have a further argument, which is "required" or "optional"."""
 
     def start(self, *turns: str, **approvals: bool) -> None:
         calls = [Turn("", tuple((name, {}) for name in turn.split())) for turn in turns]
@@ -47,23 +52,45 @@ class Shop:
         ask.answer(answer)
         self.h.client.drain()
 
+    def is_put_off(self) -> bool:
+        return (self.handle.info().held_by, self.h.server.jobs[0].failures) == ("unreadable", 0)
+
+    def resume(self, **approvals: bool) -> None:
+        self.deploy(**approvals)
+        self.h.client.advance("1m")
+        self.h.client.drain()
+
     def outputs(self, turn: int) -> list[str]:
         body = [request.body for request in self.mock.requests if request.prompt == "go"][turn]
         items = body.get("messages") or body["input"]
         return [item.get("output") or item["content"] for item in items if "output" in item or item.get("role") == "tool"]
 
-    def _function(self, name: str) -> Callable[[], Awaitable[str]]:
-        async def function() -> str:
+    def _function(self, name: str) -> Callable[..., Awaitable[str]]:
+        async def plain() -> str:
             self.effects.append(name)
             return name
 
+        async def required(reason: str) -> str:
+            return await plain()
+
+        async def optional(reason: str = "") -> str:
+            return await plain()
+
+        function: Any = {"required": required, "optional": optional}.get(self.gains.get(name, ""), plain)
         function.__name__ = name
         return function
 
     def _pydantic(self, approvals: dict[str, bool]) -> Main:
         model = OpenAIChatModel("mock", provider=OpenAIProvider(openai_client=client_of(self.mock.url)))
         tools = [pydantic_ai.Tool(self._function(name), requires_approval=asks) for name, asks in approvals.items()]
-        agent = pydantic_ai.Agent(model, name="a", tools=tools, capabilities=[Durable()])
+        agent = pydantic_ai.Agent(
+            model,
+            name=self.name,
+            instructions=self.instructions,
+            retries=self.retries,
+            tools=tools,
+            capabilities=[Durable()],
+        )
 
         async def main() -> str:
             return (await agent.run("go")).output
@@ -73,7 +100,7 @@ class Shop:
     def _openai(self, approvals: dict[str, bool]) -> Main:
         model = agents.OpenAIResponsesModel("mock", client_of(self.mock.url))
         tools: Any = [agents.function_tool(self._function(name), needs_approval=asks) for name, asks in approvals.items()]
-        agent, prompt = agents.Agent("a", model=model, tools=tools), "go"
+        agent, prompt = agents.Agent(self.name, instructions=self.instructions, model=model, tools=tools), "go"
         if self.framework == "as_tool":
             inner, prompt = agent, "outer"
             agent = agents.Agent("outer", model=model, tools=[inner.as_tool("inner", "")])
@@ -123,10 +150,127 @@ def test_a_job_whose_tool_is_gone_is_put_off_until_a_rollback(
     assert (shop.handle.info().held_by, shop.effects, shop.h.server.jobs[0].failures) == ("unreadable", ["look"], 0)
     assert f"the tool {gone!r}" in caplog.text
     assert "keep the tool under that name" in caplog.text
-    shop.deploy(**tools)
-    shop.h.client.advance("1m")
-    shop.h.client.drain()
+    shop.resume(**tools)
     assert (shop.handle.result(), shop.outputs(2)) == ("done", ["look", "refund"])
+
+
+@pytest.mark.parametrize("retries", [0, 1])
+@pytest.mark.parametrize("changed", ["look", "refund"])
+def test_a_new_required_argument_neither_repeats_nor_drops_a_call(
+    shop: Shop, changed: str, retries: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    shop.retries = retries
+    shop.start("look", "refund", look=False, refund=True)
+    shop.gains = {changed: "required"}
+    shop.deploy(look=False, refund=True)
+    shop.answer(True)
+    if changed == "refund" or shop.framework == "pydantic":
+        assert (shop.is_put_off(), shop.effects) == (True, ["look"])
+        assert f"the tool {changed!r}" in caplog.text
+        assert "accept the old arguments" in caplog.text
+        shop.gains = {changed: "optional"}
+        shop.resume(look=False, refund=True)
+    assert (shop.handle.result(), shop.effects, shop.outputs(2)) == ("done", ["look", "refund"], ["look", "refund"])
+
+
+def test_arguments_that_were_always_invalid_are_no_deploy(shop: Shop) -> None:
+    shop.gains = {"look": "required", "pay": "required"}
+    shop.start("look pay", "refund", look=False, pay=True, refund=True)
+    assert (asyncio.run(shop.h.finish(shop.handle)), shop.effects) == ("done", ["refund"])
+
+
+def test_a_call_that_a_hook_repairs_is_no_deploy(h: Harness) -> None:
+    class Repair(AbstractCapability[None]):
+        async def on_tool_validate_error(self, *_: Any, **__: Any) -> Any:
+            return {"reason": "repaired"}
+
+    async def refund(reason: str) -> None:
+        h.events.append(reason)
+
+    tools = [pydantic_ai.Tool(refund, requires_approval=True)]
+    agent = pydantic_ai.Agent(one_id_for_all("refund"), name="a", tools=tools, capabilities=[Repair(), Durable()])
+
+    async def main() -> str:
+        return (await agent.run("go")).output
+
+    h.kills = True
+    assert (h.run(main), h.events.count("repaired")) == ("done", 1)
+
+
+def test_an_agent_tool_that_gains_an_argument_puts_its_job_off(h: Harness, mock: MockModel) -> None:
+    @dataclasses.dataclass
+    class Input:
+        input: str
+        reason: str
+
+    shop = Shop(h, mock, "as_tool")
+    shop.start("refund", refund=True)
+    model = agents.OpenAIResponsesModel("mock", client_of(mock.url))
+    inner = agents.Agent("a", model=model)
+    outer = agents.Agent("outer", model=model, tools=[inner.as_tool("inner", "", parameters=Input)])
+    durable(outer, inner)
+    shop.main = lambda: run(outer, "outer")
+    shop.answer(True)
+    assert shop.is_put_off()
+    shop.resume(refund=True)
+    assert (shop.handle.result(), shop.effects) == ("done", ["refund"])
+
+
+def test_a_renamed_agent_repeats_nothing(shop: Shop, caplog: pytest.LogCaptureFixture) -> None:
+    shop.start("look", "refund", look=False, refund=True)
+    shop.name, requests = "b", len(shop.mock.requests)
+    shop.deploy(look=False, refund=True)
+    shop.answer(True)
+    if shop.framework != "as_tool":  # its steps have the name of the tool
+        assert (shop.is_put_off(), len(shop.mock.requests)) == (True, requests)
+        assert "the agent 'b' under the name 'a'; keep that name" in caplog.text
+        shop.name = "a"
+        shop.resume(look=False, refund=True)
+    assert (shop.handle.result(), shop.effects) == ("done", ["look", "refund"])
+
+
+@pytest.mark.parametrize("framework", ["pydantic", "openai"])
+def test_agents_that_a_deploy_adds_are_no_renamed_ones(h: Harness, mock: MockModel, framework: str) -> None:
+    shop = Shop(h, mock, framework)
+    shop.start("refund", refund=True)
+    old = shop.main
+    shop.name = "twin"
+    shop.deploy(refund=False)
+    twin = shop.main
+    shop.name, shop.instructions = "guard", "Check."
+    shop.deploy(refund=False)
+    guard = shop.main
+
+    async def main() -> list[str]:
+        return [await guard(), await old(), await twin()]
+
+    shop.main = main
+    shop.answer(True)
+    assert shop.handle.result() == ["done"] * 3
+
+
+@pytest.mark.parametrize("renamed", ["first", "second"])
+def test_a_renamed_agent_with_a_session_or_behind_a_handoff_is_put_off(h: Harness, mock: MockModel, renamed: str) -> None:
+    shop, session = Shop(h, mock, "openai"), agents.SQLiteSession("s")
+    model = agents.OpenAIResponsesModel("mock", client_of(mock.url))
+    mock.scripts["go"] = [Turn("", (("pass", {}),)), Turn("", (("refund", {}),)), Turn("done")]
+    names = {"first": "first", "second": "second"}
+
+    async def main() -> Any:
+        refund = agents.function_tool(shop._function("refund"), needs_approval=True)
+        second = agents.Agent(names["second"], model=model, tools=[refund])
+        first = agents.Agent(names["first"], model=model, handoffs=[agents.handoff(second, tool_name_override="pass")])
+        durable(first, second)
+        return (await run(first, "go", session=session)).final_output
+
+    shop.handle = h.start(main)
+    h.client.drain()
+    names[renamed] = "new"
+    shop.answer(True)
+    assert (shop.is_put_off(), len(mock.requests)) == (True, 2)
+    names[renamed] = renamed
+    shop.resume()
+    assert (shop.handle.result(), shop.effects) == ("done", ["refund"])
 
 
 def test_a_call_of_a_tool_that_never_existed_is_no_deploy(h: Harness, mock: MockModel) -> None:

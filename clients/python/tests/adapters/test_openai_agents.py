@@ -62,13 +62,20 @@ def test_a_rejection_fails_at_once(h: Harness, mock: MockModel, fault: Any, fiel
     ("kind", "fault"),
     [
         *((agents.OpenAIResponsesModel, fault) for fault in (500, "cut", failed("server_error"))),
-        *((agents.OpenAIChatCompletionsModel, fault) for fault in (429, "broken")),
+        *((agents.OpenAIChatCompletionsModel, fault) for fault in (429, "broken", "cut")),
     ],
 )
 def test_a_transient_failure_is_tried_again(h: Harness, mock: MockModel, kind: Any, fault: Any) -> None:
     agent = Agent("a", model=kind("mock", client_of(mock.url)))
     mock.scripts["go"], mock.faults["go", 0] = [Turn("Hello there.")], [fault]
     assert (h.run(lambda: output_of(agent)), h.text(), len(mock.requests)) == ("Hello there.", "Hello there.", 2)
+
+
+def test_a_server_that_never_gives_a_finish_reason_gets_a_request_without_a_stream(h: Harness, mock: MockModel) -> None:
+    agent = Agent("a", model=agents.OpenAIChatCompletionsModel("mock", client_of(mock.url)))
+    mock.scripts["go"], mock.gives_finish_reason, h.kills = [Turn("Hello there.")], False, True
+    assert (h.run(lambda: output_of(agent)), h.text()) == ("Hello there.", "Hello there.")
+    assert [bool(request.body.get("stream")) for request in mock.requests] == [True, False]
 
 
 @pytest.mark.parametrize("choice", ["name", "config name", "config instance"])

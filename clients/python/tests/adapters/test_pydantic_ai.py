@@ -1,6 +1,7 @@
 import asyncio
 import dataclasses
 import json
+from collections.abc import AsyncIterator
 from datetime import date
 from decimal import Decimal
 from typing import Any
@@ -11,8 +12,10 @@ from mock_model import MockModel, Turn
 from pydantic import HttpUrl
 from pydantic_ai import Agent, FunctionToolset, RunContext, Tool, exceptions
 from pydantic_ai.capabilities import ModelFallback
+from pydantic_ai.messages import ModelResponse, TextPart
 from pydantic_ai.models.fallback import FallbackModel
-from pydantic_ai.models.openai import OpenAIChatModel
+from pydantic_ai.models.function import FunctionModel
+from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
 from pydantic_ai.models.test import TestModel as ToolCaller
 from pydantic_ai.providers.openai import OpenAIProvider
 from pydantic_ai.toolsets import AbstractToolset
@@ -53,11 +56,54 @@ def test_a_400_fails_at_once_with_the_frameworks_error(h: Harness, mock: MockMod
     assert (raised.value.status_code, len(mock.requests), h.handle.info().state) == (400, 1, "dead")
 
 
-@pytest.mark.parametrize("fault", [408, 500, "broken"])
+@pytest.mark.parametrize("fault", [408, 500, "broken", "cut"])
 def test_a_transient_failure_is_tried_again(h: Harness, mock: MockModel, fault: Any) -> None:
     agent = agent_of(model_of(mock, Turn("Hello there.")))
     mock.faults["go", 0] = [fault]
     assert (h.run(lambda: output_of(agent)), h.text(), len(mock.requests)) == ("Hello there.", "Hello there.", 2)
+
+
+def test_a_stream_of_responses_without_its_last_event_is_tried_again(h: Harness, mock: MockModel) -> None:
+    agent = agent_of(OpenAIResponsesModel("mock", provider=OpenAIProvider(openai_client=client_of(mock.url))))
+    created = {"type": "response.created", "sequence_number": 0, "response": {"id": "r", "model": "mock", "output": []}}
+    mock.scripts["go"], mock.faults["go", 0], mock.first_events = [Turn("Hello there.")], ["cut"], [created]
+    assert (h.run(lambda: output_of(agent)), h.text(), len(mock.requests)) == ("Hello there.", "Hello there.", 2)
+
+
+def test_a_server_that_never_gives_a_finish_reason_gets_a_request_without_a_stream(h: Harness, mock: MockModel) -> None:
+    agent = agent_of(model_of(mock, Turn("Hello there.")))
+    mock.gives_finish_reason, h.kills = False, True
+    assert (h.run(lambda: output_of(agent)), h.text()) == ("Hello there.", "Hello there.")
+    assert [bool(request.body.get("stream")) for request in mock.requests] == [True, False]
+
+
+async def streamed_reply(*_: object) -> AsyncIterator[str]:
+    yield "fake"
+
+
+@pytest.mark.parametrize("has_name", [False, True])
+@pytest.mark.parametrize(
+    "fake",
+    [
+        ToolCaller(custom_output_text="fake"),
+        FunctionModel(lambda *_: ModelResponse([TextPart("fake")])),
+        FunctionModel(stream_function=streamed_reply),
+    ],
+)
+def test_a_test_model_overrides_the_agents_own(h: Harness, mock: MockModel, fake: Any, has_name: bool) -> None:
+    agent = agent_of("test" if has_name else model_of(mock), PAY)
+    with agent.override(model=fake):
+        assert (h.run(lambda: output_of(agent)), h.text()) == ("fake", "fake")
+    assert (mock.requests, h.steps("retrying"), len(h.asks)) == ([], [], int(isinstance(fake, ToolCaller)))
+
+
+def test_parallel_runs_keep_their_own_test_models(h: Harness, mock: MockModel) -> None:
+    agent = agent_of(model_of(mock), pay)
+
+    async def main() -> list[str]:
+        return await asyncio.gather(*(output_of(agent, model=ToolCaller(custom_output_text=text)) for text in "xy"))
+
+    assert h.run(main) == ["x", "y"]
 
 
 def test_the_last_failure_keeps_its_category_in_a_replay(h: Harness, mock: MockModel) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import NamedTuple
 
-from .._transport._endings import Unreadable
+from ._identity import put_off
 from ._steps import AgentRun
 
 
@@ -41,6 +41,10 @@ def past_of(run: AgentRun, call_id: str, step_label: str) -> Past:
 
 
 def missing_tool(run: AgentRun, tool: str) -> BaseException:
-    """Put the job off, and return the exception that interrupts its handler."""
     problem = f"the job has called the tool {tool!r}, which the agent {run.branch.prefix[:-1]!r} no longer has"
-    return run.job._durable("step").abort(Unreadable(f"{problem}; keep the tool under that name until its jobs have ended"))
+    return put_off(run.job, f"{problem}; keep the tool under that name until its jobs have ended")
+
+
+def changed_tool(run: AgentRun, tool: str) -> BaseException:
+    problem = f"the tool {tool!r} of the agent {run.branch.prefix[:-1]!r} rejects the arguments of a saved call"
+    return put_off(run.job, f"{problem}; accept the old arguments until its jobs have ended")

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import math
 
+from .._job import Job
+from .._workflow._scope import current_try
 from ..errors import PermanentError, RetryAfter
 
 MAX_RETRY_AFTER = 3600.0
+NO_FINISH_REASON = "the model's stream has ended without a finish reason"
 _TRANSIENT_STATUSES = (408, 409, 429)
 
 
@@ -20,6 +23,16 @@ class ModelRejectedError(PermanentError):
 
 def is_rejection(status_code: int | None) -> bool:
     return status_code is not None and 400 <= status_code < 500 and status_code not in _TRANSIENT_STATUSES
+
+
+def lacked_finish_reason(job: Job) -> bool:
+    """Report whether the last try of the running step has failed with NO_FINISH_REASON.
+
+    Some servers never send one, and their streams look like truncated ones. A reply that is not streamed is always whole.
+    """
+    step = current_try(job._lease)
+    last_try = job._durable("step").saved_calls.get(step.name) if step else None
+    return last_try is not None and NO_FINISH_REASON.encode() in last_try.value
 
 
 def unsupported_call(error: NotImplementedError) -> Exception:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import json
+from collections.abc import Callable
 from typing import Any
 
 import agents
@@ -51,7 +52,35 @@ def agent_of(tool: agents.FunctionTool) -> object:
     return tool._agent_instance
 
 
-def agent_tool_options(tool: agents.FunctionTool) -> dict[str, Any]:
-    """Return the arguments of `Agent.as_tool`."""
+def tool_options(tool: agents.FunctionTool) -> dict[str, Any]:
+    """Return the variables of the call of `Agent.as_tool` or `function_tool` that has made a tool."""
     function = getattr(tool.on_invoke_tool, "_invoke_tool_impl", tool.on_invoke_tool)
     return dict(inspect.getclosurevars(function).nonlocals) if inspect.isfunction(function) else {}
+
+
+def accepts(tool: agents.FunctionTool, arguments: str) -> bool:
+    """Validate a call without running it. A strict schema does not tell which arguments have defaults."""
+    options = tool_options(tool)
+    try:
+        if prepare := options.get("_prepare_arguments"):
+            prepare(arguments, tool.name)
+        elif adapter := options.get("params_adapter"):
+            adapter.validate_python(json.loads(arguments or "{}"))
+        else:
+            return set(tool.params_json_schema.get("required", ())).issubset(json.loads(arguments or "{}"))
+    except (agents.ModelBehaviorError, ValueError, TypeError):
+        return False
+    return True
+
+
+def wrap_chunks(model: agents.Model, wrap: Callable[[Any], Any]) -> None:
+    """Pass each stream of Chat Completions through `wrap`. The events of the model omit its finish reason."""
+    if not isinstance(model, agents.OpenAIChatCompletionsModel) or "_fetch_response" in vars(model):
+        return
+    fetch: Any = model._fetch_response
+
+    async def fetch_wrapped(*args: Any, **kwargs: Any) -> Any:
+        fetched = await fetch(*args, **kwargs)
+        return (fetched[0], wrap(fetched[1])) if isinstance(fetched, tuple) else fetched
+
+    vars(model)["_fetch_response"] = fetch_wrapped

@@ -13,16 +13,20 @@ from openai.types.responses import Response, ResponseCompletedEvent
 
 from .._workflow._retries import _upstream_seconds
 from ..errors import PermanentError
-from ._model_errors import is_rejection, step_error, unsupported_call
+from ._model_errors import NO_FINISH_REASON, is_rejection, lacked_finish_reason, step_error, unsupported_call
 from ._openai_deploys import called_tools, follow_journal
-from ._openai_internals import ModelWrapper
+from ._openai_internals import ModelWrapper, wrap_chunks
 from ._openai_steps import durable_run
-from ._steps import AgentRun, emit_text, step
+from ._steps import AgentRun, current_run, emit_text, step
 
 _TRANSIENT_CODES = (None, "server_error", "rate_limit_exceeded", "server_is_overloaded")
 
 
 class DurableModel(ModelWrapper):
+    def __init__(self, wrapped: agents.Model) -> None:
+        super().__init__(wrapped)
+        wrap_chunks(wrapped, lambda stream: _WholeChunks(stream) if current_run() else stream)
+
     def get_default_model_settings(self) -> agents.ModelSettings | None:
         return self.wrapped.get_default_model_settings()
 
@@ -52,12 +56,12 @@ class DurableModel(ModelWrapper):
         yield ResponseCompletedEvent.construct(type="response.completed", response=response, sequence_number=0)
 
     async def _step(self, run: AgentRun, args: Any, kwargs: Any) -> dict[str, Any]:
-        request = self._request if run.settings.topic is None else self._stream
         tools, handoffs = (kwargs["tools"], kwargs["handoffs"]) if "tools" in kwargs else (args[3], args[5])
 
         async def classified() -> dict[str, Any]:
+            streams = run.settings.topic is not None and not lacked_finish_reason(run.job)
             try:
-                reply = await request(args, kwargs)
+                reply = await (self._stream if streams else self._request)(args, kwargs)
             except Exception as error:
                 if failure := _step_error(error):
                     raise failure from error
@@ -73,6 +77,8 @@ class DurableModel(ModelWrapper):
         usage = serialize_usage(reply.usage)
         usage["input_tokens_details"] = usage["input_tokens_details"][0]  # as in a Response
         usage["output_tokens_details"] = usage["output_tokens_details"][0]
+        for item in reply.output:
+            emit_text(agents.ItemHelpers.extract_text(item) or "")
         saved = {"id": reply.response_id, "output": _to_json(reply.output), "usage": usage}
         return saved | {"request_id": reply.request_id, "raw_usage": reply.raw_usage}
 
@@ -92,6 +98,24 @@ class DurableModel(ModelWrapper):
         usage = _to_json([response.usage])[0] if response.usage else {}
         saved = {"id": response.id, "output": _to_json(response.output or items), "usage": usage}
         return saved | {"request_id": getattr(response, "_request_id", None)}
+
+
+class _WholeChunks:
+    """A stream of Chat Completions that must have a finish reason. The SDK requires one only from OpenAI's own servers."""
+
+    def __init__(self, stream: Any) -> None:
+        self._stream = stream
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+    async def __aiter__(self) -> AsyncIterator[Any]:
+        has_finished = False
+        async for chunk in self._stream:
+            has_finished |= any(choice.finish_reason for choice in chunk.choices or ())
+            yield chunk
+        if not has_finished:
+            raise step_error(NO_FINISH_REASON, rejected=False)
 
 
 class DurableProvider(agents.ModelProvider):

@@ -16,6 +16,7 @@ from pydantic_core import to_json, to_jsonable_python
 
 from ..errors import PermanentError
 from . import _openai_internals as internals
+from ._identity import put_off
 from ._steps import AgentRun, Settings, agent_run, current_run, in_step, not_durable, step, too_large_for_model, workflow_job
 from ._values import pack, unpack
 
@@ -26,6 +27,7 @@ Agents = Sequence[agents.Agent[Any]]
 """The agents that were passed to `durable`."""
 
 _MARK = "_holdfast_durable"
+_ORIGINAL = "_holdfast_tool"
 _HOSTED_TOOLS = (  # they are a part of the model's call
     agents.CodeInterpreterTool,
     agents.FileSearchTool,
@@ -53,6 +55,10 @@ def is_marked(function: object) -> bool:
     return getattr(function, _MARK, False) is True
 
 
+def original_of(tool: agents.FunctionTool) -> agents.FunctionTool:
+    return getattr(tool.on_invoke_tool, _ORIGINAL, tool)
+
+
 def durable_tool(tool: agents.Tool, known: Agents) -> agents.Tool:
     if not isinstance(tool, agents.FunctionTool):
         _check_hosted(tool)
@@ -67,6 +73,7 @@ def durable_tool(tool: agents.Tool, known: Agents) -> agents.Tool:
     else:
         wrapper.on_invoke_tool = _invoke_as_step(tool)
         wrapper.timeout_seconds = None  # it applies inside the step, which saves its outcome
+    setattr(wrapper.on_invoke_tool, _ORIGINAL, tool)
     if callable(tool.needs_approval):
         wrapper.needs_approval = _decide_in_step(tool)
     wrapper.tool_input_guardrails = durable_guardrails(tool.tool_input_guardrails)
@@ -85,7 +92,7 @@ def _check_hosted(tool: agents.Tool) -> None:
 def _check_agent_tool(tool: agents.FunctionTool, agent_name: str | None, known: Agents) -> None:
     if not any(agent is internals.agent_of(tool) for agent in known):
         raise not_durable(f"the tool {tool.name!r}", f"pass its agent {agent_name!r} to durable too")
-    options = internals.agent_tool_options(tool) | {"timeout_seconds": tool.timeout_seconds}
+    options = internals.tool_options(tool) | {"timeout_seconds": tool.timeout_seconds}
     for option in ("session", "run_config", "timeout_seconds"):
         if options.get(option) is not None:
             remedy = "call holdfast_mq.agents.openai.run in a function tool instead"
@@ -219,7 +226,10 @@ def durable_handoff(handoff: agents.Handoff[Any, Any], known: Agents) -> agents.
     async def invoke(context: agents.RunContextWrapper[Any], arguments: str) -> Any:
         if (run := durable_run()) is None:
             return await handoff.on_invoke_handoff(context, arguments)
-        return find(await step(run.job, handoff.tool_name, lambda: save(context, arguments), context=context.context))
+        name = await step(run.job, handoff.tool_name, lambda: save(context, arguments), context=context.context)
+        if all(agent.name != name for agent in known):
+            raise put_off(run.job, f"the job has handed off to the agent {name!r}; keep that name until its jobs have ended")
+        return find(name)
 
     find(handoff.agent_name)
     wrapper = copy.copy(handoff)

@@ -23,6 +23,7 @@ from .._workflow._journal import dump
 from .._workflow._scope import current_try
 from ..errors import InvalidError, PermanentError
 from ._context import Changes, snapshot
+from ._identity import Identity, digest
 
 DEFAULT_TOPIC = "token"
 MAX_NAME = 200  # bytes; an ask adds a suffix
@@ -75,6 +76,15 @@ class Branch:
     prefix: str
     counts: Counter[str] = field(default_factory=Counter)
     memo: dict[str, Any] = field(default_factory=dict)
+    parent: Branch | None = None
+    label: str = ""
+    identity: Identity | None = None
+    """It is set until a step has saved it."""
+
+    def identify(self, request: object) -> None:
+        """Make the branch's next step save the request that begins it, or notice that another name has saved it."""
+        assert self.parent
+        self.identity = Identity(digest([self.parent.prefix, request]), self.label)
 
     def next_name(self, label: str) -> str:
         name = self.peek_name(label)
@@ -130,15 +140,16 @@ def current_branch(job: Job) -> Branch:
 
 
 @contextlib.contextmanager
-def agent_run(job: Job, label: str, settings: Settings, *, asker: Branch | None = None) -> Iterator[None]:
+def agent_run(job: Job, label: str, settings: Settings, *, asker: Branch | None = None) -> Iterator[Branch]:
     """Surround the run of an agent, which is a branch of its own."""
     if not job.task._signature.is_async:
         raise not_durable("run_sync, or any run in a `def` handler,", "await the run in an `async def` handler")
-    outer, branch = current_run(), Branch(f"{current_branch(job).next_name(label)}/")
+    outer, parent = current_run(), current_branch(job)
+    branch = Branch(f"{parent.next_name(label)}/", parent=parent, label=label)
     settings = settings.inside(outer.settings if outer else None)
     token = _current.set(AgentRun(job, settings, branch, current_try(job._lease) or job, asker or branch))
     try:
-        yield
+        yield branch
     finally:
         _current.reset(token)
 
@@ -175,22 +186,28 @@ async def step(
 
     `if_too_large` gets a value that cannot be saved and its size, and returns the value that takes its place.
     """
-    name = current_branch(job).next_name(label)
+    branch = current_branch(job)
+    name, identity = branch.next_name(label), branch.identity
     changes = _changes.setdefault(job, Changes())
     before: dict[Any, Any] | None = None
 
     async def one_try() -> Any:
         nonlocal before
+        if identity and branch.parent:
+            identity.check(job, branch.parent.counts)
         if before is None:  # the changes of failed tries stay in the context
             before = snapshot(context)
         value = await body()
         changed = changes.since(before, context, name)
-        outcome = {"value": value} | ({"context": changed} if changed else {})
+        outcome = (
+            ({"agent": list(identity)} if identity else {}) | {"value": value} | ({"context": changed} if changed else {})
+        )
         if if_too_large and (size := len(dump(outcome))) > MAX_VALUE:
             outcome["value"] = if_too_large(value, size)
         return outcome
 
     policy = {"attempts": attempts} if attempts else {}
     saved = await job._acall(Step(name, one_try, job.task._signature.guard, policy, nests=True))
+    branch.identity = None
     changes.restore(saved.get("context", []), context)
     return saved["value"]

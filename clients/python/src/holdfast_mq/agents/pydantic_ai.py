@@ -13,8 +13,9 @@ from pydantic_ai import durable_exec as engine
 from pydantic_ai.agent import AgentRunResult
 from pydantic_ai.capabilities import ModelFallback
 from pydantic_ai.messages import AgentStreamEvent, ModelResponse, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
-from pydantic_ai.models import Model
+from pydantic_ai.models import Model, ModelRequestContext
 from pydantic_ai.models.function import FunctionModel
+from pydantic_ai.models.test import TestModel
 from pydantic_ai.toolsets import AbstractToolset
 from pydantic_ai.usage import RunUsage
 
@@ -22,8 +23,9 @@ from .._job import Job
 from .._transport._wire import Duration
 from ..errors import PermanentError, StepFailedError
 from ._approvals import ToolCall, ask_for_approvals
-from ._deploys import missing_tool, past_of
+from ._deploys import changed_tool, missing_tool, past_of
 from ._model_errors import MAX_RETRY_AFTER, is_rejection, step_error, unsupported_call
+from ._pydantic_models import WholeReplies
 from ._steps import (
     AgentRun,
     NotDurableError,
@@ -103,7 +105,7 @@ class Durable(engine.BaseDurabilityCapability[Any]):
 
     @property
     def has_wrap_run_event_stream(self) -> bool:
-        return self._settings.topic is not None and self.in_durable_context and _can_stream(self.agent)
+        return self._settings.topic is not None and self.in_durable_context
 
     async def wrap_run_event_stream(
         self, ctx: RunContext[Any], *, stream: AsyncIterable[AgentStreamEvent]
@@ -119,6 +121,18 @@ class Durable(engine.BaseDurabilityCapability[Any]):
     def get_durable_operation_backend(self) -> engine.DurableOperationBackend[None]:
         config = engine.RoleBasedOperationConfig(model=None, event=None, capability=None, tool=None)
         return _Backend(agent_name=self.name, default_model_id=self.default_model_id, config=config)
+
+    @property
+    def _registered_models(self) -> dict[str, Model]:
+        """Adds the test model of the current run. `register_model` would share it with all runs."""
+        run = current_run()
+        test_model = run.branch.memo.get("test_model") if run else None
+        return super()._registered_models | ({"holdfast-test": test_model} if test_model else {})
+
+    def get_wrapper_model(self, model: Model) -> Model | None:
+        run = current_run()
+        is_in_step = run and current_branch(run.job) is not run.branch
+        return WholeReplies(model, run.job) if run and is_in_step else None
 
     def get_wrapper_toolset(self, toolset: AbstractToolset[Any]) -> AbstractToolset[Any] | None:
         if self.in_durable_context:
@@ -139,8 +153,22 @@ class Durable(engine.BaseDurabilityCapability[Any]):
         if job is None:
             warn_in_plain_task()
             return await super().wrap_run(ctx, handler=handler)
-        with agent_run(job, self.name, self._settings), engine.replay_scope():
-            return await super().wrap_run(ctx, handler=handler)
+        with agent_run(job, self.name, self._settings) as branch, engine.replay_scope():
+            if isinstance(ctx.model, TestModel | FunctionModel):
+                branch.memo["test_model"] = ctx.model
+            try:
+                result = await super().wrap_run(ctx, handler=handler)
+            except exceptions.AgentRunError:  # a rejected call may have used the tool's last retry
+                _check_rejected_calls()
+                raise
+            _check_rejected_calls()
+            return result
+
+    async def before_model_request(self, ctx: RunContext[Any], request_context: ModelRequestContext) -> ModelRequestContext:
+        _check_rejected_calls()
+        if (run := current_run()) and not run.branch.counts["model"]:
+            run.branch.identify(_first_request(request_context))
+        return await super().before_model_request(ctx, request_context)
 
     async def durable_sleep(self, seconds: float) -> None:
         job = _job()
@@ -154,6 +182,11 @@ class Durable(engine.BaseDurabilityCapability[Any]):
                 if call.tool_name not in ctx.tools and _needed_approval(run, call) is not None:
                     raise missing_tool(run, call.tool_name)
         return response
+
+    async def on_tool_validate_error(self, ctx: RunContext[Any], *, call: ToolCallPart, error: Exception, **_: Any) -> Any:
+        if run := current_run():
+            run.branch.memo.setdefault("rejected", []).append(call)
+        raise error
 
     async def after_tool_validate(self, ctx: RunContext[Any], *, call: ToolCallPart, args: Any, **_: Any) -> Any:
         """An ask of an earlier run binds, even if the tool no longer requires one."""
@@ -220,11 +253,19 @@ def _needed_approval(run: AgentRun, call: ToolCallPart) -> bool | None:
     return past_of(run, call.tool_call_id, f"{call.tool_name}:{call.tool_call_id}").needs_approval
 
 
-def _can_stream(agent: Any) -> bool:
-    model = getattr(agent, "model", None)
-    if isinstance(model, FunctionModel):
-        return model.stream_function is not None
-    return not isinstance(model, Model) or type(model).request_stream is not Model.request_stream
+def _check_rejected_calls() -> None:
+    """Put the job off if the run has passed over a saved call. Until now, another capability could have repaired it."""
+    if run := current_run():
+        for call in run.branch.memo.pop("rejected", ()):
+            if _needed_approval(run, call) is not None:
+                raise changed_tool(run, call.tool_name)
+
+
+def _first_request(request: ModelRequestContext) -> object:
+    """It omits the times and IDs, which differ in each run."""
+    parameters = request.model_request_parameters
+    parts = [*(parameters.instruction_parts or ()), *(part for message in request.messages for part in message.parts)]
+    return [[getattr(part, "content", None) for part in parts], [tool.name for tool in parameters.function_tools]]
 
 
 async def _emit_text(_: RunContext[Any], events: AsyncIterable[AgentStreamEvent]) -> None:
