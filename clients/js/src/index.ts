@@ -21,6 +21,7 @@ export type { EnqueueOptions, TaskOptions } from "./codec/options.js";
 export type { Duration } from "./runtime/duration.js";
 export type { Queue, WorkOptions } from "./api/queue.js";
 export type { RedriveOptions } from "./api/redrive.js";
+export type { JobRef } from "./api/reference.js";
 export type { Task } from "./api/task.js";
 export type { TenantHandle, TenantInfo, TenantLimits, TenantSettings } from "./api/tenant-handle.js";
 export type { OutputEvent, OutputLine } from "./api/transcript.js";

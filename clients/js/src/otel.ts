@@ -8,6 +8,7 @@ import {
   trace,
   type Tracer,
 } from "@opentelemetry/api";
+import { checkOptions } from "./codec/options.js";
 import type { Middleware } from "./api/options.js";
 
 /**
@@ -18,6 +19,7 @@ import type { Middleware } from "./api/options.js";
  * const holdfast = new Holdfast({ middleware: [openTelemetry()] });
  */
 export function openTelemetry(options: { tracer?: Tracer } = {}): Middleware {
+  checkOptions(options, ["tracer"]);
   const tracer = options.tracer ?? trace.getTracer("@holdfast-mq/client");
   const attributes = (job: { queue: string; task: string }, type: string) => ({
     "messaging.system": "holdfast",

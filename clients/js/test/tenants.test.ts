@@ -94,3 +94,36 @@ test("an erase names the jobs whose handlers do not stop", async (t) => {
   assert.match(String(failure), /among the jobs 1 still run/);
   assert.deepEqual([times, (await queue.tenant("acme").info()).paused], [[], true]);
 });
+
+test("a tenant in a job's reference confines the handle", async () => {
+  const { queue } = setUp();
+  const task = queue.task<string>("t");
+  const { seq } = await task.enqueue("secret", { tenant: "acme", id: "a", unique: "u" });
+  for (const name of [{ seq }, { id: "a" }, { unique: "u" }]) {
+    assert.equal((await task.job({ ...name, tenant: "acme" }).info()).args, "secret");
+    for (const tenant of ["other", undefined])
+      await assert.rejects(task.job({ ...name, tenant }).info(), { code: "unknown_job" });
+  }
+  await assert.rejects(queue.job({ seq, tenant: "other" }).info(), { code: "unknown_job" });
+  assert.throws(() => queue.job({ seq, tenant: "acme" }, { tenant: "other" }), /give the tenant only once/);
+});
+
+test("references and nested options reject unknown keys, but the library's own objects are references", async () => {
+  const { queue } = setUp();
+  const task = queue.task<string>("t");
+  const job = await task.enqueue("secret", { tenant: "acme" });
+  const info = { ...(await job.info()), id: undefined };
+  await job.cancel();
+  const error = (await job.result().catch((cause: unknown) => cause)) as { seq: number };
+  for (const ref of [job, info, error]) assert.equal((await task.job(ref).info()).seq, job.seq);
+
+  const typo = { tenat: "acme" };
+  const message = /unknown option "tenat"; use /;
+  assert.throws(() => task.job({ seq: job.seq, ...typo }), message);
+  assert.throws(() => task.job({ seq: job.seq, unique: "u" }), /name a job either by/);
+  await assert.rejects(job.result({ timeout: "1s", ...typo }), message);
+  await assert.rejects(task.enqueueMany([{ args: "", ...typo }]), message);
+  await assert.rejects(task.enqueue("", { backoff: { base: "1s", max: "1m", ...typo } }), message);
+  await assert.rejects(task.enqueue("", { debounce: { name: "n", delay: "1s", ...typo } }), message);
+  await assert.rejects(task.fanOut([], task, "", { after: ["b"] } as object), /remove yours/);
+});

@@ -1,5 +1,5 @@
 // Stores the jobs of one task, through the client's middleware.
-import type { EnqueueOptions } from "../codec/options.js";
+import { checkOptions, type EnqueueOptions } from "../codec/options.js";
 import { encodeHeaders, FROM_HANDLER } from "../codec/wire.js";
 import { invalid, unsent } from "../errors.js";
 import { tenantOfCaller } from "../runtime/caller.js";
@@ -47,7 +47,12 @@ export class Enqueuer implements ChildTask {
   async submitEach<Args, Result>(
     jobs: Iterable<{ args: Args; options?: EnqueueOptions | undefined }>,
   ): Promise<PromiseSettledResult<EnqueuedJob<Args, Result>>[]> {
-    const drafts = await Promise.allSettled(Array.from(jobs, async (job) => this.definition.draft(job.args, job.options)));
+    const drafts = await Promise.allSettled(
+      Array.from(jobs, async (job) => {
+        checkOptions(job, ["args", "options"]);
+        return this.definition.draft(job.args, job.options);
+      }),
+    );
     const submit = this.inOrder();
     const stored = drafts.map((draft) =>
       draft.status === "fulfilled" ? submit(draft.value) : Promise.reject(draft.reason as Error),

@@ -16,37 +16,11 @@ import { type Ending, WAIT } from "../transport/waits.js";
 import { History } from "../workflow/history.js";
 import { follow, type FollowOptions } from "./follow.js";
 import { redriveJob, type RedriveOptions } from "./redrive.js";
+import { type JobRef, readRef } from "./reference.js";
 import type { OutputEvent } from "./transcript.js";
 
 /** How long a wait that has timed out asks for the job's state, to explain the timeout. */
 const EXPLAIN_TIME = 250;
-
-/** Names a job by its ID or its sequence number. A bare string is an ID. */
-export type JobRef = string | { id: string | number; seq?: undefined } | { seq: number; id?: undefined };
-
-/**
- * Returns the tenant to which a handle is confined: "" for the jobs without one, or nothing for any job. A key without a
- * value is usually a mistake, so it must not reach the jobs of every tenant.
- *
- * @internal
- */
-export function readTenant(options: { tenant?: string | undefined }, ofTask?: string): string | undefined {
-  checkOptions(options, ["tenant"]);
-  const tenant = String(options.tenant ?? "") || ofTask;
-  return "tenant" in options ? (tenant ?? "") : tenant;
-}
-
-/** Returns an ID as a string, and a sequence number as a number. */
-function readRef(ref: JobRef | number): string | number {
-  if (typeof ref === "string") return ref;
-  if (typeof ref === "number") {
-    throw invalid(`${ref} may be an ID or a sequence number; write job({ id: "${ref}" }) or job({ seq: ${ref} })`);
-  }
-  const { id, seq } = ref ?? {};
-  if (id === undefined && typeof seq === "number") return seq;
-  if (seq === undefined && (typeof id === "string" || typeof id === "number")) return String(id);
-  throw invalid("name a job either by { id }, or by { seq } with a number");
-}
 
 /** The state of a job at one moment. */
 export interface JobInfo<Args = unknown, Result = unknown> {
@@ -174,12 +148,13 @@ export class JobHandle<Args = unknown, Result = unknown> {
 
   /** @internal */
   constructor(queue: RemoteQueue, ref: JobRef | { unique: string }, tenant?: string, task?: string) {
-    if (typeof ref === "object" && ref && "unique" in ref && !("id" in ref || "seq" in ref)) {
-      if (!task || !ref.unique) throw invalid("a unique name belongs to a task, as in task.job({ unique: name })");
-      [this.#uniqueIn, ref] = [task, String(ref.unique)];
+    const name = readRef(ref);
+    if (typeof name === "object") {
+      if (!task || !name.unique) throw invalid("a unique name belongs to a task, as in task.job({ unique: name })");
+      this.#uniqueIn = task;
     }
     this.#queue = queue;
-    this.#id = readRef(ref as JobRef);
+    this.#id = typeof name === "object" ? name.unique : name;
     this.#mustCheckTenant = typeof this.#id === "number" && tenant !== undefined;
     this.#tenant = tenant || undefined;
   }
@@ -214,6 +189,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
    * @throws {ResultLostError} If the job is done, but its result was too large or not JSON.
    */
   async result(options: { timeout?: Duration | undefined; signal?: AbortSignal | undefined } = {}): Promise<Stored<Result>> {
+    checkOptions(options, ["timeout", "signal"]);
     const { timeout, signal } = options;
     signal?.throwIfAborted();
     const stop = signal || timeout !== undefined ? new AbortController() : undefined;

@@ -9,7 +9,8 @@ import { Worker } from "../worker/worker.js";
 import type { WorkflowOptions } from "../workflow/options.js";
 import type { AnswerOutcome, Ask } from "./ask.js";
 import { type AroundEnqueue, Enqueuer } from "./enqueuer.js";
-import { JobHandle, type JobInfo, type JobRef, readTenant } from "./handle.js";
+import { JobHandle, type JobInfo } from "./handle.js";
+import { type JobRef, readTenant, tenantOfRef } from "./reference.js";
 import type { Job } from "./job.js";
 import {
   type BacklogSettings,
@@ -126,7 +127,7 @@ export class Queue {
    * of other tenants are unknown to the handle, and `undefined` stands for the jobs without a tenant.
    */
   job(ref: JobRef, options: { tenant?: string | undefined } = {}): JobHandle {
-    return new JobHandle(this.#state, ref, readTenant(options));
+    return new JobHandle(this.#state, ref, tenantOfRef(ref, options));
   }
 
   /** Changes some settings at once, and keeps the others, also if another process changes those meanwhile. */

@@ -1,11 +1,12 @@
 import { checkOptions, type EnqueueOptions, type TaskOptions } from "../codec/options.js";
 import { encodeHeaders, NO_TENANT, toBase64 } from "../codec/wire.js";
-import { HoldfastError, isIdTaken, messageOf } from "../errors.js";
+import { HoldfastError, invalid, isIdTaken, messageOf } from "../errors.js";
 import { randomUUID } from "../runtime/globals.js";
 import type { Definition } from "../worker/definition.js";
 import { MAX_DECLARED } from "../worker/leftovers.js";
 import type { Enqueuer } from "./enqueuer.js";
-import { type EnqueuedJob, JobHandle, type JobRef, readTenant } from "./handle.js";
+import { type EnqueuedJob, JobHandle } from "./handle.js";
+import { type JobRef, type OfTenant, tenantOfRef } from "./reference.js";
 import type { Job } from "./job.js";
 
 export type Handler<Args, Result> = (args: Args, job: Job) => Result | Promise<Result>;
@@ -97,6 +98,8 @@ export class Task<Args, Result, Parsed = Args> {
       : [args: NoInfer<JoinArgs>, options?: Omit<EnqueueOptions, "after">]
   ): Promise<EnqueuedJob<JoinArgs, JoinResult>> {
     this.definition.checkQueue(join.definition.queue);
+    if (options && "after" in options && options.after)
+      throw invalid("fanOut sets the join's option after, so remove yours");
     const batch = randomUUID();
     const last = await join.definition.draft(args, { ...options, after: [batch] });
     if (items.length === 0) last.headers["Holdfast-Empty"] = batch;
@@ -146,9 +149,9 @@ export class Task<Args, Result, Parsed = Args> {
    * Returns the handle of one of this task's jobs, by `{ id }` or `{ seq }`. With `{ unique }`, it is the waiting or
    * running job that has this unique name or debounce at the handle's first use.
    */
-  job(ref: JobRef | { unique: string }, options: { tenant?: string | undefined } = {}): JobHandle<Args, Result> {
+  job(ref: JobRef | (OfTenant & { unique: string }), options: OfTenant = {}): JobHandle<Args, Result> {
     const { queue, defaults } = this.definition;
-    return new JobHandle(queue, ref, readTenant(options, defaults["Holdfast-Tenant"]), this.name);
+    return new JobHandle(queue, ref, tenantOfRef(ref, options, defaults["Holdfast-Tenant"]), this.name);
   }
 }
 

@@ -144,15 +144,20 @@ const HEADERS: { [Name in keyof EnqueueOptions]-?: (value: NonNullable<EnqueueOp
     return { "Holdfast-Priority": String(level) };
   },
   backoff(backoff, warn) {
+    if (typeof backoff === "object") checkOptions(backoff, ["base", "max"]);
     const spans = typeof backoff === "object" ? [backoff.base, backoff.max] : [backoff];
     return { "Holdfast-Backoff": spans.map((span) => toSpan(span, "backoff", warn)).join(",") };
   },
-  debounce: ({ name, delay, maxWait }, warn) => ({
-    "Holdfast-Unique": name,
-    "Holdfast-Replace": "true",
-    "Holdfast-Delay": toSpan(orNow(delay), "debounce.delay", warn),
-    ...(maxWait !== undefined && { "Holdfast-Max-Delay": toSpan(maxWait, "debounce.maxWait", warn) }),
-  }),
+  debounce(debounce, warn) {
+    checkOptions(debounce, ["name", "delay", "maxWait"]);
+    const { name, delay, maxWait } = debounce;
+    return {
+      "Holdfast-Unique": name,
+      "Holdfast-Replace": "true",
+      "Holdfast-Delay": toSpan(orNow(delay), "debounce.delay", warn),
+      ...(maxWait !== undefined && { "Holdfast-Max-Delay": toSpan(maxWait, "debounce.maxWait", warn) }),
+    };
+  },
 };
 
 /** Returns the headers for a job's options, on top of those of its task. */

@@ -32,6 +32,7 @@ export function toPolicy(options: StepOptions, warn: Warn): Partial<Policy> {
   if (attempts !== undefined && !(Number.isInteger(attempts) && attempts > 0)) {
     throw new RangeError(`attempts must be 1 or more, not ${attempts}`);
   }
+  if (typeof backoff === "object") checkOptions(backoff, ["base", "max"]);
   const spans = typeof backoff === "object" ? [backoff.base, backoff.max] : backoff === undefined ? [] : [backoff];
   const [base, max] = spans.map((span) => toMillis(span, "backoff", warn));
   return { attempts, base, max };
