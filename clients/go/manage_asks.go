@@ -85,7 +85,8 @@ func askRequest(tenant []Option) (request apiRequest, err error) {
 	return request, nil
 }
 
-// Answer answers the ask with an ID. With the option [Tenant], the ask of another tenant counts as closed.
+// Answer answers the ask with an ID. With the option [Tenant], the ask of another tenant counts as closed. An answer of a
+// kind that the ask does not take, such as a string for a bool, gets [ErrRejected].
 func (c *Client) Answer(ctx context.Context, queue, id string, value any, tenant ...Option) (AnswerOutcome, error) {
 	request, err := askRequest(tenant)
 	switch {

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strconv"
@@ -19,8 +20,42 @@ type memoryAsk struct {
 	OpenAsk
 
 	// state is askOpen, askClosed or askAnswered. An open ask may have an answer that its job has yet to read.
-	state  string
-	answer *waitEvent
+	state   string
+	answer  *waitEvent
+	accepts []string
+}
+
+type testKindWords struct{ noun, example, first string }
+
+// testAnswerKinds returns the server's words for each kind of JSON, and the bytes with which its values begin.
+func testAnswerKinds() map[string]testKindWords {
+	return map[string]testKindWords{
+		jsonBoolean: {"a boolean", "true", "tf"},
+		jsonNumber:  {"a number", "42", "-0123456789"},
+		jsonString:  {"a string", `"text"`, `"`},
+		jsonArray:   {"an array", "[1,2]", "["},
+		jsonObject:  {"an object", `{"name":"value"}`, "{"},
+		jsonNull:    {"null", "null", "n"},
+	}
+}
+
+// checkKind returns an error unless the ask accepts the kind of an answer.
+func (a *memoryAsk) checkKind(value []byte) error {
+	given := "not JSON"
+	for _, kind := range testAnswerKinds() {
+		if bytes.IndexAny(bytes.TrimSpace(value), kind.first) == 0 {
+			given = kind.noun
+		}
+	}
+	var nouns []string
+	for _, kind := range a.accepts {
+		nouns = append(nouns, testAnswerKinds()[kind].noun)
+	}
+	if len(nouns) == 0 || slices.Contains(nouns, given) {
+		return nil
+	}
+	return rejectedf("the ask %q takes %s, such as %s, but the answer is %s; answer again",
+		a.Name, strings.Join(nouns, " or "), testAnswerKinds()[a.accepts[0]].example, given)
 }
 
 func (a *memoryAsk) takesAnswer(now time.Time) bool {
@@ -55,6 +90,7 @@ func (w *memoryWorkflow) checkAsk(entry *journalEntry, options *appendOptions) s
 
 func (w *memoryWorkflow) openAsk(now time.Time, entry *journalEntry) {
 	ask := &memoryAsk{OpenAsk: OpenAsk{ID: entry.Ask, Name: entry.Name, Question: entry.value, Asked: now}, state: askOpen}
+	ask.accepts = entry.Accepts
 	if entry.MS != nil {
 		ask.Deadline = time.UnixMilli(now.UnixMilli() + *entry.MS)
 	}
@@ -66,6 +102,7 @@ func (w *memoryWorkflow) changeAsks(changes []askChange) {
 		switch ask := w.findAsk(change.ID); change.State {
 		case askRejected:
 			ask.answer = nil
+			ask.accepts = change.Accepts
 		case askAnswered, askClosed:
 			ask.state, ask.answer = change.State, nil
 		}
@@ -114,6 +151,9 @@ func (m *memory) answerAsk(queue string, request *apiRequest) (reply signalReply
 		return signalReply{Duplicate: true}, nil
 	case job.ended() || !ask.takesAnswer(m.now):
 		return reply, errAskClosed
+	}
+	if err := ask.checkKind(request.Value); err != nil {
+		return reply, err
 	}
 	job.arrivals++
 	ask.answer = &waitEvent{Type: eventAnswer, Name: ask.ID, Seq: job.arrivals, Time: m.now.UnixMilli()}

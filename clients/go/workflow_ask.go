@@ -6,16 +6,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 )
 
-// notifySuffix turns the name of an ask into that of the step which announces it.
-const notifySuffix = ":notify"
-
 // An askChange is an item of the option "asks" of an append.
 type askChange struct {
-	ID    string `json:"id"`
-	State string `json:"state"`
+	ID      string   `json:"id"`
+	State   string   `json:"state"`
+	Accepts []string `json:"accepts,omitempty"`
 }
 
 // The states of an askChange.
@@ -30,8 +29,9 @@ const (
 // or one that comes after the timeout, is told so, and never reaches another ask.
 //
 // The question is any value of up to 8 KiB as JSON, which [Client.Asks] lists. Unless it is nil, notify runs as the step
-// "<name>:notify" once the ask is open, for example to mail an [OpenAsk.Link]. An answer that does not decode into T is
-// quarantined in the job's timeline, and the ask takes another.
+// "<name>:notify" once the ask is open, for example to mail an [OpenAsk.Link]. The server rejects an answer whose kind
+// of JSON does not fit T. Any other answer that does not decode is quarantined in the job's timeline; the ask then takes
+// another, and notify runs again.
 //
 // The ask also closes if the handler cancels ctx, if notify fails for good, and if the job restarts or ends.
 //
@@ -43,19 +43,25 @@ func Ask[T any](
 		return answer, false, job.refuseCall("Ask")
 	}
 	var saved *savedCall
+	accepts := acceptedKinds(reflect.TypeFor[T]())
 	err = job.engine.runCall(ctx, name, kindAsk, func(c *durableCall) (err error) {
 		if c.saved().State == "" {
-			err = c.openAsk(job, question, timeout)
+			err = c.openAsk(job, question, timeout, accepts)
 		}
 		saved = c.saved()
 		return err
 	})
-	if err == nil && notify != nil && !saved.isOutcome() {
-		_, err = Step(ctx, job, name+notifySuffix, func() (any, error) { return nil, notify(job.describeAsk(saved)) })
-	}
-	if err == nil {
-		job.engine.releaseName(name)
-		answer, answered, err = awaitAsk[T](ctx, job.engine, name)
+	for announced, ended := "", false; err == nil && !ended; {
+		if step := saved.notifyStep; notify != nil && !saved.isOutcome() && step != announced {
+			announced = step
+			_, err = Step(ctx, job, step, func() (any, error) { return nil, notify(job.describeAsk(saved)) })
+		}
+		if err == nil {
+			job.engine.releaseName(name)
+			answer, err = awaitAsk[T](ctx, job.engine, saved, accepts)
+			ended = saved.isOutcome()
+			answered = err == nil && saved.State == stepDone
+		}
 	}
 	if err != nil && saved != nil && !errors.Is(err, ErrSuspended) {
 		job.engine.closeAsk(saved.Ask)
@@ -64,17 +70,18 @@ func Ask[T any](
 }
 
 // openAsk saves a new ask, which then takes an answer.
-func (c *durableCall) openAsk(job *Job, question any, timeout time.Duration) error {
+func (c *durableCall) openAsk(job *Job, question any, timeout time.Duration, accepts []string) error {
 	if timeout > maxDelay && timeout != Forever {
 		return errLongWait(c.name, timeout)
 	}
 	id := fmt.Sprintf("%d-%s", job.Seq, rand.Text())
 	entry := &journalEntry{Kind: kindAsk, Name: c.name, State: stepWaiting, Ask: id, MS: toMillis(timeout)}
+	entry.Accepts = accepts
 	c.withoutLock(func() { entry.value = job.encodeWork("the question of "+c.name, question) })
 	if isLost(entry.value) {
 		return permanentf("the question of %q cannot be saved: %s", c.name, causeOfLoss(entry.value))
 	}
-	return c.awaitSave(c.queueEntry(entry, appendOptions{Asks: []askChange{{id, askOpen}}}))
+	return c.awaitSave(c.queueEntry(entry, appendOptions{Asks: []askChange{{ID: id, State: askOpen}}}))
 }
 
 func (j *Job) describeAsk(saved *savedCall) *OpenAsk {
@@ -95,20 +102,22 @@ func (e *engine) releaseName(name string) {
 	delete(e.entered, name)
 }
 
-// awaitAsk blocks until an ask that has been saved has an outcome.
-func awaitAsk[T any](ctx context.Context, e *engine, name string) (answer T, answered bool, err error) {
-	err = e.runCall(ctx, name, kindAsk, func(c *durableCall) (err error) {
-		if saved := c.saved(); !saved.isOutcome() {
-			err = c.awaitEvent(&openWait{waitSpec: waitSpec{Ask: saved.Ask}, check: checkDecodes[T]}, nil)
+// awaitAsk blocks until an ask that has been saved has an outcome, or has quarantined an answer. It then updates saved.
+func awaitAsk[T any](ctx context.Context, e *engine, saved *savedCall, accepts []string) (answer T, err error) {
+	err = e.runCall(ctx, saved.Name, kindAsk, func(c *durableCall) (err error) {
+		if !c.saved().isOutcome() {
+			err = c.awaitEvent(&openWait{waitSpec: waitSpec{Ask: saved.Ask}, check: checkDecodes[T], accepts: accepts}, nil)
 		}
-		if err != nil || c.saved().State != stepDone {
+		if err != nil {
 			return err
 		}
-		answer, err = stepValue[T](name, c.saved().value)
-		answered = err == nil
+		*saved = *c.saved()
+		if saved.State == stepDone {
+			answer, err = stepValue[T](saved.Name, saved.value)
+		}
 		return asUnreadable(err)
 	})
-	return answer, answered, err
+	return answer, err
 }
 
 // closeAsk closes an ask that the handler no longer waits for. That needs no entry: the server opens the ask again if a
@@ -117,7 +126,7 @@ func (e *engine) closeAsk(id string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if id != "" && e.haltCause == nil {
-		e.closing = append(e.closing, askChange{id, askClosed})
+		e.closing = append(e.closing, askChange{ID: id, State: askClosed})
 		e.changed.Broadcast()
 	}
 }

@@ -2,9 +2,13 @@ package holdfast
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"log"
 	"net/url"
+	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -48,7 +52,7 @@ func TestEachApprovalPaysOnlyItsOwnInvoice(t *testing.T) {
 	equal(t, len(listAsks(t, c, Tenant("globex"))), 0)
 	equal(t, must(c.Answer(ctx, "Q", listed.ID, true, Tenant("globex"))), AnswerClosed)
 
-	equal(t, must(listed.Answer(ctx, "not a bool")), AnswerStored)
+	wantError(t, errOf(listed.Answer(ctx, nil)), ErrRejected, "takes a boolean, such as true, but the answer is null")
 	for _, want := range []AnswerOutcome{AnswerStored, AnswerDuplicate, AnswerDuplicate} {
 		equal(t, c.Advance(ctx, time.Minute, handler), nil)
 		equal(t, must(mailed[0].Answer(ctx, true)), want)
@@ -80,6 +84,45 @@ func TestAsksAreAnsweredInsideNotify(t *testing.T) {
 		return strconv.Itoa(sum), nil
 	})), nil)
 	equal(t, must(ref.Result(t.Context())), "19900")
+}
+
+func TestNotifyCorrectsItsAnswerInTheSameRun(t *testing.T) {
+	c, notices := NewStrictTestClient(), 0
+	ref := must(payTask.Enqueue(t.Context(), c.Client, 0))
+	equal(t, c.Drain(t.Context(), payTask.Handle(func(ctx context.Context, job *Job, _ int) (string, error) {
+		answer, _, err := Ask[int](ctx, job, "count", nil, time.Hour, func(ask *OpenAsk) error {
+			notices++
+			return errOf(ask.Answer(ctx, float64(notices)/3))
+		})
+		return strconv.Itoa(answer), err
+	})), nil)
+	equal(t, []any{must(ref.Result(t.Context())), notices}, []any{"1", 3})
+}
+
+func TestTheJournalLimitEndsANotifyThatKeepsAnsweringWrongly(t *testing.T) {
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(io.Discard) // each answer is a warning
+	c := NewStrictTestClient()
+	must(payTask.Enqueue(t.Context(), c.Client, 0))
+	err := c.Drain(t.Context(), payTask.Handle(func(ctx context.Context, job *Job, _ int) (string, error) {
+		_, _, err := Ask[int](ctx, job, "count", nil, Forever, func(ask *OpenAsk) error { return errOf(ask.Answer(ctx, 0.5)) })
+		return "", err
+	}))
+	wantError(t, err, ErrRejected, "a journal")
+}
+
+func TestTheKindsThatATypeAccepts(t *testing.T) {
+	for want, values := range map[string][]any{
+		"boolean null": {new(bool)},
+		"number":       {uint8(0), 0.5, time.Second},
+		"object":       {struct{}{}},
+		"array null":   {[]string{}, new([]int)},
+		"":             {new(any), []byte{}, time.Time{}, json.RawMessage{}, json.Number("")},
+	} {
+		for _, value := range values {
+			equal(t, strings.Join(acceptedKinds(reflect.TypeOf(value)), " "), want)
+		}
+	}
 }
 
 func TestAnAskClosesOnceNobodyWaitsForIt(t *testing.T) {

@@ -46,6 +46,7 @@ type openWait struct {
 	kind string
 	// check rejects a value that does not decode.
 	check          func([]byte) error
+	accepts        []string // the kinds of an answer
 	begun, outcome *pendingEntry
 	closed         bool
 }
@@ -308,9 +309,9 @@ func (e *engine) saveEvent(w *openWait, event waitEvent) error {
 	case event.Type == eventSignal:
 		entry.Signal = event.Name
 	case event.Type == eventAnswer:
-		entry.Ask, effects.Asks = w.Ask, []askChange{{w.Ask, askAnswered}}
+		entry.Ask, effects.Asks = w.Ask, []askChange{{ID: w.Ask, State: askAnswered}}
 	case w.Ask != "":
-		entry.State, effects.Asks = stepTimeout, []askChange{{w.Ask, askClosed}}
+		entry.State, effects.Asks = stepTimeout, []askChange{{ID: w.Ask, State: askClosed}}
 	case w.kind != kindSleep:
 		entry.State = stepTimeout
 	}
@@ -331,12 +332,15 @@ func (e *engine) saveEvent(w *openWait, event waitEvent) error {
 	case eventSignal:
 		effects.Discard = []string{event.Name}
 	case eventAnswer:
-		effects.Asks[0].State = askRejected
+		effects.Asks = []askChange{{ID: w.Ask, State: askRejected, Accepts: w.accepts}}
 	}
 	entry.Kind = kindQuarantined
 	entry.State = ""
 	entry.Error = cutText(e.host.secrets().mask(err.Error()), maxShortError)
 	entry.value = json.RawMessage(toJSON(event.Value[:min(len(event.Value), maxQuarantined)]))
-	e.queueEntry(entry, effects)
+	if queued := e.queueEntry(entry, effects); event.Type == eventAnswer { // the ask is announced before it waits again
+		w.outcome = queued
+		e.closeWait(w)
+	}
 	return err
 }

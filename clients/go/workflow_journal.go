@@ -50,6 +50,7 @@ type journalEntry struct {
 	Signal  string   `json:"signal,omitempty"`
 	Topic   string   `json:"topic,omitempty"`
 	Ask     string   `json:"ask,omitempty"`
+	Accepts []string `json:"accepts,omitempty"`
 	Batch   string   `json:"batch,omitempty"`
 	Count   int      `json:"count,omitempty"`
 	Failed  int      `json:"failed,omitempty"`
@@ -121,6 +122,8 @@ type savedCall struct {
 	dropped []string
 	// retryIfFatal is set for a step's failure that was saved after one which a redrive has retried.
 	retryIfFatal bool
+	// notifyStep names the step that announces an ask.
+	notifyStep string
 }
 
 // A journal is the state of a workflow's durable calls, built by applying its entries in order.
@@ -145,12 +148,14 @@ type journal struct {
 	checkpointWaits map[string]bool
 	// forgotten has the names of the calls that must run again, because their entries were dropped on request.
 	forgotten map[string]bool
+	// reopened counts how often each ask has opened again after a quarantined answer.
+	reopened map[string]int
 }
 
 func newJournal() *journal {
 	return &journal{
 		calls: map[string]savedCall{}, droppedBy: map[string]string{}, results: map[string]json.RawMessage{},
-		checkpointWaits: map[string]bool{}, forgotten: map[string]bool{},
+		checkpointWaits: map[string]bool{}, forgotten: map[string]bool{}, reopened: map[string]int{},
 	}
 }
 
@@ -202,6 +207,8 @@ func (j *journal) addEntry(e *journalEntry, at int64) {
 		j.addCall(e, at)
 	case kindAsk:
 		j.addAsk(e, at)
+	case kindQuarantined:
+		j.addQuarantined(e, at)
 	case kindCheckpoint:
 		j.addCheckpoint(e.value)
 	case kindActed:
@@ -251,10 +258,31 @@ func (j *journal) addCall(e *journalEntry, at int64) {
 
 // addAsk is addCall for an ask. One that was forgotten has a new ID, so it is announced again.
 func (j *journal) addAsk(e *journalEntry, at int64) {
-	if e.State == stepWaiting {
-		delete(j.calls, e.Name+notifySuffix)
-	}
 	j.addCall(e, at)
+	if e.State == stepWaiting {
+		j.announceAgain(e.Name)
+	}
+}
+
+// addQuarantined gives an ask that takes another answer a new step to announce that.
+func (j *journal) addQuarantined(e *journalEntry, at int64) {
+	ask := j.calls[e.Name]
+	if e.Ask == "" || (ask.Until != 0 && ask.Until <= at) {
+		return
+	}
+	delete(j.calls, ask.notifyStep)
+	j.reopened[e.Name]++
+	j.announceAgain(e.Name)
+}
+
+// announceAgain names the step that announces an ask, and drops what is saved under that name.
+func (j *journal) announceAgain(ask string) {
+	step := ask + ":notify"
+	if count := j.reopened[ask]; count > 0 {
+		step += ":" + strconv.Itoa(count+1)
+	}
+	delete(j.calls, step)
+	j.updateCalls([]string{ask}, func(c *savedCall) { c.notifyStep = step })
 }
 
 func (j *journal) updateCalls(names []string, change func(*savedCall)) {

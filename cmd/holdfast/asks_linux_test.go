@@ -15,7 +15,7 @@ func (q queueTest) suspendOnAsk(queue string, seq int) string {
 	q.t.Helper()
 	id := fmt.Sprintf("%d-AAAAAAAAAAAAAAAA", seq)
 	q.replyToNextJob(queue, fmt.Sprintf(`+JOURNAL {"at":0,"count":1,"asks":[{"id":%q,"state":"open"}]}`+"\n"+
-		`{"kind":"ask","name":"approve","state":"waiting","ask":%[1]q}`+"\t"+`{"invoice":17}`+"\n"+
+		`{"kind":"ask","name":"approve","state":"waiting","ask":%[1]q,"accepts":["boolean"]}`+"\t"+`{"invoice":17}`+"\n"+
 		`+AWAIT {"suspend":true,"waits":[{"name":"approve","ask":%[1]q}]}`, id))
 	return id
 }
@@ -50,6 +50,7 @@ func TestJobListsAndAnswersAsks(t *testing.T) {
 	}
 	j.job(shell.ExitOK, "info Q 1", "It waits for an answer to approve", "holdfast job answer Q "+first, "began to wait")
 	j.job(shell.ExitUsage, "answer Q "+first+" yes", "not JSON")
+	j.job(shell.ExitFailed, "answer Q "+first+" 1", "takes a boolean, such as true, but the answer is a number")
 	j.job(shell.ExitFailed, "answer Q 1 true", "ID of an ask")
 	j.job(shell.ExitOK, "answer Q "+first+" true", "Job 1 has the answer. It is ready.")
 	j.job(shell.ExitFailed, "answer Q "+first+" false", "has an answer already")
@@ -73,6 +74,7 @@ func TestHTTPListsAndAnswersAsks(t *testing.T) {
 	g.expect(signRequest("GET "+asks), "", "400.*needs a login")
 	g.expect("POST "+asks+"/"+first, "", "400.*needs a value")
 	g.expect("POST "+asks+"/"+first+"?tenant=globex", "true", `410.*"reason":"closed"`)
+	g.expect("POST "+asks+"/"+first, `"yes"`, "400.*takes a boolean, such as true")
 	click := func(ask, outcome string) {
 		link := signRequest("POST " + asks + "/" + ask + "?value=true&redirect=http://127.0.0.1/{outcome}")
 		g.readUntil(g.sendRaw(link, "\r\n"))("Location: http://127.0.0.1/" + outcome)

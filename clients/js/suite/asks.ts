@@ -8,15 +8,18 @@ export interface AskCommand {
   tenant?: string;
   question?: unknown;
   answer?: boolean;
+  integer?: boolean;
   ask: string;
   gateway?: string;
 }
 
 const ofTenant = ({ tenant }: AskCommand) => (tenant === undefined ? {} : { tenant });
 
-export async function ask(job: Job, { name, question, ms, answer }: AskCommand): Promise<unknown> {
+export async function ask(job: Job, { name, question, ms, answer, integer }: AskCommand): Promise<unknown> {
   const notify = answer === undefined ? undefined : (open: Ask) => open.answer(answer);
-  const value = await job.ask(name, question, { timeout: ms, notify });
+  const value = integer
+    ? await job.ask(name, question, { timeout: ms, notify: () => {}, schema: (await import("zod")).int() })
+    : await job.ask(name, question, { timeout: ms, notify });
   return { received: value !== undefined, value: value ?? null };
 }
 

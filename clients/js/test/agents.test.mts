@@ -190,7 +190,7 @@ test("an approval takes only a boolean, shows the start of large arguments, and 
   const { env, job, toolResults } = await start(script, () => ({ tools: { write }, approvalTimeout: "1h" }));
   const [ask] = await openAsks(env);
   assert.match(JSON.stringify(ask!.question), /^\{"tool":"write","args":"\{\\"text.*","truncated":true\}$/);
-  await ask!.answer("false");
+  await assert.rejects(ask!.answer("false"), /takes a boolean/);
   assert.equal(await job.result(), "Sorry");
   assert.deepEqual(toolResults(), ["Nobody has approved this call in time."]);
 });

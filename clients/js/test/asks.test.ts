@@ -74,12 +74,41 @@ test("tenants see and answer only their own asks", async () => {
   await assert.rejects(env.queue.answer("approve", true), /use the ID of an ask/);
 });
 
-test("without a schema, an answer that is no boolean is quarantined, and the ask takes another", async () => {
+test("an ask rejects the kinds of JSON that its schema rules out", async () => {
+  for (const [schema, takes] of [
+    [undefined, "a boolean, such as true"],
+    [z.object({}).nullable(), 'an object or null, such as {"name":"value"}'],
+    [z.union([z.enum(["a"]), z.boolean()]), 'a string or a boolean, such as "text"'],
+    [z.coerce.string(), undefined],
+    [z.preprocess(String, z.string()), undefined],
+  ] as const) {
+    const env = setUp();
+    await env.queue.workflow("w", (_: void, job) => job.ask("q", null, { schema: schema as never })).enqueue();
+    const answer = (await openAsks(env))[0]!.answer(7);
+    if (takes) await assert.rejects(answer, (error: Error) => error.message.includes(`takes ${takes}, but`));
+    else assert.equal(await answer, "stored");
+  }
+});
+
+test("a quarantined answer is not announced once the deadline has passed", async () => {
   const env = setUp();
-  const job = await env.queue.workflow("w", (_: void, job) => job.ask("q", null)).enqueue();
-  for (const value of ["false", "x".repeat((4 << 20) - 2), false])
+  let notices = 0;
+  const options = { timeout: "1h", schema: z.int(), notify: () => notices++ } as const;
+  const job = await env.queue.workflow("w", (_: void, job) => job.ask("q", null, options)).enqueue();
+  const [ask] = await openAsks(env);
+  assert.equal(await ask!.answer(1.5), "stored");
+  env.server.now += 3_600_000;
+  assert.deepEqual([await job.result(), notices], [null, 1]);
+});
+
+test("an answer that fails the schema is quarantined, and the ask is announced again", async () => {
+  const env = setUp();
+  let notices = 0;
+  const options = { schema: z.string().max(2), notify: () => notices++ };
+  const job = await env.queue.workflow("w", (_: void, job) => job.ask("q", null, options)).enqueue();
+  for (const value of ["false", "x".repeat((4 << 20) - 2), "no"])
     assert.equal(await (await openAsks(env))[0]!.answer(value), "stored");
-  assert.equal(await job.result(), false);
+  assert.deepEqual([await job.result(), notices], ["no", 3]);
   const kept = env.server.jobs[0]!.journal.lines.filter((line) => line.includes("quarantined"));
   assert.deepEqual(
     kept.map((line) => atob(JSON.parse(line.split("\t")[2]!) as string).length),

@@ -172,7 +172,8 @@ def retrying(job: Job, action: Command) -> Any:
 
 def asking(action: Command, method: Callable[[Ask, object], object]) -> dict[str, Any]:
     notify = (lambda ask: method(ask, action["answer"])) if "answer" in action else None
-    return {"question": action["question"], "timeout": wait_time(action), "default": TIMED_OUT, "notify": notify}
+    options = {"type": int, "notify": lambda _: None} if action.get("integer") else {"notify": notify}
+    return {"question": action["question"], "timeout": wait_time(action), "default": TIMED_OUT, **options}
 
 
 def sources(action: Command) -> dict[str, Any]:

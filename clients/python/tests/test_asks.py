@@ -3,7 +3,7 @@
 import asyncio
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
-from typing import Any
+from typing import Any, Literal
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
@@ -63,20 +63,46 @@ def test_a_late_answer_reaches_no_other_ask(h: Harness, end: str) -> None:
     assert handle.info().steps == {"invoice-1": False}
 
 
-def test_an_ask_takes_another_answer_after_a_wrong_type(h: Harness) -> None:
+def test_an_ask_is_announced_again_after_an_answer_that_does_not_fit(h: Harness) -> None:
+    notices: list[Any] = []
+
     async def flow(job: Job) -> int:
-        decision = await job.aask("approve", type=Decision)
+        decision = await job.aask("approve", type=Decision, notify=notices.append)
         assert decision
         return decision.amount
 
     handle = h.run(flow)
     [ask] = h.queue.asks()
-    assert ask.answer("x" * 4_000_000) == "stored"
+    assert ask.answer({"amount": "x" * 4_000_000}) == "stored"
     h.client.drain()
     assert sum(map(len, h.server.jobs[0].journal.lines)) < 30_000
     assert ask.answer(Decision(7)) == "stored"
     h.client.drain()
-    assert handle.result() == 7
+    assert (handle.result(), notices) == (7, [ask, ask])
+
+
+@pytest.mark.parametrize(
+    ("kind", "takes"),
+    [(bool, "a boolean"), (float | None, "a number or null"), (Decision, "an object"), (Literal["a", "b"], "a string")],
+)
+def test_an_ask_rejects_the_kinds_of_json_that_its_type_rules_out(h: Harness, kind: Any, takes: str) -> None:
+    async def flow(job: Job) -> Any:
+        return await job.aask("approve", type=kind)
+
+    h.run(flow)
+    [ask] = h.queue.asks()
+    with pytest.raises(RejectedError, match=f"takes {takes}, such as .*, but the answer is an array"):
+        ask.answer([])
+    assert [*h.queue.asks()] == [ask]
+
+
+def test_notify_can_correct_its_answer_in_the_same_run(h: Harness) -> None:
+    answers = [3, 2.5, 1.5]
+
+    async def flow(job: Job) -> Any:
+        return await job.aask("count", type=int, notify=lambda ask: ask.answer(answers.pop()))
+
+    assert h.run(flow).result() == 3
 
 
 def test_notify_can_answer(h: Harness) -> None:

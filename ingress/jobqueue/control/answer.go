@@ -71,6 +71,9 @@ func (o *answerOp) storeAnswer(m *record.Message, now int64) *jsapi.Error {
 	case q.stream.Config().Sealed:
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
+	if err := q.env.Journals.CheckAnswer(m.Seq, id, o.req.Value); err != nil {
+		return badRequest("%v", err)
+	}
 	if err := q.env.Index.Admit(m.Seq, &o.req); err != nil {
 		return err
 	}

@@ -362,3 +362,36 @@ func TestASendersSignalCountsOnceAcrossRestarts(t *testing.T) {
 		click("first", "ok", false)
 	})
 }
+
+func TestAnAskTakesOnlyTheKindsThatItAccepts(t *testing.T) {
+	t.Parallel()
+	disturbed(t, func(t *testing.T, n *node, disturb func()) {
+		id := askID(n.PublishJob("s.trip").Seq, 1)
+		wait := askWait(id, time.Now().Add(askTime))
+		accepting := func(kinds string) string {
+			return strings.Replace(opening(0, id), `"ms":`, `"accepts":[`+kinds+`],"ms":`, 1) + awaiting(wait)
+		}
+		wantRejection := func(value, want string) {
+			if got := n.outcomeOfAnswer(n.sendAnswer(id, value)); !strings.Contains(got, want) {
+				t.Fatalf("the answer %q got %s, want %s", value, got, want)
+			}
+		}
+		job := n.wantWorkflows(1)[0]
+		n.confirm(job, accepting(`"bool"`),
+			`-ERR bad journal: invalid "accepts" "bool": use boolean, number, string, array, object or null, once each`)
+		n.confirm(job, accepting(`"boolean","null"`), "")
+		disturb()
+		for value, kind := range map[string]string{`"true"`: "a string", " 1": "a number", "tru": "not JSON", "": "not JSON"} {
+			wantRejection(value, "takes a boolean or null, such as true, but the answer is "+kind)
+		}
+		n.wantWorkflows()
+		n.wantOutcome(id, " false", stored)
+
+		// A deploy has changed the type.
+		rejecting := fmt.Sprintf(`,"asks":[{"id":%q,"state":"rejected","accepts":["string"]}]`, id)
+		n.confirm(n.wantWorkflows(1)[0], appending(1, rejecting, "quarantined")+awaiting(wait), "")
+		disturb()
+		wantRejection("true", "takes a string")
+		n.wantOutcome(id, `"yes"`, stored)
+	})
+}

@@ -26,12 +26,15 @@ const (
 type AskChange struct {
 	ID    string `json:"id"`
 	State string `json:"state"`
+	// Accepts goes with askRejected, and replaces the kinds of the entry, because a deploy may have changed the type.
+	Accepts []string `json:"accepts,omitempty"`
 }
 
 // askEntry is the head of the entry that begins an ask.
 type askEntry struct {
 	Ask, Name, State string
 	MS               *uint64
+	Accepts          []string
 }
 
 // parseAskEntry returns the head and the question of an entry, or false unless that begins the ask with an ID.
@@ -54,7 +57,8 @@ func (a *Append) findAsk(id string) (e askEntry, question []byte, index int) {
 }
 
 func (a *Append) checkOpening(seq uint64, id string) (rejection string) {
-	switch e, question, index := a.findAsk(id); {
+	e, question, index := a.findAsk(id)
+	switch {
 	case jsapi.AskSeq(id) != seq:
 		return badJournal(`invalid ID of an ask %.100q: use "%d-" and 16 to 64 random letters or digits`, id, seq)
 	case index < 0 || e.Name == "" || len(e.Name) > MaxName:
@@ -66,7 +70,7 @@ func (a *Append) checkOpening(seq uint64, id string) (rejection string) {
 	case len(question) > 0 && !json.Valid(question):
 		return badJournal("the question of %.64q is not JSON", e.Name)
 	}
-	return ""
+	return checkAccepts(e.Accepts)
 }
 
 // checkAsks is the part of Check for the option "asks".
@@ -85,6 +89,7 @@ func (s *Store) checkAsks(seq uint64, a *Append) (rejection string) {
 			rejection = a.checkOpening(seq, change.ID)
 			remaining[change.ID] = true
 		case askRejected, askAnswered:
+			rejection = checkAccepts(change.Accepts)
 			if ask.Answered == 0 {
 				rejection = badJournal("the ask %.100q has no answer", change.ID)
 			}
@@ -112,7 +117,7 @@ func (s *Store) changeAsks(seq uint64, a *Append, now int64) {
 			switch ask, exists := box.Ask(change.ID); {
 			case change.State == askOpen:
 				e, _, index := a.findAsk(change.ID)
-				ask = mailbox.Ask{ID: e.Ask, Name: e.Name, Entry: index, Asked: now / millisecond}
+				ask = mailbox.Ask{ID: e.Ask, Name: e.Name, Accepts: e.Accepts, Entry: index, Asked: now / millisecond}
 				if e.MS != nil {
 					ask.Since = ask.Asked
 					ask.Until = min(ask.Asked+int64(min(*e.MS, uint64(maxDeadline))), maxDeadline)
@@ -121,6 +126,7 @@ func (s *Store) changeAsks(seq uint64, a *Append, now int64) {
 			case !exists:
 			case change.State == askRejected:
 				ask.Answered, ask.Size = 0, 0
+				ask.Accepts = change.Accepts
 				box.PutAsk(ask)
 			default:
 				box.CloseAsks(func(other *mailbox.Ask) bool { return other.ID == change.ID })
@@ -187,7 +193,9 @@ func (s *Store) readAsks(seq uint64, waits Waits) (asks []mailbox.Ask) {
 		saved, entry := splitLine(line)
 		for _, w := range waits {
 			if e, _, ok := parseAskEntry(entry, w.Ask); ok {
-				asks = append(asks, mailbox.Ask{ID: e.Ask, Name: w.Name, Entry: index, Asked: saved, Until: w.Until})
+				asks = append(asks, mailbox.Ask{
+					ID: e.Ask, Name: w.Name, Accepts: e.Accepts, Entry: index, Asked: saved, Until: w.Until,
+				})
 			}
 		}
 		index++

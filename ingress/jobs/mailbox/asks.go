@@ -10,6 +10,8 @@ import (
 type Ask struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
+	// Accepts has the kinds of JSON that the ask takes, or is empty if it takes any value.
+	Accepts []string `json:"accepts,omitempty"`
 	// Entry is the index of the journal's entry that has the question, and Asked its time in Unix milliseconds.
 	Entry int   `json:"entry"`
 	Asked int64 `json:"asked"`

@@ -79,12 +79,30 @@ var askCases = []parityCase{
 		c.answer(second, true).is("closed")
 		equal(c.t, "open asks after the cancel", len(c.asks()), 0)
 	}},
-	{"an answer of the wrong type opens the ask again", func(c *trial) {
+	{"an answer that does not decode is announced, and the ask takes another", func(c *trial) {
+		j, ask := c.add(nil), approval("count", "how many")
+		ask["integer"] = true
+		c.start(asWorkflow)
+		first := c.suspendsOn(j, c.runOf(j, 1), ask)
+		for _, step := range []string{"count:notify:2", "count:notify:3"} {
+			c.answer(first, 1.5).is("stored")
+			equal(c.t, "the ID", c.suspendsOn(j, c.runOf(j, 1), ask).ID, first.ID)
+			contains(c.t, string(j.send("info").ok()), step)
+		}
+		c.answer(first, "2").fails("rejected", "takes a number, such as 42")
+		c.answer(first, 2).is("stored")
+		r := c.runOf(j, 1)
+		r.send("ask", ask).is(arrived(2))
+		r.finish(nil)
+		c.becomes(j, "done")
+	}},
+	{"an answer of the wrong kind is rejected, and the right one counts", func(c *trial) {
 		j, ask := c.add(nil), approval("approve", "invoice 1")
 		c.start(asWorkflow)
 		first := c.suspendsOn(j, c.runOf(j, 1), ask)
-		c.answer(first, object{"yes": "please"}).is("stored")
-		equal(c.t, "the ID", c.suspendsOn(j, c.runOf(j, 1), ask).ID, first.ID)
+		for kind, value := range (object{"a string": "yes", "a number": -1, "an array": []int{}, "an object": object{}, "null": nil}) {
+			c.answer(first, value).fails("rejected", `the ask "approve" takes a boolean, such as true, but the answer is `+kind)
+		}
 		c.answer(first, true).is("stored")
 		r := c.runOf(j, 1)
 		r.send("ask", ask).is(arrived(true))

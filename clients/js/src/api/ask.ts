@@ -19,7 +19,7 @@ export interface AskOptions<Answer = boolean> {
   timeout?: Duration | undefined;
   /** Runs as the step `<name>:notify` once the ask is open, for example to mail its links. */
   notify?: ((ask: Ask) => unknown) | undefined;
-  /** A Standard Schema for an answer other than `true` or `false`. An answer that does not fit is quarantined, and the ask takes another. */
+  /** A Standard Schema for an answer other than `true` or `false`. After an answer that does not fit, `notify` runs again. */
   schema?: Schema<unknown, Answer> | undefined;
 }
 
@@ -76,7 +76,7 @@ export class Ask<Question = unknown> {
     this.#queue = queue;
   }
 
-  /** Answers with up to 4 MiB of JSON. Only the first answer counts. */
+  /** Answers with up to 4 MiB of JSON. Only the first answer counts. One of the wrong kind, such as a string for a boolean, is `rejected`. */
   answer(value: unknown): Promise<AnswerOutcome> {
     return answerAsk(this.#queue, this.id, value);
   }

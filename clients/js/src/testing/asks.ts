@@ -1,7 +1,8 @@
 // The asks of one job in the test client's server.
 import type { WireAsk } from "../codec/info.js";
 import { fromJson } from "../codec/json.js";
-import { byteLength, TOO_LARGE } from "../codec/wire.js";
+import { type JsonKind, kindOf } from "../codec/kinds.js";
+import { byteLength, fromBase64, TOO_LARGE } from "../codec/wire.js";
 import type { Head } from "../workflow/history.js";
 import type { AskChange, Wait, WaitEvent } from "../workflow/journal.js";
 
@@ -9,9 +10,22 @@ import type { AskChange, Wait, WaitEvent } from "../workflow/journal.js";
 const MAX_QUESTION = 8 << 10;
 const MAX_OPEN = 64;
 
+/** The server's words for each kind of JSON. */
+const KINDS: Record<JsonKind, { noun: string; example: string }> = {
+  boolean: { noun: "a boolean", example: "true" },
+  number: { noun: "a number", example: "42" },
+  string: { noun: "a string", example: '"text"' },
+  array: { noun: "an array", example: "[1,2]" },
+  object: { noun: "an object", example: '{"name":"value"}' },
+  null: { noun: "null", example: "null" },
+};
+
+export type FakeOutcome = "stored" | "duplicate" | "closed" | { problem: string };
+
 interface FakeAsk {
   name: string;
   question: string;
+  accepts: JsonKind[] | undefined;
   asked: number;
   until: number;
   /** An open ask may have an answer that its job has yet to save. */
@@ -23,6 +37,15 @@ type Parsed = [head: Head, value: string];
 
 const opensAsk = ([{ kind, state }]: Parsed) => kind === "ask" && state === "waiting";
 const takesAnswer = ({ state, answer, until }: FakeAsk, now: number) => state === "open" && !answer && until > now;
+
+/** Returns why an ask does not take the kind of an answer. */
+function checkKind({ name, accepts }: FakeAsk, base64 = ""): string | undefined {
+  if (!accepts) return undefined;
+  const kind = kindOf(JSON.parse(fromBase64(base64)));
+  if (accepts.includes(kind)) return undefined;
+  const wanted = `${accepts.map((accepted) => KINDS[accepted].noun).join(" or ")}, such as ${KINDS[accepts[0]!].example}`;
+  return `the ask "${name}" takes ${wanted}, but the answer is ${KINDS[kind].noun}; answer again`;
+}
 
 export class FakeAsks {
   readonly #asks = new Map<string | undefined, FakeAsk>();
@@ -41,12 +64,15 @@ export class FakeAsks {
   }
 
   apply(entries: Parsed[], changes: AskChange[], now: number): void {
-    for (const [{ ask: id, name = "", ms = Infinity }, question] of entries.filter(opensAsk)) {
-      this.#asks.set(id, { name, question, asked: now, until: now + ms, state: "open" });
+    for (const [{ ask: id, name = "", ms = Infinity, accepts }, question] of entries.filter(opensAsk)) {
+      this.#asks.set(id, { name, question, accepts, asked: now, until: now + ms, state: "open" });
     }
-    for (const { id, state } of changes) {
+    for (const { id, state, accepts } of changes) {
       const ask = this.#asks.get(id);
-      if (ask?.state === "open") Object.assign(ask, { state: state === "rejected" ? "open" : state, answer: undefined });
+      if (ask?.state !== "open") continue;
+      ask.answer = undefined;
+      if (state === "rejected") ask.accepts = accepts;
+      else ask.state = state;
     }
   }
 
@@ -68,10 +94,12 @@ export class FakeAsks {
   }
 
   /** Stores an answer, whose name is the ID of its ask. */
-  answer(event: Omit<WaitEvent, "wait">, hasEnded: boolean): "stored" | "duplicate" | "closed" {
+  answer(event: Omit<WaitEvent, "wait">, hasEnded: boolean): FakeOutcome {
     const ask = this.#asks.get(event.name);
     if (ask?.state === "answered" || (ask?.answer && !hasEnded)) return "duplicate";
     if (!ask || hasEnded || !takesAnswer(ask, event.time)) return "closed";
+    const problem = checkKind(ask, event.value);
+    if (problem) return { problem };
     ask.answer = event;
     return "stored";
   }

@@ -2,7 +2,7 @@
 import { toBase64, toBytes, TOO_LARGE } from "../codec/wire.js";
 import type { Head } from "../workflow/history.js";
 import type { Effects, Wait, WaitEvent } from "../workflow/journal.js";
-import { FakeAsks } from "./asks.js";
+import { FakeAsks, type FakeOutcome } from "./asks.js";
 import { isName } from "./rules.js";
 
 /** The server's limits, so that a test finds a workflow that exceeds them. */
@@ -146,8 +146,8 @@ export class FakeJournal {
   }
 
   /** Stores the answer to an ask. */
-  answer(id: string, value: string, time: number, hasEnded: boolean): "stored" | "duplicate" | "closed" | "too large" {
-    if (sizeOf(value) > MAX_VALUE) return "too large";
+  answer(id: string, value: string, time: number, hasEnded: boolean): FakeOutcome {
+    if (sizeOf(value) > MAX_VALUE) return { problem: "an answer holds 4 MiB; send a reference" };
     return this.asks.answer({ type: "answer", name: id, seq: ++this.#arrivals, time, value }, hasEnded);
   }
 

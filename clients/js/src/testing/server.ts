@@ -504,7 +504,7 @@ export class FakeServer implements Transport, Leases {
     const job = this.jobs[Number(seq) - 1];
     const isKnown = job?.queue === queue && !job.erased && (!tenant || tenant === job.headers["Holdfast-Tenant"]);
     const outcome = isKnown ? job.journal.answer(ask, value, this.now, job.end !== undefined) : "closed";
-    if (outcome === "too large") return refusal(10003, "an answer holds 4 MiB; send a reference");
+    if (typeof outcome === "object") return refusal(10003, outcome.problem);
     return outcome === "closed" ? refusal(10003, "the ask is closed", outcome) : { duplicate: outcome === "duplicate" };
   }
 

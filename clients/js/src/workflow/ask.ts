@@ -1,5 +1,6 @@
 // One call of `job.ask` in a workflow.
 import { fromJson, type Schema, validate } from "../codec/json.js";
+import { acceptedKinds, type JsonKind } from "../codec/kinds.js";
 import { checkOptions, orNow, toMillis } from "../codec/options.js";
 import { messageOf } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
@@ -43,7 +44,7 @@ export class AskCall {
     const ms = timeout === undefined ? undefined : toMillis(orNow(timeout), "its timeout", (text) => host.warn(text));
     const ask = `${host.seq}-${randomUUID().replaceAll("-", "")}`;
     engine.prepare(name, async () => {
-      const head = { kind: "ask", name, state: "waiting", ask, ms } as const;
+      const head = { kind: "ask", name, state: "waiting", ask, ms, accepts: this.#accepts() } as const;
       await engine.saveAndWait(head, question, { asks: [{ id: ask, state: "open" }] });
       opened();
     })();
@@ -57,11 +58,19 @@ export class AskCall {
       throw new TypeError("schema must be a Standard Schema, such as z.boolean()");
   }
 
-  wait(): void {
-    const { name } = this;
+  /** Waits for the outcome. The promise resolves only if an answer is quarantined instead, which ends this wait. */
+  wait(): Promise<void> {
+    const { name, engine } = this;
     const id = this.journal.history.calls.get(name)!.ask!;
-    this.engine.wait({ wait: { name, ask: id }, ended: async (event) => [await this.#toEntry(id, event)] });
-    this.engine.markRecent(name);
+    return new Promise((resolve) => {
+      const quarantined = (error?: unknown) => {
+        if (error) return;
+        resolve();
+        engine.stir();
+      };
+      engine.wait({ wait: { name, ask: id }, ended: async (event) => [await this.#toEntry(id, event, quarantined)] });
+      engine.markRecent(name);
+    });
   }
 
   /** Returns what the handler gets. */
@@ -72,6 +81,11 @@ export class AskCall {
     });
   }
 
+  #accepts(): JsonKind[] | undefined {
+    const { schema } = this.settings;
+    return schema ? acceptedKinds(schema) : ["boolean"];
+  }
+
   async #decode(json: string): Promise<unknown> {
     const { schema = BOOLEAN } = this.settings;
     const what = `the answer to "${this.name}"`;
@@ -80,7 +94,7 @@ export class AskCall {
   }
 
   /** Returns the outcome. An answer that does not decode is quarantined instead, and the ask takes another. */
-  async #toEntry(id: string, { type, value = "" }: WaitEvent): Promise<Entry> {
+  async #toEntry(id: string, { type, value = "" }: WaitEvent, quarantined: Entry["settled"]): Promise<Entry> {
     const { name, host } = this;
     if (type === "timeout")
       return { head: { kind: "ask", name, state: "timeout" }, effects: { asks: [{ id, state: "closed" }] } };
@@ -91,9 +105,8 @@ export class AskCall {
       return { head: { kind: "ask", name, state: "done", ask: id }, value: json, effects };
     } catch (error) {
       host.warn("an answer does not fit its ask, and is quarantined in its job's timeline; answer again");
-      this.wait();
       const entry = quarantine({ name, ask: id }, value, host.errorFields.mask(messageOf(error)));
-      return { ...entry, effects: { asks: [{ id, state: "rejected" }] } };
+      return { ...entry, effects: { asks: [{ id, state: "rejected", accepts: this.#accepts() }] }, settled: quarantined };
     }
   }
 }

@@ -1,6 +1,7 @@
 // The entries of a journal, and the state that they add up to.
 import { decodeCheckpoint, type Step } from "../codec/checkpoint.js";
 import { fromJson, parse, stringify } from "../codec/json.js";
+import type { JsonKind } from "../codec/kinds.js";
 import { causeOfLoss, type Member } from "../codec/results.js";
 
 const KINDS = ["step", "sleep", "signal", "receive", "any", "ask", "map"] as const;
@@ -20,6 +21,8 @@ export interface Head {
   until?: number;
   /** The ID of an ask. */
   ask?: string;
+  /** The kinds of JSON that the ask takes. Without them, it takes any value. */
+  accepts?: JsonKind[];
   /** The nesting step that has made the call. Once that is saved, no run reaches the call again. */
   in?: string;
   signal?: string;
@@ -52,9 +55,6 @@ export interface Saved extends Head {
   retryIfFatal?: boolean;
 }
 
-/** Returns the name of the step that announces an ask. */
-export const notifyStep = (ask: string) => `${ask}:notify`;
-
 export const isOutcome = ({ state }: Head) => state === "done" || state === "failed" || state === "timeout";
 export const isFailure = ({ state, failed }: Head) => state === "failed" || (state === "done" && Boolean(failed));
 
@@ -75,6 +75,8 @@ export class History {
   resultBytes = 0;
   /** Their values, by batch. */
   readonly #results = new Map<string | undefined, string>();
+  /** How often each ask has opened again after a quarantined answer. */
+  readonly #reopened = new Map<string, number>();
   #order = 0;
 
   constructor(checkpoint?: string) {
@@ -100,19 +102,26 @@ export class History {
       const parts = isOutcome(head) ? before?.parts : undefined;
       const until = ms === undefined ? undefined : time + ms;
       // An ask that was forgotten has a new ID, so it is announced again.
-      if (kind === "ask" && state === "waiting") this.calls.delete(notifyStep(name));
+      if (kind === "ask" && state === "waiting") this.calls.delete(this.notifyStep(name));
       this.calls.delete(name); // The map stays in the journal's order.
       this.calls.set(name, { name, value, order: this.#order++, time, parts, until, ...head });
       if (isOutcome(head)) this.busyAtEnd = false;
     } else if (kind === "acted") for (const failed of head.names ?? []) this.#change(failed, { acted: true });
     else if (kind === "wake") this.#change(name, { until: head.until });
     else if (kind === "forget") this.#forget(name);
+    else if (kind === "quarantined") this.#addQuarantined(before, time);
     else if (kind === "escaped") this.escaped = head.names ?? [];
     else if (kind === "retry") this.#markLaterFailures(before?.order ?? Infinity);
     else if (kind === "results") this.#addResults(head.batch, value);
     else if (kind === "redrive") this.#dropFailures();
     else if (kind === "busy") [this.busy, this.busyAtEnd] = [Math.max(this.busy, ms ?? 0), true];
     else if (kind === "checkpoint") this.#addCheckpoint((parse(value) as { steps?: Step[] }).steps ?? []);
+  }
+
+  /** Returns the name of the step that announces an ask now. */
+  notifyStep(ask: string): string {
+    const count = this.#reopened.get(ask);
+    return count ? `${ask}:notify:${count + 1}` : `${ask}:notify`;
   }
 
   outcomes(): Saved[] {
@@ -150,6 +159,13 @@ export class History {
   #change(name: string, fields: Partial<Saved>): void {
     const saved = this.calls.get(name);
     if (saved) Object.assign(saved, fields);
+  }
+
+  /** Gives an ask that takes another answer a new step to announce that. */
+  #addQuarantined(call: Saved | undefined, time: number): void {
+    if (call?.kind !== "ask" || (call.until ?? Infinity) <= time) return;
+    this.calls.delete(this.notifyStep(call.name));
+    this.#reopened.set(call.name, (this.#reopened.get(call.name) ?? 0) + 1);
   }
 
   #forget(name: string): void {

@@ -20,6 +20,7 @@ const REMEDIES: Record<string, string> = {
 export interface AskChange {
   id: string;
   state: "open" | "answered" | "rejected" | "closed";
+  accepts?: Head["accepts"];
 }
 
 /** The changes that the server commits together with an entry. */

@@ -18,7 +18,7 @@ import type { Duration } from "../runtime/duration.js";
 import { AskCall, type AskSettings } from "./ask.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
 import { decodeError, encodeError, type Policy, type Tries, retryDelay, toPolicy, toTimeout } from "./failures.js";
-import { type Head, type Kind, notifyStep, type Saved } from "./history.js";
+import { type Head, type Kind, type Saved } from "./history.js";
 import type { ChildTask, Host, TaskDefinition } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
 import { MapCall } from "./map.js";
@@ -168,10 +168,15 @@ export class Workflow {
         this.#engine.drop(name);
         settle(error);
       };
+      const { history } = this.journal;
+      let announced: string | undefined;
+      const wait = () => void call.wait().then(announce);
       const announce = () => {
-        if (!notify) return call.wait();
-        const opened = this.journal.history.calls.get(name)!;
-        this.#step(notifyStep(name), async () => void (await notify(opened))).then(() => call.wait(), fail);
+        const step = history.notifyStep(name);
+        if (!notify || step === announced) return wait();
+        announced = step;
+        const opened = history.calls.get(name)!;
+        this.#step(step, async () => void (await notify(opened))).then(wait, fail);
       };
       if (saved) announce();
       else call.open(this.definition.values.encodeOutput(question ?? null, "its question"), announce);

@@ -36,7 +36,10 @@ class Ask:
     _queue: Management = field(repr=False, compare=False)
 
     def answer(self, value: object) -> AnswerOutcome:
-        """Return "stored" if this answer counts, "duplicate" if an earlier one does, and "closed" if it is too late."""
+        """Return "stored" if this answer counts, "duplicate" if an earlier one does, and "closed" if it is too late.
+
+        An answer of a kind that the ask does not take, such as text for a `bool`, raises `RejectedError`.
+        """
         return self._queue.answer(self.id, value)
 
     async def aanswer(self, value: object) -> AnswerOutcome:

@@ -21,8 +21,8 @@ from ._transport._results import MAX_VALUE, failure, result_of
 from ._transport._wire import Duration, check_text, milliseconds, or_now, seconds
 from ._worker._handler import Run, current_run
 from ._worker._log_arguments import join_line, progress_line, read_level
-from ._workflow._calls import Durable, Map, Question, Restart, Step, Wait
-from ._workflow._journal import NOTIFY, Entry
+from ._workflow._calls import QUARANTINED, Durable, Map, Question, Restart, Step, Wait
+from ._workflow._journal import Entry
 from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError, ResultLostError
 
 if TYPE_CHECKING:
@@ -277,13 +277,18 @@ class Job(Run):
 
         Use it for every approval: a second or late answer is told so, and never reaches another ask. The question is any
         value of up to 8 KiB as JSON, which `Queue.asks` lists. Once the ask is open, `notify` gets its `Ask` in the step
-        "<name>:notify", for example to mail a link. After an answer that does not fit `type`, the ask takes another.
+        "<name>:notify", for example to mail a link. The server rejects an answer whose kind of JSON does not fit `type`.
+        After any other answer that does not fit, the ask takes another, and `notify` runs again.
         """
-        saved = self._call("aask", self._question(name, question, timeout))
+        saved = self._call("aask", self._question(name, question, timeout, type))
+        announced, answer = "", QUARANTINED
         with self._durable("ask").closing_on_error(name):
-            if notify and not saved.is_outcome:
-                self.step(name + NOTIFY, _notify, notify, self._describe_ask(saved))
-            return self._call("aask", self._answer(saved, type, default))
+            while answer is QUARANTINED:
+                if notify and saved.notify_step != announced:
+                    announced = saved.notify_step
+                    self.step(announced, _notify, notify, self._describe_ask(saved))
+                answer = self._call("aask", self._answer(saved, type, default))
+        return answer
 
     @overload
     async def aask(
@@ -321,11 +326,15 @@ class Job(Run):
         notify: Notify | None = None,
     ) -> Any:
         """Like `ask`, for an `async def` handler. `notify` may be `async def` too. Cancelling the call closes the ask."""
-        saved = await self._acall(self._question(name, question, timeout))
+        saved = await self._acall(self._question(name, question, timeout, type))
+        announced, answer = "", QUARANTINED
         with self._durable("ask").closing_on_error(name):
-            if notify and not saved.is_outcome:
-                await self.astep(name + NOTIFY, _anotify, notify, self._describe_ask(saved))
-            return await self._acall(self._answer(saved, type, default))
+            while answer is QUARANTINED:
+                if notify and saved.notify_step != announced:
+                    announced = saved.notify_step
+                    await self.astep(announced, _anotify, notify, self._describe_ask(saved))
+                answer = await self._acall(self._answer(saved, type, default))
+        return answer
 
     @overload
     def map(self, name: str, calls: Iterable[Call[T]], *, settled: Literal[False] = False) -> list[T]: ...
@@ -411,25 +420,24 @@ class Job(Run):
     def _timeout(self, timeout: Duration | None) -> int | None:
         return None if timeout is None or timeout == "forever" else self._span(timeout)
 
-    def _question(self, name: str, question: object, timeout: Duration | None) -> Question:
+    def _question(self, name: str, question: object, timeout: Duration | None, kind: Any) -> Question:
         try:
             data = _codec.encode(question)
         except Exception as error:
             raise self._misuse(f"the question of {name!r} is not JSON: {error}") from None
-        return Question(name, f"{self.seq}-{secrets.token_hex(16)}", data, self._timeout(timeout))
+        return Question(name, f"{self.seq}-{secrets.token_hex(16)}", data, self._timeout(timeout), kind)
 
     def _answer(self, saved: Entry, kind: Any, default: Any) -> Wait:
         return Wait("ask", saved.name, None, default=default, guard=self.task._signature.guard, answer_type=kind)
 
     def _describe_ask(self, saved: Entry) -> Ask:
         head, asked, date = saved.head, saved.time or 0, self._channel.connection.date
-        until = head.get("until", asked + head["ms"] if "ms" in head else None)
         return Ask(
             id=head["ask"],
             name=saved.name,
             question=_codec.loads(saved.value),
             asked=date(asked),
-            deadline=None if until is None else date(until),
+            deadline=None if saved.deadline is None else date(saved.deadline),
             task=self.task.name,
             seq=self.seq,
             tenant=self.tenant,

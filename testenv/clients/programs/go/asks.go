@@ -15,8 +15,18 @@ func (c *command) ask(ctx context.Context, job *holdfast.Job) (any, error) {
 			return err
 		}
 	}
-	answer, received, err := holdfast.Ask[*bool](ctx, job, c.Name, c.Question, c.MS.duration(), notify)
-	return object{"received": received, "value": answer}, err
+	if c.Integer {
+		return askFor[int](ctx, job, c, func(*holdfast.OpenAsk) error { return nil })
+	}
+	return askFor[bool](ctx, job, c, notify)
+}
+
+func askFor[T any](ctx context.Context, job *holdfast.Job, c *command, notify func(*holdfast.OpenAsk) error) (any, error) {
+	answer, received, err := holdfast.Ask[T](ctx, job, c.Name, c.Question, c.MS.duration(), notify)
+	if !received {
+		return object{"received": false, "value": nil}, err
+	}
+	return object{"received": true, "value": answer}, err
 }
 
 func (c *command) tenantOption() []holdfast.Option {

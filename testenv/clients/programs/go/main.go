@@ -84,6 +84,7 @@ type command struct {
 	Ask, Gateway string
 	Question     json.RawMessage
 	Answer       *bool
+	Integer      bool
 	TimeoutMS    *millis `json:"timeout_ms"`
 
 	Topics           []string

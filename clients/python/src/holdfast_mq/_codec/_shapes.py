@@ -38,6 +38,16 @@ _NEWER_CONTAINERS = (
     abc.MutableSet,
 )
 
+JSON_KINDS: dict[type, str] = {
+    bool: "boolean",
+    int: "number",
+    float: "number",
+    str: "string",
+    list: "array",
+    dict: "object",
+    type(None): "null",
+}
+
 
 class UnknownArgument(ValueError):
     """A job has an argument or a field that this version of its handler does not declare."""
@@ -94,6 +104,10 @@ class Shape:
         """Return how many parts of parsed JSON the type keeps although it does not declare them."""
         return 0
 
+    def json_kinds(self) -> list[str] | None:
+        """Return the kinds of JSON that `decode` may take, or None if the type does not tell."""
+        return None
+
     def accepts(self, value: Any) -> bool:
         """Report whether a value has this type, whatever its parts are."""
         return False
@@ -135,6 +149,9 @@ class _Instance(Shape):
 
 
 class _Exact(_Instance):
+    def json_kinds(self) -> list[str] | None:
+        return [JSON_KINDS[self.kind]]
+
     def decode(self, value: Any, loose: bool = False) -> Any:
         if type(value) is not self.kind:
             raise self._mismatch(value)
@@ -145,6 +162,10 @@ class _Converted(_Instance):
     def __init__(self, kind: Any, source: Any, convert: Callable[[Any], Any], *, newer: bool = False) -> None:
         super().__init__(kind)
         self._source, self._convert, self._newer = source, convert, newer
+
+    def json_kinds(self) -> list[str] | None:
+        sources = typing.get_args(self._source) or [self._source]
+        return _join_kinds([JSON_KINDS[source]] if source in JSON_KINDS else None for source in sources)
 
     def decode(self, value: Any, loose: bool = False) -> Any:
         if loose and self._newer:
@@ -175,6 +196,9 @@ class _Literal(Shape):
         super().__init__(kind)
         self._choices = [(choice, getattr(choice, "value", choice)) for choice in typing.get_args(kind)]
 
+    def json_kinds(self) -> list[str] | None:
+        return _join_kinds(shape_of(type(plain)).json_kinds() for _, plain in self._choices)
+
     def decode(self, value: Any, loose: bool = False) -> Any:
         equal = [choice for choice, plain in self._choices if plain == value]
         if not equal:
@@ -195,6 +219,9 @@ class _Alias(Shape):
     @functools.cached_property
     def _target(self) -> Shape:
         return shape_of(self.kind)
+
+    def json_kinds(self) -> list[str] | None:
+        return self._target.json_kinds()
 
     def decode(self, value: Any, loose: bool = False) -> Any:
         return value if loose and self._newer else self._target.decode(value, loose)
@@ -221,6 +248,9 @@ class _Collection(_Instance):
 
     def _shapes(self, count: int) -> list[Shape]:
         return self._items if self._fixed else self._items * count
+
+    def json_kinds(self) -> list[str] | None:
+        return ["array"]
 
     def decode(self, value: Any, loose: bool = False) -> Any:
         if loose and self.kind in _NEWER_CONTAINERS:
@@ -272,6 +302,9 @@ class _Mapping(_Instance):
         self._key, self._item = map(shape_of, (*args, Any, Any)[:2])
         self._make = dict if inspect.isabstract(kind) else kind
         super().__init__(kind, plain=self._key.kind in (str, Any) and self._item.plain)
+
+    def json_kinds(self) -> list[str] | None:
+        return ["object"]
 
     def decode(self, value: Any, loose: bool = False) -> Any:
         if loose and self.kind in _NEWER_CONTAINERS:
@@ -335,6 +368,9 @@ class _Record(_Instance):
     def _unstored(self) -> list[str]:
         fields = dataclasses.fields(self.kind) if dataclasses.is_dataclass(self.kind) else ()
         return [field.name for field in fields if field.compare and not field.init]
+
+    def json_kinds(self) -> list[str] | None:
+        return ["array" if issubclass(self.kind, tuple) else "object"]
 
     def decode(self, value: Any, loose: bool = False) -> Any:
         if not isinstance(value, dict):
@@ -492,6 +528,9 @@ class Union(Shape):
         self._has_rivals = sum(not isinstance(member, _Exact) for member in self._members) > 1
         super().__init__(kind, plain=all(member.plain for member in self._members))
 
+    def json_kinds(self) -> list[str] | None:
+        return _join_kinds(member.json_kinds() for member in self._members)
+
     def decode(self, value: Any, loose: bool = False) -> Any:
         """Decode the member that fits best, and among equals the first."""
         if type(value) in self._scalars:
@@ -619,6 +658,15 @@ def _build_annotated(kind: Any, inner: Shape, notes: tuple[Any, ...]) -> Shape:
         return inner
     converts = inner.plain or any(hasattr(note, "func") for note in notes)  # a validator changes values on purpose
     return _Validated(kind, ANY if converts else inner)
+
+
+def _join_kinds(parts: Iterable[list[str] | None]) -> list[str] | None:
+    kinds: list[str] = []
+    for part in parts:
+        if part is None:
+            return None
+        kinds += [kind for kind in part if kind not in kinds]
+    return kinds
 
 
 def _has_bytes(kind: Any) -> bool:

@@ -9,10 +9,19 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from .._codec._shapes import JSON_KINDS
 from ._memory_rules import Input, Rejection
 
 MAX_QUESTION = 8 << 10
 MAX_OPEN = 64
+_NOUNS_AND_EXAMPLES = {
+    "boolean": ("a boolean", "true"),
+    "number": ("a number", "42"),
+    "string": ("a string", '"text"'),
+    "array": ("an array", "[1,2]"),
+    "object": ("an object", '{"name":"value"}'),
+    "null": ("null", "null"),
+}
 
 
 class AskClosed(Rejection):
@@ -29,6 +38,7 @@ class _Ask:
     question: bytes
     asked: int
     deadline: float
+    accepts: list[str] | None
     state: str = "open"
     answer: Input | None = None
     """Set until the job has saved it."""
@@ -36,17 +46,24 @@ class _Ask:
     def takes_answer(self, now: int) -> bool:
         return self.state == "open" and self.answer is None and now < self.deadline
 
+    def check_kind(self, value: bytes) -> None:
+        if not self.accepts or (kind := JSON_KINDS[type(json.loads(value))]) in self.accepts:
+            return
+        nouns = " or ".join(_NOUNS_AND_EXAMPLES[accepted][0] for accepted in self.accepts)
+        example, given = _NOUNS_AND_EXAMPLES[self.accepts[0]][1], _NOUNS_AND_EXAMPLES[kind][0]
+        raise Rejection(f'the ask "{self.name}" takes {nouns}, such as {example}, but the answer is {given}; answer again')
+
 
 class MemoryAsks:
     def __init__(self) -> None:
         self._asks: dict[str, _Ask] = {}
 
-    def apply(self, entries: list[bytes], changes: list[dict[str, str]], now: int) -> bytes:
+    def apply(self, entries: list[bytes], changes: list[dict[str, Any]], now: int) -> bytes:
         """Make the changes of an append, or else return the error."""
         opened = {}
         for text, _, value in (entry.partition(b"\t") for entry in entries):
             if (head := json.loads(text))["kind"] == "ask" and head["state"] == "waiting":
-                opened[head["ask"]] = _Ask(head["name"], value, now, now + head.get("ms", math.inf))
+                opened[head["ask"]] = _Ask(head["name"], value, now, now + head.get("ms", math.inf), head.get("accepts"))
         if any(len(ask.question) > MAX_QUESTION for ask in opened.values()):
             return b"-ERR too large: a question holds 8 KiB; ask with a summary or a reference"
         ended = {change["id"] for change in changes if change["state"] in ("answered", "closed")}
@@ -55,7 +72,11 @@ class MemoryAsks:
         self._asks |= opened
         for change in changes:
             if (ask := self._asks.get(change["id"])) and ask.state == "open":
-                ask.state, ask.answer = "open" if change["state"] == "rejected" else change["state"], None
+                ask.answer = None
+                if change["state"] == "rejected":
+                    ask.accepts = change["accepts"]
+                else:
+                    ask.state = change["state"]
         return b""
 
     def end_round(self) -> None:
@@ -82,6 +103,7 @@ class MemoryAsks:
             return False
         if ask is None or has_ended or not ask.takes_answer(answer.time):
             raise AskClosed
+        ask.check_kind(answer.value)
         ask.answer = answer
         return True
 

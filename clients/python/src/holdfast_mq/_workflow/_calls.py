@@ -91,6 +91,10 @@ class Step:
         return _codec.read(shape_of(self._type), self.guard, self._what, _marked(entry))
 
 
+QUARANTINED = object()
+"""What the wait of an ask returns after an answer that does not fit."""
+
+
 @dataclass
 class Wait:
     kind: str
@@ -108,6 +112,8 @@ class Wait:
         return {key: list(names) for key, names in [("signals", self.signals), ("topics", self.topics)] if names}
 
     def decode(self, entry: Entry) -> Any:
+        if self.kind == "ask" and not entry.is_outcome:
+            return QUARANTINED
         if entry.state == "timeout" or self.kind == "sleep":
             return self.default
         source = entry.head.get("topic") or entry.head.get("signal", self.name)
@@ -127,6 +133,7 @@ class Question:
     id: str
     value: bytes
     ms: int | None
+    answer_type: Any
 
     def decode(self, entry: Entry) -> Entry:
         return entry

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
@@ -11,8 +12,6 @@ from .._codec._json import loads
 from .._transport._results import NOT_STORED
 
 _CALLS = ("step", "sleep", "signal", "receive", "any", "ask", "map")
-NOTIFY = ":notify"
-"""Turns the name of an ask into that of the step which announces it."""
 
 
 @dataclass(eq=False)
@@ -27,6 +26,8 @@ class Entry:
     order: int = 0
     retry_if_fatal: bool = False
     """Set for a step's failure that was saved after one which a redrive has retried."""
+    notify_step: str = ""
+    """The name of the step that announces a waiting ask."""
 
     def __post_init__(self) -> None:
         self.kind: str = self.head.get("kind", "")
@@ -36,7 +37,14 @@ class Entry:
         self.is_outcome = self.state in ("done", "failed", "timeout")
         self.is_value = self.state in ("done", "timeout")
         self.is_failure = self.state == "failed" or bool(self.head.get("failed"))
+        self.rejects_answer = self.kind == "quarantined" and "ask" in self.head
         self.from_checkpoint = self.order < 0
+
+    @property
+    def deadline(self) -> int | None:
+        """When a saved wait ends, in the server's milliseconds."""
+        until: int | None = self.head.get("until", (self.time or 0) + self.head["ms"] if "ms" in self.head else None)
+        return until
 
     def encode(self) -> bytes:
         return dump(self.head) + (self.value and b"\t" + self.value.replace(b"\n", b" ")) + b"\n"
@@ -70,6 +78,7 @@ class Journal:
         """The size of all entries of the kind results."""
         self._results: dict[str, bytes] = {}  # by batch
         self._parts: dict[str, list[Any]] = {}
+        self._reopened: Counter[str] = Counter()  # how often each ask has opened again after a quarantined answer
 
     def read(self, lines: bytes) -> None:
         for line in lines.split(b"\n")[:-1]:
@@ -99,14 +108,31 @@ class Journal:
                 if (parts := self._parts.pop(name, None)) and entry.is_outcome:
                     entry.value = dump(parts + (_plain(entry.value) or []))
                 if kind == "ask" and entry.state == "waiting":  # a forgotten ask has a new ID
-                    self.calls.pop(name + NOTIFY, None)
-                    self.acted.discard(name + NOTIFY)
+                    self._drop_notify(name)
+                    entry.notify_step = self._notify_step(name)
                 self.calls.pop(name, None)
                 self.calls[name] = entry
                 self.names.add(name)
                 self.busy_runs = 0 if entry.is_outcome else self.busy_runs
+            case "quarantined" if entry.rejects_answer and name in self.calls:
+                self._reopen(self.calls[name], entry.time or 0)
             case _:
                 self._add_note(entry)
+
+    def _reopen(self, ask: Entry, time: int) -> None:
+        """Give an ask that takes another answer a new step to announce that."""
+        if ask.deadline is None or time < ask.deadline:
+            self._drop_notify(ask.name)
+            self._reopened[ask.name] += 1
+            ask.notify_step = self._notify_step(ask.name)
+
+    def _notify_step(self, ask: str) -> str:
+        count = self._reopened[ask]
+        return f"{ask}:notify:{count + 1}" if count else f"{ask}:notify"
+
+    def _drop_notify(self, ask: str) -> None:
+        self.calls.pop(self._notify_step(ask), None)
+        self.acted.discard(self._notify_step(ask))
 
     def _add_note(self, entry: Entry) -> None:
         """Add an entry that is no call."""
@@ -145,7 +171,7 @@ class Journal:
             if entry.outer in later:
                 passed.add(name)
             if entry.kind == "ask" and entry.is_outcome:
-                passed.add(name + NOTIFY)
+                passed.add(self._notify_step(name))
             later.add(name)
         return {name: entry for name, entry in self.calls.items() if name not in passed}
 

@@ -16,6 +16,7 @@ import sys
 from collections import defaultdict, deque
 from typing import Any, NamedTuple, Protocol
 
+from .._codec._shapes import shape_of
 from .._journal_link import Released
 from .._runtime import _io, _sentry
 from .._runtime._io import log
@@ -219,7 +220,7 @@ class Workflow:
         if saved:
             self._place(saved)
         elif isinstance(call, Question):
-            entry = _entry(call, "waiting", call.value, ask=call.id, ms=call.ms)
+            entry = _entry(call, "waiting", call.value, ask=call.id, ms=call.ms, accepts=_accepts(call))
             entry.options = _ask_change(call.id, "open")
             self._save(entry)
         elif isinstance(call, Step):
@@ -551,6 +552,8 @@ class Workflow:
         for entry in entries:
             if entry.state and entry.name in self._open:
                 self._place(entry)
+            elif entry.rejects_answer and entry.name in self._open:  # the ask is announced before it waits again
+                heapq.heappush(self._outcomes, (entry.order, entry.name))
         if not waits or self._ended or not self._waiting.keys() <= asked.keys():
             return
         if events := answer.get("events"):
@@ -602,7 +605,7 @@ class Workflow:
 
     async def _receive(self, call: Wait, waiting: Entry, event: dict[str, Any]) -> None:
         name, value = event["name"], base64.b64decode(event.get("value") or "")
-        source, taken, rejected = _receipt(event)
+        source, taken, rejected = _receipt(call, event)
         entry = _entry(call, "done", value, **source)
         entry.options = taken
         try:
@@ -613,7 +616,8 @@ class Workflow:
             text = self._link.error_fields.options.mask(str(error))
             head = {"kind": "quarantined", "name": call.name, **source, "error": text[:512]}
             entry = Entry(head, dump(base64.b64encode(value[:MAX_QUARANTINED]).decode()), rejected)
-            self._place(waiting)
+            if not entry.rejects_answer:
+                self._place(waiting)
         self._save(entry)
 
 
@@ -622,15 +626,19 @@ def _entry(call: Saved, state: str, value: bytes = b"", /, **fields: object) -> 
     return Entry({key: field for key, field in head.items() if field is not None}, value)
 
 
-def _ask_change(id: str, state: str) -> dict[str, list[Any]]:
-    return {"asks": [{"id": id, "state": state}]}
+def _accepts(call: Question | Wait) -> list[str] | None:
+    return shape_of(call.answer_type).json_kinds()
 
 
-def _receipt(event: dict[str, Any]) -> tuple[dict[str, str], dict[str, list[Any]], dict[str, list[Any]]]:
+def _ask_change(id: str, state: str, **fields: object) -> dict[str, list[Any]]:
+    return {"asks": [{"id": id, "state": state, **fields}]}
+
+
+def _receipt(call: Wait, event: dict[str, Any]) -> tuple[dict[str, str], dict[str, list[Any]], dict[str, list[Any]]]:
     """Return the source of an event's value, and the options of the appends that take it and that reject it."""
     name = event["name"]
     if event["type"] == "answer":
-        return {"ask": name}, _ask_change(name, "answered"), _ask_change(name, "rejected")
+        return {"ask": name}, _ask_change(name, "answered"), _ask_change(name, "rejected", accepts=_accepts(call))
     if event["type"] == "message":
         take: dict[str, list[Any]] = {"take": [{"topic": name, "seq": event["seq"]}]}
         return {"topic": name}, take, take
@@ -638,7 +646,7 @@ def _receipt(event: dict[str, Any]) -> tuple[dict[str, str], dict[str, list[Any]
 
 
 def _lets_handler_continue(entry: Entry) -> bool:
-    return entry.is_outcome or entry.state == "starting" or entry.kind == "ask"
+    return entry.is_outcome or entry.state == "starting" or entry.kind == "ask" or entry.rejects_answer
 
 
 def _take_append(unsaved: deque[Entry], most_bytes: int) -> list[Entry]:
