@@ -45,7 +45,7 @@ guest: ## the unit under systemd with power cuts, and a first job on arm64, in q
 	GUEST=1 go test -count=1 -v -timeout 120m -artifacts -outputdir $(CURDIR)/bin $(ARGS) ./testenv/internal/guest
 
 archive: $(RCLONE) $(MINIO) ## the archive on real S3 servers: a lost cluster, a purge, locks (needs micromamba, or RCLONE and MINIO)
-	go test -count=1 ./cmd/holdfast/backup/archiver -run GeneratedHistories -seeds 200
+	$(IN_MEMORY) go test -count=1 ./cmd/holdfast/backup/archiver -run GeneratedHistories -seeds 200
 	RCLONE=$(RCLONE) MINIO=$(MINIO) go test -count=1 -v -timeout 60m $(ARGS) ./testenv/internal/archivetest
 
 cut-off: packages ## nats.go and the libraries leave a node that is cut off from its peers (Linux; logs in bin/_artifacts)
