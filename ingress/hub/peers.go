@@ -131,7 +131,7 @@ func (h *Hub) connect(ctx context.Context, name, addr string) error {
 }
 
 // Route reports whether all connections of the route to the named server are established, and how many
-// subscriptions that server has announced on them.
+// subscriptions that server has announced on them, other than on the system account's own connection.
 func (h *Hub) Route(name string) (up bool, subscriptions int) {
 	rz, err := h.srv.Routez(nil)
 	if err != nil {
@@ -139,12 +139,15 @@ func (h *Hub) Route(name string) (up bool, subscriptions int) {
 	}
 	cluster := &h.live.Load().Cluster
 	want := max(cluster.PoolSize, 1) + len(cluster.PinnedAccounts)
+	system := h.srv.SystemAccount()
 	byID := map[string]int{} // the route to an earlier process of that name may not have timed out yet
 	for _, r := range rz.Routes {
 		if h.plan.cfg.nodeID(r.RemoteName) == name {
 			byID[r.RemoteID]++
 			up = up || byID[r.RemoteID] >= want
-			subscriptions += int(r.NumSubs)
+			if r.Account != system.GetName() {
+				subscriptions += int(r.NumSubs)
+			}
 		}
 	}
 	return up, subscriptions

@@ -42,6 +42,27 @@ func waitUp(t *testing.T, hubs ...*Hub) {
 	}
 }
 
+func TestARouteCountsOnlyTheSubscriptionsOfApplications(t *testing.T) {
+	t.Parallel()
+	a, b := routed(t, "a", Config{}), routed(t, "b", Config{})
+	setPeers(t, a, b)
+	setPeers(t, b, a)
+	waitUp(t, a, b)
+	poll.Within(t, testTimeout, "the subscriptions of the system account", func() bool {
+		return a.srv.SystemAccount().SubscriptionInterest("$SYS.REQ.SERVER." + b.srv.ID() + ".VARZ")
+	})
+	if _, count := a.Route("b"); count != 0 {
+		t.Errorf("%d subscriptions before any client has subscribed", count)
+	}
+	if _, err := connect(t, b.ClientURL()).SubscribeSync("jobs"); err != nil {
+		t.Fatal(err)
+	}
+	poll.Within(t, testTimeout, "the client's subscription", func() bool {
+		_, count := a.Route("b")
+		return count == 1
+	})
+}
+
 // A reload would check every password again and accept no connection meanwhile.
 func TestPeersComeAndGoWithoutAReload(t *testing.T) {
 	t.Parallel()

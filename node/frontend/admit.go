@@ -78,7 +78,7 @@ func (f *Frontend) leadersServe(ctx context.Context, groups []uint32) (subscript
 			continue
 		}
 		up, count := f.Hub.Route(leader)
-		if !up {
+		if !up || count == 0 {
 			return 0, false
 		}
 		call, cancel := context.WithTimeout(ctx, cluster.CallTimeout)

@@ -31,7 +31,8 @@ func (f *Frontend) hubReadiness(groups []uint32) []string {
 	}
 	for _, group := range groups {
 		if leader, _ := f.view.Leader(group); leader != "" && leader != f.cfg.NodeID {
-			if up, _ := f.Hub.Route(leader); !up {
+			// Every node has subscriptions. Until those of the leader have arrived, it gets no request from here.
+			if up, subscriptions := f.Hub.Route(leader); !up || subscriptions == 0 {
 				why = append(why, fmt.Sprintf("no route to %s, the leader of group %d", leader, group))
 			}
 		}
