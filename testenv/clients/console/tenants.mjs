@@ -5,7 +5,7 @@ import { confirm, inspectBoth, markup, options, press, sees, times } from "./pag
 
 /** @param {Awaited<ReturnType<typeof import("./page.mjs").open>>} session */
 export async function pauseTenant({ page, nc, js, addQueue }) {
-  await addQueue("PLANS");
+  await addQueue("PLANS", "--ack-wait", "10m"); // the first job keeps its slot throughout
   /** @param {object} changes */
   const configure = (changes) => nc.request("$JS.API.JOB.CONFIGURE.PLANS", JSON.stringify(changes));
   await configure({ tenant_max_jobs: 1, tenants: { acme: { max_running: 1, rate: "50/s", burst: 5, weight: 5, max_jobs: 1000 } } });
