@@ -74,7 +74,7 @@ export async function runAgent(job: Job, first: object, second?: object): Promis
   const agent = "generate" in first ? settingsOf(first) : undefined;
   const { name, topic, notify, approvalTimeout, modelTimeout, ...call } = { ...(!agent && first), ...second } as Settings &
     AgentOptions;
-  const run = new AgentRun(job, await job.savedCalls(), {
+  const run = new AgentRun(job, await job.savedCalls(), inputOf(call), {
     name: name ?? (agent?.id as string | undefined),
     topic,
     notify,
@@ -109,12 +109,16 @@ function settingsOf(agent: object): Settings {
   throw unsupported(`the method generate of ${agent.constructor.name}`, "pass a ToolLoopAgent, or its settings");
 }
 
+function inputOf({ prompt, messages }: Settings): Sdk.ModelMessage[] {
+  return typeof prompt === "string"
+    ? [{ role: "user", content: prompt }]
+    : ((prompt ?? messages ?? []) as Sdk.ModelMessage[]);
+}
+
 /** Continues the conversation after each round of approvals, as an application does without Holdfast. */
 async function converse(run: AgentRun, agent: Settings | undefined, call: Settings): Promise<Result & Conversation> {
-  const { prompt, messages: given, ...rest } = call;
-  const start = typeof prompt === "string" ? [{ role: "user", content: prompt }] : (prompt ?? given ?? []);
-  const messages = [...(start as Sdk.ModelMessage[])];
-  for (let next = call; ; next = { ...rest, messages: [...messages] }) {
+  const messages = [...(run.input as Sdk.ModelMessage[])];
+  for (let next = call; ; next = { ...call, prompt: undefined, messages: [...messages] }) {
     const result = await generate(run, agent, next).finally(() => run.calls.checkAccepted());
     messages.push(...(result.responseMessages ?? result.response.messages.map(withPlainOutputs)));
     const requests = result.content.filter(({ type, isAutomatic }) => type === "tool-approval-request" && !isAutomatic);

@@ -1,6 +1,7 @@
 // An agent whose code changes while its job waits.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import * as sdk from "ai";
 import { z } from "zod";
 import { runAgent, toolJob } from "../src/ai.js";
@@ -106,6 +107,7 @@ test("a call does not inherit the approval or the step of another call with its 
 
 test("a job is put off while its tool or its agent's name is gone, and continues after a rollback", async () => {
   const lacksTool = /agent "agent": the job has saved a call of the tool "refund", .*; restore the tool/;
+  const lacksName = /agent "support": .*pass \{ name: "agent" \} to runAgent, or raise the workflow's version/;
   for (const nested of [false, true]) {
     for (const isSaved of [false, true]) {
       for (const kind of ["renamed", "removed", "schema", "agent"] as const) {
@@ -119,7 +121,7 @@ test("a job is put off while its tool or its agent's name is gone, and continues
           renamed: { tools: { confirm, repay: good.tools.refund } },
           removed: {},
           schema: { tools: { confirm, refund: refund({ inputSchema: z.object({ id: z.string() }) }) } },
-          agent: { ...good, name: "support" },
+          agent: { name: "support", system: "Sell more.", tools: { ...good.tools, added: refund() } },
         };
         deploy(bad[kind]);
         await answer(true);
@@ -127,7 +129,7 @@ test("a job is put off while its tool or its agent's name is gone, and continues
         const { heldBy, attempts } = await job.info();
         assert.deepEqual([heldBy, attempts, mock.requests.length], ["unreadable", 0, requests]);
         assert.deepEqual(ran, isSaved ? ["refund"] : []);
-        await assert.rejects(job.result(), kind === "agent" ? /agent "support": .*pass \{ name: "agent" \}/ : lacksTool);
+        await assert.rejects(job.result(), kind === "agent" ? lacksName : lacksTool);
         deploy(good);
         await finish();
         assert.deepEqual(ran, ["refund", "ended"]);
@@ -144,4 +146,60 @@ test("a tool that the model has made up, and an agent that a deploy adds, put no
     return (await run(job, "m", { tools: {} })).text;
   });
   assert.equal(await finish(), "Done");
+});
+
+type Member = (name: string, input?: Settings) => Promise<unknown>;
+type Team = (member: Member) => Promise<unknown>;
+
+/** Runs the agents of `before`, and replays with those of `after`. Returns `heldBy` or the state, and the refunds. */
+async function changeTeam(before: Team, after: Team) {
+  const { env, ran, refund, run } = await prepare();
+  const deploy = (team: Team) =>
+    env.queue.workflow("w", async (_: void, job) => {
+      await team((name, input) => run(job, "m", { name, tools: { refund: refund() }, ...input }));
+      await job.waitFor("end");
+    });
+  const job = await deploy(before).enqueue();
+  await env.jobs.advance(0);
+  deploy(after);
+  await job.signal("end");
+  await env.jobs.drain();
+  const { heldBy, state } = await job.info();
+  return [heldBy ?? state, ran.length];
+}
+
+const onlyA: Team = (member) => member("a");
+const bThenA: Team = (member) => member("b").then(() => member("a"));
+
+test("agents in sequence may have one prompt", async () => {
+  assert.deepEqual(await changeTeam(bThenA, bThenA), ["done", 2]);
+  assert.deepEqual(await changeTeam((member) => member("b"), bThenA), ["done", 2]);
+});
+
+test("a parallel agent that has saved nothing waits for one with its prompt", async () => {
+  for (const delay of [0, 300]) {
+    const both: Team = (member) => Promise.all([member("b"), sleep(delay).then(() => member("a"))]);
+    assert.deepEqual(await changeTeam(onlyA, both), ["done", 2]);
+  }
+});
+
+test("an agent that is added before one with its prompt is put off", async () => {
+  assert.deepEqual(await changeTeam(onlyA, bThenA), ["unreadable", 1]);
+});
+
+test("the second run of an agent is recognized under a new name", async () => {
+  const team = (second: string) => (member: Member) => member("a", { prompt: "Check" }).then(() => member(second));
+  assert.deepEqual(await changeTeam(team("a"), team("b")), ["unreadable", 2]);
+});
+
+test("an agent is recognized by its messages without system prompts", async () => {
+  const team = (name: string, content: string) => (member: Member) => {
+    const messages = [
+      { role: "system", content: name },
+      { role: "user", content },
+    ];
+    return member(name, { prompt: undefined, messages, allowSystemInMessages: true });
+  };
+  assert.deepEqual(await changeTeam(team("a", "Go"), team("b", "Go")), ["unreadable", 1]);
+  assert.deepEqual(await changeTeam(team("a", "Go"), team("b", "Check")), ["done", 2]);
 });

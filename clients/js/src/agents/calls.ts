@@ -1,9 +1,19 @@
 // Holds an agent to what its job has saved, whatever a deploy has changed.
 import { createHash } from "node:crypto";
+import { pause } from "../transport/transport.js";
 import type { SavedCalls } from "../workflow/workflow.js";
 import { encode } from "./values.js";
 
-const FIRST_MODEL_STEP = "/model";
+/** Captures the name of the agent, and the number of its run under that name. */
+const FIRST_MODEL_STEP = /^(.*?)(?:#(\d+))?\/model$/s;
+/** A parallel agent has one second to begin. */
+const POLLS = 20;
+const POLL_TIME = 50;
+
+export interface Message {
+  role: string;
+  content: unknown;
+}
 
 /** Numbers the repeats of a name. */
 export class Names {
@@ -81,22 +91,26 @@ export class ToolCalls {
 }
 
 /**
- * Returns the digest of an agent's first request. It puts the job off if an agent that this run lacks has saved the same one.
+ * Returns the digest of an agent's input. It puts the job off if a saved run with the same input does not begin.
  * The name alone proves nothing, because a deploy may add an agent, and a parallel one may begin late.
  */
-export function checkNotRenamed(saved: SavedCalls, agents: Names, prefix: string, request: unknown): string {
+export async function checkNotRenamed(saved: SavedCalls, agents: Names, prefix: string, input: Message[]): Promise<string> {
+  const contents = input.filter(({ role }) => role !== "system").map(({ content }) => content);
   const digest = createHash("sha256")
-    .update(JSON.stringify(encode(request)))
+    .update(JSON.stringify(encode(contents)))
     .digest("hex")
     .slice(0, 16);
+  let polls = 0;
   for (const { name, value } of saved.list()) {
-    if (!name.endsWith(FIRST_MODEL_STEP) || !value.includes(`"digest":"${digest}"`)) continue;
-    const old = name.slice(0, -FIRST_MODEL_STEP.length).replace(/#\d+$/, "");
-    if (agents.count(old) > 0) continue;
-    throw saved.putOff(
-      `agent "${prefix}"`,
-      `the job has saved its calls under the name "${old}"; pass { name: "${old}" } to runAgent`,
-    );
+    const [, old, number = 1] = FIRST_MODEL_STEP.exec(name) ?? [];
+    if (old === undefined || !value.includes(`"digest":"${digest}"`)) continue;
+    for (; agents.count(old) < Number(number); polls++) {
+      if (polls === POLLS) {
+        const remedy = `pass { name: "${old}" } to runAgent, or raise the workflow's version and branch on job.version`;
+        throw saved.putOff(`agent "${prefix}"`, `the job has saved its input under the name "${old}"; ${remedy}`);
+      }
+      await pause(POLL_TIME);
+    }
   }
   return digest;
 }

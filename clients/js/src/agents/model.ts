@@ -15,8 +15,6 @@ const TRANSPORT = /^(tool-input-\w+|raw|ping)$/;
 const EMITTED_PART = /.{1,8192}/gsu;
 
 interface CallOptions {
-  prompt?: unknown;
-  tools?: { name: string }[];
   abortSignal?: AbortSignal;
   responseFormat?: { type: string };
 }
@@ -60,7 +58,7 @@ export function durableModel(run: AgentRun, model: Model, { name, options, topic
   const tryOnce = async (given: CallOptions) => {
     const call = { ...given, abortSignal: job.abortSignal };
     const streams = topic !== null && call.responseFormat?.type !== "json";
-    const digest = run.identify([call.prompt, call.tools?.map((tool) => tool.name)]);
+    const digest = await run.identify();
     try {
       const reply = await (streams ? readStream(model, call, (text) => job.emit(topic, text)) : model.doGenerate(call));
       return encode({ digest, ...withoutBodies(reply) });

@@ -8,7 +8,7 @@ import { PermanentError, RetryError } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { processWide } from "../runtime/globals.js";
 import type { SavedCalls } from "../workflow/workflow.js";
-import { checkNotRenamed, Names, ToolCalls } from "./calls.js";
+import { checkNotRenamed, type Message, Names, ToolCalls } from "./calls.js";
 import { applyChanges, type Change, changesSince, snapshot } from "./context.js";
 import { decode, encode } from "./values.js";
 
@@ -107,6 +107,8 @@ export class AgentRun {
   constructor(
     readonly job: Job,
     private readonly saved: SavedCalls,
+    /** The messages with which the run begins. */
+    readonly input: Message[],
     given: AgentOptions,
   ) {
     const scope = scopes.getStore();
@@ -128,8 +130,9 @@ export class AgentRun {
   }
 
   /** Returns the digest that the agent saves with its first reply, by which a later run recognizes it under a new name. */
-  identify(request: unknown): string | undefined {
-    return this.#names.count("model") > 1 ? undefined : checkNotRenamed(this.saved, this.#agents, this.#prefix, request);
+  async identify(): Promise<string | undefined> {
+    if (this.#names.count("model") > 1) return undefined;
+    return checkNotRenamed(this.saved, this.#agents, this.#prefix, this.input);
   }
 
   /** Whether this run has passed the ask of a call. */

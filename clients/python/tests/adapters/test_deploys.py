@@ -14,7 +14,7 @@ from agent_harness import Harness
 from agents.mcp import MCPServerStdio
 from mock_model import MockModel, Turn
 from pydantic_ai.capabilities import AbstractCapability
-from pydantic_ai.messages import ModelResponse, TextPart, ToolCallPart
+from pydantic_ai.messages import ModelRequest, ModelResponse, SystemPromptPart, TextPart, ToolCallPart, UserPromptPart
 from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.providers.openai import OpenAIProvider
@@ -34,6 +34,7 @@ class Shop:
         self.h, self.mock, self.framework = h, mock, framework
         self.effects: list[str] = []
         self.name, self.instructions, self.retries = "a", "Sell.", 1
+        self.prompt = "go"
         self.gains: dict[str, str] = {}
         """The tools that have a further argument, which is "required" or "optional"."""
 
@@ -91,16 +92,17 @@ class Shop:
             tools=tools,
             capabilities=[Durable()],
         )
+        prompt = self.prompt
 
         async def main() -> str:
-            return (await agent.run("go")).output
+            return (await agent.run(prompt)).output
 
         return main
 
     def _openai(self, approvals: dict[str, bool]) -> Main:
         model = agents.OpenAIResponsesModel("mock", client_of(self.mock.url))
         tools: Any = [agents.function_tool(self._function(name), needs_approval=asks) for name, asks in approvals.items()]
-        agent, prompt = agents.Agent(self.name, instructions=self.instructions, model=model, tools=tools), "go"
+        agent, prompt = agents.Agent(self.name, instructions=self.instructions, model=model, tools=tools), self.prompt
         if self.framework == "as_tool":
             inner, prompt = agent, "outer"
             agent = agents.Agent("outer", model=model, tools=[inner.as_tool("inner", "")])
@@ -218,35 +220,120 @@ def test_an_agent_tool_that_gains_an_argument_puts_its_job_off(h: Harness, mock:
 
 def test_a_renamed_agent_repeats_nothing(shop: Shop, caplog: pytest.LogCaptureFixture) -> None:
     shop.start("look", "refund", look=False, refund=True)
-    shop.name, requests = "b", len(shop.mock.requests)
-    shop.deploy(look=False, refund=True)
+    shop.name, shop.instructions, requests = "b", "Sell more.", len(shop.mock.requests)
+    shop.deploy(look=False, refund=True, added=False)
     shop.answer(True)
     if shop.framework != "as_tool":  # its steps have the name of the tool
         assert (shop.is_put_off(), len(shop.mock.requests)) == (True, requests)
-        assert "the agent 'b' under the name 'a'; keep that name" in caplog.text
+        assert "the agent 'b' under the name 'a'; keep that name, or raise the workflow's version" in caplog.text
         shop.name = "a"
         shop.resume(look=False, refund=True)
     assert (shop.handle.result(), shop.effects) == ("done", ["look", "refund"])
 
 
-@pytest.mark.parametrize("framework", ["pydantic", "openai"])
-def test_agents_that_a_deploy_adds_are_no_renamed_ones(h: Harness, mock: MockModel, framework: str) -> None:
-    shop = Shop(h, mock, framework)
-    shop.start("refund", refund=True)
-    old = shop.main
-    shop.name = "twin"
-    shop.deploy(refund=False)
-    twin = shop.main
-    shop.name, shop.instructions = "guard", "Check."
-    shop.deploy(refund=False)
-    guard = shop.main
+@pytest.fixture(params=["pydantic", "openai"])
+def team(h: Harness, mock: MockModel, request: pytest.FixtureRequest) -> Shop:
+    """A shop whose workflow runs several agents."""
+    mock.scripts["go"] = [Turn("", (("refund", {}),)), Turn("done")]
+    mock.scripts["check"] = [Turn("fine")]
+    return Shop(h, mock, request.param)
 
+
+def member(shop: Shop, name: str, prompt: str = "go", *, asks: bool = False) -> Main:
+    shop.name, shop.prompt = name, prompt
+    shop.deploy(refund=asks)
+    return shop.main
+
+
+def in_sequence(*mains: Main) -> Main:
     async def main() -> list[str]:
-        return [await guard(), await old(), await twin()]
+        return [await each() for each in mains]
 
-    shop.main = main
-    shop.answer(True)
-    assert shop.handle.result() == ["done"] * 3
+    return main
+
+
+def start_team(shop: Shop, *mains: Main) -> None:
+    shop.main = in_sequence(*mains)
+    shop.handle = shop.h.start(lambda: shop.main())
+    shop.h.client.drain()
+
+
+def test_an_added_agent_with_another_prompt_is_no_renamed_one(team: Shop) -> None:
+    start_team(team, member(team, "a", asks=True))
+    team.main = in_sequence(member(team, "guard", "check"), member(team, "a"))
+    team.answer(True)
+    assert (team.handle.result(), team.effects) == (["fine", "done"], ["refund"])
+
+
+def test_agents_in_sequence_may_have_one_prompt(team: Shop) -> None:
+    start_team(team, member(team, "a", asks=True), member(team, "b", asks=True))
+    team.answer(True)
+    team.answer(True)
+    assert (team.handle.result(), team.effects, len(team.mock.requests)) == (["done"] * 2, ["refund"] * 2, 4)
+
+
+@pytest.mark.parametrize("delay", [0, 0.3])
+def test_a_parallel_agent_that_has_saved_nothing_waits_for_one_with_its_prompt(team: Shop, delay: float) -> None:
+    first, second = member(team, "first"), member(team, "second", asks=True)
+    start_team(team, second)
+
+    async def late() -> Any:
+        await asyncio.sleep(delay)
+        return await second()
+
+    team.main = lambda: asyncio.gather(first(), late())
+    team.answer(True)
+    assert (team.handle.result(), team.effects, len(team.mock.requests)) == (["done"] * 2, ["refund"] * 2, 4)
+
+
+def test_an_agent_that_is_added_before_one_with_its_prompt_is_put_off(team: Shop) -> None:
+    start_team(team, member(team, "a", asks=True))
+    team.main = in_sequence(member(team, "added"), member(team, "a"))
+    team.answer(True)
+    assert (team.is_put_off(), team.effects, len(team.mock.requests)) == (True, [], 1)
+
+
+def test_the_second_run_of_an_agent_is_recognized_under_a_new_name(team: Shop) -> None:
+    start_team(team, member(team, "a", "check"), member(team, "a", asks=True))
+    team.main = in_sequence(member(team, "a", "check"), member(team, "b"))
+    team.answer(True)
+    assert (team.is_put_off(), team.effects, len(team.mock.requests)) == (True, [], 2)
+
+
+@pytest.mark.parametrize("prompt", ["go", "check"])
+def test_an_agent_is_recognized_by_its_messages_without_system_prompts(team: Shop, prompt: str) -> None:
+    async def chat(name: str, prompt: str) -> None:
+        refund, client = team._function("refund"), client_of(team.mock.url)
+        if team.framework == "openai":
+            tools: Any = [agents.function_tool(refund, needs_approval=True)]
+            items: Any = [{"role": "system", "content": name}, {"role": "user", "content": prompt}]
+            await run(agents.Agent(name, model=agents.OpenAIResponsesModel("mock", client), tools=tools), items)
+        else:
+            model = OpenAIChatModel("mock", provider=OpenAIProvider(openai_client=client))
+            tools = [pydantic_ai.Tool(refund, requires_approval=True)]
+            agent = pydantic_ai.Agent(model, name=name, tools=tools, capabilities=[Durable()])
+            await agent.run(message_history=[ModelRequest([SystemPromptPart(name), UserPromptPart(prompt)])])
+
+    start_team(team, lambda: chat("a", "go"))
+    team.main = lambda: chat("b", prompt)
+    team.answer(True)
+    assert (team.is_put_off(), len(team.mock.requests)) == ((True, 1) if prompt == "go" else (False, 2))
+
+
+def test_a_new_first_step_of_a_saved_agent_is_no_rename(h: Harness, mock: MockModel) -> None:
+    team = Shop(h, mock, "openai")
+    mock.scripts["go"] = [Turn("", (("refund", {}),)), Turn("done")]
+    start_team(team, member(team, "a"), member(team, "b", asks=True))
+    guardrail: Any = agents.InputGuardrail(lambda *_: agents.GuardrailFunctionOutput(None, False), "new", False)
+    tools: Any = [agents.function_tool(team._function("refund"))]
+    model = agents.OpenAIResponsesModel("mock", client_of(mock.url))
+
+    async def guarded() -> Any:
+        return (await run(agents.Agent("a", model=model, tools=tools, input_guardrails=[guardrail]), "go")).final_output
+
+    team.main = in_sequence(guarded, member(team, "b"))
+    team.answer(True)
+    assert (team.handle.result(), team.effects) == (["done"] * 2, ["refund"] * 2)
 
 
 @pytest.mark.parametrize("renamed", ["first", "second"])

@@ -1,14 +1,17 @@
-"""Recognizes an agent that a deploy has renamed, by the request with which its run begins."""
+"""Recognizes an agent that a deploy has renamed, by the input of its run."""
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import json
-from collections.abc import Container
+from collections import Counter
 from typing import NamedTuple
 
 from .._job import Job
 from .._transport._endings import Unreadable
+
+POLLS, POLL_TIME = 20, 0.05  # a parallel agent has one second to begin
 
 
 def digest(value: object) -> str:
@@ -23,16 +26,26 @@ def put_off(job: Job, problem: str) -> BaseException:
 class Identity(NamedTuple):
     """What the first step of a run saves as its field `agent`."""
 
-    request: str
+    input: str
     name: str
+    number: int
+    """Counts the runs under that name, from 1."""
 
-    def check(self, job: Job, begun: Container[str]) -> None:
-        """Put the job off if an agent that has not begun in this run has saved the same request.
+    async def check(self, job: Job, prefix: str, begun: Counter[str]) -> None:
+        """Put the job off if the run at `prefix` is new, and a saved run with the same input does not begin.
 
         An unknown name alone proves nothing, because a deploy may add an agent, and a parallel one may begin late.
         """
-        start = f'{{"agent":["{self.request}",'.encode()
-        for entry in job._durable("step").saved_calls.values():
-            if entry.value.startswith(start) and (old := json.loads(entry.value)["agent"][1]) not in begun:
-                problem = f"the job has saved the calls of the agent {self.name!r} under the name {old!r}"
-                raise put_off(job, f"{problem}; keep that name until its jobs have ended")
+        start = f'{{"agent":["{self.input}",'.encode()
+        entries = [entry for entry in job._durable("step").saved_calls.values() if entry.value.startswith(start)]
+        if any(entry.name.startswith(prefix) for entry in entries):
+            return
+        saved = [Identity(*json.loads(entry.value)["agent"]) for entry in entries]
+        polls = 0
+        while old := next((run for run in saved if begun[run.name] < run.number), None):
+            if polls == POLLS:
+                problem = f"the job has saved the input of the agent {self.name!r} under the name {old.name!r}"
+                remedy = "keep that name, or raise the workflow's version and branch on job.version"
+                raise put_off(job, f"{problem}; {remedy}")
+            polls += 1
+            await asyncio.sleep(POLL_TIME)

@@ -28,10 +28,11 @@ def note_mcp_tools(run: AgentRun, tools: list[str], position: int) -> None:
     run.branch.memo.update({f"server:{tool}": position for tool in tools})
 
 
-def first_request(agent: agents.Agent[Any], input: object) -> object:
-    """It omits the items of a session, to which the run itself adds."""
-    instructions = getattr(agent.instructions, "__qualname__", agent.instructions)
-    return [input, instructions, agent.prompt, [tool.name for tool in agent.tools]]
+def run_input(input: object) -> object:
+    """It omits system prompts, which a deploy may change, and the items of a session, to which the run itself adds."""
+    if not isinstance(input, list):
+        return input
+    return [item for item in input if not (isinstance(item, dict) and item.get("role") in ("system", "developer"))]
 
 
 def called_tools(output: list[Any], tools: list[agents.Tool], handoffs: list[agents.Handoff[Any, Any]]) -> dict[str, str]:

@@ -81,10 +81,10 @@ class Branch:
     identity: Identity | None = None
     """It is set until a step has saved it."""
 
-    def identify(self, request: object) -> None:
-        """Make the branch's next step save the request that begins it, or notice that another name has saved it."""
+    def identify(self, input: object) -> None:
+        """Make the branch's next step save the run's input, or notice that another name has saved it."""
         assert self.parent
-        self.identity = Identity(digest([self.parent.prefix, request]), self.label)
+        self.identity = Identity(digest([self.parent.prefix, input]), self.label, self.parent.counts[self.label])
 
     def next_name(self, label: str) -> str:
         name = self.peek_name(label)
@@ -194,7 +194,7 @@ async def step(
     async def one_try() -> Any:
         nonlocal before
         if identity and branch.parent:
-            identity.check(job, branch.parent.counts)
+            await identity.check(job, branch.prefix, branch.parent.counts)
         if before is None:  # the changes of failed tries stay in the context
             before = snapshot(context)
         value = await body()

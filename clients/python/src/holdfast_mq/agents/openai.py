@@ -12,7 +12,7 @@ import agents
 from .._transport._wire import Duration
 from ..errors import InvalidError
 from ._approvals import ToolCall, ask_for_approvals
-from ._openai_deploys import first_request
+from ._openai_deploys import run_input
 from ._openai_internals import has_persistent_reasoning
 from ._openai_models import DurableProvider, durable_model
 from ._openai_sessions import DurableSession
@@ -80,7 +80,7 @@ async def run(
         if isinstance(given, dict) and "model_provider" not in given:
             stack.push_async_callback(config.model_provider.aclose)
         branch = stack.enter_context(agent_run(job, agent.name, settings))
-        branch.identify(first_request(agent, input))
+        branch.identify(run_input(input))
         result = await agents.Runner.run(agent, input, run_config=config, **options)
         options.pop("context", None)  # the state has it, together with the approvals
         while result.interruptions:

@@ -154,6 +154,7 @@ class Durable(engine.BaseDurabilityCapability[Any]):
             warn_in_plain_task()
             return await super().wrap_run(ctx, handler=handler)
         with agent_run(job, self.name, self._settings) as branch, engine.replay_scope():
+            branch.identify(_run_input(ctx))
             if isinstance(ctx.model, TestModel | FunctionModel):
                 branch.memo["test_model"] = ctx.model
             try:
@@ -166,8 +167,6 @@ class Durable(engine.BaseDurabilityCapability[Any]):
 
     async def before_model_request(self, ctx: RunContext[Any], request_context: ModelRequestContext) -> ModelRequestContext:
         _check_rejected_calls()
-        if (run := current_run()) and not run.branch.counts["model"]:
-            run.branch.identify(_first_request(request_context))
         return await super().before_model_request(ctx, request_context)
 
     async def durable_sleep(self, seconds: float) -> None:
@@ -261,11 +260,10 @@ def _check_rejected_calls() -> None:
                 raise changed_tool(run, call.tool_name)
 
 
-def _first_request(request: ModelRequestContext) -> object:
-    """It omits the times and IDs, which differ in each run."""
-    parameters = request.model_request_parameters
-    parts = [*(parameters.instruction_parts or ()), *(part for message in request.messages for part in message.parts)]
-    return [[getattr(part, "content", None) for part in parts], [tool.name for tool in parameters.function_tools]]
+def _run_input(ctx: RunContext[Any]) -> object:
+    """It omits system prompts, which a deploy may change, and the times and IDs, which differ in each run."""
+    parts = (part for message in ctx.messages for part in message.parts if part.part_kind != "system-prompt")
+    return [[getattr(part, "content", None) for part in parts], ctx.prompt]
 
 
 async def _emit_text(_: RunContext[Any], events: AsyncIterable[AgentStreamEvent]) -> None:
