@@ -110,6 +110,21 @@ func TestReconnectsPreferConfiguredServersAndSurviveAnyError(t *testing.T) {
 	wantError(t, err, nats.ErrConnectionClosed, "")
 }
 
+func TestCloseEndsAWorkerWithoutAnErrorInTheLog(t *testing.T) {
+	n := newNetwork(t)
+	connected := n.connect("first.test")
+	_, await := n.accept("first.test:4222", "PONG")
+	c := <-connected
+	var log strings.Builder
+	c.logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))
+	stopped := make(chan error)
+	go func() { stopped <- c.Work(t.Context(), Worker{}, numberTask.Handle(untilStopped)) }()
+	await("PUB")
+	c.Close()
+	wantError(t, <-stopped, nats.ErrConnectionClosed, "")
+	equal(t, log.String(), "")
+}
+
 func TestAClientLeavesANodeThatIsCutOff(t *testing.T) {
 	n := newNetwork(t)
 	connected := n.connect("first.test,second.test")

@@ -99,7 +99,9 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 		for queue := range queues {
 			c.failedWorkers.Store(queue, *err)
 		}
-		c.log().ErrorContext(ctx, "holdfast: the worker has stopped", "error", *err)
+		if c.owned == nil || !isClosed(c.owned.closed) { // otherwise the program has called Close, as at its exit
+			c.log().ErrorContext(ctx, "holdfast: the worker has stopped", "error", *err)
+		}
 		return *err
 	}
 	return nil
