@@ -171,6 +171,7 @@ func (c *RestoreCmd) printNextSteps(env *shell.Env, m *archive.Manifest, cluster
 		defer env.Line("New messages skip a billion sequences or more, so none is used twice. " +
 			"If nats-server 2.14 or earlier mirrors these streams, restore with --keep-sequences instead.")
 	}
+	defer env.Line("Jobs that finished after the backup run again. Repeat any later erasure before you start workers.")
 	if c.part.Of > 1 {
 		env.Line("Restored part %s of %s.", c.part, describeBackup(m))
 		env.Line("Restore each other part on a node of its own. Then start all %d nodes, in any order:\n", c.part.Of)
