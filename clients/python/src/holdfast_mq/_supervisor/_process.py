@@ -109,7 +109,7 @@ class WorkerProcess:
     def _stop_if_idle(self) -> None:
         """It runs on the connection's loop, so that no job can start between the check and the stop."""
         loops = [engine.leases for engine in self._group.engines]
-        if all(loop.idle for loop in loops):
+        if all(loop.idle and not loop.keeps_leases for loop in loops):
             for loop in loops:
                 loop.stop(math.inf)
 

@@ -146,6 +146,11 @@ class LeaseLoop:
         return not self._running and not self._ahead.waiting and not self._unanswered
 
     @property
+    def keeps_leases(self) -> bool:
+        """Whether a shutdown would wait for abandoned handlers."""
+        return bool(self._kept)
+
+    @property
     def full(self) -> bool:
         return len(self._running) >= self.concurrency
 
