@@ -112,7 +112,8 @@ func (r *runner) compareBoxes() []Diff {
 			continue
 		}
 		w, g := nw.views(mw[key]), ng.views(mg[key])
-		if strings.HasPrefix(key, jsapi.SubjectMsgTerminated) { // JetStream tells in any order of those that leave together
+		// JetStream reports messages that end together in the order of a map.
+		if strings.HasPrefix(key, jsapi.SubjectMsgTerminated) || strings.HasPrefix(key, jsapi.SubjectMaxDeliveries) {
 			sortViews(w)
 			sortViews(g)
 		}
