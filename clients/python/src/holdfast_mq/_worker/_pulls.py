@@ -194,7 +194,7 @@ class Pulls:
                 self._subscription = await self._connection.subscribe(f"{self._inbox}.*", self._receive)
                 self._generation = generation
         except (Unavailable, UnconfirmedError) as error:
-            state = "may have no leader" if self._connection.connected else "is not available"
+            state = "is not available" if self._connection.unreachable else "may have no leader"
             self._report_once(UnconfirmedError(f"the queue {self.endpoint.name} {state}; retrying: {error}"))
             self.recheck(0.5)
         except HoldfastError as error:
