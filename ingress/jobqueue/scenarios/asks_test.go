@@ -381,9 +381,10 @@ func TestAnAskTakesOnlyTheKindsThatItAccepts(t *testing.T) {
 			`-ERR bad journal: invalid "accepts" "bool": use boolean, number, string, array, object or null, once each`)
 		n.confirm(job, accepting(`"boolean","null"`), "")
 		disturb()
-		for value, kind := range map[string]string{`"true"`: "a string", " 1": "a number", "tru": "not JSON", "": "not JSON"} {
+		for value, kind := range map[string]string{`"true"`: "a string", "tru": "not JSON", "": "not JSON"} {
 			wantRejection(value, "takes a boolean or null, such as true, but the answer is "+kind)
 		}
+		wantRejection(" 1", "takes a boolean or null, such as true, but the answer is a number")
 		n.wantWorkflows()
 		n.wantOutcome(id, " false", stored)
 
