@@ -46,9 +46,7 @@ func TestFullStopSurvivesKillsWhileTheLevelRises(t *testing.T) {
 		r := newRollout(t, release, process.Config{Nodes: 3})
 		want := r.killLoaded()
 		two, last := r.c.Nodes[:2], r.c.Nodes[2]
-		r.startWithout(last)
-		leader, err := r.c.Leader(bounded(t), 0)
-		must(t, err)
+		leader := r.startWithout(last)
 
 		// Only the registration of the last node is missing. No majority can store it while the two others are frozen,
 		// so the leader certainly dies before the rise.
@@ -162,11 +160,15 @@ func (r *rollout) killLoaded() *manifest {
 }
 
 // startWithout starts the other nodes, and waits until each has seen that only this one keeps the level from rising.
-func (r *rollout) startWithout(missing *process.Node) {
+// It returns the leader of the metadata group.
+func (r *rollout) startWithout(missing *process.Node) *process.Node {
 	others := slices.DeleteFunc(slices.Clone(r.c.Nodes), func(n *process.Node) bool { return n == missing })
 	for _, n := range others {
 		must(r.t, n.Start())
 	}
+	// A killed node starts from its flushed state, which can lack the rows of other nodes. The leader has replayed its log.
+	leader, err := r.c.Leader(bounded(r.t), 0)
+	must(r.t, err)
 	for _, n := range others {
 		poll.Within(r.t, patience, n.ID+" waits only for "+missing.ID, func() error {
 			health, err := n.Get(r.t.Context(), "/healthz")
@@ -176,6 +178,7 @@ func (r *rollout) startWithout(missing *process.Node) {
 			return nil
 		})
 	}
+	return leader
 }
 
 // checkRestarted starts the nodes that do not run, and expects all data of killLoaded.
