@@ -147,7 +147,6 @@ func TestWarningNamesTheChangeOfEachTask(t *testing.T) {
 	equal(t, strings.Count(log.String(), want), 2)
 }
 
-// encoding/json replaces an invalid byte differently in Go 1.26 and 1.27. The race tests use the later version.
 func TestInvalidUTF8IsFound(t *testing.T) {
 	for text, invalid := range map[string]bool{"caf\xe9": true, "\ufffd": false, `\ufffd`: false} {
 		for _, value := range []any{text, map[string]int{text: 1}, struct{ Names []string }{[]string{text}}} {

@@ -3,7 +3,7 @@ module github.com/holdfast-mq/holdfast/tools/apidiff
 
 go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 require (
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f

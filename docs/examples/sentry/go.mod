@@ -1,6 +1,6 @@
 module example.com/sentry
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/getsentry/sentry-go v0.50.1
@@ -8,11 +8,11 @@ require (
 )
 
 require (
-	github.com/klauspost/compress v1.18.5 // indirect
-	github.com/nats-io/nats.go v1.53.1 // indirect
-	github.com/nats-io/nkeys v0.4.15 // indirect
+	github.com/klauspost/compress v1.20.0 // indirect
+	github.com/nats-io/nats.go v1.56.0 // indirect
+	github.com/nats-io/nkeys v0.5.1 // indirect
 	github.com/nats-io/nuid v1.0.1 // indirect
-	golang.org/x/crypto v0.49.0 // indirect
+	golang.org/x/crypto v0.57.0 // indirect
 	golang.org/x/sys v0.48.0 // indirect
 	golang.org/x/text v0.42.0 // indirect
 )
