@@ -96,7 +96,6 @@ async function bullmq() {
 
 /** @returns {Promise<System>} */
 async function graphile() {
-  if (parseInt(process.versions.node, 10) < 22) fail(`Graphile Worker needs Node 22.18 or later on PATH, not ${node}`);
   const { Logger, makeWorkerUtils, run } = await import("graphile-worker");
   const logger = new Logger(() => (level, message) => {
     if (level === "error") console.error(message);

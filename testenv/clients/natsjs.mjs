@@ -10,9 +10,6 @@ import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
 import { connect } from "@nats-io/transport-node";
 
-// The object store needs this global, which Node 18 lacks.
-if (!("crypto" in globalThis)) Object.assign(globalThis, { crypto: webcrypto });
-
 const replicas = Number(process.env.NODES);
 const objectBytes = Number(process.env.OBJECT_BYTES);
 

@@ -176,7 +176,7 @@ func newNodeProject(t *testing.T, examples string) nodeProject {
 	p := nodeProject{dir: t.TempDir()}
 	check(t, os.CopyFS(p.dir, os.DirFS(examples)))
 	install := exec.CommandContext(bounded(t), "npm", "install", "--prefer-offline", "--no-audit", "--no-fund",
-		"--ignore-scripts", tarball, "typescript@5.9.3", "@types/node@20.19.43", "esbuild@0.28.2", "zod@4.6.7")
+		"--ignore-scripts", tarball, "typescript@7.1.2", "@types/node@26.6.13", "esbuild@0.28.2", "zod@4.7.3")
 	install.Dir = p.dir
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", install, err, out)

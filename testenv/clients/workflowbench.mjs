@@ -70,12 +70,6 @@ async function post(url, body) {
 /** @returns {Promise<System>} */
 async function restate() {
   process.env.RESTATE_LOGGING = "ERROR";
-  // The SDK needs this function of Node 22.
-  /** @type {{withResolvers?: () => object}} */ (Promise).withResolvers ??= () => {
-    let settle = {};
-    const promise = new Promise((resolve, reject) => (settle = { resolve, reject }));
-    return { promise, ...settle };
-  };
   const sdk = await import("@restatedev/restate-sdk");
   /** @typedef {import("@restatedev/restate-sdk").Context} Context */
   const children = sdk.service({

@@ -28,7 +28,7 @@ check-scripts: testenv/clients/node_modules/.package-lock.json $(JS_MODULES) cli
 	rm -rf testenv/clients/console/_web && cp -R node/admin/console/web testenv/clients/console/_web
 	cp testenv/clients/node_modules/uplot/dist/uPlot.d.ts testenv/clients/console/_web/uplot/uPlot.esm.d.ts
 	cd testenv/clients && npm run --silent check-console && npm run --silent check
-	cd clients/js && npx tsc --noEmit --strict --checkJs --module node16 --resolveJsonModule --types node --skipLibCheck ../server/npm/*.js
+	cd clients/js && npx tsc --ignoreConfig --noEmit --strict --checkJs --module nodenext --resolveJsonModule --types node --skipLibCheck ../server/npm/*.js
 	cd clients/js && for file in ../server/npm/*.js; do npx eslint --stdin --stdin-filename server.cjs <$$file; done
 	cd clients/server && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
 	  $(VENV)/bin/mypy --cache-dir $(VENV)/mypy-server

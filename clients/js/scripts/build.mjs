@@ -8,7 +8,7 @@ rmSync("dist", { recursive: true, force: true });
 execFileSync(execPath, ["node_modules/typescript/bin/tsc", "-p", "tsconfig.build.json"], { stdio: "inherit" });
 
 // The thread's program becomes a string in an ordinary module, so it survives any bundler of the application.
-const node = { bundle: true, platform: "node", target: "node20" };
+const node = { bundle: true, platform: "node", target: "node26" };
 const thread = buildSync({
   ...node,
   entryPoints: ["src/worker/thread/main.ts"],

@@ -126,9 +126,9 @@ async function tracing(): Promise<Middleware> {
   const api = await import("@opentelemetry/api");
   const { AsyncLocalStorageContextManager } = await import("@opentelemetry/context-async-hooks");
   const { W3CTraceContextPropagator } = await import("@opentelemetry/core");
-  const { BasicTracerProvider } = await import("@opentelemetry/sdk-trace-base");
+  const { TracerProvider } = await import("@opentelemetry/sdk-trace");
   const { openTelemetry } = await import("@holdfast-mq/client/otel");
-  const provider = new BasicTracerProvider({
+  const provider = new TracerProvider({
     spanProcessors: [
       {
         onStart() {},

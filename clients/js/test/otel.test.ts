@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { context, propagation, ROOT_CONTEXT } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { W3CBaggagePropagator } from "@opentelemetry/core";
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base";
+import { TracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace";
 import { Holdfast } from "../src/index.js";
 import { openTelemetry } from "../src/otel.js";
 import { TestClient } from "../src/testing.js";
@@ -12,7 +12,7 @@ test("spans use the global propagator", async () => {
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
   propagation.setGlobalPropagator(new W3CBaggagePropagator());
   const spans = new InMemorySpanExporter();
-  const tracer = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(spans)] }).getTracer("test");
+  const tracer = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter: spans })] }).getTracer("test");
   const holdfast = new Holdfast({ middleware: [openTelemetry({ tracer })] });
   const jobs = new TestClient(holdfast);
   const ship = holdfast.queue("Q").workflow("ship", async (_: number, job) => {

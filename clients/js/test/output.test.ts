@@ -26,7 +26,7 @@ async function read(handle: JobHandle<void>, options = {}) {
   return transcript;
 }
 
-const turn = () => new Promise<void>(setImmediate);
+const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
 const parseHeader = (header: string) =>
   JSON.parse(fromBase64(header.split(" ")[1])) as { at: number; lines: Record<string, unknown>[] };
 

@@ -31,7 +31,7 @@ export const UNSTARTED = "X-Holdfast-Unstarted: true\r\n";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-export const toBytes = (text: string): Uint8Array => encoder.encode(text);
+export const toBytes = (text: string) => encoder.encode(text);
 export const toText = (bytes: Uint8Array) => decoder.decode(bytes);
 
 /** Shortens a text to at most so many bytes. */

@@ -22,15 +22,8 @@ function install(hooks: NonNullable<typeof platform.asyncHooks>): void {
   };
 }
 
-// A static import would become a require call, which fails in an ES module bundle. Node has this function from 20.16 on.
-const hooks = process.getBuiltinModule?.("node:async_hooks");
-if (hooks) install(hooks);
-else void import("node:async_hooks").then(install);
+// A static import would become a require call, which fails in an ES module bundle.
+install(process.getBuiltinModule("node:async_hooks"));
 
-function installHash({ createHash }: typeof import("node:crypto")): void {
-  platform.sha256 = (text) => createHash("sha256").update(text).digest("base64");
-}
-
-const hashes = process.getBuiltinModule?.("node:crypto");
-if (hashes) installHash(hashes);
-else void import("node:crypto").then(installHash);
+const { createHash } = process.getBuiltinModule("node:crypto");
+platform.sha256 = (text) => createHash("sha256").update(text).digest("base64");

@@ -11,7 +11,7 @@ const STOP_TIME = 10_000;
 
 /** Node's modules are loaded on demand, so that a bundle with the test client also runs in an edge runtime. */
 function findBinary(): string {
-  if (!globalThis.process?.getBuiltinModule) throw invalid("a test node needs Node 20.16 or later");
+  if (!globalThis.process?.getBuiltinModule) throw invalid("a test node needs Node, and does not run in an edge runtime");
   if (process.platform === "win32")
     throw invalid("the Holdfast server does not run on Windows; run these tests in WSL or Docker");
   if (process.env.HOLDFAST_BINARY) return process.env.HOLDFAST_BINARY;

@@ -3,8 +3,8 @@ import { once } from "node:events";
 import { createConnection, isIP, type Socket } from "node:net";
 import { checkServerIdentity, type PeerCertificate, type TLSSocket } from "node:tls";
 import * as nats from "@nats-io/transport-node";
-// The build embeds the version of the lock file, so an application cannot change this class.
-import { NodeTransport } from "@nats-io/transport-node/lib/node_transport.js";
+// The package does not export this class. The build embeds the version of the lock file, so an application cannot change it.
+import { NodeTransport } from "../../node_modules/@nats-io/transport-node/lib/esm/node_transport.js";
 import { natsVariable, variableHint, within } from "./transport.js";
 
 export interface Target {
@@ -103,11 +103,12 @@ export async function open(
     return { nc, address, roundTrip, bytesReceived: () => socket.bytesRead, destroy: () => transport.destroy() };
   } catch (error) {
     transport.destroy();
-    if (transport.refusal) throw new Error(transport.refusal);
+    if (transport.refusal) throw new Error(transport.refusal, { cause: error });
     const { code = "", message, reason = message } = error as Error & { code?: string; reason?: string };
     const hint = options.tls?.handshakeFirst && natsVariable("NATS_TLS_FIRST") ? variableHint("NATS_TLS_FIRST") : "";
-    if (code.startsWith("ERR_SSL")) throw new Error(`TLS failed: ${reason}; check the certificates and tlsFirst${hint}`);
+    if (code.startsWith("ERR_SSL"))
+      throw new Error(`TLS failed: ${reason}; check the certificates and tlsFirst${hint}`, { cause: error });
     if (message !== "timeout" || !transport.socket || transport.connected || options.tls?.handshakeFirst) throw error;
-    throw new Error("the server sent no greeting; it is frozen, or needs tlsFirst (NATS_TLS_FIRST)");
+    throw new Error("the server sent no greeting; it is frozen, or needs tlsFirst (NATS_TLS_FIRST)", { cause: error });
   }
 }

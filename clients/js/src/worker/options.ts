@@ -30,7 +30,7 @@ export interface WorkerOptions {
   exitOnHang?: boolean | undefined;
   /**
    * If the process exits while handlers are still running, it kills the subprocesses that began after the worker's start,
-   * except those with `detached: true`. This needs Linux and Node 20.16. The default is true.
+   * except those with `detached: true`. This needs Linux. The default is true.
    */
   killSubprocesses?: boolean | undefined;
 }

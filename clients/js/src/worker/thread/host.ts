@@ -79,7 +79,7 @@ export class Thread {
     if (this.#closed) throw closed();
     const id = ++this.#lastId;
     const answer = new Promise((resolve, reject) => this.#calls.set(id, { resolve, reject, client }));
-    this.#thread ??= this.#start();
+    this.#thread ??= Promise.try(() => this.#start());
     this.#use((thread) => {
       thread.ref();
       thread.postMessage({ op: "call", id, call });
@@ -114,9 +114,9 @@ export class Thread {
     this.#thread?.then(action).catch((error: unknown) => this.#fail(error));
   }
 
-  async #start(): Promise<Worker> {
-    // A static require fails in an application that is bundled as an ES module, and import() fails under Jest.
-    const { Worker } = process.getBuiltinModule?.("node:worker_threads") ?? (await import("node:worker_threads"));
+  #start(): Worker {
+    // A static require fails in an application that is bundled as an ES module.
+    const { Worker } = process.getBuiltinModule("node:worker_threads");
     const create = () => new Worker(source, { eval: true, workerData: this.data, execArgv: [] });
     // The thread's messages, and so all handlers, would otherwise inherit the context of the client's first call.
     const thread = platform.inFreshContext?.(create) ?? create();
