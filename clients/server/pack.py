@@ -99,7 +99,7 @@ def write_wheel(out: Path, version: str, platform: Platform, build: Path) -> Pat
         "Project-URL: Source, https://github.com/holdfast-mq/holdfast",
         "License-Expression: Apache-2.0",
         *(f"License-File: {name}" for name in LICENSES),
-        "Requires-Python: >=3.10",
+        "Requires-Python: >=3.15",
         "Description-Content-Type: text/markdown",
         "",
         (SOURCES / "README.md").read_text(),

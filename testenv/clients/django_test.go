@@ -175,10 +175,10 @@ assert finished(flaky.enqueue(3)).status == "FAILED"
 print(committed.id)
 `
 
-// TestDjangoGuide follows the page in a new project. DJANGO_PYTHON names Python 3.12 or later, which Django needs.
+// TestDjangoGuide follows the page in a new project.
 func TestDjangoGuide(t *testing.T) {
 	t.Parallel()
-	venv := newVenv(t, cmp.Or(os.Getenv("DJANGO_PYTHON"), "python3"), "django", "psycopg[binary]")
+	venv := newVenv(t, cmp.Or(os.Getenv("PYTHON"), "python3"), "django", "psycopg[binary]")
 	p := pythonProject{cluster: startCluster(t, 1), dir: t.TempDir(), venv: venv}
 	page, err := os.ReadFile("../../docs/guide/django.md")
 	check(t, err)

@@ -35,7 +35,7 @@ func TestPythonRecipesQuoteTheirExamples(t *testing.T) {
 	}
 }
 
-// testFrameworks runs the programs of testdata/python, which check themselves. NEWEST_PYTHON names Python 3.14 or later.
+// testFrameworks runs the programs of testdata/python, which check themselves.
 func (p pythonProject) testFrameworks(t *testing.T) {
 	check(t, os.CopyFS(p.dir, os.DirFS("testdata/python")))
 	p.serves(t, `"sent invitation to ada"`, "uvicorn", "--fd=3", "service:app")
@@ -50,7 +50,7 @@ func (p pythonProject) testFrameworks(t *testing.T) {
 	if os.Getenv("SOAK") != "1" {
 		return
 	}
-	p.venv = newVenv(t, cmp.Or(os.Getenv("NEWEST_PYTHON"), "python3.14"), "celery", "gevent", "freezegun", "sentry-sdk")
+	p.venv = newVenv(t, cmp.Or(os.Getenv("PYTHON"), "python3"), "celery", "gevent", "freezegun", "sentry-sdk")
 	stop := p.background(t, p.tool(t, "celery", "-A", "green_celery", "worker", "--pool", "gevent", "--concurrency", "50"))
 	for _, program := range append(programs, "forward_annotations.py", "green_celery.py") {
 		succeed(t, p.tool(t, "python", program))

@@ -12,7 +12,7 @@ bench-jobs: bin/bench-compare ## job queues: speed beside other job systems, mem
 	bin/bench-compare jobs $(ARGS)
 
 # Restate looks for new releases even with its telemetry off, so these run in a network namespace with only loopback.
-RESTATE := 1.7.12
+RESTATE := 1.8.1
 bench-workflows: bin/bench-compare packages testenv/clients/node_modules/.package-lock.json ## workflows beside Restate and DBOS; needs root and PostgreSQL (ARGS="--only=Map")
 bench-http: bin/bench-compare testenv/clients/node_modules/.package-lock.json ## the HTTP gateway beside Restate's ingress, and 5,000 followers; needs root (ARGS="--only=gateway")
 bench-workflows bench-http:

@@ -56,40 +56,35 @@ test-libraries: $(JS_MODULES) clients-python ## unit tests of the TypeScript and
 typescript-node: bin/holdfast $(JS_MODULES) ## the TypeScript library on real nodes: 4 MiB values, asks, and an agent that is killed after every append
 	cd clients/js && npm run --silent build && HOLDFAST_BINARY=$(CURDIR)/bin/holdfast npm run --silent test:node
 
-# The library needs an older Go than the server, so its other tests may run with that. These run with the server's.
 race-library: ## the Go library under the race detector
-	GOTOOLCHAIN=$$(go env GOVERSION) go test -C clients/go -race -vet=off -count=1 .
-
-oldest-python: $(OLDEST_VENV)/installed ## the Python library's unit tests on Python 3.10
-	cd clients/python && $(OLDEST_VENV)/bin/pytest -q -p no:cacheprovider
+	go test -C clients/go -race -vet=off -count=1 .
 
 oracle: $(JS_MODULES) clients-python ## generated workflows in every library, interrupted at each write (PROGRAMS=15 FIRST=1 LANGUAGES=go,js)
 	PYTHON=$(VENV)/bin/python go test -C testenv/clients -vet=off -count=1 -timeout 30m $(ARGS) ./oracle
 
-SUITE_VENV := $(VENV)
-libraries: bin/holdfast packages $(SUITE_VENV)/installed ## the shared suite with every client library, and the corpus of users' programs (LANGUAGES=go,js; ARGS="-run Map")
-	PYTHON=$(SUITE_VENV)/bin/python CORPUS_PYTHON=$(VENV)/bin/python \
+libraries: bin/holdfast packages ## the shared suite with every client library, and the corpus of users' programs (LANGUAGES=go,js; ARGS="-run Map")
+	PYTHON=$(VENV)/bin/python \
 	  $(IN_MEMORY) go test -C testenv/clients -vet=off -count=1 -parallel 12 -timeout $(if $(SOAK),60m,20m) \
 	  -run '$(RUN)' -skip '$(SKIP)' $(ARGS) ./suite
 
-clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON) $(if $(SOAK),$(NEWEST_PYTHON))) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
+clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
 	go build -C testenv/clients -o $(CURDIR)/bin/prometheus-nats-exporter github.com/nats-io/prometheus-nats-exporter
-	cd testenv/clients && PYTHON=$(VENV)/bin/python DJANGO_PYTHON=$(DJANGO_PYTHON) NEWEST_PYTHON=$(NEWEST_PYTHON) \
+	cd testenv/clients && PYTHON=$(VENV)/bin/python \
 	  go test -vet=off -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
 
 agent-kills: bin/holdfast clients-python ## an agent of each Python framework, whose worker is killed after every append
 	AGENT_KILLS=1 PYTHON=$(VENV)/bin/python go test -C testenv/clients -vet=off -count=1 -v -run PythonAgentsAreKilled $(ARGS) .
 
-clients-python: $(VENV)/installed ## install the Python packages of the tests (needs Python 3.11 and PyPI)
+clients-python: $(VENV)/installed ## install the Python packages of the tests (needs PyPI)
 
 ## Compatibility
 
 released-programs: bin/holdfast packages ## the previous release's suspended jobs and its suite, with today's server and with today's libraries (ARGS="-run Map")
 	PYTHON=$(VENV)/bin/python $(IN_MEMORY) .ci/released-programs $(lastword $(RELEASES)) $(ARGS)
 
-corpus: $(DJANGO_VENV)/installed ## the whole corpus of users' programs, with the slow ones and Django
-	CORPUS_SLOW=1 CORPUS_DJANGO_PYTHON=$(DJANGO_VENV)/bin/python $(MAKE) libraries RUN=Corpus
+corpus: ## the whole corpus of users' programs, with the slow ones
+	CORPUS_SLOW=1 $(MAKE) libraries RUN=Corpus
 
 upgrade: clients-python ## roll a cluster from the previous release and back, and restart one of each release (RELEASE=commit; RECORD=1 keeps its fixture)
 	RELEASE="$(RELEASE)" PYTHON=$(VENV)/bin/python \

@@ -8,15 +8,7 @@ HELM := $(or $(shell command -v helm),$(CURDIR)/.cache/helm/bin/helm)
 RCLONE ?= $(CURDIR)/.cache/rclone/bin/rclone
 MINIO ?= $(CURDIR)/.cache/minio/bin/minio
 VENV := $(CURDIR)/.cache/venv
-OLDEST_VENV := $(CURDIR)/.cache/venv-3.10
 JS_MODULES := clients/js/node_modules/.package-lock.json
-# python_for returns the program $(1) if it is Python $(2) or later, and otherwise the path of version $(3) from conda-forge.
-python_for = $(shell $(1) -c 'import sys; assert sys.version_info.minor >= $(subst 3.,,$(2)); print(sys.executable)' 2>/dev/null \
-  || echo $(CURDIR)/.cache/python-$(3)/bin/python)
-DJANGO_PYTHON ?= $(call python_for,python3,3.12,3.13)
-DJANGO_VENV := $(CURDIR)/.cache/venv-django
-NEWEST_PYTHON ?= $(call python_for,python3,3.14,3.14)
-OLDEST_PYTHON ?= $(call python_for,python3.10,3.10,3.10)
 INSTALLERS := $(CURDIR)/.cache/installers
 REHEARSAL := $(CURDIR)/.cache/rehearsal
 OPENAPI_VENV := $(CURDIR)/.cache/venv-openapi
@@ -40,8 +32,8 @@ $(VENV)/installed: testenv/clients/requirements.txt
 	touch $@
 
 $(INSTALLERS)/installed: testenv/make/tools.mk | $(VENV)/installed
-	$(VENV)/bin/python -m pip install --quiet --upgrade --target $(@D) uv==0.9.9
-	npm install --silent --ignore-scripts --no-audit --prefix $(@D) pnpm@10.34.11 @yarnpkg/cli-dist@4.19.0
+	$(VENV)/bin/python -m pip install --quiet --upgrade --target $(@D) uv==0.14.1
+	npm install --silent --ignore-scripts --no-audit --prefix $(@D) pnpm@12.31.0 @yarnpkg/cli-dist@4.19.0
 	touch $@
 
 $(OPENAPI_VENV)/installed: cmd/holdfast/testdata/openapi/requirements.txt
@@ -52,17 +44,6 @@ $(OPENAPI_VENV)/installed: cmd/holdfast/testdata/openapi/requirements.txt
 .cache/site/venv/installed: .ci/site/requirements.txt
 	python3 -m venv --clear $(@D)
 	$(@D)/bin/pip install --quiet -r $<
-	touch $@
-
-# Some of the pinned tools need a later Python, so this has only the packages that the library and its tests import.
-$(OLDEST_VENV)/installed: testenv/clients/requirements.txt | $(filter $(CURDIR)/.cache/%,$(OLDEST_PYTHON))
-	$(OLDEST_PYTHON) -m venv --clear $(OLDEST_VENV)
-	$(OLDEST_VENV)/bin/pip install --quiet --constraint $< celery nats-py nkeys opentelemetry-sdk pydantic pytest
-	touch $@
-
-$(DJANGO_VENV)/installed: testenv/clients/requirements.txt | $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON))
-	$(DJANGO_PYTHON) -m venv --clear $(DJANGO_VENV)
-	$(DJANGO_VENV)/bin/pip install --quiet --constraint $< django nats-py
 	touch $@
 
 $(CURDIR)/.cache/helm/bin/helm:
@@ -78,15 +59,10 @@ $(CURDIR)/.cache/minio/bin/minio:
 $(CONTROL_PLANE):
 	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/kubernetes --channel conda-forge kubernetes-{server,client}=1.34 etcd
 
-$(CURDIR)/.cache/python-%/bin/python:
-	@command -v micromamba >/dev/null || \
-	  { echo "make: install micromamba, or set OLDEST_PYTHON to Python 3.10, and DJANGO_PYTHON and NEWEST_PYTHON to 3.14" >&2; exit 2; }
-	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/python-$* --channel conda-forge python=$*
-
-# Later versions of Verdaccio need Node 22. The wheels are the Python library's dependencies.
+# The wheels are the Python library's dependencies.
 $(REHEARSAL)/installed: testenv/clients/requirements.txt
 	python3 -m venv --clear $(@D)/venv && rm -rf $(@D)/wheels
 	$(@D)/venv/bin/pip install --quiet pypiserver==2.4.3
 	$(@D)/venv/bin/pip download --quiet --only-binary :all: --constraint $< --dest $(@D)/wheels nats-py
-	npm install --silent --ignore-scripts --no-audit --prefix $(@D) verdaccio@6.8.0
+	npm install --silent --ignore-scripts --no-audit --prefix $(@D) verdaccio@6.10.4
 	touch $@

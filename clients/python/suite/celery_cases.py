@@ -101,7 +101,7 @@ def leak() -> None:
 
 
 @contextlib.contextmanager
-def worker(*flags: str) -> Iterator["subprocess.Popen[bytes]"]:
+def worker(*flags: str) -> Iterator[subprocess.Popen[bytes]]:
     """Run a worker, whose `hold` tasks wait for the file `release`."""
     command = [sys.executable, "-m", "celery", "-q", "-A", "celery_cases", "worker", "--without-mingle", *flags]
     with subprocess.Popen(command, env={**os.environ, "WORKER": "release"}) as process:

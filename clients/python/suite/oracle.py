@@ -119,7 +119,7 @@ class Run:
     stores_output = True
     parks_handlers = False
 
-    def __init__(self, case: "Case") -> None:
+    def __init__(self, case: Case) -> None:
         self.case, self.stopping, self.crashed = case, False, False
         self.lease = case.memory.lease(case.memory.jobs[0])
         self.connection = case.memory

@@ -114,7 +114,7 @@ def to_options(given: Command | None) -> dict[str, Any]:
         if name.endswith("_ms"):
             options[name.removesuffix("_ms")] = value / 1000
         elif name == "at":
-            options[name] = datetime.fromisoformat(value.replace("Z", "+00:00"))  # for Python 3.10
+            options[name] = datetime.fromisoformat(value)
         elif name == "debounce":
             options[name] = Debounce(value["name"], value["delay_ms"] / 1000, value.get("max_ms", 0) / 1000 or None)
         else:
@@ -309,7 +309,7 @@ async def arun_pool(job: Job, action: Command) -> None:
         async with slots:
             await aact(job, call)
 
-    if sys.version_info >= (3, 11) and action["style"] == "group":
+    if action["style"] == "group":
         async with asyncio.TaskGroup() as group:
             for call in action["calls"]:
                 group.create_task(run(call))

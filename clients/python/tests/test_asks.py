@@ -2,7 +2,7 @@
 
 import asyncio
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal
 from urllib.parse import parse_qs, urlsplit
 
@@ -229,7 +229,7 @@ def test_a_link_outlasts_its_ask(h: Harness, timeout: str | None, days: int) -> 
     [ask], link = h.queue.asks(), urlsplit(h.effects[0])
     query = parse_qs(link.query)
     assert (link.path, query["value"], query["reply"]) == (f"/v1/queues/Q/asks/{ask.id}", ["true"], ["Thanks"])
-    expiry = datetime.now(timezone.utc) + timedelta(days=days)
+    expiry = datetime.now(UTC) + timedelta(days=days)
     assert int(query["expires"][0]) == pytest.approx(expiry.timestamp(), abs=60)
 
 

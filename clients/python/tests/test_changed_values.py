@@ -299,7 +299,7 @@ def has_unrelated_class(sent: Any, got: Any) -> bool:
     one, other = type(sent), type(got)
     if one in classes(sent) and other in classes(got) and not issubclass(one, other) and not issubclass(other, one):
         return True
-    return any(map(has_unrelated_class, parts(sent), parts(got)))
+    return any(map(has_unrelated_class, parts(sent), parts(got), strict=False))
 
 
 @pytest.mark.filterwarnings("ignore:the step 'value' returns a dict")

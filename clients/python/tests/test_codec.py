@@ -3,7 +3,7 @@ from __future__ import annotations
 import enum
 import json
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any, Literal, NamedTuple, TypedDict
@@ -44,7 +44,7 @@ class Row(TypedDict):
     id: UUID
 
 
-NOON = datetime(2030, 1, 2, 12, tzinfo=timezone.utc)
+NOON = datetime(2030, 1, 2, 12, tzinfo=UTC)
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_the_shared_patterns(case: dict[str, str]) -> None:
         with pytest.raises(Rejection, match="ambiguous"):
             parse_pattern(case["pattern"], None)
     else:
-        assert parse_pattern(case["pattern"], None)(datetime(2027, 1, 1, tzinfo=timezone.utc))
+        assert parse_pattern(case["pattern"], None)(datetime(2027, 1, 1, tzinfo=UTC))
 
 
 def test_an_option_rejects_an_ambiguous_duration() -> None:

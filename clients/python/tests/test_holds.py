@@ -2,7 +2,7 @@
 
 import contextlib
 import pickle
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -22,11 +22,10 @@ def test_a_hold_needs_a_valid_scope() -> None:
         RetryAfter(1, hold=True)  # type: ignore[arg-type]
 
 
-class ExceptionGroup(Exception):  # Python 3.10 lacks it
-    exceptions = ValueError(), RetryAfter(60, hold="queue")
+GROUP = ExceptionGroup("tasks", [ValueError(), RetryAfter(60, hold="queue")])
 
 
-@pytest.mark.parametrize("error", [pickle.loads(pickle.dumps(RetryAfter(60, hold="queue"))), ExceptionGroup()])
+@pytest.mark.parametrize("error", [pickle.loads(pickle.dumps(RetryAfter(60, hold="queue"))), GROUP])
 def test_a_hold_from_a_process_pool_or_a_task_group_counts(error: Exception) -> None:
     calls = []
 
@@ -46,14 +45,14 @@ def test_a_hold_from_a_process_pool_or_a_task_group_counts(error: Exception) -> 
 
 @pytest.mark.parametrize(("seconds_ago", "delay"), [(1, 1), (61, None)])
 def test_a_date_that_has_just_passed_causes_no_backoff(seconds_ago: int, delay: int | None) -> None:
-    date = datetime.now(timezone.utc) - timedelta(seconds=seconds_ago)
+    date = datetime.now(UTC) - timedelta(seconds=seconds_ago)
     for value in (date, date.strftime("%a, %d %b %Y %H:%M:%S GMT")):
         assert delay_of(RetryAfter(value, hold="queue")) == delay
 
 
 @pytest.mark.parametrize("pattern", [None, "%a, %d %b %Y %H:%M:%S GMT", "%a %b %d %H:%M:%S %Y"])
 def test_a_hold_lasts_until_a_datetime_or_an_http_date(pattern: str | None) -> None:
-    calls, until = [], datetime.now(timezone.utc) + timedelta(hours=1)
+    calls, until = [], datetime.now(UTC) + timedelta(hours=1)
 
     @Holdfast().queue("Q").task("sync", max_attempts=1)
     def sync() -> None:

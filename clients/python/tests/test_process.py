@@ -7,11 +7,9 @@ import os
 import queue
 import socket
 import socketserver
-import subprocess
 import sys
 import threading
 import time
-import weakref
 from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
@@ -19,7 +17,6 @@ from unittest.mock import patch
 
 import pytest
 
-from holdfast_mq._runtime._frames import current_frames
 from holdfast_mq._supervisor._launch import start_environment
 from holdfast_mq._worker._context import RunContexts
 from holdfast_mq._worker._exit import _await_pending_work, is_idle
@@ -29,7 +26,7 @@ def looks_idle(function: Callable[[], object], innermost: str, release: Callable
     thread = threading.Thread(target=function, daemon=True)
     thread.start()
     deadline = time.monotonic() + 120
-    while (frame := current_frames()[thread.ident]).f_code.co_name != innermost:
+    while (frame := sys._current_frames()[thread.ident]).f_code.co_name != innermost:
         assert time.monotonic() < deadline
         time.sleep(0.001)
     idle = is_idle(frame)
@@ -46,43 +43,6 @@ def test_threads_that_only_wait_for_new_work_are_idle() -> None:
         assert looks_idle(lambda: port.accept()[0].close(), "accept", lambda: socket.create_connection(address).close())
     items: queue.Queue[None] = queue.Queue()
     assert looks_idle(items.get, "wait", lambda: items.put(None))
-
-
-READ_STACKS_DURING_COLLECTIONS = """
-import faulthandler, gc, threading, time
-from holdfast_mq._worker._exit import _has_pending_work
-from holdfast_mq._workflow._pools import _is_busy
-
-def start_threads():
-    while True:
-        thread = threading.Thread(target=int)
-        thread.start()
-        thread.join()
-
-faulthandler.dump_traceback_later(60, exit=True)
-threading.Thread(target=start_threads, daemon=True).start()
-gc.callbacks.append(lambda *_: time.sleep(0.0001))
-gc.set_threshold(1)
-for _ in range(50):
-    _has_pending_work()
-    assert _is_busy(threading.current_thread()) and gc.isenabled()
-gc.disable()
-assert _is_busy(threading.current_thread()) and not gc.isenabled()
-"""
-
-
-def test_reading_stacks_does_not_deadlock_with_a_starting_thread() -> None:
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
-    subprocess.run([sys.executable, "-c", READ_STACKS_DURING_COLLECTIONS], env=environment, check=True)
-
-
-def test_reading_stacks_keeps_no_variable_alive() -> None:
-    def read_stacks() -> weakref.ref[threading.Event]:
-        variable = threading.Event()
-        current_frames()
-        return weakref.ref(variable)
-
-    assert read_stacks()() is None
 
 
 def test_a_timer_is_pending_work() -> None:

@@ -2,12 +2,11 @@
 
 from dataclasses import dataclass
 from datetime import date
-from typing import Any, Generic, Literal
+from typing import Any, Generic, Literal, TypeVar, overload
 
 import pytest
 from pydantic import BaseModel
 from test_values import Charge, carry, exact
-from typing_extensions import TypeVar, overload
 
 from holdfast_mq import Job, PermanentError, Queue
 from holdfast_mq.testing import TestClient
@@ -31,11 +30,11 @@ class Refusal(BaseModel):
     code: Literal["unsafe", "unknown"] = "unknown"
 
 
-class Message(BaseModel, Generic[T]):
+class Message(BaseModel, Generic[T]):  # noqa: UP046 (users also write this form)
     parsed: T | None = None
 
 
-class Reply(BaseModel, Generic[T]):
+class Reply[T](BaseModel):
     messages: list[Message[T]] = []
     parts: list[Text | Refusal] = []
 

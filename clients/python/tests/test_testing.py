@@ -1,7 +1,7 @@
 """The strict test client. The shared suite compares it with the server."""
 
 import asyncio
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -52,7 +52,7 @@ def test_the_cron_of_a_task_is_checked_and_fires_only_in_advance() -> None:
 
 
 def test_a_pattern_follows_its_zone() -> None:
-    pattern, time = parse_pattern("30 8 * * mon,fri", "Europe/Berlin"), datetime(2030, 3, 29, tzinfo=timezone.utc)
+    pattern, time = parse_pattern("30 8 * * mon,fri", "Europe/Berlin"), datetime(2030, 3, 29, tzinfo=UTC)
     for expected in ("03-29 07:30", "04-01 06:30", "04-05 06:30"):
         time = pattern(time) or time
         assert f"{time:%m-%d %H:%M}" == expected

@@ -10,7 +10,7 @@ import random
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import Path
 from types import GenericAlias
@@ -51,7 +51,7 @@ class Fee(Charge):
 
 
 @dataclass
-class Box(Generic[T]):
+class Box(Generic[T]):  # noqa: UP046 (users also write this form)
     items: list[T]
 
 
@@ -68,7 +68,7 @@ class Ticket:
     number: float = field(init=False, default_factory=random.random)
 
 
-class Color(str, enum.Enum):
+class Color(str, enum.Enum):  # noqa: UP042 (users also write this form)
     RED = "red"
 
 
@@ -108,7 +108,7 @@ class Closed(pydantic.BaseModel, extra="forbid"):
 
 
 ID = UUID(int=7)
-NOON = datetime(2030, 1, 2, 12, tzinfo=timezone.utc)
+NOON = datetime(2030, 1, 2, 12, tzinfo=UTC)
 
 
 def annotated(function: Any, annotations: dict[str, Any]) -> Any:

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from queue import SimpleQueue
@@ -68,31 +67,29 @@ def test_as_completed_keeps_its_order(h: Harness) -> None:
     assert h.effects == [[1, 2, 3]] * 2
 
 
-if sys.version_info >= (3, 11):
+def test_a_task_group_ends_its_steps_before_the_compensation(h: Harness) -> None:
+    async def slow() -> None:
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await asyncio.sleep(0.01)
+            h.do("cancelled")
 
-    def test_a_task_group_ends_its_steps_before_the_compensation(h: Harness) -> None:
-        async def slow() -> None:
-            try:
-                await asyncio.Event().wait()
-            finally:
-                await asyncio.sleep(0.01)
-                h.do("cancelled")
-
-        async def flow(job: Job) -> None:
+    async def flow(job: Job) -> None:
+        async with asyncio.TaskGroup() as group:
+            group.create_task(job.asleep("first", 1))
+        try:
             async with asyncio.TaskGroup() as group:
-                group.create_task(job.asleep("first", 1))
-            try:
-                async with asyncio.TaskGroup() as group:
-                    group.create_task(job.astep("slow", slow))
-                    group.create_task(job.astep("hotel", h.do, "hotel", 1))
-            except Exception:
-                await job.astep("undo", h.do, "undo")
-                await job.asleep("rest", 1)
-                raise
+                group.create_task(job.astep("slow", slow))
+                group.create_task(job.astep("hotel", h.do, "hotel", 1))
+        except Exception:
+            await job.astep("undo", h.do, "undo")
+            await job.asleep("rest", 1)
+            raise
 
-        with pytest.RaisesGroup(StepFailedError):
-            h.run(flow)
-        assert (h.effects, h.server.jobs[0].state) == (["hotel", "cancelled", "undo"], "dead")
+    with pytest.RaisesGroup(StepFailedError):
+        h.run(flow)
+    assert (h.effects, h.server.jobs[0].state) == (["hotel", "cancelled", "undo"], "dead")
 
 
 @pytest.mark.parametrize("limit", ["semaphore", "pool", "to_thread"])

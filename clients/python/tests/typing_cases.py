@@ -1,8 +1,7 @@
 """Type tests, which mypy runs. Under --strict an unused `type: ignore` is an error, so each marked line must fail."""
 
 from dataclasses import dataclass
-
-from typing_extensions import assert_type
+from typing import assert_type
 
 from holdfast_mq import Handle, Holdfast, HoldfastError, Job
 from holdfast_mq.errors import JobFailedError

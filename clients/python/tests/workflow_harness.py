@@ -15,7 +15,7 @@ class Blocking:
     def __init__(self, target: Any) -> None:
         self._target = target
 
-    def retrying(self, **options: Any) -> "Blocking":
+    def retrying(self, **options: Any) -> Blocking:
         return Blocking(self._target.retrying(**options))
 
     def __getattr__(self, name: str) -> Any:

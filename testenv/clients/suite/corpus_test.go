@@ -20,7 +20,6 @@ type userProgram struct {
 	path, name string
 	source     []byte
 	slow       bool
-	django     bool
 	server     string
 	output     string
 }
@@ -62,8 +61,6 @@ func (p *userProgram) set(field, value string) {
 	switch field {
 	case "Slow":
 		p.slow = true
-	case "Needs":
-		p.django = value == "Django"
 	case "Server":
 		p.server += value + "\n"
 	}
@@ -71,9 +68,7 @@ func (p *userProgram) set(field, value string) {
 
 var (
 	wholeCorpus  = soak || os.Getenv("CORPUS_SLOW") == "1"
-	corpusPython = cmp.Or(os.Getenv("CORPUS_PYTHON"), os.Getenv("PYTHON"), "python3")
-	// djangoPython has Django, which needs a later Python than the other programs use.
-	djangoPython = os.Getenv("CORPUS_DJANGO_PYTHON")
+	corpusPython = cmp.Or(os.Getenv("PYTHON"), "python3")
 )
 
 // A corpusKind is a language of the corpus. install puts its library into a directory, or builds its programs there.
@@ -118,9 +113,6 @@ func (k corpusKind) runAll(t *testing.T) {
 	for _, p := range programs {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
-			if p.django && djangoPython == "" {
-				t.Skip("make corpus sets CORPUS_DJANGO_PYTHON")
-			}
 			check(t, install())
 			k.run(t, dir, &p)
 		})
@@ -137,8 +129,6 @@ func (k corpusKind) run(t *testing.T, installed string, p *userProgram) {
 	command := slices.Concat(k.interpreter, []string{file})
 	if k.interpreter == nil {
 		command = []string{filepath.Join(installed, "bin", p.name)}
-	} else if p.django {
-		command = []string{djangoPython, file}
 	}
 	node := shared
 	if p.server != "" {

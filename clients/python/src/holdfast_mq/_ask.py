@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal
 
 from . import _codec
@@ -51,7 +51,7 @@ class Ask:
 
         The link outlasts the ask by 30 days, so that a late click is told that the ask is closed.
         """
-        left = self.deadline - datetime.now(timezone.utc) if self.deadline else _LONGEST_WAIT
+        left = self.deadline - datetime.now(UTC) if self.deadline else _LONGEST_WAIT
         lifetime = max(left, timedelta()) + _LINK_GRACE
         path = [self._queue._endpoint.name, "asks", self.id]
         return signer.sign("POST", path, lifetime, value=_encode(self._queue, value).decode(), **query)

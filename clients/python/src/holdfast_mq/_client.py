@@ -13,7 +13,7 @@ import secrets
 import weakref
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, Literal, Protocol, overload
 
 from . import _codec
 from ._codec._changes import Guard
@@ -41,13 +41,10 @@ from ._workflow._workflow_options import WorkflowOptions
 from .errors import HoldfastError, InvalidError
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
     from ._testing._memory import Memory
 
-P = ParamSpec("P")
-R = TypeVar("R")
-H = TypeVar("H", bound=Hook)
 _ErrorHook = Callable[[BaseException, Job | None], object]
 MAX_DECLARED = 1000  # the server checks no more schedules against a worker's code
 
@@ -69,13 +66,13 @@ class Middleware:
 
 class _Decorator(Protocol):
     @overload
-    def __call__(self, function: Callable[Concatenate[Job, P], Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
+    def __call__[**P, R](self, function: Callable[Concatenate[Job, P], Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
     @overload
-    def __call__(self, function: Callable[Concatenate[Job, P], R], /) -> Task[P, R]: ...
+    def __call__[**P, R](self, function: Callable[Concatenate[Job, P], R], /) -> Task[P, R]: ...
     @overload
-    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
+    def __call__[**P, R](self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
     @overload
-    def __call__(self, function: Callable[P, R], /) -> Task[P, R]: ...
+    def __call__[**P, R](self, function: Callable[P, R], /) -> Task[P, R]: ...
 
 
 def _paths(option: str, names: Sequence[str]) -> tuple[str, ...]:
@@ -179,7 +176,7 @@ class Holdfast:
             with _io.lock():
                 if (own := self._own) is None or own.loop is not _io.loop():
                     own = self._own = Connection(self._settings)
-                    weakref.finalize(self, _disconnect, weakref.ref(own), os.getpid()).atexit = False  # type: ignore[misc]
+                    weakref.finalize(self, _disconnect, weakref.ref(own), os.getpid()).atexit = False
         return own
 
 
@@ -303,10 +300,10 @@ class Queue(Management):
         return make
 
     @overload
-    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: Literal[True] = True) -> list[Handle[R]]: ...
+    def enqueue_many[R](self, calls: Iterable[Call[R]], *, strict: Literal[True] = True) -> list[Handle[R]]: ...
     @overload
-    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: bool) -> list[Handle[R] | HoldfastError]: ...
-    def enqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = True) -> list[Any]:
+    def enqueue_many[R](self, calls: Iterable[Call[R]], *, strict: bool) -> list[Handle[R] | HoldfastError]: ...
+    def enqueue_many[R](self, calls: Iterable[Call[R]], *, strict: bool = True) -> list[Any]:
         """Store many jobs, and return their handles. Jobs with the same key keep their order.
 
         If any is not stored, this raises the first error, whose `outcomes` has a handle or an error for each call. The
@@ -319,16 +316,16 @@ class Queue(Management):
         return self._check_outcomes(results) if strict else results
 
     @overload
-    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: Literal[True] = True) -> list[Handle[R]]: ...
+    async def aenqueue_many[R](self, calls: Iterable[Call[R]], *, strict: Literal[True] = True) -> list[Handle[R]]: ...
     @overload
-    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: bool) -> list[Handle[R] | HoldfastError]: ...
-    async def aenqueue_many(self, calls: Iterable[Call[R]], *, strict: bool = True) -> list[Any]:
+    async def aenqueue_many[R](self, calls: Iterable[Call[R]], *, strict: bool) -> list[Handle[R] | HoldfastError]: ...
+    async def aenqueue_many[R](self, calls: Iterable[Call[R]], *, strict: bool = True) -> list[Any]:
         """Like `enqueue_many`, for asyncio."""
         with _Batch(self, calls) as batch:
             results = batch.finish(await _io.acall(self._producer.enqueue(batch.jobs)))
         return self._check_outcomes(results) if strict else results
 
-    def fan_out(self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
+    def fan_out[R](self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
         """Store jobs, and the job `then`, which runs when they are done and reads their results with `Job.results`.
 
         If one cannot be stored, this raises its error without storing `then`; the others still run.
@@ -337,7 +334,7 @@ class Queue(Management):
         self.enqueue_many(members)
         return self.enqueue_many([join])[0]
 
-    async def afan_out(self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
+    async def afan_out[R](self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
         """Like `fan_out`, for asyncio."""
         members, join = self._fan_out(calls, then)
         await self.aenqueue_many(members)
@@ -371,7 +368,7 @@ class Queue(Management):
         """
         return Handle(self, _codec.loads, reference(job, id, seq), tenant)
 
-    def on_start(self, hook: H) -> H:
+    def on_start[H: Hook](self, hook: H) -> H:
         """A decorator for a function that each worker process calls before its first job. An exception prevents the start.
 
         An `async def` function runs on the event loop of the handlers, so it can open a pool for them.
@@ -379,7 +376,7 @@ class Queue(Management):
         self._hooks.start.append(check_hook(hook))
         return hook
 
-    def on_stop(self, hook: H) -> H:
+    def on_stop[H: Hook](self, hook: H) -> H:
         """Like `on_start`, after the last job. These hooks run in reverse order, and their exceptions are logged."""
         self._hooks.stop.append(check_hook(hook))
         return hook
@@ -418,7 +415,7 @@ class Queue(Management):
         """Return a handle that gives one tenant limits of its own, pauses it or erases it. It sends nothing."""
         return TenantHandle(self, name)
 
-    def _check_outcomes(self, outcomes: list[R]) -> list[R]:
+    def _check_outcomes[R](self, outcomes: list[R]) -> list[R]:
         if not (errors := [outcome for outcome in outcomes if isinstance(outcome, HoldfastError)]):
             return outcomes
         error = copy.copy(errors[0])  # the jobs of several callers may share one
@@ -435,7 +432,7 @@ class Queue(Management):
         call._check_new()
 
     @contextlib.contextmanager
-    def _enqueueing(self, call: Call[R]) -> Iterator[Call[R]]:
+    def _enqueueing[R](self, call: Call[R]) -> Iterator[Call[R]]:
         """Run the enqueue middleware around a copy of the call."""
         call = call._with({})
         is_child, tenant = "Holdfast-Parent" in call.headers, call.headers.get(TENANT, "")
@@ -446,7 +443,7 @@ class Queue(Management):
                 raise InvalidError(f"middleware has given it the tenant {changed!r}, but it must keep its parent's tenant")
             yield call
 
-    def _fan_out(self, calls: Iterable[Call[object]], then: Call[R]) -> tuple[list[Call[object]], Call[R]]:
+    def _fan_out[R](self, calls: Iterable[Call[object]], then: Call[R]) -> tuple[list[Call[object]], Call[R]]:
         batch, members = secrets.token_hex(12), list(calls)
         for call in [then, *members]:
             self._check_own(call)

@@ -44,11 +44,11 @@ class Follower:
         self._origin = ANY_QUEUE
         self._ended = self._incomplete = False
 
-    def events(self) -> Generator[OutputEvent, None, None]:
+    def events(self) -> Generator[OutputEvent]:
         while not self._ended:
             yield from _io.call(self._next_events())
 
-    async def aevents(self) -> AsyncGenerator[OutputEvent, None]:
+    async def aevents(self) -> AsyncGenerator[OutputEvent]:
         while not self._ended:
             for event in await _io.acall(self._next_events()):
                 yield event
@@ -57,7 +57,7 @@ class Follower:
         left = self._deadline - time.monotonic()
         try:
             page = await asyncio.wait_for(self._read_page(), None if left == math.inf else left)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             raise TimeoutError(f"the followed job of {self._endpoint.name} has not ended within the timeout") from None
         except UnconfirmedError:
             return []

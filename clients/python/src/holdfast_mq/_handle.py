@@ -145,7 +145,7 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
     )
 
 
-class Handle(Generic[R_co]):
+class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
     """A stored job, which it follows through redrives. `Task.enqueue`, `Task.handle` and `Queue.handle` return one."""
 
     __slots__ = ("_guard", "_origin", "_queue", "_read", "_seq", "_tenant", "_tenant_checked", "duplicate", "id")
@@ -199,7 +199,7 @@ class Handle(Generic[R_co]):
 
     def follow(
         self, *, topics: Iterable[str] | None = None, after: int = 0, timeout: Duration | None = None
-    ) -> Generator[OutputEvent, None, None]:
+    ) -> Generator[OutputEvent]:
         """Iterate over the job's output and log, stored and live, through retries and outages.
 
         The last event is the end, also for a job that has failed. Pass the events to a `Transcript`, which drops the lines
@@ -211,7 +211,7 @@ class Handle(Generic[R_co]):
 
     def afollow(
         self, *, topics: Iterable[str] | None = None, after: int = 0, timeout: Duration | None = None
-    ) -> AsyncGenerator[OutputEvent, None]:
+    ) -> AsyncGenerator[OutputEvent]:
         """Like `follow`, for `async for`."""
         return Follower(self._queue._endpoint, self._request, topics, after, timeout).aevents()
 
@@ -388,7 +388,7 @@ class Handle(Generic[R_co]):
             try:
                 limit = None if deadline == math.inf else deadline - time.monotonic()
                 queue_id, seq = Origin.of(await asyncio.wait_for(self._request("INFO"), limit))
-            except (UnconfirmedError, asyncio.TimeoutError):
+            except TimeoutError, UnconfirmedError:
                 return {}
         return await waits.share(seq, deadline - time.monotonic(), queue_id)
 

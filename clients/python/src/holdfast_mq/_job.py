@@ -9,8 +9,8 @@ import secrets
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, cast, overload
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, cast, overload
 
 from . import _codec
 from ._ask import Ask
@@ -28,8 +28,6 @@ from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, Pe
 if TYPE_CHECKING:
     from ._task import Call, Task
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 MAX_WAIT = 366 * 86_400_000
 _METHODS = {"signal": "wait_for", "any": "wait_for_any"}  # the kinds of calls that are not named like their methods
@@ -65,7 +63,7 @@ class Job(Run):
     @property
     def enqueued_at(self) -> datetime:
         """When the job was stored, or redriven."""
-        return datetime.fromtimestamp(int(self._lease.ack.rsplit(b".", 2)[1]) // 1000 / 1e6, timezone.utc)
+        return datetime.fromtimestamp(int(self._lease.ack.rsplit(b".", 2)[1]) // 1000 / 1e6, UTC)
 
     @functools.cached_property
     def scheduled_at(self) -> datetime | None:
@@ -133,7 +131,7 @@ class Job(Run):
         if self.stopped:
             raise Interrupted(cause.value if (cause := self._lease.cause) else "the step timed out")
 
-    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def step[**P, T](self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Return the saved value of the step, or call the function and save its value. It runs at least once.
 
         The value passes through JSON, and is decoded to the function's return annotation. A lambda has none, so its
@@ -142,9 +140,11 @@ class Job(Run):
         return Retrying(self._call, self._acall, self.task._signature.guard, {}).step(name, function, *args, **kwargs)
 
     @overload
-    async def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def astep[**P, T](
+        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
     @overload
-    async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def astep[**P, T](self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     async def astep(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Like `step`, for an `async def` handler. Steps may run concurrently, as with `asyncio.gather`."""
         return await self._acall(Step(name, functools.partial(function, *args, **kwargs), self.task._signature.guard))
@@ -182,7 +182,7 @@ class Job(Run):
         await self._acall(Wait("sleep", name, self._span(delay)))
 
     @overload
-    def wait_for(self, name: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
+    def wait_for[T](self, name: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
     @overload
     def wait_for(self, name: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None) -> Any: ...
     def wait_for(self, name: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None) -> Any:
@@ -190,7 +190,7 @@ class Job(Run):
         return self._call("await_for", self._wait("signal", name, timeout, {name: type}, {}, default))
 
     @overload
-    async def await_for(self, name: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
+    async def await_for[T](self, name: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
     @overload
     async def await_for(
         self, name: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None
@@ -200,7 +200,7 @@ class Job(Run):
         return await self._acall(self._wait("signal", name, timeout, {name: type}, {}, default))
 
     @overload
-    def receive(self, name: str, topic: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
+    def receive[T](self, name: str, topic: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
     @overload
     def receive(
         self, name: str, topic: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None
@@ -212,7 +212,7 @@ class Job(Run):
         return self._call("areceive", self._wait("receive", name, timeout, {}, {topic: type}, default))
 
     @overload
-    async def areceive(self, name: str, topic: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
+    async def areceive[T](self, name: str, topic: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
     @overload
     async def areceive(
         self, name: str, topic: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None
@@ -243,7 +243,7 @@ class Job(Run):
         self, name: str, question: object = None, timeout: Duration | None = None, *, notify: Notify | None = None
     ) -> bool | None: ...
     @overload
-    def ask(
+    def ask[T](
         self,
         name: str,
         question: object = None,
@@ -295,7 +295,7 @@ class Job(Run):
         self, name: str, question: object = None, timeout: Duration | None = None, *, notify: Notify | None = None
     ) -> bool | None: ...
     @overload
-    async def aask(
+    async def aask[T](
         self,
         name: str,
         question: object = None,
@@ -337,10 +337,10 @@ class Job(Run):
         return answer
 
     @overload
-    def map(self, name: str, calls: Iterable[Call[T]], *, settled: Literal[False] = False) -> list[T]: ...
+    def map[T](self, name: str, calls: Iterable[Call[T]], *, settled: Literal[False] = False) -> list[T]: ...
     @overload
-    def map(self, name: str, calls: Iterable[Call[T]], *, settled: bool) -> list[T | JobFailedError]: ...
-    def map(self, name: str, calls: Iterable[Call[T]], *, settled: bool = False) -> Any:
+    def map[T](self, name: str, calls: Iterable[Call[T]], *, settled: bool) -> list[T | JobFailedError]: ...
+    def map[T](self, name: str, calls: Iterable[Call[T]], *, settled: bool = False) -> Any:
         """Run calls as child jobs of the same queue, suspend until they have ended, and return their results in order.
 
         If a child has failed, it raises JobFailedError, which makes this job a dead letter unless the handler catches it.
@@ -349,10 +349,10 @@ class Job(Run):
         return self._call("amap", self._map(name, calls, settled))
 
     @overload
-    async def amap(self, name: str, calls: Iterable[Call[T]], *, settled: Literal[False] = False) -> list[T]: ...
+    async def amap[T](self, name: str, calls: Iterable[Call[T]], *, settled: Literal[False] = False) -> list[T]: ...
     @overload
-    async def amap(self, name: str, calls: Iterable[Call[T]], *, settled: bool) -> list[T | JobFailedError]: ...
-    async def amap(self, name: str, calls: Iterable[Call[T]], *, settled: bool = False) -> Any:
+    async def amap[T](self, name: str, calls: Iterable[Call[T]], *, settled: bool) -> list[T | JobFailedError]: ...
+    async def amap[T](self, name: str, calls: Iterable[Call[T]], *, settled: bool = False) -> Any:
         """Like `map`, for an `async def` handler."""
         return await self._acall(self._map(name, calls, settled))
 
@@ -366,12 +366,12 @@ class Job(Run):
         await self._acall(self._restart(args, kwargs))
         raise AssertionError
 
-    def results(self, task: Task[..., T]) -> list[T]:
+    def results[T](self, task: Task[..., T]) -> list[T]:
         """In the join of `Queue.fan_out`, return the results of its jobs in order, decoded as those of `task`."""
         self._check_may_block("aresults")
         return _results(_io.call(self._joined()), task)
 
-    async def aresults(self, task: Task[..., T]) -> list[T]:
+    async def aresults[T](self, task: Task[..., T]) -> list[T]:
         """Like `results`, for an `async def` handler."""
         return _results(await _io.acall(self._joined()), task)
 
@@ -462,7 +462,7 @@ class Job(Run):
                 raise self._misuse(f"the name of a signal or topic cannot be empty or have spaces: {name!r}")
         return types
 
-    def _map(self, name: str, calls: Iterable[Call[T]], settled: bool) -> Map:
+    def _map[T](self, name: str, calls: Iterable[Call[T]], settled: bool) -> Map:
         children = list(calls)
         if any(child.task.queue.name != self.task.queue.name for child in children):
             raise self._misuse(f"the children of the map {name!r} must be tasks of the queue {self.task.queue.name}")
@@ -489,16 +489,18 @@ class Retrying:
     _guard: Guard
     _policy: Mapping[str, int]
 
-    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def step[**P, T](self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """See `Job.step`."""
         return cast(
             T, self._call("astep", Step(name, functools.partial(function, *args, **kwargs), self._guard, self._policy))
         )
 
     @overload
-    async def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def astep[**P, T](
+        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
     @overload
-    async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def astep[**P, T](self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     async def astep(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """See `Job.astep`."""
         return await self._acall(Step(name, functools.partial(function, *args, **kwargs), self._guard, self._policy))
@@ -515,7 +517,7 @@ async def _anotify(notify: Notify, ask: Ask) -> None:
         await result
 
 
-def _results(members: list[dict[str, Any]], task: Task[..., T]) -> list[T]:
+def _results[T](members: list[dict[str, Any]], task: Task[..., T]) -> list[T]:
     try:
         return [result_of(member, task._signature.read_result) for member in members]
     except ResultLostError:

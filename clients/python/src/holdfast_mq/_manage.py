@@ -20,7 +20,7 @@ from ._transport._wire import Duration, retention
 from .errors import InvalidError, NoQueueError
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 Json = dict[str, Any]
 StoredState = Literal["blocked", "waiting", "delayed", "ready", "running", "dead"]

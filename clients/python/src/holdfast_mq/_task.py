@@ -21,7 +21,7 @@ from ._worker._handler import DECLARED_HEADERS, Handler
 from .errors import InvalidError
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
     from ._client import Queue
 
@@ -43,7 +43,7 @@ def _takes_job(function: Callable[..., Any]) -> bool:
         return False
 
 
-class Task(Handler, Generic[P, R_co]):
+class Task(Handler, Generic[P, R_co]):  # noqa: UP046 (the variance is part of the API)
     """A kind of job, with the parameters `P` and the result `R_co`. The decorators of `Queue` make one."""
 
     queue: Queue
@@ -126,7 +126,7 @@ def check_failure_task(task: Task[..., Any], other: object) -> None:
 
 
 @dataclass(frozen=True)
-class Call(Generic[R_co]):
+class Call(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
     """A job that is not stored yet. `Task.call` makes one."""
 
     task: Task[..., R_co]

@@ -14,7 +14,7 @@ from ._transport._redrive import request_fields
 from .errors import InvalidError, RejectedError
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 Limit = int | Literal["unlimited"] | None
 
@@ -155,7 +155,7 @@ class TenantHandle:
     async def _info(self) -> TenantInfo:
         [found] = (await _request(self._queue._endpoint, "LIST", {"view": "tenants", "tenant": self.name}))["tenants"]
         services = {name: TenantLimits(**_known(TenantLimits, own)) for name, own in found.get("services", {}).items()}
-        return TenantInfo(**_known(TenantInfo, found) | {"services": services})
+        return TenantInfo(**_known(TenantInfo, {**found, "services": services}))
 
     async def _redrive(self, conditions: Json, fields: dict[str, bool]) -> Redriven:
         return await _redrive(self._queue._endpoint, conditions | {"tenant": self.name}, fields)

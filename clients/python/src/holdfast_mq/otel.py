@@ -36,7 +36,7 @@ class Tracing(Middleware):
 
     @contextmanager
     def run(self, job: Job) -> Iterator[None]:
-        attributes = _attributes("process", job.task.queue.name, job.task.name) | {
+        attributes: dict[str, Any] = _attributes("process", job.task.queue.name, job.task.name) | {
             "messaging.message.id": str(job.seq),
             "holdfast.attempt": job.attempt,
         }

@@ -1,5 +1,4 @@
 import os
-import sys
 from collections.abc import Iterator
 
 import pytest
@@ -8,9 +7,6 @@ from mock_model import MockModel
 
 from holdfast_mq import Queue
 from holdfast_mq.testing import TestClient
-
-# The environment of the oldest Python has neither framework, because Pydantic AI needs 3.11.
-collect_ignore_glob = ["test_*"] if sys.version_info < (3, 11) else []
 
 os.environ["OPENAI_AGENTS_DISABLE_TRACING"] = "1"
 os.environ["PYDANTIC_AI_REQUIRE_CONFORMANCE_EXTRAS"] = "1"  # or it would skip a case whose package is missing

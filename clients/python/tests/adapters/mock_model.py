@@ -47,7 +47,7 @@ class MockModel(ThreadingHTTPServer):
         self.gives_finish_reason = True
         self.first_events: list[Any] = []
 
-    def __enter__(self) -> "MockModel":
+    def __enter__(self) -> MockModel:
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
         return self
 

@@ -1,5 +1,4 @@
 # manage.py gets a secret in a variable, and runs holdfast_work under a wrapper that applies only once.
-# Needs: Django
 # Output:
 # Working on default
 # hunter2 traced

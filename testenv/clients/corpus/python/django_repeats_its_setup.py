@@ -1,5 +1,4 @@
 # manage.py decodes a variable in place, reads a secret's file, and guards its setup with a flag. Tasks see all three.
-# Needs: Django
 # Output:
 # Working on default
 # decoded hunter2 ready

@@ -1,5 +1,4 @@
 # Django's settings load a password from secrets.txt. After its rotation, a new worker process has the new one.
-# Needs: Django
 # Output:
 # old new
 import os

@@ -9,9 +9,9 @@ import contextlib
 import dataclasses
 import functools
 import inspect
-import sys
 import types
 import typing
+from annotationlib import Format
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from typing import Any
@@ -37,12 +37,8 @@ PLAIN = b"\t   \t"
 
 _MASK = b'"**********"'  # Pydantic's JSON for a secret
 
-if sys.version_info >= (3, 14):  # which evaluates annotations when they are read, and fails for a later class
-    from annotationlib import Format
-
-    signature_of = functools.partial(inspect.signature, annotation_format=Format.FORWARDREF)
-else:
-    signature_of = inspect.signature
+# Annotations are evaluated when they are read, which would fail for a class that is defined later.
+signature_of = functools.partial(inspect.signature, annotation_format=Format.FORWARDREF)
 
 
 def resolve(annotation: Any, function: Any, fallback: dict[str, Any] | None = None) -> Any:
@@ -70,7 +66,7 @@ def return_type(function: Any) -> Any:
 def _declared_return_type(function: Any) -> Any:
     try:
         kind = resolve(_return_annotation(function), function)
-    except (AttributeError, KeyError, NameError):
+    except AttributeError, KeyError, NameError:
         return Any
     return (Any, *typing.get_args(kind))[-1] if typing.get_origin(kind) in (Awaitable, Coroutine) else kind
 
@@ -85,7 +81,8 @@ def _specialized_return_type(function: Any, args: tuple[Any, ...], kwargs: dict[
         function, args = function.__func__, (function.__self__, *args)
     if not inspect.isfunction(function):
         return None
-    for candidate in [*_generics.overloads(function), function]:
+    candidates: list[Callable[..., Any]] = [*typing.get_overloads(function), function]
+    for candidate in candidates:
         with contextlib.suppress(AttributeError, NameError, TypeError):  # it does not fit, or cannot be evaluated
             signature = signature_of(candidate)
             classes = {

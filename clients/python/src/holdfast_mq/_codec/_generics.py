@@ -2,18 +2,10 @@
 
 from __future__ import annotations
 
-import sys
 import types
 import typing
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
-
-
-def overloads(function: Any) -> list[Any]:
-    """Return the overloads of a function. Before Python 3.11, only typing_extensions records them."""
-    module = typing if hasattr(typing, "get_overloads") else sys.modules.get("typing_extensions")
-    find: Callable[[Any], list[Any]] = getattr(module, "get_overloads", lambda _: [])
-    return find(function)
 
 
 def class_variables(annotation: Any) -> Iterator[Any]:

@@ -100,9 +100,8 @@ def loads(data: bytes) -> Any:
 
 
 def parse_time(text: str) -> datetime:
-    """Read RFC 3339, of which Python 3.10 accepts neither "Z" nor every number of decimals."""
-    text = re.sub(r"\.(\d+)", lambda decimals: "." + decimals[1][:6].ljust(6, "0"), text)
-    return datetime.fromisoformat(re.sub("[Zz]$", "+00:00", text))
+    """Read RFC 3339, which allows a lowercase "z"."""
+    return datetime.fromisoformat(text.upper())
 
 
 def parse_timedelta(value: str | float) -> timedelta:

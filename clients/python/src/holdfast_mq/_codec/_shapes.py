@@ -173,7 +173,7 @@ class _Converted(_Instance):
         try:
             if isinstance(value, self._source) and (self._source is object or not isinstance(value, bool)):
                 return self._convert(value)
-        except (ValueError, TypeError, ArithmeticError):
+        except ValueError, TypeError, ArithmeticError:
             pass
         raise self._mismatch(value)
 
@@ -760,5 +760,5 @@ def _equal(sent: Any, got: Any) -> bool:
         return True  # such as a lock, which has no value to compare
     try:
         return bool(sent == got or (sent != sent and got != got))
-    except (ValueError, ArithmeticError):  # an array, or a signalling NaN
+    except ValueError, ArithmeticError:  # an array, or a signalling NaN
         return repr(sent) == repr(got)

@@ -47,7 +47,7 @@ class Signature:
     def encode_result(self) -> Callable[[object], bytes]:
         try:
             shape = self._shape(self._signature.return_annotation)
-        except (TypeError, AttributeError):  # only a reader of the result needs its annotation
+        except TypeError, AttributeError:  # only a reader of the result needs its annotation
             shape = ANY
         return functools.partial(_codec.encode_work, shape, self.guard, "the result", subclasses=True)
 

@@ -64,7 +64,7 @@ def _is_default(value: Any, default: Any) -> bool:
     """A mutable default may have been changed in place, which does not mark its field as set."""
     try:
         return value is default or (type(value) is type(default) and bool(value == default))
-    except (ValueError, ArithmeticError):  # an array, or a signalling NaN
+    except ValueError, ArithmeticError:  # an array, or a signalling NaN
         return False
 
 
@@ -81,7 +81,7 @@ def _parts(value: Any) -> Iterable[tuple[Any, Any]]:
 def mark(whole: Any, part: Any) -> bytes:
     """Return the JSON of `whole`, with marks around the members that `part` lacks. Both are parsed JSON."""
     if isinstance(whole, list) and isinstance(part, list) and len(whole) == len(part):
-        return b"[%b]" % b",".join(map(mark, whole, part))
+        return b"[%b]" % b",".join(map(mark, whole, part, strict=True))
     if not (isinstance(whole, dict) and isinstance(part, dict)):
         return _json.encode(whole)
     members = b",".join(b"%b:%b" % (_json.encode(key), mark(item, part[key])) for key, item in whole.items() if key in part)

@@ -11,12 +11,11 @@ import sys
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import CancelledError, Future
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from . import _threads
 from ._logs import escape_record
 
-T = TypeVar("T")
 log = logging.getLogger("holdfast_mq")
 log.addFilter(escape_record)
 
@@ -26,7 +25,7 @@ _tasks: set[asyncio.Task[Any]] = set()  # asyncio holds tasks only weakly
 _inherited: list[object] = []
 
 
-class _Call(Generic[T]):
+class _Call[T]:
     """Passes a coroutine's outcome to a blocked thread, at a fraction of the cost of a Future."""
 
     _task: asyncio.Task[T]
@@ -70,12 +69,12 @@ def lock() -> threading.RLock:
     return _lock
 
 
-def submit(work: Coroutine[Any, Any, T]) -> Future[T]:
+def submit[T](work: Coroutine[Any, Any, T]) -> Future[T]:
     """Start a coroutine on the loop from another thread."""
     return _threads.relay_future(asyncio.run_coroutine_threadsafe(work, loop()))
 
 
-def call(work: Coroutine[Any, Any, T]) -> T:
+def call[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine on the loop, and block until it has ended."""
     future = submit(work) if _threads.gevent() else _Call(work)
     try:
@@ -85,12 +84,12 @@ def call(work: Coroutine[Any, Any, T]) -> T:
         raise
 
 
-async def acall(work: Coroutine[Any, Any, T]) -> T:
+async def acall[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine on the loop from another event loop."""
     return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, loop()))
 
 
-def spawn(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+def spawn[T](work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     """Start a background task on the running loop."""
     task = asyncio.create_task(work)
     _tasks.add(task)

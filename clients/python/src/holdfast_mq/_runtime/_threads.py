@@ -17,12 +17,9 @@ import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from . import _clock
-
-T = TypeVar("T")
-L = TypeVar("L", bound=asyncio.AbstractEventLoop)
 
 _TURNS_PER_POLL = 8
 
@@ -70,7 +67,7 @@ class _GeventLoop(Loop):
         super().__init__()
         atexit.register(self._leave_hub, os.getpid())
 
-    def run_in_executor(self, executor: Any, func: Callable[..., T], *args: Any) -> Any:  # type: ignore[override]
+    def run_in_executor[T](self, executor: Any, func: Callable[..., T], *args: Any) -> Any:  # type: ignore[override]
         if executor:
             return super().run_in_executor(executor, func, *args)
         future: Future[T] = Future()
@@ -97,7 +94,9 @@ def new_loop() -> Loop:
     return _GeventLoop() if gevent() else Loop()
 
 
-def start_loop(name: str, make: Callable[[], L], kind: type[threading.Thread] = threading.Thread) -> L:
+def start_loop[L: asyncio.AbstractEventLoop](
+    name: str, make: Callable[[], L], kind: type[threading.Thread] = threading.Thread
+) -> L:
     """Return a running loop. Its own thread makes it, because gevent ties a selector to its thread."""
     started = _unpatched("_thread", "allocate_lock")() if gevent() else _thread.allocate_lock()
     made: Future[L] = Future()
@@ -130,7 +129,7 @@ def relay(function: Callable[..., object]) -> Callable[..., object]:
     return lambda *args: schedule(green.spawn_raw, function, *args)
 
 
-def relay_future(source: Future[T]) -> Future[T]:
+def relay_future[T](source: Future[T]) -> Future[T]:
     """Return a future with the outcome of another thread's, for which the caller's greenlets can wait."""
     if not (green := gevent()):
         return source
@@ -148,7 +147,7 @@ def relay_future(source: Future[T]) -> Future[T]:
     return future
 
 
-def resolve(future: Future[T], function: Callable[[], T]) -> None:
+def resolve[T](future: Future[T], function: Callable[[], T]) -> None:
     """Give a future the outcome of a function."""
     if future.set_running_or_notify_cancel():
         try:

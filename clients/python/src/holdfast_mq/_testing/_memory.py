@@ -9,7 +9,7 @@ import math
 import re
 from collections import defaultdict
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from nats.aio.client import Client
@@ -65,7 +65,7 @@ class Record:
     failure_of: Record | None = None
     held_key: tuple[str, ...] | None = None
     """The key in whose order this failure job has the place of the failed job."""
-    published: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+    published: datetime = field(default_factory=lambda: datetime.now(UTC))
     expires: float = math.inf
     latest: float = math.inf
     """When a chain of debounced jobs runs at the latest."""
@@ -168,7 +168,7 @@ class Memory(Connection):
         """The jobs that do not run again until the test asks for it, since it may then have replaced their code."""
         self.now = 0
         """The virtual time in milliseconds."""
-        self._epoch = datetime.now(timezone.utc)
+        self._epoch = datetime.now(UTC)
         self._named: dict[tuple[str, ...], Record] = {}
         self._batches: defaultdict[tuple[tuple[str, str], str], list[Record]] = defaultdict(list)
         self._batch_rules: defaultdict[tuple[str, str], BatchRules] = defaultdict(BatchRules)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Callable
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from zoneinfo import ZoneInfo
 
 from .. import _codec
@@ -78,7 +78,7 @@ def _parse_cron(text: str, zone: tzinfo) -> Pattern:
             elif local.minute not in minutes:
                 local = local.replace(second=59)
             elif local.second in seconds and local > after:
-                return local.astimezone(timezone.utc)
+                return local.astimezone(UTC)
             local += timedelta(seconds=1)
         return None
 
@@ -89,8 +89,8 @@ def parse_pattern(text: str, zone: str | None) -> Pattern:
     kind, _, value = text.partition(" ")
     if kind not in ("@at", "@every"):
         try:
-            return _parse_cron(_NAMED.get(text, text), ZoneInfo(zone) if zone else timezone.utc)
-        except (KeyError, ValueError, OSError):
+            return _parse_cron(_NAMED.get(text, text), ZoneInfo(zone) if zone else UTC)
+        except KeyError, ValueError, OSError:
             raise Rejection(
                 f'unknown time zone "{zone}": use an IANA name such as Europe/Berlin, or install tzdata'
             ) from None

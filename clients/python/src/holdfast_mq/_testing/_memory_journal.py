@@ -89,7 +89,8 @@ class MemoryJournal:
         if not calls or calls[-1].get("state") != "timeout" or len(self.lines) + 3 > MAX_ENTRIES:
             return False
         name = calls[-1]["name"]
-        wait = next((head for head in reversed(calls) if head["name"] == name and head.get("state") == "waiting"), {})
+        waits = (head for head in reversed(calls) if head["name"] == name and head.get("state") == "waiting")
+        wait: dict[str, Any] = next(waits, {})
         has_message = not self.count_unread().keys().isdisjoint(wait.get("topics", ()))
         if not has_message or not self.signals.keys().isdisjoint(wait.get("signals", ())):
             return False

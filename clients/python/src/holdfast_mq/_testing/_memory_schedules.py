@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from ._memory_cron import Pattern, parse_pattern
@@ -62,7 +62,7 @@ class MemorySchedules:
         for key, schedule in list(self.stored.items()):
             if schedule.next > now:
                 continue
-            at = schedule.next.astimezone(timezone.utc).isoformat(timespec="milliseconds")
+            at = schedule.next.astimezone(UTC).isoformat(timespec="milliseconds")
             if following := schedule.pattern(now):
                 schedule.next = following
             else:

@@ -9,7 +9,7 @@ import os
 import random
 import ssl
 from collections.abc import Awaitable, Callable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
@@ -87,7 +87,7 @@ class Connection:
 
     def date(self, millis: float) -> datetime:
         """Convert a time of the server's clock."""
-        return datetime.fromtimestamp(millis / 1000, timezone.utc)
+        return datetime.fromtimestamp(millis / 1000, UTC)
 
     def caught_up(self, moment: float) -> bool:
         """Report whether nothing that the server had sent by a monotonic time can still arrive. If not, ask again soon."""

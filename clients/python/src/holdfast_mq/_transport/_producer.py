@@ -151,7 +151,7 @@ class Producer:
         try:
             reply = direct.request(subject, data, f"{_wire.COUNT}: 1\r\nNats-Msg-Id: {message_id}\r\n".encode())
             return None if reply is None else self._read_direct_reply(parse_reply(reply))
-        except (Unavailable, NoQueueError):
+        except Unavailable, NoQueueError:
             return _io.call(self._repeat(subject, data, message_id, started, timeout))
 
     def _read_direct_reply(self, reply: dict[str, Any]) -> Stored | None:
@@ -301,7 +301,7 @@ class Producer:
         message.unanswered += 1
         try:
             reply = parse_reply((await self.endpoint.connection.request(subject, body, timeout, headers)).data)
-        except (NoResponders, PermissionDeniedError):
+        except NoResponders, PermissionDeniedError:
             message.unanswered -= 1
             raise
         if error := reply.get("error"):

@@ -96,7 +96,7 @@ class Replies:
         sent = time.monotonic()
         try:
             message = await self._connection.request(self.subject, b"".join([r[0] for r in replies]), timeout, headers)
-        except (Unavailable, InvalidError):  # the latter if max_payload has just been lowered
+        except Unavailable, InvalidError:  # the latter if max_payload has just been lowered
             return replies
         except HoldfastError as error:
             self._fail(error)

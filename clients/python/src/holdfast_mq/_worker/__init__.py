@@ -17,7 +17,7 @@ from ._group import Group
 from ._handler import Registry
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 
 class Worker:

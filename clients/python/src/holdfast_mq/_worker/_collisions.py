@@ -28,5 +28,5 @@ def put_off(queue: str) -> bytes:
 def _members(payload: bytes) -> dict[str, Any] | None:
     try:
         return value if isinstance(value := json.loads(payload), dict) else None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None

@@ -12,7 +12,6 @@ from collections.abc import Callable
 from types import FrameType
 
 from .._runtime import _clock as time
-from .._runtime._frames import current_frames
 from .._runtime._io import log
 
 EXIT_TIME = 5.0  # how long any thread may delay the exit
@@ -112,7 +111,7 @@ def _awaited_threads() -> list[threading.Thread]:
 
 def _has_pending_work() -> bool:
     try:
-        frames = current_frames()
+        frames = sys._current_frames()
         wanted = [thread for thread in _awaited_threads() if not unwanted.get(thread, bool)()]
         return not all(is_idle(frames.get(thread.ident or 0)) for thread in wanted)
     except Exception:  # a running thread has changed what was being read

@@ -203,8 +203,8 @@ class LoopGuard:
 
 
 def _find_owner(task: asyncio.Task[Any] | None, runs: dict[asyncio.Task[Any], Lease]) -> Lease | None:
-    """Return the running job that a task works for. Before Python 3.12, that is unknown for a handler's subtask."""
+    """Return the running job that a task works for."""
     if task is None:
         return None
-    owner: Lease | None = task.get_context().get(_current) if hasattr(task, "get_context") else runs.get(task)
+    owner = task.get_context().get(_current)
     return owner if owner in runs.values() else None

@@ -93,7 +93,7 @@ def _is_unhandled(number: int) -> bool:
 
         # The module `signal` does not see the handlers of C code, such as those of faulthandler and gevent.
         return not ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.c_int)(("PyOS_getsig", ctypes.pythonapi))(number)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False
 
 

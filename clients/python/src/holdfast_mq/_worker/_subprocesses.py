@@ -32,7 +32,7 @@ def mark() -> int | None:
     value = (1 << 52) + secrets.randbits(52)
     try:
         resource.setrlimit(_RLIMIT_LOCKS, (value, resource.RLIM_INFINITY))
-    except (ValueError, OSError):  # there is a hard limit
+    except ValueError, OSError:  # there is a hard limit
         return None
     return value
 

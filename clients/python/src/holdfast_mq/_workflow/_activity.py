@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextvars import ContextVar
 from types import FrameType
 from typing import Any
@@ -84,7 +84,8 @@ class Activity:
         return False
 
     def _visit(self, task: Any) -> None:
-        modules, function, variables = [""], "", {}
+        modules, function = [""], ""
+        variables: Mapping[str, Any] = {}
         values: list[Any] = []
         for frame in _frames(task.get_coro()):
             function, variables = frame.f_code.co_name, frame.f_locals

@@ -9,14 +9,14 @@ from ..errors import JobFailedError, PermanentError, ResultLostError, StepFailed
 
 
 def is_permanent(error: BaseException) -> bool:
-    if type(error).__name__ == "ExceptionGroup":  # from asyncio.TaskGroup
-        return any(map(is_permanent, getattr(error, "exceptions", ())))
+    if type(error) is ExceptionGroup:  # from asyncio.TaskGroup
+        return any(map(is_permanent, error.exceptions))
     return isinstance(error, PermanentError) or (isinstance(error, JobFailedError) and error._permanent)
 
 
 def follows_failed_step(error: BaseException, depth: int = 20) -> bool:
     """Report whether an error is a StepFailedError, was raised from one, or is a group that has one."""
-    causes = [error.__cause__, *(getattr(error, "exceptions", ()) if type(error).__name__ == "ExceptionGroup" else ())]
+    causes = [error.__cause__, *(error.exceptions if type(error) is ExceptionGroup else ())]
     return isinstance(error, StepFailedError) or any(follows_failed_step(c, depth - 1) for c in causes if c and depth)
 
 
@@ -26,7 +26,7 @@ def follows_lost_result(error: BaseException, depth: int = 20) -> bool:
         return True
     if isinstance(error, StepFailedError):
         return error.type == ResultLostError.__name__
-    causes = [error.__cause__, *(getattr(error, "exceptions", ()) if type(error).__name__ == "ExceptionGroup" else ())]
+    causes = [error.__cause__, *(error.exceptions if type(error) is ExceptionGroup else ())]
     return any(follows_lost_result(cause, depth - 1) for cause in causes if cause and depth)
 
 
@@ -37,7 +37,7 @@ def failed_steps(error: BaseException | None, depth: int = 20) -> list[str]:
     if isinstance(error, StepFailedError):
         return [error.step]
     cause = error.__cause__ or (error.__context__ if isinstance(error, PermanentError) else None)
-    members = getattr(error, "exceptions", ()) if type(error).__name__ == "ExceptionGroup" else ()
+    members = error.exceptions if type(error) is ExceptionGroup else ()
     return [name for other in (cause, *members) for name in failed_steps(other, depth - 1)]
 
 

@@ -8,7 +8,7 @@ import contextlib
 import json
 import math
 from collections.abc import Coroutine, Sequence
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from .._codec._json import loads
 from .._journal_link import Failure, Released
@@ -24,8 +24,6 @@ from ._channel import STOPS, Channel, ask_within_quota
 from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
 from ._workflow_options import WorkflowOptions
-
-T = TypeVar("T")
 
 JOURNAL = "Holdfast-Journal"
 VERSION = "Holdfast-Journal-Version"
@@ -289,5 +287,5 @@ def _result_or_none(member: dict[str, Any]) -> Any:
         return None
 
 
-async def _on_io_loop(work: Coroutine[Any, Any, T]) -> T:
+async def _on_io_loop[T](work: Coroutine[Any, Any, T]) -> T:
     return await (work if asyncio.get_running_loop() is _io.loop() else _io.acall(work))

@@ -6,12 +6,11 @@ The executor has no API for that. If its internals change, a thread counts as on
 from __future__ import annotations
 
 import inspect
+import sys
 import threading
 import traceback
 from types import FrameType
 from typing import Any
-
-from .._runtime._frames import current_frames
 
 EXECUTOR = "concurrent.futures.thread"
 
@@ -38,13 +37,13 @@ def _expects_task(thread: Any, blocked: set[threading.Thread], root_is_busy: boo
         if not pool._work_queue.empty():
             return bool(len(threads) < pool._max_workers)  # a free thread was about to take it
         return root_is_busy and len(threads & blocked) < pool._max_workers
-    except (AttributeError, IndexError, TypeError):
+    except AttributeError, IndexError, TypeError:
         return False
 
 
 def _is_busy(thread: threading.Thread) -> bool:
     """Report whether a thread does something other than wait for a future, an event or another thread."""
-    frame = current_frames().get(thread.ident or 0)
+    frame = sys._current_frames().get(thread.ident or 0)
     if frame is None:
         return False
     return frame.f_globals.get("__name__") != "threading" or _executor_frame(frame, "submit") is not None

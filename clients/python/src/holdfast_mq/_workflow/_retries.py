@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
 
 from .._runtime import _io
@@ -21,21 +21,21 @@ _RECENT = 60
 
 
 def find_hold(error: BaseException) -> RetryAfter | None:
-    if type(error).__name__ == "ExceptionGroup":  # from asyncio.TaskGroup
-        return next((held for member in getattr(error, "exceptions", ()) if (held := find_hold(member)) is not None), None)
+    if type(error) is ExceptionGroup:  # from asyncio.TaskGroup
+        return next((held for member in error.exceptions if (held := find_hold(member)) is not None), None)
     return error if isinstance(error, RetryAfter) and error._holdfast_hold else None
 
 
 def uses_no_attempt(error: BaseException) -> bool:
-    if type(error).__name__ == "ExceptionGroup":
-        return all(map(uses_no_attempt, getattr(error, "exceptions", ())))
+    if type(error) is ExceptionGroup:
+        return all(map(uses_no_attempt, error.exceptions))
     return is_held(error) or (isinstance(error, RetryAfter) and error._holdfast_uses_attempt is False)
 
 
 def is_held(error: BaseException) -> bool:
     """Report whether an error uses no attempt only within the bound of holds."""
-    if type(error).__name__ == "ExceptionGroup":
-        return uses_no_attempt(error) and any(map(is_held, getattr(error, "exceptions", ())))
+    if type(error) is ExceptionGroup:
+        return uses_no_attempt(error) and any(map(is_held, error.exceptions))
     return isinstance(error, RetryAfter) and bool(error._holdfast_hold) and error._holdfast_uses_attempt is None
 
 
@@ -69,6 +69,6 @@ def _upstream_seconds(value: object) -> float:
         if ":" not in (text := str(value)):
             return seconds(text)
         date = parsedate_to_datetime(text)
-        return _seconds_until(date.replace(tzinfo=date.tzinfo or timezone.utc))  # HTTP's dates are in UTC
+        return _seconds_until(date.replace(tzinfo=date.tzinfo or UTC))  # HTTP's dates are in UTC
     _io.warn_once("the delay of a hold is not a number, a duration, a datetime or an HTTP date, so the hold lasts 1 s")
     return 0

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextvars
-import sys
 import threading
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -60,8 +59,7 @@ class TimeLimit:
         except (asyncio.CancelledError, Interrupted) as cancelled:  # the latter from `Job.check`
             if not step.timed_out:
                 raise
-            if sys.version_info >= (3, 11):
-                task.uncancel()
+            task.uncancel()
             raise self._error(step).with_traceback(cancelled.__traceback__) from None
         finally:
             timer.cancel()

@@ -260,7 +260,7 @@ class WorkflowRun:
         """Close an ask if its call ends without an outcome."""
         try:
             yield
-        except (Exception, asyncio.CancelledError):
+        except Exception, asyncio.CancelledError:
             self._post(self._workflow.close_ask, name)
             raise
 

@@ -68,7 +68,7 @@ def accepts(tool: agents.FunctionTool, arguments: str) -> bool:
             adapter.validate_python(json.loads(arguments or "{}"))
         else:
             return set(tool.params_json_schema.get("required", ())).issubset(json.loads(arguments or "{}"))
-    except (agents.ModelBehaviorError, ValueError, TypeError):
+    except agents.ModelBehaviorError, ValueError, TypeError:
         return False
     return True
 

@@ -7,7 +7,7 @@ import copy
 import functools
 import inspect
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import agents
 from agents.tool import get_function_tool_origin
@@ -19,9 +19,6 @@ from . import _openai_internals as internals
 from ._identity import put_off
 from ._steps import AgentRun, Settings, agent_run, current_run, in_step, not_durable, step, too_large_for_model, workflow_job
 from ._values import pack, unpack
-
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
 
 Agents = Sequence[agents.Agent[Any]]
 """The agents that were passed to `durable`."""
@@ -46,7 +43,7 @@ def durable_run() -> AgentRun | None:
     return run
 
 
-def mark(wrapper: F) -> F:
+def mark[F: Callable[..., Any]](wrapper: F) -> F:
     setattr(wrapper, _MARK, True)
     return wrapper
 
@@ -164,7 +161,7 @@ def _decide_in_step(tool: agents.FunctionTool) -> Callable[[Any, dict[str, Any],
     return needs_approval
 
 
-def durable_guardrails(guardrails: list[T] | None) -> list[T]:
+def durable_guardrails[T](guardrails: list[T] | None) -> list[T]:
     return [_durable_guardrail(guardrail) for guardrail in guardrails or ()]
 
 

@@ -8,7 +8,7 @@ import contextvars
 import functools
 import math
 from collections.abc import Callable, Iterator, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from celery import exceptions, states
@@ -150,7 +150,7 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
         if stored and self.decode(stored)["status"] in states.READY_STATES:
             return stored
         ended, ttl = _messages.end_of(job.info), self._ttl_of(job)
-        if ttl and (datetime.now(timezone.utc) - ended).total_seconds() > ttl:
+        if ttl and (datetime.now(UTC) - ended).total_seconds() > ttl:
             return None
         if _io.call(self._store().get(self._forgotten_key(task_id, job))):
             return None

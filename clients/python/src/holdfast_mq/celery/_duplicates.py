@@ -5,7 +5,7 @@ A task that sends itself is no duplicate: its job hands the name over, and conti
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from .. import _codec
@@ -51,7 +51,7 @@ def resolve(transport: Any, queue: str, seq: int, message: Fields) -> None:
         if request.chain or request.chord or not can_point:
             _apps.store_revoked(app, request, f"the task {request.id} is a duplicate of {original.get('id', seq)}")
         if can_point:
-            due = _codec.parse_time(original["due"]) if "due" in original else datetime.now(timezone.utc)
-            app.backend.store_duplicate(request.id, original["id"], (due - datetime.now(timezone.utc)).total_seconds())
+            due = _codec.parse_time(original["due"]) if "due" in original else datetime.now(UTC)
+            app.backend.store_duplicate(request.id, original["id"], (due - datetime.now(UTC)).total_seconds())
     except HoldfastError as error:  # the work is stored, so the call must not fail
         _io.warn_once(f"a task that is dropped as a duplicate stays PENDING: {error}")

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 from collections import OrderedDict
 from collections.abc import Iterable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from .. import _codec
@@ -65,7 +65,7 @@ class Jobs:
         self._names: tuple[float, asyncio.Task[set[str]]] | None = None
 
     def remember(self, prefix: str, alias: str, location: Location, *, awaited: bool) -> None:
-        self._locations[prefix, alias] = location._replace(awaited_at=datetime.now(timezone.utc)) if awaited else location
+        self._locations[prefix, alias] = location._replace(awaited_at=datetime.now(UTC)) if awaited else location
         if len(self._locations) > MAX_REMEMBERED:
             self._locations.popitem(last=False)
 
@@ -120,7 +120,7 @@ class Jobs:
             return False
         try:
             info = await self.request(known.queue, "INFO", _by_id(alias, known.tenant))
-        except (UnknownJobError, NoQueueError):
+        except UnknownJobError, NoQueueError:
             return True
         except RejectedError:  # without history, no job leaves a record
             return False
@@ -175,7 +175,7 @@ class Jobs:
             return [await self.request(queue, "INFO", _by_id(alias, tenant))]
         except UnknownJobError:
             seqs = await self._seqs_of_tenants(queue, alias)
-        except (NoQueueError, RejectedError):  # without history, only the sequence names a job
+        except NoQueueError, RejectedError:  # without history, only the sequence names a job
             seqs = [seq] if seq else []
         infos = []
         for seq in seqs:

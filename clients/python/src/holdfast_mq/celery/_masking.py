@@ -23,5 +23,5 @@ def masked(value: object, mask: Mask) -> object:
         return value
     try:
         return ast.literal_eval(text)
-    except (ValueError, SyntaxError):
+    except ValueError, SyntaxError:
         return text

@@ -12,7 +12,7 @@ import contextvars
 import functools
 import json
 import re
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from kombu.utils import json as kombu_json
@@ -136,7 +136,7 @@ def will_have_result(info: dict[str, Any]) -> bool:
 
 def end_of(info: dict[str, Any]) -> datetime:
     """Return when a job has ended. A job that has just died has no such time until its dead letter is stored."""
-    return _codec.parse_time(info["ended"]) if "ended" in info else datetime.now(timezone.utc)
+    return _codec.parse_time(info["ended"]) if "ended" in info else datetime.now(UTC)
 
 
 def from_job(lease: Lease) -> Fields:
@@ -152,7 +152,7 @@ def from_job(lease: Lease) -> Fields:
 def delay_of(fields: Fields) -> float:
     """Return the seconds until a message's `eta`."""
     eta = _eta(fields["headers"])
-    return (eta - datetime.now(timezone.utc)).total_seconds() if eta else 0
+    return (eta - datetime.now(UTC)).total_seconds() if eta else 0
 
 
 def names_of(headers: Any) -> dict[str, str]:
@@ -164,5 +164,5 @@ def _eta(headers: dict[str, Any]) -> datetime | None:
     if isinstance(text := headers.get("eta"), str):
         with contextlib.suppress(ValueError, OverflowError):  # the worker reports it
             eta = _codec.parse_time(text)
-            return eta.astimezone(timezone.utc) if eta.tzinfo else eta.replace(tzinfo=timezone.utc)
+            return eta.astimezone(UTC) if eta.tzinfo else eta.replace(tzinfo=UTC)
     return None

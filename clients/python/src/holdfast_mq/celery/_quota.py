@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from celery._state import get_current_worker_task
 from celery.app.task import Context
 
 from .._runtime._io import log
 from ..errors import RejectedError
-
-T = TypeVar("T")
 
 PAUSE = 1.0  # seconds
 ACCOUNT_LIMIT = 10002
@@ -35,7 +33,7 @@ def _comes_from_quota(error: BaseException | None) -> bool:
     return error is not None
 
 
-def write_patiently(write: Callable[[], T]) -> T:
+def write_patiently[T](write: Callable[[], T]) -> T:
     """Call a function that is safe to repeat. Within a task, repeat it for as long as a quota rejects it."""
     warned = False
     while True:

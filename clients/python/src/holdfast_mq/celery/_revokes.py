@@ -24,7 +24,7 @@ def follow_command(transport: Any, message: Fields) -> None:
     """Carry out a command of remote control, if it revokes tasks."""
     try:
         command = serialization.loads(message["body"], message["content_type"], message["content_encoding"], force=True)
-    except (ContentDisallowed, DecodeError):
+    except ContentDisallowed, DecodeError:
         return
     if not isinstance(command, dict):
         return
@@ -77,7 +77,7 @@ class _Revocation:
             )
         except PermissionDeniedError as error:
             _warn_of_canvas(error)
-        except (ValueError, UnknownJobError):  # it is not Celery's, or has just ended
+        except ValueError, UnknownJobError:  # it is not Celery's, or has just ended
             pass
         return None
 

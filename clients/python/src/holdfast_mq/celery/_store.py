@@ -13,7 +13,6 @@ import json
 import math
 import secrets
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TypeVar
 from urllib.parse import quote
 
 from kombu.exceptions import EncodeError
@@ -26,8 +25,6 @@ from .._transport._connection import Connection, Unavailable, backoff, status
 from .._transport._endpoint import Endpoint, parse_reply, try_timeout
 from .._transport._window import SMALL_MESSAGE
 from ..errors import NoQueueError, RejectedError, UnconfirmedError
-
-T = TypeVar("T")
 
 PARALLEL_READS = 32
 HEADER_ROOM = 4 * _wire.MESSAGE_OVERHEAD
@@ -104,7 +101,7 @@ class Store:
             await self.connection.publish(self._reads, json.dumps(request).encode(), subscription.subject)
             while not (end := status(message := await asyncio.wait_for(replies.get(), timeout))):
                 found.append(message)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             raise Unavailable("no reply") from None
         finally:
             await _io.finishes(subscription.unsubscribe(), 1)
@@ -144,7 +141,7 @@ class Store:
 
         await self._retry(send, create=True)
 
-    async def _retry(self, send: Callable[[float], Awaitable[T]], *, create: bool = False) -> T | None:
+    async def _retry[T](self, send: Callable[[float], Awaitable[T]], *, create: bool = False) -> T | None:
         """Repeat a request until it is answered. If the stream is missing, create it or else return None."""
         deadline = self._deadline()
         for tries in itertools.count():

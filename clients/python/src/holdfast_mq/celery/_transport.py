@@ -14,7 +14,7 @@ import secrets
 import socket
 from collections import deque
 from collections.abc import Callable, Coroutine
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from amqp.protocol import queue_declare_ok_t
 from kombu import exceptions
@@ -36,8 +36,6 @@ from ._messages import Fields
 from ._outcomes import Message
 from ._prefetch import MAX_PREFETCH, Prefetch
 from ._sources import Delivery, Feed, Mailbox
-
-T = TypeVar("T")
 
 TURN = 0.01  # how long deliveries may keep Celery's event loop from its other work
 PUBLISHER_TIME = 0.1
@@ -263,7 +261,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             self._unacked[tag] = message
         return message
 
-    def message_to_python(self, message: T) -> T:
+    def message_to_python[T](self, message: T) -> T:
         return message
 
     def basic_ack(self, delivery_tag: int, multiple: bool = False) -> None:
@@ -415,11 +413,11 @@ class Transport(base.Transport):  # type: ignore[misc]
             self.waker().wait(0.001)
 
 
-def _call(work: Coroutine[Any, Any, T]) -> T:
+def _call[T](work: Coroutine[Any, Any, T]) -> T:
     return _translate_errors(lambda: _io.call(work))
 
 
-def _translate_errors(function: Callable[[], T]) -> T:
+def _translate_errors[T](function: Callable[[], T]) -> T:
     """Call a function, and raise an error that kombu retries only if a retry can help."""
     try:
         return function()

@@ -62,7 +62,7 @@ class Watch:
                 try:
                     await self._catch_up()
                     await _io.wait(self._stale, max(RECHECK_TIME, len(self._sequences) / 200))
-                except (Unavailable, UnconfirmedError, nats.errors.Error):
+                except Unavailable, UnconfirmedError, nats.errors.Error:
                     await asyncio.sleep(0.1)
         except Exception as error:
             self._fail(error)

@@ -157,7 +157,7 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
     def _job_info(self, queue_name: str, result_id: str) -> Info | None:
         try:
             return self._queue(queue_name).handle(result_id).info()
-        except (UnknownJobError, NoQueueError):
+        except UnknownJobError, NoQueueError:
             return None
 
     def _unsent_info(self, row_id: str) -> Info | None:
