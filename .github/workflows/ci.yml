@@ -15,7 +15,7 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: node:20-bookworm
+    container: node:26-bookworm
     outputs:
       stages: ${{ steps.list.outputs.stages }}
     steps:
@@ -38,7 +38,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       # The tests make namespaces and mounts, and keep their nodes' data in memory.
       options: --init --privileged --shm-size 8g
     steps:

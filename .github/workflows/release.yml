@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       # The tests make namespaces and mounts, and keep their nodes' data in memory.
       options: --init --privileged --shm-size 8g
     steps:
@@ -84,8 +84,7 @@ jobs:
       - *download
       - uses: actions/setup-node@v5
         with:
-          # Trusted publishing needs Node 22.14 and npm 11.5.1. Node 22 comes with npm 10.
-          node-version: ">=24.5 <25"
+          node-version: 26
           registry-url: ${{ vars.NPM_REGISTRY }}
           package-manager-cache: false
       - run: python3 .ci/release publish "$GITHUB_REF_NAME" npm

@@ -10,7 +10,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       # The tests make namespaces and mounts, and keep their nodes' data in memory.
       options: --init --privileged --shm-size 8g
     steps:

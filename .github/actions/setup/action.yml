@@ -15,6 +15,8 @@ runs:
     - shell: bash
       run: |
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
+        micromamba create --quiet --yes --prefix /opt/python --channel conda-forge "python=$(cat .python-version)"
+        echo /opt/python/bin >>"$GITHUB_PATH"
         apt-get update -q
         apt-get install -qy --no-install-recommends buildah busybox-static e2fsprogs fuse3 iproute2 \
           mmdebstrap openssh-client qemu-system-x86 qemu-user qemu-utils
