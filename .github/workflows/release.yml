@@ -22,8 +22,8 @@ jobs:
         with:
           fetch-depth: 0 # the compatibility checks read earlier releases
           persist-credentials: false
-      - run: python3 .ci/release check "$GITHUB_REF_NAME"
       - uses: ./.github/actions/setup
+      - run: python3 .ci/release check "$GITHUB_REF_NAME"
       # Before the tests, because a file that they left in the checkout would change the binaries' version.
       - run: make dist
       - uses: actions/upload-artifact@v4
@@ -60,12 +60,14 @@ jobs:
         uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - &python
+        uses: actions/setup-python@v6 # reads .python-version
       - &download
         uses: actions/download-artifact@v4
         with:
           name: dist
           path: bin/dist
-      - run: pipx install uv==0.9.9
+      - run: pipx install uv==0.14.1
       - run: python3 .ci/release publish "$GITHUB_REF_NAME" ${{ matrix.target }}
         env:
           PYPI_UPLOAD_URL: ${{ vars.PYPI_UPLOAD_URL }}
@@ -81,6 +83,7 @@ jobs:
       id-token: write
     steps:
       - *checkout
+      - *python
       - *download
       - uses: actions/setup-node@v5
         with:
@@ -102,6 +105,7 @@ jobs:
       - uses: actions/checkout@v5 # keeps its credentials for the push
         with:
           fetch-depth: 0
+      - *python
       - *download
       - run: python3 .ci/release publish "$GITHUB_REF_NAME" go
         env:
@@ -117,6 +121,7 @@ jobs:
       packages: write
     steps:
       - *checkout
+      - *python
       - *download
       - uses: docker/setup-buildx-action@v3
       # Helm reads Docker's credentials too.
@@ -139,6 +144,7 @@ jobs:
       contents: write
     steps:
       - *checkout
+      - *python
       - *download
       - run: python3 .ci/release publish "$GITHUB_REF_NAME" github
         env:

@@ -1,6 +1,6 @@
 // Tests nats.js against the new cluster of NODES nodes at NATS_URL. OBJECT_BYTES is the size of the test object.
 import assert from "node:assert/strict";
-import { randomBytes, webcrypto } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 

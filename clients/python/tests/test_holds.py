@@ -69,8 +69,7 @@ def test_a_hold_lasts_until_a_datetime_or_an_http_date(pattern: str | None) -> N
 
 @pytest.mark.parametrize(("other", "state"), [(RetryAfter(1, uses_attempt=False), "delayed"), (ValueError(), "dead")])
 def test_a_task_group_uses_no_attempt_only_if_none_of_its_errors_does(other: Exception, state: str) -> None:
-    group = ExceptionGroup()
-    group.exceptions = other, RetryAfter(None, hold="queue")
+    group = ExceptionGroup("tasks", [other, RetryAfter(None, hold="queue")])
 
     @Holdfast().queue("Q").task("sync", max_attempts=1)
     def sync() -> None:

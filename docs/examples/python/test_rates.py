@@ -1,5 +1,5 @@
 import asyncio
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from unittest.mock import patch
 
 import pytest
@@ -40,7 +40,7 @@ def test_changes_during_a_run_cause_one_more() -> None:
 
 def test_repeats_in_a_window_are_dropped(holdfast: TestClient, capsys: pytest.CaptureFixture[str]) -> None:
     for minute, output in (0, "ada\n"), (9, ""), (10, "ada\n"):
-        on_visit("ada", datetime(2030, 1, 1, 8, minute, tzinfo=timezone.utc))
+        on_visit("ada", datetime(2030, 1, 1, 8, minute, tzinfo=UTC))
         holdfast.drain()
         assert capsys.readouterr().out == output
 
