@@ -165,8 +165,8 @@ func holdsType(t reflect.Type, matches func(reflect.Type) bool, seen map[reflect
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return holdsType(t.Elem(), matches, seen)
 	case reflect.Struct:
-		for i := range t.NumField() {
-			if field := t.Field(i); (field.IsExported() || field.Anonymous) && holdsType(field.Type, matches, seen) {
+		for field := range t.Fields() {
+			if (field.IsExported() || field.Anonymous) && holdsType(field.Type, matches, seen) {
 				return true
 			}
 		}

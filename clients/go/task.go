@@ -76,8 +76,8 @@ func checkFields(t reflect.Type) error {
 	if t.Kind() != reflect.Struct || t.NumField() == 0 {
 		return nil
 	}
-	for i := range t.NumField() {
-		if field := t.Field(i); field.IsExported() || field.Anonymous {
+	for field := range t.Fields() {
+		if field.IsExported() || field.Anonymous {
 			return nil
 		}
 	}

@@ -170,7 +170,6 @@ func moveToEnd(servers []*url.URL, server *url.URL) {
 }
 
 func shuffleServers(servers []*url.URL) {
-	//nolint:gosec // it only spreads the load
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
 }
 

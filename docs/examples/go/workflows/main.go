@@ -83,8 +83,7 @@ func trip(ctx context.Context, job *holdfast.Job, b Booking) (string, error) {
 	}
 	hotel, err := holdfast.StepWith(ctx, job, "hotel", func() (string, error) { return bookHotel(b.City) },
 		holdfast.MaxAttempts(3), holdfast.Backoff(10*time.Second, 0))
-	var failed *holdfast.StepFailedError
-	if errors.As(err, &failed) {
+	if _, failed := errors.AsType[*holdfast.StepFailedError](err); failed {
 		_, err = holdfast.Step(ctx, job, "cancel-flight", func() (any, error) { return cancelFlight(flight) })
 		return "no hotel in " + b.City, err
 	}
