@@ -64,7 +64,7 @@ func TestGoTutorialInstallsOnlyNatsGo(t *testing.T) {
 			required = append(required, strings.TrimSpace(module))
 		}
 	}
-	checkOrder(t, strings.Join(required, " "), "github.com/nats-io/nats.go@", "go@1.25")
+	checkOrder(t, strings.Join(required, " "), "github.com/nats-io/nats.go@", "go@1.27")
 	for _, module := range required {
 		if !strings.HasPrefix(module, "github.com/nats-io/nats.go@") && !regexp.MustCompile(
 			`(?m)^github.com/nats-io/nats.go@\S+ `+regexp.QuoteMeta(module)+`$`).MatchString(out) {

@@ -69,6 +69,17 @@ double.enqueue(21).then((job) => job.result()).then(async (n) => {
 });
 `
 
+// ownConnectionScript gives the library a connection of the application's own nats.js.
+const ownConnectionScript = `
+import { Holdfast } from "@holdfast-mq/client";
+import { connect } from "@nats-io/transport-node";
+connect({ servers: process.env.NATS_URL }).then(async (connection) => {
+  const job = await new Holdfast({ connection }).queue("OWN").task("t").enqueue(1);
+  console.log(job.seq);
+  await connection.close();
+});
+`
+
 // edgeRuntimeScript calls the edge function as its runtime would.
 const edgeRuntimeScript = `
 import edge from "./edge.bundle.mjs";
@@ -131,6 +142,12 @@ func TestTypeScriptTutorial(t *testing.T) {
 			p.prints(t, "42 true\nfalse\n", bundle)
 		})
 	}
+	t.Run("a bundle with the application's own connection", func(t *testing.T) {
+		bundle := filepath.Join(t.TempDir(), "app.cjs")
+		p.succeeds(t, "node_modules/.bin/esbuild", p.write(t, "own.js", ownConnectionScript), "--bundle", "--platform=node",
+			"--outfile="+bundle)
+		p.prints(t, "1\n", bundle)
+	})
 	t.Run("process", p.testProcess)
 	t.Run("test node", p.testTestNode)
 	t.Run("production", p.testInProduction)
@@ -176,7 +193,8 @@ func newNodeProject(t *testing.T, examples string) nodeProject {
 	p := nodeProject{dir: t.TempDir()}
 	check(t, os.CopyFS(p.dir, os.DirFS(examples)))
 	install := exec.CommandContext(bounded(t), "npm", "install", "--prefer-offline", "--no-audit", "--no-fund",
-		"--ignore-scripts", tarball, "typescript@7.1.2", "@types/node@26.6.13", "esbuild@0.28.2", "zod@4.7.3")
+		"--ignore-scripts", tarball, "typescript@7.1.2", "@types/node@26.6.13", "esbuild@0.28.2", "zod@4.7.3",
+		"@nats-io/transport-node@3.5.0")
 	install.Dir = p.dir
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", install, err, out)

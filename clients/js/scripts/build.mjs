@@ -12,6 +12,8 @@ const node = { bundle: true, platform: "node", target: "node26" };
 const thread = buildSync({
   ...node,
   entryPoints: ["src/worker/thread/main.ts"],
+  // socket.ts takes a class from the CommonJS build, and the thread must have only one copy of nats.js.
+  alias: { "@nats-io/transport-node": "./node_modules/@nats-io/transport-node/lib/mod.js" },
   minifyWhitespace: true,
   write: false,
   metafile: true,

@@ -4,7 +4,7 @@ import { createConnection, isIP, type Socket } from "node:net";
 import { checkServerIdentity, type PeerCertificate, type TLSSocket } from "node:tls";
 import * as nats from "@nats-io/transport-node";
 // The package does not export this class. The build embeds the version of the lock file, so an application cannot change it.
-import { NodeTransport } from "../../node_modules/@nats-io/transport-node/lib/esm/node_transport.js";
+import { NodeTransport } from "../../node_modules/@nats-io/transport-node/lib/node_transport.js";
 import { natsVariable, variableHint, within } from "./transport.js";
 
 export interface Target {

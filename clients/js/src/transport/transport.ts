@@ -141,8 +141,10 @@ export class SuppliedTransport implements Transport {
   }
 
   async request(request: Request, signal?: AbortSignal): Promise<Reply> {
-    // Loaded only here, because nats.js cannot be loaded from every kind of bundle.
-    this.#newHeaders ??= (await import("@nats-io/nats-core")).headers;
+    // Loaded only here, because nats.js cannot be loaded from every kind of bundle. With import(), esbuild would
+    // initialize the application's own nats.js lazily, and leave a part of it out.
+    // eslint-disable-next-line @typescript-eslint/no-require-imports
+    this.#newHeaders ??= (require("@nats-io/nats-core") as { headers: () => MsgHdrs }).headers;
     if (this.#closed) throw closed();
     if (this.nc.isClosed() || this.nc.isDraining())
       throw new HoldfastError("closed", "the NATS connection of the Holdfast client is closed");
