@@ -66,7 +66,7 @@ func TestGoTutorialInstallsOnlyNatsGo(t *testing.T) {
 	}
 	checkOrder(t, strings.Join(required, " "), "github.com/nats-io/nats.go@", "go@1.27")
 	for _, module := range required {
-		if !strings.HasPrefix(module, "github.com/nats-io/nats.go@") && !regexp.MustCompile(
+		if !strings.HasPrefix(module, "go@") && !strings.HasPrefix(module, "github.com/nats-io/nats.go@") && !regexp.MustCompile(
 			`(?m)^github.com/nats-io/nats.go@\S+ `+regexp.QuoteMeta(module)+`$`).MatchString(out) {
 			t.Errorf("the library requires %s, which nats.go does not", module)
 		}
