@@ -101,6 +101,8 @@ class Project:
             self.run("uv", "venv", "--python", sys.executable)
             self.run("uv", "pip", "install", *wheels)
         else:
+            if installer == "pnpm":
+                self.run("sh", "-ec", manual_commands("With pnpm"))
             self.run(installer, "add", *tarballs)
 
     def reinstall_from_lock_file(self, installer: str, *options: str) -> None:
@@ -203,7 +205,7 @@ def path_on(system: str, cpu: str) -> list[str]:
 
 def test_pnpm_needs_only_the_tarball_of_its_platform(project: Project, stand_ins: Path) -> None:
     platform = project.run("node", "-p", "`${process.platform}-${process.arch}`")
-    project.run("pnpm", "add", *(stand_ins / f"holdfast-mq-server-{name}1.2.3.tgz" for name in ("", f"{platform}-")))
+    project.install("pnpm", [], [stand_ins / f"holdfast-mq-server-{name}1.2.3.tgz" for name in ("", f"{platform}-")])
     project.reinstall_from_lock_file("pnpm")
     assert project.run("pnpm", "exec", "holdfast") in pack.PLATFORMS
 
