@@ -59,7 +59,7 @@ func headerProblem(header, payload []byte) string {
 	if len(header) == 0 {
 		return ""
 	}
-	if first, _, _ := bytes.Cut(header, []byte(crlf)); !jsapi.ValidHeader(header) || hasLineBreak(first) {
+	if first, _, _ := bytes.Cut(header, []byte(crlf)); !jsapi.ValidHeader(header) || !isVersionLine(first) {
 		return "malformed header block: begin with NATS/1.0, end each line with CRLF, and close with an empty line"
 	}
 	r := lineReader{noPayload: len(payload) == 0}
@@ -73,6 +73,12 @@ func headerProblem(header, payload []byte) string {
 		}
 	}
 	return ""
+}
+
+// isVersionLine reports whether a block's first line has the version, and then nothing or a status after a space.
+func isVersionLine(line []byte) bool {
+	version, _, _ := bytes.Cut(line, []byte(" "))
+	return string(version) == "NATS/1.0" && !hasLineBreak(line)
 }
 
 // Readable returns the header block of a stored job so that every client reads it as the server does. That is m.Header

@@ -107,7 +107,7 @@ var misread = map[string][]string{
 	"line break":       {header("A", "b\nHoldfast-Tenant: globex\nHoldfast-Progress: paid"), header("A", "b\rc")},
 	"invalid name":     {header(" Holdfast-Progress", "paid"), header("A\nHoldfast-Progress", "paid"), header("Größe", "1")},
 	"no colon":         {header("A", "b") + "Holdfast-Key: hidden\r\n\r\n", "NATS/1.0\r\nA\r\n\r\n"},
-	"malformed header": {"NATS/1.0\nHoldfast-Progress: paid\r\n\r\n", "NATS/1.0\r\nA: b\r\n"},
+	"malformed header": {"NATS/1.0\nHoldfast-Progress: paid\r\n\r\n", "NATS/1.0\r\nA: b\r\n", "NATS/1.0A: b\r\n\r\n"},
 	"white space":      {header("Holdfast-Key", "k\u00a0"), header("Holdfast-Key", "k "), header(jsapi.HdrMsgID, "\tm")},
 	"UTF-8":            {header("Holdfast-Key", "k\xff")},
 	"is repeated":      {header(jsapi.HdrMsgID, "a", jsapi.HdrMsgID, "b")},
