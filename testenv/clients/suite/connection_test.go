@@ -133,6 +133,21 @@ func TestConfiguredURLsComeFirst(t *testing.T) {
 	}
 }
 
+func TestOneURLLeadsToTheOtherServers(t *testing.T) {
+	t.Parallel()
+	serve := adding(anonymous)
+	theirs := startServers(t, external.JetStreamOff, serve, serve) //nolint:gocritic // only a cluster announces addresses
+	attachNode(t, theirs)
+	server := theirs.Servers[0].Client
+	together(t, libraries(), func(t *testing.T, l language) {
+		q, link := newQueueAt(t, "nats://"+server), proxy.Start(t, server)
+		p := q.launch(l, via(link))
+		p.enqueue("echo", "before", nil)
+		link.Close()
+		p.enqueue("echo", "after", nil)
+	})
+}
+
 func TestFrozenConnectionIsReplaced(t *testing.T) {
 	t.Parallel()
 	together(t, libraries(), func(t *testing.T, l language) {

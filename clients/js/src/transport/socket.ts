@@ -93,7 +93,14 @@ export async function open(
   const transport = new SocketTransport(names);
   nats.setTransportFactory({ factory: () => transport });
   // The link reconnects and pings: nats.js would keep old credentials, and take a slow link for a dead one.
-  const managed = { servers: address, timeout, reconnect: false, ignoreClusterUpdates: true, pingInterval: 2 ** 31 - 1 };
+  // It also dials the announced servers. With ignoreClusterUpdates, nats.js would hide their addresses.
+  const managed = {
+    servers: address,
+    timeout,
+    reconnect: false,
+    waitOnFirstConnect: () => false,
+    pingInterval: 2 ** 31 - 1,
+  };
   try {
     const nc = await nats.NatsConnectionImpl.connect({ ...options, ...managed });
     // The limits of the account follow the handshake, and have arrived after one more round trip.
