@@ -26,6 +26,7 @@ type Ref[A, R any] struct {
 	client *Client
 	task   *Task[A, R]
 	byID   *Request // with the ID and tenant
+	tenant *string  // that the job with Seq must have, or nil for any tenant
 	bound  origin
 }
 
@@ -57,8 +58,12 @@ func (t *Task[A, R]) ByUnique(ctx context.Context, c *Client, name string, tenan
 	return t.byOrigin(c, info.origin()), nil
 }
 
-// BySeq refers to the job with the sequence that [Ref.Seq] or [Job.Seq] had.
+// BySeq refers to the job with the sequence that [Ref.Seq] or [Job.Seq] had. If the task has a default [Tenant], BySeq is
+// [Task.BySeqInTenant] with that tenant.
 func (t *Task[A, R]) BySeq(c *Client, seq uint64) *Ref[A, R] {
+	if tenant := t.template.Header(hdrTenant); tenant != "" {
+		return t.BySeqInTenant(c, seq, tenant)
+	}
 	return &Ref[A, R]{Seq: seq, client: c, task: t}
 }
 
@@ -67,6 +72,12 @@ func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, r
 	switch {
 	case r.task.template.err != nil:
 		return r.task.template.err
+	case r.tenant != nil:
+		checked, err := r.checkTenant(ctx)
+		if err != nil {
+			return err
+		}
+		return checked.call(ctx, verb, request, reply)
 	case r.byID == nil:
 		request.Seq, request.Follow = r.Seq, true
 		request.origin = r.origin()
@@ -104,7 +115,8 @@ func (r *Ref[A, R]) awaitShared(ctx context.Context, waits *resultWaits) *jobInf
 		defer cancel()
 	}
 	job := r.origin()
-	if r.byID != nil || r.task.template.err != nil { // a shared request needs a valid task and the job's sequence
+	// A shared request needs a valid task and the job's sequence, and checks no tenant.
+	if r.byID != nil || r.tenant != nil || r.task.template.err != nil {
 		var info jobInfo
 		if err := r.call(ctx, "INFO", apiRequest{}, &info); err != nil {
 			return nil

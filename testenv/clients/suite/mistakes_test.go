@@ -51,13 +51,13 @@ func sameIDInTwoTenants(q queue, p *program) {
 func jobOfAnotherTenant(q queue, p *program) {
 	j := p.enqueue("echo", 1, object{"tenant": "bolt"})
 	p.manage("purge", object{"tenant": ""}).fails("invalid")
-	if p.name != "go" { // it has no null, and BySeq takes no tenant
+	if p.name != "go" { // it has no null
 		p.manage("purge", object{"tenant": nil}).fails("invalid")
-		for _, do := range []string{"info", "result", "cancel"} {
-			p.send(do, object{"seq": j.Seq, "tenant": "acme"}).fails("unknown_job", "acme")
-		}
-		equal(q.t, "the tenant's own job", p.send("info", object{"seq": j.Seq, "tenant": "bolt"}).job().Seq, j.Seq)
 	}
+	for _, do := range []string{"info", "result", "cancel"} {
+		p.send(do, object{"seq": j.Seq, "tenant": "acme"}).fails("unknown_job", "acme")
+	}
+	equal(q.t, "the tenant's own job", p.send("info", object{"seq": j.Seq, "tenant": "bolt"}).job().Seq, j.Seq)
 	equal(q.t, "stored jobs", q.state("").Messages, 1)
 }
 

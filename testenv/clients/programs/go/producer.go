@@ -163,6 +163,8 @@ func (p *program) find(client *holdfast.Client, c *command) *rawRef {
 	switch task := newRawTask(c.Queue, "any"); {
 	case c.JobID != "":
 		return task.ByID(client, c.JobID, holdfast.Tenant(c.Tenant))
+	case c.Handle == 0 && c.Tenant != "":
+		return task.BySeqInTenant(client, c.Seq, c.Tenant)
 	case c.Handle == 0:
 		return task.BySeq(client, c.Seq)
 	}
