@@ -20,8 +20,8 @@ const maxTestRuns = 10_000
 //
 // Jobs go through the same JSON, middleware and steps as on a server, and follow its rules for IDs, unique names,
 // priorities, keys, fan-outs, workflows and failure tasks. Time is skipped: when no job is ready, the one that is due first
-// runs. Invalid options and schedules are rejected. Unless it comes from [NewStrictTestClient], schedules never fire, and
-// TTLs, timeouts and size limits are not enforced. [Client.Work] runs no jobs, and returns when its context ends.
+// runs. Invalid options and schedules are rejected, and TTLs, timeouts and size limits apply. Schedules fire only in a client
+// from [NewStrictTestClient]. [Client.Work] runs no jobs, and returns when its context ends.
 type TestClient struct {
 	*Client
 
@@ -42,9 +42,8 @@ func NewTestClient(options ...ClientOption) *TestClient {
 }
 
 // NewStrictTestClient returns a test client that follows the server where the default takes shortcuts. Failed attempts are
-// retried after their backoff, and only a job that dies stops [TestClient.Drain]. TTLs, timeouts and size limits apply, the
-// holder of a key inherits priority, and schedules fire in [TestClient.Advance]. It rejects every value that JSON changes,
-// where other clients only warn.
+// retried after their backoff, and only a job that dies stops [TestClient.Drain]. Schedules fire in [TestClient.Advance].
+// It rejects every value that JSON changes, where other clients only warn.
 func NewStrictTestClient(options ...ClientOption) *TestClient {
 	c := NewTestClient(options...)
 	c.strict, c.memory.strict = true, true
@@ -189,10 +188,7 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, request := range jobs {
-		request.err = cmp.Or(m.client.conn.optionsErr, checkJobHeaders(request.headers))
-		if request.err == nil && m.strict {
-			request.err = checkJobSize(request)
-		}
+		request.err = cmp.Or(m.client.conn.optionsErr, checkJobHeaders(request.headers), checkJobSize(request))
 		if request.err == nil {
 			m.storeJob(request)
 		}
@@ -251,7 +247,7 @@ func (m *memory) checkNames(job, original *memoryJob) error {
 func (m *memory) addJob(job, replaced *memoryJob) {
 	switch {
 	case replaced == nil:
-	case replaced.finishes(), m.strict && replaced.State == "running":
+	case replaced.finishes(), replaced.State == "running":
 		replaced.replaced = true
 		replaced.headers = slices.Clone(replaced.headers).without(hdrUnique)
 		if replaced.isSuperseded() && replaced.waitsEndlessly() {
@@ -291,7 +287,7 @@ func (m *memory) newJob(r *Request) *memoryJob {
 	}
 	job.MaxAttempts, _ = strconv.Atoi(r.Header(hdrMaxAttempts))
 	job.MaxAttempts = cmp.Or(job.MaxAttempts, testAttempts)
-	if ttl := parseDuration(r.Header(hdrTTL)); ttl > 0 && m.strict {
+	if ttl := parseDuration(r.Header(hdrTTL)); ttl > 0 {
 		job.expires = m.now.Add(ttl)
 	}
 	if longest := r.Header(hdrMaxDelay); longest != "" {
@@ -523,7 +519,7 @@ func (m *memory) deliverSignal(job *memoryJob, request *apiRequest) (answer sign
 	if name := cmp.Or(request.Topic, request.Name); isBadName(name) || !isWord(name, "") {
 		return answer, rejectedf("invalid name %.64q: use 1 to 255 bytes without spaces", name)
 	}
-	if err := job.checkInputSize(request); err != nil && m.strict {
+	if err := job.checkInputSize(request); err != nil {
 		return answer, err
 	}
 	answer = (signalReply{job.storeInput(m.now, request)})
@@ -532,7 +528,7 @@ func (m *memory) deliverSignal(job *memoryJob, request *apiRequest) (answer sign
 }
 
 func (m *memory) cancelOne(job *memoryJob, reason string) {
-	if m.strict && job.State == "running" {
+	if job.State == "running" {
 		job.stop(ErrCancelled)
 	}
 	m.endJob(job, stateCancelled, reason)

@@ -145,7 +145,7 @@ func (m *memory) answerAsk(queue string, request *apiRequest) (reply signalReply
 	}
 	ask := job.findAsk(request.Ask)
 	switch {
-	case len(request.Value) > testMaxValue && m.strict:
+	case len(request.Value) > testMaxValue:
 		return reply, rejectedf("an answer holds 4 MiB; send a reference")
 	case ask.state == askAnswered || (ask.answer != nil && !job.ended()):
 		return signalReply{Duplicate: true}, nil

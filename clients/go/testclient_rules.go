@@ -153,13 +153,9 @@ func (w *memoryWorkflow) checkInputSize(request *apiRequest) error {
 	return nil
 }
 
-// checkReplySize returns the answer to a reply that saves too much, or "". Unless the client is strict, it checks
-// only single values.
+// checkReplySize returns the answer to a reply that saves too much, or "".
 func (r *memoryRun) checkReplySize(sent *reply) string {
-	w, resultLimit := r.stored, testMaxValue
-	if r.strict {
-		resultLimit = r.settings.resultLimit(r.stored.queue)
-	}
+	w, resultLimit := r.stored, r.settings.resultLimit(r.stored.queue)
 	ackTooLarge := strings.HasPrefix(sent.body, "+ACK ") && len(sent.body) > len("+ACK ")+resultLimit
 	doneTooLarge := strings.HasPrefix(sent.body, "+DONE ") && len(ackedResult(sent.body)) > testMaxValue
 	if ackTooLarge || doneTooLarge {
@@ -180,9 +176,6 @@ func (r *memoryRun) checkReplySize(sent *reply) string {
 		if answer := w.checkAsk(&entry, &options); answer != "" {
 			return answer
 		}
-	}
-	if !r.strict {
-		return ""
 	}
 	for _, line := range w.lines {
 		size += len(line)

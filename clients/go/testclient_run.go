@@ -47,12 +47,12 @@ func (m *memory) startTime(job *memoryJob) time.Time {
 	return laterOf(m.now, laterOf(job.Due, m.holds.until(job)))
 }
 
-// effectivePriorities returns a function that gives the priority at which a job runs. In a strict test client, a job with a
-// key inherits the highest priority of the jobs that have the same key.
+// effectivePriorities returns a function that gives the priority at which a job runs. A job with a key inherits the highest
+// priority of the jobs that have the same key.
 func (m *memory) effectivePriorities() func(*memoryJob) Priority {
 	highest := map[[3]string]Priority{}
 	for _, job := range m.open {
-		if key := [3]string{job.queue, job.Tenant, job.Key}; m.strict && job.Key != "" {
+		if key := [3]string{job.queue, job.Tenant, job.Key}; job.Key != "" {
 			highest[key] = max(highest[key], job.Priority)
 		}
 	}
@@ -62,7 +62,8 @@ func (m *memory) effectivePriorities() func(*memoryJob) Priority {
 }
 
 // fireTimer expires one job or fires one schedule, whichever is earlier, and reports whether it did. It considers only
-// events up to the time end, and up to when the job next is due. next may be nil. If end is zero, schedules do not fire.
+// events up to the time end, and up to when the job next is due. next may be nil. Schedules fire only in a strict test client,
+// and not if end is zero.
 func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 	until := end
 	if next != nil && (end.IsZero() || m.startTime(next).Before(end)) {
@@ -75,7 +76,7 @@ func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 		}
 	}
 	switch schedule := m.schedules.firstUntil(until); {
-	case schedule != nil && !end.IsZero() && (expired == nil || schedule.next.Before(until)):
+	case m.strict && schedule != nil && !end.IsZero() && (expired == nil || schedule.next.Before(until)):
 		m.now = laterOf(m.now, schedule.next)
 		m.storeJob(m.schedules.fire(schedule, m.now))
 	case expired != nil:
@@ -93,7 +94,7 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	stored := m.nextJob(handlers)
-	for m.strict && m.fireTimer(stored, end) {
+	for m.fireTimer(stored, end) {
 		stored = m.nextJob(handlers)
 	}
 	if stored == nil || (!end.IsZero() && laterOf(stored.Due, m.holds.until(stored)).After(end)) {
@@ -141,9 +142,8 @@ type memoryRun struct {
 
 // execute runs the handler, and returns its error. A strict test client returns the error only if the job is dead.
 func (r *memoryRun) execute() error {
-	if deadline, _ := r.job.ctx.Deadline(); r.strict {
-		defer time.AfterFunc(time.Until(deadline), func() { r.job.stop(errTimeout) }).Stop()
-	}
+	deadline, _ := r.job.ctx.Deadline()
+	defer time.AfterFunc(time.Until(deadline), func() { r.job.stop(errTimeout) }).Stop()
 	r.job.run()
 	r.mu.Lock()
 	defer r.mu.Unlock()

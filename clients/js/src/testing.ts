@@ -25,8 +25,7 @@ export class TestClient {
 
   /**
    * @param options.strict Follows the server where the default takes shortcuts: failed attempts are retried after their
-   * backoff, TTLs and timeouts apply, the holder of a key inherits priority, and schedules fire in `advance`. It also
-   * rejects what would only get a warning: a value that JSON changes, and a filter with an undefined condition.
+   * backoff, and schedules fire in `advance`. It also rejects a value that JSON changes, which would only get a warning.
    */
   constructor(holdfast: Holdfast, options: { strict?: boolean | undefined } = {}) {
     checkOptions(options, ["strict"]);

@@ -376,7 +376,7 @@ const testClients = new Map<string, [Holdfast, TestClient]>();
 function testClient({ queue }: Command): [Holdfast, TestClient] {
   if (!testClients.has(queue)) {
     const holdfast = new Holdfast();
-    testClients.set(queue, [holdfast, new TestClient(holdfast, { strict: true })]);
+    testClients.set(queue, [holdfast, new TestClient(holdfast, { strict: !process.env.NOT_STRICT })]);
   }
   return testClients.get(queue)!;
 }

@@ -74,7 +74,7 @@ test("jobs run by time, priority and key, and duplicates are not stored", async 
   await task.enqueue("debounced", { debounce: { name: "d", delay: "1m" } });
   await jobs.drain();
   assert.deepEqual([second.seq, second.duplicate], [first.seq, true]);
-  assert.deepEqual(ran, ["unique", "first of key", "second of key", "debounced", "delayed"]);
+  assert.deepEqual(ran, ["first of key", "second of key", "unique", "debounced", "delayed"]);
 });
 
 test("a workflow repeats no step", async () => {

@@ -595,7 +595,8 @@ def drain(command: Command) -> Any:
 
 def test_client(command: Command) -> tuple[Holdfast, TestClient]:
     own = Holdfast()
-    return test_clients.setdefault(command["queue"], (own, TestClient(own, strict=True).__enter__()))
+    strict = not os.environ.get("NOT_STRICT")
+    return test_clients.setdefault(command["queue"], (own, TestClient(own, strict=strict).__enter__()))
 
 
 def work(jobs: Queue, command: Command) -> None:

@@ -30,6 +30,29 @@ func TestTestClientsAgreeWithTheServer(t *testing.T) {
 	})
 }
 
+// TestDefaultTestClientsIgnoreNoOption leaves out only the cases that depend on the shortcuts of a default test client.
+func TestDefaultTestClientsIgnoreNoOption(t *testing.T) {
+	t.Parallel()
+	cases := slices.DeleteFunc(slices.Concat(parityCases, largeValueCases), func(c parityCase) bool {
+		return slices.Contains(needStrict, c.name)
+	})
+	together(t, languages, func(t *testing.T, l language) {
+		q := newQueue(t)
+		playCases(q, q.start(l, "TEST_CLIENT=1", "NOT_STRICT=1", "NATS_URL=not a URL"), true, cases)
+	})
+}
+
+// needStrict has the cases that need retries after a backoff, the firing of a schedule, or a list of the unfinished jobs.
+var needStrict = []string{
+	"a schedule fires, and skips while its job waits",
+	"a retry keeps its steps",
+	"the last attempt, and the failure task",
+	"a backoff keeps the key, until run now",
+	"the handler's delay replaces the backoff",
+	"a job that has ended",
+	"a firing has its time, also after a redrive",
+}
+
 var needLevel16 = []string{
 	"a cancelled step keeps its output",
 	"a replaced workflow finishes",

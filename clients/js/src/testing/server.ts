@@ -397,9 +397,7 @@ export class FakeServer implements Transport, Leases {
     const at = headers["Holdfast-Deliver-At"];
     const due = at ? this.now + Math.max(Date.parse(at) - Date.now(), 0) : this.#after(headers["Holdfast-Delay"]);
     const task = wire.taskOf(subject, queue.tenantToken ?? 0);
-    // The TTL of other jobs is ignored, so that drain can skip their delays.
-    const { isWorkflow, onFailure } = queue.tasks.get(task) ?? {};
-    const expires = this.#after(((this.strict || isWorkflow || onFailure) && headers["Nats-TTL"]) || "forever");
+    const expires = this.#after(headers["Nats-TTL"] ?? "forever");
     const job = { seq: this.jobs.length + 1, queue, subject, task, headers, payload, due, expires, runs: 0, errors: [] };
     return {
       ...job,
@@ -459,7 +457,6 @@ export class FakeServer implements Transport, Leases {
 
   #replace(job: FakeJob): void {
     if (!finishes(job) && !job.run) return this.#end(job, { state: "cancelled", reason: "replaced" });
-    if (!finishes(job) && !this.strict) return;
     job.replaced = true;
     delete job.headers["Holdfast-Unique"];
     // It runs once more, and is cancelled when it waits again.
@@ -666,7 +663,7 @@ export class FakeServer implements Transport, Leases {
     // The holder of a key runs at the highest priority that waits behind it.
     const ofKeys = new Map<FakeJob[], number>();
     const rank = (job: FakeJob) => {
-      if (!this.strict || !job.headers["Holdfast-Key"]) return priority(job);
+      if (!job.headers["Holdfast-Key"]) return priority(job);
       const line = this.#sharing(job, "Holdfast-Key");
       const highest = ofKeys.get(line) ?? Math.max(...line.filter(({ end }) => !end).map(priority));
       ofKeys.set(line, highest);
@@ -711,7 +708,7 @@ export class FakeServer implements Transport, Leases {
     const run = (job.run = new Run(job.queue.tasks.get(job.task)!, delivery, this, this.#clock(until)));
     const running = platform.inFreshContext?.(() => run.execute()) ?? run.execute();
     this.#active.add(running);
-    const timeout = this.strict && job.headers["Holdfast-Timeout"];
+    const timeout = job.headers["Holdfast-Timeout"];
     const cancelTimer =
       timeout && systemClock.after(Math.min(toMillis(timeout, ""), 2 ** 31 - 1), () => run.stop("timeout"));
     const outcome = await running;

@@ -52,12 +52,11 @@ _MAX_RUNS = 10_000
 class TestClient:
     """Keeps jobs in memory while its `with` block lasts: those of `client`, or else of every client in the process.
 
-    Jobs pass through real JSON, middleware and steps. IDs, unique names, keys, priorities, batches and failure tasks apply.
-    It rejects what a server with default settings would.
+    Jobs pass through real JSON, middleware and steps. IDs, unique names, keys, priorities, TTLs, timeouts, batches and
+    failure tasks apply. It rejects what a server with default settings would.
 
     With `strict`, it also follows the server where the default takes shortcuts: failed attempts are retried after their
-    backoff, TTLs and timeouts apply, the holder of a key inherits priority, and schedules fire in `advance`.
-    It also rejects what otherwise gets a warning: a value that JSON changes, and a filter that is None.
+    backoff, and schedules fire in `advance`. It also rejects a value that JSON changes, which otherwise gets a warning.
     """
 
     __test__ = False  # for pytest
@@ -132,13 +131,12 @@ class TestClient:
             with contextlib.suppress(RuntimeError):  # the run has just ended, and its loop is closed
                 loop.call_soon_threadsafe(task.cancel)
 
-        if self._memory.strict:
-            job._lease.on_stop = cancel
+        job._lease.on_stop = cancel
         return await _run.arun(job)
 
     def _timeout(self, job: Run) -> contextlib.ExitStack:
         stack = contextlib.ExitStack()
-        if self._memory.strict and (timeout := job.headers.get("Holdfast-Timeout")):
+        if timeout := job.headers.get("Holdfast-Timeout"):
             timer = threading.Timer(seconds(timeout), job._lease.stop, [Cause.TIMEOUT])
             timer.start()
             stack.callback(timer.cancel)

@@ -153,7 +153,11 @@ func (p *program) settings(c *command) []holdfast.ClientOption {
 }
 
 func (p *program) testClient(c *command) *holdfast.TestClient {
-	stored, _ := p.testClients.LoadOrStore(c.Queue, holdfast.NewStrictTestClient(p.settings(c)...))
+	create := holdfast.NewStrictTestClient
+	if os.Getenv("NOT_STRICT") != "" {
+		create = holdfast.NewTestClient
+	}
+	stored, _ := p.testClients.LoadOrStore(c.Queue, create(p.settings(c)...))
 	client, _ := stored.(*holdfast.TestClient)
 	return client
 }

@@ -274,7 +274,7 @@ class Memory(Connection):
 
     def _rank(self, job: Record) -> int:
         """The holder of a key runs at the highest priority that waits behind it."""
-        return max(other.priority for other in self._key_line(job)) if self.strict else job.priority
+        return max(other.priority for other in self._key_line(job))
 
     def _members(self, job: Record) -> list[Record]:
         return [member for batch in job.awaited for member in self._batches[job.scope, batch]]
@@ -558,7 +558,7 @@ class Memory(Connection):
         if at := headers.get("Holdfast-Deliver-At"):
             job.due = self._millis(_codec.parse_time(at))
         job.latest = self._after(headers.get("Holdfast-Max-Delay", "never"))
-        job.expires = self._after(headers.get("Nats-TTL", "never")) if self.strict else math.inf
+        job.expires = self._after(headers.get("Nats-TTL", "never"))
         if parent := headers.get("Holdfast-Parent"):
             job.parent = self.jobs[int(parent.split(".")[-4]) - 1]
         if job.parent and job.parent.held_key and job.parent.held_key == job.scoped("Holdfast-Key"):
@@ -601,7 +601,7 @@ class Memory(Connection):
                 job.latest = min(job.latest, replaced.latest)
             self._end(replaced, "cancelled", "replaced")
         elif replaced and replaced.state == "running":
-            replaced.replaced_in_run = self.strict
+            replaced.replaced_in_run = True
         elif replaced and not replaced.always_finishes and replaced.journal.waits_endlessly():
             replaced.journal.waits, replaced.due = [], self.now  # it is cancelled when it waits again
         job.due = min(job.due, job.latest)
@@ -709,7 +709,7 @@ class Memory(Connection):
             job.journal.note(self.now, kind="redrive")
 
     def _cancel_one(self, job: Record, reason: str = "") -> None:
-        if self.strict and job.lease and job.state == "running":
+        if job.lease and job.state == "running":
             job.lease.stop(Cause.CANCELLED)
         self._end(job, "cancelled", reason)
 
