@@ -110,7 +110,7 @@ test("a job is put off while its tool or its agent's name is gone, and continues
   const lacksName = /agent "support": .*pass \{ name: "agent" \} to runAgent, or raise the workflow's version/;
   for (const nested of [false, true]) {
     for (const isSaved of [false, true]) {
-      for (const kind of ["renamed", "removed", "schema", "agent"] as const) {
+      for (const kind of ["renamed", "removed", "schema", "agent", "reworded"] as const) {
         const script: Script = isSaved ? [[["refund", {}]], [["confirm", {}]], "Done"] : REFUND;
         const { env, mock, ran, refund, deploy, start, answer } = await prepare({ script, nested });
         const confirm = refund({ needsApproval: true, execute: () => "confirmed" });
@@ -122,6 +122,7 @@ test("a job is put off while its tool or its agent's name is gone, and continues
           removed: {},
           schema: { tools: { confirm, refund: refund({ inputSchema: z.object({ id: z.string() }) }) } },
           agent: { name: "support", system: "Sell more.", tools: { ...good.tools, added: refund() } },
+          reworded: { name: "support", prompt: "Sell", ...good },
         };
         deploy(bad[kind]);
         await answer(true);
@@ -129,7 +130,8 @@ test("a job is put off while its tool or its agent's name is gone, and continues
         const { heldBy, attempts } = await job.info();
         assert.deepEqual([heldBy, attempts, mock.requests.length], ["unreadable", 0, requests]);
         assert.deepEqual(ran, isSaved ? ["refund"] : []);
-        await assert.rejects(job.result(), kind === "agent" ? lacksName : lacksTool);
+        await assert.rejects(job.result(), kind === "agent" || kind === "reworded" ? lacksName : lacksTool);
+        assert.doesNotMatch(env.logged.join(), /may repeat work/);
         deploy(good);
         await finish();
         assert.deepEqual(ran, ["refund", "ended"]);
@@ -138,7 +140,7 @@ test("a job is put off while its tool or its agent's name is gone, and continues
   }
 });
 
-test("a tool that the model has made up, and an agent that a deploy adds, put no job off", async () => {
+test("a tool that the model has made up, and an agent that is added before it, put no job off", async () => {
   const { env, run, start } = await prepare();
   const { finish } = await start({ tools: {} });
   env.queue.workflow("w", async (_: void, job) => {
@@ -149,14 +151,14 @@ test("a tool that the model has made up, and an agent that a deploy adds, put no
 });
 
 type Member = (name: string, input?: Settings) => Promise<unknown>;
-type Team = (member: Member) => Promise<unknown>;
+type Team = (member: Member, job: Job) => Promise<unknown>;
 
-/** Runs the agents of `before`, and replays with those of `after`. Returns `heldBy` or the state, and the refunds. */
-async function changeTeam(before: Team, after: Team) {
-  const { env, ran, refund, run } = await prepare();
+/** Runs the agents of `before`, and replays with those of `after`. Returns `heldBy` or the state, and the refunds or requests. */
+async function changeTeam(before: Team, after: Team, script = REFUND) {
+  const { env, mock, ran, refund, run } = await prepare({ script });
   const deploy = (team: Team) =>
     env.queue.workflow("w", async (_: void, job) => {
-      await team((name, input) => run(job, "m", { name, tools: { refund: refund() }, ...input }));
+      await team((name, input) => run(job, "m", { name, tools: { refund: refund() }, ...input }), job);
       await job.waitFor("end");
     });
   const job = await deploy(before).enqueue();
@@ -165,7 +167,7 @@ async function changeTeam(before: Team, after: Team) {
   await job.signal("end");
   await env.jobs.drain();
   const { heldBy, state } = await job.info();
-  return [heldBy ?? state, ran.length];
+  return [heldBy ?? state, script === REFUND ? ran.length : mock.requests.length];
 }
 
 const onlyA: Team = (member) => member("a");
@@ -183,8 +185,25 @@ test("a parallel agent that has saved nothing waits for one with its prompt", as
   }
 });
 
-test("an agent that is added before one with its prompt is put off", async () => {
-  assert.deepEqual(await changeTeam(onlyA, bThenA), ["unreadable", 1]);
+test("a new agent waits for the slow replay of a parallel branch", async () => {
+  const late: Team = async (member, job) => {
+    for (let number = 0; number < 15; number++) await job.step(`load ${number}`, () => 1).then(() => sleep(100));
+    return member("a");
+  };
+  const both: Team = (member, job) => Promise.all([member("b", { prompt: "Check" }), late(member, job)]);
+  assert.deepEqual(await changeTeam(late, both), ["done", 2]);
+});
+
+test("an agent that is added before one with tool calls is put off", async () => {
+  for (const prompt of ["Go", "Check"]) {
+    const added: Team = (member) => member("b", { prompt }).then(() => member("a"));
+    assert.deepEqual(await changeTeam(onlyA, added), ["unreadable", 1]);
+  }
+});
+
+test("a new step does not hide a renamed agent", async () => {
+  const renamed: Team = (member, job) => job.step("load", () => 1).then(() => member("b", { prompt: "Check" }));
+  assert.deepEqual(await changeTeam(onlyA, renamed), ["unreadable", 1]);
 });
 
 test("the second run of an agent is recognized under a new name", async () => {
@@ -200,6 +219,6 @@ test("an agent is recognized by its messages without system prompts", async () =
     ];
     return member(name, { prompt: undefined, messages, allowSystemInMessages: true });
   };
-  assert.deepEqual(await changeTeam(team("a", "Go"), team("b", "Go")), ["unreadable", 1]);
-  assert.deepEqual(await changeTeam(team("a", "Go"), team("b", "Check")), ["done", 2]);
+  assert.deepEqual(await changeTeam(team("a", "Go"), team("b", "Go"), ["Done"]), ["unreadable", 1]);
+  assert.deepEqual(await changeTeam(team("a", "Go"), team("b", "Check"), ["Done"]), ["done", 2]);
 });

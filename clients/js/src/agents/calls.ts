@@ -6,7 +6,7 @@ import { encode } from "./values.js";
 
 /** Captures the name of the agent, and the number of its run under that name. */
 const FIRST_MODEL_STEP = /^(.*?)(?:#(\d+))?\/model$/s;
-/** A parallel agent has one second to begin. */
+/** A parallel agent must begin before the workflow has made no call for one second. */
 const POLLS = 20;
 const POLL_TIME = 50;
 
@@ -90,11 +90,18 @@ export class ToolCalls {
   }
 }
 
+/** The label of a tool's step or ask has a colon. */
+function hasCalledTools(saved: SavedCalls, firstStep: string): boolean {
+  const prefix = firstStep.slice(0, -"model".length);
+  return saved.names().some((name) => name.startsWith(prefix) && name.includes(":", prefix.length));
+}
+
 /**
- * Returns the digest of an agent's input. It puts the job off if a saved run with the same input does not begin.
- * The name alone proves nothing, because a deploy may add an agent, and a parallel one may begin late.
+ * Returns the digest of a new agent's input. It puts the job off if the agent may repeat a saved run that does not begin.
+ * That is a run with the same input, or a run of another agent that has called a tool. Such a run gets time to begin,
+ * because a parallel agent may begin late.
  */
-export async function checkNotRenamed(saved: SavedCalls, agents: Names, prefix: string, input: Message[]): Promise<string> {
+export async function checkNotRenamed(saved: SavedCalls, agents: Names, agent: string, input: Message[]): Promise<string> {
   const contents = input.filter(({ role }) => role !== "system").map(({ content }) => content);
   const digest = createHash("sha256")
     .update(JSON.stringify(encode(contents)))
@@ -103,13 +110,18 @@ export async function checkNotRenamed(saved: SavedCalls, agents: Names, prefix: 
   let polls = 0;
   for (const { name, value } of saved.list()) {
     const [, old, number = 1] = FIRST_MODEL_STEP.exec(name) ?? [];
-    if (old === undefined || !value.includes(`"digest":"${digest}"`)) continue;
-    for (; agents.count(old) < Number(number); polls++) {
+    if (old === undefined) continue;
+    const hasBegun = () => agents.count(old) >= Number(number);
+    if (hasBegun() || !value.includes('"digest":"')) continue;
+    const mayRepeat = value.includes(`"digest":"${digest}"`) || (old !== agent && hasCalledTools(saved, name));
+    while (mayRepeat && !hasBegun()) {
       if (polls === POLLS) {
         const remedy = `pass { name: "${old}" } to runAgent, or raise the workflow's version and branch on job.version`;
-        throw saved.putOff(`agent "${prefix}"`, `the job has saved its input under the name "${old}"; ${remedy}`);
+        throw saved.putOff(`agent "${agent}"`, `it would run in place of the saved agent "${old}"; ${remedy}`);
       }
+      const reached = saved.reached();
       await pause(POLL_TIME);
+      polls = saved.reached() === reached ? polls + 1 : 0;
     }
   }
   return digest;

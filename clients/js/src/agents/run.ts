@@ -100,6 +100,7 @@ export class AgentRun {
   readonly calls: ToolCalls;
   /** The names of this agent and of the others beside it. */
   readonly #agents: Names;
+  readonly #name: string;
   readonly #prefix: string;
   readonly #names = new Names();
   #fail!: (error: unknown) => void;
@@ -119,7 +120,8 @@ export class AgentRun {
     this.options = { topic, notify, approvalTimeout, modelTimeout };
     if (!agentsOfJobs.has(job)) agentsOfJobs.set(job, new Names());
     this.#agents = this.parent?.agents ?? agentsOfJobs.get(job)!;
-    this.#prefix = this.#agents.next(given.name ?? "agent");
+    this.#name = given.name ?? "agent";
+    this.#prefix = this.#agents.next(this.#name);
     this.calls = new ToolCalls(saved, this.#prefix);
     this.failure = new Promise((_, reject) => (this.#fail = reject));
   }
@@ -132,7 +134,7 @@ export class AgentRun {
   /** Returns the digest that the agent saves with its first reply, by which a later run recognizes it under a new name. */
   async identify(): Promise<string | undefined> {
     if (this.#names.count("model") > 1) return undefined;
-    return checkNotRenamed(this.saved, this.#agents, this.#prefix, this.input);
+    return checkNotRenamed(this.saved, this.#agents, this.#name, this.input);
   }
 
   /** Whether this run has passed the ask of a call. */

@@ -40,6 +40,10 @@ interface StepCall extends Tries {
 export interface SavedCalls {
   has(name: string): boolean;
   list(): { name: string; value: string }[];
+  /** Returns the names of the calls, and of the steps that have saved only calls inside them. */
+  names(): string[];
+  /** Counts the calls that this run has begun. */
+  reached(): number;
   /** Ends the run, because the code does not match these calls. Only a step's function may throw the error that it returns. */
   putOff(what: string, why: string): Error;
 }
@@ -151,6 +155,9 @@ export class Workflow {
     return {
       has: (name) => calls.has(prefix + name) || nests.has(prefix + name),
       list: () => own().map(({ name, value }) => ({ name: name.slice(prefix.length), value })),
+      names: () =>
+        [...calls.keys(), ...nests].filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length)),
+      reached: () => this.#used.size,
       putOff: (what, why) => {
         this.#pauseNest(what);
         return this.#misuse(what, new Unreadable(why));
@@ -234,7 +241,7 @@ export class Workflow {
   /** At the end of a step's first try, the steps inside it have been reached too. */
   #warnOfPassedSteps(name: string): void {
     const { unreached, history } = this.journal;
-    if (unreached === undefined || history.forgotten.size > 0) return;
+    if (unreached === undefined || history.forgotten.size > 0 || this.#unreadable) return;
     const risk = "if a deploy has renamed or added a step, old jobs may repeat work";
     const remedy = "raise the option version, and branch on job.version";
     this.host.warn(

@@ -20,6 +20,7 @@ from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.providers.openai import OpenAIProvider
 from support_desk import client_of
 
+from holdfast_mq import current_job
 from holdfast_mq.agents._approvals import DENIED
 from holdfast_mq.agents.openai import durable, run
 from holdfast_mq.agents.pydantic_ai import Durable
@@ -218,15 +219,18 @@ def test_an_agent_tool_that_gains_an_argument_puts_its_job_off(h: Harness, mock:
     assert (shop.handle.result(), shop.effects) == ("done", ["refund"])
 
 
-def test_a_renamed_agent_repeats_nothing(shop: Shop, caplog: pytest.LogCaptureFixture) -> None:
+@pytest.mark.parametrize("prompt", ["go", "reworded"])
+def test_a_renamed_agent_repeats_nothing(shop: Shop, caplog: pytest.LogCaptureFixture, prompt: str) -> None:
     shop.start("look", "refund", look=False, refund=True)
+    shop.prompt = prompt
     shop.name, shop.instructions, requests = "b", "Sell more.", len(shop.mock.requests)
     shop.deploy(look=False, refund=True, added=False)
     shop.answer(True)
     if shop.framework != "as_tool":  # its steps have the name of the tool
         assert (shop.is_put_off(), len(shop.mock.requests)) == (True, requests)
-        assert "the agent 'b' under the name 'a'; keep that name, or raise the workflow's version" in caplog.text
-        shop.name = "a"
+        assert "the new agent 'b' would run in place of the saved agent 'a'; keep that agent's name" in caplog.text
+        assert "may repeat work" not in caplog.text
+        shop.name, shop.prompt = "a", "go"
         shop.resume(look=False, refund=True)
     assert (shop.handle.result(), shop.effects) == ("done", ["look", "refund"])
 
@@ -258,9 +262,42 @@ def start_team(shop: Shop, *mains: Main) -> None:
     shop.h.client.drain()
 
 
-def test_an_added_agent_with_another_prompt_is_no_renamed_one(team: Shop) -> None:
+def test_an_agent_without_saved_tool_calls_may_be_removed(team: Shop) -> None:
+    start_team(team, member(team, "guard", "check"), member(team, "a", asks=True))
+    team.mock.scripts["report"] = [Turn("sent")]
+    team.main = in_sequence(member(team, "a"), member(team, "added", "report"))
+    team.answer(True)
+    assert (team.handle.result(), team.effects) == (["done", "sent"], ["refund"])
+
+
+def test_a_new_step_does_not_hide_a_renamed_agent(team: Shop) -> None:
     start_team(team, member(team, "a", asks=True))
-    team.main = in_sequence(member(team, "guard", "check"), member(team, "a"))
+
+    async def load() -> None:
+        job = current_job()
+        assert job
+        await job.astep("load", lambda: None)
+
+    team.main = in_sequence(load, member(team, "b", "check"))
+    team.answer(True)
+    team.h.client.advance("1m")
+    assert (team.is_put_off(), team.effects, len(team.mock.requests)) == (True, [], 1)
+
+
+def test_a_new_agent_waits_for_the_slow_replay_of_a_parallel_branch(team: Shop) -> None:
+    saved = member(team, "saved", asks=True)
+
+    async def late() -> Any:
+        job = current_job()
+        assert job
+        for number in range(15):
+            await job.astep(f"load {number}", lambda: None)
+            await asyncio.sleep(0.1)
+        return await saved()
+
+    start_team(team, late)
+    new = member(team, "new", "check")
+    team.main = lambda: asyncio.gather(new(), late())
     team.answer(True)
     assert (team.handle.result(), team.effects) == (["fine", "done"], ["refund"])
 
@@ -286,9 +323,10 @@ def test_a_parallel_agent_that_has_saved_nothing_waits_for_one_with_its_prompt(t
     assert (team.handle.result(), team.effects, len(team.mock.requests)) == (["done"] * 2, ["refund"] * 2, 4)
 
 
-def test_an_agent_that_is_added_before_one_with_its_prompt_is_put_off(team: Shop) -> None:
+@pytest.mark.parametrize("prompt", ["go", "check"])
+def test_an_agent_that_is_added_before_one_with_tool_calls_is_put_off(team: Shop, prompt: str) -> None:
     start_team(team, member(team, "a", asks=True))
-    team.main = in_sequence(member(team, "added"), member(team, "a"))
+    team.main = in_sequence(member(team, "added", prompt), member(team, "a"))
     team.answer(True)
     assert (team.is_put_off(), team.effects, len(team.mock.requests)) == (True, [], 1)
 
@@ -303,17 +341,18 @@ def test_the_second_run_of_an_agent_is_recognized_under_a_new_name(team: Shop) -
 @pytest.mark.parametrize("prompt", ["go", "check"])
 def test_an_agent_is_recognized_by_its_messages_without_system_prompts(team: Shop, prompt: str) -> None:
     async def chat(name: str, prompt: str) -> None:
-        refund, client = team._function("refund"), client_of(team.mock.url)
+        client, job = client_of(team.mock.url), current_job()
         if team.framework == "openai":
-            tools: Any = [agents.function_tool(refund, needs_approval=True)]
             items: Any = [{"role": "system", "content": name}, {"role": "user", "content": prompt}]
-            await run(agents.Agent(name, model=agents.OpenAIResponsesModel("mock", client), tools=tools), items)
+            await run(agents.Agent(name, model=agents.OpenAIResponsesModel("mock", client)), items)
         else:
             model = OpenAIChatModel("mock", provider=OpenAIProvider(openai_client=client))
-            tools = [pydantic_ai.Tool(refund, requires_approval=True)]
-            agent = pydantic_ai.Agent(model, name=name, tools=tools, capabilities=[Durable()])
+            agent = pydantic_ai.Agent(model, name=name, capabilities=[Durable()])
             await agent.run(message_history=[ModelRequest([SystemPromptPart(name), UserPromptPart(prompt)])])
+        assert job
+        await job.aask("send", "Send the reply?", type=bool)
 
+    team.mock.scripts["go"] = [Turn("done")]
     start_team(team, lambda: chat("a", "go"))
     team.main = lambda: chat("b", prompt)
     team.answer(True)

@@ -147,6 +147,10 @@ class Workflow:
         return self._is_behind(self._last_call) and self._journal.length == self._initial_length and not self._ended
 
     @property
+    def calls_reached(self) -> int:
+        return len(self._reached)
+
+    @property
     def _working(self) -> bool:
         """Whether a step runs, other than to await a durable call of its own."""
         return bool(self._running) and not self._running.keys() <= {self._reached[name][0] for name in self._open}
@@ -361,6 +365,8 @@ class Workflow:
 
     def _warn_of_passed_steps(self, name: str) -> None:
         """At the end of a step's try, the steps inside it have been reached too."""
+        if isinstance(self._error, Unreadable):  # the job is put off, and repeats nothing
+            return
         if self._is_behind(self._last_outcome) and name not in self._journal.names and not self._journal.forgot:
             problem = f"step {name!r} ran although the saved {self._last_outcome!r} was passed over"
             risk = "if a deploy has renamed or added a step, old jobs may repeat work"

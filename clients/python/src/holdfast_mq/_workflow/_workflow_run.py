@@ -140,6 +140,10 @@ class WorkflowRun:
         return self._workflow.replaying
 
     @property
+    def calls_reached(self) -> int:
+        return self._workflow.calls_reached
+
+    @property
     def saved_calls(self) -> dict[str, Entry]:
         return self._link.journal.calls
 

@@ -194,7 +194,7 @@ async def step(
     async def one_try() -> Any:
         nonlocal before
         if identity and branch.parent:
-            await identity.check(job, branch.prefix, branch.parent.counts)
+            await identity.check(job, branch.prefix, branch.parent.prefix, branch.parent.counts)
         if before is None:  # the changes of failed tries stay in the context
             before = snapshot(context)
         value = await body()
