@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -142,6 +143,32 @@ func checkWebhookRecipes(t *testing.T, c cluster, printLinks *exec.Cmd, newWorke
 
 	c.holdfast(t, "queue", "redrive", "HOOKS")
 	work(nil, "redriven", "workRedriven")
+
+	// Each tenant has its own IDs, so both events run.
+	shared := slices.Clone(links)
+	for _, tenant := range []string{"acme", "bolt"} {
+		for i, link := range shared {
+			links[i] = withTenant(t, c, link, tenant)
+		}
+		send("perTenant", senderSecret, 0)
+	}
+	work(nil, "perTenant", "perTenant")
+}
+
+// withTenant signs a link again, with a tenant.
+func withTenant(t *testing.T, c cluster, link, tenant string) string {
+	t.Helper()
+	parsed, err := url.Parse(link)
+	check(t, err)
+	query := parsed.Query()
+	query.Del("issued")
+	query.Del("expires")
+	query.Del("signature")
+	query.Set("tenant", tenant)
+	parsed.RawQuery = query.Encode()
+	sign := exec.CommandContext(bounded(t), filepath.Join(c.bin, "holdfast"), "link", "POST", parsed.String())
+	sign.Env = []string{"HOLDFAST_LINK_SECRET=" + linkSecret}
+	return strings.TrimSpace(succeed(t, sign))
 }
 
 func secretVariables(secret string) []string {

@@ -30,7 +30,7 @@ def on_stripe(job: Job, body: str, received_at: int) -> None:
         event = stripe.Webhook.construct_event(body, signature, os.environ["STRIPE_SECRET"], tolerance=300 + waited)
     except stripe.SignatureVerificationError:
         raise PermanentError("the signature is invalid or was too old") from None
-    on_event.using(id=f"stripe:{event.id}").enqueue(event.type, body)
+    on_event.using(id=f"stripe:{event.id}", tenant=job.tenant).enqueue(event.type, body)
 
 
 def stripe_link() -> str:
@@ -43,7 +43,8 @@ def on_github(job: Job, body: str) -> None:
     expected = "sha256=" + hmac.digest(os.environ["GITHUB_SECRET"].encode(), body.encode(), "sha256").hex()
     if not hmac.compare_digest(expected.encode(), job.headers.get("X-Hub-Signature-256", "").encode()):
         raise PermanentError("the signature is invalid")
-    on_event.using(id=f"github:{job.headers['X-GitHub-Delivery']}").enqueue(job.headers["X-GitHub-Event"], body)
+    delivery = job.headers["X-GitHub-Delivery"]
+    on_event.using(id=f"github:{delivery}", tenant=job.tenant).enqueue(job.headers["X-GitHub-Event"], body)
 
 
 def github_link() -> str:
@@ -65,7 +66,7 @@ def on_slack(job: Job, body: str, received_at: int) -> None:
     if not verifier.is_valid_request(body, job.headers):
         raise PermanentError("the signature is invalid or was too old")
     callback = json.loads(body)
-    on_event.using(id=f"slack:{callback['event_id']}").enqueue(callback["event"]["type"], body)
+    on_event.using(id=f"slack:{callback['event_id']}", tenant=job.tenant).enqueue(callback["event"]["type"], body)
 
 
 def slack_link() -> str:

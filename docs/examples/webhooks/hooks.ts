@@ -33,7 +33,7 @@ const onStripe = queue.task("stripe", { timeout: "1m" }, async ({ body, received
   } catch {
     throw new PermanentError("the signature is invalid or was too old");
   }
-  await onEvent.enqueue({ kind: event.type, body }, { id: `stripe:${event.id}`, reuseId: true });
+  await onEvent.enqueue({ kind: event.type, body }, { id: `stripe:${event.id}`, tenant: job.tenant, reuseId: true });
 });
 
 const stripeLink = () =>
@@ -45,7 +45,7 @@ const onGitHub = queue.task("github", { timeout: "1m" }, async ({ body }: { body
   if (!isGenuine) throw new PermanentError("the signature is invalid");
   const { "X-GitHub-Delivery": delivery, "X-GitHub-Event": kind } = job.headers;
   if (!delivery || !kind) throw new PermanentError("a header of GitHub is missing");
-  await onEvent.enqueue({ kind, body }, { id: `github:${delivery}`, reuseId: true });
+  await onEvent.enqueue({ kind, body }, { id: `github:${delivery}`, tenant: job.tenant, reuseId: true });
 });
 
 const gitHubLink = () =>
@@ -66,7 +66,8 @@ const onSlack = queue.task("slack", { timeout: "1m" }, async ({ body, receivedAt
   });
   if (!isGenuine) throw new PermanentError("the signature is invalid or was too old");
   const callback = JSON.parse(body) as { event_id: string; event: { type: string } };
-  await onEvent.enqueue({ kind: callback.event.type, body }, { id: `slack:${callback.event_id}`, reuseId: true });
+  const id = `slack:${callback.event_id}`;
+  await onEvent.enqueue({ kind: callback.event.type, body }, { id, tenant: job.tenant, reuseId: true });
 });
 
 const slackLink = () =>
