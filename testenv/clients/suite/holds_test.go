@@ -292,6 +292,9 @@ func spareUpstreams(t *testing.T, c *process.Cluster, selected []language, fault
 			eventually(t, func() error { return expect(u.served.Load() >= int64(slots), true) })
 			equal(t, "the last job waits for", u.info(u.backlog[jobs-1]).HeldBy, "hold")
 		}
+		if !u.inSteps && u.worker.name != "go" { // Go logs the attempt as a field
+			u.worker.awaitLog("failed and is held")
+		}
 		rejected, served := int(u.rejected.Load()), int(u.served.Load())
 		t.Logf("%s, in steps %v: %d calls rejected, and %d of another tenant served", u.worker.name, u.inSteps, rejected, served)
 		if rejected == 0 || rejected > slots+slots/5 || served < slots {

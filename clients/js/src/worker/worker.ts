@@ -7,7 +7,7 @@ import { performance, processWide, setImmediate } from "../runtime/globals.js";
 import type { Warn } from "../runtime/log.js";
 import { platform } from "../runtime/platform.js";
 import type { Declaration } from "../transport/setup.js";
-import { describeJob, describePutOff, describeUnread, putOff } from "../workflow/ending.js";
+import { describeJob, describePutOff, describeUnread, HELD, putOff } from "../workflow/ending.js";
 import { reportLeftovers } from "./leftovers.js";
 import type { WorkerOptions } from "./options.js";
 import type { QueueState } from "./queue.js";
@@ -299,7 +299,8 @@ export class Worker implements Leases {
       if (!outcome.failure) return;
       const { job } = run;
       const what = `job ${job.seq} of task ${task} in queue ${job.queue}`;
-      const how = outcome.body.startsWith("+TERM") ? "permanently" : `in attempt ${job.attempt}`;
+      const retried = outcome.headers.includes(HELD) ? "and is held" : `in attempt ${job.attempt}`;
+      const how = outcome.body.startsWith("+TERM") ? "permanently" : retried;
       const text = describe(outcome.failure.error, this.queue.client.fieldOptions.mask);
       this.#report("error", `${what} failed ${how}: ${text}`, outcome.failure.error, job);
     });

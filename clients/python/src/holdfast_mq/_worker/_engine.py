@@ -16,7 +16,7 @@ from typing import Any, TypedDict
 from .._runtime import _clock as time
 from .._runtime import _io, _sentry, _threads
 from .._runtime._io import log
-from .._transport._endings import Unreadable, describe_job, describe_put_off
+from .._transport._endings import HELD, Unreadable, describe_job, describe_put_off
 from .._transport._endpoint import Handlers
 from .._transport._lease import Lease
 from .._transport._wire import Duration, check_token, seconds
@@ -274,7 +274,8 @@ class Engine:
             return ending
         if isinstance(ending.error, _run.NotDeployed):
             return _run.Ending(self._put_off(lease, str(ending.error), ending.error.last_reply))
-        consequence = "permanently" if ending.body.startswith(b"+TERM") else f"in attempt {job.attempt}"
+        retried = "and is held" if HELD in ending.headers else f"in attempt {job.attempt}"
+        consequence = "permanently" if ending.body.startswith(b"+TERM") else retried
         _sentry.capture(ending.error)
         extra = {"mask": self._queue._field_options.mask}
         log.error("job %d (%s) failed %s", job.seq, lease.subject, consequence, exc_info=ending.error, extra=extra)
