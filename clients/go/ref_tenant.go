@@ -20,7 +20,8 @@ func (r *Ref[A, R]) checkTenant(ctx context.Context) (*Ref[A, R], error) {
 	switch {
 	case errors.Is(err, ErrUnknownJob), err == nil && info.Tenant != *r.tenant:
 		// One text for both cases does not reveal whether another tenant has the job.
-		return nil, fmt.Errorf("%w: queue %s has no job %d of the tenant %q", ErrUnknownJob, r.task.template.Queue, r.Seq, *r.tenant)
+		return nil, fmt.Errorf("%w: queue %s has no job %d of the tenant %q",
+			ErrUnknownJob, r.task.template.Queue, r.Seq, *r.tenant)
 	case err != nil:
 		return nil, err
 	}

@@ -20,8 +20,8 @@ const maxTestRuns = 10_000
 //
 // Jobs go through the same JSON, middleware and steps as on a server, and follow its rules for IDs, unique names,
 // priorities, keys, fan-outs, workflows and failure tasks. Time is skipped: when no job is ready, the one that is due first
-// runs. Invalid options and schedules are rejected, and TTLs, timeouts and size limits apply. Schedules fire only in a client
-// from [NewStrictTestClient]. [Client.Work] runs no jobs, and returns when its context ends.
+// runs. Invalid options and schedules are rejected, and TTLs, timeouts and size limits apply. Schedules fire only in a
+// client from [NewStrictTestClient]. [Client.Work] runs no jobs, and returns when its context ends.
 type TestClient struct {
 	*Client
 

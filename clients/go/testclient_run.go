@@ -62,8 +62,8 @@ func (m *memory) effectivePriorities() func(*memoryJob) Priority {
 }
 
 // fireTimer expires one job or fires one schedule, whichever is earlier, and reports whether it did. It considers only
-// events up to the time end, and up to when the job next is due. next may be nil. Schedules fire only in a strict test client,
-// and not if end is zero.
+// events up to the time end, and up to when the job next is due. next may be nil. Schedules fire only in a strict test
+// client, and not if end is zero.
 func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 	until := end
 	if next != nil && (end.IsZero() || m.startTime(next).Before(end)) {
