@@ -270,6 +270,22 @@ def test_an_agent_without_saved_tool_calls_may_be_removed(team: Shop) -> None:
     assert (team.handle.result(), team.effects) == (["done", "sent"], ["refund"])
 
 
+def test_a_renamed_sub_agent_with_another_prompt_is_put_off(team: Shop) -> None:
+    team.mock.scripts["outer"] = [Turn("", (("delegate", {}),)), Turn("done")]
+    model = OpenAIChatModel("mock", provider=OpenAIProvider(openai_client=client_of(team.mock.url)))
+    inner = member(team, "a", asks=True)
+
+    async def delegate() -> Any:
+        return await inner()
+
+    outer = pydantic_ai.Agent(model, name="outer", tools=[delegate], capabilities=[Durable()])
+    start_team(team, lambda: outer.run("outer"))
+    inner = member(team, "b", "check")
+    team.main = lambda: outer.run("outer")
+    team.answer(False)
+    assert (team.is_put_off(), team.effects, len(team.mock.requests)) == (True, [], 2)
+
+
 def test_a_new_step_does_not_hide_a_renamed_agent(team: Shop) -> None:
     start_team(team, member(team, "a", asks=True))
 

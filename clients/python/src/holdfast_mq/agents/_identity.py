@@ -63,7 +63,8 @@ class Identity(NamedTuple):
         if old.name == self.name or not first_step.startswith(prefix):
             return False
         # The label of a tool's step or ask has a colon. A tool that waits has saved only the calls inside its step.
-        names = (entry.outer or entry.name for entry in job._durable("step").saved_calls.values())
+        calls = job._durable("step").saved_calls.values()
+        names = (name for entry in calls for name in (entry.name, entry.outer))
         return any(name.startswith(prefix) and ":" in name.removeprefix(prefix) for name in names)
 
 
