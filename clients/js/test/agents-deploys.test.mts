@@ -222,3 +222,33 @@ test("an agent is recognized by its messages without system prompts", async () =
   assert.deepEqual(await changeTeam(team("a", "Go"), team("b", "Go"), ["Done"]), ["unreadable", 1]);
   assert.deepEqual(await changeTeam(team("a", "Go"), team("b", "Check"), ["Done"]), ["done", 2]);
 });
+
+/** Returns callbacks that run before the model's call, and record that. */
+function startCallbacks(ran: string[]): Settings {
+  const names = HAS_RULES ? ["onStart", "onStepStart"] : ["experimental_onStart", "experimental_onStepStart"];
+  return Object.fromEntries(names.map((name) => [name, () => ran.push(name.replace("experimental_", ""))]));
+}
+
+test("a renamed agent is put off before its callbacks run", async () => {
+  for (const nested of [false, true]) {
+    const { env, ran, refund, deploy, start, answer } = await prepare({ nested });
+    const good = { tools: { refund: refund({ needsApproval: true }) }, ...startCallbacks(ran) };
+    const { job, finish } = await start(good);
+    deploy({ ...good, name: "support" });
+    await answer(true);
+    await env.jobs.drain();
+    const { heldBy, attempts } = await job.info();
+    assert.deepEqual([heldBy, attempts, ran.splice(0)], ["unreadable", 0, ["onStart", "onStepStart"]]);
+    deploy(good);
+    await finish();
+    // The approval is followed by another call of generateText, which has its own start.
+    assert.deepEqual(ran.toSorted(), ["ended", "onStart", "onStepStart", "refund"]);
+  }
+});
+
+test("a new callback of a saved agent is no rename", async () => {
+  const ran: string[] = [];
+  const added: Team = (member) => member("b", startCallbacks(ran)).then(() => member("a"));
+  assert.deepEqual(await changeTeam(bThenA, added), ["done", 2]);
+  assert.ok(ran.includes("onStart"));
+});

@@ -146,6 +146,8 @@ export class AgentRun {
   async once(label: string, work: () => unknown, context?: unknown, signal?: unknown): Promise<unknown> {
     let hasRun = false;
     const step = this.job.nestingStep(this.name(label), async () => {
+      // A callback such as `onStart` runs before the first call of the model, and a renamed agent must not repeat it.
+      if (!this.saved.has(`${this.#prefix}/model`)) await this.identify();
       hasRun = true;
       const before = snapshot(context);
       const outcome = await scopes.run({ run: this, agents: new Names(), signal }, () => this.#attempt(work));

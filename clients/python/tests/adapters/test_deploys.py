@@ -391,6 +391,30 @@ def test_a_new_first_step_of_a_saved_agent_is_no_rename(h: Harness, mock: MockMo
     assert (team.handle.result(), team.effects) == (["done"] * 2, ["refund"] * 2)
 
 
+@pytest.mark.parametrize("in_parallel", [False, True])
+def test_a_renamed_agent_is_put_off_before_its_guardrail_runs(h: Harness, mock: MockModel, in_parallel: bool) -> None:
+    shop = Shop(h, mock, "openai")
+    model = agents.OpenAIResponsesModel("mock", client_of(mock.url))
+    mock.scripts["go"] = [Turn("", (("refund", {}),)), Turn("done")]
+
+    def check(*_: object) -> agents.GuardrailFunctionOutput:
+        shop.effects.append("check")
+        return agents.GuardrailFunctionOutput(None, False)
+
+    async def main() -> Any:
+        refund = agents.function_tool(shop._function("refund"), needs_approval=True)
+        guardrail: Any = agents.InputGuardrail(check, "check", in_parallel)
+        return (
+            await run(agents.Agent(shop.name, model=model, tools=[refund], input_guardrails=[guardrail]), "go")
+        ).final_output
+
+    shop.handle = h.start(main)
+    h.client.drain()
+    shop.name = "b"
+    shop.answer(True)
+    assert (shop.is_put_off(), shop.effects) == (True, ["check"])
+
+
 @pytest.mark.parametrize("renamed", ["first", "second"])
 def test_a_renamed_agent_with_a_session_or_behind_a_handoff_is_put_off(h: Harness, mock: MockModel, renamed: str) -> None:
     shop, session = Shop(h, mock, "openai"), agents.SQLiteSession("s")
