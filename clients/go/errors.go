@@ -27,7 +27,8 @@ var (
 	// ErrNotStored accompanies [ErrUnconfirmed] if the job is certainly not stored, as when there was no connection.
 	// [Task.EnqueueMany] and [Task.FanOut] return it only if that holds for all their jobs.
 	ErrNotStored = errors.New("holdfast: the job was not stored")
-	// ErrNoQueue means that no job queue takes the task's jobs.
+	// ErrNoQueue means that no job queue takes the task's jobs. If the user may not declare queues, the queue may only be
+	// unavailable.
 	ErrNoQueue = errors.New("holdfast: no queue")
 	// ErrPermission means that the NATS user lacks a permission.
 	ErrPermission = errors.New("holdfast: permission denied")

@@ -132,6 +132,7 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 		{denied, "", ErrPermission, "publish to q.number"},
 		{noResponders, `{"subjects":["other.>"]}`, ErrNoQueue, "holdfast queue edit Q"},
 		{noResponders, denied, ErrNoQueue, "holdfast queue add Q"},
+		{noResponders, denied, ErrNoQueue, "missing or unavailable; check /readyz"},
 		{noResponders, `{"error":{"err_code":10003,"description":"level 16","reason":"feature_level"}}`, ErrTooOld, "level 16"},
 	} {
 		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {

@@ -35,7 +35,7 @@ export class HoldfastError extends Error {
    * - `invalid`: an argument or option is wrong. Nothing was sent.
    * - `rejected`: the server rejected the request. Repeating it does not help, unless `tenantFull`.
    * - `unconfirmed`: there was no answer within `requestTimeout`. The request may have taken effect, unless `notStored`.
-   * - `no_queue`: no job queue takes the subject.
+   * - `no_queue`: no job queue takes the subject. If the user may not declare queues, the queue may only be unavailable.
    * - `permission`: the server denied the user or a subject.
    * - `too_old`: the server must be upgraded.
    * - `dead`, `cancelled`: the job ended without a result; see {@link JobFailedError}.

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeFields, toBytes } from "../src/codec/wire.js";
+import { HoldfastError } from "../src/errors.js";
 import { Producer } from "../src/transport/producer.js";
 import type { Reply, Request } from "../src/transport/transport.js";
 import { virtualTime } from "./clock.js";
@@ -9,7 +10,7 @@ const json = (body: object): Reply => ({ data: toBytes(JSON.stringify(body)), co
 const stored = (payloads: string[]) => json({ seqs: payloads.map(Number) });
 const SILENCE: Reply = { failure: "no_reply", detail: "timeout" };
 
-function setUp(answer: (payloads: string[], count: number, request: Request) => Reply) {
+function setUp(answer: (payloads: string[], count: number, request: Request) => Reply, denial?: Error) {
   const sent: { id: string | undefined; payloads: string[] }[] = [];
   const transport = {
     request(request: Request) {
@@ -20,7 +21,8 @@ function setUp(answer: (payloads: string[], count: number, request: Request) => 
     problem: () => Promise.resolve(undefined),
     close: () => Promise.resolve(),
   };
-  const declare = () => Promise.resolve({ subjects: ["q.>"], consumer: "workers", ack_wait: 0 });
+  const declare = () =>
+    denial ? Promise.reject(denial) : Promise.resolve({ subjects: ["q.>"], consumer: "workers", ack_wait: 0 });
   const producer = new Producer({ name: "Q", transport, patience: 15_000, declare, storedIn() {} });
   const store = (count: number, headers = "") =>
     Promise.all(Array.from({ length: count }, (_, i) => producer.store("q.t", headers, String(i)).then(({ seq }) => seq)));
@@ -96,4 +98,11 @@ test("a job is reported as not stored only if no try was written", async (t) => 
     assert.rejects(once, (error: Error) => !("notStored" in error) && error.message.includes("may be stored")),
     advance(16_000),
   ]);
+});
+
+test("a user who may only publish is told that the queue may be unavailable", async (t) => {
+  const advance = virtualTime(t);
+  const { store } = setUp(() => ({ failure: "no_responders", detail: "" }), new HoldfastError("permission", "denied"));
+  const message = /missing or unavailable.*\/readyz.*holdfast queue add Q.*denied/;
+  await Promise.all([assert.rejects(store(1), { code: "no_queue", message }), advance(16_000)]);
 });

@@ -15,7 +15,7 @@ from holdfast_mq._transport._producer import MAX_IN_FLIGHT, Outgoing, Producer, 
 from holdfast_mq._transport._session import LimitLowered
 from holdfast_mq._transport._settings import Settings
 from holdfast_mq._transport._transit import NoReply
-from holdfast_mq.errors import InvalidError, PermissionDeniedError
+from holdfast_mq.errors import InvalidError, NoQueueError, PermissionDeniedError
 
 
 class Scripted(Connection):
@@ -87,6 +87,17 @@ async def test_a_user_who_may_only_publish_outlasts_an_election(server: Scripted
     (await server.requests.get()).reply.set_exception(NoResponders())
     await server.store()
     assert await call == [Stored(3, False)]
+
+
+@scripted
+async def test_a_user_who_may_only_publish_is_told_that_the_queue_may_be_unavailable(server: Scripted) -> None:
+    async def request(subject: str, *_: Any) -> None:
+        raise PermissionDeniedError("denied") if "DECLARE" in subject else NoResponders()
+
+    with patch.object(server, "request", request):
+        [error] = await server.producer.enqueue([Outgoing("t", {}, b"1")], retry_for=0.5)
+    assert isinstance(error, NoQueueError) and error.not_stored
+    assert "missing or unavailable; check /readyz" in str(error) and "holdfast queue add Q" in str(error)
 
 
 @scripted

@@ -250,7 +250,9 @@ export class Producer {
       if (error.code === "unconfirmed") return;
       if (error.code === "rejected" && this.#hasStored) return {};
       if (error.code !== "permission") throw error;
-      const message = `no queue takes ${subject}; run "holdfast queue add ${name}", or let the library create it`;
+      // A queue without a leader has no responders either, and only the denied request could tell the difference.
+      const remedy = `check /readyz on the nodes, and if the queue is missing, run "holdfast queue add ${name}"`;
+      const message = `no queue answers on ${subject}: ${name} is missing or unavailable; ${remedy}, or let the library create it`;
       return { denied: new HoldfastError("no_queue", `${message} (${error.message})`) };
     }
     const { subjects = [], tenant_token: tenantToken = 0 } = declared;

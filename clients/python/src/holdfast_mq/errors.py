@@ -49,7 +49,7 @@ class UnconfirmedError(HoldfastError):
 
 
 class NoQueueError(HoldfastError):
-    """No job queue takes the job's subject."""
+    """No job queue takes the job's subject. If the user may not declare queues, the queue may only be unavailable."""
 
 
 class PermissionDeniedError(HoldfastError):

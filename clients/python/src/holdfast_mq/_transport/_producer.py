@@ -325,8 +325,10 @@ class Producer:
         except UnconfirmedError:
             raise problem from None
         except PermissionDeniedError as error:
-            remedy = f"create the queue with `holdfast queue add {name}`"
-            return NoQueueError(f"no queue takes {subject}: {remedy}. Declaring it failed: {error}")
+            # A queue without a leader has no responders either, and only the denied request could tell the difference.
+            cause = f"no queue answers on {subject}: {name} is missing or unavailable"
+            remedy = f"check /readyz on the nodes, and if the queue is missing, run `holdfast queue add {name}`"
+            return NoQueueError(f"{cause}; {remedy}. Declaring it failed: {error}")
         if not any(_wire.matches(pattern, subject) for pattern in layout.subjects):
             if subject.count(".") < (self.endpoint.tenant_token or 0):
                 raise NoQueueError(f"{name} does not take {subject}: give the job a tenant")
