@@ -409,8 +409,8 @@ func (l *enqueueLane) prepareRetry(m *enqueueMessage, cause error) error {
 	case err == nil && errors.Is(cause, nats.ErrNoResponders):
 		l.stall.Store(nil)
 	case errors.Is(err, ErrPermission): // the queue may be between two leaders, or a worker may be about to create it
-		m.denied = fmt.Errorf(`%w answers on %s: %s is missing or unavailable; check /readyz on the nodes, and if the queue `+
-			`is missing, run "holdfast queue add %s", or let this client create it (%s)`,
+		m.denied = fmt.Errorf(`%w answers on %s: %s is missing or unavailable; check /readyz on the nodes, and if the `+
+			`queue is missing, run "holdfast queue add %s", or let this client create it (%s)`,
 			ErrNoQueue, l.subject, l.queue, l.queue, err.Error())
 	case err != nil && !errors.Is(err, ErrUnconfirmed) && ctx.Err() == nil:
 		return err
