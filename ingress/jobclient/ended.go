@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
@@ -20,6 +21,9 @@ type SavedJobs struct {
 	Account string        `json:"account"`
 	Queue   string        `json:"queue"`
 	Jobs    []outcome.Job `json:"jobs"`
+	// Since and To bound the records that FindFirings reads. To is 0 for the first page.
+	Since time.Time `json:"since,omitzero"`
+	To    uint64    `json:"to,omitempty"`
 }
 
 // FindOutcomes returns the outcomes of the jobs that have one in the queue or in its history.

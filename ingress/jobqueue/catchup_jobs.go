@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
+	"github.com/holdfast-mq/holdfast/ingress/stream/publish"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -76,6 +77,8 @@ func (o *catchUpOp) visitJob(m *record.Message) {
 	switch since := o.outcomeOf(saved); {
 	case since.Kind == "" || q.restore.RepeatEnded:
 		q.history.Reopen(m.Seq)
+	case since.Kind == outcome.Fired:
+		publish.AdvanceSchedule(q.planned, m, &since)
 	case !isJob:
 		q.planned.Remove(m.Seq)
 	case since.Kind == outcome.Done:

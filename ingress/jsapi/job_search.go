@@ -4,6 +4,7 @@ package jsapi
 // a list, but not Data, and only the views that select stored jobs. Schedules are found only by their state.
 //
 // Sent for a queue's history or dead-letter stream, it finds messages of that stream, and takes only Text, From and To.
+// A history also takes Firings.
 type JobSearchRequest struct {
 	JobListRequest
 	// Text is a part of the job's payload or of one of its errors, in any case. It is not a pattern.
@@ -12,6 +13,8 @@ type JobSearchRequest struct {
 	To uint64 `json:"to,omitempty"`
 	// Group asks for JobSearchResponse.Groups. It needs a search of stored jobs.
 	Group bool `json:"group,omitempty"`
+	// Firings selects only the records of the jobs that schedules have enqueued. It needs a search of a history stream.
+	Firings bool `json:"firings,omitempty"`
 }
 
 // TextPlace is where a job has the text of a search. A job that has it in several places counts for the first of them.

@@ -24,6 +24,10 @@ func (s *Server) registerSavedJobs(routes *router) {
 		func(r *http.Request, c jobclient.Client, saved *jobclient.SavedJobs) (any, error) {
 			return c.FindOutcomes(r.Context(), saved)
 		}))
+	routes.handle("POST /restore-queue/firings", s.savedJobsHandler(
+		func(r *http.Request, c jobclient.Client, saved *jobclient.SavedJobs) (any, error) {
+			return c.FindFirings(r.Context(), saved)
+		}))
 	routes.handle("POST /restore-queue/erasures", s.savedJobsHandler(s.readQueueChanges))
 }
 

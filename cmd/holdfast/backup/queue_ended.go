@@ -70,6 +70,16 @@ func (c *QueueCmd) findEnded(ctx context.Context, env *shell.Env, q *foundQueue,
 			q.outcomes = append(q.outcomes, o)
 		}
 	}
+	fired, err := c.findFired(ctx, env, q, keepAlive)
+	if err != nil {
+		return fmt.Errorf("cannot find the firings of schedules since the backup: %w", err)
+	}
+	for _, o := range fired {
+		q.Ended[o.Kind] = append(q.Ended[o.Kind], o.Seq)
+	}
+	if c.SkipEnded {
+		q.outcomes = append(q.outcomes, fired...)
+	}
 	return nil
 }
 
@@ -191,6 +201,9 @@ func (c *QueueCmd) printEnded(env *shell.Env, q *foundQueue) {
 		if sequences := q.Ended[kind.kind]; len(sequences) > 0 {
 			env.Line("  %-18s  %d (%s)", kind.label, len(sequences), formatRuns(sequences))
 		}
+	}
+	if sequences := q.Ended[outcome.Fired]; len(sequences) > 0 {
+		env.Line("  The finished firings of these schedules: %s", formatRuns(sequences))
 	}
 }
 

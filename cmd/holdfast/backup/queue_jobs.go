@@ -31,6 +31,9 @@ type savedJob struct {
 	subject string
 	// deadline is the end of its TTL, or of its first wait for an event, or 0.
 	deadline int64
+
+	isSchedule bool
+	payload    []byte // of a schedule
 }
 
 // savedJobs collects the jobs of a queue from its rows, which come in key order.
@@ -54,6 +57,10 @@ func (j *savedJobs) addRow(key, value []byte) error {
 		text, _ := jsapi.HeaderGet(m.Header, jsapi.HdrTTL)
 		if ttl, _ := jsapi.ParseTTL(text); ttl > 0 {
 			job.deadline = jsapi.After(m.Time, int64(ttl))
+		}
+		_, job.isSchedule = jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTarget)
+		if job.isSchedule {
+			job.payload = bytes.Clone(m.Payload)
 		}
 		j.list = append(j.list, job)
 	case key[0] == 'Q' && bytes.Equal(key[5:], restored.StoredKey(restored.StateKey())):

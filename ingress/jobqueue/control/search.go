@@ -1,6 +1,7 @@
 package control
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"math"
@@ -35,6 +36,9 @@ func newSearchOp(st *leader.Stream, call *api.Call) (*searchOp, *jsapi.Error) {
 	o := &searchOp{stream: st, call: call}
 	if err := jsapi.DecodeStrict(call.Body, &o.req); err != nil {
 		return nil, err
+	}
+	if o.req.Firings && st.Config().HistoryFor() == "" {
+		return nil, badRequest(`"firings" needs a search of a history stream: send it with the name of that stream`)
 	}
 	var err *jsapi.Error
 	o.finder, err = newTextFinder(o.req.Text)
@@ -122,6 +126,9 @@ func SearchCompanion(st *leader.Stream, call *api.Call) {
 }
 
 func (o *searchOp) matchesRecord(_ *plan.Stream, m *record.Message) bool {
+	if o.req.Firings && !bytes.Contains(m.Payload, []byte(`"scheduled_at":`)) { // JSON escapes the quotes of a text
+		return false
+	}
 	var job struct {
 		Data   []byte           `json:"data"`
 		Errors []jsapi.JobError `json:"errors"`

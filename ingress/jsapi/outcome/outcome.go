@@ -21,6 +21,8 @@ const (
 	Running Kind = "running"
 	// Cancelled is a job that runs again although it was cancelled, and not purged. Of never returns it; see WasCancelled.
 	Cancelled Kind = "cancelled"
+	// Fired is a schedule that has fired. Of never returns it. Last has the ScheduledAt of its latest firing.
+	Fired Kind = "fired"
 )
 
 // A Job is a job of a backup.
@@ -41,6 +43,8 @@ type Outcome struct {
 	Last *jsapi.JobInfo `json:"last,omitempty"`
 	// FailureRan is set if the failure job of Last has not been lost.
 	FailureRan bool `json:"failure_ran,omitempty"`
+	// Unfinished is set with Fired if the job of the latest firing was purged or cancelled.
+	Unfinished bool `json:"unfinished,omitempty"`
 }
 
 // WasCancelled reports whether the job runs again although it was cancelled, and not purged.

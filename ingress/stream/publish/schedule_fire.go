@@ -22,7 +22,7 @@ type Firing uint8
 
 // The outcomes of Fire.
 const (
-	FiringStopped   Firing = iota // the schedule is no longer active
+	FiringStopped   Firing = iota // the schedule is no longer active, or has had this firing before a restore
 	FiringStored                  // a message was appended
 	FiringDuplicate               // a stored job has the schedule's Holdfast-Unique
 	FiringRejected                // see the error
@@ -76,6 +76,9 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 	t := s.Timeline()
 	if !a.isScheduleActive(s, m, now) {
 		s.MoveTimer(nextTimer(t, m, noFiring))
+		return FiringStopped, nil
+	}
+	if a.postponeRestored(s, m, due) {
 		return FiringStopped, nil
 	}
 	pattern, err := patternOf(dialectOf(a.target.Config), m)
