@@ -99,8 +99,9 @@ func (g *cluster) leaders(id string) []string {
 // The node that leads everything loses its hub link for good while Raft is healthy; once, so has another one before. A
 // node whose link lives leads within the bound, and clients of every hub go on, those of the ones without a link
 // included. No publish is answered twice.
+//
+// The test is not parallel, because the other clusters of this package would take the CPU time that its bound assumes.
 func TestLeaderWithoutHubLink(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		cut    []string // in this order; the last one leads
 		within time.Duration
@@ -109,7 +110,6 @@ func TestLeaderWithoutHubLink(t *testing.T) {
 		"two of three": {[]string{"n2", "n1"}, handedOn},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			g := newLinked(t, nil)
 			g.bootstrap("n1", "n2", "n3")
 			s := g.createQ(g.client("n3"), 3)
