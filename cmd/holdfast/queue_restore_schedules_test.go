@@ -101,11 +101,13 @@ func TestARestoreFindsAFiringBehindManyRecords(t *testing.T) {
 	ack, last := r.finishFirings()
 	r.shop.call("SCHEDULE", `{"name":"bill","action":"delete"}`, `"changed":true`)
 	r.shop.send(ack, "+ACK", "")
-	for range 5000 {
-		_, err := r.shop.js.PublishAsync("shop.bill", nil)
-		r.shop.must(err)
+	for range 10 { // the client limits its pending publishes
+		for range 500 {
+			_, err := r.shop.js.PublishAsync("shop.bill", nil)
+			r.shop.must(err)
+		}
+		<-r.shop.js.PublishAsyncComplete()
 	}
-	<-r.shop.js.PublishAsyncComplete()
 	r.want(shell.ExitOK, "cancel SHOP --filter shop.bill --force", "5000")
 	r.shop.call("SEARCH", `{"firings":true}`, "needs a search of a history stream")
 
@@ -113,5 +115,26 @@ func TestARestoreFindsAFiringBehindManyRecords(t *testing.T) {
 	r.want(shell.ExitOK, "resume SHOP")
 	if _, got := r.takeFiring(); !got.Equal(last.Add(time.Second)) {
 		t.Errorf("got the firing of %v, want the one after %v", got, last)
+	}
+}
+
+func TestARestoreMakesUpTheFiringBeforeAScheduleWasCreatedAgain(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	missed := time.Now().Add(10 * time.Second).Truncate(time.Second)
+	put := func(pattern string) {
+		r.shop.call("SCHEDULE", fmt.Sprintf(`{"name":"bill","pattern":%q,"subject":"shop.bill"}`, pattern), `"changed":true`)
+	}
+	put(fmt.Sprintf("%d * * * * *", missed.Second()))
+	file := r.backUp()
+	r.want(shell.ExitOK, "purge SHOP --force")
+	put("@at " + missed.Add(time.Second).Format(time.RFC3339))
+	ack, _ := r.takeFiring()
+	r.shop.send(ack, "+ACK", "")
+
+	r.restore(shell.ExitOK, file+" --replace-empty")
+	r.want(shell.ExitOK, "resume SHOP")
+	if _, got := r.takeFiring(); !got.Equal(missed) {
+		t.Errorf("got the firing of %v, want %v", got, missed)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -17,11 +18,15 @@ import (
 type Firing struct {
 	outcome.Job
 	ScheduledAt time.Time `json:"scheduled_at"`
+	// Earliest is the lowest ScheduledAt of the jobs with the same FiringKey.
+	Earliest time.Time `json:"earliest"`
 }
 
 // Firings has the latest firing for each FiringKey in a part of a history.
 type Firings struct {
 	Latest map[string]Firing `json:"latest"`
+	// FirstSeq is the first sequence of the whole history.
+	FirstSeq uint64 `json:"first_seq"`
 	// Next is the SavedJobs.To of the next page, or 0 after the last page.
 	Next uint64 `json:"next,omitempty"`
 }
@@ -31,9 +36,14 @@ func (f *Firings) Add(key string, firing Firing) {
 	if f.Latest == nil {
 		f.Latest = make(map[string]Firing)
 	}
-	if firing.ScheduledAt.After(f.Latest[key].ScheduledAt) {
-		f.Latest[key] = firing
+	if known, found := f.Latest[key]; found {
+		earliest := slices.MinFunc([]time.Time{known.Earliest, firing.Earliest}, time.Time.Compare)
+		if !firing.ScheduledAt.After(known.ScheduledAt) {
+			firing = known
+		}
+		firing.Earliest = earliest
 	}
+	f.Latest[key] = firing
 }
 
 // FiringKey is equal for a schedule and for the records of its jobs, which do not name their schedule.
@@ -55,6 +65,7 @@ func (c Client) FindFirings(ctx context.Context, saved *SavedJobs) (page Firings
 	if err != nil || history.Config.HistoryFor() != saved.Queue {
 		return page, err
 	}
+	page.FirstSeq = history.State.FirstSeq
 	var readErr error
 	scan := Scan{Stream: history.StreamInfo, To: saved.To, NewestFirst: true, firings: true}
 	scan.Passed = func(oldest *jsapi.StoredMsg) bool {
@@ -64,7 +75,9 @@ func (c Client) FindFirings(ctx context.Context, saved *SavedJobs) (page Firings
 		return false
 	}
 	err = c.RecordPreviews().ScanStream(ctx, scan, func(m *jsapi.StoredMsg) bool {
-		readErr = c.addFiring(ctx, &page, history.Config.Name, m)
+		if !m.Time.Before(saved.Since) {
+			readErr = c.addFiring(ctx, &page, history.Config.Name, m)
+		}
 		return readErr == nil
 	})
 	return page, cmp.Or(err, readErr)
@@ -82,7 +95,8 @@ func (c Client) addFiring(ctx context.Context, page *Firings, history string, pr
 		}
 		job, _ = DecodeRecord(m)
 	}
-	firing := Firing{Job: outcome.Job{Seq: job.Seq, Published: job.Published.UnixNano()}, ScheduledAt: job.ScheduledAt}
+	firing := Firing{Job: outcome.Job{Seq: job.Seq, Published: job.Published.UnixNano()}}
+	firing.ScheduledAt, firing.Earliest = job.ScheduledAt, job.ScheduledAt
 	page.Add(FiringKey(job.Subject, job.Tenant, job.Data), firing)
 	return nil
 }

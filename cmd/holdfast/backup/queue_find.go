@@ -56,6 +56,7 @@ type foundQueue struct {
 	saved      ingress.SavedQueue
 	jobs       []savedJob
 	hasHistory bool
+	lastRecord uint64 // the last sequence of the history
 	lineage    lineage.Lineage
 	erasures   erasure.Marks
 	undoneUpTo int64 // see restored.State
@@ -179,7 +180,7 @@ func (f *queueFinder) addStream(s ingress.SavedStream) error {
 		q.letterStream = s.ID
 	case d.Config.HistoryFor() == f.name:
 		q.Records += state.Messages
-		q.hasHistory = true
+		q.hasHistory, q.lastRecord = true, state.LastSeq
 	default:
 		return nil
 	}

@@ -37,7 +37,11 @@ func (c *QueueCmd) findFired(
 		firing := firings.Latest[jobclient.FiringKey(schedule.subject, schedule.Tenant, schedule.payload)]
 		if firing.Published > q.saved.Time {
 			last := &jsapi.JobInfo{Seq: firing.Seq, ScheduledAt: firing.ScheduledAt}
-			fired = append(fired, outcome.Outcome{Seq: schedule.Seq, Kind: outcome.Fired, Last: last})
+			o := outcome.Outcome{Seq: schedule.Seq, Kind: outcome.Fired, Last: last}
+			if firings.FirstSeq <= q.lastRecord+1 { // no record since the backup has expired
+				o.Earliest = firing.Earliest
+			}
+			fired = append(fired, o)
 			jobs = append(jobs, savedJob{Job: firing.Job})
 		}
 	}
@@ -64,6 +68,7 @@ func (c *QueueCmd) readFirings(ctx context.Context, q *foundQueue, keepAlive fun
 		for key, firing := range page.Latest {
 			all.Add(key, firing)
 		}
+		all.FirstSeq = page.FirstSeq
 		if err != nil || page.Next == 0 {
 			return all, err
 		}

@@ -45,6 +45,8 @@ type Outcome struct {
 	FailureRan bool `json:"failure_ran,omitempty"`
 	// Unfinished is set with Fired if the job of the latest firing was purged or cancelled.
 	Unfinished bool `json:"unfinished,omitempty"`
+	// Earliest is the time of the first firing that has ended since the backup. It is set with Fired, if it is known.
+	Earliest time.Time `json:"earliest,omitzero"`
 }
 
 // WasCancelled reports whether the job runs again although it was cancelled, and not purged.

@@ -23,7 +23,9 @@ func AdvanceSchedule(s *plan.Stream, m *record.Message, fired *outcome.Outcome) 
 	firings, last := rows.Get(m.Seq), fired.Last.ScheduledAt.UnixNano()+t.Ahead()
 	due := cmp.Or(firings.Next, firstFiring(t, pattern, m))
 	isEarlier := last+int64(time.Millisecond) <= due // see stampFiring
-	if isEarlier || (fired.Unfinished && last <= due) {
+	// A schedule that was created again after its purge has not had the firing that was due in between.
+	wasMissed := !fired.Earliest.IsZero() && fired.Earliest.UnixNano()+t.Ahead() > due
+	if isEarlier || wasMissed || (fired.Unfinished && last <= due) {
 		return
 	}
 	firings.Last, firings.Next = max(last, due), timetableOf(t, pattern, m.Time).Next(last, last)
