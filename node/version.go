@@ -8,7 +8,7 @@ import (
 
 // Version is the release that this source belongs to. Between releases it is the next one, followed by "-dev".
 // BuildVersion identifies the build.
-const Version = "0.9.0-dev"
+const Version = "0.10.0-dev"
 
 // pseudoVersion matches the module version of an untagged commit, and captures the commit.
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(\+dirty)?$`)

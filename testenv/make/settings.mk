@@ -22,8 +22,8 @@ vet lint apidiff test test-slow test-harnesses race sim install bin/holdfast: ex
 # The tests start Python a thousand times. Without cached bytecode, each start compiles the library again.
 unexport PYTHONDONTWRITEBYTECODE
 
-# The commits of all releases, oldest first: 0.1.0 to 0.8.0.
-RELEASES := 712a4be 1cea2d1 014a114 57e384f0 c63cfddc 744c599d 10605ea2 67732b96
+# The commits of all releases, oldest first: 0.1.0 to 0.9.0.
+RELEASES := 712a4be 1cea2d1 014a114 57e384f0 c63cfddc 744c599d 10605ea2 67732b96 652d410a
 upgrade hosts kubernetes: export PREVIOUS_RELEASE := $(lastword $(RELEASES))
 
 # Settings, all of which can be given on the command line.

@@ -1,5 +1,5 @@
 apiVersion: v2
 name: holdfast
 description: A durable, replicated job queue for NATS
-version: 0.9.0
-appVersion: 0.9.0
+version: 0.10.0
+appVersion: 0.10.0
