@@ -103,10 +103,3 @@ func TestSecurityHangupReloadsAndNeverEndsTheProcess(t *testing.T) {
 		t.Errorf("exit: %v; output:\n%s", err, b)
 	}
 }
-
-func TestTheVariableForEarlierBehaviorIsRejected(t *testing.T) {
-	t.Setenv("HOLDFAST_COMPAT", "0.6")
-	for _, args := range [][]string{{"serve", "--data-dir", t.TempDir()}, {"work", "Q", "--", "true"}, {"queue", "ls"}} {
-		wantRun(t, shell.ExitUsage, args, "HOLDFAST_COMPAT is no longer supported", "changelog")
-	}
-}

@@ -35,7 +35,7 @@ func (l *lease) ack(jobs context.Context, result []byte) error {
 }
 
 // sendResult sends as much of a result as the queue accepts. Only a rejection tells the worker that the queue has no
-// large results, or that the cluster is below feature level 16.
+// large results.
 func (l *lease) sendResult(jobs context.Context, result []byte) (reply string, err error) {
 	if len(result) == 0 || l.w.plainStream.Load() {
 		return l.confirm(jobs, l.message(jsapi.ReplyAck))
@@ -43,18 +43,10 @@ func (l *lease) sendResult(jobs context.Context, result []byte) (reply string, e
 	m, kept := l.resultMessage(result, jsapi.MaxJobValue)
 	reply, err = l.confirm(jobs, m)
 	remedy := ""
-	for _, lower := range []struct {
-		limit  int
-		remedy string
-	}{
-		{jsapi.JobLimitsBelow16().Result, "; feature level 16 raises the limit to 4 MiB"},
-		{jsapi.MaxJobResult, `; "holdfast queue edit --large-results" raises the limit`},
-	} {
-		if reply == jsapi.ReplyErrTooLarge && kept > lower.limit {
-			remedy = lower.remedy
-			m, kept = l.resultMessage(result, lower.limit)
-			reply, err = l.confirm(jobs, m)
-		}
+	if reply == jsapi.ReplyErrTooLarge && kept > jsapi.MaxJobResult {
+		remedy = `; "holdfast queue edit --large-results" raises the limit`
+		m, kept = l.resultMessage(result, jsapi.MaxJobResult)
+		reply, err = l.confirm(jobs, m)
 	}
 	if size := len(result); kept < size {
 		cause := fmt.Errorf("job %d: its result of %d bytes was %w to %d%s",

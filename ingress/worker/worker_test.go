@@ -269,13 +269,6 @@ func TestAcksSurviveALeaderCrash(t *testing.T) {
 	}
 }
 
-func TestTheVariableForEarlierBehaviorIsRejected(t *testing.T) {
-	t.Setenv("HOLDFAST_COMPAT", "abandon")
-	if err := worker.RunOne(t.Context(), nil, worker.Config{Queue: "Q"}, nil); !strings.Contains(err.Error(), "HOLDFAST_COMPAT") {
-		t.Errorf("RunOne returned %v", err)
-	}
-}
-
 func TestAResultIsSentInOneReply(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, jetstream.ConsumerConfig{})

@@ -68,7 +68,7 @@ func (r *runner) handle(ctx context.Context, job *worker.Job) ([]byte, error) {
 		r.log("Job %d on %s, attempt %d, %s: %s", job.Seq, job.Subject, job.Attempt,
 			time.Since(began).Round(time.Millisecond), summary)
 	}
-	const wasCut = "was cut to 4194304 bytes, or to 65536 if the queue has --no-large-results"
+	const wasCut = "was cut to 4194304 bytes, or to 65536 if the queue has no large results"
 	switch {
 	case err != nil:
 		return nil, loggedError{err}
