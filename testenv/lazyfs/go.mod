@@ -6,4 +6,4 @@ toolchain go1.27.5
 
 require github.com/hanwen/go-fuse/v2 v2.12.1
 
-require golang.org/x/sys v0.28.0 // indirect
+require golang.org/x/sys v0.51.0 // indirect
