@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 // defaultRequestTimeout is long enough for a leader election.
@@ -21,8 +23,9 @@ const defaultRequestTimeout = 15 * time.Second
 // messages. [Connect] and [New] return one.
 type Client struct {
 	backend        backend
-	conn           *conn      // without a transport in a test client
-	owned          *ownedConn // nil unless Connect has made the client
+	conn           *transport.Conn // without a link in a test client
+	ownsConn       bool            // Connect has made the client
+	optionsErr     error           // every call returns it
 	natsOptions    []nats.Option
 	domain         string
 	requestTimeout time.Duration
@@ -45,9 +48,9 @@ type Client struct {
 	outputBytes atomic.Int64 // in the output buffers of the running jobs
 }
 
-func (c *Client) isTestClient() bool { return c.conn.transport == nil }
+func (c *Client) isTestClient() bool { return c.conn.Link == nil }
 
-// A backend stores jobs and serves the job API. It is a publisher, which uses a server, or the memory of a [TestClient].
+// A backend stores jobs and serves the job API. It is a server, or the memory of a [TestClient].
 type backend interface {
 	// publish stores jobs that all have the same subject. It sets the seq or the err field of each.
 	publish(ctx context.Context, jobs []*Request)
@@ -65,29 +68,26 @@ func New(nc *nats.Conn, options ...ClientOption) *Client {
 	if nc == nil {
 		panic("holdfast: New needs a connection; check the error of nats.Connect, and that the server is running")
 	}
-	c := newClientOn(&borrowedConn{Conn: nc}, options)
+	c := newClientOn(transport.Borrow(nc, "").Link, options)
 	c.name = nc.Opts.Name
 	return c
 }
 
-// newClientOn returns a client that uses a transport. Invalid options fail each later call, because New returns no error.
-func newClientOn(t transport, options []ClientOption) *Client {
+// newClientOn returns a client that uses a link. Invalid options fail each later call, because New returns no error.
+func newClientOn(link transport.Link, options []ClientOption) *Client {
 	c := newClient(options)
-	c.attachTransport(t)
-	c.conn.optionsErr = c.checkOptions()
+	c.attach(transport.New(link, c.domain))
+	c.optionsErr = c.checkOptions()
 	if len(c.natsOptions) > 0 {
-		c.conn.optionsErr = invalidf("WithNATSOptions is for Connect; with New, pass the options to nats.Connect")
+		c.optionsErr = invalidf("WithNATSOptions is for Connect; with New, pass the options to nats.Connect")
 	}
 	return c
 }
 
-func (c *Client) attachTransport(t transport) {
-	c.conn = &conn{transport: t, api: apiPrefix}
-	c.conn.pinger = pinger{transport: t, window: &c.conn.window}
-	if c.domain != "" {
-		c.conn.api = "$JS." + c.domain + ".API."
-	}
-	c.backend = &publisher{conn: c.conn, client: c}
+func (c *Client) attach(conn *transport.Conn) {
+	s := &server{Client: c}
+	s.publisher = transport.Publisher{Conn: conn, FindQueue: s.findQueue}
+	c.conn, c.backend = conn, s
 }
 
 func (c *Client) checkOptions() error {
@@ -114,7 +114,7 @@ func rejectCompat() error {
 }
 
 func newClient(options []ClientOption) *Client {
-	c := &Client{conn: &conn{}, tenantTokens: map[string]int{}, requestTimeout: defaultRequestTimeout}
+	c := &Client{conn: &transport.Conn{}, tenantTokens: map[string]int{}, requestTimeout: defaultRequestTimeout}
 	for _, option := range options {
 		option(c)
 	}
@@ -196,14 +196,14 @@ func (c *Client) callAPI(ctx context.Context, verb, queue string, request *apiRe
 	for try := 0; ; try++ {
 		if size := len(request.Value) + len(request.Data); size > 0 {
 			queued := time.Now()
-			request.flight = c.conn.window.admit(ctx, base64.StdEncoding.EncodedLen(size))
+			request.flight = c.conn.Admit(ctx, base64.StdEncoding.EncodedLen(size))
 			deadline = deadline.Add(time.Since(queued))
 		}
 		bounded, cancel := context.WithDeadline(ctx, deadline)
 		err := c.backend.call(bounded, verb, c.storedName(queue), request, reply)
-		request.flight.end(flightReleased)
-		temporary := errors.Is(err, errTransient)
-		again := temporary && sleep(bounded, backoff(try))
+		request.flight.Release()
+		temporary := errors.Is(err, transport.ErrTemporary)
+		again := temporary && transport.Sleep(bounded, transport.Backoff(try))
 		cancel()
 		if err == nil && (verb == "SCHEDULE" || verb == "CONFIGURE") {
 			c.localQueue(queue).setup.record(request)
@@ -212,12 +212,12 @@ func (c *Client) callAPI(ctx context.Context, verb, queue string, request *apiRe
 			return err
 		}
 		if !again {
-			return c.errUnconfirmed(ctx, mayHaveEffect, err)
+			return c.errUnconfirmed(ctx, transport.MayHaveEffect, err)
 		}
 	}
 }
 
 // errUnconfirmed returns the error of a call that ended without an answer. last is the failure of its last try.
 func (c *Client) errUnconfirmed(ctx context.Context, consequence string, last error) error {
-	return unconfirmedError{limit: c.requestTimeout, consequence: consequence, last: last, ended: ctx.Err()}
+	return transport.UnconfirmedError{Limit: c.requestTimeout, Consequence: consequence, Last: last, Ended: ctx.Err()}
 }

@@ -79,37 +79,11 @@ const (
 )
 
 const (
-	// maxEntries is the most jobs or replies in one coalesced message.
-	maxEntries = 1000
-	// fieldPrefix is the size of the length before each field of a coalesced message.
-	fieldPrefix = 4
 	// maxName is the most bytes in the name of a task or a worker.
 	maxName = 255
 	// maxDelay is the longest delay that the server accepts.
 	maxDelay = 366 * 24 * time.Hour
 )
-
-// appendField appends one field of a coalesced message: its length in four bytes, and then its content.
-func appendField[T ~string | ~[]byte](body []byte, field T) []byte {
-	return append(binary.BigEndian.AppendUint32(body, uint32(len(field))), field...)
-}
-
-// splitFields returns the fields of a coalesced message, which share its memory. It returns nil if body is malformed.
-func splitFields(body []byte, expected int) [][]byte {
-	fields := make([][]byte, 0, min(max(expected, 0), len(body)/fieldPrefix))
-	for len(body) >= fieldPrefix {
-		end := fieldPrefix + uint64(binary.BigEndian.Uint32(body))
-		if end > uint64(len(body)) {
-			return nil
-		}
-		fields = append(fields, body[fieldPrefix:end:end])
-		body = body[end:]
-	}
-	if len(body) > 0 || len(fields) != expected {
-		return nil
-	}
-	return fields
-}
 
 type header struct{ name, value string }
 

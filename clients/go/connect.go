@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
-	"net/url"
 	"os"
 	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 // Connect returns a client with a connection of its own, which [Client.Close] ends. servers is one URL, or several with
@@ -28,58 +28,32 @@ func Connect(servers string, options ...ClientOption) (*Client, error) {
 	if err := c.checkOptions(); err != nil {
 		return nil, err
 	}
-	urls, err := parseServers(cmp.Or(servers, os.Getenv("NATS_URL"), nats.DefaultURL))
+	settings, variables := c.natsOptions, readVariables()
+	config := transport.Config{
+		Servers: cmp.Or(servers, os.Getenv("NATS_URL"), nats.DefaultURL), Domain: c.domain, OnEvent: c.logConnection(),
+		Options: func() (nats.Options, error) { return natsOptions(settings, variables) },
+		IfDown:  "check NATS_URL, or start a node with `holdfast dev` (throwaway) or `holdfast serve`",
+	}
+	if _, err := config.Options(); err != nil {
+		return nil, invalidf("%w", err)
+	}
+	conn, err := transport.Dial(config)
 	if err != nil {
 		return nil, err
 	}
-	settings, variables := c.natsOptions, readVariables()
-	d := &dialer{configured: urls, options: func() (nats.Options, error) { return natsOptions(settings, variables) }}
-	if _, err := d.options(); err != nil {
-		return nil, invalidf("%w", err)
-	}
-	c.owned = newOwnedConn(d, c.logConnection(), c.log)
-	c.attachTransport(c.owned)
-	c.owned.start()
-	go c.conn.pinger.keepAlive(c.owned.closed)
+	c.attach(conn)
+	c.ownsConn = true
 	return c, nil
 }
 
 // Close ends the connection that [Connect] has made. Call it after [Client.Work] has returned, because running jobs need
 // the connection for their outcomes. It does nothing for other clients.
-func (c *Client) Close() {
-	if c.owned != nil {
-		c.owned.close()
-	}
-}
+func (c *Client) Close() { c.conn.Close() }
 
 // WithNATSOptions passes options of nats.go to [Connect], such as [nats.UserCredentials] or [nats.RootCAs]. They are applied
 // again at each reconnect. The client reconnects in its own way, so it rejects the options that configure reconnects.
 func WithNATSOptions(options ...nats.Option) ClientOption {
 	return func(c *Client) { c.natsOptions = append(c.natsOptions, options...) }
-}
-
-func parseServers(list string) ([]*url.URL, error) {
-	var urls []*url.URL
-	for text := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' || r == ' ' }) {
-		if !strings.Contains(text, "://") {
-			text = "nats://" + text
-		}
-		u, err := url.Parse(text)
-		if err != nil || u.Host == "" { // the error could show a password
-			return nil, invalidf("server URL %d is malformed; write it as nats://user:password@host:4222, "+
-				"and percent-encode special characters", len(urls)+1)
-		}
-		port, known := map[string]string{"nats": "4222", "tls": "4222", "ws": "80", "wss": "443"}[u.Scheme]
-		if !known {
-			return nil, invalidf("the server URL has the scheme %q; use nats, tls, ws or wss", u.Scheme)
-		}
-		u.Host = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
-		urls = append(urls, u)
-	}
-	if len(urls) == 0 {
-		return nil, invalidf("the list of servers %q has no URL", list)
-	}
-	return urls, nil
 }
 
 // natsVariables has the NATS_ environment variables as they were when the client was created.

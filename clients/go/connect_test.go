@@ -96,7 +96,7 @@ func TestReconnectsPreferConfiguredServersAndSurviveAnyError(t *testing.T) {
 	server, _ := n.accept("balancer.test:4222", "PONG")
 	c := <-connected
 	equal(t, c.Health(), nil)
-	must(c.conn.listen("jobs", func(*nats.Msg) {}))
+	must(c.conn.Listen("jobs", func(*nats.Msg) {}))
 	for _, failure := range []string{"Stale Connection", "Maximum Payload Violation"} {
 		must(fmt.Fprintf(server, "-ERR '%s'\r\n", failure))
 		n.refuse("balancer.test:4222")
@@ -130,7 +130,7 @@ func TestAClientLeavesANodeThatIsCutOff(t *testing.T) {
 	connected := n.connect("first.test,second.test")
 	server, _ := n.accept("first.test:4222", "PONG")
 	c := <-connected
-	must(c.conn.listen("jobs", func(*nats.Msg) {}))
+	must(c.conn.Listen("jobs", func(*nats.Msg) {}))
 	must(fmt.Fprint(server, `INFO {"ldm":true,"max_payload":1000,"connect_urls":["first.test:4222"]}`+"\r\n"))
 	n.refuse("second.test:4222")
 	n.refuse("announced.test:4222") // which the node has withdrawn

@@ -42,10 +42,9 @@
 //   - testclient: a server in memory.
 //   - worker: pulls jobs, renews their leases, runs handlers and sends their outcomes.
 //   - workflow: durable calls, with the engine that replays a journal.
-//   - transport: the NATS connection, requests with retries, and coalesced messages.
 //   - codec and errors: JSON, headers and error types.
 //
-// An enqueue goes from enqueue.go through transport_publish.go to transport_conn.go. A delivered job goes from
+// An enqueue goes from enqueue.go through api.go to the package transport. A delivered job goes from
 // worker_pull.go through worker_job.go to worker_replies.go. A worker's message about a job is called a reply, and the
 // server's response to it an answer.
 package holdfast

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 // A Request is a job that is about to be enqueued, as [Middleware] sees it.
@@ -152,7 +154,7 @@ func (c *Client) assignSubjects(ctx context.Context, jobs []*Request) {
 	}
 	token, err := c.tenantToken(ctx, jobs)
 	if err != nil {
-		failAll(jobs, withConsequence(err, jobNotStored))
+		failAll(jobs, transport.WithConsequence(err, transport.JobNotStored))
 	} else if token != 0 {
 		for _, job := range jobs {
 			job.subject, job.err = insertTenant(job.subject, job.tenant, token)
@@ -243,7 +245,7 @@ func firstFailure(jobs []*Request) error {
 	err := jobs[first].err
 	mayBeStored := func(job *Request) bool { return !errors.Is(job.err, ErrNotStored) }
 	if errors.Is(err, ErrNotStored) && slices.ContainsFunc(jobs, mayBeStored) {
-		err = withConsequence(err, someMayBeStored)
+		err = transport.WithConsequence(err, transport.SomeMayBeStored)
 	}
 	count := len(jobs) - len(withoutFailed(jobs))
 	return fmt.Errorf("%d of %d jobs failed; item %d: %w", count, len(jobs), first, err)

@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // The errors of a client's calls. Test for them with [errors.Is]; the full error names the cause and the remedy.
 var (
 	// ErrInvalid means that a name, an option or the arguments are invalid. Nothing was stored.
-	ErrInvalid = errors.New("holdfast: invalid input")
+	ErrInvalid = transport.ErrInvalid
 	// ErrRejected means that the server rejected the job or the request.
 	ErrRejected = errors.New("holdfast: the server rejected the request")
 	// ErrTenantFull accompanies [ErrRejected] if a job was not stored because its tenant has as many stored jobs as it may.
@@ -23,15 +26,15 @@ var (
 	ErrIDTaken = errors.New("holdfast: the ID belongs to another task")
 	// ErrUnconfirmed means that there was no answer for the time of [WithRequestTimeout], or until the context ended. Unless
 	// the error also matches [ErrNotStored], the job may be stored; with an [ID], it is safe to enqueue it again.
-	ErrUnconfirmed = errors.New("holdfast: the server did not answer")
+	ErrUnconfirmed = transport.ErrUnconfirmed
 	// ErrNotStored accompanies [ErrUnconfirmed] if the job is certainly not stored, as when there was no connection.
 	// [Task.EnqueueMany] and [Task.FanOut] return it only if that holds for all their jobs.
-	ErrNotStored = errors.New("holdfast: the job was not stored")
+	ErrNotStored = transport.ErrNotStored
 	// ErrNoQueue means that no job queue takes the task's jobs. If the user may not declare queues, the queue may only be
 	// unavailable.
-	ErrNoQueue = errors.New("holdfast: no queue")
+	ErrNoQueue = transport.ErrNoQueue
 	// ErrPermission means that the NATS user lacks a permission.
-	ErrPermission = errors.New("holdfast: permission denied")
+	ErrPermission = transport.ErrPermission
 	// ErrTooOld means that the cluster must be upgraded.
 	ErrTooOld = errors.New("holdfast: the server is too old")
 	// ErrUnknownJob means that there is no such job, or that its record has left the queue's history.
@@ -151,54 +154,8 @@ func rejectedf(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrRejected, fmt.Sprintf(format, args...))
 }
 
-// The consequences of a call without an answer.
-const (
-	mayHaveEffect   = "the request may have taken effect"
-	jobMayBeStored  = "the job may be stored"
-	jobNotStored    = "the job was not stored"
-	someMayBeStored = "this job was not stored, but others may be"
-)
-
-// An unconfirmedError is the error of a call that got no answer. It matches [ErrUnconfirmed].
-type unconfirmedError struct {
-	limit       time.Duration
-	consequence string
-	last        error // of the last try
-	ended       error // of the caller's context
-}
-
-func (e unconfirmedError) Error() string {
-	if e.ended != nil {
-		return fmt.Sprintf("%v before the context ended, so %s (%v): %v", ErrUnconfirmed, e.consequence, e.last, e.ended)
-	}
-	return fmt.Sprintf("%v for %g s, so %s (%v)", ErrUnconfirmed, e.limit.Seconds(), e.consequence, e.last)
-}
-
-func (e unconfirmedError) Is(target error) bool {
-	return target == ErrUnconfirmed || (target == ErrNotStored && e.consequence == jobNotStored)
-}
-
-func (e unconfirmedError) Unwrap() error { return e.ended }
-
-// withConsequence replaces the consequence that an unconfirmedError states. It returns other errors unchanged.
-func withConsequence(err error, consequence string) error {
-	var e unconfirmedError
-	if !errors.As(err, &e) {
-		return err
-	}
-	e.consequence = consequence
-	return e
-}
-
-// errTransient marks a failure after which the same request is sent again. Callers of the package never see it.
-var errTransient = errors.New("temporary failure")
-
 // apiError is an error in a reply of the server.
-type apiError struct {
-	Code        int    `json:"err_code"`
-	Description string `json:"description"`
-	Reason      string `json:"reason"`
-}
+type apiError wire.Error
 
 // A parentEndedError means that the server has rejected the children of a run, because that run has lost its lease.
 type parentEndedError string
@@ -215,19 +172,15 @@ func (e reasonError) Error() string { return e.description }
 func (e reasonError) Unwrap() error { return e.reason }
 
 const (
-	codeUnavailable     = 10008
-	codeNoResources     = 10023
-	codeNotFound        = 10037
-	codeTooLarge        = 10054
-	codeNoStream        = 10059
-	codeTooManyRequests = 10167
+	codeNotFound = 10037
+	codeNoStream = 10059
 )
 
 // classify returns the library's error for e.
 func (e *apiError) classify(queue string) error {
 	switch {
-	case e.Code == codeUnavailable, e.Code == codeNoResources, e.Code == codeTooManyRequests:
-		return fmt.Errorf("%w: %s", errTransient, e.Description)
+	case wire.IsTemporary(e.Code):
+		return fmt.Errorf("%w: %s", transport.ErrTemporary, e.Description)
 	case e.Code == codeNotFound:
 		return fmt.Errorf("%w in queue %s: %s", ErrUnknownJob, queue, e.Description)
 	case e.Reason == "closed":

@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // fakeServer is a scripted transport for tests in virtual time. By default it confirms everything.
@@ -76,7 +79,7 @@ func (s *fakeServer) Status() nats.Status       { return locked(s, &s.status) }
 func (s *fakeServer) LastError() error          { return locked(s, &s.lastErr) }
 func (s *fakeServer) Stats() nats.Statistics    { return locked(s, &s.stats) }
 func (s *fakeServer) MaxPayload() int64         { return locked(s, &s.maxPayload) }
-func (*fakeServer) silenceLimit() time.Duration { return answerTimeout }
+func (*fakeServer) SilenceLimit() time.Duration { return transport.AnswerTimeout }
 func (*fakeServer) NewInbox() string            { return "_INBOX.jobs" }
 func (*fakeServer) NewRespInbox() string        { return "_INBOX.answers.1" }
 
@@ -129,7 +132,7 @@ func (s *fakeServer) thaw() {
 	})
 }
 
-func (s *fakeServer) reconnect() bool {
+func (s *fakeServer) Reconnect() bool {
 	s.set(func() { s.stats.Reconnects++ })
 	s.thaw()
 	return true
@@ -150,7 +153,7 @@ func sequences(count int) (seqs []int) {
 	return seqs
 }
 
-func (s *fakeServer) listen(_ string, receive nats.MsgHandler) (func(time.Duration), error) {
+func (s *fakeServer) Listen(_ string, receive nats.MsgHandler) (func(time.Duration), error) {
 	s.set(func() { s.receive = receive })
 	return func(time.Duration) {}, nil
 }
@@ -179,7 +182,7 @@ func (s *fakeServer) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (an
 	if err == nats.ErrTimeout { //nolint:errorlint // scripted
 		latency = time.Hour
 	}
-	if !sleep(ctx, latency) {
+	if !transport.Sleep(ctx, latency) {
 		return nil, ctx.Err()
 	}
 	return answer, err
@@ -190,7 +193,7 @@ func text(data string) *nats.Msg { return &nats.Msg{Data: []byte(data)} }
 // entries returns the fields of each entry of a coalesced message.
 func entries(m *nats.Msg, fields int) [][][]byte {
 	count, _ := strconv.Atoi(m.Header.Get(hdrJobs))
-	return slices.Collect(slices.Chunk(splitFields(m.Data, count*fields), fields))
+	return slices.Collect(slices.Chunk(wire.SplitFields(m.Data, count*fields), fields))
 }
 
 func (s *fakeServer) confirm(m *nats.Msg) *nats.Msg {
@@ -205,7 +208,7 @@ func (s *fakeServer) confirm(m *nats.Msg) *nats.Msg {
 				line += " (unstarted)"
 			}
 			s.replies = append(s.replies, line)
-			answer.Data = appendField(answer.Data, s.answers[string(reply[2])])
+			answer.Data = wire.AppendField(answer.Data, s.answers[string(reply[2])])
 		}
 		return answer
 	}
@@ -239,7 +242,7 @@ func (s *fakeServer) deliverWith(headers, task string, seqs ...int) {
 	m := &nats.Msg{Subject: locked(s, &s.pulls)[0].Reply, Header: nats.Header{hdrJobs: {strconv.Itoa(len(seqs))}}}
 	for _, seq := range seqs {
 		for _, field := range []string{"q." + task, fmt.Sprintf("$JS.ACK.Q.workers.1.%d.%[1]d.0.0", seq), headers, strconv.Itoa(seq)} {
-			m.Data = appendField(m.Data, field)
+			m.Data = wire.AppendField(m.Data, field)
 		}
 	}
 	locked(s, &s.receive)(m)

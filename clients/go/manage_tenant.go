@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 // TenantDefault is the number in [TenantSettings] that makes a tenant inherit the queue's setting again.
@@ -273,6 +275,6 @@ func (t *TenantHandle) awaitWorkers(ctx context.Context, seqs []uint64) error {
 			t.queue.client.log().WarnContext(ctx, "holdfast: Erase waits for the workers to stop the tenant's jobs",
 				"queue", t.queue.name, "tenant", t.name, "running", info.Running)
 		}
-		sleep(ctx, erasePoll) // if ctx ends, the next request fails
+		transport.Sleep(ctx, erasePoll) // if ctx ends, the next request fails
 	}
 }

@@ -187,7 +187,7 @@ func TestErrorsAreRecognizedByReason(t *testing.T) {
 		{10003, "a later one", ErrRejected},
 		{10003, "", ErrRejected},
 	} {
-		err := (&apiError{c.code, "the description", c.reason}).classify("Q")
+		err := (&apiError{Code: c.code, Description: "the description", Reason: c.reason}).classify("Q")
 		wantError(t, err, c.want, "the description")
 		equal(t, errors.As(err, new(parentEndedError)), c.reason == "lease_lost")
 	}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 func readTranscript[A, R any](t *testing.T, job *Ref[A, R]) *Transcript {
@@ -55,7 +57,7 @@ func TestParallelStepsAndTheirGoroutinesHaveTheirOwnScopes(t *testing.T) {
 						time.AfterFunc(time.Second, func() { must(0, emit(name, "helper ")) })
 						time.AfterFunc(time.Second, func() { must(0, job.Emit("unbound", "x")) })
 						time.AfterFunc(3*time.Second, func() { must(0, emit(name, "leaked")) })
-						sleep(ctx, 2*time.Second)
+						transport.Sleep(ctx, 2*time.Second)
 						must(0, job.Emit(name, "own"))
 						if name == "panics" {
 							panic(name)
@@ -65,7 +67,7 @@ func TestParallelStepsAndTheirGoroutinesHaveTheirOwnScopes(t *testing.T) {
 				})
 			}
 			group.Wait()
-			return sleep(ctx, time.Minute), nil
+			return transport.Sleep(ctx, time.Minute), nil
 		})
 		equal(t, f.finish(), true)
 		got := readTranscript(t, f.Ref)
@@ -118,7 +120,7 @@ func TestOutputIsBatchedAndAMissingHistoryIsReportedOnce(t *testing.T) {
 		defer startWorker(t, c, Worker{}, func(ctx context.Context, job *Job, _ int) (int, error) {
 			for i := range 70 {
 				must(0, job.Emit("token", i))
-				sleep(ctx, 7*time.Millisecond)
+				transport.Sleep(ctx, 7*time.Millisecond)
 			}
 			return 0, nil
 		})()

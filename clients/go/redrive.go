@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 // Redrive gives a dead job new attempts. The job keeps its ID, and a workflow continues after its saved steps. It gets a new
@@ -61,7 +63,7 @@ func (q *Queue) redriveJob(ctx context.Context, job *jobInfo, options RedriveOpt
 		case retry && time.Now().After(deadline):
 			return notReady.error
 		case retry:
-			sleep(ctx, backoff(try)) // if ctx ends, the next request fails
+			transport.Sleep(ctx, transport.Backoff(try)) // if ctx ends, the next request fails
 		case redriven, err != nil:
 			return err
 		}

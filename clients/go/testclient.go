@@ -37,7 +37,7 @@ func NewTestClient(options ...ClientOption) *TestClient {
 		holds:    memoryHolds{},
 		tenants:  memoryTenants{},
 	}
-	c.backend, c.conn.optionsErr = m, cmp.Or(c.errorFields.secrets.check(), rejectCompat())
+	c.backend, c.optionsErr = m, cmp.Or(c.errorFields.secrets.check(), rejectCompat())
 	return &TestClient{Client: c, memory: m}
 }
 
@@ -75,7 +75,7 @@ func (c *TestClient) Advance(ctx context.Context, d time.Duration, handlers ...H
 // runUntil runs jobs one at a time, until none is due by the virtual time end. A zero end means no limit.
 func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Handler) error {
 	queues, err := indexHandlers(handlers)
-	err = cmp.Or(c.conn.optionsErr, err)
+	err = cmp.Or(c.optionsErr, err)
 	c.memory.retryPutOff()
 	for err == nil {
 		run := c.memory.startRun(ctx, queues, end)
@@ -188,7 +188,7 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, request := range jobs {
-		request.err = cmp.Or(m.client.conn.optionsErr, checkJobHeaders(request.headers), checkJobSize(request))
+		request.err = cmp.Or(m.client.optionsErr, checkJobHeaders(request.headers), checkJobSize(request))
 		if request.err == nil {
 			m.storeJob(request)
 		}
@@ -417,7 +417,7 @@ func (m *memory) describeJob(job *memoryJob) *jobInfo {
 
 // call serves a request of the job API. The reply passes through JSON, as that of a server does.
 func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest, reply any) error {
-	if err := m.client.conn.optionsErr; err != nil {
+	if err := m.client.optionsErr; err != nil {
 		return err
 	}
 	m.mu.Lock()

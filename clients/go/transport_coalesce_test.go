@@ -6,24 +6,6 @@ import (
 	"testing/synctest"
 )
 
-func TestSenderWaitsForWokenGoroutines(t *testing.T) {
-	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		var sizes []int
-		lane := coalescer[*part]{limit: c.conn.packLimit, woken: &latch{}, send: func(parts []*part) {
-			s.set(func() { sizes = append(sizes, len(parts)) })
-		}}
-		lane.woken.add(3)
-		for range 3 {
-			lane.add(&part{})
-			synctest.Wait()
-			equal(t, locked(s, &sizes), "[]")
-			lane.woken.add(-1)
-		}
-		synctest.Wait()
-		equal(t, locked(s, &sizes), "[3]")
-	})
-}
-
 func TestRunningHandlersDoNotHoldBackReplies(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		const slots = 2 * manyReplies

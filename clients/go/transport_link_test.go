@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 const fiveMbit = 5_000_000 / 8
@@ -67,7 +70,7 @@ func TestFastLinkSoonGetsFullMessages(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		s.latency = time.Second // a slow commit is no slow link
 		must(textTask.EnqueueMany(t.Context(), c, texts(2000, 2000)))
-		equal(t, c.conn.packLimit(), maxPacked)
+		equal(t, c.conn.PackLimit(), c.conn.MessageLimit())
 	})
 }
 
@@ -100,11 +103,11 @@ func TestFrozenConnectionIsReplaced(t *testing.T) {
 		s.freeze()
 		start := time.Now()
 		must(numberTask.Enqueue(t.Context(), c, 1))
-		equal(t, time.Since(start).Round(time.Second), answerTimeout)
+		equal(t, time.Since(start).Round(time.Second), transport.AnswerTimeout)
 
 		defer startWorker(t, c, Worker{}, untilStopped)()
 		s.freeze()
-		pass(pingEvery + workerSilence + time.Second)
+		pass(transport.PingEvery + transport.WorkerSilence + time.Second)
 		equal(t, s.Stats().Reconnects, 2)
 		equal(t, len(locked(s, &s.pulls)), 2)
 	})
@@ -204,7 +207,7 @@ func TestErrorSaysWhetherAJobMayBeStored(t *testing.T) {
 				return nil, nil
 			}
 		})
-		_, err = textTask.EnqueueMany(t.Context(), c, texts(2*maxEntries, 1), Key("k"))
+		_, err = textTask.EnqueueMany(t.Context(), c, texts(2*wire.MaxEntries, 1), Key("k"))
 		wantError(t, err, ErrUnconfirmed, "others may be")
 		equal(t, errors.Is(err, ErrNotStored), false)
 	})
@@ -229,7 +232,7 @@ func TestProgressOfAnotherQueueDoesNotProlongACall(t *testing.T) {
 			_, err := textTask.Enqueue(t.Context(), c, strings.Repeat("x", 100_000))
 			return err
 		}), ErrUnconfirmed, "timeout")
-		equal(t, time.Since(start) < defaultRequestTimeout+2*answerTimeout, true)
+		equal(t, time.Since(start) < defaultRequestTimeout+2*transport.AnswerTimeout, true)
 	})
 }
 
@@ -257,7 +260,7 @@ func TestRepeatsEndBeforeTheServerForgetsTheMessage(t *testing.T) {
 		start := time.Now()
 		_, err := call()
 		wantError(t, err, ErrUnconfirmed, "for 100 s, so the job may be stored")
-		equal(t, time.Since(start).Round(20*time.Second), maxRepeatTime)
+		equal(t, time.Since(start).Round(20*time.Second), 100*time.Second)
 	})
 }
 
@@ -265,7 +268,7 @@ func TestWindowGrowsOnADistantLink(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		s.rate, s.roundTrip = 10_000_000, 600*time.Millisecond
 		must(textTask.EnqueueMany(t.Context(), c, texts(200, 20_000)))
-		equal(t, c.conn.window.size() > 1<<20, true)
+		equal(t, c.conn.WindowSize() > 1<<20, true)
 	})
 }
 

@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 var numberTask = NewTask[int, int]("Q", "number")
@@ -56,7 +59,7 @@ func TestWaitingEnqueuesShareAMessage(t *testing.T) {
 func TestRepeatKeepsItsIDAndWithdrawsCancelledJobs(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		s.latency = time.Millisecond
-		for n := range maxInFlight {
+		for n := range transport.MaxInFlight {
 			enqueueLater(t.Context(), c, n)
 		}
 		s.set(func() { s.intercept = func(*nats.Msg) (*nats.Msg, error) { return nil, nats.ErrTimeout } })
@@ -69,7 +72,7 @@ func TestRepeatKeepsItsIDAndWithdrawsCancelledJobs(t *testing.T) {
 		s.set(func() { s.intercept = nil })
 
 		equal(t, must(neighbour()).Seq, 5)
-		equal(t, s.enqueues()[maxInFlight:], "[8,9 ,9]")
+		equal(t, s.enqueues()[transport.MaxInFlight:], "[8,9 ,9]")
 		equal(t, s.requests[4].Header, s.requests[3].Header)
 	})
 }
@@ -93,9 +96,9 @@ func TestJobsWithKeysStayInOrderThroughRetries(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
 			s.intercept = nil
-			return text(`{"seqs":[` + strings.Repeat("1,", maxEntries-1) + `0],"errors":[{"index":999,"err_code":10167}]}`), nil
+			return text(`{"seqs":[` + strings.Repeat("1,", wire.MaxEntries-1) + `0],"errors":[{"index":999,"err_code":10167}]}`), nil
 		}
-		items := make([]Item[int], maxEntries+1)
+		items := make([]Item[int], wire.MaxEntries+1)
 		for i := range items {
 			items[i].Args = i
 		}
@@ -208,28 +211,28 @@ func TestResultSaysThatTheQueueHasNoHistory(t *testing.T) {
 }
 
 func TestMalformedMessagesHaveNoFields(t *testing.T) {
-	body := appendField(appendField(nil, "ab"), "")
-	equal(t, len(splitFields(body, 2)), 2)
+	body := wire.AppendField(wire.AppendField(nil, "ab"), "")
+	equal(t, len(wire.SplitFields(body, 2)), 2)
 	for end := range body {
-		equal(t, splitFields(body[:end], 2) == nil, true)
+		equal(t, wire.SplitFields(body[:end], 2) == nil, true)
 	}
-	equal(t, splitFields([]byte{255, 255, 255, 255}, 1) == nil, true)
+	equal(t, wire.SplitFields([]byte{255, 255, 255, 255}, 1) == nil, true)
 }
 
 func TestALargeJobIsEncodedTheSameWithoutItsCopy(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		s.latency = time.Millisecond
-		task, text := NewTask[string, int]("Q", "text"), strings.Repeat("x", largeArgs)
+		task, text := NewTask[string, int]("Q", "text"), strings.Repeat("x", 1<<10)
 		var calls sync.WaitGroup
-		for range maxInFlight + 2 { // the last two share a message
+		for range transport.MaxInFlight + 2 { // the last two share a message
 			calls.Go(func() { must(task.Enqueue(t.Context(), c, text)) })
 			synctest.Wait()
 		}
 		calls.Wait()
 		must(task.EnqueueMany(t.Context(), c, []Item[string]{{Args: text}, {Args: text}}))
-		equal(t, len(s.requests), maxInFlight+2)
-		copied := string(s.requests[maxInFlight+1].Data)
+		equal(t, len(s.requests), transport.MaxInFlight+2)
+		copied := string(s.requests[transport.MaxInFlight+1].Data)
 		equal(t, strings.Repeat(string(s.requests[0].Data), 2), copied)
-		equal(t, string(s.requests[maxInFlight].Data), copied)
+		equal(t, string(s.requests[transport.MaxInFlight].Data), copied)
 	})
 }

@@ -13,6 +13,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 const (
@@ -66,8 +70,8 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	settings.Concurrency = cmp.Or(settings.Concurrency, defaultConcurrency)
 	settings.Grace = cmp.Or(settings.Grace, defaultGrace)
 	switch {
-	case err != nil || c.conn.optionsErr != nil:
-		return cmp.Or(err, c.conn.optionsErr)
+	case err != nil || c.optionsErr != nil:
+		return cmp.Or(err, c.optionsErr)
 	case len(handlers) == 0 || settings.Concurrency < 0:
 		return invalidf("Work needs a handler, and a concurrency that is not negative")
 	case !isPrintable(settings.Name) || len(settings.Name) > maxName:
@@ -99,7 +103,7 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 		for queue := range queues {
 			c.failedWorkers.Store(queue, *err)
 		}
-		if c.owned == nil || !isClosed(c.owned.closed) { // otherwise the program has called Close, as at its exit
+		if !c.ownsConn || c.conn.Status() != nats.CLOSED { // otherwise the program has called Close, as at its exit
 			c.log().ErrorContext(ctx, "holdfast: the worker has stopped", "error", *err)
 		}
 		return *err
@@ -113,7 +117,7 @@ type worker struct {
 	Worker
 
 	client   *Client
-	conn     *conn
+	conn     *transport.Conn
 	queue    string
 	local    *localQueue
 	handlers map[string]*Handler
@@ -134,7 +138,7 @@ type worker struct {
 	cancelled <-chan struct{}
 	stopped   chan struct{}
 	// starting counts the jobs that have a slot, and whose goroutines have not run yet.
-	starting latch
+	starting transport.Latch
 	// pullMu is held while pulls are sent, so that they leave in the order of worker.pulls.
 	pullMu sync.Mutex
 
@@ -164,7 +168,7 @@ func (w *worker) runQueue(ctx context.Context) {
 	defer w.client.workers.Delete(&w.health)
 	defer close(w.stopped)
 	go w.logHealth()
-	go w.conn.pinger.watchWorker(w.stopped)
+	go w.conn.WatchWorker(w.stopped)
 
 	if err := w.declareAtStart(ctx); err != nil {
 		if ctx.Err() == nil {
@@ -173,7 +177,7 @@ func (w *worker) runQueue(ctx context.Context) {
 		return
 	}
 	w.inbox = w.conn.NewInbox() + "."
-	unsubscribe, err := w.conn.listen(w.inbox+"*", w.handleMessage)
+	unsubscribe, err := w.conn.Listen(w.inbox+"*", w.handleMessage)
 	if err != nil {
 		w.abort(fmt.Errorf("holdfast: subscribing for jobs: %w", err))
 		return
@@ -190,14 +194,14 @@ func (w *worker) runQueue(ctx context.Context) {
 // declareAtStart declares the queue. A client of [Connect] waits through an outage, but fails if its login is rejected.
 func (w *worker) declareAtStart(ctx context.Context) error {
 	for {
-		if cause := w.conn.LastError(); errors.As(cause, new(loginError)) {
+		if cause := w.conn.LastError(); transport.IsLoginFailure(cause) {
 			return fmt.Errorf("%w: check the NATS credentials: %w", ErrPermission, cause)
 		}
 		err := w.declareQueue(ctx)
-		if w.client.owned == nil || ctx.Err() != nil || !errors.Is(err, ErrUnconfirmed) {
+		if !w.client.ownsConn || ctx.Err() != nil || !errors.Is(err, ErrUnconfirmed) {
 			return err
 		}
-		if w.conn.checkReady() == nil {
+		if w.conn.CheckReady() == nil {
 			w.health.phase.set(fmt.Errorf("%w, or need a JetStream domain: %w", errNoLeader, err))
 		}
 	}
@@ -240,7 +244,7 @@ func (w *worker) shutDown(unsubscribe func(time.Duration)) {
 	if running > 0 {
 		w.client.log().InfoContext(w.baseCtx, "holdfast: the worker is shutting down", "queue", w.queue, "running", running)
 	}
-	unsubscribe(max(w.Grace, answerTimeout))
+	unsubscribe(max(w.Grace, transport.AnswerTimeout))
 
 	idle := func() bool { return len(w.runningJobs()) == 0 }
 	w.waitUntil(graceEnd, func() bool { return (idle() && len(w.keptJobs()) == 0) || w.isConnClosed() })
@@ -276,8 +280,8 @@ func laterOf(a, b time.Time) time.Time {
 }
 
 func (w *worker) isConnClosed() bool {
-	err := w.conn.checkReady()
-	return err != nil && !errors.Is(err, errTransient)
+	err := w.conn.CheckReady()
+	return err != nil && !errors.Is(err, transport.ErrTemporary)
 }
 
 func (w *worker) waitUntil(deadline time.Time, done func() bool) {
@@ -341,12 +345,12 @@ func (w *worker) runJob(job *Job) (next *Job) {
 		}
 		w.mu.Unlock()
 		job.sendPendingNak()
-		if next == nil && (!w.hasFewSlots() || !job.lease.replies.others.aboutToSend()) { // otherwise that sender pulls
+		if next == nil && (!w.hasFewSlots() || !job.lease.replies.others.AboutToSend()) { // otherwise that sender pulls
 			w.signalWake()
 		}
 	}()
 	if job.lease.hasSlot {
-		w.starting.add(-1)
+		w.starting.Add(-1)
 	}
 	job.run()
 	returned = true

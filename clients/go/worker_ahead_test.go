@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 const (
@@ -57,7 +60,7 @@ func (a *aheadTest) handle(ctx context.Context, _ *Job, _ int) (int, error) {
 		a.t.Error("the concurrency is exceeded")
 	}
 	defer a.running.Add(-1)
-	sleep(ctx, time.Duration(a.duration.Load()))
+	transport.Sleep(ctx, time.Duration(a.duration.Load()))
 	if a.holds.Load() {
 		return 0, HoldQueue(errors.New("429"), time.Minute)
 	}
@@ -89,7 +92,7 @@ func (a *aheadTest) servePulls() {
 		m := &nats.Msg{Subject: pull.Reply, Header: nats.Header{hdrJobs: {strconv.Itoa(request.Batch)}}}
 		for range request.Batch {
 			for _, field := range []string{"q.number", "$JS.ACK.Q.workers.1.1.1.0.1000", "", "1"} {
-				m.Data = appendField(m.Data, field)
+				m.Data = wire.AppendField(m.Data, field)
 			}
 		}
 		locked(a.fakeServer, &a.receive)(m)

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 // Health reports readiness. It returns nil if the client is connected and each of its workers can take jobs, and otherwise
@@ -22,7 +24,7 @@ func (c *Client) Health() error {
 	if c.isTestClient() {
 		return nil
 	}
-	if err := c.conn.checkHealth(); err != nil {
+	if err := cmp.Or(c.optionsErr, c.conn.CheckHealth()); err != nil {
 		return errors.Join(fmt.Errorf("holdfast: %w", err), c.checkWorkers((*workerHealth).liveness))
 	}
 	return c.checkWorkers((*workerHealth).readiness)
@@ -68,21 +70,32 @@ func (c *Client) checkWorkers(check func(*workerHealth) error) error {
 	return errors.Join(problems...)
 }
 
-// logConnection returns a function that logs the outages of a client without workers. Workers log their own.
-func (c *Client) logConnection() func(error) {
+// logConnection returns a function that logs the events of the connection. Workers log its outages themselves.
+func (c *Client) logConnection() func(transport.Event) {
 	var log outageLog
-	return func(err error) {
-		if err == nil {
+	var connected time.Time
+	return func(event transport.Event) {
+		switch event.Kind {
+		case transport.Connected:
+			connected = time.Now()
 			if log.recovered() {
 				c.log().Info("holdfast: connected to NATS")
 			}
-			return
-		}
-		for range c.workers.Range {
-			return
-		}
-		if log.isNew(err) {
-			c.log().Warn("holdfast: cannot connect to NATS; retrying", "error", err)
+		case transport.DialFailed:
+			for range c.workers.Range {
+				return
+			}
+			if log.isNew(event.Err) {
+				c.log().Warn("holdfast: cannot connect to NATS; retrying", "error", event.Err)
+			}
+		case transport.Disconnected:
+			if time.Since(connected) > transport.StableAfter {
+				c.log().Info("holdfast: the NATS connection has ended; reconnecting", "error", event.Err)
+			}
+		case transport.Replaced:
+			c.log().Warn("holdfast: replaced the NATS connection", "server", event.Server, "cause", event.Err)
+		case transport.ServerError:
+			c.log().Warn("holdfast: NATS reported an error", "error", event.Err)
 		}
 	}
 }
@@ -174,8 +187,8 @@ func (c *healthCondition) failureFor(d time.Duration) error {
 func (w *worker) logHealth() {
 	var log outageLog
 	for w.sleepUnlessStopped(tick) {
-		err := w.conn.checkHealth()
-		if errors.Is(err, errDisconnected) {
+		err := w.conn.CheckHealth()
+		if errors.Is(err, transport.ErrDisconnected) {
 			err = fmt.Errorf("%w; the worker continues when it is back", err)
 		}
 		err = cmp.Or(err, w.health.readiness())

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 var briefTask = NewTask[int, int]("Q", "brief", Timeout(2*time.Second))
@@ -215,7 +217,7 @@ func TestWorkerWithItsOwnConnectionWaitsAtItsStart(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		s.status = nats.RECONNECTING
 		wantError(t, c.Work(t.Context(), Worker{}, numberTask.Handle(untilStopped)), ErrUnconfirmed, "connection is down")
-		c.owned = &ownedConn{}
+		c.ownsConn = true
 		defer startWorker(t, c, Worker{}, untilStopped)()
 		pass(time.Minute)
 		wantProbes(t, c, "connection is down", "ok")
@@ -227,7 +229,7 @@ func TestWorkerWithItsOwnConnectionWaitsAtItsStart(t *testing.T) {
 
 // closingTransport stops a worker and closes its connection in the middle of a health check.
 type closingTransport struct {
-	transport
+	transport.Link
 
 	stop func()
 }
@@ -240,7 +242,7 @@ func (c closingTransport) Status() nats.Status {
 func TestStoppedWorkerDoesNotReportTheClosedConnection(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		w := &worker{client: c, baseCtx: t.Context(), stopped: make(chan struct{})}
-		w.conn = &conn{transport: closingTransport{s, sync.OnceFunc(func() { close(w.stopped) })}}
+		w.conn = transport.New(closingTransport{s, sync.OnceFunc(func() { close(w.stopped) })}, "")
 		w.logHealth()
 		equal(t, s.logged("connection closed"), 0)
 	})

@@ -131,7 +131,7 @@ func (w *worker) pendingPingAge() time.Duration {
 	w.pingSince.Store(&now)
 	go func() {
 		defer w.pingSince.Store(nil)
-		for w.conn.roundTrip(w.baseCtx) != nil {
+		for w.conn.RoundTrip(w.baseCtx) != nil {
 			if !w.sleepUnlessStopped(tick) {
 				return
 			}

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 const (
@@ -64,7 +66,7 @@ func (w *worker) reportLeftovers(ctx context.Context) {
 	if len(w.local.scheduleNames()) > 0 {
 		ask() // the worker may not live until the second request
 	}
-	if sleep(ctx, startupTime) {
+	if transport.Sleep(ctx, startupTime) {
 		for _, warning := range ask() {
 			w.client.log().WarnContext(ctx, "holdfast: "+warning, "queue", w.queue)
 		}

@@ -210,7 +210,7 @@ func spaceForLines(r *reply, limit int) int {
 
 // bodyLimit returns the limit that the connection had at its last message, because asking the connection may block.
 func (o *runOutput) bodyLimit() int {
-	return atMost(maxPacked, int(o.job.client.conn.lastBodyLimit.Load()))
+	return o.job.client.conn.MessageLimit()
 }
 
 // hasLimitFallen reports whether a reply was too large, and was made for a higher limit than the connection has.

@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 const (
@@ -41,7 +44,7 @@ type pull struct {
 	overdue   time.Time
 	ahead     bool // its jobs may wait for a slot
 	// flush is a ping that is sent once the pull is overdue. Until it is answered, deliveries may still be in flight.
-	flush *ping
+	flush *transport.Ping
 }
 
 type pullRequest struct {
@@ -65,7 +68,7 @@ func (w *worker) keepPulling(ctx context.Context) error {
 	reconnects := w.conn.Stats().Reconnects
 	declared := time.Now()
 	for ctx.Err() == nil {
-		err := w.conn.checkReady()
+		err := w.conn.CheckReady()
 		if now := w.conn.Stats().Reconnects; err != nil || now != reconnects {
 			reconnects = now
 			w.dropPulls()
@@ -77,7 +80,7 @@ func (w *worker) keepPulling(ctx context.Context) error {
 		if err == nil {
 			err = w.sendPulls()
 		}
-		if err != nil && !errors.Is(err, errTransient) && ctx.Err() == nil {
+		if err != nil && !errors.Is(err, transport.ErrTemporary) && ctx.Err() == nil {
 			return err
 		}
 		select {
@@ -85,7 +88,7 @@ func (w *worker) keepPulling(ctx context.Context) error {
 			w.awaitQuickHandlers()
 		case <-ticker.C:
 			w.dropLostPulls()
-			if err := w.conn.checkDenied(w.pullSubject(), w.inbox, earlier); err != nil {
+			if err := w.conn.CheckDenied(w.pullSubject(), w.inbox, earlier); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -101,7 +104,7 @@ func (w *worker) awaitQuickHandlers() {
 	extra := w.extraSlots(time.Now())
 	w.mu.Unlock()
 	if extra == 0 {
-		w.starting.wait()
+		w.starting.Wait()
 	}
 }
 
@@ -122,7 +125,7 @@ func (w *worker) redeclare(ctx context.Context) error {
 }
 
 func (w *worker) pullSubject() string {
-	return w.conn.api + "CONSUMER.MSG.NEXT." + w.client.storedName(w.queue) + "." + w.info.Load().Consumer
+	return w.conn.API + "CONSUMER.MSG.NEXT." + w.client.storedName(w.queue) + "." + w.info.Load().Consumer
 }
 
 // sendPulls sends the pulls that are due.
@@ -140,7 +143,7 @@ func (w *worker) sendPulls() error {
 		}
 		if err != nil {
 			w.dropPulls()
-			return fmt.Errorf("%w: %w", errTransient, err)
+			return fmt.Errorf("%w: %w", transport.ErrTemporary, err)
 		}
 	}
 }
@@ -164,7 +167,7 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 	if uncovered < max(asked, 1) || now.Before(w.pausedUntil) || w.unanswered.Load() > int64(2*w.slots()+spareReplies) {
 		return request, ""
 	}
-	if _, bytes := w.replyBacklog(); bytes > 2*w.conn.window.size() {
+	if _, bytes := w.replyBacklog(); bytes > 2*w.conn.WindowSize() {
 		return request, ""
 	}
 	info, expiry := w.info.Load(), pullExpiry
@@ -201,7 +204,7 @@ func (w *worker) dropLostPulls() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	open := len(w.pulls)
-	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool { return p.flush != nil && isClosed(p.flush.done) })
+	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool { return p.flush != nil && isClosed(p.flush.Done) })
 	if len(w.pulls) < open {
 		w.needsRedeclare.Store(true)
 		w.health.pulls.setAfter(leaderlessAfter, errNoLeader)
@@ -211,7 +214,7 @@ func (w *worker) dropLostPulls() {
 	}
 	for i, p := range w.pulls {
 		if p.flush == nil && time.Now().After(p.overdue) {
-			w.pulls[i].flush = w.conn.pinger.ping()
+			w.pulls[i].flush = w.conn.Ping()
 		}
 	}
 }
@@ -244,7 +247,7 @@ func (w *worker) handleMessage(m *nats.Msg) {
 		w.acceptJobs("", []*Job{w.newJob(m.Subject, m.Reply, string(lines.appendLines(nil)), m.Data)})
 	case m.Header.Get(hdrJobs) != "":
 		count, _ := strconv.Atoi(m.Header.Get(hdrJobs))
-		fields := splitFields(m.Data, 4*count)
+		fields := wire.SplitFields(m.Data, 4*count)
 		if fields == nil {
 			w.report(nil, errors.New("a delivery is malformed; its jobs return when their leases end"))
 			w.endPull(m.Subject, "")
@@ -260,7 +263,7 @@ func (w *worker) handleMessage(m *nats.Msg) {
 		}
 		w.acceptJobs(m.Subject, jobs)
 	default:
-		text := statusText(m)
+		text := transport.StatusText(m)
 		w.mu.Lock()
 		if w.budget.noteStatus(m) {
 			text = ""
@@ -340,7 +343,7 @@ func (w *worker) assignSlots(jobs []*Job, from pull) []*Job {
 		}
 		return false
 	})
-	w.starting.add(len(w.running) - before)
+	w.starting.Add(len(w.running) - before)
 	return jobs
 }
 
@@ -411,4 +414,13 @@ func (w *worker) endPull(inbox, status string) {
 	}
 	w.mu.Unlock()
 	w.signalWake()
+}
+
+func isClosed(done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	default:
+		return false
+	}
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 const (
@@ -53,7 +55,7 @@ func (b *pullBudget) noteDelivery(jobs []*Job, now time.Time) {
 
 // noteStatus reports whether a pull has ended because of its max_bytes.
 func (b *pullBudget) noteStatus(m *nats.Msg) bool {
-	switch text := statusText(m); {
+	switch text := transport.StatusText(m); {
 	case strings.HasPrefix(text, statusPullTooLarge):
 		b.rejected = true
 	case text != statusPullFull:

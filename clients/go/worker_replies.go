@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // answerAbandoned stands for the answer to a reply that the worker has stopped repeating.
@@ -23,13 +26,13 @@ func (w *worker) hasFewSlots() bool { return w.slots() < manyReplies }
 type replyLane struct {
 	prefix string
 	// Renewals bypass the window, so that they never wait for results and journal entries.
-	renewals, others coalescer[*reply]
+	renewals, others transport.Coalescer[*reply]
 }
 
-func (r *reply) measure() (count, bytes int) { return 1, r.size() }
+func (r *reply) Measure() (count, bytes int) { return 1, r.size() }
 
 func (r *reply) size() int {
-	return 3*fieldPrefix + len(r.job.ackSubject) + r.headers.size() + len(r.body)
+	return 3*wire.FieldPrefix + len(r.job.ackSubject) + r.headers.size() + len(r.body)
 }
 
 func (r *reply) isRenewal() bool {
@@ -42,11 +45,11 @@ func (w *worker) replyLane(prefix string) *replyLane {
 	if lane == nil || lane.prefix != prefix {
 		lane = &replyLane{prefix: prefix}
 		subject := prefix + ".many"
-		lane.renewals.limit, lane.renewals.woken = w.conn.packLimit, &w.starting
-		lane.renewals.send = func(replies []*reply) { w.deliverReplies(subject, replies) }
-		lane.others.limit, lane.others.woken = w.conn.packLimit, &w.starting
-		lane.others.send = func(replies []*reply) {
-			if (len(replies) >= manyReplies || w.hasFewSlots()) && !isClosed(w.cancelled) && w.conn.checkReady() == nil {
+		lane.renewals.Limit, lane.renewals.Woken = w.conn.PackLimit, &w.starting
+		lane.renewals.Send = func(replies []*reply) { w.deliverReplies(subject, replies) }
+		lane.others.Limit, lane.others.Woken = w.conn.PackLimit, &w.starting
+		lane.others.Send = func(replies []*reply) {
+			if (len(replies) >= manyReplies || w.hasFewSlots()) && !isClosed(w.cancelled) && w.conn.CheckReady() == nil {
 				_ = w.sendPulls() // keepPulling repeats them
 			}
 			w.deliverReplies(subject, replies)
@@ -59,9 +62,9 @@ func (w *worker) replyLane(prefix string) *replyLane {
 func (w *worker) send(r *reply) {
 	w.unanswered.Add(1)
 	if lane := r.job.lease.replies; r.isRenewal() {
-		lane.renewals.add(r)
+		lane.renewals.Add(r)
 	} else {
-		lane.others.add(r)
+		lane.others.Add(r)
 	}
 	if r.headers.get(hdrHold) != "" { // the held jobs would reach the same upstream
 		w.returnHeld(time.Now())
@@ -71,7 +74,7 @@ func (w *worker) send(r *reply) {
 // replyBacklog returns the outcomes and journal entries that wait for a message, and their size.
 func (w *worker) replyBacklog() (replies []*reply, bytes int) {
 	if lane := w.replies.Load(); lane != nil {
-		return lane.others.backlog()
+		return lane.others.Backlog()
 	}
 	return nil, 0
 }
@@ -81,7 +84,7 @@ func (w *worker) deliverReplies(subject string, replies []*reply) {
 	for try := 0; ; try++ {
 		sent := time.Now()
 		answers, err := w.sendRepliesOnce(subject, replies)
-		if errors.Is(err, errSplit) {
+		if errors.Is(err, transport.ErrSplit) {
 			w.deliverReplies(subject, replies[:len(replies)/2])
 			replies = replies[len(replies)/2:]
 			continue
@@ -93,7 +96,7 @@ func (w *worker) deliverReplies(subject string, replies []*reply) {
 			if err == nil && string(answers[i]) != answerAgain {
 				w.completeReply(r, string(answers[i]))
 			} else {
-				r.repeated = r.repeated || !errors.Is(err, errDisconnected)
+				r.repeated = r.repeated || !errors.Is(err, transport.ErrDisconnected)
 				again = append(again, r)
 			}
 		}
@@ -106,11 +109,11 @@ func (w *worker) deliverReplies(subject string, replies []*reply) {
 		if progressed {
 			continue
 		}
-		fatal := err != nil && !errors.Is(err, errTransient)
+		fatal := err != nil && !errors.Is(err, transport.ErrTemporary)
 		if fatal {
 			w.abort(err)
 		}
-		if fatal || !w.sleepUnlessStopped(backoff(try)) {
+		if fatal || !w.sleepUnlessStopped(transport.Backoff(try)) {
 			for _, r := range replies {
 				w.completeReply(r, answerAbandoned)
 			}
@@ -148,32 +151,32 @@ func (w *worker) sendRepliesOnce(subject string, replies []*reply) ([][]byte, er
 	for _, r := range replies {
 		size += r.size()
 	}
-	if size > w.conn.bodyLimit() {
+	if size > w.conn.BodyLimit() {
 		if len(replies) > 1 {
-			return nil, errSplit
+			return nil, transport.ErrSplit
 		}
 		return [][]byte{[]byte(answerTooLarge)}, nil
 	}
 	body := make([]byte, 0, size)
 	for _, r := range replies {
-		body = appendField(body, r.job.ackSubject)
+		body = wire.AppendField(body, r.job.ackSubject)
 		body = r.headers.appendField(body)
-		body = appendField(body, r.body)
+		body = wire.AppendField(body, r.body)
 	}
 	header := nats.Header{hdrJobs: {strconv.Itoa(len(replies))}, hdrWorker: {w.Name}}
-	var f *flight
+	var f *transport.Flight
 	if !replies[0].isRenewal() {
-		f = w.conn.window.admit(w.baseCtx, size)
+		f = w.conn.Admit(w.baseCtx, size)
 	}
-	answer, err := w.conn.request(w.baseCtx, &nats.Msg{Subject: subject, Header: header, Data: body}, answerTimeout, f)
+	answer, err := w.conn.Request(w.baseCtx, &nats.Msg{Subject: subject, Header: header, Data: body}, transport.AnswerTimeout, f)
 	if errors.Is(err, nats.ErrMaxPayload) { // it has just fallen
-		return nil, fmt.Errorf("%w: %w", errTransient, nats.ErrMaxPayload)
+		return nil, fmt.Errorf("%w: %w", transport.ErrTemporary, nats.ErrMaxPayload)
 	} else if err != nil {
 		return nil, err
 	}
-	answers := splitFields(answer.Data, len(replies))
+	answers := wire.SplitFields(answer.Data, len(replies))
 	if answers == nil || answer.Header.Get(hdrJobs) == "" {
-		err = fmt.Errorf("%w: the server answered a worker's replies with %.200q", errTransient, answer.Data)
+		err = fmt.Errorf("%w: the server answered a worker's replies with %.200q", transport.ErrTemporary, answer.Data)
 		w.report(nil, err)
 	}
 	return answers, err

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 const (
@@ -217,7 +219,7 @@ func (e *engine) sendWithinQuota(send func(string, ...string) (string, error), b
 		} else if try == 0 {
 			e.host.warn(errors.New("a job waits, because it cannot save its steps: " + strings.TrimPrefix(answer, "-ERR ")))
 		}
-		if !sleep(e.ctx, quotaPause) {
+		if !transport.Sleep(e.ctx, quotaPause) {
 			return answer, context.Cause(e.ctx)
 		}
 	}

@@ -121,7 +121,7 @@ func (h jobHost) checkAnswer(answer string) (string, error) {
 
 func (h jobHost) wake(body string) { h.awaitAnswer(body, nil) }
 
-func (h jobHost) appendLimit() int { return h.client.conn.packLimit() }
+func (h jobHost) appendLimit() int { return h.client.conn.PackLimit() }
 
 func (h jobHost) draining() bool { return h.owner.draining() }
 

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 var (
@@ -87,7 +89,7 @@ func (f *flow) step(ctx context.Context, job *Job, name string, err error) error
 func (f *flow) slowStep(ctx context.Context, job *Job, name string, d time.Duration) error {
 	_, err := Step(ctx, job, name, func() (bool, error) {
 		f.note(name)
-		return sleep(ctx, d), ctx.Err()
+		return transport.Sleep(ctx, d), ctx.Err()
 	})
 	return err
 }

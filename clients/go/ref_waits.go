@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 const (
@@ -76,7 +78,7 @@ func (w *resultWaits) add(ctx context.Context, waits ...sharedWait) {
 
 func (w *resultWaits) flush(ctx context.Context) {
 	if w.requests.Load() >= manyRequests {
-		sleep(ctx, waitLinger)
+		transport.Sleep(ctx, waitLinger)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

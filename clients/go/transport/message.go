@@ -1,4 +1,4 @@
-package holdfast
+package transport
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // errWithdrawn is the outcome of a part whose call has timed out or was cancelled, so that the part is not sent again.
@@ -18,7 +20,7 @@ var errWithdrawn = errors.New("the call has ended")
 // A part is a run of jobs from one enqueue call that fits into one message. The caller is the goroutine of that call, and
 // the sender is the lane's goroutine that sends the message. They share only the part, so the caller can return at any time.
 type part struct {
-	jobs []*Request // only for the caller
+	jobs []*Job // only for the caller
 	// The encoded jobs are body followed by tail. Nothing changes either.
 	body, tail []byte
 	lane       *enqueueLane
@@ -46,7 +48,7 @@ type partState struct {
 	withdrawn   bool
 }
 
-func (p *part) measure() (count, bytes int) { return len(p.jobs), len(p.body) + len(p.tail) }
+func (p *part) Measure() (count, bytes int) { return len(p.jobs), len(p.body) + len(p.tail) }
 
 // updateState changes the part's state under its lock, and returns a copy.
 func (p *part) updateState(change func(*partState)) partState {
@@ -84,23 +86,23 @@ func (s *partState) creditQueueTime(progress time.Time) {
 }
 
 // readReply sets the outcomes of the jobs, and returns those that are to be sent again.
-func (p *part) readReply() []*Request {
+func (p *part) readReply() []*Job {
 	for i, job := range p.jobs {
-		job.seq = p.reply.Seqs[p.offset+i]
-		job.queueID = p.reply.QueueID
-		job.err = nil
+		job.Seq = p.reply.Seqs[p.offset+i]
+		job.Queue, job.QueueID = p.reply.Stream, p.reply.QueueID
+		job.Err = nil
 	}
 	for _, index := range p.reply.Duplicates {
 		if i := index - p.offset; i >= 0 && i < len(p.jobs) {
-			p.jobs[i].duplicate = true
+			p.jobs[i].Duplicate = true
 		}
 	}
-	var again []*Request
+	var again []*Job
 	for _, failure := range p.reply.Errors {
 		if i := failure.Index - p.offset; i >= 0 && i < len(p.jobs) {
 			job := p.jobs[i]
-			job.err = failure.classify(job.Queue)
-			if errors.Is(job.err, errTransient) {
+			job.Err = &failure.Error
+			if wire.IsTemporary(failure.Code) {
 				again = append(again, job)
 			}
 		}
@@ -109,13 +111,13 @@ func (p *part) readReply() []*Request {
 }
 
 type enqueueReply struct {
-	Error      *apiError `json:"error"`
-	Stream     string    `json:"stream"`
-	QueueID    string    `json:"queue_id"`
-	Seqs       []uint64  `json:"seqs"`
-	Duplicates []int     `json:"duplicates"`
+	Error      *wire.Error `json:"error"`
+	Stream     string      `json:"stream"`
+	QueueID    string      `json:"queue_id"`
+	Seqs       []uint64    `json:"seqs"`
+	Duplicates []int       `json:"duplicates"`
 	Errors     []struct {
-		apiError
+		wire.Error
 
 		Index int `json:"index"`
 	} `json:"errors"`
@@ -194,21 +196,21 @@ var bodyBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }} //noli
 
 // placeholderJobs returns encoded jobs with an empty ID, which the server rejects.
 func placeholderJobs(count int) []byte {
-	return slices.Repeat(appendField(headers{{hdrID, ""}}.appendField(nil), ""), count)
+	return slices.Repeat(wire.AppendField(wire.AppendField(nil, "Holdfast-Id: \r\n"), ""), count)
 }
 
 func (m *enqueueMessage) header() nats.Header {
 	count, _ := m.measure()
-	return nats.Header{hdrJobs: {strconv.Itoa(count)}, nats.MsgIdHdr: {m.id}}
+	return nats.Header{wire.HeaderJobs: {strconv.Itoa(count)}, nats.MsgIdHdr: {m.id}}
 }
 
 // finishParts passes the outcome to the callers. It first adds the waiting ones to the latch woken, so that their next jobs
 // can share a message.
-func (m *enqueueMessage) finishParts(woken *latch, reply *enqueueReply, err error) {
+func (m *enqueueMessage) finishParts(woken *Latch, reply *enqueueReply, err error) {
 	for _, p := range m.parts {
-		woken.add(1) // before the swap, after which the caller may subtract itself
+		woken.Add(1) // before the swap, after which the caller may subtract itself
 		if p.err != nil || !p.awaited.Swap(false) {
-			woken.add(-1)
+			woken.Add(-1)
 		}
 	}
 	offset := 0

@@ -1,4 +1,4 @@
-package holdfast
+package transport
 
 import (
 	"cmp"
@@ -20,9 +20,12 @@ import (
 
 // A dialer chooses servers and connects to them. It is not safe for concurrent use.
 type dialer struct {
-	options    func() (nats.Options, error)
-	configured []*url.URL
-	announced  []*url.URL
+	Config
+
+	// onViolation gets each permissions violation.
+	onViolation func(error)
+	configured  []*url.URL
+	announced   []*url.URL
 	// origin is the configured server that was last connected. Announced servers share its login and its TLS name.
 	origin *url.URL
 }
@@ -48,9 +51,9 @@ type session struct {
 
 // dial tries all configured servers, and then announced ones for about a second. Those are rotated, so that unreachable ones
 // never delay the next try of a configured server for long. The server that the client is leaving, if any, comes last,
-// because a load balancer may choose another node this time. onError gets the errors that do not end the connection.
-func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
-	o, err := d.options()
+// because a load balancer may choose another node this time.
+func (d *dialer) dial(leaving *url.URL) (*session, error) {
+	o, err := d.Options()
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +66,7 @@ func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
 			if (server == leaving) != last {
 				continue
 			}
-			s, err := d.connectTo(o, server, onError)
+			s, err := d.connectTo(o, server)
 			if err == nil {
 				d.origin = server
 				return s
@@ -78,7 +81,7 @@ func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
 	for tried, start := 0, time.Now(); tried < len(d.announced) && time.Since(start) < time.Second; tried++ {
 		server := d.announced[0]
 		moveToEnd(d.announced, server)
-		s, err := d.connectTo(d.forAnnounced(o, server), server, onError)
+		s, err := d.connectTo(d.forAnnounced(o, server), server)
 		if err == nil {
 			return s, nil
 		}
@@ -93,32 +96,41 @@ func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
 // explainFailures returns the error of a round of tries. Only a client that has never connected suggests starting a node,
 // because that is no remedy for an outage.
 func (d *dialer) explainFailures(failures []error) error {
-	err := joinFailures(failures)
-	switch {
-	case slices.ContainsFunc(failures, isLoginFailure):
-		return loginError{err}
-	case d.origin == nil && strings.Contains(err.Error(), "refused"):
-		return fmt.Errorf("%w; check NATS_URL, or start a node with `holdfast dev` (throwaway) or `holdfast serve`", err)
+	err := dialError(failures)
+	if d.origin == nil && IsUnreachable(err) {
+		return fmt.Errorf("%w; %s", err, d.IfDown)
 	}
 	return err
 }
 
-// A loginError means that no server has accepted the client, and that at least one has rejected its credentials.
-type loginError struct{ error }
+// An unreachableError means that no socket to a server could be opened.
+type unreachableError struct{ error }
 
-func isLoginFailure(err error) bool {
+// IsUnreachable reports whether a dial has failed because no server could be reached at all.
+func IsUnreachable(err error) bool {
+	failures, ok := errors.AsType[dialError](err)
+	return ok && !slices.ContainsFunc(failures, func(err error) bool { return !errors.As(err, new(unreachableError)) })
+}
+
+// IsLoginFailure reports whether a server has rejected the client's credentials.
+func IsLoginFailure(err error) bool {
 	return errors.Is(err, nats.ErrAuthorization) || errors.Is(err, nats.ErrAuthExpired) ||
 		errors.Is(err, nats.ErrAuthRevoked) || errors.Is(err, nats.ErrAccountAuthExpired)
 }
 
-// joinFailures returns one line that does not depend on the order of the tries.
-func joinFailures(failures []error) error {
-	texts := make([]string, len(failures))
-	for i, err := range failures {
+// A dialError has the failure of each try.
+type dialError []error
+
+func (e dialError) Unwrap() []error { return e }
+
+// Error returns one line that does not depend on the order of the tries.
+func (e dialError) Error() string {
+	texts := make([]string, len(e))
+	for i, err := range e {
 		texts[i] = err.Error()
 	}
 	slices.Sort(texts)
-	return errors.New(strings.Join(texts, "; "))
+	return strings.Join(texts, "; ")
 }
 
 // forAnnounced returns the options for an announced server. If only its IP address is known, they expect the certificate of
@@ -175,13 +187,13 @@ func shuffleServers(servers []*url.URL) {
 
 // connectTo opens a session with one server. After a failed handshake, nats.go tries the servers that it has just
 // discovered, and discards the cause. Only a second handshake that ignores those servers reveals the cause.
-func (d *dialer) connectTo(o nats.Options, server *url.URL, onError func(error)) (*session, error) {
-	s, err := d.openSession(o, server, onError)
+func (d *dialer) connectTo(o nats.Options, server *url.URL) (*session, error) {
+	s, err := d.openSession(o, server)
 	if !errors.Is(err, errHandshake) {
 		return s, err
 	}
 	o.IgnoreDiscoveredServers = true
-	s, cause := d.openSession(o, server, onError)
+	s, cause := d.openSession(o, server)
 	if cause == nil {
 		s.Close() // it would know no server to fail over to
 	}
@@ -191,7 +203,7 @@ func (d *dialer) connectTo(o nats.Options, server *url.URL, onError func(error))
 var errHandshake = errors.New("the handshake failed")
 
 // openSession makes one attempt to connect to a server, with the reconnects of nats.go turned off.
-func (d *dialer) openSession(o nats.Options, server *url.URL, onError func(error)) (*session, error) {
+func (d *dialer) openSession(o nats.Options, server *url.URL) (*session, error) {
 	sockets := &socketDialer{dialer: o.CustomDialer}
 	if sockets.dialer == nil {
 		sockets.dialer = cmp.Or(o.Dialer, &net.Dialer{Timeout: o.Timeout})
@@ -207,13 +219,24 @@ func (d *dialer) openSession(o nats.Options, server *url.URL, onError func(error
 	secure := func(u *url.URL) bool { return u.Scheme == "tls" || u.Scheme == "wss" }
 	o.Secure = o.Secure || slices.ContainsFunc(d.configured, secure)
 	o.ClosedCB = func(*nats.Conn) { close(s.ended) }
-	if o.AsyncErrorCB == nil {
-		o.AsyncErrorCB = func(_ *nats.Conn, _ *nats.Subscription, err error) { s.handleError(err, onError) }
+	theirs := o.AsyncErrorCB
+	o.AsyncErrorCB = func(nc *nats.Conn, sub *nats.Subscription, err error) {
+		if theirs != nil {
+			theirs(nc, sub, err)
+		}
+		switch {
+		case IsLoginFailure(err):
+			s.cause.Store(&err)
+		case errors.Is(err, nats.ErrPermissionViolation):
+			d.onViolation(err)
+		case theirs == nil && !errors.As(err, new(net.Error)): // calls report those
+			d.OnEvent(Event{Kind: ServerError, Err: err})
+		}
 	}
 	nc, err := o.Connect()
 	s.Conn, s.socket = nc, sockets.socket
 	if s.socket == nil && len(sockets.failures) > 0 {
-		return nil, joinFailures(sockets.failures)
+		return nil, unreachableError{dialError(sockets.failures)}
 	}
 	if err == nil {
 		// The server applies the account's limits after the handshake, so it may still reject the client.
@@ -267,16 +290,6 @@ func handshakeHint(err error, s *socket) string {
 		return " (the server sent nothing; if it uses handshake_first, set NATS_TLS_FIRST)"
 	}
 	return ""
-}
-
-func (s *session) handleError(err error, report func(error)) {
-	switch {
-	case isLoginFailure(err):
-		s.cause.Store(&err)
-	case errors.Is(err, nats.ErrPermissionViolation), errors.As(err, new(net.Error)): // calls report these
-	default:
-		report(err)
-	}
 }
 
 // drop ends the session at once, even while a write blocks nats.go.

@@ -1,4 +1,4 @@
-package holdfast
+package transport
 
 import (
 	"sync"
@@ -9,23 +9,20 @@ import (
 )
 
 const (
-	// pingEvery is the pause between the pings of an idle connection.
-	pingEvery = 3 * time.Second
-	// workerSilence is how long the connection of a worker may be silent. It exceeds a producer's answerTimeout, because
+	// PingEvery is the pause between the pings of an idle connection.
+	PingEvery = 3 * time.Second
+	// WorkerSilence is how long the connection of a worker may be silent. It exceeds a producer's AnswerTimeout, because
 	// a needless reconnect can lose deliveries.
-	workerSilence = 5 * time.Second
+	WorkerSilence = 5 * time.Second
+	// tick is how often a ping without an answer checks the connection.
+	tick = 200 * time.Millisecond
 )
 
-const (
-	errFrozen         = connectionError("the NATS connection is frozen: the server has not answered a ping")
-	errConnectionLost = connectionError("the NATS connection was lost")
-)
-
-// A ping is a round trip to the NATS server. If it succeeds, all data that was written before it has reached the server, and
+// A Ping is a round trip to the NATS server. If it succeeds, all data that was written before it has reached the server, and
 // all data that the server had sent by then has reached the client.
-type ping struct {
-	done chan struct{}
-	err  error
+type Ping struct {
+	Done chan struct{}
+	Err  error // set before Done is closed
 }
 
 func isClosed(done <-chan struct{}) bool {
@@ -39,23 +36,23 @@ func isClosed(done <-chan struct{}) bool {
 
 // A pinger sends one ping at a time, and replaces a connection that does not answer. It has no goroutine while idle.
 type pinger struct {
-	transport transport
-	window    *window
-	workers   atomic.Int64
+	link    Link
+	window  *window
+	workers atomic.Int64
 	// overdue is when the connection counts as frozen. It is nil unless a ping is on its way.
 	overdue atomic.Pointer[time.Time]
 
 	mu      sync.Mutex
-	next    *ping
+	next    *Ping
 	running bool
 }
 
 // ping returns a ping that has not been sent yet. It does not block.
-func (p *pinger) ping() *ping {
+func (p *pinger) ping() *Ping {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.next == nil {
-		p.next = &ping{done: make(chan struct{})}
+		p.next = &Ping{Done: make(chan struct{})}
 	}
 	if !p.running {
 		p.running = true
@@ -64,18 +61,11 @@ func (p *pinger) ping() *ping {
 	return p.next
 }
 
-// watchWorker pings until stop is closed. Meanwhile the connection may be silent for workerSilence.
-func (p *pinger) watchWorker(stop <-chan struct{}) {
-	p.workers.Add(1)
-	defer p.workers.Add(-1)
-	p.keepAlive(stop)
-}
-
 // keepAlive pings until stop is closed.
 func (p *pinger) keepAlive(stop <-chan struct{}) {
 	for {
 		select {
-		case <-time.After(pingEvery):
+		case <-time.After(PingEvery):
 			p.ping()
 		case <-stop:
 			return
@@ -99,40 +89,40 @@ func (p *pinger) sendPings() {
 		if current == nil {
 			return
 		}
-		current.err = p.roundTrip()
-		if current.err != nil {
+		current.Err = p.roundTrip()
+		if current.Err != nil {
 			p.window.reset()
 		}
 		p.overdue.Store(nil)
-		close(current.done)
+		close(current.Done)
 	}
 }
 
 // roundTrip sends one ping. It forces a reconnect if neither the pong nor any other byte arrives within the silence limit.
 func (p *pinger) roundTrip() error {
 	left := p.restartClock()
-	before := p.transport.Stats()
-	if state := p.transport.Status(); state != nats.CONNECTED && state != nats.DRAINING_SUBS {
-		return errConnectionLost
+	before := p.link.Stats()
+	if state := p.link.Status(); state != nats.CONNECTED && state != nats.DRAINING_SUBS {
+		return ErrConnectionLost
 	}
 	pong := make(chan error, 1)
-	go func() { pong <- p.transport.FlushTimeout(time.Hour) }()
+	go func() { pong <- p.link.FlushTimeout(time.Hour) }()
 	for {
 		select {
 		case err := <-pong:
 			if err != nil {
-				return errConnectionLost
+				return ErrConnectionLost
 			}
 			return nil
 		case <-time.After(tick):
 			left -= tick // a pause of this process counts as one tick
 		}
-		switch now := p.transport.Stats(); {
+		switch now := p.link.Stats(); {
 		case now.Reconnects != before.Reconnects:
-			return errConnectionLost
+			return ErrConnectionLost
 		case now.InBytes != before.InBytes: // the pong is behind a download
 			before, left = now, p.restartClock()
-		case left <= 0 && p.transport.reconnect():
+		case left <= 0 && p.link.Reconnect():
 			return errFrozen
 		}
 	}
@@ -140,9 +130,9 @@ func (p *pinger) roundTrip() error {
 
 // restartClock returns how long the connection may be silent from now on.
 func (p *pinger) restartClock() time.Duration {
-	limit := p.transport.silenceLimit()
+	limit := p.link.SilenceLimit()
 	if p.workers.Load() > 0 {
-		limit = max(limit, workerSilence)
+		limit = max(limit, WorkerSilence)
 	}
 	limit += p.window.uploadTime()
 	overdue := time.Now().Add(limit)

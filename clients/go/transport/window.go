@@ -1,4 +1,4 @@
-package holdfast
+package transport
 
 import (
 	"context"
@@ -30,12 +30,12 @@ type window struct {
 
 	mu       sync.Mutex
 	inFlight int
-	queue    []*flight
+	queue    []*Flight
 	answered time.Time
 }
 
-// A flight is one message's share of a window. A nil flight is that of a message that bypasses the window.
-type flight struct {
+// A Flight is one message's share of a window. A nil flight is that of a message that bypasses the window.
+type Flight struct {
 	window   *window
 	bytes    int
 	admitted chan struct{} // nil if it did not wait
@@ -53,8 +53,8 @@ func (w *window) reset() {
 }
 
 // admit waits until a message may be written, or ctx has ended. The caller releases the flight in either case.
-func (w *window) admit(ctx context.Context, bytes int) *flight {
-	f := &flight{window: w, bytes: bytes}
+func (w *window) admit(ctx context.Context, bytes int) *Flight {
+	f := &Flight{window: w, bytes: bytes}
 	w.mu.Lock()
 	if len(w.queue) > 0 || !w.tryStart(f) {
 		f.admitted = make(chan struct{})
@@ -68,13 +68,13 @@ func (w *window) admit(ctx context.Context, bytes int) *flight {
 	case <-f.admitted:
 	case <-ctx.Done():
 		w.mu.Lock()
-		w.queue = slices.DeleteFunc(w.queue, func(queued *flight) bool { return queued == f })
+		w.queue = slices.DeleteFunc(w.queue, func(queued *Flight) bool { return queued == f })
 		w.mu.Unlock()
 	}
 	return f
 }
 
-func (w *window) tryStart(f *flight) bool {
+func (w *window) tryStart(f *Flight) bool {
 	if w.inFlight > 0 && w.inFlight+f.bytes > w.size() {
 		return false
 	}
@@ -107,8 +107,11 @@ const (
 	flightAnswered
 )
 
+// Release frees the flight's bytes, unless it has ended.
+func (f *Flight) Release() { f.end(flightReleased) }
+
 // end frees the flight's bytes, and admits waiting messages. It may be called more than once, but frees the bytes only once.
-func (f *flight) end(how flightEnd) {
+func (f *Flight) end(how flightEnd) {
 	if f == nil {
 		return
 	}

@@ -1,9 +1,8 @@
-package holdfast
+package transport
 
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,18 +10,16 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// stableAfter is how long a connection must last for the pause between reconnects to start from its minimum again.
-const stableAfter = time.Second
+// StableAfter is how long a connection must last for the pause between reconnects to start from its minimum again.
+const StableAfter = time.Second
 
-// An ownedConn is the transport of [Connect]: a series of sessions. It does not use the reconnects of nats.go, which hide
+// An ownedConn is the link of [Dial]: a series of sessions. It does not use the reconnects of nats.go, which hide
 // the cause of a rejection, block all calls while they dial, and stop permanently at an error that nats.go does not know.
 type ownedConn struct {
-	dialer *dialer
-	// onDialResult gets the cause of each failed reconnect, and nil after each connect.
-	onDialResult func(error)
-	logger       func() *slog.Logger
-	closed       chan struct{}
-	state        atomic.Pointer[connState]
+	dialer   *dialer
+	requests openRequests
+	closed   chan struct{}
+	state    atomic.Pointer[connState]
 
 	mu        sync.Mutex // held while state changes
 	listeners map[string]*listener
@@ -30,7 +27,7 @@ type ownedConn struct {
 
 type connState struct {
 	status nats.Status
-	// session is the latest session, which may have ended. It is nil before the first; conn.checkReady then fails all sends.
+	// session is the latest session, which may have ended. It is nil before the first; Conn.CheckReady then fails all sends.
 	session  *session
 	sessions uint64
 	cause    error // of the status RECONNECTING
@@ -41,17 +38,6 @@ type listener struct {
 	receive     nats.MsgHandler
 	unsubscribe func(time.Duration) // nil if the session had ended
 }
-
-func newOwnedConn(d *dialer, changed func(error), logger func() *slog.Logger) *ownedConn {
-	c := &ownedConn{
-		dialer: d, onDialResult: changed, logger: logger, closed: make(chan struct{}), listeners: map[string]*listener{},
-	}
-	c.state.Store(&connState{status: nats.CONNECTING})
-	return c
-}
-
-// start tries each server once, and then keeps the client connected in the background.
-func (c *ownedConn) start() { go c.keepConnected(c.connect()) }
 
 // keepConnected replaces each session that ends, until the client is closed. s is the current session, or nil.
 func (c *ownedConn) keepConnected(s *session) {
@@ -68,13 +54,13 @@ func (c *ownedConn) keepConnected(s *session) {
 			}
 			c.setDisconnected(s.endCause())
 			c.dialer.useAnnouncedServers(s)
-			if time.Since(since) > stableAfter && c.Status() != nats.CLOSED {
-				c.logger().Info("holdfast: the NATS connection has ended; reconnecting", "error", s.endCause())
+			c.report(Event{Kind: Disconnected, Err: s.endCause()})
+			if time.Since(since) > StableAfter {
 				try = 0
 			}
 		}
 		select {
-		case <-time.After(2 * backoff(try)):
+		case <-time.After(2 * Backoff(try)):
 			s = c.connect()
 		case <-c.closed:
 			return
@@ -84,23 +70,27 @@ func (c *ownedConn) keepConnected(s *session) {
 
 // connect returns a new session with all subscriptions, or nil.
 func (c *ownedConn) connect() *session {
-	s, err := c.dialer.dial(nil, c.logError)
+	s, err := c.dialer.dial(nil)
 	if err != nil {
 		c.setDisconnected(err)
-	} else if !c.setConnected(s) {
-		s.Close()
+		c.report(Event{Kind: DialFailed, Err: err})
+		return nil
 	}
-	if c.Status() != nats.CLOSED {
-		c.onDialResult(err)
-	}
+	c.setConnected(s)
 	return s
+}
+
+func (c *ownedConn) report(event Event) {
+	if c.Status() != nats.CLOSED {
+		c.dialer.OnEvent(event)
+	}
 }
 
 // replaceSession moves away from a server in lame duck mode, which is cut off from its cluster or about to stop. It keeps
 // the old session if no server accepts a new one.
 func (c *ownedConn) replaceSession(old *session) *session {
 	c.dialer.useWithdrawnServers(old)
-	s, err := c.dialer.dial(old.server, c.logError)
+	s, err := c.dialer.dial(old.server)
 	if err != nil {
 		return old
 	}
@@ -110,27 +100,24 @@ func (c *ownedConn) replaceSession(old *session) *session {
 	case <-c.closed:
 	}
 	c.setDisconnected(old.endCause())
-	if !c.setConnected(s) {
-		s.Close()
-		return s
-	}
-	c.logger().Warn("holdfast: replaced the NATS connection", "server", s.server.Host, "cause", old.endCause())
-	c.onDialResult(nil)
+	c.report(Event{Kind: Replaced, Server: s.server.Host, Err: old.endCause()})
+	c.setConnected(s)
 	return s
 }
 
-func (c *ownedConn) logError(err error) {
-	c.logger().Warn("holdfast: NATS reported an error", "error", err)
-}
-
-// setConnected renews the subscriptions in a new session, and makes it current. It returns false if the client is closed.
-func (c *ownedConn) setConnected(s *session) bool {
-	return c.updateState(func(state *connState) {
+// setConnected renews the subscriptions in a new session, and makes it current. It closes the session if the client
+// is closed.
+func (c *ownedConn) setConnected(s *session) {
+	isOpen := c.updateState(func(state *connState) {
 		for subject, l := range c.listeners {
 			l.unsubscribe, _ = subscribe(s.Conn, subject, l.receive) // fails only if the session has ended
 		}
 		*state = connState{status: nats.CONNECTED, session: s, sessions: state.sessions + 1}
 	})
+	if !isOpen {
+		s.Close()
+	}
+	c.report(Event{Kind: Connected, Server: s.server.Host})
 }
 
 func (c *ownedConn) setDisconnected(cause error) {
@@ -164,7 +151,7 @@ func (c *ownedConn) close() {
 
 func (c *ownedConn) session() *session { return c.state.Load().session }
 
-func (c *ownedConn) listen(subject string, receive nats.MsgHandler) (func(time.Duration), error) {
+func (c *ownedConn) Listen(subject string, receive nats.MsgHandler) (func(time.Duration), error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	unsubscribe, err := subscribe(c.session().Conn, subject, receive)
@@ -183,9 +170,9 @@ func (c *ownedConn) listen(subject string, receive nats.MsgHandler) (func(time.D
 	}, nil
 }
 
-func (*ownedConn) silenceLimit() time.Duration { return answerTimeout }
+func (c *ownedConn) SilenceLimit() time.Duration { return c.dialer.Silence }
 
-func (c *ownedConn) reconnect() bool {
+func (c *ownedConn) Reconnect() bool {
 	s := c.session()
 	s.drop(errors.New("the server has not answered a ping"))
 	select {

@@ -1,4 +1,4 @@
-package holdfast
+package transport
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// transport is the part of a NATS connection that the library uses.
-type transport interface {
+// A Link is the part of a NATS connection that a [Conn] uses.
+type Link interface {
 	RequestMsgWithContext(ctx context.Context, m *nats.Msg) (*nats.Msg, error)
 	PublishRequest(subject, reply string, data []byte) error
 	FlushTimeout(timeout time.Duration) error
@@ -19,12 +19,12 @@ type transport interface {
 	MaxPayload() int64
 	NewInbox() string
 	NewRespInbox() string
-	// listen subscribes, and returns a function that unsubscribes. That waits for messages in flight, up to a limit.
-	listen(subject string, receive nats.MsgHandler) (func(time.Duration), error)
-	// silenceLimit returns how long InBytes may stay the same while a ping is unanswered.
-	silenceLimit() time.Duration
-	// reconnect drops a frozen connection, and reports whether it could.
-	reconnect() bool
+	// Listen subscribes, and returns a function that unsubscribes. That waits for messages in flight, up to a limit.
+	Listen(subject string, receive nats.MsgHandler) (func(time.Duration), error)
+	// SilenceLimit returns how long InBytes may stay the same while a ping is unanswered.
+	SilenceLimit() time.Duration
+	// Reconnect drops a frozen connection, and reports whether it could.
+	Reconnect() bool
 }
 
 const (
@@ -45,11 +45,11 @@ type borrowedConn struct {
 	reconnected time.Time
 }
 
-func (c *borrowedConn) listen(subject string, receive nats.MsgHandler) (func(time.Duration), error) {
+func (c *borrowedConn) Listen(subject string, receive nats.MsgHandler) (func(time.Duration), error) {
 	return subscribe(c.Conn, subject, receive)
 }
 
-func (c *borrowedConn) silenceLimit() time.Duration {
+func (c *borrowedConn) SilenceLimit() time.Duration {
 	if time.Since(c.reconnected) > recentReconnect {
 		c.freezes = 0
 	}
@@ -61,7 +61,7 @@ func (c *borrowedConn) noteFreeze() {
 	c.reconnected = time.Now()
 }
 
-func (c *borrowedConn) reconnect() bool {
+func (c *borrowedConn) Reconnect() bool {
 	if !c.Opts.AllowReconnect || c.Opts.MaxReconnect == 0 {
 		return false
 	}

@@ -1,4 +1,4 @@
-package holdfast
+package transport
 
 import (
 	"bytes"
@@ -9,12 +9,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // lastTryGrace is how long a call waits past its timeout for a try in flight, whose answer shows whether the job is stored.
@@ -23,96 +24,146 @@ const lastTryGrace = 250 * time.Millisecond
 // maxRepeatTime is how long a message that may be stored is repeated. The server recognizes a repeat for two minutes.
 const maxRepeatTime = 100 * time.Second
 
-// errSplit means that a message stored nothing, and that its entries must be sent in smaller messages.
-var errSplit = errors.New("the message is too large")
+// ErrSplit means that a message stored nothing, and that its entries must be sent in smaller messages.
+var ErrSplit = errors.New("the message is too large")
 
-// A jobTooLargeError fails one job, and not the rest of its call.
-type jobTooLargeError struct{ error }
+// A JobTooLargeError fails one job, and not the rest of its call.
+type JobTooLargeError struct{ error }
 
-func (e jobTooLargeError) Unwrap() error { return e.error }
+func (e JobTooLargeError) Unwrap() error { return e.error }
 
-// A publisher is the backend of a client with a server. It splits the jobs of a call into parts, queues those in the lane
-// of their subject, and waits for their outcomes. The lane combines the parts of concurrent calls into messages.
-type publisher struct {
-	*conn
+// A Publisher stores jobs. It splits the jobs of a call into parts, queues those in the lane of their subject, and waits for
+// their outcomes. The lane combines the parts of concurrent calls into messages. It is safe for concurrent use.
+type Publisher struct {
+	Conn *Conn
+	// FillOptions gives jobs the declared options of their task.
+	FillOptions bool
+	// FindQueue, unless it is nil, is called when nothing seems to take a subject. It may create the queue. Its error fails
+	// the message, except that the message is repeated after [ErrUnconfirmed] and [ErrPermission].
+	FindQueue func(ctx context.Context, queue, subject string, mayBeStored bool) error
 
-	client *Client
 	lanes  sync.Map // destination to *enqueueLane, while it is being published to
 	queues sync.Map // name to *queueFacts
 	timers sync.Pool
 }
 
+// A Call says where and how jobs are stored.
+type Call struct {
+	Queue, Subject string
+	// AssumesNoTenantToken makes a queue with a tenant token reject the jobs. It would take a part of the task as the tenant.
+	AssumesNoTenantToken bool
+	// Timeout is how long the jobs are repeated without progress.
+	Timeout time.Duration
+	// Ordered stores the jobs in order, by sending one message at a time.
+	Ordered bool
+	// ReusesPayloads lets the caller change the payloads after the call.
+	ReusesPayloads bool
+}
+
+// A Job is a job to store, with its outcome.
+type Job struct {
+	// Headers has lines of the form "Name: value\r\n".
+	Headers, Payload []byte
+
+	Queue, QueueID string
+	Seq            uint64
+	Duplicate      bool
+	// Err is a [*wire.Error] if the server has rejected the job. See also [MayBeStored].
+	Err error
+}
+
 type destination struct {
-	queue, subject string
-	hasTenant      bool // in the subject
+	queue, subject       string
+	assumesNoTenantToken bool
 }
 
 // queueFacts records the properties of a queue that the client has inferred from the answers to its enqueues.
 type queueFacts struct {
 	// responsive is false before the first answer, and after a timeout.
 	responsive atomic.Bool
-	// needsNoTenant is set once the queue has stored a job with hdrNoTenant, which proves that it has no tenant token.
+	// needsNoTenant is set once the queue has stored a job with headerNoTenant, which proves that it has no tenant token.
 	needsNoTenant atomic.Bool
 	// bodyLimit is 0 unless the queue's node has a lower limit than the NATS server in front of it.
 	bodyLimit atomic.Int64
 }
 
-func (r *Request) size() int { return 2*fieldPrefix + r.headers.size() + len(r.Args) }
+const headerNoTenant = "X-Holdfast-No-Tenant"
 
-func (p *publisher) publish(ctx context.Context, jobs []*Request) {
-	_ = p.publishParts(ctx, jobs) // the jobs have the error
+func (j *Job) size() int { return 2*wire.FieldPrefix + len(j.Headers) + len(j.Payload) }
+
+// MaxPayload returns the size of the largest payload that fits a message beside headers of a size.
+func (p *Publisher) MaxPayload(headers int) int {
+	return p.Conn.BodyLimit() - 2*wire.FieldPrefix - headers
 }
 
-// publishParts sends jobs in parts, with up to maxInFlight open at once. It returns the error that stopped it, if any.
-func (p *publisher) publishParts(ctx context.Context, jobs []*Request) error {
-	maxOpen := maxInFlight
-	ordered := func(job *Request) bool { return job.Header(hdrKey) != "" || job.Header(hdrUnique) != "" }
-	if slices.ContainsFunc(jobs, ordered) {
+// Publish stores each job once, and sets its outcome. It repeats messages through leader changes and overload.
+func (p *Publisher) Publish(ctx context.Context, call Call, jobs []Job) {
+	pointers := make([]*Job, len(jobs))
+	for i := range jobs {
+		pointers[i] = &jobs[i]
+	}
+	_ = p.publishParts(ctx, &call, pointers) // the jobs have the error
+}
+
+func failAll(jobs []*Job, err error) {
+	for _, job := range jobs {
+		job.Err = err
+	}
+}
+
+func (c *Call) unconfirmed(ctx context.Context, consequence string, last error) error {
+	return UnconfirmedError{Limit: c.Timeout, Consequence: consequence, Last: last, Ended: ctx.Err()}
+}
+
+// publishParts sends jobs in parts, with up to MaxInFlight open at once. It returns the error that stopped it, if any.
+func (p *Publisher) publishParts(ctx context.Context, call *Call, jobs []*Job) error {
+	maxOpen := MaxInFlight
+	if call.Ordered {
 		maxOpen = 1 // a repeated message must not follow a later one
 	}
 	var open []*part
 	err := context.Cause(ctx)
 	for len(open) > 0 || (len(jobs) > 0 && err == nil) {
 		if len(open) == maxOpen || len(jobs) == 0 || err != nil {
-			err = cmp.Or(err, p.awaitOutcomes(ctx, open[0]))
+			err = cmp.Or(err, p.awaitOutcomes(ctx, call, open[0]))
 			open = open[1:]
 			continue
 		}
-		lane, now := p.laneFor(jobs[0]), time.Now()
-		n := countFitting(jobs, lane.limit())
-		queued := lane.queuePart(jobs[:n], partState{limitStart: now, queuedAt: now})
+		lane, now := p.laneFor(call), time.Now()
+		n := countFitting(jobs, lane.Limit())
+		queued := lane.queuePart(call, jobs[:n], partState{limitStart: now, queuedAt: now})
 		open = append(open, queued)
 		jobs = jobs[n:]
 	}
 	if len(jobs) > 0 {
-		failAll(jobs, withConsequence(err, jobNotStored))
+		failAll(jobs, WithConsequence(err, JobNotStored))
 	}
 	return err
 }
 
 // countFitting returns how many of the first jobs fit into one message. That is at least one, even if it is too large.
-func countFitting(jobs []*Request, limit int) int {
+func countFitting(jobs []*Job, limit int) int {
 	for n, job := range jobs {
 		limit -= job.size()
-		if limit < 0 || n == maxEntries {
+		if limit < 0 || n == wire.MaxEntries {
 			return max(n, 1)
 		}
 	}
 	return len(jobs)
 }
 
-// laneFor returns the lane for a job's subject. An idle lane is removed from the map, because each tenant may have its own
+// laneFor returns the lane for a call's subject. An idle lane is removed from the map, because each tenant may have its own
 // subject. A caller that still holds such a lane can continue to use it.
-func (p *publisher) laneFor(job *Request) *enqueueLane {
-	to := destination{job.Queue, job.subject, job.tenantInSubject}
+func (p *Publisher) laneFor(call *Call) *enqueueLane {
+	to := destination{call.Queue, call.Subject, call.AssumesNoTenantToken}
 	value, found := p.lanes.Load(to)
 	if !found {
 		facts, _ := p.queues.LoadOrStore(to.queue, &queueFacts{})
-		lane := &enqueueLane{destination: to, conn: p.conn, client: p.client}
+		lane := &enqueueLane{destination: to, conn: p.Conn, publisher: p}
 		lane.facts, _ = facts.(*queueFacts)
-		lane.woken = &latch{}
-		lane.send = lane.sendParts
-		lane.limit = lane.packLimit
+		lane.Woken = &Latch{}
+		lane.Send = lane.sendParts
+		lane.Limit = lane.packLimit
 		lane.idle = func() { p.lanes.CompareAndDelete(lane.destination, lane) }
 		value, _ = p.lanes.LoadOrStore(to, lane)
 	}
@@ -122,14 +173,15 @@ func (p *publisher) laneFor(job *Request) *enqueueLane {
 
 // awaitOutcomes waits for a part's reply, sets the outcomes of its jobs, and sends again those that failed temporarily. It
 // returns an error only if the rest of the call would fail in the same way.
-func (p *publisher) awaitOutcomes(ctx context.Context, sent *part) error {
+func (p *Publisher) awaitOutcomes(ctx context.Context, call *Call, sent *part) error {
 	for try := 0; ; try++ {
-		switch err := p.awaitReply(ctx, sent); {
+		err := p.awaitReply(ctx, call, sent)
+		switch tooLarge, isTooLarge := errors.AsType[JobTooLargeError](err); {
 		case err == nil:
-		case errors.Is(err, errSplit):
-			return p.publishParts(ctx, sent.jobs)
-		case errors.As(err, new(jobTooLargeError)):
-			failAll(sent.jobs, err)
+		case errors.Is(err, ErrSplit):
+			return p.publishParts(ctx, call, sent.jobs)
+		case isTooLarge:
+			failAll(sent.jobs, tooLarge)
 			return nil
 		default:
 			failAll(sent.jobs, err)
@@ -139,24 +191,24 @@ func (p *publisher) awaitOutcomes(ctx context.Context, sent *part) error {
 		if len(again) == 0 {
 			return nil
 		}
-		state := partState{limitStart: sent.updateState((*partState).withdraw).limitStart, lastErr: again[0].err}
-		pause := backoff(try)
-		if time.Since(state.limitStart)+pause > p.client.requestTimeout || !sleep(ctx, pause) {
-			err := p.client.errUnconfirmed(ctx, jobNotStored, state.lastErr)
+		state := partState{limitStart: sent.updateState((*partState).withdraw).limitStart, lastErr: again[0].Err}
+		pause := Backoff(try)
+		if time.Since(state.limitStart)+pause > call.Timeout || !Sleep(ctx, pause) {
+			err := call.unconfirmed(ctx, JobNotStored, state.lastErr)
 			failAll(again, err)
 			return err
 		}
 		state.queuedAt = time.Now()
-		sent = p.laneFor(again[0]).queuePart(again, state)
+		sent = p.laneFor(call).queuePart(call, again, state)
 	}
 }
 
 // awaitReply returns nil once a part has its reply. After an error, the part is not sent again.
-func (p *publisher) awaitReply(ctx context.Context, sent *part) error {
+func (p *Publisher) awaitReply(ctx context.Context, call *Call, sent *part) error {
 	sent.awaited.Store(true)
-	done := p.waitForSender(ctx, sent)
+	done := p.waitForSender(ctx, call, sent)
 	if !sent.awaited.Swap(false) {
-		sent.lane.woken.add(-1)
+		sent.lane.Woken.Add(-1)
 	}
 	if done && !errors.Is(sent.err, errWithdrawn) {
 		return sent.err
@@ -165,23 +217,23 @@ func (p *publisher) awaitReply(ctx context.Context, sent *part) error {
 	last := cmp.Or(state.lastErr, sent.lane.stallCause())
 	switch {
 	case state.mayBeStored || !state.answerDue.IsZero():
-		return p.client.errUnconfirmed(ctx, jobMayBeStored, last)
+		return call.unconfirmed(ctx, JobMayBeStored, last)
 	case errors.Is(last, ErrNoQueue) && ctx.Err() == nil:
 		return last
 	}
-	return p.client.errUnconfirmed(ctx, jobNotStored, last)
+	return call.unconfirmed(ctx, JobNotStored, last)
 }
 
 // waitForSender reports whether a part is done before ctx ends or the call's time is up.
-func (p *publisher) waitForSender(ctx context.Context, sent *part) bool {
+func (p *Publisher) waitForSender(ctx context.Context, call *Call, sent *part) bool {
 	timer, ok := p.timers.Get().(*time.Timer)
 	if !ok {
-		timer = time.NewTimer(p.client.requestTimeout)
+		timer = time.NewTimer(call.Timeout)
 	}
 	defer p.timers.Put(timer)
 	defer timer.Stop()
 	for {
-		left := sent.timeLeft(p.client.requestTimeout)
+		left := sent.timeLeft(call.Timeout)
 		if left <= 0 {
 			return isClosed(sent.done)
 		}
@@ -198,13 +250,13 @@ func (p *publisher) waitForSender(ctx context.Context, sent *part) bool {
 
 // An enqueueLane sends the jobs of one subject.
 type enqueueLane struct {
-	coalescer[*part]
+	Coalescer[*part]
 	destination
 
-	conn   *conn
-	client *Client
-	facts  *queueFacts
-	stall  atomic.Pointer[laneStall] // nil unless the last try has failed
+	conn      *Conn
+	publisher *Publisher
+	facts     *queueFacts
+	stall     atomic.Pointer[laneStall] // nil unless the last try has failed
 }
 
 // A laneStall describes a series of failed tries. During it, the progress of other lanes extends no timeout in this lane.
@@ -230,34 +282,34 @@ func (l *enqueueLane) stallCause() error {
 }
 
 func (l *enqueueLane) packLimit() int {
-	return atMost(l.conn.packLimit(), int(l.facts.bodyLimit.Load()))
+	return atMost(l.conn.PackLimit(), int(l.facts.bodyLimit.Load()))
 }
 
 // queuePart encodes jobs as a part, and queues it for the lane's senders.
-func (l *enqueueLane) queuePart(jobs []*Request, state partState) *part {
+func (l *enqueueLane) queuePart(call *Call, jobs []*Job, state partState) *part {
 	started := &part{jobs: jobs, lane: l, state: state, done: make(chan struct{})}
-	// The arguments of a large job are copied only once, into the message. Middleware may reuse them after the call.
-	if job := jobs[0]; len(jobs) == 1 && len(job.Args) >= largeArgs && len(l.client.middleware) == 0 {
-		head := job.headers.appendField(make([]byte, 0, job.size()-len(job.Args)))
-		started.body, started.tail = binary.BigEndian.AppendUint32(head, uint32(len(job.Args))), job.Args
+	// The payload of a large job is copied only once, into the message.
+	if job := jobs[0]; len(jobs) == 1 && len(job.Payload) >= largePayload && !call.ReusesPayloads {
+		head := wire.AppendField(make([]byte, 0, job.size()-len(job.Payload)), job.Headers)
+		started.body, started.tail = binary.BigEndian.AppendUint32(head, uint32(len(job.Payload))), job.Payload
 	} else {
 		started.body = encodeJobs(jobs)
 	}
-	l.add(started)
+	l.Add(started)
 	return started
 }
 
-// largeArgs is the size from which a copy of a job's arguments is worth avoiding.
-const largeArgs = 1 << 10
+// largePayload is the size from which a copy of a job's payload is worth avoiding.
+const largePayload = 1 << 10
 
-func encodeJobs(jobs []*Request) []byte {
+func encodeJobs(jobs []*Job) []byte {
 	size := 0
 	for _, job := range jobs {
 		size += job.size()
 	}
 	body := make([]byte, 0, size)
 	for _, job := range jobs {
-		body = appendField(job.headers.appendField(body), job.Args)
+		body = wire.AppendField(wire.AppendField(body, job.Headers), job.Payload)
 	}
 	return body
 }
@@ -266,30 +318,34 @@ func encodeJobs(jobs []*Request) []byte {
 func (l *enqueueLane) sendParts(parts []*part) {
 	m := &enqueueMessage{id: rand.Text(), parts: parts}
 	for try := 0; ; try++ {
+		isRepeat := m.mayBeStored
 		reply, err := l.trySend(m)
-		if errors.Is(err, errTransient) {
+		if errors.Is(err, ErrTemporary) {
 			err = l.prepareRetry(m, err)
 			if err == nil {
-				time.Sleep(backoff(try))
+				time.Sleep(Backoff(try))
 				now := time.Now()
 				m.updateParts(func(s *partState) { s.queuedAt = now })
 				continue
 			}
 		} else if !errors.Is(err, errWithdrawn) {
 			l.stall.Store(nil)
+			if err != nil && isRepeat {
+				err = doubtError{err}
+			}
 		}
-		m.finishParts(l.woken, reply, err)
+		m.finishParts(l.Woken, reply, err)
 		return
 	}
 }
 
-// trySend sends a message once. If it exceeds max_payload, the error is errSplit, or a jobTooLargeError for a single job.
+// trySend sends a message once. If it exceeds max_payload, the error is ErrSplit, or a JobTooLargeError for a single job.
 func (l *enqueueLane) trySend(m *enqueueMessage) (*enqueueReply, error) {
 	if len(m.parts) == 0 {
 		return nil, errWithdrawn
 	}
 	count, size := m.measure()
-	limit := l.conn.bodyLimit()
+	limit := l.conn.BodyLimit()
 	if size <= limit {
 		buffer, _ := bodyBuffers.Get().(*bytes.Buffer)
 		defer bodyBuffers.Put(buffer)
@@ -304,9 +360,9 @@ func (l *enqueueLane) trySend(m *enqueueMessage) (*enqueueReply, error) {
 		}
 	}
 	if count > 1 {
-		return nil, errSplit
+		return nil, ErrSplit
 	}
-	return nil, jobTooLargeError{
+	return nil, JobTooLargeError{
 		invalidf("the job has %d bytes, and max_payload allows %d; store large data elsewhere", size, limit),
 	}
 }
@@ -320,9 +376,9 @@ func (l *enqueueLane) sendAndRead(m *enqueueMessage, size int, body func() []byt
 	if !m.mayBeStored {
 		m.firstSent = time.Now()
 	} else if time.Since(m.firstSent) > maxRepeatTime {
-		return nil, unconfirmedError{limit: maxRepeatTime, consequence: jobMayBeStored, last: l.stallCause()}
+		return nil, UnconfirmedError{Limit: maxRepeatTime, Consequence: JobMayBeStored, Last: l.stallCause()}
 	}
-	err := l.conn.checkReady()
+	err := l.conn.CheckReady()
 	progress := l.lastProgress()
 	due := time.Now().Add(lastTryGrace)
 	if size > window.size() {
@@ -342,14 +398,17 @@ func (l *enqueueLane) sendAndRead(m *enqueueMessage, size int, body func() []byt
 		return nil, err
 	}
 	encoded := &nats.Msg{Subject: l.subject, Header: m.header(), Data: body()}
-	if !l.hasTenant && !l.facts.needsNoTenant.Load() {
-		encoded.Header.Set(hdrNoTenant, "true")
+	if l.assumesNoTenantToken && !l.facts.needsNoTenant.Load() {
+		encoded.Header.Set(headerNoTenant, "true")
 	}
-	answer, err := l.conn.request(context.Background(), encoded, answerTimeout, f)
+	if l.publisher.FillOptions {
+		encoded.Header.Set("X-Holdfast-Fill-Options", "true")
+	}
+	answer, err := l.conn.Request(context.Background(), encoded, AnswerTimeout, f)
 	if errors.Is(err, nats.ErrMaxPayload) { // it has just fallen
-		return nil, fmt.Errorf("%w: %w", errTransient, nats.ErrMaxPayload)
+		return nil, fmt.Errorf("%w: %w", ErrTemporary, nats.ErrMaxPayload)
 	}
-	mayHaveArrived := !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, errDisconnected)
+	mayHaveArrived := !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, ErrDisconnected)
 	m.mayBeStored = m.mayBeStored || mayHaveArrived
 	if err != nil {
 		return nil, err
@@ -363,28 +422,27 @@ func (l *enqueueLane) readAnswer(m *enqueueMessage, data []byte) (*enqueueReply,
 	reply := &enqueueReply{}
 	switch err := json.Unmarshal(data, reply); {
 	case err != nil, reply.Error == nil && len(reply.Seqs) != count:
-		return nil, fmt.Errorf(`%w takes %s: something else answered %.100q; use another queue name, or remove `+
-			`that stream and run "holdfast queue add %s"`, ErrNoQueue, l.subject, data, l.queue)
+		return nil, doubtError{fmt.Errorf(`%w takes %s: something else answered %.100q; use another queue name, or remove `+
+			`that stream and run "holdfast queue add %s"`, ErrNoQueue, l.subject, data, l.queue)}
 	case reply.Error == nil:
-	case reply.Error.Code != codeTooLarge:
-		return nil, reply.Error.classify(l.queue)
+	case wire.IsTemporary(reply.Error.Code):
+		return nil, fmt.Errorf("%w: %w", ErrTemporary, reply.Error)
+	case reply.Error.Code != wire.CodeTooLarge:
+		return nil, reply.Error
 	case count == 1:
-		return nil, jobTooLargeError{reply.Error.classify(l.queue)}
+		return nil, JobTooLargeError{reply.Error}
 	default:
 		l.facts.bodyLimit.Store(int64(atMost(size/2, int(l.facts.bodyLimit.Load()))))
-		return nil, errSplit
+		return nil, ErrSplit
 	}
 	l.facts.responsive.Store(true)
-	if !l.hasTenant && reply.storedAny() {
+	if l.assumesNoTenantToken && reply.storedAny() {
 		l.facts.needsNoTenant.Store(true)
-	}
-	if reply.Stream != l.queue {
-		l.client.recordStoredName(l.queue, reply.Stream)
 	}
 	return reply, nil
 }
 
-// prepareRetry records a temporary failure, and declares the queue if it may be missing. It returns an error if the message
+// prepareRetry records a temporary failure, and looks for the queue if it may be missing. It returns an error if the message
 // is not to be sent again.
 func (l *enqueueLane) prepareRetry(m *enqueueMessage, cause error) error {
 	// Any subscriber, such as "nats sub '>'", turns "no responders" into a timeout.
@@ -397,15 +455,12 @@ func (l *enqueueLane) prepareRetry(m *enqueueMessage, cause error) error {
 	if !m.recordFailure(cause) {
 		return errWithdrawn
 	}
-	if !missing {
+	if !missing || l.publisher.FindQueue == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), AnswerTimeout)
 	defer cancel()
-	info, err := l.client.declareQueue(ctx, l.queue, apiRequest{})
-	switch {
-	case err == nil && !info.storesSubject(l.subject):
-		return info.errWrongSubject(l.queue, l.subject)
+	switch err := l.publisher.FindQueue(ctx, l.queue, l.subject, m.mayBeStored); {
 	case err == nil && errors.Is(cause, nats.ErrNoResponders):
 		l.stall.Store(nil)
 	case errors.Is(err, ErrPermission): // the queue may be between two leaders, or a worker may be about to create it
