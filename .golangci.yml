@@ -188,7 +188,7 @@ linters:
       - path: ^clients/go/transport_publish\.go
         linters: [forbidigo]
       # These modules use the library or the server from the same checkout.
-      - path: ^(clients/go/otel|docs/examples/go|testenv/.*)/go\.mod$
+      - path: ^((clients/go/otel|docs/examples/go|testenv/.*)/)?go\.mod$
         linters: [gomoddirectives]
       # Tables of data: long lines, one variable.
       - path: (^|/)([a-z0-9_]+_table|jsapi/errors)\.go$

@@ -26,6 +26,7 @@ require (
 	github.com/hashicorp/memberlist v0.7.0
 	github.com/hashicorp/raft v1.8.0
 	github.com/hashicorp/serf v0.11.0
+	github.com/holdfast-mq/holdfast/clients/go v0.0.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/klauspost/compress v1.21.1
 	github.com/mattn/go-isatty v0.0.24
@@ -111,3 +112,6 @@ require (
 	google.golang.org/protobuf v1.36.12 // indirect
 	gopkg.in/ini.v1 v1.68.0 // indirect
 )
+
+// "go install PACKAGE@VERSION" rejects this line, so the tagged commit of a release requires the tagged library instead.
+replace github.com/holdfast-mq/holdfast/clients/go => ./clients/go

@@ -40,12 +40,13 @@ var importOrder = []string{
 	"replication",
 	"storage",
 	"discovery",
+	"clients/go", "clients/go/wire",
 }
 
 // importsOnly narrows the rule for some folders.
 var importsOnly = map[string][]string{
 	"ingress/jobs":      {"ingress/jsapi", "storage"},
-	"ingress/worker":    {"ingress/jsapi"},
+	"ingress/worker":    {"ingress/jsapi", "clients/go", "clients/go/wire"},
 	"ingress/jobclient": {"ingress/jsapi"},
 	"ingress/hub":       nil,
 	"ingress/conn":      nil,
@@ -66,7 +67,7 @@ var thirdParty = []thirdPartyRow{
 	{library: "github.com/nats-io/nats-server", only: []string{"ingress/hub", "testenv/..."}},
 	{
 		library: "github.com/nats-io",
-		only:    []string{"ingress/...", "testenv/...", "cmd/jsbench", "cmd/holdfast/...", "docs/examples/..."},
+		only:    []string{"ingress/...", "testenv/...", "cmd/jsbench", "cmd/holdfast/...", "docs/examples/...", "clients/go/..."},
 	},
 	{
 		library: "github.com/cockroachdb/pebble",

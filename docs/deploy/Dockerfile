@@ -7,6 +7,7 @@ ARG SOURCE_DIR=/src
 ARG BUILD_FLAGS=-trimpath
 WORKDIR $SOURCE_DIR
 COPY go.mod go.sum ./
+COPY clients/go/go.mod clients/go/
 RUN go mod download
 COPY . .
 ARG TARGETOS TARGETARCH

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // Error is an error of the JetStream API, in its wire form. The validating functions of this package return *Error, which
@@ -102,6 +104,12 @@ func fillPlaceholders(text string, args []any) string {
 func IsCode(err error, code ErrCode) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && e != nil && e.ErrCode == code
+}
+
+// IsTemporary reports whether err is, or wraps, an Error after which clients send their request again.
+func IsTemporary(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e != nil && wire.IsTemporary(int(e.ErrCode))
 }
 
 // AsError returns the Error that err is or wraps. Otherwise it returns an error of code, with err's text in its first

@@ -83,5 +83,7 @@ require (
 
 replace github.com/holdfast-mq/holdfast => ../..
 
+replace github.com/holdfast-mq/holdfast/clients/go => ../../clients/go
+
 // The suite's server manager requires the real SDK. Holdfast is built with the one that does nothing.
 replace github.com/antithesishq/antithesis-sdk-go => github.com/antithesishq/antithesis-sdk-go v0.9.0-default-no-op

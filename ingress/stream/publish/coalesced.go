@@ -158,7 +158,7 @@ func (c *Coalesced) Plan(p *plan.Planner) uint64 {
 		if key != nil {
 			c.recentOutcomes.Put(key, coalesce.Encode(c.outcomes))
 		}
-	} else if i := slices.IndexFunc(c.outcomes, func(o coalesce.Outcome) bool { return isTemporary(o.Err) }); i >= 0 {
+	} else if i := slices.IndexFunc(c.outcomes, func(o coalesce.Outcome) bool { return jsapi.IsTemporary(o.Err) }); i >= 0 {
 		// No outcomes are stored, so a repeat of this message may still store the jobs. Rejecting it as a whole keeps the
 		// client from also sending them in a new message.
 		m.err = c.outcomes[i].Err
@@ -198,12 +198,6 @@ func (c *Coalesced) replayOutcomes(p *plan.Planner, stored []byte) {
 			batches.Retried([]record.Message{job}, job, seq)
 		}
 	}
-}
-
-// isTemporary reports whether clients retry after an error.
-func isTemporary(e *jsapi.Error) bool {
-	return e.ErrCode == jsapi.CodeInsufficientResources || e.ErrCode == jsapi.CodeStreamTooManyRequests ||
-		e.ErrCode == jsapi.CodeClusterNotAvail
 }
 
 // storeJobs checks and plans each job, and fills in c.outcomes.
@@ -286,7 +280,7 @@ type blockedKeys map[jobs.Name]*jsapi.Error
 
 // blockKeyOf blocks the key of a rejected job if the client will retry it.
 func (h *blockedKeys) blockKeyOf(o *Op) {
-	if !isTemporary(o.err) {
+	if !jsapi.IsTemporary(o.err) {
 		return
 	}
 	if key := o.jobKey(); key != (jobs.Name{}) {
