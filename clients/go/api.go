@@ -163,7 +163,6 @@ type apiRequest struct {
 	Seqs   []uint64 `json:"seqs,omitempty"`
 
 	Consumer map[string]any      `json:"consumer,omitempty"`
-	Queue    map[string]any      `json:"queue,omitempty"`
 	History  map[string]any      `json:"history,omitempty"`
 	Paused   *bool               `json:"paused,omitempty"`
 	Code     map[string][]string `json:"code,omitempty"`

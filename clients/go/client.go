@@ -5,8 +5,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"log/slog"
-	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,7 +40,7 @@ type Client struct {
 	waits          sync.Map // queue to *resultWaits
 	noWorker       sync.Map // the queues whose lack of a worker was logged, as keys
 	warnedOnce     sync.Map // a key for each warning that is logged only once
-	strict         bool     // true in a strict test client
+	rejectsChanges bool     // a value that JSON changes is an error; true in a test client
 
 	journals    journalCache
 	outputBytes atomic.Int64 // in the output buffers of the running jobs
@@ -98,19 +96,7 @@ func (c *Client) checkOptions() error {
 	case c.requestTimeout < time.Millisecond:
 		return invalidf("the request timeout is %s; give WithRequestTimeout a millisecond or more", c.requestTimeout)
 	}
-	if err := c.errorFields.secrets.check(); err != nil {
-		return err
-	}
-	return rejectCompat()
-}
-
-// rejectCompat returns an error if HOLDFAST_COMPAT is set, because ignoring it would change a program's results silently.
-func rejectCompat() error {
-	if strings.TrimSpace(os.Getenv("HOLDFAST_COMPAT")) == "" {
-		return nil
-	}
-	return invalidf("HOLDFAST_COMPAT is no longer supported; " +
-		"follow the upgrade steps of 0.9.0 in the changelog, and then unset the variable")
+	return c.errorFields.secrets.check()
 }
 
 func newClient(options []ClientOption) *Client {

@@ -41,7 +41,7 @@ func (c *Client) encodeInput(task *Request, what string, value any) ([]byte, err
 func (c *Client) checkInput(task *Request, what string, changed *jsonChange) error {
 	switch {
 	case changed == nil:
-	case c.strict, changed.losesContent:
+	case c.rejectsChanges, changed.losesContent:
 		return changed.explain()
 	default:
 		c.warnOfChange(task, what, changed)
@@ -50,12 +50,12 @@ func (c *Client) checkInput(task *Request, what string, changed *jsonChange) err
 }
 
 // encodeValue returns the JSON of a task's result, step or output. The parameter what names it in a warning. Only a
-// strict test client rejects a value that JSON changes, because a job must not fail and repeat its work for that reason.
+// test client rejects a value that JSON changes, because a job must not fail and repeat its work for that reason.
 func (c *Client) encodeValue(task *Request, what string, value any) ([]byte, error) {
 	data, changed, err := encodeAndInspect(value)
 	switch {
 	case changed == nil:
-	case c.strict:
+	case c.rejectsChanges:
 		return nil, changed.explain()
 	default:
 		c.warnOfChange(task, what, changed)

@@ -16,9 +16,12 @@ import (
 	"time"
 )
 
-func loggingClient(create func(...ClientOption) *TestClient) (*TestClient, *strings.Builder) {
+// loggingClient returns a test client that treats changed values as a client of a server does, and its log.
+func loggingClient() (*TestClient, *strings.Builder) {
 	log := &strings.Builder{}
-	return create(WithLogger(slog.New(slog.NewTextHandler(log, nil)))), log
+	c := NewTestClient(WithLogger(slog.New(slog.NewTextHandler(log, nil))))
+	c.rejectsChanges = false
+	return c, log
 }
 
 // A valueMaker makes random values that encoding/json accepts, and notes what JSON does to them.
@@ -106,7 +109,7 @@ func TestValuesArriveAsEncodingJSONWritesThem(t *testing.T) {
 		}
 		want := withExactIntegers(data)
 
-		c, log := loggingClient(NewTestClient)
+		c, log := loggingClient()
 		for range 2 {
 			got, err := travel(t.Context(), c, way, value)
 			if way != "result" && way != "step" && m.losesContent {
@@ -119,9 +122,8 @@ func TestValuesArriveAsEncodingJSONWritesThem(t *testing.T) {
 				t.Fatalf("seed %d, %s: got %#v and %v, want %#v; the log:\n%s", seed, way, got, err, want, log)
 			}
 		}
-		strict, _ := loggingClient(NewStrictTestClient)
-		if _, err := travel(t.Context(), strict, way, value); (err != nil) != m.changed {
-			t.Fatalf("seed %d, %s: a strict client returned %v for %s", seed, way, err, data)
+		if _, err := travel(t.Context(), NewTestClient(WithLogger(slog.New(slog.DiscardHandler))), way, value); (err != nil) != m.changed {
+			t.Fatalf("seed %d, %s: a test client returned %v for %s", seed, way, err, data)
 		}
 	}
 }
@@ -138,7 +140,7 @@ func withExactIntegers(data []byte) (value any) {
 func TestWarningNamesTheChangeOfEachTask(t *testing.T) {
 	type item struct{ Notes map[string]any }
 	type order struct{ Items []item }
-	c, log := loggingClient(NewTestClient)
+	c, log := loggingClient()
 	args := order{[]item{{}, {map[string]any{"cause": errors.New("a")}}}}
 	for _, name := range []string{"first", "second", "first"} {
 		must(NewTask[order, any]("Q", name).Enqueue(t.Context(), c.Client, args))
@@ -165,6 +167,7 @@ func TestOnlyAMapThatHasBegunAcceptsInvalidUTF8(t *testing.T) {
 		return next(ctx)
 	}
 	c := NewTestClient(WithMiddleware(Middleware{Enqueue: failChildren}))
+	c.rejectsChanges = false // as in a client of a server
 	parent, child := NewWorkflow[int, []string]("Q", "parent"), NewTask[string, string]("Q", "child")
 	run := func(item string) error {
 		return c.Drain(t.Context(), child.Handle(func(_ context.Context, _ *Job, text string) (string, error) { return text, nil }),

@@ -41,7 +41,7 @@ func TestTestClientRejectsAmbiguousPatterns(t *testing.T) {
 	}
 }
 
-func TestStrictClientRejectsValuesThatJSONWouldChange(t *testing.T) {
+func TestTestClientRejectsValuesThatJSONWouldChange(t *testing.T) {
 	type secret struct{ text string }
 	task := NewWorkflow[any, any]("Q", "any")
 	for want, value := range map[string]any{
@@ -51,7 +51,7 @@ func TestStrictClientRejectsValuesThatJSONWouldChange(t *testing.T) {
 		"secret has no exported": struct{ Password *secret }{&secret{"a"}},
 		"errorString has no":     map[string]any{"cause": errors.New("a")},
 	} {
-		ctx, c := t.Context(), NewStrictTestClient()
+		ctx, c := t.Context(), NewTestClient()
 		_, err := task.Enqueue(ctx, c.Client, value)
 		wantError(t, err, ErrInvalid, want)
 		job := must(task.Enqueue(ctx, c.Client, nil))
@@ -64,7 +64,7 @@ func TestStrictClientRejectsValuesThatJSONWouldChange(t *testing.T) {
 		_, err = job.Result(ctx)
 		wantError(t, err, ErrDead, want)
 	}
-	must(NewStrictTestClient().encodeValue(nil, "", []any{
+	must(NewTestClient().encodeValue(nil, "", []any{
 		"\ufffd", `\ufffd`, json.RawMessage(`"\ufffd"`),
 		[]byte{255},
 		time.Now(),

@@ -43,7 +43,6 @@ const (
 	hdrWorker      = "Holdfast-Worker"
 	hdrFailureTask = "X-Holdfast-Failure-Task"
 	hdrErrorFields = "X-Holdfast-Error-Fields"
-	hdrSucceeded   = "X-Holdfast-Succeeded"
 	hdrUnreadable  = "X-Holdfast-Unreadable"
 	hdrVersion     = "Holdfast-Journal-Version"
 	hdrNoTenant    = "X-Holdfast-No-Tenant"

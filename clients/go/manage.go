@@ -19,8 +19,6 @@ const (
 	viewPending   = "pending"
 	viewSummary   = "summary"
 	stateSchedule = "schedule"
-
-	keyLargeResults = "holdfast.large_results"
 )
 
 // A Queue manages a queue, and creates it if it is missing. Its calls reach the jobs of all tenants, and need permissions
@@ -38,23 +36,51 @@ type QueueSettings struct {
 	// Rate is how many jobs may start per period, such as "10/s" or "500/5m", and TenantRate the same for each tenant.
 	// "unlimited" removes the limit.
 	Rate, TenantRate string
+	// Burst is how many jobs may start at once under Rate, and TenantBurst under TenantRate. -1 restores the default,
+	// which is 1.
+	Burst, TenantBurst int
 	// MaxRunning is how many jobs may run at once on all workers together, and TenantMaxRunning the same for each tenant.
 	// -1 removes the limit.
 	MaxRunning, TenantMaxRunning int
+	// TenantMaxJobs limits the stored jobs of each tenant that has no limit of its own; see [ErrTenantFull]. -1 removes the
+	// limit. It covers the whole queue, and cannot be combined with Service.
+	TenantMaxJobs int
 	// History is how long the records and results of ended jobs are kept.
 	History time.Duration
-	// Each service counts towards the limits separately. With Service, that one gets its own, which the queue's do not
-	// replace.
+	// HistoryMaxRecords is how many records are kept, however young they are. Unless it is set, it is 1,000,000 for each
+	// day of the history. -1 removes the limit.
+	HistoryMaxRecords int
+	// Each service counts towards the rates and the limits of running jobs separately. With Service, that one gets its own,
+	// which the queue's do not replace.
 	Service string
+}
+
+func (s *QueueSettings) validate() error {
+	switch {
+	case min(s.MaxRunning, s.TenantMaxRunning) < -1:
+		return invalidf("a limit of running jobs must be 1 or more, or -1 for none")
+	case min(s.Burst, s.TenantBurst) < -1 || max(s.Burst, s.TenantBurst) > 10_000:
+		return invalidf("a burst must be from 1 to 10,000, or -1 for none")
+	case s.TenantMaxJobs < -1:
+		return invalidf("TenantMaxJobs must be 1 or more, or -1 for no limit, not %d", s.TenantMaxJobs)
+	case s.TenantMaxJobs != 0 && s.Service != "":
+		return invalidf("TenantMaxJobs covers the whole queue: set it without a service")
+	case s.History != 0 && s.History < time.Second:
+		return invalidf("History must be a second or more, not %s", s.History)
+	case s.HistoryMaxRecords < -1:
+		return invalidf("HistoryMaxRecords must be 1 or more, or -1 for no limit, not %d", s.HistoryMaxRecords)
+	}
+	return nil
 }
 
 // Configure changes some settings at once, and keeps the others, also if another process changes those meanwhile.
 func (q *Queue) Configure(ctx context.Context, s QueueSettings) error {
-	historyTooShort := s.History != 0 && s.History < time.Second
-	if min(s.MaxRunning, s.TenantMaxRunning) < -1 || historyTooShort {
-		return invalidf("a limit of running jobs must be 1 or more, or -1 for none, and History a second or more")
+	if err := s.validate(); err != nil {
+		return err
 	}
-	request := apiRequest{Service: s.Service, Consumer: map[string]any{}}
+	request := apiRequest{
+		Service: s.Service, TenantMaxJobs: s.TenantMaxJobs, Consumer: map[string]any{}, History: map[string]any{},
+	}
 	set := func(key, value, unset, unlimited string) {
 		if value == unlimited {
 			request.Consumer[key] = nil
@@ -64,65 +90,17 @@ func (q *Queue) Configure(ctx context.Context, s QueueSettings) error {
 	}
 	set("holdfast.rate", s.Rate, "", "unlimited")
 	set("holdfast.tenant_rate", s.TenantRate, "", "unlimited")
+	set("holdfast.burst", strconv.Itoa(s.Burst), "0", "-1")
+	set("holdfast.tenant_burst", strconv.Itoa(s.TenantBurst), "0", "-1")
 	set("holdfast.tenant_max_running", strconv.Itoa(s.TenantMaxRunning), "0", "-1")
 	if s.MaxRunning != 0 {
 		request.Consumer["max_ack_pending"] = s.MaxRunning
 	}
 	if s.History != 0 {
-		request.History = map[string]any{"max_age": s.History}
+		request.History["max_age"] = s.History
 	}
-	return q.configure(ctx, request)
-}
-
-// BurstSettings are the changes of [Queue.ConfigureBursts]. A field with its zero value leaves the setting as it is.
-type BurstSettings struct {
-	_ struct{}
-
-	// Burst is how many jobs may start at once under the Rate of [QueueSettings], and TenantBurst under its TenantRate.
-	// -1 restores the default, which is 1.
-	Burst, TenantBurst int
-	// With Service, only the bursts of that service change.
-	Service string
-}
-
-// ConfigureBursts is like [Queue.Configure], for the bursts of the rates.
-func (q *Queue) ConfigureBursts(ctx context.Context, s BurstSettings) error {
-	request := apiRequest{Service: s.Service, Consumer: map[string]any{}}
-	for key, jobs := range map[string]int{"holdfast.burst": s.Burst, "holdfast.tenant_burst": s.TenantBurst} {
-		switch {
-		case jobs < -1 || jobs > 10_000:
-			return invalidf("a burst must be from 1 to 10,000, or -1 for none, not %d", jobs)
-		case jobs == -1:
-			request.Consumer[key] = nil
-		case jobs > 0:
-			request.Consumer[key] = strconv.Itoa(jobs)
-		}
-	}
-	return q.configure(ctx, request)
-}
-
-// HistorySettings are the changes of [Queue.ConfigureHistory]. A field with its zero value leaves the setting as it is.
-type HistorySettings struct {
-	_ struct{}
-
-	// MaxRecords is how many records are kept, however young they are. Unless it is set, it is 1,000,000 for each day of
-	// the history. -1 removes the limit.
-	MaxRecords int
-	// LargeResults says whether a task's result may have 4 MiB, which is the default, or only 64 KiB.
-	LargeResults *bool
-}
-
-// ConfigureHistory is like [Queue.Configure], for what the history holds.
-func (q *Queue) ConfigureHistory(ctx context.Context, s HistorySettings) error {
-	if s.MaxRecords < -1 {
-		return invalidf("MaxRecords must be 1 or more, or -1 for no limit, not %d", s.MaxRecords)
-	}
-	var request apiRequest
-	if s.MaxRecords != 0 {
-		request.History = map[string]any{"max_msgs": s.MaxRecords}
-	}
-	if s.LargeResults != nil {
-		request.Queue = map[string]any{keyLargeResults: strconv.FormatBool(*s.LargeResults)}
+	if s.HistoryMaxRecords != 0 {
+		request.History["max_msgs"] = s.HistoryMaxRecords
 	}
 	return q.configure(ctx, request)
 }
@@ -215,7 +193,9 @@ func (q *Queue) Jobs(ctx context.Context, f Filter) iter.Seq2[*Info[json.RawMess
 // ScheduleInfo describes a stored schedule.
 type ScheduleInfo struct {
 	Name, Task, Pattern, TimeZone string
-	Paused                        bool
+	// Tenant is that of the schedule's jobs. It is empty if they have none.
+	Tenant string
+	Paused bool
 	// Next has the next firings, up to three.
 	Next []time.Time
 }
@@ -224,27 +204,10 @@ type ScheduleInfo struct {
 func (q *Queue) Schedules(ctx context.Context) iter.Seq2[*ScheduleInfo, error] {
 	return func(yield func(*ScheduleInfo, error) bool) {
 		err := q.list(ctx, Filter{State: stateSchedule}, func(s *listedJob, tenantToken int) bool {
-			return yield(s.scheduleInfo(tenantToken), nil)
-		})
-		if err != nil {
-			yield(nil, err)
-		}
-	}
-}
-
-// A TenantSchedule is a stored schedule with the tenant of its jobs, which is empty if they have none.
-type TenantSchedule struct {
-	ScheduleInfo
-
-	Tenant string
-	_      struct{}
-}
-
-// SchedulesWithTenants is like [Queue.Schedules], and also reports the tenant of each schedule.
-func (q *Queue) SchedulesWithTenants(ctx context.Context) iter.Seq2[*TenantSchedule, error] {
-	return func(yield func(*TenantSchedule, error) bool) {
-		err := q.list(ctx, Filter{State: stateSchedule}, func(s *listedJob, tenantToken int) bool {
-			return yield(&TenantSchedule{ScheduleInfo: *s.scheduleInfo(tenantToken), Tenant: s.Tenant}, nil)
+			return yield(&ScheduleInfo{
+				Name: s.Name, Task: taskOf(s.Target, tenantToken), Pattern: s.Pattern, TimeZone: s.TimeZone,
+				Tenant: s.Tenant, Paused: s.Paused, Next: s.Next,
+			}, nil)
 		})
 		if err != nil {
 			yield(nil, err)
@@ -261,10 +224,6 @@ type listedJob struct {
 	Paused                         bool
 	Next                           []time.Time
 	Asks                           []*OpenAsk
-}
-
-func (s *listedJob) scheduleInfo(tenantToken int) *ScheduleInfo {
-	return &ScheduleInfo{s.Name, taskOf(s.Target, tenantToken), s.Pattern, s.TimeZone, s.Paused, s.Next}
 }
 
 // listPage is the reply to LIST or SEARCH. Next is 0 on the last page.

@@ -32,15 +32,6 @@ type TenantHandle struct {
 // Tenant returns the tenant with a name. It sends nothing. If the name is empty, every call returns [ErrInvalid].
 func (q *Queue) Tenant(name string) *TenantHandle { return &TenantHandle{queue: q, name: name} }
 
-// SetTenantMaxJobs limits the stored jobs of each tenant that has no limit of its own; see [ErrTenantFull]. -1 removes the
-// limit.
-func (q *Queue) SetTenantMaxJobs(ctx context.Context, jobs int) error {
-	if jobs < 1 && jobs != -1 {
-		return invalidf("the limit of stored jobs must be 1 or more, or -1 for none, not %d", jobs)
-	}
-	return q.configure(ctx, apiRequest{TenantMaxJobs: jobs})
-}
-
 // TenantSettings are the changes of [TenantHandle.Configure]. A field with its zero value leaves the setting as it is, and
 // [TenantDefault] restores the queue's default.
 type TenantSettings struct {

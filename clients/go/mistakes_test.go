@@ -125,27 +125,6 @@ func TestLogEscapesControlCharacters(t *testing.T) {
 	})
 }
 
-func TestCompatVariableFailsEveryClient(t *testing.T) {
-	t.Setenv("HOLDFAST_COMPAT", " ")
-	must(numberTask.Enqueue(t.Context(), NewTestClient().Client, 1))
-
-	t.Setenv("HOLDFAST_COMPAT", "0.4")
-	const want = "HOLDFAST_COMPAT is no longer supported; " +
-		"follow the upgrade steps of 0.9.0 in the changelog, and then unset the variable"
-	_, err := Connect("127.0.0.1:1")
-	wantError(t, err, ErrInvalid, want)
-	check := func(t *testing.T, c *Client) {
-		t.Helper()
-		_, err := numberTask.Enqueue(t.Context(), c, 1)
-		wantError(t, err, ErrInvalid, want)
-		wantError(t, c.Queue("Q").Pause(t.Context()), ErrInvalid, want)
-		wantError(t, c.Work(t.Context(), Worker{}, numberTask.Handle(untilStopped)), ErrInvalid, want)
-	}
-	withFake(t, func(t *testing.T, _ *fakeServer, c *Client) { check(t, c) })
-	check(t, NewTestClient().Client)
-	wantError(t, NewTestClient().Drain(t.Context()), ErrInvalid, want)
-}
-
 func TestPanicAtALargeIntegerIsExplained(t *testing.T) {
 	task := NewTask[any, float64]("Q", "half")
 	half := task.Handle(func(_ context.Context, _ *Job, n any) (float64, error) {

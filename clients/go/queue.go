@@ -21,8 +21,6 @@ type queueInfo struct {
 	MaxAttempts int           `json:"max_attempts"`
 
 	FailureTasks map[string]failureTask `json:"failure_tasks"`
-	TaskOptions  bool                   `json:"task_options"` // the cluster accepts that field in a request
-	LeaseAhead   bool                   `json:"lease_ahead"`
 
 	NewConsumer  bool   `json:"created"`
 	QueueCreated string `json:"queue_created"`

@@ -323,12 +323,10 @@ func (r *Ref[A, R]) Info(ctx context.Context) (*Info[A, R], error) {
 	}
 	if len(info.Data) < info.Size && info.State != stateDone && info.State != stateCancelled {
 		var whole jobInfo
-		switch err := r.call(ctx, "INFO", apiRequest{withData: true}, &whole); {
-		case err == nil:
-			info = whole
-		case !errors.Is(err, ErrTooOld):
+		if err := r.call(ctx, "INFO", apiRequest{withData: true}, &whole); err != nil {
 			return nil, err
 		}
+		info = whole
 	}
 	for from := new(int); from != nil && info.Journal.Entries > 0; {
 		var page jobInfo

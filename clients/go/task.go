@@ -19,7 +19,7 @@ import (
 //
 // JSON changes some values: the invalid bytes of a string become U+FFFD, and a struct whose content is all unexported, such
 // as most errors, becomes {}. The client warns of that once per task. In arguments, signals and messages it rejects such a
-// struct, unless that is an error, a lock, a logger, a context or a database handle. A strict test client rejects every
+// struct, unless that is an error, a lock, a logger, a context or a database handle. A test client rejects every
 // value that JSON changes.
 //
 // In a value of type any, an integer that a float64 would round arrives as an int64, or beyond that range as a

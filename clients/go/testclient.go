@@ -20,8 +20,10 @@ const maxTestRuns = 10_000
 //
 // Jobs go through the same JSON, middleware and steps as on a server, and follow its rules for IDs, unique names,
 // priorities, keys, fan-outs, workflows and failure tasks. Time is skipped: when no job is ready, the one that is due first
-// runs. Invalid options and schedules are rejected, and TTLs, timeouts and size limits apply. Schedules fire only in a
-// client from [NewStrictTestClient]. [Client.Work] runs no jobs, and returns when its context ends.
+// runs. Invalid options and schedules are rejected, and TTLs, timeouts and size limits apply. Failed attempts are
+// retried after their backoff. [Client.Work] runs no jobs, and returns when its context ends.
+//
+// A test client also rejects every value that JSON changes, where other clients only warn.
 type TestClient struct {
 	*Client
 
@@ -33,35 +35,32 @@ func NewTestClient(options ...ClientOption) *TestClient {
 	c := newClient(options)
 	m := &memory{
 		client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{},
-		settings: memorySettings{},
-		holds:    memoryHolds{},
-		tenants:  memoryTenants{},
+		holds:   memoryHolds{},
+		tenants: memoryTenants{},
 	}
-	c.backend, c.optionsErr = m, cmp.Or(c.errorFields.secrets.check(), rejectCompat())
+	c.backend = m
+	c.rejectsChanges = true
+	c.optionsErr = c.errorFields.secrets.check()
 	return &TestClient{Client: c, memory: m}
 }
 
-// NewStrictTestClient returns a test client that follows the server where the default takes shortcuts. Failed attempts are
-// retried after their backoff, and only a job that dies stops [TestClient.Drain]. Schedules fire in [TestClient.Advance].
-// It rejects every value that JSON changes, where other clients only warn.
-func NewStrictTestClient(options ...ClientOption) *TestClient {
-	c := NewTestClient(options...)
-	c.strict, c.memory.strict = true, true
-	return c
-}
+// NewStrictTestClient is another name for [NewTestClient].
+func NewStrictTestClient(options ...ClientOption) *TestClient { return NewTestClient(options...) }
 
-// Drain runs jobs with the handlers, one at a time, until none can run. That includes jobs that they enqueue. Sleeps and
-// delays are skipped, and a [WaitFor] times out unless its signal was sent. Jobs of other tasks stay enqueued.
+// Drain runs jobs with the handlers, one at a time, until none can run. That includes jobs that they enqueue. Sleeps,
+// delays and backoffs are skipped, and a [WaitFor] times out unless its signal was sent. Jobs of other tasks stay enqueued,
+// and schedules do not fire.
 //
-// It stops at the first error of a handler, and returns it. Another call retries that job, if it has attempts left. The
-// failed tries of a workflow's steps are only logged. So is a job that the handlers cannot read, which waits for the
-// next call. A durable call in a plain task is an error, also in a strict test client.
+// It stops at the first job that dies in a run, and returns that job's error. Call it again to continue. A durable call in
+// a plain task is also an error. The failed tries of a workflow's steps are only logged. So is a job that the handlers
+// cannot read, which waits for the next call.
 func (c *TestClient) Drain(ctx context.Context, handlers ...Handler) error {
 	return c.runUntil(ctx, time.Time{}, handlers)
 }
 
-// Advance is like [TestClient.Drain], but lets exactly d pass. Jobs that wait for longer keep waiting, so the test can
-// inspect and signal them. After an error, only the time until that run has passed.
+// Advance is like [TestClient.Drain], but lets exactly d pass, and fires the schedules that become due. Jobs that wait for
+// longer keep waiting, so the test can inspect and signal them. After an error, only the time until that run has
+// passed.
 func (c *TestClient) Advance(ctx context.Context, d time.Duration, handlers ...Handler) error {
 	if d < 0 {
 		return invalidf("Advance needs a duration that is not negative")
@@ -91,15 +90,13 @@ func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Han
 	return err
 }
 
-// Enqueued returns the task's jobs in a test client, in the order in which they were enqueued and in any state. A strict
-// test client lists only those that have not ended, as a queue does.
+// Enqueued returns the task's jobs in a test client that have not ended, in the order in which they were enqueued.
 func (t *Task[A, R]) Enqueued(c *TestClient) []*Info[A, R] {
 	c.memory.mu.Lock()
 	defer c.memory.mu.Unlock()
 	var jobs []*Info[A, R]
 	for _, job := range c.memory.jobs {
-		if job.queue == t.template.Queue && job.task == t.template.Task && !job.erased &&
-			(!c.memory.strict || !job.ended()) {
+		if job.queue == t.template.Queue && job.task == t.template.Task && !job.ended() {
 			info := c.memory.describeJob(job)
 			job.addToInfo(info)
 			jobs = append(jobs, typedInfo[A, R](info))
@@ -111,7 +108,6 @@ func (t *Task[A, R]) Enqueued(c *TestClient) []*Info[A, R] {
 // memory is the backend of a test client. It answers the same requests and replies as a server.
 type memory struct {
 	client *Client
-	strict bool
 
 	mu      sync.Mutex
 	now     time.Time
@@ -120,7 +116,6 @@ type memory struct {
 	batches map[batchName][]member
 
 	paused     map[string]bool
-	settings   memorySettings
 	holds      memoryHolds
 	tenants    memoryTenants
 	batchRules batchRules

@@ -23,11 +23,7 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 	case request.State != "" && request.View != viewEnded && !slices.Contains(strings.Fields(states), request.State):
 		return nil, rejectedf(`invalid "state" %.64q: use one of %s`, request.State, states)
 	case verb == "CONFIGURE":
-		if err := q.configure(request); err != nil {
-			return nil, err
-		}
-		q.settings.apply(q.name, request)
-		return struct{}{}, nil
+		return struct{}{}, q.configure(request)
 	case verb == "REDRIVE":
 		return q.redrive(request), nil
 	case request.Erase:

@@ -155,10 +155,9 @@ func (w *memoryWorkflow) checkInputSize(request *apiRequest) error {
 
 // checkReplySize returns the answer to a reply that saves too much, or "".
 func (r *memoryRun) checkReplySize(sent *reply) string {
-	w, resultLimit := r.stored, r.settings.resultLimit(r.stored.queue)
-	ackTooLarge := strings.HasPrefix(sent.body, "+ACK ") && len(sent.body) > len("+ACK ")+resultLimit
-	doneTooLarge := strings.HasPrefix(sent.body, "+DONE ") && len(ackedResult(sent.body)) > testMaxValue
-	if ackTooLarge || doneTooLarge {
+	w := r.stored
+	hasResult := strings.HasPrefix(sent.body, "+ACK ") || strings.HasPrefix(sent.body, "+DONE ")
+	if hasResult && len(ackedResult(sent.body)) > testMaxValue {
 		return answerTooLarge
 	}
 	text, ok := strings.CutPrefix(sent.body, "+JOURNAL ")

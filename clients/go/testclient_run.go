@@ -62,8 +62,7 @@ func (m *memory) effectivePriorities() func(*memoryJob) Priority {
 }
 
 // fireTimer expires one job or fires one schedule, whichever is earlier, and reports whether it did. It considers only
-// events up to the time end, and up to when the job next is due. next may be nil. Schedules fire only in a strict test
-// client, and not if end is zero.
+// events up to the time end, and up to when the job next is due. next may be nil. No schedule fires if end is zero.
 func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 	until := end
 	if next != nil && (end.IsZero() || m.startTime(next).Before(end)) {
@@ -76,7 +75,7 @@ func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 		}
 	}
 	switch schedule := m.schedules.firstUntil(until); {
-	case m.strict && schedule != nil && !end.IsZero() && (expired == nil || schedule.next.Before(until)):
+	case schedule != nil && !end.IsZero() && (expired == nil || schedule.next.Before(until)):
 		m.now = laterOf(m.now, schedule.next)
 		m.storeJob(m.schedules.fire(schedule, m.now))
 	case expired != nil:
@@ -140,7 +139,7 @@ type memoryRun struct {
 	err    error
 }
 
-// execute runs the handler, and returns its error. A strict test client returns the error only if the job is dead.
+// execute runs the handler, and returns its error if the job is dead.
 func (r *memoryRun) execute() error {
 	deadline, _ := r.job.ctx.Deadline()
 	defer time.AfterFunc(time.Until(deadline), func() { r.job.stop(errTimeout) }).Stop()
@@ -150,7 +149,7 @@ func (r *memoryRun) execute() error {
 	if refusal := r.job.refusal.Load(); refusal != nil {
 		return invalidf("job %d: %s", r.job.Seq, refusal.Error())
 	}
-	if r.strict && r.stored.State != stateDead {
+	if r.stored.State != stateDead {
 		return nil
 	}
 	return r.err
@@ -245,7 +244,6 @@ func (r *memoryRun) holdRun(failure attemptError, delay string) {
 	job.Attempts--
 	doublings := min(job.Attempts-job.attemptsAtProgress+len(job.held)-1, 27)
 	r.setDelay(job, cmp.Or(delay, fmt.Sprint(min(policy.Base<<doublings, policy.Max), "ms")))
-	r.err = nil
 }
 
 // failAttempt records a failed attempt, and schedules the retry or ends the job. delay is that of [RetryAfter], or "".
@@ -258,7 +256,7 @@ func (r *memoryRun) failAttempt(failure attemptError, delay string) {
 	job.Errors = append(job.Errors, failure)
 	job.output.voidOpenScopes()
 	policy, failures := job.policy(), job.Attempts-job.attemptsAtProgress
-	if delay == "" && r.strict {
+	if delay == "" {
 		delay = fmt.Sprint(min(policy.Base<<min(failures-1, 27), policy.Max), "ms") // more doublings could overflow
 	}
 	r.setDelay(job, delay)

@@ -61,16 +61,16 @@ func TestDrainEndsAnEndlessSnooze(t *testing.T) {
 	wantError(t, err, ErrCancelled, "job 1")
 }
 
-func TestStrictBackoffDoublesAndOnlyTheLastErrorIsReturned(t *testing.T) {
-	ctx, c, broken := t.Context(), NewStrictTestClient(), errors.New("broken")
+func TestTestClientBackoffDoublesAndOnlyTheLastErrorIsReturned(t *testing.T) {
+	ctx, c, broken := t.Context(), NewTestClient(), errors.New("broken")
 	handler := numberTask.Handle(func(context.Context, *Job, int) (int, error) { return 0, broken })
 	must(numberTask.Enqueue(ctx, c.Client, 1, Backoff(time.Minute, 0), MaxAttempts(3)))
 	equal(t, c.Advance(ctx, 179*time.Second, handler), nil)
 	wantError(t, c.Advance(ctx, time.Second, handler), broken, "job 1")
 }
 
-func TestStrictScheduleFollowsItsZoneAndFiresOnlyInAdvance(t *testing.T) {
-	ctx, c := t.Context(), NewStrictTestClient()
+func TestTestClientScheduleFollowsItsZoneAndFiresOnlyInAdvance(t *testing.T) {
+	ctx, c := t.Context(), NewTestClient()
 	c.memory.now = time.Date(2030, 3, 29, 0, 0, 0, 0, time.UTC)
 	var times []string
 	handler := numberTask.Handle(func(_ context.Context, job *Job, _ int) (int, error) {

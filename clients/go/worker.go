@@ -209,7 +209,7 @@ func (w *worker) declareAtStart(ctx context.Context) error {
 
 // declareQueue declares the queue, the options of its tasks, and any changed failure tasks.
 func (w *worker) declareQueue(ctx context.Context) error {
-	request := apiRequest{Service: w.Service}
+	request := apiRequest{Service: w.Service, TaskOptions: declaredOptions(w.handlers)}
 	if w.Service != "" {
 		request.Tasks = slices.Sorted(maps.Keys(w.handlers))
 	}
@@ -219,10 +219,7 @@ func (w *worker) declareQueue(ctx context.Context) error {
 	}
 	w.warnOfLostSetup(ctx, info)
 	request.FailureTasks = changedFailureTasks(w.handlers, info.FailureTasks)
-	if info.TaskOptions {
-		request.TaskOptions = declaredOptions(w.handlers)
-	}
-	if len(request.FailureTasks)+len(request.TaskOptions) > 0 {
+	if len(request.FailureTasks) > 0 {
 		info, err = w.client.declareQueue(ctx, w.queue, request)
 	}
 	if err == nil {

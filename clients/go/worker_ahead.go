@@ -34,7 +34,7 @@ func (a *lookahead) pause() { a.pausedUntil = time.Now().Add(pauseTrips * a.roun
 // caller holds w.mu.
 func (w *worker) extraSlots(now time.Time) int {
 	a, slots := &w.ahead, w.slots()
-	if !w.info.Load().LeaseAhead || !w.takesJobs() || now.Before(a.pausedUntil) || a.handler == 0 {
+	if !w.takesJobs() || now.Before(a.pausedUntil) || a.handler == 0 {
 		return 0
 	}
 	extra := slots * int(min(a.roundTrip/2/a.handler, aheadFactor))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -34,15 +33,9 @@ type aheadTest struct {
 	running  atomic.Int64
 }
 
-func withAheadTest(t *testing.T, supported bool, test func(*testing.T, *aheadTest)) {
+func withAheadTest(t *testing.T, test func(*testing.T, *aheadTest)) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		a := &aheadTest{fakeServer: s}
-		s.intercept = func(m *nats.Msg) (answer *nats.Msg, _ error) {
-			if strings.Contains(m.Subject, ".DECLARE.") {
-				answer = text(fmt.Sprintf(`{"consumer":"workers","ack_wait":30000000000,"lease_ahead":%t}`, supported))
-			}
-			return answer, nil
-		}
 		a.duration.Store(int64(100 * time.Microsecond))
 		a.stop = startWorker(t, c, Worker{Concurrency: aheadSlots, Grace: time.Minute}, a.handle)
 		s.set(func() { s.latency = aheadRoundTrip })
@@ -115,23 +108,21 @@ func (a *aheadTest) returned() int {
 	return strings.Count(strings.Join(locked(a.fakeServer, &a.replies), "\n"), "+SNOOZE 0s (unstarted)")
 }
 
-func TestQuickHandlersLeaseAheadIfTheServerSupportsIt(t *testing.T) {
-	for _, supported := range []bool{true, false} {
-		withAheadTest(t, supported, func(t *testing.T, a *aheadTest) {
-			defer a.stop()
-			ordinary, ahead := a.openPulls()
-			equal(t, ahead > aheadSlots && ahead <= (1+aheadFactor)*aheadSlots, supported)
-			equal(t, ordinary == aheadSlots, !supported)
-			a.servePulls()
-			pass(time.Second)
-			equal(t, len(locked(a.fakeServer, &a.replies)), ordinary+ahead)
-			equal(t, a.returned(), 0)
-		})
-	}
+func TestQuickHandlersLeaseAhead(t *testing.T) {
+	withAheadTest(t, func(t *testing.T, a *aheadTest) {
+		defer a.stop()
+		ordinary, ahead := a.openPulls()
+		equal(t, ahead > aheadSlots && ahead <= (1+aheadFactor)*aheadSlots, true)
+		equal(t, ordinary, 0)
+		a.servePulls()
+		pass(time.Second)
+		equal(t, len(locked(a.fakeServer, &a.replies)), ahead)
+		equal(t, a.returned(), 0)
+	})
 }
 
 func TestHeldJobsGoBackWhenHandlersBecomeSlow(t *testing.T) {
-	withAheadTest(t, true, func(t *testing.T, a *aheadTest) {
+	withAheadTest(t, func(t *testing.T, a *aheadTest) {
 		defer a.stop()
 		held := a.holdJobs(3 * time.Second)
 		pass((holdTrips + 2) * aheadRoundTrip)
@@ -140,7 +131,7 @@ func TestHeldJobsGoBackWhenHandlersBecomeSlow(t *testing.T) {
 }
 
 func TestHeldJobsGoBackAtOnceOnAStop(t *testing.T) {
-	withAheadTest(t, true, func(t *testing.T, a *aheadTest) {
+	withAheadTest(t, func(t *testing.T, a *aheadTest) {
 		held := a.holdJobs(3 * time.Second)
 		go a.stop()
 		pass(aheadRoundTrip)
@@ -151,7 +142,7 @@ func TestHeldJobsGoBackAtOnceOnAStop(t *testing.T) {
 }
 
 func TestHeldJobsDoNotStartAfterAHold(t *testing.T) {
-	withAheadTest(t, true, func(t *testing.T, a *aheadTest) {
+	withAheadTest(t, func(t *testing.T, a *aheadTest) {
 		defer a.stop()
 		a.holds.Store(true)
 		held := a.holdJobs(time.Millisecond)
@@ -161,7 +152,7 @@ func TestHeldJobsDoNotStartAfterAHold(t *testing.T) {
 }
 
 func TestAWorkerPullsOrdinarilyOnceTheServerHasDeclined(t *testing.T) {
-	withAheadTest(t, true, func(t *testing.T, a *aheadTest) {
+	withAheadTest(t, func(t *testing.T, a *aheadTest) {
 		defer a.stop()
 		open := locked(a.fakeServer, &a.pulls)[a.served:]
 		a.served += len(open)

@@ -28,7 +28,7 @@ const (
 // is not positive, the hold lasts one second, and the job backs off.
 //
 // A hold uses no attempt, and in a step no try. The job or step fails for good once it has been held for three days, and at
-// least as often as it has attempts. [UseAttempt] and [UseNoAttempt] change that.
+// least as often as it has attempts. [UseAttempt] changes that.
 func HoldTenant(err error, delay time.Duration) error { return withHold(err, scopeTenant, delay) }
 
 // HoldQueue is like [HoldTenant], for all jobs of the queue, or of the worker's service.
@@ -53,15 +53,6 @@ func UseAttempt(err error) error {
 	return attemptUsedError{err}
 }
 
-// UseNoAttempt marks the error of [HoldTenant] or [HoldQueue], so that its job or step may be held without a bound.
-// An upstream's limit then never kills the job. UseNoAttempt(nil) is nil.
-func UseNoAttempt(err error) error {
-	if err == nil {
-		return nil
-	}
-	return noAttemptError{err}
-}
-
 // ParseRetryAfter returns the delay in the value of the HTTP header Retry-After, which has seconds or an HTTP date. It
 // returns a second for a date that has passed within the last minute, as in the reply of a slow call. It returns 0 if the
 // value is empty, invalid or an earlier date.
@@ -78,32 +69,14 @@ func ParseRetryAfter(value string) time.Duration {
 	return max(left, 0)
 }
 
-type noAttemptError struct{ error }
-
-func (e noAttemptError) Unwrap() error { return e.error }
-
 type attemptUsedError struct{ error }
 
 func (e attemptUsedError) Unwrap() error { return e.error }
 
-func usesNoAttempt(err error) bool {
-	return isHeld(err) || (errors.As(err, new(noAttemptError)) && !errors.As(err, new(permanentError)))
-}
-
-// isHeld reports whether an error uses no attempt only within the bound of holds.
+// isHeld reports whether an error is a hold that uses no attempt.
 func isHeld(err error) bool {
 	_, found := findHold(err)
-	return found && !errors.As(err, new(noAttemptError)) && !errors.As(err, new(attemptUsedError)) &&
-		!errors.As(err, new(permanentError))
-}
-
-// postpone sends the outcome for an error of [UseNoAttempt].
-func (j *Job) postpone(err error) {
-	delay := defaultHold
-	if retry := (retryError{}); errors.As(err, &retry) && retry.delay > 0 {
-		delay = retry.delay
-	}
-	j.sendReply("+SNOOZE "+formatDelay(delay), nil, j.checkOutcome)
+	return found && !errors.As(err, new(attemptUsedError)) && !errors.As(err, new(permanentError))
 }
 
 // countHold adds a held try to a step's entry, given the step's previous entry. It reports whether that was the last one.

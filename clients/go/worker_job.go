@@ -125,11 +125,7 @@ func (j *Job) LastAttempt() bool { return j.MaxAttempts() > 0 && j.Attempt >= j.
 // ScheduledAt returns the time of the schedule's firing that has enqueued the job, in UTC, or the zero time for any other
 // job. Retries and redrives keep it, so it can name a billing period or be an idempotency key.
 func (j *Job) ScheduledAt() time.Time {
-	at, err := time.Parse(time.RFC3339, j.Header(hdrScheduledAt))
-	if err != nil && j.Header("Nats-Scheduler") != "" {
-		cause := errors.New("ScheduledAt is zero, because the schedule fired before every node had Holdfast 0.7.0")
-		jobHost{j}.warn(adviceError{cause, "scheduled at"})
-	}
+	at, _ := time.Parse(time.RFC3339, j.Header(hdrScheduledAt)) // only the server sets it
 	return at
 }
 
@@ -293,8 +289,6 @@ func (j *Job) sendOutcome(result []byte, err error) {
 		j.putOffUnreadable(unreadable)
 	case errors.Is(cause, ErrShutdown), cause == nil && snoozed:
 		j.sendReply("+SNOOZE "+formatDelay(snooze.delay), nil, j.checkOutcome)
-	case cause == nil && usesNoAttempt(err) && !isHeld(err):
-		j.postpone(err)
 	case errors.Is(cause, errNotRenewed): // after an outage of the cluster, the lease is still valid
 		j.owner.report(j, cause)
 		j.sendReply("+SNOOZE 0s", nil, j.checkOutcome)
@@ -371,9 +365,9 @@ func (j *Job) sendFailure(err error) {
 	}
 	text := errorText(err, j.secrets())
 	permanent := errors.As(err, new(permanentError))
-	if errors.Is(err, ErrResultLost) { // below feature level 16, only the second header has an effect
+	if errors.Is(err, ErrResultLost) {
 		permanent = true
-		details = details.with(hdrNoFailureJob, "true").with(hdrSucceeded, "true")
+		details = details.with(hdrNoFailureJob, "true")
 	} else if isHeld(err) {
 		details = details.with(hdrHeld, "true")
 	}

@@ -304,14 +304,10 @@ func (e *journalEntry) planRetry(previous *savedCall, policy retryPolicy, cause 
 	e.Held, e.HeldSince = previous.Held, previous.firstHold()
 	var isLast bool
 	var shortest time.Duration
-	switch {
-	case isHeld(cause):
+	if isHeld(cause) {
 		isLast = e.countHold(previous, policy.Attempts)
 		shortest = time.Duration(e.Held-quickHolds) * time.Second
-	case usesNoAttempt(cause):
-		e.HeldSince = 0
-		isLast = e.countHold(previous, policy.Attempts)
-	default:
+	} else {
 		isLast = policy.Attempts > 0 && e.Tries >= policy.Attempts
 	}
 	if !isLast {

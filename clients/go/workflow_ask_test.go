@@ -28,7 +28,7 @@ func listAsks(t *testing.T, c *TestClient, tenant ...Option) (asks []*OpenAsk) {
 }
 
 func TestEachApprovalPaysOnlyItsOwnInvoice(t *testing.T) {
-	c, ctx := NewStrictTestClient(), t.Context()
+	c, ctx := NewTestClient(), t.Context()
 	var paid []int
 	var mailed []*OpenAsk
 	handler := payTask.Handle(func(ctx context.Context, job *Job, invoice int) (string, error) {
@@ -68,7 +68,7 @@ func TestEachApprovalPaysOnlyItsOwnInvoice(t *testing.T) {
 }
 
 func TestAsksAreAnsweredInsideNotify(t *testing.T) {
-	c := NewStrictTestClient()
+	c := NewTestClient()
 	ref := must(payTask.Enqueue(t.Context(), c.Client, 200))
 	equal(t, c.Drain(t.Context(), payTask.Handle(func(ctx context.Context, job *Job, count int) (string, error) {
 		sum := 0
@@ -87,7 +87,7 @@ func TestAsksAreAnsweredInsideNotify(t *testing.T) {
 }
 
 func TestNotifyCorrectsItsAnswerInTheSameRun(t *testing.T) {
-	c, notices := NewStrictTestClient(), 0
+	c, notices := NewTestClient(), 0
 	ref := must(payTask.Enqueue(t.Context(), c.Client, 0))
 	equal(t, c.Drain(t.Context(), payTask.Handle(func(ctx context.Context, job *Job, _ int) (string, error) {
 		answer, _, err := Ask[int](ctx, job, "count", nil, time.Hour, func(ask *OpenAsk) error {
@@ -102,7 +102,7 @@ func TestNotifyCorrectsItsAnswerInTheSameRun(t *testing.T) {
 func TestTheJournalLimitEndsANotifyThatKeepsAnsweringWrongly(t *testing.T) {
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(io.Discard) // each answer is a warning
-	c := NewStrictTestClient()
+	c := NewTestClient()
 	must(payTask.Enqueue(t.Context(), c.Client, 0))
 	err := c.Drain(t.Context(), payTask.Handle(func(ctx context.Context, job *Job, _ int) (string, error) {
 		_, _, err := Ask[int](ctx, job, "count", nil, Forever, func(ask *OpenAsk) error { return errOf(ask.Answer(ctx, 0.5)) })
@@ -196,7 +196,7 @@ func TestATryOfAStepTimesOut(t *testing.T) {
 }
 
 func TestACancelledStepKeepsItsOutput(t *testing.T) {
-	c := NewStrictTestClient()
+	c := NewTestClient()
 	ref := must(payTask.Enqueue(t.Context(), c.Client, 0))
 	_ = c.Drain(t.Context(), payTask.Handle(func(ctx context.Context, job *Job, _ int) (string, error) {
 		return Step(ctx, job, "stream", func() (string, error) {

@@ -18,7 +18,7 @@ func (f *flow) deployWith(run flowHandler, options ...Option) {
 	f.handlers[0] = NewWorkflow[int, any]("Q", "flow", append(options, OnFailure(undoTask))...).Handle(run)
 	f.handlers = append(f.handlers, undoTask.Handle(func(_ context.Context, job *Job, _ int) (any, error) {
 		failure := job.Failure
-		return f.note(fmt.Sprint("undo ", toJSON(failure.Steps), toJSON(failure.Children), failure.Succeeded)), nil
+		return f.note(fmt.Sprint("undo ", toJSON(failure.Steps), toJSON(failure.Children))), nil
 	}))
 }
 
@@ -145,8 +145,8 @@ func TestFailureTaskSeesTheChildrenOfAParentThatDies(t *testing.T) {
 				})
 			}, options...)
 			f.wantDeath("broken")
-			equal(t, f.effects, []string{"pay", `undo {"flights":[2,4]}{"cars":{},"hotels":{"1":6}}false`})
-			equal(t, numberTask.Enqueued(f.TestClient)[4].State, want)
+			equal(t, f.effects, []string{"pay", `undo {"flights":[2,4]}{"cars":{},"hotels":{"1":6}}`})
+			equal(t, allJobs(f.TestClient, numberTask)[4].State, want)
 		})
 	}
 }
@@ -246,7 +246,6 @@ func TestUnreadMessages(t *testing.T) {
 
 func TestTimeoutOutsideDurableCallsIsNamed(t *testing.T) {
 	withFlow(t, func(_ *testing.T, f *flow) {
-		f.memory.strict = true
 		f.deploy(func(ctx context.Context, _ *Job, _ int) (any, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -292,6 +291,6 @@ func TestMessageThatIsTakenWhileTheHandlerReturnsIsUnreadAgain(t *testing.T) {
 		})
 		equal(t, f.finish(), any("ended"))
 		equal(t, len(f.effects), 0)
-		equal(t, flowTask.Enqueued(f.TestClient)[1].Unread, map[string]int{"chat": 2})
+		equal(t, allJobs(f.TestClient, flowTask)[1].Unread, map[string]int{"chat": 2})
 	})
 }

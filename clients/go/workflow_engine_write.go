@@ -170,7 +170,7 @@ func (e *engine) sendAppend(await *awaitRequest) {
 }
 
 // shrinkAppend is called when an append of count entries was too large, and reports whether a smaller one can follow. The
-// library has no limits of its own, because those of the server depend on its feature level.
+// library has no limits of its own, because only the server knows how much room the journal has left.
 func (e *engine) shrinkAppend(count int) bool {
 	e.sendsSingly = e.sendsSingly || count > 1
 	return count > 1 || (count == 1 && e.pending[0].dropValue())

@@ -55,9 +55,6 @@ type Failure struct {
 	Steps map[string]json.RawMessage
 	// Children has the other maps, each with the results of its finished children by position.
 	Children map[string]map[int]json.RawMessage
-	// Succeeded is true if the job's work must not be undone. Only workers of 0.8.0 and feature levels below 16 start the
-	// failure task of such a job.
-	Succeeded bool
 }
 
 // readFailure sets [Job.Failure] if the job is a failure job.

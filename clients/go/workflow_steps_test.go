@@ -140,7 +140,7 @@ func TestFailureTaskReadsACheckpoint(t *testing.T) {
 		}
 		equal(t, f.Cancel(t.Context()), nil)
 		f.finish()
-		equal(t, f.effects, []string{`undo {"charge":17}{}false`})
+		equal(t, f.effects, []string{`undo {"charge":17}{}`})
 	})
 }
 

@@ -28,7 +28,7 @@ func TestAChildOfAnotherTenantIsRejectedAlsoAfterARedrive(t *testing.T) {
 			equal(t, strings.Contains(fmt.Sprint(mapChildren(t.Context(), c, Tenant("acme"))), `tenant "acme"`), true)
 			equal(t, parent.Redrive(t.Context()), nil)
 		}
-		equal(t, len(NewTask[int, string]("Q", "child").Enqueued(c)), 0)
+		equal(t, len(allJobs(c, NewTask[int, string]("Q", "child"))), 0)
 	}
 }
 

@@ -126,6 +126,18 @@ func (f *flow) wantDeath(part string) {
 
 func (f *flow) info() *Info[int, any] { return must(f.Info(f.t.Context())) }
 
+// allJobs returns a task's jobs in any state, in the order in which they were enqueued.
+func allJobs[A, R any](c *TestClient, task *Task[A, R]) (jobs []*Info[A, R]) {
+	for _, job := range c.memory.jobs {
+		if job.task == task.template.Task {
+			info := c.memory.describeJob(job)
+			job.addToInfo(info)
+			jobs = append(jobs, typedInfo[A, R](info))
+		}
+	}
+	return jobs
+}
+
 // redrive does to the workflow's job what a server does.
 func (f *flow) redrive() {
 	job := f.memory.jobs[0]
@@ -209,7 +221,7 @@ func TestParentClaimsAFailedChildBeforeItRefunds(t *testing.T) {
 			}
 			f.finish()
 			equal(t, f.effects, want)
-			equal(t, []any{f.info().State, len(numberTask.Enqueued(f.TestClient))}, "[done 2]")
+			equal(t, []any{f.info().State, len(allJobs(f.TestClient, numberTask))}, "[done 2]")
 		})
 	}
 }
@@ -230,7 +242,7 @@ func TestSettledMapKeepsItsFailures(t *testing.T) {
 			return text, Sleep(ctx, job, "nap", time.Hour)
 		})
 		equal(t, f.finish(), "{2 <nil>} true true")
-		child := numberTask.Enqueued(f.TestClient)[0]
+		child := allJobs(f.TestClient, numberTask)[0]
 		equal(t, []any{child.Priority, child.MaxAttempts}, "[7 7]")
 	}, PriorityHigh)
 }
@@ -348,7 +360,7 @@ func TestMonthlyFailuresDoNotAddUp(t *testing.T) {
 			return len(failed), err
 		})
 		equal(t, f.finish(), 24)
-		equal(t, f.info().Ended.Sub(f.info().Enqueued) <= 12*(month+time.Second), true)
+		equal(t, f.info().Ended.Sub(f.info().Enqueued) <= 12*(month+2*time.Second), true) // a backoff for each failure
 	})
 }
 

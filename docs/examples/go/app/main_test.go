@@ -7,7 +7,7 @@ import (
 )
 
 func TestSignUp(t *testing.T) {
-	c := holdfast.NewStrictTestClient()
+	c := holdfast.NewTestClient()
 	check(signUp(t.Context(), c.Client, "ada"))
 	if jobs := Send.Enqueued(c); len(jobs) != 2 || jobs[0].Args.To != "ada" || jobs[1].State != "delayed" {
 		t.Errorf("got %d jobs, want Ada's two emails", len(jobs))
@@ -15,7 +15,7 @@ func TestSignUp(t *testing.T) {
 }
 
 func TestAlbum(t *testing.T) {
-	c := holdfast.NewStrictTestClient()
+	c := holdfast.NewTestClient()
 	job, err := startAlbum(t.Context(), c.Client, "Lisbon")
 	check(err)
 	check(c.Drain(t.Context(), Resize.Handle(resize), Album.Handle(album)))

@@ -46,7 +46,7 @@ func Example_cancelledTrip() {
 }
 
 func Example_failedOrder() {
-	ctx, c := context.Background(), holdfast.NewStrictTestClient()
+	ctx, c := context.Background(), holdfast.NewTestClient()
 	must(Order.Enqueue(ctx, c.Client, Purchase{"O2", []string{"book", "piano"}}))
 	for c.Drain(ctx, Order.Handle(order), Ship.Handle(ship), UndoOrder.Handle(undoOrder)) != nil {
 		fmt.Println("a job has died")
@@ -62,7 +62,7 @@ func Example_failedOrder() {
 
 func TestEmptyValuesCount(t *testing.T) {
 	for _, value := range []any{nil, "", false, 0} {
-		ctx, c := t.Context(), holdfast.NewStrictTestClient()
+		ctx, c := t.Context(), holdfast.NewTestClient()
 		plan := must(Subscription.Enqueue(ctx, c.Client, Period{"ada", 1}))
 		check(plan.Signal(ctx, "cancel", value))
 		check(c.Advance(ctx, 75*day, Subscription.Handle(subscription)))

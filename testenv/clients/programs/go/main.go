@@ -61,7 +61,7 @@ type command struct {
 	Forever        bool
 	RetryMS        *millis `json:"retry_ms"`
 	RetryAfter     string  `json:"retry_after"`
-	UsesAttempt    *bool   `json:"uses_attempt"`
+	UsesAttempt    bool    `json:"uses_attempt"`
 	Text, Hold     string
 
 	Workflow, Remote bool
@@ -153,11 +153,7 @@ func (p *program) settings(c *command) []holdfast.ClientOption {
 }
 
 func (p *program) testClient(c *command) *holdfast.TestClient {
-	create := holdfast.NewStrictTestClient
-	if os.Getenv("NOT_STRICT") != "" {
-		create = holdfast.NewTestClient
-	}
-	stored, _ := p.testClients.LoadOrStore(c.Queue, create(p.settings(c)...))
+	stored, _ := p.testClients.LoadOrStore(c.Queue, holdfast.NewTestClient(p.settings(c)...))
 	client, _ := stored.(*holdfast.TestClient)
 	return client
 }

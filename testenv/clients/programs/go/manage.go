@@ -96,7 +96,7 @@ func listSchedules(ctx context.Context, queue *holdfast.Queue) ([]object, error)
 }
 
 func listScheduleTenants(ctx context.Context, queue *holdfast.Queue) (tenants []string, _ error) {
-	for s, err := range queue.SchedulesWithTenants(ctx) {
+	for s, err := range queue.Schedules(ctx) {
 		if err != nil {
 			return nil, err
 		}
@@ -106,23 +106,10 @@ func listScheduleTenants(ctx context.Context, queue *holdfast.Queue) (tenants []
 }
 
 func configure(ctx context.Context, queue *holdfast.Queue, with arguments) error {
-	if jobs := with.number("tenant_max_jobs"); jobs != 0 {
-		return queue.SetTenantMaxJobs(ctx, jobs)
-	}
-	history := holdfast.HistorySettings{MaxRecords: with.number("history_max_records")}
-	if large, given := with["large_results"].(bool); given {
-		history.LargeResults = &large
-	}
-	if history != (holdfast.HistorySettings{}) {
-		return queue.ConfigureHistory(ctx, history)
-	}
-	bursts := holdfast.BurstSettings{Burst: with.number("burst"), TenantBurst: with.number("tenant_burst")}
-	if bursts != (holdfast.BurstSettings{}) {
-		return queue.ConfigureBursts(ctx, bursts)
-	}
 	return queue.Configure(ctx, holdfast.QueueSettings{
 		Rate: with.text("rate"), TenantRate: with.text("tenant_rate"), MaxRunning: with.number("max_running"),
 		TenantMaxRunning: with.number("tenant_max_running"), History: millis(with.number("history_ms")).duration(),
-		Service: with.text("service"),
+		Burst: with.number("burst"), TenantBurst: with.number("tenant_burst"), TenantMaxJobs: with.number("tenant_max_jobs"),
+		HistoryMaxRecords: with.number("history_max_records"), Service: with.text("service"),
 	})
 }

@@ -152,7 +152,7 @@ func (p *program) remote(ctx context.Context, job *holdfast.Job, args valueArgs)
 	if f := job.Failure; f != nil {
 		event["failure"] = object{
 			"id": f.ID, "state": f.State, "reason": f.Reason, "error": f.Error, "steps": f.Steps,
-			"children": f.Children, "succeeded": f.Succeeded,
+			"children": f.Children,
 		}
 	}
 	p.print(event)
@@ -228,14 +228,10 @@ func (c *command) withHold(err error) error {
 	if c.Hold == "queue" {
 		hold = holdfast.HoldQueue
 	}
-	switch {
-	case c.UsesAttempt == nil:
-		return hold(err, delay)
-	case *c.UsesAttempt:
+	if c.UsesAttempt {
 		return holdfast.UseAttempt(hold(err, delay))
-	default:
-		return holdfast.UseNoAttempt(hold(err, delay))
 	}
+	return hold(err, delay)
 }
 
 // A remoteFunc is the function of a step that the suite controls with the next commands for a run.
