@@ -33,7 +33,7 @@ type Client struct {
 	errorFields    fieldOptions
 	tenantTokens   map[string]int
 	queues         sync.Map // name to *queueInfo
-	workers        sync.Map // the *workerHealth of each running worker, to its queue
+	workers        sync.Map // each running *loop.Worker, to its queue
 	failedWorkers  sync.Map // queue to the error with which its last worker has stopped
 	localQueues    sync.Map // name to *localQueue
 	storedNames    sync.Map // name to that of the queue, where they differ in case

@@ -3,7 +3,6 @@ package holdfast
 import "encoding/json"
 
 const (
-	hdrOutput  = "X-Holdfast-Output"
 	hdrEmitted = "Holdfast-Journal-Emitted"
 
 	outputValue = "line"

@@ -2,7 +2,6 @@ package holdfast
 
 import (
 	"cmp"
-	"encoding/binary"
 	"math"
 	"regexp"
 	"slices"
@@ -23,7 +22,6 @@ const (
 	hdrFailure     = "Holdfast-Failure"
 	hdrAlias       = "X-Holdfast-Alias"
 	hdrID          = "Holdfast-Id"
-	hdrJobs        = "Holdfast-Jobs"
 	hdrJournal     = "Holdfast-Journal"
 	hdrKey         = "Holdfast-Key"
 	hdrMaxAttempts = "Holdfast-Max-Attempts"
@@ -32,15 +30,12 @@ const (
 	hdrParent      = "Holdfast-Parent"
 	hdrPosition    = "Holdfast-Position"
 	hdrPriority    = "Holdfast-Priority"
-	hdrProgress    = "Holdfast-Progress"
-	hdrUnstarted   = "X-Holdfast-Unstarted"
 	hdrReplace     = "Holdfast-Replace"
 	hdrRetryAfter  = "Holdfast-Retry-After"
 	hdrReuseID     = "Holdfast-Reuse-Id"
 	hdrTenant      = "Holdfast-Tenant"
 	hdrTimeout     = "Holdfast-Timeout"
 	hdrUnique      = "Holdfast-Unique"
-	hdrWorker      = "Holdfast-Worker"
 	hdrFailureTask = "X-Holdfast-Failure-Task"
 	hdrErrorFields = "X-Holdfast-Error-Fields"
 	hdrUnreadable  = "X-Holdfast-Unreadable"
@@ -52,14 +47,9 @@ const (
 	hdrTTL         = "Nats-TTL"
 )
 
-// The server's answers to the replies of a worker. An empty answer confirms a reply.
+// The server's answers to the replies of a worker, besides those that package loop knows.
 const (
-	answerAgain     = "-ERR again"
-	answerCancelled = "-ERR cancelled"
-	answerLeaseLost = "-ERR lease lost"
-	answerNoHistory = "-ERR no history"
-	answerTooLarge  = "-ERR too large"
-
+	answerNoHistory    = "-ERR no history"
 	answerBadJournal   = "-ERR bad journal"
 	answerBatchChanged = "-ERR batch changed"
 	answerQuota        = "-ERR quota"
@@ -124,10 +114,6 @@ func (h headers) appendLines(body []byte) []byte {
 	return body
 }
 
-func (h headers) appendField(body []byte) []byte {
-	return h.appendLines(binary.BigEndian.AppendUint32(body, uint32(h.size())))
-}
-
 func (h headers) asMap() map[string]string {
 	values := make(map[string]string, len(h))
 	for _, entry := range h {
@@ -154,23 +140,6 @@ func (h headers) validate() error {
 }
 
 func notInName(r rune) bool { return r <= ' ' || r > '~' || r == ':' }
-
-// findHeader returns the value of a header in lines of the form "Name: value\r\n". It prefers an exact match of the name to
-// one that differs in case.
-func findHeader(lines, name string) string {
-	found := ""
-	for line := range strings.Lines(lines) {
-		if len(line) <= len(name) || line[len(name)] != ':' {
-			continue
-		}
-		if key, value := line[:len(name)], strings.TrimSpace(line[len(name)+1:]); key == name {
-			return value
-		} else if found == "" && strings.EqualFold(key, name) {
-			found = value
-		}
-	}
-	return found
-}
 
 func isPrintable(text string) bool {
 	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)

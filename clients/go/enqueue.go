@@ -201,7 +201,7 @@ func (c *Client) storeJobs(ctx context.Context, jobs []*Request) {
 // otherwise never finish.
 func markFromHandler(ctx context.Context, jobs []*Request) {
 	caller, _ := ctx.Value(callerKey{}).(*Job)
-	if caller == nil || caller.ended.Load() {
+	if caller == nil || caller.lease.Ended.Load() {
 		return
 	}
 	for _, job := range jobs {

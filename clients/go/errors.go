@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
@@ -47,7 +48,7 @@ var (
 	ErrResultLost = errors.New("holdfast: a result is lost")
 	// ErrCancelled means that a job was cancelled. From a call, the error is a [*JobError]. It is also the cause with
 	// which the context of the job's handler ends.
-	ErrCancelled = errors.New("holdfast: the job was cancelled")
+	ErrCancelled = loop.ErrCancelled
 )
 
 // The context of a handler ends with one of these causes, with [ErrCancelled], or after the job's [Timeout] with
@@ -58,10 +59,10 @@ var (
 	// ended for another reason, such as a cancellation or a repeated name; it then wraps that cause too.
 	ErrSuspended = errors.New("holdfast: the job is suspended")
 	// ErrLeaseLost means that the job may be running elsewhere, or soon will be.
-	ErrLeaseLost = errors.New("holdfast: the job's lease was lost")
+	ErrLeaseLost = loop.ErrLeaseLost
 	// ErrShutdown means that the worker's grace period is over. Unless the handler succeeds, the job goes to another
 	// worker without using an attempt.
-	ErrShutdown = errors.New("holdfast: the worker is shutting down")
+	ErrShutdown = loop.ErrShutdown
 )
 
 // A JobError explains why a job has no result. It matches [ErrDead] or [ErrCancelled].

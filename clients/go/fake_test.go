@@ -192,7 +192,7 @@ func text(data string) *nats.Msg { return &nats.Msg{Data: []byte(data)} }
 
 // entries returns the fields of each entry of a coalesced message.
 func entries(m *nats.Msg, fields int) [][][]byte {
-	count, _ := strconv.Atoi(m.Header.Get(hdrJobs))
+	count, _ := strconv.Atoi(m.Header.Get(wire.HeaderJobs))
 	return slices.Collect(slices.Chunk(wire.SplitFields(m.Data, count*fields), fields))
 }
 
@@ -239,7 +239,7 @@ func (s *fakeServer) enqueues() (messages []string) {
 func (s *fakeServer) deliver(task string, seqs ...int) { s.deliverWith("", task, seqs...) }
 
 func (s *fakeServer) deliverWith(headers, task string, seqs ...int) {
-	m := &nats.Msg{Subject: locked(s, &s.pulls)[0].Reply, Header: nats.Header{hdrJobs: {strconv.Itoa(len(seqs))}}}
+	m := &nats.Msg{Subject: locked(s, &s.pulls)[0].Reply, Header: nats.Header{wire.HeaderJobs: {strconv.Itoa(len(seqs))}}}
 	for _, seq := range seqs {
 		for _, field := range []string{"q." + task, fmt.Sprintf("$JS.ACK.Q.workers.1.%d.%[1]d.0.0", seq), headers, strconv.Itoa(seq)} {
 			m.Data = wire.AppendField(m.Data, field)

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 // TestOracleDriver runs the cases of testenv/clients/oracle, which checks their traces.
@@ -94,7 +96,7 @@ func (o *oracleCase) runJob(ctx context.Context) string {
 		o.syncClock()
 		if started := o.client.memory.startRun(ctx, handlers, time.Now()); started != nil {
 			run := &oracleRun{memoryRun: started, oracle: o, over: make(chan bool, 2)}
-			o.current, run.job.owner = run, run
+			o.current, run.job.owner, run.job.lease.Sender = run, run, run
 			run.record("run", traceFields{})
 			go func() {
 				run.job.run()
@@ -162,12 +164,12 @@ func (r *oracleRun) draining() bool {
 	return r.stopped
 }
 
-func (r *oracleRun) send(sent *reply) {
-	defer sent.done(sent)
+func (r *oracleRun) Send(sent *loop.Reply) {
+	defer sent.Done(sent)
 	o := r.oracle
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	sent.answer = answerAbandoned
+	sent.Answer = loop.AnswerStopped
 	if r.crashed {
 		return
 	}
@@ -176,10 +178,10 @@ func (r *oracleRun) send(sent *reply) {
 		return
 	}
 	o.syncClock()
-	r.recordLocked("write", traceFields{"text": sent.body})
+	r.recordLocked("write", traceFields{"text": sent.Body})
 	answer := r.applyToWorkflow(sent)
 	if r.injectFaults("after"); !r.crashed {
-		sent.answer = answer
+		sent.Answer = answer
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -59,7 +60,7 @@ func (j *Job) emit(try *stepTry, topic string, value any) error {
 		return invalid
 	case invalid != nil:
 		jobHost{j}.warn(adviceError{fmt.Errorf("the job's output omits a value: %w", invalid), "output topic"})
-		j.openOutput().add(try, outputLine{Type: outputGap})
+		j.addOutput(try, outputLine{Type: outputGap})
 		return nil
 	}
 	data, err := j.client.encodeValue(j.handler.task, "a value of the topic "+topic, value)
@@ -76,7 +77,7 @@ func (j *Job) emit(try *stepTry, topic string, value any) error {
 		j.emitOnce(line)
 		return nil
 	}
-	j.openOutput().add(try, line)
+	j.addOutput(try, line)
 	return nil
 }
 
@@ -85,14 +86,29 @@ func (j *Job) emitOnce(line outputLine) {
 	if j.engine != nil && j.engine.isUnwinding() { // a single, uninterrupted run would not get here
 		return
 	}
-	output := j.openOutput()
-	key, stored := output.keys.next(line, j.headers)
+	key, stored := j.onceKeys.next(line, j.headers)
 	line.Once = key
 	if key == "" {
 		line = j.dropValue("the values beyond 10,000 outside a workflow's steps; emit them inside a step")
 	}
 	if !stored {
-		output.add(nil, line)
+		j.addOutput(nil, line)
+	}
+}
+
+// addOutput buffers a line, unless the run or the line's try has ended. try may be nil.
+func (j *Job) addOutput(try *stepTry, line outputLine) {
+	output, created := j.lease.OpenOutput(j.client.conn, &j.client.outputBytes)
+	if created && j.lacksHistory {
+		j.warnOfOutput("the server drops the job's output and log, because " + errNoHistory.Error())
+	}
+	var tryEnded *atomic.Bool
+	if try != nil {
+		tryEnded = &try.ended
+	}
+	if dropped := output.Add(toJSON(line), tryEnded); dropped {
+		j.warnOfOutput("the job's output omits lines, because they are emitted faster than the server confirms them; " +
+			"the buffers hold 4 MiB for a run and 64 MiB for a client")
 	}
 }
 
@@ -124,7 +140,7 @@ func (j *Job) log(level slog.Level, text string) {
 	for limit := maxOutputValue - len(`"…"`); len(line.Value) > maxOutputValue; limit /= 2 { // escapes make it longer
 		line.Value = json.RawMessage(toJSON(cutText(text, limit) + "…"))
 	}
-	j.openOutput().add(nil, line)
+	j.addOutput(nil, line)
 }
 
 // LogHandler returns a handler that writes to the job's log, as [Job.Log] does. A line has the message, and then the

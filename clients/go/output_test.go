@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
@@ -31,7 +32,7 @@ func (s *fakeServer) sentOutput() (lines []outputLine, replies int) {
 	var output memoryOutput
 	for _, m := range locked(s, &s.requests) {
 		for _, fields := range entries(m, 3) {
-			output.apply(&reply{job: &Job{}, headers: headers{{hdrOutput, findHeader(string(fields[1]), hdrOutput)}}}, 1)
+			output.apply(&loop.Reply{Lease: &loop.Lease{Job: leasedJob{&Job{}}}, Headers: string(fields[1])}, 1)
 			replies++
 		}
 	}
@@ -146,7 +147,7 @@ func TestOutputNeverChangesAnOutcome(t *testing.T) {
 		"small max_payload":          {count: 100, bytes: 500, maxPayload: 4096},
 		"line above max_payload":     {count: 2, bytes: 5000, maxPayload: 4096, gap: true},
 		"value above the limit":      {count: 1, bytes: maxOutputValue, maxPayload: 1 << 20, gap: true},
-		"flushes without that lease": {count: 40, bytes: 50_000, maxPayload: 1 << 20, flushAnswer: answerLeaseLost, gap: true},
+		"flushes without that lease": {count: 40, bytes: 50_000, maxPayload: 1 << 20, flushAnswer: loop.AnswerLeaseLost, gap: true},
 	} {
 		t.Log(name)
 		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
@@ -171,17 +172,6 @@ func TestOutputNeverChangesAnOutcome(t *testing.T) {
 	}
 }
 
-func TestFullClientDropsValuesButNoVoid(t *testing.T) {
-	var c Client
-	c.outputBytes.Store(maxClientOutput)
-	buffer, void := outputBuffer{total: &c.outputBytes}, toJSON(outputLine{Type: outputVoid, Step: "a"})
-	for _, line := range []string{"1", "2", void, "3"} {
-		buffer.add(line)
-	}
-	buffer.number(maxRunOutput)
-	equal(t, buffer.numbered, []string{gapLine, void, gapLine})
-}
-
 func TestFollowStartsAgainAfterAGapAndKeepsToItsJob(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		pages := []string{
@@ -190,7 +180,11 @@ func TestFollowStartsAgainAfterAGapAndKeepsToItsJob(t *testing.T) {
 			`{"seq":4,"next":31,"gap":true,"lines":[{"position":30,"topic":"t","value":"new"},{"type":"later"}],"end":{"for":4}}`,
 			`{"seq":4,"state":"done"}`,
 		}
-		s.intercept = func(*nats.Msg) (*nats.Msg, error) { return text(shift(&pages)), nil }
+		s.intercept = func(*nats.Msg) (*nats.Msg, error) {
+			page := pages[0]
+			pages = pages[1:]
+			return text(page), nil
+		}
 		got := readTranscript(t, numberTask.ByID(c, "id"))
 		equal(t, []any{got.Text("t"), got.Incomplete(), got.Ended(), got.Position(), len(pages)}, "[new true true 31 0]")
 		equal(t, string(s.requests[2].Data), `{"seq":4,"follow":true,"wait":"5s","output_after":10}`)

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 // The server's limits of asks.
@@ -81,9 +83,9 @@ func (w *memoryWorkflow) checkAsk(entry *journalEntry, options *appendOptions) s
 	}
 	switch {
 	case len(entry.value) > testMaxQuestion:
-		return answerTooLarge + ": a question holds 8 KiB; ask with a summary or a reference"
+		return loop.AnswerTooLarge + ": a question holds 8 KiB; ask with a summary or a reference"
 	case open > testMaxAsks:
-		return answerTooLarge + ": a workflow may have 64 open asks; ask in smaller groups"
+		return loop.AnswerTooLarge + ": a workflow may have 64 open asks; ask in smaller groups"
 	}
 	return ""
 }

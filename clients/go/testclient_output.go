@@ -5,6 +5,8 @@ import (
 	"errors"
 	"maps"
 	"slices"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 // memoryOutput is the output of a job in a test client. Positions count from 1.
@@ -21,7 +23,7 @@ type memoryOutput struct {
 }
 
 // apply stores the lines of a reply that holds the lease.
-func (o *memoryOutput) apply(sent *reply, run int) {
+func (o *memoryOutput) apply(sent *loop.Reply, run int) {
 	if o.open == nil {
 		o.open, o.keys = map[string]uint64{}, map[string]bool{}
 	}
@@ -29,7 +31,7 @@ func (o *memoryOutput) apply(sent *reply, run int) {
 		o.voidOpenScopes()
 		o.run, o.received = run, 0
 	}
-	data, _ := base64.StdEncoding.DecodeString(sent.headers.get(hdrOutput))
+	data, _ := base64.StdEncoding.DecodeString(sent.Header(loop.HeaderOutput))
 	carried, _ := decode[struct {
 		At    int
 		Lines []outputLine
@@ -42,7 +44,7 @@ func (o *memoryOutput) apply(sent *reply, run int) {
 		isOfStep := func(next outputLine) bool { return next.Step == line.Step }
 		voidsLastTry := o.cancelled && line.Type == outputVoid && !slices.ContainsFunc(carried.Lines[i+1:], isOfStep)
 		if carried.At+i >= o.received && !voidsLastTry {
-			o.add(line, sent.job.Attempt)
+			o.add(line, jobOf(sent).Attempt)
 		}
 	}
 	o.received = max(o.received, carried.At+len(carried.Lines))

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 // The limits of a server with default settings. The shared suite compares the checks in this file with the server's.
@@ -154,13 +156,13 @@ func (w *memoryWorkflow) checkInputSize(request *apiRequest) error {
 }
 
 // checkReplySize returns the answer to a reply that saves too much, or "".
-func (r *memoryRun) checkReplySize(sent *reply) string {
+func (r *memoryRun) checkReplySize(sent *loop.Reply) string {
 	w := r.stored
-	hasResult := strings.HasPrefix(sent.body, "+ACK ") || strings.HasPrefix(sent.body, "+DONE ")
-	if hasResult && len(ackedResult(sent.body)) > testMaxValue {
-		return answerTooLarge
+	hasResult := strings.HasPrefix(sent.Body, "+ACK ") || strings.HasPrefix(sent.Body, "+DONE ")
+	if hasResult && len(ackedResult(sent.Body)) > testMaxValue {
+		return loop.AnswerTooLarge
 	}
-	text, ok := strings.CutPrefix(sent.body, "+JOURNAL ")
+	text, ok := strings.CutPrefix(sent.Body, "+JOURNAL ")
 	if !ok {
 		return ""
 	}
@@ -170,7 +172,7 @@ func (r *memoryRun) checkReplySize(sent *reply) string {
 	for _, line := range entries {
 		entry := parseEntry(line)
 		if len(entry.value) > testMaxValue {
-			return answerTooLarge + ": a value holds 4 MiB; store large values elsewhere, and return a reference"
+			return loop.AnswerTooLarge + ": a value holds 4 MiB; store large values elsewhere, and return a reference"
 		}
 		if answer := w.checkAsk(&entry, &options); answer != "" {
 			return answer
@@ -180,7 +182,7 @@ func (r *memoryRun) checkReplySize(sent *reply) string {
 		size += len(line)
 	}
 	if size+len(text) > testMaxJournal || len(w.lines)+len(entries) > testMaxEntries {
-		return answerTooLarge + ": a journal holds 32 MiB and 10,000 entries; call Restart in long loops"
+		return loop.AnswerTooLarge + ": a journal holds 32 MiB and 10,000 entries; call Restart in long loops"
 	}
 	return ""
 }

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 // nextJob returns the job that runs next, or nil: the one that is due first, and among those the one with the highest
@@ -108,7 +110,7 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 	stored.waits, stored.onFailure = nil, handler.task.onFailure
 	stored.Attempts++
 	stored.runs++
-	lines := append(slices.Clone(stored.headers), header{hdrProgress, stored.Progress})
+	lines := append(slices.Clone(stored.headers), header{loop.HeaderProgress, stored.Progress})
 	if stored.ID == "" {
 		lines = append(lines, header{hdrAlias, stored.idOrDefault()})
 	}
@@ -120,11 +122,14 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 	run.job = &Job{
 		Queue: stored.queue, Task: stored.task, Seq: stored.Seq, Attempt: stored.Attempts, Enqueued: stored.Published,
 		Args: slices.Clone(stored.Data), client: m.client, owner: run, headers: string(lines.appendLines(nil)),
-		ackSubject: strconv.FormatUint(stored.Seq, 10), queueAttempts: testAttempts,
+		queueAttempts: testAttempts,
 	}
+	delivery := loop.Delivery{AckSubject: strconv.FormatUint(stored.Seq, 10), Headers: run.job.headers}
+	run.job.lease.Attach(delivery, leasedJob{run.job})
+	run.job.lease.Sender = run
 	run.job.readFailure()
 	run.job.prepareRun(ctx, handler, run.began)
-	stored.stop = run.job.stop
+	stored.stop = run.job.lease.Stop
 	return run
 }
 
@@ -141,8 +146,8 @@ type memoryRun struct {
 
 // execute runs the handler, and returns its error if the job is dead.
 func (r *memoryRun) execute() error {
-	deadline, _ := r.job.ctx.Deadline()
-	defer time.AfterFunc(time.Until(deadline), func() { r.job.stop(errTimeout) }).Stop()
+	deadline, _ := r.job.lease.Context().Deadline()
+	defer time.AfterFunc(time.Until(deadline), func() { r.job.lease.Stop(loop.ErrTimeout) }).Stop()
 	r.job.run()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -169,25 +174,25 @@ func (r *memoryRun) report(job *Job, err error) {
 	r.err = cmp.Or(r.err, fmt.Errorf("job %d of task %s: %w", job.Seq, job.Task, err))
 }
 
-func (r *memoryRun) send(sent *reply) {
+func (r *memoryRun) Send(sent *loop.Reply) {
 	r.mu.Lock()
-	sent.answer = ""
-	if hold := sent.headers.get(hdrHold); hold != "" {
+	sent.Answer = ""
+	if hold := sent.Header(loop.HeaderHold); hold != "" {
 		r.holds.add(r.stored, hold, r.now)
 	}
-	sent.answer = r.checkReplySize(sent)
-	if sent.answer == "" {
-		sent.answer = r.applyToWorkflow(sent)
+	sent.Answer = r.checkReplySize(sent)
+	if sent.Answer == "" {
+		sent.Answer = r.applyToWorkflow(sent)
 	}
 	if r.stored.State == "" && r.stored.isInLastRun() {
 		r.endJob(r.stored, stateCancelled, "replaced")
 	}
 	r.mu.Unlock()
-	sent.done(sent)
+	sent.Done(sent)
 }
 
 // applyOutput stores the lines of a reply, unless it is a flush that arrives after the end of its run.
-func (r *memoryRun) applyOutput(sent *reply) {
+func (r *memoryRun) applyOutput(sent *loop.Reply) {
 	if job := r.stored; job.runs == r.number && (job.State == "running" || job.State == stateCancelled) {
 		job.output.cancelled = job.State == stateCancelled
 		job.output.apply(sent, r.number)
@@ -195,9 +200,9 @@ func (r *memoryRun) applyOutput(sent *reply) {
 }
 
 // applyReply changes the job as the server would for a worker's reply, and returns the server's answer.
-func (r *memoryRun) applyReply(sent *reply) string {
+func (r *memoryRun) applyReply(sent *loop.Reply) string {
 	job := r.stored
-	verb, text, _ := strings.Cut(sent.body, " ")
+	verb, text, _ := strings.Cut(sent.Body, " ")
 	switch verb {
 	case "+WPI":
 		return ""
@@ -206,10 +211,10 @@ func (r *memoryRun) applyReply(sent *reply) string {
 		r.endJob(job, stateDone, "")
 		return ""
 	case "-NAK", "+TERM":
-		fields, _ := base64.StdEncoding.DecodeString(sent.headers.get(hdrErrorFields))
-		job.keepsWork = sent.headers.get(hdrNoFailureJob) != ""
-		failure, delay := attemptError{strings.ToLower(verb[1:]), text, fields}, sent.headers.get(hdrRetryAfter)
-		if sent.headers.get(hdrHeld) != "" && !errors.Is(context.Cause(&r.job.ctx), errTimeout) {
+		fields, _ := base64.StdEncoding.DecodeString(sent.Header(hdrErrorFields))
+		job.keepsWork = sent.Header(hdrNoFailureJob) != ""
+		failure, delay := attemptError{strings.ToLower(verb[1:]), text, fields}, sent.Header(hdrRetryAfter)
+		if sent.Header(hdrHeld) != "" && !errors.Is(r.job.lease.Cause(), loop.ErrTimeout) {
 			r.holdRun(failure, delay)
 		} else {
 			r.failAttempt(failure, delay)
@@ -220,7 +225,7 @@ func (r *memoryRun) applyReply(sent *reply) string {
 		if job.Due.After(r.now) {
 			job.held = nil
 		}
-		job.putOff = sent.headers.get(hdrUnreadable)
+		job.putOff = sent.Header(hdrUnreadable)
 		if job.putOff != "" {
 			job.Due, job.HeldBy = r.now, "unreadable"
 		}
@@ -249,7 +254,7 @@ func (r *memoryRun) holdRun(failure attemptError, delay string) {
 // failAttempt records a failed attempt, and schedules the retry or ends the job. delay is that of [RetryAfter], or "".
 func (r *memoryRun) failAttempt(failure attemptError, delay string) {
 	job := r.stored
-	if errors.Is(context.Cause(&r.job.ctx), errTimeout) {
+	if errors.Is(r.job.lease.Cause(), loop.ErrTimeout) {
 		failure.Reason = "timeout"
 	}
 	job.State = ""
@@ -266,3 +271,10 @@ func (r *memoryRun) failAttempt(failure attemptError, delay string) {
 }
 
 func (j *memoryJob) idOrDefault() string { return cmp.Or(j.ID, fmt.Sprintf("job-%d-test", j.Seq)) }
+
+func laterOf(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

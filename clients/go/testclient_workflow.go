@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 // The retry settings of a new queue.
@@ -191,16 +193,16 @@ func (m *memory) enqueueFailureTask(failed *memoryJob) {
 }
 
 // applyToWorkflow answers the replies that only workflows and failure tasks send, and passes on the others.
-func (r *memoryRun) applyToWorkflow(sent *reply) string {
-	job, body := r.stored, sent.body
+func (r *memoryRun) applyToWorkflow(sent *loop.Reply) string {
+	job, body := r.stored, sent.Body
 	r.applyOutput(sent)
 	if text, ok := strings.CutPrefix(body, "+JOURNAL "); ok {
 		body = r.appendEntries(text)
 	}
 	if job.ended() {
-		return answerCancelled
+		return loop.AnswerCancelled
 	}
-	job.Progress = sent.job.Progress()
+	job.Progress = jobOf(sent).Progress()
 	switch verb, text, _ := strings.Cut(body, " "); verb {
 	case "":
 		return fmt.Sprint(answerSaved, " ", r.now.UnixMilli())

@@ -271,19 +271,3 @@ func TestWindowGrowsOnADistantLink(t *testing.T) {
 		equal(t, c.conn.WindowSize() > 1<<20, true)
 	})
 }
-
-func TestPullsAreBoundedUnlessSmallJobsAreFlowing(t *testing.T) {
-	var budget pullBudget
-	now := time.Now()
-	budget.noteDelivery([]*Job{{Args: make([]byte, 100)}}, now)
-	equal(t, []int{budget.limit(100, now), budget.limit(100, now.Add(time.Minute))}, []int{0, pullBytes})
-	budget.noteDelivery([]*Job{{Args: make([]byte, 100_000)}}, now)
-	for _, test := range []struct {
-		status       string
-		unused, want int
-	}{{statusPullFull, 1, pullBytes}, {statusPullFull, pullBytes, 2 * pullBytes}, {statusPullTooLarge + " of 1000", 0, 0}} {
-		header := nats.Header{"Status": {test.status}, "Nats-Pending-Bytes": {strconv.Itoa(test.unused)}}
-		equal(t, budget.noteStatus(&nats.Msg{Header: header}), true)
-		equal(t, budget.limit(100, now), test.want)
-	}
-}

@@ -16,19 +16,19 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 const (
 	defaultConcurrency = 10
-	defaultGrace       = 25 * time.Second
-	// stopWait is how long handlers get to return after the grace period, and confirmWait how long their outcomes are
-	// repeated. With the default grace, a shutdown thus fits the 30 s that Kubernetes allows.
-	stopWait    = 2 * time.Second
-	confirmWait = 3 * time.Second
 	// warnEvery limits warnings that every job would repeat.
 	warnEvery   = time.Minute
 	maxWarnings = 100
+	// A job whose task has no handler is put off by unknownSnooze, until the task has been unknown for unknownLimit.
+	unknownSnooze = 15 * time.Second
+	unknownLimit  = time.Hour
+	maxUnknown    = 10_000
 )
 
 // Worker has the settings of [Client.Work]. The zero value is ready to use.
@@ -68,7 +68,7 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	host, _ := os.Hostname() // the name is only for display
 	settings.Name = cmp.Or(settings.Name, c.name, host+"-"+strconv.Itoa(os.Getpid()))
 	settings.Concurrency = cmp.Or(settings.Concurrency, defaultConcurrency)
-	settings.Grace = cmp.Or(settings.Grace, defaultGrace)
+	settings.Grace = cmp.Or(settings.Grace, loop.DefaultGrace)
 	switch {
 	case err != nil || c.optionsErr != nil:
 		return cmp.Or(err, c.optionsErr)
@@ -86,10 +86,8 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	var failure atomic.Pointer[error]
 	for queue, tasks := range queues {
 		w := &worker{
-			Worker: settings, client: c, conn: c.conn, queue: queue, handlers: tasks, baseCtx: context.WithoutCancel(ctx),
-			wake: make(chan struct{}, 1), handoff: make(chan *Job), stopped: make(chan struct{}),
-			running: map[*Job]struct{}{}, unknownSince: map[string]time.Time{}, warned: map[string]time.Time{},
-			versions: versionsOf(tasks), local: c.localQueue(queue), cancelled: ctx.Done(),
+			Worker: settings, client: c, queue: queue, handlers: tasks, baseCtx: context.WithoutCancel(ctx),
+			unknownSince: map[string]time.Time{}, warned: map[string]time.Time{}, local: c.localQueue(queue),
 			abort: func(err error) {
 				failure.CompareAndSwap(nil, &err)
 				fail(err)
@@ -111,99 +109,78 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	return nil
 }
 
-// A worker runs the jobs of one queue. keepPulling asks for jobs, handleMessage starts each in a goroutine, keepLeases
-// renews their leases, and a replyLane sends their outcomes.
+// A worker runs the jobs of one queue. It is the owner of a [loop.Worker], for which it declares the queue, finds the
+// handlers and logs.
 type worker struct {
 	Worker
 
 	client   *Client
-	conn     *transport.Conn
+	loop     *loop.Worker
 	queue    string
 	local    *localQueue
 	handlers map[string]*Handler
-	versions map[string]int
 	// firstCreated is the QueueCreated of its first declaration.
 	firstCreated string
 	baseCtx      context.Context //nolint:containedctx // the parent of the handlers' contexts
 	// abort shuts down all workers of the call to Work, which returns the error.
-	abort  func(error)
-	info   atomic.Pointer[queueInfo]
-	inbox  string
-	health workerHealth
-	// wake is signalled when a slot is free, a pull is over or replies are answered.
-	wake chan struct{}
-	// handoff passes a job to an idle goroutine, whose stack has grown already.
-	handoff chan *Job
-	// cancelled is closed when the shutdown begins, and stopped when it has ended.
-	cancelled <-chan struct{}
-	stopped   chan struct{}
-	// starting counts the jobs that have a slot, and whose goroutines have not run yet.
-	starting transport.Latch
-	// pullMu is held while pulls are sent, so that they leave in the order of worker.pulls.
-	pullMu sync.Mutex
-
-	replies    atomic.Pointer[replyLane]
-	unanswered atomic.Int64
-	// needsRedeclare is set if the queue may have been deleted or edited.
-	needsRedeclare atomic.Bool
-	pingSince      atomic.Pointer[time.Time] // nil unless a ping is unanswered
+	abort   func(error)
+	info    atomic.Pointer[queueInfo]
+	outages outageLog
 
 	mu           sync.Mutex
-	running      map[*Job]struct{}
-	pulls        []pull // oldest first
-	pullCount    int    // makes their inboxes unique
-	pausedUntil  time.Time
-	budget       pullBudget
-	ahead        lookahead
-	abandoned    []*Job // whose handlers still run
-	closing      bool
 	unknownSince map[string]time.Time // when each task without a handler was first seen
 	warned       map[string]time.Time
 }
 
-// runQueue is the life of a worker: it declares the queue, pulls jobs until ctx ends, and shuts down.
 func (w *worker) runQueue(ctx context.Context) {
-	w.health.phase.set(errStarting)
-	w.client.workers.Store(&w.health, w.queue)
-	defer w.client.workers.Delete(&w.health)
-	defer close(w.stopped)
-	go w.logHealth()
-	go w.conn.WatchWorker(w.stopped)
-
-	if err := w.declareAtStart(ctx); err != nil {
-		if ctx.Err() == nil {
-			w.abort(err)
-		}
-		return
-	}
-	w.inbox = w.conn.NewInbox() + "."
-	unsubscribe, err := w.conn.Listen(w.inbox+"*", w.handleMessage)
-	if err != nil {
-		w.abort(fmt.Errorf("holdfast: subscribing for jobs: %w", err))
-		return
-	}
-	w.health.phase.set(nil)
-	go w.keepLeases()
-	go w.reportLeftovers(ctx)
-	if err := w.keepPulling(ctx); err != nil {
-		w.abort(err)
-	}
-	w.shutDown(unsubscribe)
+	w.loop = loop.New(w.client.conn, loop.Config{
+		Queue: w.queue, Name: w.Name, Grace: w.Grace, OutlastOutages: w.OutlastOutages, GivesUp: true,
+		Slots: func() int { return cmp.Or(int(w.local.concurrency.Load()), w.Concurrency) },
+	}, w)
+	w.client.workers.Store(w.loop, w.queue)
+	defer w.client.workers.Delete(w.loop)
+	w.loop.Run(ctx)
 }
 
-// declareAtStart declares the queue. A client of [Connect] waits through an outage, but fails if its login is rejected.
+// Describe declares the queue, which also restores a deleted queue or consumer.
+func (w *worker) Describe(ctx context.Context) (*loop.Consumer, error) {
+	declare := w.redeclare
+	if w.info.Load() == nil {
+		declare = w.declareAtStart
+	}
+	if err := declare(ctx); err != nil {
+		return nil, err
+	}
+	info := w.info.Load()
+	return &loop.Consumer{
+		Stream: w.client.storedName(w.queue), Name: info.Consumer,
+		AckWait: info.AckWait, MaxBatch: info.MaxBatch, MaxExpires: info.MaxExpires,
+		Pull: loop.PullOptions{Workflows: true, Attempts: info.MaxAttempts, Versions: versionsOf(w.handlers)},
+	}, nil
+}
+
+// declareAtStart lets a client of [Connect] wait through an outage, but fails if its login is rejected.
 func (w *worker) declareAtStart(ctx context.Context) error {
-	for {
-		if cause := w.conn.LastError(); transport.IsLoginFailure(cause) {
-			return fmt.Errorf("%w: check the NATS credentials: %w", ErrPermission, cause)
-		}
-		err := w.declareQueue(ctx)
-		if !w.client.ownsConn || ctx.Err() != nil || !errors.Is(err, ErrUnconfirmed) {
-			return err
-		}
-		if w.conn.CheckReady() == nil {
-			w.health.phase.set(fmt.Errorf("%w, or need a JetStream domain: %w", errNoLeader, err))
-		}
+	if cause := w.client.conn.LastError(); transport.IsLoginFailure(cause) {
+		return fmt.Errorf("%w: check the NATS credentials: %w", ErrPermission, cause)
+	}
+	err := w.declareQueue(ctx)
+	if err == nil {
+		go w.reportLeftovers(ctx)
+	} else if w.client.ownsConn && errors.Is(err, ErrUnconfirmed) {
+		return loop.Temporary(fmt.Errorf("%w, or need a JetStream domain: %w", loop.ErrNoLeader, err))
+	}
+	return err
+}
+
+func (w *worker) redeclare(ctx context.Context) error {
+	switch err := w.declareQueue(ctx); {
+	case errors.Is(err, ErrRejected):
+		return loop.Temporary(fmt.Errorf("declaring the queue: %w", err))
+	case errors.Is(err, ErrUnconfirmed):
+		return loop.Temporary(fmt.Errorf("%w: %w", loop.ErrNoLeader, err))
+	default:
+		return err
 	}
 }
 
@@ -228,140 +205,65 @@ func (w *worker) declareQueue(ctx context.Context) error {
 	return err
 }
 
-// shutDown waits for the running jobs during the grace period, stops and returns the remaining ones, and then waits until
-// the server has answered the replies.
-func (w *worker) shutDown(unsubscribe func(time.Duration)) {
-	graceEnd := time.Now().Add(w.Grace)
+// Accept finds the handler of a delivery.
+func (w *worker) Accept(d loop.Delivery) *loop.Lease {
+	info := w.info.Load()
+	job := &Job{
+		Queue: w.queue, Task: taskOf(d.Subject, info.TenantToken), Attempt: d.Attempt, Seq: d.Seq, Enqueued: d.Enqueued,
+		Args: d.Data, queueAttempts: info.MaxAttempts, client: w.client, owner: w, headers: d.Headers,
+		lacksHistory: !info.History,
+	}
+	job.lease.Attach(d, leasedJob{job})
+	handler := job.findHandler(w.handlers)
+	if handler == nil {
+		w.snoozeUnknownTask(job)
+		return nil
+	}
+	job.prepareRun(w.baseCtx, handler, d.Arrived)
+	return &job.lease
+}
+
+// snoozeUnknownTask returns a job whose task has no handler here to the queue. During a deploy, a newer worker has one.
+func (w *worker) snoozeUnknownTask(job *Job) {
+	if job.Header(hdrJournal) != "" {
+		job.putOffUnreadable(errors.New("it has a journal, but this worker does not declare its task with NewWorkflow"))
+		return
+	}
 	w.mu.Lock()
-	w.closing = true
-	running := len(w.running)
+	since, seen := w.unknownSince[job.Task]
+	if !seen && len(w.unknownSince) < maxUnknown {
+		w.unknownSince[job.Task] = time.Now()
+	}
 	w.mu.Unlock()
-	w.health.phase.set(errStopping)
-	w.returnHeld(time.Now())
+	remedy := "add a handler, or set Worker.Service"
+	if w.handlers[job.Task] != nil {
+		remedy = "they come from a version that declares it with NewWorkflow or OnFailure, so deploy that"
+	}
+	if seen && time.Since(since) >= unknownLimit {
+		job.sendFailure(fmt.Errorf("unknown task %q: this worker has had no handler for it for an hour", job.Task))
+		return
+	}
+	w.warn(job, fmt.Errorf("unknown task %q: its jobs are put off; %s", job.Task, remedy))
+	job.lease.ReturnUnstarted(unknownSnooze)
+}
+
+func (w *worker) NoteShutdown(running int) {
 	if running > 0 {
 		w.client.log().InfoContext(w.baseCtx, "holdfast: the worker is shutting down", "queue", w.queue, "running", running)
 	}
-	unsubscribe(max(w.Grace, transport.AnswerTimeout))
-
-	idle := func() bool { return len(w.runningJobs()) == 0 }
-	w.waitUntil(graceEnd, func() bool { return (idle() && len(w.keptJobs()) == 0) || w.isConnClosed() })
-	for _, job := range w.runningJobs() {
-		job.stop(ErrShutdown)
-	}
-	w.waitUntil(time.Now().Add(stopWait), idle)
-	for _, job := range w.runningJobs() {
-		job.sendOutcome(nil, ErrShutdown)
-	}
-	for _, job := range w.keptJobs() {
-		job.sendPendingNak()
-	}
-	w.waitUntil(laterOf(graceEnd, time.Now().Add(confirmWait)), func() bool { return w.unanswered.Load() == 0 })
-	if count := w.unanswered.Load(); count > 0 {
-		w.report(nil, fmt.Errorf("%w: stopping with %d replies, whose jobs may run again", ErrUnconfirmed, count))
-	}
 }
 
-func (w *worker) slots() int { return cmp.Or(int(w.local.concurrency.Load()), w.Concurrency) }
+func (w *worker) Warn(err error) { w.warn(nil, err) }
 
-func (w *worker) draining() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.closing
-}
+func (w *worker) Abort(err error) { w.abort(err) }
 
-func laterOf(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
+func (w *worker) draining() bool { return w.loop.Draining() }
 
-func (w *worker) isConnClosed() bool {
-	err := w.conn.CheckReady()
-	return err != nil && !errors.Is(err, transport.ErrTemporary)
-}
-
-func (w *worker) waitUntil(deadline time.Time, done func() bool) {
-	for !done() && time.Now().Before(deadline) {
-		select {
-		case <-w.wake:
-		case <-time.After(min(tick, time.Until(deadline))):
-		}
-	}
-}
-
-func (w *worker) signalWake() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
-}
-
-// runningJobs returns the jobs that have a slot.
-func (w *worker) runningJobs() []*Job {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Collect(maps.Keys(w.running))
-}
-
-// dispatchJob passes a job that has a slot to an idle goroutine, or else to a new one.
-func (w *worker) dispatchJob(job *Job) {
-	select {
-	case w.handoff <- job:
-	default:
-		go w.serveJobs(job)
-	}
-}
-
-func (w *worker) serveJobs(job *Job) {
-	for {
-		for job != nil {
-			job = w.runJob(job)
-		}
-		select {
-		case job = <-w.handoff:
-		case <-w.stopped:
-			return
-		}
-	}
-}
-
-// runJob runs a job that has a slot, and returns the held job that takes over the slot, or nil.
-func (w *worker) runJob(job *Job) (next *Job) {
-	began, returned := time.Now(), false
-	defer func() { // also after runtime.Goexit
-		took := time.Since(began)
-		w.mu.Lock()
-		delete(w.running, job)
-		addToAverage(&w.ahead.handler, took)
-		if returned {
-			next = w.takeHeld()
-		}
-		if job.lease.abandoned {
-			w.setAbandoned(slices.DeleteFunc(w.abandoned, func(other *Job) bool { return other == job }))
-		}
-		w.mu.Unlock()
-		job.sendPendingNak()
-		if next == nil && (!w.hasFewSlots() || !job.lease.replies.others.AboutToSend()) { // otherwise that sender pulls
-			w.signalWake()
-		}
-	}()
-	if job.lease.hasSlot {
-		w.starting.Add(-1)
-	}
-	job.run()
-	returned = true
-	return nil
-}
-
-// report logs the failure of a job, or of the worker if job is nil. A dropped result is only a warning.
+// report logs the failure of a job. A dropped result is only a warning.
 func (w *worker) report(job *Job, err error) {
-	switch {
-	case job == nil:
-		w.warn(nil, err)
-	case errors.Is(err, errNoHistory) && !errors.As(err, new(permanentError)):
+	if errors.Is(err, errNoHistory) && !errors.As(err, new(permanentError)) {
 		w.warn(job, err)
-	default:
+	} else {
 		w.logFailure(slog.LevelError, "job failed", job, err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -20,6 +21,7 @@ import (
 const (
 	aheadSlots     = 2
 	aheadRoundTrip = 10 * time.Millisecond
+	aheadLease     = 10 * time.Second
 )
 
 // aheadTest serves the pulls of a worker with two slots from a deep backlog.
@@ -31,11 +33,18 @@ type aheadTest struct {
 	duration atomic.Int64
 	holds    atomic.Bool // the handlers ask for a hold
 	running  atomic.Int64
+	started  atomic.Int64
 }
 
 func withAheadTest(t *testing.T, test func(*testing.T, *aheadTest)) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		a := &aheadTest{fakeServer: s}
+		s.intercept = func(m *nats.Msg) (answer *nats.Msg, _ error) {
+			if strings.Contains(m.Subject, ".DECLARE.") {
+				answer = text(fmt.Sprintf(`{"consumer":"workers","ack_wait":%d}`, aheadLease))
+			}
+			return answer, nil
+		}
 		a.duration.Store(int64(100 * time.Microsecond))
 		a.stop = startWorker(t, c, Worker{Concurrency: aheadSlots, Grace: time.Minute}, a.handle)
 		s.set(func() { s.latency = aheadRoundTrip })
@@ -49,6 +58,7 @@ func withAheadTest(t *testing.T, test func(*testing.T, *aheadTest)) {
 }
 
 func (a *aheadTest) handle(ctx context.Context, _ *Job, _ int) (int, error) {
+	a.started.Add(1)
 	if a.running.Add(1) > aheadSlots {
 		a.t.Error("the concurrency is exceeded")
 	}
@@ -78,11 +88,15 @@ func (a *aheadTest) servePulls() {
 	if ordinary, ahead := a.openPulls(); ordinary > 0 && ahead > 0 {
 		a.t.Fatalf("the worker asks for %d jobs ahead, while it waits for %d others", ahead, ordinary)
 	}
-	for _, pull := range locked(a.fakeServer, &a.pulls)[a.served:] {
+	a.serve(locked(a.fakeServer, &a.pulls)[a.served:])
+}
+
+func (a *aheadTest) serve(pulls []*nats.Msg) {
+	for _, pull := range pulls {
 		var request pullRequest
 		equal(a.t, json.Unmarshal(pull.Data, &request), nil)
 		a.served++
-		m := &nats.Msg{Subject: pull.Reply, Header: nats.Header{hdrJobs: {strconv.Itoa(request.Batch)}}}
+		m := &nats.Msg{Subject: pull.Reply, Header: nats.Header{wire.HeaderJobs: {strconv.Itoa(request.Batch)}}}
 		for range request.Batch {
 			for _, field := range []string{"q.number", "$JS.ACK.Q.workers.1.1.1.0.1000", "", "1"} {
 				m.Data = wire.AppendField(m.Data, field)
@@ -149,6 +163,33 @@ func TestHeldJobsDoNotStartAfterAHold(t *testing.T) {
 		pass(time.Second)
 		equal(t, a.returned(), held)
 	})
+}
+
+// A worker that was frozen reads a delivery long after its leases began.
+func TestJobsThatAreLeasedAheadStartOnlyWhileTheirLeasesAreCertain(t *testing.T) {
+	const handler = 25 * time.Millisecond // shorter than a job is held
+	for name, test := range map[string]struct {
+		frozen  time.Duration
+		started int
+	}{
+		"before the first start":      {aheadLease, 0},
+		"between two starts":          {aheadLease/2 - handler, aheadSlots},
+		"until the pull is forgotten": {2 * aheadLease, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withAheadTest(t, func(t *testing.T, a *aheadTest) {
+				defer a.stop()
+				_, leased := a.openPulls()
+				open, before := locked(a.fakeServer, &a.pulls)[a.served:], a.started.Load()
+				a.duration.Store(int64(handler))
+				pass(test.frozen)
+				a.serve(open)
+				pass(time.Second)
+				equal(t, leased > 2*aheadSlots, true)
+				equal(t, []int{int(a.started.Load() - before), a.returned()}, []int{test.started, leased - test.started})
+			})
+		})
+	}
 }
 
 func TestAWorkerPullsOrdinarilyOnceTheServerHasDeclined(t *testing.T) {

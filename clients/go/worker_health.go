@@ -9,11 +9,10 @@ import (
 	"net/http"
 	"path"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 	"unicode"
 
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
@@ -25,9 +24,9 @@ func (c *Client) Health() error {
 		return nil
 	}
 	if err := cmp.Or(c.optionsErr, c.conn.CheckHealth()); err != nil {
-		return errors.Join(fmt.Errorf("holdfast: %w", err), c.checkWorkers((*workerHealth).liveness))
+		return errors.Join(fmt.Errorf("holdfast: %w", err), c.checkWorkers((*loop.Worker).Liveness))
 	}
-	return c.checkWorkers((*workerHealth).readiness)
+	return c.checkWorkers((*loop.Worker).Readiness)
 }
 
 // HealthHandler serves the probes /readyz and /livez, below any prefix. Each replies 200, or 503 with the cause as text.
@@ -41,7 +40,7 @@ func (c *Client) HealthHandler() http.Handler {
 		case "readyz":
 			err = c.Health()
 		case "livez":
-			err = c.checkWorkers((*workerHealth).liveness)
+			err = c.checkWorkers((*loop.Worker).Liveness)
 		default:
 			http.Error(w, "not found; use /readyz or /livez", http.StatusNotFound)
 			return
@@ -55,11 +54,11 @@ func (c *Client) HealthHandler() http.Handler {
 	})
 }
 
-func (c *Client) checkWorkers(check func(*workerHealth) error) error {
+func (c *Client) checkWorkers(check func(*loop.Worker) error) error {
 	var problems []error
 	for key, queue := range c.workers.Range {
-		if h, ok := key.(*workerHealth); ok {
-			if err := check(h); err != nil {
+		if w, ok := key.(*loop.Worker); ok {
+			if err := check(w); err != nil {
 				problems = append(problems, fmt.Errorf("holdfast: the worker of %s takes no jobs: %w", queue, err))
 			}
 		}
@@ -123,82 +122,11 @@ func (l *outageLog) recovered() bool {
 	return had
 }
 
-// leaderlessAfter is how long pulls or replies must fail before a worker is not ready. It covers an ordinary election.
-const leaderlessAfter = 5 * time.Second
-
-var (
-	errStarting = errors.New("it is starting")
-	errStopping = errors.New("it is shutting down")
-	errNoLeader = errors.New("the queue does not answer; it may have no leader")
-)
-
-// workerHealth has the reasons, other than its connection, why a worker takes no jobs.
-type workerHealth struct {
-	phase, abandoned, declaration, pulls, replies healthCondition
-}
-
-func (h *workerHealth) liveness() error { return h.abandoned.failure() }
-
-func (h *workerHealth) readiness() error {
-	return cmp.Or(h.abandoned.failure(), h.phase.failure(), h.declaration.failure(), h.pulls.failure(), h.replies.failure())
-}
-
-// A healthCondition is a problem that is present or absent. The zero value is absent.
-type healthCondition struct {
-	present atomic.Bool // spares a healthy worker the lock
-
-	mu   sync.Mutex
-	err  error
-	from time.Time
-}
-
-// set makes err the problem at once. A nil err ends it.
-func (c *healthCondition) set(err error) { c.setAfter(0, err) }
-
-// setAfter records err as the problem. It counts as a failure once some problem has been present for delay.
-func (c *healthCondition) setAfter(delay time.Duration, err error) {
-	if err == nil && !c.isSet() {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if from := time.Now().Add(delay); c.err == nil || from.Before(c.from) {
-		c.from = from
-	}
-	c.err = err
-	c.present.Store(err != nil)
-}
-
-func (c *healthCondition) isSet() bool { return c.present.Load() }
-
-func (c *healthCondition) failure() error { return c.failureFor(0) }
-
-// failureFor returns the problem if it has been a failure for d.
-func (c *healthCondition) failureFor(d time.Duration) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.err == nil || time.Since(c.from) < d {
-		return nil
-	}
-	return c.err
-}
-
-// logHealth logs each cause of an outage once, and the recovery, until the worker has stopped.
-func (w *worker) logHealth() {
-	var log outageLog
-	for w.sleepUnlessStopped(tick) {
-		err := w.conn.CheckHealth()
-		if errors.Is(err, transport.ErrDisconnected) {
-			err = fmt.Errorf("%w; the worker continues when it is back", err)
-		}
-		err = cmp.Or(err, w.health.readiness())
-		switch {
-		case isClosed(w.stopped): // Work has returned meanwhile, and its caller may have closed the connection
-		case err == nil && log.recovered():
-			w.client.log().InfoContext(w.baseCtx, "holdfast: the worker is ready again", "queue", w.queue)
-		case err == nil, errors.Is(err, errStarting), errors.Is(err, errStopping):
-		case log.isNew(err):
-			w.logFailure(slog.LevelWarn, "worker problem", nil, err)
-		}
+// NoteHealth logs each cause of an outage once, and the recovery.
+func (w *worker) NoteHealth(problem error) {
+	if problem == nil && w.outages.recovered() {
+		w.client.log().InfoContext(w.baseCtx, "holdfast: the worker is ready again", "queue", w.queue)
+	} else if problem != nil && w.outages.isNew(problem) {
+		w.logFailure(slog.LevelWarn, "worker problem", nil, problem)
 	}
 }

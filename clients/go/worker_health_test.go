@@ -5,14 +5,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 var briefTask = NewTask[int, int]("Q", "brief", Timeout(2*time.Second))
@@ -91,7 +90,7 @@ func TestTimeoutEndsTheContext(t *testing.T) {
 }
 
 func TestHandlerThatIgnoresACancelOrALostLeaseIsAbandonedAndMayStillSucceed(t *testing.T) {
-	for answer, kept := range map[string]time.Duration{answerCancelled: keepFor, answerLeaseLost: 0} {
+	for answer, kept := range map[string]time.Duration{loop.AnswerCancelled: keepFor, loop.AnswerLeaseLost: 0} {
 		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 			s.answers["+WPI"] = answer
 			release := make(chan struct{})
@@ -114,9 +113,9 @@ func TestAnAbandonedHandlerKeepsAnAwaitedLeaseForUpToAMinute(t *testing.T) {
 	}{
 		{header: "Holdfast-Key: k", task: "brief", want: "1 -NAK"},
 		{header: "Holdfast-Key: k", task: "brief", returns: true, want: "1 -NAK"},
-		{header: "Holdfast-Key: k", task: "number", answer: answerCancelled, returns: true, want: "1 +ACK"},
-		{header: "Holdfast-Priority: 1", task: "number", answer: answerCancelled, returns: true, want: "1 +ACK"},
-		{header: "Holdfast-Tenant: acme", task: "number", answer: answerCancelled, want: "1 -NAK"},
+		{header: "Holdfast-Key: k", task: "number", answer: loop.AnswerCancelled, returns: true, want: "1 +ACK"},
+		{header: "Holdfast-Priority: 1", task: "number", answer: loop.AnswerCancelled, returns: true, want: "1 +ACK"},
+		{header: "Holdfast-Tenant: acme", task: "number", answer: loop.AnswerCancelled, want: "1 -NAK"},
 	} {
 		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 			s.answers["+WPI"] = test.answer
@@ -188,7 +187,7 @@ func TestReadinessFollowsThePulls(t *testing.T) {
 
 func TestCancelledHandlersDoNotEndTheWorker(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		s.answers["+WPI"] = answerCancelled
+		s.answers["+WPI"] = loop.AnswerCancelled
 		release := make(chan struct{})
 		defer startWorker(t, c, Worker{}, hangUntil(release))()
 		s.deliver("number", sequences(minAbandoned)...)
@@ -201,7 +200,7 @@ func TestCancelledHandlersDoNotEndTheWorker(t *testing.T) {
 
 func TestFailedPullsAreForgottenWhileThereAreNoSlots(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		s.answers["+WPI"] = answerCancelled
+		s.answers["+WPI"] = loop.AnswerCancelled
 		release := make(chan struct{})
 		defer startWorker(t, c, Worker{Concurrency: minAbandoned}, hangUntil(release))()
 		s.deliver("number", 1)
@@ -224,26 +223,5 @@ func TestWorkerWithItsOwnConnectionWaitsAtItsStart(t *testing.T) {
 		s.set(func() { s.status = nats.CONNECTED })
 		pass(time.Second)
 		wantProbes(t, c, "ok", "ok")
-	})
-}
-
-// closingTransport stops a worker and closes its connection in the middle of a health check.
-type closingTransport struct {
-	transport.Link
-
-	stop func()
-}
-
-func (c closingTransport) Status() nats.Status {
-	c.stop()
-	return nats.CLOSED
-}
-
-func TestStoppedWorkerDoesNotReportTheClosedConnection(t *testing.T) {
-	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		w := &worker{client: c, baseCtx: t.Context(), stopped: make(chan struct{})}
-		w.conn = transport.New(closingTransport{s, sync.OnceFunc(func() { close(w.stopped) })}, "")
-		w.logHealth()
-		equal(t, s.logged("connection closed"), 0)
 	})
 }

@@ -9,7 +9,6 @@ import (
 )
 
 const (
-	hdrHold = "X-Holdfast-Hold"
 	hdrHeld = "X-Holdfast-Held"
 
 	scopeTenant = "tenant"
@@ -103,20 +102,15 @@ type holdError struct {
 
 func (e holdError) Unwrap() error { return e.error }
 
-// sendHold stores the hold that an error asks for, if any. A hold has a reply of its own, because the pull for the job's
-// slot could overtake the outcome.
+// sendHold stores the hold that an error asks for, if any.
 func (j *Job) sendHold(err error) {
-	if err == nil || j.ended.Load() {
+	if err == nil || j.lease.Ended.Load() {
 		return
 	}
-	hold, found := findHold(err)
-	if !found {
-		return
-	}
-	answered := make(chan string, 1)
-	j.sendReply("+WPI", headers{{hdrHold, hold.header}}, func(r *reply) { answered <- r.answer })
-	if answer := <-answered; answer != "" && answer != answerLeaseLost && answer != answerCancelled {
-		j.owner.warn(j, errors.New("a hold was not stored: "+answer))
+	if hold, found := findHold(err); found {
+		if err := j.lease.SendHold(hold.header); err != nil {
+			j.owner.warn(j, err)
+		}
 	}
 }
 

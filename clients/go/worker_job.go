@@ -13,18 +13,15 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 const (
 	defaultTimeout = time.Hour
 	maxProgress    = 512
 	maxErrorText   = 8 << 10
-)
-
-var (
-	errTimeout    = fmt.Errorf("holdfast: the job exceeded its timeout: %w", context.DeadlineExceeded)
-	errNotRenewed = fmt.Errorf("%w, because the server has confirmed no renewal", ErrLeaseLost)
-	errReturned   = errors.New("holdfast: the job's handler has returned")
 )
 
 // A Job is one run of a job, as its handler sees it. Its methods and the step functions are safe for concurrent use.
@@ -46,21 +43,15 @@ type Job struct {
 	// Version is that of the code with which a workflow's job began; see [Version]. It is 0 for a task.
 	Version int
 
-	client     *Client
-	owner      jobOwner
-	handler    *Handler
-	ackSubject string
-	headers    string // lines of the form "Name: value\r\n"
-	ctx        runContext
-	stop       context.CancelCauseFunc
-	// ended is set once the outcome or suspension is on its way. A run has only one.
-	ended    atomic.Bool
-	progress atomic.Pointer[string]             // nil until this run sets it
+	client   *Client
+	owner    jobOwner
+	handler  *Handler
+	headers  string                             // lines of the form "Name: value\r\n"
 	refusal  atomic.Pointer[needsWorkflowError] // nil unless a plain task has made a durable call
 	engine   *engine                            // nil unless the task is a workflow
-	lease    lease
+	lease    loop.Lease
 	tries    runningTries
-	output   atomic.Pointer[runOutput] // nil until the run emits or logs
+	onceKeys onceKeys
 
 	queueAttempts int // see [Job.MaxAttempts]
 	// lacksHistory is true if the queue had no history, and so stored no output, when the worker last declared it.
@@ -69,8 +60,6 @@ type Job struct {
 
 // A jobOwner runs jobs: it is a worker, or a [TestClient].
 type jobOwner interface {
-	// send repeats a reply until it is answered, and then calls its done function.
-	send(r *reply)
 	// report logs a failure of the job.
 	report(job *Job, err error)
 	// warn logs a problem after which the job continues.
@@ -79,39 +68,20 @@ type jobOwner interface {
 	draining() bool
 }
 
-// A reply is a message to a running job's ack subject, such as +ACK or +WPI. The server's response to it is its answer.
-type reply struct {
-	job     *Job
-	headers headers
-	body    string
-	keep    []string // the steps that it saves as done
-	done    func(*reply)
+// A leasedJob is the [loop.Job] of a Job, which keeps these methods out of the API.
+type leasedJob struct{ *Job }
 
-	answer string
-	sent   time.Time // of the try that was answered
-	// repeated is true if an earlier try may have taken effect.
-	repeated bool
-}
+func (j leasedJob) Run()                       { j.run() }
+func (j leasedJob) ErrorText(err error) string { return errorText(err, j.secrets()) }
+func (j leasedJob) Report(err error)           { j.owner.report(j.Job, err) }
 
-// runContext reports the deadline of a run. The worker's timer enforces it, so that a run needs no timer of its own.
-type runContext struct {
-	context.Context //nolint:containedctx // it is a context
-
-	deadline time.Time
-}
-
-func (c *runContext) Deadline() (time.Time, bool) { return c.deadline, true }
-
-func (c *runContext) Err() error {
-	err := c.Context.Err()
-	if err != nil && errors.Is(context.Cause(c.Context), errTimeout) {
-		return context.DeadlineExceeded
-	}
-	return err
+func jobOf(r *loop.Reply) *Job {
+	job, _ := r.Lease.Job.(leasedJob)
+	return job.Job
 }
 
 // Header returns the value of a header of the job, or "".
-func (j *Job) Header(name string) string { return findHeader(j.headers, name) }
+func (j *Job) Header(name string) string { return wire.FindHeader(j.headers, name) }
 
 // MaxAttempts returns the job's limit of attempts, or else its queue's. It is 0 without a limit.
 func (j *Job) MaxAttempts() int {
@@ -130,12 +100,7 @@ func (j *Job) ScheduledAt() time.Time {
 }
 
 // Progress returns the text last given to [Job.SetProgress], in this run or an earlier one.
-func (j *Job) Progress() string {
-	if text := j.progress.Load(); text != nil {
-		return *text
-	}
-	return j.Header(hdrProgress)
-}
+func (j *Job) Progress() string { return j.lease.Progress() }
 
 // SetProgress reports how far the job is. The text is cut to one line of 512 bytes. It does not block: the latest text is
 // sent in the background, and with the job's outcome. The error is always nil.
@@ -146,7 +111,7 @@ func (j *Job) SetProgress(text string) error {
 		}
 		return r
 	}, cutText(text, maxProgress))
-	j.progress.Store(&line)
+	j.lease.SetProgress(line)
 	return nil
 }
 
@@ -189,11 +154,10 @@ func (j *Job) prepareRun(ctx context.Context, handler *Handler, now time.Time) {
 		j.Version = j.savedVersion(handler.options.version)
 	}
 	j.handler = handler
-	j.ctx.deadline = now.Add(timeout)
 	if j.Tenant != "" {
 		ctx = context.WithValue(ctx, callerKey{}, j)
 	}
-	j.ctx.Context, j.stop = context.WithCancelCause(ctx) //nolint:fatcontext // each job has its own
+	j.lease.Begin(ctx, now.Add(timeout))
 }
 
 // run calls the handler inside the middleware, and sends the outcome.
@@ -206,13 +170,10 @@ func (j *Job) run() {
 		}
 		j.sendHold(err)
 		j.sendOutcome(result, err)
-		j.stop(errReturned)
-		if output := j.output.Load(); output != nil {
-			output.close()
-		}
+		j.lease.Finish()
 	}()
 	if len(j.client.middleware) == 0 {
-		result, err = j.callHandler(&j.ctx)
+		result, err = j.callHandler(j.lease.Context())
 		return
 	}
 	result, err = j.callMiddleware()
@@ -221,7 +182,7 @@ func (j *Job) run() {
 var errGoexit = errors.New("the handler called runtime.Goexit")
 
 func (j *Job) callMiddleware() (result []byte, err error) {
-	err = runMiddleware(&j.ctx, j.client.middleware, runHook, j, func(ctx context.Context) (err error) {
+	err = runMiddleware(j.lease.Context(), j.client.middleware, runHook, j, func(ctx context.Context) (err error) {
 		result, err = j.callHandler(ctx)
 		return err
 	})
@@ -269,9 +230,9 @@ func (e panicError) Error() string {
 // sendOutcome ends the run with the reply that fits the handler's result or error, and the cause with which its context has
 // ended. If the run already has an outcome, it sends only the success of an abandoned handler.
 func (j *Job) sendOutcome(result []byte, err error) {
-	if j.ended.Swap(true) {
+	if j.lease.Ended.Swap(true) {
 		if err == nil {
-			j.reportLateSuccess(result)
+			j.lease.SendLateSuccess(func() { j.sendAck(result) })
 		} else if errors.As(err, new(panicError)) {
 			j.owner.report(j, err)
 		}
@@ -284,16 +245,16 @@ func (j *Job) sendOutcome(result []byte, err error) {
 	var snooze snoozeError
 	snoozed := errors.As(err, &snooze)
 	var unreadable unreadableError
-	switch cause := context.Cause(&j.ctx); {
+	switch cause := j.lease.Cause(); {
 	case cause == nil && errors.As(err, &unreadable):
 		j.putOffUnreadable(unreadable)
 	case errors.Is(cause, ErrShutdown), cause == nil && snoozed:
-		j.sendReply("+SNOOZE "+formatDelay(snooze.delay), nil, j.checkOutcome)
-	case errors.Is(cause, errNotRenewed): // after an outage of the cluster, the lease is still valid
+		j.sendReply("+SNOOZE "+formatDelay(snooze.delay), nil, loop.CheckOutcome)
+	case errors.Is(cause, loop.ErrNotRenewed): // after an outage of the cluster, the lease is still valid
 		j.owner.report(j, cause)
-		j.sendReply("+SNOOZE 0s", nil, j.checkOutcome)
+		j.sendReply("+SNOOZE 0s", nil, loop.CheckOutcome)
 	case errors.Is(cause, ErrCancelled): // the reply frees the job's key
-		j.sendReply("-NAK "+errorText(cause, j.secrets()), nil, j.checkOutcome)
+		j.sendReply("-NAK "+errorText(cause, j.secrets()), nil, loop.CheckOutcome)
 	case cause != nil && !errors.Is(err, cause):
 		j.sendFailure(fmt.Errorf("%w; the handler returned: %s", cause, fmt.Sprint(err)))
 	default:
@@ -337,22 +298,22 @@ func ackedResult(body string) string {
 }
 
 // checkAck handles the answer to an +ACK or a +DONE.
-func checkAck(r *reply) {
-	switch j := r.job; {
-	case r.answer == "":
-	case r.answer == answerNoHistory && r.body != "+ACK":
-		if ackedResult(r.body) != "" {
+func checkAck(r *loop.Reply) {
+	switch j := jobOf(r); {
+	case r.Answer == "":
+	case r.Answer == answerNoHistory && r.Body != "+ACK":
+		if ackedResult(r.Body) != "" {
 			j.owner.report(j, fmt.Errorf("the job is done, but its result is dropped: %w", errNoHistory))
 		}
 		j.sendReply("+ACK", nil, checkAck)
-	case strings.HasPrefix(r.answer, answerTooLarge) && r.headers.get(hdrTruncated) == "":
-		j.sendAck(tooLargeToStore(len(ackedResult(r.body))))
-	case strings.HasPrefix(r.answer, answerUnread):
-		j.reportUnread(strings.TrimPrefix(r.answer, answerUnread))
-	case r.answer == answerLeaseLost && !r.repeated:
+	case strings.HasPrefix(r.Answer, loop.AnswerTooLarge) && r.Header(hdrTruncated) == "":
+		j.sendAck(tooLargeToStore(len(ackedResult(r.Body))))
+	case strings.HasPrefix(r.Answer, answerUnread):
+		j.reportUnread(strings.TrimPrefix(r.Answer, answerUnread))
+	case r.Answer == loop.AnswerLeaseLost && !r.Repeated:
 		j.owner.report(j, fmt.Errorf("the handler succeeded too late: %w", ErrLeaseLost))
 	default:
-		j.checkOutcome(r)
+		loop.CheckOutcome(r)
 	}
 }
 
@@ -374,50 +335,26 @@ func (j *Job) sendFailure(err error) {
 	var retry retryError
 	switch {
 	case permanent:
-		j.sendReply("+TERM "+text, details, j.checkOutcome)
+		j.sendReply("+TERM "+text, details, loop.CheckOutcome)
 	case errors.As(err, &retry):
-		j.sendReply("-NAK "+text, details.with(hdrRetryAfter, formatDelay(retry.delay)), j.checkOutcome)
+		j.sendReply("-NAK "+text, details.with(hdrRetryAfter, formatDelay(retry.delay)), loop.CheckOutcome)
 	default:
-		j.sendReply("-NAK "+text, details, j.checkOutcome)
+		j.sendReply("-NAK "+text, details, loop.CheckOutcome)
 	}
 }
 
-// checkOutcome reports an outcome that had no effect. A lost lease is no failure: an earlier try may have ended it.
-func (j *Job) checkOutcome(r *reply) {
-	if r.answer != "" && r.answer != answerLeaseLost && r.answer != answerCancelled {
-		j.owner.report(j, fmt.Errorf("the outcome was not stored, so the job may run again: %s", r.answer))
-	}
-}
-
-func (j *Job) sendReply(body string, h headers, done func(*reply), keep ...string) {
-	if text := j.progress.Load(); text != nil {
-		h = append(h, header{hdrProgress, *text})
-	}
-	r := &reply{job: j, headers: h, body: body, keep: keep, done: done}
-	if output := j.output.Load(); output != nil && r.carriesOutput() {
-		output.send(r)
-	} else {
-		j.owner.send(r)
-	}
-}
-
-// awaitAnswer sends a reply for which the handler waits.
-func (j *Job) awaitAnswer(body string, h headers, keep ...string) *reply {
-	j.lease.saving.Store(true)
-	defer j.lease.saving.Store(false)
-	answered := make(chan *reply, 1)
-	j.sendReply(body, h, func(r *reply) { answered <- r }, keep...)
-	return <-answered
+func (j *Job) sendReply(body string, h headers, done func(*loop.Reply)) {
+	j.lease.Send(body, string(h.appendLines(nil)), done)
 }
 
 // endIfSuspended ends the run if the answer shows that the reply has suspended the job, and reports whether it has. If a
 // repeated reply finds the lease lost, an earlier try is assumed to have suspended the job.
-func (j *Job) endIfSuspended(r *reply) bool {
-	if r.answer != "" && (r.answer != answerLeaseLost || !r.repeated) {
+func (j *Job) endIfSuspended(r *loop.Reply) bool {
+	if r.Answer != "" && (r.Answer != loop.AnswerLeaseLost || !r.Repeated) {
 		return false
 	}
-	j.ended.Store(true)
-	j.stop(ErrSuspended)
+	j.lease.Ended.Store(true)
+	j.lease.Stop(ErrSuspended)
 	return true
 }
 

@@ -12,7 +12,30 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
+
+// The times and limits of package loop.
+const (
+	tick          = 200 * time.Millisecond
+	pullExpiry    = 10 * time.Second
+	pullMargin    = 2 * time.Second
+	maxRenewEvery = 5 * time.Second
+	stopWait      = 2 * time.Second
+	abandonAfter  = 15 * time.Second
+	keepFor       = time.Minute
+	giveUpAfter   = time.Minute
+	minAbandoned  = 10
+	aheadFactor   = 8
+	holdTrips     = 4
+	manyReplies   = 16
+)
+
+type pullRequest struct {
+	Batch int
+	Ahead bool `json:"holdfast_ahead"`
+}
 
 // startWorker runs the jobs of numberTask. The function that it returns stops the worker, and waits for it.
 func startWorker(t *testing.T, c *Client, w Worker, run func(context.Context, *Job, int) (int, error)) func() {
@@ -41,13 +64,14 @@ func TestJobTimeoutInAnUnknownSpellingIsLeftToTheServer(t *testing.T) {
 	} {
 		now, job := time.Now(), &Job{headers: hdrTimeout + ": " + header + "\r\n"}
 		job.prepareRun(t.Context(), &Handler{}, now)
-		equal(t, job.ctx.deadline.Sub(now), want)
+		deadline, _ := job.lease.Context().Deadline()
+		equal(t, deadline.Sub(now), want)
 	}
 }
 
 func TestOutcomes(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		s.answers["+ACK 7"], s.answers["+ACK 8"] = answerNoHistory, answerTooLarge
+		s.answers["+ACK 7"], s.answers["+ACK 8"] = answerNoHistory, loop.AnswerTooLarge
 		reported := make(chan error, 100)
 		settings := Worker{Concurrency: 1, OnError: func(_ *Job, err error) { reported <- err }}
 		defer startWorker(t, c, settings, func(_ context.Context, _ *Job, n int) (int, error) {
@@ -134,7 +158,7 @@ func TestLeaseThatCannotBeRenewed(t *testing.T) {
 }
 
 func TestRenewalStopsTheHandler(t *testing.T) {
-	for answer, cause := range map[string]error{answerCancelled: ErrCancelled, answerLeaseLost: ErrLeaseLost} {
+	for answer, cause := range map[string]error{loop.AnswerCancelled: ErrCancelled, loop.AnswerLeaseLost: ErrLeaseLost} {
 		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 			s.answers["+WPI"] = answer
 			defer startWorker(t, c, Worker{}, untilStopped)()
@@ -157,7 +181,7 @@ func TestShutdownWaitsAndThenReturnsJobs(t *testing.T) {
 		s.deliver("number", 1, 2, 3)
 		start := time.Now()
 		stop()
-		equal(t, time.Since(start), defaultGrace+stopWait)
+		equal(t, time.Since(start), loop.DefaultGrace+stopWait)
 		s.wantReplies("1 +ACK 1", "2 +SNOOZE 0s", "3 +SNOOZE 0s")
 	})
 }

@@ -8,7 +8,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 // maxPutOffReason is the most bytes that the server keeps of the reason for which a job is put off.
@@ -50,11 +53,11 @@ func (j *Job) putOffUnreadable(cause error) {
 	j.sendPutOff(unknownSnooze, cause)
 }
 
-func (j *Job) sendPutOff(snooze string, cause error) {
+func (j *Job) sendPutOff(delay time.Duration, cause error) {
 	text := j.secrets().mask(cause.Error())
 	words := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) })
 	reason := strings.TrimSpace(cutText(strings.Join(words, " "), maxPutOffReason))
-	j.sendReply(snooze, headers{{hdrUnstarted, "true"}, {hdrUnreadable, reason}}, j.checkOutcome)
+	j.sendReply(j.lease.SnoozeBody(delay), headers{{loop.HeaderUnstarted, "true"}, {hdrUnreadable, reason}}, loop.CheckOutcome)
 }
 
 // unsavedFailure is the message with which a step replays whose failure a plain task has caught.

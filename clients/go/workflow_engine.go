@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 const (
@@ -154,7 +156,7 @@ func (e *engine) runHandler(handler func() error) error {
 	defer e.mu.Unlock()
 	defer func() { // also after runtime.Goexit
 		e.closed = true
-		e.haltCause = cmp.Or(e.haltCause, errReturned)
+		e.haltCause = cmp.Or(e.haltCause, loop.ErrReturned)
 		e.changed.Broadcast()
 	}()
 	var err error
@@ -172,7 +174,7 @@ func (e *engine) runHandler(handler func() error) error {
 // explainTimeout adds to a handler's error that its run has timed out while it was in no durable call.
 func (e *engine) explainTimeout(err error) error {
 	deadline, _ := e.ctx.Deadline()
-	if err == nil || !errors.Is(context.Cause(e.ctx), errTimeout) || e.activeCalls > 0 || e.lastCall.After(deadline) {
+	if err == nil || !errors.Is(context.Cause(e.ctx), loop.ErrTimeout) || e.activeCalls > 0 || e.lastCall.After(deadline) {
 		return err
 	}
 	return fmt.Errorf("%w; the run timed out outside any durable call, so move slow work and locks into steps", err)
@@ -181,7 +183,7 @@ func (e *engine) explainTimeout(err error) error {
 // endRun waits until the running steps are saved, and restarts the job if the handler has asked for that.
 func (e *engine) endRun(err error) error {
 	succeeded := err == nil || errors.Is(err, errRestarting)
-	_ = e.halt(errReturned)
+	_ = e.halt(loop.ErrReturned)
 	if succeeded {
 		e.actOnFailures()
 	} else {
@@ -348,7 +350,7 @@ func (e *engine) runCall(ctx context.Context, name, kind string, perform func(*d
 	case err != nil:
 		return c.haltRun(err)
 	}
-	handlerHasEnded := errors.Is(e.haltCause, errReturned) || errors.Is(e.haltCause, errRestarting)
+	handlerHasEnded := errors.Is(e.haltCause, loop.ErrReturned) || errors.Is(e.haltCause, errRestarting)
 	if saved := c.saved(); saved.Topic != "" && handlerHasEnded {
 		e.unseen = append(e.unseen, saved)
 		return c.haltRun(e.haltCause)

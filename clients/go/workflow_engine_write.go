@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
@@ -163,7 +164,7 @@ func (e *engine) sendAppend(await *awaitRequest) {
 	answer, err := e.sendWithinQuota(send, body, doneSteps(e.pending[:options.Count])...)
 	e.suspended = e.suspending && answer == ""
 	e.suspending = false
-	if !strings.HasPrefix(answer, answerTooLarge) || !e.shrinkAppend(options.Count) {
+	if !strings.HasPrefix(answer, loop.AnswerTooLarge) || !e.shrinkAppend(options.Count) {
 		e.closing = e.closing[closed:]
 		e.applyAnswer(options.Count, asked, answer, err)
 	}
@@ -183,7 +184,7 @@ func (e *engine) applyAnswer(count int, asked []*openWait, answer string, err er
 	switch {
 	case answer == answerBatchChanged:
 		e.reopenMaps()
-	case e.suspended, answer == answerCancelled, answer == answerLeaseLost: // a failure task may still get the entries
+	case e.suspended, answer == loop.AnswerCancelled, answer == loop.AnswerLeaseLost: // a failure task may still get the entries
 		e.confirmEntries(count, 0, cmp.Or(err, ErrSuspended))
 	case verb == answerSaved:
 		at, _ := strconv.ParseInt(text, 10, 64)
@@ -230,7 +231,7 @@ func errForAnswer(subject, answer string) error {
 	switch answer {
 	case answerNoHistory:
 		return permanentf("%s cannot be saved: %w", subject, errNoHistory)
-	case answerTooLarge:
+	case loop.AnswerTooLarge:
 		return permanentf("%s is too large for the server's max_payload; store large values elsewhere", subject)
 	}
 	err := fmt.Errorf("%w: %s: %.1000s", ErrRejected, subject, strings.TrimPrefix(answer, "-ERR "))

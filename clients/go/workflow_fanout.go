@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 // maxMembers is the most jobs of one fan-out.
@@ -34,7 +36,7 @@ func (t *Task[A, R]) prepareChildren(parent *Job, step *journalEntry, items []A,
 			step.Name, t.template.Queue, parent.Queue)
 	}
 	setParent := optionFunc(func(child *Request) {
-		child.headers = child.headers.with(hdrParent, parent.ackSubject).without(hdrTenant)
+		child.headers = child.headers.with(hdrParent, parent.lease.AckSubject).without(hdrTenant)
 		if parent.Tenant != "" {
 			child.SetHeader(hdrTenant, parent.Tenant)
 		}
@@ -65,8 +67,8 @@ func (j *Job) enqueueChildren(ctx context.Context, step string, children []*Requ
 	case errors.Is(err, ErrInvalid):
 		return permanentf("step %q: %w", step, err)
 	case errors.As(err, new(parentEndedError)):
-		j.stopIfRunOver(answerLeaseLost)
-		return context.Cause(&j.ctx)
+		j.lease.StopIfRunOver(loop.AnswerLeaseLost)
+		return j.lease.Cause()
 	}
 	return err
 }

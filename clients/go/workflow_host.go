@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 // testLinger lets a new goroutine reach its first call before a test client skips time.
@@ -35,7 +37,7 @@ func (h jobHost) runWorkflow(ctx context.Context) (result []byte, err error) {
 	if h.client.isTestClient() {
 		linger = testLinger
 	}
-	h.engine = newEngine(&h.ctx, h, saved, linger)
+	h.engine = newEngine(h.lease.Context(), h, saved, linger)
 	h.engine.options = h.handler.options
 	h.engine.finishesByDefault = h.handler.options.onReplace == "" && h.Header(hdrUnique) != ""
 	err = h.engine.runHandler(func() (err error) {
@@ -93,33 +95,33 @@ func (h jobHost) requestLines(from int, suffix string) (string, error) {
 }
 
 func (h jobHost) request(body string, keep ...string) (string, error) {
-	if h.ended.Load() {
-		return answerAbandoned, cmp.Or(context.Cause(&h.ctx), errReturned)
+	if h.lease.Ended.Load() {
+		return loop.AnswerStopped, cmp.Or(h.lease.Cause(), loop.ErrReturned)
 	}
-	return h.checkAnswer(h.awaitAnswer(body, nil, keep...).answer)
+	return h.checkAnswer(h.lease.Await(body, "", keep...).Answer)
 }
 
 func (h jobHost) release(body string, keep ...string) (string, error) {
-	if h.ended.Load() {
+	if h.lease.Ended.Load() {
 		return h.request(body) // which fails
 	}
-	h.lease.suspending.Store(true)
-	defer h.lease.suspending.Store(false)
-	if r := h.awaitAnswer(body, nil, keep...); !h.endIfSuspended(r) {
-		return h.checkAnswer(r.answer)
+	h.lease.Suspending.Store(true)
+	defer h.lease.Suspending.Store(false)
+	if r := h.lease.Await(body, "", keep...); !h.endIfSuspended(r) {
+		return h.checkAnswer(r.Answer)
 	}
 	return "", nil
 }
 
 // checkAnswer returns the answer, with the cause as an error if it shows that the run is over.
 func (h jobHost) checkAnswer(answer string) (string, error) {
-	if h.stopIfRunOver(answer) {
-		return answer, context.Cause(&h.ctx)
+	if h.lease.StopIfRunOver(answer) {
+		return answer, h.lease.Cause()
 	}
 	return answer, nil
 }
 
-func (h jobHost) wake(body string) { h.awaitAnswer(body, nil) }
+func (h jobHost) wake(body string) { h.lease.Await(body, "") }
 
 func (h jobHost) appendLimit() int { return h.client.conn.PackLimit() }
 

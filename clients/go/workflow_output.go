@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // A stepTry is one call of a step's function, and the scope of the values that it emits.
@@ -77,8 +79,8 @@ func callInScope[T any](job *Job, name string, run func() (T, error)) (T, error)
 	try, failed := job.tries.begin(name), true
 	defer func() {
 		job.tries.end(try)
-		if output := job.output.Load(); output != nil && failed {
-			output.add(nil, outputLine{Type: outputVoid, Step: name})
+		if failed && job.lease.HasOutput() {
+			job.addOutput(nil, outputLine{Type: outputVoid, Step: name})
 		}
 	}()
 	value, err := run()
@@ -109,7 +111,7 @@ func (k *onceKeys) next(line outputLine, jobHeaders string) (key string, stored 
 		return "", false
 	case 0:
 		k.counts, k.stored = map[string]int{}, map[string]bool{}
-		for listed := range slices.Chunk([]byte(findHeader(jobHeaders, hdrEmitted)), onceKeyLength) {
+		for listed := range slices.Chunk([]byte(wire.FindHeader(jobHeaders, hdrEmitted)), onceKeyLength) {
 			k.stored[string(listed)] = true
 		}
 	}

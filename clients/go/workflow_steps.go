@@ -52,7 +52,7 @@ func WaitFor[T any](ctx context.Context, job *Job, name string, timeout time.Dur
 
 // plainTaskSnooze puts off a job whose plain task makes a durable call. Each try repeats the code before that call, so the
 // server lets the delay grow up to this duration.
-const plainTaskSnooze = "+SNOOZE 1h"
+const plainTaskSnooze = time.Hour
 
 // A needsWorkflowError ends the run of a plain task that has made a durable call. It matches [ErrSuspended].
 type needsWorkflowError struct{ task, call string }
@@ -72,9 +72,9 @@ func (j *Job) refuseCall(call string) error {
 		return invalidf("steps need a job from Client.Work or from a TestClient")
 	}
 	refusal := needsWorkflowError{j.Task, call}
-	if !j.ended.Swap(true) {
+	if !j.lease.Ended.Swap(true) {
 		j.refusal.Store(&refusal)
-		j.stop(refusal)
+		j.lease.Stop(refusal)
 		j.owner.warn(j, refusal)
 		j.sendPutOff(plainTaskSnooze, refusal)
 	}
@@ -165,20 +165,4 @@ func findCaller() callOrigin {
 
 func errWaitInStep(name string) error {
 	return permanentf("step %q suspends the job, so it cannot be inside the function of another step", name)
-}
-
-// stopIfRunOver ends the handler's context if an answer shows that the run is over, and reports whether it does.
-func (j *Job) stopIfRunOver(answer string) bool {
-	switch {
-	case answer == answerCancelled:
-		j.stop(ErrCancelled)
-	case answer != answerLeaseLost && answer != answerAbandoned:
-		return false
-	case time.Until(j.ctx.deadline) < tick: // the server's timeout starts a little earlier
-		j.stop(errTimeout)
-	default:
-		j.stop(ErrLeaseLost)
-	}
-	j.lease.revoked.Store(true)
-	return true
 }

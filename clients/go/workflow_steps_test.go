@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 func errorOf(_ any, err error) error { return err }
@@ -86,10 +88,10 @@ func TestPlainTaskCannotSwallowItsPutOff(t *testing.T) {
 		})()
 		for seq := 1; seq <= 3; seq++ {
 			s.deliver("number", seq)
-			s.wantReplies(fmt.Sprint(seq, " +SNOOZE 1h (unstarted)"))
+			s.wantReplies(fmt.Sprint(seq, " +SNOOZE 1h0m0s (unstarted)"))
 		}
 		const why = `task "number" calls Step, which only a workflow can do; declare the task with NewWorkflow`
-		equal(t, findHeader(locked(s, &sent)[0], hdrUnreadable), why)
+		equal(t, wire.FindHeader(locked(s, &sent)[0], hdrUnreadable), why)
 		equal(t, strings.Contains(fmt.Sprint(locked(s, &sent)), hdrCheckpoint), false)
 		equal(t, []int{s.logged("NewWorkflow"), s.logged("\n")}, "[1 1]")
 	})

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
@@ -41,18 +42,19 @@ type flow struct {
 
 type flowOwner struct {
 	jobOwner
+	loop.Sender
 
 	flow *flow
 }
 
 func (o flowOwner) draining() bool { return locked(&o.flow.log, &o.flow.draining) }
 
-func (o flowOwner) send(r *reply) {
-	r.answer = o.flow.intercept(r.body)
-	if r.answer == "" {
-		o.jobOwner.send(r)
+func (o flowOwner) Send(r *loop.Reply) {
+	r.Answer = o.flow.intercept(r.Body)
+	if r.Answer == "" {
+		o.Sender.Send(r)
 	} else {
-		r.done(r)
+		r.Done(r)
 	}
 }
 
@@ -61,7 +63,8 @@ func withFlow(t *testing.T, test func(*testing.T, *flow), options ...Option) {
 		f := &flow{t: t, intercept: func(string) string { return "" }}
 		f.TestClient = NewTestClient(WithLogger(slog.New(slog.NewTextHandler(&f.log, nil))), WithMiddleware(Middleware{
 			Run: func(ctx context.Context, job *Job, next func(context.Context) error) error {
-				job.owner = flowOwner{job.owner, f}
+				owner := flowOwner{job.owner, job.lease.Sender, f}
+				job.owner, job.lease.Sender = owner, owner
 				return next(ctx)
 			},
 		}))
@@ -402,7 +405,7 @@ func TestChatGetsEachMessageOnceAmidCrashes(t *testing.T) {
 		f.intercept = func(body string) string {
 			writes++
 			if writes%97 == 0 && strings.HasPrefix(body, "+JOURNAL") {
-				return answerLeaseLost
+				return loop.AnswerLeaseLost
 			}
 			return ""
 		}

@@ -1,4 +1,4 @@
-package holdfast
+package loop
 
 import (
 	"strconv"
@@ -43,14 +43,8 @@ func (b *pullBudget) sawBacklog(jobs int, now time.Time) bool {
 }
 
 // noteDelivery records the mean size of the jobs in a delivery, and the backlog.
-func (b *pullBudget) noteDelivery(jobs []*Job, now time.Time) {
-	bytes := 0
-	for _, job := range jobs {
-		bytes += len(job.Args) + len(job.headers)
-		b.backlog = job.lease.backlog
-	}
-	b.jobSize = bytes / max(len(jobs), 1)
-	b.delivered = now
+func (b *pullBudget) noteDelivery(s *shipment) {
+	b.jobSize, b.backlog, b.delivered = s.bytes/max(s.count, 1), s.backlog, s.arrived
 }
 
 // noteStatus reports whether a pull has ended because of its max_bytes.

@@ -1,4 +1,4 @@
-package holdfast
+package loop
 
 import (
 	"time"
@@ -16,6 +16,8 @@ const (
 
 	// statusNoJobsAhead ends a pull that leases ahead, if the next job must not wait in a worker.
 	statusNoJobsAhead = "404 No Messages"
+	// aheadSuffix ends the inbox of such a pull.
+	aheadSuffix = "-ahead"
 )
 
 // A lookahead lets a worker whose handlers are much shorter than a commit lease more jobs than it has slots. The server
@@ -23,7 +25,13 @@ const (
 type lookahead struct {
 	handler, roundTrip time.Duration // moving averages
 	pausedUntil        time.Time
-	held               []*Job // leased, and waiting for a slot; oldest first
+	held               []heldJob // oldest first
+}
+
+// A heldJob is leased, and waits for a slot.
+type heldJob struct {
+	lease   *Lease
+	arrived time.Time
 }
 
 func addToAverage(mean *time.Duration, sample time.Duration) { *mean += (sample - *mean) / 8 }
@@ -32,9 +40,9 @@ func (a *lookahead) pause() { a.pausedUntil = time.Now().Add(pauseTrips * a.roun
 
 // extraSlots returns how many jobs the worker leases ahead now: as many as its slots finish within half a round trip. The
 // caller holds w.mu.
-func (w *worker) extraSlots(now time.Time) int {
-	a, slots := &w.ahead, w.slots()
-	if !w.takesJobs() || now.Before(a.pausedUntil) || a.handler == 0 {
+func (w *Worker) extraSlots(now time.Time) int {
+	a, slots := &w.ahead, w.config.Slots()
+	if w.consumer.Load().Plain || w.withheld > 0 || !w.takesJobs() || now.Before(a.pausedUntil) || a.handler == 0 {
 		return 0
 	}
 	extra := slots * int(min(a.roundTrip/2/a.handler, aheadFactor))
@@ -44,32 +52,43 @@ func (w *worker) extraSlots(now time.Time) int {
 	return min(extra, aheadBytes/max(w.budget.jobSize, 1))
 }
 
-// hold keeps a job until a slot is free. The caller holds w.mu.
-func (w *worker) hold(job *Job) {
-	a, arrived := &w.ahead, job.lease.sent
-	if len(a.held) == 0 || !a.held[len(a.held)-1].lease.sent.Equal(arrived) { // one timer for each delivery
-		time.AfterFunc(min(max(holdTrips*a.roundTrip, minHold), maxHold), func() { w.returnHeld(arrived) })
+// mayStartAhead reports whether a job that was leased ahead may start now. Its lease must be certain to last until its first
+// renewal, which it is not after the process was frozen: others may have finished the job and its key's next ones by then.
+func (w *Worker) mayStartAhead(l *Lease) bool {
+	if w.countWithheld() > 0 {
+		return false
 	}
-	a.held = append(a.held, job)
+	w.mu.Lock()
+	renewed := l.renewed
+	w.mu.Unlock()
+	now := time.Now()
+	age := max(now.Sub(renewed), now.Round(0).Sub(renewed)) // only the wall clock runs while the host is suspended
+	return age < w.consumer.Load().AckWait/2
+}
+
+// limitHold starts the timer that returns the jobs that have just arrived, unless they have started by then. The caller
+// holds w.mu.
+func (w *Worker) limitHold(arrived time.Time) {
+	time.AfterFunc(min(max(holdTrips*w.ahead.roundTrip, minHold), maxHold), func() { w.returnHeld(arrived) })
 }
 
 // takeHeld gives a free slot to the oldest held job, and returns that or nil. The caller holds w.mu.
-func (w *worker) takeHeld() *Job {
+func (w *Worker) takeHeld() *Lease {
 	if len(w.ahead.held) == 0 || w.freeSlots() <= 0 {
 		return nil
 	}
-	job := w.ahead.held[0]
-	w.ahead.held[0] = nil
+	l := w.ahead.held[0].lease
+	w.ahead.held[0].lease = nil
 	w.ahead.held = w.ahead.held[1:]
-	w.running[job] = struct{}{}
-	return job
+	w.running[l] = struct{}{}
+	return l
 }
 
 // returnHeld gives all held jobs back to the queue, if the oldest had arrived by the given time.
-func (w *worker) returnHeld(arrivedBy time.Time) {
-	var late []*Job
+func (w *Worker) returnHeld(arrivedBy time.Time) {
+	var late []heldJob
 	w.mu.Lock()
-	if held := w.ahead.held; len(held) > 0 && !held[0].lease.sent.After(arrivedBy) {
+	if held := w.ahead.held; len(held) > 0 && !held[0].arrived.After(arrivedBy) {
 		late, w.ahead.held = held, nil
 		w.ahead.pause()
 		w.unanswered.Add(1) // a shutdown waits for the replies below
@@ -77,6 +96,6 @@ func (w *worker) returnHeld(arrivedBy time.Time) {
 	}
 	w.mu.Unlock()
 	for _, job := range late {
-		job.returnUnstarted("+SNOOZE 0s")
+		job.lease.ReturnUnstarted(0)
 	}
 }

@@ -1,13 +1,18 @@
-package holdfast
+package loop
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 const (
@@ -19,16 +24,16 @@ const (
 	outputOverhead = 96
 )
 
-// A runOutput sends the lines of one run. Saves and outcomes carry them, and in between a flush does, which is a +WPI.
-type runOutput struct {
-	job  *Job
-	keys onceKeys
+// An Output sends the lines of one run. Saves and outcomes carry them, and in between a flush does, which is a +WPI.
+type Output struct {
+	lease *Lease
+	conn  *transport.Conn
 
 	mu     sync.Mutex
 	buffer outputBuffer
 	// waiting has the replies that have more lines before them than they can carry, and so wait for flushes.
 	waiting []waitingReply
-	// held counts the replies that the job's owner has not got yet. passedOn is broadcast when it falls.
+	// held counts the replies that the lease's sender has not got yet. passedOn is broadcast when it falls.
 	held     int
 	passedOn sync.Cond
 
@@ -40,41 +45,40 @@ type runOutput struct {
 }
 
 type waitingReply struct {
-	*reply
+	*Reply
 
 	end int // the number that follows its last line
 }
 
-// openOutput returns the run's output. A run that emits nothing has none.
-func (j *Job) openOutput() *runOutput {
-	if o := j.output.Load(); o != nil {
-		return o
+// OpenOutput returns the run's output, and whether this call has created it. total counts the bytes in the buffers of all
+// the runs that share one limit.
+func (l *Lease) OpenOutput(conn *transport.Conn, total *atomic.Int64) (output *Output, created bool) {
+	if o := l.output.Load(); o != nil {
+		return o, false
 	}
-	o := &runOutput{job: j, buffer: outputBuffer{total: &j.client.outputBytes}}
+	o := &Output{lease: l, conn: conn, buffer: outputBuffer{total: total}}
 	o.passedOn.L = &o.mu
-	if j.output.CompareAndSwap(nil, o) && j.lacksHistory {
-		j.warnOfOutput("the server drops the job's output and log, because " + errNoHistory.Error())
-	}
-	return j.output.Load()
+	created = l.output.CompareAndSwap(nil, o)
+	return l.output.Load(), created
 }
 
-// add buffers a line, unless the run or the line's try has ended. try may be nil.
-func (o *runOutput) add(try *stepTry, line outputLine) {
-	text, dropped := toJSON(line), false
+// HasOutput reports whether the run's output is open.
+func (l *Lease) HasOutput() bool { return l.output.Load() != nil }
+
+// Add buffers the JSON of a line, unless the run has ended or scopeEnded is set. That may be nil. It reports whether it had
+// to drop older lines.
+func (o *Output) Add(line string, scopeEnded *atomic.Bool) (dropped bool) {
 	o.mu.Lock()
-	if !o.job.ended.Load() && (try == nil || !try.ended.Load()) {
-		dropped = o.buffer.add(text)
+	defer o.mu.Unlock()
+	if !o.lease.Ended.Load() && (scopeEnded == nil || !scopeEnded.Load()) {
+		dropped = o.buffer.add(line)
 		o.scheduleFlush()
 	}
-	o.mu.Unlock()
-	if dropped {
-		o.job.warnOfOutput("the job's output omits lines, because they are emitted faster than the server confirms them; " +
-			"the buffers hold 4 MiB for a run and 64 MiB for a client")
-	}
+	return dropped
 }
 
 // scheduleFlush starts the timer for the next flush, if one is needed. The caller holds o.mu.
-func (o *runOutput) scheduleFlush() {
+func (o *Output) scheduleFlush() {
 	pause := flushEvery - time.Since(o.lastFlush)
 	if o.buffer.bytes >= maxOutputHeader {
 		pause = 0
@@ -88,12 +92,12 @@ func (o *runOutput) scheduleFlush() {
 	}
 }
 
-func (o *runOutput) needsFlush() bool {
-	return !o.flushing && !o.rejected && !o.buffer.isEmpty() && !o.job.ended.Load()
+func (o *Output) needsFlush() bool {
+	return !o.flushing && !o.rejected && !o.buffer.isEmpty() && !o.lease.Ended.Load()
 }
 
-func (o *runOutput) flushOnTimer() {
-	var flush *reply
+func (o *Output) flushOnTimer() {
+	var flush *Reply
 	o.mu.Lock()
 	o.timer = nil
 	if o.needsFlush() {
@@ -101,21 +105,21 @@ func (o *runOutput) flushOnTimer() {
 	}
 	o.mu.Unlock()
 	if flush != nil {
-		o.job.owner.send(flush)
+		o.lease.Sender.Send(flush)
 	}
 }
 
 // beginFlush returns the reply for a flush. The caller holds o.mu.
-func (o *runOutput) beginFlush() *reply {
+func (o *Output) beginFlush() *Reply {
 	o.flushing, o.lastFlush = true, time.Now()
-	flush, limit := &reply{job: o.job, body: "+WPI"}, o.bodyLimit()
-	flush.done = func(r *reply) {
-		if r.answer == answerCancelled {
-			o.job.stopIfRunOver(r.answer)
+	flush, limit := &Reply{Lease: o.lease, Body: "+WPI"}, o.conn.MessageLimit()
+	flush.Done = func(r *Reply) {
+		if r.Answer == AnswerCancelled {
+			o.lease.StopIfRunOver(r.Answer)
 		}
 		o.mu.Lock()
 		o.flushing = false
-		o.rejected = r.answer != "" && !o.hasLimitFallen(r, limit)
+		o.rejected = r.Answer != "" && !o.hasLimitFallen(r, limit)
 		o.mu.Unlock()
 		o.sendWaiting()
 	}
@@ -127,19 +131,19 @@ func (o *runOutput) beginFlush() *reply {
 }
 
 // carriesOutput reports whether a reply saves something or may end the run.
-func (r *reply) carriesOutput() bool {
-	verb, _, _ := strings.Cut(r.body, " ")
+func (r *Reply) carriesOutput() bool {
+	verb, _, _ := strings.Cut(r.Body, " ")
 	return !r.isRenewal() && !slices.Contains([]string{"+READ", "+POLICY", "+RESULTS", "+WAKE"}, verb)
 }
 
 // send sends a reply with or after all earlier lines. It does not block.
-func (o *runOutput) send(r *reply) {
-	carrier, limit := *r, o.bodyLimit()
-	carrier.done = func(answered *reply) {
+func (o *Output) send(r *Reply) {
+	carrier, limit := *r, o.conn.MessageLimit()
+	carrier.Done = func(answered *Reply) {
 		if o.hasLimitFallen(answered, limit) {
 			o.send(r)
 		} else {
-			r.done(answered)
+			r.Done(answered)
 		}
 	}
 	o.mu.Lock()
@@ -150,14 +154,14 @@ func (o *runOutput) send(r *reply) {
 }
 
 // sendWaiting sends the waiting replies whose lines fit, and flushes for the others.
-func (o *runOutput) sendWaiting() {
-	var ready []*reply
+func (o *Output) sendWaiting() {
+	var ready []*Reply
 	o.mu.Lock()
 	for len(o.waiting) > 0 {
 		next := o.waiting[0]
-		space := spaceForLines(next.reply, o.bodyLimit())
+		space := spaceForLines(next.Reply, o.conn.MessageLimit())
 		if o.buffer.fit(space) >= next.end {
-			ready = append(ready, o.withLines(next.reply, space))
+			ready = append(ready, o.withLines(next.Reply, space))
 			o.waiting = o.waiting[1:]
 			continue
 		}
@@ -173,7 +177,7 @@ func (o *runOutput) sendWaiting() {
 	o.scheduleFlush()
 	o.mu.Unlock()
 	for _, r := range ready {
-		o.job.owner.send(r)
+		o.lease.Sender.Send(r)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -182,45 +186,45 @@ func (o *runOutput) sendWaiting() {
 }
 
 // withLines returns a copy of a reply with the numbered lines that fit the space. The caller holds o.mu.
-func (o *runOutput) withLines(r *reply, space int) *reply {
+func (o *Output) withLines(r *Reply, space int) *Reply {
 	if space < 0 { // the header would get the reply rejected
 		o.buffer.gap = o.buffer.gap || len(r.keep) > 0
 		return r
 	}
 	end := o.buffer.fit(space)
 	lines := strings.Join(o.buffer.numbered[:end-o.buffer.at], ",")
-	value := fmt.Appendf(nil, `{"at":%d,"keep":%s,"lines":[%s]}`, o.buffer.at, toJSON(r.keep), lines)
+	value := fmt.Appendf(nil, `{"at":%d,"keep":%s,"lines":[%s]}`, o.buffer.at, r.keepJSON(), lines)
 	carrier := *r
-	carrier.headers = append(slices.Clip(r.headers), header{hdrOutput, base64.StdEncoding.EncodeToString(value)})
-	carrier.done = func(answered *reply) {
-		if !strings.HasPrefix(answered.answer, "-ERR") {
+	carrier.Headers = r.Headers + wire.HeaderLine(HeaderOutput, base64.StdEncoding.EncodeToString(value))
+	carrier.Done = func(answered *Reply) {
+		if !strings.HasPrefix(answered.Answer, "-ERR") {
 			o.mu.Lock()
 			o.buffer.remove(end)
 			o.mu.Unlock()
 		}
-		r.done(answered)
+		r.Done(answered)
 	}
 	return &carrier
 }
 
-// spaceForLines returns how many bytes of lines a reply can carry in a message of a limited size.
-func spaceForLines(r *reply, limit int) int {
-	return min(maxOutputHeader, base64.StdEncoding.DecodedLen(limit-r.size()-outputOverhead)-len(toJSON(r.keep)))
+func (r *Reply) keepJSON() []byte {
+	list, _ := json.Marshal(r.keep) // strings always encode
+	return list
 }
 
-// bodyLimit returns the limit that the connection had at its last message, because asking the connection may block.
-func (o *runOutput) bodyLimit() int {
-	return o.job.client.conn.MessageLimit()
+// spaceForLines returns how many bytes of lines a reply can carry in a message of a limited size.
+func spaceForLines(r *Reply, limit int) int {
+	return min(maxOutputHeader, base64.StdEncoding.DecodedLen(limit-r.size()-outputOverhead)-len(r.keepJSON()))
 }
 
 // hasLimitFallen reports whether a reply was too large, and was made for a higher limit than the connection has.
-func (o *runOutput) hasLimitFallen(r *reply, limit int) bool {
-	return r.answer == answerTooLarge && o.bodyLimit() < limit
+func (o *Output) hasLimitFallen(r *Reply, limit int) bool {
+	return r.Answer == AnswerTooLarge && o.conn.MessageLimit() < limit
 }
 
 // close waits until the run's outcome is on its way. The job keeps its slot meanwhile, which slows a worker to the rate at
 // which its output is stored.
-func (o *runOutput) close() {
+func (o *Output) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for o.held > 0 {
