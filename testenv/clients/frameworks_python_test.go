@@ -64,7 +64,7 @@ func TestPydanticAIAgentsAwaitApprovals(t *testing.T) {
 	}
 	p := newPythonProject(t)
 	check(t, os.CopyFS(p.dir, os.DirFS("testdata/python")))
-	p.install(t, "pydantic-ai-slim==2.85.0")
+	p.install(t, "pydantic-ai-slim==2.86.0")
 	out, err := p.tool(t, "python", "agents.py").CombinedOutput()
 	t.Logf("%s", out)
 	check(t, err)

@@ -193,7 +193,7 @@ func newNodeProject(t *testing.T, examples string) nodeProject {
 	p := nodeProject{dir: t.TempDir()}
 	check(t, os.CopyFS(p.dir, os.DirFS(examples)))
 	install := exec.CommandContext(bounded(t), "npm", "install", "--prefer-offline", "--no-audit", "--no-fund",
-		"--ignore-scripts", tarball, "typescript@7.1.2", "@types/node@26.6.13", "esbuild@0.28.2", "zod@4.7.3",
+		"--ignore-scripts", tarball, "typescript@7.1.2", "@types/node@26.6.13", "esbuild@0.28.2", "zod@4.7.4",
 		"@nats-io/transport-node@3.5.0")
 	install.Dir = p.dir
 	if out, err := install.CombinedOutput(); err != nil {

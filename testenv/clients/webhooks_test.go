@@ -48,7 +48,7 @@ func TestWebhookRecipes(t *testing.T) {
 	t.Run("Python", func(t *testing.T) {
 		t.Parallel()
 		python := cmp.Or(os.Getenv("PYTHON"), "python3")
-		p := pythonProject{cluster: startCluster(t, 1), dir: t.TempDir(), venv: newVenv(t, python, "otel", "stripe==17.2.0", "slack_sdk==3.53.0")}
+		p := pythonProject{cluster: startCluster(t, 1), dir: t.TempDir(), venv: newVenv(t, python, "otel", "stripe==17.2.0", "slack_sdk==3.54.0")}
 		check(t, os.CopyFS(p.dir, os.DirFS(webhookExamples)))
 		insertBefore(t, filepath.Join(p.dir, "hooks.py"), `print(f"handled`,
 			`if os.getenv("BROKEN"): raise PermanentError("broken")`+"\n    ")

@@ -33,7 +33,7 @@ $(VENV)/installed: testenv/clients/requirements.txt
 
 $(INSTALLERS)/installed: testenv/make/tools.mk | $(VENV)/installed
 	$(VENV)/bin/python -m pip install --quiet --upgrade --target $(@D) uv==0.14.1
-	npm install --silent --no-audit --prefix $(@D) pnpm@12.31.0 @yarnpkg/cli-dist@4.19.0
+	npm install --silent --no-audit --prefix $(@D) pnpm@12.32.0 @yarnpkg/cli-dist@4.19.0
 	touch $@
 
 $(OPENAPI_VENV)/installed: cmd/holdfast/testdata/openapi/requirements.txt

@@ -344,6 +344,10 @@ HOSTED_MCP = {"type": "mcp", "server_label": "x", "connector_id": "x"}
             "persistent reasoning",
         ),
         ({"handoffs": [agents.handoff(Agent("other"))]}, "pass its agent 'other' to durable too"),
+        ({"skills": [agents.Skill("refunds", description="Refunds", markdown="Ask first.")]}, "the skills and plugins"),
+        ({"plugins": [agents.Plugin("shop")]}, "the skills and plugins of the agent 'a'"),
+        ({"plugins": [agents.lazy(list)]}, "the lazy plugins of the agent 'a'"),
+        ({"tools": [agents.lazy(list)]}, "the lazy tools of the agent 'a'"),
         ({"model_settings": ModelSettings(timeout=1)}, "ModelSettings.timeout"),
         ({"model_settings": ModelSettings(retry={"max_retries": 1})}, "ModelSettings.retry"),
     ],
@@ -373,6 +377,20 @@ def test_run_rejects_by_name(h: Harness, mock: MockModel, option: Any, feature: 
     with pytest.raises(PermanentError, match=feature):
         h.run(lambda: output_of(agent, **option(client_of(mock.url))))
     assert (mock.requests, h.handle.info().state) == ([], "dead")
+
+
+def test_lazy_instructions_keep_the_tools_durable(h: Harness, mock: MockModel) -> None:
+    refunds = []
+
+    @function_tool
+    def refund() -> None:
+        refunds.append(1)
+
+    model = model_of(mock, calls("refund"), Turn("Done."))
+    agent = Agent("a", instructions=agents.lazy(lambda: "Be brief."), model=model, tools=[refund])
+    h.kills = True
+    assert (h.run(lambda: output_of(agent)), refunds) == ("Done.", [1])
+    assert mock.requests[-1].body["instructions"] == "Be brief."
 
 
 def test_a_rejection_inside_a_tool_ends_the_job(h: Harness, mock: MockModel) -> None:

@@ -47,6 +47,11 @@ async def needs_approval(tool: agents.FunctionTool, context: Any, args: dict[str
     return approval.outcome != "invoke"
 
 
+def lazy_fields(agent: agents.Agent[Any]) -> set[str]:
+    """Return the fields that were declared with `lazy`. Reading one before its first run is an error."""
+    return set(agent._lazy_config.fields) if agent._lazy_config else set()
+
+
 def agent_of(tool: agents.FunctionTool) -> object:
     """Return the agent on which `as_tool` was called. Its clones have the same name."""
     return tool._agent_instance

@@ -13,7 +13,7 @@ from .._transport._wire import Duration
 from ..errors import InvalidError
 from ._approvals import ToolCall, ask_for_approvals
 from ._openai_deploys import run_input
-from ._openai_internals import has_persistent_reasoning
+from ._openai_internals import has_persistent_reasoning, lazy_fields
 from ._openai_models import DurableProvider, durable_model
 from ._openai_sessions import DurableSession
 from ._openai_steps import Agents, durable_guardrails, durable_handoff, durable_tool
@@ -28,6 +28,7 @@ from ._steps import (
     warn_in_plain_task,
     workflow_job,
 )
+lazy from ._openai_mcp import make_server_durable  # importing mcp takes long
 
 __all__ = ["durable", "run"]
 
@@ -112,6 +113,10 @@ def _make_durable(agent: agents.Agent[Any], known: Agents) -> None:
     """Wrap the parts of an agent that are not wrapped yet."""
     if any(kind.__name__ == "SandboxAgent" for kind in type(agent).__mro__):
         raise not_durable(f"the SandboxAgent {agent.name!r}", "use an Agent with function tools")
+    if deferred := lazy_fields(agent) - {"instructions"}:
+        raise not_durable(f"the lazy {min(deferred)} of the agent {agent.name!r}", "pass function tools directly")
+    if agent.skills or agent.plugins:  # the SDK adds their tools and MCP servers during the run, so they would be no steps
+        raise not_durable(f"the skills and plugins of the agent {agent.name!r}", "use instructions, tools and mcp_servers")
     _check_model_settings(agent.model_settings)
     tools = [durable_tool(tool, known) for tool in agent.tools]
     if any(new is not old for new, old in zip(tools, agent.tools, strict=True)):  # or the SDK would fail concurrent runs
@@ -121,11 +126,8 @@ def _make_durable(agent: agents.Agent[Any], known: Agents) -> None:
     agent.output_guardrails = durable_guardrails(agent.output_guardrails)
     if isinstance(agent.model, agents.Model):
         agent.model = durable_model(agent.model)
-    if agent.mcp_servers:
-        from ._openai_mcp import make_server_durable  # importing mcp takes long
-
-        for position, server in enumerate(agent.mcp_servers):
-            make_server_durable(server, position)
+    for position, server in enumerate(agent.mcp_servers):
+        make_server_durable(server, position)
 
 
 def _durable_config(config: agents.RunConfig) -> agents.RunConfig:
