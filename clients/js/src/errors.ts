@@ -117,7 +117,6 @@ export function markPermanent(error: Error): void {
 
 // The keys of a `RetryError`'s options. A name could collide with a member of a subclass.
 const HOLD = Symbol.for("holdfast.hold");
-const NO_ATTEMPT = Symbol.for("holdfast.noAttempt");
 const USES_ATTEMPT = Symbol.for("holdfast.usesAttempt");
 
 /** Throw this from a handler to fail the attempt and choose the time of the next one. */
@@ -130,7 +129,7 @@ export class RetryError extends Error {
    * `after` may then also be a date, or the value of the header `Retry-After`. If it is missing or not in the future, the hold lasts 1 s.
    *
    * A hold uses no attempt, and in a step no try. The job or step fails for good once it has been held for three days, and at
-   * least as often as it has attempts. `usesAttempt: false` removes that bound, and with `true` each hold is an attempt.
+   * least as often as it has attempts. With `usesAttempt: true`, each hold is an attempt instead.
    */
   constructor(
     message: string,
@@ -138,7 +137,7 @@ export class RetryError extends Error {
       after?: number | string | Date | null | undefined;
       cause?: unknown;
       hold: "tenant" | "queue";
-      usesAttempt?: boolean | undefined;
+      usesAttempt?: true | undefined;
     },
   );
   constructor(message: string, options: { after: Duration; cause?: unknown; hold?: "tenant" | "queue" | undefined });
@@ -147,9 +146,10 @@ export class RetryError extends Error {
   constructor(message: string, options: { after?: unknown; cause?: unknown; hold?: unknown; usesAttempt?: unknown }) {
     super(message, options);
     const { after, hold } = options;
+    if (options.usesAttempt === false)
+      throw invalid("usesAttempt can only be true; remove it, or call job.snooze to retry without a bound");
     this.after = (hold && after instanceof Date ? holdUntil(after.getTime()) : after) as Duration;
     if (hold !== undefined) Object.defineProperty(this, HOLD, { value: hold });
-    if (options.usesAttempt === false) Object.defineProperty(this, NO_ATTEMPT, { value: true });
     if (options.usesAttempt === true) Object.defineProperty(this, USES_ATTEMPT, { value: true });
   }
 }
@@ -161,12 +161,8 @@ export const hasHold = (error: unknown): error is RetryError => holdOf(error) !=
 
 export const isHoldScope = (scope: unknown) => scope === "tenant" || scope === "queue";
 
-/** Whether an error uses no attempt only within the bound of holds. */
-export const isHeld = (error: unknown): boolean =>
-  hasHold(error) && isHoldScope(holdOf(error)) && !(NO_ATTEMPT in error) && !(USES_ATTEMPT in error);
-
-export const usesNoAttempt = (error: unknown): boolean =>
-  (error instanceof RetryError && NO_ATTEMPT in error) || isHeld(error);
+/** Whether an error is a hold that uses no attempt. */
+export const isHeld = (error: unknown): boolean => hasHold(error) && isHoldScope(holdOf(error)) && !(USES_ATTEMPT in error);
 
 /** A workflow's step, or a child of its map, has failed for good. Every run gets the same error. Unless caught, it kills the job. */
 export class StepFailedError extends Error {

@@ -11,7 +11,9 @@ import { FakeServer } from "./testing/server.js";
 
 /**
  * Replaces the server of a client with an empty one in memory. Create one in each test; the latest one gets the jobs.
- * It rejects what a server with default settings would. A worker that the application starts stays idle.
+ * It behaves like a server with default settings: failed attempts are retried after their backoff, and schedules fire in
+ * `advance`. It also rejects a value that JSON changes, which would only get a warning with a server.
+ * A worker that the application starts stays idle.
  *
  * @example
  * const jobs = new TestClient(holdfast);
@@ -24,13 +26,14 @@ export class TestClient {
   readonly #server: FakeServer;
 
   /**
-   * @param options.strict Follows the server where the default takes shortcuts: failed attempts are retried after their
-   * backoff, and schedules fire in `advance`. It also rejects a value that JSON changes, which would only get a warning.
+   * @param options.strict Has no effect and cannot be false, because every test client is strict.
    */
-  constructor(holdfast: Holdfast, options: { strict?: boolean | undefined } = {}) {
+  constructor(holdfast: Holdfast, options: { strict?: true | undefined } = {}) {
     checkOptions(options, ["strict"]);
+    if ((options.strict ?? true) !== true)
+      throw invalid("a test client always behaves like the server; remove strict: false");
     this.#client = holdfast.client;
-    this.#server = new FakeServer(this.#client, options.strict);
+    this.#server = new FakeServer(this.#client);
     this.#client.fake = this.#server;
   }
 
@@ -52,12 +55,12 @@ export class TestClient {
 
   /**
    * Runs jobs, and those that they enqueue, one at a time until none can run. They pass through JSON, schemas,
-   * middleware and steps as on a worker. Delays and sleeps are skipped, and a `waitFor` without a signal times out.
+   * middleware and steps as on a worker. Delays, backoffs and sleeps are skipped, and a `waitFor` without a signal
+   * times out.
    * Jobs of a task without a handler stay enqueued, and schedules do not fire. Waiting for a result also runs jobs.
    * A workflow's job that the code cannot read is put off until the next call.
    *
-   * @throws The error of the first job that dies. Without `strict`, only a workflow's steps are retried before that.
-   * A durable call in a plain task is an error too.
+   * @throws The error of the first job that dies. A durable call in a plain task is an error too.
    */
   drain(): Promise<void> {
     this.#server.retryPutOff();

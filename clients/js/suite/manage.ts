@@ -32,7 +32,6 @@ export async function manage(queue: Queue, call: string, fields: Record<string, 
         tenantMaxJobs: fields.tenant_max_jobs,
         history: fields.history_ms && `${Number(fields.history_ms)}ms`,
         historyMaxRecords: fields.history_max_records,
-        largeResults: fields.large_results,
         service: fields.service,
       });
     case "pause":

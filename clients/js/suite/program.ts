@@ -57,7 +57,7 @@ interface Command extends AskCommand, FollowCommand {
   retry_ms?: number;
   hold?: "tenant" | "queue";
   retry_after?: string | null;
-  uses_attempt?: boolean;
+  uses_attempt?: true;
   text: string;
   invalid?: boolean;
   catch?: boolean;
@@ -376,7 +376,7 @@ const testClients = new Map<string, [Holdfast, TestClient]>();
 function testClient({ queue }: Command): [Holdfast, TestClient] {
   if (!testClients.has(queue)) {
     const holdfast = new Holdfast();
-    testClients.set(queue, [holdfast, new TestClient(holdfast, { strict: !process.env.NOT_STRICT })]);
+    testClients.set(queue, [holdfast, new TestClient(holdfast)]);
   }
   return testClients.get(queue)!;
 }
@@ -404,7 +404,9 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
     case "enqueue_many": {
       const jobs = (command.jobs ?? []).map(({ args, options }) => ({ args, options: toOptions(options) }));
       if (command.strict) return (await task().enqueueAll(jobs)).map(receipt);
-      const outcomes = await task().enqueueMany(jobs, { strict: false });
+      const outcomes = await task()
+        .enqueueMany(jobs)
+        .catch((error: Error) => error.cause as PromiseSettledResult<EnqueuedJob>[]);
       return outcomes.map((outcome) => (outcome.status === "fulfilled" ? receipt(outcome.value) : failure(outcome.reason)));
     }
     case "fan_out":

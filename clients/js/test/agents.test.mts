@@ -282,7 +282,7 @@ test("the models and tools that an agent chooses late are durable, and a chat co
 });
 
 test("a structured output keeps its type, and one that does not fit is not attempted again", async () => {
-  const env = setUp({ strict: true });
+  const env = setUp();
   const mock = await startModel({ good: ['{"sum":3}'], bad: ["three"] });
   const flow = env.queue.workflow("w", async (name: string, job): Promise<number> => {
     const output = Output.object({ schema: z.object({ sum: z.number() }) });

@@ -84,7 +84,6 @@ async function setUp(t: TestContext, exitOnHang = true) {
     healthListen: undefined,
     keepHealthPort: false,
     exitOnHang,
-    killSubprocesses: false,
     earlierSubprocesses: [],
     worker: 1,
     exchange: exchange.memory,
@@ -398,10 +397,9 @@ test("a declare that is rejected after the start does not end the worker", async
 });
 
 /** Returns a worker with four slots that has run many quick jobs, over a round trip of 100 ms. */
-async function warmUp(t: TestContext, supported = true) {
+async function warmUp(t: TestContext) {
   const worker = await setUp(t);
   const { server, consumer, advance, deliver, finish } = worker;
-  server.declared = `{"consumer":"workers","ack_wait":30e9,"lease_ahead":${supported}}`;
   server.roundTrip = 100;
   worker.reconnect();
   await advance(0);
@@ -432,13 +430,11 @@ async function warmUp(t: TestContext, supported = true) {
   return { ...worker, asked, serve, declineAll, nextLease: finished };
 }
 
-for (const supported of [true, false]) {
-  test(`quick handlers lease ahead if the server supports it: ${supported}`, async (t) => {
-    const { asked } = await warmUp(t, supported);
-    assert.equal(asked(false) > 0, !supported);
-    assert.equal(asked(true) > 4 && asked(true) <= 36, supported);
-  });
-}
+test("quick handlers lease ahead", async (t) => {
+  const { asked } = await warmUp(t);
+  assert.equal(asked(false), 0);
+  assert.ok(asked(true) > 4 && asked(true) <= 36);
+});
 
 test("waiting jobs go back while a handler blocks the event loop", async (t) => {
   const { server, app, advance, serve, nextLease } = await warmUp(t);

@@ -222,7 +222,7 @@ test("a failure task gets finished maps as steps, and the finished children of t
   await trip.cancel();
   await jobs.drain();
   assert.deepEqual(failures[0]?.steps, { flights: ["out", null], none: [], brochure: ["x".repeat(200_000)] });
-  assert.deepEqual([failures[0].children, failures[0].succeeded], [{ cars: { 1: "van" }, hotels: { 1: "inn" } }, false]);
+  assert.deepEqual(failures[0].children, { cars: { 1: "van" }, hotels: { 1: "inn" } });
 });
 
 test("the fields of an error reach parents and callers, without credentials", async () => {

@@ -35,7 +35,7 @@ test("the rules agree with the shared table", () => {
 async function store(error: unknown, options: HoldfastOptions = {}) {
   const warnings: string[] = [];
   const holdfast = new Holdfast({ ...options, logger: { warn: (text) => warnings.push(text), error() {} } });
-  new TestClient(holdfast, { strict: true });
+  new TestClient(holdfast);
   const task = holdfast.queue("Q").task("t", { maxAttempts: 1 }, () => Promise.reject(error as Error));
   await task.enqueue();
   const { fields } = (await (await task.enqueue()).result().catch((failure: unknown) => failure)) as JobFailedError;

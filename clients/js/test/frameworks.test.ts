@@ -8,7 +8,7 @@ import { TestClient } from "../src/testing.js";
 function setUp() {
   const warnings: string[] = [];
   const holdfast = new Holdfast({ logger: { warn: (text) => warnings.push(text), error: assert.fail } });
-  return { holdfast, warnings, jobs: new TestClient(holdfast, { strict: true }), queue: holdfast.queue("Q") };
+  return { holdfast, warnings, jobs: new TestClient(holdfast), queue: holdfast.queue("Q") };
 }
 
 test("the latest handler wins, and only two different definitions at once are rejected", async () => {

@@ -4,12 +4,19 @@ import { TestClient } from "../src/testing.js";
 import type { FakeServer } from "../src/testing/server.js";
 
 /** Returns a queue on a test client, with its server and the lines that it logs. */
-export function setUp(options: { strict?: boolean } = {}) {
+export function setUp() {
   const logged: string[] = [];
   const log = (text: string) => void logged.push(text);
   const holdfast = new Holdfast({ logger: { warn: log, error: log } });
-  const jobs = new TestClient(holdfast, options);
+  const jobs = new TestClient(holdfast);
   return { holdfast, jobs, logged, queue: holdfast.queue("Q"), server: holdfast.client.fake as FakeServer };
+}
+
+/** Makes a queue on a test client treat changed values as it does with a server. */
+export function acceptChangedValues(holdfast: Holdfast, name: string): Queue {
+  const queue = holdfast.queue(name);
+  Object.defineProperty(holdfast.client.queues.get(name), "strict", { value: false });
+  return queue;
 }
 
 export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {

@@ -30,7 +30,7 @@ test("a program's own option named hold gets a warning, and changes no retry", a
   const warnings: string[] = [];
   const logger = { debug() {}, info() {}, error() {}, warn: (text: string) => void warnings.push(text) };
   const holdfast = new Holdfast({ logger });
-  const jobs = new TestClient(holdfast, { strict: true });
+  const jobs = new TestClient(holdfast);
   const options = { after: 3_600_000, hold: "auth_17" };
   let calls = 0;
   const pay = holdfast.queue("Q").task("pay", () => Promise.reject(new RetryError(`call ${++calls}`, options)));
@@ -42,11 +42,11 @@ test("a program's own option named hold gets a warning, and changes no retry", a
 
 test("a hold lasts until a Date, or for a second if that is invalid", async () => {
   const holdfast = new Holdfast();
-  const jobs = new TestClient(holdfast, { strict: true });
+  const jobs = new TestClient(holdfast);
   const delays = [new Date(NaN), NaN, undefined, new Date(Date.now() + 3_600_000)];
   let calls = 0;
-  const sync = holdfast.queue("Q").task("sync", { maxAttempts: 1 }, () => {
-    throw new RetryError("busy", { after: delays[calls++], hold: "queue", usesAttempt: false });
+  const sync = holdfast.queue("Q").task("sync", { maxAttempts: 1, backoff: "1ms" }, () => {
+    throw new RetryError("busy", { after: delays[calls++], hold: "queue" });
   });
   await sync.enqueue();
   await jobs.advance("2.5s");
@@ -57,7 +57,7 @@ test("a hold lasts until a Date, or for a second if that is invalid", async () =
 
 test("the holds of a step lengthen its backoff, and use no try", async () => {
   const holdfast = new Holdfast({ logger: { error() {}, warn() {} } });
-  const jobs = new TestClient(holdfast, { strict: true });
+  const jobs = new TestClient(holdfast);
   let calls = 0;
   const call = () => Promise.reject(new RetryError(`call ${++calls}`, { hold: "queue" }));
   const sync = holdfast.queue("Q").workflow("sync", (_, job) => job.step("call", call, { attempts: 1 }));
@@ -108,7 +108,7 @@ test("holds end after three days, and as many as there are attempts", async () =
   for (const inStep of [false, true]) {
     for (const { after, maxAttempts, alive, want } of cases) {
       const holdfast = new Holdfast({ logger: { error() {}, warn() {} } });
-      const jobs = new TestClient(holdfast, { strict: true });
+      const jobs = new TestClient(holdfast);
       let calls = 0;
       const call = () => Promise.reject(new RetryError(`call ${++calls}`, { after, hold: "queue" }));
       const sync = holdfast

@@ -222,10 +222,8 @@ test("middleware wraps enqueues and runs, and cannot reorder the jobs of one cal
   });
   const outcomes = await queue
     .task("t", (n: number) => -n)
-    .enqueueMany(
-      [1, 2, 3].map((args) => ({ args })),
-      { strict: false },
-    );
+    .enqueueMany([1, 2, 3].map((args) => ({ args })))
+    .catch((error: Error) => error.cause as PromiseSettledResult<unknown>[]);
   await jobs.drain();
   assert.deepEqual(
     outcomes.map(({ status }) => status),

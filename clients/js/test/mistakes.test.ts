@@ -3,26 +3,29 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
 import "../src/runtime/context.js";
-import { Holdfast } from "../src/index.js";
+import { Holdfast, RetryError } from "../src/index.js";
 import { TestClient } from "../src/testing.js";
 import { ParentLost, toError } from "../src/transport/requests.js";
 import { readSettings } from "../src/transport/settings.js";
 import { apiPrefix } from "../src/transport/transport.js";
+import { acceptChangedValues } from "./harness.js";
 
-function setUp(strict = false) {
+function setUp() {
   const warnings: string[] = [];
   const holdfast = new Holdfast({ logger: { warn: (text) => warnings.push(text), error() {} } });
-  return { holdfast, warnings, jobs: new TestClient(holdfast, { strict }), queue: holdfast.queue("Q") };
+  return { holdfast, warnings, jobs: new TestClient(holdfast), queue: acceptChangedValues(holdfast, "Q") };
 }
 
-test("HOLDFAST_COMPAT fails a client, unless it is blank", (t) => {
-  t.after(() => delete process.env.HOLDFAST_COMPAT);
-  process.env.HOLDFAST_COMPAT = " ";
-  assert.doesNotThrow(() => new Holdfast());
-  process.env.HOLDFAST_COMPAT = "0.4";
-  const message =
-    "HOLDFAST_COMPAT is no longer supported; follow the upgrade steps of 0.9.0 in the changelog, and then unset the variable";
-  assert.throws(() => new Holdfast(), { code: "invalid", message });
+test("an option that selects no behaviour is rejected, also in plain JavaScript", async () => {
+  const { holdfast, queue } = setUp();
+  const task = queue.task("t", () => {});
+  assert.doesNotThrow(() => new TestClient(holdfast, { strict: true }));
+  assert.throws(() => new TestClient(holdfast, { strict: false } as never), /remove strict: false/);
+  assert.throws(() => new RetryError("", { hold: "queue", usesAttempt: false as never }), /usesAttempt can only be true/);
+  assert.throws(() => queue.worker({ killSubprocesses: false } as never), /unknown option "killSubprocesses"/);
+  await assert.rejects(queue.configure({ largeResults: false } as never), /unknown option "largeResults"/);
+  // @ts-expect-error: it has no second parameter
+  await assert.rejects(task.enqueueMany([], { strict: false }), /unknown option "strict"; this call has no options/);
 });
 
 test("a task gets one warning, which names what has changed", async () => {

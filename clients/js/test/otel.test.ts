@@ -15,7 +15,7 @@ test("spans use the global propagator", async () => {
   const tracer = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter: spans })] }).getTracer("test");
   const holdfast = new Holdfast({ middleware: [openTelemetry({ tracer })] });
   const jobs = new TestClient(holdfast);
-  const ship = holdfast.queue("Q").workflow("ship", async (_: number, job) => {
+  const ship = holdfast.queue("Q").workflow("ship", { maxAttempts: 1 }, async (_: number, job) => {
     await job.sleep("pause", "1h");
     throw new RangeError(propagation.getActiveBaggage()?.getEntry("user")?.value);
   });

@@ -12,7 +12,7 @@ import { OutputBuffer } from "../src/worker/output-buffer.js";
 async function start(handler: (job: Job) => unknown, kind: "task" | "workflow" = "workflow") {
   const warnings: string[] = [];
   const holdfast = new Holdfast({ logger: { warn: (text) => warnings.push(text), error() {} } });
-  new TestClient(holdfast, { strict: true });
+  new TestClient(holdfast);
   const task = holdfast.queue("Q")[kind]("t", (_: void, job) => handler(job));
   return { handle: await task.enqueue(), warnings, server: holdfast.client.fake as FakeServer };
 }

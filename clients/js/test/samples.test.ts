@@ -5,6 +5,7 @@ import { inspect } from "node:util";
 import { runInNewContext } from "node:vm";
 import { Holdfast } from "../src/index.js";
 import { TestClient } from "../src/testing.js";
+import { acceptChangedValues } from "./harness.js";
 
 class Point {
   x = 1;
@@ -21,7 +22,7 @@ type Sample = [sent: unknown, arrives: unknown];
 const unchanged = (values: unknown[]) => values.map((value): Sample => [value, value]);
 const emptied = (values: unknown[]) => values.map((value): Sample => [value, {}]);
 
-/** Each group has the places where a client rejects its values, and those where a strict test client does. */
+/** Each group has the places where a client rejects its values, and those where a test client does. */
 const GROUPS: { name: string; rejected: readonly Place[]; strictly: readonly Place[]; samples: Sample[] }[] = [
   {
     name: "plain data",
@@ -88,9 +89,10 @@ const GROUPS: { name: string; rejected: readonly Place[]; strictly: readonly Pla
 /** Returns what the receiver of a value gets. */
 async function send(place: Place, value: unknown, strict: boolean): Promise<unknown> {
   const holdfast = new Holdfast({ logger: { warn() {}, error() {} } });
-  new TestClient(holdfast, { strict });
+  new TestClient(holdfast);
+  const queue = strict ? holdfast.queue("Q") : acceptChangedValues(holdfast, "Q");
   let received: unknown;
-  const task = holdfast.queue("Q").workflow("t", async (args: unknown, job) => {
+  const task = queue.workflow("t", async (args: unknown, job) => {
     if (place === "result") return value;
     if (place === "argument") received = args;
     else if (place === "step") received = await job.step("s", () => value);

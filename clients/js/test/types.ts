@@ -99,13 +99,10 @@ export async function workflows(job: Job): Promise<void> {
 }
 
 export function failures(job: Job): Job["failure"][] {
-  typeOf(job.failure!.succeeded).is<boolean>();
   typeOf(job.failure!.children).is<Record<string, Record<number, unknown>>>();
-  typeOf({ ...job.failure! }.succeeded).is<boolean>();
+  typeOf({ ...job.failure! }.seq).is<number>();
   const base = { task: "order", seq: 1, state: "dead", steps: {} } as const;
-  // @ts-expect-error: it is a boolean
-  const wrong: Job["failure"] = { ...base, succeeded: "yes", children: {} };
-  return [{ ...base, succeeded: false, children: {} }, wrong];
+  return [{ ...base, children: {} }];
 }
 
 export function fakes(): [Job, Partial<Job>, JobHandle] {

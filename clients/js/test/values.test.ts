@@ -10,12 +10,14 @@ import { Holdfast, PermanentError } from "../src/index.js";
 import { toLogEntry } from "../src/runtime/log.js";
 import { TestClient } from "../src/testing.js";
 import { parsePattern } from "../src/testing/cron.js";
+import { acceptChangedValues } from "./harness.js";
 
 function setUp(strict = false) {
   const logged: string[] = [];
   const log = (line: string) => void logged.push(line);
   const holdfast = new Holdfast({ logger: { warn: log, error: log } });
-  return { holdfast, logged, jobs: new TestClient(holdfast, { strict }), queue: holdfast.queue("Q") };
+  const queue = strict ? holdfast.queue("Q") : acceptChangedValues(holdfast, "Q");
+  return { holdfast, logged, jobs: new TestClient(holdfast), queue };
 }
 
 test("durations have the spellings of the shared table", () => {
@@ -49,7 +51,7 @@ test("the test client rejects the ambiguous patterns of the shared table", () =>
   }
 });
 
-test("a value arrives unchanged as argument, step and result, or a strict test client rejects it", async () => {
+test("a value arrives unchanged as argument, step and result, or a test client rejects it", async () => {
   const task = setUp(true).queue.workflow("t", async (value: unknown, job) => {
     const saved = await job.step("save", () => value);
     await job.sleep("reload", 1);
@@ -118,8 +120,9 @@ test("a map that has begun still sends a typed array", async () => {
     middleware: [{ enqueue: (job, next) => (job.args === "refused" ? Promise.reject(new PermanentError("no")) : next()) }],
   });
   new TestClient(holdfast);
-  const echo = holdfast.queue("Q").task("echo", (value: unknown) => value);
-  const parent = holdfast.queue("Q").workflow("parent", (_: void, job) => job.map("children", echo, [item]));
+  const queue = acceptChangedValues(holdfast, "Q");
+  const echo = queue.task("echo", (value: unknown) => value);
+  const parent = queue.workflow("parent", (_: void, job) => job.map("children", echo, [item]));
   const job = await parent.enqueue();
   await assert.rejects(job.result(), { code: "dead" });
   item = Uint8Array.of(7);
@@ -151,17 +154,16 @@ test("a task name has at most 255 bytes", async () => {
   await assert.rejects(queue.task("é".repeat(128), () => {}).enqueue(), { code: "invalid", message: /255/ });
 });
 
-test("the failures of a bulk enqueue are thrown, or returned on request", async () => {
+test("the failures of a bulk enqueue are thrown with all outcomes", async () => {
   const { queue } = setUp();
   const task = queue.task<number>("t");
   const jobs = [1, NaN, NaN].map((args) => ({ args }));
   const message = /^.*2 of 3 jobs of task t were not enqueued.*NaN.*$/;
   const statuses = (outcomes: unknown) => (outcomes as { status: string }[]).map(({ status }) => status);
   const wanted = ["fulfilled", "rejected", "rejected"];
-  assert.deepEqual(statuses(await task.enqueueMany(jobs, { strict: false })), wanted);
   assert.deepEqual(await task.enqueueMany(jobs).catch((error: Error) => statuses(error.cause).join()), wanted.join());
   await assert.rejects(task.enqueueAll(jobs), { code: "invalid", message });
-  assert.equal((await task.enqueueAll([{ args: 1 }]))[0]?.seq, 4);
+  assert.equal((await task.enqueueAll([{ args: 1 }]))[0]?.seq, 3);
 });
 
 test("text in a log entry cannot control a terminal or forge an entry", () => {

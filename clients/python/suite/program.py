@@ -577,7 +577,12 @@ def enqueue_many(jobs: Queue, task: str, specs: list[Command]) -> list[Any]:
             calls.append(to_call(jobs, task, spec))
         except errors.InvalidError as error:
             calls.append(error)
-    outcomes = iter(invoke(jobs, "enqueue_many", [call for call in calls if isinstance(call, Call)], strict=False))
+    try:
+        outcomes = iter(invoke(jobs, "enqueue_many", [call for call in calls if isinstance(call, Call)]))
+    except errors.HoldfastError as error:
+        if not error.outcomes:
+            raise
+        outcomes = iter(error.outcomes)
     return [next(outcomes) if isinstance(call, Call) else call for call in calls]
 
 
@@ -595,8 +600,7 @@ def drain(command: Command) -> Any:
 
 def test_client(command: Command) -> tuple[Holdfast, TestClient]:
     own = Holdfast()
-    strict = not os.environ.get("NOT_STRICT")
-    return test_clients.setdefault(command["queue"], (own, TestClient(own, strict=strict).__enter__()))
+    return test_clients.setdefault(command["queue"], (own, TestClient(own).__enter__()))
 
 
 def work(jobs: Queue, command: Command) -> None:

@@ -25,9 +25,9 @@ class Scripted(Connection):
 
     connected = True
 
-    def __init__(self, *, supported: bool, wanted: bool) -> None:
+    def __init__(self, *, wanted: bool) -> None:
         super().__init__(Settings())
-        self.now, self.supported, self.jobs = time.monotonic(), supported, 0
+        self.now, self.jobs = time.monotonic(), 0
         self.pulls: dict[str, dict[str, Any]] = {}
         self.running: list[Lease] = []
         self.started: list[int] = []
@@ -48,7 +48,7 @@ class Scripted(Connection):
 
     async def request(self, subject: str, data: bytes, timeout: float, headers: Any = None) -> Any:
         if not subject.endswith(".many"):
-            return SimpleNamespace(data=json.dumps({"lease_ahead": self.supported}).encode())
+            return SimpleNamespace(data=b"{}")
         self.now += ROUND_TRIP
         fields = _wire.unpack(data)
         self.returned += [fields[i] for i in range(0, len(fields), 3) if fields[i + 1 : i + 3] == [UNSTARTED, b"+SNOOZE 0s"]]
@@ -90,9 +90,9 @@ class Scripted(Connection):
 Test = Callable[[Scripted], Awaitable[None]]
 
 
-def warmed_up(test: Test, *, supported: bool = True, wanted: bool = True) -> Callable[[], None]:
+def warmed_up(test: Test, *, wanted: bool = True) -> Callable[[], None]:
     async def run() -> None:
-        server = Scripted(supported=supported, wanted=wanted)
+        server = Scripted(wanted=wanted)
         with patch.object(_clock, "monotonic", lambda: server.now):
             worker = _io.spawn(server.leases.run())
             await server.advance()
@@ -114,11 +114,10 @@ async def test_quick_jobs_are_leased_ahead_and_start_in_order(server: Scripted) 
     assert server.started == list(range(1, server.jobs + 1)) and not server.returned
 
 
-def test_both_the_server_and_the_worker_must_allow_it() -> None:
+def test_the_worker_must_allow_it() -> None:
     async def check(server: Scripted) -> None:
         assert server.asked() == (SLOTS, 0)
 
-    warmed_up(check, supported=False)()
     warmed_up(check, wanted=False)()
 
 

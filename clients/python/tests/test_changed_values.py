@@ -30,6 +30,7 @@ from test_values import (
     Refund,
     Row,
     Void,
+    accept_changed_values,
     annotated,
     carry,
     exact,
@@ -184,8 +185,11 @@ def test_a_workflow_still_quarantines_a_signal_that_does_not_fit(memory: TestCli
 
 @pytest.mark.parametrize("strict", [False, True])
 def test_a_workflow_quarantines_a_signal_of_an_ambiguous_union(strict: bool, caplog: pytest.LogCaptureFixture) -> None:
-    pay = Holdfast().queue("Q").workflow("pay")(lambda job: job.wait_for("paid", type=Charge | Void))
-    with TestClient(strict=strict) as client:
+    queue = Holdfast().queue("Q")
+    if not strict:
+        accept_changed_values(queue)
+    pay = queue.workflow("pay")(lambda job: job.wait_for("paid", type=Charge | Void))
+    with TestClient() as client:
         handle = pay.enqueue()
         handle.signal("paid", Void(7))
         client.drain()
@@ -207,11 +211,12 @@ def test_a_typed_dict_keeps_its_other_keys(route: str) -> None:
 
 
 def test_a_subclass_is_rejected_in_each_new_job(memory: TestClient, queue: Queue) -> None:
+    accept_changed_values(queue)
     task = queue.task("t")(annotated(lambda charge: None, {"charge": Charge}))
     call = task.call(Fee(7))
     for enqueue in (
         call.outbox_row,
-        lambda: queue.enqueue_many([task.call(Charge(7)), call], strict=False),
+        lambda: queue.enqueue_many([task.call(Charge(7)), call]),
         lambda: queue.fan_out([call], then=task.call(Charge(7))),
         lambda: queue.schedule("daily", "@daily", call),
     ):
@@ -224,6 +229,7 @@ def test_a_subclass_is_rejected_in_each_new_job(memory: TestClient, queue: Queue
 
 
 def test_a_subclass_is_accepted_in_the_replay_of_a_map(memory: TestClient, queue: Queue) -> None:
+    accept_changed_values(queue)
     task = queue.task("t", delay="1h")(annotated(lambda charge: charge.order, {"charge": Charge}))
     charges = [Charge(7)]
     handle = queue.workflow("parent")(lambda job: job.map("children", [task.call(charges[-1])])).enqueue()
@@ -234,6 +240,7 @@ def test_a_subclass_is_accepted_in_the_replay_of_a_map(memory: TestClient, queue
 
 
 def test_each_task_warns_once(memory: TestClient, queue: Queue, caplog: pytest.LogCaptureFixture) -> None:
+    accept_changed_values(queue)
     for name in "ab":
         task = queue.task(name)(annotated(lambda ids: ID, {"ids": list[UUID | str], "return": UUID | str}))
         for count in range(1, 4):

@@ -1,4 +1,4 @@
-"""The variables that a process rejects, and those that a supervisor passes to its worker processes."""
+"""The variables that a supervisor passes to its worker processes."""
 
 import os
 import socket
@@ -7,17 +7,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from celery.exceptions import ImproperlyConfigured
-from kombu import Connection as Broker
 
 import holdfast_mq.celery  # noqa: F401  # registers holdfast://
-from holdfast_mq import Holdfast
-from holdfast_mq.errors import InvalidError
-from holdfast_mq.testing import TestClient
 
-REJECTION = (
-    "HOLDFAST_COMPAT is no longer supported; follow the upgrade steps of 0.9.0 in the changelog, and then unset the variable"
-)
 ENVIRONMENT = os.environ | {"PYTHONPATH": str(Path(__file__).parents[1] / "src")}
 linux_only = pytest.mark.skipif(sys.platform != "linux", reason="it needs /proc or the conventions of systemd")
 
@@ -62,22 +54,6 @@ def run_python(directory: Path, app: str, *arguments: str, pass_fds: tuple[int, 
     ended = subprocess.run(command, cwd=directory, env=ENVIRONMENT, pass_fds=pass_fds, capture_output=True, text=True)
     assert "code 78 during its start" in ended.stderr
     return ended.stdout.split()
-
-
-def test_the_compat_variable_is_rejected_unless_it_is_blank(monkeypatch: pytest.MonkeyPatch) -> None:
-    for create in (Holdfast, TestClient, lambda: Broker("holdfast://").transport):
-        monkeypatch.setenv("HOLDFAST_COMPAT", " ")
-        create()
-        monkeypatch.setenv("HOLDFAST_COMPAT", "0.4")
-        with pytest.raises((InvalidError, ImproperlyConfigured)) as caught:
-            create()
-        assert str(caught.value) == REJECTION
-
-
-def test_the_command_rejects_the_compat_variable() -> None:
-    command = [sys.executable, "-m", "holdfast_mq", "app"]
-    ended = subprocess.run(command, env=ENVIRONMENT | {"HOLDFAST_COMPAT": "supervisor"}, capture_output=True, text=True)
-    assert (ended.returncode, ended.stderr) == (1, f"holdfast-mq: {REJECTION}\n")
 
 
 @linux_only

@@ -30,7 +30,7 @@ def store(error: Exception, **options: Any) -> dict[str, Any]:
     def fail() -> None:
         raise error
 
-    with TestClient(client, strict=True) as memory:
+    with TestClient(client) as memory:
         for _ in range(2):
             handle = fail.enqueue()
             with pytest.raises(type(error)):

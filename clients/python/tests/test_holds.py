@@ -34,7 +34,7 @@ def test_a_hold_from_a_process_pool_or_a_task_group_counts(error: Exception) -> 
         calls.append(number)
         raise error
 
-    with TestClient(strict=True) as jobs:
+    with TestClient() as jobs:
         sync.enqueue(1)
         sync.enqueue(2)
         jobs.advance(59)
@@ -59,7 +59,7 @@ def test_a_hold_lasts_until_a_datetime_or_an_http_date(pattern: str | None) -> N
         calls.append(1)
         raise RetryAfter(until.strftime(pattern) if pattern else until, hold="queue")
 
-    with TestClient(strict=True) as jobs:
+    with TestClient() as jobs:
         sync.enqueue()
         jobs.advance("50m")
         assert len(calls) == 1
@@ -67,7 +67,7 @@ def test_a_hold_lasts_until_a_datetime_or_an_http_date(pattern: str | None) -> N
         assert len(calls) == 2
 
 
-@pytest.mark.parametrize(("other", "state"), [(RetryAfter(1, uses_attempt=False), "delayed"), (ValueError(), "dead")])
+@pytest.mark.parametrize(("other", "state"), [(RetryAfter(1, hold="tenant"), "delayed"), (ValueError(), "dead")])
 def test_a_task_group_uses_no_attempt_only_if_none_of_its_errors_does(other: Exception, state: str) -> None:
     group = ExceptionGroup("tasks", [other, RetryAfter(None, hold="queue")])
 
@@ -75,7 +75,7 @@ def test_a_task_group_uses_no_attempt_only_if_none_of_its_errors_does(other: Exc
     def sync() -> None:
         raise group
 
-    with TestClient(strict=True) as jobs:
+    with TestClient() as jobs:
         job = sync.enqueue()
         with contextlib.suppress(ExceptionGroup):
             jobs.advance(0.5)
@@ -97,7 +97,7 @@ def test_holds_end_after_three_days_and_as_many_as_attempts(
     def sync(job: Job) -> None:
         return job.step("call", call) if in_step else call()
 
-    with TestClient(strict=True) as jobs:
+    with TestClient() as jobs:
         job = sync.enqueue()
         jobs.advance(alive)
         assert job.info().state == "delayed" and "HTTP 429" in job.info().errors[-1]
@@ -116,16 +116,15 @@ def test_three_days_of_short_holds_fit_into_a_journal() -> None:
     assert previous.head["held"] < 1000 and 72 <= now / 3_600_000 < 73
 
 
-@pytest.mark.parametrize(("uses_attempt", "calls"), [(None, 7), (False, 101)])
-def test_a_hold_without_a_delay_backs_off_unless_it_has_no_bound(uses_attempt: bool | None, calls: int) -> None:
+def test_a_hold_without_a_delay_backs_off() -> None:
     made = []
 
     @Holdfast().queue("Q").task("sync", max_attempts=1)
     def sync() -> None:
         made.append(1)
-        raise RetryAfter(None, hold="queue", uses_attempt=uses_attempt)
+        raise RetryAfter(None, hold="queue")
 
     with TestClient() as jobs:
         sync.enqueue()
         jobs.advance(100)
-        assert len(made) == calls
+        assert len(made) == 7

@@ -17,7 +17,7 @@ def test_spans_use_the_global_propagator(memory: TestClient, request: pytest.Fix
     spans, provider = InMemorySpanExporter(), TracerProvider()
     provider.add_span_processor(SimpleSpanProcessor(spans))
 
-    @Holdfast(middleware=[Tracing(provider)]).queue("Q").workflow("ship")
+    @Holdfast(middleware=[Tracing(provider)]).queue("Q").workflow("ship", max_attempts=1)
     async def ship(job: Job) -> None:
         await job.asleep("pause", "1h")
         raise ValueError(f"{baggage.get_baggage('user')} {job.headers.get('traceparent')}")

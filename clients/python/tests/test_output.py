@@ -143,7 +143,7 @@ def test_a_waiting_job_shows_its_lines_and_a_cancel_ends_them(flow: Harness, cap
 
 
 def test_a_cancel_keeps_the_values_of_the_last_try() -> None:
-    with TestClient(strict=True) as client:
+    with TestClient() as client:
         queue = Holdfast().queue("Q")
 
         @queue.workflow("flow")

@@ -63,7 +63,7 @@ def test_only_the_stored_copies_are_masked() -> None:
         logger.info("%s", text)
         raise error from ValueError(text)
 
-    with TestClient(client, strict=True) as memory:
+    with TestClient(client) as memory:
         handle = fail.enqueue()
         with pytest.raises(errors.PermanentError):
             memory.drain()

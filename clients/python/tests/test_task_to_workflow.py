@@ -8,6 +8,7 @@ from contextlib import AbstractContextManager, suppress
 from typing import Any
 
 import pytest
+from test_values import accept_changed_values
 from workflow_harness import Harness
 
 from holdfast_mq import Handle, Holdfast, HoldfastError, Job, Middleware, PermanentError, Queue, StepFailedError
@@ -189,6 +190,8 @@ def test_a_new_step_before_a_saved_wait_puts_the_job_off(h: Harness, caplog: pyt
 
 
 def test_the_loose_values_of_a_checkpoint_stay_loose(h: Harness) -> None:
+    accept_changed_values(h.queue)
+
     def fetch() -> bytes:
         raise PermanentError("it is saved")
 

@@ -96,10 +96,8 @@ def test_a_workflow_repeats_no_step(queue: Queue, memory: TestClient) -> None:
         return [payment.id, signals[0].id, signals[1], job.map("none", []), job.map("all", map(double.call, [1, 2]))]
 
     handle = ship.enqueue()
-    with pytest.raises(KeyError):
-        memory.drain()
-    assert handle.info().errors[0].startswith("KeyError: 'to'\nTraceback")
     memory.drain()
+    assert handle.info().errors[0].startswith("KeyError: 'to'\nTraceback")
     assert handle.info().waiting_for_signal == "paid"
     handle.signal("paid", Payment("q"))
     memory.drain()
@@ -175,7 +173,9 @@ def test_middleware_and_traces(memory: TestClient) -> None:
     provider.add_span_processor(SimpleSpanProcessor(spans))
     queue = Holdfast(middleware=[Tracing(provider), Stamp()]).queue("Q")
     task = queue.task("who")(lambda job, pad="": job.headers["User"])
-    too_large, handle = queue.enqueue_many([task.call("x" * 9_000_000), task.call()], strict=False)
+    with pytest.raises(errors.InvalidError) as caught:
+        queue.enqueue_many([task.call("x" * 9_000_000), task.call()])
+    too_large, handle = caught.value.outcomes
     memory.drain()
     assert (handle.result(), seen) == ("ada", [type(too_large)])
     stored, failed, run = spans.get_finished_spans()
@@ -208,7 +208,6 @@ def test_a_bulk_enqueue_raises_with_all_outcomes(queue: Queue) -> None:
         handle, error = caught.value.outcomes
         assert handle.info().state == "ready" and error.not_stored and not caught.value.not_stored
     assert str(pickle.loads(pickle.dumps(caught.value))) == str(caught.value)
-    assert [type(outcome) for outcome in queue.enqueue_many(calls, strict=False)] == [type(handle), errors.InvalidError]
 
 
 def test_a_task_name_has_at_most_255_bytes(queue: Queue) -> None:

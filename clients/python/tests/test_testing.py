@@ -1,13 +1,13 @@
-"""The strict test client. The shared suite compares it with the server."""
+"""The test client. The shared suite compares it with the server."""
 
 import asyncio
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from holdfast_mq import Holdfast, Job, PermanentError, Queue
+from holdfast_mq import Holdfast, Job, PermanentError, Queue, RetryAfter
 from holdfast_mq._testing._memory_cron import parse_pattern
-from holdfast_mq.errors import RejectedError
+from holdfast_mq.errors import InvalidError, RejectedError
 from holdfast_mq.testing import TestClient
 
 
@@ -21,7 +21,7 @@ def test_numeric_progress_a_negative_sleep_a_bare_restart_and_a_discarded_result
         rounds.append(None)
         return job.restart() if len(rounds) == 1 else test
 
-    with TestClient(strict=True) as test:
+    with TestClient() as test:
         handle = flow.enqueue()
         test.advance(0)
         assert [handle.result(), handle.info().progress, len(rounds)] == [None, "42", 2]
@@ -32,7 +32,7 @@ def test_the_backoff_doubles_and_only_the_last_error_is_raised() -> None:
     def broken(job: Job) -> None:
         raise ValueError(job.attempt)
 
-    with TestClient(strict=True) as test:
+    with TestClient() as test:
         broken.enqueue()
         test.advance(179)
         with pytest.raises(ValueError, match="3"):
@@ -42,7 +42,7 @@ def test_the_backoff_doubles_and_only_the_last_error_is_raised() -> None:
 def test_the_cron_of_a_task_is_checked_and_fires_only_in_advance() -> None:
     client, runs = Holdfast(), []
     client.queue("Q").task("t", cron="@daily")(lambda: runs.append(1))
-    with TestClient(client, strict=True) as test:
+    with TestClient(client) as test:
         test.drain()
         test.advance("3d")
         assert len(runs) == 3
@@ -85,3 +85,17 @@ def test_a_handle_redrives_only_its_job(queue: Queue, memory: TestClient) -> Non
     queue.purge(state="dead")
     with pytest.raises(RejectedError, match="has no dead letter"):
         first.redrive()
+
+
+def test_an_option_that_selects_no_behaviour_is_rejected() -> None:
+    queue = Holdfast().queue("Q")
+    queue.task("t")(lambda: None)
+    with TestClient(strict=True):
+        for call, message in [
+            (lambda: TestClient(strict=False), "remove strict=False"),
+            (lambda: RetryAfter(1, hold="queue", uses_attempt=False), "uses_attempt can only be True"),
+            (lambda: queue.worker(kill_subprocesses=False), "kill_subprocesses is not an option"),
+            (lambda: queue.configure(large_results=False), "large_results is not a setting"),
+        ]:
+            with pytest.raises(InvalidError, match=message):
+                call()

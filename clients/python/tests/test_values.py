@@ -1,4 +1,4 @@
-"""Under a strict test client, an annotated value arrives unchanged, or its sender fails.
+"""Under a test client, an annotated value arrives unchanged, or its sender fails.
 
 That holds for an argument, a result, a step's value and a signal. test_changed_values.py has the default.
 """
@@ -21,7 +21,7 @@ from zoneinfo import ZoneInfo
 import pydantic
 import pytest
 
-from holdfast_mq import Holdfast, Job, PermanentError, _codec
+from holdfast_mq import Holdfast, Job, PermanentError, Queue, _codec
 from holdfast_mq._codec._signature import Signature
 from holdfast_mq.errors import InvalidError
 from holdfast_mq.testing import TestClient
@@ -116,9 +116,16 @@ def annotated(function: Any, annotations: dict[str, Any]) -> Any:
     return function
 
 
+def accept_changed_values(queue: Queue) -> None:
+    """Make a queue under a test client treat changed values as it does with a server. Call it before declaring tasks."""
+    queue._is_strict = queue._guard.is_strict = lambda: False
+
+
 def carry(route: str, kind: Any, sent: Any, *, strict: bool = True) -> Any:
     """Return what the receiver gets."""
     queue, got = Holdfast().queue("Q"), list[Any]()
+    if not strict:
+        accept_changed_values(queue)
     produce = annotated(lambda: sent, {"return": kind})
 
     def workflow(job: Job) -> None:
@@ -129,7 +136,7 @@ def carry(route: str, kind: Any, sent: Any, *, strict: bool = True) -> Any:
         job.sleep("so that the value is read from the journal", 1)
         got.append(value)
 
-    with TestClient(strict=strict) as client:
+    with TestClient() as client:
         if route == "argument":
             handle = queue.task("t")(annotated(lambda value: got.append(value), {"value": kind})).enqueue(sent)
         else:

@@ -334,8 +334,9 @@ def test_a_timeout_outside_durable_calls_names_its_cause(h: Harness, in_step: bo
         time_out()
         job.check()
 
+    h.deploy(flow, max_attempts=1).enqueue()
     with pytest.raises(TimeoutError) as raised:
-        h.run(flow)
+        h.client.drain()
     assert ("outside any durable call" in str(raised.value)) is not in_step
 
 

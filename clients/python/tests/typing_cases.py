@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import assert_type
 
-from holdfast_mq import Handle, Holdfast, HoldfastError, Job
+from holdfast_mq import Handle, Holdfast, Job
 from holdfast_mq.errors import JobFailedError
 
 queue = Holdfast().queue("Q")
@@ -47,7 +47,6 @@ async def producers() -> None:
     assert_type(with_job.enqueue(order=Order(1)).result(), Order)
     assert_type(await (await coroutine.aenqueue("x")).aresult(), int)
     assert_type(elsewhere.handle("id").result(), list[int])
-    assert_type(queue.enqueue_many([plain.call(1)], strict=False), list[Handle[str] | HoldfastError])
     assert_type(queue.enqueue_many([plain.call(1)]), list[Handle[str]])
     assert_type(queue.fan_out([plain.call(1), with_job.call(Order(1))], then=coroutine.call("x")), Handle[int])
 

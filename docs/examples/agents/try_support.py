@@ -4,7 +4,7 @@ from holdfast_mq.testing import TestClient
 from pydantic_ai.models.test import TestModel
 from support import agent, queue, support
 
-with TestClient(strict=True) as client, agent.override(model=TestModel()):
+with TestClient() as client, agent.override(model=TestModel()):
     job = support.enqueue("Refund my last order.")
     client.advance("1m")
     next(queue.asks()).answer(True)

@@ -1,15 +1,6 @@
-from collections.abc import Iterator
-
-import pytest
 from holdfast_mq.testing import TestClient
 
 from mail import newsletter, send, sign_up
-
-
-@pytest.fixture
-def holdfast() -> Iterator[TestClient]:
-    with TestClient(strict=True) as client:
-        yield client
 
 
 def test_sign_up(holdfast: TestClient) -> None:

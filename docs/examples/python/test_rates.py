@@ -17,7 +17,7 @@ def test_five_jobs_start_at_once(holdfast_node: TestNode) -> None:
 
 
 def test_a_429_holds_only_its_tenant() -> None:
-    with TestClient(strict=True) as client, patch.object(crm, "update", side_effect=[TooManyRequests, None, None, None]):
+    with TestClient() as client, patch.object(crm, "update", side_effect=[TooManyRequests, None, None, None]):
         jobs = [sync.using(tenant=tenant).enqueue("ada") for tenant in ("acme", "acme", "other")]
         client.advance("59s")
         assert [job.info().held_by or job.info().state for job in jobs] == ["time", "hold", "done"]
@@ -32,7 +32,7 @@ def test_changes_during_a_run_cause_one_more() -> None:
         while changes:
             on_change(changes.pop())
 
-    with TestClient(strict=True) as client, patch.object(crm, "update", side_effect=change_meanwhile) as update:
+    with TestClient() as client, patch.object(crm, "update", side_effect=change_meanwhile) as update:
         on_change("ada")
         client.drain()
         assert update.call_count == 2

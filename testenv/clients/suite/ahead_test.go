@@ -21,9 +21,6 @@ const (
 // untilAWorkerHasHeldJobs repeats a scenario until it reports that. A stall of the machine makes a worker pause leasing ahead.
 func untilAWorkerHasHeldJobs(t *testing.T, scenario func() bool) {
 	t.Helper()
-	if !hasLevel16 {
-		return
-	}
 	for ctx := bounded(t); !scenario(); {
 		if ctx.Err() != nil {
 			t.Fatal("no worker has leased ahead")

@@ -188,9 +188,6 @@ func linksAnswerOnce(gateway string) parityCase {
 
 func TestAsks(t *testing.T) {
 	t.Parallel()
-	if !hasLevel16 {
-		t.Skip("asks need feature level 16")
-	}
 	link := linksAnswerOnce(newQueue(t).startGateway())
 	inEachLanguage(t, func(t *testing.T, l language) {
 		q := newQueue(t)

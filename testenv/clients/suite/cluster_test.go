@@ -27,8 +27,6 @@ const patience = 2 * time.Minute
 var (
 	binary = cmp.Or(os.Getenv("HOLDFAST"), root+"/bin/holdfast")
 	soak   = os.Getenv("SOAK") == "1"
-	// hasLevel16 is false if the binary is the previous release's. The cases that need its rules are then left out.
-	hasLevel16 = os.Getenv("RELEASED_SERVER") == ""
 	// shared is one node with default settings, for the scenarios that inject no fault.
 	shared *process.Cluster
 )

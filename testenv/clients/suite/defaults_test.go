@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestJobsDoNotDropOrBlockEachOther runs with every library on the server, and on its strict test client.
+// TestJobsDoNotDropOrBlockEachOther runs with every library on the server, and on its test client.
 func TestJobsDoNotDropOrBlockEachOther(t *testing.T) {
 	t.Parallel()
 	var backends []backend

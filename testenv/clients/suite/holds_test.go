@@ -19,8 +19,8 @@ func holding(scope string, ms int64) object {
 	return object{"text": "HTTP 429", "hold": scope, "retry_ms": ms}
 }
 
-// usingAnAttempt and withoutBound are further fields of such an error.
-var usingAnAttempt, withoutBound = object{"uses_attempt": true}, object{"uses_attempt": false}
+// usingAnAttempt has further fields of such an error.
+var usingAnAttempt = object{"uses_attempt": true}
 
 // rejectedWith returns the fields of the command fail for a 429 with this value of Retry-After, which may be nil.
 func rejectedWith(retryAfter any) object {
@@ -141,7 +141,6 @@ var holdCases = []parityCase{
 		c.start()
 		c.runOf(j, 1).send("fail", rejectedWith(nil)).ok()
 		c.runOf(j, 1).send("fail", rejectedWith("0.01")).ok()
-		c.runOf(j, 1).send("fail", rejectedWith("0.01"), withoutBound).ok()
 		c.finishInOrder(j)
 		if !c.inMemory {
 			equal(c.t, "the stored errors", len(c.server.info(j.Seq).Errors), 2)

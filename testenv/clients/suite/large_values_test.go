@@ -11,7 +11,7 @@ const maxValue = 4 << 20
 // ofBytes returns a string whose JSON has this size.
 func ofBytes(size int) string { return filler(size - len(`""`)) }
 
-// largeValueCases hold on a server from feature level 16, and on the test clients. lostResultCases has the steps and the
+// largeValueCases hold on a server and on the test clients. lostResultCases has the steps and the
 // results that are one byte larger.
 var largeValueCases = []parityCase{
 	{"the largest arguments, step and result", func(c *trial) {
@@ -63,9 +63,6 @@ var quarantinesLargeMessage = parityCase{"the largest bad message is quarantined
 // The languages take turns, so that the shared node holds few of these values at once.
 func TestLargeValues(t *testing.T) {
 	t.Parallel()
-	if !hasLevel16 {
-		t.Skip("values of 4 MiB need feature level 16")
-	}
 	for _, l := range libraries() {
 		t.Run(l.name, func(t *testing.T) {
 			q := newQueue(t)

@@ -1,18 +1,12 @@
 package suite
 
+import "testing"
+
 // The cases of TestClientsAgreeWithTheServer in which finished work has a value that cannot be stored.
 
 var withUndo = object{"workflow": true, "on_failure": true}
 
 var unstorable = []object{{"value": ofBytes(maxValue + 1)}, {"value": filler(9 << 20)}, {"invalid": true}}
-
-// largestResult returns the most bytes of a result.
-func (c *trial) largestResult() int {
-	if !hasLevel16 && !c.inMemory {
-		return 256 << 10
-	}
-	return maxValue
-}
 
 // losesResult requires that a job is done, and that its reader gets an error.
 func (c *trial) losesResult(j job, cause string) {
@@ -56,19 +50,13 @@ var lostResultCases = []parityCase{
 	}},
 	{"a map fails over a child's lost result, and is not undone", func(c *trial) {
 		j := c.add(nil)
-		c.manage("configure", object{"large_results": false}).ok()
 		c.start(withUndo)
-		call := object{"name": "parts", "task": "echo", "items": list{object{"value": filler(300_000)}}, "recover": true}
+		call := object{"name": "parts", "task": "remote", "items": arguments(1), "recover": true}
 		c.runOf(j, 1).send("map", call)
+		c.next().send("return", object{"invalid": true}).ok()
 		c.next().send("map", call)
 		c.ends(j, "dead", "parts", "not stored")
 		c.hasNoFailureJob(job{Seq: j.Seq + 1})
-	}},
-	{"a join fails over a lost result", func(c *trial) {
-		c.manage("configure", object{"large_results": false}).ok()
-		j := c.send("fan_out", object{"items": list{object{"value": 1}, object{"value": filler(300_000)}}}).job()
-		c.start()
-		c.ends(j, "dead", "not stored")
 	}},
 	{"long progress is cut to one line", func(c *trial) {
 		j := c.add(nil)
@@ -81,4 +69,19 @@ var lostResultCases = []parityCase{
 			equal(c.t, "the progress", c.server.info(j.Seq).Progress, "two lines"+filler(512-9))
 		}
 	}},
+}
+
+// A queue may have the stored value "false" for holdfast.large_results, which limits the result of a task to 64 KiB.
+func TestJoinFailsOverAResultAboveItsQueuesLimit(t *testing.T) {
+	t.Parallel()
+	together(t, libraries(), func(t *testing.T, l language) {
+		q := newQueue(t)
+		c := &trial{program: q.start(l), server: q}
+		large := c.enqueue("echo", filler(70_000), nil)
+		join := c.send("fan_out", object{"items": list{object{"value": 1}, object{"value": filler(70_000)}}}).job()
+		q.request("$JS.API.JOB.CONFIGURE."+q.name, `{"queue":{"holdfast.large_results":"false"}}`)
+		c.start()
+		c.losesResult(large, "70002 bytes")
+		c.ends(join, "dead", "not stored")
+	})
 }

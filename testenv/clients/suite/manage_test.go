@@ -60,16 +60,11 @@ func TestManagement(t *testing.T) {
 		p, prefix := q.start(b.library, env...), q.name
 		cases := []func(*trial){
 			configuresAQueue, configuresBursts, listsAndPurges, findsAUniqueJob, pausesAndRedrives,
-			redrivesOneJob, redrivesAWorkflow, configuresTheHistory,
+			redrivesOneJob, redrivesAWorkflow, configuresTheHistory, keepsTheSchedulesOfTenantsApart,
 		}
 		if !b.inMemory {
-			cases = append(cases, pagesThroughTenantsInSubjects, resizesAWorker, redrivesNoOtherJob)
-		}
-		if b.inMemory || hasLevel16 {
-			cases = append(cases, keepsTheSchedulesOfTenantsApart)
-		}
-		if !b.inMemory && hasLevel16 {
-			cases = append(cases, keepsTheLimitOfAService, raisesTheCapOfAHistoryWithItsAge)
+			cases = append(cases, pagesThroughTenantsInSubjects, resizesAWorker, redrivesNoOtherJob,
+				keepsTheLimitOfAService, raisesTheCapOfAHistoryWithItsAge)
 		}
 		for i, play := range cases {
 			q.name = fmt.Sprint(prefix, "_", i)

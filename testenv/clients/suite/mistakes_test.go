@@ -71,9 +71,6 @@ func queueInAnotherCase(q queue, p *program) {
 }
 
 func ambiguousPatterns(q queue, p *program) {
-	if !hasLevel16 {
-		return
-	}
 	for _, pattern := range []string{"0 12 * * ? *", "*/90 * * * *", "@every 3M"} {
 		p.send("schedule", object{"task": "echo", "args": object{}, "name": "report", "pattern": pattern}).
 			fails("rejected", "ambiguous")
@@ -98,20 +95,6 @@ func hostileText(q queue, p *program) {
 	if log := p.logged(); strings.ContainsAny(log, "\x1b\u009b\r") || strings.Contains(log, "\nforged") {
 		q.t.Errorf("the log has the error's control characters: %q", log)
 	}
-}
-
-// The Go program creates its client at the first command, and the others at their start.
-func TestCompatVariableIsRejected(t *testing.T) {
-	t.Parallel()
-	together(t, libraries(), func(t *testing.T, l language) {
-		const message = "HOLDFAST_COMPAT is no longer supported; follow the upgrade steps of 0.9.0 in the changelog, and then unset the variable"
-		q := newQueue(t)
-		p := q.start(l, "HOLDFAST_COMPAT=0.7")
-		_, err := p.outcome(object{"do": "enqueue", "task": "echo", "args": object{}})
-		equal(t, "the enqueue fails", err != nil, true)
-		contains(t, err.Message+p.logged(), message)
-		equal(t, "the first job's sequence", q.start(l, "HOLDFAST_COMPAT= ").enqueue("echo", 1, nil).Seq, 1)
-	})
 }
 
 // A producer is deployed before its workers. Only Python cannot call a handler with an argument that it does not declare.

@@ -87,7 +87,7 @@ func (o *operator) checkWarned(m *member, call string, targets, before family) {
 		if was.id() != m.id() || was.Seq == m.Seq || !o.hasActed(was, call) {
 			continue
 		}
-		if hasLevel16 && slices.Contains(was.fatalCalls(), call) {
+		if slices.Contains(was.fatalCalls(), call) {
 			o.violate("a redrive replays the failure that the job had died of", "%v", m)
 		}
 		warning := cause(fmt.Sprintf("job %d (died of|keeps) .*--(retry-failed|forget)|more jobs keep saved failures", was.Seq))

@@ -158,7 +158,7 @@ func (o *operator) outlastsReplacement(m *member) bool {
 	case strings.HasSuffix(m.task, finishingWord):
 		return true
 	}
-	return hasLevel16 && m.unique != "" && slices.ContainsFunc(o.journal(m.Seq), func(e entry) bool {
+	return m.unique != "" && slices.ContainsFunc(o.journal(m.Seq), func(e entry) bool {
 		return e.Kind == "map" || (e.Kind == "step" && e.State != "retrying")
 	})
 }

@@ -302,9 +302,7 @@ func (o *operator) manage(call string, with object) answer {
 func (o *operator) command(name string, args ...any) answer {
 	words := append(strings.Fields(name), o.name)
 	for _, arg := range args {
-		if hasLevel16 || arg != "--no-children" { // the previous release's default
-			words = append(words, fmt.Sprint(arg))
-		}
+		words = append(words, fmt.Sprint(arg))
 	}
 	cmd := exec.CommandContext(bounded(o.t), binary, words...)
 	cmd.Env = []string{"NATS_URL=" + o.url}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestTestClientsAgreeWithTheServer runs parityCases on the server, and on the strict test client of each library.
+// TestTestClientsAgreeWithTheServer runs parityCases on the server, and on the test client of each library.
 func TestTestClientsAgreeWithTheServer(t *testing.T) {
 	t.Parallel()
 	var backends []backend
@@ -30,51 +30,9 @@ func TestTestClientsAgreeWithTheServer(t *testing.T) {
 	})
 }
 
-// TestDefaultTestClientsIgnoreNoOption leaves out only the cases that depend on the shortcuts of a default test client.
-func TestDefaultTestClientsIgnoreNoOption(t *testing.T) {
-	t.Parallel()
-	cases := slices.DeleteFunc(slices.Concat(parityCases, largeValueCases), func(c parityCase) bool {
-		return slices.Contains(needStrict, c.name)
-	})
-	together(t, languages, func(t *testing.T, l language) {
-		q := newQueue(t)
-		playCases(q, q.start(l, "TEST_CLIENT=1", "NOT_STRICT=1", "NATS_URL=not a URL"), true, cases)
-	})
-}
-
-// needStrict has the cases that need retries after a backoff, the firing of a schedule, or a list of the unfinished jobs.
-var needStrict = []string{
-	"a schedule fires, and skips while its job waits",
-	"a retry keeps its steps",
-	"the last attempt, and the failure task",
-	"a backoff keeps the key, until run now",
-	"the handler's delay replaces the backoff",
-	"a job that has ended",
-	"a firing has its time, also after a redrive",
-}
-
-var needLevel16 = []string{
-	"a cancelled step keeps its output",
-	"a replaced workflow finishes",
-	"a workflow that is replaced in its first step continues",
-	"a replaced workflow waits for its children",
-	"a replaced workflow that restarts is cancelled and undone",
-	"a replaced workflow that waits without a deadline is cancelled and undone",
-	"late messages withdraw the last timeout",
-	"messages before a later step become a dead letter",
-	"Retry-After has seconds",
-	"Retry-After has a date",
-	"a hold uses no attempt",
-	"a step with a lost value has run, and is not undone",
-	"a map fails over a child's lost result, and is not undone",
-}
-
 func playCases(q queue, p *program, inMemory bool, cases []parityCase) {
 	prefix := q.name
 	for i, c := range cases {
-		if !hasLevel16 && !inMemory && slices.Contains(needLevel16, c.name) {
-			continue
-		}
 		q.name = fmt.Sprint(prefix, "_", i)
 		p.queue = q.name
 		q.t.Log(c.name)

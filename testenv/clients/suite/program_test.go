@@ -119,7 +119,6 @@ type line struct {
 	Failure             struct {
 		ID, State, Reason string
 		Steps, Children   object
-		Succeeded         bool
 	}
 }
 

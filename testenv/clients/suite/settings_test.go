@@ -56,18 +56,9 @@ func configuresTheHistory(c *trial) {
 		c.next().finish(strings.Repeat("x", size))
 		return j
 	}
-	if !hasLevel16 && !c.inMemory {
-		c.manage("configure", object{"large_results": true}).ok()
-	}
-	largest := c.largestResult() - len(`""`)
+	largest := maxValue - len(`""`)
 	j := returns(largest)
 	c.becomes(j, "done")
 	j.result().is(strings.Repeat("x", largest))
-	c.losesResult(returns(largest+1), fmt.Sprint(c.largestResult()+1, " bytes"))
-	c.manage("configure", object{"large_results": false}).ok()
-	c.losesResult(returns(70_000), "70002 bytes")
-	c.manage("configure", object{"large_results": true}).ok()
-	j = returns(70_000)
-	c.becomes(j, "done")
-	j.result().ok()
+	c.losesResult(returns(largest+1), fmt.Sprint(maxValue+1, " bytes"))
 }

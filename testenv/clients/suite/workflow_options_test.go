@@ -15,9 +15,7 @@ func TestWorkflowOptions(t *testing.T) {
 		unreadableJobContinuesAfterARollback(q, p)
 		lateMessageRestartsTheJob(p)
 		failureJobWaitsForRunningChildren(q, p)
-		if hasLevel16 {
-			returnsALargeResult(p)
-		}
+		returnsALargeResult(p)
 	})
 }
 
@@ -45,10 +43,6 @@ func lateMessageRestartsTheJob(p *program) {
 	j.deliver("send", "chat", "never read")
 	r.finish("idle")
 	j.result().fails("dead", "unread messages")
-	if !hasLevel16 {
-		p.nextRun().finish(nil) // its failure job
-		return
-	}
 	equal(p.t, "the next sequence, which a failure job would have", p.enqueue("echo", nil, nil).Seq, j.Seq+1)
 }
 

@@ -4,8 +4,6 @@
 const TAG = "$";
 
 const tagged = (type: string, value: unknown) => ({ [TAG]: type, value });
-const toBase64 = (bytes: Uint8Array) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
-const toBytes = (base64: unknown) => new Uint8Array(Buffer.from(base64 as string, "base64"));
 
 /** An instance of any other class becomes what `JSON.stringify` makes of it. */
 export function encode(value: unknown): unknown {
@@ -13,8 +11,8 @@ export function encode(value: unknown): unknown {
   if (typeof value === "number" && !Number.isFinite(value)) return tagged("number", String(value));
   if (typeof value !== "object" || value === null) return typeof value === "function" ? undefined : value;
   if (Array.isArray(value)) return value.map(encode);
-  if (value instanceof Uint8Array) return tagged(Buffer.isBuffer(value) ? "Buffer" : "Uint8Array", toBase64(value));
-  if (value instanceof ArrayBuffer) return tagged("ArrayBuffer", toBase64(new Uint8Array(value)));
+  if (value instanceof Uint8Array) return tagged(Buffer.isBuffer(value) ? "Buffer" : "Uint8Array", value.toBase64());
+  if (value instanceof ArrayBuffer) return tagged("ArrayBuffer", new Uint8Array(value).toBase64());
   if (value instanceof Date) return tagged("Date", String(value.getTime()));
   if (value instanceof URL) return tagged("URL", value.href);
   if (value instanceof Map) return tagged("Map", [...value].map(encode));
@@ -30,8 +28,8 @@ const DECODERS: Record<string, (value: never) => unknown> = {
   bigint: BigInt,
   number: Number,
   Buffer: (base64: string) => Buffer.from(base64, "base64"),
-  Uint8Array: toBytes,
-  ArrayBuffer: (base64: string) => toBytes(base64).buffer,
+  Uint8Array: (base64: string) => Uint8Array.fromBase64(base64),
+  ArrayBuffer: (base64: string) => Uint8Array.fromBase64(base64).buffer,
   Date: (time: string) => new Date(Number(time)),
   URL: (href: string) => new URL(href),
   Map: (entries: [unknown, unknown][]) => new Map(entries),

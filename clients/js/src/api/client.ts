@@ -26,14 +26,6 @@ function toPaths(paths: unknown, option: string): string[] {
   throw invalid(`${option} must be a list of names, such as ["detail", "response.data.message"]`);
 }
 
-/** Ignoring this variable would change a program's results silently. Edge runtimes may lack `process`. */
-function rejectCompat(): void {
-  if (!globalThis.process?.env?.HOLDFAST_COMPAT?.trim()) return;
-  throw invalid(
-    "HOLDFAST_COMPAT is no longer supported; follow the upgrade steps of 0.9.0 in the changelog, and then unset the variable",
-  );
-}
-
 export class Client implements WorkerClient {
   readonly queues = new Map<string, QueueState>();
   readonly workers = new Set<StoppableWorker>();
@@ -44,7 +36,7 @@ export class Client implements WorkerClient {
   readonly fieldOptions: FieldOptions;
   readonly stopped = new Map<string, string>();
   /** Replaces the server in tests. */
-  fake: (Transport & { readonly strict: boolean; workerThread(): WorkerThread }) | undefined;
+  fake: (Transport & { workerThread(): WorkerThread }) | undefined;
   readonly #aroundRun: Layer<Job, unknown>[];
   readonly #supplied: Transport | undefined;
   readonly #options: ConnectOptions;
@@ -64,7 +56,6 @@ export class Client implements WorkerClient {
     secretPatterns = [],
     ...options
   }: HoldfastOptions) {
-    rejectCompat();
     this.aroundEnqueue = middleware.flatMap((layer) => layer.enqueue?.bind(layer) ?? []);
     this.#aroundRun = middleware.flatMap((layer) => layer.run?.bind(layer) ?? []);
     this.log = new Log(logger);

@@ -304,12 +304,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
   /** Asks again for a job whose arguments were cut, if the server may have all of them. */
   async #withAllData(job: WireInfo): Promise<WireInfo> {
     if (hasAllData(job) || job.state === "done" || job.state === "cancelled") return job;
-    try {
-      return await this.#call("INFO", { data: true });
-    } catch (error) {
-      if (hasCode(error, "too_old")) return job;
-      throw error;
-    }
+    return this.#call("INFO", { data: true });
   }
 
   async #readSteps(job: WireInfo): Promise<Pick<JobInfo, "steps" | "stepsTruncated">> {

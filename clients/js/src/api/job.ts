@@ -80,9 +80,6 @@ export class Job {
    */
   get scheduledAt(): Date | undefined {
     const time = this.#run.headers["X-Holdfast-Scheduled-At"];
-    if (time === undefined && "Nats-Scheduler" in this.#run.headers) {
-      this.#run.warn("job.scheduledAt is undefined, because the schedule fired before every node had Holdfast 0.7.0");
-    }
     return time === undefined ? undefined : new Date(time);
   }
 

@@ -83,7 +83,7 @@ export class LinkSigner {
       "sign",
     ]);
     const mac = new Uint8Array(await crypto.subtle.sign("HMAC", key, toBytes(`${method} ${target}`)));
-    return `${this.#base}${target}&signature=${Array.from(mac, toHex).join("")}`;
+    return `${this.#base}${target}&signature=${mac.toHex()}`;
   }
 
   /**
@@ -157,7 +157,5 @@ function encodeParameter(name: string, value: unknown): string {
 /** Leaves only the characters that no browser or proxy encodes. */
 function encode(text: string): string {
   if (/\p{Surrogate}/u.test(text)) throw invalid("a link's path and query must be valid Unicode");
-  return encodeURIComponent(text).replace(/[!'()*]/g, (mark) => `%${toHex(mark.charCodeAt(0)).toUpperCase()}`);
+  return encodeURIComponent(text).replace(/[!'()*]/g, (mark) => `%${toBytes(mark).toHex().toUpperCase()}`);
 }
-
-const toHex = (byte: number) => byte.toString(16).padStart(2, "0");

@@ -38,8 +38,6 @@ export interface BurstSettings {
 export interface HistorySettings {
   /** How many records are kept, however young they are. Unless it is set, 1,000,000 for each day of `history`. */
   historyMaxRecords?: number | null | undefined;
-  /** Whether a task may return 4 MiB, as a workflow may, instead of 64 KiB. */
-  largeResults?: boolean | undefined;
 }
 
 /** The setting of `configure` that keeps one tenant's backlog from filling the queue. */
@@ -86,12 +84,6 @@ function toBurst(name: string, jobs: number | null | undefined): string | null |
   throw invalid(`${name} must be from 1 to 10,000, or null for none`);
 }
 
-function toQueueChanges(largeResults: boolean | undefined) {
-  if (largeResults === undefined) return undefined;
-  if (typeof largeResults !== "boolean") throw invalid("largeResults must be true or false");
-  return { "holdfast.large_results": String(largeResults) };
-}
-
 function toConditions({ state, task, tenant }: JobFilter) {
   const conditions = { state, task: (task as { name?: string } | undefined)?.name ?? task, tenant };
   // The server would read an empty condition as none, and select all jobs.
@@ -116,11 +108,10 @@ export class Manager {
       "tenantMaxJobs",
       "history",
       "historyMaxRecords",
-      "largeResults",
       "service",
     ]);
     const { rate, maxRunning, tenantRate, tenantMaxRunning, burst, tenantBurst, history, service } = settings;
-    const { historyMaxRecords, largeResults, tenantMaxJobs } = settings;
+    const { historyMaxRecords, tenantMaxJobs } = settings;
     for (const [name, limit] of Object.entries({ maxRunning, tenantMaxRunning, tenantMaxJobs, historyMaxRecords })) {
       if (!Number.isInteger(limit ?? 1) || (limit ?? 1) < 1)
         throw invalid(`${name} must be 1 or more, or null for no limit`);
@@ -139,7 +130,6 @@ export class Manager {
       service,
       consumer,
       tenant_max_jobs: tenantMaxJobs,
-      queue: toQueueChanges(largeResults),
       history: { max_age: age && age * 1e6, max_msgs: historyMaxRecords === null ? -1 : historyMaxRecords },
     };
     await this.change(request);

@@ -61,16 +61,16 @@ export class Task<Args, Result, Parsed = Args> {
   /**
    * Stores many jobs, and returns an outcome for each, like `Promise.allSettled`. Jobs with the same key keep their order.
    *
-   * @throws {HoldfastError} If any job has failed, unless `strict` is false. The other jobs stay stored. The error has the code
-   * of the first failure, and its `cause` is the list of outcomes.
+   * @throws {HoldfastError} If any job has failed. The other jobs stay stored. The error has the code of the first failure,
+   * and its `cause` is the list of outcomes.
    */
-  async enqueueMany(
+  enqueueMany(
     jobs: Iterable<{ args: Args; options?: EnqueueOptions | undefined }>,
-    options: { strict?: boolean | undefined } = {},
-  ): Promise<PromiseSettledResult<EnqueuedJob<Args, Result>>[]> {
-    checkOptions(options, ["strict"]);
+  ): Promise<PromiseSettledResult<EnqueuedJob<Args, Result>>[]>;
+  async enqueueMany(jobs: Iterable<{ args: Args; options?: EnqueueOptions | undefined }>, options = {}) {
+    checkOptions(options, []);
     const outcomes = await this.enqueuer.submitEach<Args, Result>(jobs);
-    const error = options.strict === false ? undefined : bulkError(this.name, outcomes);
+    const error = bulkError(this.name, outcomes);
     if (error) throw error;
     return outcomes;
   }

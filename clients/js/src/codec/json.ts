@@ -42,7 +42,7 @@ export interface Change {
   /** Such as "a Blob". */
   name: string;
   arrival: string;
-  /** `lost` is the content of an object that has no other purpose. Even strict test clients accept a `minor` change. */
+  /** `lost` is the content of an object that has no other purpose. Even a test client accepts a `minor` change. */
   harm: "minor" | "altered" | "lost";
 }
 

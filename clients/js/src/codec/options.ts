@@ -176,7 +176,8 @@ export function toHeaders(options: EnqueueOptions | undefined, warn: Warn, defau
   return headers;
 }
 
-const unknownOption = (name: string, known: string[]) => invalid(`unknown option "${name}"; use ${known.join(", ")}`);
+const unknownOption = (name: string, known: string[]) =>
+  invalid(`unknown option "${name}"; ${known.length > 0 ? `use ${known.join(", ")}` : "this call has no options"}`);
 
 /** Rejects misspelt options, which plain JavaScript would otherwise ignore. */
 export function checkOptions<Options extends object>(options: Options, known: (keyof Options & string)[]): void {

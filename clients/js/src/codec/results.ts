@@ -65,8 +65,6 @@ export interface JobFailure {
   reason?: string;
   /** Its last error. */
   error?: string;
-  /** Its work must not be undone. Only workers of 0.8.0 and feature levels below 16 start the failure task of such a job. */
-  succeeded: boolean;
   /**
    * The values of its finished steps, the signals, messages and answers that it has received, and the results of each map whose
    * children are all done, by the call's name.

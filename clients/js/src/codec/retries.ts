@@ -1,5 +1,5 @@
 // Reads the delay of a RetryError. The delay of a hold usually comes from an upstream's reply, so any value must work.
-import { holdOf, holdUntil, isHoldScope, type RetryError, usesNoAttempt } from "../errors.js";
+import { holdOf, holdUntil, isHoldScope, type RetryError } from "../errors.js";
 import type { Warn } from "../runtime/log.js";
 import { isAmbiguous, orNow, parseDuration, toMillis } from "./options.js";
 
@@ -11,7 +11,7 @@ const MAX_DELAY = 366 * 864e5;
 
 /** Returns the milliseconds until the retry, or nothing if the usual backoff applies. */
 export function delayOf(error: RetryError, warn?: Warn): number | undefined {
-  if (!isHoldScope(holdOf(error)) && !usesNoAttempt(error)) return toMillis(orNow(error.after), "RetryError.after", warn);
+  if (!isHoldScope(holdOf(error))) return toMillis(orNow(error.after), "RetryError.after", warn);
   const millis = typeof error.after === "string" ? parseRetryAfter(error.after, warn) : error.after;
   return millis > 0 && Number.isFinite(millis) ? Math.min(Math.ceil(millis), MAX_DELAY) : undefined;
 }

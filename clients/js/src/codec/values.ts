@@ -5,7 +5,7 @@ import { type Change, describeChange, rejection, toJson } from "./json.js";
 /** How many changes a warning names. */
 const MAX_NAMED = 3;
 
-/** The queue that values are sent to. A strict test client rejects what would otherwise get a warning. */
+/** The queue that values are sent to. A test client rejects what would otherwise get a warning. */
 interface ValueQueue {
   readonly name: string;
   readonly log: Log;

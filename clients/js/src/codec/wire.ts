@@ -42,21 +42,10 @@ const nodeBuffer = (globalThis as { Buffer?: typeof Buffer }).Buffer;
 
 export const byteLength = (text: string) => nodeBuffer?.byteLength(text) ?? toBytes(text).length;
 
-export function toBase64(text: string): string {
-  if (nodeBuffer) return nodeBuffer.from(text).toString("base64");
-  const bytes = toBytes(text);
-  let binary = "";
-  for (let i = 0; i < bytes.length; i += 8192) binary += String.fromCharCode(...bytes.subarray(i, i + 8192));
-  return btoa(binary);
-}
+export const toBase64 = (text: string) => nodeBuffer?.from(text).toString("base64") ?? toBytes(text).toBase64();
 
-export function fromBase64(base64 = ""): string {
-  if (nodeBuffer) return nodeBuffer.from(base64, "base64").toString();
-  const binary = atob(base64);
-  const bytes = new Uint8Array(binary.length);
-  for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i);
-  return toText(bytes);
-}
+export const fromBase64 = (base64 = "") =>
+  nodeBuffer?.from(base64, "base64").toString() ?? toText(Uint8Array.fromBase64(base64));
 
 /** An upper bound for the encoded size of a field, which is much cheaper than its exact size. */
 export const fieldBound = (field: string) => 4 + 3 * field.length;

@@ -3,9 +3,9 @@ import type { WorkerThread } from "../worker/thread/protocol.js";
 
 /** Replaces the thread of one worker under the test client. It delivers no jobs, because the test decides when they run. */
 export function idleThread(): WorkerThread {
-  let stop = () => {};
+  const { promise: stopped, resolve: stop } = Promise.withResolvers<void>();
   return {
-    work: () => new Promise((resolve) => (stop = resolve)),
+    work: () => stopped,
     ask: () => Promise.resolve(LEASE_LOST),
     post: ({ op }) => (op === "stop" || op === "abort" ? stop() : undefined),
   };

@@ -6,17 +6,13 @@ import { FakeHolds } from "./holds.js";
 import { finishes } from "./journal.js";
 import { forgetWork, redrive, type Relatives } from "./redrive.js";
 import type { FakeSchedules } from "./schedules.js";
-import { FakeSettings, type SettingsRequest } from "./settings.js";
 import type { FakeJob } from "./server.js";
 import { FakeTenants, type TenantsRequest } from "./tenants.js";
 
 const PENDING = ["blocked", "waiting", "delayed", "ready"];
 
 export interface ManageRequest
-  extends
-    Partial<Record<"state" | "view" | "task" | "tenant" | "unique", string | undefined>>,
-    TenantsRequest,
-    SettingsRequest {
+  extends Partial<Record<"state" | "view" | "task" | "tenant" | "unique", string | undefined>>, TenantsRequest {
   seq?: number;
   seqs?: number[];
   from?: number;
@@ -46,7 +42,6 @@ function checkRate(rate: string): void {
 export class FakeManagement {
   readonly paused = new Set<QueueState>();
   readonly holds = new FakeHolds();
-  readonly settings = new FakeSettings();
   readonly tenants = new FakeTenants();
   readonly #deletedLetters = new Set<FakeJob>();
 
@@ -97,7 +92,6 @@ export class FakeManagement {
     this.tenants.configure(queue, request);
     if (paused !== undefined) this.paused[paused ? "add" : "delete"](queue);
     if (paused === false) this.holds.lift(queue);
-    this.settings.apply(queue, request);
     return {};
   }
 

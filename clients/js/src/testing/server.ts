@@ -34,7 +34,6 @@ import { FakeSchedules, type ScheduleRequest } from "./schedules.js";
 const MAX_RUNS = 10_000;
 /** The server's limits, so that a test finds a value that is too large. */
 const MAX_RESULT = 4 << 20;
-const MAX_SMALL_RESULT = 64 << 10;
 const MAX_WAITS = 64;
 /** The headers that a failure job does not take from the failed job. */
 const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Priority$|Scheduled-At$)/;
@@ -176,10 +175,7 @@ export class FakeServer implements Transport, Leases {
   /** The virtual clock, which counts from the epoch. */
   now = 0;
 
-  constructor(
-    private readonly client: { readonly queues: ReadonlyMap<string, QueueState> },
-    readonly strict = false,
-  ) {}
+  constructor(private readonly client: { readonly queues: ReadonlyMap<string, QueueState> }) {}
 
   async request({ subject, data, headers }: Request): Promise<Reply> {
     const [, , , verb = "", name = ""] = subject.split(".");
@@ -215,7 +211,7 @@ export class FakeServer implements Transport, Leases {
   async advance(until: number): Promise<void> {
     for (let more = true; more;) {
       await this.drain(this.now);
-      const firing = this.strict ? this.schedules.nextFiring - this.epoch : Infinity;
+      const firing = this.schedules.nextFiring - this.epoch;
       await this.drain(Math.min(firing, until));
       more = firing <= until;
       if (more) for (const job of this.schedules.fire(this.epoch + this.now)) this.#store(this.#create(...job));
@@ -732,7 +728,6 @@ export class FakeServer implements Transport, Leases {
       if (outcome.needsWorkflow) throw invalid(`job ${job.seq}: ${unreadable}`);
       job.queue.log.once(describePutOff(nameOf(job), unreadable));
     }
-    if (outcome.postponed !== undefined) job.due = this.now + outcome.postponed;
     if (!failure) return undefined;
     if (!job.end) job.output.endRun(false);
     job.errorFields = JSON.parse(wire.fromBase64(headers["X-Holdfast-Error-Fields"]) || "{}") as Record<string, unknown>;
@@ -743,7 +738,7 @@ export class FakeServer implements Transport, Leases {
     const staysHeld = held && (held.length < attempts || this.now - held[0]! < MAX_HELD_TIME);
     if (!staysHeld) job.failures++;
     const error = describe(failure.error, job.queue.client.fieldOptions.mask);
-    if (held ? staysHeld : job.failures < attempts && reason !== "term" && this.strict) {
+    if (held ? staysHeld : job.failures < attempts && reason !== "term") {
       const doublings = Math.min(job.failures + (held?.length ?? 0) - 1, 60);
       const delay = headers["Holdfast-Retry-After"];
       job.due = delay ? this.#after(delay) : this.now + Math.min(base * 2 ** doublings, max);
@@ -762,8 +757,7 @@ export class FakeServer implements Transport, Leases {
       return { error };
     };
     const options = reply === "+ACK" ? undefined : (JSON.parse(reply.slice("+DONE ".length)) as NextRound);
-    const mustBeSmall = options === undefined && this.#management.settings.smallResults.has(job.queue);
-    if (wire.byteLength(result) > (mustBeSmall ? MAX_SMALL_RESULT : MAX_RESULT)) {
+    if (wire.byteLength(result) > MAX_RESULT) {
       result = tooLarge(result);
       job.queue.log.write("warn", `${nameOf(job)} ${describeLostResult(result)}`);
     }

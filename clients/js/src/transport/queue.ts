@@ -16,7 +16,7 @@ export interface Connection {
   /** How long a request may go without progress. */
   readonly patience: number;
   /** It is set while a test client replaces the server. */
-  readonly fake: { readonly strict: boolean } | undefined;
+  readonly fake: object | undefined;
 }
 
 export class RemoteQueue<Client extends Connection = Connection> {
@@ -50,9 +50,9 @@ export class RemoteQueue<Client extends Connection = Connection> {
     return this.client.patience;
   }
 
-  /** A strict test client replaces the server. */
+  /** A test client rejects the values that would otherwise get a warning. */
   get strict(): boolean {
-    return this.client.fake?.strict ?? false;
+    return this.client.fake !== undefined;
   }
 
   /** Subjects are in lower case, so the jobs of `emails` reach an existing `EMAILS`. Their handles must follow them. */

@@ -33,10 +33,6 @@ export interface Declared {
   max_attempts?: number;
   history?: boolean;
   failure_tasks?: Record<string, FailureTask>;
-  /** The cluster accepts the options of tasks. */
-  task_options?: boolean;
-  /** A pull may ask for jobs that wait for a slot. */
-  lease_ahead?: boolean;
 }
 
 export interface FailureTask {

@@ -28,11 +28,6 @@ export interface WorkerOptions {
    * handlers. With `false`, only its health checks fail.
    */
   exitOnHang?: boolean | undefined;
-  /**
-   * If the process exits while handlers are still running, it kills the subprocesses that began after the worker's start,
-   * except those with `detached: true`. This needs Linux. The default is true.
-   */
-  killSubprocesses?: boolean | undefined;
 }
 
 /** A worker that `Queue.worker` has started. */

@@ -31,7 +31,6 @@ import {
   RetryError,
   summarize,
   Suspension,
-  usesNoAttempt,
 } from "../errors.js";
 import { asHandler } from "../runtime/caller.js";
 import type { Duration } from "../runtime/duration.js";
@@ -125,8 +124,6 @@ export interface Outcome {
   unreadable?: string;
   /** That is because a plain task has made a durable call. */
   needsWorkflow?: boolean;
-  /** The milliseconds until a retry with `usesAttempt: false`. */
-  postponed?: number;
 }
 
 const STOPS: Record<StopCause, [ErrorCode, string]> = {
@@ -145,7 +142,7 @@ const blamesBigInt = (error: unknown) => /bigint/i.test(summarize(error).message
 
 export const hasJournal = (delivery: Delivery) => rareHeader(delivery, "Holdfast-Journal") !== undefined;
 
-type FailureHeader = Omit<JobFailure, "steps" | "children" | "succeeded"> & { succeeded?: boolean };
+type FailureHeader = Omit<JobFailure, "steps" | "children">;
 
 function failureOf(delivery: Delivery): FailureHeader | undefined {
   const header = rareHeader(delivery, "Holdfast-Failure");
@@ -453,9 +450,9 @@ export class Run implements Host {
     return this.version > version ? `the job has version ${this.version}, and this code has version ${version}` : undefined;
   }
 
-  async #readFailure({ task, seq, id, state, reason, error, succeeded = false }: FailureHeader): Promise<JobFailure> {
+  async #readFailure({ task, seq, id, state, reason, error }: FailureHeader): Promise<JobFailure> {
     const { steps, children } = await readFailedWork(this);
-    return { task, seq, id, state, reason, error, succeeded, steps, children };
+    return { task, seq, id, state, reason, error, steps, children };
   }
 
   /** The handler of a plain task never returns from a durable call, but the middleware around it must. */
@@ -500,7 +497,6 @@ export class Run implements Host {
     let headers = "";
     try {
       const delay = error instanceof RetryError ? delayOf(error, this.queue.log.once) : undefined;
-      if (usesNoAttempt(error) && !isHeld(error)) return this.#postpone(delay ?? DEFAULT_HOLD);
       if (delay !== undefined) headers = `Holdfast-Retry-After: ${this.#span(delay)}\r\n`;
     } catch (badDelay) {
       error = new HoldfastError("invalid", messageOf(badDelay), { cause: error });
@@ -510,9 +506,5 @@ export class Run implements Host {
     headers += fieldsHeader(error, this.errorFields) + (keepsWork ? NO_FAILURE_JOB : isHeld(error) ? HELD : "");
     const text = describe(error, this.errorFields.mask).slice(0, 8192);
     return { headers, body: `${verb} ${text}`, failure: { error } };
-  }
-
-  #postpone(millis: number): Outcome {
-    return { headers: "", body: `+SNOOZE ${this.#span(millis)}`, postponed: millis };
   }
 }

@@ -45,17 +45,16 @@ export function findSubprocesses(spared: (pid: number) => boolean = () => false)
 
 /** The rule of one worker. */
 export interface SubprocessRule {
-  readonly killSubprocesses: boolean;
-  /** Those that ran before its start, and so belong to no handler. */
+  /** The subprocesses that ran before its start, and so belong to no handler. */
   readonly earlierSubprocesses: readonly number[];
 }
 
 /**
- * Kills the subprocesses that the handlers of these workers may have started, unless a worker forbids that.
+ * Kills the subprocesses that the handlers of these workers may have started.
  * Call it just before the exit, so that no handler takes their end for the end of their work.
  */
 export function endSubprocesses(workers: SubprocessRule[]): void {
-  if (workers.length === 0 || workers.some((worker) => !worker.killSubprocesses)) return;
+  if (workers.length === 0) return;
   findSubprocesses((pid) => workers.every((worker) => worker.earlierSubprocesses.includes(pid))).forEach(kill);
 }
 

@@ -100,22 +100,13 @@ export class Worker implements Leases {
       "healthListen",
       "keepHealthPort",
       "exitOnHang",
-      "killSubprocesses",
       "onError",
     ]);
-    const {
-      concurrency = 10,
-      service,
-      grace = "25s",
-      name,
-      keepHealthPort = false,
-      exitOnHang = true,
-      killSubprocesses = true,
-    } = options;
+    const { concurrency = 10, service, grace = "25s", name, keepHealthPort = false, exitOnHang = true } = options;
     checkConcurrency(concurrency);
     if (queue.tasks.size === 0) throw invalid(`queue ${queue.name} has no task with a handler; import them before work()`);
     if (name !== undefined && /\p{Cc}/u.test(name)) throw invalid("a worker's name must not contain control characters");
-    for (const [option, value] of Object.entries({ keepHealthPort, exitOnHang, killSubprocesses })) {
+    for (const [option, value] of Object.entries({ keepHealthPort, exitOnHang })) {
       if (typeof value !== "boolean") throw invalid(`${option} must be true or false`);
     }
     this.#thread = queue.client.workerThread();
@@ -136,8 +127,7 @@ export class Worker implements Leases {
       healthListen: (options.healthListen ?? process.env.HOLDFAST_HEALTH_LISTEN) || undefined,
       keepHealthPort,
       exitOnHang,
-      killSubprocesses,
-      earlierSubprocesses: killSubprocesses ? findSubprocesses() : [],
+      earlierSubprocesses: findSubprocesses(),
       worker: this.#id,
       exchange: this.#exchange.memory,
       loop: this.#loop.cells,
@@ -176,7 +166,6 @@ export class Worker implements Leases {
       queue,
       grace: this.#config.grace,
       ignoresSignals: Boolean(signal),
-      killSubprocesses: this.#config.killSubprocesses,
       earlierSubprocesses: this.#config.earlierSubprocesses,
       warn: queue.log.once,
       drain,

@@ -3,8 +3,8 @@ import { cut, encodeHeaders, UNSTARTED } from "../codec/wire.js";
 
 /** Marks a `-NAK` that uses no attempt. */
 export const HELD = "X-Holdfast-Held: true\r\n";
-/** Marks the `+TERM` of a job whose work must not be undone. Below feature level 16, only the second header has an effect. */
-export const NO_FAILURE_JOB = "X-Holdfast-No-Failure-Job: true\r\nX-Holdfast-Succeeded: true\r\n";
+/** Marks the `+TERM` of a job whose work must not be undone. */
+export const NO_FAILURE_JOB = "X-Holdfast-No-Failure-Job: true\r\n";
 export const TRUNCATED = "Holdfast-Result-Truncated: true\r\n";
 /** Every server stores a result of this size. */
 export const ALWAYS_STORED = 64 << 10;

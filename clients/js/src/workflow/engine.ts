@@ -181,8 +181,8 @@ export class Engine {
    * The job does not suspend meanwhile.
    */
   prepare(name: string, work: () => Promise<void>): () => void {
-    let start: () => void;
-    void new Promise<void>((resolve) => (start = resolve)).then(async () => {
+    const { promise: started, resolve: start } = Promise.withResolvers<void>();
+    void started.then(async () => {
       try {
         await work();
       } catch (error) {

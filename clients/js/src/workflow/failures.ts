@@ -3,7 +3,7 @@ import { parse, stringify } from "../codec/json.js";
 import { checkOptions, type StepOptions, toMillis } from "../codec/options.js";
 import { delayOf, MAX_HELD_TIME } from "../codec/retries.js";
 import { cut, toBase64 } from "../codec/wire.js";
-import { HoldfastError, isHeld, JobFailedError, RetryError, StepFailedError, summarize, usesNoAttempt } from "../errors.js";
+import { HoldfastError, isHeld, JobFailedError, RetryError, StepFailedError, summarize } from "../errors.js";
 import type { Warn } from "../runtime/log.js";
 import type { ErrorFields } from "./fields.js";
 
@@ -48,7 +48,7 @@ export function toTimeout({ timeout }: StepOptions, warn: Warn): number | undefi
 export function retryDelay(error: unknown, step: Tries, job: Policy, heldFor: number): number | undefined {
   const { tries, held, policy } = step;
   const { attempts = job.attempts, base = job.base, max = Math.max(job.max, policy.base ?? 0) } = policy;
-  const isLast = isHeld(error) ? held >= attempts && heldFor >= MAX_HELD_TIME : tries >= attempts && !usesNoAttempt(error);
+  const isLast = isHeld(error) ? held >= attempts && heldFor >= MAX_HELD_TIME : tries >= attempts;
   if (attempts > 0 && isLast) return undefined;
   const own = error instanceof RetryError ? delayOf(error) : undefined;
   const pause = own ?? Math.ceil((Math.min(base * 2 ** Math.min(tries + held - 1, 60), max) * (1 + Math.random())) / 2);

@@ -7,7 +7,6 @@ import {
   failedSteps,
   hasHold,
   isHeld,
-  usesNoAttempt,
   isPermanent,
   messageOf,
   PermanentError,
@@ -433,19 +432,18 @@ export class Workflow {
     const { host } = this;
     if (this.#unreadable) return; // The error may be that of an inner step which this code cannot read.
     const heading = `step "${step.name}" failed in try ${step.tries}`;
-    if (usesNoAttempt(error)) {
+    if (isHeld(error)) {
       step.tries--;
       step.held++;
     }
     const { name, tries, held } = step;
-    const isLast = tries === step.policy.attempts && !usesNoAttempt(error);
+    const isLast = tries === step.policy.attempts && !isHeld(error);
     const final = host.stopped !== undefined || isPermanent(error) || isLast;
     const answer = final ? undefined : await (this.#policy ??= host.ask("+POLICY"));
     if (host.stopped) return;
     const policy = answer && (JSON.parse(answer.slice("+POLICY ".length)) as Policy);
     const { until = 0, ms: paused = 0, ...previous }: Partial<Saved> = this.journal.history.calls.get(name) ?? {};
-    const isUnbounded = usesNoAttempt(error) && !isHeld(error);
-    const since = isUnbounded ? undefined : (previous.held_since ?? (previous.held ? until - paused : undefined));
+    const since = previous.held_since ?? (previous.held ? until - paused : undefined);
     const ms = policy ? retryDelay(error, step, policy, until - (since ?? until)) : undefined;
     const advice = ms === undefined && isHeld(error) ? "\nThe step has been held for 3 days." : "";
     const text = `${heading}: ${describe(error, host.errorFields.mask)}`.slice(0, 8192 - advice.length) + advice;

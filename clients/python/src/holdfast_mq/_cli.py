@@ -9,7 +9,6 @@ import os
 import sys
 
 from ._client import Holdfast, Queue
-from ._runtime._environment import check_variables
 from ._runtime._io import log
 from ._supervisor._flags import Flags, add_flags
 from ._supervisor._launch import become_supervisor
@@ -34,10 +33,6 @@ def main() -> None:
     args = parser.parse_args()
     flags = Flags.pick(vars(args))
     sys.path.insert(0, os.getcwd())
-    try:
-        check_variables()
-    except HoldfastError as error:
-        sys.exit(f"{parser.prog}: {error}")
     if not (link := Link.inherit()):
         become_supervisor(flags, _locate_sources(args.modules), has_loaded_application=False)
     with contextlib.suppress(KeyboardInterrupt):  # during the start

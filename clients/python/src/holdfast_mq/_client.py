@@ -23,7 +23,6 @@ from ._job import Job
 from ._manage import Management
 from ._options import Options
 from ._runtime import _io
-from ._runtime._environment import check_variables
 from ._runtime._secrets import Mask
 from ._task import Call, Task, check_failure_task
 from ._tenant import TenantHandle
@@ -121,7 +120,6 @@ class Holdfast:
         omit_error_fields: Sequence[str] = (),
         secret_patterns: Sequence[str | re.Pattern[str]] = (),
     ) -> None:
-        check_variables()
         if not (timeout := seconds(request_timeout)):
             raise InvalidError("request_timeout must be more than zero")
         self._settings = Settings(
@@ -299,31 +297,23 @@ class Queue(Management):
 
         return make
 
-    @overload
-    def enqueue_many[R](self, calls: Iterable[Call[R]], *, strict: Literal[True] = True) -> list[Handle[R]]: ...
-    @overload
-    def enqueue_many[R](self, calls: Iterable[Call[R]], *, strict: bool) -> list[Handle[R] | HoldfastError]: ...
-    def enqueue_many[R](self, calls: Iterable[Call[R]], *, strict: bool = True) -> list[Any]:
+    def enqueue_many[R](self, calls: Iterable[Call[R]]) -> list[Handle[R]]:
         """Store many jobs, and return their handles. Jobs with the same key keep their order.
 
         If any is not stored, this raises the first error, whose `outcomes` has a handle or an error for each call. The
-        other jobs stay stored. With `strict=False`, it returns that list instead.
+        other jobs stay stored.
         """
         with _Batch(self, calls) as batch:
             producer = self._producer
             outcome = producer.enqueue_directly(batch.jobs[0]) if len(batch.jobs) == 1 else None
             results = batch.finish([outcome] if outcome else _io.call(producer.enqueue(batch.jobs)))
-        return self._check_outcomes(results) if strict else results
+        return self._check_outcomes(results)
 
-    @overload
-    async def aenqueue_many[R](self, calls: Iterable[Call[R]], *, strict: Literal[True] = True) -> list[Handle[R]]: ...
-    @overload
-    async def aenqueue_many[R](self, calls: Iterable[Call[R]], *, strict: bool) -> list[Handle[R] | HoldfastError]: ...
-    async def aenqueue_many[R](self, calls: Iterable[Call[R]], *, strict: bool = True) -> list[Any]:
+    async def aenqueue_many[R](self, calls: Iterable[Call[R]]) -> list[Handle[R]]:
         """Like `enqueue_many`, for asyncio."""
         with _Batch(self, calls) as batch:
             results = batch.finish(await _io.acall(self._producer.enqueue(batch.jobs)))
-        return self._check_outcomes(results) if strict else results
+        return self._check_outcomes(results)
 
     def fan_out[R](self, calls: Iterable[Call[object]], *, then: Call[R]) -> Handle[R]:
         """Store jobs, and the job `then`, which runs when they are done and reads their results with `Job.results`.
@@ -384,8 +374,8 @@ class Queue(Management):
     def work(self, *, on_error: _ErrorHook | None = None, **options: Unpack[WorkerOptions]) -> None:
         """Run this queue's jobs until SIGTERM or Ctrl-C, and then shut down gracefully.
 
-        The options are `concurrency` (10), `grace` (25 s), `service`, `name`, `health_listen`, `keep_health_port` and
-        `kill_subprocesses`. `on_error` is called after each failed attempt, and with None for a problem of the worker.
+        The options are `concurrency` (10), `grace` (25 s), `service`, `name`, `health_listen` and `keep_health_port`.
+        `on_error` is called after each failed attempt, and with None for a problem of the worker.
         """
         self.worker(on_error=on_error, **options).run()
 
@@ -408,14 +398,14 @@ class Queue(Management):
         return self._producer.endpoint
 
     def _is_strict(self) -> bool:
-        """Report whether a strict test client has the jobs."""
-        return bool(self._client._stand_in and self._client._stand_in.strict)
+        """Report whether a test client has the jobs. It rejects the values that would otherwise get a warning."""
+        return self._client._stand_in is not None
 
     def tenant(self, name: str) -> TenantHandle:
         """Return a handle that gives one tenant limits of its own, pauses it or erases it. It sends nothing."""
         return TenantHandle(self, name)
 
-    def _check_outcomes[R](self, outcomes: list[R]) -> list[R]:
+    def _check_outcomes(self, outcomes: list[Any]) -> list[Handle[Any]]:
         if not (errors := [outcome for outcome in outcomes if isinstance(outcome, HoldfastError)]):
             return outcomes
         error = copy.copy(errors[0])  # the jobs of several callers may share one

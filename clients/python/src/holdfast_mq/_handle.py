@@ -30,7 +30,6 @@ from ._transport._wire import Duration, duration, seconds
 from ._workflow._journal import Journal
 from .errors import (
     InvalidError,
-    ServerTooOldError,
     UnconfirmedError,
     UnknownJobError,
 )
@@ -316,9 +315,8 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
         """Return the job's info with all lines of its journal, and with all of its arguments that the server has."""
         job = await self._info_with_journal()
         if _lacks_data(job) and job["state"] not in ("done", "cancelled"):
-            with contextlib.suppress(ServerTooOldError):
-                whole = await self._request("INFO", data=True)
-                job |= {"data": whole.get("data"), "size": whole["size"]}
+            whole = await self._request("INFO", data=True)
+            job |= {"data": whole.get("data"), "size": whole["size"]}
         return job
 
     async def _info_with_journal(self) -> dict[str, Any]:

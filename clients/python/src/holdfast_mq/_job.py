@@ -71,12 +71,8 @@ class Job(Run):
 
         Retries and redrives keep it, so it can name a billing period or be an idempotency key.
         """
-        if time := self.headers.get("X-Holdfast-Scheduled-At"):
-            return _codec.parse_time(time)
-        if "Nats-Scheduler" in self.headers:
-            cause = "the schedule fired before every node had Holdfast 0.7.0"
-            self.task._warn_once("scheduled_at", f"job.scheduled_at is None, because {cause}")
-        return None
+        time = self.headers.get("X-Holdfast-Scheduled-At")
+        return _codec.parse_time(time) if time else None
 
     @property
     def key(self) -> str | None:

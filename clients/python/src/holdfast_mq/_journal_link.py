@@ -28,8 +28,6 @@ class Failure:
     """
     children: dict[str, dict[int, Any]] = field(default_factory=dict)
     """For each other map, the results of the children that are done, by their position."""
-    succeeded: bool = False
-    """Whether its handler had returned. It then died of its result, or of messages that it did not receive."""
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update({"children": {}} | state)  # a pickle of release 0.5.0 lacks it

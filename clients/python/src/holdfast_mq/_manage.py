@@ -53,8 +53,6 @@ class QueueSettings(TypedDict, total=False):
     """How long the records and results of ended jobs are kept."""
     history_max_records: int | None
     """How many records are kept, however young they are. Unless it is set, 1,000,000 for each day of `history`."""
-    large_results: bool
-    """Whether a task may return 4 MiB, as a workflow may, instead of 64 KiB."""
     service: str
     """Each service counts towards the limits separately. With this, one service gets its own, which the queue's leave."""
 
@@ -105,7 +103,7 @@ class Management(abc.ABC):
         """Change some settings at once, and keep the others, also if another process changes those meanwhile.
 
         They are `rate`, `burst`, `max_running`, `tenant_rate`, `tenant_burst`, `tenant_max_running`, `tenant_max_jobs`,
-        `history`, `history_max_records`, `large_results` and `service`. None removes a limit.
+        `history`, `history_max_records` and `service`. None removes a limit.
         """
         _io.call(_configure(self._endpoint, _to_changes(settings)))
 
@@ -302,10 +300,6 @@ def _to_changes(settings: QueueSettings) -> Json:
             changes.setdefault("history", {})["max_age"] = int(age * 1e9)
         elif name == "history_max_records":
             changes.setdefault("history", {})["max_msgs"] = value or -1
-        elif name == "large_results":
-            if not isinstance(value, bool):
-                raise InvalidError(f"large_results must be True or False, not {value!r}")
-            changes["queue"] = {"holdfast.large_results": "true" if value else "false"}
         elif name == "tenant_max_jobs":
             changes[name] = value
         elif name == "max_running":

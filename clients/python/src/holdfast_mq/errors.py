@@ -124,12 +124,12 @@ class RetryAfter(Exception):
     lasts 1 s, and the job backs off, unless the date has passed within the last minute.
 
     A hold uses no attempt, and in a step no try. The job or step fails for good once it has been held for three days, and
-    at least as often as it has attempts. `uses_attempt=False` removes that bound, and with True each hold is an attempt.
+    at least as often as it has attempts. With `uses_attempt=True`, each hold is an attempt instead.
     """
 
     # Plainer names could collide with the attributes of a subclass.
     _holdfast_hold = ""
-    _holdfast_uses_attempt: bool | None = None
+    _holdfast_uses_attempt = False
 
     def __init__(
         self,
@@ -137,16 +137,18 @@ class RetryAfter(Exception):
         message: str = "",
         *,
         hold: _typing.Literal["tenant", "queue"] | None = None,
-        uses_attempt: bool | None = None,
+        uses_attempt: _typing.Literal[True] | None = None,
     ) -> None:
         if hold not in (None, "tenant", "queue"):
             raise InvalidError(f'hold must be "tenant" or "queue", not {hold!r}')
+        if uses_attempt not in (None, True):
+            raise InvalidError("uses_attempt can only be True; remove it, or raise Snooze to retry without a bound")
         super().__init__(message or ("retry later" if delay is None else f"retry after {delay}"))
         self.delay = _typing.cast("float | str | _datetime.timedelta", delay)
         if hold:
             self._holdfast_hold = hold
-        if uses_attempt is not None:
-            self._holdfast_uses_attempt = bool(uses_attempt)
+        if uses_attempt:
+            self._holdfast_uses_attempt = True
 
 
 class Snooze(Exception):

@@ -13,18 +13,16 @@ import math
 import os
 import threading
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, Literal
 
 from ._client import Holdfast
 from ._handle import Info, to_info
 from ._runtime import _io
-from ._runtime._environment import check_variables
 from ._task import Task
 from ._testing._memory import Memory
 from ._testing._node import DevNode
 from ._transport._connection import Connection
 from ._transport._endings import (
-    HELD,
     UNREAD,
     NeedsWorkflow,
     Unreadable,
@@ -42,7 +40,7 @@ from ._transport._settings import VARIABLES, Settings
 from ._transport._wire import Duration, milliseconds, seconds
 from ._worker import _run
 from ._worker._handler import Handler, Run
-from .errors import HoldfastError, PermanentError
+from .errors import HoldfastError, InvalidError, PermanentError
 
 __all__ = ["TestClient", "TestNode"]
 
@@ -52,19 +50,18 @@ _MAX_RUNS = 10_000
 class TestClient:
     """Keeps jobs in memory while its `with` block lasts: those of `client`, or else of every client in the process.
 
-    Jobs pass through real JSON, middleware and steps. IDs, unique names, keys, priorities, TTLs, timeouts, batches and
-    failure tasks apply. It rejects what a server with default settings would.
-
-    With `strict`, it also follows the server where the default takes shortcuts: failed attempts are retried after their
-    backoff, and schedules fire in `advance`. It also rejects a value that JSON changes, which otherwise gets a warning.
+    It behaves like a server with default settings. Jobs pass through real JSON, middleware and steps, failed attempts are
+    retried after their backoff, and schedules fire in `advance`. It also rejects a value that JSON changes, which would
+    only get a warning with a server. Every test client is strict in this way, so `strict` has no effect and cannot be False.
     """
 
     __test__ = False  # for pytest
 
-    def __init__(self, client: Holdfast | None = None, *, strict: bool = False) -> None:
-        check_variables()
+    def __init__(self, client: Holdfast | None = None, *, strict: Literal[True] = True) -> None:
+        if not strict:
+            raise InvalidError("a test client always behaves like the server; remove strict=False")
         self._target: Any = client or Holdfast
-        self._memory = Memory(strict)
+        self._memory = Memory()
         self._declared: set[Handler] = set()
 
     def __enter__(self) -> TestClient:
@@ -84,13 +81,12 @@ class TestClient:
         return [to_info(self._memory.info(job), task.queue._endpoint) for job in jobs]
 
     def drain(self) -> None:
-        """Run jobs in this thread until none can run, and raise the first error. The next drain retries that job.
+        """Run jobs in this thread until none can run, and raise the error of the first job that dies.
 
-        Delays and sleeps are skipped. A `wait_for` without its signal times out, unless it has no timeout.
-        A workflow's step is retried until its last try. Jobs of a task without a handler stay enqueued.
+        Delays, backoffs and sleeps are skipped. A `wait_for` without its signal times out, unless it has no timeout.
+        Jobs of a task without a handler stay enqueued, and schedules do not fire.
         A workflow's job that the code cannot read is put off until the next call, with a warning.
         A durable call in a plain task raises HoldfastError.
-        With `strict`, it continues through retries, and raises the error of the first job that dies.
         """
         self._run_until(math.inf)
 
@@ -182,7 +178,7 @@ class TestClient:
             raise HoldfastError(str(error)) from error
         if isinstance(error, Unreadable):
             _io.log.warning("%s", describe_put_off(name, error))
-        elif error and (record.state == "dead" or not (memory.strict or HELD in ending.headers)):
+        elif error and record.state == "dead":
             raise error
 
 

@@ -15,8 +15,7 @@ def screenshot() -> BinaryContent:
     return IMAGE
 
 
-@pytest.mark.parametrize("strict", [False, True])
-def test_a_history_keeps_its_images(strict: bool, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_history_keeps_its_images(caplog: pytest.LogCaptureFixture) -> None:
     agent = Agent(TestModel(custom_output_text="A logo"), name="chat", tools=[screenshot], capabilities=[Durable()])
     queue = Holdfast().queue("Q")
     histories: list[bytes] = []
@@ -29,7 +28,7 @@ def test_a_history_keeps_its_images(strict: bool, caplog: pytest.LogCaptureFixtu
         histories.append(result.all_messages_json())
         await job.arestart(result.all_messages())
 
-    with TestClient(strict=strict) as client:
+    with TestClient() as client:
         handle = chat.enqueue([])
         client.drain()
         assert [ModelMessagesTypeAdapter.dump_json(handle.result())] == histories

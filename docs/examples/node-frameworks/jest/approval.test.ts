@@ -7,7 +7,7 @@ const approval = expenses.workflow("approval", (_: void, job) => job.ask("manage
 
 test("an approval may take two days", async () => {
   jest.useFakeTimers();
-  const jobs = new TestClient(holdfast, { strict: true });
+  const jobs = new TestClient(holdfast);
   const job = await approval.enqueue();
   await jobs.advance("2d");
   expect(await job.info()).toMatchObject({ state: "delayed", heldBy: "signal" });

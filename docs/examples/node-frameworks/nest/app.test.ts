@@ -5,7 +5,7 @@ import { AppModule, Mailer, UsersController } from "./app";
 
 test("signing up sends an email", async () => {
   const app = await Test.createTestingModule({ imports: [AppModule] }).compile();
-  const jobs = new TestClient(app.get(Holdfast), { strict: true });
+  const jobs = new TestClient(app.get(Holdfast));
   const send = jest.spyOn(app.get(Mailer), "send");
   await app.init();
   await app.get(UsersController).signUp("ada");

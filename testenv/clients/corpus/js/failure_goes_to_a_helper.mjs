@@ -8,16 +8,16 @@ import { createRequire } from "node:module";
 
 const source = `
 import { Holdfast, type Job } from "@holdfast-mq/client";
-declare function undo(failure: { succeeded: boolean; children: Record<string, Record<number, unknown>> }): void;
+declare function undo(failure: { seq: number; children: Record<string, Record<number, unknown>> }): void;
 export const task = new Holdfast().queue("ORDERS").task("undo", (order: number, job) => {
   if (job.failure) undo(job.failure);
-  return { ...job.failure!, order }.succeeded;
+  return { ...job.failure!, order }.seq;
 });
 declare module "@holdfast-mq/client" { interface Job { logger: { info(text: string): void } } }
 export function annotated(order: number, job: Job) {
   job.logger.info("undoing");
   if (job.failure) undo(job.failure);
-  return { ...job.failure!, order }.succeeded;
+  return { ...job.failure!, order }.seq;
 }
 `;
 writeFileSync("test.mts", source);

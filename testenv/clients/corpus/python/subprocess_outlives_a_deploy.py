@@ -1,4 +1,5 @@
-# A handler starts a long export, and then watches it. On request, the export continues while the worker is replaced.
+# A handler starts a long export, and then watches it. In a session of its own, the export continues
+# while the worker is replaced.
 # Output:
 # command: the export has finished
 # program: the export has finished
@@ -16,7 +17,7 @@ EXPORT = "touch started; for i in $(seq 2000); do if rm deployed 2>/dev/null; th
 
 @queue.task("export")
 def export() -> None:
-    subprocess.run(["sh", "-c", EXPORT])
+    subprocess.run(["sh", "-c", EXPORT], start_new_session=True)
 
 
 def wait_for(name: str) -> None:
@@ -43,7 +44,7 @@ def observe(case: str, command: list[str]) -> None:
 
 
 if __name__ == "__main__" and sys.argv[1:]:
-    queue.work(grace=0, kill_subprocesses=False)
+    queue.work(grace=0)
 elif __name__ == "__main__":
-    observe("command", ["holdfast-mq", Path(__file__).stem, "--grace", "0", "--no-kill-subprocesses"])
+    observe("command", ["holdfast-mq", Path(__file__).stem, "--grace", "0"])
     observe("program", [sys.executable, __file__, "work"])

@@ -59,5 +59,5 @@ if __name__ == "__main__" and sys.argv[1:]:
     queue.work(grace=0)
 elif __name__ == "__main__":
     observe("crash", ["holdfast-mq", Path(__file__).stem])
-    observe("command", ["holdfast-mq", Path(__file__).stem, "--grace", "0", "--kill-subprocesses"])
+    observe("command", ["holdfast-mq", Path(__file__).stem, "--grace", "0"])
     observe("program", [sys.executable, __file__, "work"])

@@ -252,7 +252,7 @@ export class Consumer {
 
   /** The number of jobs to lease beyond the slots. */
   get #extra(): number {
-    const allowed = this.#declared?.lease_ahead && this.#takesJobs && !this.#throttle;
+    const allowed = this.#takesJobs && !this.#throttle;
     return allowed ? this.#ahead.extraSlots(this.config.concurrency) : 0;
   }
 

@@ -9,14 +9,13 @@ export async function declare(config: ConsumerConfig, send: (request: object) =>
   const { tenantToken, service, timeouts, failureTasks, taskOptions } = config;
   const tasks = [...timeouts.keys()];
   const request = { tenant_token: tenantToken || undefined, service, tasks: service && tasks };
-  const declared = await send(request);
+  const declared = await send({ ...request, task_options: Object.fromEntries(taskOptions) });
   const known = new Map(Object.entries(declared.failure_tasks ?? {}));
   const changed = tasks.filter((task) => fingerprint(known.get(task)) !== fingerprint(failureTasks.get(task)));
-  if (changed.length === 0 && !declared.task_options) return declared;
+  if (changed.length === 0) return declared;
   const updated = await send({
     ...request,
     failure_tasks: Object.fromEntries(changed.map((task) => [task, failureTasks.get(task) ?? null])),
-    task_options: declared.task_options ? Object.fromEntries(taskOptions) : undefined,
   });
   return { ...updated, created: declared.created === true };
 }

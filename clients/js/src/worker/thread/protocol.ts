@@ -33,7 +33,6 @@ export interface ConsumerConfig {
   healthListen: string | undefined;
   keepHealthPort: boolean;
   exitOnHang: boolean;
-  killSubprocesses: boolean;
   earlierSubprocesses: number[];
   /** The worker's number in this process. */
   worker: number;

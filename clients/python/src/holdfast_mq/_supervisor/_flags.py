@@ -24,7 +24,6 @@ class Flags:
     max_memory: int | None = None
     max_draining: int | None = None
     health_listen: str | None = None
-    kill_subprocesses: bool = True
     reload: bool = False
     burst: bool = False
 
@@ -58,12 +57,6 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
         default=os.environ.get(ADDRESS_VARIABLE) or None,
         metavar="[HOST]:PORT",
         help=f"serve /readyz and /livez on this address (default: ${ADDRESS_VARIABLE})",
-    )
-    add(
-        "--kill-subprocesses",
-        action=argparse.BooleanOptionalAction,
-        default=True,
-        help="on Linux, end the subprocesses of a process that crashes or leaves handlers unfinished",
     )
     add = parser.add_mutually_exclusive_group().add_argument
     add("--reload", action="store_true", help="restart when a Python file changes, for development")

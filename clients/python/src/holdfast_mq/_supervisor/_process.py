@@ -25,7 +25,7 @@ PAUSE_TIME = 10.0  # how long a faulty process leaves jobs to its successor, sin
 
 def work_alone(engines: Sequence[Engine], flags: Flags) -> None:
     """Work in a process that has no supervisor."""
-    group = Group(engines, flags.health_listen, kill_subprocesses=flags.kill_subprocesses)
+    group = Group(engines, flags.health_listen)
     group.open()
     watches = _watch_for_idleness(engines, flags)
 
@@ -47,7 +47,7 @@ class WorkerProcess:
     """Works for a supervisor: reports its status, and stops when the supervisor asks or dies."""
 
     def __init__(self, engines: Sequence[Engine], flags: Flags, link: Link) -> None:
-        self._group = Group(engines, supervised=True, kill_subprocesses=flags.kill_subprocesses)
+        self._group = Group(engines, supervised=True)
         self._flags, self._link = flags, link
         self._limits = Limits(flags.max_jobs, flags.max_memory)
         for engine in engines:

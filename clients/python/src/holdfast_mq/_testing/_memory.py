@@ -18,7 +18,7 @@ from nats.aio.msg import Msg
 from .. import _codec
 from .._transport import _wire
 from .._transport._connection import Connection
-from .._transport._endings import SMALL_RESULT, UNREAD, UNREADABLE, describe_job, describe_put_off, split_success
+from .._transport._endings import UNREAD, UNREADABLE, describe_job, describe_put_off, split_success
 from .._transport._lease import CANCELLED, LEASE_LOST, Cause, Lease
 from .._transport._output_buffer import OUTPUT, is_accepted
 from .._transport._replies import TOO_LARGE
@@ -156,9 +156,9 @@ class Memory(Connection):
     stores_output = True
     parks_handlers = False
 
-    def __init__(self, strict: bool = False) -> None:
+    def __init__(self) -> None:
         super().__init__(Settings())
-        self.strict, self.connection = strict, self
+        self.connection = self
         self.schedules = MemorySchedules()
         self.jobs: list[Record] = []
         self._management = MemoryManagement(self.jobs, self.schedules, self.info, self._cancel_one, self._redrive)
@@ -228,7 +228,7 @@ class Memory(Connection):
 
     async def runnable(self, until: float) -> list[Record]:
         """Return the jobs that can run next, in order, and advance the clock to their time, but not past `until`."""
-        fires = self.strict and until < math.inf
+        fires = until < math.inf
         while True:
             for firing in self.schedules.fire(self.date(self.now)) if fires else ():
                 with contextlib.suppress(TenantFull):
@@ -318,8 +318,7 @@ class Memory(Connection):
         if job.ended:
             return CANCELLED
         success, result = split_success(body)
-        is_small = verb == b"+ACK" and not self._management.settings.has_large_results(job.scope[0])
-        if len(result) > (SMALL_RESULT if is_small else MAX_VALUE):
+        if len(result) > MAX_VALUE:
             return TOO_LARGE
         if lease.progress is not None:
             job.headers["Holdfast-Progress"] = lease.progress
@@ -404,7 +403,7 @@ class Memory(Connection):
         job.state, job.failures = "ready", job.failures + 1
         if (reason == "term" or job.failures >= policy["attempts"]) and not job.in_last_run:
             self._end(job, "dead", reason, keeps_work)
-        elif self.strict:
+        else:
             job.due = self._after(delay) if delay else self.now + min(policy["base"] << (job.failures - 1), policy["max"])
 
     def _append(self, job: Record, lease: Lease, request: bytes) -> bytes:

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 from ._memory_holds import MemoryHolds
 from ._memory_rules import Rejection, span
 from ._memory_schedules import MemorySchedules, StoredSchedule
-from ._memory_settings import MemorySettings
 from ._memory_tenants import MemoryTenants
 
 if TYPE_CHECKING:
@@ -32,7 +31,6 @@ class MemoryManagement:
     redrive: Callable[[list[Record], Json], Json]
     paused: dict[str, bool] = field(default_factory=dict)
     holds: MemoryHolds = field(default_factory=MemoryHolds)
-    settings: MemorySettings = field(default_factory=MemorySettings)
     tenants: MemoryTenants = field(default_factory=MemoryTenants)
 
     def answer(self, verb: str, queue: str, request: Json) -> Json:
@@ -48,7 +46,6 @@ class MemoryManagement:
                 self.paused[queue] = request.get("paused", self.paused.get(queue, False))
                 if request.get("paused") is False:
                     self.holds.lift(queue)
-                self.settings.apply(queue, request)
                 return {}
             case "SEARCH" | "BULK" if request.get("state") == "schedule" and "tenant" in request:
                 return self._erase_schedules(queue, request)

@@ -11,8 +11,8 @@ from ..errors import Interrupted
 
 HELD = b"X-Holdfast-Held: true\r\n"
 """Marks a -NAK that uses no attempt."""
-NO_FAILURE_JOB = b"X-Holdfast-No-Failure-Job: true\r\nX-Holdfast-Succeeded: true\r\n"
-"""Marks the +TERM of a job whose work must not be undone. Below feature level 16, only the second header has an effect."""
+NO_FAILURE_JOB = b"X-Holdfast-No-Failure-Job: true\r\n"
+"""Marks the +TERM of a job whose work must not be undone."""
 TRUNCATED = b"Holdfast-Result-Truncated: true\r\n"
 CAN_TRUNCATE = b"X-Holdfast-Can-Truncate: true\r\n"
 """Has the server reject a result above its limit, so that the worker can warn of it."""

@@ -60,7 +60,6 @@ class Layout:
     history: bool = False
     new_consumer: bool = False
     queue_created: str = ""
-    lease_ahead: bool = False
 
 
 @dataclass(frozen=True)
@@ -164,15 +163,11 @@ class Endpoint:
         body: dict[str, Any] = {"service": service, "tasks": list(tasks)} if service else {}
         if self._wanted_token:
             body["tenant_token"] = self._wanted_token
-        reply = await self.request("DECLARE", body, deadline=deadline)
+        options = {"task_options": handlers.options} if handlers and handlers.options else {}
+        reply = await self.request("DECLARE", body | options, deadline=deadline)
         declared = reply.get("failure_tasks") or {}
-        changes: dict[str, Any] = {}
         if changed := {name: wanted for name, wanted in tasks.items() if declared.get(name) != wanted}:
-            changes["failure_tasks"] = changed
-        if handlers and handlers.options and reply.get("task_options"):
-            changes["task_options"] = handlers.options
-        if changes:
-            await self.request("DECLARE", body | changes, deadline=deadline)
+            await self.request("DECLARE", body | {"failure_tasks": changed}, deadline=deadline)
         token = reply.get("tenant_token", 0)
         if self._wanted_token not in (None, token):
             raise InvalidError(
@@ -190,7 +185,6 @@ class Endpoint:
             history=bool(reply.get("history")),
             new_consumer=bool(reply.get("created")),
             queue_created=reply.get("queue_created", ""),
-            lease_ahead=bool(reply.get("lease_ahead")),
         )
 
     async def find_leftovers(self, service: str | None, tasks: list[str], schedules: list[str]) -> list[str]:

@@ -7,11 +7,9 @@ The jobs that were leased beyond the slots wait in `_ahead`.
 
 from __future__ import annotations
 
-import threading
 from typing import TYPE_CHECKING
 
 from .._transport._wire import Duration, seconds
-from ..errors import InvalidError
 from ._engine import Engine, ErrorHook, WorkerOptions, check_concurrency
 from ._group import Group
 from ._handler import Registry
@@ -30,9 +28,7 @@ class Worker:
     def __init__(self, queue: Registry, *, on_error: ErrorHook | None = None, **options: Unpack[WorkerOptions]) -> None:
         engine = Engine(queue, options, on_error=on_error)
         kept_probes = queue._probes if options.get("keep_health_port") else None
-        self._needs_process = options.get("kill_subprocesses", False)  # the default applies only where it can
-        kills = options.get("kill_subprocesses", True)
-        self._group = Group([engine], options.get("health_listen"), kept_probes, kill_subprocesses=kills)
+        self._group = Group([engine], options.get("health_listen"), kept_probes)
         self._leases = engine.leases
 
     @property
@@ -58,12 +54,9 @@ class Worker:
 
         In the main thread, it raises HoldfastError if handlers that ignore their timeouts keep the worker from all work.
         """
-        if threading.current_thread() is not threading.main_thread():
-            self._check_background_options()
         self._group.run()
 
     def __enter__(self) -> Worker:
-        self._check_background_options()
         self._group.open()
         self._group.start()
         return self
@@ -73,7 +66,6 @@ class Worker:
         self._group.close()
 
     async def __aenter__(self) -> Worker:
-        self._check_background_options()
         await self._group.aopen()
         self._group.start()
         return self
@@ -81,7 +73,3 @@ class Worker:
     async def __aexit__(self, *_: object) -> None:
         self.stop()
         await self._group.aclose()
-
-    def _check_background_options(self) -> None:
-        if self._needs_process:
-            raise InvalidError("kill_subprocesses needs a worker that owns its process; use queue.work() in the main thread")

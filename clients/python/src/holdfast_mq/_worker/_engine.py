@@ -57,8 +57,6 @@ class WorkerOptions(TypedDict, total=False):
     """Serve /readyz and /livez on this HOST:PORT or :PORT. The workers of a process can share one address."""
     keep_health_port: bool
     """After a stop without an error, stay live there until the next worker starts or the client is closed."""
-    kill_subprocesses: bool
-    """On Linux, if `work` leaves handlers unfinished, kill at the exit the subprocesses that started after it."""
 
 
 def check_concurrency(jobs: int) -> int:

@@ -31,14 +31,12 @@ class Group:
         kept_probes: KeptProbes | None = None,
         *,
         supervised: bool = False,
-        kill_subprocesses: bool = True,
     ) -> None:
         self.engines, self.supervised = engines, supervised
         self._address, self._kept_probes = health_listen, kept_probes
-        self._kill_subprocesses = kill_subprocesses
         self.signals: StopSignals | None = None
         self.mark: int | None = None
-        """The mark of the subprocesses, if the workers run in the main thread and may end them."""
+        """The mark of the subprocesses, if the workers run in the main thread."""
         self._drained = math.inf
         self._hooks: Hooks | None = None  # set from the end of the start hooks until the stop hooks
         self._probe = contextlib.ExitStack()
@@ -102,7 +100,7 @@ class Group:
         self.open()
         owns_process = threading.current_thread() is threading.main_thread()
         may_exit = owns_process and not self.supervised
-        self.mark = _subprocesses.mark() if owns_process and self._kill_subprocesses else None
+        self.mark = _subprocesses.mark() if owns_process else None
         self.signals = StopSignals(self.stop, lambda: self.stop(0), self.grace_end)
         with self.signals:
             poll()

@@ -264,8 +264,7 @@ class LeaseLoop:
         return min(jobs, self._runner.capacity()) if self._runner else jobs
 
     def _demand(self) -> tuple[int, bool]:
-        layout = self._pulls.layout
-        extra = self._ahead.extra_slots(self.concurrency) if self._may_lease_ahead and layout and layout.lease_ahead else 0
+        extra = self._ahead.extra_slots(self.concurrency) if self._may_lease_ahead else 0
         if not self._takes_jobs or self._unanswered > max(4 * (self.concurrency + extra), 256):
             return 0, False
         return self._within_capacity(self._free_slots() + extra) - len(self._ahead.waiting), extra > 0

@@ -30,7 +30,7 @@ from .._workflow._children import Children
 from .._workflow._failures import describe, follows_failed_step, follows_lost_result, is_permanent, message_of
 from .._workflow._holds import ahold, hold
 from .._workflow._journal_link import FAILURE, JOURNAL, JournalLink
-from .._workflow._retries import DEFAULT_HOLD, delay_of, is_held, uses_no_attempt
+from .._workflow._retries import delay_of, is_held
 from .._workflow._workflow_run import WorkflowRun
 from ..errors import Interrupted, InvalidError, PermanentError, Snooze
 from . import _loop
@@ -42,8 +42,6 @@ class Ending(NamedTuple):
     headers: bytes = b""
     error: BaseException | None = None
     """Set if the attempt has failed, or the job is `Unreadable`."""
-    postponed_by: BaseException | None = None
-    """The error of a retry with `uses_attempt=False`."""
 
     @property
     def size(self) -> int:
@@ -76,7 +74,7 @@ def run(job: Run) -> Ending:
     outer = current_run.set(job)
     ending = _run_handler(job)
     current_run.reset(outer)
-    if error := ending.error or ending.postponed_by:
+    if error := ending.error:
         hold(job._channel, job._lease, error)
     if buffer := _excess_output(job, ending):
         _io.call(buffer.make_room(ending.size))
@@ -90,7 +88,7 @@ async def arun(job: Run) -> Ending:
     ending = await _arun_handler(job)
     if current_run.get() is job:  # the garbage collector closes an abandoned coroutine in any context
         current_run.set(outer)
-    if error := ending.error or ending.postponed_by:
+    if error := ending.error:
         with contextlib.suppress(asyncio.CancelledError):  # the outcome stands
             await ahold(job._channel, job._lease, error)
     if buffer := _excess_output(job, ending):
@@ -256,8 +254,6 @@ def _failed(job: Run, error: BaseException) -> Ending:
         if isinstance(error, Snooze):
             return Ending(f"+SNOOZE {duration(or_now(error.delay))}".encode())
         delay = delay_of(error)
-        if uses_no_attempt(error) and not is_held(error):
-            return Ending(f"+SNOOZE {duration(delay or DEFAULT_HOLD)}".encode(), postponed_by=error)
         headers = "" if delay is None else f"Holdfast-Retry-After: {duration(delay)}\r\n"
     except InvalidError as invalid:
         error, headers = invalid, ""

@@ -156,10 +156,7 @@ class JournalLink:
             elif entry.state != "done" or entry.is_failure:  # else its results are gone, and it stays None
                 children[entry.name] = done  # a settled map also keeps its list of failures in the steps
         state, reason, error = (job.get(name, "") for name in ("state", "reason", "error"))
-        seq = job["seq"]
-        return Failure(
-            job["task"], seq, job.get("id") or None, state, reason, error, steps, children, bool(job.get("succeeded"))
-        )
+        return Failure(job["task"], job["seq"], job.get("id") or None, state, reason, error, steps, children)
 
     async def _failed_children(self, journal: Journal, entry: Entry) -> list[dict[str, Any]]:
         """Like `results`, for a map of the failed job. It needs no permission beyond the ack subject."""

@@ -26,25 +26,19 @@ def find_hold(error: BaseException) -> RetryAfter | None:
     return error if isinstance(error, RetryAfter) and error._holdfast_hold else None
 
 
-def uses_no_attempt(error: BaseException) -> bool:
-    if type(error) is ExceptionGroup:
-        return all(map(uses_no_attempt, error.exceptions))
-    return is_held(error) or (isinstance(error, RetryAfter) and error._holdfast_uses_attempt is False)
-
-
 def is_held(error: BaseException) -> bool:
-    """Report whether an error uses no attempt only within the bound of holds."""
+    """Report whether an error is a hold that uses no attempt."""
     if type(error) is ExceptionGroup:
-        return uses_no_attempt(error) and any(map(is_held, error.exceptions))
-    return isinstance(error, RetryAfter) and bool(error._holdfast_hold) and error._holdfast_uses_attempt is None
+        return all(map(is_held, error.exceptions))
+    return isinstance(error, RetryAfter) and bool(error._holdfast_hold) and not error._holdfast_uses_attempt
 
 
 def delay_of(error: BaseException) -> float | None:
     """Return the seconds until the retry, or None if the usual backoff applies."""
     if not isinstance(error, RetryAfter):
-        delays = map(delay_of, getattr(error, "exceptions", ())) if uses_no_attempt(error) else ()
+        delays = map(delay_of, getattr(error, "exceptions", ())) if is_held(error) else ()
         return max(filter(None, delays), default=None)
-    if not error._holdfast_hold and error._holdfast_uses_attempt is not False:
+    if not error._holdfast_hold:
         return seconds(or_now(error.delay))
     delay = _upstream_seconds(error.delay)
     return min(max(delay, 0.001), _MAX_DELAY) if 0 < delay < math.inf else None

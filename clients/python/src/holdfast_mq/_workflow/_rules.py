@@ -30,7 +30,7 @@ from ._failures import describe, failed_steps, follows_failed_step, is_permanent
 from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
 from ._journal_link import BatchChanged, JournalLink, TooManyEntries
-from ._retries import MAX_HELD_TIME, delay_of, is_held, uses_no_attempt
+from ._retries import MAX_HELD_TIME, delay_of, is_held
 
 MAX_ESCAPED = 256
 """The most names in an entry of the kind escaped."""
@@ -680,8 +680,6 @@ def _failed_try(step: Step, error: BaseException, previous: Entry, policy: dict[
         due = previous.head.get("until", (previous.time or 0) + previous.head.get("ms", 0))
         is_last = since is not None and due - since >= MAX_HELD_TIME and 0 < policy["attempts"] <= held
         text += "\nThe step has been held for 3 days." if is_last else ""
-    elif uses_no_attempt(error):
-        held, since, is_last = held + 1, None, False
     else:
         tries += 1
         is_last = 0 < policy["attempts"] <= tries

@@ -91,7 +91,7 @@ class Feed:
         self._held: set[Lease] = set()
         self._release_due = False
         self._finishing: set[concurrent.futures.Future[None]] = set()
-        handlers = Handlers({})  # the server then delivers jobs with a journal, which older workers would misread
+        handlers = Handlers({})  # the server then delivers jobs with a journal too
         self.leases = LeaseLoop(
             endpoint, self._receive, self._report, concurrency=prefetch.limit, handlers=handlers, runner=self
         )

@@ -12,7 +12,6 @@ from kombu import Connection
 from kombu.utils.compat import detect_environment
 from kombu.utils.url import parse_url
 
-from .._runtime._environment import check_variables
 from .._runtime._io import log, warn_once
 from .._transport import _wire
 from .._transport._settings import Settings
@@ -92,10 +91,6 @@ def has_redis_priorities(options: dict[str, Any]) -> bool:
 
 
 def check_environment() -> None:
-    try:
-        check_variables()
-    except InvalidError as error:
-        raise ImproperlyConfigured(str(error)) from None
     if detect_environment() == "eventlet":
         raise ImproperlyConfigured(
             "holdfast:// does not work with eventlet, because it needs a real thread to renew leases; "

@@ -25,7 +25,6 @@ from .. import _task
 from .._client import Holdfast, Queue
 from .._handle import Info, Omitted, to_info
 from .._options import to_headers
-from .._runtime._environment import check_variables
 from .._transport._wire import queue_for
 from ..errors import InvalidError, NoQueueError, ResultLostError, UnknownJobError
 from ._unsent import Enqueue, Unsent
@@ -58,7 +57,6 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
         self._database = self.options.get("database", DEFAULT_DB_ALIAS)
         self._job_options = {name: self.options.get(name) for name in _JOB_OPTIONS}
         try:
-            check_variables()
             to_headers(self._job_options)
             if type(self._max_attempts) is not int or not 1 <= self._max_attempts <= 10000:
                 raise InvalidError(f"max_attempts must be 1 to 10000, not {self._max_attempts!r}")

@@ -24,7 +24,7 @@ from .._worker._engine import Engine, WorkerOptions
 from .._worker._hooks import Hook, Hooks, check_hook
 from .._worker._run import Ended, Ending, NotDeployed, succeeded
 from .._workflow._failures import describe, message_of
-from .._workflow._retries import uses_no_attempt
+from .._workflow._retries import is_held
 from ..errors import InvalidError, JobCancelledError, PermanentError
 from ._backend import HoldfastBackend, _error
 
@@ -79,7 +79,7 @@ class Runner:
         except BaseException as error:
             if isinstance(error, Ended) or (lease.cause and isinstance(error, asyncio.CancelledError)):
                 raise
-            if job._needs_workflow or uses_no_attempt(error):
+            if job._needs_workflow or is_held(error):
                 raise
             if _is_unknown_argument(error, task.func, args, result.kwargs):
                 raise NotDeployed(f"in this worker, {task.module_path} lacks a parameter: {error}", _FAIL) from None

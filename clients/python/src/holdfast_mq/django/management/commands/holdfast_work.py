@@ -9,7 +9,6 @@ from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, task_backends
 
-from ...._runtime._environment import check_variables
 from ...._runtime._handlers import has_destination
 from ...._runtime._io import log
 from ...._supervisor._flags import Flags, add_flags
@@ -38,10 +37,6 @@ class Command(BaseCommand):  # type: ignore[misc]
         super().run_from_argv(argv)
 
     def handle(self, queues: list[str], backend: str, **options: Any) -> None:
-        try:
-            check_variables()
-        except HoldfastError as error:
-            raise CommandError(str(error)) from None
         if backend not in task_backends or not isinstance(chosen := task_backends[backend], HoldfastBackend):
             raise CommandError(f'set TASKS["{backend}"]["BACKEND"] to "holdfast_mq.django.HoldfastBackend"')
         if not (names := sorted(set(queues) or chosen.queues)):
