@@ -1,18 +1,14 @@
 """The questions of workflows, as those who answer them see them."""
 
-from __future__ import annotations
-
 import base64
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from . import _codec
 from .errors import InvalidError, RejectedError
-
-if TYPE_CHECKING:
-    from ._links import LinkSigner
-    from ._manage import Management
+lazy from ._links import LinkSigner
+lazy from ._manage import Management
 
 AnswerOutcome = Literal["stored", "duplicate", "closed"]
 _LONGEST_WAIT = timedelta(days=366)

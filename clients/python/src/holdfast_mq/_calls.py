@@ -1,7 +1,5 @@
 """Values of durable calls that applications get. They are defined here because their pickles name this module."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from .errors import JobFailedError, StepFailedError

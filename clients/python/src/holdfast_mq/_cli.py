@@ -1,7 +1,5 @@
 """The command `holdfast-mq`, which runs the tasks of modules in supervised processes."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import importlib.util

@@ -1,7 +1,5 @@
 """The client and its queues."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import concurrent.futures
@@ -13,7 +11,7 @@ import secrets
 import weakref
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, Literal, Protocol, overload
+from typing import Any, ClassVar, Concatenate, Literal, Protocol, Unpack, overload
 
 from . import _codec
 from ._codec._changes import Guard
@@ -38,11 +36,7 @@ from ._worker._health import KeptProbes
 from ._worker._hooks import Hook, Hooks, check_hook
 from ._workflow._workflow_options import WorkflowOptions
 from .errors import HoldfastError, InvalidError
-
-if TYPE_CHECKING:
-    from typing import Unpack
-
-    from ._testing._memory import Memory
+lazy from ._testing._memory import Memory
 
 _ErrorHook = Callable[[BaseException, Job | None], object]
 MAX_DECLARED = 1000  # the server checks no more schedules against a worker's code

@@ -1,7 +1,5 @@
 """Gives the running job to code that has no parameter for it."""
 
-from __future__ import annotations
-
 import logging
 
 from ._job import Job

@@ -1,7 +1,5 @@
 """Reads the output of a job, page by page."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterable

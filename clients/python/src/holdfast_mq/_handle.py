@@ -1,7 +1,5 @@
 """Reads and controls stored jobs."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib
@@ -11,7 +9,7 @@ import secrets
 from collections.abc import AsyncGenerator, Generator, Iterable
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from typing import Any, Generic, TypeVar, cast
 
 from . import _codec
 from ._codec import Reader
@@ -33,9 +31,7 @@ from .errors import (
     UnconfirmedError,
     UnknownJobError,
 )
-
-if TYPE_CHECKING:
-    from ._client import Queue
+lazy from ._client import Queue
 
 R_co = TypeVar("R_co", covariant=True)
 ANY_TENANT: Any = ...

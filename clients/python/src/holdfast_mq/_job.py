@@ -1,7 +1,5 @@
 """The running job, as its handler sees it."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect
@@ -10,7 +8,7 @@ import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Literal, NoReturn, cast, overload
+from typing import Any, Literal, NoReturn, cast, overload
 
 from . import _codec
 from ._ask import Ask
@@ -24,10 +22,7 @@ from ._worker._log_arguments import join_line, progress_line, read_level
 from ._workflow._calls import QUARANTINED, Durable, Map, Question, Restart, Step, Wait
 from ._workflow._journal import Entry
 from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError, ResultLostError
-
-if TYPE_CHECKING:
-    from ._task import Call, Task
-
+lazy from ._task import Call, Task
 
 MAX_WAIT = 366 * 86_400_000
 _METHODS = {"signal": "wait_for", "any": "wait_for_any"}  # the kinds of calls that are not named like their methods

@@ -1,7 +1,5 @@
 """Values of a workflow's run that applications get. They are defined here because their pickles name this module."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -1,12 +1,10 @@
 """The calls with which an application manages a queue."""
 
-from __future__ import annotations
-
 import abc
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass, fields
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict
+from typing import Any, Literal, NamedTuple, TypedDict, Unpack
 
 from . import _codec
 from ._ask import AnswerOutcome, Ask, answer_request, asks_of, send_answer
@@ -19,22 +17,12 @@ from ._transport._redrive import log_warnings, request_fields
 from ._transport._wire import Duration, retention
 from .errors import InvalidError, NoQueueError
 
-if TYPE_CHECKING:
-    from typing import Unpack
-
 Json = dict[str, Any]
 StoredState = Literal["blocked", "waiting", "delayed", "ready", "running", "dead"]
 State = Literal[StoredState, "done", "cancelled"]
 LONG = 60.0  # how long a request may take that changes many jobs
 PAGE = 256
-
-
-class _Omitted:
-    def __repr__(self) -> str:
-        return "..."
-
-
-_OMITTED: Any = _Omitted()
+_OMITTED: Any = sentinel("_OMITTED", repr="...")
 
 
 class QueueSettings(TypedDict, total=False):

@@ -1,7 +1,5 @@
 """The options of a job, and the headers that they become."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,12 +1,10 @@
 """Tasks, and their calls with arguments."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
+from typing import Any, Generic, ParamSpec, TypeVar, Unpack
 
 from . import _codec
 from ._codec._changes import Guard
@@ -19,11 +17,7 @@ from ._transport._endpoint import NO_TENANT
 from ._transport._wire import check_token
 from ._worker._handler import DECLARED_HEADERS, Handler
 from .errors import InvalidError
-
-if TYPE_CHECKING:
-    from typing import Unpack
-
-    from ._client import Queue
+lazy from ._client import Queue
 
 P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)

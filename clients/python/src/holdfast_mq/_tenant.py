@@ -1,10 +1,8 @@
 """The calls with which an application manages one tenant of a queue."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal, TypedDict
+from typing import Any, Literal, TypedDict, Unpack
 
 from ._manage import _OMITTED, LONG, Json, Management, Redriven, _configure, _redrive, _request, _search
 from ._runtime import _clock as time
@@ -12,9 +10,6 @@ from ._runtime import _io
 from ._task import Task
 from ._transport._redrive import request_fields
 from .errors import InvalidError, RejectedError
-
-if TYPE_CHECKING:
-    from typing import Unpack
 
 Limit = int | Literal["unlimited"] | None
 

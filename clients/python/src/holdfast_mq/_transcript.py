@@ -1,7 +1,5 @@
 """The events of a job's output, and the lines that they add up to."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Literal
 

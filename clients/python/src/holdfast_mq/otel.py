@@ -1,7 +1,5 @@
 """OpenTelemetry tracing: `Holdfast(middleware=[Tracing()])`. It needs the extra `holdfast-mq[otel]`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -3,8 +3,6 @@
 With pytest, the fixture `holdfast` is an active `TestClient`, and `holdfast_node` is an active `TestNode`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib

@@ -3,8 +3,6 @@
 The sender of a value decodes its own JSON and compares the two, and its task's `Guard` decides about the changes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import functools

@@ -1,7 +1,5 @@
 """The ways in which a value can change on its way through JSON, and which of them its sender accepts."""
 
-from __future__ import annotations
-
 import enum
 import reprlib
 from collections import deque

@@ -1,7 +1,5 @@
 """Finds the return type of a generic function from the classes among its arguments, as in `parse(format=Invoice)`."""
 
-from __future__ import annotations
-
 import types
 import typing
 from collections.abc import Iterator

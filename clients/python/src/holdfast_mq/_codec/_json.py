@@ -1,7 +1,5 @@
 """The JSON form of Python values, which does not depend on annotations."""
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import enum

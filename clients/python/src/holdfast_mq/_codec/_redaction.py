@@ -1,7 +1,5 @@
 """Decides which of an error's fields may be stored. The other libraries have the same rules and the same test cases."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Literal, NamedTuple
 

@@ -1,7 +1,5 @@
 """One shape per kind of annotation. A shape decodes parsed JSON, and compares the result with the value that was sent."""
 
-from __future__ import annotations
-
 import base64
 import collections
 import contextlib

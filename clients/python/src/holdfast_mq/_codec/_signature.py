@@ -1,7 +1,5 @@
 """The arguments and the result of a task's function, as JSON."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Callable

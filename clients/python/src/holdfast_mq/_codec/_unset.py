@@ -1,7 +1,5 @@
 """Keeps the unset fields of Pydantic models unset, so that a receiver can apply a model with `exclude_unset`."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 import typing

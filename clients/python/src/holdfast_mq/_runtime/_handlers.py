@@ -1,7 +1,5 @@
 """Keeps the default output of `logging`, which an application would lose by adding a handler that only takes copies."""
 
-from __future__ import annotations
-
 import logging
 
 

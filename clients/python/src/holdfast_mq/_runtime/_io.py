@@ -1,7 +1,5 @@
 """The thread whose event loop runs every connection of this process. It never runs the application's code."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

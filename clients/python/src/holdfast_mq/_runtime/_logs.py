@@ -1,7 +1,5 @@
 """Keeps the text of users from acting on a terminal, or from passing for a line of the log."""
 
-from __future__ import annotations
-
 import logging
 import re
 

@@ -1,7 +1,5 @@
 """Masks the secrets in errors and log lines. The other libraries have the same rules and the same test cases."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

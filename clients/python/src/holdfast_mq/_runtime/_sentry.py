@@ -1,7 +1,5 @@
 """Reports failures to Sentry, if the application has initialised its SDK."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -4,8 +4,6 @@ A loop needs a thread of the operating system. Otherwise all greenlets would cou
 rejects, and one that computes would stop the renewal of leases.
 """
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import atexit

@@ -1,7 +1,5 @@
 """Finds out when workers with --burst have run out of jobs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """The flags that `holdfast-mq` and Django's `holdfast_work` share."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

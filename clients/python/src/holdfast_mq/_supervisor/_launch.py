@@ -1,7 +1,5 @@
 """Repeats the command as it was given, so that its wrappers apply to the worker processes and not to the supervisor."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """A worker process sends its status to the supervisor, and gets orders: a grace period in which to stop, or a word."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

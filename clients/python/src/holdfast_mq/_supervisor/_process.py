@@ -1,7 +1,5 @@
 """A worker process of `holdfast-mq` or of Django's `holdfast_work`."""
 
-from __future__ import annotations
-
 import math
 import os
 import signal

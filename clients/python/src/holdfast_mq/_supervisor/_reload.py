@@ -1,7 +1,5 @@
 """Finds the source files that have changed, for --reload. Polling also works on the mounted volumes of containers."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 import os

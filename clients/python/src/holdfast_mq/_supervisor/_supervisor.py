@@ -1,7 +1,5 @@
 """Starts worker processes, replaces those that die or wear out, and serves their health. It runs no application code."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import math

@@ -1,7 +1,5 @@
 """The test client's stand-in for a server. It keeps jobs in memory, has a virtual clock, and runs on the loop of `_io`."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """The asks of one job in the test client. Times are in milliseconds."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable

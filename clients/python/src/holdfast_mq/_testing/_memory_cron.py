@@ -1,7 +1,5 @@
 """The server's patterns of schedules, for the test client."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The holds in the test client's server."""
 
-from __future__ import annotations
-
 from .._transport._wire import milliseconds
 
 MAX_HOLD = 3_600_000

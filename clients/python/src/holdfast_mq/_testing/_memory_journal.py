@@ -1,7 +1,5 @@
 """The journal, the mailbox and the waits of one job in the test client. Times are in milliseconds."""
 
-from __future__ import annotations
-
 import base64
 import itertools
 import json

@@ -1,20 +1,16 @@
 """The test client's answers to the requests of `_manage`."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ._memory_holds import MemoryHolds
 from ._memory_rules import Rejection, span
 from ._memory_schedules import MemorySchedules, StoredSchedule
 from ._memory_tenants import MemoryTenants
-
-if TYPE_CHECKING:
-    from ._memory import Record
+lazy from ._memory import Record
 
 Json = dict[str, Any]
 VERBS = ("CONFIGURE", "LIST", "SEARCH", "BULK", "REDRIVE")

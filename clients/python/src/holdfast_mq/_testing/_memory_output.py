@@ -1,7 +1,5 @@
 """The output of one job in the test client. It keeps every line."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

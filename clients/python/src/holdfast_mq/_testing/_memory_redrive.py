@@ -1,17 +1,13 @@
 """The test client's redrive, which brings a dead job back together with the relatives that it needs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._transport._redrive import SKIP_CAUSES
 from .._workflow._journal import Entry, Journal
-
-if TYPE_CHECKING:
-    from ._memory import Record
+lazy from ._memory import Record
 
 
 @dataclass

@@ -1,7 +1,5 @@
 """The server's checks of a job, for the test client. The shared suite compares the two."""
 
-from __future__ import annotations
-
 import math
 import re
 import time

@@ -1,7 +1,5 @@
 """The schedules of the test client."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,16 +1,12 @@
 """The settings of the test client's tenants. It applies only pauses and the limits of stored jobs."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._transport._endpoint import FROM_HANDLER
 from ._memory_rules import Rejection
-
-if TYPE_CHECKING:
-    from ._memory import Record
+lazy from ._memory import Record
 
 Json = dict[str, Any]
 Scope = tuple[str, str]

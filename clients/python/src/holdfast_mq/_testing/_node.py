@@ -1,7 +1,5 @@
 """Runs `holdfast dev` for a test."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 import json

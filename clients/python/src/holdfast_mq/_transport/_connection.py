@@ -1,7 +1,5 @@
 """A NATS connection that reconnects for ever and buffers nothing. Its methods run on the loop of `_io`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -4,8 +4,6 @@ Passing a request to the loop's thread and back takes about as long as a nearby 
 only serves such a series, so an ordinary process has one connection. It makes first tries, and leaves repeats to the loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -1,7 +1,5 @@
 """The replies that finish a job or put it off, and the log lines about them."""
 
-from __future__ import annotations
-
 import json
 
 from .._runtime._io import log

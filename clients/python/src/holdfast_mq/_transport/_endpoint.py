@@ -1,7 +1,5 @@
 """The subjects and the requests of one queue. Coroutines run on the loop of `_io`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """One delivery of a job, and the reasons for which its handler must stop."""
 
-from __future__ import annotations
-
 import enum
 import math
 from collections.abc import Callable

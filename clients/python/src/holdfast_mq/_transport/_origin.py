@@ -1,7 +1,5 @@
 """Ties a job's sequence to its queue, because a later queue of the same name gives that sequence to another job."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 

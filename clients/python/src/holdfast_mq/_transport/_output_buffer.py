@@ -3,8 +3,6 @@
 Any thread may add lines. The coroutines run on the loop of `_io`.
 """
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import base64

@@ -1,7 +1,5 @@
 """Stores jobs once, in coalesced messages. Its coroutines run on the loop of `_io`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import copy

@@ -1,7 +1,5 @@
 """Redrives one dead job. It runs on the loop of `_io`."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from typing import Any

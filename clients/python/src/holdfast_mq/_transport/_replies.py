@@ -1,7 +1,5 @@
 """Sends a worker's replies in coalesced messages. It runs on the loop of `_io`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence

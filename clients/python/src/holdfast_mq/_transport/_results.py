@@ -1,7 +1,5 @@
 """Turns the server's description of an ended job into its result or its error."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The addresses that a connection tries, and why they failed."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import random

@@ -1,7 +1,5 @@
 """One socket to one server. This is the only module that depends on the internals of nats-py."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import copy

@@ -1,7 +1,5 @@
 """The options of a connection."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

@@ -1,7 +1,5 @@
 """Remembers what a client has set up in a queue, so that its worker can warn when that is gone."""
 
-from __future__ import annotations
-
 from typing import Any
 
 MAX_SCHEDULES = 1000

@@ -4,8 +4,6 @@ A request has *arrived* when the server has answered it, a later request or a la
 so a request that is still on its way is never repeated.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import deque

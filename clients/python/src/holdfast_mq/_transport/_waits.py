@@ -1,7 +1,5 @@
 """Lets the waits for many jobs of a queue share requests. Everything runs on the loop of `_io`."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

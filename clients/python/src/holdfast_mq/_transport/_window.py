@@ -1,7 +1,5 @@
 """Bounds the bytes that are on their way to the server, so that a renewal or a ping never waits long behind them."""
 
-from __future__ import annotations
-
 import asyncio
 
 MIN_SIZE = 64 << 10

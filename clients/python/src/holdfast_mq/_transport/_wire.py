@@ -1,7 +1,5 @@
 """The encodings of the protocol: coalesced messages, headers, names and durations."""
 
-from __future__ import annotations
-
 import functools
 import re
 import struct

@@ -5,17 +5,12 @@ passes each to a thread or to the event loop of `_loop`. There `_run` calls the 
 The jobs that were leased beyond the slots wait in `_ahead`.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from typing import Unpack
 
 from .._transport._wire import Duration, seconds
 from ._engine import Engine, ErrorHook, WorkerOptions, check_concurrency
 from ._group import Group
 from ._handler import Registry
-
-if TYPE_CHECKING:
-    from typing import Unpack
 
 
 class Worker:

@@ -4,8 +4,6 @@ The server decides which jobs may wait in a worker, and protects their attempts 
 loop of `_io`, so a busy handler does not keep the waiting jobs from other workers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import deque

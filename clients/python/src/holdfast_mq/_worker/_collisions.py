@@ -1,7 +1,5 @@
 """Keeps the workers of Celery and those of this library, including Django's, from failing each other's jobs."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The context variables with which each run starts."""
 
-from __future__ import annotations
-
 import contextvars
 
 from .._runtime import _io

@@ -1,7 +1,5 @@
 """Hands the leased jobs of one queue to threads and to an event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib

@@ -1,7 +1,5 @@
 """Ends the process after its workers have stopped, once the application's threads have had time for pending work."""
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import os

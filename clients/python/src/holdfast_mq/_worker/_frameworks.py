@@ -1,7 +1,5 @@
 """Prepares each run for the frameworks that a worker's process uses."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 

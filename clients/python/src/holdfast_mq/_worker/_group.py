@@ -1,7 +1,5 @@
 """The life of workers in a process: their hooks, their probe, and their shutdown."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib

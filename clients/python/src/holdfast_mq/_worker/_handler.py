@@ -1,7 +1,5 @@
 """Queues, tasks and jobs as a worker sees them. The public classes `Queue`, `Task` and `Job` add the application's side."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Mapping, Sequence

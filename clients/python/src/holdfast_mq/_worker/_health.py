@@ -1,7 +1,5 @@
 """Readiness and liveness, and the HTTP probe that serves them."""
 
-from __future__ import annotations
-
 import os
 import socket
 import socketserver

@@ -1,7 +1,5 @@
 """The application's functions that run before a process takes jobs, and after its last job."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterable

@@ -1,7 +1,5 @@
 """Holds a worker's leases from delivery to confirmed outcome. It knows nothing of tasks, and runs on the loop of `_io`."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import deque

@@ -1,7 +1,5 @@
 """The limits after which a worker process is replaced."""
 
-from __future__ import annotations
-
 import mmap
 import sys
 

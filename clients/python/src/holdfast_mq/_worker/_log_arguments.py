@@ -1,7 +1,5 @@
 """Reads the arguments of `job.log` and `job.set_progress`. It accepts anything, because an error would repeat the job."""
 
-from __future__ import annotations
-
 import json
 import logging
 import re

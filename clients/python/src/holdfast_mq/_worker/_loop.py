@@ -1,7 +1,5 @@
 """The event loop of `async def` handlers, and the protection of its jobs from a handler that blocks it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars

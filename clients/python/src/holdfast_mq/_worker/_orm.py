@@ -1,7 +1,5 @@
 """Lets tasks use Django's ORM. Unlike the package `django`, this works before Django 6, and without Django."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 import os

@@ -1,7 +1,5 @@
 """Turns a handler's calls of `emit` and `log` into lines, each with its scope. Any thread may call it."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import itertools

@@ -1,7 +1,5 @@
 """Keeps pulls open for a worker's free slots. It runs on the loop of `_io`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -1,7 +1,5 @@
 """Runs a handler, and turns the way it ends into a reply. Workers and the test client share it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

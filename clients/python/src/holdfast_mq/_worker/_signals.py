@@ -1,7 +1,5 @@
 """The signals that stop a process whose main thread runs workers, and those of the processes that handlers fork."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

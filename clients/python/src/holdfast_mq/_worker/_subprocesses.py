@@ -5,8 +5,6 @@ So the worker marks itself with a value of RLIMIT_LOCKS, which Linux ignores. Ev
 environment of its own, and keeps it after the death of its parent.
 """
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Finds out what the asyncio tasks of a handler are doing. This is the only module that reads asyncio's internals."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Keeps the journals of suspended jobs, so that a job's next run in this process reads only the new entries."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import os

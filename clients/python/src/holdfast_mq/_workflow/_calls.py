@@ -1,7 +1,5 @@
 """A handler's durable calls, each with the conversion of its value to and from a saved entry."""
 
-from __future__ import annotations
-
 import base64
 import inspect
 import warnings

@@ -1,7 +1,5 @@
 """Sends the replies of a job that is still running. It runs on the loop of `_io`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Enqueues the children of a map."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterable, Iterator
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """Classifies and describes the errors of handlers and steps."""
 
-from __future__ import annotations
-
 import traceback
 
 from .._runtime._secrets import Mask

@@ -1,7 +1,5 @@
 """Reads the fields of an exception, and tells the application's exceptions from those of its dependencies."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import inspect

@@ -3,8 +3,6 @@
 A hold has a reply of its own, because the pull for that slot could overtake the job's outcome.
 """
 
-from __future__ import annotations
-
 from .._runtime import _io
 from .._transport._lease import Lease
 from .._transport._wire import duration

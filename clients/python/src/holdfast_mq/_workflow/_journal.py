@@ -1,7 +1,5 @@
 """The entries of a workflow's journal, which all libraries write alike, and the state that they add up to."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The replies of a workflow's run, over the channel of a worker or of the test client. Any event loop can use it."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

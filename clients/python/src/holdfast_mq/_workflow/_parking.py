@@ -1,7 +1,5 @@
 """Keeps the handlers that seemed busy when their jobs were suspended, so that they can finish their work without a slot."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -3,8 +3,6 @@
 The executor has no API for that. If its internals change, a thread counts as one branch.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 import threading

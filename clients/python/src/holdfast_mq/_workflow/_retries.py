@@ -1,7 +1,5 @@
 """Reads the delay of a `RetryAfter`. The delay of a hold usually comes from an upstream's reply, so any value must work."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import time

@@ -3,8 +3,6 @@
 It does no I/O and calls no handler. Unless they say otherwise, its methods are called on one event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import heapq

@@ -1,7 +1,5 @@
 """Tells a line of output which step has emitted it."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 
 from .._transport._lease import Lease

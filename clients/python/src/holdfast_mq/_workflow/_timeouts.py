@@ -1,7 +1,5 @@
 """Limits the time of one try of a step."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextvars

@@ -1,7 +1,5 @@
 """Connects the threads and asyncio tasks of a workflow's handler to the rules in `_rules`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars

@@ -1,7 +1,5 @@
 """Asks for the approval of an agent's tool calls."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Saves the changes that a step makes to an agent's context, and repeats them when the step replays."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 from collections import deque

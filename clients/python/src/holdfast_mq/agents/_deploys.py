@@ -1,7 +1,5 @@
 """Finds what earlier runs did with the tool calls of the model's latest reply. A deploy may have changed the tools."""
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Recognizes an agent that a deploy has renamed, so that its job repeats no call."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

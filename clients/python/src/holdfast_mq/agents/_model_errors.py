@@ -1,7 +1,5 @@
 """Decides whether and when a failed call of a model is tried again."""
 
-from __future__ import annotations
-
 import math
 
 from .._job import Job

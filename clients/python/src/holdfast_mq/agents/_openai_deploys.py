@@ -1,7 +1,5 @@
 """Makes the Agents SDK treat the tool calls of a saved reply as the earlier runs of the job did."""
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import hashlib

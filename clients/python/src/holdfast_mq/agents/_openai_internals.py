@@ -1,7 +1,5 @@
 """The few facts that the Agents SDK does not make public. They limit the range of versions that the adapter supports."""
 
-from __future__ import annotations
-
 import inspect
 import json
 from collections.abc import Callable

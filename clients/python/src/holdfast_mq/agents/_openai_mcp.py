@@ -1,7 +1,5 @@
 """Makes steps of the requests that the Agents SDK sends to an MCP server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from agents.mcp import MCPServer

@@ -1,7 +1,5 @@
 """Makes each call of a model of the Agents SDK a step."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import AsyncIterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Makes each read and write of a session of the Agents SDK a step."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Awaitable, Callable
 from typing import Any, NoReturn

@@ -1,7 +1,5 @@
 """Makes steps of the tools, guardrails and handoffs of the Agents SDK."""
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import functools

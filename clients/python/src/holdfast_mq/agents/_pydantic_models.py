@@ -1,7 +1,5 @@
 """Makes sure that the step of a Pydantic AI model saves only a whole reply."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import AsyncGenerator
 from typing import Any

@@ -1,7 +1,5 @@
 """Runs the calls of an agent as steps, under names that are the same in every run of the job."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import weakref

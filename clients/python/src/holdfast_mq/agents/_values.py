@@ -1,7 +1,5 @@
 """Saves values that have no annotation, such as those of an agent's context, together with their classes."""
 
-from __future__ import annotations
-
 import functools
 import math
 import sys

@@ -1,7 +1,5 @@
 """Runs an agent of the OpenAI Agents SDK in a workflow: `durable(agent, *sub_agents)`, then `await run(agent, input)`."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import json

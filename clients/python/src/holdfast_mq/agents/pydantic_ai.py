@@ -1,7 +1,5 @@
 """Runs an agent of Pydantic AI in a workflow: `Agent(model, name="support", capabilities=[Durable()])`."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterator, Mapping
 from contextvars import ContextVar
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Connects a transport with its Celery application, of which kombu knows nothing."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Celery's result backend. It keeps no state for a result that nobody waits for, so all threads share it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars

@@ -1,7 +1,5 @@
 """The exchanges, queues and NATS connection that all kombu connections of a process share."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import dataclasses

@@ -7,8 +7,6 @@ if its worker is lost before the chord is deleted, its next run sends what is mi
 A chord with a failed member is kept, so that it completes when a redrive lets that member succeed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

@@ -3,8 +3,6 @@
 A task that sends itself is no duplicate: its job hands the name over, and continues without it.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

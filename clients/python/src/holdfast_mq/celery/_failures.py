@@ -1,7 +1,5 @@
 """Follows the jobs of tasks that have no result, because a job can end without a worker that would store one."""
 
-from __future__ import annotations
-
 import concurrent.futures
 import contextlib
 from collections.abc import Callable, Coroutine

@@ -5,8 +5,6 @@ When the task has ended, the worker restarts the job with the retry as its paylo
 the retry's `eta`. The coroutines run on the loop of `_io`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -4,8 +4,6 @@ An ID names neither a queue nor a tenant. The search tries the queue to which th
 that the application names, and then the other queues of the account. It leaves out what the user may not request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import OrderedDict

@@ -1,7 +1,5 @@
 """Warns of a task that seems to wait for a subtask of its own key, which cannot start before the task has ended."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from celery import current_task, signals

@@ -1,7 +1,5 @@
 """Masks the secrets in the arguments of an exception that the result backend stores."""
 
-from __future__ import annotations
-
 import ast
 
 from .._runtime._secrets import Mask

@@ -4,8 +4,6 @@ A payload is a JSON object. It starts with the member `body` if the message's bo
 readable. Any other body comes last, as `body_base64`, and the payload starts with Celery's text for the arguments.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import contextvars

@@ -1,7 +1,5 @@
 """Reports how each task ends. Celery tells a broker only whether to keep the message, and may do so before the task runs."""
 
-from __future__ import annotations
-
 import functools
 import sys
 from typing import Any

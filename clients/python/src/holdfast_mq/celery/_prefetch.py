@@ -4,8 +4,6 @@ Queues with a backlog take turns at the free slots. Each other queue keeps a pul
 no slot is free, it is returned without using an attempt, and its queue then waits for a turn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

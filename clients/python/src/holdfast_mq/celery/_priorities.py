@@ -1,7 +1,5 @@
 """Converts Celery's priorities, of which RabbitMQ has up to 256, to the ten priorities of jobs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ..errors import InvalidError

@@ -1,7 +1,5 @@
 """The readiness and liveness of a Celery worker."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Lets running tasks finish at a full quota. The server gives their writes a margin; beyond it, they wait for space."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any

@@ -4,8 +4,6 @@ The retry of a cancelled job is dropped, because a new job would outlive the can
 stays in its job; see `_in_place`. Any other retry is a new job.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import itertools

@@ -1,7 +1,5 @@
 """Cancels the jobs of revoked tasks. A worker keeps a revoke only in memory, and a delayed task may be in no worker yet."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 from collections.abc import Iterator

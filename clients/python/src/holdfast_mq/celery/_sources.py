@@ -1,7 +1,5 @@
 """The two kinds of queues that a channel consumes. The loop of `_io` fills them, and kombu's thread empties them."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib

@@ -1,7 +1,5 @@
 """Reads and checks Celery's settings."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from collections.abc import Iterable, Iterator, Mapping

@@ -3,8 +3,6 @@
 A key is a subject. It has either one value, which each write replaces, or a list of values.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

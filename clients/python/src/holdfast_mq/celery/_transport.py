@@ -4,8 +4,6 @@ The NATS connection reconnects by itself, and consumers keep their leases meanwh
 error, after which Celery would give up the tasks that it has not acknowledged.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib.metadata
 import itertools

@@ -1,7 +1,5 @@
 """Follows the values of some keys. Its coroutines run on the loop of `_io`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Stores Django's tasks as jobs, and reads their results."""
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 import inspect

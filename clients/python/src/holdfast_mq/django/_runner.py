@@ -1,7 +1,5 @@
 """Runs the jobs of one queue as Django's tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os

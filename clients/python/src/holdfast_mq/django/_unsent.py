@@ -4,8 +4,6 @@ The enqueuing process sends them just after the commit. Workers send what a cras
 send is stored once, because its job has an ID.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json
