@@ -10,42 +10,37 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/nats-io/nats.go"
-
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // Checkpoint returns what this run of the job or an earlier one has saved last, or nil.
 func (j *Job) Checkpoint() []byte {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return bytes.Clone(j.checkpoint)
+	if data := j.checkpoint.Load(); data != nil {
+		return bytes.Clone(*data)
+	}
+	return nil
 }
 
 // SaveCheckpoint stores up to 256 KiB for the job's later runs, also those after a redrive, and returns when the server has
 // confirmed that. The queue needs history. The error is [ErrLeaseLost] or [ErrCancelled] if this run should stop.
 func (j *Job) SaveCheckpoint(ctx context.Context, data []byte) error {
-	j.saving.Lock() // so that the repeat of an older checkpoint cannot follow a newer one
-	defer j.saving.Unlock()
-	if l := j.lease; l != nil {
-		m := l.message(jsapi.ReplyProgress)
-		setCheckpoint(m, data)
-		if _, _, err := l.ask(ctx, m); err != nil {
+	if j.worker != nil {
+		if _, _, err := j.ask(ctx, jsapi.ReplyProgress, checkpointLine(data)); err != nil {
 			return fmt.Errorf("cannot save the checkpoint: %w", err)
 		}
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.checkpoint = bytes.Clone(data)
+	j.checkpoint.Store(new(bytes.Clone(data)))
 	return nil
 }
 
 // Signal returns the value of a signal, or false if the job does not have it. It does not wait; see [WaitForSignal].
 func (j *Job) Signal(ctx context.Context, name string) (value []byte, ok bool, err error) {
-	if j.lease == nil {
+	if j.worker == nil {
 		return nil, false, nil
 	}
-	value, ok, err = j.lease.ask(ctx, j.lease.signalRequest(name))
+	value, ok, err = j.ask(ctx, signalRequest(name, "0s"), "")
 	if err != nil {
 		err = fmt.Errorf("cannot read the signal %.80q: %w", name, err)
 	}
@@ -83,44 +78,49 @@ func WithCheckpoint(suspension error, data []byte) error {
 	return checkpointError{suspension, data}
 }
 
-func (l *lease) signalRequest(name string) *nats.Msg { return l.signalMessage(name, "0s") }
-
-func (l *lease) signalMessage(name, timeout string) *nats.Msg {
+func signalRequest(name, timeout string) string {
 	if strings.ContainsFunc(name, unicode.IsSpace) {
 		name = "" // the server would trim it, but must reject it
 	}
-	return l.message(jsapi.ReplySignal + " " + name + " " + timeout)
+	return jsapi.ReplySignal + " " + name + " " + timeout
 }
 
-func setCheckpoint(m *nats.Msg, data []byte) {
-	m.Header.Set(jsapi.HdrJobCheckpoint, base64.StdEncoding.EncodeToString(data))
+func checkpointLine(data []byte) string {
+	return wire.HeaderLine(jsapi.HdrJobCheckpoint, base64.StdEncoding.EncodeToString(data))
 }
 
-// ask sends a checkpoint or a signalRequest until the server answers or ctx ends.
-func (l *lease) ask(ctx context.Context, m *nats.Msg) (value []byte, ok bool, err error) {
-	for ; ctx.Err() == nil; sleep(ctx, retryPause) {
-		if l.w.nc.IsReconnecting() { // nats.go would buffer every try
-			continue
-		}
-		reply, err := l.request(ctx, m, confirmTimeout)
-		switch text, found := strings.CutPrefix(reply, jsapi.ReplyValue+" "); {
-		case found:
-			return []byte(text), true, nil
-		case err == nil && (reply == "" || reply == jsapi.ReplyErrNoSignal):
-			return nil, false, nil
-		case err == nil:
-			return nil, false, stepError(reply)
-		case isClosed(err), errors.Is(err, nats.ErrMaxPayload):
-			return nil, false, err
+// ask sends a checkpoint or a signalRequest, and waits until the server answers or ctx ends. It first waits for the answer
+// to the previous one, so that the repeat of an older checkpoint cannot follow a newer one.
+func (j *Job) ask(ctx context.Context, body, headers string) (value []byte, ok bool, err error) {
+	if ctx.Err() != nil {
+		return nil, false, context.Cause(ctx)
+	}
+	answered := make(chan string, 1)
+	for turn := j.asking; ; {
+		select {
+		case <-ctx.Done():
+			return nil, false, context.Cause(ctx)
+		case turn <- struct{}{}:
+			turn = nil
+			j.lease.Send(body, headers, func(reply *loop.Reply) {
+				answered <- reply.Answer
+				<-j.asking
+			})
+		case answer := <-answered:
+			if text, found := strings.CutPrefix(answer, jsapi.ReplyValue+" "); found {
+				return []byte(text), true, nil
+			}
+			return nil, false, stepError(answer)
 		}
 	}
-	return nil, false, context.Cause(ctx)
 }
 
-// stepError explains why the server has rejected a checkpoint or a request for a signal.
+// stepError explains why the server has rejected a checkpoint or a request for a signal, if it has.
 func stepError(reply string) error {
 	switch answer, _, _ := strings.Cut(reply, ":"); answer {
-	case jsapi.ReplyErrLeaseLost:
+	case "", jsapi.ReplyErrNoSignal:
+		return nil
+	case jsapi.ReplyErrLeaseLost, loop.AnswerStopped:
 		return ErrLeaseLost
 	case jsapi.ReplyErrCancelled:
 		return ErrCancelled
@@ -134,27 +134,23 @@ func stepError(reply string) error {
 	return fmt.Errorf("the server replied %q", reply)
 }
 
-// addCheckpoint adds the handler's WithCheckpoint, if there is one, to the reply that suspends the job.
-func (l *lease) addCheckpoint(m *nats.Msg) {
-	if with, ok := errors.AsType[checkpointError](l.err); ok {
-		setCheckpoint(m, with.data)
+// checkpointHeader returns the handler's WithCheckpoint, if there is one, for the reply that suspends the job.
+func (r *run) checkpointHeader() string {
+	if with, ok := errors.AsType[checkpointError](r.err); ok {
+		return checkpointLine(with.data)
 	}
+	return ""
 }
 
 // suspend sends a wait for a signal, or a snooze with a checkpoint. If the server rejects it, the attempt fails.
-func (l *lease) suspend(jobs context.Context, m *nats.Msg) error {
-	l.addCheckpoint(m)
-	var failure error
-	switch reply, err := l.confirm(jobs, m); {
-	case errors.Is(err, nats.ErrMaxPayload):
-		failure = stepError(jsapi.ReplyErrTooLarge)
-	case err != nil || rejection(reply, nil) == nil:
+func (r *run) suspend(body string) error {
+	answer := r.lease.Await(body, r.checkpointHeader()).Answer
+	if err := rejection(answer); err == nil || errors.Is(err, errUnconfirmed) {
 		return err
-	case strings.HasPrefix(reply, jsapi.ReplyValue), reply == jsapi.ReplyErrNoSignal: // the wait is over already
-		return l.snooze(jobs, 0)
-	default:
-		failure = stepError(reply)
 	}
-	failure = fmt.Errorf("cannot suspend the job: %w", failure)
-	return errors.Join(failure, l.fail(jobs, failure))
+	if strings.HasPrefix(answer, jsapi.ReplyValue) || answer == jsapi.ReplyErrNoSignal { // the wait is over already
+		return r.snooze(0)
+	}
+	failure := fmt.Errorf("cannot suspend the job: %w", stepError(answer))
+	return errors.Join(failure, r.fail(failure))
 }

@@ -11,10 +11,10 @@ var LogText = logText
 
 // RunAbandoningAfter is Run with less patience for handlers that do not stop.
 func RunAbandoningAfter(ctx context.Context, wait time.Duration, nc *nats.Conn, cfg Config, handle Handler) error {
-	w, err := newWorker(nc, cfg, handle)
+	w, err := borrow(nc, cfg, handle)
 	if err != nil {
 		return err
 	}
-	w.abandonAfter = wait
-	return w.serve(ctx, w.runJobs)
+	w.settings.AbandonAfter = wait
+	return w.serve(ctx)
 }

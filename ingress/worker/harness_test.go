@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 	"github.com/holdfast-mq/holdfast/node"
@@ -182,10 +185,18 @@ func (q *queue) job(verb jsapi.Verb, seq int) *jsapi.JobInfo {
 	return reply.JobInfo
 }
 
-// watchReplies returns the replies that workers send from now on.
+// watchReplies returns the replies that workers send from now on, each as a message of its own.
 func (q *queue) watchReplies() <-chan *nats.Msg {
 	replies := make(chan *nats.Msg, 10_000)
-	must(q.nc.ChanSubscribe("$JS.ACK.>", replies))
+	must(q.nc.Subscribe("$JS.ACK.>", func(m *nats.Msg) {
+		count, _ := strconv.Atoi(m.Header.Get(wire.HeaderJobs))
+		if count == 0 {
+			replies <- m
+		}
+		for fields := range slices.Chunk(wire.SplitFields(m.Data, 3*count), 3) {
+			replies <- &nats.Msg{Subject: string(fields[0]), Data: fields[2]}
+		}
+	}))
 	check(q.t, q.nc.Flush())
 	return replies
 }

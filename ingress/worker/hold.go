@@ -1,18 +1,13 @@
 package worker
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-const (
-	hdrHold = "X-Holdfast-Hold"
-	hdrHeld = "X-Holdfast-Held"
-)
+const hdrHeld = "X-Holdfast-Held"
 
 // HoldTenant is like [RetryAfter], and also keeps the other jobs of this job's tenant from starting for delay, but for at
 // most an hour. Jobs without a tenant count as one tenant.
@@ -61,18 +56,3 @@ type holdError struct {
 }
 
 func (e holdError) Unwrap() error { return e.error }
-
-// sendHold stores the hold that the handler's error asks for, if any.
-func (l *lease) sendHold(jobs context.Context) {
-	hold, ok := errors.AsType[holdError](l.err)
-	if !ok {
-		return
-	}
-	m := l.message(jsapi.ReplyProgress)
-	m.Header.Set(hdrHold, hold.header)
-	switch reply, err := l.repeat(jobs, m, l.lost.Load); {
-	case err != nil, reply == jsapi.ReplyErrCancelled, reply == jsapi.ReplyErrLeaseLost: // the outcome meets the same cause
-	case reply != "":
-		l.w.OnError(fmt.Errorf("job %d: its hold was not stored: %s", l.job.Seq, reply))
-	}
-}

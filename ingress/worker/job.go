@@ -3,15 +3,20 @@ package worker
 import (
 	"cmp"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 	"unicode"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
+	"github.com/holdfast-mq/holdfast/clients/go/secrets"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -19,20 +24,24 @@ import (
 var (
 	// ErrCancelled means that the job was cancelled or removed. Its key stays held until the handler returns, or is
 	// abandoned.
-	ErrCancelled = errors.New("the job was cancelled")
+	ErrCancelled = loop.ErrCancelled
 	// ErrLeaseLost means that the job may be running elsewhere, or soon will: its lease has ended, or could not be renewed.
 	// Test for it with [errors.Is].
-	ErrLeaseLost = errors.New("the job's lease was lost")
+	ErrLeaseLost = loop.ErrLeaseLost
 	// ErrShutdown means that the grace period is over. If the handler returns an error, the job goes to another worker
 	// without using an attempt.
-	ErrShutdown = errors.New("the worker is shutting down")
+	ErrShutdown = loop.ErrShutdown
 )
 
 // ErrResultTruncated is in the error that tells [Config.OnError] of a result that was cut. The job is done.
 var ErrResultTruncated = errors.New("cut")
 
-// hdrAlias has the default ID of a job.
-const hdrAlias = "X-Holdfast-Alias"
+const (
+	// hdrAlias has the default ID of a job.
+	hdrAlias = "X-Holdfast-Alias"
+	// maxLogText fits the server's limit for a value, even if every byte is escaped.
+	maxLogText = 8 << 10
+)
 
 // A Job is one attempt at a job. A test can pass its own Job to a handler.
 type Job struct {
@@ -55,54 +64,41 @@ type Job struct {
 	// OpenTelemetry reads it as a propagation.MapCarrier.
 	Trace map[string]string
 
-	lease  *lease // nil in a test's own Job
-	saving sync.Mutex
-
-	mu         sync.Mutex
-	checkpoint []byte
-	progress   string
-	reported   bool          // by this attempt
-	changed    chan struct{} // wakes the renewal of the lease
+	worker *worker // nil in a test's own Job
+	lease  loop.Lease
+	// asking is full while a checkpoint or a request for a signal is on its way.
+	asking     chan struct{}
+	checkpoint atomic.Pointer[[]byte]
 }
 
-func newJob(m *nats.Msg, delivery *jsapi.AckReply) *Job {
-	j := &Job{
-		Seq: delivery.StreamSeq, Subject: m.Subject, Header: m.Header, Data: m.Data,
-		ID:        cmp.Or(header(m, jsapi.HdrJobID), header(m, hdrAlias)),
-		Published: time.Unix(0, delivery.Timestamp), Attempt: int(delivery.Delivered), Trace: map[string]string{},
-		Tenant: header(m, jsapi.HdrJobTenant), Key: header(m, jsapi.HdrJobKey),
-		progress: header(m, jsapi.HdrJobProgress), changed: make(chan struct{}, 1),
-	}
-	if encoded := header(m, jsapi.HdrJobCheckpoint); encoded != "" {
-		j.checkpoint, _ = base64.StdEncoding.DecodeString(encoded) // the server has encoded it
+// Accept makes a job of every delivery.
+func (w *worker) Accept(d loop.Delivery) *loop.Lease {
+	header := func(name string) string { return wire.FindHeader(d.Headers, name) }
+	r := &run{Job: Job{
+		Seq: d.Seq, Subject: d.Subject, Header: wire.ParseHeaders(d.Headers), Data: d.Data,
+		ID: cmp.Or(header(jsapi.HdrJobID), header(hdrAlias)), Tenant: header(jsapi.HdrJobTenant), Key: header(jsapi.HdrJobKey),
+		Published: d.Enqueued, Attempt: d.Attempt, Trace: map[string]string{}, worker: w, asking: make(chan struct{}, 1),
+	}}
+	if encoded := header(jsapi.HdrJobCheckpoint); encoded != "" {
+		checkpoint, _ := base64.StdEncoding.DecodeString(encoded) // the server has encoded it
+		r.checkpoint.Store(&checkpoint)
 	}
 	for _, name := range []string{jsapi.HdrTraceParent, "tracestate", "baggage"} {
-		if value := header(m, name); value != "" {
-			j.Trace[name] = value
+		if value := header(name); value != "" {
+			r.Trace[name] = value
 		}
 	}
-	return j
-}
-
-// header returns the value of a header whose name may have any case. The server's spelling comes first.
-func header(m *nats.Msg, name string) string {
-	if values := m.Header[name]; len(values) > 0 {
-		return values[0]
+	var deadline time.Time
+	if timeout, err := jsapi.ParseDuration(cmp.Or(header(jsapi.HdrJobTimeout), "0")); err == nil && timeout > 0 {
+		deadline = d.Arrived.Add(timeout)
 	}
-	for key, values := range m.Header {
-		if strings.EqualFold(key, name) && len(values) > 0 {
-			return values[0]
-		}
-	}
-	return ""
+	r.lease.Attach(d, r)
+	r.lease.Begin(w.jobs, deadline)
+	return &r.lease
 }
 
 // Progress returns the text last given to [Job.SetProgress], by this run of the job or an earlier one.
-func (j *Job) Progress() string {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.progress
-}
+func (j *Job) Progress() string { return j.lease.Progress() }
 
 // SetProgress reports how far the job is, in one line of up to 512 bytes. On a queue with history, the job's info shows
 // the text and later runs can resume from it.
@@ -113,10 +109,7 @@ func (j *Job) SetProgress(text string) error {
 	if err := checkProgress(text); err != nil {
 		return err
 	}
-	j.mu.Lock()
-	j.progress, j.reported = text, true
-	j.mu.Unlock()
-	notify(j.changed)
+	j.lease.SetProgress(text)
 	return nil
 }
 
@@ -130,13 +123,28 @@ func checkProgress(text string) error {
 	return nil
 }
 
-// addProgress adds the progress that this run has set to the header of a reply.
-func (j *Job) addProgress(h nats.Header) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.reported {
-		h.Set(jsapi.HdrJobProgress, j.progress)
+// Log adds a line of up to 8 KiB to the job's log, which "holdfast job logs" and the console show. A longer one is cut. The
+// line is kept only by a queue with history.
+//
+// It does not block, and is safe for concurrent use. If lines come faster than they can be sent, the oldest are dropped.
+func (j *Job) Log(text string) {
+	if j.worker == nil {
+		return
 	}
+	if len(text) > maxLogText {
+		text = strings.ToValidUTF8(text[:maxLogText], "")
+	}
+	value, _ := json.Marshal(text) // a string always encodes
+	output, _ := j.lease.OpenOutput(j.worker.conn, &j.worker.logBytes)
+	output.Add(fmt.Sprintf(`{"topic":"log","time":%d,"value":%s}`, time.Now().UnixMilli(), value), nil)
+}
+
+// MaskSecrets replaces the credentials in URLs, assignments, flags and headers, the values of credential variables,
+// SQLAlchemy's parameters and the matches of further patterns with ***, as the client libraries do. A worker masks every
+// error that it stores, so a handler needs this function only for its own patterns, or for a line that it copies to
+// [Job.Log].
+func MaskSecrets(text string, patterns ...*regexp.Regexp) string {
+	return secrets.Mask(text, patterns...)
 }
 
 type permanentError struct{ error }

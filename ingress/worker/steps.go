@@ -6,11 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
+
+// infoTimeout bounds the request of [Info].
+const infoTimeout = 5 * time.Second
 
 type waitError struct{ step, batches string }
 
@@ -25,15 +30,12 @@ func (e waitError) Error() string { return "waiting for " + e.batches }
 func Wait(step string, batches ...string) error { return waitError{step, strings.Join(batches, ",")} }
 
 // wait suspends the job. If the server rejects that, the attempt fails with the reason.
-func (l *lease) wait(jobs context.Context, e waitError) error {
-	m := l.message(jsapi.ReplyWait + " " + e.batches)
+func (r *run) wait(e waitError) error {
 	if err := checkProgress(e.step); err != nil {
-		return errors.Join(err, l.fail(jobs, err))
+		return errors.Join(err, r.fail(err))
 	}
-	l.addCheckpoint(m)
-	m.Header.Set(jsapi.HdrJobProgress, e.step)
-	reply, err := l.confirm(jobs, m)
-	if err != nil || rejection(reply, nil) == nil {
+	reply := r.lease.Await(jsapi.ReplyWait+" "+e.batches, r.checkpointHeader()+wire.HeaderLine(jsapi.HdrJobProgress, e.step)).Answer
+	if err := rejection(reply); err == nil || errors.Is(err, errUnconfirmed) {
 		return err
 	}
 	remedy := "the queue needs history"
@@ -47,7 +49,7 @@ func (l *lease) wait(jobs context.Context, e waitError) error {
 		remedy = stepError(reply).Error()
 	}
 	failure := fmt.Errorf("cannot wait for %.200q: the server replied %q; %s", e.batches, reply, remedy)
-	return errors.Join(failure, l.fail(jobs, failure))
+	return errors.Join(failure, r.fail(failure))
 }
 
 // Info returns a job of the queue that cfg names, with its state and result. A job that has waited for its children reads

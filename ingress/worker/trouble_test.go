@@ -41,7 +41,7 @@ func TestHandlersThatDoNotStopAreAbandonedUpToALimit(t *testing.T) {
 	for i := range 10 { // twice as many as there are slots
 		q.publish(fmt.Sprint(i), "Holdfast-Timeout", "2s")
 	}
-	awaitReply(t, replies, "-NAK the job timed out, and the handler of q.run did not stop")
+	awaitReply(t, replies, "-NAK the job timed out, and its handler did not stop")
 	awaitReadiness(t, changes, worker.ErrAbandoned.Error())
 	q.awaitStored("Q_DEAD", 10)
 

@@ -108,6 +108,7 @@ func TestPullsOnlyForFreeSlots(t *testing.T) {
 		for range step.batch {
 			receive(t, started)
 		}
+		poll.For(t, "the last ack is stored", func() bool { return q.stream("Q").State.Msgs == uint64(10+4-step.delivered) })
 		if info := q.consumer(); info.NumAckPending != 4 || info.NumWaiting != 0 || int(info.Delivered.Consumer) != step.delivered {
 			t.Fatalf("with four busy slots: %+v", info)
 		}

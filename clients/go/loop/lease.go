@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -153,7 +152,7 @@ func (l *Lease) Progress() string {
 // Send sends a reply until it is answered, and then calls done. It does not block. headers are lines of [wire.HeaderLine],
 // and keep names the steps that the reply saves as done.
 func (l *Lease) Send(body, headers string, done func(*Reply), keep ...string) {
-	if line := l.progress.Load(); line != nil && !strings.Contains("\n"+headers, "\n"+HeaderProgress+":") {
+	if line := l.progress.Load(); line != nil && !hasHeader(headers, HeaderProgress) {
 		headers += wire.HeaderLine(HeaderProgress, *line)
 	}
 	r := &Reply{Lease: l, Headers: headers, Body: body, Done: done, keep: keep}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -24,12 +25,13 @@ const (
 
 // The headers that this package reads or writes.
 const (
-	HeaderHold      = "X-Holdfast-Hold"
-	HeaderOutput    = "X-Holdfast-Output"
-	HeaderProgress  = "Holdfast-Progress"
-	HeaderUnstarted = "X-Holdfast-Unstarted"
-	headerKey       = "Holdfast-Key"
-	headerWorker    = "Holdfast-Worker"
+	HeaderHold       = "X-Holdfast-Hold"
+	HeaderOutput     = "X-Holdfast-Output"
+	HeaderProgress   = "Holdfast-Progress"
+	HeaderUnstarted  = "X-Holdfast-Unstarted"
+	headerCheckpoint = "Holdfast-Checkpoint"
+	headerKey        = "Holdfast-Key"
+	headerWorker     = "Holdfast-Worker"
 )
 
 // A Sender repeats a reply until it is answered, and then calls its Done function. It does not block.
@@ -55,6 +57,20 @@ type Reply struct {
 
 // Header returns the value of a header of the reply, or "".
 func (r *Reply) Header(name string) string { return wire.FindHeader(r.Headers, name) }
+
+// hasHeader also finds a header whose value is empty.
+func hasHeader(lines, name string) bool {
+	for line := range strings.Lines(lines) {
+		if key, _, _ := strings.Cut(line, ":"); key == name {
+			return true
+		}
+	}
+	return false
+}
+
+// isSingle reports whether a reply needs a message of its own. At a full quota, the server would have a coalesced checkpoint
+// repeated, which would hold up the outcomes that free the quota.
+func (r *Reply) isSingle() bool { return r.Lease.Plain || hasHeader(r.Headers, headerCheckpoint) }
 
 // isRejected reports whether a reply had no effect. A lost lease does not count, because an earlier try may have ended it.
 func (r *Reply) isRejected() bool {
@@ -83,7 +99,7 @@ func (r *Reply) size() int {
 }
 
 func (r *Reply) isRenewal() bool {
-	return r.Body == "+WPI" && r.Header(HeaderOutput) == ""
+	return r.Body == "+WPI" && !hasHeader(r.Headers, HeaderOutput) && !hasHeader(r.Headers, headerCheckpoint)
 }
 
 // replyLane returns the lane for an ack prefix, which changes only with the configuration of the NATS account.
@@ -110,14 +126,14 @@ func (w *Worker) replyLane(prefix string) *replyLane {
 func (w *Worker) Send(r *Reply) {
 	w.unanswered.Add(1)
 	switch l := r.Lease; {
-	case l.Plain:
+	case r.isSingle():
 		go w.deliverReplies(l.AckSubject, []*Reply{r})
 	case r.isRenewal():
 		l.replies.renewals.Add(r)
 	default:
 		l.replies.others.Add(r)
 	}
-	if r.Header(HeaderHold) != "" { // the held jobs would reach the same upstream
+	if hasHeader(r.Headers, HeaderHold) { // the held jobs would reach the same upstream
 		w.returnHeld(time.Now())
 	}
 }
@@ -218,7 +234,7 @@ func (w *Worker) sendRepliesOnce(subject string, replies []*Reply) ([][]byte, er
 		return nil, fmt.Errorf("%w: %w", transport.ErrTemporary, nats.ErrMaxPayload)
 	case err != nil:
 		return nil, err
-	case replies[0].Lease.Plain:
+	case replies[0].isSingle():
 		return [][]byte{answer.Data}, nil
 	}
 	answers := wire.SplitFields(answer.Data, len(replies))
@@ -229,10 +245,10 @@ func (w *Worker) sendRepliesOnce(subject string, replies []*Reply) ([][]byte, er
 	return answers, err
 }
 
-// encodeReplies returns the message for replies of a total size. A plain stream gets no headers, which it would ignore.
+// encodeReplies returns the message for replies of a total size.
 func (w *Worker) encodeReplies(subject string, replies []*Reply, size int) *nats.Msg {
-	if replies[0].Lease.Plain {
-		return &nats.Msg{Subject: subject, Data: []byte(replies[0].Body)}
+	if r := replies[0]; r.isSingle() {
+		return &nats.Msg{Subject: subject, Header: wire.ParseHeaders(r.Headers), Data: []byte(r.Body)}
 	}
 	body := make([]byte, 0, size)
 	for _, r := range replies {

@@ -21,3 +21,17 @@ func FindHeader(lines, name string) string {
 	}
 	return found
 }
+
+// ParseHeaders returns the headers in such lines, or nil if there are none.
+func ParseHeaders(lines string) map[string][]string {
+	if lines == "" {
+		return nil
+	}
+	headers := map[string][]string{}
+	for line := range strings.Lines(lines) {
+		if name, value, ok := strings.Cut(line, ":"); ok {
+			headers[name] = append(headers[name], strings.TrimSpace(value))
+		}
+	}
+	return headers
+}

@@ -171,7 +171,7 @@ func interrupted(cause error) (summary string, err error) {
 	case errors.Is(cause, context.DeadlineExceeded):
 		cause = errors.New("the job exceeded its " + jsapi.HdrJobTimeout)
 	}
-	return "stopped: " + cause.Error(), cause
+	return "stopped: " + strings.TrimPrefix(cause.Error(), "holdfast: "), cause
 }
 
 // header returns the value of a job's header, whose name may have any case.

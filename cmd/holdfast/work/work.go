@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/work/supervisor"
@@ -121,8 +122,8 @@ func (c *Command) Run(p *natsclient.Process) error {
 		})
 
 		r.log("Waiting for jobs of %s. Ctrl-C stops.", c.Queue)
-		err := worker.Run(ctx, client.Conn, worker.Config{
-			Queue: c.Queue, Consumer: c.Consumer, Domain: c.Connection.Access.Domain, Concurrency: c.Concurrency,
+		err := worker.RunOn(ctx, transport.Borrow(client.Conn, c.Connection.Access.Domain), name, worker.Config{
+			Queue: c.Queue, Consumer: c.Consumer, Concurrency: c.Concurrency,
 			Grace: cmp.Or(c.Grace, -1), OutlastOutages: c.OutlastOutages, Limit: limit,
 			OnError: r.logError, OnReady: probe.noteReady,
 		}, r.handle)
