@@ -125,7 +125,7 @@ type worker struct {
 	// abort shuts down all workers of the call to Work, which returns the error.
 	abort   func(error)
 	info    atomic.Pointer[queueInfo]
-	outages outageLog
+	outages transport.Outage
 
 	mu           sync.Mutex
 	unknownSince map[string]time.Time // when each task without a handler was first seen

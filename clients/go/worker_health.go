@@ -8,9 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"path"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/holdfast-mq/holdfast/clients/go/loop"
 	"github.com/holdfast-mq/holdfast/clients/go/transport"
@@ -71,20 +69,20 @@ func (c *Client) checkWorkers(check func(*loop.Worker) error) error {
 
 // logConnection returns a function that logs the events of the connection. Workers log its outages themselves.
 func (c *Client) logConnection() func(transport.Event) {
-	var log outageLog
+	var log transport.Outage
 	var connected time.Time
 	return func(event transport.Event) {
 		switch event.Kind {
 		case transport.Connected:
 			connected = time.Now()
-			if log.recovered() {
+			if log.End() {
 				c.log().Info("holdfast: connected to NATS")
 			}
 		case transport.DialFailed:
 			for range c.workers.Range {
 				return
 			}
-			if log.isNew(event.Err) {
+			if log.IsNew(event.Err) {
 				c.log().Warn("holdfast: cannot connect to NATS; retrying", "error", event.Err)
 			}
 		case transport.Disconnected:
@@ -99,34 +97,11 @@ func (c *Client) logConnection() func(transport.Event) {
 	}
 }
 
-// An outageLog has the causes that were logged since the last recovery.
-type outageLog struct{ causes map[string]bool }
-
-// isNew records a cause. It ignores digits, because ports and times differ between tries.
-func (l *outageLog) isNew(err error) bool {
-	cause := strings.Join(strings.FieldsFunc(err.Error(), unicode.IsDigit), "")
-	if l.causes[cause] || len(l.causes) >= maxWarnings {
-		return false
-	}
-	if l.causes == nil {
-		l.causes = map[string]bool{}
-	}
-	l.causes[cause] = true
-	return true
-}
-
-// recovered ends the outage, and reports whether there was one.
-func (l *outageLog) recovered() bool {
-	had := l.causes != nil
-	l.causes = nil
-	return had
-}
-
 // NoteHealth logs each cause of an outage once, and the recovery.
 func (w *worker) NoteHealth(problem error) {
-	if problem == nil && w.outages.recovered() {
+	if problem == nil && w.outages.End() {
 		w.client.log().InfoContext(w.baseCtx, "holdfast: the worker is ready again", "queue", w.queue)
-	} else if problem != nil && w.outages.isNew(problem) {
+	} else if problem != nil && w.outages.IsNew(problem) {
 		w.logFailure(slog.LevelWarn, "worker problem", nil, problem)
 	}
 }

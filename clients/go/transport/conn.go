@@ -63,6 +63,9 @@ func (c *Conn) Admit(ctx context.Context, bytes int) *Flight { return c.window.a
 // WindowSize returns how many bytes may be in flight.
 func (c *Conn) WindowSize() int { return c.window.size() }
 
+// Uploading reports whether a message that exceeds the window is on its way, so that requests wait behind it.
+func (c *Conn) Uploading() bool { return c.window.uploadTime() > uploadMargin*windowTime }
+
 // MessageLimit returns the largest body that suits any node, also behind another NATS server. It never blocks.
 func (c *Conn) MessageLimit() int { return atMost(maxPacked, int(c.lastBodyLimit.Load())) }
 
@@ -151,6 +154,8 @@ func (c *Conn) Request(ctx context.Context, m *nats.Msg, timeout time.Duration, 
 		return nil, context.Cause(ctx)
 	case errors.Is(err, nats.ErrMaxPayload):
 		return nil, invalidf("the message exceeds the server's max_payload of %d bytes (%w)", c.MaxPayload(), err)
+	case errors.Is(err, nats.ErrBadSubject):
+		return nil, invalidf("%w", err)
 	case errors.Is(err, nats.ErrReconnectBufExceeded):
 		return nil, ErrDisconnected
 	case errors.Is(err, nats.ErrConnectionClosed):

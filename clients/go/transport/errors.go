@@ -25,6 +25,9 @@ func (e connectionError) Error() string { return string(e) }
 
 func (connectionError) Unwrap() error { return ErrTemporary }
 
+// Is lets a frozen connection count as lost, because it is replaced.
+func (e connectionError) Is(target error) bool { return e == errFrozen && target == ErrConnectionLost }
+
 const (
 	// ErrDisconnected means that nothing was written.
 	ErrDisconnected = connectionError("the NATS connection is down")

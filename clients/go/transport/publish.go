@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,7 +44,7 @@ type Publisher struct {
 	FindQueue func(ctx context.Context, queue, subject string, mayBeStored bool) error
 
 	lanes  sync.Map // destination to *enqueueLane, while it is being published to
-	queues sync.Map // name to *queueFacts
+	queues sync.Map // name to *queueFacts, once the queue has answered
 	timers sync.Pool
 }
 
@@ -81,13 +82,9 @@ type destination struct {
 type queueFacts struct {
 	// responsive is false before the first answer, and after a timeout.
 	responsive atomic.Bool
-	// needsNoTenant is set once the queue has stored a job with headerNoTenant, which proves that it has no tenant token.
-	needsNoTenant atomic.Bool
 	// bodyLimit is 0 unless the queue's node has a lower limit than the NATS server in front of it.
 	bodyLimit atomic.Int64
 }
-
-const headerNoTenant = "X-Holdfast-No-Tenant"
 
 func (j *Job) size() int { return 2*wire.FieldPrefix + len(j.Headers) + len(j.Payload) }
 
@@ -158,7 +155,10 @@ func (p *Publisher) laneFor(call *Call) *enqueueLane {
 	to := destination{call.Queue, call.Subject, call.AssumesNoTenantToken}
 	value, found := p.lanes.Load(to)
 	if !found {
-		facts, _ := p.queues.LoadOrStore(to.queue, &queueFacts{})
+		facts, known := p.queues.Load(to.queue)
+		if !known {
+			facts = &queueFacts{}
+		}
 		lane := &enqueueLane{destination: to, conn: p.Conn, publisher: p}
 		lane.facts, _ = facts.(*queueFacts)
 		lane.Woken = &Latch{}
@@ -398,8 +398,8 @@ func (l *enqueueLane) sendAndRead(m *enqueueMessage, size int, body func() []byt
 		return nil, err
 	}
 	encoded := &nats.Msg{Subject: l.subject, Header: m.header(), Data: body()}
-	if l.assumesNoTenantToken && !l.facts.needsNoTenant.Load() {
-		encoded.Header.Set(headerNoTenant, "true")
+	if l.assumesNoTenantToken {
+		encoded.Header.Set("X-Holdfast-No-Tenant", "true")
 	}
 	if l.publisher.FillOptions {
 		encoded.Header.Set("X-Holdfast-Fill-Options", "true")
@@ -419,6 +419,9 @@ func (l *enqueueLane) sendAndRead(m *enqueueMessage, size int, body func() []byt
 // readAnswer decodes the answer to a message, and updates the facts about the queue.
 func (l *enqueueLane) readAnswer(m *enqueueMessage, data []byte) (*enqueueReply, error) {
 	count, size := m.measure()
+	if !l.facts.responsive.Load() {
+		l.publisher.queues.Store(strings.Clone(l.queue), l.facts)
+	}
 	reply := &enqueueReply{}
 	switch err := json.Unmarshal(data, reply); {
 	case err != nil, reply.Error == nil && len(reply.Seqs) != count:
@@ -436,9 +439,6 @@ func (l *enqueueLane) readAnswer(m *enqueueMessage, data []byte) (*enqueueReply,
 		return nil, ErrSplit
 	}
 	l.facts.responsive.Store(true)
-	if l.assumesNoTenantToken && reply.storedAny() {
-		l.facts.needsNoTenant.Store(true)
-	}
 	return reply, nil
 }
 

@@ -174,7 +174,7 @@ func (c *ownedConn) SilenceLimit() time.Duration { return c.dialer.Silence }
 
 func (c *ownedConn) Reconnect() bool {
 	s := c.session()
-	s.drop(errors.New("the server has not answered a ping"))
+	s.drop(errors.New("the server has stopped responding"))
 	select {
 	case <-s.ended:
 	case <-c.closed:

@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -57,8 +59,8 @@ func (c *addCmd) waits() bool { return c.Wait || c.WaitTimeout != nil }
 
 // Run enqueues one job, or one for each line.
 func (c *addCmd) Run(p *natsclient.Process) error {
-	flags, connected := persistentFlags(c.Server, c.Access), false
-	flags.JSON, flags.Timeout = c.JSON, min(replyTimeout, c.EnqueueTimeout)
+	flags, connected := &natsclient.ClientFlags{Server: c.Server, Access: c.Access, JSON: c.JSON}, false
+	flags.Timeout = min(replyTimeout, c.EnqueueTimeout)
 	err := p.Run(connectionName, flags, func(ctx context.Context, client *natsclient.Client) error {
 		connected = true
 		return c.add(ctx, client)
@@ -113,7 +115,7 @@ func (c *addCmd) open(ctx context.Context, q *queue, client *natsclient.Client) 
 	}
 	subject, subjectErr := c.subject(&q.info.Config)
 	headers, err := c.Options.headerLines()
-	out := &enqueuer{Client: client, subject: subject, headers: headers, timeout: c.EnqueueTimeout, target: targetBody}
+	out := &enqueuer{Client: client, queue: q.name, subject: subject, headers: headers, timeout: c.EnqueueTimeout}
 	return out, cmp.Or(subjectErr, err)
 }
 
@@ -167,16 +169,17 @@ func addLines(ctx context.Context, out *enqueuer) (err error) {
 		var outcomes []enqueued
 		outcomes, err = out.enqueue(ctx, payloads)
 		if err != nil {
-			err = fmt.Errorf("stopped at lines %d to %d: %w", numbers[len(outcomes)], in.number, err)
+			first := slices.IndexFunc(outcomes, func(job enqueued) bool { return job.Seq == 0 && job.rejection == nil })
+			err = fmt.Errorf("stopped at lines %d to %d: %w", numbers[first], in.number, err)
 		}
 		for i, job := range outcomes {
 			job.Line = numbers[i]
-			if job.rejection == nil {
+			if job.rejection != nil {
+				natsclient.Line(out.Stderr, "Line %d was not stored: %s", job.Line, job.rejection.Error())
+				err = cmp.Or(err, fmt.Errorf("stopped after line %d, because jobs were rejected", in.number))
+			} else if job.Seq != 0 {
 				jobs = append(jobs, job)
-				continue
 			}
-			natsclient.Line(out.Stderr, "Line %d was not stored: %s", job.Line, job.rejection.Error())
-			err = cmp.Or(err, fmt.Errorf("stopped after line %d, because jobs were rejected", in.number))
 		}
 		err = cmp.Or(err, readErr)
 	}
@@ -199,7 +202,7 @@ type lineReader struct {
 // next waits for a line, and returns it with the following ones that have arrived. It also returns their line numbers. An
 // error applies to the input after them.
 func (r *lineReader) next(out *enqueuer) (payloads [][]byte, numbers []int, err error) {
-	for limit := out.maxPayload(); err == nil && len(payloads) < maxCoalesced; {
+	for limit := out.maxPayload(); err == nil && len(payloads) < wire.MaxEntries; {
 		arrived, _ := r.Peek(r.Buffered()) // this cannot fail
 		if len(payloads) > 0 && bytes.IndexByte(arrived, '\n') < 0 {
 			break

@@ -24,7 +24,7 @@ func (c *logsCmd) Validate() error { return c.Access.Check("--") }
 // Run prints the log and the values of a job.
 func (c *logsCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
-	flags := persistentFlags(c.Server, c.Access)
+	flags := &natsclient.ClientFlags{Server: c.Server, Access: c.Access, Timeout: replyTimeout}
 	flags.JSON = c.JSON
 	return p.Run(connectionName, flags, func(ctx context.Context, client *natsclient.Client) error {
 		var waiter waitCmd

@@ -8,8 +8,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
@@ -45,7 +44,7 @@ func (c *waitCmd) Validate() error {
 // Run waits for the end of a job or a batch, and prints it.
 func (c *waitCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
-	flags := persistentFlags(c.Server, c.Access)
+	flags := &natsclient.ClientFlags{Server: c.Server, Access: c.Access, Timeout: replyTimeout}
 	flags.JSON = c.JSON
 	return p.Run(connectionName, flags, func(ctx context.Context, client *natsclient.Client) error {
 		if c.Batch != "" {
@@ -53,13 +52,6 @@ func (c *waitCmd) Run(p *natsclient.Process) error {
 		}
 		return c.awaitJob(ctx, q, client)
 	})
-}
-
-// persistentFlags describe the connection of a command that repeats its requests. It buffers none during a reconnect, so a
-// request that fails then is known not to have been sent.
-func persistentFlags(server string, access natsclient.Flags) *natsclient.ClientFlags {
-	options := []nats.Option{nats.ReconnectBufSize(-1)}
-	return &natsclient.ClientFlags{Server: server, Access: access, Timeout: replyTimeout, Persistent: true, Options: options}
 }
 
 // awaitJob prints the job or its result when it has ended. Its error has the exit code of the outcome.
@@ -124,17 +116,10 @@ func (c *waitCmd) start(ctx context.Context, q *queue, client *natsclient.Client
 
 // retry repeats a call while its error is temporary, until the limit has passed.
 func retry(ctx context.Context, limit time.Duration, call func() error) error {
-	for began := time.Now(); ; pause(ctx) {
-		if err := call(); !isTemporary(err) || time.Since(began) > limit {
+	for began := time.Now(); ; transport.Sleep(ctx, retryPause) {
+		if err := call(); !natsclient.IsTemporary(err) || time.Since(began) > limit {
 			return err
 		}
-	}
-}
-
-func pause(ctx context.Context) {
-	select {
-	case <-time.After(retryPause):
-	case <-ctx.Done():
 	}
 }
 
@@ -153,7 +138,7 @@ func (c *waitCmd) await(ctx context.Context, q *queue, poll func(context.Context
 		case err == nil:
 			warned = ""
 		case waiting.Err() != nil:
-		case !isTemporary(err):
+		case !natsclient.IsTemporary(err):
 			return err
 		default:
 			warning := c.describeOutage(q.Outage())
@@ -161,13 +146,12 @@ func (c *waitCmd) await(ctx context.Context, q *queue, poll func(context.Context
 				natsclient.Line(q.Stderr, "%s", warning)
 			}
 			warned = warning
-			pause(waiting)
+			transport.Sleep(waiting, retryPause)
 		}
 	}
 	return context.Cause(ctx)
 }
 
-// isTemporary recognizes the errors of a leader change and of an overload.
 func (c *waitCmd) describeOutage(outage error) string {
 	text := "The server is unavailable or busy; still waiting."
 	if outage == nil {
@@ -178,11 +162,6 @@ func (c *waitCmd) describeOutage(outage error) string {
 		text += " (to end such a wait, give it a timeout)"
 	}
 	return text
-}
-
-func isTemporary(err error) bool {
-	return natsclient.IsUnanswered(err) || jsapi.IsCode(err, jsapi.CodeClusterNotAvail) ||
-		jsapi.IsCode(err, jsapi.CodeStreamTooManyRequests) || jsapi.IsCode(err, jsapi.CodeInsufficientResources)
 }
 
 // outcome returns an error with an exit code, unless the job is done.

@@ -9,11 +9,13 @@ import (
 // larger than the stored message. So reading a large message through a leafnode disturbs the source's other clients.
 
 // inOtherDomain reports whether JetStream is certainly behind a leafnode connection.
-func (s *server) inOtherDomain() bool { return s.domain != "" && s.domain != s.nc.ConnectedDomain() }
+func (s *server) inOtherDomain() bool {
+	return s.domain != "" && s.domain != s.nc.Session().ConnectedDomain()
+}
 
 // mayBeBehindLeafnode also covers a connection to a server without JetStream.
 func (s *server) mayBeBehindLeafnode() bool {
-	enabled, _ := s.nc.ConnectedServerJetStream()
+	enabled, _ := s.nc.Session().ConnectedServerJetStream()
 	return !enabled || s.inOtherDomain()
 }
 

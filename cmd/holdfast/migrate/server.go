@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -17,7 +18,7 @@ import (
 
 // server is the connection to one side.
 type server struct {
-	nc      *nats.Conn
+	nc      *transport.Conn
 	flag    string // --from or --to
 	domain  string
 	timeout time.Duration
@@ -52,6 +53,8 @@ func (s *server) exchangeRequest(ctx context.Context, subject string, body any) 
 		return nil, context.Cause(ctx)
 	case errors.Is(err, nats.ErrNoResponders):
 		return nil, fmt.Errorf("%w: nothing serves %s; check %s and %[3]s-js-domain", errNoReply, subject, s.flag)
+	case errors.Is(err, transport.ErrTemporary):
+		return nil, fmt.Errorf("%w from %s to %s (%w)", errNoReply, s.flag, subject, err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, fmt.Errorf("%w from %s to %s within %s (--timeout)", errNoReply, s.flag, subject, s.timeout)
 	}
@@ -84,14 +87,11 @@ func (s *server) retryRequest(ctx context.Context, f func() error) error {
 	began := time.Now()
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		err := f()
-		transient := errors.Is(err, errNoReply) || jsapi.IsCode(err, jsapi.CodeClusterNotAvail) ||
-			jsapi.IsCode(err, jsapi.CodeStreamTooManyRequests)
+		transient := errors.Is(err, errNoReply) || jsapi.IsTemporary(err)
 		if !transient || time.Since(began)/retryTimeouts > s.timeout {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !transport.Sleep(ctx, pause) {
 			return context.Cause(ctx)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -31,12 +33,13 @@ type Process struct {
 type Client struct {
 	*Process
 	Flags     *ClientFlags
-	Conn      *nats.Conn
+	Conn      *transport.Conn
 	Jobs      jobclient.Client
-	Uploader  Uploader
+	Publisher transport.Publisher
 	name, url string
-	outage    outage
 	repeated  atomic.Bool
+	onError   atomic.Pointer[func(error)]
+	onEvent   atomic.Pointer[func(transport.Event)]
 }
 
 // Repeated reports whether the last request was sent more than once, so that its reply may show no change.
@@ -49,7 +52,7 @@ func (p *Process) Run(name string, flags *ClientFlags, command func(context.Cont
 	ctx, cancel := p.UntilSignal()
 	defer cancel(nil)
 	c := &Client{Process: p, Flags: flags, name: name}
-	c.Jobs = jobclient.Client{Transport: transport{c}, Prefix: jsapi.DomainPrefix(flags.Access.Domain) + "."}
+	c.Jobs = jobclient.Client{Transport: apiTransport{c}, Prefix: jsapi.DomainPrefix(flags.Access.Domain) + "."}
 	err := c.connect(ctx, cancel)
 	if err == nil {
 		defer c.Conn.Close()
@@ -65,30 +68,28 @@ func (p *Process) Run(name string, flags *ClientFlags, command func(context.Cont
 	return printable
 }
 
-func (c *Client) connect(ctx context.Context, onError func(error)) error {
+func (c *Client) connect(ctx context.Context, fail func(error)) error {
+	c.onEvent.Store(new(func(transport.Event) {}))
+	c.onError.Store(new(func(err error) {
+		if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, nats.ErrMaxSubscriptionsExceeded) {
+			fail(err) // a reconnect may resolve the others
+		}
+	}))
 	d := &Dial{
-		Name: c.name, Timeout: c.Flags.Timeout, Prefix: "--", OnError: onError, Options: c.Flags.Options,
+		Name: c.name, Timeout: c.Flags.Timeout, Prefix: "--",
+		OnError: func(err error) { (*c.onError.Load())(err) },
+		OnEvent: func(event transport.Event) { (*c.onEvent.Load())(event) },
 		IfDown: "give the node's address, as in its --bind or --listen, with --server or NATS_URL. " +
 			`If no node is running, start one with "holdfast dev" (throwaway) or "holdfast serve"`,
-	}
-	if c.Flags.Persistent {
-		d.OnFailure, d.Uploading = c.outage.noteFailures, c.Uploader.Busy
-		d.Options = append(append(PersistentOptions(), d.Options...),
-			nats.DisconnectErrHandler(c.outage.noteDisconnect), nats.ReconnectHandler(c.outage.noteReconnect))
-		d.OnError = func(err error) {
-			if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, nats.ErrMaxSubscriptionsExceeded) {
-				onError(err) // a reconnect may resolve the others
-			}
-		}
 	}
 	dial := func(url string) (err error) {
 		c.url, d.URL = url, url
 		c.Conn, err = c.Flags.Access.Connect(d)
-		c.Uploader.nc = c.Conn
+		c.Publisher = transport.Publisher{Conn: c.Conn, FillOptions: true}
 		return err
 	}
 	err := dial(cmp.Or(c.Flags.Server, c.DefaultURL))
-	if c.Flags.Server != "" || !errors.Is(err, nats.ErrNoServers) {
+	if c.Flags.Server != "" || !transport.IsUnreachable(err) {
 		return err
 	}
 	url, found := c.FindNode(ctx)
@@ -103,15 +104,15 @@ func (c *Client) connect(ctx context.Context, onError func(error)) error {
 func (c *Client) IfPermitted(ctx context.Context, optional func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	usual := c.Conn.ErrorHandler()
-	defer c.Conn.SetErrorHandler(usual)
-	c.Conn.SetErrorHandler(func(nc *nats.Conn, sub *nats.Subscription, err error) {
+	usual := c.onError.Load()
+	defer c.onError.Store(usual)
+	c.onError.Store(new(func(err error) {
 		if errors.Is(err, nats.ErrPermissionViolation) {
 			cancel(err)
 		} else {
-			usual(nc, sub, err)
+			(*usual)(err)
 		}
-	})
+	}))
 	err := optional(ctx)
 	if errors.Is(context.Cause(ctx), nats.ErrPermissionViolation) {
 		return c.Conn.FlushTimeout(c.Flags.Timeout) // parallel requests may still cause further violations
@@ -141,6 +142,20 @@ func IsUnanswered(err error) bool {
 	return errors.Is(err, errNotServed) || errors.Is(err, errNoReply) || errors.Is(err, errDisconnected)
 }
 
+// IsTemporary reports whether a request may succeed if it is sent again, as after a leader change or an overload.
+func IsTemporary(err error) bool { return IsUnanswered(err) || jsapi.IsTemporary(err) }
+
+// CauseOf returns the last failure behind the error of a published job. A rejection becomes a *jsapi.Error.
+func CauseOf(err error) error {
+	if unconfirmed, ok := errors.AsType[transport.UnconfirmedError](err); ok {
+		err = unconfirmed.Last
+	}
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		return &jsapi.Error{Code: e.Status, ErrCode: jsapi.ErrCode(e.Code), Description: e.Description, Reason: e.Reason}
+	}
+	return err
+}
+
 // Explain turns the error of a request that got no reply into one with a remedy.
 func (c *Client) Explain(ctx context.Context, subject string, err error) error {
 	switch {
@@ -150,8 +165,10 @@ func (c *Client) Explain(ctx context.Context, subject string, err error) error {
 		return context.Cause(ctx)
 	case errors.Is(err, nats.ErrNoResponders):
 		return fmt.Errorf("%w %s; check that --server is a Holdfast node, and --js-domain", errNotServed, subject)
-	case errors.Is(err, nats.ErrReconnectBufExceeded), errors.Is(err, context.DeadlineExceeded) && c.Outage() != nil:
+	case errors.Is(err, transport.ErrDisconnected), errors.Is(err, context.DeadlineExceeded) && c.Outage() != nil:
 		return cmp.Or(c.Outage(), errDisconnected)
+	case errors.Is(err, transport.ErrTemporary):
+		return fmt.Errorf("%w to %s (%w)", errNoReply, subject, err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf(`%w to %s within %s (--timeout); check "holdfast cluster status", and --js-domain`,
 			errNoReply, subject, c.Flags.Timeout)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/node/host/smallfile"
 )
 
@@ -28,6 +29,15 @@ func (f *Flags) Check(prefix string) error {
 	return CheckName(prefix+"js-domain", f.Domain)
 }
 
+const (
+	// maxSilence is how long a server may leave a ping unanswered. It exceeds the library's limit, because a command cannot
+	// repeat every request that a needless reconnect would lose.
+	maxSilence = 6 * time.Second
+	// reconnectTimeout bounds each try in the first round of a reconnect, so that a frozen node does not hold up the others.
+	// Each further round allows a second more, up to the command's timeout.
+	reconnectTimeout = 2 * time.Second
+)
+
 // Dial holds the options of Connect that are not flags.
 type Dial struct {
 	URL, Name string
@@ -36,34 +46,63 @@ type Dial struct {
 	Prefix, IfDown string
 	// OnError receives the server's asynchronous errors, such as a permissions violation.
 	OnError func(error)
-	// OnFailure, if set, gets the error of each address whenever a reconnect meets a new one.
-	OnFailure func(failures string)
-	// Uploading, if set, makes the connection leave a server that is silent while it returns false.
-	Uploading func() bool
-	// Options are applied last.
-	Options []nats.Option
+	// OnEvent, if set, receives the events that follow the first connect.
+	OnEvent func(transport.Event)
+	// Option, if set, is applied last.
+	Option nats.Option
 }
 
-// Connect opens a connection. Its errors hold no password, and wrap nats.ErrNoServers if nothing listens.
-func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
+// Connect opens a connection that reconnects for ever. It fails if no server accepts the first connect. Its errors hold no
+// password.
+func (f *Flags) Connect(d *Dial) (*transport.Conn, error) {
 	if err := f.checkFileSizes(d.Prefix); err != nil {
 		return nil, err
 	}
-	dialer := newDialer(d, f.readNKey)
-	options := []nats.Option{
-		nats.SetCustomDialer(dialer), nats.SkipHostLookup(), nats.ReconnectToServer(dialer.nextServer), f.readNKey,
-		nats.Name(d.Name), nats.Timeout(d.Timeout), nats.UserInfo(f.User, f.Password), nats.Token(f.Token),
-		nats.LameDuckModeHandler(dialer.leaveServer), nats.DiscoveredServersHandler(dialer.rememberServers),
-		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { d.OnError(err) }),
+	var first *transport.Event
+	timeout := d.Timeout
+	conn, err := transport.Dial(transport.Config{
+		Servers: d.URL, Domain: f.Domain, IfDown: d.IfDown, Silence: maxSilence,
+		Options: func() (nats.Options, error) { return f.natsOptions(d, timeout) },
+		OnEvent: func(event transport.Event) {
+			if event.Kind == transport.Connected {
+				timeout = min(d.Timeout, reconnectTimeout)
+			} else if event.Kind == transport.DialFailed {
+				timeout = min(d.Timeout, timeout+time.Second)
+			}
+			if first == nil {
+				first = &event
+			} else if first.Err == nil && d.OnEvent != nil {
+				d.OnEvent(event)
+			}
+		},
+	})
+	if err == nil && first.Err != nil {
+		conn.Close()
+		err = first.Err
 	}
-	if f.InboxPrefix != "" {
-		options = append(options, nats.CustomInboxPrefix(f.InboxPrefix))
+	if err != nil {
+		return nil, fmt.Errorf("cannot connect to %s: %w%s", WithoutSecrets(d.URL), err, d.remedy(err))
 	}
+	return conn, nil
+}
+
+// natsOptions returns the settings of one round of tries. It reads their files.
+func (f *Flags) natsOptions(d *Dial, timeout time.Duration) (nats.Options, error) {
+	settings := nats.GetDefaultOptions()
+	settings.Name, settings.Timeout, settings.TLSHandshakeFirst = d.Name, timeout, f.TLSFirst
+	settings.User, settings.Password, settings.Token = f.User, f.Password, f.Token
+	settings.InboxPrefix = f.InboxPrefix
+	settings.AsyncErrorCB = func(_ *nats.Conn, _ *nats.Subscription, err error) { d.OnError(err) }
+	var options []nats.Option
 	if f.Creds != "" {
 		options = append(options, nats.UserCredentials(f.Creds))
 	}
-	if err := f.readNKey(&nats.Options{}); err != nil {
-		return nil, fmt.Errorf("%snkey: %w", d.Prefix, err)
+	if f.NKey != "" {
+		option, err := nats.NkeyOptionFromSeed(f.NKey)
+		if err != nil {
+			return settings, fmt.Errorf("%snkey: %w", d.Prefix, err)
+		}
+		options = append(options, option)
 	}
 	if f.TLSCA != "" {
 		options = append(options, nats.RootCAs(f.TLSCA))
@@ -71,15 +110,15 @@ func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
 	if f.TLSCert != "" {
 		options = append(options, nats.ClientCert(f.TLSCert, f.TLSKey))
 	}
-	if f.TLSFirst {
-		options = append(options, nats.TLSHandshakeFirst())
+	if d.Option != nil {
+		options = append(options, d.Option)
 	}
-	nc, err := nats.Connect(d.URL, append(options, d.Options...)...)
-	if err != nil {
-		return nil, d.explainError(err, dialer.describeFailures())
+	for _, option := range options {
+		if err := option(&settings); err != nil {
+			return settings, err
+		}
 	}
-	dialer.setConnection(nc)
-	return nc, nil
+	return settings, nil
 }
 
 // checkFileSizes precedes nats.go, which reads a file of any size.
@@ -93,33 +132,18 @@ func (f *Flags) checkFileSizes(prefix string) error {
 	return nil
 }
 
-// readNKey is a nats.Option. nats.go reads the other files at each connect, but would keep the public key of this one.
-func (f *Flags) readNKey(options *nats.Options) error {
-	if f.NKey == "" {
-		return nil
-	}
-	option, err := nats.NkeyOptionFromSeed(f.NKey)
-	if err != nil {
-		return err
-	}
-	return option(options)
-}
-
-// explainError adds a remedy to the error of a first connect. failures describes the addresses that were not reached.
-func (d *Dial) explainError(err error, failures string) error {
-	remedy := ""
+// remedy returns a suffix for the error of a first connect, or "".
+func (d *Dial) remedy(err error) string {
 	switch {
-	case errors.Is(err, nats.ErrNoServers):
-		return fmt.Errorf("cannot connect to %s: %w (%s); %s", WithoutSecrets(d.URL), nats.ErrNoServers, failures, d.IfDown)
-	case errors.Is(err, os.ErrDeadlineExceeded) && failures == "", errors.Is(err, io.EOF) && !errors.Is(err, nats.ErrTLS):
-		remedy = fmt.Sprintf("; check the port, and give %stlsfirst if the server has handshake_first", d.Prefix)
+	case transport.IsUnreachable(err): // it has IfDown
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, io.EOF) && !errors.Is(err, nats.ErrTLS):
+		return fmt.Sprintf("; check the port, and give %stlsfirst if the server has handshake_first", d.Prefix)
 	case strings.Contains(err.Error(), "connections exceeded"):
-		remedy = "; close other connections, or raise max_connections"
+		return "; close other connections, or raise max_connections"
 	case errors.Is(err, nats.ErrAuthorization):
-		remedy = fmt.Sprintf("; check %suser and %[1]spassword, %[1]stoken, %[1]screds or %[1]snkey", d.Prefix)
+		return fmt.Sprintf("; check %suser and %[1]spassword, %[1]stoken, %[1]screds or %[1]snkey", d.Prefix)
 	case strings.Contains(err.Error(), "tls: "): // an alert from the server has no exported type
-		remedy = fmt.Sprintf("; check %stlsca, %[1]stlscert and %[1]stlskey", d.Prefix)
+		return fmt.Sprintf("; check %stlsca, %[1]stlscert and %[1]stlskey", d.Prefix)
 	}
-	// An error about a malformed URL repeats it.
-	return fmt.Errorf("cannot connect to %s: %s%s", WithoutSecrets(d.URL), WithoutSecrets(err.Error()), remedy)
+	return ""
 }

@@ -2,8 +2,6 @@ package natsclient
 
 import (
 	"time"
-
-	"github.com/nats-io/nats.go"
 )
 
 // Flags are the credentials, TLS settings, domain and inbox prefix of one connection. The libraries read the same variables.
@@ -28,12 +26,6 @@ type ClientFlags struct {
 	Access  Flags         `embed:"" group:"Connection"`
 	Timeout time.Duration `default:"10s" help:"How long to wait for the connection and for each reply." group:"Connection"`
 	JSON    bool          `name:"json" help:"Print the result as JSON."`
-
-	// Options are added by the command, and have no flag.
-	Options []nats.Option `kong:"-"`
-	// Persistent is set by a command that repeats its requests. Its connection leaves a silent server, and reconnects for
-	// ever, also after its credentials were rejected.
-	Persistent bool `kong:"-"`
 }
 
 // ServiceFlags are the flags of a command that stays connected until a signal.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -28,16 +29,12 @@ func (t *retryingTransport) Send(ctx context.Context, subject string, body []byt
 	const patience, pause = 30 * time.Second, 200 * time.Millisecond
 	for began := time.Now(); ; t.repeated.Store(true) {
 		reply, err := t.Transport.Send(ctx, subject, body)
-		unavailable := err == nil && jsapi.IsCode(jobclient.DecodeReply(reply, new(struct{})), jsapi.CodeClusterNotAvail)
-		temporary := IsUnanswered(err) ||
-			unavailable
+		temporary := IsUnanswered(err) || (err == nil && jsapi.IsTemporary(jobclient.DecodeReply(reply, new(struct{}))))
 		if !temporary || time.Since(began) > patience {
 			return reply, err
 		}
-		select {
-		case <-ctx.Done():
+		if !transport.Sleep(ctx, pause) {
 			return nil, context.Cause(ctx)
-		case <-time.After(pause):
 		}
 	}
 }

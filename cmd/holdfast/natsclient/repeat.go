@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -60,11 +61,11 @@ func repetitionOf(verb jsapi.Verb, body []byte) repetition {
 // reconnect, because a node that is cut off holds a request without a reply, and after each quarter of the time that ctx
 // allows. The reply to an earlier try still counts. repeated reports whether the request was sent more than once.
 func RequestAcrossServers(
-	ctx context.Context, nc *nats.Conn, domain, subject string, body []byte,
+	ctx context.Context, conn *transport.Conn, domain, subject string, body []byte,
 ) (reply *nats.Msg, repeated bool, err error) {
-	r := newRepeater(nc, domain, subject, body)
+	r := newRepeater(conn, domain, subject, body)
 	if r.kind == never {
-		reply, err = nc.RequestWithContext(ctx, subject, body)
+		reply, err = r.sendOnce(ctx)
 		return reply, false, err
 	}
 	if r.kind == asChangeByID {
@@ -76,24 +77,24 @@ func RequestAcrossServers(
 
 // RequestOncePerServer repeats only a read, and only after a reconnect. It is for a caller with its own retries, whose
 // reply may be missing because it was too large for a leafnode connection, which each further try would close again.
-func RequestOncePerServer(ctx context.Context, nc *nats.Conn, domain, subject string, body []byte) (*nats.Msg, error) {
-	r := newRepeater(nc, domain, subject, body)
+func RequestOncePerServer(ctx context.Context, conn *transport.Conn, domain, subject string, body []byte) (*nats.Msg, error) {
+	r := newRepeater(conn, domain, subject, body)
 	if r.kind != asRead {
-		return nc.RequestWithContext(ctx, subject, body)
+		return r.sendOnce(ctx)
 	}
 	r.kind = asWait
 	last := r.run(ctx)
 	return last.reply, last.err
 }
 
-func newRepeater(nc *nats.Conn, domain, subject string, body []byte) *repeater {
+func newRepeater(conn *transport.Conn, domain, subject string, body []byte) *repeater {
 	parsed, _ := jsapi.ParseRequest(jsapi.DomainPrefix(domain), subject)
-	return &repeater{nc: nc, request: &nats.Msg{Subject: subject, Data: body}, kind: repetitionOf(parsed.Verb, body)}
+	return &repeater{conn: conn, request: &nats.Msg{Subject: subject, Data: body}, kind: repetitionOf(parsed.Verb, body)}
 }
 
 // A repeater sends one request until it has a result.
 type repeater struct {
-	nc      *nats.Conn
+	conn    *transport.Conn
 	request *nats.Msg
 	kind    repetition
 	tries   int
@@ -109,8 +110,6 @@ type tryResult struct {
 func (r *repeater) run(ctx context.Context) tryResult {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	reconnected := r.nc.StatusChanged(nats.CONNECTED)
-	defer func() { go r.nc.RemoveStatusListener(reconnected) }() // which waits for a try to reconnect
 	var overdue <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok && r.kind != asWait {
 		overdue = time.Tick(time.Until(deadline) / 4)
@@ -120,11 +119,13 @@ func (r *repeater) run(ctx context.Context) tryResult {
 	var first tryResult
 	for {
 		select {
-		case <-reconnected:
-			r.startTry(ctx)
 		case <-overdue:
 			r.startTry(ctx)
 		case result := <-r.results:
+			if errors.Is(result.err, transport.ErrConnectionLost) {
+				r.startTry(ctx)
+				continue
+			}
 			if r.isFinal(result) {
 				return result
 			}
@@ -146,14 +147,33 @@ func (r *repeater) startTry(ctx context.Context) {
 	go func() {
 		if result.isRepeat {
 			// On a slow link, the pong follows a reply that is still on its way, which makes this try unnecessary.
-			_ = r.nc.FlushWithContext(ctx)
+			_ = r.conn.RoundTrip(ctx)
 		}
-		result.reply, result.err = r.nc.RequestMsgWithContext(ctx, r.request)
+		result.reply, result.err = r.sendOnce(ctx)
 		select {
 		case r.results <- result:
 		case <-ctx.Done():
 		}
 	}()
+}
+
+// sendOnce waits for a connection, sends the request, and waits for its reply until ctx ends.
+func (r *repeater) sendOnce(ctx context.Context) (*nats.Msg, error) {
+	const poll, untilContextEnds = 25 * time.Millisecond, 24 * time.Hour
+	for {
+		var flight *transport.Flight
+		if r.kind != asRead && r.kind != asWait { // it may be large
+			flight = r.conn.Admit(ctx, len(r.request.Data))
+		}
+		reply, err := r.conn.Request(ctx, r.request, untilContextEnds, flight)
+		if errors.Is(err, transport.ErrDisconnected) && transport.Sleep(ctx, poll) {
+			continue
+		}
+		if err != nil && ctx.Err() != nil {
+			err = ctx.Err()
+		}
+		return reply, err
+	}
 }
 
 // isFinal reports whether a try's result is that of the request. The rejection of a repeated change is not, because an

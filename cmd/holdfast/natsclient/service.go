@@ -1,47 +1,61 @@
 package natsclient
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"math"
-	"time"
 
 	"github.com/nats-io/nats.go"
-)
 
-const reconnectWait = 250 * time.Millisecond
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+)
 
 // Validate is called by the parser.
 func (f *ServiceFlags) Validate() error { return f.Access.Check("--") }
 
-// Client returns the flags of a connection that reconnects forever.
+// Client returns the flags of the command's connection.
 func (f *ServiceFlags) Client() *ClientFlags {
-	return &ClientFlags{Server: f.Server, Access: f.Access, Timeout: f.Timeout, Persistent: true}
+	return &ClientFlags{Server: f.Server, Access: f.Access, Timeout: f.Timeout}
 }
 
-// PersistentOptions leave it to the socket to decide when pings have gone unanswered, or a write has blocked, for too long.
-func PersistentOptions() []nats.Option {
-	options := []nats.Option{
-		nats.MaxReconnects(-1), nats.ReconnectWait(reconnectWait),
-		nats.PingInterval(pingEvery), nats.MaxPingsOutstanding(math.MaxInt), nats.FlusherTimeout(maxTransfer),
-		nats.NoCallbacksAfterClientClose(),
-	}
-	return append(options, nats.IgnoreAuthErrorAbort())
-}
-
-// Watch logs the outages of a persistent connection, with each new cause, and the errors that the server reports on its own.
-// A permissions violation goes to denied instead.
+// Watch logs the outages of the connection, and the errors that the server reports on its own. A permissions violation goes
+// to denied instead, and no longer ends the command.
 func (c *Client) Watch(log func(format string, args ...any), denied func(error)) {
-	c.outage.setLog(log)
-	c.Conn.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
+	c.onEvent.Store(new(LogOutages(log)))
+	c.onError.Store(new(func(err error) {
 		if errors.Is(err, nats.ErrPermissionViolation) {
 			denied(fmt.Errorf("%w; check the user's permissions and --inbox-prefix", err))
 		} else if c.Outage() == nil { // each try to reconnect would repeat it
 			log("Warning: %s", err.Error())
 		}
-	})
+	}))
 }
 
-// Outage returns why a persistent connection is down, or nil. Unlike the connection's methods, it does not wait for a try
-// to reconnect.
-func (c *Client) Outage() error { return c.outage.currentError() }
+// LogOutages returns a function for [Dial.OnEvent] that logs each outage, each new cause of it, and its end.
+func LogOutages(log func(format string, args ...any)) func(transport.Event) {
+	var outage transport.Outage
+	return func(event transport.Event) {
+		switch event.Kind {
+		case transport.Disconnected, transport.Replaced:
+			log("Disconnected from NATS: %s. Reconnecting.", event.Err.Error())
+		case transport.DialFailed:
+			if outage.IsNew(event.Err) {
+				log("Warning: cannot connect to NATS: %s; retrying", event.Err.Error())
+			}
+		case transport.Connected:
+			outage.End()
+			log("Reconnected to %s.", event.Server)
+		case transport.ServerError: // it goes to Dial.OnError
+		}
+	}
+}
+
+var errDisconnected = errors.New("disconnected from NATS")
+
+// Outage returns why the connection is down, or nil.
+func (c *Client) Outage() error {
+	if c.Conn.Status() == nats.CONNECTED {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", errDisconnected, cmp.Or(c.Conn.LastError(), nats.ErrConnectionClosed).Error())
+}

@@ -11,13 +11,13 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// transport carries the requests of a jobclient.Client over a command's connection.
-type transport struct{ *Client }
+// apiTransport carries the requests of a jobclient.Client over a command's connection.
+type apiTransport struct{ *Client }
 
-var _ jobclient.RecordReader = transport{}
+var _ jobclient.RecordReader = apiTransport{}
 
 // Send implements jobclient.Transport.
-func (t transport) Send(ctx context.Context, subject string, body []byte) ([]byte, error) {
+func (t apiTransport) Send(ctx context.Context, subject string, body []byte) ([]byte, error) {
 	bounded, cancel := context.WithTimeout(ctx, t.Flags.Timeout)
 	defer cancel()
 	m, repeated, err := RequestAcrossServers(bounded, t.Conn, t.Flags.Access.Domain, subject, body)
@@ -29,16 +29,17 @@ func (t transport) Send(ctx context.Context, subject string, body []byte) ([]byt
 }
 
 // ReadRecords reads a range with one direct get. It returns nil if the batch is incomplete.
-func (t transport) ReadRecords(ctx context.Context, stream string, from, end uint64) (records []*jsapi.StoredMsg) {
+func (t apiTransport) ReadRecords(ctx context.Context, stream string, from, end uint64) (records []*jsapi.StoredMsg) {
 	ctx, cancel := context.WithTimeout(ctx, t.Flags.Timeout)
 	defer cancel()
-	replies, err := t.Conn.SubscribeSync(t.Conn.NewInbox())
+	session := t.Conn.Session()
+	replies, err := session.SubscribeSync(session.NewInbox())
 	if err != nil {
 		return nil
 	}
 	defer func() { _ = replies.Unsubscribe() }() // it fails only if the connection is closed
 	body := fmt.Appendf(nil, `{"seq":%d,"batch":%d}`, from, end-from)
-	if t.Conn.PublishRequest(t.Subject(jsapi.VerbDirectGet, stream), replies.Subject, body) != nil {
+	if session.PublishRequest(t.Subject(jsapi.VerbDirectGet, stream), replies.Subject, body) != nil {
 		return nil
 	}
 	for previous := uint64(0); previous+1 < end; {

@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 // Other NATS programs read these variables too.
@@ -19,7 +21,7 @@ const (
 func (f *Flags) blameVariable(err error, connected bool) error {
 	var name string
 	switch {
-	case !connected && f.TLSFirst && !errors.Is(err, nats.ErrNoServers):
+	case !connected && f.TLSFirst && !transport.IsUnreachable(err):
 		name = tlsFirstVariable
 	case (IsUnanswered(err) || errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrPermissionViolation)) &&
 		f.Domain != "" && f.Domain == os.Getenv(domainVariable):

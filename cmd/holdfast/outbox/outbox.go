@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 )
 
@@ -50,9 +50,7 @@ func (c *Command) Run(p *natsclient.Process) error {
 	if err != nil {
 		return err
 	}
-	flags := c.Connection.Client()
-	flags.Options = append(flags.Options, nats.ReconnectBufSize(-1)) // the table is the buffer
-	return p.Run("holdfast outbox", flags, func(ctx context.Context, client *natsclient.Client) error {
+	return p.Run("holdfast outbox", c.Connection.Client(), func(ctx context.Context, client *natsclient.Client) error {
 		s := newService(client, config, name)
 		if c.Listen != "" {
 			server, err := s.monitor.serveHTTPOn(ctx, string(c.Listen))
@@ -63,20 +61,8 @@ func (c *Command) Run(p *natsclient.Process) error {
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		closed := make(chan error, 1)
-		go func() {
-			closed <- s.queues.probeCluster(ctx)
-			cancel()
-		}()
-		if err := s.run(ctx, c.Connection.Timeout); err != nil {
-			return err
-		}
-		select {
-		case err := <-closed:
-			return err
-		default:
-			return nil
-		}
+		go s.queues.probeCluster(ctx)
+		return s.run(ctx, c.Connection.Timeout)
 	})
 }
 
@@ -85,13 +71,14 @@ type service struct {
 	name      string // of the table
 	log       *logger
 	queues    *queues
-	publisher *publisher
+	publisher *transport.Publisher
 	monitor   *monitor
 }
 
 func newService(client *natsclient.Client, config *pgx.ConnConfig, name string) *service {
 	log := &logger{w: client.Stderr}
-	s := &service{name: name, log: log, queues: newQueues(client, log), publisher: newPublisher(client, log)}
+	s := &service{name: name, log: log, queues: newQueues(client, log), publisher: &client.Publisher}
+	client.Watch(log.line, func(denied error) { log.warn(denied.Error()) })
 	s.monitor = &monitor{
 		queues: s.queues, log: log, problem: errors.New("the relay is starting"),
 		open: func(ctx context.Context) (*table, error) { return openTable(ctx, config, name) },
@@ -101,7 +88,7 @@ func newService(client *natsclient.Client, config *pgx.ConnConfig, name string) 
 
 // run returns an error if the table cannot be opened within startTimeout. Once it was open, every failure is retried.
 func (s *service) run(ctx context.Context, startTimeout time.Duration) error {
-	for opened, deadline := false, time.Now().Add(startTimeout); ; sleep(ctx, reconnectEvery) {
+	for opened, deadline := false, time.Now().Add(startTimeout); ; transport.Sleep(ctx, reconnectEvery) {
 		t, err := s.openUsableTable(ctx)
 		if err == nil {
 			opened, err = true, s.relayWhenLocked(ctx, t)
@@ -165,7 +152,7 @@ func (s *service) relayWhenLocked(ctx context.Context, t *table) error {
 				s.log.line("Another relay is reading %s. Standing by.", s.name)
 			}
 			announced = true
-			sleep(ctx, reconnectEvery)
+			transport.Sleep(ctx, reconnectEvery)
 			continue
 		}
 		announced = false
@@ -194,7 +181,7 @@ func (s *service) relayRows(ctx, statements context.Context, t *table) error {
 		s.monitor.noteStep(nil)
 		r.awaitWork(ctx)
 		// Behind a pooler, relays take turns whenever they have no page to publish.
-		for began := time.Now(); ; sleep(ctx, pollEvery/4) {
+		for began := time.Now(); ; transport.Sleep(ctx, pollEvery/4) {
 			locked, err = t.tryLock(statements, t.layout.OID)
 			if err != nil {
 				return err
@@ -208,11 +195,4 @@ func (s *service) relayRows(ctx, statements context.Context, t *table) error {
 		return err
 	}
 	return t.releaseToPooler(statements)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -27,7 +27,7 @@ type rejection struct {
 }
 
 // publishRows sends the rows, which are those of the entries.
-func (p *page) publishRows(ctx context.Context, to *publisher, rows []*row) {
+func (p *page) publishRows(ctx context.Context, s *service, rows []*row) {
 	var jobs []*job
 	for i, r := range rows {
 		if m, err := r.toMessage(); err != nil {
@@ -37,12 +37,12 @@ func (p *page) publishRows(ctx context.Context, to *publisher, rows []*row) {
 		}
 	}
 	for len(jobs) > 0 && ctx.Err() == nil {
-		jobs = p.publishNext(ctx, to, jobs)
+		jobs = p.publishNext(ctx, s, jobs)
 	}
 }
 
 // publishNext publishes the jobs that follow no other, and returns those that can be published after them.
-func (p *page) publishNext(ctx context.Context, to *publisher, jobs []*job) (later []*job) {
+func (p *page) publishNext(ctx context.Context, s *service, jobs []*job) (later []*job) {
 	var now []*job
 	ahead := map[name]bool{}
 	for _, j := range jobs {
@@ -58,7 +58,7 @@ func (p *page) publishNext(ctx context.Context, to *publisher, jobs []*job) (lat
 		j.addNames(ahead)
 	}
 	if len(now) > 0 {
-		to.publishJobs(ctx, now)
+		publishJobs(ctx, s.publisher, p.queue.Name, now)
 	}
 	for _, j := range now {
 		switch {
@@ -74,7 +74,7 @@ func (p *page) publishNext(ctx context.Context, to *publisher, jobs []*job) (lat
 				p.round.failed[j.entry.subject] = true
 			}
 			p.round.blocked = p.round.blocked || blocksQueue(j, p.queue)
-			to.log.warn(fmt.Sprintf("cannot publish to %s: %v; retrying", p.queue.Name, j.err))
+			s.log.warn(fmt.Sprintf("cannot publish to %s: %v; retrying", p.queue.Name, j.err))
 		}
 	}
 	return later

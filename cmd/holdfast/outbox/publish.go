@@ -5,123 +5,110 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// ackTimeout is how long a publish waits for its PubAck, once it has reached the server.
+// ackTimeout is how long a job is repeated without progress.
 const ackTimeout = 5 * time.Second
 
 var errNoAck = errors.New(`the queue did not reply; check "holdfast cluster status"`)
 
-// A publisher sends jobs in order, without waiting for each PubAck. It is safe for concurrent use.
-type publisher struct {
-	nc       *nats.Conn
-	uploader *natsclient.Uploader
-	log      *logger
-
-	mu sync.Mutex
-	// Each call of publishJobs gets the permission errors, which the server reports instead of a reply.
-	listeners map[chan error]bool
-}
-
-func newPublisher(client *natsclient.Client, log *logger) *publisher {
-	p := &publisher{nc: client.Conn, uploader: &client.Uploader, log: log, listeners: map[chan error]bool{}}
-	client.Watch(log.line, func(err error) {
-		log.warn(err.Error())
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		for listener := range p.listeners {
-			select {
-			case listener <- err:
-			default: // the publish times out instead
-			}
-		}
-	})
-	return p
-}
-
-func (p *publisher) watchViolations(size int) (violations chan error, stop func()) {
-	violations = make(chan error, size)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.listeners[violations] = true
-	return violations, func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		delete(p.listeners, violations)
+// publishJobs sends the jobs of a queue, and sets the error of each. Those with the same subject keep their order.
+func publishJobs(ctx context.Context, publisher *transport.Publisher, queue string, jobs []*job) {
+	bySubject := map[string][]*job{}
+	for _, j := range jobs {
+		bySubject[j.msg.Subject] = append(bySubject[j.msg.Subject], j)
 	}
+	var subjects sync.WaitGroup
+	for subject, jobs := range bySubject {
+		subjects.Go(func() {
+			publishInOrder(ctx, publisher, transport.Call{Queue: queue, Subject: subject, Timeout: ackTimeout, Ordered: true}, jobs)
+		})
+	}
+	subjects.Wait()
 }
 
-// publishJobs sends the jobs, and sets the error of each.
-func (p *publisher) publishJobs(ctx context.Context, jobs []*job) {
-	violations, stop := p.watchViolations(len(jobs) + probeRows)
-	defer stop()
-	inbox, replies := p.nc.NewInbox()+".", make(chan *nats.Msg, 2*len(jobs))
-	sub, err := p.nc.ChanSubscribe(inbox+"*", replies)
-	defer func() { _ = sub.Unsubscribe() }() // fails if there is no subscription
-	waiting := make(map[string]*job, len(jobs))
-	for i, j := range jobs {
-		j.msg.Reply, j.err = inbox+strconv.Itoa(i), err
-		if err == nil {
-			j.err = p.uploader.Publish(ctx, j.msg)
+func publishInOrder(ctx context.Context, publisher *transport.Publisher, call transport.Call, jobs []*job) {
+	for len(jobs) > 0 {
+		var shared []transport.Job
+		for _, j := range jobs {
+			headers, canShare := headerLines(j.msg.Header)
+			if !canShare || len(j.msg.Data) > publisher.MaxPayload(len(headers)) {
+				break
+			}
+			shared = append(shared, transport.Job{Headers: headers, Payload: j.msg.Data})
 		}
-		switch {
-		case j.err == nil:
-			waiting[j.msg.Reply], j.err = j, errNoAck
-		case errors.Is(j.err, nats.ErrMaxPayload), errors.Is(j.err, nats.ErrBadHeaderMsg),
-			errors.Is(j.err, nats.ErrBadSubject):
-			j.err = invalidError{j.err}
+		if len(shared) > 0 {
+			publisher.Publish(ctx, call, shared)
+		} else {
+			shared = []transport.Job{{Err: publishAlone(ctx, publisher.Conn, jobs[0].msg)}}
 		}
-	}
-	ctx, cancel := p.uploader.ReplyContext(ctx, ackTimeout)
-	defer cancel()
-	for len(waiting) > 0 {
-		select {
-		case m := <-replies:
-			if j := waiting[m.Subject]; j != nil {
-				j.err = readAck(m)
-				delete(waiting, m.Subject)
+		for i := range shared {
+			jobs[i].err = explainPublish(shared[i].Err)
+		}
+		last := jobs[len(shared)-1]
+		jobs = jobs[len(shared):]
+		if errors.Is(last.err, errNoAck) { // the others would each wait as long
+			for _, j := range jobs {
+				j.err = errNoAck
 			}
-		case violation := <-violations:
-			for reply, j := range waiting {
-				if strings.Contains(violation.Error(), "Publish to "+strconv.Quote(j.msg.Subject)) {
-					j.err = nats.ErrPermissionViolation
-					delete(waiting, reply)
-				}
-			}
-		case <-ctx.Done():
-			if len(replies) == 0 { // rows whose PubAcks have arrived must still be deleted
-				return
-			}
+			return
 		}
 	}
 }
 
-// readAck returns nil if the job is stored, now or by an earlier publish.
-func readAck(m *nats.Msg) error {
-	if m.Header.Get("Status") != "" {
-		return errNoAck
+// headerLines encodes headers. It also reports whether their job can share a message with others, which most of the headers
+// of NATS rule out, such as those of a schedule.
+func headerLines(header nats.Header) (lines []byte, canShare bool) {
+	for name, values := range header {
+		if strings.HasPrefix(name, "Nats-") && name != jsapi.HdrMsgID && name != jsapi.HdrTTL {
+			return nil, false
+		}
+		for _, value := range values {
+			lines = append(lines, name+": "+strings.Trim(value, " \t")+"\r\n"...)
+		}
+	}
+	return lines, true
+}
+
+// publishAlone sends a plain message once. It returns nil if the message is stored, now or by an earlier publish.
+func publishAlone(ctx context.Context, conn *transport.Conn, m *nats.Msg) error {
+	reply, err := conn.Request(ctx, m, ackTimeout, conn.Admit(ctx, len(m.Data)))
+	if err != nil {
+		return err
 	}
 	var ack struct {
 		Stream string `json:"stream"`
 	}
-	err := jobclient.DecodeReply(m.Data, &ack)
-	if rejection, ok := errors.AsType[*jsapi.Error](err); ok && blamesJob(rejection) {
-		return invalidRow("%s (%d)", rejection.Description, rejection.ErrCode)
-	}
+	err = jobclient.DecodeReply(reply.Data, &ack)
 	if err == nil && ack.Stream == "" {
-		return fmt.Errorf("the reply %.100q is not a PubAck", m.Data)
+		return fmt.Errorf("the reply %.100q is not a PubAck", reply.Data)
 	}
 	return err
+}
+
+// explainPublish returns an invalidError if a row itself has caused the error of its publish.
+func explainPublish(err error) error {
+	cause := natsclient.CauseOf(err)
+	switch rejection, fromServer := errors.AsType[*jsapi.Error](cause); {
+	case fromServer && blamesJob(rejection):
+		return invalidRow("%s (%d)", rejection.Description, rejection.ErrCode)
+	case fromServer:
+	case errors.Is(err, transport.ErrUnconfirmed), errors.Is(err, transport.ErrTemporary):
+		return errNoAck
+	case errors.Is(err, transport.ErrInvalid):
+		return invalidError{err}
+	}
+	return cause
 }
 
 // blamesJob distinguishes a defect of the job from a condition of the queue, the account or the cluster.
@@ -147,12 +134,11 @@ func blocksQueue(j *job, queue *jsapi.StreamConfig) bool {
 	e, rejected := errors.AsType[*jsapi.Error](j.err)
 	switch {
 	case !rejected:
-		return errors.Is(j.err, errNoAck) || errors.Is(j.err, nats.ErrReconnectBufExceeded)
+		return errors.Is(j.err, errNoAck)
 	case e.Description == jsapi.TextMaxBytes: // a very large job may never fit
 		return int64(len(j.msg.Data)) < queue.MaxBytes/2
 	}
-	return e.Description == jsapi.TextMaxMsgs || slices.Contains([]jsapi.ErrCode{
-		jsapi.CodeAccountResourcesExceeded, jsapi.CodeClusterNotAvail, jsapi.CodeInsufficientResources,
-		jsapi.CodeStorageResourcesExceeded, jsapi.CodeStreamSealed, jsapi.CodeStreamTooManyRequests,
+	return e.Description == jsapi.TextMaxMsgs || jsapi.IsTemporary(e) || slices.Contains([]jsapi.ErrCode{
+		jsapi.CodeAccountResourcesExceeded, jsapi.CodeStorageResourcesExceeded, jsapi.CodeStreamSealed,
 	}, e.ErrCode)
 }

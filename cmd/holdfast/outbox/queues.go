@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -53,21 +54,17 @@ func (q *queues) checkReachable() error {
 	return nil
 }
 
-// probeCluster asks for the number of streams until ctx ends, or the server closes the connection permanently.
-func (q *queues) probeCluster(ctx context.Context) error {
+// probeCluster asks for the number of streams until ctx ends.
+func (q *queues) probeCluster(ctx context.Context) {
 	const afterAllStreams = 1 << 30
-	for ; ctx.Err() == nil; sleep(ctx, probeEvery) {
-		if q.client.Conn.IsClosed() {
-			return fmt.Errorf("the NATS server closed the connection: %w", q.client.Conn.LastError())
-		}
+	for ; ctx.Err() == nil; transport.Sleep(ctx, probeEvery) {
 		if list, err := q.listStreams(ctx, "", afterAllStreams); err == nil {
 			q.streams.Store(int64(list.Total))
 			q.maxPayload.Store(q.client.Conn.MaxPayload())
-		} else if q.client.Uploader.Busy() { // the request waits behind a large row
+		} else if q.client.Conn.Uploading() { // the request waits behind a large row
 			q.noteReply()
 		}
 	}
-	return nil
 }
 
 func (q *queues) listStreams(ctx context.Context, filter string, offset int) (*jsapi.StreamListResponse, error) {

@@ -65,7 +65,7 @@ func (s *service) newRelay(ctx context.Context, t *table) *relay {
 	r.publish = func(p *page, rows []*row) {
 		r.publishing++
 		go func() {
-			if p.publishRows(ctx, s.publisher, rows); len(p.stored) > 0 {
+			if p.publishRows(ctx, s, rows); len(p.stored) > 0 {
 				s.queues.noteReply()
 			}
 			select {

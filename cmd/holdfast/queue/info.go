@@ -140,7 +140,7 @@ func (l *lsCmd) Run(p *natsclient.Process) error {
 func (c *client) describeList(w io.Writer, queues []*summary) {
 	if len(queues) == 0 {
 		line(w, "There are no job queues. Create one with: %s", c.CommandLine("holdfast", "queue", "add", "EMAILS"))
-		if c.Conn.AuthRequired() {
+		if c.Conn.Session().AuthRequired() {
 			line(w, `Each account has its own queues. After a change of the accounts, `+
 				`"holdfast cluster status" names the unreachable ones.`)
 		}

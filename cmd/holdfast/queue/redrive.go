@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
@@ -315,12 +316,18 @@ func (r *redriveCmd) await(
 	if err != nil {
 		return result, err
 	}
-	replies, err := c.Conn.SubscribeSync(c.Conn.NewInbox())
+	inbox, replies := c.Conn.NewInbox(), make(chan *nats.Msg)
+	unsubscribe, err := c.Conn.Listen(inbox, func(m *nats.Msg) {
+		select {
+		case replies <- m:
+		case <-ctx.Done():
+		}
+	})
 	if err != nil {
 		return result, err
 	}
-	defer func() { _ = replies.Unsubscribe() }() // it fails only if the connection is closed
-	if err := c.Conn.PublishRequest(subject, replies.Subject, body); err != nil {
+	defer unsubscribe(0)
+	if err := c.Conn.PublishRequest(subject, inbox, body); err != nil {
 		return result, err
 	}
 	silence := c.Explain(ctx, subject, context.DeadlineExceeded)
@@ -344,14 +351,19 @@ func (r *redriveCmd) await(
 	}
 }
 
-func nextResult(ctx context.Context, replies *nats.Subscription) (result redriven, err error) {
+func nextResult(ctx context.Context, replies <-chan *nats.Msg) (result redriven, err error) {
 	ctx, cancel := context.WithTimeout(ctx, progressEvery)
 	defer cancel()
-	m, err := replies.NextMsgWithContext(ctx)
-	if err == nil {
+	select {
+	case m := <-replies:
+		if transport.StatusText(m) == "503" {
+			return result, nats.ErrNoResponders
+		}
 		err = jobclient.DecodeReply(m.Data, &result)
+		return result, err
+	case <-ctx.Done():
+		return result, ctx.Err()
 	}
-	return result, err
 }
 
 // progress counts the letters that have left a dead-letter stream since a redrive began.

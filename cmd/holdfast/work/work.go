@@ -11,7 +11,6 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/work/supervisor"
@@ -122,7 +121,7 @@ func (c *Command) Run(p *natsclient.Process) error {
 		})
 
 		r.log("Waiting for jobs of %s. Ctrl-C stops.", c.Queue)
-		err := worker.RunOn(ctx, transport.Borrow(client.Conn, c.Connection.Access.Domain), name, worker.Config{
+		err := worker.RunOn(ctx, client.Conn, name, worker.Config{
 			Queue: c.Queue, Consumer: c.Consumer, Concurrency: c.Concurrency,
 			Grace: cmp.Or(c.Grace, -1), OutlastOutages: c.OutlastOutages, Limit: limit,
 			OnError: r.logError, OnReady: probe.noteReady,

@@ -1,13 +1,16 @@
 package natspool
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -29,9 +32,28 @@ var (
 )
 
 // IsTemporary reports whether a request may succeed if it is repeated.
-func IsTemporary(err error) bool {
-	return errors.Is(err, ErrUnavailable) || jsapi.IsCode(err, jsapi.CodeClusterNotAvail) ||
-		jsapi.IsCode(err, jsapi.CodeStreamTooManyRequests) || jsapi.IsCode(err, jsapi.CodeInsufficientResources)
+func IsTemporary(err error) bool { return errors.Is(err, ErrUnavailable) || jsapi.IsTemporary(err) }
+
+// explain translates an error of the package transport, whose text may have addresses, or the reply of another service.
+func (s *Session) explain(err error, subject string) error {
+	err = natsclient.CauseOf(err)
+	switch _, fromServer := errors.AsType[*jsapi.Error](err); {
+	case fromServer, errors.Is(err, errUnserved):
+		return err
+	case errors.Is(err, transport.ErrPermission):
+		return fmt.Errorf("%w: the NATS user may not publish to %s", ErrDenied, subject)
+	case errors.Is(err, nats.ErrMaxPayload), errors.As(err, new(transport.JobTooLargeError)):
+		return jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(
+			"with its headers, the message exceeds the max_payload of %d bytes; store large data elsewhere",
+			s.conn.MaxPayload()))
+	case errors.Is(err, transport.ErrNoQueue):
+		return fmt.Errorf("something other than a job queue takes the subject %s", subject)
+	case errors.Is(err, transport.ErrDisconnected), errors.Is(err, nats.ErrConnectionClosed):
+		return cmp.Or(context.Cause(s.ctx), errNotConnected)
+	case errors.Is(err, nats.ErrNoResponders):
+		return errNoResponders
+	}
+	return errNoReply
 }
 
 // leavesDoubt reports whether a failed try may have taken effect.
@@ -43,12 +65,9 @@ func leavesDoubt(err error) bool {
 // unconfirmed keeps only the text of its cause, which would otherwise pass for a definite failure.
 func unconfirmed(cause error) error { return fmt.Errorf("%w (%s)", ErrUnconfirmed, cause.Error()) }
 
-// isLoginError compares texts, because the errors of a first connect are not wrapped.
+// isLoginError also covers a login that is too long for NATS.
 func isLoginError(err error) bool {
-	text := strings.ToLower(err.Error())
-	return slices.ContainsFunc([]string{
-		nats.AUTHORIZATION_ERR, "authentication expired", "authentication revoked", "maximum control line exceeded",
-	}, func(phrase string) bool { return strings.Contains(text, phrase) })
+	return transport.IsLoginFailure(err) || strings.Contains(strings.ToLower(err.Error()), "maximum control line exceeded")
 }
 
 func invalidRequest(format string, args ...any) *jsapi.Error {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 )
 
@@ -142,7 +143,7 @@ func (p *Pool) evictOldest(before time.Time) bool {
 }
 
 func (p *Pool) closeIdleSessions() {
-	for pause(p.ctx, time.Minute) {
+	for transport.Sleep(p.ctx, time.Minute) {
 		p.mu.Lock()
 		for evicted := true; evicted; {
 			evicted = p.evictOldest(time.Now().Add(-idleTime))
@@ -156,7 +157,7 @@ func (p *Pool) Ready() bool {
 	p.mu.Lock()
 	sessions := slices.Collect(maps.Values(p.sessions))
 	p.mu.Unlock()
-	if slices.ContainsFunc(sessions, func(s *Session) bool { return !s.disconnected.Load() && s.ctx.Err() == nil }) {
+	if slices.ContainsFunc(sessions, func(s *Session) bool { return s.conn.CheckReady() == nil }) {
 		return true
 	}
 	_, err, _ := p.probes.Do("", func() (any, error) { return nil, Probe(p.ctx, p.config.Connection.Server) })
@@ -177,14 +178,4 @@ func Probe(ctx context.Context, servers string) error {
 		}
 	}
 	return errNotConnected
-}
-
-// pause reports whether the time has passed before the end of ctx.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

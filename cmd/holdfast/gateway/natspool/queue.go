@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -112,8 +113,8 @@ func (s *Session) readInto(verb jsapi.Verb, queue string, reply any) error {
 }
 
 // destinationOf returns the subject that the libraries would give a job.
-func (f *queueFacts) destinationOf(job *Job) (destination, error) {
-	to := destination{subject: strings.ToLower(job.Queue) + "." + job.Task}
+func (f *queueFacts) destinationOf(job *Job) (transport.Call, error) {
+	to := transport.Call{Queue: job.Queue, Subject: strings.ToLower(job.Queue) + "." + job.Task, AssumesNoTenantToken: true}
 	token := cmp.Or(job.TenantToken, f.tenantToken)
 	switch {
 	case !f.assumed && token != f.tenantToken:
@@ -126,12 +127,12 @@ func (f *queueFacts) destinationOf(job *Job) (destination, error) {
 	case !jsapi.ValidLiteral(job.Tenant) || strings.Contains(job.Tenant, "."):
 		return to, invalidRequest("the tenant is part of a subject, and cannot have spaces, dots or wildcards")
 	default:
-		tokens := strings.Split(to.subject, ".")
+		tokens := strings.Split(to.Subject, ".")
 		tokens = slices.Insert(tokens, min(token-1, len(tokens)), job.Tenant)
-		to = destination{subject: strings.Join(tokens, "."), hasTenant: true}
+		to.Subject, to.AssumesNoTenantToken = strings.Join(tokens, "."), false
 	}
-	if !f.assumed && !jobclient.TakesSubject(&jsapi.StreamConfig{Subjects: f.subjects}, to.subject) {
-		return to, invalidRequest("queue %s does not take the subject %s; check the task's name", job.Queue, to.subject)
+	if !f.assumed && !jobclient.TakesSubject(&jsapi.StreamConfig{Subjects: f.subjects}, to.Subject) {
+		return to, invalidRequest("queue %s does not take the subject %s; check the task's name", job.Queue, to.Subject)
 	}
 	return to, nil
 }

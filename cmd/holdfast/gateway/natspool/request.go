@@ -2,19 +2,15 @@ package natspool
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -30,23 +26,13 @@ const (
 	maxErrorBytes = 8 << 10
 )
 
-type openCall struct {
-	subject string
-	result  chan callResult
-}
-
-type callResult struct {
-	data []byte
-	err  error
-}
-
 // Read sends a request that is harmless to repeat, until it has a final reply or the time is up.
 func (s *Session) Read(ctx context.Context, verb jsapi.Verb, queue string, request any) ([]byte, error) {
 	m, err := s.newRequest(verb, queue, request)
 	if err != nil {
 		return nil, err
 	}
-	return s.repeat(ctx, s.newDeadline(), func(timeout time.Duration) ([]byte, error) {
+	return s.repeat(ctx, func(timeout time.Duration) ([]byte, error) {
 		select {
 		case s.reads <- struct{}{}:
 		case <-time.After(timeout):
@@ -68,7 +54,7 @@ func (s *Session) Poll(ctx context.Context, queue string, request any, wait time
 	}
 	data, err := s.try(ctx, m, wait+tryTimeout)
 	if IsTemporary(err) {
-		pause(ctx, min(wait, maxPause)) // the server may have too many waits
+		transport.Sleep(ctx, min(wait, maxPause)) // the server may have too many waits
 	}
 	return data, err
 }
@@ -95,22 +81,14 @@ func (s *Session) Signal(queue string, request jsapi.JobSignalRequest, sender st
 	return s.writeOnce(m, header, reply)
 }
 
+// writeOnce repeats a request that has an effect.
 func (s *Session) writeOnce(m *nats.Msg, header nats.Header, reply any) error {
 	m.Header = header
 	m.Header.Set("X-Holdfast-Request-Id", rand.Text())
-	return s.write(m, s.newDeadline(), errNoResponders, reply)
-}
-
-// write repeats a message that has an effect. ifUnserved is the error of a try without responders, as long as no earlier
-// try may have arrived.
-func (s *Session) write(m *nats.Msg, deadline time.Time, ifUnserved error, reply any) error {
 	inDoubt := false
-	data, err := s.repeat(s.ctx, deadline, func(timeout time.Duration) ([]byte, error) {
+	data, err := s.repeat(s.ctx, func(timeout time.Duration) ([]byte, error) {
 		data, err := s.try(s.ctx, m, timeout)
 		inDoubt = inDoubt || leavesDoubt(err)
-		if errors.Is(err, errNoResponders) && !inDoubt {
-			return nil, ifUnserved
-		}
 		return data, err
 	})
 	if err == nil {
@@ -127,19 +105,18 @@ func (s *Session) newDeadline() time.Time { return time.Now().Add(s.config.Conne
 
 func (s *Session) newRequest(verb jsapi.Verb, queue string, request any) (*nats.Msg, error) {
 	data, err := json.Marshal(request)
-	prefix := jsapi.DomainPrefix(s.config.Connection.Access.Domain)
-	return &nats.Msg{Subject: prefix + "." + verb.String() + "." + queue, Data: data}, err
+	return &nats.Msg{Subject: s.conn.API + verb.String() + "." + queue, Data: data}, err
 }
 
-func (s *Session) repeat(ctx context.Context, deadline time.Time, try func(time.Duration) ([]byte, error)) ([]byte, error) {
-	timeout := tryTimeout
+func (s *Session) repeat(ctx context.Context, try func(time.Duration) ([]byte, error)) ([]byte, error) {
+	timeout, deadline := tryTimeout, s.newDeadline()
 	for delay := firstPause; ; delay = min(2*delay, maxPause) {
 		began := time.Now()
 		data, err := try(min(timeout, max(deadline.Sub(began), maxPause)))
 		if time.Since(began) >= timeout {
 			timeout *= 2
 		}
-		if !IsTemporary(err) || time.Until(deadline) < delay || !pause(ctx, delay) {
+		if !IsTemporary(err) || time.Until(deadline) < delay || !transport.Sleep(ctx, delay) {
 			return data, err
 		}
 		if s.ctx.Err() != nil {
@@ -150,39 +127,20 @@ func (s *Session) repeat(ctx context.Context, deadline time.Time, try func(time.
 
 // try sends a request once. It returns the error in a reply as a *jsapi.Error.
 func (s *Session) try(ctx context.Context, m *nats.Msg, timeout time.Duration) ([]byte, error) {
-	if s.ctx.Err() != nil || s.disconnected.Load() {
-		return nil, cmp.Or(context.Cause(s.ctx), errNotConnected) //nolint:contextcheck // why the session has ended
+	if s.ctx.Err() != nil {
+		return nil, context.Cause(s.ctx) //nolint:contextcheck // why the session has ended
 	}
-	call := openCall{subject: m.Subject, result: make(chan callResult, 1)}
-	s.mu.Lock()
-	s.lastCall++
-	id := s.lastCall
-	s.calls[id] = call
-	m.Reply = s.inbox + strconv.FormatUint(id, 10)
-	s.mu.Unlock()
-	defer func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.calls, id)
-	}()
-	switch err := s.conn.PublishMsg(m); {
-	case errors.Is(err, nats.ErrMaxPayload):
-		return nil, jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(
-			"with its headers, the message exceeds the max_payload of %d bytes; store large data elsewhere",
-			s.conn.MaxPayload()))
-	case errors.Is(err, nats.ErrReconnectBufExceeded):
-		return nil, errNotConnected
-	case err != nil:
-		return nil, errNoReply
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var flight *transport.Flight
+	if m.Header != nil { // a change may be large
+		flight = s.conn.Admit(ctx, len(m.Data))
 	}
-	select {
-	case result := <-call.result:
-		return result.data, cmp.Or(result.err, errorInReply(result.data))
-	case <-time.After(timeout):
-	case <-ctx.Done():
-	case <-s.ctx.Done():
+	reply, err := s.conn.Request(ctx, m, timeout, flight)
+	if err != nil {
+		return nil, s.explain(err, m.Subject)
 	}
-	return nil, errNoReply
+	return reply.Data, errorInReply(reply.Data)
 }
 
 func errorInReply(data []byte) error {
@@ -192,25 +150,4 @@ func errorInReply(data []byte) error {
 		return reply.Error
 	}
 	return nil
-}
-
-func (s *Session) handleReply(m *nats.Msg) {
-	result := callResult{data: m.Data}
-	if m.Header.Get("Status") == "503" {
-		result.err = errNoResponders
-	} else if len(m.Data) == 0 { // another status, which reports an overload
-		result.err = errNoReply
-	}
-	id, _ := strconv.ParseUint(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:], 10, 64)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.finishCall(id, result)
-}
-
-// finishCall gives a call its result, if it is still open. The caller holds the lock.
-func (s *Session) finishCall(id uint64, result callResult) {
-	if call, open := s.calls[id]; open {
-		delete(s.calls, id)
-		call.result <- result
-	}
 }
