@@ -113,5 +113,5 @@ require (
 	gopkg.in/ini.v1 v1.68.0 // indirect
 )
 
-// "go install PACKAGE@VERSION" rejects this line, so the tagged commit of a release requires the tagged library instead.
+// "go install PACKAGE@VERSION" rejects this directive, so the tagged commit of a release omits it.
 replace github.com/holdfast-mq/holdfast/clients/go => ./clients/go

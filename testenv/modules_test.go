@@ -16,7 +16,7 @@ func TestArchModuleVersions(t *testing.T) {
 	server := requiredVersions(t, root)
 	for _, module := range []string{"testenv/clients", "testenv/conformance"} {
 		for path, version := range requiredVersions(t, filepath.Join(root, module)) {
-			if want, shared := server[path]; shared && version != want {
+			if want, shared := server[path]; shared && version != want && !strings.HasPrefix(path, modulePath) {
 				t.Errorf("%s uses %s %s, and the server uses %s; require the same version in both go.mod files",
 					module, path, version, want)
 			}

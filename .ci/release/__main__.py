@@ -10,6 +10,7 @@ sys.path.append(str(Path(__file__).resolve().parents[2] / "clients/server"))  # 
 
 import built
 import pack
+import tags
 import targets
 import versions
 from versions import ReleaseError
@@ -20,6 +21,7 @@ def parse_arguments() -> argparse.Namespace:
     commands = parser.add_subparsers(dest="command", required=True)
     commands.add_parser("set", help="write a version into the sources").add_argument("version")
     commands.add_parser("check", help="compare the versions in the sources with a tag").add_argument("tag")
+    commands.add_parser("tag", help="check the sources, and create the tags of a release").add_argument("tag")
     publish = commands.add_parser("publish", help="check the sources and bin/dist, then publish what each target lacks")
     publish.add_argument("tag")
     publish.add_argument("targets", nargs="+", choices=list(targets.TARGETS))
@@ -41,6 +43,9 @@ def main() -> None:
     versions.check(version)
     if arguments.command == "check":
         print(f"the sources have the version {version}")
+        return
+    if arguments.command == "tag":
+        print("git push --atomic origin main", *tags.create(version))
         return
     release = built.load(version, arguments.platform or list(pack.PLATFORMS))
     targets.publish(release, arguments.targets)

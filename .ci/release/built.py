@@ -19,7 +19,6 @@ NPM_LAUNCHER = "@holdfast-mq/server"
 
 class Release(NamedTuple):
     version: str
-    commit: str
     archives: list[Path]
     server_wheels: list[Path]
     library_wheel: Path
@@ -46,7 +45,6 @@ def load(version: str, platform_names: list[str]) -> Release:
     npm_names = [*npm_binaries, NPM_LAUNCHER, "@holdfast-mq/client"]
     release = Release(
         version=version,
-        commit=output_of("git", "rev-parse", "HEAD"),
         archives=[DIST / f"holdfast_{version}_{name.replace('/', '_')}.tar.gz" for name in platform_names],
         server_wheels=[DIST / pack.wheel_name(version, platform) for platform in platforms],
         library_wheel=DIST / f"holdfast_mq-{pack.python_version(version)}-py3-none-any.whl",
@@ -61,7 +59,7 @@ def load(version: str, platform_names: list[str]) -> Release:
 
 
 def check_checkout(release: Release) -> None:
-    """The image, the chart and the Go modules come from the checkout."""
+    """The image and the chart come from the checkout."""
     if release.tag not in output_of("git", "tag", "--points-at", "HEAD").split():
         raise ReleaseError(f"the checkout is not at the tag {release.tag}; check that tag out")
     changes = output_of("git", "status", "--porcelain")

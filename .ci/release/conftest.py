@@ -16,13 +16,13 @@ from pathlib import Path
 import pytest
 
 from built import output_of
+from tags import REPOSITORY_URL
 from versions import ROOT
 
 TOOLS = ROOT / ".cache/rehearsal"
-REPOSITORY_URL = "https://github.com/holdfast-mq/holdfast"
 HOST = "linux/" + {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()]
 # The targets that have a registry here.
-TARGETS = ("pypi-server", "pypi-library", "go", "npm")
+TARGETS = ("pypi-server", "pypi-library", "npm")
 
 
 def pytest_sessionstart() -> None:
@@ -63,6 +63,17 @@ class Shell:
         assert done.returncode == code, f"{command}\n{done.stdout}"
         return done.stdout.strip()
 
+    def fetch_modules_from(self, repository: Path) -> None:
+        """Go makes the modules' zip files from the repository as a proxy does, with the same limits on sizes and names."""
+        self.run("git", "config", "--global", f"url.file://{repository}.insteadOf", REPOSITORY_URL)
+        self.env |= {
+            "GOPRIVATE": "github.com/holdfast-mq",
+            "GOPROXY": f"file://{self.env['GOMODCACHE']}/cache/download",
+            "GOSUMDB": "off",
+            # In the real cache, the rehearsed version would take the place of the published one.
+            "GOMODCACHE": f"{self.env['HOME']}/modules",
+        }
+
     @contextmanager
     def serve(self, port: int, *command: str | Path) -> Iterator[None]:
         with subprocess.Popen(command, cwd=self.directory, env=self.env) as server:
@@ -93,7 +104,7 @@ def new_shell() -> Iterator[Shell]:
 
 
 class Checkout:
-    """A copy of the working tree, as a repository with one tagged commit."""
+    """A copy of the working tree, as a repository with the tags of a release."""
 
     def __init__(self, shell: Shell) -> None:
         self.shell = shell
@@ -111,7 +122,9 @@ class Checkout:
         shell.run("git", "init", "--quiet", "--initial-branch=main")
         shell.run("git", "add", "--all")
         shell.run("git", "commit", "--quiet", "--message", self.tag)
-        shell.run("git", "tag", "--annotate", "--message", self.tag, self.tag)
+        shell.run("python3", ".ci/release", "tag", self.tag)
+        shell.run("git", "checkout", "--quiet", self.tag)
+        shell.fetch_modules_from(self.directory)
 
     def build(self) -> None:
         """Build with the working tree's tools. The sources are backdated, or make would install those again."""
@@ -129,7 +142,7 @@ class Checkout:
 
 
 class Registries:
-    """An empty PyPI, an empty npm registry, and a git remote to which the tag has just been pushed."""
+    """An empty PyPI, an empty npm registry, and a git remote to which the tags have just been pushed."""
 
     def __init__(self, shell: Shell, checkout: Checkout, servers: ExitStack) -> None:
         self.shell = shell
@@ -144,7 +157,7 @@ class Registries:
         options = ["--host=127.0.0.1", f"--port={pypi_port}", "--authenticate=.", "--passwords=.", "--disable-fallback"]
         servers.enter_context(shell.serve(pypi_port, TOOLS / "venv/bin/pypi-server", "run", *options, self.wheels))
         shell.run("git", "init", "--quiet", "--bare", "--initial-branch=main", self.remote)
-        checkout.shell.run("git", "push", "--quiet", self.remote, "main", checkout.tag)
+        checkout.shell.run("git", "push", "--quiet", "--tags", self.remote, "main")
 
         npm_login = f"//127.0.0.1:{self.npm_port}/:_authToken=rehearsal\n"
         Path(checkout.shell.env["HOME"], ".npmrc").write_text(npm_login)
@@ -152,7 +165,6 @@ class Registries:
             "PYPI_UPLOAD_URL": self.pypi_url,
             "UV_PUBLISH_TOKEN": "rehearsal",
             "NPM_REGISTRY": self.npm_url,
-            "GO_REMOTE": str(self.remote),
         }
 
     @contextmanager
@@ -172,10 +184,9 @@ class Registries:
             yield
 
     def list_published(self) -> set[str]:
-        """Return the names of Holdfast's files in the registries, and the tags of the Go library."""
+        """Return the names of Holdfast's files in the registries."""
         files = [*self.wheels.glob("holdfast*"), *self.tarballs.glob("@holdfast-mq/*/*.tgz")]
-        tags = self.shell.run("git", "-C", self.remote, "tag", "--list", "clients/*").split()
-        return {*(file.name for file in files), *tags}
+        return {file.name for file in files}
 
 
 @pytest.fixture(scope="session")

@@ -20,8 +20,6 @@ from typing import Any, NamedTuple
 from built import CHECKSUMS, NPM_LAUNCHER, Release, output_of, read_npm_manifest
 from versions import ROOT, ReleaseError, is_final
 
-# The server's module is at the root, so the release's own tag publishes it.
-GO_MODULES = ("clients/go", "clients/go/otel")
 # The public registry caches the list of a package's versions for five minutes.
 NPM_VISIBILITY_SECONDS = 900
 # Some container registries deny access to a repository that does not exist yet. If access is really denied, the push fails.
@@ -119,27 +117,6 @@ def publish_npm(release: Release, registry: str) -> None:
         run("npm", "publish", tarball, "--access=public", f"--tag={tag}", *destination)
 
 
-def publish_go_tags(release: Release, remote: str) -> None:
-    remote_tags = {}
-    for line in output_of("git", "ls-remote", "--tags", remote).splitlines():
-        commit, reference = line.split()
-        remote_tags[reference.removesuffix("^{}")] = commit  # an annotated tag has a second line, with its commit
-    if remote_tags.get(f"refs/tags/{release.tag}") != release.commit:
-        raise ReleaseError(f"{remote} does not have the tag {release.tag} at {release.commit}; push that tag first")
-    missing = []
-    for module in GO_MODULES:
-        tag = f"{module}/{release.tag}"
-        commit = remote_tags.get(f"refs/tags/{tag}", "")
-        if not commit:
-            missing.append(f"{release.commit}:refs/tags/{tag}")
-        elif commit == release.commit:
-            report_skipped(tag)
-        else:
-            raise ReleaseError(f"{remote} has {tag} at {commit}, and Go's proxy never forgets a tag; release a new version")
-    if missing:
-        run("git", "push", "--atomic", remote, *missing)
-
-
 def oci_artifact_exists(*lookup: str) -> bool:
     result = subprocess.run(lookup, capture_output=True, text=True)
     if result.returncode == 0:
@@ -194,7 +171,6 @@ TARGETS = {
     "pypi-server": Target("PYPI_UPLOAD_URL", publish_server_wheels),
     "pypi-library": Target("PYPI_UPLOAD_URL", publish_library_wheel),
     "npm": Target("NPM_REGISTRY", publish_npm),
-    "go": Target("GO_REMOTE", publish_go_tags),
     "image": Target("REGISTRY", publish_image),
     "chart": Target("REGISTRY", publish_chart),
     "github": Target("GITHUB_REPOSITORY", publish_github_release),

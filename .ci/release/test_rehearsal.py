@@ -5,6 +5,7 @@ import io
 import json
 import re
 import shutil
+import subprocess
 import tarfile
 import zipfile
 from collections.abc import Iterator
@@ -14,11 +15,11 @@ from pathlib import Path
 import pytest
 
 import pack
-from conftest import HOST, REPOSITORY_URL, TARGETS, TOOLS, Checkout, Registries, Shell, new_shell
+from conftest import HOST, TARGETS, TOOLS, Checkout, Registries, Shell, new_shell
+from tags import GO_LIBRARY
 from versions import ROOT
 
 NPM_BINARY = pack.PLATFORMS[HOST].npm_name
-GO_LIBRARY = "github.com/holdfast-mq/holdfast/clients/go"
 
 
 @contextmanager
@@ -79,6 +80,7 @@ class TestNothingIsPublished:
             "clients/js/package.json",
             "clients/js/package-lock.json",
             "clients/python/pyproject.toml",
+            "go.mod",
             "clients/go/otel/go.mod",
             "docs/deploy/helm/Chart.yaml",
         ],
@@ -120,6 +122,9 @@ class TestNothingIsPublished:
         with replaced(checkout.directory / "README.md", b"changed"):
             assert "the checkout differs" in checkout.publish(*TARGETS, code=1)
 
+    def test_with_tags_that_exist(self, checkout: Checkout) -> None:
+        assert "release a new version" in checkout.shell.run("python3", ".ci/release", "tag", checkout.tag, code=1)
+
     def test_without_a_destination(self, checkout: Checkout) -> None:
         assert "set REGISTRY" in checkout.publish(*TARGETS, "image", code=1)
 
@@ -132,31 +137,27 @@ class TestRerun:
     def test_completes_a_release_and_then_changes_nothing(self, checkout: Checkout, registries: Registries) -> None:
         version = checkout.version
         wheels = {path.name for path in checkout.dist.glob("*.whl")}
-        tags = {f"clients/go/v{version}", f"clients/go/otel/v{version}"}
         binary = f"{NPM_BINARY.partition('/')[2]}-{version}.tgz"
 
         assert "cannot read" in checkout.publish(*TARGETS, code=1), "an unreachable registry counts as an empty one"
-        assert registries.list_published() == wheels | tags
+        assert registries.list_published() == wheels
         with registries.serve_npm(rejected=NPM_BINARY):
             checkout.publish(*TARGETS, code=1)
-        assert registries.list_published() == wheels | tags, "the launcher was published without its binary"
+        assert registries.list_published() == wheels, "the launcher was published without its binary"
         with registries.serve_npm(rejected="@holdfast-mq/server"):
             checkout.publish(*TARGETS, code=1)
-        assert registries.list_published() == wheels | tags | {binary}
+        assert registries.list_published() == wheels | {binary}
 
         with registries.serve_npm():
             checkout.publish(*TARGETS)
-            assert registries.list_published() == wheels | tags | {binary, f"server-{version}.tgz", f"client-{version}.tgz"}
+            assert registries.list_published() == wheels | {binary, f"server-{version}.tgz", f"client-{version}.tgz"}
             # Both registries reject a second upload, so this passes only if it skips everything.
-            assert checkout.publish(*TARGETS).count("already") == 7
+            assert checkout.publish(*TARGETS).count("already") == 5
 
             with rebuilt(checkout.dist / f"holdfast-mq-client-{version}.tgz", "Typed", "Other"):
                 assert "with other contents" in checkout.publish("npm", code=1)
         with rebuilt(next(checkout.dist.glob("holdfast_mq-*.whl")), "Typed", "Other"):
             assert "do not match" in checkout.publish("pypi-library", code=1)
-        other = checkout.shell.run("git", "commit-tree", "-m", "other", "HEAD^{tree}")
-        checkout.shell.run("git", "push", "--force", registries.remote, f"{other}:refs/tags/clients/go/v{version}")
-        assert "release a new version" in checkout.publish("go", code=1)
 
 
 def read_code_block(page: str, after: str) -> str:
@@ -219,16 +220,8 @@ class TestInstallByName:
         run_first_job(project, checkout, "node_modules/.bin/holdfast", "node", "hello.mjs")
 
     def test_go(self, project: Shell, checkout: Checkout, registries: Registries) -> None:
-        """Go makes the modules' zip files from the remote as a proxy does, with the same limits on sizes and names."""
-        project.run("git", "config", "--global", f"url.file://{registries.remote}.insteadOf", REPOSITORY_URL)
-        project.env |= {
-            "GOPRIVATE": "github.com/holdfast-mq",
-            "GOPROXY": f"file://{project.env['GOMODCACHE']}/cache/download",
-            "GOSUMDB": "off",
-            # In the real cache, the rehearsed version would take the place of the published one.
-            "GOMODCACHE": f"{project.env['HOME']}/modules",
-            "GOBIN": str(project.directory / "bin"),
-        }
+        project.fetch_modules_from(registries.remote)
+        project.env["GOBIN"] = str(project.directory / "bin")
         project.run("go", "mod", "init", "example.com/shop")
         # Alone, the otel module gets the library that it requires, because its replace directive does not apply.
         project.run("go", "get", f"{GO_LIBRARY}/otel")
@@ -237,3 +230,16 @@ class TestInstallByName:
         run_install_commands(project, "go")
         (project.directory / "hello.go").write_text(read_code_block("guide/go.md", "`hello.go`"))
         run_first_job(project, checkout, "bin/holdfast", "go", "run", "hello.go")
+
+    def test_go_from_a_clone_of_main(self, project: Shell, registries: Registries) -> None:
+        """The clone has no tags, and there is no network, so the library can only come from the clone itself."""
+        project.run("git", "clone", "--quiet", "--no-tags", f"file://{registries.remote}", "holdfast")
+        project.env["GOBIN"] = str(project.directory / "bin")
+        project.run("make", "-C", "holdfast", "install")
+        with project.serve(4222, "bin/holdfast", "dev"):
+            project.run("bin/holdfast", "queue", "add", "HELLO")
+            with subprocess.Popen([project.directory / "bin/holdfast", "work", "HELLO", "--", "cat"], env=project.env) as worker:
+                try:
+                    assert project.run("bin/holdfast", "job", "add", "HELLO", "greet", "Ada", "--wait").endswith("Ada")
+                finally:
+                    worker.terminate()

@@ -36,7 +36,7 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Programs:
 
 
 def release_of(version: str) -> Release:
-    return Release(version, "0123abc", [Path("archive")], [Path("server")], Path("library"), {"client": Path("tarball")})
+    return Release(version, [Path("archive")], [Path("server")], Path("library"), {"client": Path("tarball")})
 
 
 @pytest.mark.parametrize(

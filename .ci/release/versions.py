@@ -45,9 +45,10 @@ def list_places(version: str) -> list[Place]:
         Place("docs/deploy/helm/Chart.yaml", r"^(?:version|appVersion): (.*)", version.partition("-")[0]),
     ]
     if not version.endswith("-dev"):
-        # Users' builds ignore the otel module's replace directive. The tests' module imports it, and so must keep up.
+        # Users' builds have no replace directives. The tests' module imports the other two, and so must keep up.
         requirement = r"^\tgithub\.com/holdfast-mq/holdfast/clients/go v(\S+)"
-        places += [Place(f"{module}/go.mod", requirement, version) for module in ("clients/go/otel", "testenv/clients")]
+        modules = ("go.mod", "clients/go/otel/go.mod", "testenv/clients/go.mod")
+        places += [Place(path, requirement, version) for path in modules]
     return places
 
 

@@ -94,23 +94,6 @@ jobs:
         env:
           NPM_REGISTRY: ${{ vars.NPM_REGISTRY }}
 
-  go:
-    needs: check
-    if: vars.GO_REMOTE != ''
-    runs-on: ubuntu-24.04
-    timeout-minutes: 10
-    permissions:
-      contents: write
-    steps:
-      - uses: actions/checkout@v5 # keeps its credentials for the push
-        with:
-          fetch-depth: 0
-      - *python
-      - *download
-      - run: python3 .ci/release publish "$GITHUB_REF_NAME" go
-        env:
-          GO_REMOTE: ${{ vars.GO_REMOTE }}
-
   image-and-chart:
     needs: check
     if: vars.REGISTRY_HOST != ''
@@ -136,7 +119,7 @@ jobs:
 
   # Last, because it announces the release. A job without its variable is skipped, which does not stop this one.
   github:
-    needs: [check, pypi, npm, go, image-and-chart]
+    needs: [check, pypi, npm, image-and-chart]
     if: ${{ !cancelled() && !contains(needs.*.result, 'failure') && !contains(needs.*.result, 'cancelled') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 30
