@@ -18,3 +18,12 @@ func TestOutboxSendsRowsWithHeadersOfNATSAloneAndInOrder(t *testing.T) {
 	x.awaitRows(0)
 	checkOrder(t, x.holdfast(t, "schedule", "ls", "Q"), "@every 1h")
 }
+
+func TestOutboxKeepsTheOrderOfASmallTransactionAcrossSubjects(t *testing.T) {
+	t.Parallel()
+	x := startOutboxTest(t, 1)
+	x.exec("INSERT INTO " + outboxSQL + " (subject, payload_text) SELECT 'q.t' || i % 3, i::text FROM generate_series(1, 9) i")
+	x.relay()
+	x.awaitRows(0)
+	x.wantStored("Q", "1 2 3 4 5 6 7 8 9")
+}

@@ -8,7 +8,7 @@
 // The scanner lists each new row, but never without those committed before it. The backlog keeps the number, size and
 // subject of each listed row, in one lane per queue. Lanes publish their pages concurrently, so rows that wait cost other
 // queues nothing. Within a lane, a row is not sent before the PubAcks of the earlier rows with its key or unique name, or
-// in a batch that it waits for. The rows of a subject share messages, and different subjects are published concurrently.
+// in a batch that it waits for. The rows of a subject share messages.
 //
 // An invalid row gets its error set. A row that fails for another reason stays as it is, and holds back only the rows that
 // must follow it, until the lane's next round. If its tenant is full, the other rows of that tenant wait with it.

@@ -8,6 +8,10 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
+// orderedRows is the size up to which a page keeps its order across subjects, which costs a commit for each change of the
+// subject. Only keys promise an order, but the few rows of an ordinary transaction should not be shuffled.
+const orderedRows = 16
+
 // A page is consecutive rows of a lane. One goroutine publishes it, and uses nothing else of the lane.
 type page struct {
 	lane    *lane
@@ -57,8 +61,12 @@ func (p *page) publishNext(ctx context.Context, s *service, jobs []*job) (later 
 		}
 		j.addNames(ahead)
 	}
+	publish := publishBySubject
+	if len(p.entries) <= orderedRows {
+		publish = publishInOrder
+	}
 	if len(now) > 0 {
-		publishJobs(ctx, s.publisher, p.queue.Name, now)
+		publish(ctx, s.publisher, p.queue.Name, now)
 	}
 	for _, j := range now {
 		switch {

@@ -22,27 +22,27 @@ const ackTimeout = 5 * time.Second
 
 var errNoAck = errors.New(`the queue did not reply; check "holdfast cluster status"`)
 
-// publishJobs sends the jobs of a queue, and sets the error of each. Those with the same subject keep their order.
-func publishJobs(ctx context.Context, publisher *transport.Publisher, queue string, jobs []*job) {
+// publishBySubject is publishInOrder for each subject concurrently. It takes one commit, however the subjects alternate.
+func publishBySubject(ctx context.Context, publisher *transport.Publisher, queue string, jobs []*job) {
 	bySubject := map[string][]*job{}
 	for _, j := range jobs {
 		bySubject[j.msg.Subject] = append(bySubject[j.msg.Subject], j)
 	}
 	var subjects sync.WaitGroup
-	for subject, jobs := range bySubject {
-		subjects.Go(func() {
-			publishInOrder(ctx, publisher, transport.Call{Queue: queue, Subject: subject, Timeout: ackTimeout, Ordered: true}, jobs)
-		})
+	for _, jobs := range bySubject {
+		subjects.Go(func() { publishInOrder(ctx, publisher, queue, jobs) })
 	}
 	subjects.Wait()
 }
 
-func publishInOrder(ctx context.Context, publisher *transport.Publisher, call transport.Call, jobs []*job) {
+// publishInOrder sends the jobs of a queue, and sets the error of each. Only consecutive jobs of a subject share a message.
+func publishInOrder(ctx context.Context, publisher *transport.Publisher, queue string, jobs []*job) {
 	for len(jobs) > 0 {
+		call := transport.Call{Queue: queue, Subject: jobs[0].msg.Subject, Timeout: ackTimeout, Ordered: true}
 		var shared []transport.Job
 		for _, j := range jobs {
 			headers, canShare := headerLines(j.msg.Header)
-			if !canShare || len(j.msg.Data) > publisher.MaxPayload(len(headers)) {
+			if !canShare || j.msg.Subject != call.Subject || len(j.msg.Data) > publisher.MaxPayload(len(headers)) {
 				break
 			}
 			shared = append(shared, transport.Job{Headers: headers, Payload: j.msg.Data})
@@ -105,6 +105,8 @@ func explainPublish(err error) error {
 	case fromServer:
 	case errors.Is(err, transport.ErrUnconfirmed), errors.Is(err, transport.ErrTemporary):
 		return errNoAck
+	case errors.Is(err, nats.ErrMaxPayload):
+		return invalidError{nats.ErrMaxPayload}
 	case errors.Is(err, transport.ErrInvalid):
 		return invalidError{err}
 	}
