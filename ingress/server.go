@@ -14,7 +14,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/ingress/stream/pace"
 	"github.com/holdfast-mq/holdfast/ingress/stream/republish"
 )
@@ -88,8 +87,7 @@ func New(cfg ports.Config, meta ports.Meta, read Reader) (*Server, error) {
 }
 
 func (s *Server) buildMetaAPI(clock request.Clock, read Reader) {
-	features := leader.Features{Current: s.cfg.FeatureLevel, Hold: s.cfg.FeatureLevelHold}
-	s.rules = &metaapi.Rules{Config: &s.cfg, Features: features, Dir: s.dir, Quota: s.quota, Read: read}
+	s.rules = &metaapi.Rules{Config: &s.cfg, Dir: s.dir, Quota: s.quota, Read: read}
 	s.metaAPI = metaapi.New(metaapi.Config{
 		Config: &s.cfg, ConfirmAbsent: s.confirmAbsent, Dispatch: s.dispatch, Read: read, Request: s.Request,
 		Meta: s.meta, Dir: s.dir, Quota: s.quota, Rules: s.rules, Held: s.held, Clock: clock, Scope: s.scope,

@@ -15,7 +15,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/accounts/trail"
 	"github.com/holdfast-mq/holdfast/node/backup/shipping"
 	"github.com/holdfast-mq/holdfast/replication"
-	"github.com/holdfast-mq/holdfast/storage/timeline"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
@@ -31,7 +30,6 @@ func TestCutsEntriesAndRestoreAtFollowOneClock(t *testing.T) {
 	}
 	core, logs := observer.New(zap.InfoLevel)
 	n := startNode(t, func(cfg *Config) { cfg.Logger = zap.New(core) })
-	poll.For(t, "the feature level", func() bool { return n.view.Level() >= timeline.Level })
 	nc, err := nats.Connect(n.ClientURL())
 	must(err)
 	defer nc.Close()

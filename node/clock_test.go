@@ -15,7 +15,6 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/holdfast-mq/holdfast/storage/timeline"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
@@ -147,7 +146,6 @@ func TestAClockThatIsAheadIsReportedUntilItIsRewound(t *testing.T) {
 	}
 	poll.For(t, "a warning in the log", func() bool { return logs.FilterMessage("a clock is wrong").Len() == 1 })
 
-	poll.For(t, "the feature level", func() bool { return n.view.Level() >= timeline.Level })
 	status, body := ask(t, n, http.MethodPost, "/accept-clock/backwards")
 	var accepted []AcceptedClock
 	if err := json.Unmarshal([]byte(body), &accepted); err != nil || status != http.StatusOK || len(accepted) != 2 {

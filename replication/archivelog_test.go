@@ -3,7 +3,6 @@ package replication
 import (
 	"encoding/json"
 	"math"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -26,14 +25,6 @@ func archived(t *testing.T, f func(w *archivedWorld)) {
 		w.spare.Store(math.MaxInt64)
 		w.tune = func(c *Config) { c.Spare = w.spare.Load }
 		defer w.careFor()()
-		cluster, _, err := Row[ClusterRow](w.nodes[0].host().Meta(), ClusterKey)
-		w.must(err)
-		if err := w.nodes[0].host().RecordArchiver(w.t.Context(), "a", ArchiverRow{}); err == nil ||
-			!strings.Contains(err.Error(), "feature level 16") {
-			w.t.Fatalf("at level %d: %v", cluster.Feature, err)
-		}
-		cluster.Feature = ArchiverLevel
-		w.writeRow(ClusterKey, cluster)
 		w.grow(5)
 		f(w)
 	})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -19,8 +18,6 @@ import (
 const (
 	// ArchiverPrefix starts the keys of the archivers in the metadata group; an ID follows; ArchiverRow.
 	ArchiverPrefix = "archiver/"
-	// ArchiverLevel is the feature level that these rows need.
-	ArchiverLevel = 16
 	// ArchiverExpiry is how long after its last report an archiver is forgotten. It bounds how long a deleted payload stays
 	// in a log for an archiver that stores nothing.
 	ArchiverExpiry = 24 * time.Hour
@@ -47,9 +44,6 @@ type archivers struct {
 
 // RecordArchiver stores the report of an archiver, and deletes the rows that have expired.
 func (h *Host) RecordArchiver(ctx context.Context, id string, row ArchiverRow) error {
-	if cluster, _, err := Row[ClusterRow](h.meta, ClusterKey); err != nil || cluster.Feature < ArchiverLevel {
-		return errors.Join(fmt.Errorf("keeping the log for an archiver needs feature level %d", ArchiverLevel), err)
-	}
 	var running bool
 	row.At, running = h.meta.group.Load().replica.Load().clock.Now()
 	if !running {

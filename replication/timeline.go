@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -60,13 +61,14 @@ func (r *replica) loadTimeline() (time.Duration, error) {
 	return jumped, nil
 }
 
-// storesTimelines reports whether the cluster's feature level allows the row.
-func (h *Host) storesTimelines() bool {
+// outdated reports whether the cluster's level is unknown or below BaseLevel. A leader then stores no timeline, because a
+// node of any release may still be among its replicas.
+func (h *Host) outdated() bool {
 	if h.meta.group.Load() == nil {
-		return false
+		return true
 	}
-	row, _, _ := Row[ClusterRow](h.meta, ClusterKey) // an unreadable row allows nothing
-	return row.Feature >= timeline.Level
+	row, _, _ := Row[ClusterRow](h.meta, ClusterKey) // zero if unreadable
+	return row.Feature < BaseLevel
 }
 
 // A clockKeeper starts and corrects the clock of a group for one leadership term: runTerm calls start, and then run. It
@@ -78,7 +80,7 @@ type clockKeeper struct {
 	replica *replica
 	// turn is held by the goroutine that changes the timeline.
 	turn chan struct{}
-	// unsaved is the timeline of the clock's start while the feature level is too low or not known yet.
+	// unsaved is the timeline of the clock's start while the cluster is outdated.
 	unsaved *timeline.Timeline
 }
 
@@ -200,7 +202,7 @@ func (k *clockKeeper) restartClock(ctx context.Context, metadata *clock.Clock) e
 	}
 	start = max(start, health.Now)
 	k.unsaved = c.Timeline().Restarted(health.Now, start)
-	if k.group.host.storesTimelines() {
+	if !k.group.host.outdated() {
 		if _, err := k.commitTimeline(ctx, k.unsaved); err != nil {
 			return err
 		}
@@ -224,7 +226,7 @@ func (k *clockKeeper) run(ctx context.Context) {
 		case <-ticker.C:
 		}
 		err := k.exclusively(ctx, func() error { return k.correctClock(ctx) })
-		if err != nil && ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil && !errors.Is(err, errOutdated) {
 			k.group.log.Warn("cannot correct the cluster clock; trying again", zap.Error(err))
 		}
 	}
@@ -232,6 +234,9 @@ func (k *clockKeeper) run(ctx context.Context) {
 
 // exclusively runs change as the only writer of the timeline, after it has brought the stored timeline up to date.
 func (k *clockKeeper) exclusively(ctx context.Context, change func() error) error {
+	if k.group.host.outdated() {
+		return errOutdated
+	}
 	select {
 	case k.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -241,7 +246,7 @@ func (k *clockKeeper) exclusively(ctx context.Context, change func() error) erro
 	if _, err := k.replica.loadTimeline(); err != nil { // a commit of unknown outcome may have been applied
 		return err
 	}
-	if k.unsaved != nil && k.group.host.storesTimelines() {
+	if k.unsaved != nil {
 		if _, err := k.commitTimeline(ctx, k.unsaved); err != nil {
 			return err
 		}
@@ -296,9 +301,6 @@ func (k *clockKeeper) behindMetadataClock() bool {
 // jumpForward moves the clock forward by lag, without shortening a wait.
 func (k *clockKeeper) jumpForward(ctx context.Context, lag time.Duration) (time.Duration, error) {
 	c := k.replica.clock
-	if !k.group.host.storesTimelines() {
-		return c.Tick(), nil
-	}
 	current, now := c.Timeline(), c.time()
 	var since int64 // the waits that began at or after it are extended; 0 means all
 	// If the clock started from wall clocks that were behind, the jump is downtime that really passed. The waits from
@@ -313,7 +315,6 @@ func (k *clockKeeper) jumpForward(ctx context.Context, lag time.Duration) (time.
 func (k *clockKeeper) acceptWallClocks(ctx context.Context) (by time.Duration, err error) {
 	c := k.replica.clock
 	switch health := c.Health(); {
-	case !k.group.host.storesTimelines():
 	case health.Behind:
 		by, err = k.jumpForward(ctx, time.Duration(health.Median-health.Now))
 	case health.Ahead && health.AgeWait > 0: // correctClock may not have noticed it yet
@@ -326,9 +327,7 @@ func (k *clockKeeper) acceptWallClocks(ctx context.Context) (by time.Duration, e
 }
 
 var (
-	errTimelineLevel = fmt.Errorf(
-		"%w: --backwards needs cluster feature level %d: upgrade every node, or remove the old ones",
-		record.ErrRefused, timeline.Level)
+	errOutdated    = fmt.Errorf("%w: the cluster is not open yet: wait until it is ready", record.ErrRefused)
 	errWallsDiffer = fmt.Errorf("%w: the wall clocks of the group's voters disagree: correct them first", record.ErrRefused)
 )
 
@@ -348,8 +347,6 @@ func (k *clockKeeper) raiseOffset(ctx context.Context, known []time.Duration) er
 	switch {
 	case !needed:
 		return nil
-	case !k.group.host.storesTimelines():
-		return errTimelineLevel
 	case health.Spread > c.tolerance():
 		return errWallsDiffer
 	}

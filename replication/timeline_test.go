@@ -203,24 +203,27 @@ func TestDowntimeCountsAfterABootBehind(t *testing.T) {
 	})
 }
 
-func TestNoTimelineIsStoredDuringARollingUpgrade(t *testing.T) {
+func TestAnOutdatedClusterStoresNoTimeline(t *testing.T) {
 	t.Parallel()
 	bubble(t, 3, func(w *world) {
 		offsets := w.useWalls()
 		w.found()
-		w.setLevel(12)
+		w.setLevel(BaseLevel - 1)
 		w.put("before")
 		w.rebootAll(time.Minute)
 		offsets.setAll(time.Hour)
 		w.pause(shortPause + 5*time.Second)
-		wantAbout(t, "the clock's lead after it has followed the wall clocks", aheadOfTrueTime(w.termOf(1)), time.Hour)
-		offsets.setAll(0)
-		w.pause(time.Second)
 		rewind := func(ctx context.Context) error { return w.termOf(1).RewindClock(ctx, nil) }
-		if err := rewind(w.t.Context()); !errors.Is(err, errTimelineLevel) || w.termOf(1).Timeline() != nil {
+		if err := rewind(w.t.Context()); !errors.Is(err, errOutdated) || w.termOf(1).Timeline() != nil {
 			t.Fatalf("got %v and the timeline %+v, want neither below the level", err, w.termOf(1).Timeline())
 		}
-		w.setLevel(FeatureLevel)
+		w.setLevel(BaseLevel)
+		w.pause(shortPause + 5*time.Second)
+		wantAbout(t, "the clock's lead after it has followed the wall clocks", aheadOfTrueTime(w.termOf(1)), time.Hour)
+		if w.termOf(1).Timeline().Started == 0 {
+			t.Error("the timeline lacks the start of the clock")
+		}
+		offsets.setAll(0)
 		offsets[0].Store(int64(2 * clock.DefaultTolerance))
 		w.pause(time.Second)
 		if err := rewind(w.t.Context()); !errors.Is(err, errWallsDiffer) {

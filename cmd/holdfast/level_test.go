@@ -19,7 +19,7 @@ func TestAHeldFeatureLevelIsExplainedAndItsRiseIsFlushed(t *testing.T) {
 	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Feature = replication.BaseLevel }})
 	status := func() []string { return []string{"cluster", "status", "--admin", c.Running("n1").AdminURL()} }
 	queue := func(args ...string) []string { return append(args, "--server", c.Get("n1").URL()) }
-	wantRun(t, shell.ExitOK, status(), "the feature level stays at 15: "+held)
+	wantRun(t, shell.ExitOK, status(), "the feature level stays at 16: "+held)
 	wantRun(t, shell.ExitOK, queue("queue", "add", "JOBS"))
 
 	cfg := c.Get("n1").Config()
@@ -41,6 +41,6 @@ func TestAHeldFeatureLevelIsExplainedAndItsRiseIsFlushed(t *testing.T) {
 
 	c.Kill("n1")
 	serve := []string{"serve", "--check-config", "--node-id", "n1", "--data-dir", cfg.DataDir}
-	wantRun(t, shell.ExitUsage, append(serve, "--max-feature-level=15"), "--max-feature-level", "is already at feature level")
-	wantRun(t, shell.ExitUsage, append(serve, "--max-feature-level=14"), "only to the previous release", "give 15")
+	wantRun(t, shell.ExitUsage, append(serve, "--max-feature-level=16"), "--max-feature-level", "is already at feature level")
+	wantRun(t, shell.ExitUsage, append(serve, "--max-feature-level=15"), "only to the previous release", "give 16")
 }

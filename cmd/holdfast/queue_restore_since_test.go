@@ -478,17 +478,3 @@ func TestAnExportReachesAPurgeThatFollowsARestore(t *testing.T) {
 	file = wantExport(t, shell.ExitOK, place, fmt.Sprint("--at ", lineOf("purge")["restore_at"]))
 	r.restore(shell.ExitOK, file+" --dry-run", "Jobs and schedules  1")
 }
-
-func TestAHeldLevelDoesNotLetARestoreDropTheHistoryUnasked(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(c *node.Config) { c.Feature = 15 }})
-	r := restoreTest{queueTest: queueTest{t, c.Nodes[0].URL()}, admin: c.Running("n1").AdminURL()}
-	r.shop = shopClient{newBackupClient(t.Context(), t, r.url)}
-	r.shop.call("DECLARE", "", `"created":true`)
-	r.enqueue("pay", `"seq":1`)
-	file := r.backUp()
-	r.end("pay", "+ACK")
-	r.restore(shell.ExitFailed, file+" --replace-empty", "feature level 16", "--into")
-	r.restore(shell.ExitOK, file+" --replace-empty --no-skip-ended --json", `"restored": true`, `"skipped": false`)
-	r.wantCounts(1, 0)
-}

@@ -26,15 +26,14 @@ func TestANodeThatWouldServeStrangersExitsAndWritesNothing(t *testing.T) {
 	remedies := []string{config.ClientTokenVariable, "--allow-anonymous"}
 	secret := []string{config.SecretFlag, "restart all nodes together"}
 	for flags, want := range map[string][]string{
-		"--container":                                       remedies,
-		"--listen 0.0.0.0:0":                                remedies,
-		"--nats-config @remote":                             remedies,
-		"--nats-config @users --join 127.0.0.1:1":           secret,
-		"--client-token-file @token --bootstrap-expect 3":   secret,
-		"--client-token-file @token --nats-config @routes":  secret,
-		"--client-token-file @token --nats-config @users":   {"has logins"},
-		"--client-token-file @token --max-feature-level 15": {"rollback", "HOLDFAST_ALLOW_ANONYMOUS"},
-		"--client-token-file @short":                        {"holds 5 characters"},
+		"--container":                                      remedies,
+		"--listen 0.0.0.0:0":                               remedies,
+		"--nats-config @remote":                            remedies,
+		"--nats-config @users --join 127.0.0.1:1":          secret,
+		"--client-token-file @token --bootstrap-expect 3":  secret,
+		"--client-token-file @token --nats-config @routes": secret,
+		"--client-token-file @token --nats-config @users":  {"has logins"},
+		"--client-token-file @short":                       {"holds 5 characters"},
 
 		"--client-token-file @token --admin-token-file @token":    {"clients must not have"},
 		"--client-token-file @token --cluster-secret-file @token": {"clients must not have"},

@@ -101,7 +101,7 @@ func (o *configureOp) prepareUpdate(st *stream, patch declare.Patch) *jsapi.Erro
 	case cfg.MaxAge != old.MaxAge:
 		cfg.Duplicates = 0 // the default fits into max_age
 	}
-	if patch["max_age"] != nil && patch["max_msgs"] == nil && o.e.Features.SafeDefaults() {
+	if patch["max_age"] != nil && patch["max_msgs"] == nil {
 		cfg.MaxMsgs = jsapi.HistoryCap(old, cfg.MaxAge)
 	}
 	body, _ := json.Marshal(&cfg) // it was decoded from JSON

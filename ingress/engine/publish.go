@@ -18,8 +18,7 @@ import (
 
 // onPublish passes a client's publish to the engine. It runs on the connection's goroutine.
 func (st *stream) onPublish(m *ports.Msg) {
-	mayBeOversized := st.account.Uplink || len(m.Header)+len(m.Data) > jsapi.MaxPayloadBelow16
-	if mayBeOversized && st.rejectOversized(m) {
+	if st.account.Uplink && st.rejectOversized(m) {
 		return
 	}
 	// The gate is active just after a leadership transfer or a move. It holds this publish until those that the previous
@@ -29,22 +28,14 @@ func (st *stream) onPublish(m *ports.Msg) {
 	}
 }
 
-// rejectOversized rejects a publish that could never be delivered over the account's uplink, or by an older leader.
+// rejectOversized rejects a publish that could never be delivered over the account's uplink.
 func (st *stream) rejectOversized(m *ports.Msg) bool {
 	size, limit := len(m.Header)+len(m.Data), st.account.Link.MaxPayload()
 	if size <= limit {
 		return false
 	}
-	cause := "the uplink carries at most %d; see --nats-max-payload"
-	switch {
-	case st.account.Uplink:
-	case limit == jsapi.MaxPayloadBelow16 && !st.e.Features.SafeDefaults():
-		cause = "max_payload is %d until the upgrade of the cluster is complete"
-	default: // a subject mapping or an import has lengthened it
-		return false
-	}
-	err := jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum,
-		fmt.Sprintf("message size exceeds maximum allowed: %d bytes, but "+cause, size, limit))
+	err := jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(
+		"message size exceeds maximum allowed: %d bytes, but the uplink carries at most %d; see --nats-max-payload", size, limit))
 	st.account.Send(m.Reply, nil, jsapi.AppendPubError(nil, st.name, err))
 	st.countRejectedEarly(m, err)
 	return true

@@ -11,13 +11,7 @@ import (
 
 // LongAcks reports whether ack subjects in the account must name the domain and the account, which keeps them apart from
 // those of a JetStream server behind a leafnode link.
-func (h *Hub) LongAcks(account string) bool {
-	f := h.plan.file
-	if h.plan.cfg.ShortAcks && f.js.Domain == "" {
-		return f.hasUplink(account)
-	}
-	return f.hasLeafnodes(account)
-}
+func (h *Hub) LongAcks(account string) bool { return h.plan.file.hasLeafnodes(account) }
 
 // hasLeafnodes reports whether a leafnode link, in either direction, can carry the account's messages.
 func (f *file) hasLeafnodes(account string) bool { return f.hasUplink(account) || f.acceptsLeafnodes() }
@@ -25,8 +19,7 @@ func (f *file) hasLeafnodes(account string) bool { return f.hasUplink(account) |
 // domainToken is the domain as long ack subjects name it.
 func (f *file) domainToken() string { return cmp.Or(f.js.Domain, "_") }
 
-// extendAckPermissions makes each permission for short ack subjects cover their long form too. It disregards
-// Config.ShortAcks, because the leader may be another node.
+// extendAckPermissions makes each permission for short ack subjects cover their long form too.
 func (p *plan) extendAckPermissions(o *server.Options) {
 	extend := func(account *server.Account, perms *server.Permissions) *server.Permissions {
 		name := globalAccount

@@ -19,8 +19,7 @@ func TestShortAckPermissionsCoverTheLongForm(t *testing.T) {
 		users: [{user: worker, password: p}]
 	}`
 	for domain, settings := range map[string]string{"_": "", "hub": "jetstream { domain: hub }\n"} {
-		// A node that holds the level still has workers whose leader does not.
-		h := start(t, Config{ConfigFile: write(t, "nats.conf", settings+leafnodeListener+users), ShortAcks: true})
+		h := start(t, Config{ConfigFile: write(t, "nats.conf", settings+leafnodeListener+users)})
 		leader := service(t, h, globalAccount)
 		received, err := leader.SubscribeSync(">")
 		if err := errors.Join(err, leader.Flush()); err != nil {
@@ -51,13 +50,10 @@ func TestShortAckPermissionsCoverTheLongForm(t *testing.T) {
 	}
 }
 
-func TestAListenerMakesAcksLongUnlessTheLevelIsHeld(t *testing.T) {
+func TestAListenerMakesAcksLong(t *testing.T) {
 	t.Parallel()
-	for _, held := range []bool{false, true} {
-		h := start(t, Config{ConfigFile: write(t, "nats.conf", leafnodeListener), ShortAcks: held})
-		if h.LongAcks(globalAccount) == held {
-			t.Errorf("with ShortAcks %t, LongAcks is the same", held)
-		}
+	if h := start(t, Config{ConfigFile: write(t, "nats.conf", leafnodeListener)}); !h.LongAcks(globalAccount) {
+		t.Error("the acks are short")
 	}
 }
 

@@ -81,8 +81,6 @@ type Config struct {
 	ClientToken func() (string, error)
 	// RequireLogins rejects settings that let strangers in without a login, also in a reload. See OpenError.
 	RequireLogins bool
-	// ShortAcks keeps the ack subjects of feature level 15 on a hub that has a leafnode listener and no domain.
-	ShortAcks bool
 
 	// UplinkURLs are leafnode listeners of other servers, nats:// or tls://, with a port. The hub attaches its only
 	// account with JetStream to one of them.

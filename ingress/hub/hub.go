@@ -216,9 +216,6 @@ func (h *Hub) ServerName() string { return h.srv.Name() }
 // ServerID is the server's id; it is new at every start.
 func (h *Hub) ServerID() string { return h.srv.ID() }
 
-// UsesDefaultMaxPayload reports whether MaxPayload comes from Config.DefaultMaxPayload.
-func (h *Hub) UsesDefaultMaxPayload() bool { return h.plan.usesDefaultMaxPayload() }
-
 // MaxPayload is the largest message the server takes, header included, in bytes.
 func (h *Hub) MaxPayload() int { return int(h.opts.MaxPayload) }
 

@@ -1,17 +1,10 @@
 package jobclient
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
-
-// NewRedriveRequest returns a request that states whether its jobs bring their relatives back, by default yes. A leader of
-// release 0.8.0 has another default.
-func NewRedriveRequest(relatives *bool) jsapi.RedriveRequest {
-	return jsapi.RedriveRequest{Relatives: cmp.Or(relatives, new(true))}
-}
 
 // Redrive moves dead letters back. After an error, the reply has the counts that were reached.
 func (c Client) Redrive(ctx context.Context, queue string, req jsapi.RedriveRequest) (jsapi.RedriveResponse, error) {

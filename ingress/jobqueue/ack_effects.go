@@ -65,8 +65,7 @@ func (o *ackOp) endCause() endCause {
 
 // deathMarks describes the death that the reply causes.
 func (o *ackOp) deathMarks() deathMarks {
-	keepsWork := o.diesUnread && o.consumer.queue.group.Features.SafeDefaults()
-	return deathMarks{handlerReturned: o.report.Succeeded || o.diesUnread, noFailureJob: o.noFailureJob || keepsWork}
+	return deathMarks{handlerReturned: o.report.Succeeded || o.diesUnread, noFailureJob: o.noFailureJob || o.diesUnread}
 }
 
 // failure returns the report of a nak. After the last hold, its error also says why the job dies with attempts left.

@@ -11,13 +11,12 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 // parseJournal reads the workflow part of a reply: journal entries to append, and a verb such as +AWAIT. It returns the
 // ordinary reply that follows that part.
 func (r *workerReply) parseJournal(q *Queue, body []byte) (rest []byte, rejection string) {
-	r.journal, rest, rejection = journal.ParseReply(body, q.group.Features.JobLimits())
+	r.journal, rest, rejection = journal.ParseReply(body)
 	if r.journal == nil || rejection != "" {
 		return rest, rejection
 	}
@@ -26,10 +25,6 @@ func (r *workerReply) parseJournal(q *Queue, body []byte) (rest []byte, rejectio
 		return nil, jsapi.ReplyErrUnknown
 	case !q.history.On():
 		return nil, jsapi.ReplyErrNoHistory
-	case r.journal.UsesAsks():
-		if err := q.group.Features.Require(leader.LevelSafeDefaults, "an ask"); err != nil {
-			return nil, jsapi.ReplyErrPrefix + "bad journal: " + err.Description
-		}
 	}
 	return rest, ""
 }
@@ -139,7 +134,7 @@ func (a *journalAck) checkRestart() (rejection string) {
 	if limit := int(q.stream.Config().MaxMsgSize); limit > 0 {
 		freeBytes = min(freeBytes, limit)
 	}
-	return a.journal.CheckArguments(min(freeBytes-len(m.Header), q.group.Features.JobLimits().Arguments))
+	return a.journal.CheckArguments(min(freeBytes-len(m.Header), jsapi.MaxJobValue))
 }
 
 func (a *journalAck) checkAppend(entries *journal.Append) (rejection string) {
@@ -157,9 +152,7 @@ func (a *journalAck) saveAppend(entries *journal.Append) {
 	if startsJournal && !a.gone && q.steps.CheckpointSize(a.seq) == 0 {
 		q.journals.SetVersion(a.seq, entries.Version)
 	}
-	if q.group.Features.SafeDefaults() {
-		q.journals.ReturnMessages(a.seq, entries, a.now)
-	}
+	q.journals.ReturnMessages(a.seq, entries, a.now)
 	a.savedAt = a.now
 	if a.gone {
 		return

@@ -108,7 +108,7 @@ func (r *workerReply) parse(q *Queue, header, body []byte) (rejection string) {
 	if r.kind == replyUnknown {
 		return jsapi.ReplyErrUnknown
 	}
-	if err := r.checkDurations(header, body); err != nil && q.group.Features.SafeDefaults() {
+	if err := r.checkDurations(header, body); err != nil {
 		return jsapi.ReplyErrBadDuration + ": " + err.Error()
 	}
 	r.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
@@ -146,20 +146,15 @@ func (r *workerReply) parseKind(q *Queue, header, body []byte) (text []byte, rej
 		r.kind, r.nextPull = replyNext, ack.Next
 	case jsapi.AckTerm:
 		r.kind, r.termReason = replyTerm, ack.Reason
-		r.noFailureJob = q.hasSafeDefaultsMark(header, hdrNoFailureJob)
+		r.noFailureJob = string(jobs.HeaderValue(header, hdrNoFailureJob)) == "true"
 		return []byte(ack.Reason), ""
 	case jsapi.AckNak:
-		r.held = q.hasSafeDefaultsMark(header, hdrHeld)
+		r.held = string(jobs.HeaderValue(header, hdrHeld)) == "true"
 		return r.parseNak(&ack, header, bytes.TrimSpace(body[len(jsapi.ReplyNak):]))
 	default:
 		return r.parseJobVerb(q, header, body)
 	}
 	return nil, ""
-}
-
-// hasSafeDefaultsMark reports whether a reply has a header that 0.8.0 ignores, and the feature level gives it an effect.
-func (q *Queue) hasSafeDefaultsMark(header []byte, name string) bool {
-	return string(jobs.HeaderValue(header, name)) == "true" && q.group.Features.SafeDefaults()
 }
 
 // parseJobVerb reads the verbs that JetStream does not have, and those to which a job queue adds an argument.

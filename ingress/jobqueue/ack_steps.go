@@ -38,8 +38,7 @@ func (o *ackOp) planSteps(now int64) jobs.Result {
 	o.rejection = o.steps.CheckDelivery(q.journals.WithArguments(m), q.sender.MaxPayload())
 	if o.rejection == "" && o.journal == nil {
 		o.rejection = o.admitToQuota(0)
-		// A plain task of the Go library 0.8.0 would fail for this answer. Without one, it repeats the reply.
-		o.unconfirmed = o.rejection != "" && o.entry != nil
+		o.unconfirmed = o.rejection != "" && o.entry != nil // in a coalesced message, the protocol answers "-ERR again"
 	}
 	if o.rejection != "" {
 		return jobs.Result{Outcome: unchanged}

@@ -47,7 +47,7 @@ func (a *journalAck) finishWorkflow() (result jobs.Result) {
 // run takes a message. Otherwise the job is done, and the messages of the topics that it has awaited become a dead letter.
 func (a *journalAck) finishWithUnread(answer *unreadAnswer) jobs.Result {
 	q := a.queue
-	if !q.group.Features.SafeDefaults() || !a.holdsLease(a.scheduler.Attempt(a.seq)) {
+	if !a.holdsLease(a.scheduler.Attempt(a.seq)) {
 		return a.planOrdinary(a.now)
 	}
 	receives := q.journals.Receives(a.seq)
@@ -58,7 +58,7 @@ func (a *journalAck) finishWithUnread(answer *unreadAnswer) jobs.Result {
 	}
 	a.saveReport()
 	q.journals.Withdraw(a.seq, receives.TimedOut, a.now)
-	answer.Outcome = "restarted" // the only outcome of a job that continues which workers of 0.8.0 know
+	answer.Outcome = "restarted" // workers know no other outcome of a job that continues
 	return a.scheduler.Snooze(a.seq, a.consumerSeq, 0, a.now)
 }
 
@@ -79,7 +79,7 @@ func (a *journalAck) canWithdraw(wait *journal.MessageWait, unread map[string]in
 // its next run or its dead letter must get, or the reply may be the repeat of one that has withdrawn a timeout.
 func (a *journalAck) mayLoseMessages() bool {
 	q := a.queue
-	if a.journal.Verb != journal.VerbDone || !q.group.Features.SafeDefaults() {
+	if a.journal.Verb != journal.VerbDone {
 		return false
 	}
 	if q.plannedMessage(a.seq) != nil {

@@ -65,7 +65,7 @@ func (j *jobConsumer) schedulerEnv() jobs.Env {
 		Expired: j.noteExpiry, Stopped: j.noteStopped, MustStopAfterDeath: j.chargeFailureJob, Requeued: j.noteRequeued,
 		Job: j.queue.readJob, Pulls: j.pulls, WorkflowPulls: j.workflowPulls, Tenants: &j.tenants,
 		Processes: j.queue.group.Processes.forAccount(j.queue.stream.Row.Account),
-		Timeline:  j.queue.group.Clock.Timeline, SafeDefaults: j.queue.group.Features.SafeDefaults,
+		Timeline:  j.queue.group.Clock.Timeline,
 	}
 }
 

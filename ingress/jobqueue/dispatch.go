@@ -42,7 +42,7 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 	j := o.consumer
 	j.dispatchOpPending, j.readyAt = false, jobs.Never
 	if j.canChange() {
-		if q := j.queue; j.readsDefaultIDs && !q.ids.Begun() && q.group.Features.SafeDefaults() {
+		if q := j.queue; j.readsDefaultIDs && !q.ids.Begun() {
 			q.ids.Begin(q.lastStarted())
 		}
 		j.asciiHeaders = j.handle.Config().Metadata[jsapi.MetaASCIIHeaders] == "true"

@@ -191,7 +191,7 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 	info := jsapi.JobInfo{
 		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letterSeq,
 		FailureSeq: why.failureSeq, UnreadSeq: why.unreadSeq, HasOutput: q.outputs.store.Has(m.Seq),
-		Purged: why.removed && q.group.Features.SafeDefaults(),
+		Purged: why.removed,
 	}
 	if r := q.failures.links.RecordOf(m); r != nil {
 		info.FailureOf = r.Seq

@@ -10,7 +10,7 @@ import (
 func (f *failures) passKey(m, failureJob *record.Message, seq uint64) {
 	q := f.queue
 	failed, _ := q.rules.Read(m)
-	if failed.Key == (jobs.Name{}) || !q.group.Features.SafeDefaults() {
+	if failed.Key == (jobs.Name{}) {
 		return
 	}
 	// If the subject is the key, the failure job may wait behind the very jobs that it would hold up.

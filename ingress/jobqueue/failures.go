@@ -42,7 +42,7 @@ func (f *failures) reload() {
 
 // declareTasks implements consumer.Set.DeclareFailureTasks.
 func (f *failures) declareTasks(changes declare.FailureTasks) (declare.FailureTasks, *jsapi.Error) {
-	if err := f.tasks.CheckChanged(changes); err != nil && f.queue.group.Features.SafeDefaults() {
+	if err := f.tasks.CheckChanged(changes); err != nil {
 		return nil, jsapi.WithText(jsapi.CodeBadRequest, err.Error())
 	}
 	declared, err := f.tasks.Declare(changes)

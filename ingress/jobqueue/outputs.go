@@ -114,7 +114,7 @@ func (u *outputs) appendLines(seq uint64, o *ackOp, attempt jobs.Attempt, effect
 	reply := output.Reply{
 		Run:     output.Run{Consumer: uint64(o.consumer.handle.ID()), ConsumerSeq: o.consumerSeq},
 		Attempt: attempt.Number, Header: o.output, Effect: effect, Limit: u.limit(),
-		Cancelled: attempt.Gone && q.group.Features.SafeDefaults(),
+		Cancelled: attempt.Gone,
 		// After a timeout, entries of a journal are still saved, but a checkpoint is not.
 		Unsaved: o.timedOut && o.journal == nil && effect != output.Finished,
 	}

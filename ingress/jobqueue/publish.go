@@ -6,7 +6,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 // publishHook implements publish.JobQueue.
@@ -14,8 +13,6 @@ type publishHook struct {
 	replacer
 	members
 }
-
-func (h *publishHook) SafeDefaults() bool { return h.queue.group.Features.SafeDefaults() }
 
 func (h *publishHook) FillOptions(subject string, header []byte) []byte {
 	return h.queue.options.Fill(subject, header)
@@ -55,9 +52,6 @@ func (h *publishHook) CountRejected(count int, subject string, err *jsapi.Error)
 func (q *Queue) declareOptions(changes declare.TaskOptions) *jsapi.Error {
 	if changes == nil {
 		return nil
-	}
-	if bad := q.group.Features.Require(leader.LevelSafeDefaults, "declaring the options of tasks"); bad != nil {
-		return bad
 	}
 	if err := q.options.Declare(changes); err != nil {
 		return jsapi.WithText(jsapi.CodeBadRequest, err.Error())

@@ -13,7 +13,7 @@ import (
 
 // recordPurgedRuns writes a record for each job that runs during a full purge. Call it before the purge deletes any row.
 func (q *Queue) recordPurgedRuns() {
-	if !q.history.On() || !q.group.Features.SafeDefaults() {
+	if !q.history.On() {
 		return
 	}
 	recordedBytes := 0
@@ -58,7 +58,7 @@ func (o *ackOp) recordRemovedRun() {
 	q, sched := o.consumer.queue, o.consumer.scheduler
 	gone, cancelled := sched.Orphaned(o.seq)
 	isLate := !o.holdsLease(o.attempt)
-	if (!gone && !isLate) || o.kind.statesOutcome() || q.kept.has(o.seq) || !q.group.Features.SafeDefaults() {
+	if (!gone && !isLate) || o.kind.statesOutcome() || q.kept.has(o.seq) {
 		return
 	}
 	switch {
@@ -73,7 +73,7 @@ func (o *ackOp) recordRemovedRun() {
 
 // describeRemovedRun adds the end of its lease to the record of a removed job whose worker has not replied yet.
 func (q *Queue) describeRemovedRun(info *jsapi.JobInfo) {
-	if info.State != jsapi.JobCancelled || !q.group.Features.SafeDefaults() {
+	if info.State != jsapi.JobCancelled {
 		return
 	}
 	if j := q.consumerWithLease(info.Subject, info.Seq); j != nil && j.scheduler.Running(info.Seq) {

@@ -43,10 +43,8 @@ func (d deadJobs) State(seq uint64) jsapi.JobState { return d.queue.storedState(
 func (d deadJobs) Restarted(seq uint64) {
 	c := d.queue.batches
 	c.set.AbandonChildren(seq)
-	if d.queue.group.Features.SafeDefaults() {
-		c.set.SupersedeChildren(seq)
-		c.scheduleNextStep()
-	}
+	c.set.SupersedeChildren(seq)
+	c.scheduleNextStep()
 }
 
 func (d deadJobs) DeadAncestors(parent uint64) (letters []uint64) {

@@ -45,7 +45,7 @@ func (q *Queue) wakeIfEndless(seq uint64) {
 // protectFromReplacement lets a job outlast its replacement, if a saved append asks for that.
 func (a *journalAck) protectFromReplacement(entries *journal.Append) {
 	q := a.queue
-	begins := q.group.Features.SafeDefaults() && entries.BeginsWork() && !q.journals.FinishesIfReplaced(a.seq)
+	begins := entries.BeginsWork() && !q.journals.FinishesIfReplaced(a.seq)
 	if begins && q.readJob(a.seq).Unique != (jobs.Name{}) {
 		q.journals.MarkBegun(a.seq)
 	}

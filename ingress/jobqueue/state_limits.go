@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -20,21 +21,20 @@ func (q *Queue) spareBytes(seq uint64) int {
 			excess += max(len(m.Payload)-jsapi.MaxJobValue, 0)
 		}
 	}
-	if excess == 0 || !q.group.Features.SafeDefaults() {
+	if excess == 0 {
 		return math.MaxInt32
 	}
 	lines, mail := q.journals.Sizes(seq)
-	return q.group.Features.JobLimits().Journal + mailbox.MaxBytes - excess - lines - mail
+	return journal.MaxBytes + mailbox.MaxBytes - excess - lines - mail
 }
 
 // journalLimit returns the most bytes that the journal of a job may have now.
 func (q *Queue) journalLimit(seq uint64) int {
-	limit := q.group.Features.JobLimits().Journal
-	if spare := q.spareBytes(seq); spare < limit {
+	if spare := q.spareBytes(seq); spare < journal.MaxBytes {
 		lines, _ := q.journals.Sizes(seq)
-		return min(limit, lines+max(spare, 0))
+		return min(journal.MaxBytes, lines+max(spare, 0))
 	}
-	return limit
+	return journal.MaxBytes
 }
 
 // checkSpareBytes returns an error if a job has no spare bytes for a message or an answer.

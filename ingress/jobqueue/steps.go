@@ -34,7 +34,7 @@ func (x controlIndex) Signal(m *record.Message, signal steps.Signal) error {
 	now := x.queue.now()
 	q.postponeIfEarly(m) // after a correction of the clock, its wait may only seem to be over
 	signal.Time = q.suspensions.stampArrival()
-	wakes, err := q.steps.Signal(m.Seq, signal, q.group.Features.JobLimits(), now)
+	wakes, err := q.steps.Signal(m.Seq, signal, now)
 	if wakes {
 		q.suspensions.wakeJob(m)
 	} else if err == nil {

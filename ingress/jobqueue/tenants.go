@@ -39,9 +39,6 @@ func (q *Queue) PrepareTenants(changes *declare.Changes) (*TenantEdit, *jsapi.Er
 	merged.Service = e.service
 	var err *jsapi.Error
 	e.change, err = q.tenants.Prepare(&merged)
-	if err == nil && q.group.Features.SafeDefaults() {
-		err = e.change.Ambiguity
-	}
 	return e, err
 }
 

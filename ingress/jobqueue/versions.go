@@ -142,7 +142,7 @@ func (q *Queue) parseUnreadable(header []byte) string {
 // job that it has not started, it has no handler for the job.
 func (o *ackOp) noteNoHandler() {
 	q := o.consumer.queue
-	if o.unstarted && o.delay > 0 && q.history.On() && q.group.Features.SafeDefaults() {
+	if o.unstarted && o.delay > 0 && q.history.On() {
 		q.journals.MarkNoHandler(o.seq)
 	}
 }

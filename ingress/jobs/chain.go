@@ -12,7 +12,7 @@ import (
 // anyway. Every other block is a chain row. The sequence in the key of a chain row is at least that of the row's last job,
 // and below that of the chain's next job.
 //
-// While a consumer has few blocked jobs, and below feature level 11, each job has a block and a chain row of its own.
+// While a consumer has few blocked jobs, each job has a block and a chain row of its own.
 type chain struct {
 	length uint64 // the number of jobs
 	// highestSeq is the highest sequence that has joined the chain, even if that job has left since. The value 0 marks the

@@ -37,7 +37,7 @@ const (
 	flagTenant
 	flagKey
 	flagUnique
-	flagBackoff // release 0.2.0 ignores it
+	flagBackoff
 	flagParked
 	flagSnoozed
 	flagLimits

@@ -1,8 +1,7 @@
 package jobs
 
 // A Handover is the progress of a search for the jobs whose subjects a consumer no longer selects. The owner runs the
-// search, and calls Scheduler.Transfer for each job. Below feature level 13, the search must end in the envelope in which
-// it begins.
+// search, and calls Scheduler.Transfer for each job.
 type Handover struct {
 	rows       *rowStore
 	next, last uint64 // the sequences that remain; next is 0 if no search is running

@@ -26,7 +26,7 @@ func (s *Scheduler) IsLastHold(seq, consumerSeq uint64, now int64) bool {
 	return limit > 0 && l.held.count+1 >= uint64(limit) && span >= int64(MaxHeldTime)
 }
 
-// Hold is like Nak, but uses no attempt. Its backoff grows with the held runs. It needs feature level 16.
+// Hold is like Nak, but uses no attempt. Its backoff grows with the held runs.
 func (s *Scheduler) Hold(seq, consumerSeq uint64, delay time.Duration, now int64) Result {
 	l := s.leaseOf(seq, consumerSeq, now)
 	if l == nil || l.timeoutAt() <= s.policy.clock {

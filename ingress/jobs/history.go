@@ -13,8 +13,7 @@ import (
 // idScope keeps IDs apart from unique names, whose scope is a subject. Both are held in Unique.
 const idScope = " "
 
-// HdrAlias gives a job an ID without deduplication: the ID refers to the latest job that has it. The header lacks the
-// prefix of the other job headers, because release 0.4.0 would otherwise reject it.
+// HdrAlias gives a job an ID without deduplication: the ID refers to the latest job that has it.
 const HdrAlias = "X-Holdfast-Alias"
 
 // IDName returns the Job.ID of the job with a tenant, which may be empty, and an ID. It is zero for an empty ID.

@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// kindHold is the first byte of the key of a tenant's hold row, and the whole key of the consumer's hold row. They need
-// feature level 14. A purge and a Rebuild leave them.
+// kindHold is the first byte of the key of a tenant's hold row, and the whole key of the consumer's hold row.
+// A purge and a Rebuild leave them.
 const kindHold = 25
 
 const (

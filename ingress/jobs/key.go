@@ -46,8 +46,7 @@ func (d *decoder) keyRow() keyRow {
 	return row
 }
 
-// putKeyRow stores the row of a key. It omits the fields of feature level 11 unless they are in use, so that nodes of
-// earlier releases can read the row.
+// putKeyRow stores the row of a key. It omits the fields of feature level 11 unless they are in use.
 func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
 	value := appendUints(kt.rows.valueBuf[:0], row.ownerSeq, row.length)
 	if row.usesBlocks() || row.chainPriorities != (chainPriorities{}) {

@@ -20,15 +20,9 @@ func (r *trial) asksAhead(j *modelJob) bool {
 	if r.workers == nil {
 		return false
 	}
-	// The model leaves out the other rules of level 16.
-	r.policy.safeDefaults = func() bool { return true }
 	got := r.MayLeaseAhead(&j.Job)
-	r.policy.safeDefaults = func() bool { return false }
 	if want := r.m.mayWait(j, r.workers.waiting[0], r.Info().Ready); got != want {
 		r.t.Fatalf("MayLeaseAhead of job %d = %t", j.Seq, got)
-	}
-	if r.MayLeaseAhead(&j.Job) {
-		r.t.Fatalf("job %d may be leased ahead below level 16", j.Seq)
 	}
 	return got && r.rng.IntN(4) > 0
 }

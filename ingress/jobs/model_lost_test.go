@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -13,6 +14,8 @@ type modelHolder struct {
 	suspect, isolated, renewed bool
 	ahead                      bool
 	trialEnd                   int64 // a later change of AckWait does not move it
+	// contact is the worker's last ack or renewal of any job, and probedSince when the lease was first probed.
+	contact, probedSince int64
 }
 
 type modelTrial struct{ from, until int64 }
@@ -50,7 +53,9 @@ func (m *model) forgetTrials() {
 		m.jobs[i].trial = modelTrial{}
 	}
 	for i := range m.leases {
-		if l := &m.leases[i]; l.worker == 0 {
+		l := &m.leases[i]
+		l.contact, l.probedSince = 0, 0
+		if l.worker == 0 {
 			l.company, l.isolated, l.renewed = otherLeases{}, false, false
 		}
 	}
@@ -64,6 +69,37 @@ func (r *trial) beginOutage() {
 	} else {
 		r.expire(r.settings.AckWait)
 	}
+}
+
+func (m *model) noteContact(worker uint64, now int64) {
+	for i := range m.leases {
+		if l := &m.leases[i]; l.worker == worker {
+			l.contact = now
+		}
+	}
+}
+
+// handleUndelivered prolongs an expired lease whose job may never have reached its worker, or retries that job. It reports
+// whether it did. No job of a trial comes near the limit of such deliveries.
+func (m *model) handleUndelivered(l *modelLease, now int64) bool {
+	silence := time.Duration(now - l.contact)
+	mayBeAlive := l.probedSince != 0 || (l.contact > l.start && silence <= 15*time.Second)
+	if l.worker == 0 || l.renewed || !mayBeAlive {
+		return false
+	}
+	l.probedSince = cmp.Or(l.probedSince, now)
+	switch {
+	case time.Duration(l.contact-l.probedSince) >= 6*time.Second:
+		if j := m.endAttempt(*l, now); j != nil {
+			j.state, j.resumed, j.snoozed, j.backoff, j.at = queued, true, true, false, now
+			j.deliveries--
+		}
+	case silence > min(time.Duration(m.window()/2), 6*time.Second) && time.Duration(now-l.probedSince) >= time.Second:
+		return false
+	default:
+		l.end = now + int64(250*time.Millisecond)
+	}
+	return true
 }
 
 // lose ends an expired lease.

@@ -231,7 +231,11 @@ func (m *model) latestEnd(l *modelLease) int64 {
 	if l.deadline == Never {
 		return Never
 	}
-	return l.deadline + int64(max(m.cfg.AckWait, 15*time.Second))
+	stopTime := max(m.cfg.AckWait, 15*time.Second)
+	if l.Key != (Name{}) {
+		stopTime += time.Minute
+	}
+	return l.deadline + int64(stopTime)
 }
 
 // prolong gives an expired lease one more ack wait after an outage.

@@ -23,7 +23,7 @@ func (l *packedList) key(b []byte, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, l.prefix...), seq/packSpan)
 }
 
-// appendTo adds nothing for an empty list, so that nodes below feature level 11 can read the lane.
+// appendTo adds nothing for an empty list.
 func (l *packedList) appendTo(b []byte) []byte {
 	if l.count == 0 {
 		return b

@@ -20,8 +20,6 @@ type policy struct {
 
 	timeline     *timeline.Timeline        // as of the last jobIndex.advanceClock
 	readTimeline func() *timeline.Timeline // may be nil
-
-	safeDefaults func() bool // see Env
 }
 
 // maxAttempts returns the number of deliveries at which a failure kills a job, or 0 for no limit.
@@ -62,7 +60,7 @@ const keyStopTime = time.Minute
 // nor the next job of the key runs beside a job that is still stopping.
 func (p *policy) latestEnd(l *lease) int64 {
 	stopTime := max(p.cfg.AckWait, minStopTime)
-	if l.hasKey() && p.safeDefaults() {
+	if l.hasKey() {
 		stopTime += keyStopTime
 	}
 	return jsapi.After(l.timeoutAt(), int64(stopTime))

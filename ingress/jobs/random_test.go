@@ -314,6 +314,7 @@ func (r *trial) reply() {
 func (r *trial) modelAck(seq uint64, l *modelLease, j *modelJob) Outcome {
 	leased := slices.ContainsFunc(r.m.leases, func(l modelLease) bool { return l.Seq == seq })
 	if l != nil {
+		r.m.noteContact(l.worker, r.now)
 		r.m.endLease(*l, r.now)
 	}
 	switch {
@@ -334,6 +335,7 @@ func (r *trial) extend(d Delivery, l *modelLease) {
 		return
 	}
 	l.heard, l.graces = r.now, 0
+	r.m.noteContact(l.worker, r.now)
 	switch by {
 	case 0:
 		l.end = max(l.end, r.now+int64(r.m.cfg.AckWait))
@@ -370,8 +372,8 @@ func (r *trial) expire(after time.Duration) {
 	got := r.wait(after)
 	byEnd := func(a, b modelLease) int { return cmp.Compare(a.end, b.end) }
 	for _, l := range slices.SortedStableFunc(slices.Values(r.m.leases), byEnd) {
-		if l.end <= r.now && !r.m.prolong(r.m.lease(l.Seq, l.consumerSeq), r.outage, r.now) &&
-			r.lose(l) == Died {
+		held := r.m.lease(l.Seq, l.consumerSeq)
+		if l.end <= r.now && !r.m.prolong(held, r.outage, r.now) && !r.m.handleUndelivered(held, r.now) && r.lose(l) == Died {
 			want = append(want, DeadJob{Seq: l.Seq, Reason: r.m.expiry(l), Deliveries: l.deliveries})
 		}
 	}

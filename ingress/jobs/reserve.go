@@ -40,8 +40,7 @@ func (w workflowWorkers) chooseAmong(pulls Pulls, r *roster, e *entry, now int64
 }
 
 // Reserve is called after Peek has returned a job that needs a worker with support for workflows. It chooses such a worker
-// for Take, and returns false. If none is free, it moves the job to its reserved lane, and returns true. It needs feature
-// level 12.
+// for Take, and returns false. If none is free, it moves the job to its reserved lane, and returns true.
 func (s *Scheduler) Reserve(job *Job) bool {
 	e, ok := s.index.peekedEntry(job)
 	if !ok || s.workflowWorkers.chooseWorker(&s.roster, &e, s.policy.clock) {

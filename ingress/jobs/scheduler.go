@@ -35,7 +35,7 @@ type Config struct {
 	// DeadLetter makes a term leave the job dead instead of removing it.
 	DeadLetter bool
 	// KeyPriority lets the jobs that wait for a key raise the priority of the key's owner. It applies to the jobs that are
-	// added while it is set, and needs feature level 11 and Env.Job.
+	// added while it is set, and needs Env.Job.
 	KeyPriority bool
 	// SkipConsumerSeqs is the highest consumer sequence that a worker may know from before a restore.
 	SkipConsumerSeqs uint64
@@ -89,9 +89,6 @@ type Env struct {
 	Job func(seq uint64) Job
 	// Timeline, if set, returns the corrections of the clock.
 	Timeline func() *timeline.Timeline
-	// SafeDefaults, if set, reports whether the cluster has feature level 16. A delivery that was lost on a connection then
-	// uses no attempt, and a job with a key gets more time to stop.
-	SafeDefaults func() bool
 }
 
 // Scheduler decides which job a consumer delivers next. It is not safe for concurrent use.
@@ -126,10 +123,6 @@ type Scheduler struct {
 func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 	s := &Scheduler{onExpired: env.Expired, onRequeued: env.Requeued, mustStopAfterDeath: env.MustStopAfterDeath}
 	s.policy = policy{cfg: cfg, owner: env.Owner, random: env.Rand, readTimeline: env.Timeline, tenants: env.Tenants}
-	s.policy.safeDefaults = env.SafeDefaults
-	if env.SafeDefaults == nil {
-		s.policy.safeDefaults = func() bool { return false }
-	}
 	s.rows = rowStore{buffer: buffer, store: env.Rows}
 	s.roster = roster{
 		pulls: env.Pulls, processes: env.Processes, holders: map[uint64]*leaseHolder{},

@@ -23,7 +23,7 @@ func (s *Scheduler) flushState() {
 	for p := range priorities {
 		b = s.lanes.turns[p].appendTo(b)
 	}
-	// The rest is written only if it is in use, so that nodes of earlier releases can read the row.
+	// The rest is written only if it is in use.
 	reserved := slices.ContainsFunc(s.lanes.turns[priorities:], func(l list) bool { return l.count > 0 })
 	if s.backlog.overlap != 0 || reserved {
 		b = appendUints(b, s.backlog.overlap)

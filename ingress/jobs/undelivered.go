@@ -59,7 +59,7 @@ func (s *Scheduler) handleLossOnConnection(l *lease) bool {
 	silence := now - h.lastHeard
 	if l.probedSince == 0 {
 		mayBeAlive := h.lastHeard > l.start && silence <= int64(maxSilence)
-		if !mayBeAlive || l.undelivered >= maxUndelivered || !s.policy.safeDefaults() {
+		if !mayBeAlive || l.undelivered >= maxUndelivered {
 			return false
 		}
 		l.probedSince = now

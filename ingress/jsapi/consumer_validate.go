@@ -18,8 +18,6 @@ type ConsumerEnv struct {
 	MaxRequestBatch int
 	// StoredMetadata is the metadata that the consumer has now, if it exists.
 	StoredMetadata map[string]string
-	// SafeDefaults rejects ambiguous durations in new settings of a job queue.
-	SafeDefaults bool
 	// Pedantic turns silent adjustments into errors.
 	Pedantic bool
 }

@@ -130,8 +130,7 @@ func readLevelsWithInherited(cfg *StreamConfig, stored map[string]string) (AckLe
 	return levels, nil
 }
 
-// lowerHoldfastMetadata rewrites the new ack levels of a valid configuration in lower case,
-// the only form that a leader of version 0.1.0 enforces.
+// lowerHoldfastMetadata rewrites the new ack levels of a valid configuration in lower case.
 func lowerHoldfastMetadata(metadata, stored map[string]string) {
 	for _, key := range slices.Collect(maps.Keys(metadata)) {
 		if value := metadata[key]; isAckKey(key) && !isInherited(stored, key, value) {

@@ -16,7 +16,7 @@ const (
 )
 
 // HdrJobSender names a signal's sender, such as a signed link. Once a restart has consumed a signal with this header, a
-// later signal with the same header is a duplicate. It has no effect below feature level 16.
+// later signal with the same header is a duplicate.
 const HdrJobSender = "X-Holdfast-Sender"
 
 // ReasonClosed is the Reason of the error for an answer whose ask is not open, and has had no answer.

@@ -66,8 +66,7 @@ type JobListRequest struct {
 	From uint64 `json:"from,omitempty"`
 	// Limit is at most MaxJobListLimit. 0 means DefaultJobListLimit.
 	Limit int `json:"limit,omitempty"`
-	// View serves the request from an index. Data keeps JobInfo.Data in the reply. A leader of release 0.3.0 or earlier
-	// rejects both with CodeInvalidJSON.
+	// View serves the request from an index. Data keeps JobInfo.Data in the reply.
 	View JobView `json:"view,omitempty"`
 	Data bool    `json:"data,omitempty"`
 	// Task is the name of a task, as JOB.STATS reports it.

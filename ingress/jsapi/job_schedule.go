@@ -47,6 +47,6 @@ type ScheduleResponse struct {
 	Seq uint64 `json:"seq,omitempty"`
 }
 
-// HdrJobScheduledAt is the RFC 3339 time of the firing that has enqueued a job. The server sets it from feature level 14,
-// and it stays the same through retries and redrives.
+// HdrJobScheduledAt is the RFC 3339 time of the firing that has enqueued a job. The server sets it, and it
+// stays the same through retries and redrives.
 const HdrJobScheduledAt = "X-Holdfast-Scheduled-At"

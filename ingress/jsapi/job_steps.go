@@ -3,7 +3,7 @@ package jsapi
 // Headers of a worker's reply.
 const (
 	// HdrJobCheckpoint replaces the job's checkpoint with its value, in standard base64. An empty one removes it. It is
-	// committed with the reply, and later deliveries of the job carry it. It needs history and feature level 11.
+	// committed with the reply, and later deliveries of the job carry it. It needs history.
 	HdrJobCheckpoint = "Holdfast-Checkpoint"
 	// HdrJobRetryAfter is the delay of a nak, whose body can then hold the error.
 	HdrJobRetryAfter = "Holdfast-Retry-After"
@@ -28,7 +28,7 @@ const (
 const (
 	// MaxJobCheckpoint is the most bytes in a checkpoint.
 	MaxJobCheckpoint = 256 << 10
-	// MaxJobErrorBytes is the number of bytes that an error is truncated to from feature level 11.
+	// MaxJobErrorBytes is the number of bytes that an error is truncated to.
 	MaxJobErrorBytes = 8 << 10
 )
 
@@ -46,12 +46,11 @@ type JobSignalRequest struct {
 	// Name has 1 to 255 bytes without spaces or control characters.
 	Name  string `json:"name"`
 	Value []byte `json:"value,omitempty"`
-	// Topic, in place of Name, sends a message to the job's mailbox, which ignores a repeated MessageID. It needs history
-	// and feature level 12.
+	// Topic, in place of Name, sends a message to the job's mailbox, which ignores a repeated MessageID. It needs history.
 	Topic     string `json:"topic,omitempty"`
 	MessageID string `json:"message_id,omitempty"`
 	// Ask, in place of Name and of the job, answers the ask with that ID. Tenant then confines the answer to the jobs of
-	// a tenant. It needs feature level 16, and its reply is a JobAnswerResponse.
+	// a tenant. Its reply is a JobAnswerResponse.
 	Ask string `json:"ask,omitempty"`
 }
 

@@ -30,14 +30,9 @@ func lowerJobKeys(kind string, metadata, stored map[string]string, known []strin
 	return nil
 }
 
-// earlierSettings decide whether an ambiguous duration is accepted: with safeDefaults, only if that value is stored already.
-type earlierSettings struct {
-	stored       map[string]string
-	safeDefaults bool
-}
-
-// normalizeJobValues validates the settings that have one of the traits, and rewrites them to their stored spelling.
-func normalizeJobValues(kind string, metadata map[string]string, traits int, before earlierSettings) *Error {
+// normalizeJobValues validates the settings that have one of the traits, and rewrites them to their stored spelling. It
+// accepts an ambiguous duration only if that value is stored already.
+func normalizeJobValues(kind string, metadata map[string]string, traits int, stored map[string]string) *Error {
 	for _, s := range jobSettings {
 		if text, set := metadata[s.key]; set && s.traits&traits != 0 {
 			v, valid := s.parse(text)
@@ -45,7 +40,7 @@ func normalizeJobValues(kind string, metadata map[string]string, traits int, bef
 				return ErrInvalidConfig(fmt.Sprintf("%s metadata %q: invalid value %.64q, accepted is %s",
 					kind, s.key, text, s.accepts))
 			}
-			if v.ambiguity != nil && before.safeDefaults && v.stored != before.stored[s.key] {
+			if v.ambiguity != nil && v.stored != stored[s.key] {
 				return ErrInvalidConfig(fmt.Sprintf("%s metadata %q: %v", kind, s.key, v.ambiguity))
 			}
 			metadata[s.key] = v.stored
@@ -77,8 +72,7 @@ func (c *streamCheck) normalizeJobSettings() *Error {
 	if err := lowerJobKeys("stream", cfg.Metadata, c.env.StoredMetadata, jobKeys(onStream)); err != nil {
 		return err
 	}
-	before := earlierSettings{c.env.StoredMetadata, c.env.SafeDefaults}
-	if err := normalizeJobValues("stream", cfg.Metadata, onStream, before); err != nil {
+	if err := normalizeJobValues("stream", cfg.Metadata, onStream, c.env.StoredMetadata); err != nil {
 		return err
 	}
 	if cfg.IsJobQueue() {
@@ -207,8 +201,7 @@ func (c *consumerCheck) normalizeJobSettings() *Error {
 }
 
 func normalizeJobConsumer(cfg *ConsumerConfig, env *ConsumerEnv) *Error {
-	before := earlierSettings{env.StoredMetadata, env.SafeDefaults}
-	if err := normalizeJobValues("consumer", cfg.Metadata, onConsumer, before); err != nil {
+	if err := normalizeJobValues("consumer", cfg.Metadata, onConsumer, env.StoredMetadata); err != nil {
 		return err
 	}
 	if longest := cfg.JobConsumer().RetryMax; readSetting(cfg.Metadata, MetaRetryBase).duration > longest {

@@ -25,8 +25,6 @@ type StreamEnv struct {
 	CheckSubject func(subject string) error
 	// StoredMetadata is the metadata that the stream has now, if it exists.
 	StoredMetadata map[string]string
-	// SafeDefaults rejects ambiguous durations in new settings of a job queue.
-	SafeDefaults bool
 	// Pedantic turns silent adjustments into errors.
 	Pedantic bool
 }

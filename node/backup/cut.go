@@ -23,7 +23,7 @@ const applyTimeout = cluster.CallTimeout / 2
 // CheckArchive returns an error unless an archiver may read from this node. clusterID is the one that it expects, if any.
 func (s *Source) CheckArchive(clusterID string) error {
 	switch own := s.host.ClusterID(); {
-	case own == "" || s.view.Restoring():
+	case own == "" || s.view.Restoring() || s.view.Outdated():
 		return errors.New("this node's cluster is not open yet; wait until it is ready")
 	case clusterID != "" && clusterID != own:
 		return fmt.Errorf("this node belongs to the cluster %s; give only addresses of one cluster", own)
@@ -81,10 +81,10 @@ func (s *Source) tryCut(ctx context.Context) (*shipping.Cut, error) {
 	return cut, nil
 }
 
-// A datedPosition is a leader's reply. Time is later than each of its entries, and is zero from release 0.8.0.
+// A datedPosition is a leader's reply. Time is later than each of its entries.
 type datedPosition struct {
 	shipping.Position
-	Time time.Time `json:"time,omitzero"`
+	Time time.Time `json:"time"`
 }
 
 // latestReading returns the latest of the nodes' archive times, which differ by the delays of heartbeats. It ignores a

@@ -19,8 +19,12 @@ import (
 // would exit at the first such entry, and never start again. A cluster below that level therefore serves nothing until its
 // level has risen, and a node of this build does not run beside an earlier release in it.
 
-// ReleaseProbe is a payload of CallIdentity, which this build echoes. Releases up to 0.8.0 reply with their incarnation.
+// ReleaseProbe is a payload of CallIdentity, to which this build replies with ReleaseReply. Release 0.9.0 echoes the probe,
+// and earlier releases reply with their incarnation.
 const ReleaseProbe = "release?"
+
+// ReleaseReply returns the reply of the builds that have this build's replication.BaseLevel.
+func ReleaseReply() string { return fmt.Sprint("base level ", replication.BaseLevel) }
 
 // Outdated reports whether the cluster's level is unknown or below replication.BaseLevel.
 func (v *View) Outdated() bool { return v.Level() < replication.BaseLevel }
@@ -104,11 +108,11 @@ func checkReleases(ctx context.Context, t *transport.Transport, ids []string, le
 	for _, id := range ids {
 		calls.Go(func() error {
 			reply, err := t.Call(ctx, id, replication.Metadata, CallIdentity, []byte(ReleaseProbe))
-			if err == nil && string(reply) != ReleaseProbe {
+			if err == nil && string(reply) != ReleaseReply() {
 				return config.NewError("--data-dir",
 					fmt.Sprintf("its cluster is at feature level %d and node %s runs an earlier release, but a rolling "+
 						"upgrade needs level %d", level, id, replication.BaseLevel),
-					"stop every node and then start them all with this release, or first upgrade every node to 0.8.0 "+
+					"stop every node and then start them all with this release, or first upgrade every node to 0.9.0 "+
 						"without --max-feature-level")
 			}
 			return nil

@@ -90,7 +90,7 @@ type Config struct {
 	// KeepQuorum makes Evacuate wait even if no other node can take the place of this one.
 	KeepQuorum bool `name:"keep-quorum" env:"HOLDFAST_KEEP_QUORUM" help:"After SIGTERM, keep running while a group would lose its majority without this node, unless all nodes are stopping." group:"Cluster"`
 	// Feature is the highest feature level that the node lets its cluster reach; 0 = replication.FeatureLevel.
-	Feature int `name:"max-feature-level" env:"HOLDFAST_MAX_FEATURE_LEVEL" placeholder:"N" help:"Keep the cluster at or below this feature level, so that an upgrade can be undone. The previous release has level 15. Default: no limit." group:"Cluster"`
+	Feature int `name:"max-feature-level" env:"HOLDFAST_MAX_FEATURE_LEVEL" placeholder:"N" help:"Keep the cluster at or below this feature level, so that an upgrade can be undone. The previous release has level 16. Default: no limit." group:"Cluster"`
 	// CutOffAction is what a node without leaders does to its JetStream clients: notify, disconnect or none. Empty means notify.
 	CutOffAction string `name:"cut-off-action" env:"HOLDFAST_CUT_OFF_ACTION" default:"notify" help:"What a node does to its JetStream clients after 10s without leaders: notify (Holdfast's libraries then connect elsewhere), disconnect (also closes the connections that stay) or none." group:"Cluster"`
 	// Zone names the failure domain of this node. A node without one is its own zone.

@@ -12,12 +12,6 @@ const (
 	ClientTokenVariable = "HOLDFAST_CLIENT_TOKEN" //nolint:gosec // the name of a variable
 )
 
-// loginsLevel is the first feature level whose release knows the client token, and has long acks for every leafnode.
-const loginsLevel = 16
-
-// holdsOldLevel reports whether the operator keeps the way back to a release before loginsLevel.
-func (c *Config) holdsOldLevel() bool { return c.Feature != 0 && c.Feature < loginsLevel }
-
 // clientTokenSetting returns the setting that gives the client token, or "".
 func (c *Config) clientTokenSetting() string {
 	switch {
@@ -35,9 +29,6 @@ func (c *Config) checkClientToken(v *problems) {
 	case setting == "":
 	case c.ClientTokenFile != "" && c.ClientToken != "":
 		v.add(setting, "is set, and so is "+ClientTokenVariable, "give only one of them")
-	case c.holdsOldLevel():
-		v.add(setting, "is unknown to the previous release, so a rollback would let everybody in",
-			"set HOLDFAST_ALLOW_ANONYMOUS=true instead until you remove --max-feature-level, or use --nats-config")
 	case IsPipe(c.ClientTokenFile):
 		v.add(setting, c.ClientTokenFile+" is a pipe, which can be read only once", "give a regular file")
 	default:

@@ -11,10 +11,8 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/conn"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/node/frontend/origins"
 )
 
@@ -27,7 +25,6 @@ type natsHub struct {
 	log       *zap.Logger
 	receivers *hub.Receivers
 	origins   *origins.Finder
-	level     func() int // the cluster's feature level
 }
 
 func (h natsHub) Receivers() ports.Receivers { return h.receivers } //nolint:ireturn // required by the interface
@@ -108,9 +105,6 @@ func (h natsHub) Link(account string) (ports.Link, error) { //nolint:ireturn // 
 	}
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // ended by Close
 	out := &leafLink{Link: l, cancel: cancel, max: access.MaxPayload, currentMax: access.UplinkMaxPayload}
-	if h.hub.UsesDefaultMaxPayload() {
-		out.currentMax = func() int { return h.limitByLevel(access.MaxPayload) }
-	}
 	out.wg.Go(func() {
 		if err := l.Run(ctx); err != nil && !errors.Is(err, context.Canceled) {
 			h.log.Error("the link to the embedded NATS server has failed", zap.String("account", account), zap.Error(err))
@@ -119,20 +113,12 @@ func (h natsHub) Link(account string) (ports.Link, error) { //nolint:ireturn // 
 	return out, nil
 }
 
-// limitByLevel keeps messages within the default max_payload of 0.8.0 while a node of that release may become a leader.
-func (h natsHub) limitByLevel(maxPayload int) int {
-	if h.level() < leader.LevelSafeDefaults {
-		return min(maxPayload, jsapi.MaxPayloadBelow16)
-	}
-	return maxPayload
-}
-
 type leafLink struct {
 	*link.Link
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	max    int
-	// currentMax replaces max where the limit can change: with an uplink, and during an upgrade.
+	// currentMax replaces max in an account with an uplink, where the limit can change.
 	currentMax func() int
 }
 

@@ -126,7 +126,6 @@ func (f *Frontend) StartIngress(context.Context) error {
 		},
 		Peers: &caller{cfg: f.cfg, host: f.host, view: f.view, hub: f.Hub, tasks: f.tasks},
 		Hub: natsHub{
-			level:        f.view.Level,
 			backlogMeter: backlog, hub: f.Hub, node: f.cfg.NodeID, log: f.log, receivers: receivers,
 			origins: origins.Start(f.cfg.NodeID, f.view, f.Hub, receivers),
 		},

@@ -174,20 +174,8 @@ func (c *Clock) timeAt(boottime time.Duration) int64 {
 	return max(c.base+int64(boottime-c.baseAt), c.stored)
 }
 
-// Tick moves a leader's clock forward to the median of the wall clocks, once it has been more than Tolerance behind for
-// AcceptAfter. Call it about every second while leading. It returns the size of the jump, or 0.
-func (c *Clock) Tick() time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := c.cfg.Boottime()
-	if lag := c.trackLag(now); lag != 0 {
-		return c.jumpForward(now, lag)
-	}
-	return 0
-}
-
-// Overdue is Tick for a leader that makes the correction with SetTimeline. Like Tick it times how long the clock has been
-// behind, but it only returns the size of the jump that is due.
+// Overdue returns the size of the jump to the median of the wall clocks, once a leader's clock has been more than Tolerance
+// behind for AcceptAfter, and otherwise 0. Call it about every second while leading, and make the jump with SetTimeline.
 func (c *Clock) Overdue() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()

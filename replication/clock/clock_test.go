@@ -84,7 +84,10 @@ func tickFor(c *Clock, m *machine, d time.Duration, walls ...time.Duration) time
 		for i, w := range walls {
 			c.ObserveWall([]string{"b", "c"}[i], m.wall.Add(w).UnixNano())
 		}
-		sum += c.Tick()
+		if lag := c.Overdue(); lag != 0 {
+			now, _ := c.Now()
+			sum += c.SetTimeline(c.Timeline().Jumped(0, now, int64(lag)))
+		}
 	}
 	return sum
 }
@@ -390,7 +393,7 @@ func TestAcceptIn(t *testing.T) {
 	c := m.clock(t)
 	c.Lead(true)
 	m.wall = m.wall.Add(time.Hour)
-	c.Tick()
+	c.Overdue()
 	m.pass(time.Minute)
 	got := c.Health()
 	want := Health{

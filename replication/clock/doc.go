@@ -16,8 +16,8 @@
 //     persisted time is a lower bound.
 //   - Wall time is the lower median of the voters heard within Fresh, including this one. It is used in two cases. A
 //     term that starts without a running clock adopts it (Lead). A leader jumps forward to it once it has been more
-//     than Tolerance ahead for AcceptAfter (Tick), or on an operator's command (Accept). A leader that records
-//     the jump as a gap first (Overdue, SetTimeline) shortens no wait.
+//     than Tolerance ahead for AcceptAfter (Overdue), or on an operator's command (Accept). It records the jump as
+//     a gap first (SetTimeline), and so shortens no wait.
 //   - After either case, unless the store is empty at the start of the term, nothing may expire by age for AcceptAfter
 //     (AgeTrusted). Followers inherit that wait, so a failover does not shorten it. Accept ends it.
 //   - A clock that is ahead of wall time stays ahead, and Health reports it. Once its Timeline has that offset, every

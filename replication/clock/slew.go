@@ -29,8 +29,8 @@ func (c *Clock) Track(leader int64, ageWait time.Duration) {
 	c.Observe(leader, ageWait)
 }
 
-// Slew moves a leader's clock a small step towards wall time, if it is within Tolerance of it, which Tick never
-// corrects. Call it about every second. A clock that is ahead stands still for that step.
+// Slew moves a leader's clock a small step towards wall time, if it is within Tolerance of it, which Overdue never
+// reports. Call it about every second. A clock that is ahead stands still for that step.
 func (c *Clock) Slew() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,7 +13,6 @@ type Key struct {
 	Bucket uint64 // its due row's bucket, or 0
 	Seq    uint64
 	// Packed says that the message has no row of its own. The key then only documents the removal.
-	// It needs feature level 11.
 	Packed bool
 }
 

@@ -96,7 +96,7 @@ func (b *Builder) Store(stream record.StreamID, it *Item, m *record.Message) {
 	binary.BigEndian.PutUint32(b.buf[at-4:], uint32(len(b.buf)-body))
 }
 
-// StorePack is Store for a pack (storage/pack) and its key. It needs feature level 11.
+// StorePack is Store for a pack (storage/pack) and its key.
 func (b *Builder) StorePack(stream record.StreamID, key uint64, row []byte) {
 	b.beginItem(stream)
 	b.buf = append(binary.BigEndian.AppendUint64(b.buf, key), make([]byte, itemFixed-8-4)...)

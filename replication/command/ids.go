@@ -16,7 +16,7 @@ type IDUse struct {
 // IDUseSize is the encoded size of an IDUse without its ID.
 const IDUseSize = 8 + 8 + 1
 
-// IDChange is a change of the message IDs of one stream. It needs feature level 5.
+// IDChange is a change of the message IDs of one stream.
 type IDChange struct {
 	Stream record.StreamID
 	// Deletes are the generations that are removed with all their IDs.

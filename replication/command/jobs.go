@@ -25,7 +25,7 @@ type JobRow struct {
 	Key, Value []byte
 }
 
-// JobRow appends a change to the open JobRows command of the stream, or opens one. It needs feature level 3. It panics if
+// JobRow appends a change to the open JobRows command of the stream, or opens one. It panics if
 // the key or the value is too long, because no replica could apply the command.
 func (b *Builder) JobRow(stream record.StreamID, op JobOp, key string, value []byte) {
 	if max(len(key), len(value)) > math.MaxUint16 {

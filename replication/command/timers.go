@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// TimerChange is the body of a Timers command, which needs feature level 2. Its parts apply in the order of the fields.
+// TimerChange is the body of a Timers command. Its parts apply in the order of the fields.
 type TimerChange struct {
 	Stream record.StreamID
 	// Clear deletes every timer of the stream.

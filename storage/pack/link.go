@@ -41,8 +41,8 @@ func (w *Writer) Base64Of(b []byte, stream record.StreamID, seq uint64) {
 	w.Base64(b)
 }
 
-// AppendLinked is Append for a Raft entry. It leaves out the values of Base64Of, which needs feature level 14. No earlier
-// entry may have deleted their messages.
+// AppendLinked is Append for a Raft entry. It leaves out the values of Base64Of. No earlier entry may have deleted their
+// messages.
 func AppendLinked(dst []byte, records []Record) []byte {
 	if !slices.ContainsFunc(records, func(r Record) bool { return r.link.seq != 0 }) {
 		return Append(dst, records)

@@ -35,10 +35,10 @@ type StreamRow struct {
 	Subjects []string    `json:"subjects"`
 	Phase    StreamPhase `json:"phase"`
 	Request  *Request    `json:"request,omitempty"`
-	// Mirror is the name of the origin of a live mirror, and MirrorDirect its setting. They need feature level 9.
+	// Mirror is the name of the origin of a live mirror, and MirrorDirect its setting.
 	Mirror       string `json:"mirror,omitempty"`
 	MirrorDirect bool   `json:"mirror_direct,omitempty"`
-	// Moved is when the stream last changed its group, in nanoseconds of cluster time, or 0. It needs feature level 10.
+	// Moved is when the stream last changed its group, in nanoseconds of cluster time, or 0.
 	Moved int64 `json:"moved,omitempty"`
 }
 

@@ -1,6 +1,6 @@
 package record
 
-// Keys of group 0 that belong to stream moves. They need feature level 10.
+// Keys of group 0 that belong to stream moves.
 const (
 	// MovePrefix starts the key of each move in progress; its ID follows. The value is a MoveRow.
 	MovePrefix = "move/"

@@ -5,9 +5,6 @@ import (
 	"time"
 )
 
-// Level is the feature level from which a group stores a Timeline, and a job stores the start of its wait.
-const Level = 13
-
 const (
 	// maxGaps is how many gaps a Timeline keeps. The oldest is dropped first.
 	maxGaps = 32

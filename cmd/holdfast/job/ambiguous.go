@@ -51,7 +51,7 @@ func (q *queue) checkNotAnID(ctx context.Context, name string, bySeq *jsapi.JobI
 }
 
 // indexedNamesakes returns the jobs that the server's indexes have for an ID, and whether no other job has it as its
-// Holdfast-Id. Every release has the index within a tenant, and a user who may not list jobs can read it.
+// Holdfast-Id. A user who may not list jobs can still read the index within a tenant.
 func (q *queue) indexedNamesakes(ctx context.Context, id, tenant, likely string) (found []namesake, complete bool, _ error) {
 	var jobs []jsapi.JobInfo
 	err := q.IfPermitted(ctx, func(ctx context.Context) (err error) {

@@ -174,7 +174,7 @@ func (c *finishCmd) Run(p *natsclient.Process) error {
 	}
 	finish.describe = func(job *jsapi.JobInfo) string { return fmt.Sprintf("Job %d is done.", job.Seq) }
 	return q.run(p, &c.Client, func(ctx context.Context) error {
-		if err := c.checkResult(q.info.Config.ResultLimit(jsapi.CurrentJobLimits())); err != nil {
+		if err := c.checkResult(q.info.Config.ResultLimit()); err != nil {
 			return shell.Usage(err)
 		}
 		return q.changeEach(ctx, c.Jobs, &c.Lookup, finish)

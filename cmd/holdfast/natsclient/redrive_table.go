@@ -1,7 +1,6 @@
 package natsclient
 
 import (
-	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -14,7 +13,5 @@ type RedriveFlags struct {
 
 // NewRequest returns a request with these options.
 func (f *RedriveFlags) NewRequest() jsapi.RedriveRequest {
-	request := jobclient.NewRedriveRequest(f.Relatives)
-	request.RetryFailed, request.Replay = f.RetryFailed, f.Replay
-	return request
+	return jsapi.RedriveRequest{RetryFailed: f.RetryFailed, Replay: f.Replay, Relatives: f.Relatives}
 }

@@ -101,7 +101,7 @@ func (f *Flags) SendBody(ctx context.Context, method, admin, path string, body i
 }
 
 // adminURL returns the base URL for an admin address: a URL, host:port or a bare port. A bare host
-// means port 80, as in every release.
+// means port 80.
 func adminURL(admin string) (string, error) {
 	text, hasScheme := admin, strings.Contains(admin, "://")
 	if _, err := strconv.Atoi(text); err == nil {

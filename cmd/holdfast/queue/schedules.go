@@ -55,8 +55,7 @@ func listSchedules(
 				schedules = append(schedules, schedule{JobInfo: job, Queue: q.Config.Name})
 				return true
 			})
-			// A server that is too old for the request has no named schedules either.
-			if err != nil && (q.Config.AllowSchedules || !jsapi.IsCode(err, jsapi.CodeBadRequest)) {
+			if err != nil {
 				return fmt.Errorf("listing the schedules of %s: %w", q.Config.Name, err)
 			}
 		}

@@ -219,5 +219,5 @@ func setSwitch(metadata map[string]string, key string, on *bool) {
 }
 
 func hasLargeResults(queue *jsapi.StreamConfig) bool {
-	return queue.ResultLimit(jsapi.CurrentJobLimits()) > jsapi.MaxJobResult
+	return queue.ResultLimit() > jsapi.MaxJobResult
 }

@@ -12,17 +12,15 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Rules validates requests against what the cluster supports and what the quotas allow. The metadata leader and the
 // engines share it. Its fields must not change once it is in use.
 type Rules struct {
-	Config   *ports.Config
-	Features leader.Features
-	Dir      *directory.Directory
-	Quota    *quota.Ledger
+	Config *ports.Config
+	Dir    *directory.Directory
+	Quota  *quota.Ledger
 	// Read returns this node's replica of a group, or nil.
 	Read func(group uint32) plan.Store
 
@@ -57,7 +55,6 @@ func (r *Rules) Precheck(ac *api.Call, group uint32) *jsapi.Error {
 func (r *Rules) accountEnv(account string, group uint32) *jsapi.StreamEnv {
 	env := r.Quota.Limits().StreamEnv(account)
 	env.MaxVoters, env.CheckSubject, env.Lookup = r.Voters(group), r.Config.CheckSubject, r.lookup(account)
-	env.SafeDefaults = r.Features.SafeDefaults()
 	return env
 }
 
@@ -66,7 +63,6 @@ func (r *Rules) accountEnv(account string, group uint32) *jsapi.StreamEnv {
 func (r *Rules) createEnv(account string, group uint32) *jsapi.StreamEnv {
 	env := &jsapi.StreamEnv{MaxVoters: r.Voters(group), CheckSubject: r.Config.CheckSubject}
 	env.MaxDuplicates = r.Quota.Limits().StreamEnv(account).MaxDuplicates
-	env.SafeDefaults = r.Features.SafeDefaults()
 	return env
 }
 

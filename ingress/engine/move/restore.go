@@ -29,8 +29,6 @@ type restore struct {
 	marked  Streams                             // those in the marker, which also names the streams to replace
 	exists  record.MetaCond                     // holds while the attempt has not been aborted
 	status  record.MoveStatus
-	// catchesUp is set if the feature level lets the queue catch up with the time since its backup.
-	catchesUp bool
 	// beforeCommit is an archive time at which the replaced streams still existed.
 	beforeCommit time.Time
 

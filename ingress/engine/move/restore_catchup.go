@@ -14,7 +14,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/ports/scope"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -51,9 +50,6 @@ func (r *restore) storeQueueRows(ctx context.Context, rows []restored.Row) error
 
 // storeErasures adds the marks that come with the backup to those of the cluster.
 func (r *restore) storeErasures(ctx context.Context) error {
-	if !r.catchesUp {
-		return nil
-	}
 	marks := make(erasure.Marks)
 	marks.AddRow(r.queue.Erasures)
 	return erasure.Store(ctx, r.m.cfg.Meta, r.Account, r.queue.Name, marks)
@@ -75,9 +71,6 @@ func (r *restore) storeGiven(ctx context.Context, s *RestoreStep) error {
 		}
 		rows = append(rows, row)
 	}
-	if len(rows) > 0 && !r.catchesUp {
-		return rejectf("skipping ended jobs needs feature level %d; finish the upgrade", leader.LevelSafeDefaults)
-	}
 	return r.storeQueueRows(ctx, rows)
 }
 
@@ -86,9 +79,6 @@ const maxRowValue = 1<<16 - 1
 
 // prepareCatchUp stores the settings of the replaced queue's tenants, and the state that makes the queue catch up.
 func (r *restore) prepareCatchUp(ctx context.Context) error {
-	if !r.catchesUp {
-		return nil
-	}
 	if err := r.copyTenants(ctx); err != nil {
 		return err
 	}

@@ -29,7 +29,6 @@ func (r *restore) checkBeginning(ctx context.Context) error {
 	if err := r.m.catchUp(ctx); err != nil {
 		return fmt.Errorf("group %d cannot read the metadata group: %w", r.m.cfg.Group, err)
 	}
-	r.catchesUp = r.m.cfg.Leader.Features.SafeDefaults()
 	if _, err := r.findReplaced(); err != nil {
 		return err
 	}
@@ -129,16 +128,9 @@ func (r *restore) readExisting(row *record.StreamRow) (existingStream, error) {
 
 // checkEmpty returns a waitError while the replacement would lose a message that findReplaced has seen.
 func (r *restore) checkEmpty() error {
-	for i, s := range slices.Backward(r.streams) {
-		switch {
-		case s.replaces.state.Messages == 0:
-		case i == len(r.streams)-1:
-			return waitError(fmt.Sprintf("the existing queue %q has jobs or schedules; its producers are slowed until its "+
-				"workers have emptied it; otherwise raise --timeout, or restore into a temporary node with --into", s.Name))
-		case !r.catchesUp && s.replaces.description.Config.DeadLetterFor() != "":
-			return waitError(fmt.Sprintf(`the existing stream %q has dead letters; run "holdfast queue redrive" or `+
-				`"holdfast queue purge --dead"`, s.Name))
-		}
+	if queue := r.streams[len(r.streams)-1]; queue.replaces.state.Messages > 0 {
+		return waitError(fmt.Sprintf("the existing queue %q has jobs or schedules; its producers are slowed until its "+
+			"workers have emptied it; otherwise raise --timeout, or restore into a temporary node with --into", queue.Name))
 	}
 	return nil
 }
@@ -159,7 +151,7 @@ func (r *restore) checkDrained(ctx context.Context) error {
 }
 
 func (r *restore) checkRemovedRuns(ctx context.Context, id record.StreamID) error {
-	if id == 0 || !r.catchesUp || r.queue.RepeatEnded {
+	if id == 0 || r.queue.RepeatEnded {
 		return nil
 	}
 	leases, err := r.m.cfg.Engine.RemovedRuns(ctx, id)

@@ -49,7 +49,7 @@ type companionCopy struct {
 
 // mergeReplaced copies until nothing is left. It returns errUnfinished after limit, unless that is 0.
 func (r *restore) mergeReplaced(ctx context.Context, replaced *Streams, limit time.Duration) error {
-	if r.merge == nil && (len(replaced.List) == 0 || !r.catchesUp) {
+	if r.merge == nil && len(replaced.List) == 0 {
 		return nil
 	}
 	if r.merge == nil {

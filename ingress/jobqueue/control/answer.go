@@ -8,7 +8,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -20,9 +19,6 @@ func (q *Queue) answerAsk(call *api.Call, req *jsapi.JobSignalRequest) *jsapi.Er
 		return badRequest(`invalid "ask" %.100q: use the ID of an ask, as JOB.LIST shows it with the view "asks"`, req.Ask)
 	case req.JobRef != (jsapi.JobRef{Tenant: req.Tenant}) || req.Name+req.Topic+req.MessageID != "":
 		return badRequest(`"ask" names its job, and takes only "value" and "tenant"`)
-	}
-	if err := q.stream.Group.Features.Require(leader.LevelSafeDefaults, "an ask"); err != nil {
-		return err
 	}
 	ref := jsapi.JobRef{Seq: seq, Follow: true}
 	q.stream.SubmitCall(&answerOp{jobOp: jobOp{queue: q, call: call, ref: ref}, req: *req}, call)

@@ -174,7 +174,7 @@ func expiryOf(cfg *jsapi.StreamConfig, m *record.Message) (at int64, setting str
 
 // CheckDuration rejects an ambiguous duration in a field of a request.
 func (q *Queue) CheckDuration(field, text string) *jsapi.Error {
-	if err := duration.Check(text); err != nil && q.stream.Group.Features.SafeDefaults() {
+	if err := duration.Check(text); err != nil {
 		return badRequest("invalid %q: %v", field, err)
 	}
 	return nil

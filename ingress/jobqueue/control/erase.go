@@ -235,7 +235,7 @@ func (o *eraseOp) describePart(seq uint64) *jsapi.JobInfo {
 func (o *eraseOp) marksOf(parts []*jsapi.JobInfo) (keys []erasure.Key) {
 	queue := o.queue.stream
 	switch {
-	case o.searching || !queue.Group.Features.SafeDefaults():
+	case o.searching:
 	case len(parts) > 0:
 		for _, part := range parts {
 			keys = append(keys, erasure.Job(queue.Target.Lineage, part.Seq))

@@ -13,7 +13,7 @@ import (
 
 // submitAfterMarking stores marks, and then plans the operation of a call.
 func (q *Queue) submitAfterMarking(keys []erasure.Key, op plan.Op, call *api.Call) {
-	if len(keys) == 0 || q.planned() == nil || !q.stream.Group.Features.SafeDefaults() {
+	if len(keys) == 0 || q.planned() == nil {
 		q.stream.SubmitCall(op, call)
 		return
 	}

@@ -27,7 +27,7 @@ func (q *Queue) decodeFinish(call *api.Call, o *finishOp) *jsapi.Error {
 	if err := q.decodeJobRequest(call, &req, &req.JobRef); err != nil {
 		return err
 	}
-	if limit := q.stream.Config().ResultLimit(q.stream.Group.Features.JobLimits()); len(req.Result) > limit {
+	if limit := q.stream.Config().ResultLimit(); len(req.Result) > limit {
 		return badRequest(`"result" has %d bytes: use at most %d`, len(req.Result), limit)
 	}
 	if req.Force && call.Req.Verb != jsapi.VerbJobFinish {

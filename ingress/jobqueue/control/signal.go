@@ -17,8 +17,8 @@ func (q *Queue) signalJob(call *api.Call) *jsapi.Error {
 	if err := jsapi.DecodeStrict(call.Body, &req); err != nil {
 		return err
 	}
-	if limit := q.stream.Group.Features.JobLimits().Input; len(req.Value) > limit {
-		return badRequest(`"value" has %d bytes: use at most %d, or send a reference`, len(req.Value), limit)
+	if len(req.Value) > jsapi.MaxJobValue {
+		return badRequest(`"value" has %d bytes: use at most %d, or send a reference`, len(req.Value), jsapi.MaxJobValue)
 	}
 	if req.Ask != "" {
 		return q.answerAsk(call, &req)
@@ -124,7 +124,7 @@ func (o *signalOp) hasSignal(m *record.Message) bool {
 // senderID returns the ID under which the job remembers the request's jsapi.HdrJobSender, or "".
 func (o *signalOp) senderID() string {
 	sender := jobs.HeaderValue(o.call.Header, jsapi.HdrJobSender)
-	if len(sender) == 0 || !o.queue.stream.Group.Features.SafeDefaults() {
+	if len(sender) == 0 {
 		return ""
 	}
 	digest := sha256.Sum256(sender)

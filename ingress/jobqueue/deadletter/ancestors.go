@@ -19,7 +19,7 @@ type lineage struct {
 func (o *redriveOp) examineAncestors(s *step, letter *record.Message) skipCause {
 	q, at := o.queue, &o.planned
 	seq, links := headerNumber(letter.Header, jsapi.HdrDeadSequence), q.jobs.Links(letter)
-	if links.Parent == nil || !q.stream.Group.Features.SafeDefaults() {
+	if links.Parent == nil {
 		return skipNone
 	}
 	handled := q.jobs.Batches().Handled(seq, links)

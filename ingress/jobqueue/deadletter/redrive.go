@@ -57,7 +57,6 @@ func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
 		return
 	}
 	how, err := parseOptions(&req)
-	how.replay = how.replay && q.stream.Group.Features.SafeDefaults() // an earlier level always replays, and lacks the flag
 	if req.Task != "" && req.Filter != "" {
 		err = badRequest(`send only one of "task" and "filter"`)
 	} else if req.Task != "" && err == nil {

@@ -53,7 +53,7 @@ type replaySearch struct {
 // noteReplay is called in the first pass for each letter that would move.
 func (t *tree) noteReplay(s *step, letter *record.Message, how options) {
 	hasChosen := how.restart || how.retryFailed || how.replay
-	if t.moving || hasChosen || len(t.replays) >= maxWarnings || !t.queue.stream.Group.Features.SafeDefaults() {
+	if t.moving || hasChosen || len(t.replays) >= maxWarnings {
 		return
 	}
 	search := replaySearch{queue: t.queue}

@@ -106,11 +106,8 @@ func (q *Queue) mayBeUndone(seq uint64) bool {
 	return failureJob != 0 && (q.jobs.HasSaved(seq) || !q.isPastFailureJob(seq, failureJob))
 }
 
-// isPastFailureJob reports whether the failure job of the job failed will not run again. It is false at the level of 0.8.0.
+// isPastFailureJob reports whether the failure job of the job failed will not run again.
 func (q *Queue) isPastFailureJob(failed, failureJob uint64) bool {
-	if !q.stream.Group.Features.SafeDefaults() {
-		return false
-	}
 	if ended, known := q.jobs.HasEnded(failureJob); known {
 		return ended
 	}

@@ -164,7 +164,7 @@ func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name, receipts mailbox
 	if err == nil {
 		err = q.makeRoom(history, &r, free, quota)
 	}
-	if err != nil && id != (jobs.Name{}) && q.stream.Group.Features.SafeDefaults() {
+	if err != nil && id != (jobs.Name{}) {
 		r, err = q.encodeShort(history, subject, ref, info) // it may exceed any quota, or the job could run again
 	}
 	if err != nil {

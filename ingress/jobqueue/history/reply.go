@@ -57,17 +57,11 @@ func (q *Queue) ParseReply(header, result []byte) (r Reply, rejection string) {
 	return r, ""
 }
 
-// applyLimits shortens the reports that exceed their limits, because the work that they describe is done. Below feature
-// level 16, it rejects the reply instead.
+// applyLimits shortens the reports that exceed their limits, because the work that they describe is done.
 func (q *Queue) applyLimits(r *Reply, header []byte) (rejection string) {
-	shortens := q.stream.Group.Features.SafeDefaults()
-	limit := q.stream.Config().ResultLimit(q.stream.Group.Features.JobLimits())
+	limit := q.stream.Config().ResultLimit()
 	tooLarge := len(r.Result) > limit
 	switch {
-	case !shortens && len(r.Result) > 0 && !q.On():
-		return jsapi.ReplyErrNoHistory
-	case !shortens && (tooLarge || len(r.Progress) > jsapi.MaxJobProgress):
-		return jsapi.ReplyErrTooLarge
 	case tooLarge && string(jobs.HeaderValue(header, jsapi.HdrJobCanTruncate)) == "true":
 		return jsapi.ReplyErrTooLarge
 	case tooLarge:

@@ -74,7 +74,7 @@ func (v *victim) visit(stage int, keep int64) int64 {
 	seq, ref := m.Seq, referenceOf(m)
 	v.progress.next[stage] = seq + 1
 	v.progress.passed[stage] += int64(size)
-	keepsID := ref.id != (jobs.Name{}) && v.stream.Group.Features.SafeDefaults()
+	keepsID := ref.id != (jobs.Name{})
 	removed := !keepsID && v.planned.Remove(seq)
 	shortened := stage == stageShorten && size > shortRecord && v.shorten(seq, ref)
 	if removed || shortened {

@@ -131,7 +131,7 @@ func TestARejectedReplyOfAWorkflowHasNoEffect(t *testing.T) {
 			{appending(0, "", "\xff"), bad + "entry 1"},
 			{strings.TrimSpace(save), bad + "entry 1"},
 			{appending(0, `,"take":[{"topic":"t","seq":1}]`, "a"), bad + "message 1"},
-			{appending(0, "", strings.Repeat("a", jsapi.CurrentJobLimits().Entry+1)), large + "a journal entry"},
+			{appending(0, "", strings.Repeat("a", journal.MaxEntryBytes+1)), large + "a journal entry"},
 			{appending(0, "", slices.Repeat([]string{"a"}, journal.MaxEntries+1)...), large + "a journal may have 10000"},
 			{save + "+READ -1", bad},
 			{save + "+OTHER", jsapi.ReplyErrUnknown},
@@ -160,7 +160,7 @@ func TestAFullJournalIsReadInPagesAndAbridgedInItsRecord(t *testing.T) {
 		n.PublishJob("s.a")
 		const entryBytes = 256 << 10
 		job, large := n.wantWorkflows(1)[0], "h\t"+strings.Repeat("v", entryBytes-2)
-		entries := slices.Repeat([]string{large}, jsapi.CurrentJobLimits().Journal/entryBytes)
+		entries := slices.Repeat([]string{large}, journal.MaxBytes/entryBytes)
 		entries[0], entries[127] = "h\t"+strings.Repeat("\x01", entryBytes-2), "last\t7"
 		for i, entry := range entries {
 			n.wantAnswer(job, appending(i, "", entry), "+SAVED ")

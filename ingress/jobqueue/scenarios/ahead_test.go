@@ -69,23 +69,22 @@ func TestAJobThatMustNotWaitEndsAPullAhead(t *testing.T) {
 func TestJobsAreLeasedAheadOnlyFromADeepBacklogWithoutLimits(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		level, backlog int
-		consumer       m
-		want           int
+		backlog  int
+		consumer m
+		want     int
 	}{
-		"deep":            {16, 40, nil, 10},
-		"becomes shallow": {16, 18, nil, 3},
-		"empty":           {16, 0, nil, 0},
-		"level 15":        {15, 40, nil, 0},
-		"max_ack_pending": {16, 40, m{"max_ack_pending": 500}, 0},
-		"nearly that":     {16, 40, m{"max_ack_pending": 504}, 4},
-		"rate":            {16, 40, m{"metadata": m{jsapi.MetaRate: "1000/1s"}}, 0},
-		"tenant rate":     {16, 40, m{"metadata": m{jsapi.MetaTenantRate: "1000/1s"}}, 0},
-		"tenant limit":    {16, 40, m{"metadata": m{jsapi.MetaTenantMaxRunning: "100"}}, 0},
+		"deep":            {40, nil, 10},
+		"becomes shallow": {18, nil, 3},
+		"empty":           {0, nil, 0},
+		"max_ack_pending": {40, m{"max_ack_pending": 500}, 0},
+		"nearly that":     {40, m{"max_ack_pending": 504}, 4},
+		"rate":            {40, m{"metadata": m{jsapi.MetaRate: "1000/1s"}}, 0},
+		"tenant rate":     {40, m{"metadata": m{jsapi.MetaTenantRate: "1000/1s"}}, 0},
+		"tenant limit":    {40, m{"metadata": m{jsapi.MetaTenantMaxRunning: "100"}}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inWorld(t, Config{FeatureLevel: func() int { return tc.level }}, func(_ *testing.T, n *node) {
+			inWorld(t, Config{}, func(_ *testing.T, n *node) {
 				n.CreateJobQueue(nil, nil)
 				n.CreateConsumer("W", tc.consumer)
 				n.publishBacklog(tc.backlog)

@@ -1,25 +1,29 @@
 package scenarios_test
 
 import (
+	"bytes"
 	"encoding/json"
+	"maps"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
+	"github.com/holdfast-mq/holdfast/storage"
 )
 
-// acrossRelease runs before at the feature level of 0.8.0, and after once the level is released.
-func acrossRelease(t *testing.T, before, after func(*node)) {
-	t.Helper()
-	var level atomic.Int64
-	level.Store(leader.LevelSafeDefaults - 1)
-	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
-		before(n)
-		level.Store(leader.LevelSafeDefaults)
-		after(n)
+// respell rewrites the job rows of the queue, in which release 0.8.0 has stored durations as they were given.
+func (n *node) respell(replacer *strings.Replacer) {
+	n.T.Helper()
+	row, _ := n.Directory().Row("A", "S")
+	n.EditStore(func(b *storage.Batch) {
+		_, err := n.Group.Store.JobRows(row.ID, nil, []byte{0xff}, 1000, func(key, value []byte) bool {
+			b.PutJobRow(row.ID, bytes.Clone(key), []byte(replacer.Replace(string(value))))
+			return true
+		})
+		if err != nil {
+			n.T.Fatal(err)
+		}
 	})
 }
 
@@ -47,11 +51,14 @@ func TestOnlyAStoredScheduleMayBeAmbiguous(t *testing.T) {
 			everyMinute(m{"name": prefix + "d", "headers": m{jsapi.HdrJobTimeout: "3M"}}),
 		}
 	}
-	acrossRelease(t, func(n *node) {
-		for _, req := range schedules("old") {
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		for _, req := range schedules("old") { // as release 0.8.0 has stored them
+			headers, _ := req["headers"].(m)
+			kept := m{jsapi.HdrKeepMeaning: "true"}
+			maps.Copy(kept, headers)
+			req["headers"] = kept
 			n.wantAmbiguous(false, "JOB.SCHEDULE.S", req)
 		}
-	}, func(n *node) {
 		for _, req := range schedules("new") {
 			n.wantAmbiguous(true, "JOB.SCHEDULE.S", req)
 		}
@@ -68,7 +75,7 @@ func TestOnlyAStoredScheduleMayBeAmbiguous(t *testing.T) {
 
 func TestOnlyStoredHeadersMayBeAmbiguous(t *testing.T) {
 	t.Parallel()
-	acrossRelease(t, func(n *node) { n.PublishJob("s.a", jsapi.HdrJobDelay, "3M") }, func(n *node) {
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		n.wantRejected("ambiguous", "holdfast-delay", "3M")
 		n.wantRejected("ambiguous", jsapi.HdrJobTimeout, "1 M")
 		n.wantRejected("ambiguous", jsapi.HdrJobBackoff, "3M,1h")
@@ -78,7 +85,7 @@ func TestOnlyStoredHeadersMayBeAmbiguous(t *testing.T) {
 		pass(3*time.Minute - time.Second)
 		n.wantFirings(0)
 		pass(2 * time.Second)
-		n.wantFirings(3)
+		n.wantFirings(2)
 	})
 }
 
@@ -95,9 +102,16 @@ func TestOnlyStoredSettingsMayBeAmbiguous(t *testing.T) {
 			n.wantAmbiguous(want, "JOB.CONFIGURE.S", req)
 		}
 		undo := m{"task": "undo", "headers": m{jsapi.HdrJobTimeout: number + "M"}}
-		n.wantAmbiguous(want, "JOB.DECLARE.S", m{"failure_tasks": m{"a": undo}})
+		n.wantAmbiguous(want, "JOB.DECLARE.S", m{"failure_tasks": m{"trip": undo}})
 	}
-	acrossRelease(t, func(n *node) { try(n, "90", false) }, func(n *node) {
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.configureQueue(m{
+			"consumer": m{jsapi.MetaRate: "90/m", jsapi.MetaTenantRate: "90/2m", jsapi.MetaRetryMax: "1h30m"},
+			"queue":    m{jsapi.MetaBatchKeep: "90s"},
+			"tenants":  m{"acme": m{"rate": "90/m"}},
+		})
+		n.declareUndo(m{jsapi.HdrJobTimeout: "90m"})
+		n.respell(strings.NewReplacer("90/m", "90/M", "90m", "90M"))
 		try(n, "90", false)
 		try(n, "91", true)
 		n.wantAmbiguous(true, "JOB.DECLARE.S", m{"task_options": m{"a": m{jsapi.HdrJobTimeout: "3M"}}})

@@ -320,21 +320,6 @@ func TestBadAsksAndAnswersHaveNoEffect(t *testing.T) {
 	})
 }
 
-func TestAsksNeedLevel16(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(_ *testing.T, n *node) {
-		n.PublishJob("s.trip")
-		job, id := n.wantWorkflows(1)[0], askID(1, 1)
-		const cause = "an ask needs cluster feature level 16"
-		for _, body := range []string{opening(0, id), awaiting(askWait(id, time.Now()))} {
-			if text := n.wantAnswer(job, body, "-ERR bad journal: "); !strings.Contains(text, cause) {
-				n.T.Errorf("the answer is %q", text)
-			}
-		}
-		n.WantError(n.sendAnswer(id, ""), jsapi.CodeStreamInvalidConfig, cause)
-	})
-}
-
 func TestASendersSignalCountsOnceAcrossRestarts(t *testing.T) {
 	t.Parallel()
 	disturbed(t, func(t *testing.T, n *node, disturb func()) {

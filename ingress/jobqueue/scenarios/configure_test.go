@@ -2,13 +2,11 @@ package scenarios_test
 
 import (
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 func (n *node) wantChangesRejected(body, text string) {
@@ -124,18 +122,15 @@ func TestAServiceKeepsItsOwnSettings(t *testing.T) {
 		}
 	}
 	forAll := m{"consumer": m{"max_ack_pending": 50, "max_deliver": 9, jsapi.MetaRate: "9/s", jsapi.MetaBurst: "5"}}
-	var level atomic.Int64
-	level.Store(leader.LevelSafeDefaults - 1)
-	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		for _, service := range []string{"stored", "own", "plain"} {
 			n.declareService(service, service)
 		}
-		n.configureQueue(m{"service": "stored", "consumer": m{"max_ack_pending": 1}})
 		n.configureQueue(m{"consumer": m{"max_ack_pending": 2}})
-		want(n, "stored", 2, 3, "")
-		n.configureQueue(m{"service": "stored", "consumer": m{"max_ack_pending": 1}})
+		stored := n.ConsumerInfo("stored").Config // an update, like release 0.8.0, does not mark the setting as its own
+		stored.MaxAckPending = 1
+		must[jsapi.ConsumerResponse](n, "CONSUMER.DURABLE.CREATE.S.stored", m{"stream_name": "S", "config": stored})
 
-		level.Store(leader.LevelSafeDefaults)
 		n.configureQueue(m{"service": "own", "consumer": m{"max_ack_pending": 2, jsapi.MetaRate: "1/s"}})
 		n.FailOver()
 		n.configureQueue(forAll)

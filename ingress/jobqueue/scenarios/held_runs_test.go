@@ -119,12 +119,3 @@ func TestAHeldRunThatHasTimedOutUsesAnAttempt(t *testing.T) {
 		}
 	})
 }
-
-func TestAHeldRunUsesAnAttemptAtLevel15(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(_ *testing.T, n *node) {
-		n.PublishJob("s.a", jsapi.HdrJobMaxAttempts, "1")
-		n.holdRun(1)
-		n.wantRecords("1 dead")
-	})
-}

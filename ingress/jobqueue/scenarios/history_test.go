@@ -321,23 +321,6 @@ func TestAJobKeepsItsLastTenErrors(t *testing.T) {
 	})
 }
 
-func TestOversizedRepliesHaveNoEffectAtLevel15(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(t *testing.T, n *node) {
-		n.PublishJob("s.a")
-		job := n.WantJobs(1)[0]
-		result, progress := strings.Repeat("r", jsapi.MaxJobResult), strings.Repeat("p", jsapi.MaxJobProgress)
-		n.replyWith(job, "+ACK "+result+"r", jsapi.ReplyErrTooLarge, jsapi.HdrJobProgress, "lost")
-		n.replyWith(job, "-NAK", jsapi.ReplyErrTooLarge, jsapi.HdrJobProgress, progress+"p")
-		n.WantCounts(jsapi.JobCounts{Running: 1})
-		n.wantJobRows(2) // state and lease
-		n.replyWith(job, "+ACK "+result, "", jsapi.HdrJobProgress, progress)
-		if got := n.wantRecords("1 done " + result)[0]; got.Progress != progress || got.Errors != nil {
-			t.Errorf("progress %q, errors %v", got.Progress, got.Errors)
-		}
-	})
-}
-
 func TestAWorkerLearnsThatItsJobHasEndedAndKeepsTheKey(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
@@ -416,7 +399,6 @@ func TestHistoryNeverBlocksAnAck(t *testing.T) {
 		"max_bytes":                        {Config{}, func(n *node) { n.setHistory("UPDATE", m{"max_bytes": 100}) }, false},
 		"max_bytes that short records fit": {Config{}, func(n *node) { n.setHistory("UPDATE", m{"max_bytes": 1000}) }, true},
 		"quota":                            {Config{Quotas: maxFile(10_000)}, func(*node) {}, true},
-		"quota at level 15":                {Config{Quotas: maxFile(10_000), FeatureLevel: heldLevel().FeatureLevel}, func(*node) {}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -6,13 +6,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
-
-// heldLevel configures a cluster that is held at the feature level of 0.8.0.
-func heldLevel() Config {
-	return Config{FeatureLevel: func() int { return leader.LevelSafeDefaults - 1 }}
-}
 
 func TestAnIDOfAnotherTaskIsRejected(t *testing.T) {
 	t.Parallel()
@@ -51,12 +45,7 @@ func TestTasksMayShareSomeIDs(t *testing.T) {
 		n.PublishJob("s.ship", "X-Holdfast-Alias", "alias")
 		n.WantMessages(4, "after a reuse, another tenant and two aliases")
 	})
-	withHistory(t, heldLevel(), nil, func(t *testing.T, n *node) {
-		n.PublishJob("s.charge", jsapi.HdrJobID, "order-17")
-		if ack := n.PublishJob("s.ship", jsapi.HdrJobID, "order-17"); !ack.Duplicate {
-			t.Errorf("at the held level, the other task got %+v", ack)
-		}
-	})
+
 }
 
 func TestAnIDDistinguishesTasksWithLongNames(t *testing.T) {

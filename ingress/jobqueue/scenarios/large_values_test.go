@@ -148,18 +148,3 @@ func TestALargeMessageLeavesNoRows(t *testing.T) {
 		n.wantJobRows(1)
 	})
 }
-
-func TestLevel15KeepsTheLimitsOfValues(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(_ *testing.T, n *node) {
-		n.PublishJob("s.trip")
-		job, value := n.wantWorkflows(1)[0], largestValue("v")
-		n.wantAnswer(job, appending(0, "", value[:256<<10+1]), "-ERR too large: a journal entry")
-		n.wantAnswer(job, "+DONE {}\n"+value[:256<<10+1], "-ERR too large: the result")
-		n.WantError(n.sendMessage(1, "t", "", value[:16<<10+1]), jsapi.CodeBadRequest, "use at most 16384")
-		n.WantError(n.Publish("s.trip", "", value[:1<<20+1]), jsapi.CodeStreamMessageExceedsMaximum, "until the upgrade")
-		if size := len(strings.Join(n.fillJournal(job, 0, value[:200<<10]), "")); size > 16<<20 {
-			n.T.Errorf("the journal has %d bytes", size)
-		}
-	})
-}

@@ -188,11 +188,3 @@ func TestAMessageThatTheHandlerHasNotSeenIsUnreadAgain(t *testing.T) {
 		})
 	}
 }
-
-func TestUnreadMessagesOnlyReachTheRecordAtLevel15(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(_ *testing.T, n *node) {
-		n.confirm(n.beginChat(nil, "one"), appending(0, "", chatWaiting, chatTimeout)+doneWithBye, unreadAnswer("done", 1))
-		n.wantRecords("1 done bye")
-	})
-}

@@ -307,18 +307,16 @@ func TestALowerRetryMaxAppliesToWaitingRetries(t *testing.T) {
 
 func TestAJobWithAKeyGetsAnotherMinuteToStop(t *testing.T) {
 	t.Parallel()
-	for level, lasts := range map[int]time.Duration{15: 31 * time.Second, 16: 91 * time.Second} {
-		withHistory(t, Config{FeatureLevel: func() int { return level }}, nil, func(_ *testing.T, n *node) {
-			n.PublishJob("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobTimeout, "1s", jsapi.HdrJobMaxAttempts, "1")
-			n.PublishJob("s.a", jsapi.HdrJobKey, "k")
-			job := n.WantJobs(1)[0]
-			for range lasts/time.Second - 1 {
-				pass(time.Second)
-				n.Ack(job.Reply, "+WPI")
-			}
-			n.WantJobs()
-			pass(2 * time.Second)
-			n.WantJobs(2)
-		})
-	}
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k", jsapi.HdrJobTimeout, "1s", jsapi.HdrJobMaxAttempts, "1")
+		n.PublishJob("s.a", jsapi.HdrJobKey, "k")
+		job := n.WantJobs(1)[0]
+		for range 90 {
+			pass(time.Second)
+			n.Ack(job.Reply, "+WPI")
+		}
+		n.WantJobs()
+		pass(2 * time.Second)
+		n.WantJobs(2)
+	})
 }

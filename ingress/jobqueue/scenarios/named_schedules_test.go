@@ -4,13 +4,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 )
 
 // everyMinute returns a JOB.SCHEDULE request with some fields changed.
@@ -268,9 +266,7 @@ func scheduleOf(tenant string) m {
 
 func TestEachTenantHasItsOwnScheduleNames(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int64
-	level.Store(leader.LevelSafeDefaults - 1)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		act := func(action jsapi.ScheduleAction, tenant string) bool {
 			req := scheduleAction(action)
 			req["tenant"] = tenant
@@ -278,11 +274,7 @@ func TestEachTenantHasItsOwnScheduleNames(t *testing.T) {
 		}
 		n.CreateJobQueue(nil, nil)
 		n.CreateConsumer("W", nil)
-		n.changeSchedule(scheduleOf("bolt"))
 		n.changeSchedule(scheduleOf("acme"))
-		n.WantMessages(1, "at the held level")
-
-		level.Store(leader.LevelSafeDefaults)
 		if n.changeSchedule(scheduleOf("acme")).Changed {
 			t.Fatal("the declaration has not adopted the stored schedule")
 		}

@@ -203,15 +203,13 @@ func TestHowEachEndOfAJobLeavesItsOutput(t *testing.T) {
 func TestACancelledStepKeepsTheLinesOfItsLastTry(t *testing.T) {
 	t.Parallel()
 	void := voidOf("s")
-	for level, want := range map[int]string{15: "cancelled", 16: "b c cancelled"} {
-		withHistory(t, Config{FeatureLevel: func() int { return level }}, nil, func(_ *testing.T, n *node) {
-			job := n.startJob()
-			n.emit(job, 0, token("s", "a"))
-			n.jobCall("CANCEL", m{"seq": 1})
-			n.Send(job.Reply, header(emitting(1, "", void, token("s", "b"), token("s", "c"), void)...), "-NAK")
-			n.follow(1).want(n, want)
-		})
-	}
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		job := n.startJob()
+		n.emit(job, 0, token("s", "a"))
+		n.jobCall("CANCEL", m{"seq": 1})
+		n.Send(job.Reply, header(emitting(1, "", void, token("s", "b"), token("s", "c"), void)...), "-NAK")
+		n.follow(1).want(n, "b c cancelled")
+	})
 }
 
 func TestAfterATimeoutOnlyAJournalKeepsItsStep(t *testing.T) {

@@ -49,17 +49,6 @@ func TestTheAckOfARemovedJobContradictsNoFailureJobAndNoBatch(t *testing.T) {
 	})
 }
 
-func TestAPurgeWritesNoRecordsAtAHeldLevel(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(_ *testing.T, n *node) {
-		n.PublishJob("s.a")
-		run := n.Fetch(1)[0]
-		n.Call("STREAM.PURGE.S", "")
-		n.confirm(run, "+ACK", "")
-		n.wantRecords()
-	})
-}
-
 func TestAnIDOutlastsTheRecordThatAnAckHasReplaced(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {

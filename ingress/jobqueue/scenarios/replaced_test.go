@@ -29,20 +29,18 @@ func TestOnlyAWorkflowThatHasBegunItsWorkOutlastsItsReplacement(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		entry    string
-		level    int
 		finishes bool
 	}{
-		{markedStep(), 16, true},
-		{markedEntry("step", "failed"), 16, true},
-		{markedEntry("map", "starting"), 16, true},
-		{markedEntry("step", "retrying"), 16, false},
-		{markedEntry("sleep", "done"), 16, false},
-		{markedEntry("receive", "waiting"), 16, false},
-		{savedStep + "\t" + markedStep(), 16, false},
-		{markedStep(), 15, false},
+		{markedStep(), true},
+		{markedEntry("step", "failed"), true},
+		{markedEntry("map", "starting"), true},
+		{markedEntry("step", "retrying"), false},
+		{markedEntry("sleep", "done"), false},
+		{markedEntry("receive", "waiting"), false},
+		{savedStep + "\t" + markedStep(), false},
 	} {
 		for _, whileRunning := range []bool{false, true} {
-			withHistory(t, Config{FeatureLevel: func() int { return c.level }}, nil, func(_ *testing.T, n *node) {
+			withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 				n.declareUndo(nil)
 				n.debounceTrip("0s")
 				job := n.wantWorkflows(1)[0]

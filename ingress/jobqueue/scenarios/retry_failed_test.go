@@ -113,17 +113,15 @@ func TestARetryIsRejectedWithARestart(t *testing.T) {
 
 func TestARedriveChangesNothingIfAChildWouldDieAgain(t *testing.T) {
 	t.Parallel()
-	for want, cfg := range map[string]Config{"1 0 2": {}, "3 0 0": {FeatureLevel: func() int { return 15 }}} {
-		withHistory(t, cfg, nil, func(_ *testing.T, n *node) {
-			n.PublishJob("s.order")
-			order := n.wantWorkflows(1)[0]
-			n.PublishJob("s.a", child(order, "trips", 0)...)
-			n.PublishJob("s.other")
-			jobs := n.wantWorkflows(2, 3)
-			n.confirm(jobs[0], appending(0, "", tripEntries(noteAbout("escaped", "hotel"))...)+"+TERM", "")
-			n.confirm(jobs[1], "+TERM", "")
-			n.confirm(order, appending(0, "", mapEntry("trips", "waiting"))+"+TERM", "")
-			n.wantTree(m{}, want, `job 2 died of the failure of step "hotel"`)
-		})
-	}
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.PublishJob("s.order")
+		order := n.wantWorkflows(1)[0]
+		n.PublishJob("s.a", child(order, "trips", 0)...)
+		n.PublishJob("s.other")
+		jobs := n.wantWorkflows(2, 3)
+		n.confirm(jobs[0], appending(0, "", tripEntries(noteAbout("escaped", "hotel"))...)+"+TERM", "")
+		n.confirm(jobs[1], "+TERM", "")
+		n.confirm(order, appending(0, "", mapEntry("trips", "waiting"))+"+TERM", "")
+		n.wantTree(m{}, "1 0 2", `job 2 died of the failure of step "hotel"`)
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -41,8 +42,7 @@ func (n *node) wantLetterRows(want int) {
 
 func TestABadCheckpointOrSignalHasNoEffect(t *testing.T) {
 	t.Parallel()
-	limits := jsapi.JobLimitsBelow16()
-	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(t *testing.T, n *node) {
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.WantError(n.Publish("s.a", header(saving("forged")...), "x"), jsapi.CodeBadRequest, "unknown header")
 		n.Publish("s.a", "", strings.Repeat("p", 800<<10))
 		n.PublishJob("s.a")
@@ -58,22 +58,19 @@ func TestABadCheckpointOrSignalHasNoEffect(t *testing.T) {
 			n.replyWith(both[1], "+SIGNAL"+bad, jsapi.ReplyErrBadSignal, saving("lost")...)
 		}
 		n.WantError(n.sendSignal(2, "a b", ""), jsapi.CodeBadRequest, `invalid "name"`)
-		n.WantError(n.sendSignal(2, "a", most[:limits.Input+1]), jsapi.CodeBadRequest, "at most 16384")
+		n.WantError(n.sendSignal(2, "a", strings.Repeat("v", jsapi.MaxJobValue+1)), jsapi.CodeBadRequest, "at most 4194304")
 		n.WantCounts(jsapi.JobCounts{Running: 2})
 		n.wantJobRows(3) // state and leases
 
-		for i := range limits.Signals {
-			n.wantReplyState(n.sendSignal(1, fmt.Sprint(i), ""), jsapi.JobRunning)
+		n.wantReplyState(n.sendSignal(1, "a", ""), jsapi.JobRunning)
+		for i := range steps.MaxSignalBytes / len(most) {
+			n.wantReplyState(n.sendSignal(2, fmt.Sprint(i), most), jsapi.JobRunning)
 		}
-		n.WantError(n.sendSignal(1, "more", ""), jsapi.CodeBadRequest, "has 64 signals")
-		for i := range limits.SignalBytes / limits.Input {
-			n.wantReplyState(n.sendSignal(2, fmt.Sprint(i), most[:limits.Input]), jsapi.JobRunning)
-		}
-		n.WantError(n.sendSignal(2, "more", "x"), jsapi.CodeBadRequest, "the limit is 262144")
+		n.WantError(n.sendSignal(2, "more", "x"), jsapi.CodeBadRequest, "the limit is 4456448")
 		n.replyWith(both[1], "+TERM", "", saving(most)...)
 		deadPair{n}.wantRedriven(n.Send(redriveS, "", ""), 1, 0, 0)
 		job := n.WantJobs(3)[0]
-		n.replyWith(job, "+SIGNAL 15 0s", "+VALUE "+most[:limits.Input])
+		n.replyWith(job, "+SIGNAL 15 0s", "+VALUE "+most)
 		if checkpointOf(job) != most {
 			t.Error("the largest checkpoint did not survive a redrive")
 		}

@@ -45,15 +45,6 @@ func TestNoRedriveRunsTheDescendantsFromBeforeARestart(t *testing.T) {
 	}
 }
 
-func TestAChildIsSupersededOnlyFromLevel16(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(_ *testing.T, n *node) {
-		n.killTrips(false)
-		n.wantRedrive(m{"seq": 3, "restart": true}, 1, jsapi.RedriveSkips{})
-		n.wantRedrive(m{"seq": 1}, 1, jsapi.RedriveSkips{})
-	})
-}
-
 func TestARedriveNamesTheLetterThatNeedsAChoice(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {

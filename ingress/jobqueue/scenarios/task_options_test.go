@@ -74,11 +74,7 @@ func TestInvalidTaskOptionsChangeNothing(t *testing.T) {
 			t.Errorf("priority %d after the rejections", got)
 		}
 	})
-	withHistory(t, heldLevel(), nil, func(t *testing.T, n *node) {
-		if n.declareOptions(nil).TaskOptions || n.declareOptions(m{"a": m{jsapi.HdrJobPriority: "7"}}).Error == nil {
-			t.Error("the held level accepts the options of tasks")
-		}
-	})
+
 }
 
 func TestAWorkerDeclaresATaskWhoseNewJobsWouldBeRejected(t *testing.T) {

@@ -303,15 +303,13 @@ func TestRedriveOfAFullTenantContinuesWithTheNextLeader(t *testing.T) {
 
 func TestHandlersOfAFullTenantEnqueueUpToTenTimesItsLimit(t *testing.T) {
 	t.Parallel()
-	for admitted, cfg := range map[int]Config{30: {}, 3: heldLevel()} {
-		withHistory(t, cfg, nil, func(_ *testing.T, n *node) {
-			n.setTenant("acme", m{"max_jobs": 3})
-			fromHandler := []string{jsapi.HdrJobTenant, "acme", "X-Holdfast-From-Handler", "true"}
-			for range admitted {
-				n.PublishJob("s.a", fromHandler...)
-			}
-			n.wantFull("acme")
-			n.WantError(n.Send("s.a", header(fromHandler...), "x"), jsapi.CodeStreamStoreFailed, tenantIsFull)
-		})
-	}
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.setTenant("acme", m{"max_jobs": 3})
+		fromHandler := []string{jsapi.HdrJobTenant, "acme", "X-Holdfast-From-Handler", "true"}
+		for range 30 {
+			n.PublishJob("s.a", fromHandler...)
+		}
+		n.wantFull("acme")
+		n.WantError(n.Send("s.a", header(fromHandler...), "x"), jsapi.CodeStreamStoreFailed, tenantIsFull)
+	})
 }

@@ -38,26 +38,22 @@ func TestADeliveryThatAConnectionLostUsesNoAttempt(t *testing.T) {
 
 func TestAJobThatMayHaveStartedIsNotDeliveredAgain(t *testing.T) {
 	t.Parallel()
-	for name, tc := range map[string]struct {
-		level int
-		act   func(n *node, job sent)
-	}{
-		"renewed":             {16, func(n *node, job sent) { n.confirm(job, "+WPI", ""); n.keepPulling(time.Minute) }},
-		"crashed at once":     {16, func(n *node, _ sent) { n.keepPulling(2 * time.Second) }},
-		"lost before the end": {16, func(n *node, _ sent) { n.keepPulling(29 * time.Second) }},
-		"lost in the probes":  {16, func(n *node, _ sent) { n.keepPulling(35 * time.Second) }},
-		"level 15":            {15, func(n *node, _ sent) { n.keepPulling(time.Minute) }},
-		"renewed after a late reconnect": {16, func(n *node, job sent) {
+	for name, act := range map[string]func(n *node, job sent){
+		"renewed":             func(n *node, job sent) { n.confirm(job, "+WPI", ""); n.keepPulling(time.Minute) },
+		"crashed at once":     func(n *node, _ sent) { n.keepPulling(2 * time.Second) },
+		"lost before the end": func(n *node, _ sent) { n.keepPulling(29 * time.Second) },
+		"lost in the probes":  func(n *node, _ sent) { n.keepPulling(35 * time.Second) },
+		"renewed after a late reconnect": func(n *node, job sent) {
 			pass(29 * time.Second)
 			n.keepPulling(6 * time.Second)
 			n.confirm(job, "+WPI", "")
-		}},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			withHistory(t, Config{FeatureLevel: func() int { return tc.level }}, nil, func(t *testing.T, n *node) {
+			withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 				n.PublishJob("s.a", jsapi.HdrJobMaxAttempts, "1")
-				tc.act(n, n.wantJobsAs("same", 1)[0])
+				act(n, n.wantJobsAs("same", 1)[0])
 				pass(time.Minute)
 				n.wantRecords("1 dead")
 				if got := n.ConsumerInfo("W").Delivered.Consumer; got != 1 {

@@ -3,7 +3,6 @@ package scenarios_test
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -11,19 +10,15 @@ import (
 
 func TestATermCanLeaveOutTheFailureJob(t *testing.T) {
 	t.Parallel()
-	for level, failureJobs := range map[int][]uint64{15: {2}, 16: nil} {
-		withHistory(t, Config{FeatureLevel: func() int { return level }}, nil, func(_ *testing.T, n *node) {
-			n.declareUndo(nil)
-			n.PublishJob("s.trip")
-			n.replyWith(n.WantJobs(1)[0], "+TERM not stored", "", "X-Holdfast-No-Failure-Job", "true")
-			n.FailOver()
-			n.wantRecords("1 dead")
-			n.wantSupported(failureJobs...)
-			if failureJobs == nil {
-				n.wantRedrive(m{}, 1, jsapi.RedriveSkips{})
-			}
-		})
-	}
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.declareUndo(nil)
+		n.PublishJob("s.trip")
+		n.replyWith(n.WantJobs(1)[0], "+TERM not stored", "", "X-Holdfast-No-Failure-Job", "true")
+		n.FailOver()
+		n.wantRecords("1 dead")
+		n.wantSupported()
+		n.wantRedrive(m{}, 1, jsapi.RedriveSkips{})
+	})
 }
 
 func TestAJobIsDoneWhateverTheSizeOfItsResult(t *testing.T) {
@@ -70,35 +65,16 @@ func TestLongProgressIsTruncated(t *testing.T) {
 
 func TestWithoutHistoryOnlyAWaitingRequestGetsTheResult(t *testing.T) {
 	t.Parallel()
-	var level atomic.Int64
-	level.Store(15)
-	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
 		n.CreateConsumer("W", nil)
 		n.PublishJob("s.a")
 		job := n.WantJobs(1)[0]
 		waiting := n.sendJobCall("INFO", `{"seq":1,"wait":"5s"}`)
-		n.confirm(job, "+ACK 42", jsapi.ReplyErrNoHistory)
-		level.Store(16)
 		n.confirm(job, "+ACK 42", "")
 		if got := n.Reply(waiting).Body; !strings.Contains(got, `"result":"NDI="`) {
 			t.Errorf("the request got %s", got)
 		}
 		n.WantError(n.sendJobCall("INFO", `{"seq":1}`), jsapi.CodeNoMessageFound, "keeps no history")
-	})
-}
-
-func TestADeathOfUnreadMessagesStartsAFailureJobAtLevel15(t *testing.T) {
-	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return 15 }}, nil, func(t *testing.T, n *node) {
-		n.declareUndo(nil)
-		n.PublishJob("s.trip")
-		n.Reply(n.sendMessage(1, "chat", "a", "one"))
-		n.confirm(n.wantWorkflows(1)[0], doneOrRestart, unreadAnswer("restarted", 1))
-		n.confirm(n.wantWithVersions(`"trip":2`, 1)[0], doneOrRestart, unreadAnswer("dead", 1))
-		r := failureOf(n.wantWithVersions(`"trip":2`, 2)[0])
-		if !r.Succeeded || r.Reason != jsapi.JobReasonTerm || !strings.HasPrefix(r.Error, "unread messages") {
-			t.Errorf("the failure is %+v", r)
-		}
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
 )
 
 // wantWithVersions pulls as a worker whose code has these versions.
@@ -241,9 +240,6 @@ func TestWorkflowOptionsAreValidated(t *testing.T) {
 	t.Parallel()
 	const bad = "-ERR bad journal: "
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		if !must[declare.Response](n, "JOB.DECLARE.S", m{}).WorkflowOptions {
-			t.Error("the options are not announced")
-		}
 		n.PublishJob("s.a")
 		job := n.wantWorkflows(1)[0]
 		n.wantAnswer(job, appending(0, `,"version":1000001`, "a"), bad+`invalid "version"`)
@@ -278,19 +274,15 @@ func TestPutOffsGrowToTheSnoozeButNotBeyondAnHour(t *testing.T) {
 
 func TestAJobWhoseTaskIsUnknownSaysSo(t *testing.T) {
 	t.Parallel()
-	for want, cfg := range map[jsapi.JobHold]Config{
-		jsapi.HeldByNoHandler: {}, jsapi.HeldByTime: {FeatureLevel: func() int { return 15 }},
-	} {
-		withHistory(t, cfg, nil, func(t *testing.T, n *node) {
-			n.PublishJob("s.sned")
-			n.replyWith(n.WantJobs(1)[0], "+SNOOZE 15s", "", "X-Holdfast-Unstarted", "true")
-			info := n.wantHeld(1, jsapi.JobDelayed, want)
-			if strings.Contains(info.PutOff, `know the task "sned"`) != (want == jsapi.HeldByNoHandler) {
-				t.Errorf("it is put off, because %q", info.PutOff)
-			}
-			pass(15 * time.Second)
-			n.replyWith(n.WantJobs(1)[0], "+SNOOZE 15s", "")
-			n.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByTime)
-		})
-	}
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.PublishJob("s.sned")
+		n.replyWith(n.WantJobs(1)[0], "+SNOOZE 15s", "", "X-Holdfast-Unstarted", "true")
+		info := n.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByNoHandler)
+		if !strings.Contains(info.PutOff, `know the task "sned"`) {
+			t.Errorf("it is put off, because %q", info.PutOff)
+		}
+		pass(15 * time.Second)
+		n.replyWith(n.WantJobs(1)[0], "+SNOOZE 15s", "")
+		n.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByTime)
+	})
 }

@@ -11,7 +11,7 @@ import (
 // batch once, including those that were cancelled before, because their members may still have leases. A batch without
 // pending members is not marked as cancelled, so its dead letters can still be redriven.
 //
-// A cascade with a keeper, from level 14, marks no batch as cancelled and leaves stand-ins alone, because the owner keeps
+// A cascade with a keeper marks no batch as cancelled and leaves stand-ins alone, because the owner keeps
 // its jobs for a redrive of that dead job.
 type cascade struct{ root, keeper uint64 }
 

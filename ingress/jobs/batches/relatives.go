@@ -9,8 +9,7 @@ import (
 )
 
 // This file has what a redrive needs to bring a job back together with its relatives. A kept job is one that a cascade has
-// cancelled for a dead ancestor; see package kept. It counts as failed, but holds its batches as a stored job does. The
-// methods that write need feature level 14.
+// cancelled for a dead ancestor; see package kept. It counts as failed, but holds its batches as a stored job does.
 
 // Failures describes the members of a batch that have not ended as done.
 type Failures struct {
@@ -55,7 +54,7 @@ func (s *Set) AbandonChildren(seq uint64) {
 	}
 }
 
-// SupersedeChildren follows AbandonChildren from feature level 16. The restarted job starts new children in place of those
+// SupersedeChildren follows AbandonChildren. The restarted job starts new children in place of those
 // of its maps, so no redrive may run the old ones. Their batches are marked as handled, which reaches their descendants.
 func (s *Set) SupersedeChildren(seq uint64) {
 	for _, t := range s.readTies(seq) {

@@ -9,8 +9,14 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// MaxEntries is the most entries of a journal. Its other limits are among jsapi.JobLimits.
-const MaxEntries = 10_000
+// The limits of a journal. A dead letter copies all of a job's state in one entry of the Raft log, so MaxBytes, the signals
+// and the mailbox together must stay well below 64 MiB.
+const (
+	MaxEntries = 10_000
+	MaxBytes   = 32 << 20
+	// MaxEntryBytes bounds a whole entry, whose value may have jsapi.MaxJobValue bytes.
+	MaxEntryBytes = jsapi.MaxJobValue + 256<<10
+)
 
 // Append is a worker's request to add entries, with the changes that belong to them.
 type Append struct {
@@ -27,7 +33,7 @@ type Append struct {
 		Seq   uint64 `json:"seq"`
 	} `json:"take"`
 	Discard []string `json:"discard"`
-	// Asks opens and closes asks, in order. It needs feature level 16.
+	// Asks opens and closes asks, in order.
 	Asks []AskChange `json:"asks"`
 	// Acted are the batches on whose failures the workflow acts, each with the number of failures that it has seen.
 	Acted []struct {
@@ -47,7 +53,7 @@ type Append struct {
 }
 
 // parse reads the options and the entries, and returns the rest of the reply.
-func (a *Append) parse(text []byte, limits jsapi.JobLimits) (rest []byte, rejection string) {
+func (a *Append) parse(text []byte) (rest []byte, rejection string) {
 	options, entries, _ := bytes.Cut(text, []byte{'\n'})
 	rejection = decodeOptions(options, a)
 	if rejection != "" {
@@ -66,12 +72,12 @@ func (a *Append) parse(text []byte, limits jsapi.JobLimits) (rest []byte, reject
 		switch {
 		case !complete || len(entry) == 0 || !utf8.Valid(entry):
 			return nil, badJournal("entry %d of %d must be UTF-8 text that ends with a line feed", i+1, a.Count)
-		case len(value) > limits.Value:
+		case len(value) > jsapi.MaxJobValue:
 			return nil, tooLarge("a journal entry has a value of %d bytes, and the limit is %d: store large values "+
-				"elsewhere, and return a reference from the step", len(value), limits.Value)
-		case len(entry) > limits.Entry:
+				"elsewhere, and return a reference from the step", len(value), jsapi.MaxJobValue)
+		case len(entry) > MaxEntryBytes:
 			return nil, tooLarge("a journal entry has %d bytes, and the limit is %d: store large values elsewhere, and "+
-				"return a reference from the step", len(entry), limits.Entry)
+				"return a reference from the step", len(entry), MaxEntryBytes)
 		}
 	}
 	a.Entries = entries[:len(entries)-len(rest)]

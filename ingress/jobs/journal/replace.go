@@ -8,7 +8,7 @@ import (
 )
 
 // BeginsWork reports whether an append has the outcome of a step, or an entry of a map, that its worker has marked with
-// "auto_finish". The mark is part of the entry and no option of the append, because older servers reject unknown options.
+// "auto_finish".
 func (a *Append) BeginsWork() bool {
 	for entry := range bytes.Lines(a.Entries) {
 		text, _, _ := bytes.Cut(entry, []byte{'\t'})

@@ -109,8 +109,8 @@ func (s *Store) readCalls(h *head) (calls []*Call, escaped []string) {
 	return slices.SortedFunc(maps.Values(latest), func(a, b *Call) int { return a.index - b.index }), escaped
 }
 
-// firstMentioned returns the name of the first failed call in the text of an error, or nil. Libraries before 0.8.0 do not
-// save which failures have escaped. Each language quotes the name in its own way.
+// firstMentioned returns the name of the first failed call in the text of an error, or nil. A journal from before 0.8.0 does
+// not say which failures have escaped. Each language quotes the name in its own way.
 func firstMentioned(calls []*Call, text string) (names []string) {
 	for _, c := range calls {
 		if !c.isFailure() {

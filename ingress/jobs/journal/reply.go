@@ -71,11 +71,11 @@ func decodeOptions(text []byte, options any) (rejection string) {
 
 // ParseReply reads the workflow part of a worker's reply, and returns nil if it has none. rest is the ordinary reply that
 // follows that part: an ack after +DONE, and by default a renewal. rejection is the answer if the reply is invalid.
-func ParseReply(body []byte, limits jsapi.JobLimits) (r *Reply, rest []byte, rejection string) {
+func ParseReply(body []byte) (r *Reply, rest []byte, rejection string) {
 	var entries *Append
 	if text, ok := bytes.CutPrefix(body, []byte("+JOURNAL ")); ok {
 		entries = new(Append)
-		body, rejection = entries.parse(text, limits)
+		body, rejection = entries.parse(text)
 		if rejection != "" {
 			return nil, nil, rejection
 		}
@@ -87,7 +87,7 @@ func ParseReply(body []byte, limits jsapi.JobLimits) (r *Reply, rest []byte, rej
 			break
 		}
 		r = &Reply{Append: entries, Verb: VerbDone}
-		rejection = r.parseDone(args, limits.Result)
+		rejection = r.parseDone(args)
 		return r, []byte(jsapi.ReplyAck), rejection
 	case VerbRead, VerbAwait, VerbWake, VerbPolicy, VerbRestart, VerbResults:
 		r = &Reply{Append: entries, Verb: Verb(word)}
@@ -132,7 +132,7 @@ func (r *Reply) parseArguments(args []byte) (rejection string) {
 	return ""
 }
 
-func (r *Reply) parseDone(args []byte, maxResult int) (rejection string) {
+func (r *Reply) parseDone(args []byte) (rejection string) {
 	var options struct {
 		Round
 		OnUnread string `json:"on_unread"`
@@ -142,9 +142,9 @@ func (r *Reply) parseDone(args []byte, maxResult int) (rejection string) {
 	if rejection != "" {
 		return rejection
 	}
-	if len(r.Result) > maxResult {
+	if len(r.Result) > jsapi.MaxJobValue {
 		return tooLarge("the result has %d bytes, and the limit is %d: store it elsewhere, and return a reference",
-			len(r.Result), maxResult)
+			len(r.Result), jsapi.MaxJobValue)
 	}
 	r.Round, r.RestartsIfUnread = options.Round, options.OnUnread != ""
 	return cmp.Or(checkVersion(options.Version), checkOption("on_unread", options.OnUnread, "restart"))
@@ -158,14 +158,4 @@ func (r *Reply) CheckArguments(freeBytes int) (rejection string) {
 			len(r.Arguments), freeBytes)
 	}
 	return ""
-}
-
-// UsesAsks reports whether the reply changes or awaits an ask.
-func (r *Reply) UsesAsks() bool {
-	for _, w := range r.Await.Waits {
-		if w.Ask != "" {
-			return true
-		}
-	}
-	return r.Append != nil && len(r.Append.Asks) > 0
 }

@@ -91,7 +91,7 @@ func (h *head) encodedFields() []*uint64 {
 	}
 }
 
-// storedFields leaves out the trailing fields of feature level 13 that are 0, so that older nodes can read the row.
+// storedFields leaves out the trailing fields of feature level 13 that are 0.
 func storedFields(fields []*uint64) []*uint64 {
 	const fieldsOfLevel12 = 13
 	for len(fields) > fieldsOfLevel12 && *fields[len(fields)-1] == 0 {

@@ -37,9 +37,9 @@ func (r *countedRows) DeleteRange(from, to []byte) {
 
 func mustAppend(t *testing.T, s *Store, format string, args ...any) {
 	t.Helper()
-	r, _, rejection := ParseReply(fmt.Appendf([]byte("+JOURNAL "), format, args...), jsapi.CurrentJobLimits())
+	r, _, rejection := ParseReply(fmt.Appendf([]byte("+JOURNAL "), format, args...))
 	if rejection == "" {
-		rejection = s.Check(1, r.Append, jsapi.CurrentJobLimits().Journal)
+		rejection = s.Check(1, r.Append, MaxBytes)
 	}
 	if rejection != "" {
 		t.Fatal(rejection)
@@ -51,7 +51,7 @@ func mustAppend(t *testing.T, s *Store, format string, args ...any) {
 func TestAPlainJobNeedsNoRowAndNoAllocation(t *testing.T) {
 	s, m, info, ack := new(Store), &record.Message{Seq: 1}, new(jsapi.JobInfo), []byte("+ACK result")
 	allocs := testing.AllocsPerRun(100, func() {
-		if r, _, _ := ParseReply(ack, jsapi.CurrentJobLimits()); r != nil || s.Deliver(m, nil) != m || s.Resume(m.Seq) || s.WithArguments(m) != m {
+		if r, _, _ := ParseReply(ack); r != nil || s.Deliver(m, nil) != m || s.Resume(m.Seq) || s.WithArguments(m) != m {
 			t.Fatal("the job is a workflow")
 		}
 		s.Summarize(m.Seq, info, 1)

@@ -81,7 +81,7 @@ func (s *Store) earlierTopics(h *head) []string {
 // CanWithdraw reports whether the journal of a job has space for Withdraw, and for the wait that follows it.
 func (s *Store) CanWithdraw(seq uint64) bool {
 	h := s.readHead(seq)
-	return h.entries+withdrawalEntries <= MaxEntries && h.bytes+withdrawalBytes <= uint64(jsapi.CurrentJobLimits().Journal)
+	return h.entries+withdrawalEntries <= MaxEntries && h.bytes+withdrawalBytes <= MaxBytes
 }
 
 // Withdraw makes the next run of a job repeat a wait that has timed out.

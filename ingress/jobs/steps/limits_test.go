@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // mapRows has the methods of jobs.Rows that a Blob and a signal use.
@@ -48,10 +47,10 @@ func TestAJobTakes5000Signals(t *testing.T) {
 	}
 	s.blobOf(kindSignals, 1).Put(earlier)
 	s.putHead(1, &head{signalCount: 4999})
-	if _, err := s.Signal(1, Signal{Name: "last"}, jsapi.CurrentJobLimits(), 1); err != nil {
+	if _, err := s.Signal(1, Signal{Name: "last"}, 1); err != nil {
 		t.Fatal(err)
 	}
-	_, err := s.Signal(1, Signal{Name: "more"}, jsapi.CurrentJobLimits(), 1)
+	_, err := s.Signal(1, Signal{Name: "more"}, 1)
 	if err == nil || !strings.Contains(err.Error(), "has 5000 signals") {
 		t.Errorf("got %v", err)
 	}

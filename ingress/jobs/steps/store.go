@@ -139,9 +139,15 @@ func (s *Store) Discard(seq uint64, names []string) {
 	}
 }
 
+// MaxSignals is the most signals of a job, and MaxSignalBytes bounds their values together.
+const (
+	MaxSignals     = 5000
+	MaxSignalBytes = jsapi.MaxJobValue + 256<<10
+)
+
 // Signal stores a signal that the job does not have yet. It reports whether that ends the job's wait; the caller must then
 // make the job due. The error names the limit that the signal would exceed.
-func (s *Store) Signal(seq uint64, sent Signal, limits jsapi.JobLimits, now int64) (wakes bool, err error) {
+func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err error) {
 	h, _ := s.readHead(seq)
 	blob := s.blobOf(kindSignals, seq)
 	encoded := blob.Get()
@@ -150,12 +156,12 @@ func (s *Store) Signal(seq uint64, sent Signal, limits jsapi.JobLimits, now int6
 		size += len(signal.Value)
 	}
 	switch {
-	case h.signalCount >= limits.Signals:
+	case h.signalCount >= MaxSignals:
 		return false, fmt.Errorf("job %d has %d signals, which is the most that a job can have: send messages instead",
 			seq, h.signalCount)
-	case size > limits.SignalBytes:
+	case size > MaxSignalBytes:
 		return false, fmt.Errorf("the signals of job %d would have %d bytes, and the limit is %d: "+
-			"send a message, or a reference in place of the value", seq, size, limits.SignalBytes)
+			"send a message, or a reference in place of the value", seq, size, MaxSignalBytes)
 	}
 	blob.Put(appendSignal(encoded, sent))
 	wakes = h.awaited == sent.Name && h.until > now

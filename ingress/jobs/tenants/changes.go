@@ -34,9 +34,7 @@ const unlimitedRate = "unlimited"
 // A Change is the validated part of a JOB.CONFIGURE that concerns tenants.
 type Change struct {
 	// Settings has the new settings of each tenant that the request names.
-	Settings []jsapi.TenantSettings
-	// Ambiguity is set if a new rate has an ambiguous period. The caller rejects that from feature level 16.
-	Ambiguity      *jsapi.Error
+	Settings       []jsapi.TenantSettings
 	defaultMaxJobs uint64
 	// newLimits has the positions in Settings whose limits for the default consumer have changed.
 	newLimits []int
@@ -66,9 +64,7 @@ func (s *Store) Prepare(req *declare.Changes) (*Change, *jsapi.Error) {
 		}
 		old := s.Settings(jobs.TenantName(tenant))
 		settings, problem := merge(old, req.Tenants[tenant], req.Service)
-		if ambiguity := checkNewRate(&old, &settings, req.Service); ambiguity != "" {
-			c.Ambiguity = badRequest("tenant %.64q: %s", tenant, ambiguity)
-		}
+		problem = cmp.Or(problem, checkNewRate(&old, &settings, req.Service))
 		if problem != "" {
 			return nil, badRequest("tenant %.64q: %s", tenant, problem)
 		}

@@ -38,14 +38,6 @@ type Response struct {
 	FailureTasks FailureTasks `json:"failure_tasks,omitempty"`
 	// MaxAttempts is the consumer's max_deliver.
 	MaxAttempts int `json:"max_attempts,omitempty"`
-	// WorkflowOptions is true if the cluster supports the versions and options of workflows.
-	WorkflowOptions bool `json:"workflow_options,omitempty"`
-	// OnReplace is true if the cluster supports the option on_replace of workflows.
-	OnReplace bool `json:"on_replace,omitempty"`
-	// Output is true if the queue keeps the lines that its jobs emit.
-	Output bool `json:"output,omitempty"`
-	// Holds is true if the cluster supports holds and bursts.
-	Holds bool `json:"holds,omitempty"`
 	// TaskOptions is true if the cluster accepts that field of a Request.
 	TaskOptions bool `json:"task_options,omitempty"`
 	// LeaseAhead is true if the cluster supports the field holdfast_ahead of a pull.

@@ -73,7 +73,6 @@ func (e *Edit) merge(st *Set, changes *declare.Changes) (bad *jsapi.Error) {
 		}
 	}
 	env := st.Group.Quota.Limits().ConsumerEnv(st.Row.Account, st.Config())
-	env.SafeDefaults = st.Group.Features.SafeDefaults()
 	env.StoredMetadata = e.c.cfg.Metadata
 	e.cfg, bad = jsapi.CheckConsumerConfig(e.cfg, env)
 	if bad == nil {

@@ -78,7 +78,6 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 		return st.DependsOn()
 	}
 	env := st.Group.Quota.Limits().ConsumerEnv(st.Row.Account, st.Config())
-	env.SafeDefaults = st.Group.Features.SafeDefaults()
 	env.Pedantic = o.req.Pedantic
 	old := st.consumers[o.req.Config.Name]
 	if old != nil && !old.gone {

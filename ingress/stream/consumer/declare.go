@@ -151,10 +151,7 @@ func (o *declareOp) Done(*plan.Planner) {
 		Consumer: cfg.Name, AckWait: cfg.AckWait, MaxBatch: cfg.MaxRequestBatch, MaxExpires: cfg.MaxRequestExpires,
 		Workflows: true,
 	}
-	// Libraries of 0.8.0 read these.
-	reply.WorkflowOptions, reply.OnReplace, reply.Output, reply.Holds = true, true, reply.History, true
-	reply.TaskOptions = o.set.Group.Features.SafeDefaults()
-	reply.LeaseAhead = o.set.Group.Features.SafeDefaults()
+	reply.TaskOptions, reply.LeaseAhead = true, true
 	reply.QueueCreated = o.set.Created
 	o.ac.Answer(reply)
 }

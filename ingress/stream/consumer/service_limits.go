@@ -13,7 +13,7 @@ import (
 // patchFor returns the changes of a JOB.CONFIGURE that apply to one consumer. A change for the whole queue leaves the
 // settings that a service has of its own.
 func (st *Set) patchFor(cfg *jsapi.ConsumerConfig, changes *declare.Changes) declare.Patch {
-	if changes.Service != "" || !cfg.IsService() || !st.Group.Features.SafeDefaults() {
+	if changes.Service != "" || !cfg.IsService() {
 		return changes.Consumer
 	}
 	rateOf := map[string]string{jsapi.MetaBurst: jsapi.MetaRate, jsapi.MetaTenantBurst: jsapi.MetaTenantRate}
@@ -42,7 +42,7 @@ func ownSettings(service *jsapi.ConsumerConfig) []string {
 
 // markOwnSettings records the settings that a request has configured for this service alone.
 func (st *Set) markOwnSettings(cfg *jsapi.ConsumerConfig, changes *declare.Changes) {
-	if changes.Service == "" || len(changes.Consumer) == 0 || !cfg.IsService() || !st.Group.Features.SafeDefaults() {
+	if changes.Service == "" || len(changes.Consumer) == 0 || !cfg.IsService() {
 		return
 	}
 	keys := slices.AppendSeq(ownSettings(cfg), maps.Keys(changes.Consumer))

@@ -25,17 +25,3 @@ func (f Features) Require(level int, feature string) *jsapi.Error {
 	return jsapi.ErrInvalidConfig(fmt.Sprintf("%s needs cluster feature level %d, but the cluster is at level %d: %s",
 		feature, level, current, cmp.Or(f.Hold(), "upgrade every node, or remove the old ones")))
 }
-
-// LevelSafeDefaults is the feature level of 0.9.0. Below it, the rules of jobs are those of 0.8.0.
-const LevelSafeDefaults = 16
-
-// SafeDefaults reports whether the cluster has reached LevelSafeDefaults.
-func (f Features) SafeDefaults() bool { return f.Current() >= LevelSafeDefaults }
-
-// JobLimits returns the limits of the cluster's level.
-func (f Features) JobLimits() jsapi.JobLimits {
-	if f.SafeDefaults() {
-		return jsapi.CurrentJobLimits()
-	}
-	return jsapi.JobLimitsBelow16()
-}

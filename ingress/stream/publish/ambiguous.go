@@ -14,7 +14,7 @@ import (
 // values of the one that it replaces, because workers declare their schedules again at every start.
 func (o *Op) checkAmbiguity(s *plan.Stream) *jsapi.Error {
 	declares := len(o.parsed.Schedule) > 0
-	if o.target.jobs == nil || (!declares && !hasValueEndingInM(o.header)) || !o.target.jobs.SafeDefaults() ||
+	if o.target.jobs == nil || (!declares && !hasValueEndingInM(o.header)) ||
 		string(jobs.HeaderValue(o.header, jsapi.HdrKeepMeaning)) == "true" {
 		return nil
 	}

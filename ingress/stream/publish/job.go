@@ -73,7 +73,7 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 // checkArguments rejects a new job whose payload could not be returned in base64. A max_payload above the default raises the
 // limit.
 func (t *Target) checkArguments(payload []byte) *jsapi.Error {
-	if len(payload) <= jsapi.MaxJobValue || t.jobs == nil || !t.jobs.SafeDefaults() {
+	if len(payload) <= jsapi.MaxJobValue || t.jobs == nil {
 		return nil
 	}
 	limit := max(jsapi.MaxJobValue, t.MaxPayload()/2)
@@ -105,7 +105,7 @@ func (o *Op) resolveJob(s *plan.Stream) (stop bool) {
 func (o *Op) resolveID(id jobs.Name) {
 	holder, queue := o.holderOfID(id), o.target.jobs
 	o.ack.Seq = cmp.Or(holder, o.ack.Seq)
-	if holder != 0 && queue.SafeDefaults() {
+	if holder != 0 {
 		o.err = queue.CheckSameTask(holder, o.subject)
 	}
 	if o.err != nil {

@@ -8,8 +8,6 @@ import (
 
 // JobQueue is what a publish needs of a job queue. Its parts are listed in the order in which an enqueue uses them.
 type JobQueue interface {
-	// SafeDefaults reports whether the cluster has reached leader.LevelSafeDefaults.
-	SafeDefaults() bool
 	// FillOptions returns the header block of a job with the declared options of its task that it lacks.
 	FillOptions(subject string, header []byte) []byte
 

@@ -13,14 +13,11 @@ import (
 // findSchedule returns the subject that stores the schedule of a request, or would store it.
 //
 // Each tenant has its own names. The first schedule of a name takes the subject of that name alone, and only those of
-// further tenants add the tenant. A schedule of 0.8.0 therefore keeps its subject, and with it its next firing.
+// further tenants add the tenant. A schedule that 0.8.0 has stored therefore keeps its subject, and with it its next firing.
 func (t *Target) findSchedule(s *plan.Stream, req *jsapi.ScheduleRequest) (subject string, err *jsapi.Error) {
 	first := schedule.SubjectOf(req.Name)
 	tenant := req.Tenant
 	if cmp.Or(req.Action, jsapi.SchedulePut) == jsapi.SchedulePut {
-		if !t.jobs.SafeDefaults() {
-			return first, nil
-		}
 		tenant = new(t.jobs.rules.TenantText(req.Subject, schedule.Header(req)))
 	}
 	if tenant == nil {

@@ -78,7 +78,7 @@ const (
 // limitMultiple returns by what factor the job may exceed its tenant's limit. Without one, the running jobs of a full tenant
 // could not enqueue, and so could never finish.
 func (o *Op) limitMultiple() uint64 {
-	if string(jobs.HeaderValue(o.header, hdrFromHandler)) == "true" && o.target.jobs.SafeDefaults() {
+	if string(jobs.HeaderValue(o.header, hdrFromHandler)) == "true" {
 		return handlerMultiple
 	}
 	return 1

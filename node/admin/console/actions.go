@@ -14,7 +14,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -186,10 +185,10 @@ func readAction(r *http.Request, act interface{ check() error }) error {
 }
 
 func (act *action) redriveRequest() jsapi.RedriveRequest {
-	request := jobclient.NewRedriveRequest(act.Relatives)
-	request.Seq, request.Filter = act.Seq, act.Filter
-	request.Restart, request.Force, request.RetryFailed = act.Restart, act.Force, act.RetryFailed
-	request.Replay = act.Replay
+	request := jsapi.RedriveRequest{
+		Seq: act.Seq, Filter: act.Filter, Restart: act.Restart, Force: act.Force, RetryFailed: act.RetryFailed,
+		Replay: act.Replay, Relatives: act.Relatives,
+	}
 	if act.Forget != "" {
 		request.Forget = []string{act.Forget}
 	}

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"errors"
 	"net/http"
 
 	"go.uber.org/zap"
@@ -30,10 +29,6 @@ func (a *api) changeSchedule(r *http.Request) (any, error) {
 	client, subject := a.client(act.Account), jsapi.VerbJobSchedule.String()+"."+act.Stream
 	req := jsapi.ScheduleRequest{Action: act.Action, Name: act.Name, Tenant: act.Tenant}
 	err := client.Call(ctx, subject, req, &reply)
-	if rejection, ok := errors.AsType[*jsapi.Error](err); ok && rejection.Reason == "unsupported" {
-		req.Tenant = nil // during an upgrade, the leader may still have one schedule for each name
-		err = client.Call(ctx, subject, req, &reply)
-	}
 	if err == nil && act.Action == jsapi.ScheduleRun && !reply.Changed {
 		err = fail(http.StatusConflict, "its job %d has not finished; wait for that job, or cancel it", reply.Seq)
 	}

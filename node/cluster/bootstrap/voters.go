@@ -78,7 +78,7 @@ func (b *Bootstrapper) votersFromPeers(ctx context.Context) []replication.Founde
 // other incarnations than the new file.
 func (b *Bootstrapper) onIdentity(_ context.Context, _ string, _ uint32, payload []byte) ([]byte, error) {
 	if string(payload) == cluster.ReleaseProbe {
-		return payload, nil
+		return []byte(cluster.ReleaseReply()), nil
 	}
 	if b.host.Lost() {
 		return nil, fmt.Errorf("%w: the NODE file of node %s", record.ErrDamaged, b.cfg.NodeID)
@@ -118,7 +118,7 @@ func (b *Bootstrapper) listBlockers() []string {
 }
 
 // seedsMayHideCluster reports whether the seeds that do not reply could be the majority of a cluster. Without a
-// secret all nodes are on this machine, and dead seeds never hold up a bootstrap, as in release 0.1.0.
+// secret all nodes are on this machine, and dead seeds never hold up a bootstrap.
 func (b *Bootstrapper) seedsMayHideCluster(gossip *discovery.Discovery) bool {
 	return b.secured && !gossip.ReachedAllBut((b.Expect()-1)/2)
 }

@@ -197,7 +197,7 @@ func TestNodeThatIsRolledFromAnOlderLevelExits(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, release string) {
 		withEachMembership(t, release, func(r *rollout) {
 			t, n := r.t, r.c.Nodes[0]
-			remedies := []string{"stop every node", "0.8.0"}
+			remedies := []string{"stop every node", "0.9.0"}
 			if r.level >= replication.BaseLevel {
 				r.hold(replication.BaseLevel - 1)
 				remedies = append(remedies, "--max-feature-level")

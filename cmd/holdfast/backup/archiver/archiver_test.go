@@ -167,8 +167,6 @@ func (w *world) takeCut() shipping.Cut {
 	cut.Began, cut.ClockOffset = w.now.Add(w.clock.ahead), new(w.clock.offset)
 	if w.clock.isWall {
 		cut.Began, cut.ClockOffset = w.now.Add(w.clock.asked), nil
-	} else {
-		cut.FeatureLevel = max(cut.FeatureLevel, replication.ArchiverLevel)
 	}
 	cut.Ended = cut.Began
 	cut.Groups = map[uint32]shipping.Position{

@@ -12,7 +12,7 @@ import (
 func (a *archiver) keptCuts(ctx context.Context, newest *shipping.Cut) ([]*shipping.Cut, error) {
 	tip := a.latest()
 	continues := tip.Cut.HasLayoutOf(newest) && entriesLeft(tip) == 0
-	if continues || a.tipID == "" || newest.FeatureLevel < replication.ArchiverLevel {
+	if continues || a.tipID == "" {
 		return nil, nil
 	}
 	request := &shipping.Request{Cluster: newest.Cluster, After: tip.Tracks[replication.Metadata].Last}

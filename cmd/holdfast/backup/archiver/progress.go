@@ -70,7 +70,7 @@ func (p *progress) isDue(now time.Time, behind bool) bool {
 func (a *archiver) reportProgress(ctx context.Context) {
 	p, now := &a.progress, time.Now()
 	behind := now.Sub(p.caughtUp) > 2*a.Interval+behindAfter
-	if a.tip.Cut.FeatureLevel < replication.ArchiverLevel || !p.isDue(now, behind) {
+	if !p.isDue(now, behind) {
 		return
 	}
 	report := &shipping.Progress{Archiver: archiverID(a.Place), Stored: make(map[uint32]uint64), Behind: behind}
