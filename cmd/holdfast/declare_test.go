@@ -240,6 +240,5 @@ func TestQueueAddHasTheSettingsOfADeclaredQueue(t *testing.T) {
 	for _, queue := range []string{"Q", "R"} {
 		j.want(shell.ExitOK, "add "+queue+" --max-deliver 30 --retry-max 6h --key-priority", "attempts 30")
 	}
-	j.want(shell.ExitOK, "add S --max-deliver 10 --retry-max 1h --no-key-priority", "at most 8m")
-	j.want(shell.ExitFailed, "add S --key-priority", "exists with --key-priority false")
+	j.want(shell.ExitOK, "add S --max-deliver 10 --retry-max 1h", "at most 8m")
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -29,14 +30,16 @@ func TestWorkKeepsALargeResultIfTheQueueAllowsIt(t *testing.T) {
 	w := startWorkTest(t, "")
 	p := w.work("", `head -c "$(cat)" /dev/zero`)
 	for i, c := range []struct {
-		flag, size string
-		kept       int
+		size string
+		kept int
 	}{
-		{"--large-results", "70000", 70_000},
-		{"--large-results", "5000000", jsapi.MaxJobValue},
-		{"--no-large-results", "70000", jsapi.MaxJobResult},
+		{"70000", 70_000},
+		{"5000000", jsapi.MaxJobValue},
+		{"70000", jsapi.MaxJobResult},
 	} {
-		w.want(shell.ExitOK, "edit Q "+c.flag)
+		if c.kept == jsapi.MaxJobResult {
+			w.turnOff(jsapi.MetaLargeResults)
+		}
 		w.publish(c.size, nil)
 		w.awaitStored("Q", 0)
 		if job := w.job(jsapi.VerbJobInfo, i+1); len(job.Result) != c.kept || job.ResultTruncated != (i > 0) {
@@ -44,7 +47,7 @@ func TestWorkKeepsALargeResultIfTheQueueAllowsIt(t *testing.T) {
 		}
 	}
 	p.stop()
-	if strings.Count(p.log(), "large-results") != 2 {
+	if len(regexp.MustCompile("large.results").FindAllString(p.log(), -1)) != 2 {
 		t.Error("the log does not name the setting once for each truncation")
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -112,14 +113,32 @@ func TestJobSkipAndCancelWithChildren(t *testing.T) {
 	j.job(shell.ExitOK, "cancel Q --batch b --children", "State cancelled")
 }
 
-func TestQueueSetsTheKeyPriority(t *testing.T) {
+// turnOff stores "false" in a setting of the queue Q, as the commands of 0.9.0 could.
+func (q queueTest) turnOff(setting string) {
+	q.t.Helper()
+	body := fmt.Appendf(nil, `{"queue":{%q:"false"}}`, setting)
+	reply, err := q.dial().RequestWithContext(q.t.Context(), "$JS.API.JOB.CONFIGURE.Q", body)
+	q.must(err)
+	if strings.Contains(string(reply.Data), `"error"`) {
+		q.t.Fatalf("turning off %s: %s", setting, reply.Data)
+	}
+}
+
+func TestQueueOnlyTurnsOnKeyPriorityAndLargeResults(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")
-	q.want(shell.ExitOK, "add Q --no-key-priority")
-	q.want(shell.ExitFailed, "add Q --key-priority", "exists with --key-priority false, not true", "--key-priority=true")
-	q.want(shell.ExitOK, "edit Q --key-priority=true", "false -> true")
+	q.want(shell.ExitOK, "add Q")
+	for name, setting := range map[string]string{"key-priority": jsapi.MetaKeyPriority, "large-results": jsapi.MetaLargeResults} {
+		flag := "--" + name
+		q.want(shell.ExitUsage, "edit Q --no-"+name, "unknown flag")
+		q.want(shell.ExitUsage, "edit Q "+flag+"=false", flag+" only turns the setting on")
+		q.turnOff(setting)
+		q.want(shell.ExitOK, "add Q")
+		q.want(shell.ExitFailed, "add Q "+flag, "exists with "+flag+" false, not true", "edit Q "+flag)
+		q.want(shell.ExitOK, "edit Q "+flag, "false -> true")
+		q.want(shell.ExitOK, "add Q "+flag)
+	}
 	q.want(shell.ExitOK, "info Q", "Key priority")
-	q.want(shell.ExitOK, "edit Q --no-key-priority", "true -> false")
 }
 
 func TestQueueSetsTheLimitsOfWorkflows(t *testing.T) {

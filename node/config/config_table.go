@@ -50,8 +50,6 @@ type Config struct {
 	ClientToken     string `kong:"-"`
 	// AllowAnonymous turns hub.Config.RequireLogins off.
 	AllowAnonymous bool `name:"allow-anonymous" env:"HOLDFAST_ALLOW_ANONYMOUS" help:"Start even if clients from the network need no login. Anybody who reaches the node can then read and delete every queue." group:"NATS"`
-	// NATSURL is rejected, with a pointer to NATSLeafURL.
-	NATSURL string `name:"nats-url" env:"HOLDFAST_NATS_URL" hidden:"" placeholder:"URL" help:"Use --nats-leaf-url." group:"NATS"`
 	// NATSLeafURL lists, separated by commas, the leafnode listeners of existing NATS servers. It may hold passwords.
 	NATSLeafURL string `name:"nats-leaf-url" env:"HOLDFAST_NATS_LEAF_URL" placeholder:"URL,…" help:"Serve the clients of existing NATS servers: their leafnode listeners, nats:// or tls://, with user:password@ if needed." group:"NATS"`
 	NATSCreds   string `name:"nats-creds" env:"HOLDFAST_NATS_CREDS" placeholder:"FILE" help:"The .creds file for --nats-leaf-url." group:"NATS"`

@@ -165,11 +165,6 @@ func TestValidateRejects(t *testing.T) {
 		},
 
 		{
-			"own NATS",
-			func(c *Config) { c.NATSURL = "nats://x:1" },
-			[]want{{"--nats-url", "is not used", "--nats-leaf-url"}},
-		},
-		{
 			"leaf URL with a comma in its password",
 			func(c *Config) { c.NATSLeafURL = "nats://a:1,nats://user:12,34@b" },
 			[]want{{"--nats-leaf-url", "URL 3 is not valid", "percent-encode"}},

@@ -57,10 +57,6 @@ func isLeafURL(u *url.URL) bool {
 
 // checkUplink validates the settings that attach the node to other NATS servers.
 func (c *Config) checkUplink(v *problems) {
-	if c.NATSURL != "" {
-		v.add("--nats-url", "is not used, because Holdfast attaches to your servers as a leafnode",
-			"give their leafnode listeners in "+leafURLFlag)
-	}
 	if _, err := c.leafURLs(); err != nil {
 		v.errs = append(v.errs, err)
 	}

@@ -1,5 +1,5 @@
 // Command apidiff prints the incompatible changes of the Go API that the manual shows, from a checkout of a release to a
-// newer one. It exits with 1 if there are any.
+// newer one. It exits with 1 if there are any that the changelog does not announce.
 //
 // It uses the library behind golang.org/x/exp/cmd/apidiff. That command compiles the checkouts, which takes minutes;
 // this one only type-checks their declarations.
@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
@@ -27,8 +28,18 @@ var promised = []struct{ released, current, changes string }{
 	{"clients/go/otel", "clients/go/otel", ``},
 	{"ingress/worker", "ingress/worker", ``},
 	{"testenv", "testenv", `^(Start|Node|\(\*Node\)\.URL):`},
-	{"cmd/node", "cmd/node", `^Config: removed`},
-	{"cmd/node/internal/config", "node/config", `^Config\.\w+:`}, // the fields behind that alias
+	{"node", "node", `^Config: removed`},
+	{"node/config", "node/config", `^Config\.\w+:`}, // the fields behind that alias
+}
+
+// announced has the incompatible changes for which the changelog has an upgrade step, by package. Empty it after a release.
+var announced = map[string][]string{
+	"clients/go": {
+		"(*Queue).ConfigureBursts: removed", "(*Queue).ConfigureHistory: removed", "(*Queue).SchedulesWithTenants: removed",
+		"(*Queue).SetTenantMaxJobs: removed", "BurstSettings: removed", "HistorySettings: removed", "TenantSchedule: removed",
+		"Failure.Succeeded: removed", "UseNoAttempt: removed",
+	},
+	"node/config": {"Config.NATSURL: removed"},
 }
 
 func main() {
@@ -43,8 +54,10 @@ func main() {
 			log.Fatalf("apidiff: %s: %v", p.current, err)
 		}
 		for _, message := range messages {
-			fmt.Printf("incompatible change in %s: %s\n", p.current, message)
-			code = 1
+			if !slices.Contains(announced[p.current], message) {
+				fmt.Printf("incompatible change in %s: %s\n", p.current, message)
+				code = 1
+			}
 		}
 	}
 	os.Exit(code)
@@ -62,18 +75,11 @@ func incompatible(releasedDir, currentDir, pattern string) (messages []string, e
 	}
 	matches := regexp.MustCompile(pattern).MatchString
 	for _, change := range apidiff.Changes(released, current).Changes {
-		if !change.Compatible && matches(change.Message) && !onlyMoved(change.Message) {
+		if !change.Compatible && matches(change.Message) {
 			messages = append(messages, change.Message)
 		}
 	}
 	return messages, nil
-}
-
-// onlyMoved reports whether a type differs only in the path of node.Config, for which cmd/node has an alias.
-func onlyMoved(message string) bool {
-	_, change, _ := strings.Cut(message, ": changed from ")
-	from, to, isChange := strings.Cut(change, " to ")
-	return isChange && from != to && strings.ReplaceAll(from, "/cmd/node.Config", "/node.Config") == to
 }
 
 func load(dir string) (*types.Package, error) {

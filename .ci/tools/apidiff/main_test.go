@@ -36,9 +36,9 @@ func Start(...func(*Config)) *Node { return nil }
 		{"testenv", "Kill", "Stop", ""},
 		{"testenv", "URL", "Address", "(*Node).URL: removed"},
 		{"testenv", "Start(...", "Start(", "Start: changed"},
-		{"cmd/node", "Config", "Settings", "Config: removed"},
-		{"cmd/node/internal/config", "DataDir", "DataDir, NodeID", ""},
-		{"cmd/node/internal/config", "DataDir", "Dir", "Config.DataDir: removed"},
+		{"node", "Config", "Settings", "Config: removed"},
+		{"node/config", "DataDir", "DataDir, NodeID", ""},
+		{"node/config", "DataDir", "Dir", "Config.DataDir: removed"},
 	} {
 		changes, err := incompatible(released, writePackage(t, strings.ReplaceAll(source, c.from, c.to)), patterns[c.dir])
 		if err != nil {

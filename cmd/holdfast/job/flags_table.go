@@ -141,7 +141,7 @@ type rerunCmd struct {
 type finishCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
-	Result natsclient.Verbatim    `once:"" placeholder:"TEXT" help:"The result to record, up to 4 MiB, or 64 KiB if the queue has --no-large-results."`
+	Result natsclient.Verbatim    `once:"" placeholder:"TEXT" help:"The result to record, up to 4 MiB, or 64 KiB if the queue has large results turned off."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }

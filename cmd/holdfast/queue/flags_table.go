@@ -37,13 +37,13 @@ type queueSettings struct {
 	MaxMsgs     *int           `type:"limit" placeholder:"N" help:"Reject publishes while this many jobs are stored. A new queue is unlimited."`
 	MaxBytes    *int           `type:"size-limit" placeholder:"SIZE" help:"Limit the queue and its dead-letter stream to this size each, such as 10GiB. A new queue is unlimited."`
 	MaxPriority *int           `placeholder:"N" help:"Highest priority that publishers may set, 4 to 9. A new queue has 9."`
-	KeyPriority *bool          `negatable:"" help:"Run the first job of a key at the highest priority that waits behind it. On for a new queue."`
+	KeyPriority *bool          `help:"Run the first job of a key at the highest priority that waits behind it, as a new queue does. For a queue that has this turned off."`
 	Schedules   bool           `help:"Let publishers create schedules, and with that remove any job. This cannot be turned off again. holdfast schedule does not need it."`
 	Atomic      bool           `help:"Allow publishers to enqueue several jobs atomically."`
 	BatchKeep   *time.Duration `type:"period" placeholder:"DURATION" help:"How long a batch is remembered after its last job, 1m to 366d. A new queue has 7d."`
 	MaxBatches  *int           `placeholder:"N" help:"Reject new batches while this many are remembered. A new queue has 10000000."`
 
-	LargeResults *bool `negatable:"" help:"Store a task's results of up to 4 MiB instead of 64 KiB. On by default."`
+	LargeResults *bool `help:"Store a task's results of up to 4 MiB instead of 64 KiB, as a new queue does. For a queue that has this turned off."`
 }
 
 // historySettings are the settings of the stream that records the jobs that have ended.

@@ -33,9 +33,11 @@ func (s *queueSettings) apply(old *jsapi.StreamConfig) *jsapi.StreamConfig {
 	cfg.AllowAtomic = cfg.AllowAtomic || s.Atomic
 	setNumber(cfg.Metadata, jsapi.MetaMaxPriority, s.MaxPriority)
 	setNumber(cfg.Metadata, jsapi.MetaMaxBatches, s.MaxBatches)
-	setSwitch(cfg.Metadata, jsapi.MetaKeyPriority, s.KeyPriority)
+	if s.KeyPriority != nil {
+		cfg.Metadata[jsapi.MetaKeyPriority] = "true"
+	}
 	if s.LargeResults != nil {
-		cfg.Metadata[jsapi.MetaLargeResults] = strconv.FormatBool(*s.LargeResults)
+		cfg.Metadata[jsapi.MetaLargeResults] = "true"
 	}
 	if s.BatchKeep != nil {
 		cfg.Metadata[jsapi.MetaBatchKeep] = s.BatchKeep.String()
@@ -104,7 +106,7 @@ func setNumber(metadata map[string]string, key string, n *int) {
 	}
 }
 
-// setBurst leaves the default out, so that every release accepts it.
+// setBurst leaves the default out, which needs no rate.
 func setBurst(metadata map[string]string, key string, burst *int) {
 	setNumber(metadata, key, burst)
 	if orZero(burst) == 1 {
@@ -181,17 +183,17 @@ func hasASCIIHeaders(cfg *jsapi.ConsumerConfig) bool {
 
 // words returns the arguments that make the change.
 func (c change) words() []string {
-	if c.Flag == "--key-priority" || c.Flag == "--ascii-headers" {
+	if c.Flag == "--ascii-headers" {
 		return []string{c.Flag + "=" + c.To}
 	}
-	if c.To == "true" && (c.Flag == "--schedules" || c.Flag == "--atomic") {
+	if c.To == "true" && slices.Contains([]string{"--schedules", "--atomic", "--key-priority", "--large-results"}, c.Flag) {
 		return []string{c.Flag}
 	}
 	return []string{c.Flag, c.To}
 }
 
 // checkConfigs validates a queue and a consumer, which may be nil, as the server will. It returns the consumer in its
-// stored form, which every release reads.
+// stored form.
 func checkConfigs(queue *jsapi.StreamConfig, consumer *jsapi.ConsumerConfig) (*jsapi.ConsumerConfig, error) {
 	checked, bad := jsapi.CheckStreamConfig(queue, &jsapi.StreamEnv{StoredMetadata: queue.Metadata})
 	if bad == nil && consumer != nil {
@@ -207,15 +209,6 @@ func checkConfigs(queue *jsapi.StreamConfig, consumer *jsapi.ConsumerConfig) (*j
 		return nil, errors.New(natsclient.Printable(bad.Description))
 	}
 	return consumer, nil
-}
-
-// setSwitch stores a flag that is on, and removes one that is off. on is nil if the flag was not given.
-func setSwitch(metadata map[string]string, key string, on *bool) {
-	if orZero(on) {
-		metadata[key] = "true"
-	} else if on != nil {
-		delete(metadata, key)
-	}
 }
 
 func hasLargeResults(queue *jsapi.StreamConfig) bool {

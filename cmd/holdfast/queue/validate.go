@@ -45,7 +45,17 @@ func checkTenantMaxJobs(maxJobs *int) error {
 	return nil
 }
 
-func (s *queueSettings) check() error { return natsclient.CheckName("--dead-letter", s.DeadLetter) }
+func (s *queueSettings) check() error {
+	return cmp.Or(natsclient.CheckName("--dead-letter", s.DeadLetter),
+		checkTurnsOn("--key-priority", s.KeyPriority), checkTurnsOn("--large-results", s.LargeResults))
+}
+
+func checkTurnsOn(flag string, value *bool) error {
+	if value != nil && !*value {
+		return fmt.Errorf("%s only turns the setting on; leave the flag out, or give it without a value", flag)
+	}
+	return nil
+}
 
 func (s *historySettings) check() error {
 	if age := orZero(s.MaxAge); age > 0 && age < time.Second {
