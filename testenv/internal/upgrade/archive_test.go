@@ -24,6 +24,36 @@ func pack(t *testing.T, dir, archive string) {
 	must(t, os.WriteFile(archive, buf.Bytes(), 0o644))
 }
 
+// packBackup keeps a backup, compressed, as that of a fixture.
+func packBackup(t *testing.T, backup, base string) {
+	t.Helper()
+	data, err := os.ReadFile(backup)
+	must(t, err)
+	var buf bytes.Buffer
+	zw, err := gzip.NewWriterLevel(&buf, gzip.BestCompression)
+	must(t, err)
+	_, err = zw.Write(data)
+	must(t, errors.Join(err, zw.Close()))
+	must(t, os.WriteFile(base+".backup.gz", buf.Bytes(), 0o644))
+}
+
+// unpackBackup returns the path of a fixture's backup. Those up to 0.8.0 are not compressed.
+func unpackBackup(t *testing.T, base string) string {
+	t.Helper()
+	packed, err := os.ReadFile(base + ".backup.gz")
+	if errors.Is(err, os.ErrNotExist) {
+		return base + ".backup"
+	}
+	must(t, err)
+	zr, err := gzip.NewReader(bytes.NewReader(packed))
+	must(t, err)
+	data, err := io.ReadAll(zr)
+	must(t, err)
+	path := filepath.Join(t.TempDir(), "backup")
+	must(t, os.WriteFile(path, data, 0o600))
+	return path
+}
+
 // unpack extracts an archive into a new directory. The trailing zeros of preallocated files become holes.
 func unpack(t *testing.T, archive string) string {
 	t.Helper()

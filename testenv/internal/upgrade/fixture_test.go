@@ -40,8 +40,8 @@ func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
 	}
 }
 
-// checkFixture checks the data directory of a fixture, one that is restored from its backup, and its stream archive. With bin,
-// it also restores the queues of the backup one by one.
+// checkFixture checks the data directory of a fixture, those that are restored from its backup and its continuous archive, and
+// its stream archive. With bin, it also restores the queues of the backup one by one.
 func checkFixture(t *testing.T, base, bin string) {
 	text, err := os.ReadFile(base + ".json")
 	must(t, err)
@@ -69,8 +69,9 @@ func checkFixture(t *testing.T, base, bin string) {
 	if !want.Backup {
 		return
 	}
-	restore := func(t *testing.T) *testenv.Node {
-		backup, err := os.Open(base + ".backup")
+	path := unpackBackup(t, base)
+	restore := func(t *testing.T, path string) *testenv.Node {
+		backup, err := os.Open(path)
 		must(t, err)
 		defer backup.Close()
 		dir := t.TempDir()
@@ -80,20 +81,28 @@ func checkFixture(t *testing.T, base, bin string) {
 	}
 	t.Run("backup", func(t *testing.T) {
 		t.Parallel()
-		checkNode(t, &want, restore(t))
+		checkNode(t, &want, restore(t, path))
 	})
+	if want.Continuous {
+		t.Run("continuous archive", func(t *testing.T) {
+			t.Parallel()
+			exported := filepath.Join(t.TempDir(), "backup")
+			runCommand(t, buildCurrent(t), "archive", "export", unpack(t, base+".archive.tar.gz"), exported)
+			checkNode(t, &want, restore(t, exported))
+		})
+	}
 	if bin == "" {
 		return
 	}
 	t.Run("queues", func(t *testing.T) {
 		t.Parallel()
-		n, want := restore(t), want
+		n, want := restore(t, path), want
 		want.RaisedGroups = 0 // a restored queue may be in any group
 		want.Holds = slices.Clone(want.Holds)
 		for i := range want.Holds {
 			want.Holds[i].HeldUntil = time.Time{} // resuming a restored queue lifts its holds
 		}
-		restoreQueues(t, n, &want, bin, base+".backup")
+		restoreQueues(t, n, &want, bin, path)
 		checkNode(t, &want, n)
 	})
 }

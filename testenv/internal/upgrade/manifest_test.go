@@ -1,7 +1,9 @@
 package upgrade
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -31,6 +33,8 @@ type manifest struct {
 	RaisedGroups int `json:",omitempty"`
 	// Verified has the metrics that say when each group was verified, from 0.8.0 on.
 	Verified []string `json:",omitempty"`
+	// Continuous is set from 0.9.0 on, whose fixtures have a continuous archive.
+	Continuous bool `json:",omitempty"`
 }
 
 // A stream is everything that a client can read about a stream without changing it.
@@ -42,12 +46,16 @@ type stream struct {
 	Consumers map[string]consumer
 }
 
+const maxData = 256 << 10
+
 type message struct {
 	Sequence uint64
 	Subject  string
 	Time     time.Time
 	Header   nats.Header `json:",omitempty"`
 	Data     []byte      `json:",omitempty"`
+	// Digest replaces data that is longer than maxData.
+	Digest string `json:",omitempty"`
 }
 
 type consumer struct {
@@ -100,7 +108,11 @@ func readMessages(t *testing.T, s jetstream.Stream, last uint64) (messages []mes
 			continue
 		}
 		must(t, err)
-		messages = append(messages, message{m.Sequence, m.Subject, m.Time, m.Header, m.Data})
+		read := message{Sequence: m.Sequence, Subject: m.Subject, Time: m.Time, Header: m.Header, Data: m.Data}
+		if len(m.Data) > maxData {
+			read.Data, read.Digest = nil, fmt.Sprintf("%x", sha256.Sum256(m.Data))
+		}
+		messages = append(messages, read)
 	}
 	return messages
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -54,10 +55,14 @@ func record(t *testing.T, release, base string) {
 	n := c.Nodes[0]
 	dir := filepath.Join(c.Dir, n.ID)
 	w := newWorkload(t)
+	var archiver *archiver
 	for round := range 2 {
 		must(t, n.Start())
 		must(t, c.WaitReady(bounded(t)))
 		w.js = connect(t, n.Client, nats.NoReconnect())
+		if level >= asksLevel && round == 1 { // the first round is in the archive's bases, and the second in its log
+			m.Continuous, archiver = true, startArchiver(t, bin, n.Admin)
+		}
 		if level >= tenantsLevel && round == 1 {
 			m.Rewinds = writeRewinds(t, w.js, "rewinds", bin, n.Admin)
 		}
@@ -79,7 +84,7 @@ func record(t *testing.T, release, base string) {
 		runCommand(t, bin, "cluster", "groups", fmt.Sprint(m.RaisedGroups), "--admin", n.Admin)
 		runCommand(t, bin, "cluster", "move", "journals1", "--to", fmt.Sprint(m.RaisedGroups), "--admin", n.Admin)
 		if os.Getenv("RECORD") == "1" {
-			writeCeleryResults(t, release, w.js)
+			writeWithPython(t, release, level, w.js)
 		}
 	}
 	if level >= tenantsLevel {
@@ -91,18 +96,49 @@ func record(t *testing.T, release, base string) {
 	if m.Archived != "" {
 		must(t, os.WriteFile(base+".stream", backUpStream(t, w.js, m.Archived), 0o644))
 	}
+	if m.Continuous {
+		archiver.stop(t)
+		pack(t, archiver.place, base+".archive.tar.gz")
+	}
 	must(t, n.Kill())
 
 	pack(t, dir, base+".tar.gz")
 	if m.Backup { // only now, because a backup flushes the log to Pebble
 		must(t, n.Start())
 		must(t, c.WaitReady(bounded(t)))
-		runCommand(t, bin, "backup", base+".backup", "--admin", n.Admin)
+		backup := filepath.Join(t.TempDir(), "backup")
+		runCommand(t, bin, "backup", backup, "--admin", n.Admin)
+		packBackup(t, backup, base)
 		must(t, n.Kill())
 	}
 	text, err := json.MarshalIndent(m, "", "\t")
 	must(t, err)
 	must(t, os.WriteFile(base+".json", append(text, '\n'), 0o644))
+}
+
+// An archiver is a process that writes a continuous archive into a directory.
+type archiver struct {
+	child *process.Child
+	place string
+}
+
+// startArchiver returns once the archive has its bases.
+func startArchiver(t *testing.T, bin, admin string) *archiver {
+	place := t.TempDir()
+	child, err := process.StartChild(filepath.Join(t.TempDir(), "log"), nil, bin, "archive", "run", place, "--admin", admin)
+	must(t, err)
+	t.Cleanup(func() { _ = child.Kill() }) // it has usually exited
+	poll.Within(t, patience, "the archive is up to date", func() bool { return strings.Contains(child.Tail(4000), "up to date") })
+	return &archiver{child, place}
+}
+
+// stop returns after the last segment.
+func (a *archiver) stop(t *testing.T) {
+	must(t, a.child.Signal(syscall.SIGTERM))
+	poll.Within(t, patience, "the archiver exits", func() bool { return !a.child.Running() })
+	if code := a.child.ExitCode(); code != 0 {
+		t.Fatalf("the archiver has exited with code %d:\n%s", code, a.child.Tail(4000))
+	}
 }
 
 func runCommand(t *testing.T, bin string, args ...string) {

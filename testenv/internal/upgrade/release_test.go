@@ -35,6 +35,7 @@ const (
 	optionsLevel = 13 // 0.6.0: versions, cascades, jobs that are put off, unread messages and the fields of errors
 	outputLevel  = 14 // 0.7.0: output, holds, bursts, receipts, kept jobs, linked records and the restore of one queue
 	tenantsLevel = 15 // 0.8.0: the settings of tenants, erasing, large results, retry_failed, rewinds and verifications
+	asksLevel    = 16 // 0.9.0: asks, large values, held runs, the options of tasks and agents
 )
 
 // levelOf returns the feature level of a revision from git history.

@@ -16,6 +16,7 @@ type sets struct {
 	Outputs   []outputSet  `json:",omitempty"`
 	Holds     []holdSet    `json:",omitempty"`
 	Tenants   []tenantSet  `json:",omitempty"`
+	Asks      []askSet     `json:",omitempty"`
 	Rewinds   *rewindSet   `json:",omitempty"`
 }
 
@@ -52,6 +53,9 @@ func (s *sets) add(t *testing.T, js jetstream.JetStream, level int, suffix strin
 	if level >= tenantsLevel {
 		s.Tenants = append(s.Tenants, writeTenants(t, js, "tenants"+suffix))
 	}
+	if level >= asksLevel {
+		s.Asks = append(s.Asks, writeAsks(t, js, "asks"+suffix))
+	}
 }
 
 // check continues all jobs, so it can run only once for each copy of the data.
@@ -78,6 +82,9 @@ func (s *sets) check(t *testing.T, js jetstream.JetStream) {
 		set.check(t, js)
 	}
 	for _, set := range s.Tenants {
+		set.check(t, js)
+	}
+	for _, set := range s.Asks {
 		set.check(t, js)
 	}
 	if s.Rewinds != nil {
