@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -69,28 +70,6 @@ func (r *installRecord) marshal() []byte {
 	return binary.BigEndian.AppendUint32(b, castagnoliSum(b))
 }
 
-// fieldReader decodes consecutive big-endian fields. A read past the end returns zeros and sets malformed.
-type fieldReader struct {
-	data      []byte
-	malformed bool
-}
-
-func (c *fieldReader) readBytes(n int) []byte {
-	if n < 0 || n > len(c.data) {
-		c.malformed, c.data = true, nil
-		return make([]byte, max(0, min(n, sha256.Size))) // enough for the largest field of a fixed size
-	}
-	out := c.data[:n]
-	c.data = c.data[n:]
-	return out
-}
-
-func (c *fieldReader) readUint16() int { return int(binary.BigEndian.Uint16(c.readBytes(2))) }
-
-func (c *fieldReader) readUint32() uint32 { return binary.BigEndian.Uint32(c.readBytes(4)) }
-
-func (c *fieldReader) readUint64() uint64 { return binary.BigEndian.Uint64(c.readBytes(8)) }
-
 // parseIncoming decodes the output of marshal. The error wraps record.ErrFormat for an unknown version, and
 // record.ErrDamaged for any other invalid input.
 func parseIncoming(b []byte) (*installRecord, error) {
@@ -99,38 +78,38 @@ func parseIncoming(b []byte) (*installRecord, error) {
 		castagnoliSum(b[:len(b)-4]) != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return nil, fmt.Errorf("%w: %d bytes are not a snapshot install record", record.ErrDamaged, len(b))
 	}
-	c := &fieldReader{data: b[4 : len(b)-4]}
-	if v := c.readUint32(); v != incomingVersion {
+	c := codec.Reader{Rest: b[4 : len(b)-4]}
+	if v := c.BigEndian(4); v != incomingVersion {
 		return nil, fmt.Errorf("%w: record of an install of version %d, this build knows %d",
 			record.ErrFormat, v, incomingVersion)
 	}
 	r := &installRecord{}
-	copy(r.id[:], c.readBytes(len(r.id)))
-	r.meta.Index = c.readUint64()
-	r.meta.Term = c.readUint64()
-	r.meta.ConfIndex = c.readUint64()
-	if n := c.readUint32(); n > 0 && n <= maxConfSize {
-		r.meta.Conf = append([]byte(nil), c.readBytes(int(n))...)
+	copy(r.id[:], c.Take(uint64(len(r.id))))
+	r.meta.Index = c.BigEndian(8)
+	r.meta.Term = c.BigEndian(8)
+	r.meta.ConfIndex = c.BigEndian(8)
+	if n := c.BigEndian(4); n > 0 && n <= maxConfSize {
+		r.meta.Conf = append([]byte(nil), c.Take(n)...)
 	} else if n > 0 {
-		c.malformed = true
+		c.Fail()
 	}
-	r.dbName = string(c.readBytes(c.readUint16()))
-	r.fileCount = c.readUint32()
-	r.length = c.readUint64()
-	r.written = c.readUint64()
-	r.step = installStep(c.readBytes(1)[0])
-	r.partSize = c.readUint16()
-	if n := c.readUint16(); n > 0 {
-		r.partBytes = append([]byte(nil), c.readBytes(n)...)
+	r.dbName = string(c.Take(c.BigEndian(2)))
+	r.fileCount = uint32(c.BigEndian(4))
+	r.length = c.BigEndian(8)
+	r.written = c.BigEndian(8)
+	r.step = installStep(c.BigEndian(1))
+	r.partSize = int(c.BigEndian(2))
+	if n := c.BigEndian(2); n > 0 {
+		r.partBytes = append([]byte(nil), c.Take(n)...)
 	}
-	r.fileBytesLeft = c.readUint64()
-	for n := c.readUint32(); n > 0 && !c.malformed; n-- {
-		f := receivedFile{name: string(c.readBytes(c.readUint16())), size: c.readUint64()}
-		copy(f.sum[:], c.readBytes(len(f.sum)))
-		f.done = c.readBytes(1)[0] == 1
+	r.fileBytesLeft = c.BigEndian(8)
+	for n := c.BigEndian(4); n > 0 && !c.Failed; n-- {
+		f := receivedFile{name: string(c.Take(c.BigEndian(2))), size: c.BigEndian(8)}
+		copy(f.sum[:], c.Take(uint64(len(f.sum))))
+		f.done = c.BigEndian(1) == 1
 		r.received = append(r.received, f)
 	}
-	if c.malformed || len(c.data) != 0 {
+	if !c.Complete() {
 		return nil, fmt.Errorf("%w: record of an install has a wrong length", record.ErrDamaged)
 	}
 	if err := r.validate(); err != nil {

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // A chain holds the jobs that wait for a key, in the order of their sequences. They are stored in blocks, each a series of
@@ -32,27 +34,27 @@ func (c *chain) usesBlocks() bool { return c.highestSeq != 0 }
 // appendInline encodes the chain's part of a key row, and decoder.inlineBlocks decodes it.
 func (c *chain) appendInline(b []byte) []byte {
 	if !c.usesBlocks() {
-		return appendUints(b, 0)
+		return codec.AppendUvarints(b, 0)
 	}
-	b = appendUints(b, c.highestSeq, c.inlineJobs, uint64(len(c.head)), uint64(len(c.tail)))
+	b = codec.AppendUvarints(b, c.highestSeq, c.inlineJobs, uint64(len(c.head)), uint64(len(c.tail)))
 	return append(append(b, c.head...), c.tail...)
 }
 
 func (d *decoder) inlineBlocks(c *chain) {
-	c.highestSeq = d.number()
+	c.highestSeq = d.Uvarint()
 	if !c.usesBlocks() {
 		return
 	}
-	c.inlineJobs = d.upTo(c.length)
-	head := d.upTo(uint64(len(d.rest)))
-	size := head + d.upTo(uint64(len(d.rest)))
-	if size > uint64(len(d.rest)) {
-		d.fail()
+	c.inlineJobs = d.UpTo(c.length)
+	head := d.UpTo(uint64(len(d.Rest)))
+	size := head + d.UpTo(uint64(len(d.Rest)))
+	if size > uint64(len(d.Rest)) {
+		d.Fail()
 		return
 	}
-	blocks := append(make([]byte, 0, size+blockBytes/4), d.rest[:size]...) // a copy, with capacity for the tail to grow
+	blocks := append(make([]byte, 0, size+blockBytes/4), d.Rest[:size]...) // a copy, with capacity for the tail to grow
 	c.head, c.tail = blocks[:head:head], blocks[head:]
-	d.rest = d.rest[size:]
+	d.Rest = d.Rest[size:]
 }
 
 // appendChained encodes a job of a chain. In a shared block it omits the key and the tenant, which are the same for all
@@ -78,10 +80,10 @@ func (kt *keyTable) nextInBlock(cursor *blockCursor, peer *entry) bool {
 	if cursor.start == len(cursor.block) {
 		return false
 	}
-	d := decoder{rest: cursor.block[cursor.start:]}
+	d := decoder{Rest: cursor.block[cursor.start:]}
 	cursor.entry = d.entry()
-	cursor.end = len(cursor.block) - len(d.rest)
-	if d.failed {
+	cursor.end = len(cursor.block) - len(d.Rest)
+	if d.Failed {
 		kt.rows.reportCorrupt("chain")
 		return false
 	}

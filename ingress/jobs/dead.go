@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // Reason says why a job is dead.
@@ -69,22 +70,22 @@ func (s *Scheduler) Dead(limit int) []DeadJob {
 
 func (ix *jobIndex) deadJob(p pos) (DeadJob, bool) {
 	value, _ := ix.rows.getFromList(&ix.dead, p)
-	d := decoder{rest: value}
+	d := decoder{Rest: value}
 	job := d.deadJob(p.id)
-	if d.failed {
+	if d.Failed {
 		ix.rows.reportCorrupt("dead")
 	}
-	return job, !d.failed
+	return job, !d.Failed
 }
 
 func (d *decoder) deadJob(seq uint64) DeadJob {
-	job := DeadJob{Seq: seq, Reason: Reason(d.upTo(uint64(ReasonDependency))), Deliveries: d.number()}
-	job.Detail = string(d.rest)
+	job := DeadJob{Seq: seq, Reason: Reason(d.UpTo(uint64(ReasonDependency))), Deliveries: d.Uvarint()}
+	job.Detail = string(d.Rest)
 	return job
 }
 
 func (job *DeadJob) appendTo(b []byte) []byte {
-	return append(appendUints(b, uint64(job.Reason), job.Deliveries), job.Detail...)
+	return append(codec.AppendUvarints(b, uint64(job.Reason), job.Deliveries), job.Detail...)
 }
 
 // deathOf returns why a job has died, or the zero DeadJob if it is not dead.
@@ -93,7 +94,7 @@ func (ix *jobIndex) deathOf(e *entry) (death DeadJob) {
 		return death
 	}
 	if value, _ := ix.rows.keptRow(e.seq); e.kept && len(value) > 0 {
-		d := decoder{rest: value}
+		d := decoder{Rest: value}
 		d.entry()
 		return d.deadJob(e.seq)
 	}

@@ -1,6 +1,10 @@
 package jobs
 
-import "time"
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
+)
 
 // delayCounts counts the entries in lanes that are not due yet. It only serves reports: no delivery depends on it.
 //
@@ -29,14 +33,14 @@ func (dc *delayCounts) bucketSize(p pos) uint64 {
 	if !ok {
 		return 0
 	}
-	d := decoder{rest: value}
-	n := d.number()
+	d := decoder{Rest: value}
+	n := d.Uvarint()
 	dc.rows.checkDecoded(&d, "bucket")
 	return n
 }
 
 func (dc *delayCounts) putBucket(p pos, size uint64) {
-	dc.rows.put(dc.buckets.key(dc.rows.keyBuf[:0], p), appendUints(dc.rows.valueBuf[:0], size))
+	dc.rows.put(dc.buckets.key(dc.rows.keyBuf[:0], p), codec.AppendUvarints(dc.rows.valueBuf[:0], size))
 }
 
 // With more than manyBuckets buckets, a bucket that is more than farAhead in the future is unlikely to be cached.
@@ -67,7 +71,7 @@ func (dc *delayCounts) addEntry(e *entry) {
 	cold := dc.buckets.count >= manyBuckets && p.at-dc.policy.clock > farAhead && p.at < WaitingDueTime
 	if cold && dc.recent.remember(p.at) {
 		p.id = e.seq
-		dc.rows.putThrough(dc.buckets.key(dc.rows.keyBuf[:0], p), appendUints(dc.rows.valueBuf[:0], 1))
+		dc.rows.putThrough(dc.buckets.key(dc.rows.keyBuf[:0], p), codec.AppendUvarints(dc.rows.valueBuf[:0], 1))
 		dc.buckets.noteInserted(p, dc.policy.clock)
 		return
 	}

@@ -3,6 +3,8 @@ package jobs
 import (
 	"math"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // entry describes a job and its position in the index. It is the value of a job row, and part of a chain or lease row. A
@@ -83,38 +85,38 @@ func (e *entry) appendTo(b []byte) []byte {
 		valueIf(e.wait != requestedWait{}, flagWait) |
 		valueIf(e.held.count > 0, flagHeld) |
 		valueIf(e.undelivered > 0, flagUndelivered)
-	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
+	b = codec.AppendUvarints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
 		if name != none {
 			b = append(b, name[:]...)
 		}
 	}
 	if flags&flagLimits != 0 {
-		b = appendUints(b, uint64(e.limits.Attempts), uint64(e.limits.Timeout))
+		b = codec.AppendUvarints(b, uint64(e.limits.Attempts), uint64(e.limits.Timeout))
 	}
 	if r := e.limits.Retry; r.Set {
-		b = appendUints(b, uint64(r.Base), uint64(r.Max+1))
+		b = codec.AppendUvarints(b, uint64(r.Base), uint64(r.Max+1))
 	}
 	if e.raisedBy > 0 {
-		b = appendUints(b, uint64(e.raisedBy))
+		b = codec.AppendUvarints(b, uint64(e.raisedBy))
 	}
 	if e.suspect() {
-		b = appendUints(b, uint64(e.losses), uint64(e.share))
+		b = codec.AppendUvarints(b, uint64(e.losses), uint64(e.share))
 	}
 	if flags&flagWait != 0 {
-		b = appendUints(b, uint64(e.wait.since), uint64(e.wait.until-e.wait.since))
+		b = codec.AppendUvarints(b, uint64(e.wait.since), uint64(e.wait.until-e.wait.since))
 	}
 	if e.held.count > 0 {
-		b = appendUints(b, e.held.count, uint64(e.held.since))
+		b = codec.AppendUvarints(b, e.held.count, uint64(e.held.since))
 	}
 	if e.undelivered > 0 {
-		b = appendUints(b, uint64(e.undelivered))
+		b = codec.AppendUvarints(b, uint64(e.undelivered))
 	}
 	return b
 }
 
 func (d *decoder) entry() (e entry) {
-	flags := d.number()
+	flags := d.Uvarint()
 	e.resumed = flags&flagResumed != 0
 	e.delayed = flags&flagDelayed != 0
 	e.dead = flags&flagDead != 0
@@ -123,10 +125,10 @@ func (d *decoder) entry() (e entry) {
 	e.snoozed = flags&flagSnoozed != 0
 	e.inChainPriorities = flags&flagCounted != 0
 	e.lane.reserved = flags&flagReserved != 0
-	e.lane.priority = uint8(d.upTo(priorities - 1))
-	e.seq = d.number()
+	e.lane.priority = uint8(d.UpTo(priorities - 1))
+	e.seq = d.Uvarint()
 	e.at = d.time()
-	e.deliveries = d.number()
+	e.deliveries = d.Uvarint()
 	if flags&flagTenant != 0 {
 		e.lane.tenant = d.name()
 	}
@@ -137,27 +139,27 @@ func (d *decoder) entry() (e entry) {
 		e.unique = d.name()
 	}
 	if flags&flagLimits != 0 {
-		e.limits = Limits{Attempts: int(d.number()), Timeout: time.Duration(d.number())}
+		e.limits = Limits{Attempts: int(d.Uvarint()), Timeout: time.Duration(d.Uvarint())}
 	}
 	if flags&flagRetry != 0 {
-		e.limits.Retry = Retry{Set: true, Base: time.Duration(d.number()), Max: time.Duration(d.number()) - 1}
+		e.limits.Retry = Retry{Set: true, Base: time.Duration(d.Uvarint()), Max: time.Duration(d.Uvarint()) - 1}
 	}
 	if flags&flagRaised != 0 {
-		e.raisedBy = uint8(d.upTo(uint64(e.lane.priority)))
+		e.raisedBy = uint8(d.UpTo(uint64(e.lane.priority)))
 	}
 	if flags&flagSuspect != 0 {
-		e.losses = uint32(d.upTo(math.MaxUint32))
-		e.share = uint32(d.upTo(math.MaxUint32))
+		e.losses = uint32(d.UpTo(math.MaxUint32))
+		e.share = uint32(d.UpTo(math.MaxUint32))
 	}
 	if flags&flagWait != 0 {
 		e.wait.since = d.time()
 		e.wait.until = e.wait.since + d.time()
 	}
 	if flags&flagHeld != 0 {
-		e.held = heldRuns{count: d.number(), since: d.time()}
+		e.held = heldRuns{count: d.Uvarint(), since: d.time()}
 	}
 	if flags&flagUndelivered != 0 {
-		e.undelivered = uint8(d.upTo(maxUndelivered))
+		e.undelivered = uint8(d.UpTo(maxUndelivered))
 	}
 	return e
 }
@@ -169,7 +171,7 @@ func (rs *rowStore) jobRow(seq uint64) (entry, bool) {
 	if !ok || rs.collecting() {
 		return rs.keptEntry(seq)
 	}
-	d := decoder{rest: value}
+	d := decoder{Rest: value}
 	e := d.entry()
 	return e, rs.checkDecoded(&d, "job")
 }

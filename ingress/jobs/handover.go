@@ -1,5 +1,7 @@
 package jobs
 
+import "github.com/holdfast-mq/holdfast/storage/codec"
+
 // A Handover is the progress of a search for the jobs whose subjects a consumer no longer selects. The owner runs the
 // search, and calls Scheduler.Transfer for each job.
 type Handover struct {
@@ -28,8 +30,8 @@ func (h *Handover) SetRemaining(first, last uint64) {
 
 func (h *Handover) load() {
 	if value, ok := h.rows.get([]byte{kindHandover}); ok {
-		d := decoder{rest: value}
-		h.next, h.last = d.number(), d.number()
+		d := decoder{Rest: value}
+		h.next, h.last = d.Uvarint(), d.Uvarint()
 		h.stored = true
 		h.rows.checkDecoded(&d, "handover")
 	}
@@ -37,7 +39,7 @@ func (h *Handover) load() {
 
 func (h *Handover) flush() {
 	if h.Active() {
-		h.rows.put([]byte{kindHandover}, appendUints(nil, h.next, h.last))
+		h.rows.put([]byte{kindHandover}, codec.AppendUvarints(nil, h.next, h.last))
 	} else if h.stored {
 		h.rows.delete([]byte{kindHandover})
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // kindHold is the first byte of the key of a tenant's hold row, and the whole key of the consumer's hold row.
@@ -66,16 +67,16 @@ func (ht *holdTable) load() {
 		if !ok {
 			return
 		}
-		d := decoder{rest: value}
-		until, generation := d.time(), d.number()
-		if d.failed || generation < ht.generation {
+		d := decoder{Rest: value}
+		until, generation := d.time(), d.Uvarint()
+		if d.Failed || generation < ht.generation {
 			until = lifted
 		}
 		switch len(key) {
 		case 1:
 			ht.until, ht.generation = until, generation
 		case 1 + len(Name{}):
-			ht.add(&tenantHold{tenant: Name(key[1:]), label: string(d.rest), until: until})
+			ht.add(&tenantHold{tenant: Name(key[1:]), label: string(d.Rest), until: until})
 		}
 		from = keyAfter(from, key)
 	}
@@ -97,7 +98,7 @@ func (ht *holdTable) remove(h *tenantHold) {
 }
 
 func (ht *holdTable) putRow(key []byte, until int64, label string) {
-	ht.rows.put(key, append(appendUints(ht.rows.valueBuf[:0], uint64(until), ht.generation), label...))
+	ht.rows.put(key, append(codec.AppendUvarints(ht.rows.valueBuf[:0], uint64(until), ht.generation), label...))
 	ht.rows.dirty = true
 }
 

@@ -1,5 +1,7 @@
 package jobs
 
+import "github.com/holdfast-mq/holdfast/storage/codec"
+
 // With Config.KeyPriority, the owner of a key inherits the highest priority in the key's chain, if that is above its own.
 // An urgent job then does not wait behind a job that has a low priority.
 
@@ -31,10 +33,10 @@ func (c *chainPriorities) uncountJob(e *entry) {
 }
 
 func (c *chainPriorities) appendPriorities(b []byte) []byte {
-	b = appendUints(b, uint64(c.floor))
+	b = codec.AppendUvarints(b, uint64(c.floor))
 	for p, n := range c.counts {
 		if n > 0 {
-			b = appendUints(b, uint64(p), n)
+			b = codec.AppendUvarints(b, uint64(p), n)
 		}
 	}
 	return b
@@ -42,10 +44,10 @@ func (c *chainPriorities) appendPriorities(b []byte) []byte {
 
 // chainPriorities reads the rest of a key row.
 func (d *decoder) chainPriorities() (c chainPriorities) {
-	c.floor = uint8(d.upTo(priorities - 1))
-	for len(d.rest) > 0 {
-		p := d.upTo(priorities - 1)
-		c.counts[p] = d.number()
+	c.floor = uint8(d.UpTo(priorities - 1))
+	for len(d.Rest) > 0 {
+		p := d.UpTo(priorities - 1)
+		c.counts[p] = d.Uvarint()
 	}
 	return c
 }

@@ -55,9 +55,9 @@ func (rs *rowStore) keptEntry(seq uint64) (e entry, ok bool) {
 	if !ok && rs.collecting() {
 		value, _ = rs.get(rs.numberKey(kindJob, seq))
 	}
-	d := decoder{rest: value}
+	d := decoder{Rest: value}
 	e = d.entry()
-	if d.failed {
+	if d.Failed {
 		return entry{}, false
 	}
 	e.kept, e.parked = true, false

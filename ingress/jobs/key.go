@@ -1,5 +1,7 @@
 package jobs
 
+import "github.com/holdfast-mq/holdfast/storage/codec"
+
 // keyTable stores the key rows and their chains (chain.go): which job is first for each key, and which jobs wait behind it.
 // It never changes a lane; jobIndex moves jobs between lanes and chains.
 type keyTable struct {
@@ -32,14 +34,14 @@ func (kt *keyTable) keyRow(key Name) (keyRow, bool) {
 		}
 		return keyRow{}, false
 	}
-	d := decoder{rest: value}
+	d := decoder{Rest: value}
 	row := d.keyRow()
 	return row, kt.rows.checkDecoded(&d, "key")
 }
 
 func (d *decoder) keyRow() keyRow {
-	row := keyRow{ownerSeq: d.number(), chain: chain{length: d.number()}}
-	if len(d.rest) > 0 {
+	row := keyRow{ownerSeq: d.Uvarint(), chain: chain{length: d.Uvarint()}}
+	if len(d.Rest) > 0 {
 		d.inlineBlocks(&row.chain)
 		row.chainPriorities = d.chainPriorities()
 	}
@@ -48,7 +50,7 @@ func (d *decoder) keyRow() keyRow {
 
 // putKeyRow stores the row of a key. It omits the fields of feature level 11 unless they are in use.
 func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
-	value := appendUints(kt.rows.valueBuf[:0], row.ownerSeq, row.length)
+	value := codec.AppendUvarints(kt.rows.valueBuf[:0], row.ownerSeq, row.length)
 	if row.usesBlocks() || row.chainPriorities != (chainPriorities{}) {
 		value = row.appendInline(value)
 		value = row.appendPriorities(value)

@@ -1,6 +1,10 @@
 package jobs
 
-import "time"
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
+)
 
 // laneSet holds the lanes of a consumer, and decides which lane delivers next.
 //
@@ -58,8 +62,8 @@ const (
 )
 
 func (ls *laneSet) decodeLane(l *lane, value []byte) {
-	d := decoder{rest: value}
-	flags := d.number()
+	d := decoder{Rest: value}
+	flags := d.Uvarint()
 	l.hasRow = true
 	l.resumedNext = flags&flagResumedNext != 0
 	l.listed = flags&flagListed != 0
@@ -81,7 +85,7 @@ func (ls *laneSet) storeLane(l *lane) {
 		return
 	}
 	flags := valueIf(l.resumedNext, flagResumedNext) | valueIf(l.listed, flagListed)
-	value := appendUints(ls.rows.valueBuf[:0], flags, uint64(l.turn.at), l.turn.id)
+	value := codec.AppendUvarints(ls.rows.valueBuf[:0], flags, uint64(l.turn.at), l.turn.id)
 	value = l.newJobs.appendTo(value)
 	value = l.resumed.appendTo(value)
 	value = l.packed.appendTo(value)

@@ -52,7 +52,7 @@ const (
 )
 
 func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
-	flags := d.upTo(2*flagAhead - 1)
+	flags := d.UpTo(2*flagAhead - 1)
 	l := &lease{
 		consumerSeq: consumerSeq,
 		loaded:      true,
@@ -71,10 +71,10 @@ func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
 		l.holder = r.openHolder(0, "")
 		return l
 	}
-	worker := d.number()
-	l.otherLeases = otherLeases{jobs: d.number(), suspects: d.number()}
-	l.holder = r.openHolder(worker, string(d.rest)) // the worker's name is the rest of the row
-	d.rest = nil
+	worker := d.Uvarint()
+	l.otherLeases = otherLeases{jobs: d.Uvarint(), suspects: d.Uvarint()}
+	l.holder = r.openHolder(worker, string(d.Rest)) // the worker's name is the rest of the row
+	d.Rest = nil
 	return l
 }
 

@@ -1,6 +1,9 @@
 package jobs
 
-import "github.com/holdfast-mq/holdfast/ingress/jsapi"
+import (
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
+)
 
 // leaseTable holds the leases of a consumer, and the sequences and times of its latest delivery and ack. Every lease is in
 // memory and has a row.
@@ -84,10 +87,10 @@ func (lt *leaseTable) putRow(l *lease) {
 	if l.holder.named() {
 		flags |= flagHolder | valueIf(l.renewed, flagRenewed) | valueIf(l.onTrial, flagOnTrial) | valueIf(l.ahead, flagAhead)
 	}
-	value := appendUints(lt.rows.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start))
+	value := codec.AppendUvarints(lt.rows.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start))
 	value = l.appendTo(value)
 	if l.holder.named() {
-		value = appendUints(value, l.holder.id, l.otherLeases.jobs, l.otherLeases.suspects)
+		value = codec.AppendUvarints(value, l.holder.id, l.otherLeases.jobs, l.otherLeases.suspects)
 		// Most leases are short first attempts. They leave out the name, unless a dead letter may need it.
 		if l.renewed || l.deliveries > 1 || l.otherLeases.jobs == 0 || lt.policy.maxAttempts(l.limits) == 1 {
 			value = append(value, l.holder.name...)

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // pos is a position in a list: a time, which is never negative, and an ID that orders the rows with the same time.
@@ -57,26 +59,26 @@ func (l *list) firstDue() int64 {
 }
 
 func (l *list) appendTo(b []byte) []byte {
-	b = appendUints(b, l.count)
+	b = codec.AppendUvarints(b, l.count)
 	if l.count == 0 {
 		return b
 	}
-	b = appendUints(b, uint64(l.head.at), l.head.id, uint64(len(l.gaps)))
+	b = codec.AppendUvarints(b, uint64(l.head.at), l.head.id, uint64(len(l.gaps)))
 	for _, g := range l.gaps {
-		b = appendUints(b, uint64(g.from.at), g.from.id, uint64(g.to.at), g.to.id)
+		b = codec.AppendUvarints(b, uint64(g.from.at), g.from.id, uint64(g.to.at), g.to.id)
 	}
 	return b
 }
 
-func (d *decoder) pos() pos { return pos{d.time(), d.number()} }
+func (d *decoder) pos() pos { return pos{d.time(), d.Uvarint()} }
 
 func (d *decoder) list(l *list) {
-	l.count = d.number()
+	l.count = d.Uvarint()
 	if l.count == 0 {
 		return
 	}
 	l.head = d.pos()
-	for range d.upTo(maxGaps) {
+	for range d.UpTo(maxGaps) {
 		l.gaps = append(l.gaps, gap{d.pos(), d.pos()})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // kindPace is the first byte of the key of a pace row. A purge leaves these rows, as it leaves the consumer's rate.
@@ -35,14 +36,14 @@ func (rl *rateLimiter) paceOf(tenant Name) pace {
 }
 
 func (rl *rateLimiter) decodePace(value []byte) pace {
-	d := decoder{rest: value}
+	d := decoder{Rest: value}
 	p := pace{d.time(), d.time()}
 	rl.rows.checkDecoded(&d, "pace")
 	return p
 }
 
 func (rl *rateLimiter) putPace(tenant Name, p pace) {
-	rl.rows.put(rl.rows.nameKey(kindPace, tenant), appendUints(rl.rows.valueBuf[:0], uint64(p.next), uint64(p.interval)))
+	rl.rows.put(rl.rows.nameKey(kindPace, tenant), codec.AppendUvarints(rl.rows.valueBuf[:0], uint64(p.next), uint64(p.interval)))
 	rl.rows.dirty = true
 	rl.sweep.at = min(rl.sweep.at, rl.nextSweep())
 }

@@ -3,6 +3,8 @@ package jobs
 import (
 	"encoding/binary"
 	"math"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 const (
@@ -28,14 +30,14 @@ func (l *packedList) appendTo(b []byte) []byte {
 	if l.count == 0 {
 		return b
 	}
-	return appendUints(b, l.count, uint64(l.head.at), l.head.id, l.lastSeq-l.head.id)
+	return codec.AppendUvarints(b, l.count, uint64(l.head.at), l.head.id, l.lastSeq-l.head.id)
 }
 
 // packedList reads the rest of a lane row.
 func (d *decoder) packedList(l *packedList) {
-	if len(d.rest) > 0 {
-		l.count, l.head = d.number(), d.pos()
-		l.lastSeq = l.head.id + d.number()
+	if len(d.Rest) > 0 {
+		l.count, l.head = d.Uvarint(), d.pos()
+		l.lastSeq = l.head.id + d.Uvarint()
 	}
 }
 

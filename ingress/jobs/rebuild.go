@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // A Rebuild replaces an inconsistent index, in bounded steps. The consumer delivers nothing meanwhile, but its leases
@@ -86,17 +87,17 @@ func (r *Rebuild) awaitLostLease() {
 }
 
 func (r *Rebuild) putRow() {
-	r.index.rows.put([]byte{kindRebuild}, append(appendUints(nil, uint64(r.notBefore)), r.cursor...))
+	r.index.rows.put([]byte{kindRebuild}, append(codec.AppendUvarints(nil, uint64(r.notBefore)), r.cursor...))
 	r.index.rows.dirty = true
 }
 
 func (r *Rebuild) load() {
 	if value, ok := r.index.rows.get([]byte{kindRebuild}); ok {
-		d := decoder{rest: value}
+		d := decoder{Rest: value}
 		r.notBefore = d.time()
 		r.index.rows.phase = rebuildRestoring
-		if len(d.rest) > 0 {
-			r.index.rows.phase, r.cursor = rebuildCollecting, bytes.Clone(d.rest)
+		if len(d.Rest) > 0 {
+			r.index.rows.phase, r.cursor = rebuildCollecting, bytes.Clone(d.Rest)
 		}
 	}
 }
@@ -134,14 +135,14 @@ func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
 
 // collectRow handles one row of the old index, and returns the number of its jobs.
 func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
-	ix, d := r.index, decoder{rest: value}
+	ix, d := r.index, decoder{Rest: value}
 	switch key[0] {
 	case kindLease:
 		r.repairLease(key, value)
 	case kindPace:
 		d.time() // pace.next
 		d.time() // pace.interval
-		if !d.complete() {
+		if !d.Complete() {
 			ix.rows.delete(key)
 		}
 	case kindKey:
@@ -155,10 +156,10 @@ func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
 
 // repairLease deletes a lease row that Load did not accept, and marks a lease whose job has left the stream.
 func (r *Rebuild) repairLease(key, value []byte) {
-	ix, d := r.index, decoder{rest: value}
-	d.number() // the flags
-	d.time()   // the start
-	d.time()   // the duration
+	ix, d := r.index, decoder{Rest: value}
+	d.Uvarint() // the flags
+	d.time()    // the start
+	d.time()    // the duration
 	seq := d.entry().seq
 	switch l := ix.leases.bySeq[seq]; {
 	case l == nil || !bytes.Equal(key, ix.rows.numberKey(kindLease, l.consumerSeq)):

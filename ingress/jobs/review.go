@@ -40,7 +40,7 @@ func (s *Scheduler) Review(now int64) {
 			s.review.next = lastNumber(key)
 			return
 		}
-		d := decoder{rest: value}
+		d := decoder{Rest: value}
 		e := d.entry()
 		if !ok || !s.rows.checkDecoded(&d, "job") {
 			s.review.next = 0
@@ -63,8 +63,8 @@ func (s *Scheduler) Review(now int64) {
 
 func (r *review) load() {
 	if value, ok := r.rows.get([]byte{kindReview}); ok {
-		d := decoder{rest: value}
-		r.next = d.number()
+		d := decoder{Rest: value}
+		r.next = d.Uvarint()
 		r.stored = r.next
 		r.rows.checkDecoded(&d, "review")
 	}

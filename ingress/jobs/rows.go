@@ -111,7 +111,7 @@ func (rs *rowStore) reportCorrupt(row string) {
 
 // checkDecoded reports whether d has read exactly its row. Otherwise it reports the row as corrupt.
 func (rs *rowStore) checkDecoded(d *decoder, row string) bool {
-	if !d.complete() {
+	if !d.Complete() {
 		rs.reportCorrupt(row)
 		return false
 	}

@@ -177,9 +177,9 @@ func Load(env Env, cfg Config) (*Scheduler, error) {
 	}
 	s := newScheduler(env, cfg, buffer)
 	value, _ := buffer.Get([]byte{kindState})
-	d := decoder{rest: value}
+	d := decoder{Rest: value}
 	leases, floor := s.decodeState(&d)
-	if !d.complete() {
+	if !d.Complete() {
 		s = newScheduler(env, cfg, buffer) // discards the fields that were decoded
 	}
 	if redoLogErr != nil {
@@ -222,10 +222,10 @@ func (s *Scheduler) loadLeases(count, floor uint64) {
 			return
 		}
 		floor = binary.BigEndian.Uint64(key[1:])
-		d := decoder{rest: value}
+		d := decoder{Rest: value}
 		l := d.lease(floor, &s.roster)
 		if s.leases.bySeq[l.seq] != nil { // a job has at most one lease
-			d.failed = true
+			d.Failed = true
 		}
 		if s.rows.checkDecoded(&d, "lease") {
 			l.gone = l.gone || l.seq < s.leases.purgedBelow

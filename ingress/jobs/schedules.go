@@ -1,6 +1,10 @@
 package jobs
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
+)
 
 // Schedules lists the schedules of a queue with their firings, from feature level 7 on. A schedule that was stored
 // earlier gets its row when it next fires.
@@ -19,9 +23,9 @@ func scheduleKey(seq uint64) []byte { return binary.BigEndian.AppendUint64([]byt
 
 // Put adds or updates a schedule.
 func (s Schedules) Put(seq uint64, f Firings) {
-	value := appendUints(nil, uint64(f.Last), uint64(f.Next))
+	value := codec.AppendUvarints(nil, uint64(f.Last), uint64(f.Next))
 	if f.Skipped > 0 {
-		value = append(appendUints(value, f.Skipped, uint64(f.SkippedAt)), f.SkipReason...)
+		value = append(codec.AppendUvarints(value, f.Skipped, uint64(f.SkippedAt)), f.SkipReason...)
 	}
 	s.Rows.Put(scheduleKey(seq), value)
 }
@@ -29,9 +33,9 @@ func (s Schedules) Put(seq uint64, f Firings) {
 // Get returns the firings of a schedule.
 func (s Schedules) Get(seq uint64) Firings {
 	value, _ := s.Rows.Get(scheduleKey(seq))
-	d := decoder{rest: value}
-	f := Firings{Last: d.time(), Next: d.time(), Skipped: d.number(), SkippedAt: d.time()}
-	f.SkipReason = string(d.rest)
+	d := decoder{Rest: value}
+	f := Firings{Last: d.time(), Next: d.time(), Skipped: d.Uvarint(), SkippedAt: d.time()}
+	f.SkipReason = string(d.Rest)
 	return f
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // flushState writes the state row, which holds the stored fields of all parts, and the review and handover rows.
@@ -12,7 +13,7 @@ func (s *Scheduler) flushState() {
 	s.rows.dirty = false
 	s.review.flush()
 	s.handover.flush()
-	b := appendUints(s.rows.valueBuf[:0],
+	b := codec.AppendUvarints(s.rows.valueBuf[:0],
 		uint64(s.policy.clock), s.backlog.next, s.leases.purgedBelow, s.lanes.lastOrdinal,
 		uint64(s.delays.countedUntil), uint64(s.rates.lastSlot),
 		s.lanes.entries, s.delays.jobs, s.keys.blocked, s.index.redelivered,
@@ -26,7 +27,7 @@ func (s *Scheduler) flushState() {
 	// The rest is written only if it is in use.
 	reserved := slices.ContainsFunc(s.lanes.turns[priorities:], func(l list) bool { return l.count > 0 })
 	if s.backlog.overlap != 0 || reserved {
-		b = appendUints(b, s.backlog.overlap)
+		b = codec.AppendUvarints(b, s.backlog.overlap)
 	}
 	for class := priorities; class < classes && reserved; class++ {
 		b = s.lanes.turns[class].appendTo(b)
@@ -38,30 +39,30 @@ func (s *Scheduler) flushState() {
 // oldest lease.
 func (s *Scheduler) decodeState(d *decoder) (leases, floor uint64) {
 	s.policy.clock = d.time()
-	s.backlog.next = d.number()
-	s.leases.purgedBelow = d.number()
-	s.lanes.lastOrdinal = d.number()
+	s.backlog.next = d.Uvarint()
+	s.leases.purgedBelow = d.Uvarint()
+	s.lanes.lastOrdinal = d.Uvarint()
 	s.delays.countedUntil = d.time()
 	s.rates.lastSlot = d.time()
-	s.lanes.entries = d.number()
-	s.delays.jobs = d.number()
-	s.keys.blocked = d.number()
-	s.index.redelivered = d.number()
-	s.leases.deliveredConsumer = d.number()
-	s.leases.deliveredStream = d.number()
+	s.lanes.entries = d.Uvarint()
+	s.delays.jobs = d.Uvarint()
+	s.keys.blocked = d.Uvarint()
+	s.index.redelivered = d.Uvarint()
+	s.leases.deliveredConsumer = d.Uvarint()
+	s.leases.deliveredStream = d.Uvarint()
 	s.leases.deliveredTime = d.time()
 	s.leases.ackTime = d.time()
-	leases = d.number()
-	floor = d.number()
+	leases = d.Uvarint()
+	floor = d.Uvarint()
 	d.list(&s.delays.buckets)
 	d.list(&s.index.dead)
 	for p := range priorities {
 		d.list(&s.lanes.turns[p])
 	}
-	if len(d.rest) > 0 {
-		s.backlog.overlap = d.number()
+	if len(d.Rest) > 0 {
+		s.backlog.overlap = d.Uvarint()
 	}
-	for class := priorities; class < classes && len(d.rest) > 0; class++ {
+	for class := priorities; class < classes && len(d.Rest) > 0; class++ {
 		d.list(&s.lanes.turns[class])
 	}
 	return leases, floor
@@ -100,9 +101,9 @@ func PeekInfo(rows writeback.Reader) (Info, error) {
 		return Info{}, err
 	}
 	s := newScheduler(Env{}, Config{}, nil) // only its counts are used
-	d := decoder{rest: value}
+	d := decoder{Rest: value}
 	leases, floor := s.decodeState(&d)
-	if d.failed {
+	if d.Failed {
 		return Info{}, fmt.Errorf("%w: state row", ErrCorrupt)
 	}
 	return s.infoWith(leases, floor), nil

@@ -18,7 +18,7 @@ func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 	if !found {
 		return lastNumber(key) - 1, false
 	}
-	d := decoder{rest: value}
+	d := decoder{Rest: value}
 	e := d.entry()
 	delayed := e.at > max(now, s.policy.clock) && e.at < WaitingDueTime
 	return e.seq, e.deliveries+e.held.count > 0 && !e.dead && !e.parked && delayed

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -56,23 +57,18 @@ func (x *idIndex) encode() (dst []byte) {
 }
 
 func parseIDIndex(row []byte) (idIndex, error) {
-	valid := true
-	next := func() uint64 {
-		n, size := binary.Uvarint(row)
-		valid = valid && size > 0
-		row = row[max(size, 0):]
-		return n
-	}
-	lastSeq := next()
-	closed := next()
-	count := next()
+	r := codec.Reader{Rest: row}
+	lastSeq := r.Uvarint()
+	closed := r.UpTo(1)
+	count := r.Uvarint()
 	x := idIndex{lastSeq: lastSeq, closed: closed == 1}
-	for ; count > 0 && valid; count-- {
-		x.list = append(x.list, generation{number: next(), ids: next(), oldest: int64(next()), newest: int64(next())})
+	for ; count > 0 && !r.Failed; count-- {
+		g := generation{number: r.Uvarint(), ids: r.Uvarint(), oldest: int64(r.Uvarint()), newest: int64(r.Uvarint())}
+		x.list = append(x.list, g)
 	}
-	if !valid || closed > 1 {
+	if r.Failed {
 		return idIndex{}, fmt.Errorf("%w: corrupt list of message ID generations", record.ErrFormat)
 	}
-	x.lastID = string(row)
+	x.lastID = string(r.Rest)
 	return x, nil
 }

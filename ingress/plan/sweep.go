@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -74,8 +75,8 @@ func (c SweepCursor) rowsDone() bool { return c.Subject == "" && c.Seq > 0 }
 
 // Encode returns the cursor as its row holds it.
 func (c SweepCursor) Encode() []byte {
-	b := appendString(nil, c.After)
-	b = appendString(b, c.Subject)
+	b := codec.AppendField(nil, c.After)
+	b = codec.AppendField(b, c.Subject)
 	return binary.AppendUvarint(b, c.Seq)
 }
 
@@ -84,9 +85,9 @@ func ParseSweepCursor(b []byte) (SweepCursor, error) {
 	if len(b) == 0 {
 		return SweepCursor{}, nil
 	}
-	r := cursorReader{rest: b}
-	c := SweepCursor{After: r.readString(), Subject: r.readString(), Seq: r.readUvarint()}
-	return c, r.checkEnd("sweep cursor")
+	r := codec.Reader{Rest: b}
+	c := SweepCursor{After: r.Text(), Subject: r.Text(), Seq: r.Uvarint()}
+	return c, checkEnd(&r, "sweep cursor")
 }
 
 // PurgeCursor describes a purge of a part of a stream, and its progress.
@@ -104,57 +105,25 @@ type PurgeCursor struct {
 
 // Encode returns the cursor as its row holds it.
 func (c *PurgeCursor) Encode() []byte {
-	b := appendString(nil, c.Filter)
-	b = binary.AppendUvarint(b, c.From)
-	b = binary.AppendUvarint(b, c.UpTo)
-	b = binary.AppendUvarint(b, c.Purged)
-	b = appendString(b, c.Reply)
+	b := codec.AppendField(nil, c.Filter)
+	b = codec.AppendUvarints(b, c.From, c.UpTo, c.Purged)
+	b = codec.AppendField(b, c.Reply)
 	return binary.AppendUvarint(b, uint64(c.Deadline))
 }
 
 // ParsePurgeCursor decodes the result of Encode. Errors wrap record.ErrFormat.
 func ParsePurgeCursor(b []byte) (PurgeCursor, error) {
-	r := cursorReader{rest: b}
+	r := codec.Reader{Rest: b}
 	c := PurgeCursor{
-		Filter: r.readString(), From: r.readUvarint(), UpTo: r.readUvarint(), Purged: r.readUvarint(), Reply: r.readString(),
-		Deadline: int64(r.readUvarint()),
+		Filter: r.Text(), From: r.Uvarint(), UpTo: r.Uvarint(), Purged: r.Uvarint(), Reply: r.Text(),
+		Deadline: int64(r.Uvarint()),
 	}
-	return c, r.checkEnd("purge cursor")
+	return c, checkEnd(&r, "purge cursor")
 }
 
-func appendString(b []byte, s string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
-}
-
-// cursorReader reads the parts of a cursor; after an error it reads zeros.
-type cursorReader struct {
-	rest    []byte
-	invalid bool
-}
-
-func (r *cursorReader) readUvarint() uint64 {
-	v, n := binary.Uvarint(r.rest)
-	if n <= 0 {
-		r.rest, r.invalid = nil, true
-		return 0
-	}
-	r.rest = r.rest[n:]
-	return v
-}
-
-func (r *cursorReader) readString() string {
-	n := r.readUvarint()
-	if n > uint64(len(r.rest)) {
-		r.rest, r.invalid = nil, true
-		return ""
-	}
-	s := string(r.rest[:n])
-	r.rest = r.rest[n:]
-	return s
-}
-
-func (r *cursorReader) checkEnd(what string) error {
-	if r.invalid || len(r.rest) > 0 {
+// checkEnd returns an error unless r has read a whole cursor.
+func checkEnd(r *codec.Reader, what string) error {
+	if !r.Complete() {
 		return fmt.Errorf("%w: %s", record.ErrFormat, what)
 	}
 	return nil

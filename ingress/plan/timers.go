@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
@@ -50,9 +51,9 @@ func (s *Stream) NextTimer() int64 {
 
 // ParseTimerCursor returns the time in a sweep row of kind SweepTimers. Errors wrap record.ErrFormat.
 func ParseTimerCursor(cursor []byte) (at int64, err error) {
-	r := cursorReader{rest: cursor}
-	at = int64(r.readUvarint())
-	return at, r.checkEnd("timer cursor")
+	r := codec.Reader{Rest: cursor}
+	at = int64(r.Uvarint())
+	return at, checkEnd(&r, "timer cursor")
 }
 
 func (s *Stream) timerFloor() record.Timer {

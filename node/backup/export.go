@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/node/backup/shipping"
 	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -96,7 +96,7 @@ func (e *export) sendSeries(
 		if page == nil {
 			page = make([]byte, 0, pageBytes+pageBytes/8)
 		}
-		page = shipping.AppendField(shipping.AppendField(page, key), value)
+		page = codec.AppendField(codec.AppendField(page, key), value)
 		if len(page) < pageBytes {
 			return nil
 		}

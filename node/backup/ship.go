@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
@@ -133,7 +134,7 @@ func (s *Source) WriteBase(ctx context.Context, group uint32, w io.Writer) error
 		if err := c.callWithRetries(opening, request{Op: opRead, Page: c.page}, &page); err != nil {
 			return err
 		}
-		field, ended = shipping.AppendField(field[:0], page), len(page) == 0
+		field, ended = codec.AppendField(field[:0], page), len(page) == 0
 		_, err = w.Write(field)
 	}
 	return err

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -31,8 +32,8 @@ func (r *Record) Linked() (target Target, value []byte, ok bool) {
 	if r.link.seq == 0 {
 		return Target{}, nil, false
 	}
-	values := reader{data: r.Values[r.link.offset:]}
-	return r.link.target(), values.readBytes(), true
+	values := reader{Rest: r.Values[r.link.offset:]}
+	return r.link.target(), values.Field(), true
 }
 
 // Base64Of is Base64 for the start of a message's payload. A record can have one such value.
@@ -53,7 +54,7 @@ func AppendLinked(dst []byte, records []Record) []byte {
 // appendLinkedValues appends a record's values, with the linked one empty, and then its link.
 func appendLinkedValues(dst []byte, r *Record) []byte {
 	if r.link.seq == 0 {
-		return append(appendBytes(dst, r.Values), 0)
+		return append(codec.AppendField(dst, r.Values), 0)
 	}
 	dst = appendReplaced(dst, r.Values, r.link.offset, nil)
 	for _, n := range []uint64{r.link.seq, uint64(r.link.stream), uint64(r.link.offset), uint64(r.link.length)} {
@@ -64,27 +65,27 @@ func appendLinkedValues(dst []byte, r *Record) []byte {
 
 // readLink reads the link of a record that has the given values.
 func (r *reader) readLink(values []byte) (l link) {
-	l.seq = r.readUvarint()
+	l.seq = r.Uvarint()
 	if l.seq == 0 {
 		return l
 	}
-	l.stream = record.StreamID(r.readUvarint())
-	l.offset = uint32(r.readUvarint())
-	l.length = uint32(r.readUvarint())
+	l.stream = record.StreamID(r.Uvarint())
+	l.offset = uint32(r.Uvarint())
+	l.length = uint32(r.Uvarint())
 	if int(l.offset) >= len(values) || values[l.offset] != 0 {
-		r.fail()
+		r.Fail()
 	}
 	return l
 }
 
 // appendReplaced appends the length and bytes of a record's values, in which the one at an offset is replaced.
 func appendReplaced(dst, values []byte, offset uint32, value []byte) []byte {
-	rest := reader{data: values[offset:]}
-	rest.readBytes()
+	rest := reader{Rest: values[offset:]}
+	rest.Field()
 	var prefix [binary.MaxVarintLen64]byte
-	size := int(offset) + binary.PutUvarint(prefix[:], uint64(len(value))) + len(value) + len(rest.data)
+	size := int(offset) + binary.PutUvarint(prefix[:], uint64(len(value))) + len(value) + len(rest.Rest)
 	dst = append(binary.AppendUvarint(dst, uint64(size)), values[:offset]...)
-	return append(appendBytes(dst, value), rest.data...)
+	return append(codec.AppendField(dst, value), rest.Rest...)
 }
 
 // Resolve turns the result of AppendLinked into that of Append, and returns any other row unchanged. payloadOf returns the
@@ -117,7 +118,7 @@ func Resolve(key uint64, row []byte, payloadOf func(Target) ([]byte, error)) ([]
 	for _, p := range parts {
 		whole = append(whole, p.head...)
 		if p.link.seq == 0 {
-			whole = appendBytes(whole, p.values)
+			whole = codec.AppendField(whole, p.values)
 		} else {
 			whole = appendReplaced(whole, p.values, p.link.offset, p.payload)
 		}

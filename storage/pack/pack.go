@@ -3,6 +3,8 @@ package pack
 import (
 	"encoding/binary"
 	"math"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // MaxRecords bounds the sequences that a pack spans.
@@ -54,7 +56,7 @@ func appendPack(dst []byte, mark uint32, key uint64, records []Record) []byte {
 		if mark == markLinked {
 			dst = appendLinkedValues(dst, r)
 		} else {
-			dst = appendBytes(dst, r.Values)
+			dst = codec.AppendField(dst, r.Values)
 		}
 		at = r.Time
 	}
@@ -71,18 +73,18 @@ func appendShared[T string | []byte](dst []byte, t stringTable, s T) []byte {
 	}
 	n := uint64(len(t))
 	t[string(s)] = n
-	return appendBytes(binary.AppendUvarint(dst, n), s)
+	return codec.AppendField(binary.AppendUvarint(dst, n), s)
 }
 
 // readShared is the inverse of appendShared. known are the strings read so far, and all is known with any new string added.
 func readShared[T string | []byte](r *reader, known []T) (s T, all []T) {
-	switch n := r.readUvarint(); {
+	switch n := r.Uvarint(); {
 	case n < uint64(len(known)):
 		return known[n], known
 	case n > uint64(len(known)):
-		r.fail()
+		r.Fail()
 	}
-	s = T(r.readBytes())
+	s = T(r.Field())
 	return s, append(known, s)
 }
 
@@ -95,30 +97,29 @@ func Each(key uint64, row []byte, f func(Record) bool) error {
 // eachWithHead is Each, and also passes the encoded fields that precede each record's values.
 func eachWithHead(key uint64, row []byte, f func(r Record, head []byte) bool) error {
 	if !Is(row) || len(row) == fixedSize {
-		return (&reader{malformed: true}).err()
+		return (&reader{Failed: true}).err()
 	}
-	r := reader{data: row[fixedSize:]}
+	r := reader{Rest: row[fixedSize:]}
 	rec := Record{Time: int64(binary.BigEndian.Uint64(row))}
 	var subjects []string
 	var templates [][]byte
-	for len(r.data) > 0 {
-		start := r.data
-		distance := uint64(r.data[0])
-		r.data = r.data[1:]
+	for len(r.Rest) > 0 {
+		start := r.Rest
+		distance := r.BigEndian(1)
 		if distance >= key || key-distance <= rec.Seq {
-			r.fail()
+			r.Fail()
 		}
 		rec.Seq = key - distance
-		rec.Time += r.readVarint()
+		rec.Time += r.Varint()
 		rec.Subject, subjects = readShared(&r, subjects)
 		rec.Template, templates = readShared(&r, templates)
-		rec.Size = int(r.readUvarint())
-		head := start[:len(start)-len(r.data)]
-		rec.Values = r.readBytes()
+		rec.Size = int(r.Uvarint())
+		head := start[:len(start)-len(r.Rest)]
+		rec.Values = r.Field()
 		if readMark(row) == markLinked {
 			rec.link = r.readLink(rec.Values)
 		}
-		if r.malformed || !f(rec, head) {
+		if r.Failed || !f(rec, head) {
 			break
 		}
 	}

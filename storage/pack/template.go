@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -54,13 +55,13 @@ func (w *Writer) BeginPayload() { w.template = append(w.template, opPayload) }
 
 // Text appends any text.
 func (w *Writer) Text(text string) {
-	w.template, w.values = append(w.template, opText), appendBytes(w.values, text)
+	w.template, w.values = append(w.template, opText), codec.AppendField(w.values, text)
 	w.size += len(text)
 }
 
 // Base64 appends bytes in the standard encoding, with padding.
 func (w *Writer) Base64(b []byte) {
-	w.template, w.values = append(w.template, opBase64), appendBytes(w.values, b)
+	w.template, w.values = append(w.template, opBase64), codec.AppendField(w.values, b)
 	w.size += base64.StdEncoding.EncodedLen(len(b))
 }
 
@@ -99,14 +100,14 @@ func (w *Writer) Record(subject string) Record {
 // AppendHeader appends the rendered header. Errors wrap record.ErrFormat.
 func (r *Record) AppendHeader(dst []byte) ([]byte, error) {
 	header, _, _ := bytes.Cut(r.Template, []byte{opPayload})
-	values := reader{data: r.Values}
+	values := reader{Rest: r.Values}
 	return values.render(dst, header), values.err()
 }
 
 // AppendMessage appends the serialized message (see package record). Errors wrap record.ErrFormat.
 func (r *Record) AppendMessage(dst []byte) ([]byte, error) {
 	header, payload, _ := bytes.Cut(r.Template, []byte{opPayload})
-	values, start := reader{data: r.Values}, len(dst)
+	values, start := reader{Rest: r.Values}, len(dst)
 	dst = slices.Grow(dst, record.MessageSize(r.Subject, r.Template, r.Values)+len(r.Values))
 	dst = record.AppendMessage(dst, &record.Message{Time: r.Time, Subject: r.Subject})
 	before := len(dst)
@@ -115,15 +116,11 @@ func (r *Record) AppendMessage(dst []byte) ([]byte, error) {
 	return values.render(dst, payload), values.err()
 }
 
-func appendBytes[T string | []byte](dst []byte, b T) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
-}
-
-// reader reads a pack or the values of a record. After an error it reads zeros.
+// reader reads a pack or the values of a record.
 type reader struct {
-	data      []byte
-	time      int64 // the last time rendered
-	malformed bool
+	codec.Reader
+
+	time int64 // the last time rendered
 }
 
 // render appends the text of a template, with its placeholders replaced by the next values.
@@ -136,53 +133,24 @@ func (r *reader) render(dst, template []byte) []byte {
 		dst, start = append(dst, template[start:i]...), i+1
 		switch op {
 		case opText:
-			dst = append(dst, r.readBytes()...)
+			dst = append(dst, r.Field()...)
 		case opBase64:
-			dst = base64.StdEncoding.AppendEncode(dst, r.readBytes())
+			dst = base64.StdEncoding.AppendEncode(dst, r.Field())
 		case opNumber:
-			dst = strconv.AppendUint(dst, r.readUvarint(), 10)
+			dst = strconv.AppendUint(dst, r.Uvarint(), 10)
 		case opTime:
-			r.time += r.readVarint()
+			r.time += r.Varint()
 			dst = time.Unix(0, r.time).UTC().AppendFormat(dst, time.RFC3339Nano)
 		default:
-			r.fail()
+			r.Fail()
 		}
 	}
 	return append(dst, template[start:]...)
 }
 
-func (r *reader) fail() { r.data, r.malformed = nil, true }
-
 func (r *reader) err() error {
-	if r.malformed {
+	if r.Failed {
 		return fmt.Errorf("%w: malformed pack", record.ErrFormat)
 	}
 	return nil
-}
-
-func (r *reader) readUvarint() uint64 {
-	v, n := binary.Uvarint(r.data)
-	if n <= 0 {
-		r.fail()
-		return 0
-	}
-	r.data = r.data[n:]
-	return v
-}
-
-// readVarint reads a signed integer in the zigzag encoding of binary.AppendVarint.
-func (r *reader) readVarint() int64 {
-	v := r.readUvarint()
-	return int64(v>>1) ^ -int64(v&1)
-}
-
-func (r *reader) readBytes() []byte {
-	n := r.readUvarint()
-	if n > uint64(len(r.data)) {
-		r.fail()
-		return nil
-	}
-	b := r.data[:n:n]
-	r.data = r.data[n:]
-	return b
 }

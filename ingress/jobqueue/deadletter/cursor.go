@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -164,30 +165,24 @@ func (c *cursor) encode() []byte {
 
 // parseCursor reverses encode. letterStreamID first receives the whole stored number, and loses its flags at the end.
 func parseCursor(b []byte) (c cursor, err error) {
-	for _, field := range []*uint64{&c.letterStreamID, &c.limit, &c.skipped} {
-		n, size := binary.Uvarint(b)
-		if size <= 0 {
-			return c, fmt.Errorf("%w: redrive cursor", record.ErrFormat)
-		}
-		*field, b = n, b[size:]
-	}
+	r := codec.Reader{Rest: b}
+	r.Uvarints(&c.letterStreamID, &c.limit, &c.skipped)
 	c.alone = c.letterStreamID&flagAlone != 0
 	c.replay = c.letterStreamID&flagReplay != 0
 	c.retryFailed = c.letterStreamID&flagRetry != 0
 	if c.letterStreamID&flagTenant != 0 {
-		b = b[copy(c.tenant[:], b):]
+		copy(c.tenant[:], r.Take(uint64(len(c.tenant))))
 	}
 	c.letterStreamID &^= flagReplay | flagAlone | flagRetry | flagTenant
-	for range c.letterStreamID >> forgetShift {
-		n, size := binary.Uvarint(b)
-		if size <= 0 || n > uint64(len(b)-size) {
-			return c, fmt.Errorf("%w: redrive cursor", record.ErrFormat)
-		}
-		c.forget, b = append(c.forget, string(b[size:][:n])), b[size:][n:]
+	for left := c.letterStreamID >> forgetShift; left > 0 && !r.Failed; left-- {
+		c.forget = append(c.forget, r.Text())
+	}
+	if r.Failed {
+		return c, fmt.Errorf("%w: redrive cursor", record.ErrFormat)
 	}
 	c.restart = c.letterStreamID&flagRestart != 0
 	c.force = c.letterStreamID&flagForce != 0
 	c.letterStreamID %= flagRestart
-	c.PurgeCursor, err = plan.ParsePurgeCursor(b)
+	c.PurgeCursor, err = plan.ParsePurgeCursor(r.Rest)
 	return c, err
 }

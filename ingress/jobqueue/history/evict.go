@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -120,16 +121,16 @@ func (v *Evictor) logEviction(st *leader.Stream, records uint64, why cause) {
 // not, or if those records would all have expired by now.
 func Warning(st *leader.Stream) string {
 	value, _ := st.Plan().JobRows(0).Get([]byte{kindEvicted})
-	records, n := binary.Uvarint(value)
-	at, m := binary.Uvarint(value[max(n, 0):])
-	if n <= 0 || m <= 0 || len(value) <= n+m {
+	r := codec.Reader{Rest: value}
+	records, at, why := r.Uvarint(), r.Uvarint(), cause(r.BigEndian(1))
+	if r.Failed {
 		return ""
 	}
 	last := time.Unix(0, int64(at)).UTC()
 	if age := st.Config().MaxAge; age > 0 && st.Group.Wall().Sub(last) > age {
 		return ""
 	}
-	problem, remedy := cause(value[n+m]).problemAndRemedy()
+	problem, remedy := why.problemAndRemedy()
 	return fmt.Sprintf("The oldest records are removed early to leave space for jobs, because %s (%d so far, last at %s). "+
 		"The record of a job with an ID loses only its payload and its result. To keep whole records, %s.",
 		problem, records, last.Format(time.RFC3339), remedy)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -124,7 +125,7 @@ func (q *Queue) putErrors(seq uint64, all []jsapi.JobError) {
 	var value []byte
 	for _, e := range all[max(len(all)-jsapi.MaxJobErrors, 0):] {
 		value = binary.AppendUvarint(value, uint64(e.Time.UnixNano()))
-		value = appendText(appendText(value, e.Reason), e.Text)
+		value = codec.AppendField(codec.AppendField(value, e.Reason), e.Text)
 	}
 	if fields := all[len(all)-1].Fields; fields != "" {
 		value = append(append(value, 0), fields...) // no error has the time 0
@@ -143,32 +144,17 @@ func (q *Queue) LastError(seq uint64) jsapi.JobError {
 // readErrors returns the errors of a job, oldest first. It ignores the rest of a row that it cannot decode.
 func (q *Queue) readErrors(seq uint64) (all []jsapi.JobError) {
 	value, _ := q.rows.Get(noteKey(kindErrors, seq))
-	for {
-		at, n := binary.Uvarint(value)
-		if n <= 0 {
+	for r := (codec.Reader{Rest: value}); ; {
+		at := r.Uvarint()
+		if r.Failed {
 			return all
 		}
 		if at == 0 && len(all) > 0 {
-			all[len(all)-1].Fields = jsapi.ErrorFields(value[n:])
+			all[len(all)-1].Fields = jsapi.ErrorFields(r.Rest)
 			return all
 		}
-		e := jsapi.JobError{Time: time.Unix(0, int64(at)).UTC()}
-		e.Reason, value = cutText(value[n:])
-		e.Text, value = cutText(value)
-		all = append(all, e)
+		all = append(all, jsapi.JobError{Time: time.Unix(0, int64(at)).UTC(), Reason: r.Text(), Text: r.Text()})
 	}
-}
-
-func appendText(b []byte, text string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
-}
-
-func cutText(b []byte) (text string, rest []byte) {
-	size, n := binary.Uvarint(b)
-	if n <= 0 || size > uint64(len(b)-n) {
-		return "", nil
-	}
-	return string(b[n:][:size]), b[n:][size:]
 }
 
 // Abridge drops the checkpoint, the signals, the messages and the journal's lines of an info. It cuts its errors to

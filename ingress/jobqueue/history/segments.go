@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -111,9 +112,8 @@ func (x *segments) load() {
 	if !exists {
 		return
 	}
-	var n int
-	x.oldest, n = binary.Uvarint(value)
-	x.open, _ = binary.Uvarint(value[max(n, 0):])
+	reader := codec.Reader{Rest: value}
+	reader.Uvarints(&x.oldest, &x.open)
 	for _, r := range x.readRuns(x.open) {
 		r.eachRecord(func(job, recordSeq uint64) { x.runs = appendToRuns(x.runs, r.queue, job, recordSeq) })
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 const (
@@ -70,12 +71,9 @@ func (c *Counter) Reload() {
 		return
 	}
 	value, ok := c.rows.Get([]byte{quota.SavedKind})
-	for _, n := range c.encodedFields() {
-		var size int
-		*n, size = binary.Uvarint(value)
-		value = value[max(size, 0):]
-	}
-	c.uncountedFrom = value
+	r := codec.Reader{Rest: value}
+	r.Uvarints(c.encodedFields()...)
+	c.uncountedFrom = r.Rest
 	if !ok {
 		c.uncountedFrom = kinds[:1]
 	}

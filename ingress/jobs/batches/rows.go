@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // Rows is the planned state of a queue's own rows. See jobs.Rows.
@@ -118,25 +119,17 @@ func (s *Set) nextLink(id uint64, role Role, from uint64) uint64 {
 
 // encodeNumbers returns the numbers as uvarints, in a buffer that is valid until the next value is built.
 func (s *Set) encodeNumbers(numbers ...uint64) []byte {
-	b := s.valueBuf[:0]
-	for _, n := range numbers {
-		b = binary.AppendUvarint(b, n)
-	}
-	return b
+	return codec.AppendUvarints(s.valueBuf[:0], numbers...)
 }
 
 // decodeNumbers reads the numbers at the start of a value, and returns the rest.
 func (s *Set) decodeNumbers(value []byte, numbers ...*uint64) []byte {
-	for _, n := range numbers {
-		var size int
-		*n, size = binary.Uvarint(value)
-		if size <= 0 {
-			s.markCorrupt()
-			return nil
-		}
-		value = value[size:]
+	r := codec.Reader{Rest: value}
+	r.Uvarints(numbers...)
+	if r.Failed {
+		s.markCorrupt()
 	}
-	return value
+	return r.Rest
 }
 
 // appendExtended appends the numbers of feature level 11 to a value, unless all are 0.

@@ -1,16 +1,15 @@
 package journal
 
-import "encoding/binary"
+import "github.com/holdfast-mq/holdfast/storage/codec"
 
 // SizeKind is the key of the row that holds Store.Bytes.
 const SizeKind = kindState
 
 // SizeIn returns Store.Bytes from a value of that row, where it is the fourth number.
 func SizeIn(value []byte) (size uint64) {
+	r := codec.Reader{Rest: value}
 	for range 4 {
-		var n int
-		size, n = binary.Uvarint(value)
-		value = value[max(n, 0):]
+		size = r.Uvarint()
 	}
 	return size
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
@@ -142,11 +143,8 @@ func (s *Store) saveState() {
 // getNumbers reads a row. The numbers that it lacks are 0.
 func (s *Store) getNumbers(key []byte, numbers ...*uint64) (ok bool) {
 	value, ok := s.rows.Get(key)
-	for _, n := range numbers {
-		var size int
-		*n, size = binary.Uvarint(value)
-		value = value[max(size, 0):]
-	}
+	r := codec.Reader{Rest: value}
+	r.Uvarints(numbers...)
 	return ok
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -73,13 +74,6 @@ func rowKey(kind byte, numbers ...uint64) []byte {
 	return key
 }
 
-// nextNumber takes a number from the start of a value. It returns 0 at the end.
-func nextNumber(value *[]byte) uint64 {
-	n, size := binary.Uvarint(*value)
-	*value = (*value)[max(size, 0):]
-	return n
-}
-
 // PutRoot adds a root, or changes its dead letter.
 func (s *Store) PutRoot(root, letter uint64) {
 	s.empty = false
@@ -95,7 +89,8 @@ func (s *Store) LetterOf(root uint64) uint64 {
 	if !ok {
 		return NoLetter
 	}
-	return nextNumber(&value)
+	letter, _ := binary.Uvarint(value)
+	return letter
 }
 
 // HasRoot reports whether a job is a root that may still be redriven.
@@ -107,7 +102,8 @@ func (s *Store) NextRoot(from uint64) (root, letter uint64) {
 	if !ok {
 		return 0, 0
 	}
-	return binary.BigEndian.Uint64(key[1:]), nextNumber(&value)
+	letter, _ = binary.Uvarint(value)
+	return binary.BigEndian.Uint64(key[1:]), letter
 }
 
 // DeleteRoot deletes a root that has no jobs.
@@ -161,11 +157,12 @@ func (s *Store) Get(seq uint64) (job Job, ok bool) {
 		return job, false
 	}
 	value, ok := s.rows.Get(rowKey(kindJob, seq))
-	job.Root = nextNumber(&value)
-	flags := nextNumber(&value)
+	r := codec.Reader{Rest: value}
+	job.Root = r.Uvarint()
+	flags := r.Uvarint()
 	job.Stopping, job.Notified, job.Resumed = flags&1 != 0, flags&2 != 0, flags&4 != 0
-	job.Due = int64(nextNumber(&value))
-	job.Entries = int(nextNumber(&value))
+	job.Due = int64(r.Uvarint())
+	job.Entries = int(r.Uvarint())
 	return job, ok
 }
 
@@ -178,14 +175,13 @@ func (s *Store) Message(seq uint64) *record.Message {
 	for i := 0; len(value) == i*chunkSize; i++ {
 		value = append(value, s.chunkOf(seq, i).Get()...)
 	}
-	subject := nextNumber(&value)
-	header := nextNumber(&value)
-	if subject == 0 || subject+header > uint64(len(value)) {
+	r := codec.Reader{Rest: value}
+	subjectSize, headerSize := r.Uvarint(), r.Uvarint()
+	subject, header := r.Take(subjectSize), r.Take(headerSize)
+	if subjectSize == 0 || r.Failed {
 		return nil
 	}
-	return &record.Message{
-		Seq: seq, Subject: string(value[:subject]), Header: value[subject:][:header:header], Payload: value[subject+header:],
-	}
+	return &record.Message{Seq: seq, Subject: string(subject), Header: header, Payload: r.Rest}
 }
 
 // Detach deletes the message of a job, and takes the job from its root. Its description stays until Delete.

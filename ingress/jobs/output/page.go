@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 	"sort"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 const (
@@ -136,29 +138,29 @@ type cursor struct {
 	store    *Store
 	head     *head
 	chunk    uint64
-	rest     reader // of that chunk
-	position uint64 // of the line before rest
+	reader   codec.Reader // of that chunk
+	position uint64       // of the line that the reader has passed last
 }
 
 func (c *cursor) openChunk(number uint64) {
-	c.chunk, c.rest = number, c.head.tail
+	c.chunk, c.reader = number, codec.Reader{Rest: c.head.tail}
 	if number < c.head.nextChunk {
-		c.rest = c.store.chunkOf(c.head, number).Get()
+		c.reader.Rest = c.store.chunkOf(c.head, number).Get()
 	}
 	c.position = c.head.last
-	if len(c.rest) > 0 {
-		c.position = c.rest.nextNumber()
+	if len(c.reader.Rest) > 0 {
+		c.position = c.reader.Uvarint()
 	}
 }
 
 func (c *cursor) nextLine() (line Line, ok bool) {
-	if len(c.rest) == 0 && c.chunk < c.head.nextChunk {
+	if len(c.reader.Rest) == 0 && c.chunk < c.head.nextChunk {
 		c.openChunk(c.chunk + 1)
 	}
-	if len(c.rest) == 0 {
+	if len(c.reader.Rest) == 0 {
 		return line, false
 	}
-	line = c.rest.nextLine(c.position)
+	line = readLine(&c.reader, c.position)
 	c.position = line.Position
 	return line, true
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // The first byte of a key. A purge deletes all kinds as one range.
@@ -52,8 +53,8 @@ func (s *Store) stateFields() []*uint64 {
 // Reload discards what the Store has in memory, after the plan was rebuilt.
 func (s *Store) Reload() {
 	value, _ := s.rows.Get(rowKey(kindState))
-	r := reader(value)
-	r.readNumbers(s.stateFields()...)
+	r := codec.Reader{Rest: value}
+	r.Uvarints(s.stateFields()...)
 }
 
 func (s *Store) saveState() {
@@ -106,9 +107,9 @@ func (h *head) fields() []*uint64 {
 func (h *head) has(flag uint64) bool { return h.flags&flag != 0 }
 
 func (h *head) encode() []byte {
-	b := appendBytes(appendNumbers(make([]byte, 0, headBytes+len(h.tail)), h.fields()...), h.tail)
+	b := codec.AppendField(appendNumbers(make([]byte, 0, headBytes+len(h.tail)), h.fields()...), h.tail)
 	for _, open := range h.open {
-		b = appendNumbers(appendBytes(b, open.step), &open.from)
+		b = appendNumbers(codec.AppendField(b, open.step), &open.from)
 	}
 	return b
 }
@@ -126,15 +127,15 @@ func (s *Store) headRow(seq uint64) []byte {
 
 // readHead returns the head of a job, or nil.
 func (s *Store) readHead(seq uint64) *head {
-	r := reader(s.headRow(seq))
-	if r == nil {
+	r := codec.Reader{Rest: s.headRow(seq)}
+	if r.Rest == nil {
 		return nil
 	}
 	h := new(head)
-	r.readNumbers(h.fields()...)
-	h.tail = slices.Clone(r.nextBytes())
-	for len(r) > 0 {
-		h.open = append(h.open, scope{step: string(r.nextBytes()), from: r.nextNumber()})
+	r.Uvarints(h.fields()...)
+	h.tail = slices.Clone(r.Field())
+	for len(r.Rest) > 0 {
+		h.open = append(h.open, scope{step: r.Text(), from: r.Uvarint()})
 	}
 	return h
 }
@@ -159,37 +160,37 @@ const (
 
 // appendLine encodes a line that follows the position previous.
 func appendLine(b []byte, l *Line, previous uint64) []byte {
-	b = appendBytes(binary.AppendUvarint(b, l.Position-previous), l.Step)
+	b = codec.AppendField(binary.AppendUvarint(b, l.Position-previous), l.Step)
 	switch {
 	case l.Type == typeGap:
-		return appendBytes(append(b, formGap), l.Reason)
+		return codec.AppendField(append(b, formGap), l.Reason)
 	case l.All:
 		return appendNumbers(append(b, formVoidAll), &l.From)
 	case l.Type == typeVoid:
 		return appendNumbers(append(b, formVoid), &l.From)
 	case l.Topic == topicLog:
-		b = appendNumbers(appendBytes(append(b, formLog), l.Level), &l.Time, &l.Attempt)
+		b = appendNumbers(codec.AppendField(append(b, formLog), l.Level), &l.Time, &l.Attempt)
 	default:
-		b = appendBytes(append(b, formValue), l.Topic)
+		b = codec.AppendField(append(b, formValue), l.Topic)
 	}
-	return appendBytes(b, l.Value)
+	return codec.AppendField(b, l.Value)
 }
 
-func (r *reader) nextLine(previous uint64) Line {
-	l := Line{Position: previous + r.nextNumber(), Step: string(r.nextBytes())}
-	switch form := r.nextNumber(); form {
+func readLine(r *codec.Reader, previous uint64) Line {
+	l := Line{Position: previous + r.Uvarint(), Step: r.Text()}
+	switch form := r.Uvarint(); form {
 	case formGap:
-		l.Type, l.Reason = typeGap, string(r.nextBytes())
+		l.Type, l.Reason = typeGap, r.Text()
 	case formVoid, formVoidAll:
-		l.Type, l.From = typeVoid, r.nextNumber()
+		l.Type, l.From = typeVoid, r.Uvarint()
 		l.All = form == formVoidAll
 	case formLog:
-		l.Topic, l.Level = topicLog, string(r.nextBytes())
-		r.readNumbers(&l.Time, &l.Attempt)
-		l.Value = r.nextBytes()
+		l.Topic, l.Level = topicLog, r.Text()
+		r.Uvarints(&l.Time, &l.Attempt)
+		l.Value = r.Field()
 	default:
-		l.Topic = string(r.nextBytes())
-		l.Value = r.nextBytes()
+		l.Topic = r.Text()
+		l.Value = r.Field()
 	}
 	return l
 }
@@ -199,35 +200,4 @@ func appendNumbers(b []byte, numbers ...*uint64) []byte {
 		b = binary.AppendUvarint(b, *n)
 	}
 	return b
-}
-
-func appendBytes[T ~string | ~[]byte](b []byte, field T) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
-}
-
-// reader reads the fields of a value. Past its end it reads zeros.
-type reader []byte
-
-func (r *reader) nextNumber() uint64 {
-	n, size := binary.Uvarint(*r)
-	if size <= 0 {
-		*r = nil
-		return 0
-	}
-	*r = (*r)[size:]
-	return n
-}
-
-func (r *reader) readNumbers(numbers ...*uint64) {
-	for _, n := range numbers {
-		*n = r.nextNumber()
-	}
-}
-
-func (r *reader) nextBytes() []byte {
-	size := r.nextNumber()
-	size = min(size, uint64(len(*r)))
-	field := (*r)[:size:size]
-	*r = (*r)[size:]
-	return field
 }

@@ -3,6 +3,8 @@ package output
 import (
 	"encoding/binary"
 	"math"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // This file limits the space that the output of jobs takes. A job keeps its newest 4 MiB. A queue keeps 256 MiB, but at most
@@ -91,8 +93,8 @@ func (s *Store) NextEnded(from uint64) (job Ended, ok bool) {
 	job.Number = s.lastEnded + 1
 	if ok {
 		job.Number = binary.BigEndian.Uint64(key[1:])
-		r := reader(value)
-		r.readNumbers(&job.Seq, &job.Letter)
+		r := codec.Reader{Rest: value}
+		r.Uvarints(&job.Seq, &job.Letter)
 	}
 	if from <= s.firstEnded { // later seeks then skip the deleted rows
 		s.firstEnded = job.Number

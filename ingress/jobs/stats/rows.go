@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // The kinds of the rows.
@@ -77,12 +78,12 @@ func Save(rows Rows, part *Slot) {
 
 func (s *Slot) encode() []byte {
 	d := &s.Depth
-	b := appendNumbers(nil, uint64(s.Number), d.Blocked, d.Waiting, d.Delayed, d.Ready, d.Running, d.Dead, s.rejected)
+	b := codec.AppendUvarints(nil, uint64(s.Number), d.Blocked, d.Waiting, d.Delayed, d.Ready, d.Running, d.Dead, s.rejected)
 	for _, name := range slices.Sorted(maps.Keys(s.tasks)) {
 		t := s.tasks[name]
-		b = appendNumbers(appendText(b, name), t.Enqueued, t.Done, t.Failed, t.Dead, t.Cancelled)
+		b = codec.AppendUvarints(codec.AppendField(b, name), t.Enqueued, t.Done, t.Failed, t.Dead, t.Cancelled)
 		for _, h := range [...]*Histogram{&t.Wait, &t.Run} {
-			b = appendNumbers(appendNumbers(b, uint64(h.first), uint64(len(h.counts))), h.counts...)
+			b = codec.AppendUvarints(codec.AppendUvarints(b, uint64(h.first), uint64(len(h.counts))), h.counts...)
 		}
 	}
 	return b
@@ -90,76 +91,30 @@ func (s *Slot) encode() []byte {
 
 // decodeSlot returns nil for a row that is missing or invalid.
 func decodeSlot(value []byte) *Slot {
-	d := decoder{rest: value}
-	s := &Slot{Number: uint32(d.readNumber()), tasks: Tallies{}}
-	d.readNumbers(&s.Depth.Blocked, &s.Depth.Waiting, &s.Depth.Delayed, &s.Depth.Ready, &s.Depth.Running, &s.Depth.Dead)
-	s.rejected = d.readNumber()
-	for len(d.rest) > 0 {
-		t := s.tasks.forTask(d.readText())
-		d.readNumbers(&t.Enqueued, &t.Done, &t.Failed, &t.Dead, &t.Cancelled)
-		t.Wait, t.Run = d.readHistogram(), d.readHistogram()
+	d := codec.Reader{Rest: value}
+	s := &Slot{Number: uint32(d.Uvarint()), tasks: Tallies{}}
+	d.Uvarints(&s.Depth.Blocked, &s.Depth.Waiting, &s.Depth.Delayed, &s.Depth.Ready, &s.Depth.Running, &s.Depth.Dead)
+	s.rejected = d.Uvarint()
+	for len(d.Rest) > 0 {
+		t := s.tasks.forTask(d.Text())
+		d.Uvarints(&t.Enqueued, &t.Done, &t.Failed, &t.Dead, &t.Cancelled)
+		t.Wait, t.Run = readHistogram(&d), readHistogram(&d)
 	}
-	if d.bad {
+	if d.Failed {
 		return nil
 	}
 	return s
 }
 
-func appendNumbers(b []byte, numbers ...uint64) []byte {
-	for _, n := range numbers {
-		b = binary.AppendUvarint(b, n)
-	}
-	return b
-}
-
-func appendText(b []byte, text string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
-}
-
-// decoder reads a row. After an error it is empty, and returns zeros.
-type decoder struct {
-	rest []byte
-	bad  bool
-}
-
-func (d *decoder) fail() { d.rest, d.bad = nil, true }
-
-func (d *decoder) readNumber() uint64 {
-	n, size := binary.Uvarint(d.rest)
-	if size <= 0 {
-		d.fail()
-		return 0
-	}
-	d.rest = d.rest[size:]
-	return n
-}
-
-func (d *decoder) readNumbers(all ...*uint64) {
-	for _, n := range all {
-		*n = d.readNumber()
-	}
-}
-
-func (d *decoder) readText() string {
-	size := d.readNumber()
-	if size > uint64(len(d.rest)) {
-		d.fail()
-		return ""
-	}
-	text := string(d.rest[:size])
-	d.rest = d.rest[size:]
-	return text
-}
-
-func (d *decoder) readHistogram() Histogram {
-	first, size := d.readNumber(), d.readNumber()
+func readHistogram(d *codec.Reader) Histogram {
+	first, size := d.Uvarint(), d.Uvarint()
 	if first > bucketCount || size > bucketCount-first {
-		d.fail()
+		d.Fail()
 		return Histogram{}
 	}
 	h := Histogram{first: int(first), counts: make([]uint64, size)}
 	for i := range h.counts {
-		h.counts[i] = d.readNumber()
+		h.counts[i] = d.Uvarint()
 	}
 	return h
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // hourSlots is how many slots before the current one belong to the last hour, as in a Report.
@@ -66,30 +67,30 @@ func (s *Summary) LastHour() (sum Counts) {
 // encode returns the summary row. No flag marks the last rejection: decodeSummary expects it if Rejected is above 0. That
 // is the same condition as here, because Table.CountRejected counts at least one publish whenever it sets a rejection.
 func (s *Summary) encode() []byte {
-	b := appendNumbers(nil, s.Rejected)
+	b := codec.AppendUvarints(nil, s.Rejected)
 	if last := s.LastRejection; last != nil {
-		b = appendText(appendText(appendNumbers(b, uint64(last.Time.UnixNano())), last.Subject), last.Error)
+		b = codec.AppendField(codec.AppendField(codec.AppendUvarints(b, uint64(last.Time.UnixNano())), last.Subject), last.Error)
 	}
 	for _, c := range s.slots {
-		b = appendNumbers(b, uint64(c.number), c.Done, c.Failed, c.Dead, c.Rejected)
+		b = codec.AppendUvarints(b, uint64(c.number), c.Done, c.Failed, c.Dead, c.Rejected)
 	}
 	return b
 }
 
 func decodeSummary(value []byte) *Summary {
-	d := decoder{rest: value}
-	s := &Summary{Rejected: d.readNumber()}
+	d := codec.Reader{Rest: value}
+	s := &Summary{Rejected: d.Uvarint()}
 	if s.Rejected > 0 { // exactly then the row has a LastRejection; see encode
 		s.LastRejection = &jsapi.JobRejection{
-			Time: time.Unix(0, int64(d.readNumber())).UTC(), Subject: d.readText(), Error: d.readText(),
+			Time: time.Unix(0, int64(d.Uvarint())).UTC(), Subject: d.Text(), Error: d.Text(),
 		}
 	}
-	for len(d.rest) > 0 {
-		c := slotCounts{number: uint32(d.readNumber())}
-		d.readNumbers(&c.Done, &c.Failed, &c.Dead, &c.Rejected)
+	for len(d.Rest) > 0 {
+		c := slotCounts{number: uint32(d.Uvarint())}
+		d.Uvarints(&c.Done, &c.Failed, &c.Dead, &c.Rejected)
 		s.slots = append(s.slots, c)
 	}
-	if d.bad {
+	if d.Failed {
 		*s = Summary{}
 	}
 	return s

@@ -1,6 +1,10 @@
 package steps
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
+)
 
 // maxEarlier is how many earlier sequences of a redriven job are kept: its first one, and the latest of the others.
 const maxEarlier = 32
@@ -12,7 +16,7 @@ func (s *Store) Export(seq uint64) []byte {
 		return nil
 	}
 	h.awaited, h.until = "", 0
-	saved := appendBytes(appendBytes(nil, h.encode()), s.blobOf(kindSignals, seq).Get())
+	saved := codec.AppendField(codec.AppendField(nil, h.encode()), s.blobOf(kindSignals, seq).Get())
 	return append(saved, s.blobOf(kindCheckpoint, seq).Get()...)
 }
 
@@ -30,20 +34,20 @@ type Origin struct {
 
 // HasCheckpoint reports whether a result of Export has a checkpoint.
 func HasCheckpoint(saved []byte) bool {
-	r := reader(saved)
-	return decodeHead(r.nextBytes()).checkpointSize > 0
+	r := codec.Reader{Rest: saved}
+	return decodeHead(r.Field()).checkpointSize > 0
 }
 
 // Import gives a job that has just been stored the state of its origin.
 func (s *Store) Import(seq uint64, from Origin) {
-	r := reader(from.Saved)
-	h := decodeHead(r.nextBytes())
-	signals := r.nextBytes()
+	r := codec.Reader{Rest: from.Saved}
+	h := decodeHead(r.Field())
+	signals := r.Field()
 	if from.Restart {
 		h.checkpointSize, h.signalCount = 0, 0
 	} else if len(from.Saved) > 0 {
 		s.blobOf(kindSignals, seq).Put(signals)
-		s.blobOf(kindCheckpoint, seq).Put(r) // the rest
+		s.blobOf(kindCheckpoint, seq).Put(r.Rest)
 	}
 	h.earlierSeqs = append(h.earlierSeqs, from.Seq)
 	if from.Seq == 0 {
@@ -52,7 +56,7 @@ func (s *Store) Import(seq uint64, from Origin) {
 		h.earlierSeqs = slices.Delete(h.earlierSeqs, 1, 2)
 	}
 	for _, was := range h.earlierSeqs {
-		s.rows.Put(rowKey(kindLatest, was), appendNumbers(nil, seq))
+		s.rows.Put(rowKey(kindLatest, was), codec.AppendUvarints(nil, seq))
 	}
 	s.putHead(seq, &h)
 }
@@ -63,6 +67,6 @@ func (s *Store) Latest(seq uint64) uint64 {
 		return 0
 	}
 	value, _ := s.rows.Get(rowKey(kindLatest, seq))
-	r := reader(value)
-	return r.nextNumber()
+	r := codec.Reader{Rest: value}
+	return r.Uvarint()
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // The first byte of a key. A purge deletes the kinds before kindState as one range.
@@ -87,17 +88,18 @@ type head struct {
 }
 
 func (h *head) encode() []byte {
-	b := appendNumbers(nil, uint64(h.checkpointSize), uint64(h.signalCount), uint64(h.until))
-	return appendNumbers(appendBytes(b, []byte(h.awaited)), h.earlierSeqs...)
+	b := codec.AppendUvarints(nil, uint64(h.checkpointSize), uint64(h.signalCount), uint64(h.until))
+	return codec.AppendUvarints(codec.AppendField(b, h.awaited), h.earlierSeqs...)
 }
 
-func decodeHead(r reader) (h head) {
-	h.checkpointSize = int(r.nextNumber())
-	h.signalCount = int(r.nextNumber())
-	h.until = int64(r.nextNumber())
-	h.awaited = string(r.nextBytes())
-	for len(r) > 0 {
-		h.earlierSeqs = append(h.earlierSeqs, r.nextNumber())
+func decodeHead(value []byte) (h head) {
+	r := codec.Reader{Rest: value}
+	h.checkpointSize = int(r.Uvarint())
+	h.signalCount = int(r.Uvarint())
+	h.until = int64(r.Uvarint())
+	h.awaited = r.Text()
+	for len(r.Rest) > 0 {
+		h.earlierSeqs = append(h.earlierSeqs, r.Uvarint())
 	}
 	return h
 }
@@ -121,47 +123,16 @@ func appendSignal(b []byte, signal Signal) []byte {
 	if signal.Once != "" {
 		name = append(append(name, ' '), signal.Once...)
 	}
-	return appendBytes(appendBytes(b, name), signal.Value)
+	return codec.AppendField(codec.AppendField(b, name), signal.Value)
 }
 
-func decodeSignals(r reader) (all []Signal) {
-	for len(r) > 0 {
-		name, rest, _ := strings.Cut(string(r.nextBytes()), " ")
+func decodeSignals(value []byte) (all []Signal) {
+	r := codec.Reader{Rest: value}
+	for len(r.Rest) > 0 {
+		name, rest, _ := strings.Cut(r.Text(), " ")
 		arrival, once, _ := strings.Cut(rest, " ")
 		at, _ := strconv.ParseInt(arrival, 10, 64)
-		all = append(all, Signal{Name: name, Value: r.nextBytes(), Time: at, Once: once})
+		all = append(all, Signal{Name: name, Value: r.Field(), Time: at, Once: once})
 	}
 	return all
-}
-
-func appendNumbers(b []byte, numbers ...uint64) []byte {
-	for _, n := range numbers {
-		b = binary.AppendUvarint(b, n)
-	}
-	return b
-}
-
-func appendBytes(b, field []byte) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
-}
-
-// reader reads the fields of a value. Past its end it reads zeros.
-type reader []byte
-
-func (r *reader) nextNumber() uint64 {
-	n, size := binary.Uvarint(*r)
-	if size <= 0 {
-		*r = nil
-		return 0
-	}
-	*r = (*r)[size:]
-	return n
-}
-
-func (r *reader) nextBytes() []byte {
-	size := r.nextNumber()
-	size = min(size, uint64(len(*r)))
-	field := (*r)[:size:size]
-	*r = (*r)[size:]
-	return field
 }

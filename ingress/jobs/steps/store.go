@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -31,11 +32,11 @@ func Load(rows jobs.Rows) *Store {
 // Reload discards what the Store has in memory.
 func (s *Store) Reload() {
 	value, _ := s.rows.Get([]byte{kindState})
-	r := reader(value)
-	s.count = r.nextNumber()
-	s.highest = r.nextNumber()
-	s.consumerSeqFloor = r.nextNumber()
-	s.floorNeededUpTo = r.nextNumber()
+	r := codec.Reader{Rest: value}
+	s.count = r.Uvarint()
+	s.highest = r.Uvarint()
+	s.consumerSeqFloor = r.Uvarint()
+	s.floorNeededUpTo = r.Uvarint()
 }
 
 func (s *Store) saveState() {
@@ -45,7 +46,7 @@ func (s *Store) saveState() {
 	if s.count == 0 && s.consumerSeqFloor == 0 {
 		s.rows.Delete([]byte{kindState})
 	} else {
-		s.rows.Put([]byte{kindState}, appendNumbers(nil, s.count, s.highest, s.consumerSeqFloor, s.floorNeededUpTo))
+		s.rows.Put([]byte{kindState}, codec.AppendUvarints(nil, s.count, s.highest, s.consumerSeqFloor, s.floorNeededUpTo))
 	}
 }
 

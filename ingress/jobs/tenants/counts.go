@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // A count begins with the first job that is stored under a limit, and leaves out the earlier jobs, so setting a limit scans
@@ -24,7 +25,9 @@ func (s *Store) countOf(tenant jobs.Name) count {
 	c, cached := s.counts[tenant]
 	if !cached {
 		value, _ := s.rows.Get(s.rowKey(kindCount, tenant))
-		c.text = string(readNumbers(value, &c.jobs, &c.from))
+		r := codec.Reader{Rest: value}
+		r.Uvarints(&c.jobs, &c.from)
+		c.text = string(r.Rest)
 		addToCache(s.counts, tenant, c)
 	}
 	return c
@@ -38,7 +41,7 @@ func (s *Store) putCount(tenant jobs.Name, c count) {
 	}
 	s.mayCount = true
 	addToCache(s.counts, tenant, c)
-	s.rows.Put(s.rowKey(kindCount, tenant), append(appendNumbers(c.jobs, c.from), c.text...))
+	s.rows.Put(s.rowKey(kindCount, tenant), append(codec.AppendUvarints(make([]byte, 0, 64), c.jobs, c.from), c.text...))
 }
 
 // DefaultMaxJobs returns the limit on the stored jobs of a tenant that has none of its own, or 0.

@@ -1,11 +1,11 @@
 package tenants
 
 import (
-	"encoding/binary"
 	"encoding/json"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // The first byte of a key. A purge deletes only the counts.
@@ -53,7 +53,8 @@ func (s *Store) Reload() {
 		return
 	}
 	if key[0] == kindState {
-		readNumbers(value, &s.defaultMaxJobs, &s.configured)
+		r := codec.Reader{Rest: value}
+		r.Uvarints(&s.defaultMaxJobs, &s.configured)
 	}
 	_, _, s.mayCount = s.rows.Seek([]byte{kindCount}, []byte{kindCount + 1})
 }
@@ -63,20 +64,7 @@ func (s *Store) saveState() {
 		s.rows.Delete([]byte{kindState})
 		return
 	}
-	s.rows.Put([]byte{kindState}, appendNumbers(s.defaultMaxJobs, s.configured))
-}
-
-func appendNumbers(first, second uint64) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(make([]byte, 0, 64), first), second)
-}
-
-// readNumbers reads the uvarints at the start of a value, and returns the rest. A missing number is 0.
-func readNumbers(value []byte, numbers ...*uint64) (rest []byte) {
-	for _, number := range numbers {
-		n, size := binary.Uvarint(value)
-		*number, value = n, value[max(size, 0):]
-	}
-	return value
+	s.rows.Put([]byte{kindState}, codec.AppendUvarints(nil, s.defaultMaxJobs, s.configured))
 }
 
 // rowKey returns a key that is valid until the next call.

@@ -1,6 +1,10 @@
 package writeback
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
+)
 
 // Reader reads the rows of a Store that may change meanwhile.
 type Reader interface {
@@ -12,11 +16,9 @@ type Reader interface {
 // Peek returns the current value of one row without a Buffer, or nil if there is none. It reads the whole redo log.
 func Peek(store Reader, key []byte) (value []byte, err error) {
 	store.Each([]byte{kindRecord}, []byte{kindRecord + 1}, func(record []byte) {
-		for len(record) > 0 {
-			first, rest, hasFirst := cutBytes(record[1:])
-			second, rest, hasSecond := cutBytes(rest)
-			switch op := record[0]; {
-			case !hasFirst || !hasSecond:
+		for r := (codec.Reader{Rest: record}); len(r.Rest) > 0; {
+			switch op, first, second := readOp(&r); {
+			case r.Failed:
 				err = ErrCorrupt
 				return
 			case op == opPut && bytes.Equal(first, key):
@@ -25,7 +27,6 @@ func Peek(store Reader, key []byte) (value []byte, err error) {
 				op == opForgetRange && bytes.Compare(first, key) <= 0 && bytes.Compare(key, second) < 0:
 				value = nil
 			}
-			record = rest
 		}
 	})
 	if value == nil {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 // The first bytes of the redo log's keys.
@@ -50,16 +52,12 @@ type redoLog struct {
 func recordKey(n uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kindRecord}, n) }
 
 func appendOp(b []byte, op byte, first, second []byte) []byte {
-	b = append(binary.AppendUvarint(append(b, op), uint64(len(first))), first...)
-	return append(binary.AppendUvarint(b, uint64(len(second))), second...)
+	return codec.AppendField(codec.AppendField(append(b, op), first), second)
 }
 
-func cutBytes(b []byte) (field, rest []byte, ok bool) {
-	size, n := binary.Uvarint(b)
-	if n <= 0 || size > uint64(len(b)-n) {
-		return nil, nil, false
-	}
-	return b[n : n+int(size)], b[n+int(size):], true
+// readOp reverses appendOp.
+func readOp(r *codec.Reader) (op byte, first, second []byte) {
+	return byte(r.BigEndian(1)), r.Field(), r.Field()
 }
 
 func (l *redoLog) nextRecord() uint64 { return l.first + uint64(len(l.sizes)) }
@@ -196,13 +194,10 @@ func (c *contents) replayRecord(recordKey, record []byte) bool {
 		return false
 	}
 	c.countRecord(record)
-	for len(record) > 0 {
-		key, rest, hasKey := cutBytes(record[1:])
-		value, rest, hasValue := cutBytes(rest)
-		if !hasKey || !hasValue || !c.replayOp(record[0], key, value, n) {
+	for r := (codec.Reader{Rest: record}); len(r.Rest) > 0; {
+		if op, key, value := readOp(&r); r.Failed || !c.replayOp(op, key, value, n) {
 			return false
 		}
-		record = rest
 	}
 	return true
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -37,34 +38,17 @@ const (
 
 func (e *entry) appendTo(row []byte) []byte {
 	row = binary.BigEndian.AppendUint64(row, e.key)
-	for _, n := range [...]uint64{e.seq, uint64(e.time), uint64(len(e.identity))} {
-		row = binary.AppendUvarint(row, n)
-	}
-	return append(row, e.identity...)
+	return codec.AppendField(codec.AppendUvarints(row, e.seq, uint64(e.time)), e.identity)
 }
 
 func parseEntries(row []byte) (entries []entry, err error) {
-	corrupt := fmt.Errorf("%w: corrupt cursors of sources", record.ErrFormat)
-	for len(row) > 0 {
-		if len(row) < 8 {
-			return nil, corrupt
-		}
-		key := binary.BigEndian.Uint64(row)
-		row = row[8:]
-		var numbers [3]uint64
-		for i := range numbers {
-			n, size := binary.Uvarint(row)
-			if size <= 0 {
-				return nil, corrupt
-			}
-			numbers[i], row = n, row[size:]
-		}
-		size := numbers[2]
-		if size > uint64(len(row)) {
-			return nil, corrupt
-		}
-		entries = append(entries, entry{cursor{numbers[0], int64(numbers[1]), string(row[:size])}, key})
-		row = row[size:]
+	r := codec.Reader{Rest: row}
+	for len(r.Rest) > 0 {
+		key := r.BigEndian(8)
+		entries = append(entries, entry{cursor{r.Uvarint(), int64(r.Uvarint()), r.Text()}, key})
+	}
+	if r.Failed {
+		return nil, fmt.Errorf("%w: corrupt cursors of sources", record.ErrFormat)
 	}
 	return entries, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/node/backup/shipping"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
 const (
@@ -129,7 +130,7 @@ func (a *Archive) WriteSegment(ctx context.Context, s, parent *Segment) (id stri
 		return "", err
 	}
 	for _, group := range s.groups() {
-		contents = shipping.AppendField(contents, s.Tracks[group].Entries)
+		contents = codec.AppendField(contents, s.Tracks[group].Entries)
 	}
 	flags := "f"
 	if s.Obstacle() == nil {

@@ -27,6 +27,7 @@ import (
 	"github.com/holdfast-mq/holdfast/node/backup/shipping"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
+	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
@@ -218,7 +219,7 @@ func (w *world) ServeHTTP(out http.ResponseWriter, request *http.Request) {
 		reply, _ = page.Encode()
 	case "base":
 		reply, _ = shipping.AppendJSON(nil, shipping.BaseHead{Index: last, Term: 1})
-		reply = shipping.AppendField(reply, nil)
+		reply = codec.AppendField(reply, "")
 	}
 	if w.breakReply == nil || !w.breakReply(out, reply) {
 		_, _ = out.Write(reply)
