@@ -5,13 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-)
-
-// The kinds of the rows of Enqueues.
-const (
-	kindPeriods = iota + 112
-	kindEnqueue
 )
 
 // The outcomes of a coalesced enqueue are kept for at least one enqueuePeriod, and at most two.
@@ -32,12 +27,12 @@ type Enqueues struct {
 func (q *Queue) Enqueues() *Enqueues { return &q.enqueues }
 
 func (e *Enqueues) readPeriods() []byte {
-	list, _ := e.queue.rows.Get([]byte{kindPeriods})
+	list, _ := e.queue.rows.Get([]byte{rowkind.EnqueuePeriods})
 	return list
 }
 
 func (e *Enqueues) rowKey(period, id []byte) []byte {
-	e.key = append(append(append(e.key[:0], kindEnqueue), period...), id...)
+	e.key = append(append(append(e.key[:0], rowkind.Enqueue), period...), id...)
 	return e.key
 }
 
@@ -59,7 +54,7 @@ func (e *Enqueues) Put(id, outcomes []byte) {
 	current := uint32(e.queue.now() / enqueuePeriod)
 	if len(list) == 0 || binary.BigEndian.Uint32(list[len(list)-periodSize:]) < current { // the clock may have gone back
 		list = binary.BigEndian.AppendUint32(slices.Clone(list), current)
-		rows.Put([]byte{kindPeriods}, list)
+		rows.Put([]byte{rowkind.EnqueuePeriods}, list)
 		e.updateTimer()
 	}
 	rows.Put(e.rowKey(list[len(list)-periodSize:], id), outcomes)
@@ -99,13 +94,13 @@ func (o *expireEnqueuesOp) Plan(p *plan.Planner) uint64 {
 		return 0
 	}
 	if rows, list := q.rows, o.enqueues.readPeriods(); len(list) > 0 && firstExpiry(list) <= p.Now() {
-		end := binary.BigEndian.AppendUint32([]byte{kindEnqueue}, binary.BigEndian.Uint32(list)+1)
-		rows.DeleteRange([]byte{kindEnqueue}, end)
+		end := binary.BigEndian.AppendUint32([]byte{rowkind.Enqueue}, binary.BigEndian.Uint32(list)+1)
+		rows.DeleteRange([]byte{rowkind.Enqueue}, end)
 		list = list[periodSize:]
 		if len(list) > 0 {
-			rows.Put([]byte{kindPeriods}, list)
+			rows.Put([]byte{rowkind.EnqueuePeriods}, list)
 		} else {
-			rows.Delete([]byte{kindPeriods})
+			rows.Delete([]byte{rowkind.EnqueuePeriods})
 		}
 	}
 	return q.stream.DependsOn()

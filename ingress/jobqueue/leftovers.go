@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/schedule"
@@ -17,8 +18,6 @@ import (
 // producer or the command line, so it is a leftover only if a worker has once declared it, or its task has no handler.
 
 const (
-	// kindDeclared is the key of the queue's row with the sequences of the schedules that workers have declared.
-	kindDeclared = 65
 	// These bound the schedules that one request reads, and its warnings.
 	maxCheckedSchedules = 1000
 	maxLeftovers        = 20
@@ -39,10 +38,10 @@ func (j *jobConsumer) FindLeftovers(code *declare.Code) (warnings []string) {
 	return warnings[:min(len(warnings), maxLeftovers)]
 }
 
-// leftoverSchedules returns a warning for each leftover schedule of the consumer j, and updates the row kindDeclared.
+// leftoverSchedules returns a warning for each leftover schedule of the consumer j, and updates the row that lists them.
 func leftoverSchedules(q *Queue, j *jobConsumer, code *declare.Code) (warnings []string) {
 	rows := q.rows
-	key := []byte{kindDeclared}
+	key := []byte{rowkind.DeclaredSchedules}
 	queue := q.stream.Config()
 	before, _ := rows.Get(key)
 	before = bytes.Clone(before)

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/options"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/tenants"
@@ -79,9 +80,9 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	s.SetIndexer(q)
 	q.enqueues.queue, q.stats.queue = q, q
 	rows := s.JobRows(wholeQueue)
-	rows.Filter(jobs.UniqueKind)
-	rows.Filter(kindEnqueue)
-	rows.Filter(journal.HeadKind)
+	rows.Filter(rowkind.Unique)
+	rows.Filter(rowkind.Enqueue)
+	rows.Filter(rowkind.JournalHead)
 	q.rows = rows
 	q.unique.Rows = rows
 	q.tenants = tenants.Load(rows)

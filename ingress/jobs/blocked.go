@@ -1,6 +1,10 @@
 package jobs
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+)
 
 // blockedCensus counts the blocked jobs of each tenant, in memory. No row has those counts, so the first request for them
 // starts a scan of the key rows. From then on, the census follows the changes of the keys that the scan has passed.
@@ -45,7 +49,7 @@ func (s *Scheduler) CountBlocked() (complete bool) {
 	}
 	c := &s.keys.census
 	if c.byTenant == nil {
-		*c = blockedCensus{byTenant: map[Name]int64{}, unread: []byte{kindKey}}
+		*c = blockedCensus{byTenant: map[Name]int64{}, unread: []byte{rowkind.Key}}
 	}
 	for n := 0; n < MaxStep && c.unread != nil; n++ {
 		s.index.countNextKey()
@@ -60,7 +64,7 @@ func (ix *jobIndex) countNextKey() {
 		c.unread = nil
 		return
 	}
-	rowKey, _, ok := ix.rows.seek(c.unread, []byte{kindKey + 1})
+	rowKey, _, ok := ix.rows.seek(c.unread, []byte{rowkind.Key + 1})
 	if !ok || len(rowKey) != 1+len(Name{}) {
 		c.unread = nil
 		return

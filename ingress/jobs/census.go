@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/btree"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // A Census computes the figures that depend on all lanes of a Scheduler, and verifies the counts (verify.go). It uses a
@@ -83,7 +85,7 @@ func (ls *laneSet) restartCensusTurns() {
 		ls.census.packed = map[Name]int64{}
 	}
 	if ls.entries > 0 {
-		ls.census.unread = []byte{kindLane}
+		ls.census.unread = []byte{rowkind.Lane}
 	}
 }
 
@@ -143,7 +145,7 @@ func (ls *laneSet) stepCensus() {
 		c.recordLane(l)
 	}
 	for n := 0; n < MaxStep && c.unread != nil; n++ {
-		key, value, ok := ls.rows.seek(c.unread, []byte{kindLane + 1})
+		key, value, ok := ls.rows.seek(c.unread, []byte{rowkind.Lane + 1})
 		if !ok || len(key) != 1+len(Name{})+1 {
 			c.unread = nil
 			return

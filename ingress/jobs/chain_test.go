@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testseed"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 func (q *queue) countChainRows() (rows int) {
 	q.Flush()
 	for key := range q.rows.values {
-		if key[0] == kindChain {
+		if key[0] == rowkind.Chain {
 			rows++
 		}
 	}

@@ -4,19 +4,18 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
-
-// kindDebounce is the first byte of the key of a debounce row. These rows belong to the queue, where other packages use the
-// lower kinds.
-const kindDebounce = 64
 
 // Debounces enforces the maximum delay of a job that is replaced repeatedly. Each replacement restarts the delay, so a row
 // per job records when its series of replacements began. The first job of a series has no row. The methods read and write
 // nothing for a job without Job.Latest.
 type Debounces struct{ Rows Rows }
 
-func debounceKey(seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kindDebounce}, seq) }
+func debounceKey(seq uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{rowkind.Debounce}, seq)
+}
 
 // Began returns the time of the first publish in a job's series.
 func (d Debounces) Began(job *Job) int64 {
@@ -53,7 +52,7 @@ func (d Debounces) Remove(job *Job) {
 
 // Purge forgets all jobs.
 func (d Debounces) Purge() {
-	from, to := []byte{kindDebounce}, []byte{kindDebounce + 1}
+	from, to := []byte{rowkind.Debounce}, []byte{rowkind.Debounce + 1}
 	if _, _, ok := d.Rows.Seek(from, to); ok {
 		d.Rows.DeleteRange(from, to)
 	}

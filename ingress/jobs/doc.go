@@ -106,5 +106,6 @@
 //	defaultid   the IDs of jobs that were enqueued without one
 //	options     the attempts, backoff, timeout and priority that workers declare for their tasks
 //	tenants     the settings and counts of single tenants
+//	rowkind     the first bytes of the keys of all rows
 //	writeback   the buffer and redo log of a busy index
 package jobs

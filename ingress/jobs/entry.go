@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
@@ -167,7 +168,7 @@ func (d *decoder) entry() (e entry) {
 // jobRow returns the entry of a job that is resumed, parked or dead. Other jobs have no job row. During a Rebuild, it
 // returns the kept entry of a job that is not indexed.
 func (rs *rowStore) jobRow(seq uint64) (entry, bool) {
-	value, ok := rs.get(rs.numberKey(kindJob, seq))
+	value, ok := rs.get(rs.numberKey(rowkind.Job, seq))
 	if !ok || rs.collecting() {
 		return rs.keptEntry(seq)
 	}
@@ -177,7 +178,7 @@ func (rs *rowStore) jobRow(seq uint64) (entry, bool) {
 }
 
 func (rs *rowStore) putJobRow(e *entry) {
-	rs.put(rs.numberKey(kindJob, e.seq), e.appendTo(rs.valueBuf[:0]))
+	rs.put(rs.numberKey(rowkind.Job, e.seq), e.appendTo(rs.valueBuf[:0]))
 }
 
-func (rs *rowStore) deleteJobRow(seq uint64) { rs.delete(rs.numberKey(kindJob, seq)) }
+func (rs *rowStore) deleteJobRow(seq uint64) { rs.delete(rs.numberKey(rowkind.Job, seq)) }

@@ -3,6 +3,7 @@ package jobs
 import (
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -63,7 +64,7 @@ func (kt *keyTable) findBlocked() (seqs []uint64, ok bool) {
 	if kt.blocked > maxFind {
 		return nil, false
 	}
-	for _, kind := range [...]byte{kindChain, kindJob, kindKey} {
+	for _, kind := range [...]byte{rowkind.Chain, rowkind.Job, rowkind.Key} {
 		from, rows := []byte{kind}, kt.rows.newSeeker(kind)
 		for budget := maxFind; uint64(len(seqs)) < kt.blocked && budget > 0; budget-- {
 			key, block, found := rows.seek(from)
@@ -71,13 +72,13 @@ func (kt *keyTable) findBlocked() (seqs []uint64, ok bool) {
 				break
 			}
 			from = keyAfter(from, key)
-			if kind == kindKey {
+			if kind == rowkind.Key {
 				row, _ := kt.keyRow(Name(from[1:]))
 				block = slices.Concat(row.head, row.tail)
 			}
 			cursor := blockCursor{block: block}
 			for kt.nextInBlock(&cursor, &entry{}) {
-				if kind != kindJob || cursor.parked {
+				if kind != rowkind.Job || cursor.parked {
 					seqs = append(seqs, cursor.seq)
 				}
 			}
@@ -93,7 +94,7 @@ func (ls *laneSet) findEntries(first, last int64, atMost uint64) (seqs []uint64,
 	if atMost > maxFind {
 		return nil, false
 	}
-	from, rows := []byte{kindEntry}, ls.rows.newSeeker(kindEntry)
+	from, rows := []byte{rowkind.Entry}, ls.rows.newSeeker(rowkind.Entry)
 	for range maxFind {
 		if uint64(len(seqs)) >= atMost {
 			return seqs, true

@@ -1,6 +1,9 @@
 package jobs
 
-import "github.com/holdfast-mq/holdfast/storage/codec"
+import (
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+	"github.com/holdfast-mq/holdfast/storage/codec"
+)
 
 // A Handover is the progress of a search for the jobs whose subjects a consumer no longer selects. The owner runs the
 // search, and calls Scheduler.Transfer for each job.
@@ -29,7 +32,7 @@ func (h *Handover) SetRemaining(first, last uint64) {
 }
 
 func (h *Handover) load() {
-	if value, ok := h.rows.get([]byte{kindHandover}); ok {
+	if value, ok := h.rows.get([]byte{rowkind.Handover}); ok {
 		d := decoder{Rest: value}
 		h.next, h.last = d.Uvarint(), d.Uvarint()
 		h.stored = true
@@ -39,9 +42,9 @@ func (h *Handover) load() {
 
 func (h *Handover) flush() {
 	if h.Active() {
-		h.rows.put([]byte{kindHandover}, codec.AppendUvarints(nil, h.next, h.last))
+		h.rows.put([]byte{rowkind.Handover}, codec.AppendUvarints(nil, h.next, h.last))
 	} else if h.stored {
-		h.rows.delete([]byte{kindHandover})
+		h.rows.delete([]byte{rowkind.Handover})
 	}
 	h.stored = h.Active()
 }

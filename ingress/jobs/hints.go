@@ -3,6 +3,8 @@ package jobs
 import (
 	"math"
 	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // minHintedRows is how many adjacent rows must have been deleted for Store.Emptied to be called. One range is then cheaper
@@ -30,8 +32,8 @@ func (lt *leaseTable) hintEnded() {
 			n++
 		}
 		if n >= minHintedRows {
-			from := append(lt.rows.endBuf[:0], lt.rows.numberKey(kindLease, left[0])...)
-			lt.rows.store.Emptied(from, lt.rows.numberKey(kindLease, left[n-1]+1))
+			from := append(lt.rows.endBuf[:0], lt.rows.numberKey(rowkind.Lease, left[0])...)
+			lt.rows.store.Emptied(from, lt.rows.numberKey(rowkind.Lease, left[n-1]+1))
 		}
 		left = left[n:]
 	}

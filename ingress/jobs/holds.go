@@ -5,13 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
-
-// kindHold is the first byte of the key of a tenant's hold row, and the whole key of the consumer's hold row.
-// A purge and a Rebuild leave them.
-const kindHold = 25
 
 const (
 	// MaxHeldTenants bounds the memory of holds, and the rows that Load reads. A further hold replaces the first to end.
@@ -62,8 +59,8 @@ func (ht *holdTable) tenantUntil(tenant Name) int64 {
 
 // load reads all rows. One that cannot be decoded counts as lifted, so that the sweep deletes it.
 func (ht *holdTable) load() {
-	for from := []byte{kindHold}; ; {
-		key, value, ok := ht.rows.seek(from, []byte{kindHold + 1})
+	for from := []byte{rowkind.Hold}; ; {
+		key, value, ok := ht.rows.seek(from, []byte{rowkind.Hold + 1})
 		if !ok {
 			return
 		}
@@ -93,7 +90,7 @@ func (ht *holdTable) add(h *tenantHold) {
 func (ht *holdTable) remove(h *tenantHold) {
 	delete(ht.byTenant, h.tenant)
 	ht.byEnd.remove(h.heapIndex)
-	ht.rows.delete(ht.rows.nameKey(kindHold, h.tenant))
+	ht.rows.delete(ht.rows.nameKey(rowkind.Hold, h.tenant))
 	ht.rows.dirty = true
 }
 
@@ -126,7 +123,7 @@ func (ls *laneSet) sweepHolds() {
 			continue
 		}
 		ht.until, ht.generation = 0, 0
-		ls.rows.delete([]byte{kindHold})
+		ls.rows.delete([]byte{rowkind.Hold})
 		ls.rows.dirty = true
 	}
 }
@@ -143,7 +140,7 @@ func (s *Scheduler) HoldConsumer(length time.Duration, now int64) {
 	s.index.advanceClock(now)
 	if until := s.holds.endAfter(length); until > max(s.holds.until, s.policy.clock) {
 		s.holds.until = until
-		s.holds.putRow([]byte{kindHold}, until, "")
+		s.holds.putRow([]byte{rowkind.Hold}, until, "")
 	}
 }
 
@@ -169,7 +166,7 @@ func (s *Scheduler) HoldTenant(tenant Name, label string, length time.Duration, 
 		s.lanes.endHold(ht.byEnd.first())
 	}
 	ht.add(h)
-	ht.putRow(s.rows.nameKey(kindHold, tenant), h.until, h.label)
+	ht.putRow(s.rows.nameKey(rowkind.Hold, tenant), h.until, h.label)
 	if s.lanes.census.packed == nil {
 		s.lanes.restartCensusTurns()
 	}
@@ -196,7 +193,7 @@ func (s *Scheduler) LiftHolds() {
 	}
 	ht.until = 0
 	ht.generation++
-	ht.putRow([]byte{kindHold}, 0, "")
+	ht.putRow([]byte{rowkind.Hold}, 0, "")
 }
 
 // HeldUntil returns when neither a tenant nor the whole consumer is held any more. That time may have passed. It is

@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // holdTenants gives the tenants from 1 to count a job and a hold.
@@ -86,7 +88,7 @@ func TestACorruptHoldIsLifted(t *testing.T) {
 	q := newQueue(t, Config{})
 	q.holdTenants(1)
 	q.Flush()
-	q.rows.Put(q.Scheduler.rows.nameKey(kindHold, name(1)), nil)
+	q.rows.Put(q.Scheduler.rows.nameKey(rowkind.Hold, name(1)), nil)
 	q.reload()
 	q.wait(0)
 	q.runAll(1)

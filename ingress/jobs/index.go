@@ -1,6 +1,9 @@
 package jobs
 
-import "github.com/holdfast-mq/holdfast/ingress/jsapi"
+import (
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
 
 // jobIndex moves jobs between the places where they can wait: a lane, the chain of a key, parked, and the dead list. It
 // keeps the parts that store these places consistent with each other.
@@ -104,7 +107,7 @@ func (ix *jobIndex) discardEntry(e *entry) {
 // Purge forgets all jobs, with a constant number of row operations. next is the sequence of the stream's next message.
 // Leases continue and keep their keys. The owner purges the unique names.
 func (s *Scheduler) Purge(next uint64) {
-	s.rows.deleteRange([]byte{kindJob}, []byte{kindDead + 1})
+	s.rows.deleteRange([]byte{rowkind.Job}, []byte{rowkind.Dead + 1})
 	s.leases.purgedBelow = next
 	if s.rows.rebuilding() {
 		s.rows.deleteKeptRows()

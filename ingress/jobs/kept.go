@@ -1,5 +1,7 @@
 package jobs
 
+import "github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+
 // rebuildPhase is the progress of a Rebuild. It decides whether a job is read from the index or from its kept row.
 type rebuildPhase uint8
 
@@ -18,7 +20,7 @@ func (rs *rowStore) keptRow(seq uint64) (value []byte, ok bool) {
 	if !rs.rebuilding() {
 		return nil, false
 	}
-	return rs.get(rs.numberKey(kindKept, seq))
+	return rs.get(rs.numberKey(rowkind.RebuildKept, seq))
 }
 
 // divertsToKept reports whether a job that would enter the index goes to its kept row instead.
@@ -33,7 +35,7 @@ func (ix *jobIndex) putKept(e entry, death DeadJob) {
 	if e.dead {
 		value = death.appendTo(value)
 	}
-	ix.rows.putThrough(ix.rows.numberKey(kindKept, e.seq), value)
+	ix.rows.putThrough(ix.rows.numberKey(rowkind.RebuildKept, e.seq), value)
 	ix.rows.dirty = true
 }
 
@@ -41,10 +43,10 @@ func (ix *jobIndex) putKept(e entry, death DeadJob) {
 // writes an empty row, so that Collect does not copy the job from the old index again.
 func (rs *rowStore) forgetKept(seq uint64) {
 	if rs.collecting() {
-		rs.putThrough(rs.numberKey(kindKept, seq), nil)
+		rs.putThrough(rs.numberKey(rowkind.RebuildKept, seq), nil)
 		rs.dirty = true
 	} else if _, ok := rs.keptRow(seq); ok {
-		rs.delete(rs.numberKey(kindKept, seq))
+		rs.delete(rs.numberKey(rowkind.RebuildKept, seq))
 		rs.dirty = true
 	}
 }
@@ -53,7 +55,7 @@ func (rs *rowStore) forgetKept(seq uint64) {
 func (rs *rowStore) keptEntry(seq uint64) (e entry, ok bool) {
 	value, ok := rs.keptRow(seq)
 	if !ok && rs.collecting() {
-		value, _ = rs.get(rs.numberKey(kindJob, seq))
+		value, _ = rs.get(rs.numberKey(rowkind.Job, seq))
 	}
 	d := decoder{Rest: value}
 	e = d.entry()
@@ -79,4 +81,6 @@ func (ix *jobIndex) findKept(job *Job) (entry, bool) {
 	return p.entry, ok
 }
 
-func (rs *rowStore) deleteKeptRows() { rs.deleteRange([]byte{kindKept}, []byte{kindKept + 1}) }
+func (rs *rowStore) deleteKeptRows() {
+	rs.deleteRange([]byte{rowkind.RebuildKept}, []byte{rowkind.RebuildKept + 1})
+}

@@ -1,6 +1,9 @@
 package jobs
 
-import "github.com/holdfast-mq/holdfast/storage/codec"
+import (
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+	"github.com/holdfast-mq/holdfast/storage/codec"
+)
 
 // keyTable stores the key rows and their chains (chain.go): which job is first for each key, and which jobs wait behind it.
 // It never changes a lane; jobIndex moves jobs between lanes and chains.
@@ -27,7 +30,7 @@ type keyRow struct {
 // keyRow returns the row of a key, and whether any job owns the key. A purge deletes the row even while a lease holds the
 // key, so the lease then stands in for the row.
 func (kt *keyTable) keyRow(key Name) (keyRow, bool) {
-	value, ok := kt.rows.get(kt.rows.nameKey(kindKey, key))
+	value, ok := kt.rows.get(kt.rows.nameKey(rowkind.Key, key))
 	if !ok {
 		if l := kt.leases.byKey[key]; l != nil {
 			return keyRow{ownerSeq: l.seq}, true
@@ -55,7 +58,7 @@ func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
 		value = row.appendInline(value)
 		value = row.appendPriorities(value)
 	}
-	kt.rows.put(kt.rows.nameKey(kindKey, key), value)
+	kt.rows.put(kt.rows.nameKey(rowkind.Key, key), value)
 }
 
 // appendToChain adds a job to the chain of its key, and reports whether the key's owner may now inherit a higher priority.

@@ -1,5 +1,7 @@
 package jobs
 
+import "github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+
 // acquireKey makes a job the owner of its key, and reports whether the job may enter its lane. If another job owns the key,
 // it adds the job to the key's chain instead. A job without a key may always enter.
 func (ix *jobIndex) acquireKey(e *entry) bool {
@@ -56,7 +58,7 @@ func (ix *jobIndex) releaseKey(e *entry) {
 	}
 	row, _ := ix.keys.keyRow(e.key)
 	if row.length == 0 {
-		ix.rows.delete(ix.rows.nameKey(kindKey, e.key))
+		ix.rows.delete(ix.rows.nameKey(rowkind.Key, e.key))
 		ix.policy.owner.KeyReleased(e.key)
 		return
 	}

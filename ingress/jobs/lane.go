@@ -1,5 +1,7 @@
 package jobs
 
+import "github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+
 // laneID identifies a lane within a consumer.
 type laneID struct {
 	tenant   Name
@@ -63,7 +65,7 @@ const lanePrefixLen = 1 + len(Name{}) + 2
 func newLane(id laneID) *lane {
 	l := &lane{id: id}
 	for i, list := range [...]*list{&l.newJobs, &l.resumed, &l.packed.list} {
-		prefix := append(l.prefixes[i][:0], kindEntry)
+		prefix := append(l.prefixes[i][:0], rowkind.Entry)
 		prefix = append(prefix, id.tenant[:]...)
 		prefix = append(prefix, id.class(), byte(i))
 		list.prefix = prefix

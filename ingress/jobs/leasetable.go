@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
@@ -58,7 +59,7 @@ func (lt *leaseTable) add(l *lease) {
 
 // remove deletes a lease from memory, and deletes its row.
 func (lt *leaseTable) remove(l *lease) {
-	lt.rows.delete(lt.rows.numberKey(kindLease, l.consumerSeq))
+	lt.rows.delete(lt.rows.numberKey(rowkind.Lease, l.consumerSeq))
 	lt.rows.dirty = true
 	lt.ended = append(lt.ended, l.consumerSeq)
 	delete(lt.bySeq, l.seq)
@@ -96,7 +97,7 @@ func (lt *leaseTable) putRow(l *lease) {
 			value = append(value, l.holder.name...)
 		}
 	}
-	lt.rows.put(lt.rows.numberKey(kindLease, l.consumerSeq), value)
+	lt.rows.put(lt.rows.numberKey(rowkind.Lease, l.consumerSeq), value)
 	lt.rows.dirty = true
 }
 

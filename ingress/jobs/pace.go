@@ -3,12 +3,10 @@ package jobs
 import (
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
-
-// kindPace is the first byte of the key of a pace row. A purge leaves these rows, as it leaves the consumer's rate.
-const kindPace = 24
 
 // minSweepPause is the shortest time between two sweeps of the pace rows.
 const minSweepPause = int64(10 * time.Second)
@@ -28,7 +26,7 @@ type sweep struct {
 
 // paceOf returns the zero pace if the tenant has none.
 func (rl *rateLimiter) paceOf(tenant Name) pace {
-	value, ok := rl.rows.get(rl.rows.nameKey(kindPace, tenant))
+	value, ok := rl.rows.get(rl.rows.nameKey(rowkind.Pace, tenant))
 	if !ok {
 		return pace{}
 	}
@@ -43,7 +41,8 @@ func (rl *rateLimiter) decodePace(value []byte) pace {
 }
 
 func (rl *rateLimiter) putPace(tenant Name, p pace) {
-	rl.rows.put(rl.rows.nameKey(kindPace, tenant), codec.AppendUvarints(rl.rows.valueBuf[:0], uint64(p.next), uint64(p.interval)))
+	value := codec.AppendUvarints(rl.rows.valueBuf[:0], uint64(p.next), uint64(p.interval))
+	rl.rows.put(rl.rows.nameKey(rowkind.Pace, tenant), value)
 	rl.rows.dirty = true
 	rl.sweep.at = min(rl.sweep.at, rl.nextSweep())
 }
@@ -107,7 +106,7 @@ func (rl *rateLimiter) restartSweep() {
 
 // loadSweep makes a pass due at once if any pace row is stored.
 func (rl *rateLimiter) loadSweep() {
-	if _, _, ok := rl.rows.seek([]byte{kindPace}, []byte{kindPace + 1}); ok {
+	if _, _, ok := rl.rows.seek([]byte{rowkind.Pace}, []byte{rowkind.Pace + 1}); ok {
 		rl.sweep.at = longAgo
 	}
 }
@@ -131,9 +130,9 @@ func (ls *laneSet) sweepPaces() {
 // nextInSweep returns the next pace row of the pass. After the last row, it schedules the next pass and returns false.
 func (rl *rateLimiter) nextInSweep() (tenant Name, p pace, ok bool) {
 	if rl.sweep.from == nil {
-		rl.sweep.from = []byte{kindPace}
+		rl.sweep.from = []byte{rowkind.Pace}
 	}
-	key, value, ok := rl.rows.seek(rl.sweep.from, []byte{kindPace + 1})
+	key, value, ok := rl.rows.seek(rl.sweep.from, []byte{rowkind.Pace + 1})
 	if !ok || len(key) != 1+len(Name{}) {
 		rl.sweep = sweep{at: Never}
 		rl.loadSweep()
@@ -156,7 +155,7 @@ func (rl *rateLimiter) revisePace(name Name, p pace, busy *busyTenant) (changed 
 	switch interval := r.interval; {
 	case interval == 0 || idle:
 		delete(rl.tenantCounters, name)
-		rl.rows.delete(rl.rows.nameKey(kindPace, name))
+		rl.rows.delete(rl.rows.nameKey(rowkind.Pace, name))
 		rl.rows.dirty = true
 	case interval != p.interval:
 		rl.putPace(name, pace{max(p.next-p.interval, 0) + interval, interval})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testseed"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -16,7 +17,7 @@ func (q *queue) countPacks() (packs, single int) {
 	q.Flush()
 	for key := range q.rows.values {
 		switch {
-		case key[0] != kindEntry:
+		case key[0] != rowkind.Entry:
 		case isPack([]byte(key)):
 			packs++
 		default:

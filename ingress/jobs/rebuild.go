@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/codec"
@@ -66,8 +67,8 @@ func (r *Rebuild) Begin(notBefore, now int64) {
 		r.awaitLostLease()
 		ix.leases.deliveredConsumer += lostDeliveries
 	}
-	ix.rows.deleteRange([]byte{kindEntry}, []byte{kindTurn + 1})
-	ix.rows.deleteRange([]byte{kindBucket}, []byte{kindBucket + 1})
+	ix.rows.deleteRange([]byte{rowkind.Entry}, []byte{rowkind.Turn + 1})
+	ix.rows.deleteRange([]byte{rowkind.Bucket}, []byte{rowkind.Bucket + 1})
 	ix.clearCounts()
 	for _, l := range ix.leases.bySeq {
 		ix.redelivered += valueIf(!l.gone && l.deliveries > 1, 1)
@@ -75,7 +76,7 @@ func (r *Rebuild) Begin(notBefore, now int64) {
 	ix.rows.err = nil
 	ix.backlog.next = 1
 	r.review.next = 0
-	ix.rows.phase, r.cursor = rebuildCollecting, []byte{kindLease}
+	ix.rows.phase, r.cursor = rebuildCollecting, []byte{rowkind.Lease}
 	r.lostRows, r.lostRedoLog = false, false
 	r.putRow()
 }
@@ -87,12 +88,12 @@ func (r *Rebuild) awaitLostLease() {
 }
 
 func (r *Rebuild) putRow() {
-	r.index.rows.put([]byte{kindRebuild}, append(codec.AppendUvarints(nil, uint64(r.notBefore)), r.cursor...))
+	r.index.rows.put([]byte{rowkind.Rebuild}, append(codec.AppendUvarints(nil, uint64(r.notBefore)), r.cursor...))
 	r.index.rows.dirty = true
 }
 
 func (r *Rebuild) load() {
-	if value, ok := r.index.rows.get([]byte{kindRebuild}); ok {
+	if value, ok := r.index.rows.get([]byte{rowkind.Rebuild}); ok {
 		d := decoder{Rest: value}
 		r.notBefore = d.time()
 		r.index.rows.phase = rebuildRestoring
@@ -108,7 +109,7 @@ func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
 	ix := r.index
 	ix.advanceClock(now)
 	defer r.putRow()
-	kinds := []byte{kindLease, kindJob, kindKey, kindChain, kindPace}
+	kinds := []byte{rowkind.Lease, rowkind.Job, rowkind.Key, rowkind.Chain, rowkind.Pace}
 	rows := ix.rows.newSeeker(r.cursor[0])
 	for read := 0; read < collectStep && r.notBefore <= ix.policy.clock && (read == 0 || !full()); {
 		key, value, found := rows.seek(r.cursor)
@@ -125,7 +126,7 @@ func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
 			r.cursor = []byte{kinds[following]}
 			rows = ix.rows.newSeeker(kinds[following])
 		default:
-			ix.rows.deleteRange([]byte{kindJob}, []byte{kindDead + 1})
+			ix.rows.deleteRange([]byte{rowkind.Job}, []byte{rowkind.Dead + 1})
 			ix.rows.phase, r.cursor = rebuildRestoring, nil
 			ix.backlog.overlap = max(ix.backlog.overlap, last)
 			return
@@ -137,15 +138,15 @@ func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
 func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
 	ix, d := r.index, decoder{Rest: value}
 	switch key[0] {
-	case kindLease:
+	case rowkind.Lease:
 		r.repairLease(key, value)
-	case kindPace:
+	case rowkind.Pace:
 		d.time() // pace.next
 		d.time() // pace.interval
 		if !d.Complete() {
 			ix.rows.delete(key)
 		}
-	case kindKey:
+	case rowkind.Key:
 		row := d.keyRow()
 		return r.collectBlock(slices.Concat(row.head, row.tail))
 	default: // a job row is a block of one job
@@ -162,7 +163,7 @@ func (r *Rebuild) repairLease(key, value []byte) {
 	d.time()    // the duration
 	seq := d.entry().seq
 	switch l := ix.leases.bySeq[seq]; {
-	case l == nil || !bytes.Equal(key, ix.rows.numberKey(kindLease, l.consumerSeq)):
+	case l == nil || !bytes.Equal(key, ix.rows.numberKey(rowkind.Lease, l.consumerSeq)):
 		ix.rows.delete(key)
 		r.awaitLostLease()
 	case ix.readJob(l.seq).Seq == 0:
@@ -220,7 +221,7 @@ func (kt *keyTable) restoreKeyRow(l *lease) {
 // finish ends the Rebuild once the backlog is indexed. Any remaining kept rows belong to jobs that are no longer stored.
 func (r *Rebuild) finish() {
 	r.index.rows.deleteKeptRows()
-	r.index.rows.delete([]byte{kindRebuild})
+	r.index.rows.delete([]byte{rowkind.Rebuild})
 	r.index.rows.phase = notRebuilding
 	r.notBefore = 0
 	r.review.start() // Begin may have interrupted a review

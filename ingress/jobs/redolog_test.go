@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
 )
 
@@ -82,7 +83,7 @@ func TestLeasesAndAttemptsInTheRedoLogSurviveAFailover(t *testing.T) {
 	q.Nak(seq, first.ConsumerSeq, 0, q.now)
 	second := q.fetch()
 	q.Flush()
-	if _, stored := q.rows.values[string(q.Scheduler.rows.numberKey(kindLease, second.ConsumerSeq))]; stored {
+	if _, stored := q.rows.values[string(q.Scheduler.rows.numberKey(rowkind.Lease, second.ConsumerSeq))]; stored {
 		t.Fatal("the lease has a row of its own")
 	}
 	q.failOver()

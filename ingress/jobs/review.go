@@ -3,6 +3,7 @@ package jobs
 import (
 	"encoding/binary"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -32,10 +33,10 @@ func (s *Scheduler) Reviewing() bool { return s.review.next != 0 }
 // would wait longer than RetryMax.
 func (s *Scheduler) Review(now int64) {
 	s.index.advanceClock(now)
-	rows := s.rows.newSeeker(kindJob)
+	rows := s.rows.newSeeker(rowkind.Job)
 	for n := 0; n < MaxStep && s.review.next != 0; n++ {
 		s.rows.dirty = true
-		key, value, ok := rows.seek(s.rows.numberKey(kindJob, s.review.next))
+		key, value, ok := rows.seek(s.rows.numberKey(rowkind.Job, s.review.next))
 		if !ok && key != nil { // the seeker has passed many deleted rows, so the next call continues there
 			s.review.next = lastNumber(key)
 			return
@@ -62,7 +63,7 @@ func (s *Scheduler) Review(now int64) {
 }
 
 func (r *review) load() {
-	if value, ok := r.rows.get([]byte{kindReview}); ok {
+	if value, ok := r.rows.get([]byte{rowkind.Review}); ok {
 		d := decoder{Rest: value}
 		r.next = d.Uvarint()
 		r.stored = r.next
@@ -75,9 +76,9 @@ func (r *review) flush() {
 	case r.stored:
 		return
 	case 0:
-		r.rows.delete([]byte{kindReview})
+		r.rows.delete([]byte{rowkind.Review})
 	default:
-		r.rows.put([]byte{kindReview}, binary.AppendUvarint(nil, r.next))
+		r.rows.put([]byte{rowkind.Review}, binary.AppendUvarint(nil, r.next))
 	}
 	r.stored = r.next
 }

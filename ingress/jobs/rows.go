@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
 )
 
@@ -31,26 +32,6 @@ type Store interface {
 
 // ErrCorrupt reports a row that is missing or cannot be decoded.
 var ErrCorrupt = errors.New("job index is corrupt")
-
-// The first byte of a key. A purge deletes kindJob to kindDead as one range. The redo log uses 0xf0 and 0xf1.
-const (
-	kindState = iota + 1
-	kindLease
-	kindJob
-	kindEntry
-	kindLane
-	kindTurn
-	kindKey
-	kindChain
-	kindBucket
-	kindDead
-	kindUnique
-	kindReview
-	kindSchedule
-	kindRebuild
-	kindKept
-	kindHandover
-)
 
 // rowStore reads and writes the rows of one consumer, and records the first corrupt row. Its methods for sorted lists,
 // packs and the kept rows of a Rebuild are in list.go, pack.go and kept.go.
@@ -92,11 +73,11 @@ func (rs *rowStore) nameKey(kind byte, name Name) []byte {
 }
 
 func (rs *rowStore) laneKey(id laneID) []byte {
-	return append(rs.nameKey(kindLane, id.tenant), id.class())
+	return append(rs.nameKey(rowkind.Lane, id.tenant), id.class())
 }
 
 func (rs *rowStore) chainKey(key Name, seq uint64) []byte {
-	return binary.BigEndian.AppendUint64(rs.nameKey(kindChain, key), seq)
+	return binary.BigEndian.AppendUint64(rs.nameKey(rowkind.Chain, key), seq)
 }
 
 // keyAfter returns the lowest key above key. It reuses the memory of buf.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
 )
 
@@ -265,7 +266,7 @@ func (q *queue) wantDrained() {
 	for q.Flush(); q.Scheduler.rows.buffer.Deadline() != Never; q.Flush() {
 		q.wait(time.Second)
 	}
-	if _, ok := q.rows.values[string([]byte{kindState})]; !ok || len(q.rows.values) != 1 || len(q.names.values) != 0 {
+	if _, ok := q.rows.values[string([]byte{rowkind.Scheduler})]; !ok || len(q.rows.values) != 1 || len(q.names.values) != 0 {
 		q.t.Fatalf("a drained queue has the rows %x and %x", slices.Sorted(maps.Keys(q.rows.values)), q.names.values)
 	}
 	if n := len(q.lanes.byID) + len(q.lanes.tenants) + len(q.leases.bySeq) + len(q.leases.byKey) + q.lanes.sleeping.Len() + len(q.roster.holders) + q.roster.processes.onTrial; n != 0 {

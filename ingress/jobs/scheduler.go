@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
@@ -133,13 +134,13 @@ func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 	}
 	s.rates = rateLimiter{policy: &s.policy, rows: &s.rows, tenantCounters: map[Name]*rateCounter{}, sweep: sweep{at: Never}}
 	s.holds = holdTable{policy: &s.policy, rows: &s.rows}
-	s.delays = delayCounts{policy: &s.policy, rows: &s.rows, buckets: list{prefix: []byte{kindBucket}}}
+	s.delays = delayCounts{policy: &s.policy, rows: &s.rows, buckets: list{prefix: []byte{rowkind.Bucket}}}
 	s.lanes = laneSet{
 		policy: &s.policy, rows: &s.rows, rates: &s.rates, holds: &s.holds, delays: &s.delays,
 		byID: map[laneID]*lane{}, tenants: map[Name]*busyTenant{}, usedTurns: map[laneID]int{},
 	}
 	for class := range s.lanes.turns {
-		s.lanes.turns[class].prefix = []byte{kindTurn, byte(class)}
+		s.lanes.turns[class].prefix = []byte{rowkind.Turn, byte(class)}
 	}
 	s.lanes.resetCensus()
 	s.leases = leaseTable{
@@ -149,7 +150,7 @@ func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 	s.keys = keyTable{policy: &s.policy, rows: &s.rows, backlog: &s.backlog, leases: &s.leases}
 	s.index = jobIndex{
 		policy: &s.policy, rows: &s.rows, backlog: &s.backlog, rates: &s.rates, delays: &s.delays, lanes: &s.lanes,
-		leases: &s.leases, keys: &s.keys, unique: env.Unique, readJob: env.Job, dead: list{prefix: []byte{kindDead}},
+		leases: &s.leases, keys: &s.keys, unique: env.Unique, readJob: env.Job, dead: list{prefix: []byte{rowkind.Dead}},
 	}
 	s.review = review{policy: &s.policy, rows: &s.rows}
 	s.census = Census{index: &s.index}
@@ -176,7 +177,7 @@ func Load(env Env, cfg Config) (*Scheduler, error) {
 		buffer = writeback.New(env.Rows, env.Pool)
 	}
 	s := newScheduler(env, cfg, buffer)
-	value, _ := buffer.Get([]byte{kindState})
+	value, _ := buffer.Get([]byte{rowkind.Scheduler})
 	d := decoder{Rest: value}
 	leases, floor := s.decodeState(&d)
 	if !d.Complete() {
@@ -216,7 +217,7 @@ func (s *Scheduler) loadLeases(count, floor uint64) {
 		floor = 0
 	}
 	for uint64(len(s.leases.bySeq)) < count || s.rows.err != nil {
-		key, value, ok := s.rows.seek(s.rows.numberKey(kindLease, floor+1), []byte{kindLease + 1})
+		key, value, ok := s.rows.seek(s.rows.numberKey(rowkind.Lease, floor+1), []byte{rowkind.Lease + 1})
 		if !ok || len(key) != 1+8 {
 			s.rows.reportCorrupt("lease")
 			return

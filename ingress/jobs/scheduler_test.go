@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 func TestJobsRunByPriorityThenSequence(t *testing.T) {
@@ -155,7 +157,7 @@ func TestExtensionIsFromOneSecondToOneDay(t *testing.T) {
 
 func TestTruncatedRowsAreReported(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []byte{kindState, kindLease, kindJob, kindLane, kindTurn, kindKey, kindChain, kindBucket, kindDead} {
+	for _, kind := range []byte{rowkind.Scheduler, rowkind.Lease, rowkind.Job, rowkind.Lane, rowkind.Turn, rowkind.Key, rowkind.Chain, rowkind.Bucket, rowkind.Dead} {
 		q := newQueue(t, Config{DeadLetter: true})
 		for range 4 {
 			q.publish(Job{Key: name(1)}, 0)

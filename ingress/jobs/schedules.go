@@ -3,6 +3,7 @@ package jobs
 import (
 	"encoding/binary"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
@@ -19,7 +20,9 @@ type Firings struct {
 	SkipReason string
 }
 
-func scheduleKey(seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kindSchedule}, seq) }
+func scheduleKey(seq uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{rowkind.Schedule}, seq)
+}
 
 // Put adds or updates a schedule.
 func (s Schedules) Put(seq uint64, f Firings) {
@@ -47,7 +50,7 @@ func (s Schedules) Has(seq uint64) bool {
 
 // Next returns the lowest listed sequence at or above from, or false if there is none.
 func (s Schedules) Next(from uint64) (seq uint64, ok bool) {
-	key, _, ok := s.Rows.Seek(scheduleKey(from), []byte{kindSchedule + 1})
+	key, _, ok := s.Rows.Seek(scheduleKey(from), []byte{rowkind.Schedule + 1})
 	if !ok || len(key) != 1+8 {
 		return 0, false
 	}
@@ -76,6 +79,6 @@ func (s Schedules) Remove(seq uint64) {
 // Purge forgets all schedules.
 func (s Schedules) Purge() {
 	if _, ok := s.Next(0); ok {
-		s.Rows.DeleteRange([]byte{kindSchedule}, []byte{kindSchedule + 1})
+		s.Rows.DeleteRange([]byte{rowkind.Schedule}, []byte{rowkind.Schedule + 1})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -13,8 +14,8 @@ func TestQueriesPassFewDeletedRows(t *testing.T) {
 	q := newQueue(t, Config{})
 	for range 2 * most {
 		seq := q.publish(Job{}, time.Hour)
-		q.rows.Put(q.Scheduler.rows.numberKey(kindJob, seq), nil)
-		q.rows.Delete(q.Scheduler.rows.numberKey(kindJob, seq))
+		q.rows.Put(q.Scheduler.rows.numberKey(rowkind.Job, seq), nil)
+		q.rows.Delete(q.Scheduler.rows.numberKey(rowkind.Job, seq))
 		q.cancel(seq)
 	}
 	last := q.publish(Job{}, time.Hour)

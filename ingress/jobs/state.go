@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
@@ -32,7 +33,7 @@ func (s *Scheduler) flushState() {
 	for class := priorities; class < classes && reserved; class++ {
 		b = s.lanes.turns[class].appendTo(b)
 	}
-	s.rows.put(append(s.rows.keyBuf[:0], kindState), b)
+	s.rows.put(append(s.rows.keyBuf[:0], rowkind.Scheduler), b)
 }
 
 // decodeState reads the state row into the parts. It returns the number of leases, and the consumer sequence below the
@@ -96,7 +97,7 @@ func (s *Scheduler) infoWith(leases, floor uint64) Info {
 // PeekInfo returns the Info of a consumer from its state row alone, without a Load. It is safe on a replica that is
 // applying changes. The result is zero if the consumer has no rows.
 func PeekInfo(rows writeback.Reader) (Info, error) {
-	value, err := writeback.Peek(rows, []byte{kindState})
+	value, err := writeback.Peek(rows, []byte{rowkind.Scheduler})
 	if err != nil || value == nil {
 		return Info{}, err
 	}

@@ -3,6 +3,8 @@ package jobs
 import (
 	"cmp"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // TenantLimits are the settings of one tenant within one consumer. A zero field inherits from the Config, and a negative
@@ -101,7 +103,7 @@ func (ls *laneSet) lanesOf(tenant Name) func(yield func(laneID) bool) {
 // nextStoredClass returns the first class at or above from for which a tenant has a lane row, or else classes.
 func (ls *laneSet) nextStoredClass(tenant Name, from uint8) uint8 {
 	if from < classes {
-		end := append(append(append(ls.rows.endBuf[:0], kindLane), tenant[:]...), classes)
+		end := append(append(append(ls.rows.endBuf[:0], rowkind.Lane), tenant[:]...), classes)
 		if key, _, ok := ls.rows.seek(ls.rows.laneKey(laneOf(tenant, from)), end); ok {
 			return min(max(from, key[len(key)-1]), classes-1)
 		}

@@ -1,5 +1,7 @@
 package jobs
 
+import "github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+
 // Has reports whether a job is in the index, or its lease has just finished it. It changes nothing.
 func (s *Scheduler) Has(job *Job) bool {
 	if s.RunningOrJustFinished(job.Seq) || s.index.contains(job) {
@@ -25,7 +27,7 @@ func (ix *jobIndex) contains(job *Job) bool {
 	e := newEntry(job)
 	ok := ix.lanes.hasNew(newLane(e.lane), &e)
 	if !ok {
-		_, ok = ix.rows.get(ix.rows.numberKey(kindJob, job.Seq))
+		_, ok = ix.rows.get(ix.rows.numberKey(rowkind.Job, job.Seq))
 	}
 	if !ok {
 		_, ok = ix.keys.chainedEntry(&e)

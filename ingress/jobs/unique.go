@@ -1,15 +1,16 @@
 package jobs
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+)
 
 // Unique maps the unique names and IDs of a queue to the jobs that hold them. All consumers of the queue share it. Its
 // methods do nothing for the zero Name.
 type Unique struct{ Rows Rows }
 
-// UniqueKind is the first byte of the keys of Unique.
-const UniqueKind = kindUnique
-
-func uniqueKey(name Name) []byte { return append([]byte{kindUnique}, name[:]...) }
+func uniqueKey(name Name) []byte { return append([]byte{rowkind.Unique}, name[:]...) }
 
 // UniqueName returns the Job.Unique of a job on a subject.
 func UniqueName(tenant, subject, name string) Name {
@@ -48,4 +49,4 @@ func (u Unique) Drop(id Name) {
 }
 
 // Purge frees all names.
-func (u Unique) Purge() { u.Rows.DeleteRange([]byte{kindUnique}, []byte{kindUnique + 1}) }
+func (u Unique) Purge() { u.Rows.DeleteRange([]byte{rowkind.Unique}, []byte{rowkind.Unique + 1}) }

@@ -3,6 +3,8 @@ package jobs
 import (
 	"cmp"
 	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // The methods in this file change nothing, and their cost does not grow with the number of waiting jobs.
@@ -11,7 +13,7 @@ import (
 // delayed after a failed or held run. If the search stops after many deleted rows, seq is the last sequence that was
 // searched, and retry is false.
 func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
-	key, value, found := s.rows.newSeeker(kindJob).seek(s.rows.numberKey(kindJob, from))
+	key, value, found := s.rows.newSeeker(rowkind.Job).seek(s.rows.numberKey(rowkind.Job, from))
 	if key == nil {
 		return 0, false
 	}
@@ -27,7 +29,7 @@ func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 // NextTenant returns the first tenant above a name that has a lane row. ActiveTenants returns the tenants that may have
 // none.
 func (s *Scheduler) NextTenant(after Name) (tenant Name, ok bool) {
-	key, _, ok := s.rows.seek(append(s.rows.nameKey(kindLane, after), classes), []byte{kindLane + 1})
+	key, _, ok := s.rows.seek(append(s.rows.nameKey(rowkind.Lane, after), classes), []byte{rowkind.Lane + 1})
 	if ok {
 		copy(tenant[:], key[1:])
 	}

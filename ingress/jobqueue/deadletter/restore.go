@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -35,7 +35,7 @@ func Adopt(to, from *plan.Stream, m *record.Message, numbers func(time.Time) res
 		size += int(source.Failures.CopyTo(target.Failures, m.Seq, letter))
 	}
 	if hasSaved(m) || hasJournal(m) {
-		to.JobRows(wholeStream).Delete([]byte{quota.SavedKind}) // so that the leader counts the saved state again
+		to.JobRows(wholeStream).Delete([]byte{rowkind.SavedSize}) // so that the leader counts the saved state again
 	}
 	return size
 }

@@ -3,6 +3,7 @@ package deadletter
 import (
 	"encoding/binary"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -14,11 +15,8 @@ import (
 // not bound.
 const hdrSaved = jsapi.HdrDeadPrefix + "Saved"
 
-// kindSaved is the first byte of the keys of these rows.
-const kindSaved = 1
-
 func savedBlob(letters *plan.Stream, seq uint64) steps.Blob {
-	return steps.Blob{Rows: letters.JobRows(wholeStream), Key: binary.BigEndian.AppendUint64([]byte{kindSaved}, seq)}
+	return steps.Blob{Rows: letters.JobRows(wholeStream), Key: binary.BigEndian.AppendUint64([]byte{rowkind.Saved}, seq)}
 }
 
 func hasSaved(letter *record.Message) bool {
@@ -49,7 +47,7 @@ func (x savedIndex) Removed(m *record.Message) {
 
 // Purged implements plan.Indexer.
 func (x savedIndex) Purged() {
-	x.letters.JobRows(wholeStream).DeleteRange([]byte{kindSaved}, []byte{kindSaved + 1})
+	x.letters.JobRows(wholeStream).DeleteRange([]byte{rowkind.Saved}, []byte{rowkind.Saved + 1})
 	stores := storesOf(x.letters)
 	stores.Journals.Purge()
 	stores.Failures.Purge()

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/codec"
@@ -100,7 +101,7 @@ func (v *Evictor) Handle(r *Request) {
 
 // recordEviction adds planned removals to the stream's row that Warning reads.
 func (v *Evictor) recordEviction(s *plan.Stream, records uint64, why cause) {
-	rows, key := s.JobRows(0), []byte{kindEvicted}
+	rows, key := s.JobRows(0), []byte{rowkind.HistoryEvicted}
 	value := binary.AppendUvarint(nil, getNumber(rows, key)+records)
 	rows.Put(key, append(binary.AppendUvarint(value, uint64(v.group.Clock.Now())), byte(why)))
 }
@@ -120,7 +121,7 @@ func (v *Evictor) logEviction(st *leader.Stream, records uint64, why cause) {
 // Warning returns a text for operators if a loaded history stream has lost records early. It is empty if the stream has
 // not, or if those records would all have expired by now.
 func Warning(st *leader.Stream) string {
-	value, _ := st.Plan().JobRows(0).Get([]byte{kindEvicted})
+	value, _ := st.Plan().JobRows(0).Get([]byte{rowkind.HistoryEvicted})
 	r := codec.Reader{Rest: value}
 	records, at, why := r.Uvarint(), r.Uvarint(), cause(r.BigEndian(1))
 	if r.Failed {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/pack"
@@ -17,18 +18,6 @@ import (
 
 // hdrReference is the header from which the rows of a record are derived, so that its body need not be parsed.
 const hdrReference = "Holdfast-Job"
-
-// The first byte of the key of a history stream's row.
-const (
-	kindBySeq   = iota + 1 // the sequence of a job's record, unless that is packed
-	kindByID               // the sequence of the last recorded job with an ID
-	kindEvicted            // how many records were removed or shortened early, when last, and why
-	kindLatest             // the sequence of a redriven job's last recorded successor
-	kindRun                // see segments
-	kindBucket
-	kindSegments
-	kindTenant // see tenants
-)
 
 // reference identifies the job of a record.
 type reference struct {
@@ -85,12 +74,14 @@ func (r reference) key(kind byte) []byte {
 	return binary.BigEndian.AppendUint32(append(make([]byte, 0, 24), kind), uint32(r.queue))
 }
 
-func (r reference) seqKey() []byte { return binary.BigEndian.AppendUint64(r.key(kindBySeq), r.seq) }
+func (r reference) seqKey() []byte {
+	return binary.BigEndian.AppendUint64(r.key(rowkind.HistoryBySeq), r.seq)
+}
 
-func (r reference) idKey() []byte { return append(r.key(kindByID), r.id[:]...) }
+func (r reference) idKey() []byte { return append(r.key(rowkind.HistoryByID), r.id[:]...) }
 
 func (r reference) latestKey(was uint64) []byte {
-	return binary.BigEndian.AppendUint64(r.key(kindLatest), was)
+	return binary.BigEndian.AppendUint64(r.key(rowkind.HistoryLatest), was)
 }
 
 // recordOf returns the planned record of a job, or nil.
@@ -115,7 +106,7 @@ func Index(s *plan.Stream) {
 	s.UsePacks()
 	s.SetIndexer(x)
 	x.rows = s.JobRows(0)
-	x.rows.Filter(kindByID)
+	x.rows.Filter(rowkind.HistoryByID)
 	x.packed, x.tenants = segments{planned: s, rows: x.rows}, tenants{planned: s, rows: x.rows}
 }
 
@@ -195,7 +186,7 @@ func (x *index) Removed(m *record.Message) {
 
 // Purged implements plan.Indexer.
 func (x *index) Purged() {
-	x.rows.DeleteRange([]byte{kindBySeq}, []byte{kindTenant + 1})
+	x.rows.DeleteRange([]byte{rowkind.HistoryBySeq}, []byte{rowkind.HistoryTenant + 1})
 	x.packed.reset()
 	x.tenants.reset()
 	x.progress = progress{}

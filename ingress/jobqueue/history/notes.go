@@ -7,18 +7,10 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
-)
-
-// The first byte of the key of a queue's row. Package jobs uses the lower values. A job's errors and progress are its
-// notes.
-const (
-	kindErrors = iota + 32
-	kindProgress
-	// kindHighest is a sequence above which no job has notes. Most jobs have none, and this saves their lookups.
-	kindHighest
 )
 
 func noteKey(kind byte, seq uint64) []byte {
@@ -26,7 +18,7 @@ func noteKey(kind byte, seq uint64) []byte {
 }
 
 // Reload must be called after the planned state has been rebuilt.
-func (q *Queue) Reload() { q.highestNoted = getNumber(q.rows, []byte{kindHighest}) }
+func (q *Queue) Reload() { q.highestNoted = getNumber(q.rows, []byte{rowkind.HighestNoted}) }
 
 func (q *Queue) mayHaveNotes(seq uint64) bool { return q.On() && seq <= q.highestNoted }
 
@@ -34,21 +26,21 @@ func (q *Queue) putNote(kind byte, seq uint64, value []byte) {
 	q.rows.Put(noteKey(kind, seq), value)
 	if seq > q.highestNoted {
 		q.highestNoted = seq
-		putNumber(q.rows, []byte{kindHighest}, seq)
+		putNumber(q.rows, []byte{rowkind.HighestNoted}, seq)
 	}
 }
 
 // deleteNotes removes the notes that Describe has found for a job that has ended.
 func (q *Queue) deleteNotes(info *jsapi.JobInfo) {
 	if len(info.Errors) > 0 {
-		q.rows.Delete(noteKey(kindErrors, info.Seq))
+		q.rows.Delete(noteKey(rowkind.Errors, info.Seq))
 	}
 	if info.Progress != "" {
-		q.rows.Delete(noteKey(kindProgress, info.Seq))
+		q.rows.Delete(noteKey(rowkind.Progress, info.Seq))
 	}
 	if q.highestNoted != 0 && q.highestNoted < q.stream.Plan().State().FirstSeq {
 		q.highestNoted = 0
-		q.rows.Delete([]byte{kindHighest})
+		q.rows.Delete([]byte{rowkind.HighestNoted})
 	}
 }
 
@@ -56,12 +48,12 @@ func (q *Queue) deleteNotes(info *jsapi.JobInfo) {
 func (q *Queue) Purge() {
 	if q.On() {
 		q.highestNoted = 0
-		q.rows.DeleteRange([]byte{kindErrors}, []byte{kindHighest + 1})
+		q.rows.DeleteRange([]byte{rowkind.Errors}, []byte{rowkind.HighestNoted + 1})
 	}
 }
 
 func (q *Queue) readProgress(seq uint64) []byte {
-	value, _ := q.rows.Get(noteKey(kindProgress, seq))
+	value, _ := q.rows.Get(noteKey(rowkind.Progress, seq))
 	return value
 }
 
@@ -70,9 +62,9 @@ func (q *Queue) SetProgress(seq uint64, progress []byte) {
 	switch {
 	case bytes.Equal(progress, q.readProgress(seq)):
 	case len(progress) == 0:
-		q.rows.Delete(noteKey(kindProgress, seq))
+		q.rows.Delete(noteKey(rowkind.Progress, seq))
 	default:
-		q.putNote(kindProgress, seq, progress)
+		q.putNote(rowkind.Progress, seq, progress)
 	}
 }
 
@@ -130,7 +122,7 @@ func (q *Queue) putErrors(seq uint64, all []jsapi.JobError) {
 	if fields := all[len(all)-1].Fields; fields != "" {
 		value = append(append(value, 0), fields...) // no error has the time 0
 	}
-	q.putNote(kindErrors, seq, value)
+	q.putNote(rowkind.Errors, seq, value)
 }
 
 // LastError returns the latest error of a stored job. The reason is empty if it has none.
@@ -143,7 +135,7 @@ func (q *Queue) LastError(seq uint64) jsapi.JobError {
 
 // readErrors returns the errors of a job, oldest first. It ignores the rest of a row that it cannot decode.
 func (q *Queue) readErrors(seq uint64) (all []jsapi.JobError) {
-	value, _ := q.rows.Get(noteKey(kindErrors, seq))
+	value, _ := q.rows.Get(noteKey(rowkind.Errors, seq))
 	for r := (codec.Reader{Rest: value}); ; {
 		at := r.Uvarint()
 		if r.Failed {

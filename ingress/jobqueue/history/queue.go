@@ -41,7 +41,7 @@ type Queue struct {
 	maxPayload func() int
 	encoder    encoder
 
-	highestNoted uint64 // the value of the row kindHighest
+	highestNoted uint64 // the value of the row rowkind.HighestNoted
 	name         string // of the history stream, as planned
 	warnedAt     int64  // when a lost record was last logged
 	lowSeq       uint64 // the queue's last sequence when the disk or a quota last had no space for jobs

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -38,7 +39,7 @@ type segments struct {
 	rows    *plan.JobRows
 
 	loaded bool
-	exists bool   // the kindSegments row exists; it stores oldest and open
+	exists bool   // the rowkind.HistorySegments row exists; it stores oldest and open
 	oldest uint64 // no earlier segment has rows
 	open   uint64 // the segment that receives new records; it has no bucket rows yet
 	runs   []run  // of the open segment, joined where possible
@@ -87,7 +88,9 @@ func appendToRuns(runs []run, queue record.StreamID, job, recordSeq uint64) []ru
 	return runs
 }
 
-func runKey(first uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kindRun}, first) }
+func runKey(first uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{rowkind.HistoryRun}, first)
+}
 
 // A bucket is the jobs of one queue whose sequence divided by bucketSize equals number.
 type bucket struct {
@@ -97,7 +100,7 @@ type bucket struct {
 
 // key returns the key of the bucket's row for one segment. The rows of a bucket are adjacent, oldest segment first.
 func (b bucket) key(segment uint64) []byte {
-	key := binary.BigEndian.AppendUint64(reference{queue: b.queue}.key(kindBucket), b.number)
+	key := binary.BigEndian.AppendUint64(reference{queue: b.queue}.key(rowkind.HistoryBucket), b.number)
 	return binary.BigEndian.AppendUint64(key, segment)
 }
 
@@ -106,7 +109,7 @@ func (x *segments) load() {
 	if x.loaded {
 		return
 	}
-	value, exists := x.rows.Get([]byte{kindSegments})
+	value, exists := x.rows.Get([]byte{rowkind.HistorySegments})
 	x.loaded = true
 	x.exists = exists
 	if !exists {
@@ -119,10 +122,10 @@ func (x *segments) load() {
 	}
 }
 
-// saveRange writes oldest and open to the kindSegments row.
+// saveRange writes oldest and open to the rowkind.HistorySegments row.
 func (x *segments) saveRange() {
 	x.exists = true
-	x.rows.Put([]byte{kindSegments}, binary.AppendUvarint(binary.AppendUvarint(nil, x.oldest), x.open))
+	x.rows.Put([]byte{rowkind.HistorySegments}, binary.AppendUvarint(binary.AppendUvarint(nil, x.oldest), x.open))
 }
 
 // reset discards the state in memory, so that the next use loads it from the rows.
@@ -255,7 +258,8 @@ func (x *segments) seal() {
 		return
 	}
 	if state.Messages == 0 {
-		x.rows.DeleteRange([]byte{kindRun}, []byte{kindTenant + 1}) // includes the tenants' rows; see index.Seal
+		// The range includes the tenants' rows; see index.Seal.
+		x.rows.DeleteRange([]byte{rowkind.HistoryRun}, []byte{rowkind.HistoryTenant + 1})
 		x.reset()
 		return
 	}

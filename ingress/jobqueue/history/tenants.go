@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
@@ -27,7 +28,7 @@ type tenants struct {
 	sweptSeq uint64 // the stream's last sequence at the last sweep
 }
 
-func tenantKey(tenant string) []byte { return append([]byte{kindTenant}, tenant...) }
+func tenantKey(tenant string) []byte { return append([]byte{rowkind.HistoryTenant}, tenant...) }
 
 // reset discards what is in memory.
 func (t *tenants) reset() { *t = tenants{planned: t.planned, rows: t.rows} }
@@ -37,7 +38,7 @@ func (t *tenants) load() {
 		return
 	}
 	t.lastSeqs = make(map[string]*uint64)
-	for from, to := []byte{kindTenant}, []byte{kindTenant + 1}; bytes.Compare(from, to) < 0; {
+	for from, to := []byte{rowkind.HistoryTenant}, []byte{rowkind.HistoryTenant + 1}; bytes.Compare(from, to) < 0; {
 		from = t.rows.Scan(from, to, maxTenants, func(key, _ []byte) {
 			t.lastSeqs[string(key[1:])] = new(t.planned.State().LastSeq)
 		})

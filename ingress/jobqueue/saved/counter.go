@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
@@ -20,17 +20,14 @@ const (
 
 // kinds are the first bytes of the keys that count as saved state. The Counter's row has a size for each, in this order.
 var kinds = [...]byte{ //nolint:gochecknoglobals // never changed
-	1,      // the checkpoints and signals of dead letters; in a queue, the messages of kept jobs
-	57,     // kept results
-	97, 98, // checkpoints and signals
-	journal.SizeKind,
-	177, 178, // what failure jobs know of their failed jobs
+	rowkind.Saved, rowkind.BatchResult, rowkind.StepCheckpoint, rowkind.StepSignals, rowkind.JournalState,
+	rowkind.FailureRecord, rowkind.FailureCheckpoint,
 }
 
 // sizeOf returns the bytes that a row counts. Package journal keeps the sum of journals and mailboxes in one row, so only
 // that row counts for them. This spares each step of a workflow a read.
 func sizeOf(key, value []byte) uint64 {
-	if key[0] == journal.SizeKind {
+	if key[0] == rowkind.JournalState {
 		return journal.SizeIn(value)
 	}
 	return uint64(len(key) + len(value))
@@ -70,7 +67,7 @@ func (c *Counter) Reload() {
 	if c == nil {
 		return
 	}
-	value, ok := c.rows.Get([]byte{quota.SavedKind})
+	value, ok := c.rows.Get([]byte{rowkind.SavedSize})
 	r := codec.Reader{Rest: value}
 	r.Uvarints(c.encodedFields()...)
 	c.uncountedFrom = r.Rest
@@ -100,12 +97,12 @@ func (c *Counter) saveRow() {
 		for _, n := range c.encodedFields() {
 			value = binary.AppendUvarint(value, *n)
 		}
-		c.rows.Put([]byte{quota.SavedKind}, append(value, c.uncountedFrom...))
+		c.rows.Put([]byte{rowkind.SavedSize}, append(value, c.uncountedFrom...))
 		return
 	}
 	c.exemptUpTo = 0
 	if stored {
-		c.rows.Delete([]byte{quota.SavedKind})
+		c.rows.Delete([]byte{rowkind.SavedSize})
 	}
 }
 
@@ -159,7 +156,7 @@ func (c *Counter) countNextRows() {
 		}
 		c.uncountedFrom = c.rows.Scan(c.uncountedFrom, []byte{kind + 1}, scanRows, func(key, value []byte) {
 			c.sizes[i] += sizeOf(key, value)
-			if kind < journal.SizeKind { // state of a kind that release 0.4.0 stored without a quota
+			if kind < rowkind.JournalState { // state of a kind that release 0.4.0 stored without a quota
 				c.exemptUpTo = cmp.Or(c.exemptUpTo, c.stream.Plan().State().LastSeq)
 			}
 		})

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/pack"
@@ -309,13 +310,13 @@ func (h *historyReads) checkRows() {
 
 // jobRows counts the rows of H by their kind, except that of early removals.
 func (h *historyReads) jobRows() map[byte]int {
-	const kindAt, kindEvicted = 4, 3
+	const kindAt = 4
 	kinds := make(map[byte]int)
 	_, err := h.Group.Store.JobRows(h.id, nil, []byte{0xff}, math.MaxInt32, func(key, _ []byte) bool {
 		kinds[key[kindAt]]++
 		return true
 	})
-	if delete(kinds, kindEvicted); err != nil {
+	if delete(kinds, rowkind.HistoryEvicted); err != nil {
 		h.T.Fatal(err)
 	}
 	return kinds

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/storage"
@@ -27,11 +28,11 @@ func (n *node) savedBytes() (total uint64) {
 			switch kind, size := key[4], uint64(len(key)-4+len(value)); {
 			case slices.Contains([]byte{1, 57, 97, 98, 177, 178}, kind):
 				want += size
-			case kind == journal.SizeKind:
+			case kind == rowkind.JournalState:
 				journals = journal.SizeIn(value)
-			case kind > journal.SizeKind && kind < 176:
+			case kind > rowkind.JournalState && kind < 176:
 				journalRows += 2 * size
-				if kind == journal.HeadKind+1 {
+				if kind == rowkind.JournalHead+1 {
 					lines += uint64(len(value))
 				}
 			}
@@ -360,7 +361,7 @@ func TestStateFromBeforeTheUpgradeIsCountedAndItsJobsFinish(t *testing.T) {
 		n.EditStore(func(b *storage.Batch) { // release 0.4.0 did not count saved state
 			for _, name := range []string{"S", "D"} {
 				row, _ := n.Directory().Row("A", name)
-				b.DeleteJobRow(row.ID, []byte{0, 0, 0, 0, quota.SavedKind})
+				b.DeleteJobRow(row.ID, []byte{0, 0, 0, 0, rowkind.SavedSize})
 			}
 			n.Server.SetQuotas(maxFile(100_000))
 		})

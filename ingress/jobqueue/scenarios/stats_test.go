@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -20,7 +21,7 @@ const statsSaved = 15 * time.Second
 
 func isStatsRow(key []byte) bool {
 	const kindAt = 4
-	return string(key[:kindAt]) == "\x00\x00\x00\x00" && (key[kindAt] == stats.KindSlot || key[kindAt] == stats.KindSummary)
+	return string(key[:kindAt]) == "\x00\x00\x00\x00" && (key[kindAt] == rowkind.StatsSlot || key[kindAt] == rowkind.StatsSummary)
 }
 
 func (n *node) stats(req m) jsapi.JobStatsResponse {

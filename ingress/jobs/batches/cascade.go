@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // A cascade cancels the descendants of a job that has ended, its root, and notifies the owner when none of them can run
@@ -35,7 +36,7 @@ func (s *Set) RememberChildren(seq uint64) {
 	for _, b := range s.childrenOf(seq) {
 		s.putTag(&b, tagEarlier, seq, nil)
 		s.putBatch(&b)
-		s.rows.Put(s.pairKey(kindEarlier, seq, b.id), b.name[:])
+		s.rows.Put(s.pairKey(rowkind.BatchEarlier, seq, b.id), b.name[:])
 	}
 }
 
@@ -59,19 +60,19 @@ func (s *Set) Keeper() uint64 { return s.keeper }
 
 // Keeping reports whether a cascade with this keeper may cancel further jobs.
 func (s *Set) Keeping(keeper uint64) bool {
-	_, ok := s.rows.Get(s.numberKey(kindKeeping, keeper))
+	_, ok := s.rows.Get(s.numberKey(rowkind.BatchKeeping, keeper))
 	return ok
 }
 
 // Cascading reports whether Env.Cascaded has yet to be called for a job.
 func (s *Set) Cascading(root uint64) bool {
-	_, ok := s.rows.Get(s.numberKey(kindCascade, root))
+	_, ok := s.rows.Get(s.numberKey(rowkind.BatchCascade, root))
 	return ok
 }
 
 // countOpen changes the number of tasks and leases that a cascade waits for.
 func (s *Set) countOpen(root uint64, delta int) {
-	if s.changeCount(kindCascade, root, delta) == 0 {
+	if s.changeCount(rowkind.BatchCascade, root, delta) == 0 {
 		s.env.Cascaded(root)
 	}
 }
@@ -96,7 +97,7 @@ func (s *Set) changeCount(kind byte, seq uint64, delta int) int {
 
 func (s *Set) countTasks(c cascade, delta int) {
 	if c.keeper != 0 {
-		s.changeCount(kindKeeping, c.keeper, delta)
+		s.changeCount(rowkind.BatchKeeping, c.keeper, delta)
 	}
 	s.countOpen(c.root, delta)
 }
@@ -117,7 +118,7 @@ func (s *Set) visitChildren(c cascade, seq uint64) int {
 		seqs = append(seqs, s.env.EarlierSeqs(seq)...)
 	}
 	for _, was := range seqs {
-		if id, _, ok := s.nextPair(kindEarlier, was, 0); ok {
+		if id, _, ok := s.nextPair(rowkind.BatchEarlier, was, 0); ok {
 			s.addCascadeTask(task{kind: taskCascadeEarlier, id: was, from: id, cascade: c})
 		}
 	}
@@ -168,7 +169,7 @@ func (s *Set) continueCascade(t *task, budget int, now int64, apply Apply) (left
 
 // visitEarlier visits the next batch of a taskCascadeEarlier, and reports whether there was one.
 func (s *Set) visitEarlier(t *task) bool {
-	id, name, ok := s.nextPair(kindEarlier, t.id, t.from)
+	id, name, ok := s.nextPair(rowkind.BatchEarlier, t.id, t.from)
 	if ok && len(name) != len(jobs.Name{}) {
 		s.markCorrupt()
 		return false
@@ -185,20 +186,21 @@ func (s *Set) awaitLease(root, seq uint64) {
 	if !s.anyStopping {
 		return
 	}
-	end := append(s.valueBuf[:0], s.numberKey(kindStopping, seq+1)...)
-	if _, _, stopping := s.rows.Seek(s.numberKey(kindStopping, seq), end); !stopping {
+	end := append(s.valueBuf[:0], s.numberKey(rowkind.BatchStopping, seq+1)...)
+	if _, _, stopping := s.rows.Seek(s.numberKey(rowkind.BatchStopping, seq), end); !stopping {
 		return
 	}
-	if _, counted := s.rows.Get(s.pairKey(kindBlocks, seq, root)); !counted {
-		s.rows.Put(s.pairKey(kindBlocks, seq, root), nil)
+	if _, counted := s.rows.Get(s.pairKey(rowkind.BatchBlocks, seq, root)); !counted {
+		s.rows.Put(s.pairKey(rowkind.BatchBlocks, seq, root), nil)
 		s.countOpen(root, 1)
 	}
 }
 
 // unblockCascades is called when the lease of a stopping job ends.
 func (s *Set) unblockCascades(seq uint64) {
-	for root, _, ok := s.nextPair(kindBlocks, seq, 0); ok; root, _, ok = s.nextPair(kindBlocks, seq, root+1) {
-		s.rows.Delete(s.pairKey(kindBlocks, seq, root))
+	const kind = rowkind.BatchBlocks
+	for root, _, ok := s.nextPair(kind, seq, 0); ok; root, _, ok = s.nextPair(kind, seq, root+1) {
+		s.rows.Delete(s.pairKey(rowkind.BatchBlocks, seq, root))
 		s.countOpen(root, -1)
 	}
 }

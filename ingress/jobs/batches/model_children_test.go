@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -202,7 +203,7 @@ func TestCancellingAndDroppingALargeBatchTakeBoundedSteps(t *testing.T) {
 			return true
 		})
 	}
-	_, _, kept := rows.Seek([]byte{kindResult}, []byte{kindResult + 1})
+	_, _, kept := rows.Seek([]byte{rowkind.BatchResult}, []byte{rowkind.BatchResult + 1})
 	if info := s.Info(named("b")[0].Name); info.Pending != 0 || info.Failed != many/2 || kept {
 		t.Errorf("the batch is %+v, and keeps results: %v", info, kept)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -151,7 +152,7 @@ func (s *Set) MarkRedrivenWith(seq, letter, with uint64, links jobs.Links) {
 	s.putTag(&b, tagRedriven, seq, s.encodeNumbers(with))
 	s.putBatch(&b)
 	if letter != 0 && s.hasTag(&b, tagLetter, letter) { // the row is deleted with that tag
-		s.rows.Put(s.numberKey(kindCameBack, letter), nil)
+		s.rows.Put(s.numberKey(rowkind.BatchCameBack, letter), nil)
 	}
 }
 
@@ -169,6 +170,6 @@ func (s *Set) RedrivenWith(seq uint64, links jobs.Links) (with uint64) {
 
 // CameBack reports whether a dead letter was passed to MarkRedrivenWith.
 func (s *Set) CameBack(letter uint64) bool {
-	_, ok := s.rows.Get(s.numberKey(kindCameBack, letter))
+	_, ok := s.rows.Get(s.numberKey(rowkind.BatchCameBack, letter))
 	return ok
 }

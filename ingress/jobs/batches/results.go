@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -23,7 +24,7 @@ const (
 
 // resultAt returns the rows of a result. They have a kind of their own, so that no search through the links reads them.
 func (s *Set) resultAt(id, position uint64) steps.Blob {
-	return steps.Blob{Rows: s.rows, Key: binary.BigEndian.AppendUint64(s.numberKey(kindResult, id), position)}
+	return steps.Blob{Rows: s.rows, Key: binary.BigEndian.AppendUint64(s.numberKey(rowkind.BatchResult, id), position)}
 }
 
 // At returns the job that already has the position of a publish, or 0.

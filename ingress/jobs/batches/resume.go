@@ -4,13 +4,14 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // When an operator has skipped all failed members of a batch, the waiters that died because of them can be redriven.
 // The batch then has a resume row, and the owner visits its dead letters one by one: NextVisit, Blocked, and Visited.
 
 func (s *Set) resumeKey(name jobs.Name) []byte {
-	return append(append(s.keyBuf[:0], kindResume), name[:]...)
+	return append(append(s.keyBuf[:0], rowkind.BatchResume), name[:]...)
 }
 
 // HasFailed reports whether a batch still counts a job that has ended as dead.
@@ -68,7 +69,7 @@ type Visit struct {
 // NextVisit returns the next dead letter to visit, and the same letter again until Visited. It returns false if there
 // is none, or if it has only finished a batch; Resuming then tells whether to call it again.
 func (s *Set) NextVisit() (v Visit, ok bool) {
-	key, value, ok := s.rows.Seek([]byte{kindResume}, []byte{kindResume + 1})
+	key, value, ok := s.rows.Seek([]byte{rowkind.BatchResume}, []byte{rowkind.BatchResume + 1})
 	s.anyResume = ok
 	if !ok {
 		return v, false

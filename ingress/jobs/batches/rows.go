@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
@@ -17,27 +18,6 @@ type Rows interface {
 	Delete(key []byte)
 	DeleteRange(from, to []byte)
 }
-
-// The first byte of a key. Packages jobs and history use the lower values.
-const (
-	kindState    = iota + 48 // the counters; see state
-	kindBatch                // by name; see batch
-	kindLink                 // by batch ID, role and job
-	kindWait                 // by job; see wait
-	kindTask                 // by queue position; see task
-	kindIdle                 // by time and name: a batch that may be forgotten after Keep
-	kindJoined               // by job: the batches that it has joined as a stand-in
-	kindStopping             // by job and name: a member that has ended but still has a lease
-	kindTies                 // by job; see tie
-	kindResult               // by batch ID and position
-	kindResume               // by name: the next dead letter to visit; see resume.go
-	kindEarlier              // by job and batch ID: the job's children before a restart
-	kindCascade              // by root: the tasks and leases that its cascade waits for
-	kindBlocks               // by job and root: a lease that a cascade waits for
-	kindKeeping              // by dead job: the tasks of the cascades that keep their jobs for it
-	kindCameBack             // by dead letter: it was redriven because a relative needed it
-	kindEnd
-)
 
 // Role is how a job relates to a batch.
 type Role byte
@@ -79,11 +59,11 @@ func (s *Set) numberKey(kind byte, n uint64) []byte {
 }
 
 func (s *Set) batchKey(name jobs.Name) []byte {
-	return append(append(s.keyBuf[:0], kindBatch), name[:]...)
+	return append(append(s.keyBuf[:0], rowkind.Batch), name[:]...)
 }
 
 func (s *Set) linkKey(id uint64, role Role, seq uint64) []byte {
-	return binary.BigEndian.AppendUint64(append(s.numberKey(kindLink, id), byte(role)), seq)
+	return binary.BigEndian.AppendUint64(append(s.numberKey(rowkind.BatchLink, id), byte(role)), seq)
 }
 
 func (s *Set) tagKey(id, tag, value uint64) []byte { return s.linkKey(id, roleTag, tag|value&tagValue) }
@@ -99,7 +79,7 @@ func (s *Set) putTag(b *batch, tag, value uint64, row []byte) {
 }
 
 func (s *Set) idleKey(since int64, name jobs.Name) []byte {
-	return append(s.numberKey(kindIdle, uint64(since)), name[:]...)
+	return append(s.numberKey(rowkind.BatchIdle, uint64(since)), name[:]...)
 }
 
 func (s *Set) hasLink(id uint64, role Role, seq uint64) bool {
@@ -158,7 +138,7 @@ type state struct {
 }
 
 func (s *Set) saveState() {
-	key := append(s.keyBuf[:0], kindState)
+	key := append(s.keyBuf[:0], rowkind.BatchState)
 	if s.batches+s.empty+s.steps+s.joined+s.tied == 0 && s.firstTask == s.nextTask {
 		s.state = state{}
 		s.rows.Delete(key)
@@ -229,7 +209,7 @@ func (s *Set) joinedBy(seq uint64) (batches []jobs.Batch) {
 	if s.joined == 0 {
 		return nil
 	}
-	value, _ := s.rows.Get(s.numberKey(kindJoined, seq))
+	value, _ := s.rows.Get(s.numberKey(rowkind.BatchJoined, seq))
 	for name := range slices.Chunk(value, len(jobs.Name{})) {
 		if len(name) != len(jobs.Name{}) {
 			s.markCorrupt()
@@ -243,7 +223,7 @@ func (s *Set) joinedBy(seq uint64) (batches []jobs.Batch) {
 // putJoined replaces the joined row of a job. An empty list deletes it.
 func (s *Set) putJoined(seq uint64, batches []jobs.Batch) {
 	if s.joinedBy(seq) != nil {
-		s.rows.Delete(s.numberKey(kindJoined, seq))
+		s.rows.Delete(s.numberKey(rowkind.BatchJoined, seq))
 		s.joined--
 		s.saveState()
 	}
@@ -252,7 +232,7 @@ func (s *Set) putJoined(seq uint64, batches []jobs.Batch) {
 		value = append(value, b.Name[:]...)
 	}
 	if value != nil {
-		s.rows.Put(s.numberKey(kindJoined, seq), value)
+		s.rows.Put(s.numberKey(rowkind.BatchJoined, seq), value)
 		s.joined++
 		s.saveState()
 	}
@@ -274,7 +254,7 @@ type wait struct {
 }
 
 func (s *Set) readWait(seq uint64) (w wait, ok bool) {
-	value, ok := s.rows.Get(s.numberKey(kindWait, seq))
+	value, ok := s.rows.Get(s.numberKey(rowkind.BatchWait, seq))
 	if !ok {
 		return w, false
 	}
@@ -298,5 +278,5 @@ func (s *Set) putWait(seq uint64, w wait) {
 	for _, b := range w.batches {
 		value = append(append(binary.AppendUvarint(value, uint64(len(b.Text))), b.Name[:]...), b.Text...)
 	}
-	s.rows.Put(s.numberKey(kindWait, seq), value)
+	s.rows.Put(s.numberKey(rowkind.BatchWait, seq), value)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -50,14 +51,14 @@ func New(env Env) *Set { return &Set{env: env, rows: env.Rows} }
 // Load reads the state from the rows.
 func (s *Set) Load() {
 	s.state = state{}
-	if value, ok := s.rows.Get([]byte{kindState}); ok {
+	if value, ok := s.rows.Get([]byte{rowkind.BatchState}); ok {
 		value = s.decodeNumbers(value, &s.batches, &s.lastID, &s.firstTask, &s.nextTask, &s.steps, &s.idle, &s.idleFloor)
 		if len(value) > 0 {
 			s.decodeNumbers(value, &s.empty, &s.rejected, &s.joined, &s.tied)
 		}
 	}
-	_, _, s.anyStopping = s.rows.Seek([]byte{kindStopping}, []byte{kindStopping + 1})
-	_, _, s.anyResume = s.rows.Seek([]byte{kindResume}, []byte{kindResume + 1})
+	_, _, s.anyStopping = s.rows.Seek([]byte{rowkind.BatchStopping}, []byte{rowkind.BatchStopping + 1})
+	_, _, s.anyResume = s.rows.Seek([]byte{rowkind.BatchResume}, []byte{rowkind.BatchResume + 1})
 }
 
 // Err returns an error that wraps jobs.ErrCorrupt once a row was invalid. The owner must then not commit the changes.
@@ -180,7 +181,7 @@ func (s *Set) listIdle(b *batch) {
 // Purge forgets everything, after all jobs were removed at once.
 func (s *Set) Purge() {
 	// The wait row of a job that has yet to die can outlast the state row.
-	from, to := []byte{kindState}, []byte{kindEnd}
+	from, to := []byte{rowkind.BatchState}, []byte{rowkind.BatchCameBack + 1}
 	if _, _, ok := s.rows.Seek(from, to); ok {
 		s.state, s.anyStopping = state{}, false
 		s.rows.DeleteRange(from, to)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // MaxStep bounds the links and batches that one Step visits.
@@ -66,7 +67,7 @@ func (t *task) role() Role {
 
 func (s *Set) addTask(t task) {
 	value := appendExtended(appendExtended(s.encodeNumbers(t.kind, t.id, t.from), t.root), t.keeper)
-	s.rows.Put(s.numberKey(kindTask, s.nextTask), value)
+	s.rows.Put(s.numberKey(rowkind.BatchTask, s.nextTask), value)
 	s.nextTask++
 	s.saveState()
 }
@@ -94,7 +95,7 @@ func (s *Set) Step(now int64, apply Apply) {
 	}
 	for left > 0 && s.firstTask != s.nextTask && s.err == nil {
 		var t task
-		value, _ := s.rows.Get(s.numberKey(kindTask, s.firstTask))
+		value, _ := s.rows.Get(s.numberKey(rowkind.BatchTask, s.firstTask))
 		value = s.decodeNumbers(value, &t.kind, &t.id, &t.from)
 		for _, optional := range []*uint64{&t.root, &t.keeper} {
 			if len(value) > 0 {
@@ -106,7 +107,7 @@ func (s *Set) Step(now int64, apply Apply) {
 		if !finished {
 			s.addTask(t)
 		}
-		s.rows.Delete(s.numberKey(kindTask, s.firstTask))
+		s.rows.Delete(s.numberKey(rowkind.BatchTask, s.firstTask))
 		s.firstTask++
 		s.saveState()
 	}
@@ -186,10 +187,10 @@ func (s *Set) deleteLink(id uint64, role Role, seq uint64) {
 		s.deleteTies(value, id)
 	case tag == tagLetter:
 		if s.CameBack(value) {
-			s.rows.Delete(s.numberKey(kindCameBack, value))
+			s.rows.Delete(s.numberKey(rowkind.BatchCameBack, value))
 		}
 	case tag == tagEarlier:
-		s.rows.Delete(s.pairKey(kindEarlier, value, id))
+		s.rows.Delete(s.pairKey(rowkind.BatchEarlier, value, id))
 	}
 	s.rows.Delete(s.linkKey(id, role, seq))
 }
@@ -219,7 +220,7 @@ func (s *Set) decideWait(seq uint64, now int64, apply Apply) (more bool) {
 // arrive would write a row for each.
 func (s *Set) visitIdle(limit, now int64) {
 	defer s.saveState()
-	key, _, ok := s.rows.Seek(s.numberKey(kindIdle, s.idleFloor), []byte{kindIdle + 1})
+	key, _, ok := s.rows.Seek(s.numberKey(rowkind.BatchIdle, s.idleFloor), []byte{rowkind.BatchIdle + 1})
 	if !ok || len(key) != 1+8+len(jobs.Name{}) {
 		s.markCorrupt()
 		return

@@ -1,9 +1,12 @@
 package batches
 
-import "github.com/holdfast-mq/holdfast/ingress/jobs"
+import (
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+)
 
 func (s *Set) stoppingKey(seq uint64, name jobs.Name) []byte {
-	return append(s.numberKey(kindStopping, seq), name[:]...)
+	return append(s.numberKey(rowkind.BatchStopping, seq), name[:]...)
 }
 
 // Stopping must be called before End for a job that still has a lease. The waits for its batches then last until
@@ -23,8 +26,8 @@ func (s *Set) Stopping(seq uint64, links jobs.Links) {
 // some job is stopping.
 func (s *Set) Stopped(seq uint64) (changed bool) {
 	for s.anyStopping {
-		end := append(s.valueBuf[:0], s.numberKey(kindStopping, seq+1)...)
-		key, _, ok := s.rows.Seek(s.numberKey(kindStopping, seq), end)
+		end := append(s.valueBuf[:0], s.numberKey(rowkind.BatchStopping, seq+1)...)
+		key, _, ok := s.rows.Seek(s.numberKey(rowkind.BatchStopping, seq), end)
 		if !ok {
 			break
 		}
@@ -40,7 +43,7 @@ func (s *Set) Stopped(seq uint64) (changed bool) {
 				s.addTask(task{kind: taskDecide, id: b.id})
 			}
 		}
-		_, _, s.anyStopping = s.rows.Seek([]byte{kindStopping}, []byte{kindStopping + 1})
+		_, _, s.anyStopping = s.rows.Seek([]byte{rowkind.BatchStopping}, []byte{rowkind.BatchStopping + 1})
 		changed = true
 	}
 	if changed {

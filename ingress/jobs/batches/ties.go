@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // MaxHeld bounds the batches that one job holds. They share one row, and one step when the job ends.
@@ -32,7 +33,7 @@ func (s *Set) readTies(seq uint64) (ties []tie) {
 	if s.tied == 0 {
 		return nil
 	}
-	for value, _ := s.rows.Get(s.numberKey(kindTies, seq)); len(value) > 0; {
+	for value, _ := s.rows.Get(s.numberKey(rowkind.BatchTies, seq)); len(value) > 0; {
 		var t tie
 		value = s.decodeNumbers(value, &t.id, &t.flags, &t.position)
 		if len(value) < len(t.name) {
@@ -47,8 +48,8 @@ func (s *Set) readTies(seq uint64) (ties []tie) {
 
 // putTies replaces the ties of a job. An empty list deletes its row.
 func (s *Set) putTies(seq uint64, ties []tie) {
-	if _, ok := s.rows.Get(s.numberKey(kindTies, seq)); ok {
-		s.rows.Delete(s.numberKey(kindTies, seq))
+	if _, ok := s.rows.Get(s.numberKey(rowkind.BatchTies, seq)); ok {
+		s.rows.Delete(s.numberKey(rowkind.BatchTies, seq))
 		s.tied--
 	}
 	var value []byte
@@ -57,7 +58,7 @@ func (s *Set) putTies(seq uint64, ties []tie) {
 		value = append(binary.AppendUvarint(value, t.position), t.name[:]...)
 	}
 	if value != nil {
-		s.rows.Put(s.numberKey(kindTies, seq), value)
+		s.rows.Put(s.numberKey(rowkind.BatchTies, seq), value)
 		s.tied++
 	}
 	s.saveState()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -157,7 +158,7 @@ func (s *Set) endWait(seq uint64, w wait, now int64) {
 	if w.flags&(waitStep|waitFailed) != 0 {
 		s.putWait(seq, w)
 	} else {
-		s.rows.Delete(s.numberKey(kindWait, seq))
+		s.rows.Delete(s.numberKey(rowkind.BatchWait, seq))
 	}
 }
 
@@ -180,7 +181,7 @@ func (s *Set) dropWait(seq uint64, now int64) (steps []jobs.Batch) {
 	if !ok {
 		return nil
 	}
-	s.rows.Delete(s.numberKey(kindWait, seq))
+	s.rows.Delete(s.numberKey(rowkind.BatchWait, seq))
 	if w.flags&waitOver == 0 {
 		s.uncountWaiter(w, now)
 	}

@@ -6,15 +6,14 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 const (
-	// kindFirst is the key of the row with Rule.first. A purge keeps it.
-	kindFirst = 70
-	prefix    = "job-"
-	timeBase  = 36
+	prefix   = "job-"
+	timeBase = 36
 )
 
 // Rule knows which jobs of a queue have a default ID.
@@ -32,7 +31,7 @@ func Load(rows jobs.Rows) *Rule {
 
 // Reload reads the rule from the rows again.
 func (r *Rule) Reload() {
-	value, _ := r.rows.Get([]byte{kindFirst})
+	value, _ := r.rows.Get([]byte{rowkind.FirstDefaultID})
 	r.first, _ = binary.Uvarint(value)
 }
 
@@ -41,7 +40,7 @@ func (r *Rule) Reload() {
 func (r *Rule) Begin(lastStarted uint64) {
 	if r.first == 0 {
 		r.first = lastStarted + 1
-		r.rows.Put([]byte{kindFirst}, binary.AppendUvarint(nil, r.first))
+		r.rows.Put([]byte{rowkind.FirstDefaultID}, binary.AppendUvarint(nil, r.first))
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 type Key [16]byte
 
 const (
-	kindTenant = iota
-	kindJob
+	markTenant = iota
+	markJob
 )
 
 func newKey(kind byte, name []byte) Key {
@@ -25,17 +25,17 @@ func newKey(kind byte, name []byte) Key {
 }
 
 // Tenant returns the key of a tenant.
-func Tenant(name string) Key { return newKey(kindTenant, []byte(name)) }
+func Tenant(name string) Key { return newKey(markTenant, []byte(name)) }
 
 // Job returns the key of the job that has a sequence in a queue.
 func Job(queue lineage.Lineage, seq uint64) Key {
-	return newKey(kindJob, fmt.Append(nil, queue.IDOf(seq), " ", seq))
+	return newKey(markJob, fmt.Append(nil, queue.IDOf(seq), " ", seq))
 }
 
 // ID returns the key of a tenant's jobs with an ID.
 func ID(tenant, id string) Key {
 	name := jobs.IDName(tenant, id)
-	return newKey(kindJob, name[:])
+	return newKey(markJob, name[:])
 }
 
 // Marks has the time of the latest erasure of each key, in nanoseconds of cluster time.
@@ -44,7 +44,7 @@ type Marks map[Key]int64
 // CountTenants returns how many of the marks are those of tenants.
 func (m Marks) CountTenants() (count int) {
 	for key := range m {
-		if key[0] == kindTenant {
+		if key[0] == markTenant {
 			count++
 		}
 	}

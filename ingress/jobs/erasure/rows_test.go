@@ -37,7 +37,7 @@ func (m memoryRows) Write(_ context.Context, _ []record.MetaCond, writes []recor
 func TestAFullRowLosesOnlyItsOldestMark(t *testing.T) {
 	t.Parallel()
 	keyOf := func(n int64) (key Key) {
-		key[0] = kindJob
+		key[0] = markJob
 		binary.BigEndian.PutUint64(key[8:], uint64(n))
 		return key
 	}

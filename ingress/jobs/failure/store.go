@@ -9,21 +9,10 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
-)
-
-// The first byte of a key. A purge deletes all but kindTasks.
-const (
-	kindTasks      = iota + 176 // the declarations; see Tasks
-	kindRecord                  // by failure job: its Record
-	kindCheckpoint              // by failure job: the failed job's checkpoint
-	kindFailed                  // by failed job: the sequence of its failure job
-	kindStopping                // by failed job: it has left the queue, but its worker still holds a lease
-	kindHolder                  // by key and failure job: that job holds the key
-	kindHeldKey                 // by failure job: the key that it holds
-	kindEnd
 )
 
 const (
@@ -73,14 +62,14 @@ func Load(rows jobs.Rows, journals *journal.Store) *Store {
 
 // Reload reads the state in memory from the rows again.
 func (s *Store) Reload() {
-	_, _, s.mayHaveRows = s.rows.Seek([]byte{kindRecord}, []byte{kindEnd})
+	_, _, s.mayHaveRows = s.rows.Seek([]byte{rowkind.FailureRecord}, []byte{rowkind.FailureHeldKey + 1})
 	s.stopping = map[uint64]bool{}
 	s.holdsKeys = false
 	if s.mayHaveRows {
 		s.reloadHeldKeys()
 	}
 	for seq := uint64(0); s.mayHaveRows; seq++ {
-		found, _, ok := s.rows.Seek(rowKey(kindStopping, seq), []byte{kindStopping + 1})
+		found, _, ok := s.rows.Seek(rowKey(rowkind.FailureStopping, seq), []byte{rowkind.FailureStopping + 1})
 		if !ok {
 			return
 		}
@@ -90,20 +79,20 @@ func (s *Store) Reload() {
 }
 
 func (s *Store) checkpointBlob(seq uint64) steps.Blob {
-	return steps.Blob{Rows: s.rows, Key: rowKey(kindCheckpoint, seq)}
+	return steps.Blob{Rows: s.rows, Key: rowKey(rowkind.FailureCheckpoint, seq)}
 }
 
 func (s *Store) putRecord(seq uint64, r *Record, checkpoint []byte) {
 	value, _ := json.Marshal(r) // texts and numbers
 	s.mayHaveRows = true
-	s.rows.Put(rowKey(kindRecord, seq), value)
+	s.rows.Put(rowKey(rowkind.FailureRecord, seq), value)
 	s.checkpointBlob(seq).Put(checkpoint)
 }
 
 // Add makes the job seq the failure job of r.Seq, which has this checkpoint.
 func (s *Store) Add(seq uint64, r *Record, checkpoint []byte) {
 	s.putRecord(seq, r, checkpoint)
-	s.rows.Put(rowKey(kindFailed, r.Seq), binary.AppendUvarint(nil, seq))
+	s.rows.Put(rowKey(rowkind.FailureFailed, r.Seq), binary.AppendUvarint(nil, seq))
 }
 
 // Record returns the Record of a failure job, or nil for any other job.
@@ -112,7 +101,7 @@ func (s *Store) Record(seq uint64) *Record {
 		return nil
 	}
 	r := new(Record)
-	if value, ok := s.rows.Get(rowKey(kindRecord, seq)); !ok || json.Unmarshal(value, r) != nil {
+	if value, ok := s.rows.Get(rowKey(rowkind.FailureRecord, seq)); !ok || json.Unmarshal(value, r) != nil {
 		return nil
 	}
 	return r
@@ -134,7 +123,7 @@ func (s *Store) IsFailureJob(m *record.Message) bool {
 // FailureSeq returns the failure job of a failed job while one of them is stored, and otherwise 0.
 func (s *Store) FailureSeq(failed uint64) (seq uint64) {
 	if s.mayHaveRows {
-		value, _ := s.rows.Get(rowKey(kindFailed, failed))
+		value, _ := s.rows.Get(rowKey(rowkind.FailureFailed, failed))
 		seq, _ = binary.Uvarint(value)
 	}
 	return seq
@@ -151,7 +140,7 @@ func (s *Store) journalOf(seq uint64, r *Record) uint64 {
 // MarkStopping records that a failed job has left the queue while it runs.
 func (s *Store) MarkStopping(failed uint64) {
 	s.stopping[failed] = true
-	s.rows.Put(rowKey(kindStopping, failed), nil)
+	s.rows.Put(rowKey(rowkind.FailureStopping, failed), nil)
 }
 
 // Stopping reports whether a job is between MarkStopping and Stopped. It reads no rows.
@@ -163,7 +152,7 @@ func (s *Store) Stopped(failed uint64) uint64 {
 		return 0
 	}
 	delete(s.stopping, failed)
-	s.rows.Delete(rowKey(kindStopping, failed))
+	s.rows.Delete(rowKey(rowkind.FailureStopping, failed))
 	return s.FailureSeq(failed)
 }
 
@@ -180,7 +169,7 @@ func (s *Store) EndFailed(failed uint64) {
 		s.journals.Keep(failed)
 		return
 	}
-	s.rows.Delete(rowKey(kindFailed, failed))
+	s.rows.Delete(rowKey(rowkind.FailureFailed, failed))
 	s.journals.Drop(failed)
 }
 
@@ -190,7 +179,7 @@ func (s *Store) End(seq uint64, stored func(uint64) bool) {
 	if r == nil {
 		return
 	}
-	s.rows.Delete(rowKey(kindRecord, seq))
+	s.rows.Delete(rowKey(rowkind.FailureRecord, seq))
 	s.checkpointBlob(seq).Put(nil)
 	if kept := s.journalOf(seq, r); kept != r.Seq {
 		s.journals.Drop(kept)
@@ -203,7 +192,7 @@ func (s *Store) End(seq uint64, stored func(uint64) bool) {
 // Purge forgets all jobs. The owner purges the journals.
 func (s *Store) Purge() {
 	if s.mayHaveRows {
-		s.rows.DeleteRange([]byte{kindRecord}, []byte{kindEnd})
+		s.rows.DeleteRange([]byte{rowkind.FailureRecord}, []byte{rowkind.FailureHeldKey + 1})
 		s.mayHaveRows, s.holdsKeys = false, false
 		clear(s.stopping)
 	}
@@ -216,7 +205,7 @@ const maxSearched = 256
 func (s *Store) MayDescribe(failed uint64) bool {
 	var seq uint64
 	for range maxSearched + 1 {
-		key, _, ok := s.rows.Seek(rowKey(kindRecord, seq+1), []byte{kindRecord + 1})
+		key, _, ok := s.rows.Seek(rowKey(rowkind.FailureRecord, seq+1), []byte{rowkind.FailureRecord + 1})
 		if !ok {
 			return false
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/options"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
@@ -36,7 +37,7 @@ type Tasks struct {
 
 // LoadTasks returns the Tasks in a queue's rows. config returns the queue's planned configuration.
 func LoadTasks(rows jobs.Rows, config func() *jsapi.StreamConfig) *Tasks {
-	t := &Tasks{blob: steps.Blob{Rows: rows, Key: []byte{kindTasks}}, config: config}
+	t := &Tasks{blob: steps.Blob{Rows: rows, Key: []byte{rowkind.FailureTasks}}, config: config}
 	t.Reload()
 	return t
 }

@@ -3,7 +3,7 @@ package journal
 import (
 	"bytes"
 
-	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // CopyTo copies the journal and the mailbox of the job seq to the Store of another stream, for the job next, which must have
@@ -27,8 +27,8 @@ func (s *Store) copyState(to *Store, from head, next uint64) uint64 {
 		flags:   from.flags & (flagSplit | flagCancelsChildren | flagFinishes | flagBegun | flagPassedOn),
 		version: from.version, entries: from.entries, bytes: from.bytes, mailBytes: from.mailBytes,
 	}
-	h.journalID = s.copyRows(to, kindLine, from.journalID)
-	h.mailboxID = s.copyRows(to, mailbox.Kind, from.mailboxID)
+	h.journalID = s.copyRows(to, rowkind.JournalLine, from.journalID)
+	h.mailboxID = s.copyRows(to, rowkind.Mailbox, from.mailboxID)
 	to.putHead(next, &h)
 	return h.stateBytes()
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -38,7 +39,7 @@ func (s *Store) Describe(info *jsapi.JobInfo) {
 		info.Unread = s.Mailbox(info.Seq).Unread()
 	}
 	if h.flags&flagArguments != 0 {
-		start := s.blobOf(kindArguments, info.Seq).Start()
+		start := s.blobOf(rowkind.JournalArguments, info.Seq).Start()
 		info.Data = start[:min(len(start), jsapi.MaxJobData)]
 		info.Size = int(h.argumentBytes)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -34,7 +35,7 @@ const (
 )
 
 func lineKey(journal, index uint64, part byte) []byte {
-	return append(binary.BigEndian.AppendUint32(rowKey(kindLine, journal), uint32(index)), part)
+	return append(binary.BigEndian.AppendUint32(rowKey(rowkind.JournalLine, journal), uint32(index)), part)
 }
 
 // putLines adds entries, each of which ends with a line feed. The caller stores the head.
@@ -65,7 +66,7 @@ func splitLine(line []byte) (saved int64, entry []byte) {
 
 func (s *Store) dropLines(h *head) {
 	if h.entries > maxSingleDeletes || h.flags&flagSplit != 0 {
-		s.rows.DeleteRange(rowKey(kindLine, h.journalID), rowKey(kindLine, h.journalID+1))
+		s.rows.DeleteRange(rowKey(rowkind.JournalLine, h.journalID), rowKey(rowkind.JournalLine, h.journalID+1))
 	} else {
 		for i := range h.entries {
 			s.rows.Delete(lineKey(h.journalID, i, 0))

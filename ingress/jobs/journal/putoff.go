@@ -3,6 +3,7 @@ package journal
 import (
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -54,7 +55,7 @@ func (s *Store) PutOff(seq uint64, cause PutOff, now int64, random func(int64) i
 	if cause.Unreadable == "" {
 		h.flags |= flagNoVersion
 	} else {
-		s.blobOf(kindPutOff, seq).Put([]byte(cause.Unreadable))
+		s.blobOf(rowkind.JournalPutOff, seq).Put([]byte(cause.Unreadable))
 		h.flags |= flagUnreadable
 		h.putOffBy = cause.By
 		h.putOffBytes = uint64(len(cause.Unreadable))
@@ -74,7 +75,7 @@ func (s *Store) MarkNoHandler(seq uint64) {
 // dropPutOff forgets why the job was put off, but not the series of delays.
 func (s *Store) dropPutOff(seq uint64, h *head) {
 	if h.putOffBytes > 0 {
-		s.blobOf(kindPutOff, seq).Put(nil)
+		s.blobOf(rowkind.JournalPutOff, seq).Put(nil)
 	}
 	h.flags &^= putOffFlags
 	h.putOffBy = 0
@@ -94,7 +95,7 @@ func (s *Store) Routing(seq uint64) (version int, avoid uint64) {
 func (s *Store) PutOffFor(seq uint64) (hold jsapi.JobHold, text string) {
 	switch h := s.readHead(seq); {
 	case h.flags&flagUnreadable != 0:
-		return jsapi.HeldByUnreadable, string(s.blobOf(kindPutOff, seq).Get())
+		return jsapi.HeldByUnreadable, string(s.blobOf(rowkind.JournalPutOff, seq).Get())
 	case h.flags&flagNoVersion != 0:
 		return jsapi.HeldByVersion, ""
 	case h.flags&flagNoHandler != 0:

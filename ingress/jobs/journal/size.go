@@ -2,10 +2,7 @@ package journal
 
 import "github.com/holdfast-mq/holdfast/storage/codec"
 
-// SizeKind is the key of the row that holds Store.Bytes.
-const SizeKind = kindState
-
-// SizeIn returns Store.Bytes from a value of that row, where it is the fourth number.
+// SizeIn returns Store.Bytes from the value of the row of rowkind.JournalState, where it is the fourth number.
 func SizeIn(value []byte) (size uint64) {
 	r := codec.Reader{Rest: value}
 	for range 4 {

@@ -5,21 +5,11 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/timeline"
-)
-
-// The first byte of a key. A purge deletes them as one range that ends with mailbox.Kind.
-const (
-	kindState = iota + 160
-	// HeadKind is the kind of a head. That is the only row that is looked up for a job without any state.
-	HeadKind
-	kindLine
-	kindWaits
-	kindArguments
-	kindPutOff
 )
 
 // Rows is the planned state of a queue's own rows.
@@ -129,14 +119,16 @@ func Load(rows Rows) *Store {
 }
 
 // Reload discards what the Store has in memory.
-func (s *Store) Reload() { s.getNumbers([]byte{kindState}, &s.count, &s.highest, &s.lastID, &s.bytes) }
+func (s *Store) Reload() {
+	s.getNumbers([]byte{rowkind.JournalState}, &s.count, &s.highest, &s.lastID, &s.bytes)
+}
 
 func (s *Store) saveState() {
 	if s.count == 0 {
 		s.highest = 0
-		s.rows.Delete([]byte{kindState})
+		s.rows.Delete([]byte{rowkind.JournalState})
 	} else {
-		s.putNumbers([]byte{kindState}, &s.count, &s.highest, &s.lastID, &s.bytes)
+		s.putNumbers([]byte{rowkind.JournalState}, &s.count, &s.highest, &s.lastID, &s.bytes)
 	}
 }
 
@@ -159,7 +151,7 @@ func (s *Store) putNumbers(key []byte, numbers ...*uint64) {
 // readHead returns the head of a job, which is zero if the job has no state.
 func (s *Store) readHead(seq uint64) (h head) {
 	if seq <= s.highest {
-		h.stored = s.getNumbers(rowKey(HeadKind, seq), h.encodedFields()...)
+		h.stored = s.getNumbers(rowKey(rowkind.JournalHead, seq), h.encodedFields()...)
 		h.counted = h.stateBytes()
 	}
 	return h
@@ -171,7 +163,7 @@ func (s *Store) putHead(seq uint64, h *head) {
 		s.highest = max(s.highest, seq)
 	}
 	s.bytes += h.stateBytes() - h.counted
-	s.putNumbers(rowKey(HeadKind, seq), storedFields(h.encodedFields())...)
+	s.putNumbers(rowKey(rowkind.JournalHead, seq), storedFields(h.encodedFields())...)
 	s.saveState()
 }
 
@@ -201,7 +193,7 @@ const FirstUnlisted = 1 << 62
 
 // Next returns the lowest sequence at or above from whose job has any state, or 0. That job may have ended.
 func (s *Store) Next(from uint64) uint64 {
-	key, _, ok := s.rows.Seek(rowKey(HeadKind, from), rowKey(HeadKind, FirstUnlisted))
+	key, _, ok := s.rows.Seek(rowKey(rowkind.JournalHead, from), rowKey(rowkind.JournalHead, FirstUnlisted))
 	if !ok {
 		return 0
 	}
@@ -256,7 +248,7 @@ func (s *Store) AddIDs(seq uint64, ids []string) {
 // Restart begins a new journal for a stored job, and replaces its payload. Its messages stay, and its asks close.
 func (s *Store) Restart(seq uint64, arguments []byte, version uint32, now int64) {
 	h := s.readHead(seq)
-	s.blobOf(kindArguments, seq).Put(arguments)
+	s.blobOf(rowkind.JournalArguments, seq).Put(arguments)
 	h.flags |= flagArguments
 	h.argumentBytes = uint64(len(arguments))
 	s.beginRound(seq, &h, version, now)
@@ -280,7 +272,7 @@ func (s *Store) WithArguments(m *record.Message) *record.Message {
 		return m
 	}
 	restarted := *m
-	restarted.Payload = s.blobOf(kindArguments, m.Seq).Get()
+	restarted.Payload = s.blobOf(rowkind.JournalArguments, m.Seq).Get()
 	return &restarted
 }
 
@@ -307,14 +299,14 @@ func (s *Store) Drop(seq uint64) {
 	if h.mailboxID != 0 {
 		mailbox.Open(s.rows, h.mailboxID).Delete()
 	}
-	s.rows.Delete(rowKey(HeadKind, seq))
+	s.rows.Delete(rowKey(rowkind.JournalHead, seq))
 	s.count, s.bytes = s.count-1, s.bytes-h.counted
 	s.saveState()
 }
 
 func (s *Store) dropArguments(seq uint64, h *head) {
 	if h.argumentBytes > 0 {
-		s.blobOf(kindArguments, seq).Put(nil)
+		s.blobOf(rowkind.JournalArguments, seq).Put(nil)
 	}
 	h.flags &^= flagArguments
 	h.argumentBytes = 0
@@ -322,7 +314,7 @@ func (s *Store) dropArguments(seq uint64, h *head) {
 
 func (s *Store) dropWaits(seq uint64, h *head) {
 	if h.waitBytes > 0 {
-		s.blobOf(kindWaits, seq).Put(nil)
+		s.blobOf(rowkind.JournalWaits, seq).Put(nil)
 	}
 	h.waitBytes = 0
 	h.suspendedBy = 0
@@ -332,7 +324,7 @@ func (s *Store) dropWaits(seq uint64, h *head) {
 // Purge deletes the state of all jobs, including the kept ones.
 func (s *Store) Purge() {
 	if s.count > 0 {
-		s.rows.DeleteRange([]byte{kindState}, []byte{mailbox.Kind + 1})
+		s.rows.DeleteRange([]byte{rowkind.JournalState}, []byte{rowkind.Mailbox + 1})
 		s.count = 0
 		s.highest = 0
 		s.bytes = 0

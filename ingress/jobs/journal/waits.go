@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -143,7 +144,7 @@ func (ws Waits) Earliest() *jsapi.JobWait {
 func (s *Store) Suspend(seq, run uint64, waits Waits) (due int64) {
 	h := s.readHead(seq)
 	value, _ := json.Marshal(waits) // texts and numbers
-	s.blobOf(kindWaits, seq).Put(value)
+	s.blobOf(rowkind.JournalWaits, seq).Put(value)
 	h.endSeries()
 	h.waitBytes = uint64(len(value))
 	h.suspendedBy = run
@@ -155,7 +156,7 @@ func (s *Store) Suspend(seq, run uint64, waits Waits) (due int64) {
 // Waits returns the waits of a suspended job, or nil once the first of them has ended.
 func (s *Store) Waits(seq uint64, now int64) (waits Waits) {
 	if h := s.readHead(seq); h.waitBytes > 0 && int64(h.due) > now {
-		_ = json.Unmarshal(s.blobOf(kindWaits, seq).Get(), &waits) // Suspend has encoded them
+		_ = json.Unmarshal(s.blobOf(rowkind.JournalWaits, seq).Get(), &waits) // Suspend has encoded them
 	}
 	return waits
 }

@@ -5,19 +5,10 @@ import (
 	"math"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
-)
-
-// The first byte of a key.
-const (
-	kindMessage = 1 // by job and chunk; package saved charges this kind to the quotas
-
-	kindRoot   = iota + 183 // by root: its dead letter
-	kindMember              // by root and job
-	kindJob                 // by job; see Job
-	kindEnd
 )
 
 // chunkSize is the part of a message that one steps.Blob takes.
@@ -59,7 +50,7 @@ func Load(rows jobs.Rows) *Store {
 
 // Reload discards what the Store has in memory.
 func (s *Store) Reload() {
-	_, _, found := s.rows.Seek([]byte{kindRoot}, []byte{kindEnd})
+	_, _, found := s.rows.Seek([]byte{rowkind.KeptRoot}, []byte{rowkind.KeptJob + 1})
 	s.empty = !found
 }
 
@@ -77,7 +68,7 @@ func rowKey(kind byte, numbers ...uint64) []byte {
 // PutRoot adds a root, or changes its dead letter.
 func (s *Store) PutRoot(root, letter uint64) {
 	s.empty = false
-	s.rows.Put(rowKey(kindRoot, root), binary.AppendUvarint(nil, letter))
+	s.rows.Put(rowKey(rowkind.KeptRoot, root), binary.AppendUvarint(nil, letter))
 }
 
 // LetterOf returns the dead letter of a root, and NoLetter for any other job.
@@ -85,7 +76,7 @@ func (s *Store) LetterOf(root uint64) uint64 {
 	if s.empty {
 		return NoLetter
 	}
-	value, ok := s.rows.Get(rowKey(kindRoot, root))
+	value, ok := s.rows.Get(rowKey(rowkind.KeptRoot, root))
 	if !ok {
 		return NoLetter
 	}
@@ -98,7 +89,7 @@ func (s *Store) HasRoot(root uint64) bool { return s.LetterOf(root) != NoLetter 
 
 // NextRoot returns the first root at or above from and its dead letter, or zeros.
 func (s *Store) NextRoot(from uint64) (root, letter uint64) {
-	key, value, ok := s.rows.Seek(rowKey(kindRoot, from), []byte{kindRoot + 1})
+	key, value, ok := s.rows.Seek(rowKey(rowkind.KeptRoot, from), []byte{rowkind.KeptRoot + 1})
 	if !ok {
 		return 0, 0
 	}
@@ -108,13 +99,13 @@ func (s *Store) NextRoot(from uint64) (root, letter uint64) {
 
 // DeleteRoot deletes a root that has no jobs.
 func (s *Store) DeleteRoot(root uint64) {
-	s.rows.Delete(rowKey(kindRoot, root))
+	s.rows.Delete(rowKey(rowkind.KeptRoot, root))
 	s.Reload()
 }
 
 // NextJob returns the first job of a root at or above from, or 0.
 func (s *Store) NextJob(root, from uint64) uint64 {
-	key, _, ok := s.rows.Seek(rowKey(kindMember, root, from), rowKey(kindMember, root+1))
+	key, _, ok := s.rows.Seek(rowKey(rowkind.KeptMember, root, from), rowKey(rowkind.KeptMember, root+1))
 	if !ok {
 		return 0
 	}
@@ -122,7 +113,7 @@ func (s *Store) NextJob(root, from uint64) uint64 {
 }
 
 func (s *Store) chunkOf(seq uint64, i int) steps.Blob {
-	return steps.Blob{Rows: s.rows, Key: append(rowKey(kindMessage, seq), byte(i))}
+	return steps.Blob{Rows: s.rows, Key: append(rowKey(rowkind.Saved, seq), byte(i))}
 }
 
 // Add keeps the job m. Its root must exist.
@@ -132,7 +123,7 @@ func (s *Store) Add(m *record.Message, job Job) {
 	for i := 0; i*chunkSize < len(value); i++ {
 		s.chunkOf(m.Seq, i).Put(value[i*chunkSize : min((i+1)*chunkSize, len(value))])
 	}
-	s.rows.Put(rowKey(kindMember, job.Root, m.Seq), nil)
+	s.rows.Put(rowKey(rowkind.KeptMember, job.Root, m.Seq), nil)
 	s.Update(m.Seq, job)
 }
 
@@ -148,7 +139,7 @@ func (s *Store) Update(seq uint64, job Job) {
 	for _, n := range []uint64{job.Root, flags, uint64(job.Due), uint64(job.Entries)} {
 		value = binary.AppendUvarint(value, n)
 	}
-	s.rows.Put(rowKey(kindJob, seq), value)
+	s.rows.Put(rowKey(rowkind.KeptJob, seq), value)
 }
 
 // Get returns the description of a job, and whether it is kept. It reads no rows if the Store is Empty.
@@ -156,7 +147,7 @@ func (s *Store) Get(seq uint64) (job Job, ok bool) {
 	if s.empty {
 		return job, false
 	}
-	value, ok := s.rows.Get(rowKey(kindJob, seq))
+	value, ok := s.rows.Get(rowKey(rowkind.KeptJob, seq))
 	r := codec.Reader{Rest: value}
 	job.Root = r.Uvarint()
 	flags := r.Uvarint()
@@ -189,20 +180,20 @@ func (s *Store) Detach(seq, root uint64) {
 	for i := 0; len(s.chunkOf(seq, i).Start()) > 0; i++ {
 		s.chunkOf(seq, i).Put(nil)
 	}
-	s.rows.Delete(rowKey(kindMember, root, seq))
+	s.rows.Delete(rowKey(rowkind.KeptMember, root, seq))
 }
 
 // Delete deletes the description of a job, after Detach.
 func (s *Store) Delete(seq uint64) {
-	s.rows.Delete(rowKey(kindJob, seq))
+	s.rows.Delete(rowKey(rowkind.KeptJob, seq))
 	s.Reload()
 }
 
 // Purge forgets all roots and jobs.
 func (s *Store) Purge() {
 	if !s.empty {
-		s.rows.DeleteRange([]byte{kindMessage}, []byte{kindMessage + 1})
-		s.rows.DeleteRange([]byte{kindRoot}, []byte{kindEnd})
+		s.rows.DeleteRange([]byte{rowkind.Saved}, []byte{rowkind.Saved + 1})
+		s.rows.DeleteRange([]byte{rowkind.KeptRoot}, []byte{rowkind.KeptJob + 1})
 		s.empty = true
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -21,8 +22,6 @@ const (
 	MaxSeen = 10_000
 	// MaxBytes bounds the unread messages and answers. It holds MaxUnread messages of 16 KiB, and all remembered IDs.
 	MaxBytes = 17 << 20
-	// Kind is the first byte of every key.
-	Kind = 167
 
 	// rowOverhead is the bytes that a message or a remembered ID counts in quotas besides its value.
 	rowOverhead = 64
@@ -88,7 +87,7 @@ func Open(rows jobs.Rows, number uint64) *Box {
 }
 
 func (b *Box) key(row byte, rest ...byte) []byte {
-	return append(append(binary.BigEndian.AppendUint64([]byte{Kind}, b.number), row), rest...)
+	return append(append(binary.BigEndian.AppendUint64([]byte{rowkind.Mailbox}, b.number), row), rest...)
 }
 
 func (b *Box) messageKey(topic string, seq uint64) []byte {

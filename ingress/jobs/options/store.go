@@ -11,14 +11,13 @@ import (
 	"unicode"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
 )
 
 const (
-	// kindOptions is the first byte of the keys. A purge keeps these rows.
-	kindOptions = 69
 	// MaxBytes bounds the JSON of a queue's declarations.
 	MaxBytes = 1 << 20
 	// maxPriority is that of any queue. A task above its own queue's maximum must not keep a worker from starting.
@@ -39,7 +38,7 @@ type Store struct {
 
 // Load returns the Store in a queue's rows. config returns the queue's planned configuration.
 func Load(rows jobs.Rows, config func() *jsapi.StreamConfig) *Store {
-	s := &Store{blob: steps.Blob{Rows: rows, Key: []byte{kindOptions}}, config: config}
+	s := &Store{blob: steps.Blob{Rows: rows, Key: []byte{rowkind.TaskOptions}}, config: config}
 	s.Reload()
 	return s
 }

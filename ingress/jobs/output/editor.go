@@ -3,6 +3,8 @@ package output
 import (
 	"slices"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 const (
@@ -47,7 +49,7 @@ func (e *editor) save() {
 	if len(e.tail) > maxTail {
 		e.sealTail()
 	}
-	s.rows.Put(rowKey(kindHead, e.seq), e.encode())
+	s.rows.Put(rowKey(rowkind.OutputHead, e.seq), e.encode())
 	s.bytes = s.bytes - e.counted + e.size()
 	s.highest = max(s.highest, e.seq)
 	s.saveState()

@@ -3,6 +3,7 @@ package output
 import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -42,7 +43,7 @@ func (s *Store) End(seq, letter uint64) {
 		if e.ended == 0 {
 			s.lastEnded++
 			e.ended = s.lastEnded
-			s.rows.Put(rowKey(kindEnded, e.ended), appendNumbers(nil, &seq, &letter))
+			s.rows.Put(rowKey(rowkind.OutputEnded, e.ended), appendNumbers(nil, &seq, &letter))
 		}
 	})
 }
@@ -54,8 +55,8 @@ func (s *Store) Continue(from, seq uint64, now int64) {
 	if e.counted == 0 {
 		e.last = e.nextPosition()
 	}
-	s.rows.Delete(rowKey(kindHead, from))
-	s.rows.Delete(rowKey(kindEnded, e.ended))
+	s.rows.Delete(rowKey(rowkind.OutputHead, from))
+	s.rows.Delete(rowKey(rowkind.OutputEnded, e.ended))
 	e.seq, e.ended = seq, 0
 	e.save()
 }

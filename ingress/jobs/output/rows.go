@@ -5,17 +5,9 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/storage/codec"
-)
-
-// The first byte of a key. A purge deletes all kinds as one range.
-const (
-	kindState = iota + 192
-	kindHead
-	kindChunk
-	kindKeys
-	kindEnded
 )
 
 func rowKey(kind byte, numbers ...uint64) []byte {
@@ -34,7 +26,7 @@ type Store struct {
 	// The state row.
 	bytes      uint64 // the sum of the heads' sizes
 	highest    uint64 // no job above it has a head
-	firstEnded uint64 // no row of kindEnded has a lower number
+	firstEnded uint64 // no row of rowkind.OutputEnded has a lower number
 	lastEnded  uint64
 }
 
@@ -52,17 +44,17 @@ func (s *Store) stateFields() []*uint64 {
 
 // Reload discards what the Store has in memory, after the plan was rebuilt.
 func (s *Store) Reload() {
-	value, _ := s.rows.Get(rowKey(kindState))
+	value, _ := s.rows.Get(rowKey(rowkind.OutputState))
 	r := codec.Reader{Rest: value}
 	r.Uvarints(s.stateFields()...)
 }
 
 func (s *Store) saveState() {
 	if s.bytes > 0 {
-		s.rows.Put(rowKey(kindState), appendNumbers(nil, s.stateFields()...))
+		s.rows.Put(rowKey(rowkind.OutputState), appendNumbers(nil, s.stateFields()...))
 		return
 	}
-	s.rows.Delete(rowKey(kindState))
+	s.rows.Delete(rowKey(rowkind.OutputState))
 	s.Reload()
 }
 
@@ -78,7 +70,7 @@ const (
 type head struct {
 	origin     uint64 // the sequence under which its chunks and keys are stored, which a redrive does not change
 	flags      uint64
-	ended      uint64 // the number of its row of kindEnded, or 0 while the job is in the queue
+	ended      uint64 // the number of its row of rowkind.OutputEnded, or 0 while the job is in the queue
 	run        Run
 	received   uint64 // the number of that run's next line
 	last       uint64 // the position of the newest line
@@ -121,7 +113,7 @@ func (s *Store) headRow(seq uint64) []byte {
 	if seq > s.highest {
 		return nil
 	}
-	value, _ := s.rows.Get(rowKey(kindHead, seq))
+	value, _ := s.rows.Get(rowKey(rowkind.OutputHead, seq))
 	return value
 }
 
@@ -142,11 +134,11 @@ func (s *Store) readHead(seq uint64) *head {
 
 // chunkOf returns a chunk. That has the position of the line before its first one, and then its lines.
 func (s *Store) chunkOf(h *head, number uint64) steps.Blob {
-	return steps.Blob{Rows: s.rows, Key: rowKey(kindChunk, h.origin, number)}
+	return steps.Blob{Rows: s.rows, Key: rowKey(rowkind.OutputChunk, h.origin, number)}
 }
 
 func (s *Store) keysOf(h *head) steps.Blob {
-	return steps.Blob{Rows: s.rows, Key: rowKey(kindKeys, h.origin)}
+	return steps.Blob{Rows: s.rows, Key: rowKey(rowkind.OutputKeys, h.origin)}
 }
 
 // The forms of a stored line.

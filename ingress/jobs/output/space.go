@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
@@ -21,7 +22,7 @@ const (
 	// share is the part of a quota, or of the free disk space, that the output of one queue may take.
 	share = 16
 
-	// The approximate overhead in bytes, without the texts: of a job's head and kindEnded rows, of a scope and of a line.
+	// The approximate overhead in bytes, without the texts: of a job's own rows, of a scope and of a line.
 	headBytes  = 96
 	scopeBytes = 10
 	lineBytes  = 32
@@ -89,7 +90,8 @@ type Ended struct {
 
 // NextEnded returns the first job whose Number is at least from.
 func (s *Store) NextEnded(from uint64) (job Ended, ok bool) {
-	key, value, ok := s.rows.Seek(rowKey(kindEnded, max(from, s.firstEnded)), rowKey(kindEnded, s.lastEnded+1))
+	from = max(from, s.firstEnded)
+	key, value, ok := s.rows.Seek(rowKey(rowkind.OutputEnded, from), rowKey(rowkind.OutputEnded, s.lastEnded+1))
 	job.Number = s.lastEnded + 1
 	if ok {
 		job.Number = binary.BigEndian.Uint64(key[1:])
@@ -111,8 +113,8 @@ func (s *Store) Remove(job Ended, size uint64) (freed uint64) {
 		return freed
 	}
 	e.deleteKeys()
-	s.rows.Delete(rowKey(kindHead, job.Seq))
-	s.rows.Delete(rowKey(kindEnded, job.Number))
+	s.rows.Delete(rowKey(rowkind.OutputHead, job.Seq))
+	s.rows.Delete(rowKey(rowkind.OutputEnded, job.Number))
 	s.bytes -= e.counted
 	s.saveState()
 	return e.counted
@@ -130,7 +132,7 @@ func (s *Store) Erase(seq uint64) (freed uint64) {
 // Purge removes all output.
 func (s *Store) Purge() {
 	if s.bytes > 0 {
-		s.rows.DeleteRange(rowKey(kindState), rowKey(kindEnded+1))
+		s.rows.DeleteRange(rowKey(rowkind.OutputState), rowKey(rowkind.OutputEnded+1))
 		s.Reload()
 	}
 }

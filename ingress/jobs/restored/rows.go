@@ -7,15 +7,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
-)
-
-// The first byte of a key.
-const (
-	kindState   = iota + 200
-	kindOutcome // by sequence and part
-	kindTenant  // by tenant
 )
 
 const partSize = 16 << 10
@@ -77,7 +71,7 @@ type Row struct{ Key, Value []byte }
 func StoredKey(key []byte) []byte { return append(make([]byte, 4), key...) }
 
 // StateKey returns the key of the State.
-func StateKey() []byte { return []byte{kindState} }
+func StateKey() []byte { return []byte{rowkind.RestoredState} }
 
 // ParseState returns the zero value for a missing row.
 func ParseState(value []byte) (s State) {
@@ -92,7 +86,7 @@ func (s *State) Row() Row {
 }
 
 func outcomeKey(seq uint64, part int) []byte {
-	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64([]byte{kindOutcome}, seq), uint16(part))
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64([]byte{rowkind.RestoredOutcome}, seq), uint16(part))
 }
 
 // OutcomeRows encodes an outcome that the restored history cannot have.
@@ -106,7 +100,7 @@ func OutcomeRows(o *outcome.Outcome) (rows []Row) {
 
 // HasOutcomes reports whether a queue has any OutcomeRows.
 func HasOutcomes(rows jobs.Rows) bool {
-	_, _, found := rows.Seek([]byte{kindOutcome}, []byte{kindOutcome + 1})
+	_, _, found := rows.Seek([]byte{rowkind.RestoredOutcome}, []byte{rowkind.RestoredOutcome + 1})
 	return found
 }
 
@@ -125,12 +119,13 @@ func ReadOutcome(rows jobs.Rows, seq uint64) (o outcome.Outcome, found bool) {
 func TenantRow(settings *jsapi.TenantSettings) Row {
 	name := jobs.TenantName(settings.Tenant)
 	value, _ := json.Marshal(settings) // texts and numbers
-	return Row{append([]byte{kindTenant}, name[:]...), value}
+	return Row{append([]byte{rowkind.RestoredTenant}, name[:]...), value}
 }
 
 // NextTenant decodes the first TenantRow above a name.
 func NextTenant(rows jobs.Rows, after jobs.Name) (settings jsapi.TenantSettings, found bool) {
-	_, value, found := rows.Seek(slices.Concat([]byte{kindTenant}, after[:], []byte{0}), []byte{kindTenant + 1})
+	from := slices.Concat([]byte{rowkind.RestoredTenant}, after[:], []byte{0})
+	_, value, found := rows.Seek(from, []byte{rowkind.RestoredTenant + 1})
 	if found {
 		_ = json.Unmarshal(value, &settings) // TenantRow has encoded it
 	}
@@ -138,4 +133,6 @@ func NextTenant(rows jobs.Rows, after jobs.Name) (settings jsapi.TenantSettings,
 }
 
 // DeleteInputs deletes the outcomes and the tenants.
-func DeleteInputs(rows jobs.Rows) { rows.DeleteRange([]byte{kindOutcome}, []byte{kindTenant + 1}) }
+func DeleteInputs(rows jobs.Rows) {
+	rows.DeleteRange([]byte{rowkind.RestoredOutcome}, []byte{rowkind.RestoredTenant + 1})
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -67,7 +68,7 @@ func (r *Report) Capture(rows Rows, unsaved *Slot, depth jsapi.JobCounts) {
 // Build returns the reply. It is called after Capture. each must call f with the stored rows in a range of keys.
 func (r *Report) Build(each func(from, to []byte, f func(value []byte))) *jsapi.JobStatsResponse {
 	r.points = make([]point, r.current-r.first+1)
-	each([]byte{KindSlot}, []byte{KindSlot + 1}, func(value []byte) {
+	each([]byte{rowkind.StatsSlot}, []byte{rowkind.StatsSlot + 1}, func(value []byte) {
 		if s := decodeSlot(value); s != nil && s.Number <= r.current-uint32(len(r.planned)) { // Capture has the newer ones
 			r.addSlot(s)
 		}

@@ -6,14 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/codec"
-)
-
-// The kinds of the rows.
-const (
-	KindSlot = iota + 144
-	KindSummary
 )
 
 const (
@@ -50,7 +45,7 @@ func SlotAt(now int64) uint32 { return uint32(now / int64(SlotLength)) }
 func startOf(slot uint32) time.Time { return time.Unix(0, int64(slot)*int64(SlotLength)).UTC() }
 
 func slotKey(number uint32) []byte {
-	return binary.BigEndian.AppendUint16([]byte{KindSlot}, uint16(number%ringSlots))
+	return binary.BigEndian.AppendUint16([]byte{rowkind.StatsSlot}, uint16(number%ringSlots))
 }
 
 // Empty reports whether nothing was counted.
@@ -72,7 +67,7 @@ func Save(rows Rows, part *Slot) {
 	}
 	rows.Put(slotKey(slot.Number), slot.encode())
 	if !part.Empty() {
-		rows.Put([]byte{KindSummary}, ReadSummary(rows, part).encode())
+		rows.Put([]byte{rowkind.StatsSummary}, ReadSummary(rows, part).encode())
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
@@ -36,7 +37,7 @@ type Summary struct {
 // ReadSummary returns the stored summary plus the counts in part, which are not saved yet. The last hour ends with
 // part's slot.
 func ReadSummary(rows Rows, part *Slot) *Summary {
-	value, _ := rows.Get([]byte{KindSummary})
+	value, _ := rows.Get([]byte{rowkind.StatsSummary})
 	s := decodeSummary(value)
 	s.slots = slices.DeleteFunc(s.slots, func(c slotCounts) bool {
 		return c.number+hourSlots < part.Number || c.number > part.Number
@@ -69,7 +70,8 @@ func (s *Summary) LastHour() (sum Counts) {
 func (s *Summary) encode() []byte {
 	b := codec.AppendUvarints(nil, s.Rejected)
 	if last := s.LastRejection; last != nil {
-		b = codec.AppendField(codec.AppendField(codec.AppendUvarints(b, uint64(last.Time.UnixNano())), last.Subject), last.Error)
+		b = codec.AppendUvarints(b, uint64(last.Time.UnixNano()))
+		b = codec.AppendField(codec.AppendField(b, last.Subject), last.Error)
 	}
 	for _, c := range s.slots {
 		b = codec.AppendUvarints(b, uint64(c.number), c.Done, c.Failed, c.Dead, c.Rejected)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // mapRows has the methods of jobs.Rows that a Blob and a signal use.
@@ -45,7 +46,7 @@ func TestAJobTakes5000Signals(t *testing.T) {
 	for i := range 4999 {
 		earlier = appendSignal(earlier, Signal{Name: strconv.Itoa(i), Time: 1})
 	}
-	s.blobOf(kindSignals, 1).Put(earlier)
+	s.blobOf(rowkind.StepSignals, 1).Put(earlier)
 	s.putHead(1, &head{signalCount: 4999})
 	if _, err := s.Signal(1, Signal{Name: "last"}, 1); err != nil {
 		t.Fatal(err)

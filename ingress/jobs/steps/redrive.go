@@ -3,6 +3,7 @@ package steps
 import (
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
@@ -16,8 +17,8 @@ func (s *Store) Export(seq uint64) []byte {
 		return nil
 	}
 	h.awaited, h.until = "", 0
-	saved := codec.AppendField(codec.AppendField(nil, h.encode()), s.blobOf(kindSignals, seq).Get())
-	return append(saved, s.blobOf(kindCheckpoint, seq).Get()...)
+	saved := codec.AppendField(codec.AppendField(nil, h.encode()), s.blobOf(rowkind.StepSignals, seq).Get())
+	return append(saved, s.blobOf(rowkind.StepCheckpoint, seq).Get()...)
 }
 
 // Origin is the dead job that a redrive has turned into a new one.
@@ -46,8 +47,8 @@ func (s *Store) Import(seq uint64, from Origin) {
 	if from.Restart {
 		h.checkpointSize, h.signalCount = 0, 0
 	} else if len(from.Saved) > 0 {
-		s.blobOf(kindSignals, seq).Put(signals)
-		s.blobOf(kindCheckpoint, seq).Put(r.Rest)
+		s.blobOf(rowkind.StepSignals, seq).Put(signals)
+		s.blobOf(rowkind.StepCheckpoint, seq).Put(r.Rest)
 	}
 	h.earlierSeqs = append(h.earlierSeqs, from.Seq)
 	if from.Seq == 0 {
@@ -56,7 +57,7 @@ func (s *Store) Import(seq uint64, from Origin) {
 		h.earlierSeqs = slices.Delete(h.earlierSeqs, 1, 2)
 	}
 	for _, was := range h.earlierSeqs {
-		s.rows.Put(rowKey(kindLatest, was), codec.AppendUvarints(nil, seq))
+		s.rows.Put(rowKey(rowkind.StepLatest, was), codec.AppendUvarints(nil, seq))
 	}
 	s.putHead(seq, &h)
 }
@@ -66,7 +67,7 @@ func (s *Store) Latest(seq uint64) uint64 {
 	if seq >= s.highest {
 		return 0
 	}
-	value, _ := s.rows.Get(rowKey(kindLatest, seq))
+	value, _ := s.rows.Get(rowKey(rowkind.StepLatest, seq))
 	r := codec.Reader{Rest: value}
 	return r.Uvarint()
 }

@@ -12,15 +12,6 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
-// The first byte of a key. A purge deletes the kinds before kindState as one range.
-const (
-	kindHead = iota + 96
-	kindCheckpoint
-	kindSignals
-	kindLatest // maps an earlier sequence of a redriven job to its current one
-	kindState
-)
-
 func rowKey(kind byte, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 10), kind), seq)
 }

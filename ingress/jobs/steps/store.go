@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -31,7 +32,7 @@ func Load(rows jobs.Rows) *Store {
 
 // Reload discards what the Store has in memory.
 func (s *Store) Reload() {
-	value, _ := s.rows.Get([]byte{kindState})
+	value, _ := s.rows.Get([]byte{rowkind.StepState})
 	r := codec.Reader{Rest: value}
 	s.count = r.Uvarint()
 	s.highest = r.Uvarint()
@@ -44,9 +45,10 @@ func (s *Store) saveState() {
 		s.highest = 0
 	}
 	if s.count == 0 && s.consumerSeqFloor == 0 {
-		s.rows.Delete([]byte{kindState})
+		s.rows.Delete([]byte{rowkind.StepState})
 	} else {
-		s.rows.Put([]byte{kindState}, codec.AppendUvarints(nil, s.count, s.highest, s.consumerSeqFloor, s.floorNeededUpTo))
+		value := codec.AppendUvarints(nil, s.count, s.highest, s.consumerSeqFloor, s.floorNeededUpTo)
+		s.rows.Put([]byte{rowkind.StepState}, value)
 	}
 }
 
@@ -54,7 +56,7 @@ func (s *Store) readHead(seq uint64) (h head, ok bool) {
 	if seq > s.highest {
 		return h, false
 	}
-	value, ok := s.rows.Get(rowKey(kindHead, seq))
+	value, ok := s.rows.Get(rowKey(rowkind.StepHead, seq))
 	return decodeHead(value), ok
 }
 
@@ -64,7 +66,7 @@ func (s *Store) putHead(seq uint64, h *head) {
 		s.highest = max(s.highest, seq)
 		s.saveState()
 	}
-	s.rows.Put(rowKey(kindHead, seq), h.encode())
+	s.rows.Put(rowKey(rowkind.StepHead, seq), h.encode())
 }
 
 func (s *Store) blobOf(kind byte, seq uint64) Blob { return Blob{Rows: s.rows, Key: rowKey(kind, seq)} }
@@ -72,7 +74,7 @@ func (s *Store) blobOf(kind byte, seq uint64) Blob { return Blob{Rows: s.rows, K
 // Save replaces the checkpoint of a stored job. An empty one removes it.
 func (s *Store) Save(seq uint64, checkpoint []byte) {
 	h, _ := s.readHead(seq)
-	s.blobOf(kindCheckpoint, seq).Put(checkpoint)
+	s.blobOf(rowkind.StepCheckpoint, seq).Put(checkpoint)
 	if h.checkpointSize != len(checkpoint) {
 		h.checkpointSize = len(checkpoint)
 		s.putHead(seq, &h)
@@ -84,7 +86,7 @@ func (s *Store) Checkpoint(seq uint64) []byte {
 	if h, _ := s.readHead(seq); h.checkpointSize == 0 {
 		return nil
 	}
-	return s.blobOf(kindCheckpoint, seq).Get()
+	return s.blobOf(rowkind.StepCheckpoint, seq).Get()
 }
 
 // CheckpointSize returns the size of a job's checkpoint.
@@ -98,7 +100,7 @@ func (s *Store) Deliver(m *record.Message) *record.Message {
 	if h, _ := s.readHead(m.Seq); h.checkpointSize == 0 {
 		return m
 	}
-	checkpoint := s.blobOf(kindCheckpoint, m.Seq).Get()
+	checkpoint := s.blobOf(rowkind.StepCheckpoint, m.Seq).Get()
 	return jobs.WithHeader(m, jsapi.HdrJobCheckpoint, base64.StdEncoding.EncodeToString(checkpoint))
 }
 
@@ -117,7 +119,7 @@ func (s *Store) Signals(seq uint64) []Signal {
 	if h, _ := s.readHead(seq); h.signalCount == 0 {
 		return nil
 	}
-	return decodeSignals(s.blobOf(kindSignals, seq).Get())
+	return decodeSignals(s.blobOf(rowkind.StepSignals, seq).Get())
 }
 
 // Discard removes the named signals of a job, so that they can be sent again. It ignores those that the job does not have.
@@ -135,7 +137,7 @@ func (s *Store) Discard(seq uint64, names []string) {
 		}
 	}
 	if ok {
-		s.blobOf(kindSignals, seq).Put(left)
+		s.blobOf(rowkind.StepSignals, seq).Put(left)
 		s.putHead(seq, &h)
 	}
 }
@@ -150,7 +152,7 @@ const (
 // make the job due. The error names the limit that the signal would exceed.
 func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err error) {
 	h, _ := s.readHead(seq)
-	blob := s.blobOf(kindSignals, seq)
+	blob := s.blobOf(rowkind.StepSignals, seq)
 	encoded := blob.Get()
 	size := len(sent.Value)
 	for _, signal := range decodeSignals(encoded) {
@@ -233,7 +235,7 @@ const infoSignals = 256 << 10
 func (s *Store) Details(info *jsapi.JobInfo) {
 	h, _ := s.readHead(info.Seq)
 	if h.checkpointSize > 0 {
-		info.Checkpoint = s.blobOf(kindCheckpoint, info.Seq).Get()
+		info.Checkpoint = s.blobOf(rowkind.StepCheckpoint, info.Seq).Get()
 	}
 	for _, signal := range s.Signals(info.Seq) {
 		info.Signals = append(info.Signals, jsapi.JobSignal{Name: signal.Name, Value: signal.Value})
@@ -248,15 +250,15 @@ func (s *Store) End(seq uint64) {
 		return
 	}
 	if h.checkpointSize > 0 {
-		s.blobOf(kindCheckpoint, seq).Put(nil)
+		s.blobOf(rowkind.StepCheckpoint, seq).Put(nil)
 	}
 	if h.signalCount > 0 {
-		s.blobOf(kindSignals, seq).Put(nil)
+		s.blobOf(rowkind.StepSignals, seq).Put(nil)
 	}
 	for _, was := range h.earlierSeqs {
-		s.rows.Delete(rowKey(kindLatest, was))
+		s.rows.Delete(rowKey(rowkind.StepLatest, was))
 	}
-	s.rows.Delete(rowKey(kindHead, seq))
+	s.rows.Delete(rowKey(rowkind.StepHead, seq))
 	s.count--
 	s.saveState()
 }
@@ -264,7 +266,7 @@ func (s *Store) End(seq uint64) {
 // Purge forgets all jobs.
 func (s *Store) Purge() {
 	if s.count > 0 || s.consumerSeqFloor > 0 {
-		s.rows.DeleteRange([]byte{kindHead}, []byte{kindState})
+		s.rows.DeleteRange([]byte{rowkind.StepHead}, []byte{rowkind.StepState})
 		s.count = 0
 		s.consumerSeqFloor = 0
 		s.floorNeededUpTo = 0

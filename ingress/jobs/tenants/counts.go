@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
@@ -24,7 +25,7 @@ func (s *Store) countOf(tenant jobs.Name) count {
 	}
 	c, cached := s.counts[tenant]
 	if !cached {
-		value, _ := s.rows.Get(s.rowKey(kindCount, tenant))
+		value, _ := s.rows.Get(s.rowKey(rowkind.TenantCount, tenant))
 		r := codec.Reader{Rest: value}
 		r.Uvarints(&c.jobs, &c.from)
 		c.text = string(r.Rest)
@@ -36,12 +37,13 @@ func (s *Store) countOf(tenant jobs.Name) count {
 func (s *Store) putCount(tenant jobs.Name, c count) {
 	if c.jobs == 0 {
 		addToCache(s.counts, tenant, count{})
-		s.rows.Delete(s.rowKey(kindCount, tenant))
+		s.rows.Delete(s.rowKey(rowkind.TenantCount, tenant))
 		return
 	}
 	s.mayCount = true
 	addToCache(s.counts, tenant, c)
-	s.rows.Put(s.rowKey(kindCount, tenant), append(codec.AppendUvarints(make([]byte, 0, 64), c.jobs, c.from), c.text...))
+	value := codec.AppendUvarints(make([]byte, 0, 64), c.jobs, c.from)
+	s.rows.Put(s.rowKey(rowkind.TenantCount, tenant), append(value, c.text...))
 }
 
 // DefaultMaxJobs returns the limit on the stored jobs of a tenant that has none of its own, or 0.
@@ -103,13 +105,15 @@ func (s *Store) Removed(job *jobs.Job) {
 // Purge deletes the counts, after all jobs were removed.
 func (s *Store) Purge() {
 	if s.mayCount {
-		s.rows.DeleteRange([]byte{kindCount}, []byte{kindCount + 1})
+		s.rows.DeleteRange([]byte{rowkind.TenantCount}, []byte{rowkind.TenantCount + 1})
 		clear(s.counts)
 	}
 }
 
 // NextCounted returns the first tenant above a name whose count is not 0.
-func (s *Store) NextCounted(after jobs.Name) (jobs.Name, bool) { return s.next(kindCount, after) }
+func (s *Store) NextCounted(after jobs.Name) (jobs.Name, bool) {
+	return s.next(rowkind.TenantCount, after)
+}
 
 // Describe returns the settings and the count of a tenant. The field Tenant is empty if it has neither.
 func (s *Store) Describe(tenant jobs.Name) jsapi.TenantInfo {

@@ -4,15 +4,9 @@ import (
 	"encoding/json"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/codec"
-)
-
-// The first byte of a key. A purge deletes only the counts.
-const (
-	kindState    = iota + 66 // the default limit on stored jobs, and the number of settings rows
-	kindSettings             // by tenant
-	kindCount                // by tenant
 )
 
 // maxCached bounds the settings in memory, and also the counts.
@@ -48,23 +42,23 @@ func Load(rows jobs.Rows) *Store {
 // Reload discards what is in memory.
 func (s *Store) Reload() {
 	*s = Store{rows: s.rows, cache: map[jobs.Name]*entry{}, counts: map[jobs.Name]count{}}
-	key, value, found := s.rows.Seek([]byte{kindState}, []byte{kindCount + 1})
+	key, value, found := s.rows.Seek([]byte{rowkind.TenantState}, []byte{rowkind.TenantCount + 1})
 	if !found {
 		return
 	}
-	if key[0] == kindState {
+	if key[0] == rowkind.TenantState {
 		r := codec.Reader{Rest: value}
 		r.Uvarints(&s.defaultMaxJobs, &s.configured)
 	}
-	_, _, s.mayCount = s.rows.Seek([]byte{kindCount}, []byte{kindCount + 1})
+	_, _, s.mayCount = s.rows.Seek([]byte{rowkind.TenantCount}, []byte{rowkind.TenantCount + 1})
 }
 
 func (s *Store) saveState() {
 	if s.defaultMaxJobs == 0 && s.configured == 0 {
-		s.rows.Delete([]byte{kindState})
+		s.rows.Delete([]byte{rowkind.TenantState})
 		return
 	}
-	s.rows.Put([]byte{kindState}, codec.AppendUvarints(nil, s.defaultMaxJobs, s.configured))
+	s.rows.Put([]byte{rowkind.TenantState}, codec.AppendUvarints(nil, s.defaultMaxJobs, s.configured))
 }
 
 // rowKey returns a key that is valid until the next call.
@@ -81,7 +75,7 @@ func (s *Store) entryOf(tenant jobs.Name) *entry {
 	if cached {
 		return e
 	}
-	if value, ok := s.rows.Get(s.rowKey(kindSettings, tenant)); ok {
+	if value, ok := s.rows.Get(s.rowKey(rowkind.TenantSettings, tenant)); ok {
 		e = decodeEntry(value)
 	}
 	addToCache(s.cache, tenant, e)
@@ -131,12 +125,12 @@ func (s *Store) put(settings *jsapi.TenantSettings) {
 	}
 	delete(s.cache, tenant)
 	if IsEmpty(settings) {
-		s.rows.Delete(s.rowKey(kindSettings, tenant))
+		s.rows.Delete(s.rowKey(rowkind.TenantSettings, tenant))
 		return
 	}
 	s.configured++
 	value, _ := json.Marshal(settings) // it has only texts and numbers
-	s.rows.Put(s.rowKey(kindSettings, tenant), value)
+	s.rows.Put(s.rowKey(rowkind.TenantSettings, tenant), value)
 }
 
 // IsEmpty reports whether a tenant has no settings of its own.
@@ -153,7 +147,9 @@ func (s *Store) Settings(tenant jobs.Name) jsapi.TenantSettings {
 }
 
 // NextConfigured returns the first tenant above a name that has settings.
-func (s *Store) NextConfigured(after jobs.Name) (jobs.Name, bool) { return s.next(kindSettings, after) }
+func (s *Store) NextConfigured(after jobs.Name) (jobs.Name, bool) {
+	return s.next(rowkind.TenantSettings, after)
+}
 
 func (s *Store) next(kind byte, after jobs.Name) (tenant jobs.Name, ok bool) {
 	key, _, ok := s.rows.Seek(append(s.rowKey(kind, after), 0), []byte{kind + 1})
@@ -190,4 +186,6 @@ func (v *View) Limits(tenant jobs.Name) jobs.TenantLimits {
 }
 
 // SettingsKeys returns the range of the rows whose values are the JSON of a jsapi.TenantSettings.
-func SettingsKeys() (from, to []byte) { return []byte{kindSettings}, []byte{kindSettings + 1} }
+func SettingsKeys() (from, to []byte) {
+	return []byte{rowkind.TenantSettings}, []byte{rowkind.TenantSettings + 1}
+}

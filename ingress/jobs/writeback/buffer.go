@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"math"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 // Store is the planned state of the rows beneath a Buffer. It copies the arguments that it keeps, and its results need
@@ -196,7 +198,7 @@ func (b *Buffer) Flush(now int64) {
 	}
 	c.retireRecords(0, 0)
 	if len(c.sizes) == 0 {
-		b.store.Delete([]byte{kindHead})
+		b.store.Delete([]byte{rowkind.RedoHead})
 		b.closeContents()
 	}
 }

@@ -3,6 +3,8 @@ package writeback
 import (
 	"bytes"
 	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
 const (
@@ -131,7 +133,7 @@ func (c *cache) readRow(key []byte) {
 // scanOnMiss counts a cache miss. Every scanEvery misses it caches the rows from the key on, and returns true.
 func (c *cache) scanOnMiss(key []byte) bool {
 	c.misses++
-	if c.misses%scanEvery != 0 || key[0] >= kindHead {
+	if c.misses%scanEvery != 0 || key[0] >= rowkind.RedoHead {
 		return false
 	}
 	c.fillRange(key, []byte{key[0] + 1}, scanRows)

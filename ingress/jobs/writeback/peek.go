@@ -3,6 +3,7 @@ package writeback
 import (
 	"bytes"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/storage/codec"
 )
 
@@ -15,7 +16,7 @@ type Reader interface {
 
 // Peek returns the current value of one row without a Buffer, or nil if there is none. It reads the whole redo log.
 func Peek(store Reader, key []byte) (value []byte, err error) {
-	store.Each([]byte{kindRecord}, []byte{kindRecord + 1}, func(record []byte) {
+	store.Each([]byte{rowkind.RedoRecord}, []byte{rowkind.RedoRecord + 1}, func(record []byte) {
 		for r := (codec.Reader{Rest: record}); len(r.Rest) > 0; {
 			switch op, first, second := readOp(&r); {
 			case r.Failed:

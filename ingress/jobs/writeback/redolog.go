@@ -5,13 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/storage/codec"
-)
-
-// The first bytes of the redo log's keys.
-const (
-	kindHead   = 0xf0
-	kindRecord = 0xf1
 )
 
 // The operations of a record. Each is followed by two strings of bytes with uvarint lengths.
@@ -49,7 +44,7 @@ type redoLog struct {
 	added      int     // rows and records since the last retirement
 }
 
-func recordKey(n uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kindRecord}, n) }
+func recordKey(n uint64) []byte { return binary.BigEndian.AppendUint64([]byte{rowkind.RedoRecord}, n) }
 
 func appendOp(b []byte, op byte, first, second []byte) []byte {
 	return codec.AppendField(codec.AppendField(append(b, op), first), second)
@@ -70,7 +65,7 @@ func (l *redoLog) countRecord(record []byte) {
 
 func (c *contents) writeHead() {
 	c.head = c.first
-	c.store.Put([]byte{kindHead}, binary.AppendUvarint(nil, c.head))
+	c.store.Put([]byte{rowkind.RedoHead}, binary.AppendUvarint(nil, c.head))
 }
 
 func (c *contents) pushDirty(list *rowList, r *row) {
@@ -158,7 +153,7 @@ func (c *contents) retireRecords(maxSize, maxDirtyBytes int) {
 // Load returns a Buffer for a Store that may have a redo log. If pool is nil, it retires that redo log and stays closed.
 func Load(store Store, pool *Pool) (*Buffer, error) {
 	b := New(store, pool)
-	value, ok := store.Get([]byte{kindHead})
+	value, ok := store.Get([]byte{rowkind.RedoHead})
 	if !ok {
 		return b, nil
 	}
@@ -168,7 +163,7 @@ func Load(store Store, pool *Pool) (*Buffer, error) {
 	}
 	b.openContents(head)
 	replay := func(key, record []byte) { ok = ok && b.open.replayRecord(key, record) }
-	for from, to := recordKey(head), []byte{kindRecord + 1}; ok && bytes.Compare(from, to) < 0; {
+	for from, to := recordKey(head), []byte{rowkind.RedoRecord + 1}; ok && bytes.Compare(from, to) < 0; {
 		from = bytes.Clone(store.Scan(from, to, headEvery, replay))
 	}
 	if !ok {
@@ -179,7 +174,9 @@ func Load(store Store, pool *Pool) (*Buffer, error) {
 }
 
 // Discard deletes a redo log that Load cannot read. The other rows may then be missing or outdated.
-func Discard(store Store) { store.DeleteRange([]byte{kindHead}, []byte{kindRecord + 1}) }
+func Discard(store Store) {
+	store.DeleteRange([]byte{rowkind.RedoHead}, []byte{rowkind.RedoRecord + 1})
+}
 
 // replayRecord restores the dirty rows of the next record, and reports whether the record is valid.
 func (c *contents) replayRecord(recordKey, record []byte) bool {

@@ -4,12 +4,10 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// SavedKind is the key of the job row, under consumer 0, that begins with the size of a stream's saved state.
-const SavedKind = 224
 
 // marginDivisor sets the margin, which is the part of a limit by which stored jobs may exceed it. Publishes stop at the
 // limit itself, so a backlog that fills a quota leaves room for its jobs to run.
@@ -20,7 +18,7 @@ func HasSaved(cfg *jsapi.StreamConfig) bool { return cfg.IsJobQueue() || cfg.Dea
 
 // SavedBytes returns the size of the saved state of a stream in a replica.
 func SavedBytes(replica Replica, id record.StreamID) uint64 {
-	value, _, _ := replica.JobRow(id, []byte{0, 0, 0, 0, SavedKind}) // the node reports a replica that it cannot read
+	value, _, _ := replica.JobRow(id, []byte{0, 0, 0, 0, rowkind.SavedSize}) // the node reports a replica that it cannot read
 	size, _ := binary.Uvarint(value)
 	return size
 }

@@ -1,0 +1,130 @@
+package rowkind
+
+// The rows of a job queue and of its consumers. A dead-letter stream uses the same kinds for what it saves of a job.
+const (
+	// Package jobs: the index of each consumer. A purge deletes Job to Dead as one range.
+	Scheduler   = 1  // the counters and clocks of a consumer
+	Lease       = 2  // by consumer sequence
+	Job         = 3  // by sequence: a resumed, parked or dead job
+	Entry       = 4  // by tenant, priority and time: a job that waits for delivery
+	Lane        = 5  // by tenant and priority
+	Turn        = 6  // by priority and time: when a lane is served
+	Key         = 7  // by key: the job that owns it
+	Chain       = 8  // by key and sequence: the jobs that wait for it
+	Bucket      = 9  // by second: the number of jobs that become due
+	Dead        = 10 // by time of death: a job that waits for its dead letter
+	Unique      = 11 // by unique name or ID: the job that has it
+	Review      = 12 // the next job to check after a change of settings
+	Schedule    = 13 // by sequence: the firings of a schedule
+	Rebuild     = 14 // the progress of a rebuild of the index
+	RebuildKept = 15 // by sequence: a job whose state outlasts a rebuild
+	Handover    = 16 // the progress of the search for released jobs
+	Pace        = 24 // by tenant: its next delivery under the tenants' rate; a purge keeps these
+	Hold        = 25 // by tenant, or bare for the whole consumer; a purge and a rebuild keep these
+
+	// Package history: the notes of the jobs that are still in the queue.
+	Errors       = 32 // by job
+	Progress     = 33 // by job
+	HighestNoted = 34 // a sequence above which no job has notes, which saves most lookups
+
+	// Package batches.
+	BatchState    = 48 // the counters
+	Batch         = 49 // by name
+	BatchLink     = 50 // by batch ID, role and job
+	BatchWait     = 51 // by job
+	BatchTask     = 52 // by queue position
+	BatchIdle     = 53 // by time and name: a batch that may be forgotten
+	BatchJoined   = 54 // by job: the batches that it has joined as a stand-in
+	BatchStopping = 55 // by job and name: a member that has ended but still has a lease
+	BatchTies     = 56 // by job
+	BatchResult   = 57 // by batch ID and position
+	BatchResume   = 58 // by name: the next dead letter to visit
+	BatchEarlier  = 59 // by job and batch ID: the job's children before a restart
+	BatchCascade  = 60 // by root: the tasks and leases that its cascade waits for
+	BatchBlocks   = 61 // by job and root: a lease that a cascade waits for
+	BatchKeeping  = 62 // by dead job: the tasks of the cascades that keep their jobs for it
+	BatchCameBack = 63 // by dead letter: it was redriven because a relative needed it
+
+	// Settings and small records of the queue. A purge keeps the settings, the options and the first default ID.
+	Debounce          = 64 // by job: when its series of replacements began
+	DeclaredSchedules = 65 // the sequences of the schedules that workers have declared
+	TenantState       = 66 // the default limit on stored jobs, and the number of settings rows
+	TenantSettings    = 67 // by tenant
+	TenantCount       = 68 // by tenant: its stored jobs
+	TaskOptions       = 69 // by part
+	FirstDefaultID    = 70 // the lowest sequence that has a default ID
+
+	// Package steps. A purge deletes the kinds before StepState as one range.
+	StepHead       = 96  // by job
+	StepCheckpoint = 97  // by job and part
+	StepSignals    = 98  // by job and part
+	StepLatest     = 99  // by an earlier sequence of a redriven job: its current one
+	StepState      = 100 // the counters
+
+	// Package jobqueue: the outcomes of coalesced enqueues.
+	EnqueuePeriods = 112 // the periods that have rows
+	Enqueue        = 113 // by period and digest
+
+	// Package stats.
+	StatsSlot    = 144 // by slot of five minutes
+	StatsSummary = 145
+
+	// Packages journal and mailbox. A purge deletes JournalState to Mailbox as one range.
+	JournalState     = 160 // the counters, and the size of all journals and mailboxes
+	JournalHead      = 161 // by job; the only row that is looked up for a job without any state
+	JournalLine      = 162 // by journal, index and part
+	JournalWaits     = 163 // by job and part
+	JournalArguments = 164 // by job and part
+	JournalPutOff    = 165 // by job and part: why a worker could not read it
+	Mailbox          = 167 // by mailbox; the next byte tells its rows apart
+
+	// Package failure. A purge deletes all but FailureTasks as one range.
+	FailureTasks      = 176 // the declarations
+	FailureRecord     = 177 // by failure job
+	FailureCheckpoint = 178 // by failure job: the failed job's checkpoint
+	FailureFailed     = 179 // by failed job: the sequence of its failure job
+	FailureStopping   = 180 // by failed job: it has left the queue, but its worker still holds a lease
+	FailureHolder     = 181 // by key and failure job: that job holds the key
+	FailureHeldKey    = 182 // by failure job: the key that it holds
+
+	// Package kept. A purge deletes them as one range.
+	KeptRoot   = 184 // by root: its dead letter
+	KeptMember = 185 // by root and job
+	KeptJob    = 186 // by job
+
+	// Package output. A purge deletes them as one range.
+	OutputState = 192 // the counters
+	OutputHead  = 193 // by job
+	OutputChunk = 194 // by origin, number and part
+	OutputKeys  = 195 // by origin and part: the lines that are emitted only once
+	OutputEnded = 196 // in the order of the jobs' ends
+
+	// Package restored.
+	RestoredState   = 200
+	RestoredOutcome = 201 // by sequence and part
+	RestoredTenant  = 202 // by tenant
+
+	// Package saved. Every node reads this row for the quotas.
+	SavedSize = 224 // begins with the size of the stream's saved state
+
+	// Package writeback: the redo log of a consumer's index.
+	RedoHead   = 240 // the number of the oldest record
+	RedoRecord = 241 // by number
+)
+
+// Saved holds the bulk of a job that has left the queue: in a queue the message of a kept job, and in a dead-letter stream
+// the checkpoint and the signals of a letter. It has the number of Scheduler, but is stored only under consumer 0, which has
+// no scheduler.
+const Saved = 1
+
+// The rows of a history stream, which has none of the kinds above. A purge deletes them as one range.
+const (
+	HistoryBySeq    = 1 // the sequence of a job's record, unless that is packed
+	HistoryByID     = 2 // the sequence of the last recorded job with an ID
+	HistoryEvicted  = 3 // how many records were removed or shortened early, when last, and why
+	HistoryLatest   = 4 // the sequence of a redriven job's last recorded successor
+	HistoryRun      = 5 // by first record: the jobs of consecutive packed records
+	HistoryBucket   = 6 // by queue, bucket and segment: where those jobs are recorded
+	HistorySegments = 7 // the oldest and the open segment
+	HistoryTenant   = 8 // by tenant: it has had a record with an ID
+)
