@@ -15,11 +15,11 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: node:26-bookworm
+    container: node:26-trixie
     outputs:
       stages: ${{ steps.list.outputs.stages }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the compatibility checks read earlier releases
           persist-credentials: false
@@ -38,11 +38,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
-      image: node:26-bookworm
+      image: node:26-trixie
       # The tests make namespaces and mounts, and keep their nodes' data in memory.
       options: --init --privileged --shm-size 8g
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # some tests compare with earlier releases
           persist-credentials: false

@@ -14,11 +14,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     container:
-      image: node:26-bookworm
+      image: node:26-trixie
       # The tests make namespaces and mounts, and keep their nodes' data in memory.
       options: --init --privileged --shm-size 8g
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the compatibility checks read earlier releases
           persist-credentials: false
@@ -26,14 +26,14 @@ jobs:
       - run: python3 .ci/release check "$GITHUB_REF_NAME"
       # Before the tests, because a file that they left in the checkout would change the binaries' version.
       - run: make dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist
           path: bin/dist
           overwrite: true
       - run: make release-check
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs-${{ github.run_attempt }}
           include-hidden-files: true
@@ -57,13 +57,13 @@ jobs:
       id-token: write
     steps:
       - &checkout
-        uses: actions/checkout@v5
+        uses: actions/checkout@v7
         with:
           persist-credentials: false
       - &python
-        uses: actions/setup-python@v6 # reads .python-version
+        uses: actions/setup-python@v7 # reads .python-version
       - &download
-        uses: actions/download-artifact@v4
+        uses: actions/download-artifact@v8
         with:
           name: dist
           path: bin/dist
@@ -85,7 +85,7 @@ jobs:
       - *checkout
       - *python
       - *download
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
           registry-url: ${{ vars.NPM_REGISTRY }}
@@ -106,9 +106,9 @@ jobs:
       - *checkout
       - *python
       - *download
-      - uses: docker/setup-buildx-action@v3
+      - uses: docker/setup-buildx-action@v4
       # Helm reads Docker's credentials too.
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ${{ vars.REGISTRY_HOST }}
           username: ${{ github.actor }}

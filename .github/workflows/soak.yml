@@ -10,11 +10,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
-      image: node:26-bookworm
+      image: node:26-trixie
       # The tests make namespaces and mounts, and keep their nodes' data in memory.
       options: --init --privileged --shm-size 8g
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the compatibility checks read earlier releases
           persist-credentials: false
@@ -23,7 +23,7 @@ jobs:
       - run: make soak
         timeout-minutes: 335 # leaves time to upload the logs
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs
           include-hidden-files: true

@@ -3,13 +3,13 @@ description: Installs the tools of CI, the release check and the soak in a Debia
 runs:
   using: composite
   steps:
-    - uses: actions/setup-go@v6
+    - uses: actions/setup-go@v7
       with:
         # The newest patch release, for its security fixes. go.mod names the oldest one that works.
         go-version: "1.27"
         check-latest: true
         cache-dependency-path: "**/go.sum"
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     - shell: bash
