@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/engine/inboxes"
 )
 
@@ -23,7 +24,7 @@ func (s *Server) JetStreamClients(ctx context.Context) (func(account string, pub
 				receivers[in] = true
 			}
 		}
-		streams, err := s.replicas.StreamsWithConsumers(ctx, group, ReportQuery{})
+		streams, err := s.replicas.StreamsWithConsumers(ctx, group, engine.ReportQuery{})
 		failure = errors.Join(failure, err)
 		for i := range streams {
 			for j := range streams[i].Consumers {

@@ -51,7 +51,7 @@ type GroupLoad struct {
 	Rate float64
 	// MaxReplicas is the highest num_replicas, and MaxReplicasStream a stream that has it.
 	MaxReplicas       int
-	MaxReplicasStream StreamName
+	MaxReplicasStream engine.StreamName
 }
 
 // Load returns the load of a group that this node leads. It reads the streams that have changed since the previous call.
@@ -65,7 +65,7 @@ func (s *Server) Load(group uint32) (load GroupLoad, ok bool) {
 		if !st.Partner {
 			load.Units++
 		}
-		name := StreamName{Account: st.Account, Name: st.Name}
+		name := engine.StreamName{Account: st.Account, Name: st.Name}
 		winsTie := st.Replicas == load.MaxReplicas && name.Compare(load.MaxReplicasStream) < 0
 		if st.Replicas > load.MaxReplicas || winsTie {
 			load.MaxReplicas, load.MaxReplicasStream = st.Replicas, name

@@ -2,8 +2,5 @@ package ingress
 
 import "github.com/holdfast-mq/holdfast/ingress/engine/move"
 
-// Mover moves streams to and from a group during one leadership term.
-type Mover = move.Mover
-
 // Mover returns the mover of a group that this node leads, or an error that wraps record.ErrNotLeader.
-func (s *Server) Mover(group uint32) (*Mover, error) { return s.engines.Mover(group) }
+func (s *Server) Mover(group uint32) (*move.Mover, error) { return s.engines.Mover(group) }

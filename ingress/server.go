@@ -104,11 +104,8 @@ func (s *Server) buildEngines(clock request.Clock) {
 	})
 }
 
-// Quotas are the JetStream limits of the accounts and of the server. Note that a byte limit of 0 allows nothing.
-type Quotas = quota.Limits
-
 // SetQuotas replaces Config.Quotas. Streams, consumers and messages that exceed the new limits are kept.
-func (s *Server) SetQuotas(q *Quotas) { s.quota.SetLimits(q) }
+func (s *Server) SetQuotas(q *quota.Limits) { s.quota.SetLimits(q) }
 
 // Close stops the server. All calls of Lead must have returned.
 func (s *Server) Close() {

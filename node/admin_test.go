@@ -14,6 +14,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/node/admin"
+	"github.com/holdfast-mq/holdfast/node/cluster"
+	"github.com/holdfast-mq/holdfast/node/datadir"
 	"github.com/holdfast-mq/holdfast/node/nodetest"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
@@ -106,7 +109,7 @@ func TestAdmin(t *testing.T) {
 	t.Run("health", func(t *testing.T) {
 		for _, path := range []string{"/healthz", "/readyz"} {
 			status, body := ask(t, n, http.MethodGet, path)
-			var got Health
+			var got admin.Health
 			if err := json.Unmarshal([]byte(body), &got); err != nil || status != http.StatusOK || !got.OK ||
 				got.Reasons != nil {
 				t.Errorf("%s: %d %s %v", path, status, body, err)
@@ -114,13 +117,13 @@ func TestAdmin(t *testing.T) {
 		}
 	})
 	t.Run("members", func(t *testing.T) {
-		var got []MemberStatus
+		var got []cluster.MemberStatus
 		poll.Until(t, func() bool { // the node registers itself a moment after it leads
 			_, body := ask(t, n, http.MethodGet, "/members")
 			got = nil
 			return json.Unmarshal([]byte(body), &got) == nil && len(got) == 1 && got[0].NATS != ""
 		})
-		want := []MemberStatus{{
+		want := []cluster.MemberStatus{{
 			ID: "n1", NATS: strings.TrimPrefix(n.ClientURL(),
 				"nats://"), Admin: n.cfg.AdminListen, Raft: n.view.RaftAddr(),
 			Version: Version, Gossip: "alive", Votes: []uint32{
@@ -224,7 +227,7 @@ func TestUnreadyNode(t *testing.T) {
 		}
 	}()
 	status, body := ask(t, n, http.MethodGet, "/readyz")
-	var got Health
+	var got admin.Health
 	if err := json.Unmarshal([]byte(body), &got); err != nil || status != http.StatusServiceUnavailable ||
 		got.OK || len(got.Reasons) == 0 {
 		t.Errorf("readyz: %d %s %v", status, body, err)
@@ -250,7 +253,7 @@ func TestOtherNodesDirectory(t *testing.T) {
 		!strings.Contains(err.Error(), `belongs to node "n1", but this node is "n2"`) {
 		t.Errorf("started as another node: %v", err)
 	}
-	lock, err := LockDir(c.DataDir)
+	lock, err := datadir.LockOffline(c.DataDir)
 	if err != nil {
 		t.Fatalf("the refused start holds the directory: %v", err)
 	}

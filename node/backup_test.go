@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/node/backup"
 	"github.com/holdfast-mq/holdfast/node/backup/archive"
 	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -53,7 +54,7 @@ func TestSecurityBackupNeedsATokenWhereClientsAuthenticate(t *testing.T) {
 			if status, _ := ask(t, guarded, "POST", "/backup", "Authorization", ""); status != http.StatusUnauthorized {
 				t.Errorf("a request without the token: %d", status)
 			}
-			if status, body := ask(t, guarded, "POST", "/backup"); status != http.StatusOK || CheckBackup(strings.NewReader(body)) != nil {
+			if status, body := ask(t, guarded, "POST", "/backup"); status != http.StatusOK || backup.Check(strings.NewReader(body)) != nil {
 				t.Errorf("a request with the token: %d %q", status, body)
 			}
 		})
@@ -150,7 +151,7 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	body = stall()
 	setFree(1 << 29)
 	poll.Until(t, n.disk.Short) // the holder has checked the disk since
-	if err := CheckBackup(body); err != nil {
+	if err := backup.Check(body); err != nil {
 		t.Errorf("a backup that keeps no deleted data while the disk fills: %v", err)
 	}
 	poll.Until(t, func() bool { return checkpoints() == 0 })
@@ -160,7 +161,7 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	must(stream.Purge(ctx))
 	setFree(1 << 29)
 	poll.Until(t, func() bool { return checkpoints() == 0 })
-	if err := CheckBackup(body); !errors.Is(err, archive.ErrAborted) || !strings.Contains(err.Error(), "out of space") {
+	if err := backup.Check(body); !errors.Is(err, archive.ErrAborted) || !strings.Contains(err.Error(), "out of space") {
 		t.Errorf("a backup that keeps deleted data while the disk fills: %v", err)
 	}
 
@@ -170,7 +171,7 @@ func TestAStalledBackupDoesNotHarmTheNode(t *testing.T) {
 	}
 	body = stall()
 	must(n.Stop(ctx))
-	if err := CheckBackup(body); err == nil || checkpoints() != 0 {
+	if err := backup.Check(body); err == nil || checkpoints() != 0 {
 		t.Errorf("after a shutdown: %v, and %d checkpoints", err, checkpoints())
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/node/secret"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
@@ -37,7 +38,7 @@ type site struct {
 func newSite(t *testing.T) *site {
 	t.Helper()
 	return &site{
-		t: t, dir: t.TempDir(), secret: NewClusterSecret(), lookups: make(map[string]int),
+		t: t, dir: t.TempDir(), secret: secret.New(), lookups: make(map[string]int),
 		subnet: fmt.Sprintf("127.%d.%d.", 1+rand.N(254), rand.N(256)),
 	}
 }
@@ -157,7 +158,7 @@ func TestDeadSeedsThatCannotBeAClusterDoNotHoldUpABootstrap(t *testing.T) {
 	for name, tc := range map[string]struct {
 		seeds  []int
 		secret string
-	}{"one, with a secret": {[]int{1, 2, 3, 4}, NewClusterSecret()}, "any, without a secret": {[]int{1, 4, 5, 6}, ""}} {
+	}{"one, with a secret": {[]int{1, 2, 3, 4}, secret.New()}, "any, without a secret": {[]int{1, 4, 5, 6}, ""}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t)

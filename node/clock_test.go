@@ -15,6 +15,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/holdfast-mq/holdfast/node/admin"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
@@ -76,7 +78,7 @@ var aDuration = regexp.MustCompile(`\b(\d+h)?\d+m\d+s\b`)
 func TestAcceptClock(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, nil)
-	health := func() (h Health) {
+	health := func() (h admin.Health) {
 		t.Helper()
 		status, body := ask(t, n, http.MethodGet, "/healthz")
 		if err := json.Unmarshal([]byte(body), &h); err != nil || status != http.StatusOK || !h.OK {
@@ -112,7 +114,7 @@ func TestAcceptClock(t *testing.T) {
 		t.Errorf("times in the notes (-want +got):\n%s", diff)
 	}
 	status, body := ask(t, n, http.MethodPost, "/accept-clock")
-	var accepted []AcceptedClock
+	var accepted []cluster.AcceptedClock
 	if err := json.Unmarshal([]byte(body), &accepted); err != nil || status != http.StatusOK || len(accepted) != 2 {
 		t.Fatalf("/accept-clock: %d %s", status, body)
 	}
@@ -147,7 +149,7 @@ func TestAClockThatIsAheadIsReportedUntilItIsRewound(t *testing.T) {
 	poll.For(t, "a warning in the log", func() bool { return logs.FilterMessage("a clock is wrong").Len() == 1 })
 
 	status, body := ask(t, n, http.MethodPost, "/accept-clock/backwards")
-	var accepted []AcceptedClock
+	var accepted []cluster.AcceptedClock
 	if err := json.Unmarshal([]byte(body), &accepted); err != nil || status != http.StatusOK || len(accepted) != 2 {
 		t.Fatalf("/accept-clock/backwards: %d %s", status, body)
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
@@ -79,9 +81,9 @@ func ask(t *testing.T, n *node.Node, method, path string) string {
 	return string(b)
 }
 
-func members(t *testing.T, n *node.Node) []node.MemberStatus {
+func members(t *testing.T, n *node.Node) []cluster.MemberStatus {
 	t.Helper()
-	var out []node.MemberStatus
+	var out []cluster.MemberStatus
 	if err := json.Unmarshal([]byte(get(t, n, "/members")), &out); err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +120,7 @@ func TestDamagedGroupOfASingleNode(t *testing.T) {
 	poll.For(t, "health to say what to do", func() bool {
 		return strings.Contains(get(t, n, "/healthz"), "salvage")
 	})
-	var health node.Health
+	var health admin.Health
 	if err := json.Unmarshal([]byte(get(t, n, "/healthz")), &health); err != nil {
 		t.Fatal(err)
 	}
@@ -257,7 +259,7 @@ func TestLostDisk(t *testing.T) {
 	}
 	poll.For(t, "the node to be a voter again", func() bool {
 		stored = publishMore(t, js, stored, 1)
-		votes := slices.ContainsFunc(members(t, n), func(m node.MemberStatus) bool {
+		votes := slices.ContainsFunc(members(t, n), func(m cluster.MemberStatus) bool {
 			return m.ID == "n1" && len(m.Votes) == 2
 		})
 		return votes && len(n.Readiness()) == 0

@@ -5,7 +5,7 @@
 // listener. Node.Stop transfers the node's vote and leaderships, and then stops Raft, gossip, ingress, the NATS server
 // and the admin listener. Node.Reload reads the credential files and the NATS configuration again.
 //
-// A node that must not run reports a ConfigError through Node.Failed: one with the ID of another live node, one that was
+// A node that must not run reports a config.Error through Node.Failed: one with the ID of another live node, one that was
 // removed, and one that does not support the cluster's feature level.
 //
 // This package holds the wiring of the parts, and the health checks. The parts are below it:

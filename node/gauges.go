@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/node/cluster"
-	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
 // placementGauges returns the figures that this node reports for placement and for the status.
@@ -44,18 +44,18 @@ const (
 )
 
 type loadCache struct {
-	measure func(group uint32) (membership.Load, bool)
+	measure func(group uint32) (placement.Load, bool)
 
 	mu    sync.Mutex
 	loads map[uint32]cachedLoad // guarded by mu
 }
 
 type cachedLoad struct {
-	load  membership.Load
+	load  placement.Load
 	until time.Time
 }
 
-func (c *loadCache) get(group uint32) (membership.Load, bool) {
+func (c *loadCache) get(group uint32) (placement.Load, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	start := time.Now()

@@ -6,16 +6,18 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-mq/holdfast/node/admin"
 )
 
 // TestHashSumsUpEveryGroup compares two answers of an idle node, and what they say with the stores.
 func TestHashSumsUpEveryGroup(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, func(c *Config) { c.Groups = 2 })
-	get := func() []ReplicaHash {
+	get := func() []admin.ReplicaHash {
 		t.Helper()
 		status, body := ask(t, n, http.MethodGet, "/hash")
-		var out []ReplicaHash
+		var out []admin.ReplicaHash
 		if err := json.Unmarshal([]byte(body), &out); err != nil || status != http.StatusOK {
 			t.Fatalf("%d %s: %v", status, body, err)
 		}

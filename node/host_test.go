@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
@@ -44,7 +45,7 @@ func TestNodesThatReturnEmptyAreNoMajority(t *testing.T) {
 	for _, n := range nodes[1:] {
 		n.restart(t, func(c *Config) { c.DataDir = t.TempDir() })
 	}
-	var a Availability
+	var a cluster.Availability
 	poll.Until(t, func() bool {
 		a = nodes[0].surveyor.Availability(t.Context())
 		return a.Remedy != ""

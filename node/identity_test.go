@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/node"
+	nodecluster "github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -165,7 +166,7 @@ func damagedIdentity(t *testing.T, c *testcluster.Cluster, damage func(*testing.
 		publish(5)
 		poll.For(t, "the node to be sound", func() bool { return n.Health().OK && len(n.Readiness()) == 0 })
 		poll.For(t, "the node to be a voter", func() bool {
-			return slices.ContainsFunc(members(t, n), func(m node.MemberStatus) bool {
+			return slices.ContainsFunc(members(t, n), func(m nodecluster.MemberStatus) bool {
 				return m.ID == "n3" && len(m.Votes) == 2 && len(m.Follows) == 0
 			})
 		})

@@ -3,6 +3,7 @@ package replication
 import (
 	"github.com/hashicorp/raft"
 
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 
@@ -15,7 +16,7 @@ func (g *Group) snapshotRate(to raft.ServerAddress) int64 {
 	if g.id == Metadata || !h.sparse.Load() {
 		return 0
 	}
-	row, _, _ := Row[PlacementRow](h.meta, PlacementKey(g.id)) // an unreadable row limits nothing
+	row, _, _ := Row[placement.Row](h.meta, PlacementKey(g.id)) // an unreadable row limits nothing
 	if node, _ := transport.NodeOf(to); row.Balancing(node) {
 		return h.cfg.MoveRate
 	}

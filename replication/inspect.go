@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
@@ -99,7 +100,8 @@ func storedRows(fsys storage.FS, dir, prefix string) map[string][]byte {
 func placedGroups(fsys storage.FS, dir string) []uint32 {
 	var groups []uint32
 	for key, value := range storedRows(fsys, dir, PlacementPrefix) {
-		if row, err := decodeRow[PlacementRow](record.MetaRow{Key: key, Value: value}); err == nil && row.State != GroupNew {
+		row, err := decodeRow[placement.Row](record.MetaRow{Key: key, Value: value})
+		if err == nil && row.State != placement.New {
 			groups = append(groups, row.Group)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -146,7 +147,7 @@ type situation struct {
 
 // versionedPlacement is a placement row with its version.
 type versionedPlacement struct {
-	PlacementRow
+	placement.Row
 	version uint64
 }
 
@@ -168,8 +169,8 @@ func (k *keeper) readSituation() (*situation, error) {
 	}
 	var bad error
 	err = h.meta.Scan(PlacementPrefix, func(at record.MetaRow) bool {
-		var row PlacementRow
-		row, bad = decodeRow[PlacementRow](at)
+		var row placement.Row
+		row, bad = decodeRow[placement.Row](at)
 		s.rows[row.Group] = versionedPlacement{row, at.Version}
 		return bad == nil
 	})
@@ -247,7 +248,7 @@ func (k *keeper) nextForDesired(s *situation, g *Group) stepKind {
 		return stepNone
 	case s.registered[g.id] != g.Server():
 		return stepRegister
-	case row.State != GroupNew || row.Founder != k.host.cfg.NodeID:
+	case row.State != placement.New || row.Founder != k.host.cfg.NodeID:
 		return stepNone
 	case row.FounderServer != "" && row.FounderServer != g.Server():
 		return stepNone // the replica that the row names is gone; the number will be retired

@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
 // tripwire cuts the power of one node just before a chosen change of its NODE file or of a group's files.
@@ -142,7 +144,7 @@ func TestReplicaMoveSurvivesPowerCuts(t *testing.T) {
 					holders[i], spare = spare, holders[i]
 					cut := tw.cutDuring(p, victim, 1, changes, func() {
 						p.publish(fmt.Sprint("before ", changes), p.acked)
-						p.place(PlacementRow{Group: 1, Voters: holders})
+						p.place(placement.Row{Group: 1, Voters: holders})
 						p.publish(fmt.Sprint("during ", changes), p.acked)
 					}, holders...)
 					p.whole(holders...)
@@ -165,7 +167,7 @@ func TestNewGroupSurvivesPowerCutsOfItsFirstNode(t *testing.T) {
 		eachCut(p.t, 17, func(changes int) bool {
 			group++
 			cut := tw.cutDuring(p, p.node("d"), group, changes, func() {
-				p.place(PlacementRow{Group: group, Voters: nodes, Founder: "d"})
+				p.place(placement.Row{Group: group, Voters: nodes, Founder: "d"})
 			}, nodes...)
 			p.retire(group)
 			p.settle(group)

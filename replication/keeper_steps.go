@@ -129,7 +129,7 @@ func (k *keeper) bootstrapGroup(ctx context.Context, g *Group, row versionedPlac
 	server := g.Server()
 	if row.FounderServer != server {
 		row.FounderServer = server
-		value, err := json.Marshal(row.PlacementRow)
+		value, err := json.Marshal(row.Row)
 		if err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -63,7 +64,7 @@ func TestReplicaStaysUntilItsRemovalIsConfirmed(t *testing.T) {
 		n := p.nodes[slices.IndexFunc(p.nodes, func(n *node) bool { return n != leader })]
 		g, rest := n.group(), p.others(n)
 		p.frozen <- true
-		p.place(PlacementRow{Group: 1, Voters: rest})
+		p.place(placement.Row{Group: 1, Voters: rest})
 		// The group's row is only a hint. This one claims a later term, so that the leader leaves it alone.
 		p.write(func(*Host) []record.MetaWrite {
 			return []record.MetaWrite{{Key: GroupKey(1), Value: p.encode(GroupRow{Group: 1, Leader: leader.name, Term: 1 << 20})}}
@@ -109,7 +110,7 @@ func TestReplicasStayWhileEveryNodeIsExpected(t *testing.T) {
 		p.write(func(*Host) []record.MetaWrite { return []record.MetaWrite{{Key: restoringKey}} })
 		p.settle(2)
 
-		p.place(PlacementRow{Group: 1, Voters: []string{"a", "b"}, Uniform: true})
+		p.place(placement.Row{Group: 1, Voters: []string{"a", "b"}, Uniform: true})
 		p.until(func() string { return notVoting(p.node("a").host(), 1, []string{"a", "b"}) })
 		p.pause(3 * time.Second)
 		if p.node("c").group() == nil {
@@ -123,10 +124,10 @@ func TestReturningNodeCleansUp(t *testing.T) {
 		c := p.node("c")
 		p.addGroup(2, "c", "a", "d")
 		c.down()
-		p.place(PlacementRow{Group: 1, Voters: []string{"a", "b", "d"}})
+		p.place(placement.Row{Group: 1, Voters: []string{"a", "b", "d"}})
 		p.retire(2)
 		p.addGroup(3, "a")
-		p.place(PlacementRow{Group: 3, Voters: []string{"a", "c"}})
+		p.place(placement.Row{Group: 3, Voters: []string{"a", "c"}})
 		p.settle(1, "a", "b", "d")
 		p.settle(2)
 		c.up()
@@ -172,7 +173,7 @@ func TestMissingReplicaIsCorruptAndQuarantinedFilesStay(t *testing.T) {
 		}
 		p.settle(5, "a", "b", "c")
 		p.settle(1, "a", "b", "c")
-		p.place(PlacementRow{Group: 1, Voters: []string{"a", "b", "d"}})
+		p.place(placement.Row{Group: 1, Voters: []string{"a", "b", "d"}})
 		p.settle(1, "a", "b", "d")
 		p.wantQuarantined(c, "/log/SEGMENTS")
 
@@ -222,7 +223,7 @@ func TestSparseDirectoryRecoversFromLostFiles(t *testing.T) {
 
 func TestOnlyTheNamedIncarnationBootstraps(t *testing.T) {
 	withPlacement(t, nil, func(p *placedWorld) {
-		p.place(PlacementRow{Group: 2, Voters: []string{"a", "d"}, Founder: "d", FounderServer: "d/" + testIncarnation})
+		p.place(placement.Row{Group: 2, Voters: []string{"a", "d"}, Founder: "d", FounderServer: "d/" + testIncarnation})
 		p.pause(5 * time.Second)
 		for _, name := range []string{"a", "d"} {
 			if g := p.node(name).host().Group(2); g == nil || !g.isEmpty() {
@@ -233,7 +234,7 @@ func TestOnlyTheNamedIncarnationBootstraps(t *testing.T) {
 		p.settle(2)
 		p.addGroup(3, "d", "a")
 		h := p.node("d").host()
-		if row, _, err := Row[PlacementRow](h.Meta(), PlacementKey(3)); err != nil || row.FounderServer != h.Group(3).Server() {
+		if row, _, err := Row[placement.Row](h.Meta(), PlacementKey(3)); err != nil || row.FounderServer != h.Group(3).Server() {
 			p.t.Errorf("the row is %+v: %v", row, err)
 		}
 	})
@@ -254,7 +255,7 @@ func TestReplicaIsCreatedOnceTheDiskHasRoom(t *testing.T) {
 		}
 	}, func(p *placedWorld) {
 		full.Store(true)
-		p.place(PlacementRow{Group: 1, Voters: []string{"a", "b", "d"}})
+		p.place(placement.Row{Group: 1, Voters: []string{"a", "b", "d"}})
 		p.pause(failRetry / 2)
 		d := p.node("d")
 		if trace := d.traceOf(d.host(), 1); trace != "" || refused.Load() == 0 {
@@ -349,9 +350,9 @@ func TestRetiredGroupsLeaveNothingInMemory(t *testing.T) {
 func TestBalancingCopyKeepsToTheMoveRate(t *testing.T) {
 	const rate = 1 << 10
 	withPlacement(t, func(w *world) { w.tune = func(c *Config) { c.MoveRate = rate } }, func(p *placedWorld) {
-		move := func(m ReplicaMove, voters ...string) (took time.Duration, seen []Progress) {
+		move := func(m placement.Move, voters ...string) (took time.Duration, seen []Progress) {
 			start := time.Now()
-			p.place(PlacementRow{Group: 1, Voters: voters, Moves: []ReplicaMove{m}})
+			p.place(placement.Row{Group: 1, Voters: voters, Moves: []placement.Move{m}})
 			p.until(func() string {
 				for _, progress := range p.leaderOf(1).group().Progress() {
 					if progress.Installing {
@@ -369,7 +370,7 @@ func TestBalancingCopyKeepsToTheMoveRate(t *testing.T) {
 			}
 			return ""
 		})
-		slow, seen := move(ReplicaMove{From: "c", To: "d"}, "a", "b", "d")
+		slow, seen := move(placement.Move{From: "c", To: "d"}, "a", "b", "d")
 		if len(seen) == 0 {
 			p.t.Fatal("no progress was reported")
 		}
@@ -378,7 +379,7 @@ func TestBalancingCopyKeepsToTheMoveRate(t *testing.T) {
 		if slow < least || first.Sent >= last.Sent || last.Sent > last.Total {
 			p.t.Errorf("the copy took %v, want %v; its progress went from %+v to %+v", slow, least, first, last)
 		}
-		if fast, _ := move(ReplicaMove{From: "d", To: "c", Repair: true}, "a", "b", "c"); fast >= least {
+		if fast, _ := move(placement.Move{From: "d", To: "c", Repair: true}, "a", "b", "c"); fast >= least {
 			p.t.Errorf("the repair took %v, as long as a throttled copy (%v)", fast, least)
 		}
 	})
@@ -390,7 +391,7 @@ func TestCopyFromTheLogKeepsToTheMoveRate(t *testing.T) {
 		w.tune = func(c *Config) { c.MoveRate, c.Retention, c.Transport.AppendBytes = rate, DefaultRetention(), 4<<10 }
 	}, func(p *placedWorld) {
 		start := time.Now()
-		p.place(PlacementRow{Group: 1, Voters: []string{"a", "b", "d"}, Moves: []ReplicaMove{{From: "c", To: "d"}}})
+		p.place(placement.Row{Group: 1, Voters: []string{"a", "b", "d"}, Moves: []placement.Move{{From: "c", To: "d"}}})
 		p.settle(1, "a", "b", "d")
 		p.whole("a", "b", "d")
 		least := time.Duration(len(p.acked)*len(value(0))) * time.Second / rate

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -45,7 +46,7 @@ func withPlacement(t *testing.T, prepare func(*world), f func(*placedWorld)) {
 			cancel()
 			work.Wait()
 		}()
-		p.place(PlacementRow{Group: 1, Voters: []string{"a", "b", "c"}})
+		p.place(placement.Row{Group: 1, Voters: []string{"a", "b", "c"}})
 		p.settle(1, "a", "b", "c")
 		f(p)
 	})
@@ -79,7 +80,7 @@ func (p *placedWorld) reconfigure(stop <-chan struct{}) {
 			p.desired.Store(nil)
 			p.step(n, h, h.Group(Metadata))
 			for _, g := range h.Groups()[1:] {
-				if row, at, err := Row[PlacementRow](h.Meta(), PlacementKey(g.ID())); err == nil && at.Version != 0 && !frozen {
+				if row, at, err := Row[placement.Row](h.Meta(), PlacementKey(g.ID())); err == nil && at.Version != 0 && !frozen {
 					p.desired.Store(&membership.Desired{Voters: row.Voters})
 					p.step(n, h, g)
 				}
@@ -132,11 +133,11 @@ func (p *placedWorld) encode(v any) []byte {
 	return b
 }
 
-func (p *placedWorld) place(row PlacementRow) {
+func (p *placedWorld) place(row placement.Row) {
 	p.t.Helper()
-	row.State = GroupOpen
+	row.State = placement.Open
 	if row.Founder != "" {
-		row.State = GroupNew
+		row.State = placement.New
 	}
 	p.write(func(h *Host) []record.MetaWrite {
 		cluster, _, _ := Row[ClusterRow](h.Meta(), ClusterKey)
@@ -148,7 +149,7 @@ func (p *placedWorld) place(row PlacementRow) {
 // addGroup creates a group that the first of the nodes bootstraps.
 func (p *placedWorld) addGroup(group uint32, nodes ...string) {
 	p.t.Helper()
-	p.place(PlacementRow{Group: group, Voters: nodes, Founder: nodes[0]})
+	p.place(placement.Row{Group: group, Voters: nodes, Founder: nodes[0]})
 	p.settle(group, nodes...)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/config"
 )
 
 func TestStartServesUntilTheTestEnds(t *testing.T) {
@@ -45,7 +46,7 @@ func TestStartServesUntilTheTestEnds(t *testing.T) {
 func TestClusterStartFailsWhole(t *testing.T) {
 	t.Parallel()
 	_, err := NewCluster(3, t.TempDir(), &Ports{}, func(cfg *node.Config) { cfg.NodeID = "same" })
-	var setting *node.ConfigError
+	var setting *config.Error
 	if !errors.As(err, &setting) || setting.Setting != "--peers" {
 		t.Errorf("three nodes of one name: %v", err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
@@ -127,7 +128,7 @@ func TestRestoreRejectsAWrongPart(t *testing.T) {
 		running := c.Running(id)
 		select {
 		case err := <-running.Failed():
-			if _, usage := errors.AsType[*node.ConfigError](err); !usage || !strings.Contains(err.Error(), text) {
+			if _, usage := errors.AsType[*config.Error](err); !usage || !strings.Contains(err.Error(), text) {
 				t.Errorf("%s: %v, want %q", id, err, text)
 			}
 		case <-c.ctx.Done():

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/secret"
 )
 
 // ephemeral are flags that put every listener on a free loopback port.
@@ -115,7 +116,7 @@ func TestCheckConfigPrintsWarningsAndSettingsButNoSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer busy.Close()
-	dir, secret, token := t.TempDir(), node.NewClusterSecret(), node.NewClusterSecret()
+	dir, secret, token := t.TempDir(), secret.New(), secret.New()
 	t.Setenv(secretVariable, secret)
 	t.Setenv("HOLDFAST_MINACK", "quorum")
 	args := []string{
@@ -169,7 +170,7 @@ func TestCheckConfigWarnsOfAFileWithoutSettings(t *testing.T) {
 }
 
 func TestOverriddenSettingsGetAWarning(t *testing.T) {
-	dir, token := t.TempDir(), node.NewClusterSecret()
+	dir, token := t.TempDir(), secret.New()
 	for name, value := range map[string]string{
 		"DATA_DIR": dir + "/ignored", "BOOTSTRAP_EXPECT": "5", "JOIN": "127.0.0.1:1", "ZONE": "a", "ADMIN_TOKEN": token,
 		"MEMORY": "1024MiB", "MIN_ACK": " Quorum", "NODE_ID": "",

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/config"
 )
 
 // try runs a command line and returns its exit code and what it printed.
@@ -100,7 +101,7 @@ func TestExitCodes(t *testing.T) {
 	if got := exitCode(&shell.Env{Stderr: &bytes.Buffer{}}, immediateExitError(syscall.SIGTERM)); got != 143 {
 		t.Errorf("second SIGTERM: %d, want 143", got)
 	}
-	foreign := shell.Exit(shell.ExitStopped, fmt.Errorf("stopped: %w", &node.ConfigError{Setting: "--data-dir"}))
+	foreign := shell.Exit(shell.ExitStopped, fmt.Errorf("stopped: %w", &config.Error{Setting: "--data-dir"}))
 	if got := exitCode(&shell.Env{Stderr: &bytes.Buffer{}}, foreign); got != shell.ExitUsage {
 		t.Errorf("a configuration that only other nodes could refuse: %d, want 2", got)
 	}

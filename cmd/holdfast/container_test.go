@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/secret"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -27,12 +28,12 @@ func TestImageDefaultsSurviveFlagsAndYieldToSettings(t *testing.T) {
 	}
 	check(shell.ExitUsage, "--memory=512MiB", "HOLDFAST_CLIENT_TOKEN", "--allow-anonymous")
 	check(shell.ExitOK, "--allow-anonymous", "\nlisten: 0.0.0.0:4222")
-	t.Setenv("HOLDFAST_CLIENT_TOKEN", node.NewClusterSecret())
+	t.Setenv("HOLDFAST_CLIENT_TOKEN", secret.New())
 	check(shell.ExitOK, "--memory=512MiB", "node-id: n1\n", "\nlisten: 0.0.0.0:4222", "admin-listen: 127.0.0.1:8222")
 	check(shell.ExitOK, "--bind=127.0.0.2", "\nlisten: 127.0.0.2:4222")
 	t.Setenv(operate.TokenVariable, "short")
 	check(shell.ExitUsage, "--memory=512MiB", "HOLDFAST_ADMIN_TOKEN")
-	token := node.NewClusterSecret()
+	token := secret.New()
 	t.Setenv(operate.TokenVariable, token)
 	if out := check(shell.ExitOK, "--memory=512MiB", "admin-listen: 0.0.0.0:8222"); strings.Contains(out, token) {
 		t.Errorf("the token is printed:\n%s", out)
@@ -43,7 +44,7 @@ func TestImageDefaultsSurviveFlagsAndYieldToSettings(t *testing.T) {
 
 func TestCommandsWorkInTheEnvironmentOfANodeWithTLS(t *testing.T) {
 	cert, key := writeCertificate(t, t.TempDir())
-	token := node.NewClusterSecret()
+	token := secret.New()
 	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(cfg *node.Config) {
 		cfg.AdminTLSCert, cfg.AdminTLSKey, cfg.AdminToken = cert, key, token
 	}})

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/node"
 	"github.com/holdfast-mq/holdfast/node/config"
+	"github.com/holdfast-mq/holdfast/node/secret"
 )
 
 // A deployment is how a file under docs/deploy starts a node.
@@ -84,7 +85,7 @@ func (d deployment) config(t *testing.T) node.Config {
 	for _, path := range []*string{&usable.ClusterSecretFile, &usable.AdminTokenFile, &usable.ClientTokenFile} {
 		if *path != "" {
 			*path = filepath.Join(t.TempDir(), "credential")
-			if err := os.WriteFile(*path, []byte(node.NewClusterSecret()), 0o600); err != nil {
+			if err := os.WriteFile(*path, []byte(secret.New()), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -154,7 +155,7 @@ func TestComposeFileStartsACluster(t *testing.T) {
 		env := variables(deployFile(t, "Dockerfile"))
 		for key, value := range service.Environment {
 			if slices.Contains(credentialVariables, key) {
-				value = node.NewClusterSecret()
+				value = secret.New()
 			} else if _, fallback, ok := strings.Cut(value, ":-"); ok {
 				value = strings.TrimSuffix(fallback, "}")
 			}
@@ -219,7 +220,7 @@ func TestStatefulSetStartsACluster(t *testing.T) {
 			d.env[v.Name] = v.Value
 		}
 		if slices.Contains(credentialVariables, v.Name) {
-			d.env[v.Name] = node.NewClusterSecret()
+			d.env[v.Name] = secret.New()
 		}
 		for i, arg := range d.args {
 			d.args[i] = strings.ReplaceAll(arg, "$("+v.Name+")", downward[v.Name])

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -24,10 +23,10 @@ func TestClusterMove(t *testing.T) {
 		code        int
 		out, errs   string
 	}{
-		{"Q --to 2", "account=&stream=Q&to=2", 1, node.MoveDone, shell.ExitOK, begun + "Group 2 now serves Q, Q_DEAD.\n", ""},
+		{"Q --to 2", "account=&stream=Q&to=2", 1, record.MoveDone, shell.ExitOK, begun + "Group 2 now serves Q, Q_DEAD.\n", ""},
 		{"Q --to 2", "account=&stream=Q&to=2", 0, "", shell.ExitOK, "There is nothing to move to group 2.\n", ""},
 		{"--all --from 1 --to 2 --no-wait", "from=1&to=2", 5, "", shell.ExitOK, begun, ""},
-		{"Q --account A --to 2", "account=A&stream=Q&to=2", 1, node.MoveAborted, 1, begun, "group 1 keeps Q, Q_DEAD: the reason"},
+		{"Q --account A --to 2", "account=A&stream=Q&to=2", 1, record.MoveAborted, 1, begun, "group 1 keeps Q, Q_DEAD: the reason"},
 		{"--from 1 --to 2", "", 0, "", 2, "", "give --all and --from"},
 	} {
 		var posts atomic.Int32
@@ -35,7 +34,7 @@ func TestClusterMove(t *testing.T) {
 			var reply any
 			switch {
 			case r.Method == http.MethodGet:
-				reply = node.MoveStatus{Phase: tc.end, Reason: "the reason"}
+				reply = record.MoveStatus{Phase: tc.end, Reason: "the reason"}
 			case r.URL.RawQuery != tc.query:
 				t.Errorf("%s: asked %s", tc.args, r.URL)
 			case posts.Add(1) <= tc.moves:

@@ -8,20 +8,20 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 )
 
 func TestOkToStopSucceedsOnlyOnApproval(t *testing.T) {
 	t.Parallel()
 	admin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		check := node.StopCheck{Node: "n1", OK: true}
+		check := cluster.StopCheck{Node: "n1", OK: true}
 		switch id := r.URL.Query().Get("node"); id {
 		case "":
 		case "old": // a version without the route
 			http.NotFound(w, r)
 			return
 		default:
-			check = node.StopCheck{Node: id, Reasons: []string{"group 1 has no reachable leader"}}
+			check = cluster.StopCheck{Node: id, Reasons: []string{"group 1 has no reachable leader"}}
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 		if err := json.NewEncoder(w).Encode(check); err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
@@ -27,7 +28,7 @@ func fakeAdmin(t *testing.T, answers map[string]any) (addr string, asked *[]stri
 		if !ok && (r.URL.Path == "/healthz" || r.URL.Path == "/availability") {
 			answer, ok = struct{}{}, true
 		}
-		switch p, problem := answer.(node.Problem); {
+		switch p, problem := answer.(admin.Problem); {
 		case !ok:
 			w.WriteHeader(http.StatusNotFound)
 			return
@@ -36,7 +37,7 @@ func fakeAdmin(t *testing.T, answers map[string]any) (addr string, asked *[]stri
 		case problem:
 			w.WriteHeader(http.StatusConflict)
 		}
-		if h, health := answer.(node.Health); health && !h.OK {
+		if h, health := answer.(admin.Health); health && !h.OK {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 		_ = json.NewEncoder(w).Encode(answer)
@@ -57,10 +58,10 @@ func TestStatus(t *testing.T) {
 	}
 	addr, _ := fakeAdmin(t, map[string]any{
 		"/raft":   groups,
-		"/readyz": node.Health{Reasons: []string{"group 1 has no leader"}},
-		"/availability": node.Availability{
-			Majority: true, Nodes: []node.Reachability{{ID: "n1", Reachable: true}, {ID: "n2", Reachable: true}},
-			Groups: []node.GroupAvailability{{Healthy: 2, Needed: 2}},
+		"/readyz": admin.Health{Reasons: []string{"group 1 has no leader"}},
+		"/availability": cluster.Availability{
+			Majority: true, Nodes: []cluster.Reachability{{ID: "n1", Reachable: true}, {ID: "n2", Reachable: true}},
+			Groups: []cluster.GroupAvailability{{Healthy: 2, Needed: 2}},
 		},
 	})
 	code, out, errs := try(t, "cluster", "status", "--admin", addr)
@@ -77,7 +78,7 @@ func TestStatus(t *testing.T) {
 
 func TestMembers(t *testing.T) {
 	t.Parallel()
-	members := []node.MemberStatus{
+	members := []cluster.MemberStatus{
 		{
 			ID: "n1", NATS: "127.0.0.1:4222", Admin: "127.0.0.1:8222", Version: "1", Gossip: "alive",
 			Votes: []uint32{0, 1}, Leads: []uint32{1},
@@ -94,7 +95,7 @@ func TestMembers(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	_, out, _ = try(t, "cluster", "members", "--admin", addr, "--json")
-	var got []node.MemberStatus
+	var got []cluster.MemberStatus
 	if err := json.Unmarshal([]byte(out), &got); err != nil || cmp.Diff(members, got) != "" {
 		t.Errorf("--json: %v\n%s", err, out)
 	}
@@ -103,8 +104,8 @@ func TestMembers(t *testing.T) {
 // TestTransferFollowsTheLeader: the asked node says who leads; that one is asked then.
 func TestTransferFollowsTheLeader(t *testing.T) {
 	t.Parallel()
-	leader, askedLeader := fakeAdmin(t, map[string]any{"/transfer": node.Health{OK: true}})
-	addr, asked := fakeAdmin(t, map[string]any{"/transfer": node.Problem{
+	leader, askedLeader := fakeAdmin(t, map[string]any{"/transfer": admin.Health{OK: true}})
+	addr, asked := fakeAdmin(t, map[string]any{"/transfer": admin.Problem{
 		Error: "not led here", Leader: "n2",
 		Admin: leader,
 	}})
@@ -125,7 +126,7 @@ func TestTransferFollowsTheLeader(t *testing.T) {
 
 func TestTransferFailsIfAnotherNodeWinsTheElection(t *testing.T) {
 	t.Parallel()
-	addr, _ := fakeAdmin(t, map[string]any{"/transfer": node.Transferred{OK: true, Group: 1, Leader: "n3"}})
+	addr, _ := fakeAdmin(t, map[string]any{"/transfer": admin.Transferred{OK: true, Group: 1, Leader: "n3"}})
 	const lost = "n2 did not win the election, and group 1 is led by n3"
 	for _, tt := range []struct {
 		flags, stdout, stderr string
@@ -145,7 +146,7 @@ func TestTransferFailsIfAnotherNodeWinsTheElection(t *testing.T) {
 
 func TestAcceptClockBackwards(t *testing.T) {
 	t.Parallel()
-	addr, _ := fakeAdmin(t, map[string]any{"/accept-clock/backwards": []node.AcceptedClock{
+	addr, _ := fakeAdmin(t, map[string]any{"/accept-clock/backwards": []cluster.AcceptedClock{
 		{Group: 0}, {Group: 1, OffsetNS: int64(time.Hour + 1)},
 	}})
 	code, out, errs := try(t, "cluster", "accept-clock", "--backwards", "--admin", addr)
@@ -158,7 +159,7 @@ func TestAcceptClockBackwards(t *testing.T) {
 
 func TestAcceptClock(t *testing.T) {
 	t.Parallel()
-	addr, asked := fakeAdmin(t, map[string]any{"/accept-clock": []node.AcceptedClock{
+	addr, asked := fakeAdmin(t, map[string]any{"/accept-clock": []cluster.AcceptedClock{
 		{Group: 0}, {Group: 1, CorrectedNS: int64(90 * time.Minute)},
 	}})
 	code, out, errs := try(t, "cluster", "accept-clock", "--admin", addr)
@@ -174,8 +175,8 @@ func TestAcceptClock(t *testing.T) {
 func TestOperatorsHearProblems(t *testing.T) {
 	t.Parallel()
 	addr, asked := fakeAdmin(t, map[string]any{
-		"/remove": node.Problem{Error: "node n1 is the only voter"}, "/leave": node.Health{OK: true},
-		"/transfer": node.Problem{Error: "group 1 is not led by n1", Leader: "n2"},
+		"/remove": admin.Problem{Error: "node n1 is the only voter"}, "/leave": admin.Health{OK: true},
+		"/transfer": admin.Problem{Error: "group 1 is not led by n1", Leader: "n2"},
 	})
 	for _, tt := range []struct {
 		args   []string

@@ -12,7 +12,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/config"
 )
 
 // variableReference matches $NAME and ${NAME}, and the start of other shell substitutions.
@@ -75,7 +75,7 @@ func locateFile(setting, written, dir string) (string, error) {
 		return beside, nil
 	case here == beside:
 		return path, nil
-	case setting != "nats-config" && len(path) >= node.MinAdminToken && !strings.Contains(path, "."):
+	case setting != "nats-config" && len(path) >= config.MinAdminToken && !strings.Contains(path, "."):
 		// It could be the credential itself, given by mistake.
 		return "", fmt.Errorf("the file is neither in %s nor in %s; give its full path",
 			shell.Absolute("."), shell.Absolute(dir))

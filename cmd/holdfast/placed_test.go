@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
@@ -53,7 +54,7 @@ func (c *placedTest) client(id string) *backupClient {
 func (c *placedTest) settle() (voters map[uint32][]string) {
 	c.t.Helper()
 	poll.Until(c.t, func() error {
-		var a node.Availability
+		var a cluster.Availability
 		if err := c.Admin(c.Nodes[0].ID(), http.MethodGet, "/availability", &a); err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine/move"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/node"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
@@ -176,7 +176,7 @@ func TestABackupIgnoresARestoreThatWaitsForItsQueue(t *testing.T) {
 	r.enqueue("old", `"seq":1`)
 	file := r.backUp()
 	r.end("old", "+TERM")
-	r.beforeCommit(func(*ingress.RestoreStep) bool {
+	r.beforeCommit(func(*move.RestoreStep) bool {
 		r.enqueue("late", `"seq":2`)
 		return false
 	}).restoreWhile(file+" --replace-empty", "has jobs or schedules", func() {

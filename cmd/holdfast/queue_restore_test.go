@@ -21,7 +21,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine/move"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/node"
 	"github.com/holdfast-mq/holdfast/node/backup/archive"
@@ -77,7 +77,7 @@ func (r restoreTest) wantStored(streams int) {
 
 // beforeCommit returns the test with a proxy before its node. That passes the first commit to f, which may change it and
 // reports whether the reply is lost.
-func (r restoreTest) beforeCommit(f func(*ingress.RestoreStep) (lost bool)) restoreTest {
+func (r restoreTest) beforeCommit(f func(*move.RestoreStep) (lost bool)) restoreTest {
 	proxy := httputil.NewSingleHostReverseProxy(value(url.Parse(r.admin))(r.t))
 	var seen atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
@@ -85,7 +85,7 @@ func (r restoreTest) beforeCommit(f func(*ingress.RestoreStep) (lost bool)) rest
 			proxy.ServeHTTP(w, req)
 			return
 		}
-		var step ingress.RestoreStep
+		var step move.RestoreStep
 		var body bytes.Buffer
 		r.must(gob.NewDecoder(req.Body).Decode(&step))
 		if step.Commit && !seen.Swap(true) && f(&step) {
@@ -149,14 +149,14 @@ func TestQueueRestoreReplacesOnlyAnEmptyQueue(t *testing.T) {
 	r.shop.take("workers", "old", "")
 	file := r.backUp()
 	r.want(shell.ExitOK, "rm SHOP --force")
-	r.beforeCommit(func(*ingress.RestoreStep) bool {
+	r.beforeCommit(func(*move.RestoreStep) bool {
 		r.shop.call("DECLARE", "", `"created":true`)
 		return false
 	}).restore(shell.ExitFailed, file, "nothing was restored", "never overwrites", "--replace-empty")
 	r.wantStored(3)
 
 	// A job arrives during the copy, and dies. The command says what it waits for.
-	late := r.beforeCommit(func(*ingress.RestoreStep) bool {
+	late := r.beforeCommit(func(*move.RestoreStep) bool {
 		r.shop.send("shop.new", "", `"seq":1`)
 		return false
 	})
@@ -241,19 +241,19 @@ func TestQueueRestoreIsWholeOrLeavesNothing(t *testing.T) {
 	}
 	wantRun(t, shell.ExitFailed, []string{"queue", "restore", "SHOP_DEAD", file, "--dry-run", "--admin", r.admin}, `include ["SHOP"]`)
 
-	r.beforeCommit(func(step *ingress.RestoreStep) bool {
+	r.beforeCommit(func(step *move.RestoreStep) bool {
 		step.Commit = false
 		step.Rows = record.AppendRowChange(nil, record.RowChange{Op: record.RowPut, Key: []byte("!applied")})
 		return false
 	}).restore(shell.ExitFailed, file, "does not belong to the queue")
-	r.beforeCommit(func(*ingress.RestoreStep) bool {
+	r.beforeCommit(func(*move.RestoreStep) bool {
 		r.want(shell.ExitOK, "add RIVAL --subjects shop.large")
 		return false
 	}).restore(shell.ExitFailed, file, "overlap", "RIVAL")
 	r.want(shell.ExitOK, "rm RIVAL --force")
 	r.wantStored(0)
 
-	r.beforeCommit(func(*ingress.RestoreStep) bool { return true }).restore(shell.ExitOK, file, "Starting again", "Restored")
+	r.beforeCommit(func(*move.RestoreStep) bool { return true }).restore(shell.ExitOK, file, "Starting again", "Restored")
 	r.shop.call("INFO", `{"seq":1}`, fmt.Sprint(`"size":`, 900<<10))
 	r.wantStored(3)
 }

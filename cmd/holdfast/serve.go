@@ -100,7 +100,7 @@ func startNode(env *shell.Env, cfg node.Config) (*node.Node, error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		node.LimitMemory(cfg)
+		config.LimitMemory(cfg)
 		n, err = node.Start(ctx, cfg)
 	}()
 	select {

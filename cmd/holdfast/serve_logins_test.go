@@ -10,13 +10,14 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
 	"github.com/holdfast-mq/holdfast/node/config"
+	"github.com/holdfast-mq/holdfast/node/secret"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 func TestANodeThatWouldServeStrangersExitsAndWritesNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	token := writeSettings(t, dir, "client.token", node.NewClusterSecret())
+	token := writeSettings(t, dir, "client.token", secret.New())
 	files := strings.NewReplacer(
 		"@token", token, "@short", writeSettings(t, dir, "short.token", "short"),
 		"@remote", writeSettings(t, dir, "remote.conf", `leafnodes { remotes: [{ url: "nats://127.0.0.1:1" }] }`),
@@ -52,7 +53,7 @@ func TestANodeThatWouldServeStrangersExitsAndWritesNothing(t *testing.T) {
 }
 
 func TestCommandsLogInWithTheClientToken(t *testing.T) {
-	token := node.NewClusterSecret()
+	token := secret.New()
 	file := writeSettings(t, t.TempDir(), "client.token", token)
 	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(cfg *node.Config) { cfg.ClientTokenFile = file }})
 	list := []string{"queue", "ls", "--server", c.Nodes[0].URL()}
@@ -60,7 +61,7 @@ func TestCommandsLogInWithTheClientToken(t *testing.T) {
 	t.Setenv(config.ClientTokenVariable, token)
 	wantRun(t, shell.ExitOK, list)
 
-	next := node.NewClusterSecret()
+	next := secret.New()
 	if err := os.WriteFile(file, []byte(next), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +76,7 @@ func TestCommandsLogInWithTheClientToken(t *testing.T) {
 func TestAMemberOfAClusterGetsNoLoginsWithoutASecret(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, 3, testcluster.Options{})
-	token := writeSettings(t, t.TempDir(), "client.token", node.NewClusterSecret())
+	token := writeSettings(t, t.TempDir(), "client.token", secret.New())
 	c.Kill("n1", "n2", "n3")
 	wantRun(t, shell.ExitUsage, []string{
 		"serve", "--check-config", "--data-dir", c.Get("n1").Config().DataDir, "--client-token-file", token,

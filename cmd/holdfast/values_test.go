@@ -15,6 +15,8 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	"github.com/holdfast-mq/holdfast/node/config"
 )
 
 // parsedCommand parses a command line, and returns the result and the warnings.
@@ -57,7 +59,7 @@ func TestFilesAreReadAsPeopleSaveThem(t *testing.T) {
 	}
 	const token = "0123456789abcdef"
 	for form, text := range savedForms(token + "\n") {
-		if got, err := node.ReadAdminToken(writeSettings(t, t.TempDir(), "token", text)); got != token {
+		if got, err := config.ReadAdminToken(writeSettings(t, t.TempDir(), "token", text)); got != token {
 			t.Errorf("token with %s: %q, %v", form, got, err)
 		}
 	}
@@ -173,7 +175,7 @@ func TestDurationsTakeBareSecondsAndSpelledOutUnits(t *testing.T) {
 
 func TestChangesToTheClusterPrintJSONWhenAsked(t *testing.T) {
 	t.Parallel()
-	ok := node.Health{OK: true}
+	ok := admin.Health{OK: true}
 	addr, _ := fakeAdmin(t, map[string]any{"/transfer": ok, "/remove": ok, "/leave": ok})
 	for _, command := range []string{"cluster transfer --group 1", "cluster remove n2", "leave"} {
 		code, stdout, stderr := try(t, append(strings.Fields(command), "--json", "--admin", addr)...)

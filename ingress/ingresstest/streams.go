@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
@@ -110,10 +110,10 @@ func (n *Node) WantCounts(want jsapi.JobCounts) {
 // HundredBytes is a payload that counts 100 bytes on the subject s.a.
 var HundredBytes = strings.Repeat("x", 100-30-len("s.a"))
 
-func MaxFile(bytes int64) *ingress.Quotas {
+func MaxFile(bytes int64) *quota.Limits {
 	a := jsapi.Unlimited()
 	a.MaxStore = bytes
-	return &ingress.Quotas{MaxStore: -1, MaxMemory: -1, Accounts: map[string]jsapi.AccountLimits{"A": a}}
+	return &quota.Limits{MaxStore: -1, MaxMemory: -1, Accounts: map[string]jsapi.AccountLimits{"A": a}}
 }
 
 // WantSpaceFor checks that exactly that many more messages of 100 bytes are stored.

@@ -5,9 +5,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
@@ -16,8 +17,8 @@ type (
 	Config       = ingresstest.Config
 	Layout       = ports.Layout
 	Msg          = ports.Msg
-	Quotas       = ingress.Quotas
-	ReportQuery  = ingress.ReportQuery
+	Quotas       = quota.Limits
+	ReportQuery  = engine.ReportQuery
 	engineStream = ingresstest.EngineStream
 	fakeConn     = ingresstest.Conn
 	fakeLink     = ingresstest.Link

@@ -11,12 +11,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-func (n *node) report(q ReportQuery) *ingress.GroupReport {
+func (n *node) report(q ReportQuery) *engine.GroupReport {
 	n.T.Helper()
 	r, err := n.Server.Report(n.T.Context(), 1, q)
 	if err != nil {
@@ -26,14 +26,14 @@ func (n *node) report(q ReportQuery) *ingress.GroupReport {
 }
 
 // wantReported compares a report of the stream S with what the API says.
-func (n *node) wantReported(got *ingress.StreamReport, consumers ...string) {
+func (n *node) wantReported(got *engine.StreamReport, consumers ...string) {
 	n.T.Helper()
 	if diff := cmp.Diff(n.StreamState(), got.State); diff != "" {
 		n.T.Errorf("state (-API +report):\n%s", diff)
 	}
-	var want []ingress.ConsumerReport
+	var want []engine.ConsumerReport
 	for _, name := range consumers {
-		want = append(want, ingress.ConsumerReport{ConsumerInfo: *n.ConsumerInfo(name)})
+		want = append(want, engine.ConsumerReport{ConsumerInfo: *n.ConsumerInfo(name)})
 	}
 	if diff := cmp.Diff(want, got.Consumers, cmpopts.IgnoreFields(jsapi.ConsumerInfo{}, "TimeStamp"),
 		cmpopts.IgnoreFields(jsapi.ConsumerConfig{}, "Metadata")); diff != "" {
@@ -147,7 +147,7 @@ func TestReportSelectsAndPages(t *testing.T) {
 		}{
 			{ReportQuery{}, "ABC", ""},
 			{ReportQuery{Limit: 2}, "AB", "B"},
-			{ReportQuery{Limit: 2, After: ingress.StreamName{Account: account, Name: "B"}}, "C", ""},
+			{ReportQuery{Limit: 2, After: engine.StreamName{Account: account, Name: "B"}}, "C", ""},
 			{ReportQuery{Stream: "B"}, "B", ""},
 			{ReportQuery{Account: account, Stream: "B"}, "B", ""},
 			{ReportQuery{Account: account, Stream: "D"}, "", ""},

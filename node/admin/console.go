@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/node/admin/console"
@@ -40,13 +40,13 @@ func (b consoleBackend) Session() console.Session {
 	return session
 }
 
-func (b consoleBackend) Report(ctx context.Context, q ingress.ReportQuery) *monitor.Report {
+func (b consoleBackend) Report(ctx context.Context, q engine.ReportQuery) *monitor.Report {
 	return b.s.node.Frontend.Reports.Report(ctx, q)
 }
 
 func (b consoleBackend) Streams() (n int) {
 	for _, group := range b.s.node.View.Layout().Groups {
-		n += len(b.s.node.Frontend.Server.StreamNames(group, ingress.ReportQuery{}))
+		n += len(b.s.node.Frontend.Server.StreamNames(group, engine.ReportQuery{}))
 	}
 	return n
 }

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine/move"
 	"github.com/holdfast-mq/holdfast/storage"
 )
 
@@ -16,7 +16,7 @@ const maxRestoreStep = 68 << 20
 
 // onRestoreQueue serves POST /restore-queue. After the status 503, a new attempt may succeed.
 func (s *Server) onRestoreQueue(w http.ResponseWriter, r *http.Request) {
-	var step ingress.RestoreStep
+	var step move.RestoreStep
 	err := gob.NewDecoder(http.MaxBytesReader(w, r.Body, maxRestoreStep)).Decode(&step)
 	if err == nil && step.Queue != nil && step.Queue.RowFormat > storage.FormatVersion {
 		err = fmt.Errorf("the backup's rows have format %d", step.Queue.RowFormat)

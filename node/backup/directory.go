@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/node/verify"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -75,7 +76,7 @@ func (d *directory) addRow(row record.MetaRow) (err error) {
 	case row.Key == replication.ClusterKey:
 		err = json.Unmarshal(row.Value, &d.cluster)
 	case strings.HasPrefix(row.Key, replication.PlacementPrefix):
-		var placement replication.PlacementRow
+		var placement placement.Row
 		err = json.Unmarshal(row.Value, &placement)
 		d.groups = append(d.groups, placement.Group)
 	case strings.HasPrefix(row.Key, replication.StreamPrefix):

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -69,7 +70,7 @@ type GroupAvailability struct {
 // GroupPlacement says where a group lives, and how that is changing.
 type GroupPlacement struct {
 	// State is "new", "open" or "retiring", and empty for the metadata group. A new group does not count in MayFail.
-	State replication.GroupState `json:"state,omitempty"`
+	State placement.State `json:"state,omitempty"`
 	// Leader is empty if no node reported leading the group.
 	Leader  string               `json:"leader"`
 	Members []replication.Member `json:"members"`
@@ -150,7 +151,7 @@ func (sv *Surveyor) Availability(ctx context.Context) Availability {
 	for _, group := range c.layout.AllGroups() {
 		m := c.countHealthyVoters(group)
 		a.Groups = append(a.Groups, GroupAvailability{group, m.Healthy, m.Needed, m.Problems, c.describePlacement(group)})
-		if c.layout.Placement(group).State != replication.GroupNew {
+		if c.layout.Placement(group).State != placement.New {
 			spare = append(spare, m.Healthy-m.Needed)
 		}
 	}

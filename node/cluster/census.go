@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
 // A Census joins a survey of all nodes with the layout. It decides whether a node may stop, and whether a new one is ready.
@@ -82,7 +83,7 @@ func (l *Layout) WantedCopies(group uint32) int {
 // servingGroups returns the groups that clients depend on. A new group holds no streams yet.
 func (c *Census) servingGroups() []uint32 {
 	return slices.DeleteFunc(c.layout.AllGroups(), func(group uint32) bool {
-		return c.layout.Placement(group).State == replication.GroupNew
+		return c.layout.Placement(group).State == placement.New
 	})
 }
 
@@ -132,7 +133,7 @@ func (c *Census) Needs(id string) string {
 func (c *Census) Replacing(id string) string {
 	for _, group := range c.servingGroups()[1:] {
 		row := c.layout.Placement(group)
-		balancing := slices.ContainsFunc(row.Moves, func(m replication.ReplicaMove) bool {
+		balancing := slices.ContainsFunc(row.Moves, func(m placement.Move) bool {
 			return m.From == id && !m.Repair
 		})
 		replaced := !row.Has(id) && !balancing
@@ -174,8 +175,8 @@ const repairDiskUse = 0.95
 func (c *Census) Lacking(id string) string {
 	disk := c.survey.Disk(id)
 	for _, group := range c.servingGroups()[1:] {
-		after := membership.Disk{Used: disk.Used + c.survey.Size(group), Free: disk.Free - c.survey.Size(group)}
-		fits := disk == (membership.Disk{}) || after.Use() <= repairDiskUse || c.layout.Placement(group).Has(id)
+		after := placement.Disk{Used: disk.Used + c.survey.Size(group), Free: disk.Free - c.survey.Size(group)}
+		fits := disk == (placement.Disk{}) || after.Use() <= repairDiskUse || c.layout.Placement(group).Has(id)
 		if !c.layout.Uniform(group) && c.survey.Leader(group) != "" && !c.isVoter(id, group) && fits &&
 			c.missingCopies(group) > 0 {
 			return fmt.Sprintf("group %d lacks a copy", group) + c.describeProgress(group)

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
 // testCensus has the nodes a to f and three copies. Group 0 votes on d, e and f; group 4 lives on a, b and c.
@@ -20,12 +20,12 @@ func testCensus(stopping, dead string) *Census {
 	c := &Census{
 		rules: membership.Settings{}.WithDefaults(), running: make(map[string]bool),
 		members: map[uint32][]membership.Member{0: voters("d", "e", "f"), 4: voters("a", "b", "c")},
-		layout: &Layout{Placed: true, Copies: 3, Groups: []uint32{4}, rows: map[uint32]replication.PlacementRow{
-			4: {Group: 4, State: replication.GroupOpen, Voters: []string{"a", "b", "c"}},
+		layout: &Layout{Placed: true, Copies: 3, Groups: []uint32{4}, rows: map[uint32]placement.Row{
+			4: {Group: 4, State: placement.Open, Voters: []string{"a", "b", "c"}},
 		}},
 		survey: &Survey{
 			groups:   map[uint32]groupReport{0: {Leader: "d"}, 4: {Leader: "a", Size: 100}},
-			Stopping: make(map[string]bool), Unreachable: make(map[string]bool), disks: make(map[string]membership.Disk),
+			Stopping: make(map[string]bool), Unreachable: make(map[string]bool), disks: make(map[string]placement.Disk),
 		},
 	}
 	for id := range strings.SplitSeq("abcdef", "") {
@@ -39,7 +39,7 @@ func testCensus(stopping, dead string) *Census {
 	return c
 }
 
-func (c *Census) editRow(edit func(*replication.PlacementRow)) {
+func (c *Census) editRow(edit func(*placement.Row)) {
 	row := c.layout.rows[4]
 	edit(&row)
 	c.layout.rows[4] = row
@@ -63,14 +63,14 @@ func TestAStoppingNodeStaysOnlyWhileThatHelps(t *testing.T) {
 			stopping: "a", edit: func(c *Census) { delete(c.survey.groups, 4) }, want: "group 4 has no reachable leader",
 		},
 		"the data does not fit": {stopping: "ab", want: "; no node has room", edit: func(c *Census) {
-			c.editRow(func(r *replication.PlacementRow) { r.Waiting = "no node has room" })
+			c.editRow(func(r *placement.Row) { r.Waiting = "no node has room" })
 		}},
 		"a group without streams": {stopping: "ab", edit: func(c *Census) {
-			c.editRow(func(r *replication.PlacementRow) { r.State = replication.GroupNew })
+			c.editRow(func(r *placement.Row) { r.State = placement.New })
 		}},
 		"with --copies all": {stopping: "ab", edit: func(c *Census) {
 			c.layout.Copies = 0
-			c.editRow(func(r *replication.PlacementRow) { r.Uniform = true })
+			c.editRow(func(r *placement.Row) { r.Uniform = true })
 		}},
 	} {
 		c := testCensus(tc.stopping, tc.dead)
@@ -93,8 +93,8 @@ func TestAStoppingNodeWaitsForRepairsButNotForBalance(t *testing.T) {
 			t.Errorf("before a move: %q", got)
 		}
 		c.members[4] = append(c.members[4], membership.Member{Node: "d", Installing: true, Sent: 25, Total: 100})
-		c.editRow(func(r *replication.PlacementRow) {
-			r.Voters, r.Moves = []string{"b", "c", "d"}, []replication.ReplicaMove{{From: "a", To: "d", Repair: repair}}
+		c.editRow(func(r *placement.Row) {
+			r.Voters, r.Moves = []string{"b", "c", "d"}, []placement.Move{{From: "a", To: "d", Repair: repair}}
 		})
 		if got := c.Replacing("a"); got != want {
 			t.Errorf("repair %t: %q, want %q", repair, got, want)
@@ -121,7 +121,7 @@ func TestANewNodeWaitsForTheCopiesThatItCouldTake(t *testing.T) {
 		t.Errorf("a healthy cluster: %q", got)
 	}
 	c := testCensus("", "c")
-	c.survey.disks["e"], c.survey.disks["f"] = membership.Disk{Used: 900, Free: 120}, membership.Disk{Used: 800, Free: 200}
+	c.survey.disks["e"], c.survey.disks["f"] = placement.Disk{Used: 900, Free: 120}, placement.Disk{Used: 800, Free: 200}
 	waiting := slices.DeleteFunc([]string{"a", "d", "e", "f"}, func(id string) bool { return c.Lacking(id) == "" })
 	if !slices.Equal(waiting, []string{"d", "f"}) {
 		t.Errorf("%v wait; want those that lack the group and have room for it", waiting)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -24,7 +25,7 @@ type Layout struct {
 
 	last     uint32 // replication.ClusterRow.LastGroup
 	metadata membership.Desired
-	rows     map[uint32]replication.PlacementRow
+	rows     map[uint32]placement.Row
 	versions map[string]uint64 // of the rows that it was built from, by key
 }
 
@@ -43,7 +44,7 @@ func (l *Layout) Retired(group uint32) bool { return group <= l.last && !l.Has(g
 
 // Placement returns the row of a stream group, or a zero row if there is no such group. Without Placed, it describes an
 // open group with the members of the metadata group. The caller must not change its slices.
-func (l *Layout) Placement(group uint32) replication.PlacementRow { return l.rows[group] }
+func (l *Layout) Placement(group uint32) placement.Row { return l.rows[group] }
 
 // Version returns the version of a group's placement row, or 0 if it has none.
 func (l *Layout) Version(group uint32) uint64 { return l.versions[replication.PlacementKey(group)] }
@@ -93,7 +94,7 @@ func readLayout(meta *replication.Meta, groups int) (*Layout, error) {
 	wanted, wantedAt, wantedErr := replication.Row[int](meta, wantedGroupsKey)
 	l := &Layout{
 		Placed: cluster.LastGroup != 0, Copies: cluster.Copies, Wanted: wanted, last: cluster.LastGroup, metadata: desired,
-		rows: make(map[uint32]replication.PlacementRow),
+		rows: make(map[uint32]placement.Row),
 		versions: map[string]uint64{
 			replication.ClusterKey: at.Version, MembershipKey: desiredAt.Version, wantedGroupsKey: wantedAt.Version,
 		},
@@ -101,7 +102,7 @@ func readLayout(meta *replication.Meta, groups int) (*Layout, error) {
 	var scanErr, rowErr error
 	if l.Placed {
 		scanErr = meta.Scan(replication.PlacementPrefix, func(r record.MetaRow) bool {
-			var row replication.PlacementRow
+			var row placement.Row
 			rowErr = json.Unmarshal(r.Value, &row)
 			if rowErr == nil {
 				l.rows[row.Group], l.versions[r.Key] = row, r.Version
@@ -110,13 +111,13 @@ func readLayout(meta *replication.Meta, groups int) (*Layout, error) {
 		})
 	}
 	for group := uint32(1); !l.Placed && group <= uint32(groups); group++ {
-		l.rows[group] = replication.PlacementRow{
-			Group: group, State: replication.GroupOpen, Uniform: true, Voters: desired.Voters, Followers: desired.Followers,
+		l.rows[group] = placement.Row{
+			Group: group, State: placement.Open, Uniform: true, Voters: desired.Voters, Followers: desired.Followers,
 		}
 	}
 	l.Groups = slices.Sorted(maps.Keys(l.rows))
 	for _, group := range l.Groups {
-		if l.rows[group].State == replication.GroupOpen {
+		if l.rows[group].State == placement.Open {
 			l.Open = append(l.Open, group)
 		}
 	}

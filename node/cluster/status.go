@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/discovery"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/replication/transport"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -110,7 +111,7 @@ func (v *View) Leaderless() []uint32 {
 	layout := v.Layout()
 	return slices.DeleteFunc(slices.Clone(layout.Groups), func(group uint32) bool {
 		leader, _ := v.Meta.GroupLeader(group)
-		return leader != "" || layout.Placement(group).State == replication.GroupNew
+		return leader != "" || layout.Placement(group).State == placement.New
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
 // A Surveyor asks the nodes for their current state, and reports that of this node.
@@ -33,7 +34,7 @@ type Gauges struct {
 	// Free returns the free bytes above --disk-min-free, which may be negative, and whether they are known.
 	Free func() (int64, bool)
 	// Load describes the streams of a group that this node leads, if that is known yet.
-	Load func(group uint32) (membership.Load, bool)
+	Load func(group uint32) (placement.Load, bool)
 	// SlowDisk returns a warning while this node's disk is slow, and otherwise "".
 	SlowDisk func() string
 }
@@ -58,7 +59,7 @@ type report struct {
 	// Held means that the node is stopping, but takes another census before it exits.
 	Held bool `json:"held,omitempty"`
 	// Disk is reported only where placement needs it.
-	Disk membership.Disk `json:"disk,omitzero"`
+	Disk placement.Disk `json:"disk,omitzero"`
 	// Groups are the groups that the node leads with a valid lease.
 	Groups map[uint32]groupReport `json:"groups,omitempty"`
 	// Replicas are those that the node holds.
@@ -77,8 +78,8 @@ type groupReport struct {
 	Term    uint64              `json:"term"`
 	Members []membership.Member `json:"members"`
 	// Size is the bytes of the leader's state on disk. It and Load are reported only where placement needs them.
-	Size int64            `json:"size,omitempty"`
-	Load *membership.Load `json:"load,omitempty"`
+	Size int64           `json:"size,omitempty"`
+	Load *placement.Load `json:"load,omitempty"`
 	// Unarchived means that an archiver lacks some of its entries. It too is reported only for placement.
 	Unarchived bool `json:"unarchived,omitempty"`
 }
@@ -90,7 +91,7 @@ type Survey struct {
 	held        map[string]bool
 	lowDisk     map[string]bool
 	slowDisk    map[string]string
-	disks       map[string]membership.Disk
+	disks       map[string]placement.Disk
 	replicas    map[string]map[uint32]replicaReport
 	Unreachable map[string]bool
 	clocks      []string // the ClockWarnings of all nodes
@@ -137,7 +138,7 @@ func (sv *Surveyor) addMeasurements(r *report) {
 		r.Groups[g.ID()] = led
 	}
 	if free, known := sv.gauges.Free(); known {
-		r.Disk = membership.Disk{Used: used, Free: max(free, 0)}
+		r.Disk = placement.Disk{Used: used, Free: max(free, 0)}
 	}
 }
 
@@ -159,7 +160,7 @@ func (sv *Surveyor) Survey(ctx context.Context, ids []string) *Survey {
 	calls.Wait()
 	s := &Survey{
 		groups: make(map[uint32]groupReport), Stopping: make(map[string]bool), lowDisk: make(map[string]bool),
-		Unreachable: make(map[string]bool), disks: make(map[string]membership.Disk),
+		Unreachable: make(map[string]bool), disks: make(map[string]placement.Disk),
 		held: make(map[string]bool), replicas: make(map[string]map[uint32]replicaReport), slowDisk: make(map[string]string),
 	}
 	for i, id := range ids {
@@ -214,7 +215,7 @@ func (s *Survey) Leader(group uint32) string { return s.groups[group].Leader }
 func (s *Survey) Reported(group uint32) []membership.Member { return s.groups[group].Members }
 
 // Disk returns the disk use of a node, which is zero if it is not known.
-func (s *Survey) Disk(id string) membership.Disk { return s.disks[id] }
+func (s *Survey) Disk(id string) placement.Disk { return s.disks[id] }
 
 // Size returns the bytes of a group's state on its leader's disk, which is what a new replica receives.
 func (s *Survey) Size(group uint32) int64 { return s.groups[group].Size }
@@ -223,9 +224,9 @@ func (s *Survey) Size(group uint32) int64 { return s.groups[group].Size }
 func (s *Survey) Unarchived(group uint32) bool { return s.groups[group].Unarchived }
 
 // Load returns the load of a group, if its leader reported it.
-func (s *Survey) Load(group uint32) (membership.Load, bool) {
+func (s *Survey) Load(group uint32) (placement.Load, bool) {
 	if load := s.groups[group].Load; load != nil {
 		return *load, true
 	}
-	return membership.Load{}, false
+	return placement.Load{}, false
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
 // The default and the lower limit of Config.MoveRate. A slower copy could be taken for stuck.
@@ -46,8 +46,8 @@ func (c *Config) checkPlacement(v *problems) {
 }
 
 // parseTuning parses Config.PlacementTuning.
-func parseTuning(text string) (membership.PlacementSettings, error) {
-	var s membership.PlacementSettings
+func parseTuning(text string) (placement.Settings, error) {
+	var s placement.Settings
 	waits := map[string]*time.Duration{
 		"stable": &s.Stable, "grow": &s.Grow, "stuck": &s.Stuck, "retire": &s.Retire, "rest": &s.Rest, "window": &s.Window,
 	}
@@ -70,7 +70,7 @@ func parseTuning(text string) (membership.PlacementSettings, error) {
 }
 
 // PlacementRules returns the waiting times and thresholds of placement.
-func (s *Settings) PlacementRules() membership.PlacementSettings {
+func (s *Settings) PlacementRules() placement.Settings {
 	rules, _ := parseTuning(s.PlacementTuning) // it has been validated
 	return rules.WithDefaults()
 }

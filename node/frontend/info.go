@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/node/monitor"
@@ -125,9 +125,9 @@ func (i *groupInfo) onClusterInfo(_ context.Context, _ string, group uint32, _ [
 }
 
 // Quotas returns the limits of the NATS configuration file, as last loaded.
-func (f *Frontend) Quotas() *ingress.Quotas {
+func (f *Frontend) Quotas() *quota.Limits {
 	q := f.Hub.Quotas()
-	out := &ingress.Quotas{
+	out := &quota.Limits{
 		MaxStore: q.Server.MaxStore, MaxMemory: q.Server.MaxMemory, MaxAckPending: q.Server.MaxAckPending,
 		MaxRequestBatch: q.Server.MaxRequestBatch, DefaultMaxConsumers: q.Server.DefaultMaxConsumers,
 		MaxDuplicates: q.Server.DuplicateWindow, Accounts: make(map[string]jsapi.AccountLimits, len(q.Accounts)),

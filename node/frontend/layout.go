@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
-	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -47,7 +47,7 @@ func (a *layoutAdapter) Layout() *ports.Layout {
 // servingGroups returns the stream groups that may have streams.
 func (f *Frontend) servingGroups() []uint32 {
 	l := f.view.Layout()
-	isNew := func(group uint32) bool { return l.Placement(group).State == replication.GroupNew }
+	isNew := func(group uint32) bool { return l.Placement(group).State == placement.New }
 	return slices.DeleteFunc(slices.Clone(l.Groups), isNew)
 }
 
@@ -68,12 +68,12 @@ func (f *Frontend) readReplica(group uint32) plan.Store { //nolint:ireturn // re
 }
 
 // Load implements cluster.Gauges.Load. It may be called before StartIngress.
-func (f *Frontend) Load(group uint32) (membership.Load, bool) {
+func (f *Frontend) Load(group uint32) (placement.Load, bool) {
 	if !f.gate.isOpen() {
-		return membership.Load{}, false
+		return placement.Load{}, false
 	}
 	l, ok := f.Server.Load(group)
-	return membership.Load{
+	return placement.Load{
 		Bytes: int64(l.Bytes), Rate: l.Rate, Units: l.Units, Replicas: l.MaxReplicas, Stream: l.MaxReplicasStream.Name,
 	}, ok
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -94,7 +94,7 @@ func TestMetricsReportTheWaitOfTheOldestReadyJob(t *testing.T) {
 // failingLocal does not lead group 1, and cannot report group 2.
 type failingLocal struct{ fakeLocal }
 
-func (failingLocal) Report(_ context.Context, group uint32, _ ingress.ReportQuery) (*ingress.GroupReport, error) {
+func (failingLocal) Report(_ context.Context, group uint32, _ engine.ReportQuery) (*engine.GroupReport, error) {
 	if group == 1 {
 		return nil, record.ErrNotLeader
 	}

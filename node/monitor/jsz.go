@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -136,7 +136,7 @@ func (s *Source) encodeJsz(ctx context.Context, server *Server, o *JszOptions) (
 	if o.LeaderOnly && server.Meta.Leader != s.Node {
 		return nil, errNotMetaLeader
 	}
-	report := s.Report(ctx, ingress.ReportQuery{}) // the totals cover all accounts
+	report := s.Report(ctx, engine.ReportQuery{}) // the totals cover all accounts
 	if err := report.Err(); err != nil {
 		return nil, err
 	}

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -157,7 +157,7 @@ func (b *jszBuilder) newReply() (out *Jsz, details map[string]*JszAccount) {
 	return out, details
 }
 
-func (r *Jsz) countStream(s *ingress.StreamReport) {
+func (r *Jsz) countStream(s *engine.StreamReport) {
 	r.Streams++
 	r.Consumers += s.State.Consumers
 	r.Messages += s.State.Msgs
@@ -173,7 +173,7 @@ func (u *JszUsage) add(cfg *jsapi.StreamConfig, used, reserved uint64) {
 	}
 }
 
-func (b *jszBuilder) describeStream(s *ingress.StreamReport) (JszStream, error) {
+func (b *jszBuilder) describeStream(s *engine.StreamReport) (JszStream, error) {
 	o, cluster := b.options, b.report.Group(s.Group).Cluster
 	out := JszStream{
 		Name: s.Name, Created: s.Created, Cluster: cluster, State: &s.State, Mirror: s.Mirror, Sources: s.Sources,

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -37,16 +37,16 @@ func MetricsHandler(node prometheus.Gatherer, s *Source, limit int) http.Handler
 }
 
 // ledStreams returns the streams of the groups that this node leads, and how many of those groups failed to report.
-func (s *Source) ledStreams(ctx context.Context) (streams []ingress.StreamReport, failed int) {
+func (s *Source) ledStreams(ctx context.Context) (streams []engine.StreamReport, failed int) {
 	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
 	held := s.Held()
-	groups, errs := make([][]ingress.StreamReport, len(held)), make([]error, len(held))
+	groups, errs := make([][]engine.StreamReport, len(held)), make([]error, len(held))
 	var wg sync.WaitGroup
 	for i, group := range held {
 		wg.Go(func() {
-			var report *ingress.GroupReport
-			report, errs[i] = s.Local.Report(ctx, group, ingress.ReportQuery{Totals: true})
+			var report *engine.GroupReport
+			report, errs[i] = s.Local.Report(ctx, group, engine.ReportQuery{Totals: true})
 			if errs[i] == nil {
 				groups[i] = report.Streams
 			}
@@ -80,13 +80,13 @@ func (s *Source) gatherSeries(ctx context.Context, limit int) []*dto.MetricFamil
 }
 
 // deadLetters returns the dead-letter stream of a job queue, or nil. It is always in the queue's group.
-func deadLetters(sorted []ingress.StreamReport, queue *ingress.StreamReport) *ingress.StreamReport {
+func deadLetters(sorted []engine.StreamReport, queue *engine.StreamReport) *engine.StreamReport {
 	name := queue.Config.Metadata[jsapi.MetaDeadLetter]
 	if name == "" || !queue.Config.IsJobQueue() {
 		return nil
 	}
-	i, ok := slices.BinarySearchFunc(sorted, ingress.StreamName{Account: queue.Account, Name: name},
-		func(s ingress.StreamReport, name ingress.StreamName) int { return s.Compare(name) })
+	i, ok := slices.BinarySearchFunc(sorted, engine.StreamName{Account: queue.Account, Name: name},
+		func(s engine.StreamReport, name engine.StreamName) int { return s.Compare(name) })
 	if !ok || sorted[i].Config.DeadLetterFor() != queue.Name {
 		return nil
 	}

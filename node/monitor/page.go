@@ -6,7 +6,7 @@ import (
 	"encoding/gob"
 	"fmt"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 )
 
 // A page shares its connection with Raft, so it is kept small. It holds at least one stream.
@@ -19,7 +19,7 @@ const (
 func (s *Source) Serve(ctx context.Context, group uint32, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	var q ingress.ReportQuery
+	var q engine.ReportQuery
 	if err := gob.NewDecoder(bytes.NewReader(request)).Decode(&q); err != nil {
 		return nil, fmt.Errorf("decoding a report query: %w", err)
 	}
@@ -40,7 +40,7 @@ func (s *Source) Serve(ctx context.Context, group uint32, request []byte) ([]byt
 }
 
 // estimateSize returns roughly how many bytes a stream takes in a page.
-func estimateSize(s *ingress.StreamReport) int {
+func estimateSize(s *engine.StreamReport) int {
 	const fixed = 256
 	size := fixed + textSize(s.Config.Description, s.Config.Subjects, s.Config.Metadata)
 	for i := range s.Consumers {
@@ -62,8 +62,8 @@ func textSize(description string, subjects []string, metadata map[string]string)
 }
 
 func (s *Source) fetchPage(
-	ctx context.Context, node string, group uint32, q ingress.ReportQuery,
-) (*ingress.GroupReport, error) {
+	ctx context.Context, node string, group uint32, q engine.ReportQuery,
+) (*engine.GroupReport, error) {
 	request, err := encodePage(q)
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (s *Source) fetchPage(
 	if err != nil {
 		return nil, err
 	}
-	page := new(ingress.GroupReport)
+	page := new(engine.GroupReport)
 	if err := gob.NewDecoder(bytes.NewReader(reply)).Decode(page); err != nil {
 		return nil, fmt.Errorf("decoding the report: %w", err)
 	}

@@ -7,7 +7,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -52,7 +52,7 @@ type seriesBuilder struct {
 	states map[string]*dto.LabelPair
 }
 
-func (b *seriesBuilder) addStream(s *ingress.StreamReport, now time.Time, dead *ingress.StreamReport) {
+func (b *seriesBuilder) addStream(s *engine.StreamReport, now time.Time, dead *engine.StreamReport) {
 	samples := append(make([]sample, 0, streamDeadLetters+1),
 		sample{gauge: streamMessages, value: float64(s.State.Msgs)},
 		sample{gauge: streamBytes, value: float64(s.State.Bytes)},
@@ -66,7 +66,7 @@ func (b *seriesBuilder) addStream(s *ingress.StreamReport, now time.Time, dead *
 	}
 }
 
-func (b *seriesBuilder) addConsumers(s *ingress.StreamReport, now time.Time) {
+func (b *seriesBuilder) addConsumers(s *engine.StreamReport, now time.Time) {
 	account, stream := label("account", s.Account), label("stream", s.Name)
 	samples := make([]sample, 0, gauges)
 	for i := range s.Consumers {
@@ -83,14 +83,14 @@ func (b *seriesBuilder) addConsumers(s *ingress.StreamReport, now time.Time) {
 }
 
 // ReadyAge returns how long the oldest ready job of a consumer has waited, or 0 if none is ready.
-func ReadyAge(c *ingress.ConsumerReport, now time.Time) time.Duration {
+func ReadyAge(c *engine.ConsumerReport, now time.Time) time.Duration {
 	if c.ReadySince.IsZero() {
 		return 0
 	}
 	return max(now.Sub(c.ReadySince), 0)
 }
 
-func appendConsumer(samples []sample, c *ingress.ConsumerReport, now time.Time) []sample {
+func appendConsumer(samples []sample, c *engine.ConsumerReport, now time.Time) []sample {
 	if !c.Counting {
 		samples = append(samples, sample{gauge: consumerPending, value: float64(c.Waiting())})
 	}

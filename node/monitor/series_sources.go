@@ -4,12 +4,12 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // addSources adds the series of a stream's mirror or sources. Sources with the same name share theirs.
-func (b *seriesBuilder) addSources(s *ingress.StreamReport) {
+func (b *seriesBuilder) addSources(s *engine.StreamReport) {
 	infos := s.Sources
 	if s.Mirror != nil {
 		infos = []jsapi.StreamSourceInfo{*s.Mirror}

@@ -7,7 +7,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 )
 
 // statsBuilder collects the series of the job queues' statistics up to a limit.
@@ -25,9 +25,9 @@ type histogram interface {
 
 // addStats adds the statistics after all other series, so that they displace none. Their counters come before their
 // histograms, which have five times as many series.
-func (b *seriesBuilder) addStats(streams []ingress.StreamReport) []*dto.MetricFamily {
+func (b *seriesBuilder) addStats(streams []engine.StreamReport) []*dto.MetricFamily {
 	s := &statsBuilder{budget: budget{left: b.left}}
-	var queues []*ingress.StreamReport
+	var queues []*engine.StreamReport
 	for i := range streams {
 		if q := &streams[i]; q.Totals != nil {
 			queues = append(queues, q)
@@ -50,7 +50,7 @@ func (b *seriesBuilder) addStats(streams []ingress.StreamReport) []*dto.MetricFa
 	}, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 })
 }
 
-func (s *statsBuilder) addCounters(q *ingress.StreamReport) {
+func (s *statsBuilder) addCounters(q *engine.StreamReport) {
 	const series = 5
 	if !s.admit(series) {
 		return
@@ -63,7 +63,7 @@ func (s *statsBuilder) addCounters(q *ingress.StreamReport) {
 	s.unread = append(s.unread, newCounter(q.Totals.Unread, account, stream))
 }
 
-func (s *statsBuilder) addEvents(q *ingress.StreamReport) {
+func (s *statsBuilder) addEvents(q *engine.StreamReport) {
 	account, stream := label("account", q.Account), label("stream", q.Name)
 	events := [...]string{"cancelled", "dead", "done", "enqueued", "failed"}
 	for _, name := range slices.Sorted(maps.Keys(q.Totals.Tasks)) {
@@ -77,7 +77,7 @@ func (s *statsBuilder) addEvents(q *ingress.StreamReport) {
 	}
 }
 
-func (s *statsBuilder) addDurations(q *ingress.StreamReport) {
+func (s *statsBuilder) addDurations(q *engine.StreamReport) {
 	account, stream := label("account", q.Account), label("stream", q.Name)
 	for _, name := range slices.Sorted(maps.Keys(q.Totals.Tasks)) {
 		t := q.Totals.Tasks[name]

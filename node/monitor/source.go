@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -23,8 +23,8 @@ const (
 
 // Local is the node's own ingress.Server.
 type Local interface {
-	Report(ctx context.Context, group uint32, q ingress.ReportQuery) (*ingress.GroupReport, error)
-	StreamNames(group uint32, q ingress.ReportQuery) []ingress.StreamName
+	Report(ctx context.Context, group uint32, q engine.ReportQuery) (*engine.GroupReport, error)
+	StreamNames(group uint32, q engine.ReportQuery) []engine.StreamName
 }
 
 // Source collects reports. It is safe for concurrent use.
@@ -49,7 +49,7 @@ type Report struct {
 	// Groups are the stream groups, in order.
 	Groups []Group
 	// Streams are those of the groups without an error, sorted by account and name.
-	Streams []ingress.StreamReport
+	Streams []engine.StreamReport
 }
 
 // Group is a stream group in a Report.
@@ -61,7 +61,7 @@ type Group struct {
 	Cluster *jsapi.ClusterInfo
 	// Err says why the group's streams are not in the report. Missing names them, from this node's directory.
 	Err     error
-	Missing []ingress.StreamName
+	Missing []engine.StreamName
 }
 
 // Group returns the group of a stream in the report.
@@ -82,10 +82,10 @@ func (r *Report) Err() error {
 }
 
 // Report asks the leader of every group for the streams that q.Account and q.Stream select.
-func (s *Source) Report(ctx context.Context, q ingress.ReportQuery) *Report {
+func (s *Source) Report(ctx context.Context, q engine.ReportQuery) *Report {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	q = ingress.ReportQuery{Account: q.Account, Stream: q.Stream}
+	q = engine.ReportQuery{Account: q.Account, Stream: q.Stream}
 	for began := time.Now(); ; {
 		out := s.askAll(ctx, q)
 		again := len(out.Groups) > 1 && out.Err() == nil && time.Since(began) < electionWait && s.omitsStream(out, q)
@@ -95,9 +95,9 @@ func (s *Source) Report(ctx context.Context, q ingress.ReportQuery) *Report {
 	}
 }
 
-func (s *Source) askAll(ctx context.Context, q ingress.ReportQuery) *Report {
+func (s *Source) askAll(ctx context.Context, q engine.ReportQuery) *Report {
 	ids := s.Groups()
-	out, streams := &Report{Groups: make([]Group, len(ids))}, make([][]ingress.StreamReport, len(ids))
+	out, streams := &Report{Groups: make([]Group, len(ids))}, make([][]engine.StreamReport, len(ids))
 	var wg sync.WaitGroup
 	for i, id := range ids {
 		wg.Go(func() { out.Groups[i], streams[i] = s.reportGroup(ctx, id, q) })
@@ -110,26 +110,26 @@ func (s *Source) askAll(ctx context.Context, q ingress.ReportQuery) *Report {
 }
 
 // omitsStream reports whether a stream of this node's directory is in no leader's reply, as when it moved between two.
-func (s *Source) omitsStream(r *Report, q ingress.ReportQuery) bool {
-	return slices.ContainsFunc(s.Local.StreamNames(0, q), func(name ingress.StreamName) bool {
+func (s *Source) omitsStream(r *Report, q engine.ReportQuery) bool {
+	return slices.ContainsFunc(s.Local.StreamNames(0, q), func(name engine.StreamName) bool {
 		_, found := slices.BinarySearchFunc(r.Streams, name,
-			func(s ingress.StreamReport, name ingress.StreamName) int { return s.Compare(name) })
+			func(s engine.StreamReport, name engine.StreamName) int { return s.Compare(name) })
 		return !found
 	})
 }
 
 // mergeStreams sorts the streams of several groups. A stream that two leaders report, because it has just moved, appears
 // once.
-func mergeStreams(groups [][]ingress.StreamReport) []ingress.StreamReport {
+func mergeStreams(groups [][]engine.StreamReport) []engine.StreamReport {
 	if len(groups) == 1 {
 		return groups[0]
 	}
 	all := slices.Concat(groups...)
-	slices.SortFunc(all, func(a, b ingress.StreamReport) int { return a.Compare(b.StreamName) })
-	return slices.CompactFunc(all, func(a, b ingress.StreamReport) bool { return a.StreamName == b.StreamName })
+	slices.SortFunc(all, func(a, b engine.StreamReport) int { return a.Compare(b.StreamName) })
+	return slices.CompactFunc(all, func(a, b engine.StreamReport) bool { return a.StreamName == b.StreamName })
 }
 
-func (s *Source) reportGroup(ctx context.Context, id uint32, q ingress.ReportQuery) (Group, []ingress.StreamReport) {
+func (s *Source) reportGroup(ctx context.Context, id uint32, q engine.ReportQuery) (Group, []engine.StreamReport) {
 	for began := time.Now(); ; {
 		g := Group{ID: id, Leader: s.Leader(id), Err: fmt.Errorf("group %d has no leader", id)}
 		if g.Leader != "" {
@@ -152,8 +152,8 @@ func (s *Source) reportGroup(ctx context.Context, id uint32, q ingress.ReportQue
 
 // fetchReport returns all pages of a leader's report. It stops when the group has another leader.
 func (s *Source) fetchReport(
-	ctx context.Context, leader string, group uint32, q ingress.ReportQuery,
-) (*ingress.GroupReport, error) {
+	ctx context.Context, leader string, group uint32, q engine.ReportQuery,
+) (*engine.GroupReport, error) {
 	if leader == s.Node {
 		return s.Local.Report(ctx, group, q)
 	}
@@ -167,7 +167,7 @@ func (s *Source) fetchReport(
 			}
 		}
 	}()
-	var streams []ingress.StreamReport
+	var streams []engine.StreamReport
 	for {
 		page, err := s.fetchPage(ctx, leader, group, q)
 		if err != nil {
@@ -175,7 +175,7 @@ func (s *Source) fetchReport(
 		}
 		streams = append(streams, page.Streams...)
 		q.After = page.Next
-		if q.After == (ingress.StreamName{}) {
+		if q.After == (engine.StreamName{}) {
 			page.Streams = streams
 			return page, nil
 		}

@@ -11,16 +11,16 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // fakeLocal holds the sorted streams of each group.
-type fakeLocal map[uint32][]ingress.StreamReport
+type fakeLocal map[uint32][]engine.StreamReport
 
-func (f fakeLocal) Report(_ context.Context, group uint32, q ingress.ReportQuery) (*ingress.GroupReport, error) {
-	out := &ingress.GroupReport{Cluster: &jsapi.ClusterInfo{Leader: "n2"}}
-	out.Streams = slices.DeleteFunc(slices.Clone(f[group]), func(s ingress.StreamReport) bool {
+func (f fakeLocal) Report(_ context.Context, group uint32, q engine.ReportQuery) (*engine.GroupReport, error) {
+	out := &engine.GroupReport{Cluster: &jsapi.ClusterInfo{Leader: "n2"}}
+	out.Streams = slices.DeleteFunc(slices.Clone(f[group]), func(s engine.StreamReport) bool {
 		otherAccount := q.Account != "" && q.Account != s.Account
 		return s.Compare(q.After) <= 0 || otherAccount
 	})
@@ -30,19 +30,19 @@ func (f fakeLocal) Report(_ context.Context, group uint32, q ingress.ReportQuery
 	return out, nil
 }
 
-func (f fakeLocal) StreamNames(group uint32, _ ingress.ReportQuery) (names []ingress.StreamName) {
+func (f fakeLocal) StreamNames(group uint32, _ engine.ReportQuery) (names []engine.StreamName) {
 	for _, s := range f[group] {
 		names = append(names, s.StreamName)
 	}
 	return names
 }
 
-func fakeStream(account, name string, group uint32) ingress.StreamReport {
-	return ingress.StreamReport{
-		StreamName: ingress.StreamName{Account: account, Name: name}, Group: group,
+func fakeStream(account, name string, group uint32) engine.StreamReport {
+	return engine.StreamReport{
+		StreamName: engine.StreamName{Account: account, Name: name}, Group: group,
 		Config: &jsapi.StreamConfig{Name: name, Replicas: 1, Storage: jsapi.FileStorage},
 		State:  jsapi.StreamState{Msgs: 7, Bytes: 70, Consumers: 1},
-		Consumers: []ingress.ConsumerReport{{ConsumerInfo: jsapi.ConsumerInfo{
+		Consumers: []engine.ConsumerReport{{ConsumerInfo: jsapi.ConsumerInfo{
 			Stream: name, Name: "W", Config: &jsapi.ConsumerConfig{Durable: "W", AckPolicy: jsapi.AckExplicit},
 			NumPending: 7, Holdfast: &jsapi.JobCounts{},
 		}}},
@@ -63,7 +63,7 @@ func fakeSource(local fakeLocal) *Source {
 func TestReportMergesThePagesOfAllLeaders(t *testing.T) {
 	t.Parallel()
 	local, long := fakeLocal{}, strings.Repeat("x", pageBytes/2)
-	var want []ingress.StreamReport
+	var want []engine.StreamReport
 	for i := range pageStreams + 20 {
 		s := fakeStream("A", fmt.Sprintf("S%05d", i), 2)
 		if i%1000 == 5 {
@@ -80,11 +80,11 @@ func TestReportMergesThePagesOfAllLeaders(t *testing.T) {
 		calls++
 		return call(ctx, node, group, request)
 	}
-	r := s.Report(t.Context(), ingress.ReportQuery{})
+	r := s.Report(t.Context(), engine.ReportQuery{})
 	if r.Err() != nil || calls != 3 || len(r.Streams) != len(want) {
 		t.Fatalf("%d streams in %d calls, error %v", len(r.Streams), calls, r.Err())
 	}
-	if !slices.EqualFunc(want, r.Streams, func(a, b ingress.StreamReport) bool { return a.StreamName == b.StreamName }) {
+	if !slices.EqualFunc(want, r.Streams, func(a, b engine.StreamReport) bool { return a.StreamName == b.StreamName }) {
 		t.Error("the streams are not in order")
 	}
 	if diff := cmp.Diff(want[4:7], r.Streams[4:7]); diff != "" {
@@ -114,14 +114,14 @@ func TestReportNamesWhatIsMissing(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := fakeSource(fakeLocal{1: {fakeStream("A", "X", 1)}, 2: {fakeStream("A", "Y", 2)}})
 			change(s)
-			switch r := s.Report(t.Context(), ingress.ReportQuery{}); {
+			switch r := s.Report(t.Context(), engine.ReportQuery{}); {
 			case want == "":
 				if r.Err() != nil || len(r.Streams) != 2 {
 					t.Errorf("after an election: %+v", r)
 				}
 			case r.Err() == nil || !strings.Contains(r.Err().Error(), want):
 				t.Errorf("error %v, want %q", r.Err(), want)
-			case len(r.Streams) != 1 || !slices.Equal(r.Group(2).Missing, []ingress.StreamName{{Account: "A", Name: "Y"}}):
+			case len(r.Streams) != 1 || !slices.Equal(r.Group(2).Missing, []engine.StreamName{{Account: "A", Name: "Y"}}):
 				t.Errorf("%s: %+v", want, r)
 			}
 		})
@@ -131,15 +131,15 @@ func TestReportNamesWhatIsMissing(t *testing.T) {
 // movingLocal has one stream in its directory, and reports it in the groups that has selects.
 type movingLocal struct{ has func(group uint32) bool }
 
-func (l movingLocal) Report(_ context.Context, group uint32, _ ingress.ReportQuery) (*ingress.GroupReport, error) {
+func (l movingLocal) Report(_ context.Context, group uint32, _ engine.ReportQuery) (*engine.GroupReport, error) {
 	if l.has(group) {
-		return &ingress.GroupReport{Streams: []ingress.StreamReport{fakeStream("A", "S", group)}}, nil
+		return &engine.GroupReport{Streams: []engine.StreamReport{fakeStream("A", "S", group)}}, nil
 	}
-	return &ingress.GroupReport{}, nil
+	return &engine.GroupReport{}, nil
 }
 
-func (movingLocal) StreamNames(uint32, ingress.ReportQuery) []ingress.StreamName {
-	return []ingress.StreamName{{Account: "A", Name: "S"}}
+func (movingLocal) StreamNames(uint32, engine.ReportQuery) []engine.StreamName {
+	return []engine.StreamName{{Account: "A", Name: "S"}}
 }
 
 func TestAMovingStreamIsReportedOnce(t *testing.T) {
@@ -152,7 +152,7 @@ func TestAMovingStreamIsReportedOnce(t *testing.T) {
 		} {
 			s := fakeSource(nil)
 			s.Local = movingLocal{has}
-			if r := s.Report(t.Context(), ingress.ReportQuery{}); len(r.Streams) != 1 || r.Err() != nil {
+			if r := s.Report(t.Context(), engine.ReportQuery{}); len(r.Streams) != 1 || r.Err() != nil {
 				t.Errorf("%s: %d streams, %v", name, len(r.Streams), r.Err())
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 )
 
 type healthOptions struct {
@@ -80,9 +80,9 @@ func (r *Reports) findMissing(ctx context.Context, o *healthOptions) ([]healthEr
 	if o.Stream == "" {
 		return nil, nil
 	}
-	q := ingress.ReportQuery{Account: o.Account, Stream: o.Stream}
+	q := engine.ReportQuery{Account: o.Account, Stream: o.Stream}
 	report, err := r.collectStreams(ctx, q, r.node.Replicas.StreamsWithConsumers)
-	named := func(c ingress.ConsumerReport) bool { return c.Name == o.Consumer }
+	named := func(c engine.ConsumerReport) bool { return c.Name == o.Consumer }
 	switch {
 	case err != nil:
 		return nil, err

@@ -10,7 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
+	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/node/monitor"
 )
 
@@ -43,11 +44,11 @@ func (r *Reports) Jsz(ctx context.Context, options []byte) (any, error) {
 	if o.LeaderOnly && server.Meta.Leader != r.node.Leaders.Node {
 		return nil, nil
 	}
-	out, err := r.buildJsz(ctx, server, &o, ingress.ReportQuery{}) // the totals cover all accounts
+	out, err := r.buildJsz(ctx, server, &o, engine.ReportQuery{}) // the totals cover all accounts
 	if err != nil {
 		return disabled{ID: server.ID, Disabled: true}, err
 	}
-	s := r.buildSummary(server, ingress.Usage{
+	s := r.buildSummary(server, quota.Usage{
 		Memory: out.Memory, Store: out.Store, ReservedMemory: out.ReservedMemory, ReservedStore: out.ReservedStore,
 	})
 	out.JszUsage = s.Stats
@@ -70,7 +71,7 @@ func (r *Reports) AccountJsz(ctx context.Context, account string, options []byte
 		return nil, fmt.Errorf("account %q not found, or not jetstream enabled", account)
 	}
 	o.Account = account
-	out, err := r.buildJsz(ctx, server, &o, ingress.ReportQuery{Account: account})
+	out, err := r.buildJsz(ctx, server, &o, engine.ReportQuery{Account: account})
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +83,7 @@ func hasAccount(server *monitor.Server, name string) bool {
 }
 
 func (r *Reports) buildJsz(
-	ctx context.Context, server *monitor.Server, o *monitor.JszOptions, q ingress.ReportQuery,
+	ctx context.Context, server *monitor.Server, o *monitor.JszOptions, q engine.ReportQuery,
 ) (*monitor.Jsz, error) {
 	read := r.node.Replicas.Streams
 	if o.Consumers {
@@ -114,15 +115,15 @@ func nameRaftGroups(s *monitor.JszStream) {
 	}
 }
 
-type readReplica func(ctx context.Context, group uint32, q ingress.ReportQuery) ([]ingress.StreamReport, error)
+type readReplica func(ctx context.Context, group uint32, q engine.ReportQuery) ([]engine.StreamReport, error)
 
 // collectStreams returns this node's view of the selected streams in the groups that it holds.
-func (r *Reports) collectStreams(ctx context.Context, q ingress.ReportQuery, read readReplica) (*monitor.Report, error) {
+func (r *Reports) collectStreams(ctx context.Context, q engine.ReportQuery, read readReplica) (*monitor.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	held, names := r.node.Leaders.Held(), r.node.ServerNames()
 	out := &monitor.Report{}
-	streams := make([][]ingress.StreamReport, len(held))
+	streams := make([][]engine.StreamReport, len(held))
 	errs := make([]error, len(held))
 	var wg sync.WaitGroup
 	for i, id := range held {
@@ -137,12 +138,12 @@ func (r *Reports) collectStreams(ctx context.Context, q ingress.ReportQuery, rea
 	}
 	wg.Wait()
 	out.Now, out.Streams = r.node.Leaders.Now(), slices.Concat(streams...)
-	slices.SortFunc(out.Streams, func(a, b ingress.StreamReport) int { return a.Compare(b.StreamName) })
+	slices.SortFunc(out.Streams, func(a, b engine.StreamReport) int { return a.Compare(b.StreamName) })
 	return out, errors.Join(errs...)
 }
 
 // readEngine fails at once if this node does not lead the group.
-func (r *Reports) readEngine(ctx context.Context, group uint32, q ingress.ReportQuery) ([]ingress.StreamReport, error) {
+func (r *Reports) readEngine(ctx context.Context, group uint32, q engine.ReportQuery) ([]engine.StreamReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
 	defer cancel()
 	report, err := r.node.Leaders.Local.Report(ctx, group, q)

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/node/monitor"
 )
 
@@ -34,7 +34,7 @@ func (r *Reports) Summary() any {
 	return r.buildSummary(r.node.Describe(), r.usage.get(r.node.Replicas.Usage))
 }
 
-func (r *Reports) buildSummary(server *monitor.Server, used ingress.Usage) *summary {
+func (r *Reports) buildSummary(server *monitor.Server, used quota.Usage) *summary {
 	q := r.node.Limits()
 	capacity := func(quota int64, used uint64) int64 {
 		if quota >= 0 {
@@ -71,11 +71,11 @@ const usageWait = 100 * time.Millisecond
 // usageCache holds the result of the last read that has finished.
 type usageCache struct {
 	reads singleflight.Group
-	last  atomic.Pointer[ingress.Usage]
+	last  atomic.Pointer[quota.Usage]
 }
 
 // get returns the result of read, or the previous one if read takes longer than usageWait.
-func (c *usageCache) get(read func() ingress.Usage) ingress.Usage {
+func (c *usageCache) get(read func() quota.Usage) quota.Usage {
 	select {
 	case <-c.reads.DoChan("", func() (any, error) {
 		usage := read()
@@ -87,5 +87,5 @@ func (c *usageCache) get(read func() ingress.Usage) ingress.Usage {
 	if usage := c.last.Load(); usage != nil {
 		return *usage
 	}
-	return ingress.Usage{}
+	return quota.Usage{}
 }

@@ -5,17 +5,18 @@ import (
 	"context"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/node/monitor"
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
 // Replicas are the node's own copies of the streams; see ingress.Replicas.
 type Replicas interface {
-	Streams(ctx context.Context, group uint32, q ingress.ReportQuery) ([]ingress.StreamReport, error)
-	StreamsWithConsumers(ctx context.Context, group uint32, q ingress.ReportQuery) ([]ingress.StreamReport, error)
-	Usage() ingress.Usage
+	Streams(ctx context.Context, group uint32, q engine.ReportQuery) ([]engine.StreamReport, error)
+	StreamsWithConsumers(ctx context.Context, group uint32, q engine.ReportQuery) ([]engine.StreamReport, error)
+	Usage() quota.Usage
 }
 
 // Node holds the parts of the node that the reports use. The functions do not wait for disks or other nodes.
@@ -30,7 +31,7 @@ type Node struct {
 	Raft     func(group uint32) replication.Status
 	// ServerNames returns the known server names by node ID.
 	ServerNames func() map[string]string
-	Limits      func() *ingress.Quotas
+	Limits      func() *quota.Limits
 	// Free returns how many more bytes the disk takes.
 	Free func() int64
 	// Problems lists why the node is unhealthy or does not serve.

@@ -11,8 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/node/monitor"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -23,29 +24,29 @@ type fakeNode struct {
 	monitor.Local
 
 	broken error
-	usage  func() ingress.Usage
+	usage  func() quota.Usage
 }
 
-func fakeStreams(group uint32, q ingress.ReportQuery, messages uint64) []ingress.StreamReport {
-	name := []ingress.StreamName{{Account: "A", Name: "X"}, {Account: "B", Name: "Y"}}[group-1]
-	return slices.DeleteFunc([]ingress.StreamReport{{
+func fakeStreams(group uint32, q engine.ReportQuery, messages uint64) []engine.StreamReport {
+	name := []engine.StreamName{{Account: "A", Name: "X"}, {Account: "B", Name: "Y"}}[group-1]
+	return slices.DeleteFunc([]engine.StreamReport{{
 		StreamName: name, Group: group, Config: &jsapi.StreamConfig{}, State: jsapi.StreamState{Msgs: messages, Consumers: 1},
-		Consumers: []ingress.ConsumerReport{{ConsumerInfo: jsapi.ConsumerInfo{Name: "W"}, Counting: true}},
-	}}, func(s ingress.StreamReport) bool {
+		Consumers: []engine.ConsumerReport{{ConsumerInfo: jsapi.ConsumerInfo{Name: "W"}, Counting: true}},
+	}}, func(s engine.StreamReport) bool {
 		otherAccount := q.Account != "" && q.Account != s.Account
 		otherStream := q.Stream != "" && q.Stream != s.Name
 		return otherAccount || otherStream
 	})
 }
 
-func (f *fakeNode) Report(_ context.Context, group uint32, q ingress.ReportQuery) (*ingress.GroupReport, error) {
+func (f *fakeNode) Report(_ context.Context, group uint32, q engine.ReportQuery) (*engine.GroupReport, error) {
 	if group != 1 {
 		return nil, record.ErrNotLeader
 	}
-	return &ingress.GroupReport{Streams: fakeStreams(group, q, 7)}, nil
+	return &engine.GroupReport{Streams: fakeStreams(group, q, 7)}, nil
 }
 
-func (f *fakeNode) StreamsWithConsumers(_ context.Context, group uint32, q ingress.ReportQuery) ([]ingress.StreamReport, error) {
+func (f *fakeNode) StreamsWithConsumers(_ context.Context, group uint32, q engine.ReportQuery) ([]engine.StreamReport, error) {
 	streams := fakeStreams(group, q, 5)
 	for i := range streams {
 		streams[i].Consumers[0].Counting = false
@@ -53,11 +54,11 @@ func (f *fakeNode) StreamsWithConsumers(_ context.Context, group uint32, q ingre
 	return streams, f.broken
 }
 
-func (f *fakeNode) Streams(ctx context.Context, group uint32, q ingress.ReportQuery) ([]ingress.StreamReport, error) {
+func (f *fakeNode) Streams(ctx context.Context, group uint32, q engine.ReportQuery) ([]engine.StreamReport, error) {
 	return f.StreamsWithConsumers(ctx, group, q)
 }
 
-func (f *fakeNode) Usage() ingress.Usage { return f.usage() }
+func (f *fakeNode) Usage() quota.Usage { return f.usage() }
 
 func (f *fakeNode) reports(problems ...string) *Reports {
 	group := func(id uint32) *jsapi.ClusterInfo {
@@ -75,7 +76,7 @@ func (f *fakeNode) reports(problems ...string) *Reports {
 			}
 		},
 		ServerNames: func() map[string]string { return map[string]string{"n-1": "n_1", "n-2": "n_2"} },
-		Limits:      func() *ingress.Quotas { return &ingress.Quotas{} },
+		Limits:      func() *quota.Limits { return &quota.Limits{} },
 		Free:        func() int64 { return 1000 },
 		Problems:    func() []string { return problems },
 	})
@@ -140,10 +141,10 @@ func TestHealthz(t *testing.T) {
 func TestSummaryDoesNotWaitForAStalledDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		reads := make(chan ingress.Usage, 1)
+		reads := make(chan quota.Usage, 1)
 		defer close(reads)
-		r := (&fakeNode{usage: func() ingress.Usage { return <-reads }}).reports()
-		reads <- ingress.Usage{Store: 70}
+		r := (&fakeNode{usage: func() quota.Usage { return <-reads }}).reports()
+		reads <- quota.Usage{Store: 70}
 		for range 2 {
 			wantText(t, text(r.Summary(), nil), `"storage":70,`, `"max_storage":1070`)
 		}

@@ -4,35 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-
-	"github.com/holdfast-mq/holdfast/replication/placement"
 )
-
-// The inputs and the output of Place. Their fields are described in replication/placement.
-type (
-	// PlacementSettings are the waiting times and thresholds of Place.
-	PlacementSettings = placement.Settings
-	// Disk is the used and free space of a node.
-	Disk = placement.Disk
-	// Load describes the streams of a group.
-	Load = placement.Load
-	// Cluster is the state of all nodes and stream groups.
-	Cluster = placement.Cluster
-	// PlacedNode is a node of a Cluster.
-	PlacedNode = placement.Node
-	// PlacedGroup is a stream group of a Cluster.
-	PlacedGroup = placement.Group
-	// PlacedMember is a replica of a PlacedGroup.
-	PlacedMember = placement.Member
-	// Placement is a result of Place. Its zero value precedes the first.
-	Placement = placement.Result
-)
-
-// Place decides which stream groups exist, which nodes hold them, and which streams should move. previous is its last
-// result, from which it takes the waiting times that are running.
-func Place(s PlacementSettings, c Cluster, previous *Placement) Placement {
-	return placement.Place(s, c, previous.Memory)
-}
 
 // Gone reports whether a node has been unavailable for long enough to be replaced.
 func (s Settings) Gone(n *Node) bool { return s.isGone(n) }

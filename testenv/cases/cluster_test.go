@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"go.uber.org/goleak"
 
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -133,9 +133,9 @@ func streamInfo(t *testing.T, s jetstream.Stream) (*jetstream.StreamInfo, error)
 func replicasAgree(t *testing.T, e *testcluster.Cluster) {
 	t.Helper()
 	poll.Until(t, func() error {
-		var first node.ReplicaHash
+		var first admin.ReplicaHash
 		for i, n := range e.Nodes {
-			var groups []node.ReplicaHash
+			var groups []admin.ReplicaHash
 			must(t, e.Admin(n.ID(), http.MethodGet, "/hash", &groups))
 			switch h := groups[1]; {
 			case i == 0:

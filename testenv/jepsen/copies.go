@@ -16,7 +16,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
@@ -129,7 +129,7 @@ func placedStreams(ctx context.Context, admin string) ([]placedStream, error) {
 func moveStream(ctx context.Context, admin string, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
-	var a node.Availability
+	var a cluster.Availability
 	all, err := placedStreams(ctx, admin)
 	if err := errors.Join(err, getJSON(ctx, admin+"/availability", &a)); err != nil {
 		return err
@@ -138,7 +138,7 @@ func moveStream(ctx context.Context, admin string, rng *rand.Rand) error {
 		return errors.New("/jsz lists no stream")
 	}
 	s := all[rng.IntN(len(all))]
-	targets := slices.DeleteFunc(a.Groups, func(g node.GroupAvailability) bool {
+	targets := slices.DeleteFunc(a.Groups, func(g cluster.GroupAvailability) bool {
 		return g.Group == metaGroup || g.Group == s.Group
 	})
 	if len(targets) == 0 {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/discovery"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/netcut"
 	"github.com/holdfast-mq/holdfast/testenv/process"
@@ -322,7 +322,7 @@ func (w *world) gossip(ctx context.Context, n *Node, what string, wanted func(st
 			if err != nil {
 				return err
 			}
-			var members []node.MemberStatus
+			var members []cluster.MemberStatus
 			if err := json.Unmarshal(b, &members); err != nil {
 				return err
 			}

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
@@ -56,7 +56,7 @@ func (w *world) awaitTolerance(ctx context.Context) error {
 	defer cancel()
 	return harness.Until(ctx, surveyEvery, func() error {
 		body, err := w.c.Nodes[slices.IndexFunc(w.c.Nodes, (*Node).Running)].request(ctx, http.MethodGet, "/availability")
-		var a node.Availability
+		var a cluster.Availability
 		if err := errors.Join(err, json.Unmarshal(body, &a)); err != nil {
 			return err
 		}

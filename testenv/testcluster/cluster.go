@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/secret"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
@@ -73,7 +74,7 @@ func New(tb testing.TB, options Options, ids ...string) *Cluster {
 	c := &Cluster{
 		Cluster: new(testenv.Cluster), Dir: cmp.Or(options.Dir, tb.TempDir()), Ports: testenv.NewPorts(tb),
 		tb: tb, options: options, log: leaderCore{LevelEnabler: zap.InfoLevel, changes: changes},
-		secret: node.NewClusterSecret(),
+		secret: secret.New(),
 	}
 	tb.Cleanup(func() {
 		if tb.Failed() {

@@ -241,7 +241,7 @@ func replayInto(ctx context.Context, env *shell.Env, plan *exportPlan, scratch s
 			return err
 		}
 		out := &syncingWriter{f: f}
-		return node.WriteBackup(ctx, states, plan.Moment, writerFunc(func(p []byte) (int, error) {
+		return backup.WriteStates(ctx, states, plan.Moment, node.BuildVersion(), writerFunc(func(p []byte) (int, error) {
 			if err := ctx.Err(); err != nil {
 				return 0, err
 			}

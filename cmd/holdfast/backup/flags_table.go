@@ -2,7 +2,7 @@ package backup
 
 import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/backup"
 )
 
 // Cmd is "holdfast backup".
@@ -22,5 +22,5 @@ type RestoreCmd struct {
 
 	KeepSequences bool `name:"keep-sequences" help:"Continue each stream at the backup's last sequence. Clients that remember a later sequence or revision can then act on the wrong message."`
 
-	part node.BackupPart
+	part backup.Part
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 )
@@ -217,7 +218,7 @@ func printCancelled(env *shell.Env, q *foundQueue) {
 func (c *QueueCmd) printErased(env *shell.Env, q *foundQueue) {
 	isUncounted := c.DryRun && len(q.erasures.After(max(q.undoneUpTo, q.Created.UnixNano()))) > 0
 	switch omitted := q.Omitted; {
-	case len(q.Erased) == 0 && omitted == (ingress.Omitted{}) && !isUncounted:
+	case len(q.Erased) == 0 && omitted == (restored.Omitted{}) && !isUncounted:
 		return
 	case c.IncludeErased:
 		env.Line("These erased jobs come back, because of --include-erased:")
@@ -230,7 +231,7 @@ func (c *QueueCmd) printErased(env *shell.Env, q *foundQueue) {
 	if isUncounted {
 		env.Line("  Any erased dead letters, history records and settings, which only the restore counts")
 	}
-	if omitted := q.Omitted; omitted != (ingress.Omitted{}) {
+	if omitted := q.Omitted; omitted != (restored.Omitted{}) {
 		env.Line("  Dead letters        %d\n  History records     %d\n  Tenants' settings   %d",
 			omitted.DeadLetters, omitted.Records, omitted.Settings)
 	}

@@ -13,8 +13,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine/move"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/lineage"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
@@ -48,12 +49,12 @@ type foundQueue struct {
 	// Cancelled has the sequences of the jobs that come back although they were cancelled since.
 	Cancelled []uint64 `json:"cancelled,omitempty"`
 	// Erased has the sequences of the jobs and schedules that were erased since. Omitted is only known after a restore.
-	Erased  []uint64        `json:"erased,omitempty"`
-	Omitted ingress.Omitted `json:"omitted,omitzero"`
+	Erased  []uint64         `json:"erased,omitempty"`
+	Omitted restored.Omitted `json:"omitted,omitzero"`
 	// Repeated is set if an earlier command has restored the queue.
 	Repeated bool `json:"repeated,omitempty"`
 
-	saved      ingress.SavedQueue
+	saved      move.SavedQueue
 	jobs       []savedJob
 	hasHistory bool
 	lastRecord uint64 // the last sequence of the history
@@ -140,7 +141,7 @@ func (f *queueFinder) readRow(key, value []byte) error {
 	case storage.RowStreamDescription:
 		f.description = keep()
 	case storage.RowStreamState:
-		return f.addStream(ingress.SavedStream{ID: id, Description: f.description, State: keep()})
+		return f.addStream(move.SavedStream{ID: id, Description: f.description, State: keep()})
 	case storage.RowOther:
 		if jobs := f.jobs[id]; jobs != nil {
 			return jobs.addRow(key, value)
@@ -154,7 +155,7 @@ func (f *queueFinder) readRow(key, value []byte) error {
 	return nil
 }
 
-func (f *queueFinder) addStream(s ingress.SavedStream) error {
+func (f *queueFinder) addStream(s move.SavedStream) error {
 	d, errDescription := plan.ParseStreamDescription(s.Description.Value)
 	state, errState := record.ParseStreamState(s.State.Value)
 	if err := cmp.Or(errDescription, errState); err != nil {

@@ -14,7 +14,8 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine/move"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 	"github.com/holdfast-mq/holdfast/node/backup/archive"
@@ -47,16 +48,16 @@ type temporaryError struct{ error }
 type queueUpload struct {
 	env    *shell.Env
 	client *operate.Flags
-	queue  *ingress.SavedQueue
+	queue  *move.SavedQueue
 	backup func() *io.SectionReader
 	// onBegun is called when an attempt has begun. A queue that it will replace has been empty by then, so its history has
 	// the last word on every job of the backup.
 	onBegun func() error
 
-	last      ingress.RestoreStep // has the current attempt, and the number of its latest step
-	accepted  time.Time           // when the cluster last accepted a step
-	uncertain bool                // a commit has had no reply
-	repeated  bool                // an earlier command has restored the queue
+	last      move.RestoreStep // has the current attempt, and the number of its latest step
+	accepted  time.Time        // when the cluster last accepted a step
+	uncertain bool             // a commit has had no reply
+	repeated  bool             // an earlier command has restored the queue
 	reported  []string
 }
 
@@ -100,12 +101,12 @@ func (u *queueUpload) pause(ctx context.Context, reason string) bool {
 }
 
 func (u *queueUpload) attempt(ctx context.Context) error {
-	reply, err := u.send(ctx, &ingress.RestoreStep{Queue: u.queue})
+	reply, err := u.send(ctx, &move.RestoreStep{Queue: u.queue})
 	if err != nil || reply.Done {
 		u.repeated = reply.Repeated
 		return err
 	}
-	u.last = ingress.RestoreStep{Attempt: reply.Attempt}
+	u.last = move.RestoreStep{Attempt: reply.Attempt}
 	u.queue.Earlier = append(u.queue.Earlier, reply.Attempt.Queue)
 	err = u.onBegun()
 	if err == nil {
@@ -114,12 +115,12 @@ func (u *queueUpload) attempt(ctx context.Context) error {
 		})
 	}
 	if err == nil {
-		err = u.sendNext(ctx, &ingress.RestoreStep{Commit: true})
+		err = u.sendNext(ctx, &move.RestoreStep{Commit: true})
 	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
-		_, _ = u.post(ctx, &ingress.RestoreStep{Attempt: reply.Attempt, Abort: true}) // see abortTimeout
+		_, _ = u.post(ctx, &move.RestoreStep{Attempt: reply.Attempt, Abort: true}) // see abortTimeout
 	}
 	return err
 }
@@ -128,7 +129,7 @@ func (u *queueUpload) attempt(ctx context.Context) error {
 func (u *queueUpload) sendRows(ctx context.Context, backup io.Reader) error {
 	var rows []byte
 	flush := func() error {
-		step := &ingress.RestoreStep{Rows: rows}
+		step := &move.RestoreStep{Rows: rows}
 		rows = nil
 		return u.sendNext(ctx, step)
 	}
@@ -177,13 +178,13 @@ func (u *queueUpload) sendGiven(ctx context.Context, outcomes []outcome.Outcome,
 				size += len(e.Text)
 			}
 		}
-		if err := u.sendNext(ctx, &ingress.RestoreStep{Outcomes: outcomes[:count]}); err != nil {
+		if err := u.sendNext(ctx, &move.RestoreStep{Outcomes: outcomes[:count]}); err != nil {
 			return err
 		}
 		outcomes = outcomes[count:]
 	}
 	for page := range slices.Chunk(tenants, givenPerStep) {
-		if err := u.sendNext(ctx, &ingress.RestoreStep{Tenants: page}); err != nil {
+		if err := u.sendNext(ctx, &move.RestoreStep{Tenants: page}); err != nil {
 			return err
 		}
 	}
@@ -191,11 +192,11 @@ func (u *queueUpload) sendGiven(ctx context.Context, outcomes []outcome.Outcome,
 }
 
 // awaitCatchUp returns once the restored queue serves requests. The cluster gets there without the command.
-func (u *queueUpload) awaitCatchUp(ctx context.Context) (ingress.Omitted, error) {
+func (u *queueUpload) awaitCatchUp(ctx context.Context) (restored.Omitted, error) {
 	queue := *u.queue
 	queue.Erasures = nil
 	for {
-		reply, err := u.send(ctx, &ingress.RestoreStep{Queue: &queue, Await: true})
+		reply, err := u.send(ctx, &move.RestoreStep{Queue: &queue, Await: true})
 		if err == nil {
 			return reply.Omitted, nil
 		}
@@ -211,10 +212,10 @@ func (u *queueUpload) keepAlive(ctx context.Context) error {
 	if time.Since(u.accepted) < stepEvery {
 		return nil
 	}
-	return u.sendNext(ctx, new(ingress.RestoreStep))
+	return u.sendNext(ctx, new(move.RestoreStep))
 }
 
-func (u *queueUpload) sendNext(ctx context.Context, step *ingress.RestoreStep) error {
+func (u *queueUpload) sendNext(ctx context.Context, step *move.RestoreStep) error {
 	u.last.Number++
 	step.Attempt, step.Number = u.last.Attempt, u.last.Number
 	_, err := u.send(ctx, step)
@@ -222,7 +223,7 @@ func (u *queueUpload) sendNext(ctx context.Context, step *ingress.RestoreStep) e
 }
 
 // send repeats a step for as long as the cluster asks to wait.
-func (u *queueUpload) send(ctx context.Context, step *ingress.RestoreStep) (ingress.RestoreReply, error) {
+func (u *queueUpload) send(ctx context.Context, step *move.RestoreStep) (move.RestoreReply, error) {
 	for {
 		reply, err := u.post(ctx, step)
 		switch {
@@ -242,7 +243,7 @@ func (u *queueUpload) send(ctx context.Context, step *ingress.RestoreStep) (ingr
 	}
 }
 
-func (u *queueUpload) post(ctx context.Context, step *ingress.RestoreStep) (reply ingress.RestoreReply, err error) {
+func (u *queueUpload) post(ctx context.Context, step *move.RestoreStep) (reply move.RestoreReply, err error) {
 	var body bytes.Buffer
 	if err := gob.NewEncoder(&body).Encode(step); err != nil {
 		return reply, err

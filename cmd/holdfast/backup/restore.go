@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/backup"
 	"github.com/holdfast-mq/holdfast/node/backup/archive"
 )
 
@@ -22,7 +22,7 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 		return err
 	}
 	if !c.VerifyOnly {
-		if err := node.CheckRestore(c.DataDir, c.NodeID); err != nil {
+		if err := backup.CheckRestore(c.DataDir, c.NodeID); err != nil {
 			return err
 		}
 	}
@@ -49,7 +49,7 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 	ctx, cancel := env.UntilSignal()
 	defer cancel(nil)
 	whole := func() *io.SectionReader { return io.NewSectionReader(f, 0, info.Size()) }
-	if err := readWithProgress(ctx, newProgress(env.Stderr, "Verifying"), whole(), node.CheckBackup); err != nil {
+	if err := readWithProgress(ctx, newProgress(env.Stderr, "Verifying"), whole(), backup.Check); err != nil {
 		return fmt.Errorf("%s: %w", c.File, archiveError(err))
 	}
 	r, err := archive.NewReader(whole())
@@ -76,9 +76,9 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 	return nil
 }
 
-func (c *RestoreCmd) restoreArchive(ctx context.Context, backup io.Reader) (cluster string, err error) {
-	opts := node.RestoreOptions{Part: c.part, KeepSequences: c.KeepSequences}
-	return node.RestoreWith(ctx, backup, c.DataDir, c.NodeID, opts)
+func (c *RestoreCmd) restoreArchive(ctx context.Context, r io.Reader) (cluster string, err error) {
+	opts := backup.RestoreOptions{Part: c.part, KeepSequences: c.KeepSequences}
+	return backup.Restore(ctx, r, c.DataDir, c.NodeID, opts)
 }
 
 // restoreFromStdin restores from standard input in one pass. Each block is verified before it is used, and the restore
@@ -99,7 +99,7 @@ func (c *RestoreCmd) restoreFromStdin(env *shell.Env) error {
 	if c.VerifyOnly {
 		step = "Verifying"
 		failure = "standard input"
-		read = node.CheckBackup
+		read = backup.Check
 	}
 	report := newProgress(env.Stderr, step)
 	report.unsized = true
@@ -144,7 +144,7 @@ func readWithProgress(ctx context.Context, report *progress, file *io.SectionRea
 }
 
 // parsePart reads the value of --part. An empty one stands for the whole backup.
-func parsePart(text string) (part node.BackupPart, err error) {
+func parsePart(text string) (part backup.Part, err error) {
 	if text == "" {
 		return part, nil
 	}

@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	"github.com/holdfast-mq/holdfast/node/datadir"
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
@@ -51,7 +52,7 @@ func newLocalCluster(dir, profile string, each []ports) (*localCluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := node.CheckWritable(dir); err != nil {
+	if err := datadir.CheckWritable(dir); err != nil {
 		return nil, shell.Usage(fmt.Errorf("--dir: %w; give a directory that this user can create and write", err))
 	}
 	c := &localCluster{program: program}
@@ -106,7 +107,7 @@ func (c *localCluster) awaitReady(ctx context.Context, n *process) error {
 	why := "no answer"
 	run := n.current.Load()
 	for {
-		var h node.Health
+		var h admin.Health
 		if err := n.getAdmin(ctx, "/readyz", &h); err == nil {
 			if h.OK {
 				return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/replication"
 )
 
@@ -83,11 +84,11 @@ func (o *Options) choosePort(given *int, standard int) int {
 func checkHost(ctx context.Context, host string) error {
 	const remedy = "give an IP address of this machine without a port, or 0.0.0.0"
 	if net.ParseIP(host) == nil {
-		return &node.ConfigError{Setting: "--bind", Problem: fmt.Sprintf("%q is not an IP address", host), Cure: remedy}
+		return &config.Error{Setting: "--bind", Problem: fmt.Sprintf("%q is not an IP address", host), Cure: remedy}
 	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
 	if err != nil {
-		return &node.ConfigError{Setting: "--bind", Problem: err.Error(), Cure: remedy}
+		return &config.Error{Setting: "--bind", Problem: err.Error(), Cure: remedy}
 	}
 	return listener.Close()
 }
@@ -118,7 +119,7 @@ func checkPort(ctx context.Context, flag, host string, port int) error {
 }
 
 func portError(flag, problem string) error {
-	return &node.ConfigError{Setting: flag, Problem: problem, Cure: "give another port, or use --free-ports"}
+	return &config.Error{Setting: flag, Problem: problem, Cure: "give another port, or use --free-ports"}
 }
 
 func loopbackAddress(port int) string { return net.JoinHostPort(loopbackHost, strconv.Itoa(port)) }

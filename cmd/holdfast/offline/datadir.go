@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/datadir"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -21,7 +21,7 @@ type dataDir struct {
 	identity    replication.Identity // from the file NODE
 	identityErr error                // set if that file is corrupt
 	groups      []int
-	lock        *node.DirLock
+	lock        *datadir.Lock
 }
 
 // openDataDir lists the groups of a data directory and locks it.
@@ -41,11 +41,11 @@ func openDataDir(dir string) (*dataDir, error) {
 	if s.identityErr != nil && !errors.Is(s.identityErr, record.ErrDamaged) {
 		return nil, s.identityErr
 	}
-	if _, err := os.Stat(filepath.Join(dir, node.LockFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, datadir.LockFile)); err != nil {
 		return s, nil //nolint:nilerr // no node ever ran here
 	}
-	s.lock, err = node.LockDir(dir)
-	if errors.Is(err, node.ErrInUse) {
+	s.lock, err = datadir.LockOffline(dir)
+	if errors.Is(err, datadir.ErrInUse) {
 		err = shell.Usage(fmt.Errorf("%s is %w; stop the node first", dir, err))
 	}
 	return s, err

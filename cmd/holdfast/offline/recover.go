@@ -9,14 +9,14 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/recovery"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Run makes one node the only voter of every group, or of those that are named.
 func (c *RecoverCmd) Run(env *shell.Env) error {
-	var groups []node.RecoveredGroup
+	var groups []recovery.Recovered
 	var err error
 	switch {
 	case c.Dir != "":
@@ -43,7 +43,7 @@ func (c *RecoverCmd) Run(env *shell.Env) error {
 	return err
 }
 
-func (c *RecoverCmd) recoverRunning(env *shell.Env) (groups []node.RecoveredGroup, err error) {
+func (c *RecoverCmd) recoverRunning(env *shell.Env) (groups []recovery.Recovered, err error) {
 	for _, group := range c.Group {
 		g, err := c.Client.RecoverGroup(env.Context, group, c.Survivor)
 		if err != nil {
@@ -54,7 +54,7 @@ func (c *RecoverCmd) recoverRunning(env *shell.Env) (groups []node.RecoveredGrou
 	return groups, nil
 }
 
-func (c *RecoverCmd) recoverStopped(env *shell.Env) (groups []node.RecoveredGroup, err error) {
+func (c *RecoverCmd) recoverStopped(env *shell.Env) (groups []recovery.Recovered, err error) {
 	s, err := openDataDir(c.Dir)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func (c *RecoverCmd) recoverStopped(env *shell.Env) (groups []node.RecoveredGrou
 		done, err = replication.Recover(cfg)
 	}
 	for _, g := range done {
-		groups = append(groups, node.RecoveredGroup{
+		groups = append(groups, recovery.Recovered{
 			Group: g.Group, Before: g.Before, Server: g.Server, LastIndex: g.LastIndex, LastTerm: g.LastTerm,
 		})
 	}
@@ -97,7 +97,7 @@ func withRemedy(err error) error {
 	return err
 }
 
-func (c *RecoverCmd) printResult(env *shell.Env, groups []node.RecoveredGroup) error {
+func (c *RecoverCmd) printResult(env *shell.Env, groups []recovery.Recovered) error {
 	if printed, err := c.Client.Print(env, groups); printed {
 		return err
 	}

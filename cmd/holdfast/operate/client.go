@@ -17,7 +17,9 @@ import (
 	"syscall"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	"github.com/holdfast-mq/holdfast/node/cluster"
+	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/node/host/smallfile"
 	"github.com/holdfast-mq/holdfast/replication"
 )
@@ -32,7 +34,7 @@ const TokenVariable = "HOLDFAST_ADMIN_TOKEN"
 const DefaultPort = "8222"
 
 // misdirectedError names the node that can serve the request.
-type misdirectedError struct{ node.Problem }
+type misdirectedError struct{ admin.Problem }
 
 // Error implements error.
 func (e *misdirectedError) Error() string { return e.Problem.Error }
@@ -137,10 +139,10 @@ func (f *Flags) readToken() (string, error) {
 		return strings.TrimSpace(os.Getenv(TokenVariable)), nil
 	}
 	tokens, err := smallfile.ReadSecrets(f.TokenFile)
-	if err == nil && len(tokens) == 1 && len(tokens[0]) < node.MinAdminToken {
+	if err == nil && len(tokens) == 1 && len(tokens[0]) < config.MinAdminToken {
 		return tokens[0], nil
 	}
-	return node.ReadAdminToken(f.TokenFile)
+	return config.ReadAdminToken(f.TokenFile)
 }
 
 // Get requests a path from the node that the flags name, and decodes the reply into out.
@@ -155,8 +157,8 @@ func ReplyError(resp *http.Response) error {
 }
 
 func decodeReply(resp *http.Response, body []byte, out any) error {
-	_, health := out.(*node.Health)
-	_, check := out.(*node.StopCheck)
+	_, health := out.(*admin.Health)
+	_, check := out.(*cluster.StopCheck)
 	negativeResult := (health || check) && resp.StatusCode == http.StatusServiceUnavailable
 	if resp.StatusCode == http.StatusOK || negativeResult {
 		if err := json.Unmarshal(body, out); err != nil {
@@ -167,7 +169,7 @@ func decodeReply(resp *http.Response, body []byte, out any) error {
 	if wantsTLS(resp, body) {
 		return fmt.Errorf("%s serves TLS; use an https:// address in --admin, or --admin-tls-ca", resp.Request.URL.Host)
 	}
-	var p node.Problem
+	var p admin.Problem
 	if json.Unmarshal(body, &p) != nil || p.Error == "" {
 		return &statusError{resp.Request.URL.String(), resp.Status, resp.StatusCode}
 	}
@@ -193,13 +195,13 @@ func (f *Flags) ClientURL(ctx context.Context) (url string, found bool) {
 		Server  string
 		Members []replication.Member
 	}
-	var members []node.MemberStatus
+	var members []cluster.MemberStatus
 	if f.Get(ctx, "/raft", &groups) != nil || len(groups) == 0 ||
 		f.Get(ctx, "/members", &members) != nil {
 		return "", false
 	}
 	for _, self := range groups[0].Members {
-		i := slices.IndexFunc(members, func(m node.MemberStatus) bool { return m.ID == self.Node && m.NATS != "" })
+		i := slices.IndexFunc(members, func(m cluster.MemberStatus) bool { return m.ID == self.Node && m.NATS != "" })
 		if self.Server == groups[0].Server && i >= 0 {
 			return "nats://" + members[i].NATS, true
 		}

@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 )
 
 // Run prints the nodes.
 func (c *MembersCmd) Run(env *shell.Env) error {
-	var members []node.MemberStatus
+	var members []cluster.MemberStatus
 	if err := c.Client.Get(env.Context, "/members", &members); err != nil {
 		return err
 	}
@@ -43,7 +44,7 @@ func groupList(list []uint32) string {
 
 // Run fails unless every group keeps a majority without the node.
 func (c *OkToStopCmd) Run(env *shell.Env) error {
-	var check node.StopCheck
+	var check cluster.StopCheck
 	if err := c.Client.Get(env.Context, "/ok-to-stop?"+url.Values{"node": {c.Node}}.Encode(), &check); err != nil {
 		return err
 	}
@@ -66,7 +67,7 @@ func (c *TransferCmd) Run(env *shell.Env) error {
 		q.Set("to", c.To)
 	}
 	path := "/transfer?" + q.Encode()
-	var done node.Transferred
+	var done admin.Transferred
 	err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, path, &done)
 	var other *misdirectedError
 	if errors.As(err, &other) && other.Admin != "" {
@@ -93,7 +94,7 @@ func (c *TransferCmd) Run(env *shell.Env) error {
 
 // Run confirms to all groups that the wall clocks are correct.
 func (c *AcceptClockCmd) Run(env *shell.Env) error {
-	var groups []node.AcceptedClock
+	var groups []cluster.AcceptedClock
 	path := "/accept-clock"
 	if c.Backwards {
 		path += "/backwards"
@@ -121,7 +122,7 @@ func (c *AcceptClockCmd) Run(env *shell.Env) error {
 // Run removes a node from the cluster.
 func (c *RemoveCmd) Run(env *shell.Env) error {
 	path := "/remove?" + url.Values{"node": {c.Node}}.Encode()
-	var done node.Health
+	var done admin.Health
 	if err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, path, &done); err != nil {
 		return err
 	}
@@ -134,7 +135,7 @@ func (c *RemoveCmd) Run(env *shell.Env) error {
 
 // Run makes the node at --admin leave its cluster.
 func (c *LeaveCmd) Run(env *shell.Env) error {
-	var done node.Health
+	var done admin.Health
 	if err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, "/leave", &done); err != nil {
 		return err
 	}

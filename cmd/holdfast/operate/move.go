@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 const (
@@ -26,9 +26,9 @@ func (c *MoveCmd) Run(env *shell.Env) error {
 	if err != nil {
 		return shell.Usage(err)
 	}
-	moves := []node.MoveStatus{}
+	moves := []record.MoveStatus{}
 	for more := true; more; more = !c.NoWait {
-		var move *node.MoveStatus
+		var move *record.MoveStatus
 		if err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, "/move?"+q.Encode(), &move); err != nil {
 			return err
 		}
@@ -61,14 +61,14 @@ func (c *MoveCmd) buildQuery() (url.Values, error) {
 }
 
 // followMove waits for the end of a move, unless --no-wait is set, and keeps its status up to date.
-func (c *MoveCmd) followMove(env *shell.Env, move *node.MoveStatus) error {
+func (c *MoveCmd) followMove(env *shell.Env, move *record.MoveStatus) error {
 	say := func(format string, args ...any) {
 		if !c.Client.JSON {
 			env.Line(format, args...)
 		}
 	}
 	row, streams := move.MoveRow, strings.Join(move.Streams, ", ")
-	move.Phase = node.MoveCopying
+	move.Phase = record.MoveCopying
 	if say("Moving %s from group %d to group %d.", streams, row.From, row.To); c.NoWait {
 		return nil
 	}
@@ -81,15 +81,15 @@ func (c *MoveCmd) followMove(env *shell.Env, move *node.MoveStatus) error {
 		case <-time.After(movePoll):
 		case <-env.Context.Done():
 		}
-		var status node.MoveStatus
+		var status record.MoveStatus
 		if err := c.Client.Get(env.Context, path, &status); err != nil {
 			return fmt.Errorf(`%w; the move continues, and "holdfast cluster status" shows it`, err)
 		}
 		*move, move.MoveRow = status, row
 		switch {
-		case move.Phase == node.MoveAborted:
+		case move.Phase == record.MoveAborted:
 			return fmt.Errorf("the move was aborted, and group %d keeps %s: %s", row.From, streams, move.Reason)
-		case move.Phase == node.MoveDone:
+		case move.Phase == record.MoveDone:
 			say("Group %d now serves %s.", row.To, streams)
 			return nil
 		case time.Since(shown) >= moveProgressEvery:

@@ -9,8 +9,9 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -41,7 +42,7 @@ func (s *clusterStatus) placementRows() [][]string {
 // printNodes prints the table of nodes, if the cluster has zones or placed groups.
 func (s *clusterStatus) printNodes(env *shell.Env) error {
 	nodes := s.Availability.Nodes
-	if !s.isPlaced() && !slices.ContainsFunc(nodes, func(n node.Reachability) bool { return n.Zone != "" }) {
+	if !s.isPlaced() && !slices.ContainsFunc(nodes, func(n cluster.Reachability) bool { return n.Zone != "" }) {
 		return nil
 	}
 	rows := [][]string{{"NODE", "ZONE", "STATE"}}
@@ -60,7 +61,7 @@ func (s *clusterStatus) printNodes(env *shell.Env) error {
 	return err
 }
 
-func nodeState(n node.Reachability) string {
+func nodeState(n cluster.Reachability) string {
 	switch {
 	case !n.Reachable:
 		return "unreachable"
@@ -72,7 +73,7 @@ func nodeState(n node.Reachability) string {
 	return "up"
 }
 
-func diskUse(n node.Reachability) string {
+func diskUse(n cluster.Reachability) string {
 	if n.DiskUsed == 0 {
 		return "-"
 	}
@@ -114,9 +115,9 @@ func (s *clusterStatus) printChanges(env *shell.Env) {
 	}
 }
 
-func printGroupChanges(env *shell.Env, group uint32, p *node.GroupPlacement) {
+func printGroupChanges(env *shell.Env, group uint32, p *cluster.GroupPlacement) {
 	switch {
-	case group == replication.Metadata || p.State == replication.GroupNew:
+	case group == replication.Metadata || p.State == placement.New:
 	case p.Missing == 1:
 		env.Line("Group %d lacks 1 copy.", group)
 	case p.Missing > 1:

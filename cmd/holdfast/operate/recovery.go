@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/recovery"
 )
 
 // DropGroupCmd is "holdfast cluster drop-group".
@@ -20,7 +20,7 @@ type DropGroupCmd struct {
 
 // Run drops a group that has no survivor, or fails with a list of the streams that would be lost.
 func (c *DropGroupCmd) Run(env *shell.Env) error {
-	var result node.DroppedGroup
+	var result recovery.Dropped
 	path := fmt.Sprintf("/drop-group?group=%d&confirm=%t", c.Group, c.Confirm)
 	if err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, path, &result); err != nil {
 		return err
@@ -54,7 +54,7 @@ func quoteUnprintable(name string) string {
 }
 
 // RecoverGroup asks a running cluster to make the replica on the node survivor the only voter of a group.
-func (f *Flags) RecoverGroup(ctx context.Context, group uint32, survivor string) (result node.RecoveredGroup, err error) {
+func (f *Flags) RecoverGroup(ctx context.Context, group uint32, survivor string) (result recovery.Recovered, err error) {
 	query := url.Values{"group": {strconv.FormatUint(uint64(group), 10)}, "survivor": {survivor}}
 	err = f.callAdmin(ctx, http.MethodPost, f.Admin, "/recover?"+query.Encode(), &result)
 	return result, err

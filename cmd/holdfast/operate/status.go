@@ -7,16 +7,18 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
 // clusterStatus is the result of cluster status, and its output with --json.
 type clusterStatus struct {
-	Availability node.Availability    `json:"availability"`
+	Availability cluster.Availability `json:"availability"`
 	Groups       []replication.Status `json:"groups"`
-	Ready        node.Health          `json:"ready"`
-	Health       node.Health          `json:"health"`
+	Ready        admin.Health         `json:"ready"`
+	Health       admin.Health         `json:"health"`
 }
 
 // Run prints the state of the groups, how many more nodes may fail, and whether the node serves.
@@ -173,10 +175,10 @@ func (s *clusterStatus) printAvailability(env *shell.Env) {
 }
 
 // faultTolerance states how many more nodes may fail, and names the group that sets that limit if it has lost a voter.
-func faultTolerance(a *node.Availability) string {
-	var weakest node.GroupAvailability
+func faultTolerance(a *cluster.Availability) string {
+	var weakest cluster.GroupAvailability
 	for i, g := range a.Groups {
-		if g.Placement != nil && g.Placement.State == replication.GroupNew {
+		if g.Placement != nil && g.Placement.State == placement.New {
 			continue
 		}
 		if i == 0 || g.Healthy-g.Needed < weakest.Healthy-weakest.Needed {
@@ -207,11 +209,11 @@ func faultTolerance(a *node.Availability) string {
 }
 
 // everyGroupIsLed reports whether the cluster has placed groups, and all that hold streams have a leader.
-func everyGroupIsLed(a *node.Availability) bool {
-	return !slices.ContainsFunc(a.Groups, func(g node.GroupAvailability) bool {
+func everyGroupIsLed(a *cluster.Availability) bool {
+	return !slices.ContainsFunc(a.Groups, func(g cluster.GroupAvailability) bool {
 		if g.Placement == nil {
 			return true
 		}
-		return g.Placement.Leader == "" && g.Placement.State != replication.GroupNew
+		return g.Placement.Leader == "" && g.Placement.State != placement.New
 	})
 }

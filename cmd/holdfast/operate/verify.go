@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/verify"
 )
 
 // verifyProgressEvery is how often the progress of a verification is printed.
@@ -45,7 +45,7 @@ func (c *VerifyCmd) Run(env *shell.Env) error {
 
 // followVerification prints the progress to standard error, and returns the results of the groups that have finished.
 // --timeout limits each wait for a report.
-func (c *VerifyCmd) followVerification(env *shell.Env, query url.Values) (results []node.Verification, err error) {
+func (c *VerifyCmd) followVerification(env *shell.Env, query url.Values) (results []verify.Report, err error) {
 	ctx, cancel := context.WithCancelCause(env.Context)
 	defer cancel(nil)
 	idle := time.AfterFunc(c.Client.Timeout, func() { cancel(fmt.Errorf("no reply for %v (--timeout)", c.Client.Timeout)) })
@@ -60,7 +60,7 @@ func (c *VerifyCmd) followVerification(env *shell.Env, query url.Values) (result
 	}
 	var shown time.Time
 	for reports := json.NewDecoder(resp.Body); ; {
-		var report node.Verification
+		var report verify.Report
 		if err := reports.Decode(&report); err != nil {
 			return results, fmt.Errorf("the node at %s has not finished the verification: %w; run the command again",
 				c.Client.Admin, err)
@@ -78,7 +78,7 @@ func (c *VerifyCmd) followVerification(env *shell.Env, query url.Values) (result
 	}
 }
 
-func describeProgress(v *node.Verification) string {
+func describeProgress(v *verify.Report) string {
 	parts := make([]string, len(v.Replicas))
 	for i, r := range v.Replicas {
 		parts[i] = fmt.Sprintf("%s %d%%", r.Node, r.Percent)
@@ -89,7 +89,7 @@ func describeProgress(v *node.Verification) string {
 	return fmt.Sprintf("Verifying group %d: %s", v.Group, strings.Join(parts, ", "))
 }
 
-func printVerifications(env *shell.Env, results []node.Verification) error {
+func printVerifications(env *shell.Env, results []verify.Report) error {
 	rows := [][]string{{"GROUP", "NODE", "ROWS", "CHECKSUM", "RESULT"}}
 	for _, v := range results {
 		for _, r := range v.Replicas {
@@ -111,7 +111,7 @@ func printVerifications(env *shell.Env, results []node.Verification) error {
 }
 
 // verificationError names the replicas that differ or, if none does, the groups with an unverified replica.
-func verificationError(results []node.Verification) error {
+func verificationError(results []verify.Report) error {
 	var differing, unverified []string
 	for _, v := range results {
 		if v.Result == "unverified" {

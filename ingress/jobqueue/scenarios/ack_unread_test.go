@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -93,7 +93,7 @@ func TestARecordKeepsUnreadMessagesWithinItsLimit(t *testing.T) {
 		if record.Unread["chat"] != 4 || kept != "chat a 10240,chat b 10240,chat c 10240," {
 			t.Errorf("the record has %v and %s", record.Unread, kept)
 		}
-		if got := n.streamReport(ingress.ReportQuery{Totals: true}).Totals.Unread; got != 4 {
+		if got := n.streamReport(engine.ReportQuery{Totals: true}).Totals.Unread; got != 4 {
 			t.Errorf("counted %d", got)
 		}
 	})

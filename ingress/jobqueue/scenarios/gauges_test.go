@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -83,7 +83,7 @@ func TestSkippedFiringsAreCountedOnceAndKept(t *testing.T) {
 			if got.Skipped != stored || got.LastSkipped.IsZero() || !strings.Contains(got.SkipReason, reason) {
 				t.Fatalf("listed %+v, want %d skips because of %q", got, stored, reason)
 			}
-			report, err := n.Server.Report(t.Context(), 1, ingress.ReportQuery{Stream: "S", Totals: true})
+			report, err := n.Server.Report(t.Context(), 1, engine.ReportQuery{Stream: "S", Totals: true})
 			if err != nil || report.Streams[0].Totals.SkippedFirings != byThisLeader {
 				t.Fatalf("reported %+v, %v, want %d skips", report, err, byThisLeader)
 			}

@@ -6,10 +6,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/engine/pullwatch"
 	"github.com/holdfast-mq/holdfast/ingress/engine/request"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
+	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 )
 
@@ -17,7 +17,7 @@ import (
 type (
 	Config       = ingresstest.Config
 	Msg          = ports.Msg
-	Quotas       = ingress.Quotas
+	Quotas       = quota.Limits
 	engineStream = ingresstest.EngineStream
 	m            = ingresstest.M
 	sent         = ingresstest.Sent

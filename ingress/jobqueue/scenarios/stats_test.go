@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
@@ -41,7 +41,7 @@ func (n *node) wantStats(want ...string) {
 	}
 }
 
-func (n *node) streamReport(q ingress.ReportQuery) ingress.StreamReport {
+func (n *node) streamReport(q engine.ReportQuery) engine.StreamReport {
 	n.T.Helper()
 	q.Stream = "S"
 	report, err := n.Server.Report(n.T.Context(), 1, q)
@@ -85,13 +85,13 @@ func TestStatsCountEachOutcomeOnce(t *testing.T) {
 			ok.Run.P99.Round(time.Second) != time.Second {
 			t.Errorf("%+v", ok)
 		}
-		if got := n.streamReport(ingress.ReportQuery{Totals: true}).Totals.Tasks["bad"]; got.Failed != 3 || got.Run.Seconds != 2 {
+		if got := n.streamReport(engine.ReportQuery{Totals: true}).Totals.Tasks["bad"]; got.Failed != 3 || got.Run.Seconds != 2 {
 			t.Errorf("totals %+v", got)
 		}
 		n.Replan(func() { pass(statsSaved) })
 		n.FailOver()
 		n.wantStats(want...)
-		if got := n.streamReport(ingress.ReportQuery{}).LastHour; got != (stats.Counts{Done: 1, Failed: 4, Dead: 2}) {
+		if got := n.streamReport(engine.ReportQuery{}).LastHour; got != (stats.Counts{Done: 1, Failed: 4, Dead: 2}) {
 			t.Errorf("last hour %+v", got)
 		}
 	})

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -150,7 +150,7 @@ func TestOldAndNewCodeTogetherDelayNoJobMuch(t *testing.T) {
 		if took := time.Since(start); took > 2*count*runTime {
 			t.Errorf("the jobs took %v", took)
 		}
-		if totals := n.streamReport(ingress.ReportQuery{Totals: true}).Totals; totals.NoVersion != 0 {
+		if totals := n.streamReport(engine.ReportQuery{Totals: true}).Totals; totals.NoVersion != 0 {
 			t.Errorf("a deploy counts as %d jobs without a worker", totals.NoVersion)
 		}
 	})
@@ -178,7 +178,7 @@ func TestARolledBackVersionIsCountedAndContinuesSoon(t *testing.T) {
 		n.confirm(n.wantWorkflows(1)[0], appending(0, `,"version":2`, "a")+"+SNOOZE 0s", "")
 		old := n.awaitJob("old", `"trip":1`, 1)
 		pass(10 * time.Minute)
-		if got := n.streamReport(ingress.ReportQuery{Totals: true}).Totals.NoVersion; got < 30 || got > 100 {
+		if got := n.streamReport(engine.ReportQuery{Totals: true}).Totals.NoVersion; got < 30 || got > 100 {
 			t.Errorf("the job was put off %d times", got)
 		}
 		fixed := n.awaitJob("new", `"trip":2`, 1)
@@ -207,7 +207,7 @@ func TestAnUnreadableJobIsPutOffUntilItsTTL(t *testing.T) {
 			}
 			pass(delay)
 		}
-		if got := n.streamReport(ingress.ReportQuery{Totals: true}).Totals.Unreadable; got != rounds {
+		if got := n.streamReport(engine.ReportQuery{Totals: true}).Totals.Unreadable; got != rounds {
 			t.Errorf("counted %d", got)
 		}
 		n.FailOver()

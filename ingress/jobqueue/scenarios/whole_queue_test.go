@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -594,7 +594,7 @@ func (r *queueTrial) retireDeliveries() {
 
 func (r *queueTrial) checkCounts() {
 	want := map[jsapi.JobState]uint64{jsapi.JobSchedule: r.last.schedules}
-	consumers := r.streamReport(ingress.ReportQuery{Totals: true}).Consumers
+	consumers := r.streamReport(engine.ReportQuery{Totals: true}).Consumers
 	if len(consumers) != len(r.last.indexes) {
 		r.fail("%d consumers are reported, and %d are stored", len(consumers), len(r.last.indexes))
 	}

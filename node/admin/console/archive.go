@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -24,7 +24,7 @@ const (
 type archive struct {
 	*search
 	client        jobclient.Client
-	queue, stream *ingress.StreamReport
+	queue, stream *engine.StreamReport
 	// oldest is the time in Unix nanoseconds of the oldest message that may match.
 	oldest      int64
 	hidesErrors bool

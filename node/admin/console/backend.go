@@ -3,7 +3,7 @@ package console
 import (
 	"context"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/node/cluster"
@@ -16,7 +16,7 @@ type Backend interface {
 	Session() Session
 	Cluster(ctx context.Context) Cluster
 	// Report describes the selected streams of the whole cluster.
-	Report(ctx context.Context, q ingress.ReportQuery) *monitor.Report
+	Report(ctx context.Context, q engine.ReportQuery) *monitor.Report
 	// Streams counts the streams of the cluster, without a call to another node.
 	Streams() int
 	// Request calls the JetStream API of an account. subject follows the API's prefix.

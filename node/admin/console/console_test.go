@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/node/monitor"
 )
@@ -27,9 +27,9 @@ type fakeBackend struct {
 
 func (*fakeBackend) Session() Session { return Session{} }
 
-func (f *fakeBackend) Report(_ context.Context, q ingress.ReportQuery) *monitor.Report {
+func (f *fakeBackend) Report(_ context.Context, q engine.ReportQuery) *monitor.Report {
 	report := f.report
-	report.Streams = slices.DeleteFunc(slices.Clone(report.Streams), func(s ingress.StreamReport) bool {
+	report.Streams = slices.DeleteFunc(slices.Clone(report.Streams), func(s engine.StreamReport) bool {
 		return q.Stream != "" && s.Name != q.Stream
 	})
 	return &report
@@ -44,8 +44,8 @@ func (f *fakeBackend) Request(_ context.Context, _, _ string, body []byte) ([]by
 }
 
 func (f *fakeBackend) add(account, name string, messages uint64, metadata map[string]string) {
-	f.report.Streams = append(f.report.Streams, ingress.StreamReport{
-		StreamName: ingress.StreamName{Account: account, Name: name}, State: jsapi.StreamState{Msgs: messages},
+	f.report.Streams = append(f.report.Streams, engine.StreamReport{
+		StreamName: engine.StreamName{Account: account, Name: name}, State: jsapi.StreamState{Msgs: messages},
 		Config: &jsapi.StreamConfig{Name: name, Subjects: []string{"on." + name}, Metadata: metadata, Retention: jsapi.WorkQueuePolicy},
 	})
 }
@@ -99,13 +99,13 @@ func TestQueueList(t *testing.T) {
 
 func TestJobsLeaveOutSchedulesAndOtherStreams(t *testing.T) {
 	t.Parallel()
-	consumer := func(jobs jsapi.JobCounts, filter string) []ingress.ConsumerReport {
+	consumer := func(jobs jsapi.JobCounts, filter string) []engine.ConsumerReport {
 		info := jsapi.ConsumerInfo{Holdfast: &jobs, Config: &jsapi.ConsumerConfig{FilterSubject: filter}}
-		return []ingress.ConsumerReport{{ConsumerInfo: info}}
+		return []engine.ConsumerReport{{ConsumerInfo: info}}
 	}
 	seven := jsapi.JobCounts{Ready: 2, Blocked: 1, Waiting: 1, Delayed: 1, Running: 1, Dead: 1}
 	for name, c := range map[string]struct {
-		consumers []ingress.ConsumerReport
+		consumers []engine.ConsumerReport
 		want      uint64
 	}{
 		"one schedule":            {consumer(seven, ""), 7},
@@ -128,7 +128,7 @@ func TestJobsLeaveOutSchedulesAndOtherStreams(t *testing.T) {
 func TestGroupWithoutALeaderIsNotShownAsEmpty(t *testing.T) {
 	t.Parallel()
 	f := &fakeBackend{}
-	f.report.Groups = []monitor.Group{{Err: errors.New("no leader"), Missing: make([]ingress.StreamName, 3)}}
+	f.report.Groups = []monitor.Group{{Err: errors.New("no leader"), Missing: make([]engine.StreamName, 3)}}
 	if list := ask[queueList](t, f, http.MethodGet, "queues", ""); list.Missing != 3 || list.Problem != "no leader" {
 		t.Errorf("list: %+v", list)
 	}

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -64,7 +64,7 @@ func compareSteps(a, b idStep) int {
 }
 
 // planSearch returns the steps of a whole search in their order, and the number of job queues. It leaves out what is empty.
-func planSearch(streams []ingress.StreamReport) (steps []idStep, queues int) {
+func planSearch(streams []engine.StreamReport) (steps []idStep, queues int) {
 	stored := make(map[target]uint64, len(streams))
 	for i := range streams {
 		stored[target{streams[i].Account, streams[i].Name}] = streams[i].State.Msgs
@@ -107,7 +107,7 @@ func (a *api) findID(ctx context.Context, q url.Values) (any, error) {
 	if id == "" || len(id) > maxIDBytes {
 		return nil, fail(http.StatusBadRequest, "give the ID of a job, which has 1 to %d bytes", maxIDBytes)
 	}
-	report := a.backend.Report(ctx, ingress.ReportQuery{})
+	report := a.backend.Report(ctx, engine.ReportQuery{})
 	steps, queues := planSearch(report.Streams)
 	steps, err := skipSteps(steps, q.Get("from"))
 	if err != nil {

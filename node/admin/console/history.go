@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/node/monitor"
 )
 
@@ -63,7 +63,7 @@ func (h *history) takeSample(ctx context.Context, backend Backend) bool {
 	if backend.Streams() > maxHistoryStreams {
 		return false
 	}
-	report, consumers := backend.Report(ctx, ingress.ReportQuery{}), 0
+	report, consumers := backend.Report(ctx, engine.ReportQuery{}), 0
 	for i := range report.Streams {
 		consumers += len(report.Streams[i].Consumers)
 	}

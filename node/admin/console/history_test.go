@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/node/monitor"
 )
@@ -29,7 +29,7 @@ func (g growingBackend) Streams() int {
 	return 2
 }
 
-func (g growingBackend) Report(context.Context, ingress.ReportQuery) *monitor.Report {
+func (g growingBackend) Report(context.Context, engine.ReportQuery) *monitor.Report {
 	f, seconds := &fakeBackend{}, uint64(time.Since(g.began)/time.Second)
 	f.add("X", "A", seconds, nil)
 	f.add("X", "B", 2*seconds, nil)
@@ -75,7 +75,7 @@ func TestRowsCarryWarnings(t *testing.T) {
 	f := &fakeBackend{}
 	f.add("X", "A", 0, nil)
 	f.report.Streams[0].Notes = &jsapi.StreamNotes{Warnings: []string{"Ignored."}}
-	f.report.Streams[0].Consumers = []ingress.ConsumerReport{
+	f.report.Streams[0].Consumers = []engine.ConsumerReport{
 		{ConsumerInfo: jsapi.ConsumerInfo{Name: "w", Holdfast: &jsapi.JobCounts{Warnings: []string{"Prefetch less."}}}},
 	}
 	got := ask[queueList](t, f, http.MethodGet, "queues", "").Queues[0].Warnings

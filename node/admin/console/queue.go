@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/node/monitor"
@@ -42,7 +42,7 @@ type store struct {
 	MayPurge  bool   `json:"may_purge"`
 }
 
-func newStore(s *ingress.StreamReport) store {
+func newStore(s *engine.StreamReport) store {
 	return store{
 		Stream: s.Name, Messages: s.State.Msgs, Bytes: s.State.Bytes, FirstSeq: s.State.FirstSeq, LastSeq: s.State.LastSeq,
 		MayDelete: !s.Config.DenyDelete && !s.Config.Sealed, MayPurge: !s.Config.DenyPurge && !s.Config.Sealed,
@@ -65,7 +65,7 @@ type consumer struct {
 	DeadWaitingFor string `json:"dead_waiting_for,omitempty"`
 }
 
-func newConsumer(c *ingress.ConsumerReport, now time.Time) consumer {
+func newConsumer(c *engine.ConsumerReport, now time.Time) consumer {
 	out := consumer{
 		counts: consumerCounts(c, now), Name: c.Name, Counting: c.Counting, Redelivered: c.NumRedelivered,
 		Pulls: c.NumWaiting, PausedFor: c.PauseRemaining.Seconds(), NoWorker: c.NoWorker(), Holds: c.Holds,
@@ -126,7 +126,7 @@ func (a *api) getQueue(ctx context.Context, q url.Values) (any, error) {
 
 // reportOf returns a report of exactly one stream.
 func (a *api) reportOf(ctx context.Context, t target) (*monitor.Report, error) {
-	report := a.backend.Report(ctx, ingress.ReportQuery{Account: t.Account, Stream: t.Stream})
+	report := a.backend.Report(ctx, engine.ReportQuery{Account: t.Account, Stream: t.Stream})
 	if len(report.Streams) == 0 {
 		return nil, cmp.Or(report.Err(), fail(http.StatusNotFound, "there is no queue or stream named %s", t.Stream))
 	}
@@ -135,13 +135,13 @@ func (a *api) reportOf(ctx context.Context, t target) (*monitor.Report, error) {
 
 // companionOf returns a queue's stream of a kind, or nil if it has none.
 func (a *api) companionOf(
-	ctx context.Context, queue *ingress.StreamReport, kind jobclient.Companion,
-) (*ingress.StreamReport, error) {
+	ctx context.Context, queue *engine.StreamReport, kind jobclient.Companion,
+) (*engine.StreamReport, error) {
 	name := kind.StreamOf(queue.Config)
 	if name == "" {
 		return nil, nil
 	}
-	report := a.backend.Report(ctx, ingress.ReportQuery{Account: queue.Account, Stream: name})
+	report := a.backend.Report(ctx, engine.ReportQuery{Account: queue.Account, Stream: name})
 	if len(report.Streams) == 1 && kind.IsPaired(queue.Config, report.Streams[0].Config) {
 		return &report.Streams[0], nil
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/node/monitor"
@@ -112,7 +112,7 @@ func (a *api) listQueues(ctx context.Context, q url.Values) (any, error) {
 	if err := cmp.Or(offsetErr, orderErr); err != nil {
 		return nil, err
 	}
-	report := a.backend.Report(ctx, ingress.ReportQuery{})
+	report := a.backend.Report(ctx, engine.ReportQuery{})
 	list := queueList{Now: report.Now, Missing: countMissing(report)}
 	if err := report.Err(); err != nil {
 		list.Problem = err.Error()
@@ -176,8 +176,8 @@ func parseOrdering(name string) (func(a, b *row) int, error) {
 
 // matchingRows lists the streams whose name, account or subjects contain search. Dead-letter and history streams
 // are part of their queue's row.
-func matchingRows(streams []ingress.StreamReport, search string, now time.Time) []row {
-	byName := make(map[target]*ingress.StreamReport, len(streams))
+func matchingRows(streams []engine.StreamReport, search string, now time.Time) []row {
+	byName := make(map[target]*engine.StreamReport, len(streams))
 	for i := range streams {
 		byName[target{streams[i].Account, streams[i].Name}] = &streams[i]
 	}
@@ -204,7 +204,7 @@ func matchingRows(streams []ingress.StreamReport, search string, now time.Time) 
 // globalAccount is the account of a server without accounts. The page does not show it.
 const globalAccount = "$G"
 
-func newRow(s, letters *ingress.StreamReport, now time.Time) row {
+func newRow(s, letters *engine.StreamReport, now time.Time) row {
 	r := row{target: target{s.Account, s.Name}, Kind: kindOf(s.Config), Consumers: len(s.Consumers)}
 	r.counts = counts{Messages: s.State.Msgs, Bytes: s.State.Bytes, Age: s.Age(now).Seconds(), Published: s.State.LastSeq}
 	r.Done, r.Failed, r.Rejected = s.LastHour.Done, s.LastHour.Failed, s.LastHour.Rejected
@@ -237,7 +237,7 @@ func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 
 // countJobs returns the number of jobs in a job queue. Consumers do not count schedules. If they may not cover all jobs,
 // it returns the number of messages, so that it never hides a job.
-func countJobs(s *ingress.StreamReport) uint64 {
+func countJobs(s *engine.StreamReport) uint64 {
 	var jobs uint64
 	coversAll := false
 	for i := range s.Consumers {
@@ -261,7 +261,7 @@ func selectsAll(filters, subjects []string) bool {
 	return len(filters) == 0 || !slices.ContainsFunc(subjects, func(s string) bool { return !slices.Contains(filters, s) })
 }
 
-func consumerCounts(c *ingress.ConsumerReport, now time.Time) counts {
+func consumerCounts(c *engine.ConsumerReport, now time.Time) counts {
 	n := counts{Waiting: c.Waiting(), Running: c.Running(), Delayed: uint64(c.Delayed), Delivered: c.Delivered.Consumer}
 	if c.Holdfast != nil {
 		n.Delayed, n.Dead, n.Dependent = c.Holdfast.Delayed, c.Holdfast.Dead, c.Holdfast.Waiting

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -133,7 +133,7 @@ func (a *api) seriesQueues(ctx context.Context, q url.Values) (queues []target, 
 		t, err := targetOf(q)
 		return []target{t}, err
 	}
-	report := a.backend.Report(ctx, ingress.ReportQuery{})
+	report := a.backend.Report(ctx, engine.ReportQuery{})
 	rows := matchingRows(report.Streams, strings.ToLower(strings.TrimSpace(q.Get("search"))), report.Now)
 	for i := range rows {
 		if rows[i].Kind == jobQueueKind {

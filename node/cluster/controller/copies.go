@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
 // copiesChange is the result of comparing the nodes' --copies with the cluster's.
@@ -43,7 +44,7 @@ func (p *placer) reviewCopies(layout *cluster.Layout, s *cluster.Survey) copiesC
 			return copiesChange{waits: fmt.Sprintf("the change to --copies %d is waiting: stream %s has num_replicas %d; "+
 				"lower that, or return to --copies %s",
 				wanted, load.Stream, load.Replicas, config.DescribeCopies(layout.Copies))}
-		case !known && layout.Placement(group).State != replication.GroupNew:
+		case !known && layout.Placement(group).State != placement.New:
 			change = copiesChange{waits: p.view.PlacementNotes().Copies}
 		}
 	}
@@ -67,7 +68,7 @@ const highDiskUse = 0.8
 func diskNote(layout *cluster.Layout, nodes []membership.Node, s *cluster.Survey) string {
 	sum, count := 0.0, 0
 	for i := range nodes {
-		if disk := s.Disk(nodes[i].ID); disk != (membership.Disk{}) && !nodes[i].Stopping && !nodes[i].Leaving {
+		if disk := s.Disk(nodes[i].ID); disk != (placement.Disk{}) && !nodes[i].Stopping && !nodes[i].Leaving {
 			sum += disk.Use()
 			count++
 		}

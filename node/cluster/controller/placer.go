@@ -15,17 +15,18 @@ import (
 	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// A placer runs membership.Place on the metadata leader, and writes its results. Only the goroutine of Run uses it.
+// A placer runs placement.Place on the metadata leader, and writes its results. Only the goroutine of Run uses it.
 type placer struct {
 	cfg   *config.Settings
 	log   *zap.Logger
 	view  *cluster.View
-	rules membership.PlacementSettings
+	rules placement.Settings
 
-	previous membership.Placement
+	previous placement.Result
 	// note is the last View.CopiesNote that was logged.
 	note        string
 	noteChecked time.Time
@@ -36,7 +37,7 @@ func newPlacer(cfg *config.Settings, view *cluster.View) *placer {
 }
 
 // reset forgets the waiting times of an earlier term.
-func (p *placer) reset() { p.previous = membership.Placement{} }
+func (p *placer) reset() { p.previous = placement.Result{} }
 
 // A batch is one conditional write of the metadata group.
 type batch struct {
@@ -124,9 +125,9 @@ func (p *placer) writePlaced(ctx context.Context, layout *cluster.Layout, row re
 // placeGroups writes the rows that Place changes, and then starts its stream moves. clusterVersion is that of the cluster
 // row on which the input depends.
 func (p *placer) placeGroups(
-	ctx context.Context, layout *cluster.Layout, in *membership.Cluster, clusterVersion uint64,
+	ctx context.Context, layout *cluster.Layout, in *placement.Cluster, clusterVersion uint64,
 ) error {
-	out := membership.Place(p.rules, *in, &p.previous)
+	out := placement.Place(p.rules, *in, p.previous.Memory)
 	p.previous = out
 	b := &batch{conds: []record.MetaCond{{Key: replication.ClusterKey, Version: clusterVersion}}}
 	if out.LastGroup != in.LastGroup {
@@ -149,7 +150,7 @@ func (p *placer) placeGroups(
 		return err
 	}
 	waitLevel := zap.WarnLevel
-	if slices.ContainsFunc(out.Rows, func(row replication.PlacementRow) bool { return len(row.Moves) > 0 }) {
+	if slices.ContainsFunc(out.Rows, func(row placement.Row) bool { return len(row.Moves) > 0 }) {
 		waitLevel = zap.InfoLevel // it may only be waiting for its turn
 	}
 	for _, row := range out.Rows {
@@ -179,14 +180,14 @@ func (p *placer) dropRetiredGroupRows(b *batch, layout *cluster.Layout) {
 	})
 }
 
-func (p *placer) logChange(before, after replication.PlacementRow, waitLevel zapcore.Level) {
+func (p *placer) logChange(before, after placement.Row, waitLevel zapcore.Level) {
 	log := p.log.With(zap.Uint32("group", after.Group))
 	votersChanged := !slices.Equal(before.Voters, after.Voters) && (!before.Uniform || !after.Uniform)
 	if before.State != after.State || votersChanged {
 		log.Info("placement", zap.String("state", string(after.State)), zap.Strings("voters", after.Voters))
 	}
 	for _, m := range after.Moves {
-		if !slices.ContainsFunc(before.Moves, func(o replication.ReplicaMove) bool { return o.To == m.To }) {
+		if !slices.ContainsFunc(before.Moves, func(o placement.Move) bool { return o.To == m.To }) {
 			log.Info("copying a replica", zap.String("from", m.From), zap.String("to", m.To), zap.Bool("repair", m.Repair))
 		}
 	}
@@ -198,7 +199,7 @@ func (p *placer) logChange(before, after replication.PlacementRow, waitLevel zap
 // startMoveTimeout bounds the wait for a source to begin a stream move. Place asks again if it did not.
 const startMoveTimeout = 3 * time.Second
 
-func (p *placer) startStreamMoves(ctx context.Context, out *membership.Placement, in *membership.Cluster) {
+func (p *placer) startStreamMoves(ctx context.Context, out *placement.Result, in *placement.Cluster) {
 	ctx, cancel := context.WithTimeout(ctx, startMoveTimeout)
 	defer cancel()
 	var calls sync.WaitGroup
@@ -206,7 +207,7 @@ func (p *placer) startStreamMoves(ctx context.Context, out *membership.Placement
 	for _, m := range out.StreamMoves {
 		req := &record.MoveRequest{From: m.From, To: m.To, Empty: m.All, MaxBytes: uint64(m.MaxBytes)}
 		if !m.All {
-			i := slices.IndexFunc(in.Groups, func(g membership.PlacedGroup) bool { return g.Row.Group == m.To })
+			i := slices.IndexFunc(in.Groups, func(g placement.Group) bool { return g.Row.Group == m.To })
 			target := in.Groups[i].Load
 			req.Shed, req.Rest = record.Load{Bytes: uint64(m.Bytes), Rate: m.Rate}, int64(p.rules.Rest)
 			req.Target = record.Load{Bytes: uint64(target.Bytes), Rate: target.Rate}

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/node/host/task"
 	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 )
 
 // With a number of copies, exit and readiness wait for the data as well as for the votes.
@@ -91,9 +92,9 @@ func (m *Member) mustCatchUp(group uint32) bool {
 		return true
 	}
 	row := layout.Placement(group)
-	arriving := slices.ContainsFunc(row.Moves, func(move replication.ReplicaMove) bool { return move.To == m.cfg.NodeID })
+	arriving := slices.ContainsFunc(row.Moves, func(move placement.Move) bool { return move.To == m.cfg.NodeID })
 	leader, _ := m.meta.GroupLeader(group)
-	return (row.Uniform || row.Has(m.cfg.NodeID)) && !arriving && row.State != replication.GroupNew &&
+	return (row.Uniform || row.Has(m.cfg.NodeID)) && !arriving && row.State != placement.New &&
 		(leader != "" || time.Since(m.state.started) < promotionTimeout)
 }
 

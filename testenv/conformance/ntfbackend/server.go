@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/secret"
 	"github.com/holdfast-mq/holdfast/testenv"
 )
 
@@ -46,7 +47,7 @@ func (b *nodes) plan(in *instance, plan *backend.InstancePlan) ([]*srv, error) {
 	if err != nil {
 		return nil, err
 	}
-	secret := node.NewClusterSecret()
+	secret := secret.New()
 	var made []*srv
 	for i, np := range plan.Nodes {
 		for _, f := range np.Files {

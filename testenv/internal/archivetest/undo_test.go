@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/engine/move"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
@@ -24,7 +24,7 @@ import (
 
 // killAfter runs a command through a proxy, and kills it once the node has taken a selected step of a restore, before the
 // command has the reply.
-func (s *site) killAfter(command []string, admin string, selects func(*ingress.RestoreStep, string) bool) {
+func (s *site) killAfter(command []string, admin string, selects func(*move.RestoreStep, string) bool) {
 	s.tb.Helper()
 	reached, killed := make(chan struct{}), make(chan struct{})
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: admin})
@@ -33,7 +33,7 @@ func (s *site) killAfter(command []string, admin string, selects func(*ingress.R
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		reply := httptest.NewRecorder()
 		proxy.ServeHTTP(reply, r)
-		var step ingress.RestoreStep
+		var step move.RestoreStep
 		isStep := r.URL.Path == "/restore-queue" && gob.NewDecoder(bytes.NewReader(body)).Decode(&step) == nil
 		if isStep && reply.Code == http.StatusOK && selects(&step, reply.Body.String()) {
 			close(reached)
@@ -111,8 +111,8 @@ func TestTheGuideRestoresABusyQueueInPlaceThroughKills(t *testing.T) {
 	must(t, err)
 	admin := c.Nodes[(slices.Index(c.Nodes, leader)+1)%len(c.Nodes)].Admin
 	t.Log(s.run(append(preview, "--admin", admin)...))
-	s.killAfter(restore, admin, func(step *ingress.RestoreStep, _ string) bool { return len(step.Rows) > 0 })
-	s.killAfter(restore, admin, func(step *ingress.RestoreStep, reply string) bool {
+	s.killAfter(restore, admin, func(step *move.RestoreStep, _ string) bool { return len(step.Rows) > 0 })
+	s.killAfter(restore, admin, func(step *move.RestoreStep, reply string) bool {
 		return step.Commit && strings.Contains(reply, `"done": true`)
 	})
 	must(t, leader.Kill())

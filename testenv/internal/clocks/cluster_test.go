@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/node"
-	"github.com/holdfast-mq/holdfast/replication"
+	nodecluster "github.com/holdfast-mq/holdfast/node/cluster"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/testenv/internal/processtest"
 	"github.com/holdfast-mq/holdfast/testenv/jepsen"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
@@ -95,7 +95,7 @@ func (c *cluster) command(ctx context.Context, bin string, args ...string) (stri
 func (c *cluster) awaitSettled(nodes, groups int) {
 	c.t.Helper()
 	poll.Within(c.t, patience, "the placement to settle", func(ctx context.Context) error {
-		var a node.Availability
+		var a nodecluster.Availability
 		body, err := c.Nodes[0].Get(ctx, "/availability")
 		if err != nil {
 			return err
@@ -107,7 +107,7 @@ func (c *cluster) awaitSettled(nodes, groups int) {
 	})
 }
 
-func unsettled(a *node.Availability, nodes, groups int) error {
+func unsettled(a *nodecluster.Availability, nodes, groups int) error {
 	var reachable, open int
 	for _, n := range a.Nodes {
 		if n.Reachable {
@@ -115,7 +115,7 @@ func unsettled(a *node.Availability, nodes, groups int) error {
 		}
 	}
 	for _, g := range a.Groups[min(1, len(a.Groups)):] {
-		if p := g.Placement; p != nil && p.State != replication.GroupNew && p.Leader != "" && g.Healthy == 3 {
+		if p := g.Placement; p != nil && p.State != placement.New && p.Leader != "" && g.Healthy == 3 {
 			open++
 		}
 	}

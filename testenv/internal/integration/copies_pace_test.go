@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/node"
+	nodecluster "github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -17,7 +18,7 @@ import (
 func (g *cluster) holders(asked string) (ids []string) {
 	g.t.Helper()
 	poll.For(g.t, "group 1 has three copies", func() string {
-		var a node.Availability
+		var a nodecluster.Availability
 		if err := g.Admin(asked, http.MethodGet, "/availability", &a); err != nil {
 			return err.Error()
 		}

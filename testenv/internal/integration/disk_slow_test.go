@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/holdfast-mq/holdfast/node"
+	nodecluster "github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/testenv/faultfs"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
@@ -38,7 +39,7 @@ func (g *cluster) setDisks(fault string, ids ...string) {
 // awaitSlow waits until the status says that the disks of these nodes are slow.
 func (g *cluster) awaitSlow(ids ...string) {
 	g.t.Helper()
-	g.untilAvailability("n1", "slow disks", func(a *node.Availability) string {
+	g.untilAvailability("n1", "slow disks", func(a *nodecluster.Availability) string {
 		for _, n := range a.Nodes {
 			explained := strings.Contains(fmt.Sprint(a.Notes), "the disk of "+n.ID+" is slow")
 			if slices.Contains(ids, n.ID) && (!n.SlowDisk || !explained) {

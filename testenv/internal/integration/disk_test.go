@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/faultfs"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
@@ -197,7 +198,7 @@ func TestFullDiskOfASingleNode(t *testing.T) {
 		t.Errorf("create: %v, want 10023", err)
 	}
 	status, body := d.get(0, "/healthz")
-	var health node.Health
+	var health admin.Health
 	if err := json.Unmarshal([]byte(body), &health); err != nil {
 		t.Fatal(err)
 	}

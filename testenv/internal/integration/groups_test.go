@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/node"
+	nodecluster "github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -39,7 +40,7 @@ func TestMoreGroupsTakeBusyStreams(t *testing.T) {
 			}
 			poll.Until(t, func() error { return c.Admin("n1", http.MethodPost, "/groups?count=2", nil) })
 			poll.For(t, "each group has one stream", func() bool {
-				var a node.Availability
+				var a nodecluster.Availability
 				return c.Admin("n1", http.MethodGet, "/availability", &a) == nil && len(a.Groups) == 3 &&
 					a.Groups[1].Placement.Streams == 1 && a.Groups[2].Placement.Streams == 1
 			})

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	nodecluster "github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -28,7 +30,7 @@ func TestGrowShrinkAndReturn(t *testing.T) {
 	}
 
 	g.leads("n5") // it must give the group away before it is out of group 0, where it reads that
-	var done node.Health
+	var done admin.Health
 	g.must(g.Admin("n1", http.MethodPost, "/remove?node=n5", &done))
 	g.refused(g.Get("n5"), "--data-dir", "which was removed from its cluster")
 	g.must(g.Admin("n4", http.MethodPost, "/leave", &done))
@@ -69,7 +71,7 @@ func TestDeadAndLiveNodesAreRemoved(t *testing.T) {
 	g.Kill("n3")
 	g.gossips("n1", "n3", "failed")
 	for _, id := range []string{"n2", "n3"} {
-		g.must(g.Admin("n1", http.MethodPost, "/remove?node="+id, new(node.Health)))
+		g.must(g.Admin("n1", http.MethodPost, "/remove?node="+id, new(admin.Health)))
 	}
 	g.members("n1", "n1")
 	g.Ready("n1")
@@ -79,7 +81,7 @@ func TestDeadAndLiveNodesAreRemoved(t *testing.T) {
 func (g *cluster) gossips(id, of, want string) {
 	g.t.Helper()
 	poll.For(g.t, "gossip of "+id, func() string {
-		var members []node.MemberStatus
+		var members []nodecluster.MemberStatus
 		if err := g.Admin(id, http.MethodGet, "/members", &members); err != nil {
 			return err.Error()
 		}
@@ -113,7 +115,7 @@ func TestDeadNodeIsReplacedAndComesBack(t *testing.T) {
 func (g *cluster) acceptsClock(id string) {
 	g.t.Helper()
 	poll.For(g.t, "accept-clock by "+id, func() string {
-		var groups []node.AcceptedClock
+		var groups []nodecluster.AcceptedClock
 		if err := g.Admin(id, http.MethodPost, "/accept-clock", &groups); err != nil {
 			return err.Error() // no leader at the moment
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
@@ -29,7 +30,7 @@ func TestLeadersAreSpread(t *testing.T) {
 	}
 	g.members("n1 n2 n3 n4 n5", "n1")
 	g.spread("n1", "n2", "n3", "n4", "n5")
-	var done node.Health
+	var done admin.Health
 	for _, id := range []string{"n2", "n5"} {
 		g.must(g.Admin("n1", http.MethodPost, "/remove?node="+id, &done))
 		g.Kill(id)

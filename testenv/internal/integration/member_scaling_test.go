@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	nodecluster "github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
@@ -48,11 +50,11 @@ func (g *cluster) lists(ids ...string) {
 	g.t.Helper()
 	for _, id := range ids {
 		poll.For(g.t, "/members of "+id, func() string {
-			var members []node.MemberStatus
+			var members []nodecluster.MemberStatus
 			if err := g.Admin(id, http.MethodGet, "/members", &members); err != nil {
 				return err.Error()
 			}
-			if !slices.EqualFunc(members, ids, func(m node.MemberStatus, id string) bool { return m.ID == id }) {
+			if !slices.EqualFunc(members, ids, func(m nodecluster.MemberStatus, id string) bool { return m.ID == id }) {
 				return fmt.Sprintf("%+v", members)
 			}
 			return ""
@@ -157,7 +159,7 @@ func TestForgottenNodeRejoinsWithCorruptReplicas(t *testing.T) {
 
 // stopCheck returns why a node says that another must not stop, or "" if it may.
 func (g *cluster) stopCheck(asked, id string) string {
-	var check node.StopCheck
+	var check nodecluster.StopCheck
 	if err := g.Admin(asked, http.MethodGet, "/ok-to-stop?node="+id, &check); err != nil {
 		return err.Error()
 	}
@@ -252,7 +254,7 @@ func TestTransferNamesTheNewLeader(t *testing.T) {
 	g.bootstrap("n1", "n2", "n3")
 	for _, to := range []string{"n2", "n3", "n3"} { // the last one leads already
 		poll.For(t, "the transfer to "+to, func() error {
-			var done node.Transferred
+			var done admin.Transferred
 			from, began := g.leaderOf(1, "n1"), time.Now()
 			if err := g.Admin(from, http.MethodPost, "/transfer?group=1&to="+to, &done); err != nil {
 				return err
@@ -262,7 +264,7 @@ func TestTransferNamesTheNewLeader(t *testing.T) {
 				return errors.New("the election is not over")
 			}
 			leader := g.leaderOf(1, cmp.Or(done.Leader, to))
-			if want := (node.Transferred{OK: true, Group: 1, Leader: leader}); done != want {
+			if want := (admin.Transferred{OK: true, Group: 1, Leader: leader}); done != want {
 				t.Errorf("got %+v, want %+v", done, want)
 			}
 			if leader != to {
@@ -272,7 +274,7 @@ func TestTransferNamesTheNewLeader(t *testing.T) {
 		})
 	}
 	poll.For(t, "the refusal of an unknown node", func() string {
-		err := g.Admin(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to=n9", new(node.Transferred))
+		err := g.Admin(g.leaderOf(1, "n1"), http.MethodPost, "/transfer?group=1&to=n9", new(admin.Transferred))
 		if err == nil || !strings.Contains(err.Error(), "no node n9") {
 			return fmt.Sprint(err)
 		}
@@ -284,7 +286,7 @@ func TestTwoNodesSayThatNoVoterMayFail(t *testing.T) {
 	t.Parallel()
 	g := newCluster(t, testcluster.Options{})
 	g.bootstrap("n1", "n2")
-	var health node.Health
+	var health admin.Health
 	g.must(g.Admin("n2", http.MethodGet, "/healthz", &health))
 	if !slices.ContainsFunc(health.Notes, func(note string) bool { return strings.Contains(note, "1 of 2 nodes") }) {
 		t.Errorf("notes are %q", health.Notes)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/config"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/membership"
 	"github.com/holdfast-mq/holdfast/testenv"
@@ -140,7 +141,7 @@ func (g *cluster) startRefused(cfg *node.Config, setting, text string) {
 
 func isSetting(t *testing.T, err error, setting, text string) {
 	t.Helper()
-	var wrong *node.ConfigError
+	var wrong *config.Error
 	if !errors.As(err, &wrong) || wrong.Setting != setting || !strings.Contains(wrong.Problem, text) {
 		t.Fatalf("refused with %v; want %s with %q", err, setting, text)
 	}

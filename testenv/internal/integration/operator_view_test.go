@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/holdfast-mq/holdfast/node"
+	nodecluster "github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -48,7 +49,7 @@ func reportsDelay(e observer.LoggedEntry) bool {
 func (g *cluster) awaitAvailability(id, want string) {
 	g.t.Helper()
 	poll.For(g.t, "/availability of "+id, func() string {
-		var a node.Availability
+		var a nodecluster.Availability
 		if err := g.Admin(id, http.MethodGet, "/availability", &a); err != nil {
 			return err.Error()
 		}

@@ -14,7 +14,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/node"
-	"github.com/holdfast-mq/holdfast/replication"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	nodecluster "github.com/holdfast-mq/holdfast/node/cluster"
+	"github.com/holdfast-mq/holdfast/replication/placement"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
@@ -71,10 +73,10 @@ func (g *cluster) wantStreams(js jetstream.JetStream, count int) {
 }
 
 // untilAvailability waits until check finds nothing wrong with what a node reports.
-func (g *cluster) untilAvailability(id, what string, check func(*node.Availability) string) {
+func (g *cluster) untilAvailability(id, what string, check func(*nodecluster.Availability) string) {
 	g.t.Helper()
 	poll.For(g.t, what, func() string {
-		var a node.Availability
+		var a nodecluster.Availability
 		if err := g.Admin(id, http.MethodGet, "/availability", &a); err != nil {
 			return err.Error()
 		}
@@ -94,14 +96,14 @@ func (g *cluster) placed(groups, copies int, ids ...string) {
 		}
 		zones[zoneOf[id]] = true
 	}
-	g.untilAvailability(ids[0], "the groups are placed", func(a *node.Availability) string {
+	g.untilAvailability(ids[0], "the groups are placed", func(a *nodecluster.Availability) string {
 		if len(a.Groups) != 1+groups {
 			return fmt.Sprintf("%d stream groups, want %d", len(a.Groups)-1, groups)
 		}
 		holds, leads := make(map[string]int), make(map[string]int)
 		for _, group := range a.Groups[1:] {
 			p, spread := group.Placement, make(map[string]bool)
-			if p == nil || p.State != replication.GroupOpen || len(p.Moves) > 0 || group.Healthy != copies || len(p.Members) != copies {
+			if p == nil || p.State != placement.Open || len(p.Moves) > 0 || group.Healthy != copies || len(p.Members) != copies {
 				return fmt.Sprintf("group %d has %d healthy voters: %+v", group.Group, group.Healthy, p)
 			}
 			for _, m := range p.Members {
@@ -127,7 +129,7 @@ func (g *cluster) placed(groups, copies int, ids ...string) {
 // noted waits until a node's notes contain a text, or until it has none if the text is empty.
 func (g *cluster) noted(id, text string) {
 	g.t.Helper()
-	g.untilAvailability(id, "the note "+text, func(a *node.Availability) string {
+	g.untilAvailability(id, "the note "+text, func(a *nodecluster.Availability) string {
 		notes := strings.Join(a.Notes, "; ")
 		unexpectedNotes := text == "" && notes != ""
 		if !strings.Contains(notes, text) || unexpectedNotes {
@@ -170,7 +172,7 @@ func TestTheFirstStreamsOfANewClusterAreSpread(t *testing.T) {
 	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Copies = 3 }})
 	g.bootstrap(nodeIDs(1, 4)...)
 	nc, _ := queue(t, g.Get("n1"), 3)
-	var first node.Availability
+	var first nodecluster.Availability
 	if err := g.Admin("n1", http.MethodGet, "/availability", &first); err != nil || len(first.Groups) != 1+4 {
 		t.Fatalf("the first stream was created before each node had a group: %+v, %v", first.Groups, err)
 	}
@@ -191,7 +193,7 @@ func TestTheFirstStreamsOfANewClusterAreSpread(t *testing.T) {
 		creates.Go(func() { streamCall("CREATE", streamName(i), "").await(t, nc, hasCode(0)) })
 	}
 	creates.Wait()
-	g.untilAvailability("n1", "two streams in each of four groups", func(a *node.Availability) string {
+	g.untilAvailability("n1", "two streams in each of four groups", func(a *nodecluster.Availability) string {
 		for _, group := range a.Groups[1:] {
 			if streams := group.Placement.Streams; streams != 2 {
 				return fmt.Sprintf("group %d has %d streams", group.Group, streams)
@@ -216,7 +218,7 @@ func TestNineNodesSurviveAZoneAndShrinkToThree(t *testing.T) {
 	g.createStreams(load.js, 27)
 	g.join(nodeIDs(4, 9)...)
 	g.placed(9, 3, nodeIDs(1, 9)...)
-	g.untilAvailability("n1", "the streams are spread", func(a *node.Availability) string {
+	g.untilAvailability("n1", "the streams are spread", func(a *nodecluster.Availability) string {
 		for _, group := range a.Groups[1:] {
 			if streams := group.Placement.Streams; streams < 2 || streams > 4 {
 				return fmt.Sprintf("group %d has %d of 28 streams", group.Group, streams)
@@ -224,7 +226,7 @@ func TestNineNodesSurviveAZoneAndShrinkToThree(t *testing.T) {
 		}
 		return ""
 	})
-	g.untilAvailability("n1", "the votes of group 0 are spread", func(a *node.Availability) string {
+	g.untilAvailability("n1", "the votes of group 0 are spread", func(a *nodecluster.Availability) string {
 		votes := make(map[string]int)
 		for _, m := range a.Groups[0].Placement.Members {
 			if m.Voter {
@@ -315,7 +317,7 @@ func TestCopiesOfWipedAndRemovedNodesAreReplaced(t *testing.T) {
 	g.Ready("n3")
 	g.placed(5, 3, all...)
 
-	g.must(g.Admin("n1", http.MethodPost, "/remove?node=n5", new(node.Health)))
+	g.must(g.Admin("n1", http.MethodPost, "/remove?node=n5", new(admin.Health)))
 	g.refused(g.Get("n5"), "--data-dir", "was removed")
 	g.placed(4, 3, nodeIDs(1, 4)...)
 	g.wantStreams(load.js, 4)

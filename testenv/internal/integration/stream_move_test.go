@@ -16,13 +16,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/admin"
+	nodecluster "github.com/holdfast-mq/holdfast/node/cluster"
+	"github.com/holdfast-mq/holdfast/storage/record"
 	"github.com/holdfast-mq/holdfast/testenv/internal/jobload"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
 // startMove asks a node to move a stream to a group. The move is nil if the stream is there already.
-func (g *cluster) startMove(id, stream string, to int) (move *node.MoveStatus) {
+func (g *cluster) startMove(id, stream string, to int) (move *record.MoveStatus) {
 	g.t.Helper()
 	poll.For(g.t, "a move begins", func() error {
 		return g.Admin(id, http.MethodPost, fmt.Sprintf("/move?stream=%s&to=%d", stream, to), &move)
@@ -31,14 +34,14 @@ func (g *cluster) startMove(id, stream string, to int) (move *node.MoveStatus) {
 }
 
 // awaitMove returns how a move has ended.
-func (g *cluster) awaitMove(id string, move *node.MoveStatus) (status node.MoveStatus) {
+func (g *cluster) awaitMove(id string, move *record.MoveStatus) (status record.MoveStatus) {
 	g.t.Helper()
 	path := fmt.Sprintf("/move?id=%s&from=%d&to=%d&account=%s&stream=%s", move.ID, move.From, move.To, move.Account, move.Streams[0])
 	poll.For(g.t, "the move ends", func() string {
 		if err := g.Admin(id, http.MethodGet, path, &status); err != nil {
 			return err.Error()
 		}
-		if status.Phase != node.MoveDone && status.Phase != node.MoveAborted {
+		if status.Phase != record.MoveDone && status.Phase != record.MoveAborted {
 			return fmt.Sprintf("%+v", status)
 		}
 		return ""
@@ -92,7 +95,7 @@ func TestClientsWorkThroughStreamMoves(t *testing.T) {
 		if move := g.startMove(id, "Q", 1+round%2); move != nil {
 			status := g.awaitMove(id, move)
 			t.Logf("%s after a pause of %v %s", status.Phase, time.Duration(status.Paused), status.Reason)
-			if status.Phase == node.MoveDone && failures() == before {
+			if status.Phase == record.MoveDone && failures() == before {
 				clean++
 			}
 		}
@@ -151,14 +154,14 @@ func TestJobsSurviveStreamMovesAndLeaderChanges(t *testing.T) {
 		}
 		<-time.After(time.Duration(rng.IntN(60)) * time.Millisecond)
 		group := 1 + rng.IntN(2)
-		var a node.Availability
+		var a nodecluster.Availability
 		g.must(g.Admin("n1", http.MethodGet, "/availability", &a))
 		leader, _ := g.Node(a.Groups[group].Placement.Leader)
 		round++
 		switch {
 		case leader == nil:
 		case round%3 == 1:
-			_ = g.Admin(leader.ID(), http.MethodPost, fmt.Sprint("/transfer?group=", group), new(node.Transferred)) // may fail
+			_ = g.Admin(leader.ID(), http.MethodPost, fmt.Sprint("/transfer?group=", group), new(admin.Transferred)) // may fail
 		case round%3 == 2:
 			stop(t, leader.Kill)
 			g.must(leader.Start(bounded(t)))

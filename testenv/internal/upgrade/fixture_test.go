@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/node"
+	nodebackup "github.com/holdfast-mq/holdfast/node/backup"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 	"github.com/holdfast-mq/holdfast/testenv"
 	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
@@ -75,7 +76,7 @@ func checkFixture(t *testing.T, base, bin string) {
 		must(t, err)
 		defer backup.Close()
 		dir := t.TempDir()
-		_, err = node.Restore(bounded(t), backup, dir, want.NodeID)
+		_, err = nodebackup.Restore(bounded(t), backup, dir, want.NodeID, nodebackup.RestoreOptions{KeepSequences: true})
 		must(t, err)
 		return startNode(t, &want, dir)
 	}

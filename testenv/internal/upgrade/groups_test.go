@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
@@ -94,13 +94,13 @@ func TestUpgradedClusterGetsMoreGroups(t *testing.T) {
 func awaitGroups(t *testing.T, n *process.Node, groups, queues int) {
 	t.Helper()
 	poll.Within(t, 3*patience, "the queues are spread", func(ctx context.Context) error {
-		var a node.Availability
+		var a cluster.Availability
 		body, err := n.Get(ctx, "/availability")
 		if err != nil || json.Unmarshal(body, &a) != nil || len(a.Groups) != 1+groups {
 			return fmt.Errorf("%s: %w", body, err)
 		}
 		sum := 0
-		unfit := slices.ContainsFunc(a.Groups[1:], func(g node.GroupAvailability) bool {
+		unfit := slices.ContainsFunc(a.Groups[1:], func(g cluster.GroupAvailability) bool {
 			sum += g.Placement.Streams
 			return g.Healthy != 3 || g.Placement.Streams == 0
 		})
