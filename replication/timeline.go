@@ -126,20 +126,21 @@ func (k *clockKeeper) metadataClock() *clock.Clock {
 	return meta.Clock()
 }
 
-// wallTime returns what time it is by a clock, without its offset.
+// wallTime returns the wall time according to a cluster clock, which is its time minus its offset.
 func wallTime(c *clock.Clock) int64 {
 	now, _ := c.Now()
 	return now - c.Timeline().Ahead()
 }
 
-// start precedes all service of the term. It continues the clock, or starts it if none runs.
+// start runs before the leader serves any request. After an election, the clock is already running and continues. After
+// all nodes have rebooted, or in a new group, start has to choose the time at which the clock starts.
 func (k *clockKeeper) start(ctx context.Context) error {
 	c, applied := k.replica.clock, k.replica.store.Applied().Time
 	c.Stored(applied)
 	if _, err := k.replica.loadTimeline(); err != nil {
 		return err
 	}
-	c.SetTimeline(c.Timeline()) // the last leader may have committed a jump without making it
+	c.SetTimeline(c.Timeline()) // the last leader may have stopped between the commit of a jump and the jump
 	isNew := applied == 0 && k.group.id != Metadata
 	k.awaitSources(ctx, isNew)
 	stoppedAt, running := c.Now() // a clock that is not running returns the last stored time, or 0
@@ -161,7 +162,8 @@ func (k *clockKeeper) start(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// awaitSources waits briefly until one wrong wall clock cannot decide the time at which the clock starts.
+// awaitSources waits up to clockWait for the wall clocks of enough voters, or for the metadata group's clock. The clock can
+// never go back, so a single wall clock that is a year ahead must not decide when it starts.
 func (k *clockKeeper) awaitSources(ctx context.Context, isNew bool) {
 	c := k.replica.clock
 	for waited := time.Duration(0); waited < clockWait && ctx.Err() == nil && !c.Running(); waited += clockPoll {
@@ -189,13 +191,13 @@ func (k *clockKeeper) copyClock(ctx context.Context, metadata *clock.Clock) erro
 	return nil
 }
 
-// restartClock starts the clock after a reboot or a restore, and records the jump in case the wall clocks turn out to
-// be ahead.
+// restartClock starts the clock at the median of the wall clocks, after a reboot or a restore. It records from where the
+// clock has jumped, so that correctClock can turn the jump into a gap if those wall clocks turn out to be ahead.
 func (k *clockKeeper) restartClock(ctx context.Context, metadata *clock.Clock) error {
 	c := k.replica.clock
 	health, began := c.Health(), c.cfg.Boottime()
 	start := health.Median
-	if metadata != nil { // it may never have stopped
+	if metadata != nil { // that clock may have kept running, and then limits the effect of wall clocks that are ahead
 		if shared := wallTime(metadata) + c.Timeline().Ahead(); time.Duration(start-shared) > c.tolerance() {
 			start = shared
 		}
@@ -283,12 +285,12 @@ func (k *clockKeeper) correctClock(ctx context.Context) error {
 	return err
 }
 
-// aheadAtStartWindow is for how long after its start a clock that is found ahead is taken to have started from wall clocks
-// that were ahead. It is the pause of expiry that follows a start.
+// aheadAtStartWindow is how long after its start a clock can be blamed on wrong wall clocks. For example, the nodes boot
+// an hour ahead, and NTP corrects them a minute later. Expiry pauses for this long after a start.
 func (c *groupClock) aheadAtStartWindow() time.Duration { return c.acceptAfter() + c.tolerance() }
 
-// behindAtStartWindow is for how long after its start a jump is taken to mean that the clock started from wall clocks that
-// were behind. They have one acceptAfter to be corrected, as above, and the jump waits for a second one.
+// behindAtStartWindow is the same for wall clocks that were behind at the start. It is longer, because NTP has one
+// acceptAfter to correct them, and the clock then waits for another before it jumps.
 func (c *groupClock) behindAtStartWindow() time.Duration { return 2*c.acceptAfter() + c.tolerance() }
 
 // behindMetadataClock reports whether the clock is also behind that of the metadata group, or there is none to compare with.

@@ -135,8 +135,7 @@ func (h *handle) removeWALs(fsys FS) error {
 // openError classifies a failure of pebble.Open as corruption, unless it is an operating system error other than a
 // missing file. The pointer file only names databases that were complete, so any other failure means corrupt files.
 func openError(fsys FS, h *handle, err error) error {
-	var errno syscall.Errno
-	if errors.As(err, &errno) && !errors.Is(err, fs.ErrNotExist) {
+	if _, ok := errors.AsType[syscall.Errno](err); ok && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("open %s: %w", h.path, err)
 	}
 	return &record.FileError{
@@ -320,9 +319,8 @@ func (h *handle) loadApplied() (Applied, error) {
 		}
 		return nil
 	})
-	var version *versionError
-	switch {
-	case errors.As(err, &version):
+	switch version, isVersionError := errors.AsType[*versionError](err); {
+	case isVersionError:
 		return a, fmt.Errorf("%w: %s has format version %d, this build knows %d",
 			record.ErrFormat, h.path, version.found, FormatVersion)
 	case err != nil:

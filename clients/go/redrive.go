@@ -57,8 +57,7 @@ func (q *Queue) redriveJob(ctx context.Context, job *jobInfo, options RedriveOpt
 	deadline := time.Now().Add(q.client.requestTimeout)
 	for try := 0; ; try++ {
 		redriven, err := q.tryRedrive(ctx, job, options)
-		var notReady redriveNotReadyError
-		retry := errors.As(err, &notReady)
+		notReady, retry := errors.AsType[redriveNotReadyError](err)
 		switch {
 		case retry && time.Now().After(deadline):
 			return notReady.error

@@ -51,59 +51,68 @@ type engineHost interface {
 
 // An engine decides the outcomes of the durable calls of one run of a workflow. It does no I/O.
 //
-// Calls block in their own goroutines, while writeLoop saves their entries and asks for their events. Go does not show
-// whether the handler's other goroutines are blocked too. The engine assumes so after a short time, and wakes the job if
-// a late call proves it wrong.
+// Each run calls the handler from its start. A call whose outcome is in the journal returns that outcome at once, which is
+// a replay. A new call queues an entry for the journal, and blocks until writeLoop has saved it. When all active calls are
+// waits, such as sleeps, writeLoop suspends the job. The calls then return ErrSuspended, and a later run continues.
+//
+// Go does not show whether the handler's other goroutines are blocked too. For example, one branch may sleep for a day
+// while another is about to begin a step. The engine therefore lingers for a short time before it suspends the job. If a
+// call arrives even later, the engine wakes the job, and the next run lingers longer.
 type engine struct {
 	host    engineHost
 	ctx     context.Context //nolint:containedctx // the run's
 	options workflowOptions
-	// finishesByDefault is set if the job's steps and maps ask the server to let it finish although it is replaced.
+	// finishesByDefault is set if a debounce must not cancel the job once it has saved a step or a map, because the job
+	// would leave its work half done. Its entries then tell the server so.
 	finishesByDefault bool
 
 	mu sync.Mutex
 	// changed is broadcast after each change of the fields below, and when a context or a timer ends.
 	changed sync.Cond
 	journal *journal
-	policy  *retryPolicy
-	entered map[string]bool
+	policy  *retryPolicy    // the job's own, which steps inherit; nil until a step needs it
+	entered map[string]bool // the names of this run's calls, none of which may be used twice
 	// steps has the names of the entered steps, in order.
 	steps []string
-	// unreachedOutcome names the call with the newest outcome of earlier runs, until this run reaches it. New outcomes count
-	// as progress, which resets the job's attempts, only after that.
+	// unreachedOutcome names the call with the newest outcome of earlier runs, until this run reaches it. Progress resets
+	// the job's attempts, and only the outcomes after that call count as progress. Otherwise a handler that takes a new path
+	// in each run and then fails would never run out of attempts.
 	unreachedOutcome string
-	progressed       bool
-	// unreachedCall names the call with the newest entry of earlier runs, until this run reaches it.
+	progressed       bool // the next append reports progress
+	// unreachedCall names the call with the newest entry of earlier runs, until this run reaches it. A mistake before that
+	// call shows that a deploy has changed the code, so the job is put off instead of failed.
 	unreachedCall string
-	// unreachedWaits has the sleeps, signal waits and maps of the job's checkpoint, until this run reaches them.
-	// unsavedFailures names the steps that have replayed as failed meanwhile.
+	// unreachedWaits has the sleeps, signal waits and maps that the job saved as a plain task, until this run reaches them.
+	// A plain task saved no failures, so a step without an entry before those has failed. unsavedFailures names such steps.
 	unreachedWaits  map[string]bool
 	unsavedFailures []string
-	// unacted names the failures that the handler has seen since its last new call. If it continues, it has acted on them,
-	// and a redrive must not undo them. actedEntry is the latest entry that saves this.
+	// unacted names the failures that the handler has seen since its last new call. If it makes another, it has acted on
+	// them: it may have refunded a payment because a booking has failed. A redrive must not retry that booking, so an entry
+	// records the fact. actedEntry is the latest such entry.
 	unacted    []string
 	actedEntry *pendingEntry
-	// unseen has the calls whose messages were saved only after the handler's end.
+	// unseen has the calls that received a message after the handler's end. Their messages go back to the mailbox.
 	unseen []*savedCall
 
-	activeCalls int // the calls that have not returned, including those in waits
-	waits       []*openWait
-	pending     []*pendingEntry
-	closing     []askChange // for the next append
+	activeCalls int             // the calls that have not returned, including those in waits
+	waits       []*openWait     // the calls that wait for an event, which writeLoop polls for at nextPoll
+	pending     []*pendingEntry // the entries that are not saved yet
+	closing     []askChange     // the asks that the next append closes
 	// sendsSingly is set once an append of several entries was too large, to find the entry that is.
 	sendsSingly bool
-	linger      time.Duration
+	linger      time.Duration // how long after lastCall the job may be suspended
 	lastCall    time.Time
 	nextPoll    time.Time
-	suspending  bool
+	suspending  bool // the server has yet to answer a request to suspend the job, so new calls wait
 
 	// haltCause is the reason why no further call may start, or nil.
 	haltCause error
 	suspended bool
-	// unwinding is set once the handler's own goroutine has got ErrSuspended.
+	// unwinding is set once the handler's own goroutine has got ErrSuspended. Its further calls, such as deferred ones, are
+	// no reason to wake the job.
 	unwinding   bool
-	woken       bool
-	closed      bool
+	woken       bool // the suspension was undone
+	closed      bool // the run has ended, and writeLoop exits
 	restartArgs []byte
 }
 
@@ -335,6 +344,7 @@ func (e *engine) runCall(ctx context.Context, name, kind string, perform func(*d
 	if err := c.claimName(); err != nil {
 		return c.haltRun(err)
 	}
+	// If another step's failure cancelled this call in an earlier run, as an errgroup does, the call replays that failure.
 	if cause := e.journal.calls[e.journal.droppedBy[name]]; slices.Contains(cause.dropped, name) {
 		e.noteFailure(cause.Name)
 		return cause.stepError()
@@ -411,8 +421,7 @@ func (c *durableCall) whileActive(perform func(*durableCall) error) error {
 		err = perform(c)
 	}
 	// If another step's failure has cancelled the call, a later run must not start it before that failure is replayed.
-	var failed *StepFailedError
-	if errors.Is(err, errWithdrawnCall) && errors.As(context.Cause(c.callCtx), &failed) {
+	if failed, ok := errors.AsType[*StepFailedError](context.Cause(c.callCtx)); ok && errors.Is(err, errWithdrawnCall) {
 		dropped := &journalEntry{Kind: kindDropped, Name: c.name, Names: []string{failed.Step}}
 		return cmp.Or(c.saveEntry(dropped), err)
 	}

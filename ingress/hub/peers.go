@@ -92,9 +92,8 @@ func (h *Hub) keepRoute(ctx context.Context, name, addr string) {
 		if up, _ := h.Route(name); up {
 			report(log.Info, "route is up", nil)
 		} else if err := h.connect(ctx, name, addr); err != nil {
-			var dial *net.OpError
-			switch {
-			case errors.As(err, &dial) && dial.Op == "dial":
+			switch dial, ok := errors.AsType[*net.OpError](err); {
+			case ok && dial.Op == "dial":
 				report(log.Info, "route is down; dialing until the node returns or is removed", err)
 			case h.plan.cfg.RouteTLS != nil && h.plan.cfg.OnRouteRejected != nil && errors.Is(err, errHandshake):
 				if ctx.Err() == nil && h.rejected(addr, err) {

@@ -1,10 +1,15 @@
 package jobs
 
-// A key orders jobs across all consumers of a queue. The key's owner in one consumer is parked, outside of any lane, while
-// another consumer holds the key. The Owner passes the questions and the releases between the Schedulers.
+// This file keeps the jobs of one key in order across the consumers of a queue.
+//
+// Within one consumer, the oldest job of a key owns that key, and the later jobs wait behind it. But the tasks of a queue
+// can be split among consumers. Suppose that job 1 "charge" and job 2 "ship" have the same key, and different consumers
+// serve the two tasks. Job 2 then owns the key in its consumer, but must not start. It is parked: it leaves its lane, so
+// that no worker gets it, and counts as blocked. When job 1 ends, the Owner calls Unpark on the other consumers.
 
-// Holds reports whether this consumer keeps another consumer from running the job seq. It does if it has a lease on the
-// key, has an earlier job of the key, or may still find an earlier job in its backlog.
+// Holds reports whether the job seq of another consumer must wait for this one. It must if this consumer runs a job with the
+// key, or has an earlier job with the key. It must also wait while this consumer has not indexed all earlier jobs, because
+// any of those may have the key.
 func (s *Scheduler) Holds(key Name, seq uint64) bool {
 	switch {
 	case s.leases.byKey[key] != nil, s.backlog.pending() && s.backlog.next < seq:
@@ -16,8 +21,8 @@ func (s *Scheduler) Holds(key Name, seq uint64) bool {
 	return held && row.ownerSeq < seq
 }
 
-// Unpark puts the parked job of a key back into its lane, unless another consumer still holds the key. It reports
-// whether it did.
+// Unpark puts the parked job of a key back into its lane, and reports whether it did. The job stays parked if a third
+// consumer still holds the key.
 func (s *Scheduler) Unpark(key Name, now int64) bool {
 	if s.keys.blocked == 0 {
 		return false
@@ -41,8 +46,9 @@ func (ix *jobIndex) unpark(e entry) bool {
 	return true
 }
 
-// Park takes the job that Peek has just returned out of its lane if another consumer holds its key, and reports whether
-// it did. That happens if the other consumer is newer, or the job was indexed before feature level 6.
+// Park is the last check before a delivery. It takes the job that Peek has just returned out of its lane if another
+// consumer holds its key, and reports whether it did. Most such jobs are already parked when they are indexed. This finds
+// those whose other consumer was created later, and those that were indexed below feature level 6.
 func (s *Scheduler) Park(job *Job) bool {
 	if e := newEntry(job); !s.keys.heldElsewhere(&e) {
 		return false

@@ -7,20 +7,24 @@ import (
 )
 
 const (
-	// A probe scans ahead by probeRows rows, or by a few dozen deleted rows. A seeker stops after maxEmptyProbes probes
-	// that found no row.
+	// A probe ends after probeRows rows, or after a few dozen deleted rows. A seeker stops after maxEmptyProbes probes
+	// that found no row, so it crosses a few thousand deleted rows at most.
 	probeRows      = 16
 	maxEmptyProbes = 128
 )
 
-// A seeker makes ascending seeks among the rows of one kind, and bounds the total number of deleted rows that they cross.
-// It does so by probing: Store.Scan, whose work is bounded, finds the key up to which a seek is cheap.
+// A seeker walks through the rows of one kind in ascending order, and does a bounded amount of work.
+//
+// The store keeps a deleted row until a compaction removes it, and an ordinary seek steps over all deleted rows on its way.
+// After a million jobs have ended, one such seek could stall every queue of the group. A seeker first probes with
+// Store.Scan, which does bounded work and returns the key that it has reached. It then seeks only up to that key. The seek
+// is still needed, because the probe does not see the changes in the buffer.
 type seeker struct {
 	rows  *writeback.Buffer
-	store Store // beneath rows
+	store Store // where the buffer writes its rows
 	kind  byte
 
-	probed      []byte // the end of the last probe
+	probed      []byte // the key that the last probe has reached
 	emptyProbes int
 }
 
@@ -28,8 +32,8 @@ func (rs *rowStore) newSeeker(kind byte) *seeker {
 	return &seeker{rows: rs.buffer, store: rs.store, kind: kind}
 }
 
-// seek returns the first row at or above from. If it finds none, key is nil at the end of the rows. Otherwise the seeker
-// has reached its bound, and key is where a later search can continue.
+// seek returns the first row at or above from. If found is false, a nil key means that no row is left. Any other key means
+// that the seeker has done all the work that it may, and that a new seeker can continue at that key.
 func (k *seeker) seek(from []byte) (key, value []byte, found bool) {
 	for from[0] == k.kind {
 		if k.emptyProbes == maxEmptyProbes {

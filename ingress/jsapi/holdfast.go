@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// This file decides how durable a publish must be before it is acknowledged. The publisher can ask for a level in the
+// header Holdfast-Ack, and a stream's metadata can set a default level and a weakest level.
+
 // AckLevel is the durability that a publish must reach before it is acknowledged. A higher value is stronger, so levels can
 // be compared with < and max.
 type AckLevel uint8
@@ -64,7 +67,7 @@ func lookupAckLevel[T string | []byte](s T) AckLevel {
 		return LevelUnset
 	}
 	for i := range len(s) {
-		lower[i] = s[i] | 0x20 // only a letter becomes a letter
+		lower[i] = s[i] | 0x20 // lowers the case of a letter, and turns no other byte into a letter
 	}
 	switch string(lower[:len(s)]) {
 	case "quorum":
@@ -93,7 +96,7 @@ type AckLevels struct {
 	Default AckLevel
 	// Floor is the weakest level accepted.
 	Floor AckLevel
-	// QuorumOnly rejects every weaker level, regardless of Floor.
+	// QuorumOnly rejects every weaker level, regardless of Floor. It is set for job queues, roll-ups and counters.
 	QuorumOnly bool
 }
 
@@ -111,15 +114,17 @@ func isAckKey(key string) bool {
 	return strings.EqualFold(key, MetaAck) || strings.EqualFold(key, MetaMinAck)
 }
 
-// isInherited reports whether the stored metadata has an entry that version 0.1.0 accepted unchecked, because it knew the
-// prefix only in lower case. Such an entry never makes a configuration invalid.
+// isInherited reports whether an entry is already stored with a key that is not in lower case, such as "Holdfast.Team".
+// Version 0.1.0 did not recognize such keys as its own, and stored them unchecked. An inherited entry never makes a
+// configuration invalid, because its stream could otherwise no longer be loaded or updated.
 func isInherited(stored map[string]string, key, value string) bool {
 	old, ok := stored[key]
 	return ok && old == value && !strings.HasPrefix(key, MetaHoldfast)
 }
 
-// readLevelsWithInherited reads the levels of cfg. stored is the stream's current metadata. It first lets the inherited
-// entries that are valid ack levels take effect. If they contradict the others, it reads again without any; see isInherited.
+// readLevelsWithInherited reads the levels of cfg. stored is the stream's current metadata. An inherited entry that is a
+// valid ack level, such as "Holdfast.Ack": "leader", takes effect. If that makes the levels contradict each other, all
+// inherited entries are ignored.
 func readLevelsWithInherited(cfg *StreamConfig, stored map[string]string) (AckLevels, *Error) {
 	levels, err := readAckLevels(cfg, func(key, value string) bool {
 		return isInherited(stored, key, value) && (!isAckKey(key) || lookupAckLevel(value) == LevelUnset)

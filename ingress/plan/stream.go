@@ -9,24 +9,27 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Stream is the plan of one stream's messages, counters and derived rows.
+// Stream is the plan of one stream's messages, counters and derived rows: their applied state, and the changes that the
+// open envelope and those in flight will make. For example, after Store returns sequence 7, State().LastSeq is 7 at once,
+// so that the next publish gets 8. Applied().LastSeq becomes 7 only when that envelope is applied.
 type Stream struct {
 	// ID is the stream's id.
 	ID record.StreamID
+	// Skipped is a copy of StreamDescription.Skipped. The next message is stored after these sequences.
+	Skipped SkippedSeqs
 
-	planner    *Planner
-	applied    record.StreamState // the applied counters
-	state      record.StreamState // the planned counters
-	tail       Tail
-	readAheads []*readAhead // oldest first
+	planner *Planner
+	applied record.StreamState // the applied counters
+	state   record.StreamState // the planned counters
+	gone    bool               // its deletion is planned, or it is detached
+	fanout  int                // the number of consumers; with more of them, an envelope takes fewer messages
 
-	subjects Overlay[string, record.SubjectStat]
-	dedup    Overlay[string, dedupEntry] // by message ID, below feature level 5
-	deleted  Overlay[uint64, string]     // sequence → subject
-	filters  keyFilters
-
-	lastChangedIn uint64 // number of the last envelope that changes the stream
-	lastAwaited   uint64 // number of the last envelope that an operation of its lane waits for
+	// The changes that are not applied yet. A lookup checks these before it reads the store.
+	subjects        Overlay[string, record.SubjectStat]
+	deleted         Overlay[uint64, string] // the subjects of the removed messages, by sequence
+	pendingRemovals pendingRemovals         // the same removals by subject
+	lastChangedIn   uint64                  // number of the last envelope that changes the stream
+	lastAwaited     uint64                  // number of the last envelope that an operation of its lane waits for
 
 	// The changes of the open envelope that sealChanges has yet to write.
 	deleteFrom      uint64 // the rows from here to below state.FirstSeq are deleted as one range
@@ -35,44 +38,43 @@ type Stream struct {
 	indexPuts       []command.IndexEntry
 	indexDeletes    []command.IndexEntry
 
-	gone   bool // its deletion is planned, or it is detached
-	fanout int  // see SetFanout
-	frozen bool // a copy that a Read uses on another goroutine
+	// A purge removes a prefix of the stream in constant time, and leaves its index rows for a later sweep.
+	purgedBelow uint64 // the messages below it were not reported one by one, so a consumer among them must count again
+	purgedIn    uint64 // number of the envelope with the last unapplied purge, or 0
+	needsSweep  bool   // a purge is applied, and TakeDead has not reported it yet
 
-	mayHaveIDs   bool   // see HasIDs
-	idsTrimmedTo int64  // no message ID older than this time is left
-	purgedIn     uint64 // number of the envelope with the last unapplied purgePrefix, or 0
-	needsSweep   bool   // such a purge is applied, and TakeDead has not reported it yet
+	// Message IDs, by which a repeated publish is recognized.
+	generations  *generations                // how they are stored; nil until first use
+	dedup        Overlay[string, dedupEntry] // the changes of the rows that were stored below feature level 5
+	mayHaveIDs   bool                        // false if there is certainly no ID that has to expire
+	idsTrimmedTo int64                       // no message ID older than this time is left
 
-	generations *generations // see idGenerations
-
-	purgedBelow uint64 // see CutBelow
-
-	// Skipped is a copy of StreamDescription.Skipped. The next message is stored after these sequences.
-	Skipped SkippedSeqs
-
-	timerOf func(*record.Message) record.Timer // see SetTimerRule
+	// Timers, such as a message's TTL, are stored and removed together with their messages.
+	timerOf func(*record.Message) record.Timer // nil if the stream has no timers
 	timers  timers
 
-	// Of a job queue: see SetIndexer.
-	indexer  Indexer
+	// Only a job queue, its history and its dead letters have these.
+	indexer  Indexer // changes the job rows in the envelope that changes their messages
 	jobIndex *jobIndex
+	watcher  rowWatcher // sees each change of a job row, to count it in the quotas
 	links    links
-	watcher  rowWatcher
+	packs    *packs // nil unless one row may hold many messages, as in a history
 
-	packs *packs // see UsePacks
+	// Reads that are too long for the planner's goroutine run on another one, with a frozen copy of the Stream.
+	reads  []*Read // the first one is running
+	frozen bool    // this is such a copy, which must not change the planner's caches
 
-	reads           []*Read // the first one is running
-	pendingRemovals pendingRemovals
-	rareMemos       []rareMemo
-	listMemo        listMemo
-	countMemo       countMemo
-	lastGap         gap
-
-	occupancy *occupancy // see loadOccupancy
-
+	// Caches, which only save reads of the store.
+	tail             Tail
 	tailElement      *list.Element // in Planner.tails
 	trackedTailBytes int           // bytes of the tail as Planner.tailBytes counts them
+	readAheads       []*readAhead  // oldest first
+	filters          keyFilters
+	rareMemos        []rareMemo
+	listMemo         listMemo
+	countMemo        countMemo
+	lastGap          gap
+	occupancy        *occupancy // nil unless the stream has so many holes that searches should skip them
 }
 
 type removal struct {
@@ -139,7 +141,8 @@ func (p *Planner) Forget(id record.StreamID) {
 	}
 }
 
-// Detach is Forget for a settled stream whose rows may change without this Planner before it is opened again.
+// Detach is Forget for a stream that has no change in flight, and whose rows may change without this Planner before it is
+// opened again, as in a move. It therefore also empties the caches that all streams share.
 func (p *Planner) Detach(id record.StreamID) {
 	if s := p.streams[id]; s != nil {
 		s.gone = true
@@ -156,7 +159,8 @@ func (s *Stream) State() record.StreamState { return s.state }
 // Applied returns the applied counters.
 func (s *Stream) Applied() record.StreamState { return s.applied }
 
-// Rests returns the number of the last envelope that changes s. A reply about the planned state of s depends on it.
+// Rests returns the number of the last envelope that changes s. A reply about the planned state of s must wait until that
+// envelope is applied, because the envelope may still fail.
 func (s *Stream) Rests() uint64 { return s.lastChangedIn }
 
 // NewConsumer plans the use of the next consumer id.
@@ -344,7 +348,7 @@ func (s *Stream) Remove(seq uint64) bool {
 	return m != nil
 }
 
-// RemoveJob is Remove for the stream's Indexer, which it does not notify. It returns the message, or nil.
+// RemoveJob is Remove for use by the stream's Indexer, which it therefore does not notify. It returns the message, or nil.
 func (s *Stream) RemoveJob(seq uint64) *record.Message {
 	m, size := s.removePacked(seq)
 	packed := m != nil
@@ -368,7 +372,8 @@ func (s *Stream) RemoveJob(seq uint64) *record.Message {
 	s.state.Messages--
 	s.state.Bytes -= min(s.state.Bytes, size)
 	var st record.SubjectStat
-	if s.state.Subjects != s.state.Messages+1 { // otherwise each subject had one message, and no row needs to be read
+	// If the stream had as many subjects as messages, this was its subject's only message, so the row need not be read.
+	if s.state.Subjects != s.state.Messages+1 {
 		st = s.SubjectStat(m.Subject)
 	}
 	switch {
@@ -426,8 +431,8 @@ func (s *Stream) advanceFirstSeq(from uint64) {
 	s.state.FirstSeq, s.state.FirstTime = m.Seq, m.Time
 }
 
-// PurgeAll plans the removal of every message in constant time, and returns their number. Their index rows stay, dead,
-// until they are swept (TakeDead, Sweep).
+// PurgeAll plans the removal of every message in constant time, and returns their number. Their index rows stay until
+// Sweep removes them, and readers ignore them meanwhile because they are below the first sequence.
 func (s *Stream) PurgeAll() uint64 {
 	n := s.state.Messages
 	s.planner.markChanged(s)
@@ -447,7 +452,8 @@ func (s *Stream) PurgeAll() uint64 {
 // JustPurged returns a message that was stored before the PurgeAll which is calling Indexer.Purged.
 func (s *Stream) JustPurged(seq uint64) *record.Message { return s.loadMessage(seq) }
 
-// Due plans a row of the due index, which says that ticket is due at the time bucket, in nanoseconds.
+// Due plans a row of the due index, the store's index by time. The row says that ticket, such as the sequence of a message
+// that expires, is due at the time bucket, in nanoseconds.
 func (s *Stream) Due(kind uint8, bucket int64, ticket uint64) {
 	s.planner.markChanged(s)
 	s.indexPuts = append(s.indexPuts, command.IndexEntry{

@@ -77,8 +77,7 @@ func (g *GroupTransport) InstallSnapshot(
 		*resp = d.snapReply(addr)
 		err = d.end()
 	}
-	var remote *RemoteError
-	if s.source != nil && (err == nil || errors.As(err, &remote)) {
+	if _, isRemote := errors.AsType[*RemoteError](err); s.source != nil && (err == nil || isRemote) {
 		s.source.Settled(addr, err == nil && resp.Success)
 	}
 	if err != nil {

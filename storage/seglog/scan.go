@@ -126,8 +126,7 @@ func (s *scanner) readBatch() (batchHeader, uint32, error) {
 
 // classifyInvalid decides whether the invalid bytes at pos are corruption, a torn write, or the unused rest of the file.
 func (s *scanner) classifyInvalid(h batchHeader, cause error) (scanResult, error) {
-	var damage *DamageError
-	if errors.As(cause, &damage) || !isFormatError(cause) {
+	if _, ok := errors.AsType[*DamageError](cause); ok || !isFormatError(cause) {
 		return scanResult{}, cause
 	}
 	if s.pos < s.listed.end || !s.isLast {

@@ -69,8 +69,7 @@ func (c *TransferCmd) Run(env *shell.Env) error {
 	path := "/transfer?" + q.Encode()
 	var done admin.Transferred
 	err := c.Client.callAdmin(env.Context, http.MethodPost, c.Client.Admin, path, &done)
-	var other *misdirectedError
-	if errors.As(err, &other) && other.Admin != "" {
+	if other, ok := errors.AsType[*misdirectedError](err); ok && other.Admin != "" {
 		err = c.Client.callAdmin(env.Context, http.MethodPost, other.Admin, path, &done)
 	}
 	if err != nil {

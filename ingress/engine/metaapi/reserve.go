@@ -63,8 +63,8 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 			ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 		}
 	default:
-		var je *jsapi.Error
-		if !errors.As(err, &je) {
+		je, ok := errors.AsType[*jsapi.Error](err)
+		if !ok {
 			s.cfg.Logger.Error("cannot reserve the name and subjects of a new stream",
 				zap.String("stream", cfg.Name), zap.Error(err))
 			je = jsapi.NewError(jsapi.CodeClusterNotAvail)
