@@ -26,7 +26,7 @@ fmt: ## format the Go files
 	@.ci/fmt "$$($(TOOL) -n golangci-lint)"
 
 check: ## the linters and type checkers that your edits can affect
-	@ONLY_AFFECTED=1 $(RUN_CI) check $(call selected,check)
+	@ONLY_AFFECTED=1 $(RUN_CHECKS) check $(call selected,check)
 
 ci: ## everything that a change must pass
 	@ONLY_AFFECTED= $(RUN_CI) ci $(call selected,ci)
@@ -34,7 +34,7 @@ ci: ## everything that a change must pass
 ## Release
 
 release-check: ## everything that a release must pass (Linux, as root)
-	@$(KEEP_RESULTS) $(RUN_GATED) release-check $(call selected,ci|ci-all|release)
+	@$(KEEP_RESULTS) GATE='$(call stages_in,check|gate)' $(RUN_SHUFFLED) release-check $(call selected,ci|ci-all|release)
 
 dist: ## build archives and packages into bin/dist (PLATFORMS=host)
 	@.ci/dist $(PLATFORMS)

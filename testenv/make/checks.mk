@@ -1,16 +1,19 @@
 ## Static checks and generated files
 
-# The other Go modules that are vetted and linted.
-MODULES := clients/go clients/go/otel docs/examples/go testenv/clients testenv/lazyfs testenv/bench/peerbench
+# The other Go modules that are linted.
+MODULES := clients/go clients/go/otel docs/examples/go testenv/clients testenv/bench/peerbench
 OTHER_MODULES = $(if $(filter ./...,$(PKG)),$(MODULES))
 
-vet: ## go vet
-	$(call in_modules,. $(OTHER_MODULES),go vet $(PKG))
+compile: ## compile the server, the Go library and their tests, for the stages that follow
+	$(call in_modules,. clients/go,go list -test -export ./... >/dev/null)
+
+vet: ## go vet for the modules that the linter does not check; the linter includes go vet's checks
+	$(call in_modules,testenv/lazyfs .ci/tools,go vet ./...)
 
 lint: ## golangci-lint, as .golangci.yml says
 	$(TOOL) golangci-lint config verify
-	lint=$$($(TOOL) -n golangci-lint) && \
-	  $(call in_modules,. $(filter-out testenv/lazyfs,$(OTHER_MODULES)),"$$lint" run --allow-parallel-runners $(PKG))
+	lint=$$($(TOOL) -n golangci-lint) && export GOGC=$${GOGC:-300} && \
+	  $(call in_modules,. $(OTHER_MODULES),"$$lint" run --allow-parallel-runners $(PKG))
 
 arch: ## imports, package comments, README links
 	go test -vet=off -count=1 -run '^TestArch' ./testenv

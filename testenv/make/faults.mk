@@ -19,7 +19,7 @@ chaos-clocks: ## wrong wall clocks at a boot and at a join, and the repair of a 
 	SOAK=1 go test -count=1 -v -timeout 40m ./testenv/internal/clocks
 
 kills: ## kills only: KILLS of the leader, ALL of everybody
-	KILLS=$(KILLS) ALL=$(ALL) go test -count=1 -v -timeout 80m -run '^TestNothingAckedIsLostByKills$$' ./testenv/chaos
+	KILLS=$(KILLS) ALL=$(ALL) go test -vet=off -count=1 -v -timeout 80m -run '^TestNothingAckedIsLostByKills$$' ./testenv/chaos
 
 chaos-power: ## the same to a build in which SIGKILL is a power cut: what was not synced is lost (KILLS= ALL=)
 	KILLS=$(KILLS) ALL=$(ALL) go test -count=1 -v -timeout 80m -run '^TestNothingAckedIsLostByPowerCuts$$' ./testenv/chaos

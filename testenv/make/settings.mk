@@ -16,8 +16,9 @@ race race-library: export CGO_ENABLED := 1
 # With -trimpath, clones in other directories share that build too.
 BUILD_FLAGS := -gcflags=all=-dwarf=false -trimpath
 export GOFLAGS := $(strip $(BUILD_FLAGS) $(filter-out $(BUILD_FLAGS),$(shell go env GOFLAGS)))
-# Fewer garbage collections save compilers, linters and tests about a seventh of their time.
-vet lint apidiff test test-slow test-harnesses race sim install bin/holdfast: export GOGC ?= 300
+# Fewer garbage collections save type checkers and tests about a seventh of their time. The compiler is faster without
+# this setting, because it then starts with a large heap.
+apidiff test test-slow test-harnesses sim: export GOGC ?= 300
 
 # The tests start Python a thousand times. Without cached bytecode, each start compiles the library again.
 unexport PYTHONDONTWRITEBYTECODE

@@ -20,7 +20,7 @@ times: ## the duration of each stage, and the tests that have failed, over all r
 
 # The hosted workflow runs `make check`, and then each of these stages as a job of its own.
 list-test-stages:
-	@echo $(filter-out $(call stages_in,check),$(call stages_in,ci|ci-all))
+	@echo $(filter-out $(call stages_in,check|gate),$(call stages_in,ci|ci-all))
 
 # A stage that has arguments in the table becomes a target, which runs make once for each of its rows.
 TABLE_TARGETS := $(call stages_where,NF > 2)
@@ -30,8 +30,9 @@ $(TABLE_TARGETS):
 	+$(eval commands = $(call commands_of,$@))$(commands)
 
 RUN_STAGES = MAKE='$(MAKE)' SETTINGS='$(subst ',,$(given_settings))' .ci/stages
-RUN_GATED = SHUFFLE=$(or $(SHUFFLE),1) GATE='$(call stages_in,check)' $(RUN_STAGES)
-RUN_CI = BACKGROUND='$(call stages_in,background)' ALONE='$(call stages_in,alone)' $(RUN_GATED)
+RUN_SHUFFLED = SHUFFLE=$(or $(SHUFFLE),1) $(RUN_STAGES)
+RUN_CHECKS = BACKGROUND='$(call stages_in,background)' $(RUN_SHUFFLED)
+RUN_CI = GATE='$(call stages_in,gate)' ALONE='$(call stages_in,alone)' $(RUN_CHECKS)
 # A result counts only for the settings that it was obtained with.
 STAGE_SETTINGS := ARGS BACKLOG_MIB CORE CUTS FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS PROGRAMS RELEASE RUN SEED SHUFFLE SKIP
 STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS STEPS QUEUE_SEEDS
