@@ -40,11 +40,11 @@
 //
 //   - No prefix: the public API for clients, tasks, enqueues, refs, output and queues.
 //   - testclient: a server in memory.
-//   - worker: pulls jobs, renews their leases, runs handlers and sends their outcomes.
+//   - worker: declares queues, runs handlers and chooses their outcomes.
 //   - workflow: durable calls, with the engine that replays a journal.
 //   - codec and errors: JSON, headers and error types.
 //
-// An enqueue goes from enqueue.go through api.go to the package transport. A delivered job goes from
-// worker_pull.go through worker_job.go to worker_replies.go. A worker's message about a job is called a reply, and the
-// server's response to it an answer.
+// An enqueue goes from enqueue.go through api.go to the package transport. A delivered job goes from the package loop,
+// which pulls it and keeps its lease, through worker.go to worker_job.go. A worker's message about a job is called a reply,
+// and the server's response to it an answer.
 package holdfast

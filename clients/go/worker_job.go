@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -373,12 +374,16 @@ func cutText(text string, limit int) string {
 }
 
 // errorType returns the type name and the value of the first error in the chain that is more than a plain message or
-// wrapper, which means that it is not from the packages errors, fmt or holdfast.
+// wrapper, which means that it is not from the packages errors and fmt, or from this module.
 func errorType(err error) (name string, value any) {
+	module := reflect.TypeFor[Job]().PkgPath() + "/"
 	for ; err != nil; err = errors.Unwrap(err) {
-		name := strings.TrimPrefix(fmt.Sprintf("%T", err), "*")
-		if pkg, _, _ := strings.Cut(name, "."); pkg != "errors" && pkg != "fmt" && pkg != "holdfast" {
-			return name, err
+		t := reflect.TypeOf(err)
+		if t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		if pkg := t.PkgPath(); pkg != "errors" && pkg != "fmt" && !strings.HasPrefix(pkg+"/", module) {
+			return t.String(), err
 		}
 	}
 	return "error", nil

@@ -99,6 +99,11 @@ func TestOutcomes(t *testing.T) {
 	})
 }
 
+func TestStoredErrorsDoNotNameTheTypesOfThisModule(t *testing.T) {
+	err := NewTestClient().errUnconfirmed(t.Context(), "it may be stored", nats.ErrTimeout)
+	equal(t, errorText(err, nil), "error: "+err.Error())
+}
+
 func TestPullsCoverOnlyFreeSlots(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		finish := make(chan struct{})

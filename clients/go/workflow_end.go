@@ -57,7 +57,8 @@ func (j *Job) sendPutOff(delay time.Duration, cause error) {
 	text := j.secrets().mask(cause.Error())
 	words := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) })
 	reason := strings.TrimSpace(cutText(strings.Join(words, " "), maxPutOffReason))
-	j.sendReply(j.lease.SnoozeBody(delay), headers{{loop.HeaderUnstarted, "true"}, {hdrUnreadable, reason}}, loop.CheckOutcome)
+	marks := headers{{loop.HeaderUnstarted, "true"}, {hdrUnreadable, reason}}
+	j.sendReply(j.lease.SnoozeBody(delay), marks, loop.CheckOutcome)
 }
 
 // unsavedFailure is the message with which a step replays whose failure a plain task has caught.

@@ -184,8 +184,8 @@ func (e *engine) applyAnswer(count int, asked []*openWait, answer string, err er
 	switch {
 	case answer == answerBatchChanged:
 		e.reopenMaps()
-	case e.suspended, answer == loop.AnswerCancelled, answer == loop.AnswerLeaseLost: // a failure task may still get the entries
-		e.confirmEntries(count, 0, cmp.Or(err, ErrSuspended))
+	case e.suspended, answer == loop.AnswerCancelled, answer == loop.AnswerLeaseLost:
+		e.confirmEntries(count, 0, cmp.Or(err, ErrSuspended)) // a failure task may still get the entries
 	case verb == answerSaved:
 		at, _ := strconv.ParseInt(text, 10, 64)
 		e.confirmEntries(count, at, nil)

@@ -2,7 +2,7 @@
 //
 // [Run] is the loop of a service, and [RunOne] runs a single job for a test. Both are ordinary NATS clients. They need
 // permission for the consumer's info, pull and ack subjects only. A job's info shows the connection's name as its
-// worker, or else the host and the process ID.
+// worker, or else the host and the process ID. The pulls, leases and replies are those of the Go library's package loop.
 //
 // # Outcomes
 //
@@ -29,9 +29,12 @@
 //
 // # Leases and cancellation
 //
-// A worker pulls only as many jobs as it has free slots. It renews the lease of each running job every 5 s, or every third
-// of the consumer's ack_wait if that is less. The handler's context ends when it should stop, and [context.Cause] says why:
-// [ErrCancelled], [ErrLeaseLost], [ErrShutdown], or [context.DeadlineExceeded] for the job's Holdfast-Timeout.
+// A worker pulls as many jobs as it has free slots. If its handlers are much shorter than a commit, it also leases some of a
+// backlog ahead, and returns those that have not started within 250 ms.
+//
+// It renews the lease of each running job every 5 s, or every third of the consumer's ack_wait if that is less. The
+// handler's context ends when it should stop, and [context.Cause] says why: [ErrCancelled], [ErrLeaseLost], [ErrShutdown],
+// or [context.DeadlineExceeded] for the job's Holdfast-Timeout. Test for them with [errors.Is].
 //
 // A worker that cannot renew a lease stops the job with [ErrLeaseLost] a third of ack_wait, and at most 10 s, before the
 // lease can end. While a server answers pings, it allows at least 15 s for an election. If the cluster was down, the job
@@ -40,12 +43,13 @@
 // # Abandoned handlers
 //
 // A handler that is still running 15 s after a timeout, a cancellation or a lost lease is abandoned: the worker fails the
-// attempt, tells [Config.OnError] and frees the slot. Go cannot stop the handler, so it may run beside the job's retry.
+// attempt, tells [Config.OnError] and frees the slot. Go cannot stop the handler, so it may run beside the job's retry. A
+// cancelled job, or one with a key that has timed out, keeps its lease until the handler returns, for up to another minute.
 // While as many abandoned handlers are running as the worker has slots, and at least ten, the worker takes no jobs, and
 // [Config.OnReady] gets [ErrAbandoned].
 //
 // # Slow links
 //
-// About 256 KiB of results, errors and checkpoints are on their way at a time, and renewals do not wait for the rest.
+// Results, errors and checkpoints are sent only as fast as the link carries them, and renewals do not wait for them.
 // A reply is repeated only after it has reached the server, or the connection was lost.
 package worker

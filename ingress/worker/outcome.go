@@ -168,7 +168,8 @@ func (r *run) warnIfTruncated(size, kept, limit int) {
 		remedy = `; "holdfast queue edit --large-results" raises the limit`
 	}
 	if kept < size {
-		r.warn(truncationError{fmt.Errorf("its result of %d bytes was %w to %d%s", size, ErrResultTruncated, kept, remedy), size})
+		cause := fmt.Errorf("its result of %d bytes was %w to %d%s", size, ErrResultTruncated, kept, remedy)
+		r.warn(truncationError{cause, size})
 	}
 }
 

@@ -34,7 +34,8 @@ func (r *run) wait(e waitError) error {
 	if err := checkProgress(e.step); err != nil {
 		return errors.Join(err, r.fail(err))
 	}
-	reply := r.lease.Await(jsapi.ReplyWait+" "+e.batches, r.checkpointHeader()+wire.HeaderLine(jsapi.HdrJobProgress, e.step)).Answer
+	headers := r.checkpointHeader() + wire.HeaderLine(jsapi.HdrJobProgress, e.step)
+	reply := r.lease.Await(jsapi.ReplyWait+" "+e.batches, headers).Answer
 	if err := rejection(reply); err == nil || errors.Is(err, errUnconfirmed) {
 		return err
 	}
