@@ -202,6 +202,7 @@ func TestTestClientAgreesWithTheServer(t *testing.T) {
 		drain("double", object{"number": "seven"}).fails("", "number")
 		drained = drain("remote", object{"value": nil})
 		offline.attempt(1).send("fail", object{"text": "the first error"}).ok()
-		drained.fails("", "the first error")
+		offline.attempt(2).send("permanent", object{"text": "the last error"}).ok()
+		drained.fails("", "the last error")
 	})
 }
