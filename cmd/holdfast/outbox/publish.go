@@ -38,16 +38,19 @@ func publishBySubject(ctx context.Context, publisher *transport.Publisher, queue
 // publishInOrder sends the jobs of a queue, and sets the error of each. Only consecutive jobs of a subject share a message.
 func publishInOrder(ctx context.Context, publisher *transport.Publisher, queue string, jobs []*job) {
 	for len(jobs) > 0 {
-		call := transport.Call{Queue: queue, Subject: jobs[0].msg.Subject, Timeout: ackTimeout, Ordered: true}
+		call := transport.Call{Queue: queue, Subject: jobs[0].msg.Subject, Timeout: ackTimeout}
 		var shared []transport.Job
+		bytes := 0
 		for _, j := range jobs {
 			headers, canShare := headerLines(j.msg.Header)
 			if !canShare || j.msg.Subject != call.Subject || len(j.msg.Data) > publisher.MaxPayload(len(headers)) {
 				break
 			}
 			shared = append(shared, transport.Job{Headers: headers, Payload: j.msg.Data})
+			bytes += len(j.msg.Data)
 		}
-		if len(shared) > 0 {
+		call.Ordered = bytes <= publisher.Conn.MessageLimit() // several large messages are faster in parallel
+		if len(shared) > 1 {
 			publisher.Publish(ctx, call, shared)
 		} else {
 			shared = []transport.Job{{Err: publishAlone(ctx, publisher.Conn, jobs[0].msg)}}
