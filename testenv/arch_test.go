@@ -40,12 +40,12 @@ var importOrder = []string{
 	"replication",
 	"storage",
 	"discovery",
-	"clients/go", "clients/go/wire",
+	"clients/go", "clients/go/duration", "clients/go/wire",
 }
 
 // importsOnly narrows the rule for some folders.
 var importsOnly = map[string][]string{
-	"ingress/jobs":      {"ingress/jsapi", "storage"},
+	"ingress/jobs":      {"ingress/jsapi", "storage", "clients/go/duration"},
 	"ingress/worker":    {"ingress/jsapi", "clients/go", "clients/go/wire"},
 	"ingress/jobclient": {"ingress/jsapi"},
 	"ingress/hub":       nil,

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/duration"
 )
 
 func TestDurationSpellings(t *testing.T) {
@@ -24,7 +26,7 @@ func TestDurationSpellings(t *testing.T) {
 	}](must(os.ReadFile("../../testenv/cases/durations.json"))))
 	equal(t, len(cases) > 0, true)
 	for _, c := range cases {
-		if got := parseDuration(c.Text); got != time.Duration(c.MS)*time.Millisecond || (got > 0 && isAmbiguous(c.Text) != c.Ambiguous) {
+		if got := parseDuration(c.Text); got != time.Duration(c.MS)*time.Millisecond || (got > 0 && (duration.Check(c.Text) != nil) != c.Ambiguous) {
 			t.Errorf("%q: got %v, want %d ms", c.Text, got, c.MS)
 		}
 	}

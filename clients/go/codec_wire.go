@@ -1,14 +1,13 @@
 package holdfast
 
 import (
-	"cmp"
-	"math"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/holdfast-mq/holdfast/clients/go/duration"
 )
 
 const (
@@ -154,29 +153,11 @@ func isWord(text, forbidden string) bool {
 // formatDelay limits a delay of a worker's reply to the range that the server accepts.
 func formatDelay(d time.Duration) string { return min(max(d, 0), maxDelay).String() }
 
-var (
-	longUnit     = regexp.MustCompile(` |(s)ec(?:ond)?s?|(m)in(?:ute)?s?|(h)ours?|(d)ays?`)
-	splitNumber  = regexp.MustCompile(`[\d.] +[\d.]`)
-	durationForm = regexp.MustCompile(`^\+?(?:([\d.]+)d)?([^+-]*)$`)
-)
-
 // parseDuration reads the server's spellings, such as "90s", "1d12h", "2 hours" and "30". It returns 0 for invalid text.
 func parseDuration(text string) time.Duration {
-	if d, err := time.ParseDuration(cmp.Or(text, "0")); err == nil || splitNumber.MatchString(text) {
-		return d
+	if text == "" {
+		return 0 // without allocating an error
 	}
-	text = longUnit.ReplaceAllString(strings.ToLower(text), "$1$2$3$4")
-	if strings.Trim(text, "+.0123456789") == "" {
-		text += "s"
-	}
-	match := durationForm.FindStringSubmatch(text)
-	if match == nil {
-		return 0
-	}
-	hours, badDays := time.ParseDuration(cmp.Or(match[1], "0") + "h")
-	rest, badRest := time.ParseDuration(cmp.Or(match[2], "0"))
-	if badDays != nil || badRest != nil || hours > (math.MaxInt64-rest)/24 {
-		return 0
-	}
-	return 24*hours + rest
+	d, _ := duration.Parse(text)
+	return d
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/duration"
 )
 
 // memoryQueue answers the requests of a [Queue] in a test client.
@@ -75,7 +77,8 @@ func (q memoryQueue) configure(request *apiRequest) error {
 			number, unit, _ := strings.Cut(rate, "/")
 			count, _ := strconv.Atoi(number)
 			period := cmp.Or(parseDuration(unit), parseDuration("1"+unit))
-			if count < 1 || count > 1e6 || unit == "" || isAmbiguous(unit) || period < time.Second || period > 24*time.Hour {
+			if count < 1 || count > 1e6 || unit == "" || duration.CheckRate("1/"+unit) != nil ||
+				period < time.Second || period > 24*time.Hour {
 				return rejectedf("invalid rate %.64q: use count/period, such as 100/1s, with a period from 1s to 24h", rate)
 			}
 		}
@@ -126,7 +129,7 @@ func (q memoryQueue) listSchedules(tenant string) (found listPage) {
 	for _, s := range q.schedules.stored {
 		listed := listedJob{Name: s.Name, Target: q.name + "." + s.job.Task, Pattern: s.Pattern, TimeZone: s.TimeZone}
 		listed.Tenant = s.tenant
-		for at := s.next; !at.IsZero() && len(listed.Next) < 3; at = s.firings(at) {
+		for at := s.next; !at.IsZero() && len(listed.Next) < 3; at = nextFiring(s.pattern, at) {
 			listed.Next = append(listed.Next, at)
 		}
 		if s.job.Queue == q.name && cmp.Or(tenant, s.tenant) == s.tenant {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/duration"
 	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
@@ -26,13 +27,8 @@ const (
 
 func isBadName(name string) bool { return name == "" || len(name) > maxName }
 
-// isAmbiguous reports whether a duration, or the period of a rate, could mean minutes or months.
-func isAmbiguous(text string) bool {
-	return strings.TrimLeft(strings.TrimSpace(text), " +.0123456789") == "M"
-}
-
 func isDurationFrom(text string, least time.Duration) bool {
-	return !isAmbiguous(text) && parseDuration(text) >= least && parseDuration(text) <= maxDelay
+	return duration.Check(text) == nil && parseDuration(text) >= least && parseDuration(text) <= maxDelay
 }
 
 // checkHeader reports whether the server accepts a header, and describes the values that it accepts.

@@ -1,9 +1,12 @@
 package holdfast
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/cron"
 )
 
 type memorySchedule struct {
@@ -11,7 +14,7 @@ type memorySchedule struct {
 
 	job     Request
 	tenant  string
-	firings firingFunc
+	pattern cron.Pattern
 	next    time.Time
 }
 
@@ -32,19 +35,46 @@ func (s *memorySchedules) apply(queue string, tenantToken int, request *apiReque
 	if err != nil {
 		return err
 	}
-	firings, err := parsePattern(strings.TrimSpace(request.Pattern), request.TimeZone)
+	pattern, err := parsePattern(strings.TrimSpace(request.Pattern), request.TimeZone)
 	if err != nil {
 		return err
 	}
-	schedule, next := Schedule{request.Name, request.Pattern, request.TimeZone, request.Overlap}, firings(now)
+	schedule, next := Schedule{request.Name, request.Pattern, request.TimeZone, request.Overlap}, nextFiring(pattern, now)
 	if i := slices.IndexFunc(s.stored, same); i >= 0 && s.stored[i].Schedule == schedule {
 		next = s.stored[i].next
 	}
 	if next.IsZero() {
 		return rejectedf("%.64q never fires: use a date that exists and is in the future", request.Pattern)
 	}
-	s.stored = append(slices.DeleteFunc(s.stored, same), &memorySchedule{schedule, job, tenant, firings, next})
+	s.stored = append(slices.DeleteFunc(s.stored, same), &memorySchedule{schedule, job, tenant, pattern, next})
 	return nil
+}
+
+func parsePattern(text, zoneName string) (pattern cron.Pattern, err error) {
+	var zone *time.Location
+	if zoneName != "" {
+		zone, err = time.LoadLocation(zoneName)
+	}
+	if err != nil || zoneName == "Local" {
+		return pattern, rejectedf("unknown time zone %.64q: use an IANA name such as Europe/Berlin, or import time/tzdata",
+			zoneName)
+	}
+	pattern, err = cron.Jobs.Parse(text, zone)
+	if err := cmp.Or(err, cron.Check(text)); err != nil {
+		return pattern, rejectedf("%v", err)
+	}
+	return pattern, nil
+}
+
+// nextFiring returns the first firing after a time, or the zero time if there is none.
+func nextFiring(pattern cron.Pattern, after time.Time) time.Time {
+	switch next := time.Unix(0, pattern.First(after.UnixNano())); {
+	case pattern.Interval() > 0:
+		return after.Add(pattern.Interval())
+	case next.After(after):
+		return next.UTC()
+	}
+	return time.Time{}
 }
 
 func (s *memorySchedule) isNamed(queue, name string) bool {
@@ -107,7 +137,7 @@ func (s *memorySchedules) firstUntil(end time.Time) (first *memorySchedule) {
 // fire moves a schedule to its next firing, and returns its job.
 func (s *memorySchedules) fire(schedule *memorySchedule, now time.Time) *Request {
 	at := schedule.next.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano)
-	schedule.next = schedule.firings(now)
+	schedule.next = nextFiring(schedule.pattern, now)
 	s.stored = slices.DeleteFunc(s.stored, func(other *memorySchedule) bool { return other.next.IsZero() })
 	job := schedule.job
 	job.headers = slices.Clone(job.headers).with(hdrScheduledAt, at)

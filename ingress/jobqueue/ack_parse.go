@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/duration"
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 )
 
 // hdrBlocked marks the snooze of a job whose thread was blocked by another job. A timeout then does not count as a failure.

@@ -3,6 +3,7 @@ package jobqueue
 import (
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/coalesce"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -171,7 +172,7 @@ func (o *repliesOp) sendAnswers() {
 		case e.leaderOnly:
 			send = q.sender.SendFenced // see holdsLeaderLease
 		}
-		body = coalesce.AppendField(body, e.answer)
+		body = wire.AppendField(body, e.answer)
 		freeBytes -= len(e.answer)
 	}
 	send(o.inbox, coalesce.AppendHeader(make([]byte, 0, answerHeaderRoom), len(o.entries)), body)

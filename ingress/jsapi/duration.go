@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
+	"github.com/holdfast-mq/holdfast/clients/go/duration"
 )
 
 // ParseDuration reads the durations of job queues and of the command line. It is time.ParseDuration with a leading number of

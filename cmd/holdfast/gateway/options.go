@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/holdfast-mq/holdfast/clients/go/duration"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 )
 
 // readOptions returns the headers that a request's options give its job, except the ID and the tenant.

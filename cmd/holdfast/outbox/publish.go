@@ -36,6 +36,7 @@ func publishBySubject(ctx context.Context, publisher *transport.Publisher, queue
 }
 
 // publishInOrder sends the jobs of a queue, and sets the error of each. Only consecutive jobs of a subject share a message.
+// A lone job is a plain message, which is cheaper for the server.
 func publishInOrder(ctx context.Context, publisher *transport.Publisher, queue string, jobs []*job) {
 	for len(jobs) > 0 {
 		call := transport.Call{Queue: queue, Subject: jobs[0].msg.Subject, Timeout: ackTimeout}
@@ -72,12 +73,13 @@ func publishInOrder(ctx context.Context, publisher *transport.Publisher, queue s
 // headerLines encodes headers. It also reports whether their job can share a message with others, which most of the headers
 // of NATS rule out, such as those of a schedule.
 func headerLines(header nats.Header) (lines []byte, canShare bool) {
+	lines = make([]byte, 0, 128) // enough for the two IDs
 	for name, values := range header {
 		if strings.HasPrefix(name, "Nats-") && name != jsapi.HdrMsgID && name != jsapi.HdrTTL {
 			return nil, false
 		}
 		for _, value := range values {
-			lines = append(lines, name+": "+strings.Trim(value, " \t")+"\r\n"...)
+			lines = append(append(append(append(lines, name...), ": "...), strings.Trim(value, " \t")...), "\r\n"...)
 		}
 	}
 	return lines, true

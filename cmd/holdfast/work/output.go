@@ -10,8 +10,8 @@ import (
 	"io"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/clients/go/duration"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 )
 

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/duration"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
 )
 
 // The limits of a change.

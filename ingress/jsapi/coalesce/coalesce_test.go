@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -27,16 +28,16 @@ func TestCount(t *testing.T) {
 func TestParseLimitsTheSize(t *testing.T) {
 	t.Parallel()
 	payload := make([]byte, MaxBytes-FieldOverhead+1)
-	if _, err := Parse(AppendField(nil, payload[1:]), 1, 1); err != nil {
+	if _, err := Parse(wire.AppendField(nil, payload[1:]), 1, 1); err != nil {
 		t.Error(err)
 	}
-	if _, err := Parse(AppendField(nil, payload), 1, 1); err == nil {
+	if _, err := Parse(wire.AppendField(nil, payload), 1, 1); err == nil {
 		t.Error("accepted a body above the limit")
 	}
 }
 
 func FuzzParse(f *testing.F) {
-	one := AppendField(AppendField(nil, "A: b\r\n"), "payload")
+	one := wire.AppendField(wire.AppendField(nil, "A: b\r\n"), "payload")
 	f.Add(AppendHeader(nil, 1), one)
 	f.Add(AppendHeader(nil, 2), one)
 	f.Add(AppendHeader(nil, 1), append(one, 0))
@@ -52,7 +53,7 @@ func FuzzParse(f *testing.F) {
 		}
 		var again []byte
 		for range count {
-			again = AppendField(AppendField(again, Headers(AppendBlock(nil, fields.Next()))), fields.Next())
+			again = wire.AppendField(wire.AppendField(again, Headers(AppendBlock(nil, fields.Next()))), fields.Next())
 		}
 		if count < 1 || count > MaxEntries || len(fields) > 0 || !bytes.Equal(again, body) {
 			t.Fatalf("%d entries of %q were read as %q", count, body, again)

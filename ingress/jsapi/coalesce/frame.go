@@ -6,16 +6,17 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 const (
 	// Header marks a coalesced message. Its value is the number of entries, and its name matches in any case.
-	Header = "Holdfast-Jobs"
+	Header = wire.HeaderJobs
 	// HeaderFillOptions on an enqueue gives its jobs the declared options of their task, as a plain publish gets them.
 	HeaderFillOptions = "X-Holdfast-Fill-Options"
 	// MaxEntries bounds the number of entries.
-	MaxEntries = 1000
+	MaxEntries = wire.MaxEntries
 	// MaxBytes bounds the body, whatever max_payload allows.
 	MaxBytes = 32 << 20
 	// RepliesSuffix follows the ack prefix of a consumer in the subject of coalesced replies.
@@ -23,7 +24,7 @@ const (
 	// AnswerAgain is the answer to a reply whose outcome is not known.
 	AnswerAgain = "-ERR again"
 	// FieldOverhead is the size of an empty field.
-	FieldOverhead = 4
+	FieldOverhead = wire.FieldPrefix
 )
 
 // The fields per entry in the messages that clients send.
@@ -85,11 +86,6 @@ func (f *Fields) Next() []byte {
 	field := (*f)[FieldOverhead:end:end]
 	*f = (*f)[end:]
 	return field
-}
-
-// AppendField appends one field.
-func AppendField[T string | []byte](dst []byte, field T) []byte {
-	return append(binary.BigEndian.AppendUint32(dst, uint32(len(field))), field...)
 }
 
 // BlockOverhead is how much longer a header block is than its headers field.

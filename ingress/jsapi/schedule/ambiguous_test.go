@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/clients/go/cron"
 )
 
 func TestSharedPatterns(t *testing.T) {
@@ -21,7 +23,7 @@ func TestSharedPatterns(t *testing.T) {
 		if _, invalid := Jobs.Parse(want.Pattern, nil); invalid != nil {
 			t.Errorf("a stored %q cannot be read: %v", want.Pattern, invalid)
 		}
-		err := Check(want.Pattern)
+		err := cron.Check(want.Pattern)
 		if (err != nil) != (want.Ambiguous != "") || (err != nil && !strings.Contains(err.Error(), want.Ambiguous)) {
 			t.Errorf("got %v, want %+v", err, want)
 		}
@@ -31,7 +33,7 @@ func TestSharedPatterns(t *testing.T) {
 func TestCheckLeavesInvalidPatternsToParse(t *testing.T) {
 	t.Parallel()
 	for _, pattern := range []string{"", "*/0 * * * *", "0 25 * * *", "@every M", "@at 3M"} {
-		if err := Check(pattern); err != nil {
+		if err := cron.Check(pattern); err != nil {
 			t.Errorf("%q: %v", pattern, err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/cron"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -17,16 +18,18 @@ func at(t *testing.T, text string) int64 {
 	return parsed.UnixNano()
 }
 
-func parse(text, zoneName string) (Pattern, *jsapi.Error) { return parseIn(JetStream, text, zoneName) }
+func parse(text, zoneName string) (cron.Pattern, *jsapi.Error) {
+	return parseIn(JetStream, text, zoneName)
+}
 
-func parseIn(d Dialect, text, zoneName string) (Pattern, *jsapi.Error) {
+func parseIn(d Dialect, text, zoneName string) (cron.Pattern, *jsapi.Error) {
 	var name []byte
 	if zoneName != "" {
 		name = []byte(zoneName)
 	}
 	zone, err := Zone(name)
 	if err != nil {
-		return Pattern{}, err
+		return cron.Pattern{}, err
 	}
 	return d.Parse(text, zone)
 }
@@ -67,7 +70,7 @@ func TestTimesBeyondTheClockNeverFire(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"@at 9999-01-01T00:00:00Z", "@every 2562047h"} {
 		p, err := parse(text, "")
-		if first := p.First(at(t, "2030-01-01T00:00:00Z")); err != nil || first != never {
+		if first := p.First(at(t, "2030-01-01T00:00:00Z")); err != nil || first != cron.Never {
 			t.Errorf("%s fires at %d (%v)", text, first, err)
 		}
 	}

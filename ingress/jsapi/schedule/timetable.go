@@ -3,6 +3,7 @@ package schedule
 import (
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/cron"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
@@ -10,7 +11,7 @@ import (
 // Timetable gives the firings of a stored schedule in cluster time. Cron expressions and @at name wall times, which differ
 // from it by the offset of the timeline.
 type Timetable struct {
-	Pattern Pattern
+	Pattern cron.Pattern
 	// Stored is the time of the schedule's message.
 	Stored   int64
 	Timeline *timeline.Timeline
@@ -20,10 +21,10 @@ type Timetable struct {
 func (t Timetable) First() int64 {
 	offset := t.Timeline.Ahead()
 	switch p := t.Pattern; {
-	case offset == 0 || p.every > 0:
+	case offset == 0 || p.Interval() > 0:
 		return p.First(t.Stored)
-	case p.cron == nil:
-		return min(max(jsapi.After(nanos(p.at), offset), t.Stored), never)
+	case !p.IsCron():
+		return min(max(jsapi.After(p.At(), offset), t.Stored), cron.Never)
 	default:
 		return t.unfired(p.First(max(t.Stored, t.Timeline.Rewind.At) - offset))
 	}
@@ -32,7 +33,7 @@ func (t Timetable) First() int64 {
 // Next is Pattern.Next.
 func (t Timetable) Next(due, now int64) int64 {
 	offset := t.Timeline.Ahead()
-	if offset == 0 || t.Pattern.cron == nil {
+	if offset == 0 || !t.Pattern.IsCron() {
 		return t.Pattern.Next(due, now)
 	}
 	return t.unfired(t.Pattern.Next(due-offset, now-offset))
@@ -55,7 +56,7 @@ func (t Timetable) unfired(match int64) int64 {
 	if match == 0 {
 		return 0
 	}
-	return min(jsapi.After(match, t.Timeline.Offset), never)
+	return min(jsapi.After(match, t.Timeline.Offset), cron.Never)
 }
 
 // Corrected returns when the firing is due for which a timer was set at the given time, or 0 if it never is. last is the
@@ -63,12 +64,12 @@ func (t Timetable) unfired(match int64) int64 {
 func (t Timetable) Corrected(due, last int64) int64 {
 	offset := t.Timeline.Ahead()
 	switch p := t.Pattern; {
-	case p.every > 0:
+	case p.Interval() > 0:
 		if began := max(t.Stored, last); t.Timeline.Skipped(began) > 0 {
 			return max(due, p.First(t.Timeline.Shift(began)))
 		}
 	case offset == 0:
-	case p.cron == nil:
+	case !p.IsCron():
 		return max(due, t.First())
 	case (due-offset)%int64(time.Second) != 0: // it was set for an earlier offset
 		return t.First()

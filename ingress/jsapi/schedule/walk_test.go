@@ -155,3 +155,8 @@ func TestCronAgreesWithAMinuteByMinuteModelInEveryZone(t *testing.T) {
 		}
 	}
 }
+
+func offsetAt(t time.Time) int {
+	_, seconds := t.Zone()
+	return seconds
+}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/coalesce"
 	"github.com/holdfast-mq/holdfast/ingress/link"
@@ -66,9 +67,9 @@ func (c *consumer) pack(jobs []deliver.Action, added []byte) int {
 		if i == coalesce.MaxEntries || len(e.packed)+size > limit {
 			return i
 		}
-		e.packed = coalesce.AppendField(e.packed, m.Subject)
+		e.packed = wire.AppendField(e.packed, m.Subject)
 		for _, field := range [...][]byte{e.ackBuf, headers, m.Payload} {
-			e.packed = coalesce.AppendField(e.packed, field)
+			e.packed = wire.AppendField(e.packed, field)
 		}
 	}
 	return len(jobs)

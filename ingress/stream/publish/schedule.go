@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/clients/go/cron"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -52,11 +53,11 @@ func (o *Op) prepareNewSchedule(s *plan.Stream) *jsapi.Error {
 }
 
 // checkPattern validates the Nats-Schedule headers of a new schedule, and returns its pattern.
-func (o *Op) checkPattern(s *plan.Stream) (schedule.Pattern, *jsapi.Error) {
+func (o *Op) checkPattern(s *plan.Stream) (cron.Pattern, *jsapi.Error) {
 	dialect := dialectOf(o.target.Config)
 	zone, err := schedule.Zone(o.parsed.ScheduleTimeZone)
 	if err != nil {
-		return schedule.Pattern{}, dialect.Error(err.ErrCode,
+		return cron.Pattern{}, dialect.Error(err.ErrCode,
 			"%.64q is unknown: use an IANA name in its exact case, such as Europe/Berlin", o.parsed.ScheduleTimeZone)
 	}
 	pattern, err := dialect.Parse(string(o.parsed.Schedule), zone)

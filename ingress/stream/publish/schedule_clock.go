@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"github.com/holdfast-mq/holdfast/clients/go/cron"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/schedule"
@@ -9,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
-func timetableOf(t *timeline.Timeline, pattern schedule.Pattern, stored int64) schedule.Timetable {
+func timetableOf(t *timeline.Timeline, pattern cron.Pattern, stored int64) schedule.Timetable {
 	return schedule.Timetable{Pattern: pattern, Stored: stored, Timeline: t}
 }
 

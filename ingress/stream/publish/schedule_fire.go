@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/cron"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -59,11 +60,11 @@ func nextTimer(t *timeline.Timeline, m *record.Message, firing int64) record.Tim
 }
 
 // patternOf parses the pattern of the stored schedule m, in its time zone.
-func patternOf(d schedule.Dialect, m *record.Message) (schedule.Pattern, *jsapi.Error) {
+func patternOf(d schedule.Dialect, m *record.Message) (cron.Pattern, *jsapi.Error) {
 	name, _ := jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTimeZone)
 	zone, err := schedule.Zone(name)
 	if err != nil {
-		return schedule.Pattern{}, err
+		return cron.Pattern{}, err
 	}
 	text, _ := jsapi.HeaderGet(m.Header, jsapi.HdrSchedule)
 	return d.Parse(string(text), zone)

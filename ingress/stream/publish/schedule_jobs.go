@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/cron"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -28,7 +29,7 @@ func dialectOf(cfg *jsapi.StreamConfig) schedule.Dialect {
 
 // prepareRecurringJob applies the rules that only a job queue has for a new schedule. They keep it from reaching other
 // tenants, and its rollup from removing jobs.
-func (o *Op) prepareRecurringJob(s *plan.Stream, pattern schedule.Pattern) *jsapi.Error {
+func (o *Op) prepareRecurringJob(s *plan.Stream, pattern cron.Pattern) *jsapi.Error {
 	if err := o.checkSameTenant(jsapi.HdrScheduleTarget, o.parsed.ScheduleTarget); err != nil {
 		return err
 	}
@@ -78,7 +79,7 @@ func (o *Op) checkSameTenant(name string, subject []byte) *jsapi.Error {
 }
 
 // continueInterval makes an @every schedule continue the interval of old, the schedule that it replaces, which may be nil.
-func (o *Op) continueInterval(old *record.Message, pattern schedule.Pattern, now int64) {
+func (o *Op) continueInterval(old *record.Message, pattern cron.Pattern, now int64) {
 	o.header = jsapi.HeaderRemove(o.header, hdrScheduleFirst)
 	every := int64(pattern.Interval())
 	if old == nil || every == 0 {
@@ -95,7 +96,7 @@ func (o *Op) continueInterval(old *record.Message, pattern schedule.Pattern, now
 }
 
 // firstFiring returns the first firing of a job queue's stored schedule, or 0.
-func firstFiring(t *timeline.Timeline, pattern schedule.Pattern, m *record.Message) int64 {
+func firstFiring(t *timeline.Timeline, pattern cron.Pattern, m *record.Message) int64 {
 	if value, ok := jsapi.HeaderGet(m.Header, hdrScheduleFirst); ok {
 		if first, err := time.Parse(time.RFC3339Nano, string(value)); err == nil {
 			return max(first.UnixNano(), m.Time)

@@ -5,4 +5,6 @@
 //   - It may start with a number of days of 24 hours: "2d", "1.5d", "1d12h".
 //   - Units may be in any case, spelled out, and set off by spaces: "5min", "1 Day 12 hours".
 //   - A number alone is seconds.
+//
+// The server and the Go library share the package. It is not part of the library's promised API.
 package duration

@@ -1,4 +1,4 @@
-package schedule
+package cron
 
 import (
 	"fmt"
@@ -6,8 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/duration"
+	"github.com/holdfast-mq/holdfast/clients/go/duration"
 )
 
 // The positions of the fields in a cron expression that has six.
@@ -35,14 +34,6 @@ func Check(pattern string) error {
 		return fmt.Errorf("the pattern %.64q is ambiguous: %s", pattern, readings[0])
 	}
 	return nil
-}
-
-// CheckHeader rejects a header of a new job or schedule that has an ambiguous pattern or duration.
-func CheckHeader(name, value string) error {
-	if name == jsapi.HdrSchedule {
-		return Check(value)
-	}
-	return jsapi.CheckDurationHeader(name, value)
 }
 
 // ambiguities takes the five or six words from which c was parsed.
