@@ -51,7 +51,7 @@ const (
 // Dial returns once it is connected or has tried each server. It fails only if a URL is invalid. While no server accepts
 // the client, [Conn.CheckReady] and LastError have the cause.
 func Dial(config Config) (*Conn, error) {
-	urls, err := parseServers(config.Servers)
+	urls, err := ParseServers(config.Servers)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,8 @@ func (c *Conn) Close() {
 // Session returns the latest NATS connection of a Conn that [Dial] has connected. It ends at the next reconnect.
 func (c *Conn) Session() *nats.Conn { return c.owned.session().Conn }
 
-func parseServers(list string) ([]*url.URL, error) {
+// ParseServers reads a list of URLs, and gives each its default scheme and port.
+func ParseServers(list string) ([]*url.URL, error) {
 	var urls []*url.URL
 	for text := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' || r == ' ' }) {
 		if !strings.Contains(text, "://") {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress"
@@ -130,10 +131,8 @@ func (c *QueueCmd) findOutcomes(
 		if !announced {
 			_, _ = fmt.Fprintf(env.Stderr, waitingText+"\n", c.Client.Timeout, reason) // the reader may be gone
 		}
-		select {
-		case <-ctx.Done():
+		if !transport.Sleep(ctx, repeatAfter) {
 			return nil, ctx.Err()
-		case <-time.After(repeatAfter):
 		}
 	}
 }
@@ -173,10 +172,8 @@ func postSavedJobs[Reply any](
 		if resp.StatusCode != http.StatusServiceUnavailable {
 			return reply, err
 		}
-		select {
-		case <-ctx.Done():
+		if !transport.Sleep(ctx, repeatAfter) {
 			return reply, err
-		case <-time.After(repeatAfter):
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (c *addCmd) add(ctx context.Context, client *natsclient.Client) error {
 
 // open checks the command against its queue, before anything is stored.
 func (c *addCmd) open(ctx context.Context, q *queue, client *natsclient.Client) (*enqueuer, error) {
-	if err := retry(ctx, c.EnqueueTimeout, func() error { return q.open(ctx, client) }); err != nil {
+	if err := natsclient.Retry(ctx, c.EnqueueTimeout, func() error { return q.open(ctx, client) }); err != nil {
 		if errors.Is(err, natsclient.ErrNoQueue) {
 			err = fmt.Errorf("%w. Create it with: %s", err, q.CommandLine("holdfast", "queue", "add", q.name))
 		}

@@ -48,7 +48,7 @@ func (c *logsCmd) Run(p *natsclient.Process) error {
 			r.request.Wait = waitPerRequest.String()
 			return waiter.await(ctx, q, r.catchUp)
 		}
-		return retry(ctx, findRetries, func() error {
+		return natsclient.Retry(ctx, findRetries, func() error {
 			_, err := r.catchUp(ctx)
 			return err
 		})

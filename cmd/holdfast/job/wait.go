@@ -106,21 +106,12 @@ func (c *waitCmd) start(ctx context.Context, q *queue, client *natsclient.Client
 	if c.Timeout != nil {
 		limit = min(limit, *c.Timeout)
 	}
-	return retry(ctx, limit, func() error {
+	return natsclient.Retry(ctx, limit, func() error {
 		if err := q.open(ctx, client); err != nil {
 			return err
 		}
 		return find()
 	})
-}
-
-// retry repeats a call while its error is temporary, until the limit has passed.
-func retry(ctx context.Context, limit time.Duration, call func() error) error {
-	for began := time.Now(); ; transport.Sleep(ctx, retryPause) {
-		if err := call(); !natsclient.IsTemporary(err) || time.Since(began) > limit {
-			return err
-		}
-	}
 }
 
 // await calls poll until it reports the end, or until --timeout, which is not an error.

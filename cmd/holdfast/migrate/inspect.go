@@ -56,7 +56,7 @@ func (r *run) checkServers(ctx context.Context) error {
 	switch {
 	case err == nil, jsapi.IsCode(err, jsapi.CodeStreamNotFound):
 		return nil
-	case errors.Is(err, errNoReply), jsapi.IsCode(err, jsapi.CodeBadRequest):
+	case errors.Is(err, natsclient.ErrNoReply), jsapi.IsCode(err, jsapi.CodeBadRequest):
 		return fmt.Errorf("--to accepts no import; it must be a Holdfast cluster: %w", err)
 	}
 	return fmt.Errorf("--to accepts no import: %w", err)

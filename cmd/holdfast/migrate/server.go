@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -30,9 +31,6 @@ func (s *server) apiSubject(verb jsapi.Verb, names ...string) string {
 	return strings.Join(append([]string{jsapi.DomainPrefix(s.domain), verb.String()}, names...), ".")
 }
 
-// errNoReply marks a request that may succeed if it is sent again.
-var errNoReply = errors.New("no reply")
-
 // exchangeRequest sends one request and returns the reply.
 func (s *server) exchangeRequest(ctx context.Context, subject string, body any) ([]byte, error) {
 	var data []byte
@@ -52,11 +50,11 @@ func (s *server) exchangeRequest(ctx context.Context, subject string, body any) 
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, nats.ErrNoResponders):
-		return nil, fmt.Errorf("%w: nothing serves %s; check %s and %[3]s-js-domain", errNoReply, subject, s.flag)
+		return nil, fmt.Errorf("%w: nothing serves %s; check %s and %[3]s-js-domain", natsclient.ErrNoReply, subject, s.flag)
 	case errors.Is(err, transport.ErrTemporary):
-		return nil, fmt.Errorf("%w from %s to %s (%w)", errNoReply, s.flag, subject, err)
+		return nil, fmt.Errorf("%w from %s to %s (%w)", natsclient.ErrNoReply, s.flag, subject, err)
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, fmt.Errorf("%w from %s to %s within %s (--timeout)", errNoReply, s.flag, subject, s.timeout)
+		return nil, fmt.Errorf("%w from %s to %s within %s (--timeout)", natsclient.ErrNoReply, s.flag, subject, s.timeout)
 	}
 	return nil, fmt.Errorf("%s: %w", s.flag, err)
 }
@@ -84,17 +82,7 @@ const retryTimeouts = 6
 
 // retryRequest calls f until it succeeds or fails for a reason other than a leader change or overload.
 func (s *server) retryRequest(ctx context.Context, f func() error) error {
-	began := time.Now()
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		err := f()
-		transient := errors.Is(err, errNoReply) || jsapi.IsTemporary(err)
-		if !transient || time.Since(began)/retryTimeouts > s.timeout {
-			return err
-		}
-		if !transport.Sleep(ctx, pause) {
-			return context.Cause(ctx)
-		}
-	}
+	return natsclient.Retry(ctx, retryTimeouts*min(s.timeout, math.MaxInt64/retryTimeouts), f)
 }
 
 func (s *server) streamNames(ctx context.Context) (names []string, err error) {
@@ -159,7 +147,7 @@ func (s *server) nextMessage(ctx context.Context, stream string, req jsapi.MsgGe
 	var reply jsapi.MsgGetResponse
 	err := s.retryRequest(ctx, func() error {
 		data, err := s.exchangeRequest(ctx, s.apiSubject(jsapi.VerbStreamMsgGet, stream), req)
-		if errors.Is(err, errNoReply) && !s.fitsReplies && s.mayBeBehindLeafnode() { // a retry could close the link again
+		if errors.Is(err, natsclient.ErrNoReply) && !s.fitsReplies && s.mayBeBehindLeafnode() { // a retry could close the link again
 			return fmt.Errorf("no reply from %s to a get of message %d; %s", s.flag, req.Seq, s.leafnodeHazard())
 		}
 		if err != nil {

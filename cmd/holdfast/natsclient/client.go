@@ -134,12 +134,13 @@ func Request[T any](ctx context.Context, c *Client, subject string, body any) (r
 // These begin the errors of Explain.
 var (
 	errNotServed = errors.New("nothing serves")
-	errNoReply   = errors.New("no reply")
+	// ErrNoReply marks a request that may succeed if it is sent again.
+	ErrNoReply = errors.New("no reply")
 )
 
 // IsUnanswered reports whether a request timed out, or had no responder or no connection.
 func IsUnanswered(err error) bool {
-	return errors.Is(err, errNotServed) || errors.Is(err, errNoReply) || errors.Is(err, errDisconnected)
+	return errors.Is(err, errNotServed) || errors.Is(err, ErrNoReply) || errors.Is(err, errDisconnected)
 }
 
 // IsTemporary reports whether a request may succeed if it is sent again, as after a leader change or an overload.
@@ -168,10 +169,10 @@ func (c *Client) Explain(ctx context.Context, subject string, err error) error {
 	case errors.Is(err, transport.ErrDisconnected), errors.Is(err, context.DeadlineExceeded) && c.Outage() != nil:
 		return cmp.Or(c.Outage(), errDisconnected)
 	case errors.Is(err, transport.ErrTemporary):
-		return fmt.Errorf("%w to %s (%w)", errNoReply, subject, err)
+		return fmt.Errorf("%w to %s (%w)", ErrNoReply, subject, err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf(`%w to %s within %s (--timeout); check "holdfast cluster status", and --js-domain`,
-			errNoReply, subject, c.Flags.Timeout)
+			ErrNoReply, subject, c.Flags.Timeout)
 	}
 	return err
 }

@@ -1,13 +1,13 @@
 package natsclient
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // retryingTransport repeats requests during a leader change.
@@ -25,16 +25,25 @@ func (c *Client) WaitForLeaders() (repeated *atomic.Bool) {
 }
 
 // Send implements jobclient.Transport.
-func (t *retryingTransport) Send(ctx context.Context, subject string, body []byte) ([]byte, error) {
-	const patience, pause = 30 * time.Second, 200 * time.Millisecond
-	for began := time.Now(); ; t.repeated.Store(true) {
-		reply, err := t.Transport.Send(ctx, subject, body)
-		temporary := IsUnanswered(err) || (err == nil && jsapi.IsTemporary(jobclient.DecodeReply(reply, new(struct{}))))
-		if !temporary || time.Since(began) > patience {
-			return reply, err
+func (t *retryingTransport) Send(ctx context.Context, subject string, body []byte) (reply []byte, err error) {
+	const patience = 30 * time.Second
+	tries := 0
+	_ = Retry(ctx, patience, func() error { // the caller decodes a rejection itself
+		if tries++; tries > 1 {
+			t.repeated.Store(true)
 		}
-		if !transport.Sleep(ctx, pause) {
-			return nil, context.Cause(ctx)
+		reply, err = t.Transport.Send(ctx, subject, body)
+		return cmp.Or(err, jobclient.DecodeReply(reply, new(struct{})))
+	})
+	return reply, err
+}
+
+// Retry calls try until its error is not temporary, or a time has passed. That outlasts a leader change or an overload.
+func Retry(ctx context.Context, limit time.Duration, try func() error) error {
+	for count, began := 0, time.Now(); ; count++ {
+		if err := try(); !IsTemporary(err) || time.Since(began) > limit {
+			return err
 		}
+		transport.Sleep(ctx, transport.Backoff(count))
 	}
 }

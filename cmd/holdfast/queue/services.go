@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -113,10 +114,8 @@ func (c *client) drain(ctx context.Context, info *jsapi.ConsumerInfo) (err error
 		if !announced {
 			line(c.Stderr, "Waiting for %s; --force does not wait.", count(uint64(info.NumAckPending), "running job"))
 		}
-		select {
-		case <-ctx.Done():
+		if !transport.Sleep(ctx, pollEvery) {
 			return context.Cause(ctx)
-		case <-time.After(pollEvery):
 		}
 	}
 }

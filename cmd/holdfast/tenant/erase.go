@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -152,10 +153,8 @@ func awaitWorkers(ctx context.Context, progress io.Writer, seqs []uint64, countR
 		if !announced {
 			natsclient.Line(progress, "Waiting for the workers to stop %s.", natsclient.Count(running, "running job"))
 		}
-		select {
-		case <-ctx.Done():
+		if !transport.Sleep(ctx, runningPoll) {
 			return context.Cause(ctx)
-		case <-time.After(runningPoll):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 )
@@ -136,10 +137,8 @@ func isAboutToBeFree(ctx context.Context, address string) bool {
 // awaitAddress listens on an address once it is free. It returns nil if ctx ends first.
 func (p *probe) awaitAddress(ctx context.Context, address string) net.Listener {
 	for {
-		select {
-		case <-ctx.Done():
+		if !transport.Sleep(ctx, listenPause) {
 			return nil
-		case <-time.After(listenPause):
 		}
 		if listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address); err == nil {
 			p.log("Serving /readyz and /livez on http://%s", listener.Addr())

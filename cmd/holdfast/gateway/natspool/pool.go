@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -167,15 +166,11 @@ func (p *Pool) Ready() bool {
 // Probe returns nil if any of the servers accepts a TCP connection.
 func Probe(ctx context.Context, servers string) error {
 	dialer := net.Dialer{Timeout: time.Second}
-	for _, server := range anonymousURLs(servers) {
-		address, err := url.Parse(server)
-		if err != nil {
-			return err
-		}
-		port := cmp.Or(address.Port(), map[string]string{"ws": "80", "wss": "443"}[address.Scheme], "4222")
-		if conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(address.Hostname(), port)); err == nil {
+	urls, err := transport.ParseServers(servers)
+	for _, server := range urls {
+		if conn, err := dialer.DialContext(ctx, "tcp", server.Host); err == nil {
 			return conn.Close()
 		}
 	}
-	return errNotConnected
+	return cmp.Or(err, errNotConnected)
 }
