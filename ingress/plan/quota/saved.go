@@ -18,7 +18,8 @@ func HasSaved(cfg *jsapi.StreamConfig) bool { return cfg.IsJobQueue() || cfg.Dea
 
 // SavedBytes returns the size of the saved state of a stream in a replica.
 func SavedBytes(replica Replica, id record.StreamID) uint64 {
-	value, _, _ := replica.JobRow(id, []byte{0, 0, 0, 0, rowkind.SavedSize}) // the node reports a replica that it cannot read
+	key := []byte{0, 0, 0, 0, rowkind.SavedSize}
+	value, _, _ := replica.JobRow(id, key) // the node reports a replica that it cannot read
 	size, _ := binary.Uvarint(value)
 	return size
 }
