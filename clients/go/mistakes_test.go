@@ -100,8 +100,8 @@ func TestForgottenTenantIsLeftToTheServer(t *testing.T) {
 		wantError(t, err, ErrInvalid, "needs a tenant")
 		must(task.Enqueue(t.Context(), c, 2))
 		must(task.Enqueue(t.Context(), c, 3))
-		for i, want := range []string{"true", "true", ""} {
-			equal(t, s.requests[i].Header.Get(hdrNoTenant), want)
+		for i := range 3 { // also after a success, because the queue may be created again with a tenant token
+			equal(t, s.requests[i].Header.Get(hdrNoTenant), "true")
 		}
 	})
 }

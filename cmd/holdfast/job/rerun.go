@@ -95,7 +95,9 @@ func (q *queue) rerun(ctx context.Context, job *jsapi.JobInfo, redrive jsapi.Red
 	for name, value := range again.Headers {
 		headers.WriteString(name + ": " + value + "\r\n")
 	}
-	out := &enqueuer{Client: q.Client, queue: q.name, subject: again.Subject, headers: headers.String(), timeout: findRetries}
+	out := &enqueuer{
+		Client: q.Client, queue: q.name, subject: again.Subject, headers: headers.String(), timeout: findRetries,
+	}
 	outcomes, err := out.enqueue(ctx, [][]byte{again.Payload})
 	if err != nil {
 		return 0, err

@@ -64,10 +64,10 @@ func (f *Flags) Connect(d *Dial) (*transport.Conn, error) {
 		Servers: d.URL, Domain: f.Domain, IfDown: d.IfDown, Silence: maxSilence,
 		Options: func() (nats.Options, error) { return f.natsOptions(d, timeout) },
 		OnEvent: func(event transport.Event) {
-			if event.Kind == transport.Connected {
-				timeout = min(d.Timeout, reconnectTimeout)
-			} else if event.Kind == transport.DialFailed {
+			if event.Kind == transport.DialFailed {
 				timeout = min(d.Timeout, timeout+time.Second)
+			} else {
+				timeout = min(d.Timeout, reconnectTimeout)
 			}
 			if first == nil {
 				first = &event

@@ -77,7 +77,9 @@ func RequestAcrossServers(
 
 // RequestOncePerServer repeats only a read, and only after a reconnect. It is for a caller with its own retries, whose
 // reply may be missing because it was too large for a leafnode connection, which each further try would close again.
-func RequestOncePerServer(ctx context.Context, conn *transport.Conn, domain, subject string, body []byte) (*nats.Msg, error) {
+func RequestOncePerServer(
+	ctx context.Context, conn *transport.Conn, domain, subject string, body []byte,
+) (*nats.Msg, error) {
 	r := newRepeater(conn, domain, subject, body)
 	if r.kind != asRead {
 		return r.sendOnce(ctx)

@@ -73,6 +73,8 @@ func (s *Session) publish(to transport.Call, job *Job) transport.Job {
 }
 
 // reportUnserved ends a message that has reached no queue, so that Enqueue looks the queue up again.
+//
+//nolint:revive // the signature of FindQueue
 func reportUnserved(_ context.Context, _, _ string, mayBeStored bool) error {
 	if mayBeStored { // only a repeat of the same message is recognized
 		return nil
