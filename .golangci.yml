@@ -185,7 +185,7 @@ linters:
       # A coalesced message and a job's outcome outlive the context of any one caller.
       - path: ^clients/go/
         linters: [contextcheck]
-      - path: ^clients/go/transport_publish\.go
+      - path: ^clients/go/transport/publish\.go
         linters: [forbidigo]
       # These modules use the library or the server from the same checkout.
       - path: ^((clients/go/otel|docs/examples/go|testenv/.*)/)?go\.mod$
