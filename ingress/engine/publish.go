@@ -35,7 +35,8 @@ func (st *stream) rejectOversized(m *ports.Msg) bool {
 		return false
 	}
 	err := jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(
-		"message size exceeds maximum allowed: %d bytes, but the uplink carries at most %d; see --nats-max-payload", size, limit))
+		"message size exceeds maximum allowed: %d bytes, but the uplink carries at most %d; see --nats-max-payload",
+		size, limit))
 	st.account.Send(m.Reply, nil, jsapi.AppendPubError(nil, st.name, err))
 	st.countRejectedEarly(m, err)
 	return true

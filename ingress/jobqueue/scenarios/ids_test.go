@@ -45,7 +45,6 @@ func TestTasksMayShareSomeIDs(t *testing.T) {
 		n.PublishJob("s.ship", "X-Holdfast-Alias", "alias")
 		n.WantMessages(4, "after a reuse, another tenant and two aliases")
 	})
-
 }
 
 func TestAnIDDistinguishesTasksWithLongNames(t *testing.T) {

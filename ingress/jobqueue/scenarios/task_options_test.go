@@ -74,7 +74,6 @@ func TestInvalidTaskOptionsChangeNothing(t *testing.T) {
 			t.Errorf("priority %d after the rejections", got)
 		}
 	})
-
 }
 
 func TestAWorkerDeclaresATaskWhoseNewJobsWouldBeRejected(t *testing.T) {
