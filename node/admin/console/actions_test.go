@@ -38,7 +38,7 @@ func TestRedriveOfASelectionKeepsTheWarningsThatStillApply(t *testing.T) {
 	f := &fakeBackend{request: func(body []byte) (any, error) {
 		var request jsapi.RedriveRequest
 		err := json.Unmarshal(body, &request)
-		reply := jsapi.RedriveResponse{Already: *request.Relatives}
+		reply := jsapi.RedriveResponse{Already: request.Relatives == nil} // the server brings relatives by default
 		if request.Seq == 1 {
 			reply.Warnings = []jsapi.RedriveWarning{{Text: "parent", Letter: 2}, {Text: "grandparent", Letter: 3}}
 		}
