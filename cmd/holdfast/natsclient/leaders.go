@@ -29,7 +29,8 @@ func (t *retryingTransport) Send(ctx context.Context, subject string, body []byt
 	const patience = 30 * time.Second
 	tries := 0
 	_ = Retry(ctx, patience, func() error { // the caller decodes a rejection itself
-		if tries++; tries > 1 {
+		tries++
+		if tries > 1 {
 			t.repeated.Store(true)
 		}
 		reply, err = t.Transport.Send(ctx, subject, body)

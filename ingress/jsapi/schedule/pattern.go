@@ -15,7 +15,10 @@ const maxPattern = 1024
 type Dialect cron.Dialect
 
 // The dialects of plain streams and of job queues.
-const JetStream, Jobs = Dialect(cron.JetStream), Dialect(cron.Jobs)
+const (
+	JetStream = Dialect(cron.JetStream)
+	Jobs      = Dialect(cron.Jobs)
+)
 
 // Parse reads a pattern. zone is the result of Zone.
 func (d Dialect) Parse(text string, zone *time.Location) (cron.Pattern, *jsapi.Error) {
