@@ -335,23 +335,6 @@ func (d *Discovery) Tags() Tags {
 	return d.tags
 }
 
-// Forget removes a failed member from the lists of all nodes, so that none waits for it or tries to reach it again. It
-// returns ErrAlive for a live member, which Serf would drop permanently.
-func (d *Discovery) Forget(nodeID string) error {
-	if d.isStopping() || d.serf.State() != serf.SerfAlive {
-		return ErrStopped
-	}
-	for _, m := range d.serf.Members() {
-		if m.Name == nodeID && statusOf(m.Status) == Alive {
-			return fmt.Errorf("%w: %q", ErrAlive, nodeID)
-		}
-	}
-	if err := d.serf.RemoveFailedNodePrune(nodeID); err != nil {
-		return fmt.Errorf("discovery: forget %q: %w", nodeID, err)
-	}
-	return nil
-}
-
 // Leave announces this node's departure, so that the others see Left instead of Failed. It waits until that has been
 // broadcast or ctx ends. Afterwards only Members works, and Shutdown must follow. A second Leave, or a Leave after the
 // shutdown, returns ErrStopped.

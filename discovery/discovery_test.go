@@ -164,10 +164,10 @@ func TestJoinLate(t *testing.T) {
 	a := start(t, local(t, "a"))
 	b := start(t, local(t, "b"))
 	nobody := freeAddr(t)
-	if n, err := b.Join([]string{nobody}); n != 0 || err == nil {
+	if n, err := b.joinNow([]string{nobody}); n != 0 || err == nil {
 		t.Fatalf("join of nobody: %d, %v; want 0 and an error", n, err)
 	}
-	if n, err := b.Join([]string{a.Addr().String()}); n != 1 || err != nil {
+	if n, err := b.joinNow([]string{a.Addr().String()}); n != 1 || err != nil {
 		t.Fatalf("join: %d, %v; want 1", n, err)
 	}
 	waitMembers(t, a, "both", is("a=alive", "b=alive"))
@@ -189,7 +189,7 @@ func TestLeaveIsNotFailure(t *testing.T) {
 	if err := b.Leave(t.Context()); !errors.Is(err, ErrStopped) {
 		t.Errorf("second leave: %v; want ErrStopped", err)
 	}
-	if _, err := b.Join([]string{seed}); !errors.Is(err, ErrStopped) {
+	if _, err := b.joinNow([]string{seed}); !errors.Is(err, ErrStopped) {
 		t.Errorf("join after leave: %v; want ErrStopped", err)
 	}
 	list = waitMembers(t, a, "b to have left", is("a=alive", "b=left", "c=alive"))
@@ -199,14 +199,6 @@ func TestLeaveIsNotFailure(t *testing.T) {
 	b.Shutdown()
 	c.Shutdown()
 	waitMembers(t, a, "c to have failed", is("a=alive", "b=left", "c=failed"))
-
-	if err := a.Forget("a"); !errors.Is(err, ErrAlive) {
-		t.Errorf("forget a live member: %v; want ErrAlive", err)
-	}
-	if err := a.Forget("c"); err != nil {
-		t.Errorf("forget: %v", err)
-	}
-	waitMembers(t, a, "c to be forgotten", is("a=alive", "b=left"))
 }
 
 func TestTagsSpread(t *testing.T) {
@@ -263,14 +255,14 @@ func TestOtherClusterIsRefused(t *testing.T) {
 	if got.NodeID != "s" || got.Other != stranger.Addr() || got.Reason != why {
 		t.Errorf("a reports %+v; want %q at %v: %s", got, "s", stranger.Addr(), why)
 	}
-	_, err := stranger.Join([]string{a.Addr().String()})
+	_, err := stranger.joinNow([]string{a.Addr().String()})
 	const told = `node "a" belongs to cluster "red", this node to "blue"`
 	if err == nil || !strings.Contains(err.Error(), told) {
 		t.Errorf("the stranger is told: %v; want %s", err, told)
 	}
 	// The fresh node has no id of its own, but knows where it is: it is no bridge to the other cluster.
 	waitMembers(t, fresh, "both", is("a=alive", "f=alive"))
-	if _, err := fresh.Join([]string{stranger.Addr().String()}); err == nil ||
+	if _, err := fresh.joinNow([]string{stranger.Addr().String()}); err == nil ||
 		!strings.Contains(err.Error(), `node "s" belongs to cluster "blue", this node to "red"`) {
 		t.Errorf("the fresh node joins the stranger: %v", err)
 	}
@@ -328,7 +320,7 @@ func TestTwoLiveNodesWithOneID(t *testing.T) {
 	second := start(t, local(t, "b", a.Addr().String()))
 	// A join is rejected only once the conflict is verified, which the first attempt may not achieve under load.
 	eventually(t, "a rejected join", func() bool {
-		_, err := second.Join([]string{a.Addr().String()})
+		_, err := second.joinNow([]string{a.Addr().String()})
 		return err != nil && strings.Contains(err.Error(), `two live nodes have the node id "b"`)
 	})
 	for _, d := range []*Discovery{a, second} {
@@ -423,11 +415,11 @@ func TestGossipKey(t *testing.T) {
 	waitMembers(t, a, "c, who has the next key", is("a=alive", "b=alive", "c=alive"))
 
 	stranger := keyed("s", key(3), nil)
-	if n, err := stranger.Join([]string{seed}); n != 0 || err == nil {
+	if n, err := stranger.joinNow([]string{seed}); n != 0 || err == nil {
 		t.Errorf("join with another key: %d, %v; want an error", n, err)
 	}
 	open := start(t, local(t, "o"))
-	if n, err := open.Join([]string{seed}); n != 0 || err == nil {
+	if n, err := open.joinNow([]string{seed}); n != 0 || err == nil {
 		t.Errorf("join without a key: %d, %v; want an error", n, err)
 	}
 	if list := a.Members(); !is("a=alive", "b=alive", "c=alive")(list) {

@@ -11,8 +11,6 @@ var (
 	ErrOtherCluster = errors.New("discovery: another cluster")
 	// ErrNodeIDInUse means that two live nodes have the same node ID.
 	ErrNodeIDInUse = errors.New("discovery: node id in use")
-	// ErrAlive means that a member is alive and cannot be forgotten.
-	ErrAlive = errors.New("discovery: the member is alive")
 	// ErrStopped means that the Discovery was shut down or has left.
 	ErrStopped = errors.New("discovery: stopped")
 )

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -289,10 +290,7 @@ func (g *gate) verifyDispute(at nodeAt) bool {
 // recheckDisputes verifies every dispute again, and drops the expired records.
 func (g *gate) recheckDisputes(ctx context.Context) {
 	g.mu.Lock()
-	var open []nodeAt
-	for at := range g.disputes {
-		open = append(open, at)
-	}
+	open := slices.Collect(maps.Keys(g.disputes))
 	g.mu.Unlock()
 	for _, at := range open {
 		if ctx.Err() != nil {
@@ -311,16 +309,8 @@ func (g *gate) dropExpired(now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	before := len(g.rejections)
-	for at, c := range g.rejections {
-		if now.Sub(c.Last) > g.keepFor {
-			delete(g.rejections, at)
-		}
-	}
-	for at, d := range g.disputes {
-		if !d.verified && now.Sub(d.last) > g.keepFor {
-			delete(g.disputes, at)
-		}
-	}
+	maps.DeleteFunc(g.rejections, func(_ nodeAt, c *Conflict) bool { return now.Sub(c.Last) > g.keepFor })
+	maps.DeleteFunc(g.disputes, func(_ nodeAt, d *dispute) bool { return !d.verified && now.Sub(d.last) > g.keepFor })
 	return len(g.rejections) != before
 }
 

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,8 +15,7 @@ import (
 
 // seeds holds the addresses to try.
 type seeds struct {
-	mu    sync.Mutex
-	addrs []string // guarded by mu
+	addrs []string // never modified
 	wake  chan struct{}
 
 	// latest holds the failures of the latest round of joins; nil before the first round has ended.
@@ -28,46 +26,12 @@ func newSeeds(addrs []string) *seeds {
 	return &seeds{addrs: slices.Clone(addrs), wake: make(chan struct{}, 1)}
 }
 
-func (s *seeds) all() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.addrs)
-}
-
-// add appends the addresses that are new.
-func (s *seeds) add(addrs []string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	next := slices.Clone(s.addrs)
-	for _, a := range addrs {
-		if !slices.Contains(next, a) {
-			next = append(next, a)
-		}
-	}
-	if err := validateSeeds(next); err != nil {
-		return err
-	}
-	s.addrs = next
-	s.retry()
-	return nil
-}
-
 // retry starts the next round of joins without waiting for its pause to end.
 func (s *seeds) retry() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
-}
-
-// Join tries the addresses once, adds them to the seeds, and returns how many admitted this node. The error is nil if
-// at least one did. Otherwise it holds the reason for each address, with ErrOtherCluster and ErrNodeIDInUse only as
-// text. It waits for up to 5 s per address.
-func (d *Discovery) Join(addrs []string) (int, error) {
-	if err := d.seeds.add(addrs); err != nil {
-		return 0, err
-	}
-	return d.joinNow(addrs)
 }
 
 // joinNow tries the addresses once. It holds joinMu so that Leave waits: Serf announces a join when it completes, and

@@ -17,7 +17,7 @@ const (
 	Alive Status = iota + 1
 	// Failed means that the member stopped replying without leaving. It may come back.
 	Failed
-	// Left means that the member announced its departure, or was removed with Forget.
+	// Left means that the member announced its departure.
 	Left
 )
 

@@ -7,7 +7,7 @@ import (
 )
 
 // reaper shortens the time that Serf keeps a failed member for which Config.Forgotten is true. Each node decides
-// locally. A broadcast, as in Forget, would leave a node that returns after a partition listed as leaving.
+// locally. A broadcast would leave a node that returns after a partition listed as leaving.
 type reaper struct {
 	forgotten func(nodeID string) bool // may be nil
 	after     time.Duration

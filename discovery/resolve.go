@@ -44,7 +44,7 @@ func (d *Discovery) ReachedAllBut(limit int) bool {
 func (d *Discovery) unreachedSeeds() (problems, silent []string) {
 	latest := d.seeds.latest.Load()
 	if latest == nil {
-		if seeds := d.seeds.all(); len(seeds) > 0 {
+		if seeds := d.seeds.addrs; len(seeds) > 0 {
 			return []string{"contacting " + strings.Join(seeds, ", ")}, nil
 		}
 		return nil, nil
@@ -71,7 +71,7 @@ func (d *Discovery) resolveSeeds(ctx context.Context) (addrs []netip.AddrPort, f
 	defer cancel()
 	var mu sync.Mutex
 	var lookups sync.WaitGroup
-	for _, seed := range d.seeds.all() {
+	for _, seed := range d.seeds.addrs {
 		host, portText, _ := net.SplitHostPort(seed) // validated by validateSeeds
 		port, _ := strconv.ParseUint(portText, 10, 16)
 		lookups.Go(func() {

@@ -357,23 +357,15 @@ func TestGateIgnoresTheDead(t *testing.T) {
 
 func TestSeedsLimit(t *testing.T) {
 	t.Parallel()
-	s := newSeeds(nil)
-	addr := func(i int) []string {
-		return []string{netip.AddrPortFrom(netip.IPv6Loopback(), uint16(i+1)).String()}
+	var seeds []string
+	for i := range MaxSeeds + 1 {
+		seeds = append(seeds, netip.AddrPortFrom(netip.IPv6Loopback(), uint16(i+1)).String())
 	}
-	for i := range MaxSeeds {
-		if err := s.add(addr(i)); err != nil {
-			t.Fatalf("seed %d: %v", i, err)
-		}
+	if err := validateSeeds(seeds[:MaxSeeds]); err != nil {
+		t.Errorf("%d seeds: %v", MaxSeeds, err)
 	}
-	if err := s.add(addr(0)); err != nil {
-		t.Errorf("a seed again: %v", err)
-	}
-	if err := s.add(addr(MaxSeeds)); !errors.Is(err, ErrConfig) {
+	if err := validateSeeds(seeds); !errors.Is(err, ErrConfig) {
 		t.Errorf("one more: %v; want ErrConfig", err)
-	}
-	if n := len(s.all()); n != MaxSeeds {
-		t.Errorf("%d seeds; want %d", n, MaxSeeds)
 	}
 }
 
