@@ -133,14 +133,14 @@ func quarantineFiles(fsys storage.FS, dir string, now time.Time) (string, error)
 	}
 	// Sync both directories before the marker is moved: a file that is durable in neither would be lost.
 	for _, d := range []string{aside, dir} {
-		if err := syncDir(fsys, d); err != nil {
+		if err := storage.SyncDir(fsys, d); err != nil {
 			return "", err
 		}
 	}
 	if err := move(damageFile); err != nil {
 		return "", err
 	}
-	return aside, errors.Join(syncDir(fsys, aside), syncDir(fsys, dir))
+	return aside, errors.Join(storage.SyncDir(fsys, aside), storage.SyncDir(fsys, dir))
 }
 
 func unusedQuarantineDir(fsys storage.FS, dir string, now time.Time) (string, error) {

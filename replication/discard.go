@@ -33,7 +33,7 @@ func (c *Config) discardReplica(id uint32) error {
 func (c *Config) purgeReplica(id uint32) (kept string, err error) {
 	dir := c.groupDir(id) + deletedSuffix
 	parent := c.FS.PathDir(dir)
-	if err := syncDir(c.FS, parent); err != nil { // the new name must be durable before any file is removed
+	if err := storage.SyncDir(c.FS, parent); err != nil { // the new name must be durable before any file is removed
 		return "", err
 	}
 	keep, err := removeHealthy(c.FS, dir)
@@ -44,7 +44,7 @@ func (c *Config) purgeReplica(id uint32) (kept string, err error) {
 		if err := c.FS.RemoveAll(dir); err != nil {
 			return "", fmt.Errorf("remove %s: %w", dir, err)
 		}
-		return "", syncDir(c.FS, parent)
+		return "", storage.SyncDir(c.FS, parent)
 	}
 	aside, err := unusedQuarantineDir(c.FS, c.Dir, time.Now())
 	if err == nil {
@@ -57,7 +57,7 @@ func (c *Config) purgeReplica(id uint32) (kept string, err error) {
 	if err := c.FS.Rename(dir, kept); err != nil {
 		return "", fmt.Errorf("quarantine %s: %w", dir, err)
 	}
-	return kept, errors.Join(syncDir(c.FS, aside), syncDir(c.FS, parent))
+	return kept, errors.Join(storage.SyncDir(c.FS, aside), storage.SyncDir(c.FS, parent))
 }
 
 // removeHealthy removes a replica's files unless they are marked as corrupt. It reports whether dir still has corrupt or
@@ -79,7 +79,7 @@ func removeHealthy(fsys storage.FS, dir string) (keep bool, err error) {
 		}
 	}
 	if keep {
-		return true, syncDir(fsys, dir)
+		return true, storage.SyncDir(fsys, dir)
 	}
 	return false, nil
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"io/fs"
 	"strings"
 
@@ -29,52 +28,28 @@ func makeDirs(fsys storage.FS, dir string) error {
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("make directory %s: %w", dir, err)
 	}
-	return syncDir(fsys, parent)
-}
-
-func syncDir(fsys storage.FS, dir string) error {
-	d, err := fsys.OpenDir(dir)
-	if err != nil {
-		return fmt.Errorf("open directory %s: %w", dir, err)
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return storage.SyncDir(fsys, parent)
 }
 
 // replaceFile replaces a file durably and atomically.
 func replaceFile(fsys storage.FS, path string, data []byte) error {
 	tmp := path + ".tmp"
-	f, err := fsys.Create(tmp, "unspecified") // the category is for Pebble's write statistics
-	if err != nil {
-		return fmt.Errorf("create %s: %w", tmp, err)
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	err = errors.Join(err, f.Close())
-	if err != nil {
-		return fmt.Errorf("write %s: %w", tmp, err)
+	if err := storage.WriteFile(fsys, tmp, data); err != nil {
+		return err
 	}
 	if err := fsys.Rename(tmp, path); err != nil {
 		return fmt.Errorf("rename %s: %w", tmp, err)
 	}
-	return syncDir(fsys, fsys.PathDir(path))
+	return storage.SyncDir(fsys, fsys.PathDir(path))
 }
-
-// maxReadBytes is far above the size of a valid file. A larger one is read in part, and so found to be corrupt.
-const maxReadBytes = 16 << 20
 
 // readFile returns a file's content. ok is false if the file does not exist.
 func readFile(fsys storage.FS, path string) (data []byte, ok bool, err error) {
-	f, err := fsys.Open(path)
+	data, err = storage.ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
 	}
-	if err != nil {
-		return nil, false, err
-	}
-	data, err = io.ReadAll(io.LimitReader(f, maxReadBytes))
-	return data, true, errors.Join(err, f.Close())
+	return data, err == nil, err
 }
 
 func exists(fsys storage.FS, path string) (bool, error) {

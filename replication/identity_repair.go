@@ -109,7 +109,7 @@ func quarantineNodeFile(fsys storage.FS, dir, path, aside string) error {
 	if err := fsys.Rename(path, fsys.PathJoin(aside, identityFile)); err != nil {
 		return fmt.Errorf("quarantine %s: %w", path, err)
 	}
-	return errors.Join(syncDir(fsys, aside), syncDir(fsys, dir))
+	return errors.Join(storage.SyncDir(fsys, aside), storage.SyncDir(fsys, dir))
 }
 
 // identityHints is what the metadata replica reveals about a data directory whose NODE file is corrupt.

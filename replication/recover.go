@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -187,7 +188,7 @@ func (h *Host) rewriteCorruptIdentity(all []*recovery) error {
 		if err := h.cfg.FS.Remove(h.cfg.FS.PathJoin(dir, damageFile)); err != nil {
 			return fmt.Errorf("group %d: remove its corruption marker: %w", r.Group, err)
 		}
-		if err := syncDir(h.cfg.FS, dir); err != nil {
+		if err := storage.SyncDir(h.cfg.FS, dir); err != nil {
 			return err
 		}
 	}

@@ -255,9 +255,6 @@ func (c *Checkpoint) Meta() SnapshotMeta { return c.meta }
 // Size returns the exact length of the stream.
 func (c *Checkpoint) Size() int64 { return c.size }
 
-// Files returns the files of the checkpoint.
-func (c *Checkpoint) Files() []CheckpointFile { return slices.Clone(c.files) }
-
 // Retained returns the bytes of the tables that the database has deleted since the checkpoint, and that Close would free.
 func (c *Checkpoint) Retained() (bytes int64) {
 	for _, f := range c.files {

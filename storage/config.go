@@ -29,9 +29,9 @@ const (
 	MaxMemTableSize = 1 << 30
 	// DefaultMemTables is how many memtables may await a flush before commits block.
 	DefaultMemTables = 4
-	// DefaultFlushDelay is how long a range delete stays in memory before it is
+	// flushDelay is how long a range delete stays in memory before it is
 	// written out, so that disk space comes back on an idle group too.
-	DefaultFlushDelay = 30 * time.Second
+	flushDelay = 30 * time.Second
 	// DefaultCacheBytes is the default size of the shared block cache.
 	DefaultCacheBytes = 256 << 20
 	// DefaultOpenFiles is the default number of table files that the shared file cache keeps open.
@@ -54,8 +54,6 @@ type Config struct {
 	MemTableSize int
 	// MemTables, at least 2; default DefaultMemTables.
 	MemTables int
-	// FlushDelay bounds how long a range delete stays in memory; default DefaultFlushDelay.
-	FlushDelay time.Duration
 	// InstallSync is how many bytes of a checkpoint an Install receives between syncs; default InstallSyncBytes.
 	InstallSync uint64
 	// ReadOnly is for offline tools. Nothing is written or removed, and Commit and every snapshot operation fail. The
@@ -82,7 +80,6 @@ func (c *Config) applyDefaults() {
 	}
 	c.MemTableSize = cmp.Or(c.MemTableSize, DefaultMemTableSize)
 	c.MemTables = cmp.Or(c.MemTables, DefaultMemTables)
-	c.FlushDelay = cmp.Or(c.FlushDelay, DefaultFlushDelay)
 	c.InstallSync = cmp.Or(c.InstallSync, InstallSyncBytes)
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
@@ -105,8 +102,6 @@ func (c *Config) validate() error {
 			c.MemTableSize, MinMemTableSize, MaxMemTableSize)
 	case c.MemTables < 2:
 		return fmt.Errorf("storage: MemTables %d is below 2", c.MemTables)
-	case c.FlushDelay < 0:
-		return fmt.Errorf("storage: FlushDelay %v is negative", c.FlushDelay)
 	}
 	return nil
 }

@@ -156,6 +156,5 @@
 //
 // An error that wraps record.ErrDamaged names the file. Reads return it, and background work reports it to
 // Config.Damaged. Pebble's fatal errors go to Config.Fatal; this package never exits the process. Rebuild salvages a
-// state from tables whose manifest is unreadable. The server quarantines a corrupt replica in replication/damage.go, and
-// does not use SetAside.
+// state from tables whose manifest is unreadable. The server quarantines a corrupt replica in replication/damage.go.
 package storage

@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// syncDir makes the entries of a directory durable.
-func syncDir(fsys FS, dir string) error {
+// SyncDir makes the entries of a directory durable.
+func SyncDir(fsys FS, dir string) error {
 	d, err := fsys.OpenDir(dir)
 	if err != nil {
 		return fmt.Errorf("open directory %s: %w", dir, err)
@@ -32,11 +32,11 @@ func makeDir(fsys FS, dir string) error {
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("make directory %s: %w", dir, err)
 	}
-	return syncDir(fsys, parent)
+	return SyncDir(fsys, parent)
 }
 
-// writeFile writes a file and syncs it. The caller must sync the directory.
-func writeFile(fsys FS, name string, data []byte) error {
+// WriteFile writes a file and syncs it. The caller must sync the directory.
+func WriteFile(fsys FS, name string, data []byte) error {
 	f, err := fsys.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
@@ -58,13 +58,13 @@ var errNotReplaced = errors.New("not replaced")
 // replaceFile replaces dir/name durably and atomically.
 func replaceFile(fsys FS, dir, name string, data []byte) error {
 	path := fsys.PathJoin(dir, name)
-	if err := writeFile(fsys, path+tmpSuffix, data); err != nil {
+	if err := WriteFile(fsys, path+tmpSuffix, data); err != nil {
 		return fmt.Errorf("%w: %w", errNotReplaced, err)
 	}
 	if err := fsys.Rename(path+tmpSuffix, path); err != nil {
 		return fmt.Errorf("rename %s: %w", path+tmpSuffix, err)
 	}
-	return syncDir(fsys, dir)
+	return SyncDir(fsys, dir)
 }
 
 const tmpSuffix = ".tmp"
@@ -72,7 +72,8 @@ const tmpSuffix = ".tmp"
 // maxReadBytes is far above the size of a valid file. A larger one is read in part, and so found to be corrupt.
 const maxReadBytes = 16 << 20
 
-func readFile(fsys FS, name string) ([]byte, error) {
+// ReadFile returns the content of a small file.
+func ReadFile(fsys FS, name string) ([]byte, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return nil, err
@@ -86,5 +87,5 @@ func removeTree(fsys FS, parent, name string) error {
 	if err := fsys.RemoveAll(fsys.PathJoin(parent, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove %s: %w", fsys.PathJoin(parent, name), err)
 	}
-	return syncDir(fsys, parent)
+	return SyncDir(fsys, parent)
 }

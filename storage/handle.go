@@ -222,7 +222,7 @@ func (s *Store) pebbleOptions(h *handle, mode openMode) *pebble.Options {
 		L0CompactionThreshold:       l0CompactionThreshold,
 		L0CompactionFileThreshold:   l0Tables,
 		L0StopWritesThreshold:       neverL0,
-		FlushDelayDeleteRange:       s.cfg.FlushDelay,
+		FlushDelayDeleteRange:       flushDelay,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },
 		Logger:                      pebbleLogger{log: s.log.WithOptions(zap.AddCallerSkip(1)), fatal: s.reportFatal},
 		EventListener:               s.newEventListener(h, mode),

@@ -36,7 +36,7 @@ const maxConfSize = 1 << 24
 
 // readIncoming returns the record of the unfinished install in a group's directory, or nil if there is none.
 func readIncoming(fsys FS, dir string) (*installRecord, error) {
-	b, err := readFile(fsys, fsys.PathJoin(dir, incomingFile))
+	b, err := ReadFile(fsys, fsys.PathJoin(dir, incomingFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil //nolint:nilnil // there is none
 	}
@@ -93,7 +93,7 @@ func (s *Store) removeInstallRecord() error {
 	if err != nil {
 		return fmt.Errorf("remove %s: %w", incomingFile, err)
 	}
-	return syncDir(s.fs, s.cfg.Dir)
+	return SyncDir(s.fs, s.cfg.Dir)
 }
 
 // Held returns how many bytes of a checkpoint an interrupted install has made durable, or 0 if there is no such install
@@ -227,7 +227,7 @@ func (i *Install) saveProgress() error {
 			return fmt.Errorf("sync a file of %s: %w", i.path, err)
 		}
 	}
-	if err := syncDir(i.store.fs, i.path); err != nil {
+	if err := SyncDir(i.store.fs, i.path); err != nil {
 		return err
 	}
 	r := &installRecord{

@@ -326,10 +326,10 @@ func (i *Install) checkAndSync() error {
 	case i.step != stepEnd || i.written != i.length:
 		return fmt.Errorf("%w: checkpoint ends after %d bytes of %d", record.ErrFormat, i.written, i.length)
 	}
-	if err := syncDir(i.store.fs, i.path); err != nil {
+	if err := SyncDir(i.store.fs, i.path); err != nil {
 		return err
 	}
-	return syncDir(i.store.fs, i.store.cfg.Dir)
+	return SyncDir(i.store.fs, i.store.cfg.Dir)
 }
 
 // verifyRows reads every row, which checks the checksum of every block, so that a sender's corruption does not spread.

@@ -18,7 +18,7 @@ func isMarker(name string) bool { return strings.HasPrefix(name, "marker.") }
 // Create creates a file, after a sync of its directory if it is a marker.
 func (m markerFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if isMarker(m.PathBase(name)) {
-		if err := syncDir(m.FS, m.PathDir(name)); err != nil {
+		if err := SyncDir(m.FS, m.PathDir(name)); err != nil {
 			return nil, err
 		}
 	}

@@ -29,7 +29,6 @@ func TestConfigValidate(t *testing.T) {
 		"large memtable": {func(c *Config) { c.MemTableSize = MaxMemTableSize + 1 }, false},
 		"two memtables":  {func(c *Config) { c.MemTables = 2 }, true},
 		"one memtable":   {func(c *Config) { c.MemTables = 1 }, false},
-		"negative delay": {func(c *Config) { c.FlushDelay = -1 }, false},
 	} {
 		cfg := testConfig(vfs.NewMem())
 		c.change(&cfg)
@@ -54,10 +53,10 @@ func TestLeftovers(t *testing.T) {
 	closeStore(t, s)
 	for _, dir := range []string{"db-2", "db-17", "out-3", "db-x", "out-", "db-01", "keep"} {
 		must(t, fs.MkdirAll(testDir+"/"+dir, 0o755))
-		must(t, writeFile(fs, testDir+"/"+dir+"/f", []byte("x")))
+		must(t, WriteFile(fs, testDir+"/"+dir+"/f", []byte("x")))
 	}
-	must(t, writeFile(fs, testDir+"/POINTER.tmp", []byte("half")))
-	must(t, writeFile(fs, testDir+"/DAMAGED", []byte("a marker of another layer")))
+	must(t, WriteFile(fs, testDir+"/POINTER.tmp", []byte("half")))
+	must(t, WriteFile(fs, testDir+"/DAMAGED", []byte("a marker of another layer")))
 
 	cfg := testConfig(fs)
 	cfg.ReadOnly = true
@@ -126,16 +125,16 @@ func TestDamagedFiles(t *testing.T) {
 			return fs.Remove(testDir + "/POINTER")
 		}, record.ErrDamaged, "POINTER"},
 		"pointer empty": {func(fs *vfs.MemFS) error {
-			return writeFile(fs, testDir+"/POINTER", nil)
+			return WriteFile(fs, testDir+"/POINTER", nil)
 		}, record.ErrDamaged, "POINTER"},
 		"pointer flipped": {func(fs *vfs.MemFS) error {
 			return flipBit(fs, testDir+"/POINTER", 13)
 		}, record.ErrDamaged, "POINTER"},
 		"pointer of another version": {func(fs *vfs.MemFS) error {
-			b, err := readFile(fs, testDir+"/POINTER")
+			b, err := ReadFile(fs, testDir+"/POINTER")
 			b[7]++
 			binary.BigEndian.PutUint32(b[len(b)-4:], castagnoliSum(b[:len(b)-4]))
-			return errors.Join(err, writeFile(fs, testDir+"/POINTER", b))
+			return errors.Join(err, WriteFile(fs, testDir+"/POINTER", b))
 		}, record.ErrFormat, "POINTER"},
 		"database missing": {func(fs *vfs.MemFS) error {
 			return fs.RemoveAll(testDir + "/db-1")
@@ -153,7 +152,7 @@ func TestDamagedFiles(t *testing.T) {
 			return err
 		}, record.ErrDamaged, "db-1"},
 		"database of a newer Pebble": {func(fs *vfs.MemFS) error {
-			return writeFile(fs, testDir+"/db-1/marker.format-version.000002.999", nil)
+			return WriteFile(fs, testDir+"/db-1/marker.format-version.000002.999", nil)
 		}, record.ErrFormat, "format 999"},
 		"state below the snapshot": {func(fs *vfs.MemFS) error {
 			p, _, err := readPointer(fs, testDir)
@@ -282,39 +281,6 @@ func TestInUse(t *testing.T) {
 		t.Errorf("opened twice: %v", err)
 	}
 	fill(t, s, 1)
-}
-
-func TestSetAside(t *testing.T) {
-	t.Parallel()
-	fs := vfs.NewCrashableMem()
-	for n := 1; n <= 2; n++ {
-		s := openStore(t, testConfig(fs))
-		fill(t, s, 2)
-		must(t, s.Flush())
-		closeStore(t, s)
-		path, err := SetAside(fs, testDir, "bad block in 000004.sst")
-		want := fmt.Sprintf("/data/damaged-group-1-%d", n)
-		if path != want || err != nil {
-			t.Fatalf("set aside to %q, %v", path, err)
-		}
-		crashed := fs.CrashClone(vfs.CrashCloneCfg{})
-		reason, err := readFile(crashed, path+"/REASON")
-		if string(reason) != "bad block in 000004.sst\n" || err != nil {
-			t.Errorf("reason %q, %v", reason, err)
-		}
-		if exists(crashed, testDir) {
-			t.Error("the directory is still there")
-		}
-		cfg := testConfig(crashed)
-		cfg.Dir = path
-		aside := openStore(t, cfg)
-		if aside.Applied().Index != 2 {
-			t.Errorf("the state set aside has come to %d", aside.Applied().Index)
-		}
-	}
-	if _, err := SetAside(fs, testDir, "again"); !errors.Is(err, record.ErrNotFound) {
-		t.Errorf("a missing directory: %v", err)
-	}
 }
 
 func TestShared(t *testing.T) {

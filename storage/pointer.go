@@ -118,7 +118,7 @@ func parsePointer(b []byte) (Pointer, error) {
 // readPointer reads the pointer file of a group's directory. ok reports whether the file exists.
 func readPointer(fsys FS, dir string) (p Pointer, ok bool, err error) {
 	path := fsys.PathJoin(dir, pointerFile)
-	b, err := readFile(fsys, path)
+	b, err := ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Pointer{}, false, nil
 	}

@@ -134,22 +134,6 @@ func (s *Store) scanStreams(lower, upper []byte, f func(*record.StoredStream) bo
 	return err
 }
 
-// Consumer returns the description and the cursors of a consumer, or an error
-// that wraps record.ErrNotFound.
-func (s *Store) Consumer(stream record.StreamID, consumer record.ConsumerID) (record.StoredConsumer, error) {
-	var out record.StoredConsumer
-	found := false
-	lower := consumerKey(nil, stream, consumer, partDescription)
-	err := s.scanConsumers(lower, appendSuccessor(nil, lower[:len(lower)-1]), func(row *record.StoredConsumer) bool {
-		out, found = *row, true
-		return false
-	})
-	if err == nil && !found {
-		err = fmt.Errorf("consumer %d of stream %d: %w", consumer, stream, record.ErrNotFound)
-	}
-	return out, err
-}
-
 // Consumers calls f for every consumer of a stream in the order of their ids
 // until it returns false. The row may be kept.
 func (s *Store) Consumers(stream record.StreamID, f func(record.StoredConsumer) bool) error {
@@ -210,17 +194,6 @@ func (s *Store) Pendings(
 		p, err := record.ParsePending(trailingUint64(it.Key()), it.Value())
 		return err == nil && f(p), err
 	})
-}
-
-// Pending returns the pending row of a sequence. ok reports whether it exists.
-func (s *Store) Pending(
-	stream record.StreamID, consumer record.ConsumerID, seq uint64,
-) (p record.Pending, ok bool, err error) {
-	ok, err = s.get(pendingKey(nil, stream, consumer, seq), func(v []byte) (err error) {
-		p, err = record.ParsePending(seq, v)
-		return err
-	})
-	return p, ok, err
 }
 
 // Due calls f for the due rows from a bucket on, in the order of bucket, stream

@@ -174,23 +174,18 @@ func TestReaders(t *testing.T) {
 		if _, err := s.Stream(2); !errors.Is(err, record.ErrNotFound) {
 			t.Errorf("stream without rows: %v", err)
 		}
-		row, err := s.Consumer(1, 4)
-		if string(row.Description) != "four" || row.State.Next != 8 || row.ID != 4 || err != nil {
-			t.Errorf("%+v %v", row, err)
+		byID := map[record.ConsumerID]record.StoredConsumer{}
+		must(t, s.Consumers(1, func(row record.StoredConsumer) bool { byID[row.ID] = row; return true }))
+		if row := byID[4]; string(row.Description) != "four" || row.State.Next != 8 {
+			t.Errorf("%+v", row)
 		}
-		if _, err := s.Consumer(1, 5); !errors.Is(err, record.ErrNotFound) {
-			t.Errorf("consumer without rows: %v", err)
+		if _, ok := byID[5]; ok {
+			t.Error("a consumer without rows is listed")
 		}
 		var seqs []uint64
-		must(t, s.Pendings(1, 4, 4, func(p record.Pending) bool { seqs = append(seqs, p.Seq); return true }))
-		if fmt.Sprint(seqs) != "[5]" {
-			t.Errorf("pending from 4: %v", seqs)
-		}
-		if p, ok, err := s.Pending(1, 4, 5); p.Count != 2 || !ok || err != nil {
-			t.Errorf("%+v %v %v", p, ok, err)
-		}
-		if _, ok, err := s.Pending(1, 4, 4); ok || err != nil {
-			t.Error("pending row of another sequence")
+		must(t, s.Pendings(1, 4, 4, func(p record.Pending) bool { seqs = append(seqs, p.Seq, uint64(p.Count)); return true }))
+		if fmt.Sprint(seqs) != "[5 2]" {
+			t.Errorf("sequences and counts pending from 4: %v", seqs)
 		}
 	})
 }

@@ -30,7 +30,7 @@ func listing(tb testing.TB, fs vfs.FS) []string {
 	names, err := fs.List(testDir + "/db-1")
 	must(tb, err)
 	for i, name := range names {
-		b, err := readFile(fs, testDir+"/db-1/"+name)
+		b, err := ReadFile(fs, testDir+"/db-1/"+name)
 		must(tb, err)
 		names[i] = fmt.Sprintf("%s %08x", name, castagnoliSum(b))
 	}

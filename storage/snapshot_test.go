@@ -361,8 +361,8 @@ func TestInstallOfDamage(t *testing.T) {
 	c, err := src.Checkpoint()
 	must(t, err)
 	defer func() { must(t, c.Close()) }()
-	largest := c.Files()[0]
-	for _, f := range c.Files() {
+	largest := c.files[0]
+	for _, f := range c.files {
 		if f.Size > largest.Size {
 			largest = f
 		}

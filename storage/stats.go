@@ -7,7 +7,6 @@ type Stats struct {
 	CompactionDebt uint64 // bytes that compactions still have to move
 	Flushes        int64
 	Compactions    int64
-	L0Files        int64
 	ReadAmp        int // tables that a read may have to look at
 	// MissingPayloads counts the records that were stored without a payload since Open, because the message that they link
 	// to was missing.
@@ -30,7 +29,6 @@ func (s *Store) Stats() Stats {
 		CompactionDebt: m.Compact.EstimatedDebt,
 		Flushes:        m.Flush.Count,
 		Compactions:    m.Compact.Count,
-		L0Files:        m.Levels[0].TablesCount,
 		ReadAmp:        m.ReadAmp(),
 
 		MissingPayloads:    s.missingPayloads.Load(),

@@ -209,7 +209,7 @@ func contents(t *testing.T, fs vfs.FS, dir string) string {
 			out.WriteString(contents(t, fs, path))
 			continue
 		}
-		b, err := readFile(fs, path)
+		b, err := ReadFile(fs, path)
 		must(t, err)
 		fmt.Fprintf(&out, "%s: %d bytes, %x\n", path, len(b), crc32.ChecksumIEEE(b))
 	}

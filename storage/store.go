@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -411,34 +410,4 @@ func (s *Store) closeRetired(h *handle) error {
 		return nil
 	}
 	return err
-}
-
-// SetAside quarantines a group's state directory. It renames dir to "damaged-<name>-<n>" in the same parent, with the
-// reason in a file REASON, and returns the new path. The store must be closed. If dir is missing, the error wraps
-// record.ErrNotFound.
-//
-// The server does not call it: package replication has its own quarantine, with other directory names.
-func SetAside(fsys FS, dir, reason string) (string, error) {
-	if _, err := fsys.Stat(dir); err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("%s: %w", dir, record.ErrNotFound)
-		}
-		return "", err
-	}
-	if err := replaceFile(fsys, dir, "REASON", []byte(reason+"\n")); err != nil {
-		return "", err
-	}
-	parent := fsys.PathDir(dir)
-	for n := uint64(1); ; n++ {
-		path := fsys.PathJoin(parent, dirName("damaged-"+fsys.PathBase(dir)+"-", n))
-		if _, err := fsys.Stat(path); err == nil {
-			continue
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
-		if err := fsys.Rename(dir, path); err != nil {
-			return "", fmt.Errorf("rename %s: %w", dir, err)
-		}
-		return path, syncDir(fsys, parent)
-	}
 }

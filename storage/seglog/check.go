@@ -25,8 +25,6 @@ type SegmentReport struct {
 type Report struct {
 	// Segments are the listed segments up to the first corrupt one, oldest first.
 	Segments []SegmentReport
-	// Unlisted are spare segments and the leftovers of a crash.
-	Unlisted []string
 	// FirstIndex, LastIndex and LastTerm are 0 for an empty log.
 	FirstIndex, LastIndex, LastTerm uint64
 	// Term, VotedTerm and Candidate are the stored vote.
@@ -83,7 +81,7 @@ func (c *checkWatcher) buildReport(ld *replayResult) Report {
 		c.reports[i].End = max(c.reports[i].End, segmentHeaderSize)
 	}
 	return Report{
-		Segments: c.reports, Unlisted: ld.unlisted,
+		Segments:   c.reports,
 		FirstIndex: st.first, LastIndex: st.last, LastTerm: st.lastTerm(),
 		Term: st.vote.term, VotedTerm: st.vote.votedTerm, Candidate: slices.Clone(st.vote.candidate),
 		TruncationTerm: st.truncTerm, SealPayload: slices.Clone(st.payload),

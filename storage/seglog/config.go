@@ -40,7 +40,7 @@ type Config struct {
 	// must ensure that only one process uses the directory.
 	Dir string
 	// SegmentSize is the size of new segment files in bytes; 0 means DefaultSegmentSize. It bounds the size
-	// of one entry (MaxEntryBytes). Files of another size stay readable and writable.
+	// of one entry (maxEntryBytes). Files of another size stay readable and writable.
 	SegmentSize int64
 	// SmallSegments, if it is below SegmentSize, is the size of new segment files until an entry needs a larger one.
 	// From then until Close they have SegmentSize. 0 means SegmentSize.

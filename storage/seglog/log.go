@@ -34,7 +34,7 @@ type Log struct {
 	}
 
 	// view is the state that readers see. Only the holder of writer.mu changes it, and may therefore read it without
-	// view.mu. The exceptions are the seal payload and the cache of OldestTime.
+	// view.mu. The exception is the seal payload.
 	view struct {
 		mu     sync.RWMutex
 		state  state
@@ -42,11 +42,6 @@ type Log struct {
 		closed bool
 		// payloadVersion increases with each SetSealPayload.
 		payloadVersion uint64
-		// oldestTime caches the time of the entry at oldestIndex. truncations counts the suffix truncations and resets,
-		// which can put another entry at that index.
-		oldestTime  int64
-		oldestIndex uint64
-		truncations uint64
 	}
 
 	failed atomic.Pointer[error]
@@ -320,13 +315,6 @@ func (l *Log) LastTerm() uint64 {
 	return l.view.state.lastTerm()
 }
 
-// Last returns the newest entry's index and term as one consistent pair, both 0 if the log is empty.
-func (l *Log) Last() (index, term uint64) {
-	l.view.mu.RLock()
-	defer l.view.mu.RUnlock()
-	return l.view.state.last, l.view.state.lastTerm()
-}
-
 // Term returns the term of an entry without reading it, or ErrNotFound.
 func (l *Log) Term(index uint64) (uint64, error) {
 	l.view.mu.RLock()
@@ -336,9 +324,6 @@ func (l *Log) Term(index uint64) (uint64, error) {
 	}
 	return l.view.state.termOf(index), nil
 }
-
-// MaxEntryBytes is the largest Ext plus Data that Append accepts in one entry.
-func (l *Log) MaxEntryBytes() int64 { return maxEntryBytes(l.cfg.SegmentSize) }
 
 // fail makes the log reject every further write. It returns the error of the first failure.
 func (l *Log) fail(cause error) error {

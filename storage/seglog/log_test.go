@@ -43,13 +43,10 @@ func TestNewLogIsEmpty(t *testing.T) {
 	t.Parallel()
 	l := mustOpen(t, testConfig(vfs.NewMem()))
 	wantContents(t, l, &contents{})
-	if at, err := l.OldestTime(); err != nil || !at.IsZero() {
-		t.Errorf("oldest time %v, %v", at, err)
-	}
 	if n := l.Bytes(); n != 0 {
 		t.Errorf("bytes %d", n)
 	}
-	if i, term := l.Last(); i != 0 || term != 0 {
+	if i, term := l.LastIndex(), l.LastTerm(); i != 0 || term != 0 {
 		t.Errorf("last %d in term %d", i, term)
 	}
 	if p := l.SealPayload(); p != nil {
@@ -88,7 +85,7 @@ func TestRefusedAppends(t *testing.T) {
 	t.Parallel()
 	l := mustOpen(t, testConfig(vfs.NewMem()))
 	must(t, l.Append(run(7, 9, 2)))
-	limit := int(l.MaxEntryBytes())
+	limit := int(maxEntryBytes(l.cfg.SegmentSize))
 	big := func(ext, data int) []Entry {
 		return []Entry{{Index: 10, Term: 2, Ext: make([]byte, ext), Data: make([]byte, data)}}
 	}
@@ -134,7 +131,7 @@ func TestLargestEntryBehindLargestHead(t *testing.T) {
 	must(t, l.SetVote(1, bytes.Repeat([]byte{'c'}, MaxCandidate)))
 	must(t, l.SetSealPayload(bytes.Repeat([]byte{'p'}, MaxSealPayload)))
 	l.writer.payloadAt = l.sinceOpen() + time.Hour // however slow the test is, no batch takes the payload along
-	data := bytes.Repeat([]byte{'d'}, int(l.MaxEntryBytes()))
+	data := bytes.Repeat([]byte{'d'}, int(maxEntryBytes(l.cfg.SegmentSize)))
 	for i := range uint64(3) {
 		must(t, l.Append([]Entry{{Index: 1 + i, Term: 1, Data: data}}))
 	}
@@ -326,8 +323,8 @@ func TestEverythingSurvivesManyRotations(t *testing.T) {
 	if term, voted, cand := l.Vote(); term != 9 || voted != 9 || string(cand) != "voter" {
 		t.Errorf("vote %d %d %q", term, voted, cand)
 	}
-	if l.TruncationTerm() != 9 || string(l.SealPayload()) != "marks" {
-		t.Errorf("truncation term %d, payload %q", l.TruncationTerm(), l.SealPayload())
+	if l.Position().TruncTerm != 9 || string(l.SealPayload()) != "marks" {
+		t.Errorf("truncation term %d, payload %q", l.Position().TruncTerm, l.SealPayload())
 	}
 	if l.FirstIndex() != 380 || l.LastIndex() != 399 {
 		t.Errorf("log is %d..%d", l.FirstIndex(), l.LastIndex())
@@ -392,14 +389,15 @@ func TestTailServesRecentEntries(t *testing.T) {
 	}
 }
 
-func TestOldestTimeAndBytes(t *testing.T) {
+func TestOldestEntryAndBytes(t *testing.T) {
 	t.Parallel()
 	l := mustOpen(t, testConfig(vfs.NewMem()))
 	must(t, l.Append(run(1, 10, 1)))
 	oldest := func(sec int64) {
 		t.Helper()
-		if at, err := l.OldestTime(); err != nil || !at.Equal(time.Unix(sec, 0)) {
-			t.Errorf("oldest %v, %v; want %d s", at, err, sec)
+		var e Entry
+		if err := l.Get(l.FirstIndex(), &e); err != nil || e.AppendedAt != sec*1e9 {
+			t.Errorf("oldest %v, %v; want %d s", e.AppendedAt, err, sec)
 		}
 	}
 	oldest(1)
@@ -585,9 +583,6 @@ func TestReadersDuringRecycling(t *testing.T) {
 				if err != nil || e.Index != i || len(e.Data) != 500 || le.Uint64(e.Data) != i {
 					t.Errorf("get %d: %v, entry %d of %d bytes", i, err, e.Index, len(e.Data))
 					return
-				}
-				if _, err := l.OldestTime(); err != nil && !errors.Is(err, ErrNotFound) {
-					t.Error(err)
 				}
 				_ = l.Bytes()
 			}

@@ -236,7 +236,7 @@ func must(tb testing.TB, err error) {
 
 // read returns what the log holds, every entry read.
 func read(l *Log) (*contents, error) {
-	c := &contents{First: l.FirstIndex(), TruncTerm: l.TruncationTerm()}
+	c := &contents{First: l.FirstIndex(), TruncTerm: l.Position().TruncTerm}
 	var cand []byte
 	c.Term, c.VotedTerm, cand = l.Vote()
 	c.Candidate = string(cand)

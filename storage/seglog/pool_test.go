@@ -192,7 +192,7 @@ func TestSmallSegmentsGrowForALargeEntry(t *testing.T) {
 		must(t, l.Close())
 
 		l = mustOpen(t, cfg)
-		do(op{kind: opAppend, entries: []Entry{{Index: want.last() + 1, Term: 1, Data: make([]byte, l.MaxEntryBytes())}}})
+		do(op{kind: opAppend, entries: []Entry{{Index: want.last() + 1, Term: 1, Data: make([]byte, maxEntryBytes(l.cfg.SegmentSize))}}})
 		wantContents(t, l, want)
 		must(t, l.Close())
 	})

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 )
 
 // readAhead is how much Get reads before it knows an entry's size.
@@ -116,31 +115,6 @@ func readInto(seg *segment, buf *[]byte, off, n int64) error {
 	}
 	*buf = (*buf)[:n]
 	return readAt(seg.file, seg.name, *buf, off)
-}
-
-// OldestTime returns the time of the oldest entry, or the zero time if the log is empty. Unless that time is cached it
-// reads the entry, and so can fail like Get.
-func (l *Log) OldestTime() (time.Time, error) {
-	l.view.mu.RLock()
-	first, truncations := l.view.state.first, l.view.truncations
-	cachedIndex, at := l.view.oldestIndex, l.view.oldestTime
-	l.view.mu.RUnlock()
-	if first == 0 {
-		return time.Time{}, nil
-	}
-	if cachedIndex != first {
-		var e Entry
-		if err := l.Get(first, &e); err != nil {
-			return time.Time{}, err
-		}
-		at = e.AppendedAt
-		l.view.mu.Lock()
-		if l.view.truncations == truncations {
-			l.view.oldestIndex, l.view.oldestTime = first, at
-		}
-		l.view.mu.Unlock()
-	}
-	return time.Unix(0, at), nil
 }
 
 // Bytes returns the size on disk of the segments' contents, counted from the first live entry of each.

@@ -52,15 +52,8 @@ func (l *Log) writeSuffixTruncation(from, term uint64) error {
 	encode := func(b *batch) { b.addNumbers(recordTruncateSuffix, from, term) }
 	return l.writeControlRecord(encode, func(st *state) {
 		st.truncateSuffix(from, term)
-		l.dropCachedFrom(from)
+		l.view.tail.dropFrom(from)
 	})
-}
-
-// dropCachedFrom removes the entries >= from from the tail, and invalidates the cache of OldestTime.
-func (l *Log) dropCachedFrom(from uint64) {
-	l.view.tail.dropFrom(from)
-	l.view.oldestIndex = 0
-	l.view.truncations++
 }
 
 // Reset drops all entries because a snapshot replaces them, and returns when that is durable. The next Append
@@ -76,19 +69,12 @@ func (l *Log) Reset() error {
 	encode := func(b *batch) { b.addNumbers(recordReset, term) }
 	apply := func(st *state) {
 		st.reset(term)
-		l.dropCachedFrom(0)
+		l.view.tail.dropFrom(0)
 	}
 	if err := l.writeControlRecord(encode, apply); err != nil {
 		return err
 	}
 	return l.dropSegments()
-}
-
-// TruncationTerm returns the term in which entries were last dropped by TruncateSuffix or Reset, 0 if never.
-func (l *Log) TruncationTerm() uint64 {
-	l.view.mu.RLock()
-	defer l.view.mu.RUnlock()
-	return l.view.state.truncTerm
 }
 
 // dropSegments releases the oldest segments that hold no live entry. The next segment's head repeats the rest of their

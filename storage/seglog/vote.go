@@ -57,7 +57,7 @@ func (l *Log) Vote() (term, votedTerm uint64, candidate []byte) {
 type Position struct {
 	// First, Last and LastTerm are 0 for an empty log.
 	First, Last, LastTerm uint64
-	// Term is the current term, and TruncTerm the result of TruncationTerm.
+	// Term is the current term. TruncTerm is the one in which TruncateSuffix or Reset last dropped entries, 0 if never.
 	Term, TruncTerm uint64
 }
 

@@ -67,10 +67,5 @@ func (p *pool) fillZero(f vfs.File, h segmentHeader) error {
 
 // isUnsupported reports whether Preallocate failed because the file system does not support it.
 func isUnsupported(err error) bool {
-	for _, e := range []error{syscall.EOPNOTSUPP, syscall.ENOSYS, syscall.EINVAL} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	return errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS) || errors.Is(err, syscall.EINVAL)
 }

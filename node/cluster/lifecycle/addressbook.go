@@ -100,20 +100,11 @@ func (b *addressBook) write() error {
 		return err
 	}
 	path := filepath.Join(b.dir, addressBookFile)
-	f, err := b.fs.Create(path+".tmp", "unspecified")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(append(text, '\n'))
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := storage.WriteFile(b.fs, path+".tmp", append(text, '\n')); err != nil {
 		return err
 	}
 	if err := b.fs.Rename(path+".tmp", path); err != nil {
 		return err
 	}
-	dir, err := b.fs.OpenDir(b.dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return storage.SyncDir(b.fs, b.dir)
 }
