@@ -10,9 +10,8 @@ import (
 // heldGroups is the set of replicas that a node holds, in memory. The NODE file lists them durably (editHeld). Readers take
 // an immutable snapshot without a lock.
 type heldGroups struct {
-	list     atomic.Pointer[[]*Group] // ascending
-	watchers notifier
-	mu       sync.Mutex // serializes changes
+	list atomic.Pointer[[]*Group] // ascending
+	mu   sync.Mutex               // serializes changes
 }
 
 func (s *heldGroups) all() []*Group {
@@ -52,7 +51,6 @@ func (s *heldGroups) change(edit func([]*Group) []*Group) {
 	list := slices.Clip(edit(slices.Clone(s.all())))
 	s.list.Store(&list)
 	s.mu.Unlock()
-	s.watchers.notify()
 }
 
 // Group returns this node's replica of a group, or nil if the node does not hold that group. The metadata group is always
@@ -62,9 +60,6 @@ func (h *Host) Group(id uint32) *Group { return h.held.find(id) }
 // Groups returns a snapshot of the replicas that this node holds, in ascending order, so the metadata group is first. The
 // numbers may have gaps. The caller must not modify the slice.
 func (h *Host) Groups() []*Group { return h.held.all() }
-
-// WatchGroups returns a channel that receives after the result of Groups has changed. Several changes may arrive as one.
-func (h *Host) WatchGroups() (changes <-chan struct{}, stop func()) { return h.held.watchers.watch() }
 
 // servedTerm returns the term of leadership that this node serves in a group, or nil.
 func (h *Host) servedTerm(group uint32) *Term {

@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -195,10 +196,7 @@ func (k *keeper) readSituation() (*situation, error) {
 
 // groups returns the stream groups that have a row or any trace on this node.
 func (s *situation) groups() []uint32 {
-	ids := slices.Concat(s.onDisk, s.discarded)
-	for id := range s.rows {
-		ids = append(ids, id)
-	}
+	ids := slices.Concat(s.onDisk, s.discarded, slices.Collect(maps.Keys(s.rows)))
 	for _, g := range s.held {
 		ids = append(ids, g.id)
 	}

@@ -272,8 +272,6 @@ func TestDeletedGroupFailsItsUsers(t *testing.T) {
 		n := p.leaderOf(1)
 		h, g := n.host(), n.group()
 		term := g.Term()
-		held, stop := h.WatchGroups()
-		defer stop()
 		var users sync.WaitGroup
 		use := func(name string, want error, f func() error) {
 			users.Go(func() {
@@ -298,7 +296,9 @@ func TestDeletedGroupFailsItsUsers(t *testing.T) {
 		p.retire(1)
 		users.Wait()
 		p.settle(1)
-		<-held
+		for h.Group(1) == g {
+			p.pause(time.Millisecond)
+		}
 
 		done := make(chan error, 1)
 		term.Propose(&record.Proposal{ID: term.NextID(), Entry: []byte{0}, Done: func(err error) { done <- err }})

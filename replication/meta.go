@@ -118,10 +118,8 @@ func (m *Meta) Write(ctx context.Context, conds []record.MetaCond, writes []reco
 }
 
 func (m *Meta) waitBeforeRetry(ctx context.Context, d time.Duration, why error) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 		return nil
 	case <-m.quit:
 		return fmt.Errorf("%w: %w: %w", record.ErrUnknownOutcome, record.ErrClosed, why)

@@ -21,9 +21,6 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// DueMessage is the kind of a due row, an entry in the store's index by time, that stands for the expiry of a message.
-const DueMessage = fsm.DueMessage
-
 // replica is one incarnation of a group on this node: its files and the stores on them. A corrupt replica is replaced
 // as a whole. Until then the group has a placeholder without files, in which log, logStore, snapshots, fsm and marks
 // are nil.

@@ -111,14 +111,11 @@ func (t *Term) Barrier(ctx context.Context) error {
 		if err == nil || !errors.Is(err, record.ErrRefused) {
 			return err
 		}
-		timer := time.NewTimer(barrierRetry)
 		select {
-		case <-timer.C:
+		case <-time.After(barrierRetry):
 		case <-t.done:
-			timer.Stop()
 			return errTermOver
 		case <-ctx.Done():
-			timer.Stop()
 			return ctx.Err()
 		}
 	}

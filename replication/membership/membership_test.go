@@ -22,8 +22,6 @@ func nodes(ids ...string) []Node {
 				n.Leaving = true
 			case '~':
 				n.For = time.Second
-			case 'd':
-				n.Draining = true
 			}
 		}
 		out = append(out, n)
@@ -37,7 +35,7 @@ func TestPlan(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		before []string
-		nodes  []string // - dead long, ? missed for a second, ! leaving, ~ alive for a second, d draining
+		nodes  []string // - dead long, ? missed for a second, ! leaving, ~ alive for a second
 		want   string
 	}{
 		{"alone", []string{"n1"}, []string{"n1"}, "[n1] []"},
@@ -59,8 +57,6 @@ func TestPlan(t *testing.T) {
 		{"unknown to everybody: not below three", []string{"n1", "n2", "n3"}, []string{"n1", "n2"}, "[n1 n2 n3] []"},
 		{"leaves, a spare takes over", []string{"n1", "n2", "n3"}, []string{"n1", "n2", "n3!", "n4"}, "[n1 n2 n4] []"},
 		{"leaves without a spare", []string{"n1", "n2", "n3"}, []string{"n1", "n2", "n3!"}, "[n1 n2] []"},
-		{"draining keeps its vote", []string{"n1", "n2", "n3"}, []string{"n1", "n2", "n3d", "n4"}, "[n1 n2 n3] [n4]"},
-		{"draining gets no vote", []string{"n1", "n2", "n3"}, []string{"n1", "n2", "n3-", "n4d"}, "[n1 n2 n3] [n4]"},
 		{"four voters are not better than three", []string{"n1", "n2", "n3", "n4", "n5"}, []string{"n1", "n2", "n3", "n4", "n5!"}, "[n1 n2 n3] [n4]"},
 		{"of five, two leave", []string{"n1", "n2", "n3", "n4", "n5"}, []string{"n1", "n2", "n3", "n4!", "n5!"}, "[n1 n2 n3] []"},
 		{"of five, one is gone for long", []string{"n1", "n2", "n3", "n4", "n5"}, []string{"n1", "n2", "n3", "n4", "n5-"}, "[n1 n2 n3] [n4]"},

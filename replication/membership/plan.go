@@ -57,9 +57,6 @@ type Node struct {
 	Flaps int
 	// Leaving means that an operator or the node itself has asked for its removal.
 	Leaving bool
-	// Draining means that it is about to stop and will return. It gets no new vote. The server never sets this field: it
-	// maps gossip's Draining tag to Stopping.
-	Draining bool
 	// Stopping means that it was asked to stop and may never return, so another node should take its vote.
 	Stopping bool
 	// Lagging means that it is unreachable, or has not caught up in the metadata group or in a uniform group.
@@ -192,7 +189,7 @@ func (s Settings) classifyNodes(before Desired, nodes []Node) nodeClasses {
 		}
 		out.healthy++
 		switch stable := n.For >= s.requiredUptime(n); {
-		case n.Draining || slices.Contains(before.Voters, id):
+		case slices.Contains(before.Voters, id):
 		case n.Lagging && stable:
 			out.lagging = append(out.lagging, id)
 		case n.Lagging:

@@ -53,9 +53,6 @@ type Config struct {
 	// Secure wraps a fresh connection before the first frame, as TLS does. It may
 	// block until the connection's deadline, which is set. nil means none.
 	Secure func(conn net.Conn, client bool) (net.Conn, error)
-	// Admit checks the node ID that a peer claims against what Secure knows about the connection, and against the
-	// membership. nil admits all.
-	Admit func(nodeID string, conn net.Conn) error
 	// Rejected is called for each inbound connection that fails its handshake or exceeds MaxInbound, and for each
 	// dial that reaches another cluster or node. It must not block. nil logs these at debug level.
 	Rejected func(peer net.Addr, cause error)

@@ -35,7 +35,7 @@ var (
 	ErrBelow = errors.New("acknowledged log entries are missing")
 	// ErrOtherCluster: the other side of a connection belongs to another cluster.
 	ErrOtherCluster = errors.New("another cluster")
-	// ErrWrongNode: the other side of a connection is not the node that was dialed, or Config.Admit rejected it.
+	// ErrWrongNode: the other side of a connection is not the node that was dialed.
 	ErrWrongNode = errors.New("wrong node")
 	// ErrTooManyConnections: Config.MaxInbound connections are open.
 	ErrTooManyConnections = errors.New("too many inbound connections")

@@ -233,9 +233,6 @@ func (g *GroupTransport) mayVote() bool {
 	return g.state.embargo.liftIfDue(g.cfg.Boottime())
 }
 
-// Embargoed reports whether this replica may not request or grant votes yet.
-func (g *GroupTransport) Embargoed() bool { return !g.mayVote() }
-
 // acceptHello has the Source check a peer's hello, and records the result for the embargo and the tail guard.
 func (g *GroupTransport) acceptHello(peer raft.ServerAddress, h Hello) error {
 	err := g.cfg.Source.CheckHello(peer, h)

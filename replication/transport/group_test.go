@@ -444,12 +444,12 @@ func TestEmbargoWaitsForAMajorityOfHellos(t *testing.T) {
 		b.src.refuse(errors.New("below"))
 		a.open(a.addr, b.addr, "c/i1")
 		wait1(time.Minute)
-		if !a.g.Embargoed() {
+		if a.g.mayVote() {
 			t.Fatal("over without a hello")
 		}
 		b.src.refuse(nil)
 		start := time.Now()
-		for a.g.Embargoed() {
+		for !a.g.mayVote() {
 			wait1(10 * time.Millisecond)
 		}
 		if d := time.Since(start); d > time.Second {

@@ -99,9 +99,6 @@ func (t *Transport) acceptHandshake(nc net.Conn) (*conn, handshake, error) {
 	if err == nil && hs.from == t.cfg.NodeID {
 		err = fmt.Errorf("%w: peer has this node's id %q", ErrWrongNode, hs.from)
 	}
-	if err == nil {
-		err = t.admit(hs.from, nc)
-	}
 	if err != nil {
 		t.rejectHandshake(nc, err)
 		return nil, hs, err

@@ -92,12 +92,11 @@ func cmpOr(a, b string) string {
 
 func TestHandshakeIdentity(t *testing.T) {
 	for _, tc := range []struct {
-		name           string
-		clusterA       string
-		clusterB       string
-		resolveTo      string // whom a's address for b leads to
-		admitA, admitB error
-		text           string // of a's error; empty = connected
+		name      string
+		clusterA  string
+		clusterB  string
+		resolveTo string // whom a's address for b leads to
+		text      string // of a's error; empty = connected
 	}{
 		{name: "same cluster", clusterA: "x", clusterB: "x"},
 		{name: "neither knows", clusterA: "", clusterB: ""},
@@ -107,8 +106,6 @@ func TestHandshakeIdentity(t *testing.T) {
 		{name: "another node", resolveTo: "c:1", text: `"c" instead of "b"`},
 		{name: "itself", resolveTo: "a:1", text: `"a" instead of "b"`},
 		{name: "nobody", resolveTo: "d:1", text: "refused"},
-		{name: "not admitted there", admitB: errors.New("unknown"), text: `node "a" not admitted: unknown`},
-		{name: "not admitted here", admitA: errors.New("bad key"), text: `node "b" not admitted: bad key`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -116,11 +113,9 @@ func TestHandshakeIdentity(t *testing.T) {
 				a := newPuppet(t, fab, "a", func(c *Config) {
 					c.ClusterID = func() string { return tc.clusterA }
 					c.Resolve = func(string) (string, bool) { return cmpOr(tc.resolveTo, "b:1"), true }
-					c.Admit = func(string, net.Conn) error { return tc.admitA }
 				})
 				b := newPuppet(t, fab, "b", func(c *Config) {
 					c.ClusterID = func() string { return tc.clusterB }
-					c.Admit = func(string, net.Conn) error { return tc.admitB }
 				})
 				newPuppet(t, fab, "c", nil)
 				_, err := a.beat(b, 1)

@@ -215,9 +215,6 @@ func (t *Transport) dialHandshake(
 	if err := checkIdentity(own, w.cluster, node, w.node); err != nil {
 		return nil, err
 	}
-	if err := t.admit(node, nc); err != nil {
-		return nil, err
-	}
 	if err := nc.SetDeadline(time.Time{}); err != nil {
 		return nil, err
 	}
@@ -237,16 +234,6 @@ func (t *Transport) secure(nc net.Conn, client bool) (net.Conn, error) {
 		return nil, fmt.Errorf("secure the connection: %w", err)
 	}
 	return s, nil
-}
-
-func (t *Transport) admit(node string, nc net.Conn) error {
-	if t.cfg.Admit == nil {
-		return nil
-	}
-	if err := t.cfg.Admit(node, nc); err != nil {
-		return fmt.Errorf("%w: node %q not admitted: %w", ErrWrongNode, node, err)
-	}
-	return nil
 }
 
 // readReplies reads replies, pongs and snapshot acks from a dialled connection until it ends.

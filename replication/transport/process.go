@@ -3,7 +3,9 @@ package transport
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -80,9 +82,7 @@ func (t *Transport) claimNodeID(c *conn) (old []*conn, err error) {
 			t.counters.TwinsRefused.Add(1)
 			return nil, &duplicateIDError{node: c.peer, at: where.String()}
 		}
-		for o := range p.conns {
-			old = append(old, o)
-		}
+		old = slices.Collect(maps.Keys(p.conns))
 		if len(old) > 0 {
 			t.counters.TwinsReplaced.Add(1)
 		}

@@ -202,13 +202,13 @@ func TestRestart(t *testing.T) {
 		c.holds(10, c.nodes...)
 		f := c.others(l)[0]
 		f.restart()
-		if !f.g.Embargoed() {
+		if f.g.mayVote() {
 			t.Error("a restarted replica may vote at once")
 		}
 		c.holds(10, f)
 		l.apply(11, 20)
 		c.holds(20, c.nodes...)
-		c.until(2*time.Second, "the embargo ends", func() bool { return !f.g.Embargoed() })
+		c.until(2*time.Second, "the embargo ends", func() bool { return f.g.mayVote() })
 	})
 }
 
@@ -226,7 +226,7 @@ func TestRestartOfAll(t *testing.T) {
 		c.nodes[0].open()
 		c.nodes[0].raft()
 		<-time.After(time.Minute)
-		if !c.nodes[0].g.Embargoed() {
+		if c.nodes[0].g.mayVote() {
 			t.Error("one of three is over its embargo without a hello")
 		}
 		c.nodes[1].fsm = &list{}
@@ -254,7 +254,7 @@ func TestRecreateInProcess(t *testing.T) {
 		c.holds(10, c.nodes...)
 		for _, n := range []*node{c.others(l)[0], l} { // a follower, then the leader
 			n.recreate()
-			if !n.g.Embargoed() {
+			if n.g.mayVote() {
 				t.Errorf("%s may vote right after it was re-created", n.id)
 			}
 			c.leader()
