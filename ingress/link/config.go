@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -55,7 +56,7 @@ type Config struct {
 	// MaxInterest bounds the interest table, in subscriptions.
 	MaxInterest int
 
-	// QueueGroups sends a message that names no queue group to every group that subscribes to its subject.
+	// QueueGroups sends a message to every queue group that subscribes to its subject.
 	QueueGroups bool
 
 	// Exempt, if set, is called after each handshake with the hub's ID of the connection. If it returns true, the hub
@@ -101,26 +102,16 @@ type Status struct {
 }
 
 func (c Config) withDefaults() Config {
-	number := func(p *int, d int) {
-		if *p == 0 {
-			*p = d
-		}
-	}
-	duration := func(p *time.Duration, d time.Duration) {
-		if *p == 0 {
-			*p = d
-		}
-	}
-	number(&c.MaxControlLine, DefaultMaxControlLine)
-	number(&c.PendingLimit, DefaultPendingLimit)
-	number(&c.MaxInterest, DefaultMaxInterest)
-	duration(&c.HoldFor, DefaultHoldFor)
-	duration(&c.Grace, DefaultGrace)
-	duration(&c.PingInterval, DefaultPingInterval)
-	duration(&c.ConnectTimeout, DefaultConnectTimeout)
-	duration(&c.WriteTimeout, DefaultWriteTimeout)
-	duration(&c.BackoffMin, DefaultBackoffMin)
-	duration(&c.BackoffMax, max(DefaultBackoffMax, c.BackoffMin))
+	c.MaxControlLine = cmp.Or(c.MaxControlLine, DefaultMaxControlLine)
+	c.PendingLimit = cmp.Or(c.PendingLimit, DefaultPendingLimit)
+	c.MaxInterest = cmp.Or(c.MaxInterest, DefaultMaxInterest)
+	c.HoldFor = cmp.Or(c.HoldFor, DefaultHoldFor)
+	c.Grace = cmp.Or(c.Grace, DefaultGrace)
+	c.PingInterval = cmp.Or(c.PingInterval, DefaultPingInterval)
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, DefaultConnectTimeout)
+	c.WriteTimeout = cmp.Or(c.WriteTimeout, DefaultWriteTimeout)
+	c.BackoffMin = cmp.Or(c.BackoffMin, DefaultBackoffMin)
+	c.BackoffMax = cmp.Or(c.BackoffMax, max(DefaultBackoffMax, c.BackoffMin))
 	return c
 }
 

@@ -31,7 +31,7 @@
 //
 // # Sending
 //
-// Send, Deliver and DeliverQueue copy the message into a buffer and never wait for the network. The writer sends all
+// Send and Deliver copy the message into a buffer and never wait for the network. The writer sends all
 // buffered messages at once, and messages to one subject stay in order. Beyond Config.PendingLimit, messages fail with
 // ErrOverflow and are counted: deliveries first, then large replies, so that small replies keep their space. Subjects,
 // replies and queue names are checked for whitespace, and sizes against the hub's limits, because the hub closes the

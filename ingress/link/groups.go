@@ -14,9 +14,7 @@ func (t *table) appendGroups(groups []string, subject string) (_ []string, found
 	}
 	collect := func(l listeners) {
 		found = found || !l.isEmpty()
-		for _, q := range l.queues {
-			groups = append(groups, q.name)
-		}
+		groups = append(groups, l.queues...)
 	}
 	t.mu.RLock()
 	collect(t.subs.literal[subject])

@@ -32,12 +32,12 @@ func TestMessagesNameEveryQueueGroupOnce(t *testing.T) {
 	t.Parallel()
 	o, subs := groupBox(Config{MaxControlLine: 200})
 	for _, s := range [][2]string{{"a.b", "y"}, {"a.*", "x"}, {">", "y"}, {"a.b.c", "other"}, {"*.b", ""}} {
-		subs.add(s[0], s[1], 1)
+		subs.add(s[0], s[1])
 	}
 	wantWritten(t, o, "LMSG a.b | x y 0\r\n\r\n", frame{subject: "a.b"})
 	wantWritten(t, o, "LMSG a.b + A@s x y 0\r\n\r\n", frame{subject: "a.b", ack: []byte("A"), visible: "s"})
 	wantWritten(t, o, "LMSG a.b | x 0\r\n\r\n", frame{subject: "a.b", queue: "x"})
-	subs.add("a.b", strings.Repeat("z", 200), 1)
+	subs.add("a.b", strings.Repeat("z", 200))
 	wantWritten(t, o, "LMSG a.b | x y 0\r\n\r\n", frame{subject: "a.b"})
 	if got := o.snapshotStats().GroupsOmitted; got != 1 {
 		t.Errorf("%d groups omitted from a full line, want 1", got)
@@ -47,9 +47,9 @@ func TestMessagesNameEveryQueueGroupOnce(t *testing.T) {
 func TestMessageWaitsForASubscriptionOnItsWay(t *testing.T) {
 	t.Parallel()
 	o, subs := groupBox(Config{})
-	subs.add("known", "", 1)
+	subs.add("known", "")
 	wantWritten(t, o, "PING\r\nLMSG known 0\r\n\r\n", frame{subject: "i", body: []byte("1")}, frame{subject: "known"})
-	subs.add("i", "q", 1)
+	subs.add("i", "q")
 	wantWritten(t, o, "", frame{subject: "i", body: []byte("2")}) // it must not overtake
 	o.onPong()
 	wantWritten(t, o, "LMSG i | q 1\r\n1\r\nPING\r\n")

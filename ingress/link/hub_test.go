@@ -224,40 +224,27 @@ func TestStatusLineOnTheWire(t *testing.T) {
 func TestQueueGroups(t *testing.T) {
 	t.Parallel()
 	h := startHub(t, hub.Config{})
-	l := runLink(t, h, "$G", nil)
+	l := runLink(t, h, "$G", func(c *link.Config) { c.QueueGroups = true })
 	nc := connect(t, h)
 	plain, q, other := subscribe(t, nc, "d", ""), subscribe(t, nc, "d", "q"), subscribe(t, nc, "d", "other")
-	poll.Within(t, testTimeout, "interest of the groups, and of no others", func() bool { // as long as it is unknown there is interest in all
-		return l.QueueInterest("d", "q") && l.QueueInterest("d", "other") &&
-			!l.QueueInterest("d", "nobody") && !l.QueueInterest("x", "q")
+	poll.Within(t, testTimeout, "interest of the groups, and of no others", func() bool {
+		return l.Subscribed("d", "q") && l.Subscribed("d", "other") && !l.Subscribed("d", "nobody") && !l.Subscribed("x", "q")
 	})
-	d := link.Delivery{Inbox: "d", Ack: []byte(ack), Subject: "o", Body: []byte("1"), Queue: "q"}
-	if err := l.DeliverQueue(d); err != nil {
+	if err := errors.Join(
+		l.Deliver("d", []byte(ack), "o", nil, []byte("1")),
+		l.Deliver("d", []byte(ack), "o", []byte("NATS/1.0\r\nA: b\r\n\r\n"), []byte("1")),
+		l.Send(link.Msg{Subject: "d", Body: []byte("2")}),
+		l.Send(link.Msg{Subject: "d", Reply: "r", Body: []byte("3")}),
+	); err != nil {
 		t.Fatal(err)
 	}
-	d.Header = []byte("NATS/1.0\r\nA: b\r\n\r\n")
-	if err := l.DeliverQueue(d); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Send(link.Msg{Subject: "d", Body: []byte("2"), Queue: "q"}); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Send(link.Msg{Subject: "d", Reply: "r", Body: []byte("3")}); err != nil {
-		t.Fatal(err)
-	}
-	for _, sub := range []*nats.Subscription{plain, q} {
+	for _, sub := range []*nats.Subscription{plain, q, other} {
 		check(t, next(t, sub), "o", ack, "1")
 		if m := next(t, sub); m.Header.Get("A") != "b" {
 			t.Errorf("headers %v", m.Header)
 		}
 		check(t, next(t, sub), "d", "", "2")
-	}
-	check(t, next(t, plain), "d", "r", "3")
-	if n, _, err := other.Pending(); err != nil || n != 0 {
-		t.Errorf("the other group got %d messages, %v", n, err)
-	}
-	if n, _, err := q.Pending(); err != nil || n != 0 {
-		t.Errorf("the group got a message that does not name it: %d, %v", n, err)
+		check(t, next(t, sub), "d", "r", "3")
 	}
 }
 
@@ -438,17 +425,17 @@ func cluster(t *testing.T) (a, b *hub.Hub) {
 func TestOverRoute(t *testing.T) {
 	t.Parallel()
 	a, b := cluster(t)
-	l := runLink(t, a, "$G", nil)
+	l := runLink(t, a, "$G", func(c *link.Config) { c.QueueGroups = true })
 	nc := connect(t, b)
 	sub, group := subscribe(t, nc, "i", ""), subscribe(t, nc, "w.*", "q")
 	poll.Within(t, testTimeout, "interest over the route", func() bool {
-		return !l.Interest("nobody") && l.Interest("i") && l.QueueInterest("w.1", "q")
+		return !l.Interest("nobody") && l.Interest("i") && l.Subscribed("w.*", "q")
 	})
 	if err := errors.Join(
 		l.Deliver("i", []byte(ack), "orders.new", []byte("NATS/1.0\r\nA: b\r\n\r\n"), []byte("1")),
 		l.Deliver("i", []byte(ack), "$KV.b.k", nil, nil),
 		l.Send(link.Msg{Subject: "i", Header: []byte("NATS/1.0 408 Request Timeout\r\n\r\n")}),
-		l.DeliverQueue(link.Delivery{Inbox: "w.1", Ack: []byte(ack), Subject: "o", Queue: "q"}),
+		l.Deliver("w.1", []byte(ack), "o", nil, nil),
 	); err != nil {
 		t.Fatal(err)
 	}

@@ -52,10 +52,10 @@ func (t *table) markIncomplete() {
 	t.complete, t.graceEnded = false, false
 }
 
-func (t *table) add(subject, queue string, weight int) {
+func (t *table) add(subject, queue string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.subs.add(subject, queue, weight)
+	t.subs.add(subject, queue)
 	if t.subs.count > t.limit {
 		t.subs.remove(subject, queue)
 		t.overflow = true
@@ -80,7 +80,17 @@ func (t *table) size() int {
 
 // mayHaveSubscriber reports whether subject has a subscriber, or whether that is unknown.
 func (t *table) mayHaveSubscriber(subject string) bool {
-	return strings.HasPrefix(subject, serviceReply) || t.mayMatch(subject, "")
+	if strings.HasPrefix(subject, serviceReply) {
+		return true
+	}
+	t.mu.RLock()
+	trusted, graceJustEnded := t.isTrusted()
+	found := !trusted || t.subs.match(subject)
+	t.mu.RUnlock()
+	if graceJustEnded {
+		t.recordGraceEnd()
+	}
+	return found
 }
 
 // mayHaveSubscriberSince is mayHaveSubscriber for a request that arrived at since. During the grace period it assumes
@@ -100,21 +110,7 @@ func (t *table) unsubscribedSince(subject string, since time.Time) bool {
 	}
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.complete && !t.overflow && t.gone.endedSince(subject, since) && !t.subs.match(subject, "")
-}
-
-// mayHaveQueueMember reports whether the queue group has a member on subject, or whether that is unknown.
-func (t *table) mayHaveQueueMember(subject, queue string) bool { return t.mayMatch(subject, queue) }
-
-func (t *table) mayMatch(subject, queue string) bool {
-	t.mu.RLock()
-	trusted, graceJustEnded := t.isTrusted()
-	found := !trusted || t.subs.match(subject, queue)
-	t.mu.RUnlock()
-	if graceJustEnded {
-		t.recordGraceEnd()
-	}
-	return found
+	return t.complete && !t.overflow && t.gone.endedSince(subject, since) && !t.subs.match(subject)
 }
 
 // isTrusted reports whether the table can be trusted, and whether its grace period has ended without being recorded yet. The

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -60,15 +61,19 @@ func TestSublistAgainstDefinition(t *testing.T) {
 				s.remove(sub, queue)
 				delete(d, [2]string{sub, queue})
 			} else {
-				s.add(sub, queue, 1+r.IntN(3))
+				s.add(sub, queue)
 				d[[2]string{sub, queue}] = true
 			}
 			if s.count != len(d) {
 				t.Fatalf("seed %d step %d: %d subscriptions, want %d", seed, step, s.count, len(d))
 			}
 			ask := subject([]string{"a", "b", "c", "d"})
-			for _, q := range []string{"", "q", "r", "none"} {
-				if got, want := s.match(ask, q), d.match(ask, q); got != want {
+			if got, want := s.match(ask), d.match(ask, ""); got != want {
+				t.Fatalf("seed %d step %d: %s: %v, want %v in %v", seed, step, ask, got, want, d)
+			}
+			groups, _ := (&table{subs: s}).appendGroups(nil, ask)
+			for _, q := range []string{"q", "r", "none"} {
+				if got, want := slices.Contains(groups, q), d.match(ask, q); got != want {
 					t.Fatalf("seed %d step %d: %s %q: %v, want %v in %v", seed, step, ask, q, got, want, d)
 				}
 			}
@@ -82,15 +87,15 @@ func TestSublistAgainstDefinition(t *testing.T) {
 	}
 }
 
-func TestQueueWeights(t *testing.T) {
+func TestQueueGroupCountsOnce(t *testing.T) {
 	t.Parallel()
 	var s sublist
-	s.add("a", "q", 1)
-	s.add("a", "q", 5)
-	s.add("a.*", "q", 2)
-	s.add("a.*", "q", 7)
+	s.add("a", "q")
+	s.add("a", "q")
+	s.add("a.*", "q")
+	s.add("a.*", "q")
 	literal, wild := s.literal["a"].queues, s.wild.get("a").next.star.subs.queues
-	if s.count != 2 || literal[0].weight != 5 || wild[0].weight != 7 {
+	if s.count != 2 || len(literal) != 1 || len(wild) != 1 {
 		t.Errorf("%+v", s)
 	}
 	s.remove("a", "other")
@@ -116,10 +121,10 @@ func FuzzSublist(f *testing.F) {
 			if sub == "" || strings.Contains(sub, ">.") || strings.Count(sub, ">") > 1 {
 				t.Skip() // no subscription
 			}
-			s.add(sub, "", 1)
+			s.add(sub, "")
 			d[[2]string{sub, ""}] = true
 		}
-		if got, want := s.match(ask, ""), d.match(ask, ""); got != want {
+		if got, want := s.match(ask), d.match(ask, ""); got != want {
 			t.Fatalf("%q %q: %q %v, want %v", one, two, ask, got, want)
 		}
 		s.remove(one, "")
@@ -140,15 +145,9 @@ func TestInterestRules(t *testing.T) {
 				t.Errorf("%s: %v, want %v", subject, got, want)
 			}
 		}
-		hasQueue := func(subject string, want bool) {
-			t.Helper()
-			if got := tab.mayHaveQueueMember(subject, "q"); got != want {
-				t.Errorf("%s queue q: %v, want %v", subject, got, want)
-			}
-		}
 		has("a", true) // nothing is known yet
-		tab.add("a", "", 1)
-		tab.add("w.*", "q", 1)
+		tab.add("a", "")
+		tab.add("w.*", "q")
 		pass(time.Hour)
 		has("nobody", true) // still not complete
 		tab.markComplete(time.Now())
@@ -157,9 +156,7 @@ func TestInterestRules(t *testing.T) {
 		pass(1)
 		has("nobody", false)
 		has("a", true)
-		hasQueue("a", false)
 		has("w.1", true)
-		hasQueue("w.1", true)
 		has("w.1.2", false)
 		has("_R_.xyz", true)
 		tab.remove("a", "")
@@ -169,7 +166,6 @@ func TestInterestRules(t *testing.T) {
 		}
 		tab.markIncomplete()
 		has("nobody", true)
-		hasQueue("a", true)
 		tab.reset()
 		tab.markComplete(time.Now())
 		has("nobody", true)
@@ -184,13 +180,13 @@ func TestInterestOverflow(t *testing.T) {
 	tab := &table{limit: 3}
 	tab.markComplete(time.Now())
 	for i := range 3 {
-		tab.add(fmt.Sprint(i), "", 1)
+		tab.add(fmt.Sprint(i), "")
 	}
-	tab.add("1", "", 1) // known already
+	tab.add("1", "") // known already
 	if tab.mayHaveSubscriber("x") || tab.size() != 3 {
 		t.Errorf("at the limit: %d", tab.size())
 	}
-	tab.add("x.*", "", 1)
+	tab.add("x.*", "")
 	if !tab.mayHaveSubscriber("y") || tab.size() != 3 {
 		t.Errorf("past the limit: interest %v, %d subscriptions", tab.mayHaveSubscriber("y"), tab.size())
 	}
@@ -214,9 +210,9 @@ func TestHundredThousandSubscriptions(t *testing.T) {
 	tab.markComplete(time.Now())
 	for i := range n {
 		if i%2 == 0 {
-			tab.add(fmt.Sprintf("_INBOX.%022d.*", i), "", 1)
+			tab.add(fmt.Sprintf("_INBOX.%022d.*", i), "")
 		} else {
-			tab.add(fmt.Sprintf("_INBOX.%022d", i), "", 1)
+			tab.add(fmt.Sprintf("_INBOX.%022d", i), "")
 		}
 	}
 	runtime.GC()
@@ -242,8 +238,8 @@ func BenchmarkInterest(b *testing.B) {
 	tab := &table{limit: 1 << 20}
 	tab.markComplete(time.Now())
 	for i := range 100_000 {
-		tab.add(fmt.Sprintf("_INBOX.%d.*", i), "", 1)
-		tab.add(fmt.Sprintf("literal.%d", i), "", 1)
+		tab.add(fmt.Sprintf("_INBOX.%d.*", i), "")
+		tab.add(fmt.Sprintf("literal.%d", i), "")
 	}
 	for name, subject := range map[string]string{
 		"literal": "literal.5000", "wildcard": "_INBOX.5000.17", "none": "_INBOX.x.17",
@@ -264,7 +260,7 @@ func TestSubscriptionsUnderAPrefix(t *testing.T) {
 		"a.b": false, "a.*": false, "a.bc.d": false, "x.>": false, "*.x.>": false,
 	} {
 		var s sublist
-		if s.add(subject, "", 1); s.matchUnder("a.b.") != want {
+		if s.add(subject, ""); s.matchUnder("a.b.") != want {
 			t.Errorf("%s: want %t", subject, want)
 		}
 	}

@@ -35,26 +35,9 @@ type Msg struct {
 	Header []byte
 	// Body is the payload.
 	Body []byte
-	// Queue names the queue group that gets the message, in addition to plain subscribers. If it is empty, see
-	// Config.QueueGroups.
-	Queue string
 	// Fenced marks a message whose permission to be sent may expire, such as a status or a reply under a lease. While the
 	// link is down, such a message is rejected instead of buffered.
 	Fenced bool
-}
-
-// Delivery is the argument of DeliverQueue.
-type Delivery struct {
-	// Inbox is the subject that routes the message.
-	Inbox string
-	// Ack is the reply the subscriber sees: $JS.ACK.… with at least eight dots.
-	Ack []byte
-	// Subject is the subject that the subscriber sees.
-	Subject string
-	// Header and Body are as in Msg.
-	Header, Body []byte
-	// Queue is as in Msg.
-	Queue string
 }
 
 // New returns a Link that is down until Run connects it. The error wraps ErrConfig.
@@ -80,9 +63,7 @@ func New(cfg Config) (*Link, error) {
 // Config.HoldFor, unless it is Fenced. The errors are ErrTooLarge, ErrBadSubject, ErrBadHeader, ErrNoHeaders, ErrOverflow
 // and ErrDown.
 func (l *Link) Send(m Msg) error {
-	return l.out.enqueueFrame(&frame{
-		subject: m.Subject, reply: m.Reply, queue: m.Queue, header: m.Header, body: m.Body, hold: !m.Fenced,
-	})
+	return l.out.enqueueFrame(&frame{subject: m.Subject, reply: m.Reply, header: m.Header, body: m.Body, hold: !m.Fenced})
 }
 
 // Deliver queues a message that is routed to inbox and shown there under subject, with ackReply ($JS.ACK.…, at least eight
@@ -90,13 +71,6 @@ func (l *Link) Send(m Msg) error {
 // errors are those of Send.
 func (l *Link) Deliver(inbox string, ackReply []byte, subject string, header, body []byte) error {
 	return l.out.enqueueFrame(&frame{subject: inbox, ack: ackReply, visible: subject, header: header, body: body})
-}
-
-// DeliverQueue is Deliver to the members of a queue group as well as to plain subscribers.
-func (l *Link) DeliverQueue(d Delivery) error {
-	return l.out.enqueueFrame(&frame{
-		subject: d.Inbox, ack: d.Ack, visible: d.Subject, header: d.Header, body: d.Body, queue: d.Queue,
-	})
 }
 
 // Flush waits until the hub has processed everything sent before. It fails with ErrDown if the link is or
@@ -133,11 +107,6 @@ func (l *Link) InterestYoung(subject string, since time.Time) bool {
 	return l.interest.mayHaveSubscriberSince(subject, since)
 }
 
-// QueueInterest reports whether a member of the queue group subscribes to subject, or whether that is unknown.
-func (l *Link) QueueInterest(subject, queue string) bool {
-	return l.interest.mayHaveQueueMember(subject, queue)
-}
-
 // Limit returns the current size limit for header and body together, and a clause that names the responsible setting.
 func (l *Link) Limit() (bytes int, text string) {
 	l.out.mu.Lock()
@@ -171,11 +140,9 @@ func (l *Link) Run(ctx context.Context) error {
 		l.setDown(err)
 		// The jitter keeps the links of many accounts from reconnecting at the same time.
 		jitter := time.Duration(rand.Int64N(int64(backoff)/5 + 1)) //nolint:gosec // no secret
-		timer := time.NewTimer(backoff - jitter)
 		select {
-		case <-timer.C:
+		case <-time.After(backoff - jitter):
 		case <-ctx.Done():
-			timer.Stop()
 		}
 		backoff = min(2*backoff, l.cfg.BackoffMax)
 	}
@@ -314,7 +281,7 @@ func (l *Link) applyElement(e element) {
 	case opInfo:
 		l.applyInfo(e.info)
 	case opSub:
-		l.interest.add(e.subject, e.queue, e.weight)
+		l.interest.add(e.subject, e.queue)
 	case opUnsub:
 		l.interest.remove(e.subject, e.queue)
 	case opMsg:
@@ -401,14 +368,12 @@ func (l *Link) writeOversize(conn net.Conn, b []byte, stop <-chan struct{}) erro
 	if err := l.writeAll(conn, b); err != nil {
 		return err
 	}
-	timeout := time.NewTimer(l.cfg.WriteTimeout)
-	defer timeout.Stop()
 	select {
 	case err := <-l.out.confirm:
 		return err
 	case <-stop:
 		return net.ErrClosed
-	case <-timeout.C:
+	case <-time.After(l.cfg.WriteTimeout):
 		return ErrStale
 	}
 }

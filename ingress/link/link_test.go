@@ -208,7 +208,7 @@ func TestInterestOfLink(t *testing.T) {
 		p := r.accept(t)
 		interest := func(want bool) {
 			t.Helper()
-			if r.Interest("nobody") != want || r.QueueInterest("nobody", "q") != want {
+			if r.Interest("nobody") != want {
 				t.Errorf("interest in nobody: %v, want %v", r.Interest("nobody"), want)
 			}
 		}
@@ -223,8 +223,8 @@ func TestInterestOfLink(t *testing.T) {
 		interest(true)
 		pass(1)
 		interest(false)
-		if !r.Interest("a") || !r.Interest("_R_.abc") || !r.QueueInterest("g", "q") ||
-			r.QueueInterest("g", "x") || r.QueueInterest("a", "q") {
+		if !r.Interest("a") || !r.Interest("_R_.abc") || !r.Subscribed("g", "q") ||
+			r.Subscribed("g", "x") || r.Subscribed("a", "q") {
 			t.Error("the table is not believed")
 		}
 		if !r.InterestYoung("nobody", up.Add(1)) || r.InterestYoung("nobody", up) ||
@@ -552,7 +552,6 @@ func TestSendingDoesNotAllocate(t *testing.T) {
 	send := func() {
 		err := errors.Join(
 			l.Deliver(inbox, ackReply, subject, header, body),
-			l.DeliverQueue(Delivery{Inbox: inbox, Ack: ackReply, Subject: subject, Body: body, Queue: "q"}),
 			l.Send(Msg{Subject: inbox, Reply: "r", Body: body}),
 		)
 		if err != nil {

@@ -43,7 +43,6 @@ type element struct {
 	op      op
 	subject string // opSub, opUnsub
 	queue   string // opSub, opUnsub; empty for none
-	weight  int    // opSub with queue
 	text    string // opErr
 	info    info   // opInfo
 }
@@ -159,7 +158,7 @@ func (p *parser) readLongLine(start []byte, kind string, limit int) ([]byte, err
 func parseSubscription(name string, arg []byte) (element, error) {
 	var f [4][]byte
 	n := splitWords(arg, f[:])
-	e := element{op: opSub, weight: 1}
+	e := element{op: opSub}
 	if name == "LS-" {
 		e.op = opUnsub
 	}
@@ -172,7 +171,7 @@ func parseSubscription(name string, arg []byte) (element, error) {
 		if err != nil || w < 1 {
 			return element{}, fmt.Errorf("%w: %s: weight %.16q", ErrProtocol, name, f[2])
 		}
-		e.queue, e.weight = string(f[1]), w
+		e.queue = string(f[1])
 	default:
 		return element{}, fmt.Errorf("%w: %s with %d arguments", ErrProtocol, name, n)
 	}

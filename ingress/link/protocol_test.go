@@ -36,11 +36,11 @@ func TestParser(t *testing.T) {
 		"LMSG a 5\r\nPING\r\r\nHMSG a + r q 12 13\r\nNATS/1.0\r\n\r\nx\r\nLMSG a | q 0\r\n\r\nPONG\r\n"
 	want := []element{
 		{op: opInfo, info: info{ServerName: "n1", MaxPayload: 1 << 20, Headers: true}},
-		{op: opSub, subject: "foo.bar", weight: 1},
-		{op: opSub, subject: "foo.*", queue: "q", weight: 3},
-		{op: opUnsub, subject: "foo.bar", weight: 1},
-		{op: opUnsub, subject: "foo.*", queue: "q", weight: 1},
-		{op: opSub, subject: "spaced", queue: "queue", weight: 2},
+		{op: opSub, subject: "foo.bar"},
+		{op: opSub, subject: "foo.*", queue: "q"},
+		{op: opUnsub, subject: "foo.bar"},
+		{op: opUnsub, subject: "foo.*", queue: "q"},
+		{op: opSub, subject: "spaced", queue: "queue"},
 		{op: opPing},
 		{op: opPong},
 		{op: opOK},
@@ -178,7 +178,7 @@ func FuzzParser(f *testing.F) {
 			t.Fatalf("%s\n%v\n%v", d, err, slowErr)
 		}
 		for _, e := range got {
-			if (e.op == opSub || e.op == opUnsub) && (!isSubject(e.subject) || e.weight < 1) {
+			if (e.op == opSub || e.op == opUnsub) && !isSubject(e.subject) {
 				t.Fatalf("%+v", e)
 			}
 		}

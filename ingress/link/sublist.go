@@ -1,6 +1,9 @@
 package link
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // sublist holds the subscriptions of the account by subject. Literal subjects, the great majority, are in a map. Subjects
 // with wildcards are in a tree of tokens. A lookup costs one map access and a walk over the matching nodes, and does not
@@ -14,42 +17,20 @@ type sublist struct {
 // listeners are the subscriptions of one subject.
 type listeners struct {
 	plain  bool
-	queues []queueGroup
-}
-
-type queueGroup struct {
-	name   string
-	weight int
+	queues []string
 }
 
 func (l listeners) isEmpty() bool { return !l.plain && len(l.queues) == 0 }
 
-// hasSubscription reports whether the queue group has a subscription or, if queue is empty, whether there is any.
-func (l listeners) hasSubscription(queue string) bool {
-	if queue == "" {
-		return !l.isEmpty()
-	}
-	for i := range l.queues {
-		if l.queues[i].name == queue {
-			return true
-		}
-	}
-	return false
-}
-
-// with returns l with a subscription added; a known queue group gets its new weight.
-func (l listeners) with(queue string, weight int) listeners {
+// with returns l with a subscription added.
+func (l listeners) with(queue string) listeners {
 	if queue == "" {
 		l.plain = true
 		return l
 	}
-	for i := range l.queues {
-		if l.queues[i].name == queue {
-			l.queues[i].weight = weight
-			return l
-		}
+	if !slices.Contains(l.queues, queue) {
+		l.queues = append(l.queues, queue)
 	}
-	l.queues = append(l.queues, queueGroup{name: queue, weight: weight})
 	return l
 }
 
@@ -59,12 +40,7 @@ func (l listeners) without(queue string) listeners {
 		l.plain = false
 		return l
 	}
-	for i := range l.queues {
-		if l.queues[i].name == queue {
-			l.queues = append(l.queues[:i], l.queues[i+1:]...)
-			return l
-		}
-	}
+	l.queues = slices.DeleteFunc(l.queues, func(q string) bool { return q == queue })
 	return l
 }
 
@@ -132,11 +108,11 @@ func hasWildcard(subject string) bool {
 	return false
 }
 
-func (s *sublist) add(subject, queue string, weight int) {
+func (s *sublist) add(subject, queue string) {
 	if hasWildcard(subject) {
 		n := s.wild.ensureNode(subject)
 		s.count -= n.subs.size()
-		n.subs = n.subs.with(queue, weight)
+		n.subs = n.subs.with(queue)
 		s.count += n.subs.size()
 		return
 	}
@@ -145,7 +121,7 @@ func (s *sublist) add(subject, queue string, weight int) {
 	}
 	l := s.literal[subject]
 	s.count -= l.size()
-	l = l.with(queue, weight)
+	l = l.with(queue)
 	s.count += l.size()
 	s.literal[subject] = l
 }
@@ -206,27 +182,27 @@ func (l *level) remove(subject, queue string) int {
 	return removed
 }
 
-// match reports whether a subscription matches a literal subject. If queue is not empty, only that queue group counts.
-func (s *sublist) match(subject, queue string) bool {
-	return s.literal[subject].hasSubscription(queue) || s.wild.match(subject, queue)
+// match reports whether a subscription matches a literal subject.
+func (s *sublist) match(subject string) bool {
+	return !s.literal[subject].isEmpty() || s.wild.match(subject)
 }
 
-func (l *level) match(subject, queue string) bool {
+func (l *level) match(subject string) bool {
 	for {
-		if l.rest != nil && l.rest.subs.hasSubscription(queue) {
+		if l.rest != nil && !l.rest.subs.isEmpty() {
 			return true
 		}
 		token, rest, more := strings.Cut(subject, ".")
 		star, literal := l.star, l.tokens[token]
 		if !more {
-			if star != nil && star.subs.hasSubscription(queue) {
+			if star != nil && !star.subs.isEmpty() {
 				return true
 			}
-			return literal != nil && literal.subs.hasSubscription(queue)
+			return literal != nil && !literal.subs.isEmpty()
 		}
 		switch {
 		case star != nil && literal != nil:
-			if star.next.match(rest, queue) {
+			if star.next.match(rest) {
 				return true
 			}
 			l = &literal.next

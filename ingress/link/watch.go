@@ -1,5 +1,7 @@
 package link
 
+import "slices"
+
 // watcher is one call of WatchSubscribers.
 type watcher struct{ changed func() }
 
@@ -13,7 +15,7 @@ func (l *Link) Subscribed(subject, queue string) bool {
 	if queue == "" {
 		return t.overflow || subs.plain
 	}
-	return t.overflow || subs.hasSubscription(queue)
+	return t.overflow || slices.Contains(subs.queues, queue)
 }
 
 // HasSubscriber reports whether any known subscription matches a literal subject. Unlike Interest it has no grace.
@@ -21,7 +23,7 @@ func (l *Link) HasSubscriber(subject string) bool {
 	t := &l.interest
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.subs.match(subject, "")
+	return t.subs.match(subject)
 }
 
 // HasSubscriberUnder reports whether a known subscription may match a subject that continues prefix, which ends with a dot.

@@ -50,13 +50,13 @@ func (w *withdrawn) add(subject string, now, before time.Time) {
 		clear(w.queue[n:])
 		w.queue, w.head = w.queue[:n], 0
 	}
-	w.subs.add(subject, "", 1)
+	w.subs.add(subject, "")
 	w.queue = append(w.queue, withdrawal{subject, now})
 }
 
 // endedSince reports whether a subscription that matched a literal subject has ended at or after t.
 func (w *withdrawn) endedSince(subject string, t time.Time) bool {
-	if !w.subs.match(subject, "") {
+	if !w.subs.match(subject) {
 		return false
 	}
 	for i := len(w.queue) - 1; i >= w.head && !w.queue[i].at.Before(t); i-- {

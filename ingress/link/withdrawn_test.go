@@ -22,8 +22,8 @@ func TestYoungInterestEndsWithItsSubscription(t *testing.T) {
 		asked := time.Now()
 		young("inbox.a", asked, true) // there is no table yet
 		tab.markComplete(asked)
-		tab.add("inbox.a", "", 0)
-		tab.add("mux.*", "", 0)
+		tab.add("inbox.a", "")
+		tab.add("mux.*", "")
 		pass(time.Millisecond)
 		tab.remove("inbox.a", "")
 		tab.remove("mux.*", "")
@@ -32,7 +32,7 @@ func TestYoungInterestEndsWithItsSubscription(t *testing.T) {
 		young("mux.7.x", asked, true) // nobody knows it
 		young("_R_.x", asked, true)
 		young("inbox.a", time.Now().Add(1), true) // asked after that: a new subscription is on its way
-		tab.add("inbox.a", "", 0)
+		tab.add("inbox.a", "")
 		young("inbox.a", asked, true) // it came back
 		tab.remove("inbox.a", "")
 
