@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
@@ -17,9 +16,6 @@ const (
 	DefaultHoldFor    = 4 * time.Second
 	DefaultHoldMax    = 1024
 )
-
-// DefaultLimboMax is how many publishes may wait for the reply "outcome unknown".
-const DefaultLimboMax = engine.LimboMax
 
 func setDefaults(c *ports.Config) error {
 	if c.Node == "" {

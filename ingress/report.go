@@ -2,10 +2,8 @@ package ingress
 
 import (
 	"context"
-	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/engine"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // Replicas returns the reports of this node's own replicas.
@@ -21,33 +19,4 @@ func (s *Server) Report(ctx context.Context, group uint32, q engine.ReportQuery)
 // leader and ignores q.Limit. Group 0 selects the streams of all groups.
 func (s *Server) StreamNames(group uint32, q engine.ReportQuery) []engine.StreamName {
 	return s.engines.StreamNames(group, q)
-}
-
-// JobCounts are the jobs of one consumer of a job queue.
-type JobCounts struct {
-	jsapi.JobCounts
-	Account, Stream, Consumer string
-}
-
-// jobCountsWait bounds the wait of Server.JobCounts for each engine.
-const jobCountsWait = time.Second
-
-// JobCounts returns the counts of the job queues that this node leads. It leaves out a group that is too busy to reply.
-func (s *Server) JobCounts() (all []JobCounts) {
-	for _, group := range s.cfg.Layout().Groups {
-		ctx, cancel := context.WithTimeout(s.scope.Ctx, jobCountsWait)
-		report, err := s.Report(ctx, group, engine.ReportQuery{})
-		cancel()
-		if err != nil {
-			continue
-		}
-		for _, st := range report.Streams {
-			for i := range st.Consumers {
-				if c := &st.Consumers[i]; c.Holdfast != nil {
-					all = append(all, JobCounts{*c.Holdfast, st.Account, st.Name, c.Name})
-				}
-			}
-		}
-	}
-	return all
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,7 +13,7 @@ import (
 // encodeWithinLimit returns the reply as JSON. A page that exceeds the call's limit is shortened. Any other reply that
 // exceeds it is replaced by an error, and fits is false.
 func (c *Call) encodeWithinLimit(v any) (body []byte, fits bool) {
-	body = mustMarshal(v)
+	body = jsapi.MustMarshal(v)
 	if c.Limit == nil {
 		return body, true
 	}
@@ -26,7 +25,7 @@ func (c *Call) encodeWithinLimit(v any) (body []byte, fits bool) {
 				fmt.Sprintf("the reply is too large: %d bytes, and the server's %s", len(body), text))), false
 		}
 		v = shorter
-		body = mustMarshal(v)
+		body = jsapi.MustMarshal(v)
 	}
 	return body, true
 }
@@ -36,7 +35,7 @@ func (c *Call) ErrorBody(e *jsapi.Error) []byte {
 	if c.isJobProtocolRequest() {
 		e = reason.Add(e)
 	}
-	return mustMarshal(errorResponse(jsapi.NewErrorResponse(c.Req.Verb, e), c.Req.Verb))
+	return jsapi.MustMarshal(errorResponse(jsapi.NewErrorResponse(c.Req.Verb, e), c.Req.Verb))
 }
 
 // isJobProtocolRequest reports whether the call is one of Holdfast's job requests, which no stock client sends. Only their
@@ -47,14 +46,6 @@ func (c *Call) isJobProtocolRequest() bool {
 		name = c.Req.Rest
 	}
 	return strings.HasPrefix(name, "JOB.") || c.Req.Verb == jsapi.VerbStreamRedrive
-}
-
-func mustMarshal(v any) []byte {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic(fmt.Sprintf("api response of plain values: %v", err))
-	}
-	return b
 }
 
 // shortenPage returns a page with about the given share of its items, or false if v is not a page of several items.

@@ -32,8 +32,8 @@ var (
 type Config struct {
 	// Dial opens a connection to the server.
 	Dial func(ctx context.Context) (net.Conn, error)
-	// User and Password, or Token, as the server wants them.
-	User, Password, Token string
+	// User and Password are empty if the server wants none.
+	User, Password string
 	// Name is shown in the server's monitoring.
 	Name string
 	// Wait is the pause between two tries to connect. Default 100 ms. There is none after a stable connection.
@@ -162,11 +162,9 @@ func (c *Conn) run(ctx context.Context, first chan<- error) {
 		}
 		c.cfg.Logger.Warn("lost the client connection to the embedded NATS server; reconnecting",
 			zap.String("name", c.cfg.Name), zap.Error(err))
-		t := time.NewTimer(c.pause())
 		select {
-		case <-t.C:
+		case <-time.After(c.pause()):
 		case <-ctx.Done():
-			t.Stop()
 			return
 		}
 	}

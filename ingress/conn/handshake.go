@@ -22,7 +22,6 @@ type connectInfo struct {
 	Pedantic     bool   `json:"pedantic"`
 	User         string `json:"user,omitempty"`
 	Password     string `json:"pass,omitempty"`
-	Token        string `json:"auth_token,omitempty"`
 	Name         string `json:"name"`
 	Lang         string `json:"lang"`
 	Version      string `json:"version"`
@@ -45,7 +44,7 @@ func (c *Conn) handshake(nc net.Conn, r *bufio.Reader) error {
 		return err
 	}
 	hello, err := json.Marshal(connectInfo{ //nolint:gosec // the password is what a CONNECT is for
-		User: c.cfg.User, Password: c.cfg.Password, Token: c.cfg.Token, Name: c.cfg.Name,
+		User: c.cfg.User, Password: c.cfg.Password, Name: c.cfg.Name,
 		Lang: "go", Version: "1", Protocol: 1, Headers: true, NoResponders: true, Echo: true,
 	})
 	if err != nil {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net"
 	"time"
-
-	"github.com/nats-io/nats.go"
 )
 
 // LeafAccess is how a link connects in one account.
@@ -25,26 +23,6 @@ type LeafAccess struct {
 	UplinkMaxPayload func() int
 	// Exempt is like ClientAccess.Exempt.
 	Exempt func(id uint64) error
-}
-
-// ConnectClient returns the URL and the options with which our service connects as a client in the account.
-// It is TCP over loopback, or an in-process connection if the listener has TLS (a certificate for the
-// outside name need not fit the loopback one).
-func (h *Hub) ConnectClient(account string) (string, []nats.Option, error) {
-	l, ok := h.plan.clients[account]
-	if !ok {
-		return "", nil, fmt.Errorf("%w: %q", ErrNoAccount, account)
-	}
-	var opts []nats.Option
-	if l.user != "" {
-		opts = append(opts, nats.UserInfo(l.user, l.password))
-	}
-	if h.opts.TLSConfig != nil {
-		opts = append(opts, nats.InProcessServer(inProcess(func() (net.Conn, error) {
-			return h.dialInProcess(h.ctx, l.user)
-		})))
-	}
-	return "nats://" + h.ClientAddr(), opts, nil
 }
 
 // ClientAccess is how our own client connection connects in one account.
@@ -135,9 +113,3 @@ func (h *Hub) dialInProcess(ctx context.Context, user string) (net.Conn, error) 
 // maxGreetingDelay is the longest fallback of handshake_first that an in-process connection waits out. That spares it
 // the encryption, and a handshake could lose the race against a short fallback. Without one, nats-server uses 50 ms.
 const maxGreetingDelay = 250 * time.Millisecond
-
-// inProcess implements nats.InProcessConnProvider.
-type inProcess func() (net.Conn, error)
-
-// InProcessConn implements nats.InProcessConnProvider.
-func (f inProcess) InProcessConn() (net.Conn, error) { return f() }

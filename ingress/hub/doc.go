@@ -7,7 +7,7 @@
 // connections per account that this package provides.
 //
 //	connection  for                                            obtained by
-//	client      everything inbound; routing subjects under     Hub.ConnectClient
+//	client      everything inbound; routing subjects under     Hub.Client
 //	            $JS.API, $KV and $OBJ
 //	leaf        deliveries and everything with a $JS. reply    Hub.Leaf
 //

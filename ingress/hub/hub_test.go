@@ -60,7 +60,7 @@ func TestNoAccounts(t *testing.T) {
 	if got := leafHello(t, a); got != "'Authorization Violation'" {
 		t.Errorf("link with a wrong password: %q", got)
 	}
-	if _, _, err := h.ConnectClient("A"); !errors.Is(err, ErrNoAccount) {
+	if _, err := h.Client("A"); !errors.Is(err, ErrNoAccount) {
 		t.Errorf("unknown account: %v", err)
 	}
 	if _, err := h.Leaf("A"); !errors.Is(err, ErrNoAccount) {
@@ -226,7 +226,7 @@ func TestAccounts(t *testing.T) {
 	if !errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("wrong password: %v", err)
 	}
-	if _, _, err := h.ConnectClient("SYS"); !errors.Is(err, ErrNoAccount) {
+	if _, err := h.Client("SYS"); !errors.Is(err, ErrNoAccount) {
 		t.Errorf("system account: %v", err)
 	}
 }

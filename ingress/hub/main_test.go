@@ -64,14 +64,24 @@ func connect(t *testing.T, url string, opts ...nats.Option) *nats.Conn {
 	return nc
 }
 
-// service connects as our service does.
-func service(t *testing.T, h *Hub, account string) *nats.Conn {
+// serviceOptions returns the options with which nats.go connects through Hub.Client.
+func serviceOptions(t *testing.T, h *Hub, account string) []nats.Option {
 	t.Helper()
-	url, opts, err := h.ConnectClient(account)
+	access, err := h.Client(account)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return connect(t, url, opts...)
+	return []nats.Option{nats.UserInfo(access.User, access.Password), nats.InProcessServer(serviceDialer(access.Dial))}
+}
+
+type serviceDialer func(context.Context) (net.Conn, error)
+
+func (dial serviceDialer) InProcessConn() (net.Conn, error) { return dial(context.Background()) }
+
+// service connects as our service does.
+func service(t *testing.T, h *Hub, account string) *nats.Conn {
+	t.Helper()
+	return connect(t, "nats://"+h.ClientAddr(), serviceOptions(t, h, account)...)
 }
 
 // answer subscribes nc to subject and replies text to each request.

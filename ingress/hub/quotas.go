@@ -24,8 +24,8 @@ type AccountQuotas struct {
 type ServerQuotas struct {
 	// MaxMemory and MaxStore are max_memory_store and max_file_store in bytes, or Unlimited. Zero allows nothing.
 	MaxMemory, MaxStore int64
-	// MaxAckPending, MaxRequestBatch, MaxHAAssets and DefaultMaxConsumers are from the limits block; 0 if absent.
-	MaxAckPending, MaxRequestBatch, MaxHAAssets, DefaultMaxConsumers int
+	// MaxAckPending, MaxRequestBatch and DefaultMaxConsumers are from the limits block; 0 if absent.
+	MaxAckPending, MaxRequestBatch, DefaultMaxConsumers int
 	// DuplicateWindow is limits.duplicate_window; 0 if absent.
 	DuplicateWindow time.Duration
 	// MaxBatchesPerStream, MaxBatches, MaxBatchMessages and BatchTimeout are from limits.batch; 0 if absent.
@@ -58,7 +58,7 @@ func (p *plan) quotas() *Quotas {
 			MaxMemory:     size(o.JetStreamMaxMemory, "max_memory_store", "max_mem_store", "max_mem"),
 			MaxStore:      size(o.JetStreamMaxStore, "max_file_store", "max_file"),
 			MaxAckPending: limits.MaxAckPending, MaxRequestBatch: limits.MaxRequestBatch,
-			MaxHAAssets: limits.MaxHAAssets, DefaultMaxConsumers: limits.DefaultMaxConsumers,
+			DefaultMaxConsumers: limits.DefaultMaxConsumers,
 			DuplicateWindow:     limits.Duplicates,
 			MaxBatchesPerStream: limits.MaxBatchInflightPerStream, MaxBatches: limits.MaxBatchInflightTotal,
 			MaxBatchMessages: limits.MaxBatchSize, BatchTimeout: limits.MaxBatchTimeout,

@@ -44,10 +44,7 @@ func TestReloadAppliesUsersAndKeepsOwnConnections(t *testing.T) {
 	path := write(t, "hub.conf", `accounts { A { jetstream: enabled, users: [
 		{user: stays, password: p}, {user: goes, password: p}] } }`)
 	h := routed(t, "a", Config{ConfigFile: path})
-	url, opts, err := h.ConnectClient("A")
-	if err != nil {
-		t.Fatal(err)
-	}
+	url, opts := "nats://"+h.ClientAddr(), serviceOptions(t, h, "A")
 	own := connect(t, url, append(opts, nats.NoReconnect())...)
 	answer(t, own, "x", "hello")
 	answer(t, own, "forbidden", "hello")

@@ -159,10 +159,7 @@ func TestSetRoutesKeepsConnections(t *testing.T) {
 	}
 	user := connect(t, h.ClientURL(), append(watch("user b"), nats.UserInfo("b", "b"))...)
 	connect(t, h.ClientURL(), append(watch("user a"), nats.UserInfo("a", "secret"))...)
-	url, opts, err := h.ConnectClient("A")
-	if err != nil {
-		t.Fatal(err)
-	}
+	url, opts := "nats://"+h.ClientAddr(), serviceOptions(t, h, "A")
 	svc := connect(t, url, append(watch("service"), opts...)...)
 	answer(t, svc, "x", "hello")
 	for range 3 {

@@ -102,14 +102,6 @@ func AppendAckReply(dst []byte, r *AckReply) []byte {
 	return dst
 }
 
-// AppendDelivery appends r, '@' and the message's subject. This is the reply subject of a delivery over a leafnode
-// connection. The client's server splits it into the reply subject and the subject that the client sees.
-func AppendDelivery(dst []byte, r *AckReply, subject string) []byte {
-	dst = AppendAckReply(dst, r)
-	dst = append(dst, '@')
-	return append(dst, subject...)
-}
-
 // FlowControl is a parsed flow-control subject, the reply of a flow-control request.
 //
 //	v1  $JS.FC.<stream>.<consumer>.<id>

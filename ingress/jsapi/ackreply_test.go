@@ -71,17 +71,6 @@ func TestAckReply(t *testing.T) {
 	}
 }
 
-func TestAppendDelivery(t *testing.T) {
-	t.Parallel()
-	r := AckReply{
-		Stream: "S", Consumer: "C", Delivered: 1, StreamSeq: 2, ConsumerSeq: 3, Timestamp: 4, Pending: 5,
-	}
-	got := string(AppendDelivery([]byte("x "), &r, "$KV.b.k"))
-	if want := "x $JS.ACK.S.C.1.2.3.4.5@$KV.b.k"; got != want {
-		t.Errorf("%s, want %s", got, want)
-	}
-}
-
 func TestFlowControl(t *testing.T) {
 	t.Parallel()
 	for subject, want := range map[string]FlowControl{
@@ -111,7 +100,7 @@ func TestAckReplyAllocs(t *testing.T) {
 	subject := "$JS.ACK.hub.h4sh1234.STREAM.CONSUMER.1.2000.3000.1795966605389681344.45"
 	n := testing.AllocsPerRun(100, func() {
 		r, ok := ParseAckReply(subject)
-		buf = AppendDelivery(buf[:0], &r, "orders.eu")
+		buf = AppendAckReply(buf[:0], &r)
 		if !ok {
 			t.Fail()
 		}

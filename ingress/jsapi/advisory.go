@@ -52,14 +52,6 @@ const (
 	SubjectMetricAck       = "$JS.EVENT.METRIC.CONSUMER.ACK."
 )
 
-// Reasons of AdvisoryTerminated that the server gives.
-const (
-	// TermDeleted means that the message was removed while it was pending on the consumer.
-	TermDeleted = "Unacknowledged message was deleted"
-	// TermLimits means that a pending message was found below the stream's first sequence.
-	TermLimits = "Message deleted by stream limits"
-)
-
 // Action is the change that a stream or consumer advisory reports.
 type Action string
 

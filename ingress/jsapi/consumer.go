@@ -199,8 +199,3 @@ type UnpinRequest struct {
 type StepdownRequest struct {
 	Placement *Placement `json:"placement,omitempty"`
 }
-
-// PeerRequest is the body of the PEER.REMOVE and PEER.EVACUATE calls.
-type PeerRequest struct {
-	Peer string `json:"peer"`
-}

@@ -89,15 +89,6 @@ func DecodeStrict(body []byte, v any) *Error {
 	}
 }
 
-// DecodeLoose decodes a request body into v and ignores unknown fields, as JetStream does for CONSUMER.RESET,
-// CONSUMER.UNPIN and DIRECT.GET. The error is 10025.
-func DecodeLoose(body []byte, v any) *Error {
-	if err := json.Unmarshal(body, v); err != nil {
-		return ErrInvalidJSON(err)
-	}
-	return nil
-}
-
 // DecodeOptional is DecodeStrict if the body looks like a JSON object or array, and ignores any other body. JetStream does
 // that for the INFO, NAMES, LIST, STREAM.INFO, PAUSE and PURGE calls.
 func DecodeOptional(body []byte, v any) *Error {
@@ -121,4 +112,14 @@ func IsEmptyRequest(body []byte) bool {
 	}
 	var fields map[string]json.RawMessage
 	return json.Unmarshal(body, &fields) == nil && fields != nil && len(fields) == 0
+}
+
+// MustMarshal returns the JSON form of a value that always has one, such as a reply or a validated configuration. Only an
+// enum out of range could make it panic, and validation rejects those.
+func MustMarshal(v any) []byte {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic(fmt.Sprintf("encode %T: %v", v, err))
+	}
+	return b
 }

@@ -199,7 +199,7 @@ func FuzzJSONString(f *testing.F) {
 
 func TestErrors(t *testing.T) {
 	t.Parallel()
-	if len(errorRows) != 227 {
+	if len(errorRows) != 174 {
 		t.Errorf("%d rows", len(errorRows))
 	}
 	for i := 1; i < len(errorRows); i++ {
@@ -260,13 +260,6 @@ func TestRequestBodies(t *testing.T) {
 	}
 	if err := DecodeOptional([]byte(`{"limit":3}`), &req); err == nil ||
 		err.Description != `invalid JSON: json: unknown field "limit"` {
-		t.Error(err)
-	}
-	var unpin UnpinRequest
-	if err := DecodeLoose([]byte(`{"group":"g","x":1}`), &unpin); err != nil || unpin.Group != "g" {
-		t.Error(unpin, err)
-	}
-	if err := DecodeLoose([]byte(`{`), &unpin); err == nil || err.ErrCode != CodeInvalidJSON {
 		t.Error(err)
 	}
 }

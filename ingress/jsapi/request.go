@@ -286,18 +286,7 @@ func AppendSnapshotAck(dst []byte, s *SnapshotSubject) []byte {
 	return strconv.AppendUint(dst, s.Index, 10)
 }
 
-// ParseSnapshotRestore parses $JS.SNAPSHOT.RESTORE.<stream>.<id>, which carries the chunks of a
-// restore.
-func ParseSnapshotRestore(subject string) (SnapshotSubject, bool) {
-	tail, ok := strings.CutPrefix(subject, snapshotRestorePrefix)
-	var toks [2]string
-	if !ok || splitTokens(tail, toks[:]) != len(toks) || hasEmptyToken(tail) {
-		return SnapshotSubject{}, false
-	}
-	return SnapshotSubject{Stream: toks[0], ID: toks[1]}, true
-}
-
-// SnapshotRestoreSubject returns the subject that ParseSnapshotRestore parses.
+// SnapshotRestoreSubject returns $JS.SNAPSHOT.RESTORE.<stream>.<id>, which carries the chunks of a restore.
 func SnapshotRestoreSubject(stream, id string) string {
 	return snapshotRestorePrefix + stream + "." + id
 }

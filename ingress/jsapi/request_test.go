@@ -140,23 +140,14 @@ func TestSnapshotSubjects(t *testing.T) {
 	if got, ok := ParseSnapshotAck(subject); !ok || got != ack {
 		t.Errorf("%+v %v", got, ok)
 	}
-	restore := SnapshotRestoreSubject("S", "x1")
-	if got, ok := ParseSnapshotRestore(restore); !ok || got != (SnapshotSubject{Stream: "S", ID: "x1"}) ||
-		restore != "$JS.SNAPSHOT.RESTORE.S.x1" {
-		t.Errorf("%s: %+v %v", restore, got, ok)
+	if restore := SnapshotRestoreSubject("S", "x1"); restore != "$JS.SNAPSHOT.RESTORE.S.x1" {
+		t.Error(restore)
 	}
 	for _, bad := range []string{
 		"", "$JS.SNAPSHOT.ACK.S.x1.1", "$JS.SNAPSHOT.ACK.S.x1.1.2.3", "$JS.SNAPSHOT.ACK.S.x1.a.3",
 		"$JS.SNAPSHOT.ACK.S.x1.1.b", "$JS.SNAPSHOT.ACK.S..1.3", "$JS.SNAPSHOT.RESTORE.S.x.1.3",
 	} {
 		if got, ok := ParseSnapshotAck(bad); ok {
-			t.Errorf("%s: %+v", bad, got)
-		}
-	}
-	for _, bad := range []string{
-		"", "$JS.SNAPSHOT.RESTORE.S", "$JS.SNAPSHOT.RESTORE.S.", "$JS.SNAPSHOT.RESTORE.S.a.b",
-	} {
-		if got, ok := ParseSnapshotRestore(bad); ok {
 			t.Errorf("%s: %+v", bad, got)
 		}
 	}
@@ -169,7 +160,6 @@ func FuzzParseRequest(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, prefix, subject string) {
 		ParseSnapshotAck(subject)
-		ParseSnapshotRestore(subject)
 		r, ok := ParseRequest(prefix, subject)
 		if !ok {
 			return

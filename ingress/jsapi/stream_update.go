@@ -94,34 +94,6 @@ func CheckConsumerLimits(old, updated *StreamConfig, consumers iter.Seq[*Consume
 	return NewError(CodeStreamUpdate, "change to limits violates consumers: "+strings.Join(over, ", "))
 }
 
-// AccountUsage is the usage of an account's streams, without the stream that CheckAccountLimits validates.
-type AccountUsage struct {
-	// Streams is the number of streams.
-	Streams int
-	// ReservedMemory and ReservedStore are sums of max_bytes by storage.
-	ReservedMemory int64
-	ReservedStore  int64
-}
-
-// CheckAccountLimits checks a new or changed stream against the account's limits. It returns error 10027, 10028 or 10047.
-func CheckAccountLimits(cfg *StreamConfig, limits *AccountLimits, usage AccountUsage) *Error {
-	if limits.MaxStreams > 0 && usage.Streams >= limits.MaxStreams {
-		return NewError(CodeMaximumStreamsLimit)
-	}
-	replicas := int64(max(cfg.Replicas, 1))
-	need := max(cfg.MaxBytes, 0) * replicas
-	if cfg.Storage == MemoryStorage {
-		if limits.MaxMemory >= 0 && usage.ReservedMemory+need > limits.MaxMemory {
-			return NewError(CodeMemoryResourcesExceeded)
-		}
-		return nil
-	}
-	if limits.MaxStore >= 0 && usage.ReservedStore+need > limits.MaxStore {
-		return NewError(CodeStorageResourcesExceeded)
-	}
-	return nil
-}
-
 // StreamConfigEqual reports whether two configurations, both with defaults applied, are the same. It ignores the metadata
 // that the server adds.
 func StreamConfigEqual(a, b *StreamConfig) bool {

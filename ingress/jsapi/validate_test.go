@@ -223,55 +223,6 @@ func TestCheckConsumerLimits(t *testing.T) {
 	}
 }
 
-func TestCheckAccountLimits(t *testing.T) {
-	t.Parallel()
-	limits := Unlimited()
-	limits.MaxStreams, limits.MaxStore, limits.MaxMemory = 2, 100, 10
-	unlimited := Unlimited()
-	for _, tc := range []struct {
-		name   string
-		cfg    StreamConfig
-		limits *AccountLimits
-		usage  AccountUsage
-		want   ErrCode
-	}{
-		{
-			name: "no limits", cfg: StreamConfig{MaxBytes: 1 << 60, Replicas: 1}, limits: &unlimited,
-			usage: AccountUsage{Streams: 99},
-		},
-		{name: "last stream", limits: &limits, usage: AccountUsage{Streams: 1}},
-		{
-			name: "a stream too many", limits: &limits, usage: AccountUsage{Streams: 2},
-			want: CodeMaximumStreamsLimit,
-		},
-		{
-			name: "storage full", cfg: StreamConfig{MaxBytes: 50}, limits: &limits,
-			usage: AccountUsage{ReservedStore: 50},
-		},
-		{
-			name: "storage over", cfg: StreamConfig{MaxBytes: 51}, limits: &limits,
-			usage: AccountUsage{ReservedStore: 50},
-			want:  CodeStorageResourcesExceeded,
-		},
-		{
-			name: "replicas count", cfg: StreamConfig{MaxBytes: 26, Replicas: 2}, limits: &limits,
-			usage: AccountUsage{ReservedStore: 50}, want: CodeStorageResourcesExceeded,
-		},
-		{
-			name: "memory over", cfg: StreamConfig{MaxBytes: 11, Storage: MemoryStorage}, limits: &limits,
-			want: CodeMemoryResourcesExceeded,
-		},
-		{name: "memory full", cfg: StreamConfig{MaxBytes: 10, Storage: MemoryStorage}, limits: &limits},
-	} {
-		err := CheckAccountLimits(&tc.cfg, tc.limits, tc.usage)
-		unexpectedError := tc.want == 0 && err != nil
-		wrongError := tc.want != 0 && !IsCode(err, tc.want)
-		if unexpectedError || wrongError {
-			t.Errorf("%s: %v", tc.name, err)
-		}
-	}
-}
-
 func TestConfigEqual(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)

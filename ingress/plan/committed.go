@@ -2,6 +2,7 @@ package plan
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -73,10 +74,5 @@ func (s *Stream) AppliedLasts(filters []string, upTo uint64, limit int) ([]uint6
 			return nil, false
 		}
 	}
-	seqs := make([]uint64, 0, len(found))
-	for seq := range found {
-		seqs = append(seqs, seq)
-	}
-	slices.Sort(seqs)
-	return seqs, true
+	return slices.Sorted(maps.Keys(found)), true
 }

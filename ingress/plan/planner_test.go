@@ -3,6 +3,7 @@ package plan
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -339,7 +340,8 @@ func (w *world) checkApplied(seed uint64) {
 	if s.AppliedCount(1, nil) != w.states[1].Messages {
 		w.t.Fatalf("seed %d: AppliedCount %d, want %d", seed, s.AppliedCount(1, nil), w.states[1].Messages)
 	}
-	for _, row := range s.AppliedSubjects(">") {
+	subjects, _ := s.AppliedSubjectsPage(">", 0, math.MaxInt)
+	for _, row := range subjects {
 		n := uint64(0)
 		for seq := range w.msgs[1] {
 			if m, _ := w.Message(1, seq); m.Subject == row.Subject {

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"math"
 	"slices"
 	"strings"
 
@@ -34,12 +33,6 @@ type SubjectCount struct {
 	Count   uint64
 }
 
-// AppliedSubjects returns the subjects of the applied state that match a filter, in order.
-func (s *Stream) AppliedSubjects(filter string) []SubjectCount {
-	page, _ := s.AppliedSubjectsPage(filter, 0, math.MaxInt)
-	return page
-}
-
 // listMemo lets the pages of a subject list start near their offset, as long as the stream does not change.
 type listMemo struct {
 	filter    string
@@ -50,7 +43,8 @@ type listMemo struct {
 
 const bookmarkEvery = 4096
 
-// AppliedSubjectsPage returns at most limit of the AppliedSubjects from an offset on, and how many there are in all.
+// AppliedSubjectsPage returns the subjects of the applied state that match a filter, in order: at most limit from an offset
+// on, and how many there are in all.
 func (s *Stream) AppliedSubjectsPage(filter string, offset, limit int) (page []SubjectCount, total int) {
 	memo, after := s.listMemo, ""
 	known := memo.bookmarks != nil && memo.filter == filter && memo.state == s.applied

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -160,15 +159,6 @@ func (j journal) with(names ...string) journal {
 		}
 	}
 	return out
-}
-
-// encodeJSON is for values of ours that have a JSON form in any case.
-func encodeJSON(v any) []byte {
-	b, err := json.Marshal(v)
-	if err != nil {
-		panic(fmt.Sprintf("directory row of plain strings: %v", err))
-	}
-	return b
 }
 
 // refresh reads what changed since the last call. d.mu is held.

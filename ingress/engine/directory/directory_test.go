@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest/metatest"
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest/testseed"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -145,7 +146,7 @@ func TestJournalIsBounded(t *testing.T) {
 	for range 100 {
 		j = j.with(long)
 	}
-	if size := len(encodeJSON(j)); size > journalBytes+64 || len(j.Names) == 0 {
+	if size := len(jsapi.MustMarshal(j)); size > journalBytes+64 || len(j.Names) == 0 {
 		t.Fatalf("a journal of %d names has %d bytes, at most about %d", len(j.Names), size, journalBytes)
 	}
 	if j := (journal{}).with(strings.Repeat("n", 2*journalBytes)); j.Count != 1 || len(j.Names) != 0 {

@@ -80,7 +80,7 @@ func (d *Directory) ChangeAlone(
 
 func (d *Directory) edit(ctx context.Context, e *edit) error {
 	e.turn, e.done = make(chan struct{}), make(chan error, 1)
-	e.bytes = len(encodeJSON(&e.row))
+	e.bytes = len(jsapi.MustMarshal(&e.row))
 	q := &d.edits
 	q.mu.Lock()
 	q.waiting = append(q.waiting, e)
@@ -239,7 +239,7 @@ func (d *Directory) plan(ctx context.Context, batch []*edit) (entry metaEntry, l
 		entry.put(streamKey(account, e.row.Name), version, value)
 		names, left = append(names, e.row.Name), append(left, e)
 	}
-	entry.put(accountKey(account), lock.Version, encodeJSON(changes.with(names...)))
+	entry.put(accountKey(account), lock.Version, jsapi.MustMarshal(changes.with(names...)))
 	if last != first || batch[0].alone {
 		entry.put(idKey, ids.Version, strconv.AppendUint(nil, last, 10))
 	}
@@ -248,7 +248,7 @@ func (d *Directory) plan(ctx context.Context, batch []*edit) (entry metaEntry, l
 
 // encodeRow rejects a create or update whose row would not fit into a write.
 func encodeRow(row *record.StreamRow) ([]byte, error) {
-	value := encodeJSON(row)
+	value := jsapi.MustMarshal(row)
 	if len(value) > MaxRowBytes && row.Request != nil && len(row.Request.Body) > 0 {
 		return nil, jsapi.ErrInvalidConfig(fmt.Sprintf("stream configuration and subjects take %d bytes in the stream "+
 			"directory, more than the limit of %d; use wildcards or less metadata", len(value), MaxRowBytes))

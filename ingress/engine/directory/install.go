@@ -57,7 +57,7 @@ func (d *Directory) Install(
 		}
 		asked := record.StreamRow{ // a replacement counts as an update
 			ID: s.Replaces, Account: account, Phase: cmp.Or(row.Phase, record.StreamCreating),
-			Request: &record.Request{Body: encodeJSON(s.Config)},
+			Request: &record.Request{Body: jsapi.MustMarshal(s.Config)},
 		}
 		if err := gate.check(&asked); err != nil {
 			return fmt.Errorf("stream %q does not pass the quotas of account %q: %w", names[i], account, err)

@@ -1,6 +1,9 @@
 package directory
 
-import "github.com/holdfast-mq/holdfast/storage/record"
+import (
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
 
 // RowWithCond is Row with the condition that the row, or its absence, is still current.
 func (d *Directory) RowWithCond(account, name string) (record.StreamRow, record.MetaCond) {
@@ -16,13 +19,13 @@ func (d *Directory) Rewrite(
 ) ([]record.MetaCond, []record.MetaWrite, error) {
 	var entry metaEntry
 	lock, _ := d.meta.Get(accountKey(account))
-	entry.put(accountKey(account), lock.Version, encodeJSON(readJournal(lock).with(names...)))
+	entry.put(accountKey(account), lock.Version, jsapi.MustMarshal(readJournal(lock).with(names...)))
 	for i, name := range names {
 		row, version := d.Row(account, name)
 		if err := change(i, &row); err != nil {
 			return nil, nil, err
 		}
-		entry.put(streamKey(account, name), version, encodeJSON(&row))
+		entry.put(streamKey(account, name), version, jsapi.MustMarshal(&row))
 	}
 	return entry.conds, entry.writes, nil
 }

@@ -3,7 +3,6 @@ package metaapi
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -45,7 +44,7 @@ func (s *Service) createStream(ctx context.Context, c *request.Call, ac *api.Cal
 	row := record.StreamRow{
 		Group: group, Account: c.Account.Name, Name: cfg.Name, Subjects: cfg.Subjects,
 		Request: &record.Request{
-			Subject: c.Msg.Subject, Reply: c.Msg.Reply, Body: encodeConfig(cfg),
+			Subject: c.Msg.Subject, Reply: c.Msg.Reply, Body: jsapi.MustMarshal(cfg),
 			Deadline: s.cfg.Clock.Deadline(time.Now()),
 		},
 	}
@@ -181,14 +180,6 @@ func (s *Service) answerExisting(ctx context.Context, ac *api.Call, row record.S
 	s.cfg.Rules.AnswerCreate(ac, v, &row, time.Now().UTC())
 }
 
-func encodeConfig(cfg *jsapi.StreamConfig) []byte {
-	b, err := json.Marshal(cfg)
-	if err != nil {
-		panic("validated stream configuration: " + err.Error())
-	}
-	return b
-}
-
 // errUpdating means that another update of the stream's subjects is in progress.
 var errUpdating = errors.New("subjects are being updated")
 
@@ -199,7 +190,7 @@ func (s *Service) ReserveUpdate(
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.HoldFor)
 	defer cancel()
 	row.Request = &record.Request{
-		Subject: c.Msg.Subject, Reply: c.Msg.Reply, Body: encodeConfig(cfg),
+		Subject: c.Msg.Subject, Reply: c.Msg.Reply, Body: jsapi.MustMarshal(cfg),
 		Deadline: s.cfg.Clock.Deadline(time.Now()),
 	}
 	reserve := func(r *record.StreamRow) (*record.StreamRow, error) {

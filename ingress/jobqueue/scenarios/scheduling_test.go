@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/engine"
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
@@ -148,8 +149,13 @@ func TestRetriesBackOffUntilTheJobIsDead(t *testing.T) {
 		}
 		n.WantCounts(jsapi.JobCounts{Dead: 1})
 		n.WantJobs()
-		if got := n.Server.JobCounts(); len(got) != 1 || got[0].Stream != "S" || got[0].Consumer != "W" || got[0].Dead != 1 {
-			t.Errorf("counts of the node %+v", got)
+		report, err := n.Server.Report(t.Context(), 1, engine.ReportQuery{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := report.Streams; len(got) != 1 || got[0].Name != "S" || len(got[0].Consumers) != 1 ||
+			got[0].Consumers[0].Name != "W" || got[0].Consumers[0].Holdfast.Dead != 1 {
+			t.Errorf("report of the node %+v", got)
 		}
 		n.confirm(job, "+ACK", "")
 		n.WantStored()

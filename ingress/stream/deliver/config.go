@@ -1,7 +1,7 @@
 package deliver
 
 import (
-	"fmt"
+	"cmp"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -52,18 +52,11 @@ const (
 
 // WithDefaults returns l with its zero fields set.
 func (l Limits) WithDefaults() *Limits {
-	def := func(p *int, v int) {
-		if *p == 0 {
-			*p = v
-		}
-	}
-	def(&l.MaxUnacked, DefaultMaxUnacked)
-	def(&l.MaxAhead, DefaultMaxAhead)
-	def(&l.MaxExhausted, DefaultMaxExhausted)
-	def(&l.MaxHeld, DefaultMaxHeld)
-	if l.HoldTimeout == 0 {
-		l.HoldTimeout = DefaultHoldTimeout
-	}
+	l.MaxUnacked = cmp.Or(l.MaxUnacked, DefaultMaxUnacked)
+	l.MaxAhead = cmp.Or(l.MaxAhead, DefaultMaxAhead)
+	l.MaxExhausted = cmp.Or(l.MaxExhausted, DefaultMaxExhausted)
+	l.MaxHeld = cmp.Or(l.MaxHeld, DefaultMaxHeld)
+	l.HoldTimeout = cmp.Or(l.HoldTimeout, DefaultHoldTimeout)
 	return &l
 }
 
@@ -152,28 +145,6 @@ func ConfigOf(c *jsapi.ConsumerConfig) Config {
 		cfg.PauseUntil = jsapi.UnixNano(*c.PauseUntil)
 	}
 	return cfg
-}
-
-// Validate returns an error if c is not a valid argument for New.
-func (c *Config) Validate() error {
-	switch {
-	case c.Stream == "" || c.Name == "":
-		return fmt.Errorf("consumer %q of stream %q: both names must be given", c.Name, c.Stream)
-	case c.Ack > jsapi.AckFlowControl:
-		return fmt.Errorf("ack policy %d: want none, all, explicit or flow_control", c.Ack)
-	case c.AckWait < 0:
-		return fmt.Errorf("ack wait %v: want 0 or more", c.AckWait)
-	case c.SampleFreq < 0 || c.SampleFreq > 100:
-		return fmt.Errorf("sample frequency %d: want 0 to 100", c.SampleFreq)
-	case c.Volatile && c.Ack != jsapi.AckNone:
-		return fmt.Errorf("volatile consumer with ack policy %v: only none can be", c.Ack)
-	}
-	for i, d := range c.Backoff {
-		if d < 0 {
-			return fmt.Errorf("backoff entry %d is %v: want 0 or more", i, d)
-		}
-	}
-	return nil
 }
 
 // setDefaults sets the fields that have defaults. It clears Volatile under Settles, because ActSettle can be repeated

@@ -22,7 +22,7 @@ type Consumer struct {
 	numPending   uint64 // matching messages that have never been delivered
 	recordedNext uint64 // state.Next at the last TakeChange
 
-	// These are allocated on first use, so that an idle consumer is small. Trim frees all but the pin.
+	// These are allocated on first use, so that an idle consumer is small.
 	pending  *pendingTable
 	requests *requestQueue
 	changes  *changeLog
@@ -73,7 +73,7 @@ type Loaded struct {
 	Resumed bool
 }
 
-// New returns a consumer. cfg must have passed Validate.
+// New returns a consumer.
 func New(cfg Config, src Source, interest Interest, from *Loaded) *Consumer {
 	c := &Consumer{
 		cfg: cfg, source: src, interest: interest,
@@ -220,22 +220,6 @@ func (c *Consumer) Matches(subject string) bool { return c.cfg.matches(subject) 
 
 // Config returns the configuration in force.
 func (c *Consumer) Config() *Config { return &c.cfg }
-
-// Trim frees the structures that are empty.
-func (c *Consumer) Trim() {
-	if c.pending != nil && c.pending.count == 0 {
-		c.pending = nil
-	}
-	if c.requests != nil && c.requests.count == 0 {
-		c.requests = nil
-	}
-	if c.changes != nil && c.changes.isIdle() {
-		c.changes = nil
-	}
-	if r := c.sparse; r != nil && len(r.ahead) == 0 && len(r.exhausted) == 0 && r.evictedUpTo == 0 {
-		c.sparse = nil
-	}
-}
 
 // Info is the part of the state that JetStream's ConsumerInfo shows.
 type Info struct {

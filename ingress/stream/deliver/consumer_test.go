@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
-	"strings"
 	"testing"
 	"time"
 	"unsafe"
@@ -156,27 +155,6 @@ func TestHeadersOnly(t *testing.T) {
 		m := record.Message{Header: []byte(hdr), Payload: []byte("abc")}
 		if got := string(AppendHeadersOnly(nil, &m)); got != want {
 			t.Errorf("%q: %q, want %q", hdr, got, want)
-		}
-	}
-}
-
-func TestValidate(t *testing.T) {
-	t.Parallel()
-	for want, change := range map[string]func(*Config){
-		"":                     func(*Config) {},
-		"both names":           func(c *Config) { c.Name = "" },
-		"ack policy 9":         func(c *Config) { c.Ack = 9 },
-		"ack wait -1":          func(c *Config) { c.AckWait = -1 },
-		"backoff entry 1":      func(c *Config) { c.Backoff = []time.Duration{0, -1} },
-		"sample frequency 101": func(c *Config) { c.SampleFreq = 101 },
-		"only none can be":     func(c *Config) { c.Volatile = true },
-	} {
-		cfg := explicit()
-		change(&cfg)
-		err := cfg.Validate()
-		wrongError := err != nil && !strings.Contains(err.Error(), want)
-		if (err == nil) != (want == "") || wrongError {
-			t.Errorf("error %v, want %q", err, want)
 		}
 	}
 }
@@ -371,7 +349,6 @@ func TestClosedIsInert(t *testing.T) {
 	out = c.Ack(out, &tok, nil, "sync", 0)
 	out = c.Removed(out, 1, "a", ReasonDeleted, 0)
 	out, recount := c.RemovedBelow(out, 2, ReasonLimits, 0)
-	c.Purged(0)
 	out = append(out, pull(c, 1)...)
 	out = c.Tick(out, Never)
 	out = c.Wake(out, Never)
@@ -492,7 +469,7 @@ func TestIdleConsumerIsSmall(t *testing.T) {
 	}
 	runtime.KeepAlive(all)
 
-	// One that was used is as small again.
+	// One that was used comes to rest again.
 	c := all[0]
 	s.store("a", "", 0)
 	c.Stored(1, true)
@@ -503,10 +480,6 @@ func TestIdleConsumerIsSmall(t *testing.T) {
 	var ch command.ConsumerChange
 	c.TakeChange(&ch, 1)
 	c.Applied(nil, 1, 0)
-	c.Trim()
-	if c.pending != nil || c.requests != nil || c.changes != nil || c.sparse != nil {
-		t.Error("a consumer at rest keeps memory after Trim")
-	}
 	if c.NextDue() != Never {
 		t.Error("a consumer at rest has something due")
 	}

@@ -123,5 +123,5 @@
 //	one Wake             MaxTurn deliveries or 512 KiB and one message, MaxScan further reads
 //	one Tick             MaxDue ack waits, every waiting request
 //
-// After Trim, an idle consumer takes about half a kilobyte.
+// A consumer that has not delivered yet takes about half a kilobyte.
 package deliver

@@ -552,8 +552,6 @@ func (m *model) step() {
 		m.crash()
 	case op < 97:
 		m.below()
-	case op < 98:
-		m.c.Trim()
 	default:
 		m.quiesce()
 	}

@@ -129,38 +129,6 @@ func (c *Consumer) raiseFloorPastRemoved() {
 	c.raiseAckFloor(cseq, seq)
 }
 
-// Purged reports that an unspecified set of messages has left the stream. It drops the pending and exhausted messages
-// that Source no longer has. The owner must call SetNumPending afterwards.
-func (c *Consumer) Purged(now int64) {
-	if c.closed {
-		return
-	}
-	if c.pending != nil {
-		var gone []int32
-		for _, r := range c.pending.order[c.pending.head:] {
-			if r.slot == 0 {
-				continue
-			}
-			if _, ok := c.source.Message(r.seq); !ok {
-				gone = append(gone, r.slot)
-			}
-		}
-		for _, i := range gone {
-			c.dropPending(i)
-			c.state.AckTime = now
-		}
-	}
-	if c.sparse == nil {
-		return
-	}
-	for _, seq := range slices.Clone(c.sparse.exhausted) {
-		if _, ok := c.source.Message(seq); !ok {
-			c.forgetExhausted(seq)
-			c.raiseFloorPastRemoved()
-		}
-	}
-}
-
 // PurgedTo reports that a purge has left no message for this consumer below first. The cursor moves there, and so do
 // the last delivery and the ack floor that Info shows.
 func (c *Consumer) PurgedTo(first uint64) {

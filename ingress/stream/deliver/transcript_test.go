@@ -137,9 +137,6 @@ func (s *script) begin(d *datadriven.TestData) {
 		"last_per_subject": jsapi.DeliverLastPerSubject,
 	}
 	s.cfg = s.config(d, Config{StreamID: 7, ID: 9, Stream: "S", Name: "C", Ack: jsapi.AckExplicit})
-	if err := s.cfg.Validate(); err != nil {
-		s.t.Fatalf("%s: %v", d.Pos, err)
-	}
 	st := Begin(s.src, Start{
 		Policy: policies[scan(s.t, d, "policy", "all")], Seq: scan(s.t, d, "start", uint64(0)),
 		Time: int64(duration(s.t, d, "since")), Filters: s.cfg.Filters,
@@ -381,9 +378,10 @@ func (s *script) purge(d *datadriven.TestData) string {
 	}
 	slices.Sort(seqs)
 	for _, seq := range seqs {
+		subject := s.src.msgs[seq].Subject
 		s.src.remove(seq)
+		out = s.c.Removed(out, seq, subject, "", s.now)
 	}
-	s.c.Purged(s.now)
 	s.recount()
 	return s.print(d, out)
 }

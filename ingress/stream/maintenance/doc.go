@@ -3,6 +3,6 @@
 // update lowered. Each runs in bounded steps on the engine's goroutine and leaves a due row or a sweep row, from which
 // the next leader continues.
 //
-// A new kind of per-message timer needs a case in publish.TimerRule and one in timerOp.Plan. Messages that its handler
+// A new kind of per-message timer needs a case in Target.TimerRule and one in timerOp.Plan. Messages that its handler
 // stores go through the operation's publish.Appender.
 package maintenance

@@ -8,35 +8,26 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
-	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // TimerTTL is the kind of the timer that removes a message when its Nats-TTL has passed. It is stored.
 const TimerTTL uint8 = 1
 
 // TimerRule returns the function that gives each stored message its timer, for plan.Stream.SetTimerRule. It returns nil
-// if the configuration needs no timers.
-func TimerRule(cfg *jsapi.StreamConfig) func(*record.Message) record.Timer {
-	return timerRule(cfg, func() *timeline.Timeline { return nil })
-}
-
-// TimerRule is like the function TimerRule, but schedules follow the corrections of the stream's clock. A correction can
-// change the result for a schedule, whose old timer is then dropped when it falls due.
+// if the configuration needs no timers. Schedules follow the corrections of the stream's clock. A correction can change the
+// result for a schedule, whose old timer is then dropped when it falls due.
 func (t *Target) TimerRule(s *plan.Stream) func(*record.Message) record.Timer {
-	return timerRule(t.Config, s.Timeline)
-}
-
-func timerRule(cfg *jsapi.StreamConfig, current func() *timeline.Timeline) func(*record.Message) record.Timer {
+	cfg := t.Config
 	switch {
 	case cfg.AllowSchedules:
 		dialect := dialectOf(cfg)
-		return func(m *record.Message) record.Timer { return firstTimer(current(), dialect, m) }
+		return func(m *record.Message) record.Timer { return firstTimer(s.Timeline(), dialect, m) }
 	case cfg.IsJobQueue():
 		hasTTLs := cfg.AllowMsgTTL
 		return func(m *record.Message) record.Timer {
 			switch {
 			case schedule.IsNamed(m.Subject):
-				return firstTimer(current(), schedule.Jobs, m)
+				return firstTimer(s.Timeline(), schedule.Jobs, m)
 			case hasTTLs:
 				return ttlTimer(m)
 			}
