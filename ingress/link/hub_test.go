@@ -429,7 +429,7 @@ func TestOverRoute(t *testing.T) {
 	nc := connect(t, b)
 	sub, group := subscribe(t, nc, "i", ""), subscribe(t, nc, "w.*", "q")
 	poll.Within(t, testTimeout, "interest over the route", func() bool {
-		return !l.Interest("nobody") && l.Interest("i") && l.Subscribed("w.*", "q")
+		return !l.Interest("nobody") && l.Interest("i") && l.Interest("w.1")
 	})
 	if err := errors.Join(
 		l.Deliver("i", []byte(ack), "orders.new", []byte("NATS/1.0\r\nA: b\r\n\r\n"), []byte("1")),
