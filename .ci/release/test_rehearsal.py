@@ -238,7 +238,8 @@ class TestInstallByName:
         project.run("make", "-C", "holdfast", "install")
         with project.serve(4222, "bin/holdfast", "dev"):
             project.run("bin/holdfast", "queue", "add", "HELLO")
-            with subprocess.Popen([project.directory / "bin/holdfast", "work", "HELLO", "--", "cat"], env=project.env) as worker:
+            work = ["bin/holdfast", "work", "HELLO", "--", "cat"]
+            with subprocess.Popen(work, cwd=project.directory, env=project.env) as worker:
                 try:
                     assert project.run("bin/holdfast", "job", "add", "HELLO", "greet", "Ada", "--wait").endswith("Ada")
                 finally:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -28,20 +29,25 @@ func Connect(servers string, options ...ClientOption) (*Client, error) {
 	if err := c.checkOptions(); err != nil {
 		return nil, err
 	}
+	urls, err := transport.ParseServers(cmp.Or(servers, os.Getenv("NATS_URL"), nats.DefaultURL))
+	if err != nil {
+		return nil, invalidf("%w", err)
+	}
+	for _, server := range urls {
+		if !slices.Contains([]string{"nats", "tls", "ws", "wss"}, server.Scheme) {
+			return nil, invalidf("the server URL has the scheme %q; use nats, tls, ws or wss", server.Scheme)
+		}
+	}
 	settings, variables := c.natsOptions, readVariables()
 	config := transport.Config{
-		Servers: cmp.Or(servers, os.Getenv("NATS_URL"), nats.DefaultURL), Domain: c.domain, OnEvent: c.logConnection(),
+		Servers: urls, Domain: c.domain, OnEvent: c.logConnection(),
 		Options: func() (nats.Options, error) { return natsOptions(settings, variables) },
 		IfDown:  "check NATS_URL, or start a node with `holdfast dev` (throwaway) or `holdfast serve`",
 	}
 	if _, err := config.Options(); err != nil {
 		return nil, invalidf("%w", err)
 	}
-	conn, err := transport.Dial(config)
-	if err != nil {
-		return nil, err
-	}
-	c.attach(conn)
+	c.attach(transport.Dial(config))
 	c.ownsConn = true
 	return c, nil
 }

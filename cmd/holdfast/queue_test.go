@@ -166,7 +166,7 @@ func TestQueueCommandsAuthenticate(t *testing.T) {
 	q.want(shell.ExitOK, "ls --nkey "+seedFile, "q.>")
 	q.want(shell.ExitFailed, "ls --js-domain other --nkey "+seedFile, "nothing serves $JS.other.API")
 	q.want(shell.ExitFailed, "redrive Q --user reader --password s3cret", "Permissions Violation")
-	q.url = strings.Replace(q.url, "//", "//admin:s3cret@", 1)
+	q.url = strings.Replace(q.url, "nats://", "tcp://admin:s3cret@", 1) // nats.go accepts any scheme
 	if out := q.want(shell.ExitOK, "add Q"); strings.Contains(out, "s3cret") {
 		t.Errorf("the password is printed:\n%s", out)
 	}
@@ -190,6 +190,9 @@ func TestBadQueueFlagsAreRejectedBeforeConnecting(t *testing.T) {
 		q.want(shell.ExitUsage, command, text)
 	}
 	q.want(shell.ExitFailed, "ls", "cannot connect to "+address, "--bind", "holdfast dev", "holdfast serve")
+	if _, _, stderr := try(t, "queue", "ls", "-s", "nats://user:one,two@"+address); strings.Contains(stderr, "one") {
+		t.Errorf("the password is printed: %s", stderr)
+	}
 	q.want(shell.ExitFailed, "ls --timeout 5s --timeout 6s", "warning: --timeout is repeated")
 	if _, _, stderr := try(t, "queue", "ls", "-s", "nats://user:two words@"+address); strings.Contains(stderr, "two") {
 		t.Errorf("the password is printed: %s", stderr)

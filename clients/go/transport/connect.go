@@ -2,6 +2,8 @@ package transport
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"strings"
@@ -12,8 +14,9 @@ import (
 
 // Config describes a connection that reconnects for ever.
 type Config struct {
-	// Servers is one URL, or several with commas between them. Domain is the JetStream domain, or empty.
-	Servers, Domain string
+	// Servers is the result of [ParseServers]. Domain is the JetStream domain, or empty.
+	Servers []*url.URL
+	Domain  string
 	// Options returns the settings of nats.go. It is called before each round of tries, so it can read files again.
 	Options func() (nats.Options, error)
 	// IfDown is the remedy if no server was ever reachable.
@@ -48,22 +51,18 @@ const (
 	ServerError
 )
 
-// Dial returns once it is connected or has tried each server. It fails only if a URL is invalid. While no server accepts
-// the client, [Conn.CheckReady] and LastError have the cause.
-func Dial(config Config) (*Conn, error) {
-	urls, err := ParseServers(config.Servers)
-	if err != nil {
-		return nil, err
-	}
+// Dial returns once it is connected or has tried each server. While no server accepts the client, [Conn.CheckReady] and
+// LastError have the cause.
+func Dial(config Config) *Conn {
 	config.Silence = cmp.Or(config.Silence, AnswerTimeout)
 	owned := &ownedConn{closed: make(chan struct{}), listeners: map[string]*listener{}}
 	owned.state.Store(&connState{status: nats.CONNECTING})
 	c := New(owned, config.Domain)
 	c.owned = owned
-	owned.dialer = &dialer{Config: config, configured: urls, onViolation: func(err error) { owned.requests.deny(err, c.API) }}
+	owned.dialer = &dialer{Config: config, configured: config.Servers, onViolation: func(err error) { owned.requests.deny(err, c.API) }}
 	go owned.keepConnected(owned.connect())
 	go c.pinger.keepAlive(owned.closed)
-	return c, nil
+	return c
 }
 
 // Close ends a connection that [Dial] has made. It does nothing for others.
@@ -76,7 +75,7 @@ func (c *Conn) Close() {
 // Session returns the latest NATS connection of a Conn that [Dial] has connected. It ends at the next reconnect.
 func (c *Conn) Session() *nats.Conn { return c.owned.session().Conn }
 
-// ParseServers reads a list of URLs, and gives each its default scheme and port.
+// ParseServers reads a list of URLs, and gives each its default scheme and port. Its errors hold no password.
 func ParseServers(list string) ([]*url.URL, error) {
 	var urls []*url.URL
 	for text := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' || r == ' ' }) {
@@ -85,18 +84,14 @@ func ParseServers(list string) ([]*url.URL, error) {
 		}
 		u, err := url.Parse(text)
 		if err != nil || u.Host == "" { // the error could show a password
-			return nil, invalidf("server URL %d is malformed; write it as nats://user:password@host:4222, "+
+			return nil, fmt.Errorf("server URL %d is malformed; write it as nats://user:password@host:4222, "+
 				"and percent-encode special characters", len(urls)+1)
 		}
-		port, known := map[string]string{"nats": "4222", "tls": "4222", "ws": "80", "wss": "443"}[u.Scheme]
-		if !known {
-			return nil, invalidf("the server URL has the scheme %q; use nats, tls, ws or wss", u.Scheme)
-		}
-		u.Host = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
+		u.Host = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), map[string]string{"ws": "80", "wss": "443"}[u.Scheme], "4222"))
 		urls = append(urls, u)
 	}
 	if len(urls) == 0 {
-		return nil, invalidf("the list of servers %q has no URL", list)
+		return nil, errors.New("the list of servers has no URL")
 	}
 	return urls, nil
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -68,6 +70,9 @@ func (e *enqueuer) explainFailure(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return cause
+	case errors.Is(err, transport.ErrNotStored) && errors.Is(natsclient.CauseOf(err), nats.ErrNoResponders):
+		return fmt.Errorf(`not stored, because no queue took %s within %s; check "holdfast queue ls" and `+
+			`"holdfast cluster status"`, e.subject, e.timeout)
 	case errors.Is(err, transport.ErrNotStored):
 		return fmt.Errorf("not stored, because the queue was not reached within %s: %w", e.timeout, cause)
 	case errors.Is(err, transport.ErrUnconfirmed):

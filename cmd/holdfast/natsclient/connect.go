@@ -58,10 +58,14 @@ func (f *Flags) Connect(d *Dial) (*transport.Conn, error) {
 	if err := f.checkFileSizes(d.Prefix); err != nil {
 		return nil, err
 	}
+	servers, err := transport.ParseServers(d.URL)
+	if err != nil {
+		return nil, fmt.Errorf("cannot connect: %w", err)
+	}
 	var first *transport.Event
 	timeout := d.Timeout
-	conn, err := transport.Dial(transport.Config{
-		Servers: d.URL, Domain: f.Domain, IfDown: d.IfDown, Silence: maxSilence,
+	conn := transport.Dial(transport.Config{
+		Servers: servers, Domain: f.Domain, IfDown: d.IfDown, Silence: maxSilence,
 		Options: func() (nats.Options, error) { return f.natsOptions(d, timeout) },
 		OnEvent: func(event transport.Event) {
 			if event.Kind == transport.DialFailed {
@@ -76,11 +80,8 @@ func (f *Flags) Connect(d *Dial) (*transport.Conn, error) {
 			}
 		},
 	})
-	if err == nil && first.Err != nil {
+	if err := first.Err; err != nil {
 		conn.Close()
-		err = first.Err
-	}
-	if err != nil {
 		return nil, fmt.Errorf("cannot connect to %s: %w%s", WithoutSecrets(d.URL), err, d.remedy(err))
 	}
 	return conn, nil
@@ -136,6 +137,7 @@ func (f *Flags) checkFileSizes(prefix string) error {
 func (d *Dial) remedy(err error) string {
 	switch {
 	case transport.IsUnreachable(err): // it has IfDown
+	case d.Prefix == "--" && strings.Contains(err.Error(), tlsFirstVariable): // it has a remedy
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, io.EOF) && !errors.Is(err, nats.ErrTLS):
 		return fmt.Sprintf("; check the port, and give %stlsfirst if the server has handshake_first", d.Prefix)
 	case strings.Contains(err.Error(), "connections exceeded"):
