@@ -46,7 +46,7 @@ var importOrder = []string{
 // importsOnly narrows the rule for some folders.
 var importsOnly = map[string][]string{
 	"ingress/jobs":      {"ingress/jsapi", "storage", "clients/go/duration"},
-	"ingress/worker":    {"ingress/jsapi", "clients/go", "clients/go/wire"},
+	"ingress/worker":    {"ingress/jobclient", "ingress/jsapi", "clients/go", "clients/go/wire"},
 	"ingress/jobclient": {"ingress/jsapi"},
 	"ingress/hub":       nil,
 	"ingress/conn":      nil,

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/clients/go/transport"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // defaultRequestTimeout is long enough for a leader election.
@@ -118,7 +119,7 @@ func WithLogger(logger *slog.Logger) ClientOption { return func(c *Client) { c.l
 // context to limit a call's total time. A job that may be stored is retried for 100 seconds at most, so that it is never
 // stored twice.
 func WithRequestTimeout(d time.Duration) ClientOption {
-	return func(c *Client) { c.requestTimeout = min(d, maxDelay) }
+	return func(c *Client) { c.requestTimeout = min(d, wire.MaxDelay) }
 }
 
 // WithJSDomain sets the JetStream domain of a Holdfast cluster that is attached to other NATS servers.

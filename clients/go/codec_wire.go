@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-mq/holdfast/clients/go/duration"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 const (
@@ -69,8 +70,6 @@ const (
 const (
 	// maxName is the most bytes in the name of a task or a worker.
 	maxName = 255
-	// maxDelay is the longest delay that the server accepts.
-	maxDelay = 366 * 24 * time.Hour
 )
 
 type header struct{ name, value string }
@@ -151,7 +150,7 @@ func isWord(text, forbidden string) bool {
 }
 
 // formatDelay limits a delay of a worker's reply to the range that the server accepts.
-func formatDelay(d time.Duration) string { return min(max(d, 0), maxDelay).String() }
+func formatDelay(d time.Duration) string { return min(max(d, 0), wire.MaxDelay).String() }
 
 // parseDuration reads the server's spellings, such as "90s", "1d12h", "2 hours" and "30". It returns 0 for invalid text.
 func parseDuration(text string) time.Duration {

@@ -108,38 +108,16 @@ func (e *JobError) Unwrap() error {
 
 // Permanent marks an error that no retry can fix. If a handler returns it, also wrapped, the job becomes a dead letter.
 // Permanent(nil) is nil.
-func Permanent(err error) error {
-	if err == nil {
-		return nil
-	}
-	return permanentError{err}
-}
+func Permanent(err error) error { return loop.Permanent(err) }
 
 // RetryAfter marks an error whose retry waits for delay in place of the job's backoff. RetryAfter(nil, delay) is nil.
-func RetryAfter(err error, delay time.Duration) error {
-	if err == nil {
-		return nil
-	}
-	return retryError{err, delay}
-}
+func RetryAfter(err error, delay time.Duration) error { return loop.RetryAfter(err, delay) }
 
 // Snooze returns an error that a handler returns to run its job again after delay, without using an attempt. It
 // matches [ErrSuspended].
 func Snooze(delay time.Duration) error { return snoozeError{delay} }
 
-type permanentError struct{ error }
-
-func (e permanentError) Unwrap() error { return e.error }
-
-func permanentf(format string, args ...any) error { return permanentError{fmt.Errorf(format, args...)} }
-
-type retryError struct {
-	error
-
-	delay time.Duration
-}
-
-func (e retryError) Unwrap() error { return e.error }
+func permanentf(format string, args ...any) error { return Permanent(fmt.Errorf(format, args...)) }
 
 type snoozeError struct{ delay time.Duration }
 

@@ -132,13 +132,14 @@ func (r *redaction) findForeign(value reflect.Value, depth int) {
 	}
 }
 
-// isForeignError reports whether a type is an error that is declared outside the application and this package.
+// isForeignError reports whether a type is an error that is declared outside the application and this library.
 func isForeignError(t reflect.Type) bool {
 	if t.PkgPath() == "" || t.Kind() == reflect.Interface || !reflect.PointerTo(t).Implements(reflect.TypeFor[error]()) {
 		return false
 	}
 	build, _ := debug.ReadBuildInfo()
-	return t.PkgPath() != reflect.TypeFor[Client]().PkgPath() && !isApplication(t.PkgPath(), build)
+	isOurs := strings.HasPrefix(t.PkgPath()+"/", reflect.TypeFor[Client]().PkgPath()+"/")
+	return !isOurs && !isApplication(t.PkgPath(), build)
 }
 
 // isApplication reports whether a package is in the program's main module, or in another module of its repository.

@@ -9,6 +9,8 @@ import (
 	"maps"
 	"net/url"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 const (
@@ -132,7 +134,7 @@ func (a *OpenAsk) Link(signer *LinkSigner, value any, query ...url.Values) (stri
 		maps.Copy(parameters, more)
 	}
 	parameters.Set("value", string(encoded))
-	open := maxDelay
+	open := wire.MaxDelay
 	if !a.Deadline.IsZero() {
 		open = max(time.Until(a.Deadline), 0)
 	}

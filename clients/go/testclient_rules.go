@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/clients/go/duration"
 	"github.com/holdfast-mq/holdfast/clients/go/loop"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // The limits of a server with default settings. The shared suite compares the checks in this file with the server's.
@@ -28,7 +29,7 @@ const (
 func isBadName(name string) bool { return name == "" || len(name) > maxName }
 
 func isDurationFrom(text string, least time.Duration) bool {
-	return duration.Check(text) == nil && parseDuration(text) >= least && parseDuration(text) <= maxDelay
+	return duration.Check(text) == nil && parseDuration(text) >= least && parseDuration(text) <= wire.MaxDelay
 }
 
 // checkHeader reports whether the server accepts a header, and describes the values that it accepts.
@@ -40,7 +41,7 @@ func checkHeader(h header) (ok bool, accepts string) {
 		return isDurationFrom(h.value, 0), "a duration from 0s to 8784h"
 	case hdrDeliverAt:
 		at, err := time.Parse(time.RFC3339, h.value)
-		return err == nil && time.Until(at) <= maxDelay, "a time at most 366 days ahead"
+		return err == nil && time.Until(at) <= wire.MaxDelay, "a time at most 366 days ahead"
 	case hdrTimeout:
 		return isDurationFrom(h.value, time.Second), "a duration from 1s to 8784h"
 	case hdrBackoff:

@@ -261,7 +261,7 @@ func (w *worker) draining() bool { return w.loop.Draining() }
 
 // report logs the failure of a job. A dropped result is only a warning.
 func (w *worker) report(job *Job, err error) {
-	if errors.Is(err, errNoHistory) && !errors.As(err, new(permanentError)) {
+	if errors.Is(err, errNoHistory) && !errors.As(err, new(loop.PermanentError)) {
 		w.warn(job, err)
 	} else {
 		w.logFailure(slog.LevelError, "job failed", job, err)

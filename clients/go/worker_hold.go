@@ -6,6 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 const (
@@ -28,29 +31,14 @@ const (
 //
 // A hold uses no attempt, and in a step no try. The job or step fails for good once it has been held for three days, and at
 // least as often as it has attempts. [UseAttempt] changes that.
-func HoldTenant(err error, delay time.Duration) error { return withHold(err, scopeTenant, delay) }
+func HoldTenant(err error, delay time.Duration) error { return loop.Hold(err, scopeTenant, delay) }
 
 // HoldQueue is like [HoldTenant], for all jobs of the queue, or of the worker's service.
-func HoldQueue(err error, delay time.Duration) error { return withHold(err, scopeQueue, delay) }
-
-func withHold(err error, scope string, delay time.Duration) error {
-	if err == nil {
-		return nil
-	}
-	if delay <= 0 {
-		return holdError{err, scope + " " + formatDelay(defaultHold)}
-	}
-	return holdError{RetryAfter(err, delay), scope + " " + formatDelay(delay)}
-}
+func HoldQueue(err error, delay time.Duration) error { return loop.Hold(err, scopeQueue, delay) }
 
 // UseAttempt marks the error of [HoldTenant] or [HoldQueue], so that its job uses an attempt, and a step uses a try.
 // UseAttempt(nil) is nil.
-func UseAttempt(err error) error {
-	if err == nil {
-		return nil
-	}
-	return attemptUsedError{err}
-}
+func UseAttempt(err error) error { return loop.UseAttempt(err) }
 
 // ParseRetryAfter returns the delay in the value of the HTTP header Retry-After, which has seconds or an HTTP date. It
 // returns a second for a date that has passed within the last minute, as in the reply of a slow call. It returns 0 if the
@@ -58,7 +46,7 @@ func UseAttempt(err error) error {
 func ParseRetryAfter(value string) time.Duration {
 	value = strings.TrimSpace(value)
 	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds > 0 {
-		return time.Duration(min(seconds, maxDelay.Seconds()) * float64(time.Second))
+		return time.Duration(min(seconds, wire.MaxDelay.Seconds()) * float64(time.Second))
 	}
 	date, _ := http.ParseTime(value) // an invalid value gives the zero time
 	left := time.Until(date)
@@ -68,14 +56,10 @@ func ParseRetryAfter(value string) time.Duration {
 	return max(left, 0)
 }
 
-type attemptUsedError struct{ error }
-
-func (e attemptUsedError) Unwrap() error { return e.error }
-
 // isHeld reports whether an error is a hold that uses no attempt.
 func isHeld(err error) bool {
 	_, found := findHold(err)
-	return found && !errors.As(err, new(attemptUsedError)) && !errors.As(err, new(permanentError))
+	return found && loop.SparesAttempt(err)
 }
 
 // countHold adds a held try to a step's entry, given the step's previous entry. It reports whether that was the last one.
@@ -94,28 +78,20 @@ func (c *savedCall) firstHold() int64 {
 	return c.Until - *c.MS
 }
 
-type holdError struct {
-	error
-
-	header string
-}
-
-func (e holdError) Unwrap() error { return e.error }
-
 // sendHold stores the hold that an error asks for, if any.
 func (j *Job) sendHold(err error) {
 	if err == nil || j.lease.Ended.Load() {
 		return
 	}
 	if hold, found := findHold(err); found {
-		if err := j.lease.SendHold(hold.header); err != nil {
+		if err := j.lease.SendHold(hold.Header); err != nil {
 			j.owner.warn(j, err)
 		}
 	}
 }
 
 // findHold survives an error that is a nil pointer, whose Unwrap may panic. A handler may ignore such an error of a step.
-func findHold(err error) (hold holdError, found bool) {
+func findHold(err error) (hold loop.HoldError, found bool) {
 	_ = catchPanic(func() error {
 		found = errors.As(err, &hold)
 		return nil

@@ -14,7 +14,7 @@ import (
 func TestNilPointerErrorHasNoHold(t *testing.T) {
 	t.Parallel()
 	if hold, found := findHold((*os.PathError)(nil)); found {
-		t.Errorf("found the hold %q", hold.header)
+		t.Errorf("found the hold %q", hold.Header)
 	}
 }
 

@@ -145,7 +145,7 @@ func (j *Job) prepareRun(ctx context.Context, handler *Handler, now time.Time) {
 		j.Tenant = j.Header(hdrTenant)
 		j.Key = j.Header(hdrKey)
 		if own := j.Header(hdrTimeout); own != "" {
-			timeout = cmp.Or(parseDuration(own), maxDelay) // a newer server may accept more spellings
+			timeout = cmp.Or(parseDuration(own), wire.MaxDelay) // a newer server may accept more spellings
 		}
 	}
 	if timeout <= 0 {
@@ -326,19 +326,19 @@ func (j *Job) sendFailure(err error) {
 		details = details.with(hdrErrorFields, base64.StdEncoding.EncodeToString(fields))
 	}
 	text := errorText(err, j.secrets())
-	permanent := errors.As(err, new(permanentError))
+	permanent := errors.As(err, new(loop.PermanentError))
 	if errors.Is(err, ErrResultLost) {
 		permanent = true
 		details = details.with(hdrNoFailureJob, "true")
 	} else if isHeld(err) {
 		details = details.with(hdrHeld, "true")
 	}
-	var retry retryError
+	var retry loop.RetryError
 	switch {
 	case permanent:
 		j.sendReply("+TERM "+text, details, loop.CheckOutcome)
 	case errors.As(err, &retry):
-		j.sendReply("-NAK "+text, details.with(hdrRetryAfter, formatDelay(retry.delay)), loop.CheckOutcome)
+		j.sendReply("-NAK "+text, details.with(hdrRetryAfter, retry.Delay.String()), loop.CheckOutcome)
 	default:
 		j.sendReply("-NAK "+text, details, loop.CheckOutcome)
 	}

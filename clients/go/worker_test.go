@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/clients/go/loop"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // The times and limits of package loop.
@@ -60,7 +61,7 @@ func untilStopped(ctx context.Context, _ *Job, _ int) (int, error) {
 
 func TestJobTimeoutInAnUnknownSpellingIsLeftToTheServer(t *testing.T) {
 	for header, want := range map[string]time.Duration{
-		"": defaultTimeout, "90s": 90 * time.Second, "1d12h": 36 * time.Hour, "2 hours": 2 * time.Hour, "1 week": maxDelay,
+		"": defaultTimeout, "90s": 90 * time.Second, "1d12h": 36 * time.Hour, "2 hours": 2 * time.Hour, "1 week": wire.MaxDelay,
 	} {
 		now, job := time.Now(), &Job{headers: hdrTimeout + ": " + header + "\r\n"}
 		job.prepareRun(t.Context(), &Handler{}, now)

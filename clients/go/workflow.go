@@ -11,6 +11,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // NewWorkflow declares a task whose handler behaves as if it ran once, without interruption.
@@ -198,8 +201,8 @@ func parseStepOptions(options []Option) (p retryPolicy, err error) {
 
 // pauseAfter returns the pause after a failed try, which counts from 1.
 func (p retryPolicy) pauseAfter(try int, err error) time.Duration {
-	if retry := (retryError{}); errors.As(err, &retry) {
-		return min(retry.delay, maxDelay)
+	if retry := (loop.RetryError{}); errors.As(err, &retry) {
+		return retry.Delay
 	}
 	limit := p.Base
 	for ; try > 1 && limit < p.Max; try-- {
@@ -283,7 +286,7 @@ func (c *durableCall) saveFailedTry(entry *journalEntry, policy retryPolicy, cau
 	text := errorText(failure, c.host.secrets())
 	entry.State = stepFailed
 	c.withoutLock(func() { entry.value = encodeError(cause, c.host.causeFields(cause), c.host.secrets()) })
-	if !errors.As(cause, new(permanentError)) && !errors.As(cause, new(*StepFailedError)) {
+	if !errors.As(cause, new(loop.PermanentError)) && !errors.As(cause, new(*StepFailedError)) {
 		policy, err := c.completePolicy(policy)
 		if err != nil {
 			return err
@@ -387,7 +390,7 @@ func errLongWait(name string, timeout time.Duration) error {
 func (c *durableCall) awaitOutcome(wait *journalEntry, timeout time.Duration, check func([]byte) error) error {
 	sources := slices.Concat(wait.Signals, wait.Topics)
 	switch {
-	case timeout > maxDelay && (timeout != Forever || c.kind == kindSleep):
+	case timeout > wire.MaxDelay && (timeout != Forever || c.kind == kindSleep):
 		return errLongWait(c.name, timeout)
 	case len(sources) == 0 && c.kind != kindSleep:
 		return permanentf("step %q waits for no signal and no topic; name one, or use Sleep", c.name)

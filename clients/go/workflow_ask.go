@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"reflect"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // An askChange is an item of the option "asks" of an append.
@@ -71,7 +73,7 @@ func Ask[T any](
 
 // openAsk saves a new ask, which then takes an answer.
 func (c *durableCall) openAsk(job *Job, question any, timeout time.Duration, accepts []string) error {
-	if timeout > maxDelay && timeout != Forever {
+	if timeout > wire.MaxDelay && timeout != Forever {
 		return errLongWait(c.name, timeout)
 	}
 	id := fmt.Sprintf("%d-%s", job.Seq, rand.Text())

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/loop"
 )
 
 var payTask = NewWorkflow[int, string]("Q", "pay")
@@ -162,7 +164,7 @@ func TestBadAsksKillTheirJob(t *testing.T) {
 			_, _, err := Ask[bool](ctx, job, "approve", question, time.Hour, nil)
 			return "", err
 		}))
-		equal(t, errors.As(err, new(permanentError)) && strings.Contains(err.Error(), text), true)
+		equal(t, errors.As(err, new(loop.PermanentError)) && strings.Contains(err.Error(), text), true)
 		wantError(t, errOf(c.Answer(t.Context(), "Q", "approve", true)), ErrRejected, "ID of an ask")
 		wantError(t, errOf(c.Answer(t.Context(), "Q", "1-a", true, Key("k"))), ErrInvalid, "Tenant")
 	}

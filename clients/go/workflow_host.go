@@ -44,7 +44,7 @@ func (h jobHost) runWorkflow(ctx context.Context) (result []byte, err error) {
 		result, err = h.handler.run(ctx, h.Job)
 		return err
 	})
-	if mayRunAgain := err != nil && !errors.As(err, new(permanentError)); mayRunAgain && read.bytes > minCachedBytes {
+	if mayRunAgain := err != nil && !errors.As(err, new(loop.PermanentError)); mayRunAgain && read.bytes > minCachedBytes {
 		h.client.journals.put(journalKey{h.Queue, h.Seq}, read)
 	}
 	return result, err

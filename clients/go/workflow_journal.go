@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // The kinds and states that a journal has besides those of a checkpoint.
@@ -104,7 +106,7 @@ func toMillis(d time.Duration) *int64 {
 	if d == Forever {
 		return nil
 	}
-	ms := (min(max(d, 0), maxDelay) + time.Millisecond - 1).Milliseconds()
+	ms := (min(max(d, 0), wire.MaxDelay) + time.Millisecond - 1).Milliseconds()
 	return &ms
 }
 

@@ -15,6 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 )
 
 // errStalled means that there was no progress for --stall.
@@ -93,12 +95,7 @@ func (p *publisher) awaitTurn(ctx context.Context, n int) bool {
 	default:
 		return true
 	}
-	select {
-	case <-time.After(wait):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return transport.Sleep(ctx, wait)
 }
 
 // randomToken returns 128 random bits as text, like a UUID.

@@ -7,11 +7,10 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// TaskSubject returns the subject that the client libraries build for a task. ok is false if the queue has the tenant in its
-// subjects, and tenant is not one token.
-func TaskSubject(queue *jsapi.StreamConfig, task, tenant string) (subject string, ok bool) {
-	subject = strings.ToLower(queue.Name) + "." + task
-	position := queue.JobQueue().TenantToken
+// TaskSubject returns the subject that the client libraries build for a task. position is the queue's tenant token.
+// ok is false if the queue has one, and tenant is not one token.
+func TaskSubject(queue, task, tenant string, position int) (subject string, ok bool) {
+	subject = strings.ToLower(queue) + "." + task
 	if position == 0 {
 		return subject, true
 	}

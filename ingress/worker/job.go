@@ -148,35 +148,13 @@ func MaskSecrets(text string, patterns ...*regexp.Regexp) string {
 	return secrets.Mask(text, patterns...)
 }
 
-type permanentError struct{ error }
-
-func (e permanentError) Unwrap() error { return e.error }
-
 // Permanent marks an error that no retry can fix. When a handler returns it, also wrapped, the job becomes a dead letter.
 // Permanent(nil) is nil.
-func Permanent(err error) error {
-	if err == nil {
-		return nil
-	}
-	return permanentError{err}
-}
-
-type delayedError struct {
-	error
-
-	delay time.Duration
-}
-
-func (e delayedError) Unwrap() error { return e.error }
+func Permanent(err error) error { return loop.Permanent(err) }
 
 // RetryAfter marks an error whose retry waits for a delay, of up to 366 days, in place of the queue's backoff. Unlike
 // [Snooze], the run uses an attempt. RetryAfter(nil, delay) is nil.
-func RetryAfter(err error, delay time.Duration) error {
-	if err == nil {
-		return nil
-	}
-	return delayedError{err, min(max(delay, 0), jsapi.MaxJobDelay)}
-}
+func RetryAfter(err error, delay time.Duration) error { return loop.RetryAfter(err, delay) }
 
 type snoozeError struct{ delay time.Duration }
 

@@ -73,8 +73,8 @@ func (r *run) finish(result string, cause error) {
 	case r.err == nil:
 		r.ack(result, jsapi.MaxJobValue)
 	default:
-		if hold, ok := errors.AsType[holdError](r.err); ok {
-			if err := r.lease.SendHold(hold.header); err != nil {
+		if hold, ok := errors.AsType[loop.HoldError](r.err); ok {
+			if err := r.lease.SendHold(hold.Header); err != nil {
 				r.warn(err)
 			}
 		}
@@ -192,14 +192,14 @@ func (r *run) fail(failure error) error {
 	// A header loses line breaks, and is ignored without history, so it has the text only if the body cannot.
 	inHeader := wire.HeaderLine(jsapi.HdrJobError, strings.NewReplacer("\r", " ", "\n", " ").Replace(text))
 	body, headers := jsapi.ReplyNak+" "+text, ""
-	if _, permanent := errors.AsType[permanentError](failure); permanent {
+	if _, permanent := errors.AsType[loop.PermanentError](failure); permanent {
 		body = jsapi.ReplyTerm + " " + text
-	} else if retry, delayed := errors.AsType[delayedError](failure); delayed {
-		body, headers = jsapi.ReplyNak+" "+retry.delay.String(), inHeader
+	} else if retry, delayed := errors.AsType[loop.RetryError](failure); delayed {
+		body, headers = jsapi.ReplyNak+" "+retry.Delay.String(), inHeader
 	} else if isDelay(text) {
 		body, headers = jsapi.ReplyNak, inHeader
 	}
-	if isHeld(failure) {
+	if errors.As(failure, new(loop.HoldError)) && loop.SparesAttempt(failure) {
 		headers += wire.HeaderLine(hdrHeld, "true")
 	}
 	return rejection(r.lease.Await(body, headers).Answer)

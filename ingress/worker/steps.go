@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/clients/go/wire"
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -72,12 +73,9 @@ func Info(ctx context.Context, nc *nats.Conn, cfg Config, job jsapi.JobRef) (*js
 	if err != nil {
 		return nil, fmt.Errorf("requesting %s: %w", subject, err)
 	}
-	reply := jsapi.JobInfoResponse{JobInfo: new(jsapi.JobInfo)}
-	if err := json.Unmarshal(m.Data, &reply); err != nil {
-		return nil, fmt.Errorf("reading the reply: %w", err)
+	info := new(jsapi.JobInfo)
+	if err := jobclient.DecodeReply(m.Data, info); err != nil {
+		return nil, err
 	}
-	if reply.Error != nil {
-		return nil, reply.Error
-	}
-	return reply.JobInfo, nil
+	return info, nil
 }

@@ -57,7 +57,7 @@ typescript-node: bin/holdfast $(JS_MODULES) ## the TypeScript library on real no
 	cd clients/js && npm run --silent build && HOLDFAST_BINARY=$(CURDIR)/bin/holdfast npm run --silent test:node
 
 race-library: ## the Go library under the race detector
-	go test -C clients/go -race -vet=off -count=1 .
+	go test -C clients/go -race -vet=off -count=1 ./...
 
 oracle: $(JS_MODULES) clients-python ## generated workflows in every library, interrupted at each write (PROGRAMS=15 FIRST=1 LANGUAGES=go,js)
 	PYTHON=$(VENV)/bin/python go test -C testenv/clients -vet=off -count=1 -timeout 30m $(ARGS) ./oracle

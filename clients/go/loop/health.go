@@ -85,7 +85,7 @@ func (w *Worker) watchHealth() {
 		}
 		err = cmp.Or(err, w.Readiness())
 		// If Run has returned meanwhile, its caller may have closed the connection.
-		if !isClosed(w.stopped) && !errors.Is(err, errStarting) && !errors.Is(err, errStopping) {
+		if !transport.IsClosed(w.stopped) && !errors.Is(err, errStarting) && !errors.Is(err, errStopping) {
 			w.owner.NoteHealth(err)
 		}
 	}

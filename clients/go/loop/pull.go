@@ -187,9 +187,9 @@ func (w *Worker) openPull(withheld int) (request pullRequest, inbox string) {
 	if w.health.pulls.isSet() {
 		expiry = probeExpiry
 	}
-	batch := atMost(uncovered, consumer.MaxBatch)
+	batch := transport.AtMost(uncovered, consumer.MaxBatch)
 	request = pullRequest{
-		Batch: batch, Expires: atMost(expiry, consumer.MaxExpires), MaxBytes: w.budget.limit(batch, now), Coalesce: true,
+		Batch: batch, Expires: transport.AtMost(expiry, consumer.MaxExpires), MaxBytes: w.budget.limit(batch, now), Coalesce: true,
 		Worker: w.config.Name, Process: processID, Ahead: extra > 0, PullOptions: consumer.Pull,
 	}
 	w.pullCount++
@@ -219,7 +219,7 @@ func (w *Worker) dropLostPulls() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	open := len(w.pulls)
-	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool { return p.flush != nil && isClosed(p.flush.Done) })
+	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool { return p.flush != nil && transport.IsClosed(p.flush.Done) })
 	if len(w.pulls) < open {
 		w.mayHaveChanged.Store(true)
 		w.health.pulls.setAfter(leaderlessAfter, ErrNoLeader)
@@ -232,14 +232,6 @@ func (w *Worker) dropLostPulls() {
 			w.pulls[i].flush = w.conn.Ping()
 		}
 	}
-}
-
-// atMost applies a limit, which is 0 if there is none.
-func atMost[T int | time.Duration](value, limit T) T {
-	if limit > 0 {
-		return min(value, limit)
-	}
-	return value
 }
 
 func (w *Worker) dropPulls() {

@@ -276,15 +276,6 @@ func (w *Worker) signalWake() {
 	}
 }
 
-func isClosed(done <-chan struct{}) bool {
-	select {
-	case <-done:
-		return true
-	default:
-		return false
-	}
-}
-
 // runningJobs returns the jobs that have a slot.
 func (w *Worker) runningJobs() []*Lease {
 	w.mu.Lock()

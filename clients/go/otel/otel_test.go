@@ -24,7 +24,7 @@ func TestRunsAreChildrenOfTheEnqueue(t *testing.T) {
 	provider := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
 	c := holdfast.NewTestClient(holdfast.WithMiddleware(holdfastotel.Middleware(provider)))
 	ship := holdfast.NewWorkflow[int, any]("ORDERS", "ship")
-	if _, err := ship.Enqueue(t.Context(), c.Client, 17); err != nil {
+	if _, err := ship.Enqueue(t.Context(), c.Client, 17, holdfast.MaxAttempts(1)); err != nil {
 		t.Fatal(err)
 	}
 	failure := errors.New("no courier")

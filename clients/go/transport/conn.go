@@ -67,7 +67,7 @@ func (c *Conn) WindowSize() int { return c.window.size() }
 func (c *Conn) Uploading() bool { return c.window.uploadTime() > uploadMargin*windowTime }
 
 // MessageLimit returns the largest body that suits any node, also behind another NATS server. It never blocks.
-func (c *Conn) MessageLimit() int { return atMost(maxPacked, int(c.lastBodyLimit.Load())) }
+func (c *Conn) MessageLimit() int { return AtMost(maxPacked, int(c.lastBodyLimit.Load())) }
 
 // Ping returns a ping that has not been sent yet. It does not block.
 func (c *Conn) Ping() *Ping { return c.pinger.ping() }
@@ -153,9 +153,10 @@ func (c *Conn) Request(ctx context.Context, m *nats.Msg, timeout time.Duration, 
 	case errors.Is(context.Cause(ctx), ErrPermission), errors.Is(context.Cause(ctx), ErrTemporary):
 		return nil, context.Cause(ctx)
 	case errors.Is(err, nats.ErrMaxPayload):
-		return nil, invalidf("the message exceeds the server's max_payload of %d bytes (%w)", c.MaxPayload(), err)
+		return nil, fmt.Errorf("%w: the message exceeds the server's max_payload of %d bytes (%w)",
+			ErrInvalid, c.MaxPayload(), err)
 	case errors.Is(err, nats.ErrBadSubject):
-		return nil, invalidf("%w", err)
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	case errors.Is(err, nats.ErrReconnectBufExceeded):
 		return nil, ErrDisconnected
 	case errors.Is(err, nats.ErrConnectionClosed):
@@ -234,8 +235,8 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// atMost returns the value, or the limit if that is lower and not 0.
-func atMost[T int | time.Duration](value, limit T) T {
+// AtMost returns the value, or the limit if that is lower and not 0.
+func AtMost[T int | time.Duration](value, limit T) T {
 	if limit > 0 {
 		return min(value, limit)
 	}

@@ -36,10 +36,6 @@ const (
 	errFrozen         = connectionError("the NATS connection is frozen: the server has not answered a ping")
 )
 
-func invalidf(format string, args ...any) error {
-	return fmt.Errorf("%w: %w", ErrInvalid, fmt.Errorf(format, args...))
-}
-
 // The consequences of a call without an answer.
 const (
 	MayHaveEffect   = "the request may have taken effect"

@@ -25,7 +25,8 @@ type Ping struct {
 	Err  error // set before Done is closed
 }
 
-func isClosed(done <-chan struct{}) bool {
+// IsClosed reports whether a channel that only signals its end is closed.
+func IsClosed(done <-chan struct{}) bool {
 	select {
 	case <-done:
 		return true

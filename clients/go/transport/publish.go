@@ -235,7 +235,7 @@ func (p *Publisher) waitForSender(ctx context.Context, call *Call, sent *part) b
 	for {
 		left := sent.timeLeft(call.Timeout)
 		if left <= 0 {
-			return isClosed(sent.done)
+			return IsClosed(sent.done)
 		}
 		timer.Reset(left)
 		select {
@@ -282,7 +282,7 @@ func (l *enqueueLane) stallCause() error {
 }
 
 func (l *enqueueLane) packLimit() int {
-	return atMost(l.conn.PackLimit(), int(l.facts.bodyLimit.Load()))
+	return AtMost(l.conn.PackLimit(), int(l.facts.bodyLimit.Load()))
 }
 
 // queuePart encodes jobs as a part, and queues it for the lane's senders.
@@ -363,7 +363,7 @@ func (l *enqueueLane) trySend(m *enqueueMessage) (*enqueueReply, error) {
 		return nil, ErrSplit
 	}
 	return nil, JobTooLargeError{
-		invalidf("the job has %d bytes, and max_payload allows %d; store large data elsewhere", size, limit),
+		fmt.Errorf("%w: the job has %d bytes, and max_payload allows %d; store large data elsewhere", ErrInvalid, size, limit),
 	}
 }
 
@@ -435,7 +435,7 @@ func (l *enqueueLane) readAnswer(m *enqueueMessage, data []byte) (*enqueueReply,
 	case count == 1:
 		return nil, JobTooLargeError{reply.Error}
 	default:
-		l.facts.bodyLimit.Store(int64(atMost(size/2, int(l.facts.bodyLimit.Load()))))
+		l.facts.bodyLimit.Store(int64(AtMost(size/2, int(l.facts.bodyLimit.Load()))))
 		return nil, ErrSplit
 	}
 	l.facts.responsive.Store(true)

@@ -139,7 +139,7 @@ func (f *Flight) end(how flightEnd) {
 // A fast arrival can only grow the window, and a slow one can only shrink it.
 func (w *window) resize(bytes int, took time.Duration) {
 	if bytes <= minWindow {
-		w.latency.Store(int64(atMost(min(took+1, maxLatency), time.Duration(w.latency.Load()))))
+		w.latency.Store(int64(AtMost(min(took+1, maxLatency), time.Duration(w.latency.Load()))))
 	}
 	target := windowTime + time.Duration(w.latency.Load())
 	size, fit := int64(w.size()), int64(bytes)*int64(target)/int64(max(took, target/windowGrowth))

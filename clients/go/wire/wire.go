@@ -1,6 +1,9 @@
 package wire
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"time"
+)
 
 const (
 	// HeaderJobs marks a coalesced message. Its value is the number of entries.
@@ -9,6 +12,8 @@ const (
 	MaxEntries = 1000
 	// FieldPrefix is the size of the length before each field of a coalesced message.
 	FieldPrefix = 4
+	// MaxDelay is the longest delay that the server accepts.
+	MaxDelay = 366 * 24 * time.Hour
 )
 
 // AppendField appends one field of a coalesced message: its length in four bytes, and then its content.

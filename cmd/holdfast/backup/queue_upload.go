@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress/engine/move"
@@ -92,12 +93,7 @@ func (u *queueUpload) pause(ctx context.Context, reason string) bool {
 		u.reported = append(u.reported, reason)
 		_, _ = fmt.Fprintln(u.env.Stderr, reason) // the reader may be gone
 	}
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(repeatAfter):
-		return true
-	}
+	return transport.Sleep(ctx, repeatAfter)
 }
 
 func (u *queueUpload) attempt(ctx context.Context) error {

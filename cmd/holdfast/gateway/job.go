@@ -57,7 +57,7 @@ func (x *exchange) serveJob(ctx context.Context) error {
 
 func (x *exchange) serveCancel(context.Context) error {
 	var job jsapi.JobInfo
-	err := x.session.Change(jsapi.VerbJobCancel, x.queue, jsapi.JobCancelRequest{JobRef: x.job, Children: true}, &job)
+	err := x.session.Change(jsapi.VerbJobCancel, x.queue, "", jsapi.JobCancelRequest{JobRef: x.job, Children: true}, &job)
 	if err == nil {
 		x.replyJSON(http.StatusOK, x.viewOf(&job))
 	}
@@ -103,7 +103,7 @@ func (x *exchange) sendValue(request jsapi.JobSignalRequest, sender string) erro
 		State     jsapi.JobState `json:"state"`
 		Duplicate bool           `json:"duplicate"`
 	}
-	err := x.session.Signal(x.queue, request, sender, &reply)
+	err := x.session.Change(jsapi.VerbJobSignal, x.queue, sender, request, &reply)
 	hasEnded := jsapi.IsCode(err, jsapi.CodeBadRequest) && strings.Contains(err.Error(), "has ended as")
 	switch {
 	case hasEnded && x.query.Has("redirect"):

@@ -98,7 +98,8 @@ func durationText(d *time.Duration) string {
 
 // subject returns the subject of the job, which it builds as the client libraries do.
 func (c *addCmd) subject(queue *jsapi.StreamConfig) (string, error) {
-	subject, ok := jobclient.TaskSubject(queue, cmp.Or(c.Task.Text, "default"), string(c.Options.Tenant))
+	task := cmp.Or(c.Task.Text, "default")
+	subject, ok := jobclient.TaskSubject(queue.Name, task, string(c.Options.Tenant), queue.JobQueue().TenantToken)
 	if !ok && c.Subject == "" {
 		return "", fmt.Errorf("%s has the tenant in its subjects; give --tenant, without dots, spaces or wildcards", c.Queue)
 	}

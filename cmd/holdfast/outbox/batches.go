@@ -31,7 +31,7 @@ func (r *relay) holdWaiters(ctx context.Context, p *page, rows []*row) error {
 		}
 		header := nats.Header{jsapi.HdrJobBatch: {m.Batches}, jsapi.HdrJobTenant: {m.Tenant}}
 		newJob(entry{}, &nats.Msg{Subject: m.Subject, Header: header}, p.queue).addNames(p.round.held)
-		r.log.warn(fmt.Sprintf(
+		r.log.Warn(fmt.Sprintf(
 			"rows that wait for a batch stay in the table until its member, row %d, is relayed or deleted", m.N))
 	}
 	return err

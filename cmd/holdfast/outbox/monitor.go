@@ -3,8 +3,6 @@ package outbox
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -13,6 +11,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 // A monitor serves the health check and the metrics. It is safe for concurrent use.
 type monitor struct {
 	queues *queues
-	log    *logger
+	log    *natsclient.Logger
 	open   func(context.Context) (*table, error)
 
 	relayed atomic.Uint64
@@ -150,38 +150,11 @@ func (m *monitor) serveMetrics(w http.ResponseWriter, r *http.Request) {
 		prometheus.CounterOpts{Name: "holdfast_outbox_relayed_total", Help: "Rows that this relay has stored as jobs."},
 		func() float64 { return float64(m.relayed.Load()) }))
 	if c, err := m.countRows(r.Context()); err != nil {
-		m.log.warn("cannot count the rows for /metrics: " + err.Error())
+		m.log.Warn("cannot count the rows for /metrics: " + err.Error())
 	} else {
 		gauge("waiting_rows", "Rows in the table that have no error.", float64(c.Waiting))
 		gauge("rejected_rows", "Rows in the table that have an error.", float64(c.Rejected))
 		gauge("oldest_row_age_seconds", "Age of the oldest row that has no error; 0 if there is none.", c.Age)
 	}
 	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, r)
-}
-
-func (m *monitor) serveHealth(w http.ResponseWriter, _ *http.Request) {
-	if err := m.checkHealth(); err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	_, _ = fmt.Fprintln(w, "ok") // the client has left
-}
-
-// serveHTTPOn serves HTTP on an address until the server is closed.
-func (m *monitor) serveHTTPOn(ctx context.Context, address string) (*http.Server, error) {
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
-	if err != nil {
-		return nil, fmt.Errorf("--listen: %w; give a free HOST:PORT", err)
-	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", m.serveHealth)
-	mux.HandleFunc("GET /metrics", m.serveMetrics)
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: connectTimeout, IdleTimeout: 5 * time.Minute}
-	go func() {
-		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			m.log.warn("--listen: " + err.Error())
-		}
-	}()
-	m.log.line("Serving /healthz and /metrics on http://%s", listener.Addr())
-	return server, nil
 }

@@ -53,11 +53,11 @@ func (c *Command) Run(p *natsclient.Process) error {
 	return p.Run("holdfast outbox", c.Connection.Client(), func(ctx context.Context, client *natsclient.Client) error {
 		s := newService(client, config, name)
 		if c.Listen != "" {
-			server, err := s.monitor.serveHTTPOn(ctx, string(c.Listen))
+			stop, err := natsclient.ServeMonitor(ctx, string(c.Listen), s.log, s.monitor.checkHealth, s.monitor.serveMetrics)
 			if err != nil {
 				return err
 			}
-			defer func() { _ = server.Close() }() // the process exits
+			defer stop()
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -69,16 +69,16 @@ func (c *Command) Run(p *natsclient.Process) error {
 // A service keeps a connection to the database, and relays while it has the lock and reaches the cluster.
 type service struct {
 	name      string // of the table
-	log       *logger
+	log       *natsclient.Logger
 	queues    *queues
 	publisher *transport.Publisher
 	monitor   *monitor
 }
 
 func newService(client *natsclient.Client, config *pgx.ConnConfig, name string) *service {
-	log := &logger{w: client.Stderr}
+	log := &natsclient.Logger{Out: client.Stderr}
 	s := &service{name: name, log: log, queues: newQueues(client, log), publisher: &client.Publisher}
-	client.Watch(log.line, func(denied error) { log.warn(denied.Error()) })
+	client.Watch(log.Line, func(denied error) { log.Warn(denied.Error()) })
 	s.monitor = &monitor{
 		queues: s.queues, log: log, problem: errors.New("the relay is starting"),
 		open: func(ctx context.Context) (*table, error) { return openTable(ctx, config, name) },
@@ -99,12 +99,12 @@ func (s *service) run(ctx context.Context, startTimeout time.Duration) error {
 		_, misconfigured := errors.AsType[setupError](err)
 		switch {
 		case ctx.Err() != nil:
-			s.log.line("Stopped after relaying %s.", natsclient.Count(s.monitor.relayed.Load(), "row"))
+			s.log.Line("Stopped after relaying %s.", natsclient.Count(s.monitor.relayed.Load(), "row"))
 			return nil //nolint:nilerr // a signal ends the relay normally
 		case !opened && (misconfigured || time.Now().After(deadline)):
 			return err
 		}
-		s.log.warn(err.Error() + "; retrying")
+		s.log.Warn(err.Error() + "; retrying")
 	}
 }
 
@@ -126,7 +126,7 @@ func (s *service) openUsableTable(ctx context.Context) (*table, error) {
 		return nil, err
 	}
 	if asynchronous {
-		s.log.warn("synchronous_commit is off, so a crash of PostgreSQL can undo a transaction whose jobs are already " +
+		s.log.Warn("synchronous_commit is off, so a crash of PostgreSQL can undo a transaction whose jobs are already " +
 			"stored; turn it on for the transactions that insert into " + s.name)
 	}
 	return t, nil
@@ -149,7 +149,7 @@ func (s *service) relayWhenLocked(ctx context.Context, t *table) error {
 		}
 		if s.monitor.noteStep(nil); !locked {
 			if s.monitor.active.Store(false); !announced {
-				s.log.line("Another relay is reading %s. Standing by.", s.name)
+				s.log.Line("Another relay is reading %s. Standing by.", s.name)
 			}
 			announced = true
 			transport.Sleep(ctx, reconnectEvery)
@@ -157,7 +157,7 @@ func (s *service) relayWhenLocked(ctx context.Context, t *table) error {
 		}
 		announced = false
 		if !s.monitor.active.Swap(true) {
-			s.log.line("Relaying %s. Ctrl-C stops.", s.name)
+			s.log.Line("Relaying %s. Ctrl-C stops.", s.name)
 		}
 		if err := s.relayRows(ctx, statements, t); err != nil {
 			return err

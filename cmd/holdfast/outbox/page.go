@@ -82,7 +82,7 @@ func (p *page) publishNext(ctx context.Context, s *service, jobs []*job) (later 
 				p.round.failed[j.entry.subject] = true
 			}
 			p.round.blocked = p.round.blocked || blocksQueue(j, p.queue)
-			s.log.warn(fmt.Sprintf("cannot publish to %s: %v; retrying", p.queue.Name, j.err))
+			s.log.Warn(fmt.Sprintf("cannot publish to %s: %v; retrying", p.queue.Name, j.err))
 		}
 	}
 	return later

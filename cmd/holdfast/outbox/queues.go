@@ -30,13 +30,13 @@ const (
 // the network is partitioned.
 type queues struct {
 	client *natsclient.Client
-	log    *logger
+	log    *natsclient.Logger
 
 	replied             atomic.Pointer[time.Time]
 	streams, maxPayload atomic.Int64
 }
 
-func newQueues(client *natsclient.Client, log *logger) *queues {
+func newQueues(client *natsclient.Client, log *natsclient.Logger) *queues {
 	q := &queues{client: client, log: log}
 	q.noteReply()
 	q.maxPayload.Store(client.Conn.MaxPayload())
@@ -89,7 +89,7 @@ func (q *queues) lookUp(ctx context.Context, subjects []subject, results chan<- 
 		requests.Go(func() {
 			found, err := q.findQueues(ctx, filter, subjects)
 			if err != nil && ctx.Err() == nil {
-				q.log.warn(fmt.Sprintf("cannot look up the queue of a row: %v; retrying", err))
+				q.log.Warn(fmt.Sprintf("cannot look up the queue of a row: %v; retrying", err))
 			}
 			select {
 			case results <- found:
@@ -134,7 +134,7 @@ func (q *queues) findQueues(ctx context.Context, filter string, subjects []subje
 			found[s] = queue
 		case queue != nil:
 			found[s] = nil
-			q.log.warn(fmt.Sprintf("rows stay in the table, because %s keeps no history, which detects repeated rows; "+
+			q.log.Warn(fmt.Sprintf("rows stay in the table, because %s keeps no history, which detects repeated rows; "+
 				"add one with: %s", queue.Name, q.client.CommandLine("holdfast", "queue", "edit", queue.Name, "--history")))
 		case len(missing) == 0:
 			found[s] = nil
@@ -144,7 +144,7 @@ func (q *queues) findQueues(ctx context.Context, filter string, subjects []subje
 		}
 	}
 	if unknown != "" {
-		q.log.warn(fmt.Sprintf(`rows stay in the table, because no job queue takes %.100q; `+
+		q.log.Warn(fmt.Sprintf(`rows stay in the table, because no job queue takes %.100q; `+
 			`create one with "holdfast queue add"`, unknown))
 	}
 	if len(found) < len(subjects) {

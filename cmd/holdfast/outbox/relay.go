@@ -144,7 +144,7 @@ func (r *relay) scanNewRows(ctx context.Context) error {
 	}
 	r.scanAt = began.Add(pollEvery)
 	if len(r.backlog.known) >= maxBacklog {
-		r.log.warn(fmt.Sprintf("%d rows wait; later rows are not read until some of them are relayed", maxBacklog))
+		r.log.Warn(fmt.Sprintf("%d rows wait; later rows are not read until some of them are relayed", maxBacklog))
 		return nil
 	}
 	if began.Sub(r.table.inspected) > inspectEvery {
@@ -304,7 +304,7 @@ func (r *relay) recordOutcomes(ctx context.Context) error {
 		}
 		r.stored, r.kept = nil, append(r.kept, kept...)
 		if len(kept) > 0 {
-			r.log.warn("rows are relayed but not deleted, because another transaction locks them, or a trigger, rule or " +
+			r.log.Warn("rows are relayed but not deleted, because another transaction locks them, or a trigger, rule or " +
 				"row-level security policy keeps them; retrying")
 		}
 	}
@@ -314,7 +314,7 @@ func (r *relay) recordOutcomes(ctx context.Context) error {
 	numbers, reasons := make([]int64, len(r.rejected)), make([]string, len(r.rejected))
 	for i, row := range r.rejected {
 		numbers[i], reasons[i] = row.n, natsclient.Printable(row.reason.Error())
-		r.log.line("Row %d is rejected, and stays in the table: %s", row.n, row.reason.Error())
+		r.log.Line("Row %d is rejected, and stays in the table: %s", row.n, row.reason.Error())
 		delete(r.backlog.known, row.n)
 	}
 	r.rejected = nil

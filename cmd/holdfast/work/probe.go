@@ -96,8 +96,8 @@ func (p *probe) listen(ctx context.Context, address string) (stop func(), err er
 		return nil, fmt.Errorf("--health-listen: %w; give a free HOST:PORT or :PORT", err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET /readyz", serveCheck(p.checkReady))
-	mux.Handle("GET /livez", serveCheck(p.checkLive))
+	mux.Handle("GET /readyz", natsclient.ServeCheck(p.checkReady, "ok"))
+	mux.Handle("GET /livez", natsclient.ServeCheck(p.checkLive, "ok"))
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute}
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
@@ -144,15 +144,5 @@ func (p *probe) awaitAddress(ctx context.Context, address string) net.Listener {
 			p.log("Serving /readyz and /livez on http://%s", listener.Addr())
 			return listener
 		}
-	}
-}
-
-func serveCheck(check func() error) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		if err := check(); err != nil {
-			http.Error(w, natsclient.Printable(err.Error()), http.StatusServiceUnavailable)
-			return
-		}
-		_, _ = io.WriteString(w, "ok") // the client has left
 	}
 }

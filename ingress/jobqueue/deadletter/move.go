@@ -97,7 +97,7 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 		s.bytes += uint64(len(job.saved))
 		// Storing a letter also enforces the stream's limits. The size check above should keep them from evicting the new
 		// letter itself. If they did, nothing would ever delete the rows that are written for it here.
-		if hasRows := job.saved != nil || job.hasJournal; hasRows && plannedMessage(s.to.Plan(), letter) != nil {
+		if hasRows := job.saved != nil || job.hasJournal; hasRows && s.to.Plan().Planned(letter) != nil {
 			if job.saved != nil {
 				savedBlob(s.to.Plan(), letter).Put(job.saved)
 			}

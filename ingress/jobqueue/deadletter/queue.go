@@ -99,13 +99,10 @@ func New(st *leader.Stream, streams Streams, jobs Jobs, stores Stores, maxPayloa
 // wholeStream is the consumer ID under which plan.Stream.JobRows keeps the rows that belong to no consumer.
 const wholeStream = 0
 
-// plannedMessage returns the message seq of the planned state, or nil if there is none.
-func plannedMessage(s *plan.Stream, seq uint64) *record.Message { return s.Planned(seq) }
-
 // Has reports whether the dead-letter stream has a sequence. It does not load that stream.
 func (q *Queue) Has(seq uint64) bool {
 	s := q.streams.Plan(q.stream, q.TargetName())
-	return s != nil && plannedMessage(s, seq) != nil
+	return s != nil && s.Planned(seq) != nil
 }
 
 // HasLetterOf reports whether the dead-letter stream has the letter of a job, and how many bytes it has read. It does not
@@ -115,7 +112,7 @@ func (q *Queue) HasLetterOf(job, letter uint64) (exists bool, size int) {
 	if s == nil || letter > s.State().LastSeq {
 		return false, 0
 	}
-	m := plannedMessage(s, letter)
+	m := s.Planned(letter)
 	if m == nil {
 		return false, 0
 	}
@@ -209,7 +206,7 @@ func (s *step) exhausted() bool {
 // readMessage returns a message of the source, or nil if it is removed in the planned state.
 func (s *step) readMessage(seq uint64) *record.Message {
 	s.read++
-	m := plannedMessage(s.from.Plan(), seq)
+	m := s.from.Plan().Planned(seq)
 	if m != nil {
 		s.bytes += plan.StoredSize(m.Subject, m.Header, m.Payload)
 	}

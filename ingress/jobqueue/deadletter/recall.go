@@ -115,7 +115,7 @@ func (o *recallOp) Plan(*plan.Planner) uint64 {
 	if !ok {
 		return 0
 	}
-	switch m := plannedMessage(letters, seq); {
+	switch m := letters.Planned(seq); {
 	case m == nil || !o.isOwnJob(m.Header): // the job has no letter
 	case to.Config().DenyDelete || o.causedDeath(m.Header) || hasFailureJob(m): // the letter must stay
 		o.result = jobs.LeaseLost

@@ -35,7 +35,7 @@ func (q *Queue) Get(seq uint64) *Letter {
 	if from == nil {
 		return nil
 	}
-	m := plannedMessage(from.Plan(), seq)
+	m := from.Plan().Planned(seq)
 	if m == nil {
 		return nil
 	}

@@ -173,7 +173,7 @@ func (t *tree) beginMoving(s *step, p progress) {
 
 // readLetter returns a letter and the job that it becomes. The job is nil if the letter is gone, or is skipped after all.
 func (t *tree) readLetter(s *step, seq uint64, how options, p progress) (letter, job *record.Message) {
-	letter = plannedMessage(s.from.Plan(), seq)
+	letter = s.from.Plan().Planned(seq)
 	if letter == nil {
 		return nil, nil
 	}
@@ -256,7 +256,7 @@ func (t *tree) enterStored(s *step, seq uint64) bool {
 	if len(t.queue.jobs.Batches().ChildBatches(seq)) == 0 {
 		return false
 	}
-	job := plannedMessage(s.to.Plan(), seq)
+	job := s.to.Plan().Planned(seq)
 	if job == nil {
 		return false
 	}

@@ -243,13 +243,10 @@ func (o *Op) checkSize() *jsapi.Error {
 	return nil
 }
 
-// plannedMessage returns the message seq of the planned state, or nil if there is none.
-func plannedMessage(s *plan.Stream, seq uint64) *record.Message { return s.Planned(seq) }
-
 // lastMessage returns the last planned message of a subject, or nil.
 func lastMessage(s *plan.Stream, subject string) *record.Message {
 	if stat := s.SubjectStat(subject); stat.Count > 0 {
-		return plannedMessage(s, stat.Last)
+		return s.Planned(stat.Last)
 	}
 	return nil
 }

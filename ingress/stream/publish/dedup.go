@@ -69,7 +69,7 @@ func digestID(id []byte) string {
 // lastMsgID returns the message ID of the stream's last sequence. If that message was removed, the ID comes from its
 // deduplication row, in the form of DedupKey. A stream without a duplicate window has no such row.
 func (t *Target) lastMsgID(s *plan.Stream) string {
-	m := plannedMessage(s, s.State().LastSeq)
+	m := s.Planned(s.State().LastSeq)
 	if m == nil && t.jobs != nil {
 		return jobs.BareMsgID(s.LastID())
 	}

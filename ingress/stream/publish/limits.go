@@ -69,7 +69,7 @@ func (o *Op) evictedSize(s *plan.Stream) (size uint64, evicts bool) {
 	if stat.Count < uint64(n) {
 		return 0, false
 	}
-	if m := plannedMessage(s, oldestSeqOf(s, o.subject, stat)); m != nil {
+	if m := s.Planned(oldestSeqOf(s, o.subject, stat)); m != nil {
 		size = plan.StoredSize(m.Subject, m.Header, m.Payload)
 	}
 	return size, true

@@ -30,7 +30,7 @@ func (o *Op) resolveReplacement() {
 
 // replacedSize returns the stored size of the job that the message replaces.
 func (o *Op) replacedSize(s *plan.Stream) uint64 {
-	m := plannedMessage(s, o.replacedSeq)
+	m := s.Planned(o.replacedSeq)
 	if m == nil {
 		return 0
 	}

@@ -46,7 +46,7 @@ func (a *Appender) recordSkippedFiring(s *plan.Stream, seq, holder uint64, err *
 
 // recordsFirings reports whether the schedule seq is still stored in a job queue.
 func (a *Appender) recordsFirings(s *plan.Stream, seq uint64) bool {
-	return a.target.jobs != nil && plannedMessage(s, seq) != nil
+	return a.target.jobs != nil && s.Planned(seq) != nil
 }
 
 // shownFirings is the number of upcoming firings that DescribeSchedule lists.

@@ -116,7 +116,7 @@ func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 	o.storeAndEvict(a.planner, s)
 	o.updateQuota(s)
 	fired.Next = 0 // the new schedule may have another pattern
-	if fired != (jobs.Firings{}) && plannedMessage(s, o.ack.Seq) != nil {
+	if fired != (jobs.Firings{}) && s.Planned(o.ack.Seq) != nil {
 		rows.Put(o.ack.Seq, fired)
 	}
 }

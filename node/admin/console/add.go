@@ -117,7 +117,7 @@ func (j *newJob) subject(queue *jsapi.StreamConfig) (string, error) {
 	if !jsapi.ValidLiteral(j.Task) || len(j.Task) > fieldBytes {
 		return "", fail(http.StatusBadRequest, "%.64q is not a task; give a name without spaces or wildcards", j.Task)
 	}
-	subject, ok := jobclient.TaskSubject(queue, j.Task, j.Tenant)
+	subject, ok := jobclient.TaskSubject(queue.Name, j.Task, j.Tenant, queue.JobQueue().TenantToken)
 	switch {
 	case jobclient.TakesSubject(queue, j.Task):
 		return j.Task, nil

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node/backup/chain"
@@ -58,7 +59,7 @@ type archiver struct {
 // Run archives a cluster until ctx ends, and then ships once more. It outlasts every failure, except one that shows at the
 // start that its settings are wrong. It fails if the last changes are not in the archive.
 func Run(ctx context.Context, cfg Config) error {
-	a := &archiver{Config: cfg, archive: chain.New(cfg.Store), monitor: &monitor{log: cfg.Log}}
+	a := &archiver{Config: cfg, archive: chain.New(cfg.Store), monitor: &monitor{Out: cfg.Log}}
 	var err error
 	a.nodes, err = newNodes(cfg.Client)
 	if err != nil {
@@ -93,10 +94,7 @@ func Run(ctx context.Context, cfg Config) error {
 		if errors.As(err, new(nodeError)) {
 			next = time.Now().Add(retryAfter)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Until(next)):
-		}
+		transport.Sleep(ctx, time.Until(next))
 	}
 	return a.shipLast(rounds)
 }
@@ -135,10 +133,10 @@ func (a *archiver) shipLast(ctx context.Context) (err error) {
 		return fmt.Errorf("stopped, and the archive lacks the latest changes: %w", err)
 	}
 	for _, group := range a.tip.LaggingAt(a.tip.Cut.Began) {
-		a.monitor.line("Warning: group %d was slow, so the archive can lack its latest messages with the ack level leader; "+
+		a.monitor.Line("Warning: group %d was slow, so the archive can lack its latest messages with the ack level leader; "+
 			"run the archiver again when the group has recovered", group)
 	}
-	a.monitor.line("Stopped. The archive ends at %s.", a.tip.Cut.Began.Format(chain.TimeLayout))
+	a.monitor.Line("Stopped. The archive ends at %s.", a.tip.Cut.Began.Format(chain.TimeLayout))
 	return nil
 }
 
@@ -162,7 +160,7 @@ func (a *archiver) shipToNewCut(ctx context.Context) error {
 	}
 	for _, group := range last.Leaderless() {
 		if asOf := last.Tracks[group].AsOf; cut.Began.Sub(asOf) >= chain.LeaderlessAfter {
-			a.monitor.warn(fmt.Sprintf("group %d has no leader; the archive has it as of %s",
+			a.monitor.Warn(fmt.Sprintf("group %d has no leader; the archive has it as of %s",
 				group, asOf.Format(chain.TimeLayout)))
 		}
 	}
@@ -186,7 +184,7 @@ func (a *archiver) resume(ctx context.Context, cut *shipping.Cut) error {
 	case err != nil:
 		a.noteLoss(err)
 	case link == nil:
-		a.monitor.line("Beginning the archive of cluster %s.", cut.Cluster)
+		a.monitor.Line("Beginning the archive of cluster %s.", cut.Cluster)
 	default:
 		a.tip, a.tipID = tip, link.ID
 		links := catalog.ChainTo(a.tipID)
@@ -194,7 +192,7 @@ func (a *archiver) resume(ctx context.Context, cut *shipping.Cut) error {
 			a.monitor.setRestorable(time.Now().Add(-cut.Ended.Sub(links[last].Time).Abs()))
 			a.gaps = gapWatch{restorable: links[last].Time, isBroken: !links.ContinuesFrom(last)}
 		}
-		a.monitor.line("Continuing the archive of cluster %s from %s.", cut.Cluster, link.Time.Format(chain.TimeLayout))
+		a.monitor.Line("Continuing the archive of cluster %s from %s.", cut.Cluster, link.Time.Format(chain.TimeLayout))
 	}
 	return nil
 }

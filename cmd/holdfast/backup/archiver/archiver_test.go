@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node/backup/chain"
@@ -124,7 +125,7 @@ func (w *world) restart(cfg Config) {
 	nodes, err := newNodes(cfg.Client)
 	w.must(err)
 	w.t.Cleanup(nodes.close)
-	w.archiver = &archiver{Config: cfg, archive: chain.New(cfg.Store), nodes: nodes, monitor: &monitor{log: io.Discard}}
+	w.archiver = &archiver{Config: cfg, archive: chain.New(cfg.Store), nodes: nodes, monitor: &monitor{Out: io.Discard}}
 }
 
 func (w *world) change(f func()) {
@@ -311,7 +312,7 @@ func TestAnOutageLosesNoMomentWhileTheLogLasts(t *testing.T) {
 	}
 	w.monitor.setRestorable(time.Now().Add(-healthyAge - time.Second))
 	health := httptest.NewRecorder()
-	w.monitor.serveHealth(health, nil)
+	natsclient.ServeCheck(w.monitor.checkHealth, "ok")(health, nil)
 	if health.Code != http.StatusServiceUnavailable || !strings.Contains(health.Body.String(), "is full") {
 		t.Errorf("the health is %d %s", health.Code, health.Body)
 	}

@@ -60,7 +60,7 @@ func (c *baseCopier) collect(m *monitor) {
 				c.stop()
 			case result.err != nil:
 				c.hasFailed = true
-				m.warn(fmt.Sprintf("cannot store a base of group %d: %v", result.group, result.err))
+				m.Warn(fmt.Sprintf("cannot store a base of group %d: %v", result.group, result.err))
 			default:
 				c.stored[result.group] = result
 			}
@@ -146,7 +146,7 @@ func (a *archiver) copyBase(
 	began, reported, copied := time.Now(), time.Now(), 0
 	base, err := a.archive.WriteBase(ctx, tip, tipID, group, readerFunc(func(p []byte) (int, error) {
 		if time.Since(reported) > progressEvery {
-			a.monitor.line("Copying a base of group %d: %d MiB so far.", group, copied>>20)
+			a.monitor.Line("Copying a base of group %d: %d MiB so far.", group, copied>>20)
 			reported = time.Now()
 		}
 		silent.Reset(a.Client.Timeout)
@@ -156,7 +156,7 @@ func (a *archiver) copyBase(
 		return n, err
 	}))
 	if err == nil {
-		a.monitor.line("Stored a base of group %d: %d KiB in %v.",
+		a.monitor.Line("Stored a base of group %d: %d KiB in %v.",
 			group, (base.Bytes+1023)>>10, time.Since(began).Round(time.Millisecond))
 	}
 	return base, err

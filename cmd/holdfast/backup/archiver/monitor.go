@@ -5,16 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"net"
-	"net/http"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 )
 
@@ -24,16 +22,13 @@ const (
 	// trustedFor is how long the archive counts as complete after the start of a check.
 	trustedFor    = checkEvery + 50*time.Second
 	progressEvery = 10 * time.Second
-	// Within each warnPeriod, a warning is printed once, and at most maxWarnings different ones.
-	warnPeriod  = 30 * time.Second
-	maxWarnings = 10
-	readTimeout = 10 * time.Second
 )
 
 // A monitor writes the log, and serves the health check and the metrics. It is safe for concurrent use.
 type monitor struct {
-	mu  sync.Mutex
-	log io.Writer
+	natsclient.Logger
+
+	mu sync.Mutex
 	// restorable is when the newest restorable cut was asked for, or zero.
 	restorable time.Time
 	// failure is the result of the last round, and obstacle is why its cut is not restorable.
@@ -44,28 +39,6 @@ type monitor struct {
 	checkFailure error
 	// lastGap is when lost moments were last noticed, in Unix seconds, or 0.
 	lastGap int64
-
-	warned      map[string]bool
-	warnedSince time.Time
-}
-
-func (m *monitor) line(format string, args ...any) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	_, _ = fmt.Fprintf(m.log, format+"\n", args...) // the reader may be gone
-}
-
-// warn reports a failure that is retried.
-func (m *monitor) warn(text string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if time.Since(m.warnedSince) > warnPeriod {
-		m.warnedSince, m.warned = time.Now(), make(map[string]bool)
-	}
-	if !m.warned[text] && len(m.warned) < maxWarnings {
-		m.warned[text] = true
-		_, _ = fmt.Fprintln(m.log, "Warning:", text) // the reader may be gone
-	}
 }
 
 // noteFailure records the result of a round.
@@ -76,9 +49,9 @@ func (m *monitor) noteFailure(err error) {
 	m.isCurrent = err == nil && m.obstacle == nil
 	m.mu.Unlock()
 	if err != nil {
-		m.warn(err.Error())
+		m.Warn(err.Error())
 	} else if recovered {
-		m.line("The archive is up to date.")
+		m.Line("The archive is up to date.")
 	}
 }
 
@@ -101,13 +74,13 @@ func (m *monitor) noteCheck(began time.Time, err error) {
 	}
 	m.mu.Unlock()
 	if err != nil {
-		m.warn(err.Error())
+		m.Warn(err.Error())
 	}
 }
 
 // noteGap reports moments that are lost for good.
 func (m *monitor) noteGap(text string) {
-	m.line("Warning: %s", text)
+	m.Line("Warning: %s", text)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lastGap = time.Now().Unix()
@@ -141,24 +114,19 @@ func (m *monitor) age() float64 {
 	return age.Seconds()
 }
 
-func (m *monitor) serveHealth(w http.ResponseWriter, _ *http.Request) {
+func (m *monitor) checkHealth() error {
 	if m.age() <= healthyAge.Seconds() {
-		_, _ = fmt.Fprintln(w, "ok") // the client has left
-		return
+		return nil
 	}
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	cause := cmp.Or(m.failure, m.obstacle, m.checkFailure,
 		errors.New("the archiver is waiting for the cluster or the storage"))
-	m.mu.Unlock()
-	http.Error(w, "no moment of the last minute is restorable: "+cause.Error(), http.StatusServiceUnavailable)
+	return fmt.Errorf("no moment of the last minute is restorable: %w", cause)
 }
 
 // serve serves HTTP on an address until the call of stop.
 func (m *monitor) serve(ctx context.Context, address string) (stop func(), err error) {
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
-	if err != nil {
-		return nil, shell.Usage(fmt.Errorf("--listen: %w; give a free HOST:PORT", err))
-	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "holdfast_archive_age_seconds",
@@ -168,15 +136,10 @@ func (m *monitor) serve(ctx context.Context, address string) (stop func(), err e
 		Name: "holdfast_archive_last_gap_timestamp_seconds",
 		Help: "When this archiver last noticed moments that the archive has lost; 0 if it has not.",
 	}, m.lastGapTime))
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", m.serveHealth)
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: readTimeout, IdleTimeout: 5 * time.Minute}
-	go func() {
-		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			m.warn("--listen: " + err.Error())
-		}
-	}()
-	m.line("Serving /healthz and /metrics on http://%s", listener.Addr())
-	return func() { _ = server.Close() }, nil // the process is about to exit
+	metrics := promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+	stop, err = natsclient.ServeMonitor(ctx, address, &m.Logger, m.checkHealth, metrics.ServeHTTP)
+	if err != nil {
+		return nil, shell.Usage(err)
+	}
+	return stop, nil
 }

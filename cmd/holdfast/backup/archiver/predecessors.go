@@ -74,7 +74,7 @@ func (a *archiver) expirePredecessors(ctx context.Context, own *chain.Catalog, t
 func (a *archiver) deletePredecessor(ctx context.Context, catalog *chain.Catalog, horizon time.Time) error {
 	deleted, err := catalog.DeleteAll(ctx, horizon)
 	if deleted > 0 {
-		a.monitor.line("Deleted %d objects of cluster %s, which this cluster was restored from (--keep).",
+		a.monitor.Line("Deleted %d objects of cluster %s, which this cluster was restored from (--keep).",
 			deleted, catalog.Cluster)
 	}
 	return a.warnOfKept(err)

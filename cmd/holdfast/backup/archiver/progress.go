@@ -81,7 +81,7 @@ func (a *archiver) reportProgress(ctx context.Context) {
 	_, err := a.nodes.current.ask(ctx, "progress", request, cutTimeout)
 	*p = progress{caughtUp: p.caughtUp, sent: time.Now(), behind: behind, failed: err != nil}
 	if err != nil {
-		a.monitor.warn("cannot tell the cluster which log to keep for the archive: " + err.Error())
+		a.monitor.Warn("cannot tell the cluster which log to keep for the archive: " + err.Error())
 	}
 }
 

@@ -80,7 +80,7 @@ func (a *archiver) shipCut(ctx context.Context, cut, newest *shipping.Cut) (*cha
 			return s, nil
 		}
 		if time.Since(began) > progressEvery {
-			a.monitor.line("Catching up: %d entries are left.", behind)
+			a.monitor.Line("Catching up: %d entries are left.", behind)
 			began = time.Now()
 		}
 	}
@@ -195,7 +195,7 @@ func (a *archiver) follow(ctx context.Context, cut *shipping.Cut, group uint32, 
 			}
 		}
 		if page.Break != "" {
-			a.monitor.warn(fmt.Sprintf("the log of group %d does not continue, so the archive has a gap until the "+
+			a.monitor.Warn(fmt.Sprintf("the log of group %d does not continue, so the archive has a gap until the "+
 				"group's next base is stored: %s", group, page.Break))
 			*track = chain.Track{
 				Last: shipping.Mark{Index: through}, Breaks: track.Breaks + 1, Position: track.Position, AsOf: track.AsOf,

@@ -93,7 +93,7 @@ func (a *archiver) collectUpkeep() (loss error) {
 	case errors.Is(err, errUndecided):
 		u.prune.retryWithin(pruneRetry)
 	case err != nil:
-		a.monitor.warn("cannot prune the archive: " + err.Error())
+		a.monitor.Warn("cannot prune the archive: " + err.Error())
 		u.prune.retryWithin(pruneRetry)
 	}
 	return nil
@@ -107,7 +107,7 @@ func (a *archiver) prune(ctx context.Context, tip *chain.Segment, tipID string, 
 	}
 	deleted, err := catalog.Prune(ctx, tipID, a.Keep)
 	if deleted > 0 {
-		a.monitor.line("Deleted %d objects that are no longer needed (--keep).", deleted)
+		a.monitor.Line("Deleted %d objects that are no longer needed (--keep).", deleted)
 	}
 	if err := a.warnOfKept(err); err != nil {
 		return err
@@ -118,7 +118,7 @@ func (a *archiver) prune(ctx context.Context, tip *chain.Segment, tipID string, 
 // warnOfKept turns the error for locked objects into a warning, because an earlier retry would not help.
 func (a *archiver) warnOfKept(err error) error {
 	if errors.Is(err, objectstore.ErrKept) {
-		a.monitor.line("Warning: %v", err)
+		a.monitor.Line("Warning: %v", err)
 		return nil
 	}
 	return err

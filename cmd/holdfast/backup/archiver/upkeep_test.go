@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/node/backup/chain"
 	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
 	"github.com/holdfast-mq/holdfast/node/backup/shipping"
@@ -19,7 +20,7 @@ import (
 
 func (w *world) health() (code int, text string) {
 	reply := httptest.NewRecorder()
-	w.monitor.serveHealth(reply, nil)
+	natsclient.ServeCheck(w.monitor.checkHealth, "ok")(reply, nil)
 	return reply.Code, reply.Body.String()
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -114,24 +113,19 @@ func (s *Session) readInto(verb jsapi.Verb, queue string, reply any) error {
 
 // destinationOf returns the subject that the libraries would give a job.
 func (f *queueFacts) destinationOf(job *Job) (transport.Call, error) {
-	to := transport.Call{Queue: job.Queue, Subject: strings.ToLower(job.Queue) + "." + job.Task, AssumesNoTenantToken: true}
 	token := cmp.Or(job.TenantToken, f.tenantToken)
+	subject, ok := jobclient.TaskSubject(job.Queue, job.Task, job.Tenant, token)
+	to := transport.Call{Queue: job.Queue, Subject: subject, AssumesNoTenantToken: token == 0}
 	switch {
 	case !f.assumed && token != f.tenantToken:
 		return to, invalidRequest("the queue's tenant token is not %d; leave Holdfast-Tenant-Token out", token)
-	case token == 0:
-	case job.Tenant == "":
+	case !ok && job.Tenant == "":
 		err := invalidRequest("the queue has a tenant token, so each job needs a tenant; add the parameter tenant")
 		err.Reason = "tenant_required"
 		return to, err
-	case !jsapi.ValidLiteral(job.Tenant) || strings.Contains(job.Tenant, "."):
+	case !ok:
 		return to, invalidRequest("the tenant is part of a subject, and cannot have spaces, dots or wildcards")
-	default:
-		tokens := strings.Split(to.Subject, ".")
-		tokens = slices.Insert(tokens, min(token-1, len(tokens)), job.Tenant)
-		to.Subject, to.AssumesNoTenantToken = strings.Join(tokens, "."), false
-	}
-	if !f.assumed && !jobclient.TakesSubject(&jsapi.StreamConfig{Subjects: f.subjects}, to.Subject) {
+	case !f.assumed && !jobclient.TakesSubject(&jsapi.StreamConfig{Subjects: f.subjects}, subject):
 		return to, invalidRequest("queue %s does not take the subject %s; check the task's name", job.Queue, to.Subject)
 	}
 	return to, nil

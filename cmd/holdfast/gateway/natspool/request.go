@@ -59,32 +59,17 @@ func (s *Session) Poll(ctx context.Context, queue string, request any, wait time
 	return data, err
 }
 
-// Change sends a request that changes a job. It takes effect once, however often it has to be repeated.
-func (s *Session) Change(verb jsapi.Verb, queue string, request, reply any) error {
+// Change sends a request that changes a job. It takes effect once, however often it has to be repeated. sender is the value
+// of jsapi.HdrJobSender, or empty.
+func (s *Session) Change(verb jsapi.Verb, queue, sender string, request, reply any) error {
 	m, err := s.newRequest(verb, queue, request)
 	if err != nil {
 		return err
 	}
-	return s.writeOnce(m, nats.Header{}, reply)
-}
-
-// Signal is Change for JOB.SIGNAL. sender is the value of jsapi.HdrJobSender, or empty.
-func (s *Session) Signal(queue string, request jsapi.JobSignalRequest, sender string, reply any) error {
-	m, err := s.newRequest(jsapi.VerbJobSignal, queue, request)
-	if err != nil {
-		return err
-	}
-	header := nats.Header{}
+	m.Header = nats.Header{"X-Holdfast-Request-Id": {rand.Text()}}
 	if sender != "" {
-		header.Set(jsapi.HdrJobSender, sender)
+		m.Header.Set(jsapi.HdrJobSender, sender)
 	}
-	return s.writeOnce(m, header, reply)
-}
-
-// writeOnce repeats a request that has an effect.
-func (s *Session) writeOnce(m *nats.Msg, header nats.Header, reply any) error {
-	m.Header = header
-	m.Header.Set("X-Holdfast-Request-Id", rand.Text())
 	inDoubt := false
 	data, err := s.repeat(s.ctx, func(timeout time.Duration) ([]byte, error) {
 		data, err := s.try(s.ctx, m, timeout)
