@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/clients/go/duration"
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 func TestDurationSpellings(t *testing.T) {
@@ -157,4 +158,12 @@ func benchmarkCodec[T any](b *testing.B, data []byte) {
 			must(0, json.Unmarshal(must(json.Marshal(&value)), new(T)))
 		}
 	})
+}
+
+func TestHiddenDefaultsAreRevealedAsInTheOtherLibraries(t *testing.T) {
+	cases := must(decode[[]struct{ Stored, Revealed string }](must(os.ReadFile("../../testenv/cases/defaults.json"))))
+	for _, c := range cases {
+		equal(t, string(wire.WithDefaults([]byte(c.Stored))), c.Revealed)
+	}
+	equal(t, must(decode[struct{ Currency string }]([]byte(cases[0].Stored))).Currency, "€")
 }

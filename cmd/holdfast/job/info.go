@@ -117,7 +117,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	if job.HasOutput {
 		row("Output", q.jobCommand("logs", job.Seq))
 	}
-	row("Result", string(job.Result))
+	row("Result", string(jsapi.WithDefaults(job.Result)))
 	if job.ResultTruncated && job.ResultError() == "" {
 		row("Result truncated", fmt.Sprintf("yes; its worker kept only the first %d bytes", len(job.Result)))
 	}
@@ -138,10 +138,11 @@ func describeTimes(job *jsapi.JobInfo, now time.Time, row func(name, value strin
 }
 
 func describePayload(job *jsapi.JobInfo) string {
+	payload := string(jsapi.WithDefaults(job.Data))
 	if job.Size > len(job.Data) {
-		return string(job.Data) + "... (" + humanize.IBytes(uint64(job.Size)) + " in all)"
+		return payload + "... (" + humanize.IBytes(uint64(job.Size)) + " in all)"
 	}
-	return string(job.Data)
+	return payload
 }
 
 func describeErrors(job *jsapi.JobInfo, now time.Time, row func(name, value string)) {
@@ -464,7 +465,7 @@ func summarizeOutcome(job *jsapi.JobInfo) (label, value string) {
 	case job.ResultTruncated && job.ResultError() == "":
 		return "truncated result", string(job.Result)
 	case job.State == jsapi.JobDone:
-		return "result", string(job.Result)
+		return "result", string(jsapi.WithDefaults(job.Result))
 	case jobclient.IsSuspended(job) && !job.Retrying(): // it has got past its last error
 		return "", ""
 	}
