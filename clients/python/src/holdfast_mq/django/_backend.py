@@ -25,6 +25,7 @@ from .._handle import Info, Omitted, to_info
 from .._options import to_headers
 from .._transport._wire import queue_for
 from ..errors import InvalidError, NoQueueError, ResultLostError, UnknownJobError
+from ._limits import check_limits
 from ._unsent import Enqueue, Unsent
 
 _CLIENT_OPTIONS = tuple(inspect.signature(Holdfast).parameters)
@@ -85,7 +86,8 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
             self._send(enqueue)
             announce()
             return result
-        call = self._call(enqueue)  # an invalid call fails before the commit
+        call = self._call(enqueue)
+        check_limits(call)  # a task that the server would reject fails before the commit
         if self.options.get("outbox"):
             row = call.outbox_row()
             with connections[self._database].cursor() as cursor:

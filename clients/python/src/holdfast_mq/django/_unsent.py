@@ -2,6 +2,9 @@
 
 The enqueuing process sends them just after the commit. Workers send what a crash or an outage has left. A task that both
 send is stored once, because its job has an ID.
+
+A transaction cannot always write: SQLite rejects one that has read while another writes, and a migration may run before the
+table exists. Its task then gets a row after the commit, and only if it cannot be sent.
 """
 
 import contextlib
@@ -22,6 +25,7 @@ from ..errors import HoldfastError, InvalidError, UnconfirmedError
 
 SWEEP_PAUSE = 5.0
 PAGE = 100
+_SQLITE_LOCKS = ("SQLITE_BUSY", "SQLITE_LOCKED")
 
 
 class Enqueue(NamedTuple):
@@ -44,14 +48,23 @@ class Unsent:
 
     def add(self, enqueue: Enqueue) -> None:
         """Call it within a transaction."""
+        send = self._send_saved
         try:
-            self._rows().create(id=enqueue.row_id, backend=self._backend, call=json.dumps(enqueue._asdict()))
-        except DatabaseError:
-            log.error("cannot save a task; if its table is missing, run `manage.py migrate --database %s`", self._database)
-            raise
-        transaction.on_commit(functools.partial(self._send_committed, enqueue), self._database)
+            with transaction.atomic(self._database):
+                self._save(enqueue)
+        except DatabaseError as error:
+            if not getattr(error.__cause__, "sqlite_errorname", "").startswith(_SQLITE_LOCKS):
+                if connections[self._database].needs_rollback or self._has_table():
+                    raise
+                remedy = f"run `manage.py migrate --database {self._database}`"
+                warn_once(f"the table of unsent tasks is missing, so a crash or an outage can lose a task; {remedy}")
+            send = self._send_unsaved
+        transaction.on_commit(functools.partial(send, enqueue), self._database)
 
     def find(self, row_id: str) -> Enqueue | None:
+        for _, hook, _ in connections[self._database].run_on_commit:
+            if isinstance(hook, functools.partial) and hook.func == self._send_unsaved and hook.args[0].row_id == row_id:
+                return Enqueue(*hook.args[0])
         if not self._has_table():
             return None
         row = self._rows().filter(id=row_id).first()
@@ -76,7 +89,25 @@ class Unsent:
         finally:
             stopped.set()
 
-    def _send_committed(self, enqueue: Enqueue) -> None:
+    def _save(self, enqueue: Enqueue) -> None:
+        self._rows().create(id=enqueue.row_id, backend=self._backend, call=json.dumps(enqueue._asdict()))
+
+    def _send_unsaved(self, enqueue: Enqueue) -> None:
+        """Raise an error only if the task is neither sent nor saved."""
+        if time.monotonic() < self._outage_until:
+            with contextlib.suppress(DatabaseError):
+                return self._save(enqueue)
+        try:
+            self._send(enqueue)
+        except InvalidError:
+            raise
+        except HoldfastError as error:
+            if not self._has_table():
+                raise
+            self._save(enqueue)
+            self._note_failure(enqueue, error)
+
+    def _send_saved(self, enqueue: Enqueue) -> None:
         """Raise no error of an outage, because the task is safe. One timeout is enough for a transaction's tasks."""
         if time.monotonic() < self._outage_until:
             return
@@ -86,9 +117,12 @@ class Unsent:
             self._rows().filter(id=enqueue.row_id).delete()
             raise
         except (HoldfastError, DatabaseError) as error:
-            if isinstance(error, UnconfirmedError):
-                self._outage_until = time.monotonic() + SWEEP_PAUSE
-            log.error("the task %s stays in the database, from which a worker sends it: %s", enqueue.path, error)
+            self._note_failure(enqueue, error)
+
+    def _note_failure(self, enqueue: Enqueue, error: Exception) -> None:
+        if isinstance(error, UnconfirmedError):
+            self._outage_until = time.monotonic() + SWEEP_PAUSE
+        log.error("the task %s stays in the database, from which a worker sends it: %s", enqueue.path, error)
 
     def _sweep(self) -> None:
         try:
