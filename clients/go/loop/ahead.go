@@ -61,9 +61,7 @@ func (w *Worker) mayStartAhead(l *Lease) bool {
 	w.mu.Lock()
 	renewed := l.renewed
 	w.mu.Unlock()
-	now := time.Now()
-	age := max(now.Sub(renewed), now.Round(0).Sub(renewed)) // only the wall clock runs while the host is suspended
-	return age < w.consumer.Load().AckWait/2
+	return elapsed(renewed, time.Now()) < w.consumer.Load().AckWait/2
 }
 
 // limitHold starts the timer that returns the jobs that have just arrived, unless they have started by then. The caller

@@ -130,6 +130,10 @@ func (w *Worker) startJobs(s *shipment) {
 // assignSlots gives the free slots to jobs, and holds the others if their pull leases ahead. It returns the jobs that it
 // does not hold. The caller holds w.mu.
 func (w *Worker) assignSlots(s *shipment, from pull) []*Lease {
+	w.freezes.observe(time.Now(), w.consumer.Load().AckWait)
+	if from.sent.Before(w.freezes.thawed) { // others may have finished the jobs, and the next jobs of their keys
+		return s.leases
+	}
 	before, free := len(w.running), w.freeSlots()
 	held := len(w.ahead.held)
 	leases := slices.DeleteFunc(s.leases, func(l *Lease) (isHeld bool) {
@@ -158,8 +162,8 @@ func (w *Worker) assignSlots(s *shipment, from pull) []*Lease {
 // it counts against the oldest. The caller holds w.mu.
 func (w *Worker) deductFromPulls(inbox string, count int) (from pull) {
 	find := func() int { return slices.IndexFunc(w.pulls, func(p pull) bool { return p.inbox == inbox }) }
-	if i := find(); i < 0 && strings.HasSuffix(inbox, aheadSuffix) {
-		from.ahead = true // the pull is forgotten, so its jobs have an unknown age and go back
+	if i := find(); i < 0 && inbox != "" { // the pull is forgotten, so its jobs have an unknown age
+		from.ahead = strings.HasSuffix(inbox, aheadSuffix)
 	} else if len(w.pulls) > 0 {
 		from = w.pulls[max(i, 0)]
 	}

@@ -25,7 +25,10 @@ func (w *Worker) keepLeases() {
 		case <-w.stopped:
 			return
 		}
+		w.mu.Lock()
 		now := time.Now()
+		w.freezes.observe(now, ackWait)
+		w.mu.Unlock()
 		for _, l := range w.runningJobs() {
 			if l.ctx.isOverdue(now) {
 				l.stop(ErrTimeout)

@@ -125,6 +125,7 @@ type Worker struct {
 	pausedUntil time.Time
 	budget      pullBudget
 	ahead       lookahead
+	freezes     freezes
 	abandoned   []*Lease // whose handlers still run
 	closing     bool
 }

@@ -467,3 +467,20 @@ test("pulls are ordinary once the server has declined", async (t) => {
   declineAll();
   assert.deepEqual([asked(false), asked(true), consumer.problem], [4, 0, undefined]);
 });
+
+test("jobs that are leased ahead go back if half a lease has passed since their pull", async (t) => {
+  const { server, consumer, advance, serve } = await warmUp(t);
+  consumer.leases.ackWait = 4000;
+  await advance(2000);
+  const jobs = await serve();
+  assert.deepEqual([server.unstarted, consumer.leases.running], [jobs, 0]);
+});
+
+test("no job of a pull from before a freeze starts", async (t) => {
+  const { server, consumer, deliver } = await setUp(t);
+  t.mock.timers.setTime(Date.now() + 16_000);
+  await deliver(4);
+  assert.deepEqual([server.unstarted, consumer.leases.running], [4, 0]);
+  await deliver(4);
+  assert.deepEqual([server.unstarted, consumer.leases.running], [4, 4]);
+});

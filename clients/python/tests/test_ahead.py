@@ -141,6 +141,37 @@ async def test_no_job_starts_after_a_stall(server: Scripted) -> None:
 
 
 @warmed_up
+async def test_a_delivery_that_has_taken_half_a_lease_goes_back(server: Scripted) -> None:
+    for pull in server.leases._pulls._open.values():
+        pull.sent -= 15
+    started = len(server.started)
+    await server.serve()
+    assert (len(server.started), len(server.returned)) == (started, server.jobs - started)
+
+
+def test_no_job_of_a_pull_from_before_a_freeze_starts() -> None:
+    async def check(server: Scripted) -> None:
+        await server.serve()
+        running = server.running[0]
+        server.leases.finish(server.running.pop(), b"+ACK")
+        server.leases.flush()
+        await server.advance()
+        started = len(server.started)
+        assert server.leases.may_start(running)
+        server.now += 16
+        assert not server.leases.may_start(running)
+        await server.serve()
+        assert (len(server.started), len(server.returned)) == (started, 1)
+        assert not server.leases.may_start(running)
+        for _ in range(2):  # the first pull may have been sent just before the tick that has noticed the freeze
+            await server.advance(0.1)
+            await server.serve()
+        assert len(server.started) == started + 1
+
+    warmed_up(check, wanted=False)()
+
+
+@warmed_up
 async def test_waiting_jobs_go_back_at_once_on_a_stop(server: Scripted) -> None:
     await server.serve()
     server.leases.stop(60)

@@ -40,10 +40,15 @@ func (q queue) distantWorker(l language) *program {
 	return worker
 }
 
+func (q queue) consumerInfo() nats.ConsumerInfo {
+	q.t.Helper()
+	return decode[nats.ConsumerInfo](q.t, q.request("$JS.API.CONSUMER.INFO."+q.name+".workers", ""))
+}
+
 // leases returns the number of jobs that workers have.
 func (q queue) leases() int {
 	q.t.Helper()
-	return decode[nats.ConsumerInfo](q.t, q.request("$JS.API.CONSUMER.INFO."+q.name+".workers", "")).NumAckPending
+	return q.consumerInfo().NumAckPending
 }
 
 // countReturnedJobs counts the jobs that workers give back from now on.

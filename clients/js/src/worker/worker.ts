@@ -1,6 +1,6 @@
 // The half of a worker that runs handlers. The other half, which holds the leases, is in thread/consumer.ts.
 import { checkOptions, toMillis } from "../codec/options.js";
-import { checkToken, parseAck, taskOf, UNSTARTED } from "../codec/wire.js";
+import { checkToken, parseAck, RETURN, taskOf, UNSTARTED } from "../codec/wire.js";
 import { describe, invalid, messageOf } from "../errors.js";
 import { onAbort } from "../runtime/abort.js";
 import { performance, processWide, setImmediate } from "../runtime/globals.js";
@@ -247,12 +247,12 @@ export class Worker implements Leases {
         describeUnread(describeJob(parseAck(event.ack).seq, task, this.queue.name), event.unread) ?? [];
       return level && this.#report(level, message, new Error(message));
     }
-    const { fields, tenantToken } = event;
+    const { fields, tenantToken, startBy } = event;
     this.queue.tenantToken = tenantToken;
     for (let i = 0, lease = event.firstLease; i < fields.length; i += 4, lease++) {
       const delivery = { lease, ack: fields[i + 1]!, headers: fields[i + 2]!, payload: fields[i + 3]! };
       // Each job has its own callback, and so its own context. One that does not wait ends before the next one starts.
-      setImmediate(this.#start, taskOf(fields[i]!, tenantToken), delivery);
+      setImmediate(this.#start, taskOf(fields[i]!, tenantToken), delivery, startBy);
     }
     setImmediate(() => {
       this.#loop.leave();
@@ -261,8 +261,9 @@ export class Worker implements Leases {
     });
   }
 
-  readonly #start = (task: string, delivery: Delivery): void => {
+  readonly #start = (task: string, delivery: Delivery, startBy: number): void => {
     if (!this.#exchange.claim(delivery.lease)) return;
+    if (performance.now() >= startBy) return this.#finish(delivery.lease, { headers: UNSTARTED, body: RETURN });
     const definition = findHandler(this.queue, task, delivery);
     if (typeof definition === "string") {
       return hasJournal(delivery)

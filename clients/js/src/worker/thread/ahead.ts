@@ -21,6 +21,8 @@ const WEIGHT = 1 / 8;
 export interface Delivered {
   readonly fields: string[];
   readonly at: number;
+  /** From this time on, their leases are not certain to last until their first renewal. */
+  readonly startBy: number;
 }
 
 export class Lookahead {
@@ -74,7 +76,7 @@ export class Lookahead {
     const fields = oldest.fields.splice(0, 4 * count);
     if (oldest.fields.length === 0) this.#deliveries.shift();
     this.waiting -= fields.length / 4;
-    return { fields, at: oldest.at };
+    return { ...oldest, fields };
   }
 
   pause(): void {

@@ -7,6 +7,7 @@ import { abortable, pause } from "../../transport/transport.js";
 import { Lookahead } from "./ahead.js";
 import { declare } from "./declare.js";
 import { Downloads } from "./downloads.js";
+import { Freezes } from "./freezes.js";
 import { type Emergency, Hangs } from "./hangs.js";
 import { Leases } from "./leases.js";
 import { BLOCK_TIME, LoopMonitor } from "./loop.js";
@@ -36,6 +37,7 @@ export class Consumer {
   readonly #loop: LoopMonitor;
   readonly #downloads = new Downloads();
   readonly #ahead = new Lookahead((fields) => this.leases.giveBack(fields));
+  readonly #freezes = new Freezes();
   readonly #hangs: Hangs;
   /** Why the queue cannot be declared, and why pulls fail. */
   #declareProblem: string | undefined;
@@ -46,7 +48,7 @@ export class Consumer {
   /** After the event loop was blocked, the number of jobs that may wait for it. It doubles while the loop keeps up. */
   #throttle: { jobs: number; since: number } | undefined;
   /** The open pulls by the last token of their inbox, oldest first. */
-  readonly #pulls = new Map<number, { left: number; lostAt: number; ahead: boolean }>();
+  readonly #pulls = new Map<number, { left: number; sent: number; lostAt: number; ahead: boolean }>();
   readonly #stopping = new AbortController();
   #offlineFor = 0;
   #lastToken = 0;
@@ -266,8 +268,13 @@ export class Consumer {
   /** Continues the shutdown, gives free slots to waiting jobs, and asks for more. */
   #update(): void {
     this.#wake?.();
+    this.#watchForFreeze();
     for (let jobs; (jobs = this.#ahead.take(this.#room));) this.leases.start(jobs);
     if (!this.leases.replies.congested) this.#pull();
+  }
+
+  #watchForFreeze(): void {
+    if (this.#freezes.observe(this.leases.ackWait)) this.#ahead.returnAll();
   }
 
   /** Sends the pulls that are due. */
@@ -302,7 +309,8 @@ export class Consumer {
         holdfast_workflows: true,
         holdfast_versions: this.config.versions,
       });
-      this.#pulls.set(++this.#lastToken, { left: batch, lostAt: performance.now() + expires / 1e6 + PULL_MARGIN, ahead });
+      const sent = performance.now();
+      this.#pulls.set(++this.#lastToken, { left: batch, sent, lostAt: sent + expires / 1e6 + PULL_MARGIN, ahead });
       this.#inbox!.request(`$JS.API.CONSUMER.MSG.NEXT.${queue}.${declared.consumer}`, this.#lastToken, body);
       asked += batch;
     }
@@ -328,6 +336,7 @@ export class Consumer {
     let count = fields.length / 4;
     this.#downloads.delivered(count, bytes);
     let ahead = false;
+    const sent = (tokens[0] ? this.#pulls.get(tokens[0]) : this.#pulls.values().next().value)?.sent ?? -Infinity;
     for (const token of [...tokens, ...this.#pulls.keys()]) {
       const pull = this.#pulls.get(token);
       if (!pull || count === 0) continue;
@@ -336,8 +345,16 @@ export class Consumer {
       count -= taken;
       if ((pull.left -= taken) === 0) this.#pulls.delete(token);
     }
-    const delivered = { fields, at: performance.now() };
+    this.#watchForFreeze();
+    const at = performance.now();
+    // A pull that leases ahead never waits, so its leases began right after it was sent.
+    const delivered = { fields, at, startBy: ahead ? sent + this.leases.ackWait / 2 : at + this.#freezes.limit };
     this.#ahead.noteDelivery(delivered, bytes);
+    if (sent < this.#freezes.thawed || at >= delivered.startBy) {
+      // Other workers may have finished these jobs, and the next jobs of their keys.
+      this.#ahead.pause();
+      return this.leases.giveBack(fields);
+    }
     if (ahead && this.#takesJobs) return this.#ahead.add(delivered);
     this.leases.giveBack(fields.splice(4 * this.#room));
     this.leases.start(delivered);

@@ -132,9 +132,9 @@ export class Leases {
   }
 
   /** Gives slots to delivered jobs, and passes them to the handlers. */
-  start({ fields, at }: Delivered): void {
+  start({ fields, at, startBy }: Delivered): void {
     if (fields.length === 0) return;
-    this.listener.emit({ op: "jobs", firstLease: this.#nextId, fields, tenantToken: this.tenantToken });
+    this.listener.emit({ op: "jobs", firstLease: this.#nextId, fields, tenantToken: this.tenantToken, startBy });
     const now = performance.now();
     for (let i = 0; i < fields.length; i += 4) {
       const id = this.#nextId++;

@@ -50,7 +50,7 @@ export interface Outcomes {
 
 export type ConsumerEvent =
   /** `fields` has the subject, ack subject, headers and payload of each job. Their leases have consecutive numbers. */
-  | { op: "jobs"; firstLease: number; fields: string[]; tenantToken: number }
+  | { op: "jobs"; firstLease: number; fields: string[]; tenantToken: number; startBy: number }
   | { op: "stop"; lease: number; cause: StopCause }
   | { op: "pulse" }
   | {

@@ -46,6 +46,9 @@ class Lease:
     """A job that is snoozed before its handler was called uses no rate."""
     got_slot = 0.0
     """The monotonic time since which it uses a slot."""
+    pulled = -math.inf
+    """The monotonic time at which its pull was sent."""
+    is_ahead = False
     abandoned = False
     cause: Cause | None = None
     on_stop: Callable[[], object] | None = None

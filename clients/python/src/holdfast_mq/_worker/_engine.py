@@ -16,7 +16,7 @@ from .._runtime import _io, _sentry, _threads
 from .._runtime._io import log
 from .._transport._endings import HELD, Unreadable, describe_job, describe_put_off
 from .._transport._endpoint import Handlers
-from .._transport._lease import Lease
+from .._transport._lease import RETURN, Lease
 from .._transport._wire import Duration, check_token, seconds
 from .._workflow._journal_link import FAILURE, JOURNAL, failed_job
 from ..errors import HoldfastError, InvalidError, UnconfirmedError
@@ -230,8 +230,11 @@ class Engine:
             if jobs.empty():
                 wake()
             lease = job._lease
-            lease.start()
-            ending = self._contexts.new().run(run, job, lease)
+            if self.leases.may_start(lease):
+                lease.start()
+                ending = self._contexts.new().run(run, job, lease)
+            else:
+                ending = _run.Ending(RETURN)
             self._in_threads.discard(job)
             self.leases.finish(lease, ending.body, ending.headers)
             del job, lease, ending
@@ -255,10 +258,13 @@ class Engine:
         lease = job._lease
         if not self.guard.enter(lease, lambda: event.set() if (event := job._stop_event) else None):
             return
-        with self._frameworks.enter(job, is_async=True) if self._frameworks else contextlib.nullcontext():
-            ending = await _run.arun(job)
-            if ending.error:
-                ending = self._handle_failure(job, lease, ending)
+        if self.leases.may_start(lease):
+            with self._frameworks.enter(job, is_async=True) if self._frameworks else contextlib.nullcontext():
+                ending = await _run.arun(job)
+                if ending.error:
+                    ending = self._handle_failure(job, lease, ending)
+        else:
+            lease.started, ending = False, _run.Ending(RETURN)
         await self.guard.leave(lease)
         self.leases.finish(lease, ending.body, ending.headers)
         self.leases.wake()

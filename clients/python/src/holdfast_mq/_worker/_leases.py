@@ -29,6 +29,7 @@ from .._workflow._holds import HOLD
 from .._workflow._parking import evict_worker
 from ..errors import HoldfastError, InvalidError
 from ._ahead import Lookahead
+from ._freezes import Freezes
 from ._health import Health, Obstacle
 from ._pulls import Pulls
 
@@ -103,7 +104,7 @@ class LeaseLoop:
         self._kept: dict[Lease, tuple[float, bytes]] = {}  # those of them that are still held, with the time of their nak
         self._stuck, self._unconfirmed = Obstacle(endpoint.name), Obstacle(endpoint.name)
         self._renewing_since = math.inf  # the time of the first renewal since the server's last answer
-        self._ticked = math.inf
+        self._ticked, self._freezes = math.inf, Freezes()
         self._queue, self._was_ready = endpoint.name, True
         self._unanswered = 0
         self._finished: deque[tuple[Lease, bytes, bytes]] = deque()
@@ -201,6 +202,16 @@ class LeaseLoop:
         self.grace_end = min(self.grace_end, time.monotonic() + grace)
         self._stopping.set()
 
+    def may_start(self, lease: Lease) -> bool:
+        """Report whether a lease is certain to last until its first renewal. Any thread may call it.
+
+        Otherwise other workers may have finished the job, and the next jobs of its key.
+        """
+        if self._freezes.since(lease.pulled):
+            return False
+        # A pull that leases ahead never waits, so its leases began right after it was sent.
+        return not (lease.is_ahead and (layout := self.layout) and time.monotonic() - lease.pulled >= layout.ack_wait / 2)
+
     def finish(self, lease: Lease, body: bytes, headers: bytes = b"") -> None:
         """Record a handler's outcome, from any thread. The next `wake` sends it and frees the slot."""
         self._finished.append((lease, body, headers))
@@ -267,13 +278,18 @@ class LeaseLoop:
             return 0, False
         return self._within_capacity(self._free_slots() + extra) - len(self._ahead.waiting), extra > 0
 
-    def _deliver(self, jobs: list[Delivery], ahead: bool = False) -> None:
+    def _deliver(self, jobs: list[Delivery], ahead: bool = False, pulled: float = -math.inf) -> None:
         if not self._replies.subject:
             self._replies.subject = jobs[0][1].rsplit(b".", 5)[0].decode() + ".many"
         now = time.monotonic()
         leases = [Lease(job, now) for job in jobs]
+        for lease in leases:
+            lease.pulled, lease.is_ahead = pulled, ahead
         self._ahead.note_delivery(leases[-1], self._pulls.job_size)
-        if ahead and self._takes_jobs:
+        if not self.may_start(leases[0]):
+            self._ahead.pause()
+            self._return_unstarted(leases)
+        elif ahead and self._takes_jobs:
             self._ahead.add(leases)
             self._start_waiting()
         else:
@@ -379,6 +395,7 @@ class LeaseLoop:
         if self._finished:
             self.flush()
         if layout := self.layout:
+            self._freezes.tick(layout.ack_wait)
             self._enforce_timeouts(now, layout.ack_wait)
             self._renew(now, min(layout.ack_wait / 3, 5))
             self._guard(now, layout.ack_wait)

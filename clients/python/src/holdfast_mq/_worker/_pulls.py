@@ -53,8 +53,8 @@ class Pulls:
     worker: str
     demand: Callable[[], tuple[int, bool]]
     """Returns how many jobs the worker takes, and whether some of them would wait for a slot."""
-    deliver: Callable[[list[Delivery], bool], None]
-    """Gets jobs, and whether they may wait for a slot."""
+    deliver: Callable[[list[Delivery], bool, float], None]
+    """Gets jobs, whether they may wait for a slot, and the time of their pull if that is known."""
     declined: Callable[[], None]
     """Called when the server has no more jobs that may wait."""
     report: Callable[[Exception], None]
@@ -246,7 +246,7 @@ class Pulls:
         self._answered = self._delivered = time.monotonic()
         self.job_size = (len(message.data) + len((message.headers or {}).get("Holdfast-Checkpoint", ""))) // len(jobs)
         self._note_recovery()
-        self.deliver(jobs, bool(pull and pull.ahead))
+        self.deliver(jobs, bool(pull and pull.ahead), pull.sent if pull else -math.inf)
         self.pull()
 
     def _ended(self, message: Msg, problem: str) -> None:
