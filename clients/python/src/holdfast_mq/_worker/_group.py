@@ -115,7 +115,7 @@ class Group:
                     may_exit = False
                 poll()
             if self.mark and not self.supervised and any(engine.leases.unfinished for engine in self.engines):
-                _subprocesses.kill_at_exit(self.mark)
+                _subprocesses.terminate_at_exit(self.mark)
             self.close()
 
     def _all_stopping(self) -> bool:

@@ -12,8 +12,13 @@ import re
 import secrets
 import signal
 import sys
+import threading
 import time
+import traceback
 from pathlib import Path
+from types import FrameType
+
+from ._handler import current_run
 
 TERM_TIME = 2.0  # between SIGTERM and SIGKILL
 
@@ -36,7 +41,7 @@ def mark() -> int | None:
 
 
 def terminate(mark: int) -> int:
-    """End the marked processes of a worker that has exited, and return their number."""
+    """End the marked processes of a worker, and return their number."""
     found = left = _find(mark)
     _send(found, signal.SIGTERM)
     deadline = time.monotonic() + TERM_TIME
@@ -47,16 +52,27 @@ def terminate(mark: int) -> int:
     return len(found)
 
 
-def kill_at_exit(mark: int) -> None:
-    """Kill the marked processes at the last moment, so that no handler takes their end for that of their work."""
+def terminate_at_exit(mark: int) -> None:
+    """End the marked processes at the last moment, while the handlers stand still."""
     _marks_at_exit.append((os.getpid(), mark))
 
 
 @atexit.register
-def _kill_marked() -> None:
+def _terminate_marked() -> None:
     for owner, mark in _marks_at_exit:
-        if owner == os.getpid():
-            _send(_find(mark), signal.SIGKILL)
+        if owner == os.getpid() and _find(mark):
+            threading.setprofile_all_threads(_halt_handler)
+            sys.setprofile(None)
+            terminate(mark)
+
+
+def _halt_handler(frame: FrameType, _event: str, _argument: object) -> None:
+    """Stop a handler for good at its next call or return, so that it does not take the end of a subprocess for success."""
+    if current_run.get() is None:
+        return
+    modules = (caller.f_globals.get("__name__") for caller, _ in traceback.walk_stack(frame))
+    if "logging" not in modules:  # whose exit handler needs its locks
+        threading.Event().wait()
 
 
 def _find(mark: int) -> list[int]:
