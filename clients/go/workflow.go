@@ -158,6 +158,11 @@ func runStep[T any](ctx context.Context, job *Job, name string, run func() (T, e
 		// A saved failure leaves err nil here. runCall returns that failure.
 		if err == nil && c.saved().State == stepDone {
 			result, err = stepValue[T](name, c.saved().value)
+			if err == nil && replayed {
+				if err := checkRenames[T](c.saved().value); err != nil {
+					return unreadablef("the saved value of step %q does not fit its type: %w", name, err)
+				}
+			}
 		}
 		if replayed && !errors.Is(err, ErrResultLost) {
 			return asUnreadable(err)
