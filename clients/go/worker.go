@@ -42,7 +42,8 @@ type Worker struct {
 	// name of the connection that [New] was given, or else the host name and process ID.
 	Name string
 	// Service lets programs with different tasks share a queue. The workers of a service get only the jobs of its tasks,
-	// and workers without one get the rest.
+	// and workers without one get the rest. Its tasks are those of its handlers, or those that `holdfast queue service add`
+	// has assigned to it.
 	Service string
 	// OutlastOutages keeps a job running when its lease cannot be renewed. It then survives any outage of the cluster, but
 	// may run beside its retry if only this worker is cut off. By default it is stopped before its lease can end.

@@ -34,8 +34,27 @@ func (j *jobConsumer) FindLeftovers(code *declare.Code) (warnings []string) {
 				cfg.Name, task, shellWords(queue.Name, cfg.Name, task)))
 		}
 	}
+	warnings = append(warnings, j.findUnservedTasks(code)...)
 	warnings = append(warnings, leftoverSchedules(j.queue, j, code)...)
 	return warnings[:min(len(warnings), maxLeftovers)]
+}
+
+// findUnservedTasks returns a warning for each task of the code that no service has, if no other worker takes it.
+func (j *jobConsumer) findUnservedTasks(code *declare.Code) (warnings []string) {
+	queue, cfg := j.queue.stream.Config(), j.handle.Config()
+	if !cfg.HasAssignedTasks() {
+		return nil
+	}
+	for _, task := range code.Tasks {
+		filter, _ := declare.FilterOf(queue, task) // no consumer has an invalid task
+		owner := j.queue.consumerOf(filter)
+		if owner != nil && !owner.handle.Config().IsService() && owner.lacksWorker(j.queue.stream.Group.Clock.Now()) {
+			warnings = append(warnings, fmt.Sprintf("service %s does not have task %q, and no other worker takes its jobs; "+
+				"if this worker should, run: holdfast queue service add %s",
+				cfg.Name, task, shellWords(queue.Name, cfg.Name, task)))
+		}
+	}
+	return warnings
 }
 
 // leftoverSchedules returns a warning for each leftover schedule of the consumer j, and updates the row that lists them.

@@ -119,6 +119,11 @@ func (j *jobConsumer) keyHolder(job *jobs.Job) uint64 {
 	return first
 }
 
+// lacksWorker reports whether the consumer has no pull and no lease.
+func (j *jobConsumer) lacksWorker(now int64) bool {
+	return j.scheduler.Info().Running == 0 && j.delivery.Info(now).NumWaiting == 0
+}
+
 // heldBy returns why a ready job is not running.
 func (j *jobConsumer) heldBy(job *jobs.Job, now int64) jsapi.JobHold {
 	if j.delivery.Config().PauseUntil > now {
@@ -127,7 +132,7 @@ func (j *jobConsumer) heldBy(job *jobs.Job, now int64) jsapi.JobHold {
 	otherwise := jsapi.HeldByBacklog
 	if j.scheduler.Reserved(job.Seq) {
 		otherwise = jsapi.HeldByWorkflowWorker
-	} else if j.scheduler.Info().Running == 0 && j.delivery.Info(now).NumWaiting == 0 {
+	} else if j.lacksWorker(now) {
 		otherwise = jsapi.HeldByNoWorker
 	}
 	return cmp.Or(j.scheduler.BlockingLimit(job, now), otherwise)

@@ -12,7 +12,12 @@ type DeclareRequest struct {
 	// Service names a consumer that takes the jobs of Tasks, besides those of the tasks that it has already.
 	Service string   `json:"service,omitempty"`
 	Tasks   []string `json:"tasks,omitempty"`
+	// Assign makes the tasks of the service an operator's choice. From then on, only such a request adds tasks to it.
+	Assign bool `json:"assign,omitempty"`
 }
+
+// HasAssignedTasks reports whether a validated consumer has MetaAssigned. See DeclareRequest.Assign.
+func (c *ConsumerConfig) HasAssignedTasks() bool { return c.Metadata[MetaAssigned] == "true" }
 
 // IsService reports whether a validated consumer has MetaService. The filters of a service can grow, and take subjects from
 // the consumer that has no filters.

@@ -27,8 +27,13 @@ func (a *serviceAddCmd) Run(p *natsclient.Process) error {
 		if _, err := c.Queue(ctx, queue); err != nil { // the request would create it
 			return err
 		}
-		reply, err := natsclient.Request[jsapi.DeclareResponse](ctx, c.Client, c.Subject(jsapi.VerbJobDeclare, queue),
-			jsapi.DeclareRequest{Service: a.Args.Service, Tasks: a.Tasks})
+		subject := c.Subject(jsapi.VerbJobDeclare, queue)
+		request := jsapi.DeclareRequest{Service: a.Args.Service, Tasks: a.Tasks, Assign: true}
+		reply, err := natsclient.Request[jsapi.DeclareResponse](ctx, c.Client, subject, request)
+		if jsapi.IsCode(err, jsapi.CodeInvalidJSON) { // a leader of the previous release, during an upgrade
+			request.Assign = false
+			reply, err = natsclient.Request[jsapi.DeclareResponse](ctx, c.Client, subject, request)
+		}
 		if err != nil {
 			return err
 		}
@@ -39,6 +44,9 @@ func (a *serviceAddCmd) Run(p *natsclient.Process) error {
 		return c.Print(info, func(w io.Writer) {
 			line(w, "Consumer %s of %s takes the jobs on %s.", info.Name, queue,
 				cmp.Or(strings.Join(info.Config.Filters(), ", "), "all subjects that no service has claimed"))
+			if info.Config.IsService() && !info.Config.HasAssignedTasks() {
+				line(w, "Its workers add their other tasks, until you repeat this command after the cluster's upgrade.")
+			}
 		})
 	})
 }

@@ -17,7 +17,7 @@ func badRequest(format string, args ...any) *jsapi.Error {
 
 func checkService(req *Request) *jsapi.Error {
 	switch {
-	case req.Service == "" && len(req.Tasks) == 0:
+	case req.Service == "" && len(req.Tasks) == 0 && !req.Assign:
 		return nil
 	case !jsapi.ValidName(req.Service) || len(req.Service) > jsapi.MaxNameLen:
 		return badRequest(`invalid "service" %.64q: use 1 to %d bytes without spaces or any of . * > / \`,

@@ -7,6 +7,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
+// levelAssignedTasks is the feature level from which a consumer may have jsapi.MetaAssigned.
+const levelAssignedTasks = 17
+
 // declareConsumer is JOB.DECLARE of a stream that exists.
 func (st *Set) declareConsumer(ac *api.Call) {
 	req, bad := declare.Decode(ac.Body)
@@ -21,7 +24,7 @@ func (st *Set) declareConsumer(ac *api.Call) {
 }
 
 // declareOp finds the consumer that the sender of a JOB.DECLARE pulls from. It creates the default consumer and that of a
-// service if they are missing, and adds the service's new tasks.
+// service if they are missing, and adds the service's new tasks, unless an operator assigns those.
 type declareOp struct {
 	plan.OpBase
 	set *Set
@@ -84,6 +87,9 @@ func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfi
 	if c != nil && c.gone {
 		c = nil
 	}
+	if c != nil && c.cfg.IsService() && c.cfg.HasAssignedTasks() && !o.req.Assign {
+		return c, nil
+	}
 	var unclaimed []string
 	for _, task := range o.req.Tasks {
 		filter, bad := declare.FilterOf(st.Config(), task)
@@ -100,7 +106,8 @@ func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfi
 			unclaimed = append(unclaimed, filter)
 		}
 	}
-	if len(unclaimed) == 0 {
+	assigns := o.req.Assign && st.Group.Features.Current() >= levelAssignedTasks && (c == nil || c.cfg.IsService())
+	if len(unclaimed) == 0 && (!assigns || c.cfg.HasAssignedTasks()) {
 		return c, nil
 	}
 	if c != nil {
@@ -109,6 +116,9 @@ func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfi
 	cfg, bad := declare.WithFilters(name, settings, unclaimed)
 	if bad != nil {
 		return nil, bad
+	}
+	if assigns {
+		cfg.Metadata[jsapi.MetaAssigned] = "true"
 	}
 	return o.put(p, cfg)
 }

@@ -6,7 +6,7 @@ export interface WorkerOptions {
   concurrency?: number | undefined;
   /**
    * Lets several services share a queue. The workers of a service take only the tasks that they have handlers for,
-   * and workers without a service take all others.
+   * or those that `holdfast queue service add` has assigned to it. Workers without a service take all others.
    */
   service?: string | undefined;
   /** How long a shutdown waits for running jobs. The rest return to the queue and use no attempt. The default is 25 s. */

@@ -48,7 +48,7 @@ class WorkerOptions(TypedDict, total=False):
     grace: Duration
     """How long a shutdown waits for running jobs. The default is 25 s."""
     service: str | None
-    """Take only the jobs of this process's tasks, so that several services can share the queue."""
+    """Take only the jobs of this process's tasks, or of those that `holdfast queue service add` has assigned."""
     name: str | None
     """What job info shows as the worker. The default is the client's name, or the host and process ID."""
     health_listen: str | None
