@@ -92,6 +92,9 @@ func (s *server) call(ctx context.Context, verb, queue string, request *apiReque
 	if request.requestID != "" {
 		m.Header.Set(hdrRequestID, request.requestID)
 	}
+	if verb == "INFO" && !request.withResult {
+		m.Header.Set(hdrMaxResult, maxInlineResult)
+	}
 	if o := request.origin; o.queueID != "" {
 		m.Header.Set(hdrOrigin, fmt.Sprintf("%s %d", o.queueID, o.seq))
 	}
@@ -174,6 +177,7 @@ type apiRequest struct {
 	origin        origin
 	requestID     string            // lets the server recognize a repeat, which would otherwise fail or take effect again
 	withData      bool              // sends "data":true, which a list and an info take in place of Data
+	withResult    bool              // asks an info for a result of any size
 	withoutTenant bool              // sends an empty tenant, which stands for the schedule without one
 	extraTime     time.Duration     // how much longer than usual the reply may take
 	flight        *transport.Flight // of the current try, if the request carries the application's data

@@ -44,6 +44,7 @@ type Client struct {
 	rejectsChanges bool     // a value that JSON changes is an error; true in a test client
 
 	journals    journalCache
+	downloads   downloads
 	outputBytes atomic.Int64 // in the output buffers of the running jobs
 }
 
@@ -186,12 +187,16 @@ func (c *Client) callAPI(ctx context.Context, verb, queue string, request *apiRe
 			request.flight = c.conn.Admit(ctx, base64.StdEncoding.EncodedLen(size))
 			deadline = deadline.Add(time.Since(queued))
 		}
-		bounded, cancel := context.WithDeadline(ctx, deadline)
+		downloadTime := c.conn.DownloadTime()
+		bounded, cancel := c.conn.WithDeadline(ctx, deadline)
 		err := c.backend.call(bounded, verb, c.storedName(queue), request, reply)
 		request.flight.Release()
 		temporary := errors.Is(err, transport.ErrTemporary)
 		again := temporary && transport.Sleep(bounded, transport.Backoff(try))
 		cancel()
+		if try == 0 { // repeats are no progress
+			deadline = deadline.Add(c.conn.DownloadTime() - downloadTime)
+		}
 		if err == nil && (verb == "SCHEDULE" || verb == "CONFIGURE") {
 			c.localQueue(queue).setup.record(request)
 		}

@@ -97,6 +97,12 @@ func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, r
 func (r *Ref[A, R]) Result(ctx context.Context) (R, error) {
 	var none R
 	info, err := r.awaitEnd(ctx)
+	for err == nil && info.ResultSize > 0 {
+		err = r.addResult(ctx, info)
+		if errors.Is(err, ErrUnconfirmed) {
+			err = ctx.Err()
+		}
+	}
 	switch {
 	case errors.Is(err, ErrUnknownJob), err == nil && info.State == stateDone && len(info.Result) == 0:
 		return none, r.explainNoResult(ctx, err)
@@ -337,6 +343,9 @@ func (r *Ref[A, R]) Info(ctx context.Context) (*Info[A, R], error) {
 		info.Journal.Omitted = page.Journal.Omitted
 		from = page.Journal.Next
 	}
+	if err := r.addResult(ctx, &info); err != nil {
+		return nil, err
+	}
 	return typedInfo[A, R](&info), nil
 }
 
@@ -355,6 +364,7 @@ type jobInfo struct {
 	Errors                         []attemptError
 	Data, Result, Checkpoint       []byte
 	Size                           int
+	ResultSize                     int  `json:"result_size"` // in place of a large result
 	ResultTruncated                bool `json:"result_truncated"`
 	CheckpointTruncated            bool `json:"checkpoint_truncated"`
 

@@ -103,6 +103,7 @@ func (w *resultWaits) sendRequest(ctx context.Context, waits []sharedWait) {
 	w.requests.Add(-1)
 	ended := make(map[uint64]*jobInfo, len(reply.Outcomes))
 	for _, info := range reply.Outcomes {
+		info.QueueID = request.origin.queueID
 		ended[info.For] = info
 	}
 	stillWaiting := slices.DeleteFunc(waits, func(wait sharedWait) bool {

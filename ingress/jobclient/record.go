@@ -2,6 +2,7 @@ package jobclient
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -35,4 +36,19 @@ func DecodeRecord(m *jsapi.StoredMsg) (job *jsapi.JobInfo, whole bool) {
 		return nil, whole
 	}
 	return job, whole
+}
+
+// DecodeRecordPreview returns the job in a record that may be truncated within its result. The job then has the start of
+// that result, and lacks the later fields, such as its payload. It returns nil if the record is truncated elsewhere.
+func DecodeRecordPreview(m *jsapi.StoredMsg) *jsapi.JobInfo {
+	job, whole := DecodeRecord(m)
+	if job == nil || whole || job.Result != nil {
+		return job
+	}
+	_, start, found := bytes.Cut(m.Data, []byte(`,"result":"`))
+	if !found || bytes.ContainsRune(start, '"') {
+		return nil
+	}
+	job.Result, _ = base64.StdEncoding.AppendDecode(nil, start) // the last characters may be incomplete
+	return job
 }

@@ -63,6 +63,8 @@ type scanner struct {
 	// A range of at most shortRange sequences is read whole, by this many parallel readers.
 	shortRange, readers uint64
 	visit               func(*jsapi.StoredMsg) bool
+	// smallInARow counts the latest messages that a preview would not truncate.
+	smallInARow int
 }
 
 // visitRange visits the messages with from <= sequence < end. It returns false if the scan is over.
@@ -113,6 +115,10 @@ func (s *scanner) visitShortRange(ctx context.Context, from, end uint64) (bool, 
 		slices.Reverse(messages)
 	}
 	for _, m := range messages {
+		s.smallInARow++
+		if m != nil && PayloadSize(m) > int(s.client.maxData) {
+			s.smallInARow = 0
+		}
 		if m != nil && jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), m.Subject) && !s.visit(m) {
 			return false, nil
 		}
@@ -122,8 +128,10 @@ func (s *scanner) visitShortRange(ctx context.Context, from, end uint64) (bool, 
 
 // readRange reads a short range, with one request per sequence unless a RecordReader can. Missing messages may be nil.
 func (s *scanner) readRange(ctx context.Context, from, end uint64) ([]*jsapi.StoredMsg, error) {
-	cfg := &s.Stream.Config
-	if fast, ok := s.client.Transport.(RecordReader); ok && from < end && cfg.HistoryFor() != "" && cfg.AllowDirect {
+	const manySmall = 256 // a RecordReader has no previews, so it is used for those only while they make no difference
+	cfg, readsWhole := &s.Stream.Config, s.client.maxData == 0 || s.smallInARow >= manySmall
+	fast, ok := s.client.Transport.(RecordReader)
+	if ok && readsWhole && from < end && cfg.HistoryFor() != "" && cfg.AllowDirect {
 		if records := fast.ReadRecords(ctx, cfg.Name, from, end); records != nil {
 			return records, nil
 		}

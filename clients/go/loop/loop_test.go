@@ -77,3 +77,15 @@ func TestStoppedWorkerDoesNotReportTheClosedConnection(t *testing.T) {
 		w.watchHealth()
 	})
 }
+
+func TestOnlyTheReadOfAPageWaitsLongerAfterEachTimeout(t *testing.T) {
+	read, ack := []*Reply{{Body: "+ACK"}, {Body: "+READ 0"}}, []*Reply{{Body: "+ACK"}}
+	const first = transport.AnswerTimeout
+	got := []time.Duration{
+		nextTimeout(first, read, nats.ErrTimeout), nextTimeout(maxReadTime, read, nats.ErrTimeout),
+		nextTimeout(first, read, nats.ErrNoResponders), nextTimeout(first, ack, nats.ErrTimeout),
+	}
+	if want := []time.Duration{2 * first, maxReadTime, first, first}; !slices.Equal(got, want) {
+		t.Errorf("the timeouts are %v, want %v", got, want)
+	}
+}

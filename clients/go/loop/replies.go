@@ -3,6 +3,7 @@ package loop
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -102,6 +103,22 @@ func (r *Reply) isRenewal() bool {
 	return r.Body == "+WPI" && !hasHeader(r.Headers, HeaderOutput) && !hasHeader(r.Headers, headerCheckpoint)
 }
 
+// maxReadTime is the longest wait for a page. A busy server may need that for a large one, and quick repeats keep it busy.
+const maxReadTime = 16 * time.Second
+
+// nextTimeout returns how long the next try of a message waits for its answer. err is the outcome of the last try.
+func nextTimeout(last time.Duration, replies []*Reply, err error) time.Duration {
+	if errors.Is(err, nats.ErrTimeout) && slices.ContainsFunc(replies, (*Reply).readsPage) {
+		return min(2*last, maxReadTime)
+	}
+	return last
+}
+
+// readsPage reports whether a reply asks for a page of a journal or of a batch's results.
+func (r *Reply) readsPage() bool {
+	return strings.HasPrefix(r.Body, "+READ ") || strings.HasPrefix(r.Body, "+RESULTS ")
+}
+
 // replyLane returns the lane for an ack prefix, which changes only with the configuration of the NATS account.
 func (w *Worker) replyLane(prefix string) *replyLane {
 	lane := w.replies.Load()
@@ -148,9 +165,11 @@ func (w *Worker) replyBacklog() (replies []*Reply, bytes int) {
 
 // deliverReplies repeats replies until each is answered, or the worker has stopped.
 func (w *Worker) deliverReplies(subject string, replies []*Reply) {
+	timeout := transport.AnswerTimeout
 	for try := 0; ; try++ {
 		sent := time.Now()
-		answers, err := w.sendRepliesOnce(subject, replies)
+		answers, err := w.sendRepliesOnce(subject, replies, timeout)
+		timeout = nextTimeout(timeout, replies, err)
 		if errors.Is(err, transport.ErrSplit) {
 			w.deliverReplies(subject, replies[:len(replies)/2])
 			replies = replies[len(replies)/2:]
@@ -213,7 +232,7 @@ func (w *Worker) completeReply(r *Reply, answer string) {
 }
 
 // sendRepliesOnce sends replies once, and returns an answer for each.
-func (w *Worker) sendRepliesOnce(subject string, replies []*Reply) ([][]byte, error) {
+func (w *Worker) sendRepliesOnce(subject string, replies []*Reply, timeout time.Duration) ([][]byte, error) {
 	size := 0
 	for _, r := range replies {
 		size += r.size()
@@ -228,7 +247,7 @@ func (w *Worker) sendRepliesOnce(subject string, replies []*Reply) ([][]byte, er
 	if !replies[0].isRenewal() {
 		f = w.conn.Admit(w.baseCtx, size)
 	}
-	answer, err := w.conn.Request(w.baseCtx, w.encodeReplies(subject, replies, size), transport.AnswerTimeout, f)
+	answer, err := w.conn.Request(w.baseCtx, w.encodeReplies(subject, replies, size), timeout, f)
 	switch {
 	case errors.Is(err, nats.ErrMaxPayload): // it has just fallen
 		return nil, fmt.Errorf("%w: %w", transport.ErrTemporary, nats.ErrMaxPayload)

@@ -134,7 +134,7 @@ func (c *Conn) Request(ctx context.Context, m *nats.Msg, timeout time.Duration, 
 	if c.owned != nil {
 		defer c.owned.requests.add(m.Subject, cancel)()
 	}
-	extra := time.Duration(len(m.Data)>>20) * timePerMiB
+	extra := TimeFor(len(m.Data))
 	timeout += extra
 	earlier := c.LastError()
 	watch := time.AfterFunc(watchAfter, func() { cancel(c.watchRequest(ctx, m.Subject, earlier, timeout, f)) })
@@ -165,6 +165,28 @@ func (c *Conn) Request(ctx context.Context, m *nats.Msg, timeout time.Duration, 
 		err = nats.ErrTimeout
 	}
 	return nil, fmt.Errorf("%w: %s: %w", ErrTemporary, m.Subject, err)
+}
+
+// TimeFor returns how much longer than usual a request or a reply of a size may take.
+func TimeFor(bytes int) time.Duration { return time.Duration(bytes>>20) * timePerMiB }
+
+// DownloadTime returns the total time for which pings have waited behind bytes that were arriving. Replies have waited too.
+func (c *Conn) DownloadTime() time.Duration { return time.Duration(c.pinger.downloadTime.Load()) }
+
+// WithDeadline is context.WithDeadline, but postpones the deadline by the growth of [Conn.DownloadTime].
+func (c *Conn) WithDeadline(ctx context.Context, deadline time.Time) (context.Context, context.CancelFunc) {
+	bounded, cancel := context.WithCancel(ctx)
+	before := c.DownloadTime()
+	timer := time.AfterFunc(time.Until(deadline), func() {
+		for bounded.Err() == nil && time.Since(deadline) < c.DownloadTime()-before {
+			Sleep(bounded, c.DownloadTime()-before-time.Since(deadline)+tick)
+		}
+		cancel()
+	})
+	return bounded, func() {
+		timer.Stop()
+		cancel()
+	}
 }
 
 // isOverloaded reports whether the server had no space for a request, or for one of its jobs.

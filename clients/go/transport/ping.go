@@ -40,6 +40,8 @@ type pinger struct {
 	link    Link
 	window  *window
 	workers atomic.Int64
+	// downloadTime is in nanoseconds. See Conn.DownloadTime.
+	downloadTime atomic.Int64
 	// overdue is when the connection counts as frozen. It is nil unless a ping is on its way.
 	overdue atomic.Pointer[time.Time]
 
@@ -102,7 +104,7 @@ func (p *pinger) sendPings() {
 // roundTrip sends one ping. It forces a reconnect if neither the pong nor any other byte arrives within the silence limit.
 func (p *pinger) roundTrip() error {
 	left := p.restartClock()
-	before := p.link.Stats()
+	before, progressed := p.link.Stats(), time.Now()
 	if state := p.link.Status(); state != nats.CONNECTED && state != nats.DRAINING_SUBS {
 		return ErrConnectionLost
 	}
@@ -122,7 +124,9 @@ func (p *pinger) roundTrip() error {
 		case now.Reconnects != before.Reconnects:
 			return ErrConnectionLost
 		case now.InBytes != before.InBytes: // the pong is behind a download
-			before, left = now, p.restartClock()
+			p.downloadTime.Add(int64(time.Since(progressed)))
+			before, progressed = now, time.Now()
+			left = p.restartClock()
 		case left <= 0 && p.link.Reconnect():
 			return errFrozen
 		}

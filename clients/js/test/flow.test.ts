@@ -43,7 +43,7 @@ function setUp(t: TestContext, bytesPerSecond: number) {
   };
   const producer = new Producer({ name: "Q", transport, patience: 15_000, declare: () => assert.fail(), storedIn() {} });
   const request = (bytes: number) => flow.request({ subject: "s", data: new Uint8Array(bytes), bulk: true, timeout: 2000 });
-  return { advance, link, producer, request };
+  return { advance, link, flow, producer, request };
 }
 
 for (const [jobs, size, subjects] of [
@@ -89,4 +89,18 @@ test("a request that a live server ignores keeps the connection", async (t) => {
   const reply = request(100);
   await advance(3000);
   assert.deepEqual([(await reply).failure, link.dead], ["ignored", false]);
+});
+
+test("a reply that is behind a slow download outlasts the limit of its call", async (t) => {
+  const { advance, link, flow } = setUp(t, Infinity);
+  link.answers = false;
+  let failure: string | undefined;
+  void flow.request({ subject: "s", data: new Uint8Array(), timeout: 2000, limit: 5000 }).then((r) => (failure = r.failure));
+  await advance(1000); // It has arrived.
+  link.busyUntil = Date.now() + 20_000;
+  setInterval(() => link.received++, 500);
+  await advance(19_000);
+  assert.equal(failure, undefined);
+  await advance(2000);
+  assert.equal(failure, "ignored");
 });

@@ -115,7 +115,7 @@ test("a large request waits longer for its reply, and pauses after an overload",
       dead: () => assert.fail("the connection responds"),
     });
     const transport = flow as unknown as Transport;
-    await Promise.all([call(transport, "INFO", "Q", { value: textOf(bytes) }), advance(40_000)]);
+    await Promise.all([call(transport, "SCHEDULE", "Q", { value: textOf(bytes) }), advance(40_000)]);
     return times[1]!;
   };
   const overloaded = { error: { code: 429, err_code: 10167 } };

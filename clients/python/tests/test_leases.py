@@ -14,6 +14,7 @@ from holdfast_mq._transport import _wire
 from holdfast_mq._transport._connection import Connection, Settings
 from holdfast_mq._transport._endpoint import Endpoint
 from holdfast_mq._transport._lease import Cause, Lease
+from holdfast_mq._transport._transit import NoReply
 from holdfast_mq._worker._engine import _timeout, _UnknownJobs
 from holdfast_mq._worker._leases import LeaseLoop, _until
 
@@ -192,3 +193,19 @@ def test_an_unknown_argument_is_put_off_for_an_hour() -> None:
         clock.monotonic.side_effect = [0, 3600, 3601]
         replies = [unknown.put_off("cc", "-NAK UnknownArgument") for _ in range(3)]
     assert replies == [b"+SNOOZE 15s", b"+SNOOZE 15s", b"-NAK UnknownArgument: cc"]
+
+
+@scripted
+async def test_the_page_of_a_journal_arrives_from_a_busy_server(server: Scripted) -> None:
+    timeouts, answer = [], server.request
+
+    async def request(subject: str, data: bytes, timeout: float, headers: Any = None) -> Any:
+        timeouts.append(timeout)
+        if timeout < 10:
+            raise NoReply
+        return await answer(subject, data, timeout, headers)
+
+    server.answers = [b"+LINES\n"]
+    with patch.object(server, "request", request):
+        assert await server.leases.ask(server.deliver(), b"+READ 0") == b"+LINES\n"
+    assert timeouts == [2, 4, 8, 16]

@@ -49,7 +49,7 @@ func (c *lsCmd) Run(p *natsclient.Process) error {
 	case len(c.State) == 0 && c.Match.ID+c.Search != "":
 		c.State = []string{allStates}
 	}
-	q := &queue{name: c.Queue, scanLimit: c.Scan}
+	q := &queue{name: c.Queue, scanLimit: c.Scan, previews: c.showsOnlyPreviews()}
 	return q.run(p, &c.Client, func(ctx context.Context) error {
 		if slices.Contains(c.State, retrying) && q.info.Config.History() == "" {
 			natsclient.Line(q.Stderr, "The errors of these jobs are not kept. %s", q.noHistory())
@@ -82,6 +82,14 @@ func (c *lsCmd) list(ctx context.Context, q *queue) (*listing, error) {
 		}
 	}
 	return c.scan(ctx, q)
+}
+
+// showsOnlyPreviews reports whether the output needs nothing of a record that follows the start of its result.
+func (c *lsCmd) showsOnlyPreviews() bool {
+	if c.CountBy != "" {
+		return c.CountBy != "version"
+	}
+	return !c.Client.JSON
 }
 
 // selectsOnlyByTenant reports whether there is no condition besides --state and --tenant.

@@ -30,6 +30,8 @@ type queue struct {
 	sampling bool
 	// brief makes the search for an ID take samples in place of scans, if the server's index of Holdfast-Id is complete.
 	brief bool
+	// previews makes a scan of the history read only the start of a large result.
+	previews bool
 	// exact makes an ID ambiguous even if only one of its jobs is stored, or all have ended.
 	exact bool
 	// numericIDs is nil until readNumericIDs has run.
@@ -122,15 +124,34 @@ func (q *queue) scanHistory(ctx context.Context, filter string, visit visitor) (
 	visit = q.bounded(history, "the newest %d records", visit)
 	var invalid error
 	scan := jobclient.Scan{Stream: history, Filter: filter, NewestFirst: true}
-	err = q.Jobs.ScanStream(ctx, scan, func(m *jsapi.StoredMsg) bool {
-		job := new(jsapi.JobInfo)
-		if err := json.Unmarshal(m.Data, job); err != nil {
-			invalid = fmt.Errorf("message %d of %s is not a record: %w", m.Sequence, history.Config.Name, err)
-			return false
-		}
-		return !q.predates(job) && visit(job)
+	reader := q.Jobs
+	if q.previews {
+		reader = reader.RecordPreviews()
+	}
+	err = reader.ScanStream(ctx, scan, func(m *jsapi.StoredMsg) bool {
+		var job *jsapi.JobInfo
+		job, invalid = q.decodeRecord(ctx, history.Config.Name, m)
+		return invalid == nil && (job == nil || (!q.predates(job) && visit(job)))
 	})
 	return true, cmp.Or(err, invalid)
+}
+
+// decodeRecord returns the job in a record. If a preview is not enough, it reads all of it, and returns nil if that is gone.
+func (q *queue) decodeRecord(ctx context.Context, history string, m *jsapi.StoredMsg) (job *jsapi.JobInfo, err error) {
+	if jobclient.PayloadSize(m) > len(m.Data) {
+		if job := jobclient.DecodeRecordPreview(m); job != nil {
+			return job, nil
+		}
+		m, err = q.Jobs.GetMessage(ctx, history, m.Sequence)
+		if m == nil {
+			return nil, err
+		}
+	}
+	job = new(jsapi.JobInfo)
+	if err := json.Unmarshal(m.Data, job); err != nil {
+		return nil, fmt.Errorf("message %d of %s is not a record: %w", m.Sequence, history, err)
+	}
+	return job, nil
 }
 
 // predates reports whether a job ended in an earlier queue of the same name, whose sequences this one reuses.

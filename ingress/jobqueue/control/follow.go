@@ -90,6 +90,7 @@ func (o *infoOp) lookupFollowed() {
 	f.removed = o.info.HasOutput && !f.status.Exists
 	if !pending {
 		f.end = outcomeOf(o.info)
+		f.end.limitResult(o.maxResult)
 	}
 }
 

@@ -47,8 +47,14 @@ func (q *Queue) getInfo(call *api.Call, age time.Duration) *jsapi.Error {
 		return err
 	}
 	o := &infoOp{jobOp: jobOp{queue: q, call: call, ref: req.JobRef, journalFrom: req.JournalFrom}, wholeData: req.Data}
+	var valid bool
+	o.maxResult, valid = maxResult(call)
+	if !valid {
+		return badRequest("invalid %s: use a number of bytes", hdrMaxResult)
+	}
 	if req.Seqs != nil {
 		o.search = &outcomeSearch{queue: q, asked: req.Seqs, limit: replySpace(call), watch: o.addWatch}
+		o.search.maxResult = o.maxResult
 	}
 	if req.OutputAfter != nil {
 		query := output.Query{After: *req.OutputAfter, Topics: req.OutputTopics, Space: replySpace(call)}
@@ -84,6 +90,7 @@ type infoOp struct {
 	cancels         bool           // the request is the CANCEL of a batch, and that is not yet applied
 	withDescendants bool           // that CANCEL includes the descendants
 	wholeData       bool           // see infoRequest.Data
+	maxResult       int            // see hdrMaxResult
 	search          *outcomeSearch // for a request with "seqs"
 	follower        *follower      // for a request with "output_after"
 
@@ -287,6 +294,7 @@ func (o *infoOp) Done(p *plan.Planner) {
 		o.call.Answer(outcomesResponse{jsapi.NewResponse(jsapi.VerbJobInfo), o.search.outcomes})
 	case !o.planAgain:
 		o.close()
+		o.limitResult()
 		o.jobOp.Done(p)
 	default:
 		o.info = nil

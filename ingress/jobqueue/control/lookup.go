@@ -60,6 +60,7 @@ type jobOp struct {
 	err   *jsapi.Error
 
 	redriveWarnings []string
+	resultSize      int
 }
 
 // lookupJob finds the job that ref names, in the queue or in its history, and sets info or err. It returns the job's
@@ -168,7 +169,7 @@ func (o *jobOp) Done(*plan.Planner) {
 		o.info.Journal = &jsapi.JobJournal{Entries: j.Entries, Bytes: j.Bytes, Omitted: j.Omitted}
 	}
 	queueID := o.queue.stream.Target.Lineage.ID()
-	o.call.Answer(infoResponse{jsapi.NewResponse(o.call.Req.Verb), o.info, queueID, o.redriveWarnings})
+	o.call.Answer(infoResponse{jsapi.NewResponse(o.call.Req.Verb), o.info, queueID, o.redriveWarnings, o.resultSize})
 }
 
 // infoResponse is a jsapi.JobInfoResponse with the ID of its queue.
@@ -178,6 +179,8 @@ type infoResponse struct {
 	QueueID string `json:"queue_id"`
 	// RedriveWarnings name the failures that the redrive of a dead job would replay.
 	RedriveWarnings []string `json:"redrive_warnings,omitempty"`
+	// ResultSize takes the place of a result above hdrMaxResult.
+	ResultSize int `json:"result_size,omitempty"`
 }
 
 // Fail implements plan.Op.

@@ -24,6 +24,7 @@ type outcome struct {
 	Seq             uint64           `json:"seq,omitempty"`
 	State           jsapi.JobState   `json:"state,omitempty"`
 	Result          []byte           `json:"result,omitempty"`
+	ResultSize      int              `json:"result_size,omitempty"` // see hdrMaxResult
 	ResultTruncated bool             `json:"result_truncated,omitempty"`
 	Reason          string           `json:"reason,omitempty"`
 	Errors          []jsapi.JobError `json:"errors,omitempty"` // the last one, unless the job is done
@@ -62,6 +63,8 @@ type outcomeSearch struct {
 	limit int // of the size of all outcomes
 	watch func(watched)
 
+	maxResult int
+
 	epoch    int      // Queue.epoch when the fields below were reset
 	latest   []uint64 // the sequences in asked, after their redrives
 	next     int      // the index in asked at which the pass continues
@@ -97,6 +100,7 @@ func (x *outcomeSearch) step(s *plan.Stream) (complete bool) {
 
 // addOutcome adds the outcome of the current job to the reply. It returns false if the reply has no space for it.
 func (x *outcomeSearch) addOutcome(ended outcome) bool {
+	ended.limitResult(x.maxResult)
 	if ended.size() > x.limit {
 		ended = outcome{}
 	}

@@ -1,6 +1,7 @@
 package suite
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -104,4 +105,42 @@ func TestSlowLinkSteps(t *testing.T) {
 		q.awaitDone(jobs)
 		requireEconomy(t, link, jobs*steps*bytes)
 	})
+}
+
+// The downloads take much longer than the time limit of a call. Together they exceed what a server buffers for a connection.
+func TestSlowLinkLargeResults(t *testing.T) {
+	t.Parallel()
+	const jobs, rate, inBase64 = 20, 160_000_000 / 8, maxValue * 4 / 3
+	q := newQueue(t)
+	worker := q.worker(languages[0])
+	for i := range jobs {
+		j := worker.enqueue("remote", nil, object{"id": fmt.Sprint(i)})
+		worker.nextRun().finish(ofBytes(maxValue))
+		q.await(j.Seq, "done")
+	}
+	for _, l := range libraries() { // in turns, so that the shared node holds few of these values at once
+		t.Run(l.name, func(t *testing.T) {
+			q, link := queue{t: t, name: q.name, url: q.url, nc: q.nc}, sharedLink(t)
+			link.Limit(rate, rate)
+			p := q.launch(l, via(link), "TIMEOUT_MS=2000")
+			var calls []call
+			for i := range jobs {
+				calls = append(calls, p.send("result", object{"job_id": fmt.Sprint(i)}))
+			}
+			for _, c := range calls {
+				equal(t, "the size of a result", len(c.ok()), maxValue)
+			}
+			if _, down := link.Bytes(); down > jobs*inBase64+inBase64/2 {
+				t.Errorf("%d results took %d downloads", jobs, down/inBase64)
+			}
+			equal(t, "connections", link.Accepted(), 1)
+		})
+	}
+
+	link := sharedLink(t)
+	q.url = link.Addr()
+	contains(t, q.holdfast("job ls", "--state", "done"), `result "x`)
+	if _, down := link.Bytes(); down > maxValue {
+		t.Errorf("a list has downloaded %d bytes", down)
+	}
 }

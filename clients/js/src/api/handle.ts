@@ -166,7 +166,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
 
   /** Returns the job's current state. */
   async info(): Promise<JobInfo<Args, Result>> {
-    const job = await this.#withAllData(await this.#call("INFO"));
+    const job = await this.#queue.withResult(await this.#withAllData(await this.#call("INFO")));
     // The task's name depends on whether the subject holds the tenant.
     if (this.#queue.tenantToken === undefined && job.subject.split(".").includes(job.tenant ?? ""))
       await this.#queue.describe();
@@ -200,7 +200,13 @@ export class JobHandle<Args = unknown, Result = unknown> {
         : setTimeout(expire, Math.min(toMillis(timeout, "timeout", this.#queue.log.once), 2 ** 31 - 1));
     const unwatch = onAbort(signal, () => stop?.abort(signal?.reason));
     try {
-      const job = await this.#end(stop?.signal);
+      let job = await this.#end(stop?.signal);
+      while (job.result_size) {
+        job = await this.#queue.withResult(job, stop?.signal).catch((error: unknown) => {
+          if (!hasCode(error, "unconfirmed")) throw error;
+          return job;
+        });
+      }
       if (job.state === "dead" || job.state === "cancelled") {
         throw new JobFailedError(job.state, {
           seq: job.seq,

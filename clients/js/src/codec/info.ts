@@ -19,6 +19,8 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   redriven_with?: number | undefined;
   duplicate?: boolean;
   result_truncated?: boolean;
+  /** It takes the place of a large result. */
+  result_size?: number;
   unread?: Record<string, number>;
   asks?: WireAsk[] | undefined;
   journal?: { lines?: string; next?: number; omitted?: number };

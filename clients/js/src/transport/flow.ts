@@ -10,12 +10,14 @@ const MAX_WINDOW = 16 << 20;
 const TARGET_DELAY = 500;
 /** How long a full window may take to arrive before its silence counts against the connection. */
 const WINDOW_TIME = 2000;
+/** How long nats.js keeps a request beyond its timeout, in case that its reply is behind a slow download. */
+const MAX_DOWNLOAD_TIME = 600_000;
 
 /** The size of bulk messages while the speed of the link is unknown. */
 export const FIRST_MESSAGE_SIZE = MIN_WINDOW / 2;
 
-/** How much longer a request of 1 MiB or more waits for its reply. Quick repeats would keep a busy server busy. */
-export const extraTime = (data: Uint8Array) => (data.length >> 20) * 4000;
+/** How much longer a request or a reply of 1 MiB or more may take. Quick repeats would keep a busy server busy. */
+export const extraTime = ({ length }: { length: number }) => (length >> 20) * 4000;
 
 export interface Wire {
   send(request: Request): Promise<Reply>;
@@ -139,7 +141,7 @@ export class Flow {
   #write(flight: Flight): void {
     this.#enter(flight, "written");
     // This class decides when the request has failed. The timeout only frees the memory that nats.js holds for it.
-    const timeout = flight.request.timeout + extraTime(flight.request.data) + 60_000 + this.#allowance;
+    const timeout = flight.request.timeout + extraTime(flight.request.data) + MAX_DOWNLOAD_TIME + this.#allowance;
     this.wire.send({ ...flight.request, timeout }).then(
       (reply) => {
         if (!this.#flights.delete(flight)) return;
@@ -202,8 +204,10 @@ export class Flow {
     // A longer gap means that this process was frozen, which says nothing about the connection.
     const elapsed = Math.min(now - this.#ticked, 2 * TICK);
     this.#ticked = now;
+    let downloaded = 0;
     if (this.#pinged !== undefined) {
       const received = this.wire.bytesReceived();
+      if (received !== this.#received) downloaded = this.#silence + elapsed;
       if (received === this.#received) this.#silence += elapsed;
       else [this.#silence, this.#progress, this.#received] = [0, now, received];
       if (this.#silence >= this.wire.patience() + this.roundTrip + this.#allowance) return this.wire.dead();
@@ -211,16 +215,18 @@ export class Flow {
       clearInterval(this.#timer);
       this.#timer = undefined;
     }
-    for (const flight of this.#flights) this.#check(flight, now);
+    for (const flight of this.#flights) this.#check(flight, now, downloaded);
   }
 
-  #check(flight: Flight, now: number): void {
+  /** @param downloaded How long a ping has just waited behind bytes that were arriving. */
+  #check(flight: Flight, now: number, downloaded: number): void {
     const { data, timeout, limit = Infinity } = flight.request;
     if (flight.state === "arrived" && now - flight.since >= timeout + extraTime(data)) this.#enter(flight, "overdue");
     const { state, started, since } = flight;
     if (state === "overdue" || (state === "written" && now - since >= TICK)) this.probe();
     const travels = state === "queued" || state === "written";
     if (travels) flight.transit = Math.max(this.#progress - started, 0);
+    else flight.transit += downloaded;
     const oversize = travels && this.#inFlight > this.#window ? this.#allowance : 0;
     if (now < started + flight.transit + oversize + limit) return;
     // A written message stays in the set, because its bytes are still in flight.

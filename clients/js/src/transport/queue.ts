@@ -1,13 +1,16 @@
 // Sends the requests and jobs of one queue, and remembers what their replies say about it.
+import type { WireInfo } from "../codec/info.js";
 import { Values } from "../codec/values.js";
 import { checkToken, type Headers } from "../codec/wire.js";
 import { hasCode, invalid } from "../errors.js";
 import type { Log } from "../runtime/log.js";
+import { Downloads } from "./downloads.js";
+import { extraTime } from "./flow.js";
 import { Producer } from "./producer.js";
 import { call, type CallOptions, type Declared } from "./requests.js";
 import { Setup } from "./setup.js";
-import type { Transport } from "./transport.js";
-import { Waits } from "./waits.js";
+import { abortable, type Transport } from "./transport.js";
+import { type Ending, Waits } from "./waits.js";
 
 /** What a queue needs from its client. */
 export interface Connection {
@@ -18,6 +21,8 @@ export interface Connection {
   /** It is set while a test client replaces the server. */
   readonly fake: object | undefined;
 }
+
+const downloads = new WeakMap<Connection, Downloads>();
 
 export class RemoteQueue<Client extends Connection = Connection> {
   readonly producer = new Producer(this);
@@ -71,6 +76,20 @@ export class RemoteQueue<Client extends Connection = Connection> {
     });
     this.setup.record(verb, body);
     return reply;
+  }
+
+  /** Returns a job with its result, which it fetches if the server has reported only its size. */
+  async withResult<Job extends Ending>(job: Job, signal?: AbortSignal): Promise<Job> {
+    const { result_size: length, seq } = job;
+    if (!length) return job;
+    const fetch = () => {
+      signal?.throwIfAborted();
+      return this.call<WireInfo>("INFO", { seq }, { origin: job, withResult: true, wait: extraTime({ length }), signal });
+    };
+    const ofClient = downloads.get(this.client) ?? new Downloads();
+    downloads.set(this.client, ofClient);
+    const { result, result_truncated } = await abortable(ofClient.run(length, fetch), signal);
+    return { ...job, result, result_truncated, result_size: undefined };
   }
 
   /** Creates the queue if it is missing. Concurrent callers share one request. */

@@ -2,6 +2,7 @@
 import { toBytes, toText } from "../codec/wire.js";
 import { HoldfastError } from "../errors.js";
 import { performance, randomUUID } from "../runtime/globals.js";
+import { INLINE_RESULTS } from "./downloads.js";
 import { extraTime } from "./flow.js";
 import { abortable, pause, type Reply, type Transport } from "./transport.js";
 
@@ -139,6 +140,8 @@ export interface CallOptions {
   origin?: Origin | undefined;
   /** How long the server may hold the request. */
   wait?: number;
+  /** Asks INFO for a result of any size. */
+  withResult?: boolean;
   signal?: AbortSignal | undefined;
   patience?: number;
   deadline?: number;
@@ -152,14 +155,14 @@ export async function call<Body>(
   verb: string,
   queue: string,
   body: object,
-  { wait = 0, signal, patience = RETRY_TIME, deadline, parse, origin }: CallOptions = {},
+  { wait = 0, signal, patience = RETRY_TIME, deadline, parse, origin, withResult }: CallOptions = {},
 ): Promise<Body> {
   const subject = `$JS.API.${verb === "REDRIVE" ? "STREAM" : "JOB"}.${verb}.${queue}`;
   const data = toBytes(JSON.stringify(body));
   const retry = new Retry(patience, deadline);
   retry.allowFor(data);
   const bulk = data.length > BULK_SIZE;
-  const headers: Record<string, string> = {};
+  const headers: Record<string, string> = verb === "INFO" && !withResult ? { ...INLINE_RESULTS } : {};
   if (NEED_AN_ID.includes(verb)) headers["X-Holdfast-Request-Id"] = randomUUID();
   if (origin?.queue_id) headers["X-Holdfast-Origin"] = `${origin.queue_id} ${origin.seq}`;
   const extra = Object.keys(headers).length > 0 && { headers };

@@ -15,7 +15,7 @@ const MANY_REQUESTS = 64;
 const LINGER = 10;
 
 /** How a job has ended. */
-export type Ending = Pick<WireInfo, "seq" | "state" | "result" | "reason" | "errors">;
+export type Ending = Pick<WireInfo, "seq" | "state" | "result" | "result_size" | "reason" | "errors" | "queue_id">;
 
 type Send = (body: object, options: CallOptions) => Promise<{ outcomes: (Partial<Ending> & { for: number })[] }>;
 
@@ -78,7 +78,7 @@ export class Waits {
       const body = { seqs: [...new Set(waits.map(({ seq }) => seq))], wait: `${WAIT}ms` };
       const origin = { queue_id: waits[0]?.queueId, seq: Math.max(...body.seqs) };
       const { outcomes } = await this.send(body, { wait: WAIT, signal: stop.signal, origin });
-      for (const outcome of outcomes) ended.set(outcome.for, outcome.state && (outcome as Ending));
+      for (const outcome of outcomes) ended.set(outcome.for, outcome.state && ({ ...origin, ...outcome } as Ending));
       this.#answered = true;
     } catch (error) {
       failed = !this.#answered || !hasCode(error, "unconfirmed");

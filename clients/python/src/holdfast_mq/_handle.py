@@ -313,7 +313,7 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
         if _lacks_data(job) and job["state"] not in ("done", "cancelled"):
             whole = await self._request("INFO", data=True)
             job |= {"data": whole.get("data"), "size": whole["size"]}
-        return job
+        return await self._queue._endpoint.with_result(job)
 
     async def _info_with_journal(self) -> dict[str, Any]:
         job = await self._request("INFO")
@@ -367,6 +367,7 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
                 waits.alone -= 1
         if job["state"] != "done":
             raise failure(job)
+        job = await self._with_result(job, deadline)
         if "result" not in job and not (endpoint := self._queue._endpoint).has_history:
             try:  # a result of None looks like one that was dropped, but then the job has no record either
                 await self._request("INFO")
@@ -374,6 +375,16 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
                 remedy = f"run `holdfast queue edit {endpoint.name} --history`"
                 raise UnknownJobError(f"job {job['seq']} is done, but its queue keeps no results; {remedy}") from None
             endpoint.has_history = True
+        return job
+
+    async def _with_result(self, job: dict[str, Any], deadline: float) -> dict[str, Any]:
+        while job.get("result_size"):
+            left = None if deadline == math.inf else max(deadline - time.monotonic(), 0) + 1
+            try:
+                job = await asyncio.wait_for(self._queue._endpoint.with_result(job), left)
+            except TimeoutError, UnconfirmedError:
+                if time.monotonic() >= deadline:
+                    raise TimeoutError(f"job {job['seq']} of {self._queue.name} is done, but its result is late") from None
         return job
 
     async def _wait_shared(self, waits: Waits, deadline: float) -> dict[str, Any]:

@@ -14,6 +14,11 @@ import { pause, type Transport } from "../../transport/transport.js";
 
 const MAX_IN_FLIGHT = 8;
 const TIMEOUT = 2000;
+/** The longest wait for a page. A busy server may need that for a large one, and quick repeats keep it busy. */
+const MAX_READ_TIME = 16_000;
+/** Only so many pages are requested at once while they may be large, because renewals wait behind them. */
+const LARGE_PAGES = 2;
+const LARGE_PAGE_BYTES = 512 << 10;
 /** A longer reply, such as a step's value, waits its turn on a slow link. Shorter ones, such as renewals, overtake it. */
 const SHORT = 128;
 const AGAIN = "-ERR again";
@@ -26,6 +31,8 @@ export interface Pending {
   repeated?: boolean;
   /** When the last try was sent. */
   sent?: number;
+  /** How long its next try waits, if that is longer than usual. */
+  timeout?: number;
   answered(answer: string, reply: Pending): void;
 }
 
@@ -33,6 +40,7 @@ interface Lane {
   readonly bulk: boolean;
   waiting: Pending[];
   inFlight: number;
+  maxInFlight: number;
 }
 
 const lengthOf = (reply: { headers: string; body: string }) => reply.headers.length + reply.body.length;
@@ -42,10 +50,10 @@ export const isBulk = (reply: { headers: string; body: string }) => lengthOf(rep
 export class Replies {
   /** The number of replies without an answer. */
   open = 0;
-  readonly #short: Lane = { bulk: false, waiting: [], inFlight: 0 };
-  readonly #long: Lane = { bulk: true, waiting: [], inFlight: 0 };
+  readonly #short: Lane = { bulk: false, waiting: [], inFlight: 0, maxInFlight: MAX_IN_FLIGHT };
+  readonly #long: Lane = { bulk: true, waiting: [], inFlight: 0, maxInFlight: MAX_IN_FLIGHT };
   /** The answers of a message share its size, so each request for a page of a journal or batch travels alone. */
-  readonly #reads: Lane = { bulk: false, waiting: [], inFlight: 0 };
+  readonly #reads: Lane = { bulk: false, waiting: [], inFlight: 0, maxInFlight: LARGE_PAGES };
   #bytes = 0;
   #flushing = false;
   #maxPayload = MAX_COALESCED;
@@ -78,7 +86,7 @@ export class Replies {
   }
 
   #flush(lane: Lane): void {
-    while (!this.closed && lane.waiting.length > 0 && lane.inFlight < MAX_IN_FLIGHT) {
+    while (!this.closed && lane.waiting.length > 0 && lane.inFlight < lane.maxInFlight) {
       lane.inFlight++;
       this.#send(lane).then(
         () => {
@@ -111,13 +119,19 @@ export class Replies {
     }
     const replies = lane.waiting.splice(0, fields.length / 3);
     const sent = performance.now();
+    const { timeout = TIMEOUT } = replies[0]!;
     const reply = await this.transport.request({
       subject: `${prefix}.many`,
       data: encodeFields(fields),
       headers: { "Holdfast-Jobs": String(replies.length), "Holdfast-Worker": this.worker },
-      timeout: TIMEOUT,
+      timeout,
       bulk: lane.bulk,
     });
+    if (lane === this.#reads) {
+      const isSmall = !reply.failure && reply.data.length < LARGE_PAGE_BYTES;
+      lane.maxInFlight = isSmall ? Math.min(lane.maxInFlight + 1, MAX_IN_FLIGHT) : LARGE_PAGES;
+      if (reply.failure === "ignored") replies[0]!.timeout = Math.min(2 * timeout, MAX_READ_TIME);
+    }
 
     let answers: string[] = [];
     if (reply.failure === "too_large") {

@@ -18,6 +18,7 @@ from .._runtime._io import finishes as finishes
 from .._runtime._io import log
 from ..errors import HoldfastError, InvalidError, PermissionDeniedError
 from ._direct import Direct
+from ._downloads import Downloads
 from ._servers import Server, Servers
 from ._session import Session
 from ._settings import Settings
@@ -44,6 +45,7 @@ class Connection:
         self.loop = _io.loop()
         self.window = Window()
         """It counts every request. Senders of bulk data wait for room in it."""
+        self.downloads = Downloads()
         self.generation = 0
         """Changes when the connection is lost, which ends all subscriptions."""
         self.on_denied: set[Callable[[str], None]] = set()
@@ -283,7 +285,12 @@ def status(message: Msg) -> str:
 
 def extra_time(data: bytes) -> float:
     """Return how much longer a request may wait for its answer. Early repeats of large ones would starve a busy node."""
-    return (len(data) >> 20) * TIME_PER_MIB
+    return time_for(len(data))
+
+
+def time_for(size: int) -> float:
+    """Like `extra_time`, for a request or a reply of so many bytes."""
+    return (size >> 20) * TIME_PER_MIB
 
 
 def backoff(failures: int) -> float:

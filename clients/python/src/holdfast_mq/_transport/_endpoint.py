@@ -23,7 +23,8 @@ from ..errors import (
     UnconfirmedError,
     UnknownJobError,
 )
-from ._connection import Connection, Unavailable, backoff, extra_time
+from ._connection import Connection, Unavailable, backoff, extra_time, time_for
+from ._downloads import INLINE_RESULTS
 from ._origin import ANY_QUEUE, Origin
 from ._setup import Setup
 from ._waits import Waits
@@ -107,11 +108,14 @@ class Endpoint:
         api: str = "JOB",
         *,
         origin: Origin = ANY_QUEUE,
+        with_result: bool = False,
     ) -> dict[str, Any]:
         """Send a request until it is answered. `wait` is how long the server may hold it."""
         subject, data = f"{self.api}.{api}.{verb}.{self.name}", json.dumps(body).encode()
         deadline = deadline or time.monotonic() + self.connection.settings.timeout + extra_time(data)
         headers = origin.headers() | ({"X-Holdfast-Request-Id": secrets.token_hex(12)} if verb in _NEED_AN_ID else {})
+        if (api, verb) == ("JOB", "INFO") and not with_result:
+            headers |= INLINE_RESULTS
         effect = "it was not sent"
         for tries in itertools.count():
             try:
@@ -132,6 +136,15 @@ class Endpoint:
                 if time.monotonic() >= deadline:
                     raise UnconfirmedError(f"no answer to {subject} ({problem}); {effect}") from None
         raise AssertionError
+
+    async def with_result(self, job: dict[str, Any]) -> dict[str, Any]:
+        """Return a job with its result, which it fetches if the server has reported only its size."""
+        if not (size := job.get("result_size")):
+            return job
+        async with self.connection.downloads.of(size):
+            request = {"seq": job["seq"]}
+            whole = await self.request("INFO", request, time_for(size), origin=Origin.of(job), with_result=True)
+        return job | {"result": whole.get("result"), "result_truncated": whole.get("result_truncated"), "result_size": 0}
 
     def error(self, error: dict[str, Any]) -> HoldfastError | Unavailable:
         """Return the exception for an error of the server."""

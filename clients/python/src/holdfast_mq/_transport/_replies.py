@@ -1,6 +1,7 @@
 """Sends a worker's replies in coalesced messages. It runs on the loop of `_io`."""
 
 import asyncio
+import re
 from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -15,6 +16,8 @@ from ._window import SMALL_MESSAGE
 MAX_IN_FLIGHT = 2  # further replies gather meanwhile
 AGAIN = b"-ERR again"
 TOO_LARGE = b"-ERR too large"
+# A busy server may need up to 16 s for a large page of a journal or of results, and quick repeats keep it busy.
+_PAGE_REQUEST, _REQUEST_SIZE = re.compile(rb"\+(READ|RESULTS) "), 300
 
 Reply = tuple[bytes, Callable[[Any, bytes], None], Any]
 """The packed fields of a reply, the function that gets its answer, and that function's first argument."""
@@ -59,7 +62,8 @@ class Replies:
                 continue
             if sum([len(reply[0]) for reply in replies]) > SMALL_MESSAGE:
                 await self._connection.window.wait_for_room()
-            again = await self._exchange(replies, min(2 + failures, 5))
+            reads_page = failures and any(_PAGE_REQUEST.search(reply[0][-_REQUEST_SIZE:]) for reply in replies)
+            again = await self._exchange(replies, 2 ** min(1 + failures, 4) if reads_page else min(2 + failures, 5))
             self._waiting.extendleft(reversed(again))
             if again and len(again) == len(replies):
                 await asyncio.sleep(backoff(failures))

@@ -62,7 +62,7 @@ class Waits:
             reply = await self._request(
                 "INFO", {"seqs": seqs, "wait": duration(POLL)}, POLL, origin=Origin(queue_id, max(seqs))
             )
-            ended = {outcome["for"]: outcome for outcome in reply["outcomes"]}
+            ended = {outcome["for"]: outcome | {"queue_id": queue_id} for outcome in reply["outcomes"]}
         except UnconfirmedError:
             ended = {}
         except Exception as error:  # each caller gets it from a request of its own
