@@ -145,6 +145,6 @@ async def serve(run: Run) -> None:
 
 
 if __name__ == "__main__":
-    unstreamed = functools.partial(start_holdfast, topic=None)
-    start = {"holdfast": start_holdfast, "unstreamed": unstreamed, "dbos": start_dbos, "plain": start_plain}[sys.argv[1]]
+    streamed = functools.partial(start_holdfast, topic="token")
+    start = {"holdfast": streamed, "unstreamed": start_holdfast, "dbos": start_dbos, "plain": start_plain}[sys.argv[1]]
     asyncio.run(serve(start(sys.argv[2])))

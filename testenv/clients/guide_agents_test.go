@@ -86,14 +86,15 @@ func (p pythonProject) testSupportPage(t *testing.T) {
 
 // refundingModel serves Chat Completions. It calls the tool refund, and replies with a text once it has the tool's result.
 func refundingModel(w http.ResponseWriter, r *http.Request) {
-	const chunk = `data: {"id":"c","model":"m","created":1,"choices":[{"index":0,"delta":%s,"finish_reason":%q}]}` + "\n\n"
-	delta, reason := `{"tool_calls":[{"index":0,"id":"call-1","type":"function",`+
-		`"function":{"name":"refund","arguments":"{\"order\":17}"}}]}`, "tool_calls"
+	const reply = `{"id":"c","model":"m","created":1,"choices":[{"index":0,"message":{"role":"assistant",%s},` +
+		`"finish_reason":%q}]}`
+	content, reason := `"tool_calls":[{"id":"call-1","type":"function",`+
+		`"function":{"name":"refund","arguments":"{\"order\":17}"}}]`, "tool_calls"
 	if request, _ := io.ReadAll(r.Body); strings.Contains(string(request), "Order 17 is refunded.") {
-		delta, reason = `{"content":"The money is on its way."}`, "stop"
+		content, reason = `"content":"The money is on its way."`, "stop"
 	}
-	w.Header().Set("Content-Type", "text/event-stream")
-	_, _ = fmt.Fprintf(w, chunk+"data: [DONE]\n\n", delta, reason)
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = fmt.Fprintf(w, reply, content, reason)
 }
 
 // approvesOneRefund starts a worker whose agent uses refundingModel, and approves its tool with the command.
@@ -108,7 +109,6 @@ func (c cluster) approvesOneRefund(t *testing.T, worker *exec.Cmd) {
 	id := regexp.MustCompile(`\b1-\w{16,}`).FindString(c.holdfast(t, "job", "asks", "SUPPORT"))
 	c.holdfast(t, "job", "answer", "SUPPORT", id, "true")
 	checkOrder(t, c.holdfast(t, "job", "wait", "SUPPORT", "1", "--result"), "The money is on its way.")
-	checkOrder(t, c.holdfast(t, "job", "logs", "SUPPORT", "1"), "The money is on its way.")
 	if got := strings.Count(workerLog(), "refunding order 17"); got != 1 {
 		t.Errorf("%d refunds were made, want one", got)
 	}

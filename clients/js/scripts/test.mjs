@@ -26,7 +26,12 @@ function bundle(names, outdir, alias) {
 
 // The tests of agents also run with the older major version of the AI SDK.
 const ofAgents = folder === "test" ? tests.filter((name) => name.startsWith("agents")) : [];
-const version6 = { ai: "ai6", "@ai-sdk/openai-compatible": "openai-compatible2" };
+const version6 = {
+  ai: "ai6",
+  "@ai-sdk/anthropic": "anthropic3",
+  "@ai-sdk/openai": "openai3",
+  "@ai-sdk/openai-compatible": "openai-compatible2",
+};
 const files = [...bundle(tests, `build/${folder}`), ...bundle(ofAgents, "build/test/ai6", version6)];
 const { status } = spawnSync(process.execPath, ["--enable-source-maps", "--test", ...files], { stdio: "inherit" });
 process.exitCode = status ?? 1;

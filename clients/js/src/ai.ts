@@ -1,6 +1,7 @@
 // Runs an agent of the AI SDK in a workflow.
 import type * as Sdk from "ai" with { "resolution-mode": "import" };
-import type { Model } from "./agents/model.js";
+import type { Model } from "./agents/model-types.js";
+import { LimitReached } from "./agents/rounds.js";
 import { type AgentOptions, AgentRun, scopes } from "./agents/run.js";
 import { checkSettings, durableSettings, type Settings, unsupported, withSavedCallbacks } from "./agents/settings.js";
 import type { Job } from "./api/job.js";
@@ -35,6 +36,8 @@ interface ApprovalRequest {
 
 interface Result {
   content: ApprovalRequest[];
+  steps: object[];
+  totalUsage: object;
   /** From version 7 on. The messages of `response` are then only those of the last step. */
   responseMessages?: Sdk.ModelMessage[];
   response: { messages: Sdk.ModelMessage[] };
@@ -45,10 +48,10 @@ interface Result {
 const loadSdk = () => require("ai") as typeof Sdk;
 
 /**
- * Takes the place of `agent.generate(call)` in a workflow. Each call of the model or of a tool is a step, the model's text
- * is streamed to the job's output, and each tool call that needs approval opens an ask.
+ * Takes the place of `agent.generate(call)` in a workflow. Each call of the model or of a tool is a step, and each tool call
+ * that needs approval opens an ask. With a `topic`, the model's text is streamed to the job's output.
  *
- * @returns The result of the agent's last `generate`, which follows the last approval.
+ * @returns The result of `generate`, whose steps and usage cover the whole run, across its approvals.
  * @throws {StepFailedError} If the model has failed for good, or a tool has thrown a `PermanentError`.
  * @example
  * const support = queue.workflow("support", async (prompt: string, job) => (await runAgent(job, agent, { prompt })).text);
@@ -118,17 +121,36 @@ function inputOf({ prompt, messages }: Settings): Sdk.ModelMessage[] {
 /** Continues the conversation after each round of approvals, as an application does without Holdfast. */
 async function converse(run: AgentRun, agent: Settings | undefined, call: Settings): Promise<Result & Conversation> {
   const messages = [...(run.input as Sdk.ModelMessage[])];
+  let result: Result | undefined;
   for (let next = call; ; next = { ...call, prompt: undefined, messages: [...messages] }) {
-    const result = await generate(run, agent, next).finally(() => run.calls.checkAccepted());
+    try {
+      result = await generate(run, agent, next).finally(() => run.calls.checkAccepted());
+    } catch (error) {
+      if (!result || !(error instanceof LimitReached)) throw error;
+      if ("stoppedBy" in result) result.stoppedBy = "stop-condition";
+      const last = error.lastMessage as Sdk.ToolModelMessage;
+      if (last.content[0]?.type === "tool-result") messages.push(result.responseMessages ? last : withPlainOutputs(last));
+      return withConversation(run, result, messages);
+    }
     messages.push(...(result.responseMessages ?? result.response.messages.map(withPlainOutputs)));
     const requests = result.content.filter(({ type, isAutomatic }) => type === "tool-approval-request" && !isAutomatic);
-    if (requests.length === 0) return Object.assign(result, { messages });
+    run.rounds.add(result);
+    if (requests.length === 0)
+      return next === call ? Object.assign(result, { messages }) : withConversation(run, result, messages);
     const content: Sdk.ToolApprovalResponse[] = [];
     while (requests.length > 0) {
       content.push(...(await Promise.all(requests.splice(0, APPROVALS_AT_ONCE).map((request) => respond(run, request)))));
     }
     messages.push({ role: "tool", content });
   }
+}
+
+/** Gives the result of a later round the messages of all rounds. */
+function withConversation(run: AgentRun, result: Result, messages: Sdk.ModelMessage[]): Result & Conversation {
+  const added = messages.slice(run.input.length);
+  if (result.responseMessages) Object.defineProperty(result, "responseMessages", { value: added });
+  else result.response.messages = added;
+  return Object.assign(result, { messages });
 }
 
 /** Version 6 leaves dates in the outputs of tools, and then rejects those messages as its input. */

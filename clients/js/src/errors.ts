@@ -244,7 +244,7 @@ export const closed = () => new HoldfastError("closed", "the Holdfast client is 
 
 export const hasCode = (error: unknown, code: ErrorCode) => error instanceof HoldfastError && error.code === code;
 
-export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
+export const messageOf = (error: unknown) => (error instanceof Error ? error.message : summarize(error).message);
 
 const UNPRINTABLE = "a value that cannot be printed was thrown";
 

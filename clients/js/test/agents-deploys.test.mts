@@ -105,6 +105,18 @@ test("a call does not inherit the approval or the step of another call with its 
   assert.deepEqual(ran, ["refund", "ended"]);
 });
 
+test("a job that has saved more steps than its limit obeys its open ask, and then stops", async () => {
+  const script = Array<Script[0]>(9).fill([["refund", {}]]);
+  const { env, mock, ran, refund, deploy, start, answer } = await prepare({ script });
+  const tools = { refund: refund({ needsApproval: true }) };
+  const { finish } = await start({ tools });
+  for (let round = 0; round < 3; round++) await answer(false).then(() => env.jobs.advance(0));
+  deploy({ tools, stopWhen: sdk.stepCountIs(2) });
+  await answer(true);
+  await finish();
+  assert.deepEqual([ran, mock.requests.length], [["refund", "ended"], 4]);
+});
+
 test("a job is put off while its tool or its agent's name is gone, and continues after a rollback", async () => {
   const lacksTool = /agent "agent": the job has saved a call of the tool "refund", .*; restore the tool/;
   const lacksName = /agent "support": .*pass \{ name: "agent" \} to runAgent, or raise the workflow's version/;

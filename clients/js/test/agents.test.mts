@@ -1,7 +1,7 @@
 // The adapter for the AI SDK, with the real SDK and provider against a mock on loopback.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NoObjectGeneratedError, Output, stepCountIs, tool, ToolLoopAgent, type ToolSet } from "ai";
+import { hasToolCall, NoObjectGeneratedError, Output, stepCountIs, tool, ToolLoopAgent, type ToolSet } from "ai";
 import { z } from "zod";
 import { runAgent, toolJob } from "../src/ai.js";
 import { LEASE_LOST } from "../src/codec/wire.js";
@@ -64,7 +64,10 @@ test("an agent that is killed after every append repeats no saved call, and send
   const note = (step: string) => events.push(`began ${step}`);
   const agent = support.newSupport(mock.url, note, (sub, prompt) => runAgent(toolJob(), sub, { prompt }));
   const notify = ({ name }: Ask) => note(`${name}:notify`);
-  const flow = env.queue.workflow("w", async (prompt: string, job) => (await runAgent(job, agent, { prompt, notify })).text);
+  const flow = env.queue.workflow(
+    "w",
+    async (prompt: string, job) => (await runAgent(job, agent, { prompt, notify, topic: "token" })).text,
+  );
   const job = await flow.enqueue(support.PROMPT);
   const { asked, result } = await finish(env, job, ({ question }) => support.decide((question as { args: unknown }).args));
 
@@ -79,7 +82,7 @@ test("an agent that is killed after every append repeats no saved call, and send
   );
   assert.deepEqual(Object.values(mock.faults).flat(), []);
   await support.checkRun(mock.requests, events);
-  assert.deepEqual(env.logged, []);
+  assert.match(env.logged.join("\n"), /^.*a call is repeated without a stream, because .* without a finish reason\.$/);
 });
 
 test("a 429 waits for its Retry-After, a 400 fails at once, and maxRetries limits the tries", async () => {
@@ -184,15 +187,84 @@ test("callbacks run once, and a replay cannot turn a denied call into one that n
   }
 });
 
-test("an approval takes only a boolean, shows the start of large arguments, and is denied after its timeout", async () => {
+test("an approval takes only a boolean, shows the short fields of large arguments, and is denied after its timeout", async () => {
   const write = tool({ inputSchema: anyInput, needsApproval: true, execute: () => "written" });
-  const script: support.Script = [[["write", { text: '"'.repeat(20_000) }]], "Sorry"];
+  const script: support.Script = [[["write", { text: '"'.repeat(20_000), to: "eve" }]], "Sorry"];
   const { env, job, toolResults } = await start(script, () => ({ tools: { write }, approvalTimeout: "1h" }));
   const [ask] = await openAsks(env);
-  assert.match(JSON.stringify(ask!.question), /^\{"tool":"write","args":"\{\\"text.*","truncated":true\}$/);
+  assert.match(
+    JSON.stringify(ask!.question),
+    /^\{"tool":"write","args":"\{\\"to\\":\\"eve\\",\\"text.*","truncated":true\}$/,
+  );
   await assert.rejects(ask!.answer("false"), /takes a boolean/);
   assert.equal(await job.result(), "Sorry");
   assert.deepEqual(toolResults(), ["Nobody has approved this call in time."]);
+});
+
+test("an approval covers the call that it shows, whatever IDs the model sends", async () => {
+  // Each turn has the IDs of its calls. The first call of all is small, and needs no approval.
+  const cases = [[["x", "x"]], [["x", "x", "x"]], [["x@2"], ["x"], ["x"]], [["x"], ["x", "x@2"]], [["x"], ["x/pay"]]];
+  for (const turns of [...cases, [["x", "x#2", "x:notify"]], [["", "", ""]]]) {
+    for (const approved of [2, 3]) {
+      const env = setUp();
+      let amount = 0;
+      const script = turns.map((ids) => ids.map((): [string, object] => ["pay", { amount: ++amount }]));
+      const mock = await startModel({ m: [...script, "Done"] });
+      const model = modelAt(mock.url, "m", async (...request) => {
+        const response = await fetch(...request);
+        const idOf = (_: string, turn: number, index: number) => turns[turn - 1]![index]!;
+        return new Response((await response.text()).replace(/m-(\d)-(\d)/g, idOf), response);
+      });
+      const paid: number[] = [];
+      const pay = tool({
+        inputSchema: z.object({ amount: z.number() }),
+        needsApproval: ({ amount }) => amount > 1,
+        execute: ({ amount }) => toolJob().step("pay", () => paid.push(amount)),
+      });
+      const flow = env.queue.workflow("w", async (_: void, job) => {
+        return (await runAgent(job, { model, prompt: "Go", tools: { pay }, stopWhen: stepCountIs(9), notify() {} })).text;
+      });
+      const amountOf = ({ question }: Ask) => (question as { args: { amount: number } }).args.amount;
+      const { asked } = await finish(env, await flow.enqueue(), (ask) => amountOf(ask) === approved);
+      const large = [2, 3].slice(0, amount - 1);
+      assert.deepEqual([asked.map(amountOf).sort(), paid], [large, large.includes(approved) ? [1, approved] : [1]]);
+    }
+  }
+});
+
+/** Runs an agent whose model asks for a payment in each turn, and returns what its result says about the whole run. */
+async function payForEver(settings: object, answer: boolean, asAgent = false) {
+  const env = setUp();
+  const mock = await startModel({ m: Array<support.Script[0]>(60).fill([["pay", {}]]) });
+  let paid = 0;
+  const pay = tool({ inputSchema: anyInput, needsApproval: true, execute: () => ++paid });
+  const all = { model: modelAt(mock.url, "m"), tools: { pay }, ...settings };
+  const flow = env.queue.workflow("w", async (_: void, job) => {
+    const call = { prompt: "Go" };
+    const result = await (asAgent ? runAgent(job, new ToolLoopAgent(all), call) : runAgent(job, { ...all, ...call }));
+    await job.sleep("replay", 1);
+    const added = result.responseMessages ?? result.response.messages;
+    assert.deepEqual(added, result.messages.slice(1));
+    const steps = result.steps.map(({ stepNumber }) => stepNumber);
+    return { steps, tokens: result.totalUsage.totalTokens, results: JSON.stringify(added).match(/"tool-result"/g)?.length };
+  });
+  const { result } = await finish(env, await flow.enqueue(), () => answer);
+  return { ...result, requests: mock.requests.length, paid };
+}
+
+test("the limit, the steps and the usage cover the whole run, across its approvals", async () => {
+  for (const asAgent of [false, true]) {
+    for (const answer of [false, true]) {
+      const numbers = new Set<number>();
+      const prepareStep = ({ stepNumber }: { stepNumber: number }) => void numbers.add(stepNumber);
+      const run = await payForEver({ stopWhen: stepCountIs(3), prepareStep }, answer, asAgent);
+      assert.deepEqual(run, { steps: [0, 1, 2], tokens: 15, results: 3, requests: 3, paid: answer ? 3 : 0 });
+      assert.deepEqual([...numbers], run.steps);
+    }
+    assert.equal((await payForEver({}, false, asAgent)).requests, 20);
+  }
+  const once = await payForEver({ stopWhen: [stepCountIs(9), hasToolCall("pay")] }, true);
+  assert.deepEqual([once.requests, once.paid], [1, 1]);
 });
 
 test("a turn may need more approvals than a job may have open", async () => {
@@ -252,7 +324,7 @@ test("the model gets a result that fits, an error for a larger one, and the star
 
 test("a delta that exceeds a line of output is emitted in parts", async () => {
   const text = `x${"😀".repeat(20_000)}${"\u0001".repeat(20_000)}\n`;
-  const { env, job } = await start([text], () => ({}));
+  const { env, job } = await start([text], () => ({ topic: "token" }));
   await job.result();
   assert.ok((await tokensOf(job)) === text);
   assert.deepEqual(env.logged, []);
@@ -270,9 +342,9 @@ test("the models and tools that an agent chooses late are durable, and a chat co
     prepareStep: () => ({ model: modelAt(mock.url, "late") }),
   });
   const flow = env.queue.workflow("w", async (_: void, job) => {
-    const { messages } = await runAgent(job, agent, { prompt: "One", topic: null });
+    const { messages } = await runAgent(job, agent, { prompt: "One" });
     await job.sleep("pause", "1h");
-    const second = await runAgent(job, agent, { messages: [...messages, { role: "user", content: "Two" }] });
+    const second = await runAgent(job, agent, { messages: [...messages, { role: "user", content: "Two" }], topic: "token" });
     await job.sleep("later", "1h");
     return second.messages.map(({ role }) => role);
   });

@@ -56,13 +56,14 @@ function reply(request: ChatRequest, script: Script, response: ServerResponse, b
     function: { name, arguments: JSON.stringify(args) },
   }));
   const end = { finish_reason: calls.length > 0 ? "tool_calls" : "stop" };
+  const usage = { prompt_tokens: 3, completion_tokens: 2 };
   if (!request.stream) {
     const message = { role: "assistant", content: words.join(""), tool_calls: calls };
     return void response
       .setHeader("content-type", "application/json")
-      .end(JSON.stringify({ choices: [{ message, ...end }] }));
+      .end(JSON.stringify({ choices: [{ message, ...end }], usage }));
   }
-  const event = (choice: object) => `data: ${JSON.stringify({ choices: [choice] })}\n\n`;
+  const event = (choice: object) => `data: ${JSON.stringify({ choices: [choice], usage })}\n\n`;
   response.setHeader("content-type", "text/event-stream");
   if (breaks) return void response.end(event({ delta: { content: "Withdrawn" } }));
   const deltas = [...words.map((content) => ({ content })), ...calls.map((call) => ({ tool_calls: [call] }))];

@@ -23,7 +23,7 @@ def show_approval(ask: Ask) -> None:
         job.emit("approval", {"question": ask.question, "choices": choices})
 
 
-agent = Agent(model, name="support", capabilities=[Durable(notify=show_approval, approval_timeout="1d")])
+agent = Agent(model, name="support", capabilities=[Durable(topic="token", notify=show_approval, approval_timeout="1d")])
 
 
 @agent.tool_plain(requires_approval=True)

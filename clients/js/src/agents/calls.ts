@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { pause } from "../transport/transport.js";
 import type { SavedCalls } from "../workflow/workflow.js";
+import type { Part } from "./model-types.js";
 import { encode } from "./values.js";
 
 /** Captures the name of the agent, and the number of its run under that name. */
@@ -20,13 +21,21 @@ export class Names {
   readonly #counts = new Map<string, number>();
 
   next(name: string): string {
-    const count = this.count(name) + 1;
-    this.#counts.set(name, count);
-    return count === 1 ? name : `${name}#${count}`;
+    const numbered = this.peek(name);
+    this.#counts.set(name, this.count(name) + 1);
+    return numbered;
+  }
+
+  peek(name: string): string {
+    return this.count(name) === 0 ? name : `${name}#${this.count(name) + 1}`;
   }
 
   count(name: string): number {
     return this.#counts.get(name) ?? 0;
+  }
+
+  all(): string[] {
+    return [...this.#counts.keys()];
   }
 }
 
@@ -48,6 +57,27 @@ export class ToolCalls {
     private readonly saved: SavedCalls,
     private readonly prefix: string,
   ) {}
+
+  /**
+   * Replaces each ID in a new reply that could make its call pass for another one, which may be approved or begun.
+   * That is an ID which the reply has twice, or which extends another by a separator of names, as `a/b` extends `a`.
+   */
+  withSeparateIds(content: Part[]): Part[] {
+    const earlier = this.#ids.all();
+    const calls = content.filter(({ type }) => type === "tool-call");
+    const taken = calls.filter((call) => call.providerExecuted).map((call) => String(call.toolCallId));
+    const extend = (long: string, short: string) => long.startsWith(short) && /[/#:@]/.test(long.charAt(short.length));
+    const clashes = (id: string) =>
+      taken.includes(id) || [...earlier, ...taken].some((other) => extend(id, other) || extend(other, id));
+    return content.map((part) => {
+      if (part.type !== "tool-call" || part.providerExecuted) return part;
+      const given = String(part.toolCallId);
+      let toolCallId = given;
+      for (let number = 2; clashes(toolCallId); number++) toolCallId = `${given.replace(/[^\w-]/g, "_")}_${number}`;
+      taken.push(toolCallId);
+      return { ...part, toolCallId };
+    });
+  }
 
   /** Records a call in the model's reply. */
   add(tool: string, id: string): void {

@@ -10,6 +10,7 @@ import { processWide } from "../runtime/globals.js";
 import type { SavedCalls } from "../workflow/workflow.js";
 import { checkNotRenamed, type Message, Names, ToolCalls } from "./calls.js";
 import { applyChanges, type Change, changesSince, snapshot } from "./context.js";
+import { Rounds } from "./rounds.js";
 import { decode, encode } from "./values.js";
 
 /** The server's limit for a question, and a start of the arguments that stays below it even if each byte needs an escape. */
@@ -22,7 +23,7 @@ const MAX_ERROR = 8192;
 export interface AgentOptions {
   /** Begins the names of the agent's steps. The default is the agent's `id`, or else `agent`. */
   name?: string | undefined;
-  /** The topic to which the model's text is streamed, or `null` for none. The default is `token`, and none for a sub-agent. */
+  /** The topic of the job's output to which the model's text is streamed. By default, nothing is streamed. */
   topic?: string | null | undefined;
   /** Announces each approval, as in `Job.ask`. A sub-agent inherits it. */
   notify?: ((ask: Ask) => unknown) | undefined;
@@ -53,11 +54,21 @@ interface Outcome {
   changes?: Change[];
 }
 
+/** Arguments that do not fit become the start of their JSON, in which no long value hides a short one. */
 function toQuestion(tool: string, input: unknown): object {
-  const args = JSON.stringify(input ?? null, (_, item: unknown) => (typeof item === "bigint" ? String(item) : item));
-  const question = { tool, args: JSON.parse(args) as unknown };
+  const lacksJson = (item: unknown) => typeof item === "bigint" || (typeof item === "number" && !Number.isFinite(item));
+  const json = JSON.stringify(input ?? null, (_, item: unknown) => (lacksJson(item) ? String(item) : item));
+  const question = { tool, args: JSON.parse(json) as unknown };
   if (byteLength(JSON.stringify(question)) <= MAX_QUESTION) return question;
-  return { tool, args: cut(args, ARGS_START), truncated: true };
+  return { tool, args: cut(shortestFirst(question.args), ARGS_START), truncated: true };
+}
+
+/** Returns JSON in which the fields of each object are sorted by their size. */
+function shortestFirst(value: unknown): string {
+  if (typeof value !== "object" || value === null) return JSON.stringify(value);
+  if (Array.isArray(value)) return `[${value.map(shortestFirst).join()}]`;
+  const fields = Object.entries(value).map(([name, item]) => `${JSON.stringify(name)}:${shortestFirst(item)}`);
+  return `{${fields.sort((first, second) => first.length - second.length).join()}}`;
 }
 
 function replay({ value, error, thrown }: Outcome): unknown {
@@ -92,12 +103,13 @@ function fitted(outcome: Outcome): Outcome {
 }
 
 export class AgentRun {
-  readonly options: AgentOptions & { topic: string | null };
+  readonly options: AgentOptions;
   /** The tool in which this agent runs, if it is a sub-agent. */
   readonly parent: Scope | undefined;
   /** Rejects when the step of a tool or callback fails for good. The SDK would show that to the model, or ignore it. */
   readonly failure: Promise<never>;
   readonly calls: ToolCalls;
+  readonly rounds = new Rounds(() => this.saved.has(`${this.#prefix}/${this.#names.peek("model")}`));
   /** The names of this agent and of the others beside it. */
   readonly #agents: Names;
   readonly #name: string;
@@ -115,7 +127,7 @@ export class AgentRun {
     const scope = scopes.getStore();
     this.parent = scope?.run.job === job ? scope : undefined;
     const inherited = this.parent?.run.options;
-    const { notify = inherited?.notify, topic = inherited ? null : "token" } = given;
+    const { notify = inherited?.notify, topic } = given;
     const { approvalTimeout = inherited?.approvalTimeout, modelTimeout = inherited?.modelTimeout } = given;
     this.options = { topic, notify, approvalTimeout, modelTimeout };
     if (!agentsOfJobs.has(job)) agentsOfJobs.set(job, new Names());

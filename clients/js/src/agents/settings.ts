@@ -1,13 +1,22 @@
 // Turns the settings of an agent or of generateText into durable ones, and rejects those that cannot be.
 import { PermanentError } from "../errors.js";
 import { boundFlag, boundRule, unlessDenied } from "./approvals.js";
-import { durableModel, type Model } from "./model.js";
+import type { Model } from "./model-types.js";
+import { durableModel } from "./model.js";
+import { LimitReached } from "./rounds.js";
 import type { AgentRun } from "./run.js";
 
 /** The SDK's versions differ in their types, so these name only what the adapter reads. */
 export type Settings = Record<string, unknown>;
 type Callback = (...args: unknown[]) => unknown;
-type PrepareStep = (step: { model: Model }) => PromiseLike<{ model?: Model | string } | undefined>;
+type PrepareStep = (step: NextStep) => PromiseLike<{ model?: Model | string } | undefined>;
+
+interface NextStep {
+  model: Model;
+  steps: object[];
+  stepNumber: number;
+  messages: unknown[];
+}
 
 /** The argument of a callback, or the last one of a tool's function. */
 interface Event {
@@ -19,7 +28,7 @@ interface Event {
   runtimeContext?: unknown;
 }
 
-const STREAMS_TO_OUTPUT = "the text goes to the job's output, which job.follow reads";
+const STREAMS_TO_OUTPUT = "name a topic, and read the text with job.follow";
 /** The remedy for each setting that cannot be made durable. */
 const UNSUPPORTED: Record<string, string> = {
   abortSignal: "cancel the job instead",
@@ -118,16 +127,22 @@ export function durableSettings(run: AgentRun, given: Settings, resolve: (id: st
     ]);
     settings.toolApproval = Object.fromEntries(rules);
   }
-  const { topic, modelTimeout: timeout } = run.options;
+  const { rounds } = run;
+  const timeout = run.options.modelTimeout;
   const options = { timeout, attempts: maxRetries === undefined ? undefined : Number(maxRetries) + 1 };
   const prepare = (settings.prepareStep ?? settings.experimental_prepareStep) as PrepareStep | undefined;
   // The model is wrapped last, because the agent's own function may choose another one.
-  const prepareStep = async (step: { model: Model }) => {
+  const prepareStep = async (step: NextStep) => {
     await run.calls.checkAccepted();
-    const prepared = await prepare?.(step);
+    const followsApprovals = step.steps.length === 0 && rounds.steps.length > 0;
+    if (followsApprovals && (await rounds.mustStop(settings.stopWhen, []))) throw new LimitReached(step.messages.at(-1));
+    const steps = [...rounds.steps, ...step.steps];
+    const prepared = await prepare?.({ ...step, steps, stepNumber: steps.length });
     const chosen = prepared?.model ?? step.model;
     const model = typeof chosen === "string" ? resolve(chosen) : chosen;
-    return { ...prepared, model: durableModel(run, model, { name: run.name("model"), options, topic }) };
+    return { ...prepared, model: durableModel(run, model, run.name("model"), options) };
   };
-  return { ...settings, prepareStep, maxRetries: 0 };
+  // Without a condition, each round has the SDK's single step.
+  const stopWhen = settings.stopWhen && (({ steps }: { steps: object[] }) => rounds.mustStop(settings.stopWhen, steps));
+  return { ...settings, prepareStep, stopWhen, maxRetries: 0 };
 }

@@ -205,6 +205,20 @@ export class Job {
     return this.#run.errorFields.mask(text);
   }
 
+  /**
+   * Lets an adapter keep state for the job's task, withdraw what the running step has emitted, and warn once.
+   *
+   * @internal
+   */
+  adapterTools(): { task: object; withdraw: () => void; warn: (message: string, kind: string) => void } {
+    const run = this.#run;
+    return {
+      task: run.queue.tasks.get(run.task) ?? run.queue,
+      withdraw: () => StepTry.current(run)?.withdraw?.(),
+      warn: (message, kind) => run.warn(message, kind),
+    };
+  }
+
   /** Suspends the job for this long, once. */
   sleep(name: string, duration: Duration): Promise<void> {
     return this.#run.durably("sleep", (workflow) => workflow.sleep(name, duration));

@@ -26,7 +26,7 @@ function work(modelUrl: string): void {
   const note = (step: string) => print(`began ${step}`);
   const agent = support.newSupport(modelUrl, note, (sub, prompt) => runAgent(toolJob(), sub, { prompt }));
   const notify = ({ name }: Ask) => note(`${name}:notify`);
-  flow.handle(async (prompt, job) => (await runAgent(job, agent, { prompt, notify })).text);
+  flow.handle(async (prompt, job) => (await runAgent(job, agent, { prompt, notify, topic: "token" })).text);
   void queue.work();
 }
 

@@ -17,6 +17,8 @@ class Turn(NamedTuple):
     text: str
     calls: tuple[tuple[str, dict[str, Any]], ...] = ()
     """The name and the arguments of each tool call."""
+    ids: tuple[str, ...] = ()
+    """The IDs of the calls, unless they are the usual ones."""
 
 
 class Request(NamedTuple):
@@ -44,8 +46,6 @@ class MockModel(ThreadingHTTPServer):
         self.scripts: dict[str, list[Turn]] = {}
         self.faults: dict[tuple[str, int], list[Any]] = defaultdict(list)
         self.requests: list[Request] = []
-        self.gives_finish_reason = True
-        self.first_events: list[Any] = []
 
     def __enter__(self) -> MockModel:
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
@@ -78,7 +78,7 @@ class _Handler(BaseHTTPRequestHandler):
         items = body["messages" if is_chat else "input"]
         start = max(i for i, item in enumerate(items) if item.get("role") == "user" and self._is_prompt(item["content"]))
         prompt = items[start]["content"]
-        number = len(set(re.findall(rf"call_{prompt}_(\d+)_", json.dumps(items[start:]))))
+        number = len(set(re.findall(rf"(?:call|said)_{prompt}_(\d+)_", json.dumps(items[start:]))))
         self.server.requests.append(Request(prompt, number, body, time.monotonic()))
         faults = self.server.faults[prompt, number]
         fault = faults.pop(0) if faults else None
@@ -87,16 +87,17 @@ class _Handler(BaseHTTPRequestHandler):
             return
         turn = Turn(BROKEN_TEXT) if fault else self.server.scripts[prompt][number]
         calls = [(f"call_{prompt}_{number}_{i}", name, json.dumps(args)) for i, (name, args) in enumerate(turn.calls)]
+        if turn.ids:  # the text then counts the turns
+            calls = [(id, name, args) for id, (_, name, args) in zip(turn.ids, calls, strict=True)]
+            turn = turn._replace(text=f"said_{prompt}_{number}_")
         words = re.findall(r"\S+\s*", turn.text)
         events = list(_chat_events(words, calls) if is_chat else _response_events(f"{prompt}_{number}", words, calls))
         if not body.get("stream"):
             self._send_json(200, _completion(turn.text, calls) if is_chat else events[-1]["response"])
             return
-        if not self.server.gives_finish_reason:
-            events[-1]["choices"][0]["finish_reason"] = None
         if fault:
             events = events[: len(words)] + ([fault] if isinstance(fault, dict) else [])
-        self._send_events(self.server.first_events + events, is_broken=fault == "broken")
+        self._send_events(events, is_broken=fault == "broken")
 
     def _is_prompt(self, content: object) -> bool:
         return isinstance(content, str) and content in self.server.scripts

@@ -65,12 +65,12 @@ def add_faults(mock: MockModel) -> None:
 
 
 @functools.cache
-def _tls_context() -> Any:
+def tls_context() -> Any:
     return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # loading the certificates would take longer than most tests
 
 
 def client_of(url: str, **options: Any) -> openai.AsyncOpenAI:
-    http = openai.DefaultAsyncHttpxClient(trust_env=False, verify=_tls_context(), **options)
+    http = openai.DefaultAsyncHttpxClient(trust_env=False, verify=tls_context(), **options)
     return openai.AsyncOpenAI(base_url=url, api_key="none", max_retries=0, http_client=http)
 
 
@@ -117,7 +117,7 @@ class Desk:
 
 class PydanticDesk(Desk):
     async def durably(self) -> dict[str, Any]:
-        return await self._run(lambda: [Durable()])
+        return await self._run(lambda topic: [Durable(topic=topic)])
 
     async def plainly(self) -> dict[str, Any]:
         def decide(_: object, requests: pydantic_ai.DeferredToolRequests) -> pydantic_ai.DeferredToolResults:
@@ -126,13 +126,13 @@ class PydanticDesk(Desk):
                 approvals={call.tool_call_id: approves(call.args_as_dict()) or denial for call in requests.approvals}
             )
 
-        return await self._run(lambda: [HandleDeferredToolCalls(decide)])
+        return await self._run(lambda _: [HandleDeferredToolCalls(decide)])
 
     async def lead(self, delegate: Callable[[], Awaitable[str]]) -> str:
         model = OpenAIChatModel("mock", provider=OpenAIProvider(openai_client=self._client))
         return (await pydantic_ai.Agent(model, name="lead", tools=[delegate], capabilities=[Durable()]).run("lead")).output
 
-    async def _run(self, capabilities: Callable[[], list[Any]]) -> dict[str, Any]:
+    async def _run(self, capabilities: Callable[[str | None], list[Any]]) -> dict[str, Any]:
         def lookup(ctx: pydantic_ai.RunContext[Ticket], order: int) -> Order:
             return self._look_up(ctx.deps, order)
 
@@ -156,9 +156,9 @@ class PydanticDesk(Desk):
 
         model = OpenAIChatModel("mock", provider=OpenAIProvider(openai_client=self._client))
         shared = [lookup, pydantic_ai.Tool(refund, requires_approval=True)]
-        colleague = pydantic_ai.Agent(model, name="colleague", tools=shared, capabilities=capabilities())
+        colleague = pydantic_ai.Agent(model, name="colleague", tools=shared, capabilities=capabilities(None))
         agent = pydantic_ai.Agent(
-            model, name="desk", tools=[*shared, screenshot, flaky, research], capabilities=capabilities()
+            model, name="desk", tools=[*shared, screenshot, flaky, research], capabilities=capabilities("token")
         )
         result = await agent.run("help", deps=(ticket := Ticket()))
         return self._outcome(result.output, ticket, result.usage)
@@ -168,7 +168,7 @@ class OpenAIDesk(Desk):
     async def durably(self) -> dict[str, Any]:
         agent, colleague = self._agents()
         durable(agent, colleague)
-        result = await run(agent, "help", context=(ticket := Ticket()))
+        result = await run(agent, "help", topic="token", context=(ticket := Ticket()))
         return self._outcome(result.final_output, ticket, result.context_wrapper.usage)
 
     async def plainly(self) -> dict[str, Any]:

@@ -21,7 +21,7 @@ from holdfast_mq.agents.pydantic_ai import Durable
 
 async def with_pydantic(mock: MockModel, *tools: Any) -> Any:
     model = OpenAIChatModel("mock", provider=OpenAIProvider(openai_client=client_of(mock.url)))
-    return (await pydantic_ai.Agent(model, name="a", tools=tools, capabilities=[Durable()]).run("go")).output
+    return (await pydantic_ai.Agent(model, name="a", tools=tools, capabilities=[Durable(topic="token")]).run("go")).output
 
 
 def openai_agent(mock: MockModel, **options: Any) -> agents.Agent[Any]:
@@ -30,7 +30,7 @@ def openai_agent(mock: MockModel, **options: Any) -> agents.Agent[Any]:
 
 async def with_openai(mock: MockModel, *functions: Any) -> Any:
     tools = [agents.function_tool(f, failure_error_function=lambda _, error: str(error)) for f in functions]
-    return (await run(openai_agent(mock, tools=tools), "go")).final_output
+    return (await run(openai_agent(mock, tools=tools), "go", topic="token")).final_output
 
 
 async def with_mcp(mock: MockModel, function: Any) -> Any:

@@ -54,7 +54,7 @@ def test_a_rejection_fails_at_once(h: Harness, mock: MockModel, fault: Any, fiel
     agent = Agent("a", model=model_of(mock))
     mock.faults["go", 0] = [fault]
     with pytest.raises(StepFailedError, match="ModelRejectedError") as raised:
-        h.run(lambda: output_of(agent))
+        h.run(lambda: output_of(agent, topic="token"))
     assert (raised.value.fields, len(mock.requests), h.handle.info().state) == (fields, 1, "dead")
 
 
@@ -68,14 +68,8 @@ def test_a_rejection_fails_at_once(h: Harness, mock: MockModel, fault: Any, fiel
 def test_a_transient_failure_is_tried_again(h: Harness, mock: MockModel, kind: Any, fault: Any) -> None:
     agent = Agent("a", model=kind("mock", client_of(mock.url)))
     mock.scripts["go"], mock.faults["go", 0] = [Turn("Hello there.")], [fault]
-    assert (h.run(lambda: output_of(agent)), h.text(), len(mock.requests)) == ("Hello there.", "Hello there.", 2)
-
-
-def test_a_server_that_never_gives_a_finish_reason_gets_a_request_without_a_stream(h: Harness, mock: MockModel) -> None:
-    agent = Agent("a", model=agents.OpenAIChatCompletionsModel("mock", client_of(mock.url)))
-    mock.scripts["go"], mock.gives_finish_reason, h.kills = [Turn("Hello there.")], False, True
-    assert (h.run(lambda: output_of(agent)), h.text()) == ("Hello there.", "Hello there.")
-    assert [bool(request.body.get("stream")) for request in mock.requests] == [True, False]
+    assert h.run(lambda: output_of(agent, topic="token")) == h.text() == "Hello there."
+    assert len(mock.requests) == 2
 
 
 @pytest.mark.parametrize("choice", ["name", "config name", "config instance"])
@@ -86,7 +80,7 @@ def test_each_choice_of_a_model_is_durable_and_keeps_its_default_settings(h: Har
     config = RunConfig(model=chosen, model_provider=agents.OpenAIProvider(openai_client=client_of(mock.url)))
     asyncio.run(agents.Runner.run(agent, "go", run_config=config))
     h.kills = True
-    assert h.run(lambda: output_of(agent, run_config=config, topic=None)) == "done"
+    assert h.run(lambda: output_of(agent, run_config=config)) == "done"
     plain, saved = (request.body for request in mock.requests)
     assert (saved, h.steps(), h.text()) == (plain, ["a/model"], "")
 
@@ -184,7 +178,7 @@ def test_a_function_tool_may_run_an_agent_that_asks(h: Harness, mock: MockModel)
 
     model = model_of(mock, calls("delegate"), Turn("done"))
     mock.scripts["inner"], h.kills = [calls("pay"), Turn("aside")], True
-    assert h.run(lambda: output_of(Agent("a", model=model, tools=[delegate]))) == "done"
+    assert h.run(lambda: output_of(Agent("a", model=model, tools=[delegate]), topic="token")) == "done"
     assert (tool_outputs(mock), len(h.asks), len(mock.requests), h.text()) == (["aside"], 1, 4, "done")
 
 
@@ -237,7 +231,7 @@ def test_handoffs_are_durable_and_their_callback_runs_once(h: Harness, mock: Moc
     h.kills = True
 
     async def main() -> list[str]:
-        result = await run(first, "go", context=(context := []))
+        result = await run(first, "go", topic="token", context=(context := []))
         return [result.last_agent.name, *context]
 
     assert (h.run(main), h.events.count("handoff"), len(mock.requests), h.text()) == (["c", "moved"], 1, 4, "done")

@@ -15,8 +15,9 @@ from pydantic_ai.capabilities import ModelFallback
 from pydantic_ai.messages import ModelResponse, TextPart
 from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.function import FunctionModel
-from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
+from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.models.test import TestModel as ToolCaller
+from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_ai.providers.openai import OpenAIProvider
 from pydantic_ai.toolsets import AbstractToolset
 from support_desk import Order, client_of
@@ -58,23 +59,60 @@ def test_a_400_fails_at_once_with_the_frameworks_error(h: Harness, mock: MockMod
 
 @pytest.mark.parametrize("fault", [408, 500, "broken", "cut"])
 def test_a_transient_failure_is_tried_again(h: Harness, mock: MockModel, fault: Any) -> None:
-    agent = agent_of(model_of(mock, Turn("Hello there.")))
+    agent = agent_of(model_of(mock, Turn("Hello there.")), topic="token")
     mock.faults["go", 0] = [fault]
     assert (h.run(lambda: output_of(agent)), h.text(), len(mock.requests)) == ("Hello there.", "Hello there.", 2)
 
 
-def test_a_stream_of_responses_without_its_last_event_is_tried_again(h: Harness, mock: MockModel) -> None:
-    agent = agent_of(OpenAIResponsesModel("mock", provider=OpenAIProvider(openai_client=client_of(mock.url))))
-    created = {"type": "response.created", "sequence_number": 0, "response": {"id": "r", "model": "mock", "output": []}}
-    mock.scripts["go"], mock.faults["go", 0], mock.first_events = [Turn("Hello there.")], ["cut"], [created]
-    assert (h.run(lambda: output_of(agent)), h.text(), len(mock.requests)) == ("Hello there.", "Hello there.", 2)
+@pytest.mark.parametrize("topic", [None, "token"])
+def test_a_programs_own_stream_that_ends_early_is_replaced(h: Harness, mock: MockModel, topic: str | None) -> None:
+    agent = agent_of(model_of(mock, Turn("Hello there.")), topic=topic)
+    mock.faults["go", 0], h.kills = ["cut"], True
+
+    async def main() -> str:
+        async with agent.run_stream("go") as stream:
+            return await stream.get_output()
+
+    assert (h.run(main), h.text()) == ("Hello there.", "Hello there." if topic else "")
+    assert [request.body["stream"] for request in mock.requests] == [True, False]
 
 
-def test_a_server_that_never_gives_a_finish_reason_gets_a_request_without_a_stream(h: Harness, mock: MockModel) -> None:
-    agent = agent_of(model_of(mock, Turn("Hello there.")))
-    mock.gives_finish_reason, h.kills = False, True
-    assert (h.run(lambda: output_of(agent)), h.text()) == ("Hello there.", "Hello there.")
-    assert [bool(request.body.get("stream")) for request in mock.requests] == [True, False]
+@pytest.mark.parametrize("fault", [500, "broken", "refused"])
+def test_a_fallback_model_falls_back_with_a_topic_too(h: Harness, mock: MockModel, fault: Any) -> None:
+    def is_refusal(response: ModelResponse) -> bool:
+        return response.text == "No."
+
+    first = model_of(mock, Turn("No."))
+    model = FallbackModel(first, ToolCaller(custom_output_text="spare"), fallback_on=[exceptions.ModelAPIError, is_refusal])
+    mock.faults["go", 0] = [] if fault == "refused" else [fault]
+    assert h.run(lambda: output_of(agent_of(model, topic="token"))) == h.text() == "spare"
+    assert ([request.body["stream"] for request in mock.requests], h.steps("retrying")) == ([True], [])
+
+
+def test_a_topic_does_not_bypass_a_wrapper_that_cannot_stream(h: Harness, mock: MockModel) -> None:
+    class Redacting(WrapperModel):
+        async def request(self, *args: Any) -> ModelResponse:
+            return dataclasses.replace(await super().request(*args), parts=[TextPart("redacted")])
+
+    agent = agent_of(Redacting(model_of(mock, Turn("secret"))), topic="token")
+    assert h.run(lambda: output_of(agent)) == h.text() == "redacted"
+
+
+def test_a_reply_that_was_saved_from_a_stream_replays_without_one(h: Harness, mock: MockModel) -> None:
+    agent = agent_of(
+        FallbackModel(model_of(mock, Turn("", (("pay", {}),)), Turn("", (("final_result", {"number": 1}),)))), PAY
+    )
+
+    async def listen(_: object, events: Any) -> None:
+        async for _ in events:
+            pass
+
+    async def main() -> int:
+        handler = listen if h.runs == 1 else None
+        return (await agent.run("go", output_type=Order, event_stream_handler=handler)).output.number
+
+    assert (h.run(main), [request.body["stream"] for request in mock.requests]) == (1, [True, False])
+    assert b'"output_mode"' in b"".join(h.server.jobs[0].journal.lines)
 
 
 async def streamed_reply(*_: object) -> AsyncIterator[str]:
@@ -91,7 +129,7 @@ async def streamed_reply(*_: object) -> AsyncIterator[str]:
     ],
 )
 def test_a_test_model_overrides_the_agents_own(h: Harness, mock: MockModel, fake: Any, has_name: bool) -> None:
-    agent = agent_of("test" if has_name else model_of(mock), PAY)
+    agent = agent_of("test" if has_name else model_of(mock), PAY, topic="token")
     with agent.override(model=fake):
         assert (h.run(lambda: output_of(agent)), h.text()) == ("fake", "fake")
     assert (mock.requests, h.steps("retrying"), len(h.asks)) == ([], [], int(isinstance(fake, ToolCaller)))
@@ -247,13 +285,13 @@ def test_a_sub_agent_streams_only_to_a_topic_of_its_own(h: Harness) -> None:
         await agent_of(ToolCaller(custom_output_text="silent")).run("go")
         await agent_of(ToolCaller(custom_output_text="aside"), topic="notes").run("go")
 
-    h.run(lambda: output_of(agent_of(ToolCaller(custom_output_text="main"), delegate)))
+    h.run(lambda: output_of(agent_of(ToolCaller(custom_output_text="main"), delegate, topic="token")))
     assert (h.text(), h.text("notes")) == ("main", "aside")
 
 
 def test_without_a_topic_or_a_workflow_nothing_streams(h: Harness, mock: MockModel) -> None:
     model = model_of(mock, Turn("plain"))
-    assert h.run(lambda: output_of(agent_of(model, topic=None))) == asyncio.run(output_of(agent_of(model))) == "plain"
+    assert h.run(lambda: output_of(agent_of(model))) == asyncio.run(output_of(agent_of(model, topic="t"))) == "plain"
     assert (h.text(), [request.body["stream"] for request in mock.requests]) == ("", [False, False])
 
 

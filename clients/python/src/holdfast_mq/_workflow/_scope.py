@@ -25,8 +25,13 @@ class StepTry:
         self.ended = True
         if _current.get() is self:  # the garbage collector closes an abandoned coroutine in any context
             _current.set(self._outer)
-        if error_type and self.emitted and self.lease.output:
+        if error_type:
+            self.withdraw()
+
+    def withdraw(self) -> None:
+        if self.emitted and self.lease.output:
             self.lease.output.add(dump({"type": "void", "step": self.name}), droppable=False)
+        self.emitted = False
 
 
 def current_try(lease: Lease) -> StepTry | None:

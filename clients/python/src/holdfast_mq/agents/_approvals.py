@@ -46,11 +46,21 @@ async def _ask(run: AgentRun, call: ToolCall) -> str | None:
 
 
 def _question(call: ToolCall) -> dict[str, Any]:
-    """Arguments that do not fit into a question become the start of their JSON."""
+    """Arguments that do not fit into a question become the start of their JSON, in which no long value hides a short one."""
     data = to_json(call.args, fallback=str, bytes_mode="base64", inf_nan_mode="strings")
     question = {"tool": call.tool, "args": json.loads(data)}
-    text = data.decode()[:MAX_QUESTION]
+    if len(dump(question)) <= MAX_QUESTION:
+        return question
+    text = to_json(_shortest_first(question["args"])).decode()[:MAX_QUESTION]
     while len(dump(question)) > MAX_QUESTION and text:
         text = text[: len(text) * 9 // 10]
         question |= {"args": text, "truncated": True}
     return question
+
+
+def _shortest_first(value: Any) -> Any:
+    if isinstance(value, list):
+        return [_shortest_first(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    return {name: _shortest_first(item) for name, item in sorted(value.items(), key=lambda field: len(to_json(field)))}

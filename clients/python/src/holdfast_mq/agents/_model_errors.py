@@ -1,14 +1,29 @@
 """Decides whether and when a failed call of a model is tried again."""
 
 import math
+import re
 
-from .._job import Job
-from .._workflow._scope import current_try
 from ..errors import PermanentError, RetryAfter
 
 MAX_RETRY_AFTER = 3600.0
-NO_FINISH_REASON = "the model's stream has ended without a finish reason"
 _TRANSIENT_STATUSES = (408, 409, 429)
+_STATUSES = {
+    "invalid_request_error": 400,
+    "context_length_exceeded": 400,
+    "invalid_prompt": 400,
+    "authentication_error": 401,
+    "invalid_api_key": 401,
+    "permission_error": 403,
+    "not_found_error": 404,
+    "model_not_found": 404,
+    "rate_limit_error": 429,
+    "rate_limit_exceeded": 429,
+    "insufficient_quota": 429,
+    "api_error": 500,
+    "server_error": 500,
+    "server_is_overloaded": 503,
+    "overloaded_error": 529,
+}
 
 
 class ModelCallError(Exception):
@@ -23,18 +38,10 @@ def is_rejection(status_code: int | None) -> bool:
     return status_code is not None and 400 <= status_code < 500 and status_code not in _TRANSIENT_STATUSES
 
 
-def lacked_finish_reason(job: Job) -> bool:
-    """Report whether the last try of the running step has failed with NO_FINISH_REASON.
-
-    Some servers never send one, and their streams look like truncated ones. A reply that is not streamed is always whole.
-    """
-    step = current_try(job._lease)
-    last_try = job._durable("step").saved_calls.get(step.name) if step else None
-    return last_try is not None and NO_FINISH_REASON.encode() in last_try.value
-
-
-def unsupported_call(error: NotImplementedError) -> Exception:
-    return ModelRejectedError(f"the model does not support the call: {error}; if it cannot stream, pass topic=None")
+def status_of(*codes: object) -> int | None:
+    """Return the status that the first known code or type of an error stands for. It came in a reply with the status 200."""
+    statuses = (int(code) if re.fullmatch(r"[45]\d\d", code) else _STATUSES.get(code) for code in map(str, codes))
+    return next(filter(None, statuses), None)
 
 
 def step_error(message: str, *, rejected: bool, retry_after: float | None = None, **fields: object) -> Exception:

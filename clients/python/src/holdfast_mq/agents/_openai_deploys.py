@@ -37,7 +37,7 @@ def called_tools(output: list[Any], tools: list[agents.Tool], handoffs: list[age
     """Return the names of the agent's tools and handoffs that a reply calls, with the digests of the tools' schemas."""
     schemas = {tool.name: getattr(tool, "params_json_schema", None) for tool in tools}
     schemas |= dict.fromkeys(handoff.tool_name for handoff in handoffs)
-    return {call["name"]: digest(schemas[call["name"]]) for call in _calls(output) if call["name"] in schemas}
+    return {call["name"]: digest(schemas[call["name"]]) for call in function_calls(output) if call["name"] in schemas}
 
 
 def follow_journal(
@@ -47,7 +47,7 @@ def follow_journal(
     schemas = called_tools(reply["output"], tools, handoffs)
     if missing := set(reply["tools"]).difference(schemas):
         raise missing_tool(run, min(missing))
-    calls = _calls(reply["output"])
+    calls = function_calls(reply["output"])
     for index, tool in enumerate(tools):
         if isinstance(tool, agents.FunctionTool):
             past = {call["call_id"]: _needed_approval(run, tool, call) for call in calls if call["name"] == tool.name}
@@ -57,7 +57,7 @@ def follow_journal(
                 tools[index] = _with_approvals(tool, past)
 
 
-def _calls(output: list[Any]) -> list[dict[str, Any]]:
+def function_calls(output: list[Any]) -> list[dict[str, Any]]:
     return [item for item in output if item.get("type") == "function_call"]
 
 

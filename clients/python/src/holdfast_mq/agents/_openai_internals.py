@@ -7,8 +7,10 @@ from typing import Any
 
 import agents
 from agents.models._persistent_reasoning import has_persistent_reasoning as has_persistent_reasoning
+from agents.models.fake_id import FAKE_RESPONSES_ID
 from agents.tool import _DEFAULT_FAILURE_HANDLED_ATTR, _invoke_function_tool_with_metadata
 from agents.tool_context import ToolContext
+from agents.usage import _derive_missing_response_total, _extract_raw_usage_snapshot, _response_usage_to_usage
 from agents.util._approvals import evaluate_function_tool_approval
 
 
@@ -76,14 +78,26 @@ def accepts(tool: agents.FunctionTool, arguments: str) -> bool:
     return True
 
 
-def wrap_chunks(model: agents.Model, wrap: Callable[[Any], Any]) -> None:
-    """Pass each stream of Chat Completions through `wrap`. The events of the model omit its finish reason."""
+def to_model_response(response: Any, settings: agents.ModelSettings) -> agents.ModelResponse:
+    """Convert the last event of a stream into what a call without a stream returns."""
+    _derive_missing_response_total(response)
+    return agents.ModelResponse(
+        response.output,
+        _response_usage_to_usage(response.usage) if response.usage else agents.Usage(requests=1),
+        None if response.id == FAKE_RESPONSES_ID else response.id,
+        getattr(response, "_request_id", None),
+        _extract_raw_usage_snapshot(response) if settings.preserve_raw_usage else None,
+    )
+
+
+def watch_completions(model: agents.Model, watch: Callable[[Any], Any]) -> None:
+    """Pass each reply or stream of Chat Completions through `watch`. The model's own results omit the finish reason."""
     if not isinstance(model, agents.OpenAIChatCompletionsModel) or "_fetch_response" in vars(model):
         return
     fetch: Any = model._fetch_response
 
-    async def fetch_wrapped(*args: Any, **kwargs: Any) -> Any:
+    async def fetch_watched(*args: Any, **kwargs: Any) -> Any:
         fetched = await fetch(*args, **kwargs)
-        return (fetched[0], wrap(fetched[1])) if isinstance(fetched, tuple) else fetched
+        return (fetched[0], watch(fetched[1])) if isinstance(fetched, tuple) else watch(fetched)
 
-    vars(model)["_fetch_response"] = fetch_wrapped
+    vars(model)["_fetch_response"] = fetch_watched

@@ -6,8 +6,7 @@ import weakref
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from contextvars import ContextVar
-from dataclasses import dataclass, field, replace
-from types import EllipsisType
+from dataclasses import dataclass, field
 from typing import Any
 
 from .._ask import Ask
@@ -23,13 +22,10 @@ from ..errors import InvalidError, PermanentError
 from ._context import Changes, snapshot
 from ._identity import Identity, digest
 
-DEFAULT_TOPIC = "token"
 MAX_NAME = 200  # bytes; an ask adds a suffix
-MAX_TEXT_PART = 8 << 10  # characters; a value of the output may have 64 KiB, and JSON takes up to 6 bytes for each
 MAX_ERROR_TEXT = 8 << 10  # characters
 
 Notify = Callable[[Ask], object]
-Topic = str | EllipsisType | None
 
 
 class NotDurableError(InvalidError, PermanentError):
@@ -44,12 +40,12 @@ def not_durable(feature: str, remedy: str) -> NotDurableError:
 class Settings:
     """The options that both adapters take."""
 
-    topic: Topic = ...
+    topic: str | None = None
     approval_timeout: Duration | None = None
     notify: Notify | None = None
 
     def __post_init__(self) -> None:
-        if self.topic is not None and self.topic is not ...:
+        if self.topic is not None:
             check_topic(self.topic)
         if self.approval_timeout not in (None, "forever"):
             seconds(self.approval_timeout)
@@ -57,11 +53,11 @@ class Settings:
             raise InvalidError(f"notify must be a function that takes an Ask, not {self.notify!r}")
 
     def inside(self, outer: Settings | None) -> Settings:
-        """Apply the defaults. A sub-agent asks like the agent that runs it, but its text is not for the user."""
+        """A sub-agent asks like the agent that runs it, but its text is not for the user."""
         if outer is None:
-            return replace(self, topic=DEFAULT_TOPIC) if self.topic is ... else self
+            return self
         return Settings(
-            None if self.topic is ... else self.topic,
+            self.topic,
             outer.approval_timeout if self.approval_timeout is None else self.approval_timeout,
             self.notify or outer.notify,
         )
@@ -156,12 +152,6 @@ def warn_in_plain_task() -> None:
     if job := current_job():
         problem = "a durable agent runs in a plain task, which saves none of its calls"
         job.task._warn_once("agent", f"{problem}; declare the handler with queue.workflow")
-
-
-def emit_text(text: str) -> None:
-    if (run := current_run()) and isinstance(run.settings.topic, str):
-        for start in range(0, len(text), MAX_TEXT_PART):
-            run.job.emit(run.settings.topic, text[start : start + MAX_TEXT_PART])
 
 
 def too_large_for_model(size: int, error_text: str | None) -> str:

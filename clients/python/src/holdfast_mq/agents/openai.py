@@ -19,7 +19,6 @@ from ._steps import (
     NotDurableError,
     Notify,
     Settings,
-    Topic,
     agent_run,
     current_run,
     not_durable,
@@ -53,15 +52,15 @@ async def run(
     agent: agents.Agent[Any],
     input: str | list[agents.TResponseInputItem] | agents.RunState[Any],
     *,
-    topic: Topic = ...,
+    topic: str | None = None,
     approval_timeout: Duration | None = None,
     notify: Notify | None = None,
     **options: Any,
 ) -> agents.RunResult:
     """Like `Runner.run`, whose options it takes. In a workflow, each call is a step, and each approval is an ask.
 
-    The model's text is emitted to `topic`, which is "token" unless the agent runs inside another one. None turns streaming
-    off. `notify` gets each ask, and a call that is not approved within `approval_timeout` is denied.
+    With a `topic`, the model's text is streamed to that topic of the job's output. `notify` gets each ask, and a call that
+    is not approved within `approval_timeout` is denied.
     """
     settings, job = Settings(topic, approval_timeout, notify), workflow_job()
     if job is None:

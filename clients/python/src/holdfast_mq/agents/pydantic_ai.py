@@ -10,7 +10,7 @@ from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunContext, T
 from pydantic_ai import durable_exec as engine
 from pydantic_ai.agent import AgentRunResult
 from pydantic_ai.capabilities import ModelFallback
-from pydantic_ai.messages import AgentStreamEvent, ModelResponse, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
+from pydantic_ai.messages import AgentStreamEvent, ModelResponse
 from pydantic_ai.models import Model, ModelRequestContext
 from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.models.test import TestModel
@@ -21,19 +21,18 @@ from .._job import Job
 from .._transport._wire import Duration
 from ..errors import PermanentError, StepFailedError
 from ._approvals import ToolCall, ask_for_approvals
+from ._call_ids import note_ids, separate_ids
 from ._deploys import changed_tool, missing_tool, past_of
-from ._model_errors import MAX_RETRY_AFTER, is_rejection, step_error, unsupported_call
-from ._pydantic_models import WholeReplies
+from ._model_errors import MAX_RETRY_AFTER, is_rejection, status_of, step_error
+from ._pydantic_models import WholeReplies, emit_events
 from ._steps import (
     AgentRun,
     NotDurableError,
     Notify,
     Settings,
-    Topic,
     agent_run,
     current_branch,
     current_run,
-    emit_text,
     not_durable,
     step,
     too_large_for_model,
@@ -71,9 +70,9 @@ class _Codec:
 class Durable(engine.BaseDurabilityCapability[Any]):
     """Makes each call of the model and of a tool a step, and each approval an ask. It does nothing outside a workflow.
 
-    The model's text is emitted to `topic`, which is "token" unless the agent runs inside another one. None turns streaming
-    off. `notify` gets each ask, and a call that is not approved within `approval_timeout` is denied. `models` registers
-    further instances that a run may choose, and `name` replaces the agent's name in the names of steps.
+    With a `topic`, the model's text is streamed to that topic of the job's output. `notify` gets each ask, and a call that
+    is not approved within `approval_timeout` is denied. `models` registers further instances that a run may choose, and
+    `name` replaces the agent's name in the names of steps.
     """
 
     engine_spec = engine.DurabilityEngineSpec(
@@ -88,14 +87,14 @@ class Durable(engine.BaseDurabilityCapability[Any]):
     def __init__(
         self,
         *,
-        topic: Topic = ...,
+        topic: str | None = None,
         approval_timeout: Duration | None = None,
         notify: Notify | None = None,
         models: Mapping[str, Model] | None = None,
         name: str | None = None,
     ) -> None:
         self._settings = Settings(topic, approval_timeout, notify)
-        super().__init__(models=models, event_stream_handler=None if topic is None else _emit_text, name=name)
+        super().__init__(models=models, event_stream_handler=None if topic is None else emit_events, name=name)
 
     @property
     def in_durable_context(self) -> bool:
@@ -103,7 +102,8 @@ class Durable(engine.BaseDurabilityCapability[Any]):
 
     @property
     def has_wrap_run_event_stream(self) -> bool:
-        return self._settings.topic is not None and self.in_durable_context
+        """The agent takes the same path as without a topic. Only the model's step streams."""
+        return False
 
     async def wrap_run_event_stream(
         self, ctx: RunContext[Any], *, stream: AsyncIterable[AgentStreamEvent]
@@ -130,7 +130,7 @@ class Durable(engine.BaseDurabilityCapability[Any]):
     def get_wrapper_model(self, model: Model) -> Model | None:
         run = current_run()
         is_in_step = run and current_branch(run.job) is not run.branch
-        return WholeReplies(model, run.job) if run and is_in_step else None
+        return WholeReplies(model, run) if run and is_in_step else None
 
     def get_wrapper_toolset(self, toolset: AbstractToolset[Any]) -> AbstractToolset[Any] | None:
         if self.in_durable_context:
@@ -229,9 +229,10 @@ class _Backend(engine.JournalCallableOperationBackend[None]):
                 raise
 
         try:
+            if isinstance(operation_id, engine.ModelRequestId):
+                return await _reply_step(classified, ctx, streams=operation_id.streaming)
             if isinstance(operation_id, _MODEL_OPERATIONS):
-                label = "model" if isinstance(operation_id, engine.ModelRequestId) else operation
-                return await _model_step(label, classified, ctx)
+                return await _model_step(operation, classified, ctx)
             if ctx and isinstance(operation_id, engine.ToolsetCallToolId):
                 return await _tool_step(f"{ctx.tool_name}:{ctx.tool_call_id}", classified, ctx)
             label = f"{operation}:{ctx.tool_call_id}" if ctx and ctx.tool_call_id else operation
@@ -264,18 +265,34 @@ def _run_input(ctx: RunContext[Any]) -> object:
     return [[getattr(part, "content", None) for part in parts], ctx.prompt]
 
 
-async def _emit_text(_: RunContext[Any], events: AsyncIterable[AgentStreamEvent]) -> None:
-    async for event in events:
-        if isinstance(event, PartStartEvent) and isinstance(event.part, TextPart):
-            emit_text(event.part.content)
-        elif isinstance(event, PartDeltaEvent) and isinstance(event.delta, TextPartDelta):
-            emit_text(event.delta.content_delta)
-
-
 def _check_toolset(leaf: AbstractToolset[Any]) -> None:
     """The base class makes steps only for the calls of Pydantic AI's own kinds of toolsets."""
     if [base for base in type(leaf).__mro__ if base.__module__.startswith("pydantic_ai.")] == [AbstractToolset]:
         raise not_durable(f"the toolset {type(leaf).__name__}", "return it from the function of a DynamicToolset")
+
+
+async def _reply_step(body: _Body, ctx: RunContext[Any] | None, *, streams: bool) -> object:
+    run = current_run()
+
+    async def separated() -> object:
+        reply = await body()
+        if run:
+            separate_ids(run, _tool_calls(reply), "tool_call_id")
+        return reply
+
+    saved = await _model_step("model", separated, ctx)
+    if run:
+        note_ids(run, _tool_calls(saved), "tool_call_id")
+    return saved if streams else _response_of(saved)
+
+
+def _response_of(saved: Any) -> Any:
+    """A streamed reply may have an envelope, and the code that has saved it may have streamed although this does not."""
+    return saved.get("response", saved)
+
+
+def _tool_calls(saved: Any) -> list[dict[str, Any]]:
+    return [part for part in _response_of(saved)["parts"] if part["part_kind"] == "tool-call"]
 
 
 async def _model_step(label: str, body: _Body, ctx: RunContext[Any] | None) -> object:
@@ -296,7 +313,7 @@ def _save_model_error(error: Exception) -> Exception | None:
     if isinstance(error, exceptions.FallbackExceptionGroup):
         return PermanentError(f"{error}: {error.exceptions}") if all(map(_is_rejection, error.exceptions)) else None
     if isinstance(error, NotImplementedError):
-        return unsupported_call(error)
+        return step_error(f"the model does not support the call: {error}", rejected=True)
     if not isinstance(error, exceptions.ModelAPIError):
         return None
     return step_error(
@@ -307,12 +324,24 @@ def _save_model_error(error: Exception) -> Exception | None:
         model_name=error.model_name,
         status_code=getattr(error, "status_code", None),
         body=error.body,
+        provider_error_code=error.provider_error_code,
+        provider_error_type=error.provider_error_type,
     )
 
 
 def _is_rejection(error: Exception) -> bool:
-    rejected = isinstance(error, exceptions.ModelRequestRejectedError) or engine.is_non_retryable(error)
-    return rejected or is_rejection(getattr(error, "status_code", None))
+    if isinstance(error, exceptions.ModelRequestRejectedError | exceptions.UserError):
+        return True
+    status = _status(error)
+    return is_rejection(status) if status else engine.is_non_retryable(error)
+
+
+def _status(error: Exception) -> int | None:
+    """Return the status of a failed request, or the one for which an error in a successful reply stands."""
+    body = getattr(error, "body", None)
+    inner = body.get("error") if isinstance(body, dict) else getattr(body, "error", None)
+    codes = [getattr(error, name, None) for name in ("status_code", "provider_error_code", "provider_error_type")]
+    return status_of(*codes, *(map(inner.get, ("code", "type")) if isinstance(inner, dict) else ()))
 
 
 def _category(error: exceptions.ModelAPIError) -> str:
@@ -325,16 +354,17 @@ def _restore_model_error(failure: StepFailedError) -> exceptions.ModelAPIError:
     """Return the error that the agent's hooks and fallbacks expect."""
     fields = failure.fields
     category: Any = getattr(exceptions, fields["category"], exceptions.ModelAPIError)
-    model_name, body = fields.get("model_name", ""), fields.get("body")
+    model_name = fields.get("model_name", "")
+    details: dict[str, Any] = {name: fields.get(name) for name in ("body", "provider_error_code", "provider_error_type")}
     try:
         if status_code := fields.get("status_code"):
             category = None if category is exceptions.ModelAPIError else category
             return exceptions.ModelHTTPError.for_category(
-                category, status_code=status_code, model_name=model_name, body=body
+                category, status_code=status_code, model_name=model_name, **details
             )
-        error: exceptions.ModelAPIError = category(model_name, failure.message, body=body)
+        error: exceptions.ModelAPIError = category(model_name, failure.message, **details)
     except TypeError:  # the class takes other arguments
-        return exceptions.ModelAPIError(model_name, failure.message, body=body)
+        return exceptions.ModelAPIError(model_name, failure.message, **details)
     return error
 
 
