@@ -240,6 +240,10 @@ export class Run implements Host {
     return this.#workflow?.replaying ?? false;
   }
 
+  get outsideSince(): number | undefined {
+    return this.#workflow?.outsideSince;
+  }
+
   get errorFields(): ErrorFields {
     return new ErrorFields(this.queue.client.fieldOptions, (message, kind) => this.warn(message, kind));
   }
@@ -298,7 +302,7 @@ export class Run implements Host {
   /** Tells the handler to stop. The first cause wins. */
   stop(cause: StopCause): void {
     const [code, message] = STOPS[cause];
-    const stuck = cause === "timeout" && !this.#stopped && this.#workflow?.outsideCalls;
+    const stuck = cause === "timeout" && !this.#stopped && this.outsideSince !== undefined;
     if (stuck) {
       this.warn(OUTSIDE_CALLS);
       this.leases.explainTimeout?.(this.delivery.lease, OUTSIDE_CALLS);

@@ -12,6 +12,7 @@ import { reportLeftovers } from "./leftovers.js";
 import type { WorkerOptions } from "./options.js";
 import type { QueueState } from "./queue.js";
 import { type Delivery, findHandler, hasJournal, type JobView, type Leases, type Outcome, Run } from "./run.js";
+import { Stalls } from "./stalls.js";
 import { findSubprocesses, type SubprocessRule } from "./subprocesses.js";
 import { Exchange } from "./thread/exchange.js";
 import { LoopReporter } from "./thread/loop.js";
@@ -75,6 +76,7 @@ export class Worker implements Leases {
   readonly #unknown = new Map<string, { since: number; warned: number }>();
   /** When an unreadable job of each task was last logged. */
   readonly #unreadable = new Map<string, number>();
+  readonly #stalls = new Stalls((problem) => this.#thread.post({ op: "stalled", worker: this.#id, problem }));
   readonly #exchange: Exchange;
   readonly #loop: LoopReporter;
   /** The running jobs that have reported progress. */
@@ -220,7 +222,10 @@ export class Worker implements Leases {
   }
 
   #receive(event: ConsumerEvent): void {
-    if (event.op === "pulse") return this.#loop.pulse();
+    if (event.op === "pulse") {
+      this.#loop.pulse();
+      return this.#stalls.check(this.#runs, performance.now());
+    }
     if (event.op === "declared") {
       this.maxAttempts = event.maxAttempts;
       this.lacksHistory = !event.hasHistory;
@@ -283,6 +288,7 @@ export class Worker implements Leases {
     this.#runs.set(delivery.lease, run);
     void run.execute().then((outcome) => {
       this.#runs.delete(delivery.lease);
+      if (run.suspension && definition.isWorkflow) this.#stalls.hasSuspended = true;
       if (outcome.unreadable !== undefined) return this.#putOffUnreadable(delivery, task, outcome.unreadable, outcome);
       if (outcome.undeclared) return this.#putOff(delivery.lease, task, outcome.undeclared);
       this.#finish(delivery.lease, outcome);

@@ -61,7 +61,7 @@ export class Engine {
   readonly #acted: Saved[] = [];
   /** The handler may have promise callbacks to run. */
   #stirred = true;
-  #lastActive = 0;
+  #lastActive: number;
   #ending: Ending | undefined;
   #asleep = false;
   #resume: (() => void) | undefined;
@@ -69,15 +69,17 @@ export class Engine {
   constructor(
     private readonly host: Host,
     private readonly journal: Journal,
-  ) {}
+  ) {
+    this.#lastActive = host.clock.now();
+  }
 
   get ended(): boolean {
     return this.#ending !== undefined;
   }
 
-  /** Whether the handler is running, and waits for no durable call. */
-  get outsideCalls(): boolean {
-    return !this.ended && this.#open.size === 0;
+  /** Since when the handler has been running without an open durable call, if it is. */
+  get outsideSince(): number | undefined {
+    return !this.ended && this.#open.size === 0 ? this.#lastActive : undefined;
   }
 
   /** The steps that keep the job from suspending. */

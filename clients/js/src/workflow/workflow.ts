@@ -111,9 +111,9 @@ export class Workflow {
     return ending;
   }
 
-  /** Whether the handler is running, and waits for no durable call. */
-  get outsideCalls(): boolean {
-    return this.#engine.outsideCalls;
+  /** Since when the handler has been running without an open durable call, if it is. */
+  get outsideSince(): number | undefined {
+    return this.#engine.outsideSince;
   }
 
   /** Whether the handler repeats an earlier run. Changed code may never catch up, so a new entry ends that too. */

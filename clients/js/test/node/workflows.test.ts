@@ -21,7 +21,7 @@ async function start(t: TestContext) {
   const notified = new EventEmitter();
   const notify = (ask: Ask) => notified.emit("ask", ask);
   const nextAsk = async () => ((await once(notified, "ask")) as [Ask])[0];
-  return { queue: holdfast.queue("Q"), logged, notify, nextAsk };
+  return { holdfast, queue: holdfast.queue("Q"), logged, notify, nextAsk };
 }
 
 async function tokensOf(job: Pick<JobHandle, "follow">): Promise<string> {
@@ -167,4 +167,19 @@ test("the output of a step that is cancelled stays", limit, async (t) => {
   for await (const event of job.follow()) if (event.kind === "line") await job.cancel();
   await worker.stop();
   assert.equal(await tokensOf(job), "so far");
+});
+
+test("a worker whose workflows wait for the lock of a suspended run names the cause, and is not ready", limit, async (t) => {
+  const { holdfast, queue, logged } = await start(t);
+  let last: Promise<unknown> = Promise.resolve();
+  const inTurn = (work: () => Promise<unknown>) => (last = last.then(work));
+  const fail = () => Promise.reject(new Error("down"));
+  const flow = queue.workflow("w", (_: number, job) => inTurn(() => job.step("call", fail)));
+  queue.worker({ grace: 0 });
+  await Promise.all([1, 2, 3].map((number) => flow.enqueue(number)));
+  await until(() => logged.some((line) => line.includes("failed in try 1")));
+  assert.deepEqual(await holdfast.health(), { ok: true });
+  const cause = /task w have waited outside any durable call for 30 s, probably for a lock or a concurrency limiter/;
+  await until(() => logged.some((line) => cause.test(line)));
+  assert.match(JSON.stringify(await holdfast.health()), cause);
 });

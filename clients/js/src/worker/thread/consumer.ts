@@ -39,6 +39,8 @@ export class Consumer {
   readonly #ahead = new Lookahead((fields) => this.leases.giveBack(fields));
   readonly #freezes = new Freezes();
   readonly #hangs: Hangs;
+  /** Why the worker's workflows seem to wait for ever. They may only be slow, so it stays live. */
+  #stall: string | undefined;
   /** Why the queue cannot be declared, and why pulls fail. */
   #declareProblem: string | undefined;
   #pullProblem: string | undefined;
@@ -91,7 +93,7 @@ export class Consumer {
 
   /** Why the worker cannot take jobs, if it cannot. */
   get problem(): string | undefined {
-    let cause = this.#declareProblem ?? this.#pullProblem ?? (this.#declared ? undefined : "the worker is starting");
+    let cause = this.#declareProblem ?? this.#pullProblem ?? (this.#declared ? this.#stall : "the worker is starting");
     if (!this.link.connected) cause = this.link.offline;
     if (this.#stopping.signal.aborted) cause = "the worker is shutting down";
     return this.fault ?? (cause && `queue ${this.queue}: ${cause}`);
@@ -169,6 +171,10 @@ export class Consumer {
     this.#update();
   }
 
+  setStall(problem: string | undefined): void {
+    this.#stall = problem;
+  }
+
   /** Logs each cause of an outage once, and its end. */
   #logChanges(): void {
     // A reconnect that succeeds at once is not worth a line.
@@ -177,7 +183,7 @@ export class Consumer {
     const server = offline
       ? this.#offlineFor >= QUIET_TIME && `waiting for the server: ${offline}`
       : (this.#declareProblem ?? this.#pullProblem);
-    const message = this.#hangs.problem ?? server;
+    const message = this.#hangs.problem ?? (server || this.#stall);
     if (message && !this.#logged.has(message)) {
       this.#logged.add(message);
       this.emit({ op: "problem", message });

@@ -77,6 +77,7 @@ function receive(message: ToThread): void {
   else if (message.op === "progress") consumer?.leases.progress(message.lease, message.header);
   else if (message.op === "explain") consumer?.leases.explainTimeout(message.lease, message.text);
   else if (message.op === "late") consumer?.leases.replyWithoutLease(message.ack, message.body);
+  else if (message.op === "stalled") consumer?.setStall(message.problem);
   else if (message.op === "resize") consumer?.resize(message.concurrency);
   else if (message.op === "versions") consumer?.setVersions(message.versions);
   else if (message.op === "stop") consumer?.stop();

@@ -82,6 +82,7 @@ export type Notice =
   | { op: "finish"; worker: number; outcomes: Outcomes }
   | { op: "progress"; worker: number; lease: number; header: string }
   | { op: "explain"; worker: number; lease: number; text: string }
+  | { op: "stalled"; worker: number; problem: string | undefined }
   | { op: "resize"; worker: number; concurrency: number }
   | { op: "versions"; worker: number; versions: ConsumerConfig["versions"] }
   | { op: "late"; worker: number; ack: string; body: string }
