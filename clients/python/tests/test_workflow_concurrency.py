@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from workflow_harness import Harness, race
 
-from holdfast_mq import Job, Queue, StepFailedError
+from holdfast_mq import Job, PermanentError, Queue, StepFailedError
 from holdfast_mq._workflow import _rules
 from holdfast_mq.testing import TestClient
 
@@ -135,6 +135,57 @@ def test_a_timer_of_asyncio_is_not_lost_in_a_suspension(h: Harness) -> None:
             await asyncio.wait_for(job.await_for("ok"), 0.05)
 
     assert h.run(flow).info().state == "done"
+
+
+async def in_task_group(job: Job) -> None:
+    async with asyncio.TaskGroup() as group:
+        group.create_task(job.await_for("late"))
+
+
+WAITS = {
+    "sleep": lambda job: job.asleep("late", 60),
+    "signal": lambda job: job.await_for("late"),
+    "message": lambda job: job.areceive("late", "topic"),
+    "ask": lambda job: job.aask("late", "Sure?"),
+    "gather": lambda job: asyncio.gather(job.astep("step", str), job.await_for("late")),
+    "task group": in_task_group,
+}
+
+
+@pytest.mark.parametrize("wait", WAITS)
+def test_a_wait_inside_a_timeout_of_asyncio_is_rejected(h: Harness, wait: str) -> None:
+    async def flow(job: Job) -> None:
+        with contextlib.suppress(Exception):
+            async with asyncio.timeout(30):
+                await WAITS[wait](job)
+
+    with pytest.raises(PermanentError, match=r"'late' would suspend the job inside asyncio\.timeout"):
+        h.run(flow)
+
+
+def test_a_timeout_of_asyncio_may_surround_steps_beside_a_wait(h: Harness) -> None:
+    async def limited(job: Job) -> None:
+        async with asyncio.timeout(60):
+            await job.astep("slow", asyncio.sleep, 0.01)
+
+    async def flow(job: Job) -> None:
+        await asyncio.gather(limited(job), job.asleep("beside", 60))
+        async with asyncio.timeout(None):
+            await job.asleep("unlimited", 60)
+
+    assert h.run(flow).info().state == "done"
+
+
+def test_a_saved_wait_inside_a_timeout_of_asyncio_still_ends(h: Harness) -> None:
+    async def flow(job: Job) -> None:
+        async with asyncio.timeout(limit):
+            await job.await_for("ok")
+
+    limit = None
+    handle, limit = h.run(flow), 60
+    handle.signal("ok")
+    h.client.drain()
+    assert handle.info().state == "done"
 
 
 @pytest.mark.parametrize("feeder", ["branch", "timer"])

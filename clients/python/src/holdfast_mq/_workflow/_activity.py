@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import traceback
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextvars import ContextVar
 from types import FrameType
@@ -27,6 +28,26 @@ def has_timer(variable: ContextVar[Any], is_own: Callable[[Any], bool], within: 
     loop: Any = asyncio.get_running_loop()
     timers = [timer for timer in getattr(loop, "_scheduled", ()) if timer.when() < loop.time() + within]
     return any(not timer.cancelled() and is_own(timer._context.get(variable)) for timer in timers)
+
+
+def is_under_timeout(variable: ContextVar[Any], value: object) -> bool:
+    """Report whether an `asyncio.timeout` surrounds the running task, and has begun while the variable had this value.
+
+    That of `asyncio.wait_for` does not count, because it shows as work and so delays a suspension.
+    """
+    loop: Any = asyncio.get_running_loop()
+    running = asyncio.current_task()
+    for timer in getattr(loop, "_scheduled", ()):
+        timeout = getattr(timer._callback, "__self__", None)
+        if not isinstance(timeout, asyncio.Timeout) or timer._context.get(variable) is not value:
+            continue
+        task = vars(timeout)["_task"]
+        frames = (frame for frame, _ in traceback.walk_stack(None)) if task is running else _frames(task.get_coro())
+        if any(frame.f_code is asyncio.wait_for.__code__ and frame.f_locals["timeout"] is not None for frame in frames):
+            continue
+        if task is running or running in Activity([task], ()).reached:
+            return True
+    return False
 
 
 def _frames(awaitable: Any) -> Iterator[FrameType]:
@@ -58,11 +79,11 @@ class Activity:
         self._todo: list[Any] = list(tasks)
         self._awaited: list[object] = []  # events, conditions and queues
         self._variables: list[tuple[object, list[Any]]] = []  # of each task, with the one of those that it awaits
-        seen = set()
+        self.reached: set[object] = set()
         while self._todo:
             future = self._todo.pop()
-            if future not in seen and future not in durable and not future.done():
-                seen.add(future)
+            if future not in self.reached and future not in durable and not future.done():
+                self.reached.add(future)
                 if isinstance(future, asyncio.Task):
                     self._visit(future)
                 elif children := getattr(future, "_children", None):  # of gather

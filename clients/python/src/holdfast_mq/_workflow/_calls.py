@@ -209,6 +209,11 @@ def inside_step(name: str) -> PermanentError:
     return PermanentError(f"{name!r} would suspend the job inside a step; move it out of the step's function")
 
 
+def under_timeout(name: str) -> PermanentError:
+    problem = f"{name!r} would suspend the job inside asyncio.timeout, whose timer is not saved and would never fire"
+    return PermanentError(f"{problem}; give the wait its own timeout, or race it against job.asleep")
+
+
 def misfit(name: str, error: Exception) -> PermanentError:
     return PermanentError(f"the saved value of {name!r} does not fit its type: {error}")
 

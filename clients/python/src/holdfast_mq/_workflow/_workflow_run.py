@@ -17,8 +17,8 @@ from .._runtime import _clock, _io, _threads
 from .._transport._endings import Unreadable
 from ..errors import Interrupted, PermanentError, ResultLostError, StepFailedError
 from . import _parking
-from ._activity import Activity, RaceWatch, catch_up, has_timer
-from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit
+from ._activity import Activity, RaceWatch, catch_up, has_timer, is_under_timeout
+from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit, under_timeout
 from ._children import Children
 from ._failures import failed_steps
 from ._journal import Entry
@@ -239,6 +239,8 @@ class WorkflowRun:
             self._interrupted.add(task)
             await asyncio.sleep(0)
             raise asyncio.CancelledError(OVER)
+        if not isinstance(call, Step | Restart) and call.name not in self.saved_calls and is_under_timeout(_scope, self):
+            raise self.abort(under_timeout(call.name))
         if task not in self._tasks:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
