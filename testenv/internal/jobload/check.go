@@ -80,6 +80,8 @@ type Result struct {
 	// Followed counts the agents whose follower got their whole output, and Incomplete those whose follower was warned.
 	Followed   int `json:"followed,omitempty"`
 	Incomplete int `json:"incomplete,omitempty"`
+	// Freezes counts how often its second worker was frozen for two leases.
+	Freezes int `json:"freezes,omitempty"`
 	// Findings counts the violations by kind, and Examples describes the first of each kind.
 	Findings map[string]int      `json:"findings,omitempty"`
 	Examples map[string][]string `json:"examples,omitempty"`
@@ -96,7 +98,7 @@ func (r *Result) String() string {
 	if r.LibraryJobs > 0 {
 		text += fmt.Sprintf("; library: %d enqueued, %d steps saved, %d signals, %d messages, %d failure jobs",
 			r.LibraryJobs, r.Steps, r.Signals, r.Messages, r.FailureJobs)
-		text += fmt.Sprintf(", %d complete and %d incomplete outputs", r.Followed, r.Incomplete)
+		text += fmt.Sprintf(", %d complete and %d incomplete outputs, %d freezes", r.Followed, r.Incomplete, r.Freezes)
 	}
 	return text
 }

@@ -39,10 +39,11 @@
 //
 // # Library
 //
-// With Config.Library, two processes use clients/go on a queue that it declares. Concurrent enqueues of plain jobs share
+// With Config.Library, three processes use clients/go on a queue that it declares. Concurrent enqueues of plain jobs share
 // messages. Orders save four steps, and between them sleep, wait for a signal and fan out. Sagas retry a step, compensate
 // and die, or are cancelled. Races wait for the first of a signal, a message and a timeout. Chats receive six messages, some
 // of which are sent twice, and restart halfway. Agents stream steps that often fail to a follower that reconnects.
+// Bursts of quick jobs with keys are leased ahead, and one of their workers freezes for two leases in the middle of a burst.
 // The check compares the events that the processes print with the queue and its history stream. Its findings start with
 // "library":
 //
@@ -55,8 +56,9 @@
 //	message repeated  a job received a message twice, or had one left at its end
 //	failure task      a dead or cancelled job has not exactly one failure job that saw its steps, or another job has one
 //	output            a follower neither got exactly the output of the saved tries, nor learned that it is incomplete
+//	stale start       a worker woke, and started more jobs than it has slots behind later jobs of their keys
 //	stuck             a job never ended, or no enqueue was confirmed
 //	failed            a job is dead or cancelled without a cause
 //	rejected          an enqueue failed for another reason than a missing answer
-//	exited            the producer or the worker failed
+//	exited            the producer or a worker failed
 package jobload

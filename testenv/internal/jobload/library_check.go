@@ -119,10 +119,10 @@ func (j *libraryJob) checkSignalAndMessages(r *Result) {
 
 // replay groups the events by job, and reports the findings that depend on their order.
 func (h *libraryHistory) replay(r *Result) (jobs []*libraryJob) {
-	byName := map[string]*libraryJob{}
+	byName, frozen := map[string]*libraryJob{}, freezes{latest: map[string]uint64{}}
 	for line := range strings.Lines(h.log) {
 		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", 5)
-		if len(fields) < 5 || fields[0] != "event" {
+		if len(fields) < 5 || fields[0] != "event" || frozen.apply(r, fields[1], fields[2], fields[3], fields[4]) {
 			continue
 		}
 		name := fields[2]

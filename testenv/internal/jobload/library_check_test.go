@@ -48,6 +48,9 @@ func TestLibraryCheck(t *testing.T) {
 	drop := func(line string) func(*libraryHistory) {
 		return func(h *libraryHistory) { h.log = strings.Replace(h.log, "event "+line+"\n", "", 1) }
 	}
+	wake := func(staleStarts int) func(*libraryHistory) {
+		return add("began k steady 30\nevent thawed - - -" + strings.Repeat("\nevent began k freezing 29", staleStarts))
+	}
 	for _, tt := range []struct {
 		name, want string
 		change     func(*libraryHistory)
@@ -77,6 +80,8 @@ func TestLibraryCheck(t *testing.T) {
 		{"message is stored twice", "message repeated", func(h *libraryHistory) { h.records[3].Unread = map[string]int{"chat": 1} }},
 		{"failed try stays in the output", "output", add("followed agent incomplete=false xa.b.")},
 		{"output is marked incomplete", "", add("followed agent incomplete=true a.")},
+		{"frozen worker repeats its slots", "", wake(quickSlots)},
+		{"frozen worker repeats more", "stale start", wake(quickSlots + 1)},
 		{"no failure job", "failure task", func(h *libraryHistory) { h.records = h.records[:4] }},
 		{"two failure jobs", "failure task", func(h *libraryHistory) { h.records[1].FailureOf = 11 }},
 		{"failure job of a success", "failure task", func(h *libraryHistory) { h.records[1].FailureOf = 1 }},

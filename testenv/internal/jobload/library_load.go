@@ -22,12 +22,12 @@ const (
 	libraryShare = 2
 )
 
-// A libraryLoad is the two processes of testenv/clients/programs/load. They append their events to one file.
+// A libraryLoad is the three processes of testenv/clients/programs/load. They append their events to one file.
 type libraryLoad struct {
-	producer, worker *process.Child
+	producer, worker, freezing *process.Child
 }
 
-// startLibrary starts the worker, and the producer once the worker has declared the queue.
+// startLibrary starts a worker. Once that has declared the queue, it starts the worker that freezes, and the producer.
 func (l *Load) startLibrary(ctx context.Context, js jetstream.JetStream, cfg Config) (err error) {
 	log, urls := filepath.Join(cfg.Dir, "library.log"), strings.Join(cfg.URLs, ",")
 	l.library.worker, err = process.StartChild(log, nil, cfg.Library, "work", urls)
@@ -40,13 +40,31 @@ func (l *Load) startLibrary(ctx context.Context, js jetstream.JetStream, cfg Con
 	}); err != nil {
 		return fmt.Errorf("the library's worker did not declare its queue: %w; see %s", err, log)
 	}
+	if err := retry(ctx, func(ctx context.Context) error { return shortenQuickLeases(ctx, js) }); err != nil {
+		return fmt.Errorf("shortening the leases of the quick jobs: %w", err)
+	}
+	l.library.freezing, err = process.StartChild(log, nil, cfg.Library, "freeze", urls)
+	if err != nil {
+		return err
+	}
 	rate := strconv.Itoa(max(cfg.Rate/libraryShare, 1))
 	l.library.producer, err = process.StartChild(log, nil, cfg.Library, "produce", urls, rate)
 	return err
 }
 
+func shortenQuickLeases(ctx context.Context, js jetstream.JetStream) error {
+	service, err := js.Consumer(ctx, libraryQueue, "quick")
+	if err != nil {
+		return err
+	}
+	config := service.CachedInfo().Config
+	config.AckWait = quickLease
+	_, err = js.UpdateConsumer(ctx, libraryQueue, config)
+	return err
+}
+
 func (l *libraryLoad) close() {
-	for _, child := range []*process.Child{l.producer, l.worker} {
+	for _, child := range []*process.Child{l.producer, l.worker, l.freezing} {
 		if child != nil {
 			_ = child.Kill() // fails only for another user's process
 		}
@@ -74,8 +92,8 @@ func (l *libraryLoad) finish(ctx context.Context, js jetstream.JetStream, r *Res
 		}
 		return err
 	})
-	if !l.worker.Running() {
-		r.add("library exited", "the worker failed; see %s", l.worker.Log())
+	if !l.worker.Running() || !l.freezing.Running() {
+		r.add("library exited", "a worker failed; see %s", l.worker.Log())
 	}
 	l.close()
 	log, err := os.ReadFile(l.worker.Log())

@@ -23,8 +23,9 @@ const (
 	plainPerCall = 4
 	children     = 3
 	jobsPerTick  = 2*plainPerCall + 2 + children
-	// In one of burstEvery ticks it also enqueues a backlog of quick jobs, which their workers lease ahead.
+	// In one of burstEvery ticks it also enqueues a backlog of quick jobs with keys, which their workers lease ahead.
 	burstEvery, burstSize = 20, 200
+	quickKeys             = 80
 )
 
 // The argument of each task is the job's name, which is unique.
@@ -88,6 +89,9 @@ func enqueueMany(ctx context.Context, c *holdfast.Client, task *holdfast.Task[st
 	items := make([]holdfast.Item[string], count)
 	for i := range items {
 		items[i].Args = rand.Text()
+		if task == quick {
+			items[i].Options = []holdfast.Option{holdfast.Key(fmt.Sprint("key", i%quickKeys))}
+		}
 	}
 	outcomes, _ := task.EnqueueMany(ctx, c, items) // each outcome has its error
 	for i, outcome := range outcomes {
@@ -123,13 +127,9 @@ func approve(ctx context.Context, job *holdfast.Ref[string, string], name string
 	}
 }
 
-// work runs the quick jobs in a service of their own, because the other handlers are too slow for leasing ahead.
 func work(ctx context.Context, c *holdfast.Client) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error {
-		runQuick := func(context.Context, *holdfast.Job, string) error { return nil }
-		return c.Work(ctx, holdfast.Worker{Service: "quick", Concurrency: 2}, handle(quick, runQuick))
-	})
+	g.Go(func() error { return workQuick(ctx, c, "steady", func() {}) })
 	g.Go(func() error {
 		return c.Work(ctx, holdfast.Worker{}, handle(plain, runPlain), handle(order, runOrder), handle(saga, runSaga),
 			undo.Handle(runUndo), handle(race, runRace), handle(chat, runChat), handle(agent, runAgent))

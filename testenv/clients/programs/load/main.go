@@ -41,10 +41,12 @@ func run(ctx context.Context, args []string) error {
 		})
 	case len(args) == 2 && args[0] == "work":
 		return onEachNode(ctx, args[1], work)
+	case len(args) == 2 && args[0] == "freeze":
+		return withClient(args[1], func(c *holdfast.Client) error { return workAndFreeze(ctx, c) })
 	case len(args) == 2 && args[0] == "routine":
 		return withClient(args[1], func(c *holdfast.Client) error { return routine(ctx, c) })
 	}
-	return errors.New("want the arguments `produce URLS RATE`, `work URLS` or `routine URLS`")
+	return errors.New("want the arguments `produce URLS RATE`, `work URLS`, `freeze URLS` or `routine URLS`")
 }
 
 // withClient connects with the options that the library's README advises.
