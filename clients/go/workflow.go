@@ -230,18 +230,28 @@ func (e *engine) completePolicy(own retryPolicy) (retryPolicy, error) {
 	return retryPolicy{cmp.Or(own.Attempts, job.Attempts), cmp.Or(own.Base, job.Base), cmp.Or(own.Max, job.Max)}, nil
 }
 
+// awaitNextTry waits for the step's backoff, and returns an error if its function must not start.
+func (c *durableCall) awaitNextTry() error {
+	err := c.stopCause()
+	if err == nil && c.saved().State == stepRetrying {
+		err = c.awaitEvent(&openWait{waitSpec: waitSpec{Retry: true}, ask: c.ask}, nil)
+	}
+	if err == nil {
+		err = c.pollAsk(c.saved().State)
+	}
+	if err == nil && c.origin != fromStep && c.host.draining() {
+		return errDraining
+	}
+	return err
+}
+
 // tryStep waits for the step's backoff, calls its function once, and saves the result.
 func (c *durableCall) tryStep(
 	policy retryPolicy, encode func(what string, value any) []byte, run func() (any, error),
 ) error {
-	err := c.stopCause()
-	if err == nil && c.saved().State == stepRetrying {
-		err = c.awaitEvent(&openWait{waitSpec: waitSpec{Retry: true}}, nil)
-	}
+	err := c.awaitNextTry()
 	if err != nil {
 		return err
-	} else if c.origin != fromStep && c.host.draining() {
-		return errDraining
 	}
 	entry := &journalEntry{Kind: kindStep, Name: c.name, State: stepDone, Tries: c.saved().Tries + 1}
 	started := time.Now()
@@ -300,6 +310,12 @@ func (c *durableCall) saveFailedTry(entry *journalEntry, policy retryPolicy, cau
 		if entry.State == stepFailed && isHeld(cause) {
 			const note = "\nThe step has been held for 3 days."
 			text = cutText(text, maxErrorText-len(note)) + note
+		}
+	}
+	if entry.State == stepFailed {
+		if err := c.pollAsk(stepFailed); err != nil {
+			c.withoutLock(func() { c.host.warn(failure) })
+			return err
 		}
 	}
 	pending := c.queueEntry(entry, appendOptions{Errors: []string{text}})

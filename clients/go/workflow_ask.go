@@ -1,12 +1,14 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/clients/go/wire"
@@ -31,9 +33,11 @@ const (
 // or one that comes after the timeout, is told so, and never reaches another ask.
 //
 // The question is any value of up to 8 KiB as JSON, which [Client.Asks] lists. Unless it is nil, notify runs as the step
-// "<name>:notify" once the ask is open, for example to mail an [OpenAsk.Link]. The server rejects an answer whose kind
-// of JSON does not fit T. Any other answer that does not decode is quarantined in the job's timeline; the ask then takes
-// another, and notify runs again.
+// "<name>:notify" once the ask is open, for example to mail an [OpenAsk.Link]. An answer or the timeout ends the retries
+// of that step.
+//
+// The server rejects an answer whose kind of JSON does not fit T. Any other answer that does not decode is quarantined in
+// the job's timeline; the ask then takes another, and notify runs again.
 //
 // The ask also closes if the handler cancels ctx, if notify fails for good, and if the job restarts or ends.
 //
@@ -54,13 +58,14 @@ func Ask[T any](
 		return err
 	})
 	for announced, ended := "", false; err == nil && !ended; {
+		wait := &openWait{waitSpec: waitSpec{Name: name, Ask: saved.Ask}, kind: kindAsk}
+		wait.check, wait.accepts = checkDecodes[T], accepts
 		if step := saved.notifyStep; notify != nil && !saved.isOutcome() && step != announced {
 			announced = step
-			_, err = Step(ctx, job, step, func() (any, error) { return nil, notify(job.describeAsk(saved)) })
-		}
-		if err == nil {
+			err = job.announceAsk(ctx, saved, wait, notify)
+		} else {
 			job.engine.releaseName(name)
-			answer, err = awaitAsk[T](ctx, job.engine, saved, accepts)
+			answer, err = awaitAsk[T](ctx, job.engine, saved, wait)
 			ended = saved.isOutcome()
 			answered = err == nil && saved.State == stepDone
 		}
@@ -97,6 +102,50 @@ func (j *Job) describeAsk(saved *savedCall) *OpenAsk {
 	return ask
 }
 
+// errAskEnded ends the step that announces an ask, once an answer or the timeout is saved.
+var errAskEnded = errors.New("the ask needs no notification any more")
+
+// announceAsk runs notify as a step, until that has an outcome or the ask's wait has an event. It then updates saved.
+func (j *Job) announceAsk(ctx context.Context, saved *savedCall, wait *openWait, notify func(*OpenAsk) error) error {
+	step := saved.notifyStep
+	run := func() (any, error) {
+		return callInScope(j, step, func() (any, error) { return nil, notify(j.describeAsk(saved)) })
+	}
+	return j.engine.runCall(ctx, step, kindStep, func(c *durableCall) (err error) {
+		c.ask = wait
+		for err == nil && !c.saved().isOutcome() {
+			err = c.tryStep(retryPolicy{}, j.encodeWork, run)
+		}
+		if !errors.Is(err, errAskEnded) {
+			return err
+		}
+		*saved = c.journal.calls[saved.Name]
+		return nil
+	})
+}
+
+// pollAsk returns errAskEnded if the ask that a step announces has an event, and saves that. After the step's last try
+// only an answer counts, and the server stores none from then on.
+func (c *durableCall) pollAsk(afterLastTry bool) error {
+	if c.ask == nil {
+		return nil
+	}
+	spec := c.describeWait(c.ask)
+	if afterLastTry {
+		spec.Until, spec.Timeout = 0, toMillis(0)
+	}
+	answer, err := c.sendWithinQuota(c.host.request, "+AWAIT "+toJSON(awaitRequest{Waits: []waitSpec{spec}}))
+	found, invalid := decode[awaitAnswer]([]byte(strings.TrimPrefix(answer, answerEvents)))
+	switch {
+	case err != nil || invalid != nil:
+		return cmp.Or(err, errForAnswer("a wait", answer))
+	case len(found.Events) == 0 || (afterLastTry && found.Events[0].Type == eventTimeout):
+		return nil
+	}
+	c.takeEvent(c.ask, found.Events[0])
+	return cmp.Or(c.awaitSave(c.ask.outcome), errAskEnded)
+}
+
 // releaseName lets the second part of a call use the name of the first.
 func (e *engine) releaseName(name string) {
 	e.mu.Lock()
@@ -105,10 +154,10 @@ func (e *engine) releaseName(name string) {
 }
 
 // awaitAsk blocks until an ask that has been saved has an outcome, or has quarantined an answer. It then updates saved.
-func awaitAsk[T any](ctx context.Context, e *engine, saved *savedCall, accepts []string) (answer T, err error) {
+func awaitAsk[T any](ctx context.Context, e *engine, saved *savedCall, wait *openWait) (answer T, err error) {
 	err = e.runCall(ctx, saved.Name, kindAsk, func(c *durableCall) (err error) {
 		if !c.saved().isOutcome() {
-			err = c.awaitEvent(&openWait{waitSpec: waitSpec{Ask: saved.Ask}, check: checkDecodes[T], accepts: accepts}, nil)
+			err = c.awaitEvent(wait, nil)
 		}
 		if err != nil {
 			return err

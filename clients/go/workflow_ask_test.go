@@ -156,6 +156,49 @@ func TestAnAskClosesOnceNobodyWaitsForIt(t *testing.T) {
 	}
 }
 
+func TestAnAnswerOrTheTimeoutEndsTheRetriesOfNotify(t *testing.T) {
+	for _, answers := range []bool{true, false} {
+		c, ctx, tries := NewTestClient(), t.Context(), 0
+		handler := payTask.Handle(func(ctx context.Context, job *Job, _ int) (string, error) {
+			_, answered, err := Ask[bool](ctx, job, "approve", nil, time.Hour, func(*OpenAsk) error {
+				tries++
+				return errors.New("mail is down")
+			})
+			if err != nil {
+				return "", err
+			}
+			return strconv.FormatBool(answered), Sleep(ctx, job, "rest", 168*time.Hour)
+		})
+		ref := must(payTask.Enqueue(ctx, c.Client, 0))
+		equal(t, c.Advance(ctx, time.Hour-time.Second, handler), nil)
+		before := tries
+		if answers {
+			equal(t, must(listAsks(t, c)[0].Answer(ctx, true)), AnswerStored)
+		}
+		equal(t, c.Advance(ctx, 169*time.Hour, handler), nil)
+		equal(t, []any{must(ref.Info(ctx)).Result, tries}, []any{strconv.FormatBool(answers), before})
+	}
+}
+
+func TestAnAnswerCountsAlthoughNotifyThenFails(t *testing.T) {
+	for _, failure := range []error{errors.New("mail is down"), Permanent(errors.New("no such address"))} {
+		c, notices := NewTestClient(), 0
+		ref := must(payTask.Enqueue(t.Context(), c.Client, 0))
+		equal(t, c.Drain(t.Context(), payTask.Handle(func(ctx context.Context, job *Job, _ int) (string, error) {
+			answer, _, err := Ask[int](ctx, job, "count", nil, Forever, func(ask *OpenAsk) error {
+				notices++
+				must(ask.Answer(ctx, float64(notices)/2)) // the first answer is quarantined
+				return failure
+			})
+			if err != nil {
+				return "", err
+			}
+			return strconv.Itoa(answer), Sleep(ctx, job, "rest", time.Hour)
+		})), nil)
+		equal(t, []any{must(ref.Result(t.Context())), notices}, []any{"1", 2})
+	}
+}
+
 func TestBadAsksKillTheirJob(t *testing.T) {
 	for text, question := range map[string]any{"8 KiB": strings.Repeat("q", testMaxQuestion), "not JSON": t.Fail} {
 		c := NewTestClient()

@@ -333,6 +333,8 @@ type durableCall struct {
 	origin     callOrigin
 	// innerFailed is true if this step runs inside another and has failed. The outer step gets the error, and is retried.
 	innerFailed bool
+	// ask is the wait of the ask that this step announces, or nil.
+	ask *openWait
 }
 
 // runCall runs a durable call, and returns its saved failure, if any. perform is called with the lock held, and returns nil

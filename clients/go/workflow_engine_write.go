@@ -52,6 +52,13 @@ type openWait struct {
 	accepts        []string // the kinds of an answer
 	begun, outcome *pendingEntry
 	closed         bool
+	// ask is the wait of an ask whose event also ends this backoff, or nil.
+	ask *openWait
+}
+
+// endsWith reports whether an event ends the wait.
+func (w *openWait) endsWith(event waitEvent) bool {
+	return w.Name == event.Wait || (w.ask != nil && w.ask.Name == event.Wait)
 }
 
 // queueEntry queues an entry for writeLoop. effects are the options that the append must carry for it.
@@ -153,6 +160,9 @@ func (e *engine) sendAppend(await *awaitRequest) {
 	if await != nil && options.Count == len(e.pending) && len(options.Take)+len(options.Discard) == 0 {
 		for _, w := range asked {
 			await.Waits = append(await.Waits, e.describeWait(w))
+			if w.ask != nil {
+				await.Waits = append(await.Waits, e.describeWait(w.ask))
+			}
 		}
 		body += "+AWAIT " + toJSON(await)
 		e.nextPoll = time.Now().Add(pollEvery)
@@ -289,18 +299,26 @@ func (e *engine) applyEvents(asked []*openWait, found *awaitAnswer) {
 	}
 	for n, event := range found.Events {
 		e.nextPoll = time.Time{} // the answer may have left events out
-		i := slices.IndexFunc(asked, func(w *openWait) bool { return w.Name == event.Wait })
+		i := slices.IndexFunc(asked, func(w *openWait) bool { return w.endsWith(event) })
 		isLaterMessage := n > 0 && event.Type == eventMessage
 		if e.haltCause != nil || i < 0 || asked[i].closed || isLaterMessage {
 			return
 		}
 		if w := asked[i]; w.Retry || w.Batch != "" {
 			e.closeWait(w)
-		} else if err := e.saveEvent(w, event); err != nil {
-			e.warnf("the %s %q is quarantined, and step %q waits for another: %w", event.Type, event.Name, w.Name, err)
+		} else if !e.takeEvent(w, event) {
 			return
 		}
 	}
+}
+
+// takeEvent is saveEvent with a warning in place of the error. It reports whether the event is the outcome of the wait.
+func (e *engine) takeEvent(w *openWait, event waitEvent) bool {
+	err := e.saveEvent(w, event)
+	if err != nil {
+		e.warnf("the %s %q is quarantined, and step %q waits for another: %w", event.Type, event.Name, w.Name, err)
+	}
+	return err == nil
 }
 
 // saveEvent queues an event as the outcome of its wait. If the value is invalid, it quarantines the event and returns why.

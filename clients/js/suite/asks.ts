@@ -1,5 +1,5 @@
 // The suite's commands about asks.
-import { type Ask, type Job, LinkSigner, type Queue } from "@holdfast-mq/client";
+import { type Ask, type Job, LinkSigner, PermanentError, type Queue } from "@holdfast-mq/client";
 
 export interface AskCommand {
   name: string;
@@ -9,14 +9,20 @@ export interface AskCommand {
   question?: unknown;
   answer?: boolean;
   integer?: boolean;
+  text?: string;
   ask: string;
   gateway?: string;
 }
 
 const ofTenant = ({ tenant }: AskCommand) => (tenant === undefined ? {} : { tenant });
 
-export async function ask(job: Job, { name, question, ms, answer, integer }: AskCommand): Promise<unknown> {
-  const notify = answer === undefined ? undefined : (open: Ask) => open.answer(answer);
+export async function ask(job: Job, { name, question, ms, answer, integer, text }: AskCommand): Promise<unknown> {
+  const announce = async (open: Ask) => {
+    if (answer === undefined) throw new Error(text);
+    await open.answer(answer);
+    if (text) throw new PermanentError(text);
+  };
+  const notify = answer !== undefined || text ? announce : undefined;
   const value = integer
     ? await job.ask(name, question, { timeout: ms, notify: () => {}, schema: (await import("zod")).int() })
     : await job.ask(name, question, { timeout: ms, notify });

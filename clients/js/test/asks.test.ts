@@ -166,6 +166,66 @@ test("an ask closes when its notify fails for good, and every run sees that fail
   assert.equal(await job.result(), "q:notify");
 });
 
+test("an answer or the timeout ends the retries of notify", async () => {
+  for (const answer of [true, undefined]) {
+    const env = setUp();
+    let tries = 0;
+    const notify = () => Promise.reject(new Error(`mail is down in try ${++tries}`));
+    const flow = env.queue.workflow("w", async (_: void, job) => {
+      const approved = await job.ask("q", null, { timeout: "1h", notify });
+      await job.sleep("rest", "7d");
+      return approved ?? "late";
+    });
+    const job = await flow.enqueue();
+    await env.jobs.advance("3599s");
+    const before = tries;
+    if (answer) assert.equal(await (await openAsks(env))[0]!.answer(answer), "stored");
+    await env.jobs.advance("169h");
+    assert.deepEqual([(await job.info()).result, tries], [answer ?? "late", before]);
+  }
+});
+
+test("an answer counts although notify then fails for good, and the ask returns after that try", async () => {
+  const env = setUp();
+  const events: string[] = [];
+  const notify = async (ask: Ask) => {
+    events.push(await ask.answer(true));
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    events.push("failed");
+    throw new PermanentError("no address");
+  };
+  const flow = env.queue.workflow("w", async (_: void, job) => {
+    const approval = job.ask("q", null, { notify }).then((answer) => job.step("pay", () => events.push(`paid ${answer}`)));
+    await Promise.all([approval, job.step("other", () => new Promise((resolve) => setTimeout(resolve, 10)))]);
+    await job.sleep("rest", "1h");
+  });
+  await (await flow.enqueue()).result();
+  assert.deepEqual(events, ["stored", "failed", "paid true"]);
+});
+
+test("a quarantined answer replaces a failing notify", async () => {
+  const env = setUp();
+  let tries = 0;
+  const notify = () => assert.ok(++tries > 1);
+  const flow = env.queue.workflow("w", { backoff: "1h" }, (_: void, job) => job.ask("q", null, { schema: z.int(), notify }));
+  const job = await flow.enqueue();
+  for (const value of [1.5, 2]) assert.equal(await (await openAsks(env))[0]!.answer(value), "stored");
+  assert.deepEqual([await job.result(), tries], [2, 2]);
+});
+
+test("a lost race ends the retries of notify", async () => {
+  const env = setUp();
+  let tries = 0;
+  const notify = () => Promise.reject(new Error(`mail is down in try ${++tries}`));
+  const flow = env.queue.workflow("w", { backoff: "1h" }, async (_: void, job) => {
+    await Promise.race([job.ask("q", null, { notify }), job.sleep("limit", "1m")]);
+    await job.waitFor("end");
+  });
+  await flow.enqueue();
+  await env.jobs.advance("7d");
+  assert.deepEqual([await openAsks(env), tries], [[], 1]);
+});
+
 test("the ask of a cancelled or dead job is closed, and a redrive opens it again", async () => {
   const env = setUp();
   let isBroken = true;

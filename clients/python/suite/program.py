@@ -7,6 +7,7 @@ import itertools
 import json
 import logging
 import math
+import operator
 import os
 import queue
 import random
@@ -170,8 +171,16 @@ def retrying(job: Job, action: Command) -> Any:
     return job.retrying(attempts=action.get("attempts") or None, **times)
 
 
-def asking(action: Command, method: Callable[[Ask, object], object]) -> dict[str, Any]:
-    notify = (lambda ask: method(ask, action["answer"])) if "answer" in action else None
+def announce(action: Command, ask: Ask) -> None:
+    if "answer" not in action:
+        raise RuntimeError(action["text"])
+    ask.answer(action["answer"])
+    if "text" in action:
+        raise PermanentError(action["text"])
+
+
+def asking(action: Command, call: Callable[..., object]) -> dict[str, Any]:
+    notify = (lambda ask: call(announce, action, ask)) if "answer" in action or "text" in action else None
     options = {"type": int, "notify": lambda _: None} if action.get("integer") else {"notify": notify}
     return {"question": action["question"], "timeout": wait_time(action), "default": TIMED_OUT, **options}
 
@@ -191,7 +200,7 @@ def act(job: Job, action: Command) -> Any:
         case "wait_for":
             return received(job.wait_for(action["name"], wait_time(action), default=TIMED_OUT))
         case "ask":
-            return received(job.ask(action["name"], **asking(action, Ask.answer)))
+            return received(job.ask(action["name"], **asking(action, operator.call)))
         case "map":
             return job.map(action["name"], children(job, action))
         case "enqueue":
@@ -235,7 +244,7 @@ async def aact(job: Job, action: Command) -> Any:
         case "wait_for":
             return received(await job.await_for(action["name"], wait_time(action), default=TIMED_OUT))
         case "ask":
-            return received(await job.aask(action["name"], **asking(action, Ask.aanswer)))
+            return received(await job.aask(action["name"], **asking(action, asyncio.to_thread)))
         case "map":
             return await job.amap(action["name"], children(job, action))
         case "enqueue":

@@ -130,6 +130,71 @@ def test_an_ask_closes_if_notify_fails_for_good(h: Harness) -> None:
     assert (h.queue.answer(h.effects[0], True), handle.info().waiting_for_signal) == ("closed", "end")
 
 
+@pytest.mark.parametrize("end", ["answer", "timeout"])
+def test_an_answer_or_the_timeout_ends_the_retries_of_notify(h: Harness, end: str) -> None:
+    async def flow(job: Job) -> Any:
+        answer = await job.aask("approve", None, "1h", default="late", notify=lambda _: h.do("mail", 99, OSError))
+        await job.asleep("rest", "7d")
+        return answer
+
+    handle = h.deploy(flow).enqueue()
+    h.client.advance("3599s")
+    [ask], tries = h.queue.asks(), len(h.effects)
+    if end == "answer":
+        assert ask.answer(True) == "stored"
+    h.client.advance("169h")
+    assert (handle.info().result, len(h.effects)) == ("late" if end == "timeout" else True, tries)
+
+
+def test_an_answer_counts_although_notify_then_fails_for_good(h: Harness) -> None:
+    async def flow(job: Job) -> Any:
+        answer = await job.aask("approve", notify=lambda ask: h.do(ask.answer(True), 1))
+        await job.asleep("rest", 1)
+        return answer
+
+    assert (h.run(flow).result(), h.effects) == (True, ["stored"])
+
+
+def test_the_failure_of_notify_is_replayed_after_the_deadline(h: Harness) -> None:
+    async def flow(job: Job) -> Any:
+        with pytest.raises(StepFailedError):
+            await job.aask("approve", None, "1h", notify=lambda _: h.do("mail", 1))
+        await job.asleep("rest", "2h")
+
+    assert (h.run(flow).info().state, h.effects) == ("done", ["mail"])
+
+
+def test_an_answer_that_does_not_fit_replaces_a_failing_notify(h: Harness) -> None:
+    async def flow(job: Job) -> Any:
+        return await job.aask("count", type=int, notify=lambda _: h.do("mail", 1, OSError))
+
+    handle = h.deploy(flow, backoff="1h").enqueue()
+    for value in (1.5, 2):
+        h.client.advance(0)
+        [ask] = h.queue.asks()
+        assert ask.answer(value) == "stored"
+    assert (handle.result(), h.effects) == (2, ["mail", "mail"])
+
+
+def test_a_running_notify_finishes_before_its_ask_returns(queue: Queue, memory: TestClient) -> None:
+    h = Harness(queue, memory)
+
+    async def post(ask: Ask) -> None:
+        await ask.aanswer(True)
+        await asyncio.sleep(0.05)
+        h.do("posted")
+
+    async def flow(job: Job) -> None:
+        async def approve() -> None:
+            await job.aask("approve", notify=post)
+            await job.astep("update", h.do, "updated")
+
+        await asyncio.gather(approve(), job.astep("other", asyncio.sleep, 0.01))
+
+    h.run(flow)
+    assert h.effects == ["posted", "updated"]
+
+
 def test_a_forgotten_ask_is_announced_again(h: Harness) -> None:
     async def flow(job: Job) -> Any:
         return await job.aask("approve", notify=lambda ask: h.do(ask.id))

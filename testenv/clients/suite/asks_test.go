@@ -109,6 +109,24 @@ var askCases = []parityCase{
 		r.finish(nil)
 		c.becomes(j, "done")
 	}},
+	{"an answer ends the retries of notify", func(c *trial) {
+		j, ask := c.add(object{"backoff_ms": hourMS}), approval("approve", "invoice 1")
+		ask["text"] = "mail is down"
+		c.start(asWorkflow)
+		c.answer(c.suspendsOn(j, c.runOf(j, 1), ask), true).is("stored")
+		r := c.runOf(j, 1)
+		r.send("ask", ask).is(arrived(true))
+		r.finish(nil)
+		c.becomes(j, "done")
+	}},
+	{"an answer counts although notify then fails for good", func(c *trial) {
+		j := c.add(nil)
+		c.start(asWorkflow)
+		r := c.runOf(j, 1)
+		r.send("ask", approval("approve", "invoice 1"), object{"answer": true, "text": "no address"}).is(arrived(true))
+		r.finish(nil)
+		c.becomes(j, "done")
+	}},
 	{"200 asks of one job are answered", func(c *trial) {
 		j := c.add(nil)
 		c.start(asWorkflow)

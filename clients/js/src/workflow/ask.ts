@@ -29,6 +29,8 @@ const BOOLEAN: Schema<unknown, boolean> = {
 };
 
 export class AskCall {
+  #reopened = () => {};
+
   constructor(
     private readonly engine: Engine,
     private readonly journal: Journal,
@@ -58,19 +60,43 @@ export class AskCall {
       throw new TypeError("schema must be a Standard Schema, such as z.boolean()");
   }
 
-  /** Waits for the outcome. The promise resolves only if an answer is quarantined instead, which ends this wait. */
-  wait(): Promise<void> {
+  /** Resolves when the next answer is quarantined, which ends the wait. */
+  quarantined(): Promise<void> {
+    return new Promise((resolve) => (this.#reopened = resolve));
+  }
+
+  /** Waits for an answer or the timeout. Either ends the retries of `notify`. */
+  wait(): void {
+    this.#listen(undefined);
+  }
+
+  /** Stops waiting during a try of `notify`, so that the code after the ask never runs beside that. */
+  pause(): void {
+    this.engine.removeWait(this.name);
+  }
+
+  /** Saves the final failure of `notify`, unless an answer is stored. A wait of no time decides that on the server. */
+  failUnlessAnswered(failure: Entry): void {
+    if (this.engine.awaitsAsk(this.name)) this.#listen(failure);
+    else this.engine.save(failure);
+  }
+
+  #listen(failure: Entry | undefined): void {
     const { name, engine } = this;
-    const id = this.journal.history.calls.get(name)!.ask!;
-    return new Promise((resolve) => {
-      const quarantined = (error?: unknown) => {
-        if (error) return;
-        resolve();
-        engine.stir();
-      };
-      engine.wait({ wait: { name, ask: id }, ended: async (event) => [await this.#toEntry(id, event, quarantined)] });
-      engine.markRecent(name);
-    });
+    const { history } = this.journal;
+    const id = history.calls.get(name)!.ask!;
+    const quarantined = (error?: unknown) => {
+      if (error) return;
+      this.#reopened();
+      engine.stir();
+    };
+    const ended = async (event: WaitEvent) => {
+      if (failure && event.type === "timeout") return [failure];
+      engine.drop(history.notifyStep(name));
+      return [await this.#toEntry(id, event, quarantined)];
+    };
+    engine.wait({ wait: { name, ask: id, timeout: failure && 0 }, ended });
+    engine.markRecent(name);
   }
 
   /** Returns what the handler gets. */

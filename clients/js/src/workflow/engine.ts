@@ -145,7 +145,20 @@ export class Engine {
     if (index >= 0) this.#ready.splice(index, 1);
     this.#closeAsk(name);
     this.#remove(name);
+    this.removeWait(name);
+    for (const calls of this.#inner.values()) calls.delete(name);
+  }
+
+  /** Ends the wait of a call that stays open. */
+  removeWait(name: string): void {
+    this.#waits.delete(name);
+    this.#paused.delete(name);
     this.#events = this.#events.filter(({ wait }) => wait !== name);
+  }
+
+  /** Whether the handler would get the answer to an ask. */
+  awaitsAsk(name: string): boolean {
+    return !this.ended && this.#asks.get(name)?.closed === false;
   }
 
   /** Records that a call has begun to wait only now. */
@@ -199,6 +212,7 @@ export class Engine {
   wait(open: OpenWait): void {
     if (!this.#open.has(open.wait.name)) return;
     this.#waits.set(open.wait.name, open);
+    this.#pauseClosedAsks();
     // The new wait's event may be older than those that are known.
     this.#events = [];
     this.#nextPoll = -Infinity;
@@ -251,8 +265,18 @@ export class Engine {
     }
     for (const [name, ask] of this.#asks) {
       ask.closed &&= ask.hasLost();
-      if (ask.closed) this.#pauseWait(name);
-      else this.#resumeWait(name);
+      if (ask.closed) continue;
+      this.#resumeWait(name);
+      this.#resumeWait(this.journal.history.notifyStep(name));
+    }
+  }
+
+  /** Pauses the waits of the asks that have lost a race, and the retries of their `notify`. */
+  #pauseClosedAsks(): void {
+    for (const [name, { closed }] of this.#asks) {
+      if (!closed) continue;
+      this.#pauseWait(name);
+      this.#pauseWait(this.journal.history.notifyStep(name));
     }
   }
 
@@ -267,9 +291,9 @@ export class Engine {
     if (this.#nextPoll === -Infinity && names.some((name) => this.#waits.get(name)?.polled)) return this.#poll(false);
     for (const name of names) {
       this.#asks.get(name)!.closed = true;
-      this.#pauseWait(name);
       this.#closeAsk(name);
     }
+    this.#pauseClosedAsks();
   }
 
   /** This needs no entry: the server opens the ask again if a later run is suspended on it. */
@@ -392,8 +416,9 @@ export class Engine {
     this.#nextPoll = host.clock.now() + pause;
   }
 
-  /** Replaces a timeout by its deadline, once that is saved. */
+  /** Replaces a timeout by its deadline, once that is saved. The wait of an ask has a timeout only to end it early. */
   #withDeadline(wait: Wait): Wait {
+    if (wait.ask && wait.timeout !== undefined) return wait;
     const until = this.journal.history.calls.get(wait.name)?.until;
     return until === undefined ? wait : { ...wait, timeout: undefined, until };
   }

@@ -32,7 +32,9 @@ interface StepCall extends Tries {
   timeout: number | undefined;
   /** The nesting step that has made the call, and whether this is one itself. */
   nest: StepTry | undefined;
-  nests: boolean;
+  nests?: boolean;
+  /** The ask that the step announces. */
+  ask?: AskCall;
 }
 
 /** What the handler, or one nesting step, has saved. The names are those that its code uses. */
@@ -143,7 +145,7 @@ export class Workflow {
    * each suspension. Its calls are saved under `<name>/<their name>`, so that they never get the outcomes of another such step.
    */
   nestingStep(name: string, work: () => unknown): Promise<unknown> {
-    return this.#step(this.#qualify(name), work, undefined, true);
+    return this.#step(this.#qualify(name), work, undefined, { nests: true });
   }
 
   savedCalls(): SavedCalls {
@@ -176,13 +178,14 @@ export class Workflow {
       };
       const { history } = this.journal;
       let announced: string | undefined;
-      const wait = () => void call.wait().then(announce);
+      const wait = () => call.wait();
       const announce = () => {
+        void call.quarantined().then(announce);
         const step = history.notifyStep(name);
         if (!notify || step === announced) return wait();
         announced = step;
         const opened = history.calls.get(name)!;
-        this.#step(step, async () => void (await notify(opened))).then(wait, fail);
+        this.#step(step, async () => void (await notify(opened)), undefined, { ask: call }).then(wait, fail);
       };
       if (saved) announce();
       else call.open(this.definition.values.encodeOutput(question ?? null, "its question"), announce);
@@ -368,15 +371,16 @@ export class Workflow {
     return promise;
   }
 
-  #step(name: string, work: () => unknown, options?: StepOptions, nests = false): Promise<unknown> {
+  #step(name: string, work: () => unknown, options?: StepOptions, role?: Pick<StepCall, "nests" | "ask">): Promise<unknown> {
     const nest = StepTry.current(this.host)?.nest;
     return this.#call("step", name, readStep, (saved) => {
       if (typeof work !== "function") throw new TypeError("it needs a function; write step(name, () => work(), options)");
       const policy = options ? toPolicy(options, this.#warn) : {};
       const timeout = options && toTimeout(options, this.#warn);
-      const step = { name, work, policy, timeout, nest, nests, tries: saved?.tries ?? 0, held: saved?.held ?? 0 };
+      const step = { name, work, policy, timeout, nest, ...role, tries: saved?.tries ?? 0, held: saved?.held ?? 0 };
       if (saved) this.#engine.wait(this.#backoff(step));
       else this.#engine.prepare(name, () => this.#try(step))();
+      step.ask?.wait();
     });
   }
 
@@ -388,6 +392,7 @@ export class Workflow {
     const elapsed = () => Math.floor(clock.now() - started) || undefined;
     let result: unknown;
     step.tries++;
+    step.ask?.pause();
     try {
       result = await scope.call(step.work, step.timeout);
     } catch (error) {
@@ -450,9 +455,14 @@ export class Workflow {
     host.reportTry(text, error);
     const state = ms === undefined ? "failed" : "retrying";
     const head: Head = { kind: "step", name, state, tries, held: held || undefined, held_since: since, ms, took };
-    const backoff = ms === undefined ? undefined : this.#backoff(step);
-    const settled = backoff && (() => this.#engine.wait(backoff));
-    this.#engine.save({ head, value: encodeError(error, host.errorFields), effects: { errors: [text] }, settled });
+    const entry = { head, value: encodeError(error, host.errorFields), effects: { errors: [text] } };
+    if (ms === undefined) return step.ask ? step.ask.failUnlessAnswered(entry) : this.#engine.save(entry);
+    const backoff = this.#backoff(step);
+    const settled = () => {
+      this.#engine.wait(backoff);
+      step.ask?.wait();
+    };
+    this.#engine.save({ ...entry, settled });
   }
 
   /** Returns the wait before a step's next try. Its deadline is in the journal. */

@@ -268,8 +268,10 @@ class Job(Run):
 
         Use it for every approval: a second or late answer is told so, and never reaches another ask. The question is any
         value of up to 8 KiB as JSON, which `Queue.asks` lists. Once the ask is open, `notify` gets its `Ask` in the step
-        "<name>:notify", for example to mail a link. The server rejects an answer whose kind of JSON does not fit `type`.
-        After any other answer that does not fit, the ask takes another, and `notify` runs again.
+        "<name>:notify", for example to mail a link. An answer or the timeout ends the retries of that step.
+
+        The server rejects an answer whose kind of JSON does not fit `type`. After any other answer that does not fit, the
+        ask takes another, and `notify` runs again.
         """
         saved = self._call("aask", self._question(name, question, timeout, type))
         announced, answer = "", QUARANTINED
@@ -277,8 +279,9 @@ class Job(Run):
             while answer is QUARANTINED:
                 if notify and saved.notify_step != announced:
                     announced = saved.notify_step
-                    self.step(announced, _notify, notify, self._describe_ask(saved))
-                answer = self._call("aask", self._answer(saved, type, default))
+                    self._call("aask", self._notice(saved, type, _notify, notify))
+                else:
+                    answer = self._call("aask", self._answer(saved, type, default))
         return answer
 
     @overload
@@ -323,8 +326,9 @@ class Job(Run):
             while answer is QUARANTINED:
                 if notify and saved.notify_step != announced:
                     announced = saved.notify_step
-                    await self.astep(announced, _anotify, notify, self._describe_ask(saved))
-                answer = await self._acall(self._answer(saved, type, default))
+                    await self._acall(self._notice(saved, type, _anotify, notify))
+                else:
+                    answer = await self._acall(self._answer(saved, type, default))
         return answer
 
     @overload
@@ -420,6 +424,10 @@ class Job(Run):
 
     def _answer(self, saved: Entry, kind: Any, default: Any) -> Wait:
         return Wait("ask", saved.name, None, default=default, guard=self.task._signature.guard, answer_type=kind)
+
+    def _notice(self, saved: Entry, kind: Any, call: Callable[[Notify, Ask], object], notify: Notify) -> Step:
+        function = functools.partial(call, notify, self._describe_ask(saved))
+        return Step(saved.notify_step, function, self.task._signature.guard, ask=self._answer(saved, kind, None))
 
     def _describe_ask(self, saved: Entry) -> Ask:
         head, asked, date = saved.head, saved.time or 0, self._channel.connection.date

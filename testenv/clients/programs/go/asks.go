@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
@@ -12,8 +13,13 @@ func (c *command) ask(ctx context.Context, job *holdfast.Job) (any, error) {
 	if c.Answer != nil {
 		notify = func(ask *holdfast.OpenAsk) error {
 			_, err := ask.Answer(ctx, *c.Answer)
+			if err == nil && c.Text != "" {
+				return holdfast.Permanent(errors.New(c.Text))
+			}
 			return err
 		}
+	} else if c.Text != "" {
+		notify = func(*holdfast.OpenAsk) error { return errors.New(c.Text) }
 	}
 	if c.Integer {
 		return askFor[int](ctx, job, c, func(*holdfast.OpenAsk) error { return nil })

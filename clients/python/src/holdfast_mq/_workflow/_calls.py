@@ -45,6 +45,8 @@ class Step:
     """The step's own retry settings, named as in the answer to +POLICY, and the `timeout` of a try."""
     nests: bool = False
     """Set by the adapters of agents. The function may then make every durable call but a restart, as a handler does."""
+    ask: Wait | None = None
+    """The wait of the ask that this step announces. It is open between the tries, and its event ends the step."""
 
     def __post_init__(self) -> None:
         self._type = _codec.return_type(self.function)
@@ -80,6 +82,8 @@ class Step:
         return data
 
     def decode(self, entry: Entry) -> Any:
+        if entry.kind == "ask":
+            return None
         if entry.state == "failed":
             value = _codec.loads(entry.value)
             raise StepFailedError(self.name, value["type"], value["message"], value.get("fields"))

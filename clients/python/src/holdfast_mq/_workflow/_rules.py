@@ -125,6 +125,8 @@ class Workflow:
         self._receiving: dict[str, Caller] = {}  # the open calls that wait for messages
         self._dropped: set[str] = set()
         self._ask_ids: dict[str, str] = {}  # of the asks that this run may have to close
+        self._partners: dict[str, str] = {}  # each open notify step and its ask, in both directions
+        self._notify_failures: dict[str, Entry] = {}  # by ask; a final failure is saved only if no answer is stored
 
         self._changed = asyncio.Event()
         self._moves = 0  # counts the handler's calls, and the outcomes that it has seen
@@ -232,6 +234,10 @@ class Workflow:
         else:
             state = "starting" if call.children else "done"
             self._save(_entry(call, state, batch=secrets.token_hex(12), count=len(call.children)))
+        if isinstance(call, Step) and call.ask and not (saved and saved.is_outcome):
+            self._partners |= {call.name: call.ask.name, call.ask.name: call.name}
+            self._open[call.ask.name] = call.ask, caller
+            self._place(self._journal.calls[call.ask.name])
 
     def drop(self, name: str) -> None:
         """Close a call whose task was cancelled."""
@@ -240,9 +246,15 @@ class Workflow:
         self._dropped.add(name)
         if name in self._running:
             self._cancel_inside(name)
-        for calls in (self._open, self._startable, self._waiting, self._paused, self._receiving):
-            calls.pop(name, None)
+        self._close(name)
         self.close_ask(name)
+
+    def _close(self, name: str) -> None:
+        """Remove an open call. A notify step and the wait of its ask have one caller, so they end together."""
+        for calls in (self._open, self._startable, self._waiting, self._paused, self._receiving, self._notify_failures):
+            calls.pop(name, None)
+        if partner := self._partners.pop(name, None):
+            self._close(partner)
 
     def close_ask(self, name: str) -> None:
         """Close an ask that the handler no longer awaits. The server opens it again if a later run is suspended on it."""
@@ -419,6 +431,8 @@ class Workflow:
     def _start_calls(self) -> None:
         for name, caller in self._startable.items():
             self._running[name] = self._now()
+            if ask := self._partners.get(name):  # the code after an ask never runs beside its notify
+                self._waiting.pop(ask, None)
             caller.start()
         self._startable.clear()
 
@@ -447,10 +461,9 @@ class Workflow:
         else:
             heapq.heappop(self._outcomes)
             self._note_move()
-            del self._open[name]
+            self._close(name)
             if outcome.is_outcome:
                 self._ask_ids.pop(name, None)
-            self._receiving.pop(name, None)
             if outcome.is_failure and name not in self._journal.acted and name not in self._task_failures:
                 self._seen_failures.append(outcome)
             caller.resolve(outcome)
@@ -527,7 +540,20 @@ class Workflow:
                     _sentry.capture(result)
                     extra = {"mask": self._link.error_fields.options.mask}
                     log.error("the step %r of %s failed %s", call.name, self._link, when, exc_info=result, extra=extra)
-                self._save(entry)
+                self._save_failed_try(entry)
+
+    def _save_failed_try(self, entry: Entry) -> None:
+        """After a try of notify, its ask waits again. After the last try, it only takes an answer that is stored already."""
+        ask = self._partners.get(entry.name)
+        if ask is None or self._ended:
+            self._save(entry)
+        elif entry.is_outcome:
+            self._notify_failures[ask] = entry
+            id = self._journal.calls[ask].head["ask"]
+            self._place(Entry({"kind": "ask", "name": ask, "state": "waiting", "ask": id, "ms": 0}))
+        else:
+            self._save(entry)
+            self._place(self._journal.calls[ask])
 
     async def _exchange(self) -> None:
         """Append unsaved entries. Unless the handler can continue with those, also ask for events, or suspend the job."""
@@ -591,6 +617,8 @@ class Workflow:
                     self._save_results(waiting, members)
                 for entry in [waiting.with_batch("waiting")] if pending else _map_outcome(waiting, members, call.settled):
                     self._save(entry)
+            elif event["type"] == "timeout" and call.name in self._notify_failures:
+                self._save(self._notify_failures.pop(call.name))
             elif event["type"] == "timeout":
                 entry = _entry(call, "done" if call.kind == "sleep" else "timeout")
                 entry.options = _ask_change(waiting.head["ask"], "closed") if call.kind == "ask" else {}
