@@ -168,7 +168,7 @@ func (r *redriveReply) skipCause() string {
 
 func describeSkip(reason string) string {
 	causes := map[string]string{
-		skippedDone:        "it has the unread messages of a job that is done; choose Restart to run all steps again",
+		skippedDone:        "it has the unread messages of a job that is done, which must not run again",
 		skippedDuplicate:   "another job has its ID or unique name",
 		skippedFailureTask: "its failure task has not ended, or may have undone its steps",
 		skippedHandled:     "its parent has handled the failure",

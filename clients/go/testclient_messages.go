@@ -88,10 +88,10 @@ func (m *memory) storeUnreadLetter(done *memoryJob) uint64 {
 		return ofServer && !slices.Contains(kept, h.name)
 	})
 	job := m.newJob(request)
-	job.inbox, job.arrivals, job.failureOf = messages, done.arrivals, done.failureOf
+	job.inbox = messages
 	job.passedOn = true
 	job.State, job.Reason, job.Ended = stateDead, "term", m.now
-	text := fmt.Sprintf("unread messages: job %d is done. After a restart, all of its steps will run again", done.Seq)
+	text := fmt.Sprintf("unread messages: job %d is done. This letter only keeps them, and cannot be redriven", done.Seq)
 	job.Errors = []attemptError{{Reason: job.Reason, Text: text}}
 	m.jobs = append(m.jobs, job)
 	return job.Seq

@@ -13,7 +13,7 @@ type memoryRelatives struct {
 	keptFor      *memoryJob // the dead ancestor whose redrive resumes this cancelled job
 	actedBatches []string   // the batches on whose failures the workflow has acted
 	outdated     bool       // a redrive has restarted its parent, which starts new children
-	passedOn     bool       // it began with the unread messages of a job that is done
+	passedOn     bool       // it only keeps the unread messages of a job that is done
 }
 
 func (m *memory) parentOf(job *memoryJob) *memoryJob {
@@ -60,7 +60,7 @@ func (q memoryQueue) redrive(request *apiRequest) redriveReply {
 		return request.Seq != 0 && request.Seq != job.Seq
 	})
 	for _, job := range letters {
-		if request.Restart && !job.hasOnlyPassedOnMessages() && q.reasonToSkip(job) != skippedDuplicate {
+		if request.Restart && !job.passedOn && q.reasonToSkip(job) != skippedDuplicate {
 			q.forgetWork(job)
 		}
 	}
@@ -108,8 +108,6 @@ func (m *memory) isOutdated(job *memoryJob) bool {
 	return job.outdated || (parent != nil && parent.hasLetter() && m.isOutdated(parent))
 }
 
-func (j *memoryJob) hasOnlyPassedOnMessages() bool { return j.passedOn && len(j.lines) == 0 }
-
 func (j *memoryJob) hasLetter() bool { return j.State == stateDead && !j.letterDeleted }
 
 func (r *redriveReply) addWarning(format string, args ...any) {
@@ -123,7 +121,7 @@ func (q memoryQueue) redriveTree(root *memoryJob, request *apiRequest, reply *re
 	if q.isOutdated(root) {
 		return skippedSuperseded
 	}
-	if root.hasOnlyPassedOnMessages() && !request.Restart {
+	if root.passedOn {
 		return skippedDone
 	}
 	if reason := q.reasonToSkip(root); reason != "" {

@@ -54,14 +54,12 @@ func describeUnreadLetter(done *record.Message, unread map[string]int) string {
 		name += fmt.Sprintf(" with the ID %q", id)
 	}
 	topics, _ := json.Marshal(unread) // texts and numbers
-	return fmt.Sprintf("unread messages: %s is done, but has not received %.1024s. A redrive with the option restart "+
-		"starts a new job with these messages and the same arguments, so all steps of the workflow will run again",
-		name, topics)
+	return fmt.Sprintf("unread messages: %s is done, but has not received %.1024s. This letter only keeps them, and "+
+		"cannot be redriven. Read them in its job info, and then delete it", name, topics)
 }
 
 // unreadLetterHeader returns the header block of the job that gets the unread messages of the job done. It has none of that
-// job's names and relatives. Its delay keeps it from running if its consumer is replaced before it has become a letter; a
-// redrive removes the delay.
+// job's names and relatives. Its delay keeps it from running if its consumer is replaced before it has become a letter.
 func unreadLetterHeader(done *record.Message) []byte {
 	block := jsapi.AppendHeader(jsapi.BeginHeader(nil, nil), jsapi.HdrJobDelay, jsapi.DelayForever)
 	block = jsapi.AppendHeaderUint(block, deadletter.HdrUnreadOf, done.Seq)

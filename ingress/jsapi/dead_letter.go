@@ -93,8 +93,7 @@ type RedriveSkips struct {
 	// Superseded means that a redrive restarts an ancestor, or has done so, and that one does its work again. Nothing
 	// overrides that.
 	Superseded uint64 `json:"superseded,omitempty"`
-	// Done means that it has the unread messages of a job that is done, whose steps it would repeat. Restart or Force
-	// overrides that.
+	// Done means that it has the unread messages of a job that is done, whose steps it would repeat. Nothing overrides that.
 	Done uint64 `json:"done,omitempty"`
 }
 

@@ -151,8 +151,8 @@ func (r *redriven) describeSkipped(w io.Writer, queue string) {
 	explain(r.SkippedFor.Replay, "the job, or one that it needs, would die of a saved failure again. "+
 		"Add --retry-failed, --restart or --replay, as the warning explains")
 	explain(r.SkippedFor.Superseded, "a restarted ancestor does their work again, so they must not run. Delete the letters")
-	explain(r.SkippedFor.Done, "the letter has the unread messages of a job that is done. "+
-		"Add --restart to run all steps again with these messages, or delete the letter")
+	explain(r.SkippedFor.Done, "the letter has the unread messages of a job that is done, which must not run again. "+
+		`Read them with "holdfast job info", and delete the letter`)
 	explain(r.WithoutStep, "the job lacks a step of --forget. Correct the name, or redrive it without that flag")
 	explain(rest, "the server did not report the cause. If the leader has changed, redrive again to see it")
 }

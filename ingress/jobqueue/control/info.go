@@ -143,6 +143,10 @@ func (o *infoOp) addRequestedParts() {
 	case o.journalFrom == nil:
 	case l != nil:
 		o.addJournalPage(q.env.Letters.Journals(), l.Seq)
+		if l.UnreadOf() != 0 && o.info.Journal == nil { // the record has fewer of the messages, and may have expired
+			box := q.env.Letters.Journals().Mailbox(l.Seq)
+			o.info.Unread, o.info.UnreadMessages = box.Unread(), box.Oldest(replySpace(o.call)*2/3)
+		}
 		if j := o.info.Journal; j != nil && *o.journalFrom >= j.Entries { // not for each page, because this reads them all
 			o.redriveWarnings = q.env.Letters.ReplayWarnings(l)
 		}

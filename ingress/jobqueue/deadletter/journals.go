@@ -48,7 +48,7 @@ func (q *Queue) copyJournal(seq uint64, letters *plan.Stream, letter uint64) uin
 func (q *Queue) restoreJournal(s *step, letter *record.Message, seq uint64, how options) {
 	from, journals := storesOf(s.from.Plan()), q.stores.Journals
 	s.bytes += from.Failures.CopyTo(q.stores.Failures, letter.Seq, seq)
-	if how.restart && !from.Journals.HasOnlyPassedOnMessages(letter.Seq) { // such a letter exists for its messages
+	if how.restart {
 		return
 	}
 	s.bytes += from.Journals.CopyTo(journals, letter.Seq, seq)

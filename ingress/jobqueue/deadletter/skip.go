@@ -66,11 +66,11 @@ func (c skipCause) explain() string {
 func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*record.Message, skipCause) {
 	job := &record.Message{Subject: letter.Subject, Header: jobHeader(letter.Header), Payload: letter.Payload}
 	switch {
+	case headerNumber(letter.Header, HdrUnreadOf) != 0 && q.Journals().HasOnlyPassedOnMessages(letter.Seq):
+		return nil, skipDone
 	case how.force:
 	case headerText(job.Header, hdrOnce) == "true" && q.jobs.IsIDDone(job):
 		return nil, skipDuplicate
-	case !how.restart && headerNumber(letter.Header, HdrUnreadOf) != 0 && q.Journals().HasOnlyPassedOnMessages(letter.Seq):
-		return nil, skipDone
 	case !how.reopens && q.jobs.Handled(oldSeq, job):
 		return nil, skipHandled
 	case hasFailureJob(letter) && !how.restart && !q.canFollowFailureJob(letter):

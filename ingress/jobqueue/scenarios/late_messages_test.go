@@ -93,43 +93,49 @@ func TestATimeoutIsWithdrawnWhileTheJournalHasSpace(t *testing.T) {
 	})
 }
 
-func TestTheLetterOfUnreadMessagesStartsANewJob(t *testing.T) {
-	t.Parallel()
-	for _, request := range []m{{"force": true}, {"restart": true}} {
-		disturbed(t, func(t *testing.T, n *node, disturb func()) {
-			n.declareUndo(nil)
-			job := n.beginChat([]string{
-				jsapi.HdrJobID, "order", jsapi.HdrJobUnique, "u", jsapi.HdrJobKey, "k", jsapi.HdrJobTenant, "acme",
-				hdrBatch, "b", "Trace", "t1",
-			}, "one", "two")
-			n.Reply(n.sendMessage(1, "never", "", "ignored"))
-			n.confirm(job, appending(0, "", chatWaiting)+"+RESTART {}\ny", "") // the next round waits for nothing
-			job = n.wantWorkflows(1)[0]
-			n.confirm(job, doneWithBye, `+UNREAD {"outcome":"done","topics":{"chat":2,"never":1},"dead_job":2}`)
-			n.confirm(job, doneWithBye, "")
-			disturb()
-
-			n.wantWorkflows() // no failure job undoes the finished work
-			dead := n.wantRecords("1 done bye", "2 dead")[1]
-			text := dead.Errors[0].Text
-			if !strings.Contains(text, `job 1 with the ID "order" is done`) || !strings.Contains(text, "will run again") {
-				t.Errorf("the error is %q", text)
-			}
-			if done := n.jobCall("INFO", m{"id": "order", "tenant": "acme"}); done.Seq != 1 {
-				t.Errorf("the ID belongs to job %d", done.Seq)
-			}
-			n.wantRedrive(m{}, 0, jsapi.RedriveSkips{Done: 1})
-			n.wantRedrive(request, 1, jsapi.RedriveSkips{})
-			job = n.wantWorkflows(3)[0]
-			n.wantJournal(job)
-			info := n.jobCall("INFO", m{"seq": 3})
-			got := fmt.Sprint(job.Body, " ", info.Tenant, " ", info.Key, " ", info.Unread, info.ID, info.Batches)
-			if got != "y acme k map[chat:2][]" || !strings.Contains(job.Header, "Trace: t1") {
-				t.Errorf("the new job has %s and the headers %q", got, job.Header)
-			}
-			n.wantEvents(job, awaiting(chatWait+`,{"name":"then","topics":["chat"]}`), "next message one", "then message two")
-		})
+// wantLetterMessages checks the messages that the letter of a job keeps.
+func (n *node) wantLetterMessages(seq uint64, want ...string) {
+	n.T.Helper()
+	var got []string
+	for _, message := range n.jobCall("INFO", m{"seq": seq, "journal_from": 0}).UnreadMessages {
+		got = append(got, string(message.Value))
 	}
+	if !slices.Equal(got, want) {
+		n.T.Errorf("the letter has the messages %.20q, want %.20q", got, want)
+	}
+}
+
+func TestNoRedriveTurnsUnreadMessagesIntoAJob(t *testing.T) {
+	t.Parallel()
+	disturbed(t, func(t *testing.T, n *node, disturb func()) {
+		n.declareUndo(nil)
+		large := strings.Repeat("x", 40<<10) // too large for a record
+		job := n.beginChat([]string{
+			jsapi.HdrJobID, "order", jsapi.HdrJobUnique, "u", jsapi.HdrJobKey, "k", jsapi.HdrJobTenant, "acme", hdrBatch, "b",
+		}, "one", large)
+		n.Reply(n.sendMessage(1, "never", "", "ignored"))
+		n.confirm(job, appending(0, "", chatWaiting)+"+RESTART {}\ny", "") // the next round waits for nothing
+		job = n.wantWorkflows(1)[0]
+		n.confirm(job, doneWithBye, `+UNREAD {"outcome":"done","topics":{"chat":2,"never":1},"dead_job":2}`)
+		n.confirm(job, doneWithBye, "")
+		disturb()
+
+		dead := n.wantRecords("1 done bye", "2 dead")[1]
+		text := dead.Errors[0].Text
+		if !strings.Contains(text, `job 1 with the ID "order" is done`) || !strings.Contains(text, "cannot be redriven") {
+			t.Errorf("the error is %q", text)
+		}
+		if done := n.jobCall("INFO", m{"id": "order", "tenant": "acme"}); done.Seq != 1 {
+			t.Errorf("the ID belongs to job %d", done.Seq)
+		}
+		for _, option := range []string{"relatives", "force", "restart", "replay", "retry_failed"} {
+			n.wantRedrive(m{option: true}, 0, jsapi.RedriveSkips{Done: 1})
+		}
+		n.wantWorkflows() // nor does a failure job undo the finished work
+		n.wantLetterMessages(2, "one", large)
+		n.Call("STREAM.PURGE.H", "")
+		n.wantLetterMessages(2, "one", large)
+	})
 }
 
 func TestMessagesOfATopicThatWasNeverAwaitedStayInTheRecord(t *testing.T) {
@@ -183,8 +189,7 @@ func TestAMessageThatTheHandlerHasNotSeenIsUnreadAgain(t *testing.T) {
 			}
 			n.wantAnswer(job, appending(3, "", unseen), "+SAVED") // no further message was ever taken
 			n.confirm(job, doneWithBye, letterAnswer(len(messages), 2))
-			n.wantRedrive(m{"restart": true}, 1, jsapi.RedriveSkips{})
-			n.wantEvents(n.wantWorkflows(3)[0], awaiting(chatWait), "next message one")
+			n.wantLetterMessages(2, messages...)
 		})
 	}
 }

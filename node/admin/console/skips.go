@@ -32,6 +32,6 @@ func whySkipped(reply *jsapi.RedriveResponse) string {
 	add(skips.Children, "its death cancelled children that cannot continue "+
 		"(redrive with their map as the step to forget, or with the option Restart or Force)")
 	add(skips.Replay, "the job would die of a saved failure again (redrive with the option Retry failed, Restart or Replay)")
-	add(skips.Done, "it has the unread messages of a job that is done (the option Restart runs all steps again with them)")
+	add(skips.Done, "it has the unread messages of a job that is done, which must not run again")
 	return strings.Join(causes, "; ")
 }

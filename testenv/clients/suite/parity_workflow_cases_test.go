@@ -97,14 +97,10 @@ var workflowCases = []parityCase{
 		j.result().is("idle")
 		c.awaitLog("dead letter of job 2")
 		letter := object{"seq": 2}
-		c.send("result", letter).fails("dead", "unread messages", "will run again")
+		c.send("result", letter).fails("dead", "unread messages", "cannot be redriven")
 		c.send("redrive", letter).fails("rejected", "a job that is done")
-		c.send("redrive_anew", letter).ok()
-		r = c.next()
-		equal(c.t, "the failure", r.Failure.State, "")
-		r.runStep("greet", "again")
-		r.send("receive", fromChat("question")).is(arrived("one"))
-		r.finish(nil)
+		c.send("redrive_anew", letter).fails("rejected", "a job that is done")
+		c.finishInOrder(c.add(object{"key": "k"})) // no failure job runs, and the letter holds no key
 		c.send("result", object{"job_id": "chat"}).is("idle")
 	}},
 	{"a message of a topic that was never awaited", func(c *trial) {

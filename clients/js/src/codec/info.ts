@@ -48,7 +48,7 @@ export interface WireSchedule {
 
 /** Explains the causes in the `skipped_for` of a redrive. */
 export const SKIP_CAUSES: Record<string, string> = {
-  done: "it has the unread messages of a job that is done; choose restart to run all steps again",
+  done: "it has the unread messages of a job that is done, which must not run again",
   duplicate: "another job has its ID or unique name",
   failure_task: "its failure task has not ended, or may have undone its steps",
   handled: "its parent has handled the failure",

@@ -71,11 +71,9 @@ function neededBy(job: FakeJob, relatives: Relatives): FakeJob[] {
   ].filter(({ end }) => end && end.state !== "done");
 }
 
-const hasOnlyPassedOnMessages = (job: FakeJob) => job.passedOn && job.journal.lines.length === 0;
-
 /** Prepares a dead job for a redrive that runs every step again. */
 export function forgetWork(job: FakeJob, jobs: FakeJob[]): void {
-  if (hasOnlyPassedOnMessages(job)) return;
+  if (job.passedOn) return;
   for (const child of jobs) if (child.parent === job) child.outdated = true;
   Object.assign(job, { journal: new FakeJournal(), children: [], acted: undefined, version: undefined });
   job.output.restarted = true;
@@ -93,7 +91,7 @@ export function redrive(letters: FakeJob[], relatives: Relatives): object {
   const warnings = new Set<string>();
 
   const redriveTree = (root: FakeJob): string | undefined => {
-    if (hasOnlyPassedOnMessages(root) && !relatives.restart) return "done";
+    if (root.passedOn) return "done";
     const tree = new Set([root]);
     for (const job of tree) {
       for (const other of neededBy(job, relatives)) {

@@ -85,7 +85,7 @@ export interface FakeJob {
   keptFor?: FakeJob | undefined;
   /** A redrive has restarted its parent, which starts new children. */
   outdated?: true;
-  /** It began with the unread messages of a job that is done. */
+  /** It only keeps the unread messages of a job that is done. */
   passedOn?: true;
   redrivenWith?: number | undefined;
   /** The batches on whose failures it has acted. */
@@ -625,11 +625,10 @@ export class FakeServer implements Transport, Leases {
     if (!journal.unread()) return undefined;
     const headers = Object.entries(done.headers).filter(([name]) => !NOT_IN_UNREAD_LETTER.test(name));
     const job = this.#create(done.queue, done.subject, Object.fromEntries(headers), done.payload);
-    const error = `unread messages: job ${done.seq} is done. After a restart, all of its steps will run again`;
+    const error = `unread messages: job ${done.seq} is done. This letter only keeps them, and cannot be redriven`;
     const end = { state: "dead", reason: "term", error };
     job.passedOn = true;
-    this.jobs.push(Object.assign(job, { journal, failed: done.failed, errors: [error], end, endedAt: this.now }));
-    this.#sharing(job, "Holdfast-Key").push(job);
+    this.jobs.push(Object.assign(job, { journal, errors: [error], end, endedAt: this.now }));
     return job.seq;
   }
 

@@ -80,7 +80,7 @@ class Record:
     kept_for: Record | None = None
     """The dead ancestor whose redrive resumes this cancelled job."""
     passed_on: bool = False
-    """It began with the unread messages of a job that is done."""
+    """It only keeps the unread messages of a job that is done."""
     outdated: bool = False
     """A redrive has restarted its parent, which starts new children."""
     redriven_with: int = 0
@@ -366,9 +366,9 @@ class Memory(Connection):
             return None
         headers = {name: value for name, value in done.headers.items() if not _NOT_IN_UNREAD_LETTER.match(name)}
         job = Record(len(self.jobs) + 1, done.subject, headers, done.payload, self.now, [], "dead", reason="term")
-        job.journal, job.failure_of, job.end_time = journal, done.failure_of, self.now
+        job.journal, job.end_time = journal, self.now
         job.passed_on = True
-        job.errors.append(f"unread messages: job {done.seq} is done. After a restart, all of its steps will run again")
+        job.errors.append(f"unread messages: job {done.seq} is done. This letter only keeps them, and cannot be redriven")
         self.jobs.append(job)
         return job
 

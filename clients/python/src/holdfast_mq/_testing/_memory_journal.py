@@ -99,7 +99,6 @@ class MemoryJournal:
         """Return a new journal with the unread messages of the topics that the job has waited for."""
         journal, topics = MemoryJournal(), self._topics()
         journal.unread = {seq: message for seq, message in self.unread.items() if message.name in topics}
-        journal._seqs = self._seqs
         return journal
 
     def waits_endlessly(self) -> bool:

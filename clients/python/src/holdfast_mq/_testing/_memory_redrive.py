@@ -40,12 +40,12 @@ class MemoryRedrive:
         return {"redriven": self._redriven, "skipped": skipped.total(), "skipped_for": skipped, "warnings": warnings}
 
     def _redrive_letter(self, job: Record) -> str | None:
-        if _has_only_passed_on_messages(job) and not self.request.get("restart"):
+        if job.passed_on:
             return "done"
         return "superseded" if _is_outdated(job) else self.reason_to_skip(job) or self._redrive_tree(job)
 
     def _forget_work(self, job: Record) -> None:
-        if _has_only_passed_on_messages(job):
+        if job.passed_on:
             return
         for child in [other for other in self.jobs if other.parent is job]:
             child.outdated = True
@@ -118,10 +118,6 @@ class MemoryRedrive:
                 needed += [child] if child.ended else self._needed_by(child)
         needed += [other for other in self.jobs if other.kept_for is job]
         return [other for other in needed if other.state in ("dead", "cancelled")]
-
-
-def _has_only_passed_on_messages(job: Record) -> bool:
-    return job.passed_on and not job.journal.lines
 
 
 def _is_outdated(job: Record) -> bool:

@@ -12,7 +12,7 @@ from ._endpoint import Endpoint
 from ._origin import Origin
 
 SKIP_CAUSES = {
-    "done": "it has the unread messages of a job that is done; choose restart=True to run all steps again",
+    "done": "it has the unread messages of a job that is done, which must not run again",
     "duplicate": "another job has its ID or unique name",
     "failure_task": "its failure task has not ended, or may have undone its steps",
     "handled": "its parent has handled the failure",
