@@ -206,6 +206,9 @@ func (m *memory) storeJob(request *Request) {
 	err := m.batchRules.admit(job)
 	switch {
 	case original != nil:
+		if parent := m.parentOf(job); parent != nil {
+			original.sharers = append(original.sharers, parent)
+		}
 		job, request.duplicate = original, true
 	case err != nil:
 		request.err = err

@@ -14,9 +14,15 @@ type memoryRelatives struct {
 	actedBatches []string   // the batches on whose failures the workflow has acted
 	outdated     bool       // a redrive has restarted its parent, which starts new children
 	passedOn     bool       // it only keeps the unread messages of a job that is done
+
+	sharers []*memoryJob // the other parents that have published a duplicate of it
+	heir    *memoryJob   // the one of those that has taken the place of its parent
 }
 
 func (m *memory) parentOf(job *memoryJob) *memoryJob {
+	if job.heir != nil {
+		return job.heir
+	}
 	if seq, _ := strconv.Atoi(job.headers.get(hdrParent)); seq > 0 {
 		return m.jobs[seq-1]
 	}
@@ -24,7 +30,7 @@ func (m *memory) parentOf(job *memoryJob) *memoryJob {
 }
 
 func (m *memory) childrenOf(parent *memoryJob) (children []*memoryJob) {
-	for _, job := range m.jobs[parent.Seq:] {
+	for _, job := range m.jobs {
 		if m.parentOf(job) == parent {
 			children = append(children, job)
 		}
@@ -32,11 +38,28 @@ func (m *memory) childrenOf(parent *memoryJob) (children []*memoryJob) {
 	return children
 }
 
-// cancelDescendants cancels all descendants of a job, including those below a child that has ended. If keeper is not nil,
+func (m *memory) descendsFrom(job, ancestor *memoryJob) bool {
+	return job != nil && (job == ancestor || m.descendsFrom(m.parentOf(job), ancestor))
+}
+
+// releaseDescendants returns the descendants of parent that end with root, each after its own. A child that another parent
+// awaits continues, and without a keeper passes to that parent.
+func (m *memory) releaseDescendants(root, parent, keeper *memoryJob) (ending []*memoryJob) {
+	continues := func(other *memoryJob) bool { return !other.ended() && !m.descendsFrom(other, root) }
+	for _, job := range m.childrenOf(parent) {
+		if i := slices.IndexFunc(job.sharers, continues); i < 0 || job.ended() {
+			ending = append(append(ending, m.releaseDescendants(root, job, keeper)...), job)
+		} else if keeper == nil {
+			job.heir = job.sharers[i]
+		}
+	}
+	return ending
+}
+
+// cancelDescendants cancels the descendants of a job, including those below a child that has ended. If keeper is not nil,
 // its redrive resumes them.
 func (m *memory) cancelDescendants(parent, keeper *memoryJob) {
-	for _, job := range m.childrenOf(parent) {
-		m.cancelDescendants(job, keeper)
+	for _, job := range m.releaseDescendants(parent, parent, keeper) {
 		if !job.ended() {
 			job.keptFor = keeper
 			m.cancelOne(job, "")
@@ -48,8 +71,9 @@ func (m *memory) cancelDescendants(parent, keeper *memoryJob) {
 func (m *memory) cancelForGood(job *memoryJob, reason string) {
 	m.cancelOne(job, reason)
 	job.keptFor = nil
-	for _, child := range m.childrenOf(job) {
-		m.cancelForGood(child, "")
+	for _, descendant := range slices.Backward(m.releaseDescendants(job, job, nil)) {
+		m.cancelOne(descendant, "")
+		descendant.keptFor = nil
 	}
 }
 

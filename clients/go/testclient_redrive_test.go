@@ -158,3 +158,25 @@ func TestARestartRunsARefundedOrderFromItsFirstStep(t *testing.T) {
 	equal(t, errors.Join(ref.RedriveWith(ctx, RedriveOptions{Restart: true}), c.Drain(ctx, handler)), nil)
 	equal(t, effects, "[charge ship refund charge ship]")
 }
+
+func TestASharedChildEndsWithItsLastParent(t *testing.T) {
+	for _, want := range []string{stateDone, stateCancelled} {
+		c, ctx := NewTestClient(), t.Context()
+		report := NewTask[int, string]("Q", "report", Unique("shared"), Delay(time.Hour))
+		handlers := []Handler{
+			report.Handle(func(context.Context, *Job, int) (string, error) { return "report", nil }),
+			payTask.Handle(func(ctx context.Context, job *Job, _ int) (string, error) {
+				results, err := Map(ctx, job, "report", report, []int{0})
+				return fmt.Sprint(results), err
+			}),
+		}
+		first, second := must(payTask.Enqueue(ctx, c.Client, 0)), must(payTask.Enqueue(ctx, c.Client, 0))
+		equal(t, c.Advance(ctx, time.Minute, handlers...), nil)
+		equal(t, first.Cancel(ctx), nil)
+		if want == stateCancelled {
+			equal(t, second.Cancel(ctx), nil)
+		}
+		equal(t, c.Drain(ctx, handlers...), nil)
+		equal(t, []string{c.memory.jobs[1].State, c.memory.jobs[2].State}, []string{want, want})
+	}
+}

@@ -31,6 +31,7 @@ func newBatchCoordinator(q *Queue) *batchCoordinator {
 		Rows: q.planned.JobRows(wholeQueue), HasLetter: q.deadLetters.Has,
 		BatchEnded: func(name jobs.Name) { q.control.BatchEnded(name) },
 		AgeFrom:    q.batchAgeFrom, Cascaded: q.failures.noteCascaded, EarlierSeqs: q.steps.EarlierSeqs,
+		Batches: q.batchesOf,
 	})}
 	c.linkReader.Rules = q.rules
 	c.set.Keep, c.set.Max = q.stream.Config().BatchLimits()
@@ -38,6 +39,15 @@ func newBatchCoordinator(q *Queue) *batchCoordinator {
 		c.set.Load()
 	}
 	return c
+}
+
+// batchesOf returns the batches in the headers of a stored job, or nil.
+func (q *Queue) batchesOf(seq uint64) []jobs.Batch {
+	m := q.plannedMessage(seq)
+	if m == nil {
+		return nil
+	}
+	return q.batches.linksOf(m).Batches
 }
 
 // applyConfig takes the limits from the queue's planned configuration.
@@ -292,7 +302,7 @@ func (o *batchStepOp) handleJob(seq uint64, v batches.Verdict) (more bool) {
 		q.journals.Wake(seq, c.now())
 	}
 	switch j := q.consumerWithJob(m.Subject, &job); {
-	case v == batches.Cancel || v == batches.CancelDescendant || c.set.Cancelled(c.linksOf(m)):
+	case v == batches.Cancel || v == batches.CancelDescendant || c.set.Cancelled(seq, c.linksOf(m)):
 		why := endCause{cascaded: v == batches.CancelDescendant}
 		if keeper := c.set.Keeper(); q.kept.store.HasRoot(keeper) {
 			why.keptFor = keeper

@@ -534,3 +534,18 @@ test("a forgotten step of a checkpoint runs again", async () => {
   await order.result();
   assert.deepEqual(ran, ["charge"]);
 });
+
+test("a shared child ends with its last parent", async () => {
+  for (const want of ["done", "cancelled"]) {
+    const env = setUp();
+    const report = env.queue.task("report", { unique: "shared", delay: "1h" }, (day: number) => `report ${day}`);
+    const parent = env.queue.workflow("parent", (_: void, job) => job.map("report", report, [0]));
+    const [first, second] = [await parent.enqueue(), await parent.enqueue()];
+    await env.jobs.advance(0);
+    await first.cancel();
+    if (want === "cancelled") await second.cancel();
+    await env.jobs.drain();
+    const states = env.server.jobs.slice(1).map(({ end }) => end?.state);
+    assert.deepEqual(states, [want, want]);
+  }
+});

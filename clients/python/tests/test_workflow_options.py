@@ -1,12 +1,13 @@
 """Workflows through deploys, cancels and late messages, each with an `async def` and a `def` handler."""
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any
 
 import pytest
-from workflow_harness import Harness
+from workflow_harness import Harness, race
 
 from holdfast_mq import Job, PermanentError, Queue, RetryAfter, StepFailedError, Task
 from holdfast_mq._journal_link import Failure
@@ -387,3 +388,30 @@ def test_a_bad_option_is_rejected(queue: Queue, options: dict[str, Any]) -> None
         queue.workflow("flow", **options)
     with pytest.raises(InvalidError, match="of a workflow"):
         queue.task("task", **options)(lambda: None)
+
+
+@pytest.mark.parametrize("end", ["return", "die", "cancel"])
+@pytest.mark.parametrize("second_stays", [True, False])
+def test_a_shared_child_ends_with_its_last_parent(queue: Queue, memory: TestClient, end: str, second_stays: bool) -> None:
+    report = queue.task("report")(lambda: "report").using(id="shared", delay="1h")
+
+    @queue.workflow("parent")
+    async def parent(job: Job) -> Any:
+        if (value := await race(job.amap("report", [report.call()]), job.await_for("end"))) == "die":
+            raise PermanentError(value)
+        return value
+
+    first, second = parent.enqueue(), parent.enqueue()
+    memory.advance(0)
+    if end == "cancel":
+        first.cancel()
+    else:
+        first.signal("end", end)
+    with contextlib.suppress(PermanentError):
+        memory.advance(0)
+    if second_stays:
+        memory.drain()
+        assert second.result() == ["report"]
+    else:
+        second.cancel()
+        assert memory._memory.jobs[2].state == ("ready" if end == "die" else "cancelled")

@@ -12,7 +12,7 @@ import (
 // batch once, including those that were cancelled before, because their members may still have leases. A batch without
 // pending members is not marked as cancelled, so its dead letters can still be redriven.
 //
-// A cascade with a keeper marks no batch as cancelled and leaves stand-ins alone, because the owner keeps
+// A cascade with a keeper marks no batch as cancelled and withdraws no stand-in, because the owner keeps
 // its jobs for a redrive of that dead job.
 type cascade struct{ root, keeper uint64 }
 
@@ -148,8 +148,12 @@ func (s *Set) continueCascade(t *task, budget int, now int64, apply Apply) (left
 		}
 		seq := s.nextLink(t.id, Member, t.from)
 		t.from, finished = seq+1, seq == 0
+		if finished {
+			continue
+		}
 		staysMember := t.keeper != 0 && s.isStandIn(t.id, seq)
-		if finished || staysMember || s.withdrawStandIn(t.id, seq, now) {
+		standsIn := staysMember || s.withdrawStandIn(t.id, seq, now)
+		if s.spares(t.cascade, seq, standsIn) {
 			continue
 		}
 		left -= s.visitChildren(t.cascade, seq)

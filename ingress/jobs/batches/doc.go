@@ -15,6 +15,7 @@
 //	tag       a link that records some other fact about a batch
 //	tie       a relation of a job to a batch that the job's headers do not show; a hold is a tie that keeps the batch
 //	stand-in  an existing job that joins a batch in place of a publish that duplicates it
+//	shared    describes a child that is also a stand-in, and so may outlast its parent; see shared.go
 //	letter    the dead letter of a job
 //	stopping  describes a job that has left the queue while its worker still holds a lease
 //	task      stored background work on the links of a batch; unrelated to the task of a job

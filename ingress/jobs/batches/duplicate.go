@@ -134,7 +134,7 @@ func (s *Set) Alias(p Publish) (seq uint64) {
 }
 
 // withdrawStandIn takes a stored job out of a cancelled batch if it is only a stand-in there, and reports whether it
-// did. Such a job must not be cancelled, because its own publisher still wants it to run.
+// did. Such a job must not be cancelled while its own publisher still wants it to run.
 func (s *Set) withdrawStandIn(id, seq uint64, now int64) bool {
 	link, _ := s.rows.Get(s.linkKey(id, Member, seq))
 	if len(link) != len(jobs.Name{}) {

@@ -45,12 +45,13 @@ const (
 )
 
 // CanRevive reports whether the dead letter of the job seq may be redriven: none of its batches is forgotten or
-// cancelled. A cancelled batch that the job only waited for is allowed, unless its failures would kill the job again.
+// cancelled. A cancelled batch is allowed if the job is shared, or if it only waited for the batch and would not die of its
+// failures again.
 func (s *Set) CanRevive(seq uint64, links jobs.Links) Revival {
 	for _, named := range links.Batches {
 		if b, ok := s.readBatch(named.Name); !ok || !s.hasLink(b.id, Member, seq) {
 			return Forgotten
-		} else if b.cancelled() {
+		} else if b.cancelled() && !s.isShared(seq) {
 			return Cancelled
 		}
 	}

@@ -311,7 +311,7 @@ func (m *model) drain() {
 	}
 	for seq, j := range m.stored {
 		waitIsOver := j.waits != nil && j.outlook() != Waiting
-		if waitIsOver || m.set.Cancelled(j.links) {
+		if waitIsOver || m.set.Cancelled(seq, j.links) {
 			m.t.Fatalf("job %d was left: %+v", seq, j)
 		}
 	}

@@ -1,7 +1,6 @@
 package batches
 
 import (
-	"slices"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
@@ -22,6 +21,8 @@ type Env struct {
 	HasLetter func(seq uint64) bool
 	// EarlierSeqs, if set, returns the sequences that a stored job had before its redrives.
 	EarlierSeqs func(seq uint64) []uint64
+	// Batches, if set, returns the batches in the headers of a stored job, and nil for any other job.
+	Batches func(seq uint64) []jobs.Batch
 }
 
 // Set holds the batches of one queue. It is not safe for concurrent use.
@@ -202,12 +203,9 @@ func (s *Set) Cancel(name jobs.Name) {
 	}
 }
 
-// Cancelled reports whether a job is a member of a cancelled batch.
-func (s *Set) Cancelled(links jobs.Links) bool {
-	return slices.ContainsFunc(links.Batches, func(named jobs.Batch) bool {
-		b, _ := s.readBatch(named.Name)
-		return b.cancelled()
-	})
+// Cancelled reports whether a job is a member of a cancelled batch, and is not shared.
+func (s *Set) Cancelled(seq uint64, links jobs.Links) bool {
+	return s.anyBatch(links.Batches, (*batch).cancelled) && !s.isShared(seq)
 }
 
 // Info returns the counts of a batch without its name and tenant, or nil if it is unknown.

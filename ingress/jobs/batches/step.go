@@ -153,7 +153,7 @@ func (s *Set) advanceTask(t *task, budget int, now int64, apply Apply) (left int
 		case t.kind == taskDropResults:
 			s.resultAt(t.id, seq&tagValue).Put(nil)
 		case t.kind == taskCancelTree:
-			if !s.withdrawStandIn(t.id, seq, now) {
+			if standsIn := s.withdrawStandIn(t.id, seq, now); !s.spares(cascade{}, seq, standsIn) {
 				left -= s.CancelChildren(seq)
 				more = apply(seq, Cancel)
 			}

@@ -73,6 +73,8 @@ export interface FakeJob {
   putOff?: string;
   children: FakeJob[];
   parent?: FakeJob | undefined;
+  /** The other parents that have published a duplicate of it. */
+  sharers?: FakeJob[];
   /** Its end cancels its descendants, by its own option. */
   cancelsChildren?: boolean;
   /** It has the option `onReplace: "finish"`. */
@@ -122,6 +124,15 @@ const priority = (job: FakeJob) => Number(job.headers["Holdfast-Priority"] ?? 4)
 const ackOf = (job: FakeJob) =>
   `$JS.ACK.${job.queue.name}.workers.${job.failures + 1}.${job.seq}.${job.runs}.${Date.parse(job.published)}000000.0`;
 const descendants = (job: FakeJob): FakeJob[] => job.children.flatMap((child) => [child, ...descendants(child)]);
+/** Returns the descendants that end with a job. A child that another parent awaits continues, and may pass to that parent. */
+function releaseDescendants(job: FakeJob, forGood: boolean, family = descendants(job)): FakeJob[] {
+  return [...job.children].flatMap((child) => {
+    const heir = child.sharers?.find((other) => !other.end && !family.includes(other));
+    if (child.end ?? !heir) return [child, ...releaseDescendants(child, forGood, family)];
+    if (forGood) heir.children.push(...job.children.splice(job.children.indexOf(child), 1));
+    return [];
+  });
+}
 const isNewerThanCode = ({ queue, task, version = 0 }: FakeJob) =>
   version > (queue.tasks.get(task)?.workflowOptions.version ?? 0);
 const awaitsChildren = ({ failed }: FakeJob) =>
@@ -427,22 +438,24 @@ export class FakeServer implements Transport, Leases {
     const unique = this.#sharing(job, "Holdfast-Unique").findLast(
       (other) => !other.end && other.task === job.task && "Holdfast-Unique" in other.headers,
     );
-    const earlier = this.#sharing(job, "place", place)[0] ?? named ?? (headers["Holdfast-Replace"] ? undefined : unique);
+    const [placed] = this.#sharing(job, "place", place);
+    const earlier = placed ?? named ?? (headers["Holdfast-Replace"] ? undefined : unique);
     const takesPlace = unique && !finishes(unique) && !unique.run;
     const passes = earlier ?? job.failed ?? headers["Holdfast-Parent"] ?? takesPlace;
     const full = !passes && !this.#batches.isContinuedBy(job.queue.name, headers) && this.#management.tenants.check(job);
     if (full) return { problem: full, reason: "tenant_full" };
     const problem = this.#batches.admit(job.queue.name, headers);
     if (problem) return earlier ? { seq: earlier.seq, duplicate: true } : { problem };
-    for (const batch of list(headers["Holdfast-Batch"])) {
-      if (!earlier || !place) this.#sharing(job, "Holdfast-Batch", batch).push(earlier ?? job);
+    if (!placed) {
+      for (const batch of list(headers["Holdfast-Batch"])) this.#sharing(job, "Holdfast-Batch", batch).push(earlier ?? job);
+      this.#sharing(job, "place", place).push(earlier ?? job);
     }
+    if (earlier && parent) (earlier.sharers ??= []).push(parent);
     if (earlier) return { seq: earlier.seq, duplicate: true };
     if (unique?.runs === 0 && job.latest < Infinity) job.latest = Math.min(job.latest, unique.latest);
     job.due = Math.min(job.due, job.latest);
     if (unique) this.#replace(unique);
     for (const header of ["Holdfast-Id", "Holdfast-Unique", "Holdfast-Key"]) this.#sharing(job, header).push(job);
-    this.#sharing(job, "place", place).push(job);
     job.parent = parent;
     job.parent?.children.push(job);
     this.jobs.push(job);
@@ -580,8 +593,10 @@ export class FakeServer implements Transport, Leases {
   /** Cancels a job and its descendants, so that no redrive resumes them. */
   #cancel(job: FakeJob, reason?: string): void {
     if (!job.end) this.#cancelOne(job, reason);
-    Object.assign(job, { keptFor: undefined, cascaded: true });
-    for (const child of job.children) this.#cancel(child);
+    for (const other of [job, ...releaseDescendants(job, true)]) {
+      if (!other.end) this.#cancelOne(other);
+      Object.assign(other, { keptFor: undefined, cascaded: true });
+    }
   }
 
   #end(job: FakeJob, end: NonNullable<FakeJob["end"]>): void {
@@ -596,7 +611,7 @@ export class FakeServer implements Transport, Leases {
     const hasFailed = end.state !== "done" && !isDropped && !end.keepsWork;
     if (hasFailed && !job.failed && !job.erased) this.#enqueueFailureTask(job);
     if (!job.cancelsChildren) return;
-    const unfinished = descendants(job).filter((descendant) => !descendant.end);
+    const unfinished = releaseDescendants(job, end.state !== "dead").filter((descendant) => !descendant.end);
     for (const descendant of unfinished) {
       descendant.cascaded = true;
       if (end.state === "dead") descendant.keptFor = job;

@@ -73,6 +73,8 @@ class Record:
     """Why the code could not read it in its last run."""
     children: list[Record] = field(default_factory=list)
     parent: Record | None = None
+    sharers: list[Record] = field(default_factory=list)
+    """The other parents that have published a duplicate of it."""
     cancels_children: bool = False
     always_finishes: bool = False
     """Whether it has the option on_replace="finish"."""
@@ -123,6 +125,19 @@ class Record:
         for job in found:
             found += job.children
         return found
+
+    def release_descendants(self, *, for_good: bool) -> list[Record]:
+        """Return those that end with it. A child that another parent awaits continues, and may pass to that parent."""
+        family, ending = self.descendants(), [self]
+        for job in ending:
+            for child in list(job.children):
+                heir = next((other for other in child.sharers if not other.ended and other not in family), None)
+                if child.ended or heir is None:
+                    ending.append(child)
+                elif for_good:
+                    job.children.remove(child)
+                    heir.children.append(child)
+        return ending[1:]
 
     def names(self, header: str) -> list[str]:
         return self.headers[header].split(",") if header in self.headers else []
@@ -484,7 +499,8 @@ class Memory(Connection):
             if key and job.runs:
                 failure_job.held_key = key
                 self._keys[key].insert(0, failure_job)
-        unfinished = [other for other in job.descendants() if not other.ended] if job.cancels_children else []
+        descendants = job.release_descendants(for_good=state != "dead") if job.cancels_children else []
+        unfinished = [other for other in descendants if not other.ended]
         for descendant in unfinished if state == "dead" else ():
             descendant.kept_for = job
         for descendant in unfinished:
@@ -585,6 +601,8 @@ class Memory(Connection):
         if not old:
             self._add(job, replaced=same)
             self._named.update({name: job for name in (id_, unique) if name})
+        elif job.parent:
+            old.sharers.append(job.parent)
         if place not in self._named:
             for batch in job.names("Holdfast-Batch"):
                 self._batches[job.scope, batch].append(old or job)
@@ -714,6 +732,7 @@ class Memory(Connection):
         """Cancel a job and its descendants, so that no redrive resumes them."""
         if not job.ended:
             self._cancel_one(job, reason)
-        job.kept_for = None
-        for child in job.children:
-            self._cancel(child)
+        for other in [job, *job.release_descendants(for_good=True)]:
+            if not other.ended:
+                self._cancel_one(other)
+            other.kept_for = None
