@@ -116,11 +116,16 @@ func (w *memoryWorkflow) dropAsks() {
 	w.asks = slices.DeleteFunc(w.asks, func(a *memoryAsk) bool { return a.state != askAnswered })
 }
 
-// reopenAsks opens the closed asks on which the job is suspended.
-func (w *memoryWorkflow) reopenAsks() {
-	for _, wait := range w.waits {
-		if ask := w.findAsk(wait.Ask); ask.state == askClosed {
+// alignAsks opens the asks on which the job is suspended. Unless a step is retried, it closes the other unanswered ones.
+func (w *memoryWorkflow) alignAsks() {
+	retries := slices.ContainsFunc(w.waits, func(wait waitSpec) bool { return wait.Retry })
+	for _, ask := range w.asks {
+		switch {
+		case ask.state == askAnswered || ask.answer != nil:
+		case slices.ContainsFunc(w.waits, func(wait waitSpec) bool { return wait.Ask == ask.ID }):
 			ask.state = askOpen
+		case !retries:
+			ask.state = askClosed
 		}
 	}
 }

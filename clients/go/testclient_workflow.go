@@ -349,7 +349,7 @@ func (r *memoryRun) awaitEvents(text string) string {
 		return answerEvents + " " + toJSON(awaitAnswer{r.now.UnixMilli(), saved, events})
 	}
 	job.State, job.waits = "", request.Waits
-	job.reopenAsks()
+	job.alignAsks()
 	job.Attempts--
 	if until := job.firstDeadline().Until; until != 0 {
 		job.Due = time.UnixMilli(until)

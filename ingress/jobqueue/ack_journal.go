@@ -283,7 +283,7 @@ func (a *journalAck) awaitEvents() jobs.Result {
 	}
 	result := a.scheduler.Snooze(a.seq, a.consumerSeq, 0, a.now)
 	if result.Outcome == jobs.Retrying && !mapDone {
-		q.journals.ReopenAsks(a.seq, waits, a.now)
+		q.journals.AlignAsks(a.seq, sources.Mailbox, waits, a.now)
 		a.scheduler.Move(&a.awaited.job, q.journals.Suspend(a.seq, a.consumerSeq, waits), a.now)
 		if len(a.awaited.batches) > 0 {
 			q.batches.set.SuspendAny(a.seq, a.awaited.batches, a.now)

@@ -173,6 +173,7 @@ def test_an_answer_that_does_not_fit_replaces_a_failing_notify(h: Harness) -> No
         h.client.advance(0)
         [ask] = h.queue.asks()
         assert ask.answer(value) == "stored"
+    h.client.drain()
     assert (handle.result(), h.effects) == (2, ["mail", "mail"])
 
 
@@ -225,6 +226,86 @@ def test_an_ask_that_loses_a_race_closes(queue: Queue, memory: TestClient, in_no
     handle.signal("withdrawn")
     memory.drain()
     assert (asyncio.run(mails[0].aanswer(True)), list(queue.asks())) == ("closed", [])
+
+
+@pytest.mark.parametrize(("rounds", "failures"), [(70, 0), (1, 99)])
+def test_the_loser_of_a_race_closes_without_a_cancel(queue: Queue, memory: TestClient, rounds: int, failures: int) -> None:
+    h = Harness(queue, memory)
+
+    async def flow(job: Job) -> Any:
+        for i in range(rounds):
+            manager = job.aask(f"manager-{i}", notify=lambda ask: h.do(ask.name, failures, OSError))
+            await race(manager, job.aask(f"director-{i}"), cancel=False)
+        await job.await_for("end")
+
+    h.deploy(flow, backoff="1h").enqueue()
+    memory.advance(0)
+    for _ in range(rounds):
+        manager, director = queue.asks()
+        assert director.answer(True) == "stored"
+        memory.advance(0)
+        assert manager.answer(False) == "closed"
+    memory.advance("1d")
+    assert (list(queue.asks()), len(h.effects)) == ([], rounds)
+
+
+def test_an_ask_stays_open_through_its_reminders(queue: Queue, memory: TestClient) -> None:
+    h = Harness(queue, memory)
+
+    async def flow(job: Job) -> Any:
+        approval = asyncio.ensure_future(job.aask("approve"))
+        for day in range(9):
+            rest = asyncio.ensure_future(job.asleep(f"rest-{day}", "1d"))
+            await asyncio.wait([approval, rest], return_when=asyncio.FIRST_COMPLETED)
+            if approval.done():
+                break
+            await job.astep(f"remind-{day}", h.do, day, day, OSError)
+        return await approval
+
+    handle = h.deploy(flow, backoff="1h").enqueue()
+    memory.advance("2890m")  # the second reminder is retried
+    [ask] = queue.asks()
+    assert (h.effects, ask.answer(True)) == ([0, 1], "stored")
+    memory.drain()
+    assert handle.result() is True
+
+
+def test_each_answer_of_a_quorum_counts(queue: Queue, memory: TestClient) -> None:
+    h = Harness(queue, memory)
+
+    async def flow(job: Job) -> Any:
+        pending, votes = {asyncio.ensure_future(job.aask(name)) for name in "abc"}, 0
+        while pending:
+            done, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
+            votes += len(done)
+            await job.asleep(f"pause-{votes}", "1m")
+        return votes
+
+    handle = h.run(flow)
+    first, second, third = queue.asks()
+    assert (first.answer(True), second.answer(True)) == ("stored", "stored")
+    memory.drain()
+    assert third.answer(True) == "stored"
+    memory.drain()
+    assert handle.result() == 3
+
+
+@pytest.mark.parametrize("answered", [False, True])
+def test_an_ask_stays_open_while_a_new_step_before_it_is_retried(h: Harness, answered: bool) -> None:
+    async def flow(job: Job) -> Any:
+        if h.effects:
+            await job.astep("screen", h.do, "screen", 1, OSError)
+        return await job.aask("approve")
+
+    handle = h.run(flow, backoff="1h")
+    [ask] = h.queue.asks()
+    h.do("deploy")
+    if not answered:
+        handle.run_now()
+        h.client.advance(0)
+    assert ask.answer(True) == "stored"
+    h.client.drain()
+    assert (handle.result(), h.effects) == (True, ["deploy", "screen", "screen"])
 
 
 def test_the_asks_of_a_dead_job_open_again_after_a_redrive(queue: Queue, memory: TestClient) -> None:

@@ -245,6 +245,29 @@ func TestAnAskOpensAgain(t *testing.T) {
 	})
 }
 
+func TestASuspensionClosesTheAsksThatItLacks(t *testing.T) {
+	t.Parallel()
+	disturbed(t, func(_ *testing.T, n *node, disturb func()) {
+		id, wait := n.beginAsk()
+		suspendOn := func(wait string) {
+			n.jobCall("FORGET", m{"seq": 1, "step": "quote"})
+			n.confirm(n.wantWorkflows(1)[0], awaiting(wait), "")
+			disturb()
+		}
+		suspendOn(`{"name":"quote","retry":true,"timeout":600000}`)
+		n.wantAsks(nil, id)
+		suspendOn(`{"name":"elsewhere","signals":["go"]}`)
+		n.wantAsks(nil)
+		n.wantOutcome(id, "no", closed)
+
+		suspendOn(wait)
+		n.wantOutcome(id, "yes", stored)
+		suspendOn(`{"name":"elsewhere","signals":["go"]}`)
+		n.jobCall("SIGNAL", m{"seq": 1, "name": "go"})
+		n.wantEvents(n.wantWorkflows(1)[0], awaiting(wait), "pay"+id+" answer yes")
+	})
+}
+
 func TestARedriveKeepsOpenAsksUnlessItRestarts(t *testing.T) {
 	t.Parallel()
 	for restart, want := range map[bool]string{false: stored, true: closed} {

@@ -165,13 +165,23 @@ func (s *Store) AlignDeadlines(seq uint64, waits Waits, now int64) {
 	}
 }
 
-// ReopenAsks is called for a job that is being suspended, and opens the closed asks among its waits. A worker closes an ask
-// that has lost a race, but a later run may depend on it, for example after a redrive.
-func (s *Store) ReopenAsks(seq uint64, waits Waits, now int64) {
-	if !waits.HasAsk() {
-		return
+// AlignAsks is called for a job that is being suspended, so that it has the open asks that it waits for. box is its Mailbox.
+func (s *Store) AlignAsks(seq uint64, box *mailbox.Box, waits Waits, now int64) {
+	// After a retry, the run may still reach an ask. It then needs any answer that was stored, so those stay in every case.
+	retries := slices.ContainsFunc(waits, func(w jsapi.JobWait) bool { return w.Retry })
+	isAbandoned := func(ask mailbox.Ask) bool {
+		return ask.Answered == 0 && !slices.ContainsFunc(waits, func(w jsapi.JobWait) bool { return w.Ask == ask.ID })
 	}
-	box := s.Mailbox(seq)
+	if !retries && slices.ContainsFunc(box.Asks(), isAbandoned) {
+		s.closeAsks(seq, func(ask *mailbox.Ask) bool { return isAbandoned(*ask) })
+	}
+	if waits.HasAsk() {
+		s.reopenAsks(seq, box, waits, now)
+	}
+}
+
+// reopenAsks opens the closed asks among the waits. An ask that has lost a race may be awaited again, as after a redrive.
+func (s *Store) reopenAsks(seq uint64, box *mailbox.Box, waits Waits, now int64) {
 	closed := slices.DeleteFunc(slices.Clone(waits), func(w jsapi.JobWait) bool {
 		_, exists := box.Ask(w.Ask)
 		return w.Ask == "" || exists || box.HasAnswer(w.Ask)

@@ -127,6 +127,26 @@ var askCases = []parityCase{
 		r.finish(nil)
 		c.becomes(j, "done")
 	}},
+	{"an ask is closed while its job is suspended without it", func(c *trial) {
+		j, ask := c.add(nil), approval("approve", "invoice 1")
+		c.start(asWorkflow)
+		r := c.runOf(j, 1)
+		r.send("all", object{"calls": list{
+			object{"do": "ask", "name": "approve", "question": "invoice 1", "ms": hourMS},
+			object{"do": "wait_for", "name": "changed", "ms": hourMS},
+		}})
+		c.until(func() error { return expect(len(c.asks()), 1) })
+		c.becomes(j, "delayed")
+		first := c.asks()[0]
+		j.deliver("signal", "changed", true)
+		c.runOf(j, 1).send("sleep", forAnHour("elsewhere"))
+		c.becomes(j, "delayed")
+		equal(c.t, "open asks", len(c.asks()), 0)
+		c.answer(first, false).is("closed")
+
+		j.send("run_now").ok()
+		equal(c.t, "the ID", c.suspendsOn(j, c.runOf(j, 1), ask).ID, first.ID)
+	}},
 	{"200 asks of one job are answered", func(c *trial) {
 		j := c.add(nil)
 		c.start(asWorkflow)

@@ -81,8 +81,11 @@ export class FakeAsks {
     for (const [id, { state }] of this.#asks) if (state !== "answered") this.#asks.delete(id);
   }
 
-  /** Gives the asks on which the job is suspended the deadlines of their waits, and opens the closed ones. */
+  /** Opens the awaited asks with the deadlines of their waits. Unless a step is retried, the other unanswered ones close. */
   suspendOn(waits: Wait[]): void {
+    if (!waits.some(({ retry }) => retry)) {
+      for (const ask of this.#asks.values()) if (ask.state === "open" && !ask.answer) ask.state = "closed";
+    }
     for (const { ask: id, until = Infinity } of waits) {
       const ask = this.#asks.get(id);
       if (ask && ask.state !== "answered") Object.assign(ask, { state: "open", until });

@@ -355,7 +355,7 @@ export class FakeServer implements Transport, Leases {
     if (first && first.until === Infinity) job.waits = undefined;
     else if (first) {
       first.until = this.now;
-      job.journal.asks.suspendOn([first]);
+      job.journal.asks.suspendOn(job.waits!);
       job.journal.append([JSON.stringify({ kind: "wake", name: first.name, until: this.now })], this.now);
     }
     return this.#info(Object.assign(job, { due: this.now, after: [] }));

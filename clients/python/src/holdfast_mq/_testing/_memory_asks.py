@@ -82,7 +82,14 @@ class MemoryAsks:
         self._asks = {id: ask for id, ask in self._asks.items() if ask.state == "answered"}
 
     def follow(self, waits: list[dict[str, Any]], *, suspended: bool) -> None:
-        """Give the asks the deadlines of their waits. A suspension opens the closed ones again."""
+        """Give the asks the deadlines of their waits. A suspension opens the closed ones again.
+
+        Unless a step is retried, it also closes the other unanswered ones.
+        """
+        if suspended and not any(wait.get("retry") for wait in waits):
+            for other in self._asks.values():
+                if other.state == "open" and other.answer is None:
+                    other.state = "closed"
         for wait in waits:
             if ask := self._asks.get(wait.get("ask", "")):
                 ask.deadline = wait["until"]

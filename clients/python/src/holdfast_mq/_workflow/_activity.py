@@ -129,9 +129,9 @@ class Activity:
 
 
 class RaceWatch:
-    """Finds out whether a task that only waits for a message has lost an `asyncio.wait`.
+    """Finds out whether a task that only waits for a message or an answer has lost an `asyncio.wait`.
 
-    Nobody would read the result of such a task. One with other code gets its message in any case.
+    Nobody would read the result of such a task. One with other code gets its value in any case.
     """
 
     def __init__(self, task: Any) -> None:

@@ -204,6 +204,13 @@ Saved = Step | Wait | Question | Map
 Durable = Saved | Restart
 
 
+def takes_input(call: Durable) -> bool:
+    """Report whether a call takes a message or is a part of an ask, so that it must not continue after a lost race."""
+    if isinstance(call, Step):
+        return call.ask is not None
+    return call.kind == "ask" or (isinstance(call, Wait) and bool(call.topics))
+
+
 def _marked(entry: Entry) -> bytes:
     """Return an entry's value with the mark `LOOSE`, which a checkpoint stores as a field."""
     return entry.value + _codec.LOOSE if entry.head.get("loose") else entry.value

@@ -22,7 +22,7 @@ from .._transport._endings import Unreadable
 from .._transport._results import lost_result
 from .._transport._wire import milliseconds, or_now
 from ..errors import Interrupted, PermanentError, Snooze
-from ._calls import Durable, Map, Question, Restart, Saved, Step, Wait, encode_error
+from ._calls import Durable, Map, Question, Restart, Saved, Step, Wait, encode_error, takes_input
 from ._children import check_new_map
 from ._failures import describe, failed_steps, follows_failed_step, is_permanent, message_of
 from ._fields import ErrorFields
@@ -67,7 +67,7 @@ class Caller(Protocol):
         """Interrupt the call, because the try of the step around it has ended."""
 
     def has_lost_race(self) -> bool:
-        """Report whether the call waits for a message that the handler would not get."""
+        """Report whether the call waits for a message or an answer that the handler would not get."""
 
 
 class Handler(Protocol):
@@ -120,9 +120,9 @@ class Workflow:
         self._finished: deque[_Try] = deque()
         self._unsaved: deque[Entry] = deque()
         self._waiting: dict[str, Entry] = {}
-        self._paused: dict[str, Entry] = {}  # the waits for messages that have lost a race
         self._outcomes: list[tuple[int, str]] = []  # a heap
-        self._receiving: dict[str, Caller] = {}  # the open calls that wait for messages
+        self._receiving: dict[str, Caller] = {}  # the open calls that wait for messages or answers
+        self._paused: dict[str, Entry] = {}  # the waits of those that have lost a race
         self._dropped: set[str] = set()
         self._ask_ids: dict[str, str] = {}  # of the asks that this run may have to close
         self._partners: dict[str, str] = {}  # each open notify step and its ask, in both directions
@@ -217,7 +217,7 @@ class Workflow:
         if not saved:  # in a replay, a parallel branch may reach its saved call only after a failure
             self._save_acted()
         self._open[call.name] = call, caller
-        if isinstance(call, Wait) and call.topics:
+        if takes_input(call):
             self._receiving[call.name] = caller
         if isinstance(call, Question) and not (saved and saved.is_outcome):
             self._ask_ids[call.name] = saved.head["ask"] if saved else call.id
@@ -237,6 +237,7 @@ class Workflow:
         if isinstance(call, Step) and call.ask and not (saved and saved.is_outcome):
             self._partners |= {call.name: call.ask.name, call.ask.name: call.name}
             self._open[call.ask.name] = call.ask, caller
+            self._receiving[call.ask.name] = caller
             self._place(self._journal.calls[call.ask.name])
 
     def drop(self, name: str) -> None:
@@ -395,9 +396,9 @@ class Workflow:
         self._changed.set()
 
     def _pause_losers(self) -> None:
-        """Take no message for the loser of a race, until the handler awaits that call again."""
+        """Leave the loser of a race out of the waits until the handler awaits it again. A suspension then closes its ask."""
         for name, caller in self._receiving.items():
-            has_lost = caller.has_lost_race()
+            has_lost = caller.has_lost_race() and name not in self._notify_failures
             if has_lost and name in self._waiting:
                 self._paused[name] = self._waiting.pop(name)
             elif not has_lost and name in self._paused:
@@ -433,6 +434,7 @@ class Workflow:
             self._running[name] = self._now()
             if ask := self._partners.get(name):  # the code after an ask never runs beside its notify
                 self._waiting.pop(ask, None)
+                self._paused.pop(ask, None)
             caller.start()
         self._startable.clear()
 

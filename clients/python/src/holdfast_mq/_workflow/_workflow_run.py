@@ -18,7 +18,7 @@ from .._transport._endings import Unreadable
 from ..errors import Interrupted, PermanentError, ResultLostError, StepFailedError
 from . import _parking
 from ._activity import Activity, RaceWatch, catch_up, has_timer, is_under_timeout
-from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit, under_timeout
+from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit, takes_input, under_timeout
 from ._children import Children
 from ._failures import failed_steps
 from ._journal import Entry
@@ -83,11 +83,11 @@ class _Thread:
 class _Coroutine:
     """An awaited call. Its function has a task of its own, so that a cancellation takes as many turns as in a replay."""
 
-    def __init__(self, call: Durable, spawn: Callable[[Any], asyncio.Task[Any]]) -> None:
+    def __init__(self, call: Durable, spawn: Callable[[Any], asyncio.Task[Any]], race: RaceWatch | None) -> None:
         self.call, self._spawn, self._context = call, spawn, contextvars.copy_context()
         self.outcome: asyncio.Future[Entry] = asyncio.get_running_loop().create_future()
         self.work: asyncio.Task[Any] | None = None
-        self._race = RaceWatch(asyncio.current_task()) if isinstance(call, Wait) and call.topics else None
+        self._race = race
 
     def start(self) -> None:
         self.work = self._context.run(self._spawn, self.call)
@@ -123,6 +123,7 @@ class WorkflowRun:
         self._root_thread: threading.Thread | None = None  # of a `def` handler
         self._tasks: set[asyncio.Task[Any]] = set()  # those that have made a durable call
         self._steps: dict[asyncio.Task[Any], _InStep] = {}  # those in which the functions of steps run
+        self._races: dict[asyncio.Task[Any], RaceWatch] = {}  # an ask is several calls of one task
         self._futures: set[asyncio.Future[Entry]] = set()
         self._threads: set[threading.Thread] = set()  # those that have made a durable call
         self._blocking_calls: list[_Thread] = []
@@ -244,7 +245,7 @@ class WorkflowRun:
         if task not in self._tasks:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
-        caller = _Coroutine(call, self._spawn_try)
+        caller = _Coroutine(call, self._spawn_try, self._watch_race(task) if takes_input(call) else None)
         self._futures.add(caller.outcome)
         self._open(caller, outer)
         try:
@@ -324,6 +325,11 @@ class WorkflowRun:
         self._unwound = True
         if any(lock.locked() for lock in activity.locks):  # a branch was waiting for another job
             await self._workflow.wake(certain=True)
+
+    def _watch_race(self, task: asyncio.Task[Any]) -> RaceWatch:
+        if task not in self._races:
+            self._races[task] = RaceWatch(task)
+        return self._races[task]
 
     def _is_workflow_code(self, scope: WorkflowRun | _InStep | None) -> bool:
         return scope is self or (isinstance(scope, _InStep) and scope.run is self and scope.nests)
