@@ -124,14 +124,14 @@ func (j *Job) announceAsk(ctx context.Context, saved *savedCall, wait *openWait,
 	})
 }
 
-// pollAsk returns errAskEnded if the ask that a step announces has an event, and saves that. After the step's last try
-// only an answer counts, and the server stores none from then on.
-func (c *durableCall) pollAsk(afterLastTry bool) error {
+// pollAsk returns errAskEnded if the ask that a step announces has an event, and saves that. If the step has
+// failed for good, only an answer counts, and the server stores none from then on. state is the step's.
+func (c *durableCall) pollAsk(state string) error {
 	if c.ask == nil {
 		return nil
 	}
 	spec := c.describeWait(c.ask)
-	if afterLastTry {
+	if state == stepFailed {
 		spec.Until, spec.Timeout = 0, toMillis(0)
 	}
 	answer, err := c.sendWithinQuota(c.host.request, "+AWAIT "+toJSON(awaitRequest{Waits: []waitSpec{spec}}))
@@ -139,14 +139,14 @@ func (c *durableCall) pollAsk(afterLastTry bool) error {
 	switch {
 	case err != nil || invalid != nil:
 		return cmp.Or(err, errForAnswer("a wait", answer))
-	case len(found.Events) == 0 || (afterLastTry && found.Events[0].Type == eventTimeout):
+	case len(found.Events) == 0 || (state == stepFailed && found.Events[0].Type == eventTimeout):
 		return nil
 	}
 	c.takeEvent(c.ask, found.Events[0])
 	return cmp.Or(c.awaitSave(c.ask.outcome), errAskEnded)
 }
 
-// releaseName lets the second part of a call use the name of the first.
+// releaseName lets the second part of a call, or its repeat, use its name again.
 func (e *engine) releaseName(name string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

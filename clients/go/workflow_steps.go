@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 )
 
 // Step returns the saved value of the step with this name. If there is none, it calls run, and saves the value durably
@@ -26,6 +27,34 @@ func Step[T any](ctx context.Context, job *Job, name string, run func() (T, erro
 		return *new(T), job.refuseCall("Step")
 	}
 	return StepWith(ctx, job, name, run)
+}
+
+// StepKey returns the idempotency key of the step whose function calls it, for example for a payment provider. Call it in
+// that function's own goroutine, and return its error.
+//
+// The key is equal in every try of the step, also after a redrive. It differs between steps, jobs and restarts. It is saved
+// as the step "<name>:key" before it is returned, so a failure task finds it too.
+func StepKey(ctx context.Context, job *Job) (key string, err error) {
+	if job.engine == nil {
+		return "", job.refuseCall("StepKey")
+	}
+	try, _ := job.tries.current()
+	if try == nil {
+		return "", permanentf("StepKey needs a step; call it inside the step's function, and not in a further goroutine")
+	}
+	name := try.name + ":key"
+	defer job.engine.releaseName(name)
+	err = job.engine.runCall(ctx, name, kindStep, func(c *durableCall) (err error) {
+		if !c.saved().isOutcome() {
+			value := json.RawMessage(toJSON(uuid.New()))
+			err = c.saveEntry(&journalEntry{Kind: kindStep, Name: name, State: stepDone, value: value})
+		}
+		if err == nil {
+			key, err = stepValue[string](name, c.saved().value)
+		}
+		return err
+	})
+	return key, err
 }
 
 // Sleep suspends the job for d, and returns [ErrSuspended]. In later runs it returns nil.

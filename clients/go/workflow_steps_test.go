@@ -5,7 +5,10 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -205,4 +208,38 @@ func TestForgottenStepOfACheckpointRunsAgain(t *testing.T) {
 		})
 		equal(t, []any{f.finish(), f.effects}, "[done [charge]]")
 	})
+}
+
+func TestEachStepHasOneKey(t *testing.T) {
+	c := NewTestClient()
+	var mu sync.Mutex
+	uses := map[string]int{}
+	handler := payTask.Handle(func(ctx context.Context, job *Job, _ int) (string, error) {
+		_, err := StepKey(ctx, job)
+		equal(t, strings.Contains(err.Error(), "inside the step's function"), true)
+		charge := func() (any, error) {
+			_, _ = StepKey(ctx, job)
+			key, err := StepKey(ctx, job)
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				uses[key]++
+			}
+			if err == nil && uses[key] < 3 {
+				err = errors.New("the bank is busy")
+			}
+			return nil, err
+		}
+		errs := make([]error, 2)
+		var steps sync.WaitGroup
+		for i := range errs {
+			steps.Go(func() { _, errs[i] = Step(ctx, job, fmt.Sprint("charge-", i), charge) })
+		}
+		steps.Wait()
+		return "", errors.Join(errs...)
+	})
+	must(payTask.Enqueue(t.Context(), c.Client, 0))
+	must(payTask.Enqueue(t.Context(), c.Client, 0))
+	equal(t, c.Drain(t.Context(), handler), nil)
+	equal(t, slices.Collect(maps.Values(uses)), []int{3, 3, 3, 3})
 }

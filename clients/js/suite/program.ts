@@ -223,6 +223,12 @@ async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
       const value = await job.step(command.name, work, options);
       return { ran, value: value ?? null };
     }
+    case "step_key":
+      return job.step(command.name, async () => {
+        const key = await job.stepKey();
+        if (command.text) throw new PermanentError(key);
+        return key;
+      });
     case "sleep":
       return job.sleep(command.name, command.ms);
     case "wait_for": {

@@ -171,7 +171,13 @@ def retrying(job: Job, action: Command) -> Any:
     return job.retrying(attempts=action.get("attempts") or None, **times)
 
 
-def announce(action: Command, ask: Ask) -> None:
+def use_key(job: Job, action: Command) -> str:
+    if "text" in action:
+        raise PermanentError(job.step_key())
+    return job.step_key()
+
+
+def notify_of(action: Command, ask: Ask) -> None:
     if "answer" not in action:
         raise RuntimeError(action["text"])
     ask.answer(action["answer"])
@@ -180,7 +186,7 @@ def announce(action: Command, ask: Ask) -> None:
 
 
 def asking(action: Command, call: Callable[..., object]) -> dict[str, Any]:
-    notify = (lambda ask: call(announce, action, ask)) if "answer" in action or "text" in action else None
+    notify = (lambda ask: call(notify_of, action, ask)) if "answer" in action or "text" in action else None
     options = {"type": int, "notify": lambda _: None} if action.get("integer") else {"notify": notify}
     return {"question": action["question"], "timeout": wait_time(action), "default": TIMED_OUT, **options}
 
@@ -195,6 +201,8 @@ def act(job: Job, action: Command) -> Any:
             ran: list[object] = []
             value = retrying(job, action).step(action["name"], record, job, ran, action)
             return {"ran": bool(ran), "value": value}
+        case "step_key":
+            return job.step(action["name"], use_key, job, action)
         case "sleep":
             job.sleep(action["name"], action["ms"] / 1000)
         case "wait_for":
@@ -239,6 +247,8 @@ async def aact(job: Job, action: Command) -> Any:
             ran: list[object] = []
             value = await retrying(job, action).astep(action["name"], arecord, job, ran, action)
             return {"ran": bool(ran), "value": value}
+        case "step_key":
+            return await job.astep(action["name"], asyncio.to_thread, use_key, job, action)
         case "sleep":
             await job.asleep(action["name"], action["ms"] / 1000)
         case "wait_for":

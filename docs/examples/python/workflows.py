@@ -36,6 +36,15 @@ def charge(idempotency_key: str) -> None:
     print(f"charging {idempotency_key}")
 
 
+billed: set[str] = set()
+
+
+def bill(invoice: str, idempotency_key: str) -> None:
+    if idempotency_key not in billed:  # a provider drops a repeat
+        charge(invoice)
+    billed.add(idempotency_key)
+
+
 def refund(idempotency_key: str) -> None:
     print(f"refunding {idempotency_key}")
 
@@ -114,7 +123,7 @@ def expense(job: Job, amount: int) -> str:
 
 @queue.workflow("subscription")
 def subscription(job: Job, customer: str, month: int) -> int:
-    job.step("charge", charge, idempotency_key=f"{customer}-{month}")
+    job.step("charge", lambda: bill(f"{customer}-{month}", idempotency_key=job.step_key()))
     if job.wait_for_any("period", signals=["cancel"], timeout="30d") is not None:
         return month
     job.restart(customer, month + 1)

@@ -6,6 +6,11 @@ const bookFlight = async (id: string) => `flight ${id}`;
 const cancelFlight = async (flight: string) => console.log(`cancelled ${flight}`);
 const pay = async (amount: number) => console.log(`paying ${amount}`);
 const charge = async (idempotencyKey: string) => console.log(`charged ${idempotencyKey}`);
+const billed = new Set<string>();
+async function bill(invoice: string, idempotencyKey: string) {
+  if (!billed.has(idempotencyKey)) await charge(invoice); // a provider drops a repeat
+  billed.add(idempotencyKey);
+}
 const refund = async (idempotencyKey: string) => console.log(`refunded ${idempotencyKey}`);
 const screenForFraud = async (id: string) => console.log(`screened ${id}`);
 const recall = async (parcel: string) => console.log(`recalled ${parcel}`);
@@ -85,7 +90,7 @@ export const expense = flows.workflow("expense", async ({ amount }: { amount: nu
 type Subscription = { customer: string; month: number };
 
 export const subscription = flows.workflow("subscription", async ({ customer, month }: Subscription, job) => {
-  await job.step("charge", () => charge(`${customer}-${month}`));
+  await job.step("charge", async () => bill(`${customer}-${month}`, await job.stepKey()));
   if ((await job.waitFor("cancel", "30d")) !== undefined) return month;
   return job.restart({ customer, month: month + 1 });
 });

@@ -75,6 +75,27 @@ var workflowCases = []parityCase{
 		c.next().finish("T1")
 		c.finishInOrder(j)
 	}},
+	{"the key of a step outlasts a redrive, and differs between steps and rounds", func(c *trial) {
+		j := c.add(nil)
+		c.start(asWorkflow)
+		keyOf := func(r run, step string) string {
+			return decode[string](c.t, r.send("step_key", object{"name": step}).ok())
+		}
+		r := c.runOf(j, 1)
+		failure := <-r.send("step_key", object{"name": "charge", "text": "declined"}).reply
+		r.send("permanent", object{"text": "declined"})
+		c.ends(j, "dead")
+		j.send("redrive").ok()
+
+		r = c.next()
+		charge, ship := keyOf(r, "charge"), keyOf(r, "ship")
+		contains(c.t, failure.Error.Message, charge)
+		r.send("restart", object{"args": object{}})
+		r = c.next()
+		keys := map[string]bool{charge: true, ship: true, keyOf(r, "charge"): true}
+		equal(c.t, "the different keys", len(keys), 3)
+		r.finish(nil)
+	}},
 	{"late messages withdraw the last timeout", func(c *trial) {
 		j := c.add(nil)
 		c.start(asWorkflow)

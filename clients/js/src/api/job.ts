@@ -179,6 +179,16 @@ export class Job {
   }
 
   /**
+   * Returns the idempotency key of the step whose function calls this, for example for a payment provider.
+   *
+   * The key is equal in every try of the step, also after a redrive. It differs between steps, jobs and restarts.
+   * It is saved as the step `<name>:key` before it is returned, so a failure task finds it too.
+   */
+  stepKey(): Promise<string> {
+    return this.#run.durably("stepKey", (workflow) => workflow.stepKey());
+  }
+
+  /**
    * Runs the tool of an agent as a step that may make any durable call.
    *
    * @internal

@@ -14,6 +14,7 @@ import {
   StepFailedError,
 } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
+import { randomUUID } from "../runtime/globals.js";
 import { AskCall, type AskSettings } from "./ask.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
 import { decodeError, encodeError, type Policy, type Tries, retryDelay, toPolicy, toTimeout } from "./failures.js";
@@ -84,6 +85,7 @@ export class Workflow {
   readonly #used = new Set<string>();
   /** The steps that have replayed as failed without an entry. */
   readonly #unsavedFailures = new Set<string>();
+  readonly #savingKeys = new Map<string, Promise<void>>();
   readonly #initialLength: number;
   readonly #warn = (message: string) => this.host.warn(message);
   #policy: Promise<string> | undefined;
@@ -146,6 +148,23 @@ export class Workflow {
    */
   nestingStep(name: string, work: () => unknown): Promise<unknown> {
     return this.#step(this.#qualify(name), work, undefined, { nests: true });
+  }
+
+  async stepKey(): Promise<string> {
+    const scope = StepTry.current(this.host);
+    if (!scope) {
+      this.#misuse("stepKey", "it needs a step; call it inside the step's function");
+      return never();
+    }
+    if (scope.abandoned) return never();
+    const name = `${scope.name}:key`;
+    const { history, outers } = this.journal;
+    if (!history.calls.has(name) && !this.#savingKeys.has(name)) {
+      outers.set(name, scope.name);
+      this.#savingKeys.set(name, this.#engine.saveAndWait({ kind: "step", name, state: "done" }, `"${randomUUID()}"`));
+    }
+    await this.#savingKeys.get(name);
+    return readStep(history.calls.get(name)!) as string;
   }
 
   savedCalls(): SavedCalls {

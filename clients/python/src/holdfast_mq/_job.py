@@ -19,8 +19,9 @@ from ._transport._results import MAX_VALUE, failure, result_of
 from ._transport._wire import Duration, check_text, milliseconds, or_now, seconds
 from ._worker._handler import Run, current_run
 from ._worker._log_arguments import join_line, progress_line, read_level
-from ._workflow._calls import QUARANTINED, Durable, Map, Question, Restart, Step, Wait
+from ._workflow._calls import QUARANTINED, Durable, Key, Map, Question, Restart, Step, Wait
 from ._workflow._journal import Entry
+from ._workflow._scope import current_try
 from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError, ResultLostError
 lazy from ._task import Call, Task
 
@@ -139,6 +140,24 @@ class Job(Run):
     async def astep(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Like `step`, for an `async def` handler. Steps may run concurrently, as with `asyncio.gather`."""
         return await self._acall(Step(name, functools.partial(function, *args, **kwargs), self.task._signature.guard))
+
+    def step_key(self) -> str:
+        """Return the idempotency key of the step whose function calls this, for example for a payment provider.
+
+        The key is equal in every try of the step, also after a redrive. It differs between steps, jobs and restarts.
+        It is saved as the step "<name>:key" before it is returned, so a failure task finds it too.
+        """
+        name = self._key_name()
+        if name not in self._step_keys:
+            self._step_keys[name] = self._call("astep_key", Key(name))
+        return self._step_keys[name]
+
+    async def astep_key(self) -> str:
+        """Like `step_key`, for an `async def` function."""
+        name = self._key_name()
+        if name not in self._step_keys:
+            self._step_keys[name] = await self._acall(Key(name))
+        return self._step_keys[name]
 
     def retrying(
         self,
@@ -398,6 +417,16 @@ class Job(Run):
 
     def _acall(self, call: Durable) -> Awaitable[Any]:
         return self._durable(_METHODS.get(call.kind, call.kind)).acall(call)
+
+    @functools.cached_property
+    def _step_keys(self) -> dict[str, str]:
+        return {}
+
+    def _key_name(self) -> str:
+        self._durable("step_key")
+        if not (step := current_try(self._lease)):
+            raise self._misuse("step_key needs a step; call it inside the step's function")
+        return f"{step.name}:key"
 
     def _misuse(self, problem: str) -> BaseException:
         error = PermanentError(problem)

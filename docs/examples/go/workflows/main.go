@@ -51,6 +51,15 @@ func pay(amount int) (any, error) { return call("paying", amount) }
 
 func charge(key string) (any, error) { return call("charging", key) }
 
+var billed sync.Map
+
+func bill(invoice, idempotencyKey string) (any, error) {
+	if _, repeated := billed.LoadOrStore(idempotencyKey, true); repeated { // a provider drops a repeat
+		return invoice, nil
+	}
+	return charge(invoice)
+}
+
 func refund(key string) (any, error) { return call("refunding", key) }
 
 func screenForFraud(id string) (any, error) { return call("screening", id) }
@@ -179,8 +188,14 @@ type Period struct {
 var Subscription = holdfast.NewWorkflow[Period, int]("FLOWS", "subscription")
 
 func subscription(ctx context.Context, job *holdfast.Job, p Period) (int, error) {
-	key := fmt.Sprint(p.Customer, "-", p.Month)
-	if _, err := holdfast.Step(ctx, job, "charge", func() (any, error) { return charge(key) }); err != nil {
+	_, err := holdfast.Step(ctx, job, "charge", func() (any, error) {
+		key, err := holdfast.StepKey(ctx, job)
+		if err != nil {
+			return nil, err
+		}
+		return bill(fmt.Sprint(p.Customer, "-", p.Month), key)
+	})
+	if err != nil {
 		return 0, err
 	}
 	if _, cancelled, err := holdfast.WaitFor[any](ctx, job, "cancel", 30*day); err != nil || cancelled {

@@ -261,6 +261,16 @@ func (c *command) runStep(ctx context.Context, job *holdfast.Job, remote remoteF
 	return object{"ran": ran, "value": value}, err
 }
 
+func (c *command) stepKey(ctx context.Context, job *holdfast.Job) (any, error) {
+	return holdfast.Step(ctx, job, c.Name, func() (string, error) {
+		key, err := holdfast.StepKey(ctx, job)
+		if err == nil && c.Text != "" {
+			err = holdfast.Permanent(errors.New(key))
+		}
+		return key, err
+	})
+}
+
 func hang(ctx context.Context) (any, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
@@ -313,6 +323,8 @@ func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep remoteF
 		return c.actInParallel(ctx, job, remoteStep)
 	case "step":
 		return c.runStep(ctx, job, remoteStep)
+	case "step_key":
+		return c.stepKey(ctx, job)
 	case "receive":
 		value, received, err := holdfast.Receive[json.RawMessage](ctx, job, c.Name, c.Topic, c.MS.duration())
 		return object{"received": received, "value": value}, err

@@ -93,6 +93,17 @@ class Step:
         return _codec.read(shape_of(self._type), self.guard, self._what, _marked(entry))
 
 
+@dataclass
+class Key:
+    """The idempotency key of a step. Unlike another inner step, it is saved before the step's function gets it."""
+
+    kind = "step"
+    name: str
+
+    def decode(self, entry: Entry) -> Any:
+        return _codec.loads(entry.value)
+
+
 QUARANTINED = object()
 """What the wait of an ask returns after an answer that does not fit."""
 
@@ -200,7 +211,7 @@ class Restart:
     payload: bytes
 
 
-Saved = Step | Wait | Question | Map
+Saved = Step | Key | Wait | Question | Map
 Durable = Saved | Restart
 
 

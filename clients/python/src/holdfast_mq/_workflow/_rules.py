@@ -11,6 +11,7 @@ import math
 import random
 import secrets
 import sys
+import uuid
 from collections import defaultdict, deque
 from typing import Any, NamedTuple, Protocol
 
@@ -22,7 +23,7 @@ from .._transport._endings import Unreadable
 from .._transport._results import lost_result
 from .._transport._wire import milliseconds, or_now
 from ..errors import Interrupted, PermanentError, Snooze
-from ._calls import Durable, Map, Question, Restart, Saved, Step, Wait, encode_error, takes_input
+from ._calls import Durable, Key, Map, Question, Restart, Saved, Step, Wait, encode_error, takes_input
 from ._children import check_new_map
 from ._failures import describe, failed_steps, follows_failed_step, is_permanent, message_of
 from ._fields import ErrorFields
@@ -229,6 +230,8 @@ class Workflow:
             self._save(entry)
         elif isinstance(call, Step):
             self._startable[call.name] = caller
+        elif isinstance(call, Key):
+            self._save(_entry(call, "done", dump(str(uuid.uuid4()))))
         elif isinstance(call, Wait):
             self._save(_entry(call, "waiting", **call.sources(), ms=call.ms))
         else:

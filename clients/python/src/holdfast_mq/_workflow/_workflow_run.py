@@ -18,7 +18,7 @@ from .._transport._endings import Unreadable
 from ..errors import Interrupted, PermanentError, ResultLostError, StepFailedError
 from . import _parking
 from ._activity import Activity, RaceWatch, catch_up, has_timer, is_under_timeout
-from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit, takes_input, under_timeout
+from ._calls import Durable, Key, Map, Restart, Step, Wait, inside_step, misfit, takes_input, under_timeout
 from ._children import Children
 from ._failures import failed_steps
 from ._journal import Entry
@@ -201,8 +201,7 @@ class WorkflowRun:
                 raise error from error.__cause__
 
     def call(self, call: Durable) -> Any:
-        if (outer := self._outer_step(call)) and not outer.nests:
-            assert isinstance(call, Step)
+        if (outer := self._outer_step(call)) and not outer.nests and isinstance(call, Step):
             saved = self._saved_inner(call, outer)
             return self._decode(
                 call, saved or self._save_inner(call, call.call_function(self._link, self._time_limit(call)))
@@ -222,8 +221,7 @@ class WorkflowRun:
         raise Interrupted(self._link.cause or OVER)
 
     async def acall(self, call: Durable) -> Any:
-        if (outer := self._outer_step(call)) and not outer.nests:
-            assert isinstance(call, Step)
+        if (outer := self._outer_step(call)) and not outer.nests and isinstance(call, Step):
             saved = self._saved_inner(call, outer)
             return self._decode(
                 call, saved or self._save_inner(call, await call.await_function(self._link, self._time_limit(call)))
@@ -240,7 +238,8 @@ class WorkflowRun:
             self._interrupted.add(task)
             await asyncio.sleep(0)
             raise asyncio.CancelledError(OVER)
-        if not isinstance(call, Step | Restart) and call.name not in self.saved_calls and is_under_timeout(_scope, self):
+        is_new_wait = not isinstance(call, Step | Key | Restart) and call.name not in self.saved_calls
+        if is_new_wait and is_under_timeout(_scope, self):
             raise self.abort(under_timeout(call.name))
         if task not in self._tasks:
             self._tasks.add(task)
@@ -485,7 +484,7 @@ class WorkflowRun:
         if not (scope := self._current_try()):
             return None
         runs_at_once = isinstance(call, Step) and (call.nests or not call.policy)
-        if isinstance(call, Restart) or not (scope.nests or runs_at_once):
+        if isinstance(call, Restart) or not (scope.nests or runs_at_once or isinstance(call, Key)):
             raise self.abort(inside_step(call.name))
         return scope
 
