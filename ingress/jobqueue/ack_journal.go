@@ -257,7 +257,7 @@ func (a *journalAck) awaitEvents() jobs.Result {
 	waits.Shift(q.group.Clock.Timeline(), a.scheduler.Attempt(a.seq).Start)
 	q.journals.AlignDeadlines(a.seq, waits, a.now)
 	sources := journal.Sources{
-		Signals: q.steps.Signals(a.seq), Mailbox: q.journals.Mailbox(a.seq),
+		Signals: q.steps.Named(a.seq, waits.Signals()...), Mailbox: q.journals.Mailbox(a.seq),
 		Ended: q.batches.set.Poll(a.seq, a.awaited.batches), Now: a.now,
 	}
 	defer q.batches.scheduleNextStep()

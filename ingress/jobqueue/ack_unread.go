@@ -7,7 +7,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
-	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -69,9 +68,7 @@ func (a *journalAck) canWithdraw(wait *journal.MessageWait, unread map[string]in
 		return false
 	}
 	// A signal's deadline is strict, so a late one must not get a second chance.
-	hasLateSignal := slices.ContainsFunc(q.steps.Signals(a.seq), func(signal steps.Signal) bool {
-		return slices.Contains(wait.Signals, signal.Name)
-	})
+	hasLateSignal := len(q.steps.Named(a.seq, wait.Signals...)) > 0
 	return !hasLateSignal && q.journals.CanWithdraw(a.seq) && !q.isInLastAttempt(a.seq)
 }
 

@@ -92,7 +92,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.journals = journal.Load(rows)
 	q.suspensions.queue = q
 	q.journals.UseTimeline(g.Clock.Timeline)
-	q.steps = steps.Load(q.rows)
+	q.steps = steps.Load(q.rows, g.Features.Current)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
 	q.failures = newFailures(q)
 	q.kept = &keptJobs{queue: q, store: kept.Load(rows)}

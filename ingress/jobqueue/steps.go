@@ -45,17 +45,13 @@ func (x controlIndex) Signal(m *record.Message, signal steps.Signal) error {
 
 // consumeSignals removes the signals that a restarting job has read. It remembers the senders that count only once.
 func (q *Queue) consumeSignals(seq uint64, names []string) {
-	if len(names) == 0 {
-		return
-	}
 	var senders []string
-	for _, signal := range q.steps.Signals(seq) {
-		if signal.Once != "" && slices.Contains(names, signal.Name) {
+	for _, signal := range q.steps.Discard(seq, names) {
+		if signal.Once != "" {
 			senders = append(senders, signal.Once)
 		}
 	}
 	q.journals.AddIDs(seq, senders)
-	q.steps.Discard(seq, names)
 }
 
 // Export implements deadletter.Jobs. It returns the checkpoint and signals that a dead letter keeps.

@@ -21,7 +21,7 @@ func (q *Queue) answerAsk(call *api.Call, req *jsapi.JobSignalRequest) *jsapi.Er
 		return badRequest(`"ask" names its job, and takes only "value" and "tenant"`)
 	}
 	ref := jsapi.JobRef{Seq: seq, Follow: true}
-	q.stream.SubmitCall(&answerOp{jobOp: jobOp{queue: q, call: call, ref: ref}, req: *req}, call)
+	q.stream.SubmitCall(&answerOp{jobOp: jobOp{queue: q, call: call, ref: ref, shownSignal: new("")}, req: *req}, call)
 	return nil
 }
 

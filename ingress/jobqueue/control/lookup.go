@@ -54,6 +54,8 @@ type jobOp struct {
 	call        *api.Call
 	ref         jsapi.JobRef
 	journalFrom *int // see jsapi.JobInfoRequest.JournalFrom
+	// shownSignal, unless it is nil, names the only signal that info may have, so that a request need not read them all.
+	shownSignal *string
 	// Results of Plan.
 	info  *jsapi.JobInfo
 	batch *jsapi.BatchInfo // in place of info, if ref names a batch
@@ -84,7 +86,7 @@ func (o *jobOp) lookupJob() *record.Message {
 		seq = q.followRedrives(s, seq)
 	}
 	if m := s.Planned(seq); m != nil {
-		o.info = q.describeInDetail(s, m)
+		o.info = o.describeInDetail(m)
 		q.env.Index.DescribeRelatives(o.info, m)
 		return m
 	}

@@ -237,9 +237,14 @@ func (q *Queue) describeJob(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 }
 
 // describeInDetail is describeJob with the checkpoint, the signals and the open asks.
-func (q *Queue) describeInDetail(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
-	info := q.describeJob(s, m)
-	q.env.Steps.Details(info)
+func (o *jobOp) describeInDetail(m *record.Message) *jsapi.JobInfo {
+	q := o.queue
+	info := q.describeJob(q.planned(), m)
+	if o.shownSignal != nil {
+		q.env.Steps.Details(info, q.env.Steps.Named(m.Seq, *o.shownSignal))
+	} else {
+		q.env.Steps.Details(info, q.env.Steps.Signals(m.Seq))
+	}
 	q.addAsks(info)
 	return info
 }

@@ -52,7 +52,7 @@ func (o *jobOp) planOnce(change func(*record.Message) *jsapi.Error) uint64 {
 		o.err = change(m)
 		if o.err == nil {
 			o.rememberIfSpace(m, tookEffect)
-			o.info = q.describeInDetail(q.planned(), m)
+			o.info = o.describeInDetail(m)
 		}
 	}
 	return q.env.History.DependsOn()

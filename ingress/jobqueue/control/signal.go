@@ -34,7 +34,8 @@ func (q *Queue) signalJob(call *api.Call) *jsapi.Error {
 		return badRequest(`invalid "name" %.64q: use 1 to %d bytes without spaces or control characters`,
 			req.Name, steps.MaxName)
 	}
-	q.stream.SubmitCall(&signalOp{jobOp: jobOp{queue: q, call: call, ref: req.JobRef}, req: req}, call)
+	op := jobOp{queue: q, call: call, ref: req.JobRef, shownSignal: &req.Name}
+	q.stream.SubmitCall(&signalOp{jobOp: op, req: req}, call)
 	return nil
 }
 
@@ -111,7 +112,7 @@ func (o *signalOp) storeSignal(m *record.Message) *jsapi.Error {
 	if id := o.requestID(tookEffect); id != "" {
 		q.env.Index.Remember(m.Seq, id)
 	}
-	o.info = q.describeInDetail(q.planned(), m)
+	o.info = o.describeInDetail(m)
 	return nil
 }
 

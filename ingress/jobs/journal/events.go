@@ -12,6 +12,7 @@ import (
 
 // Sources holds everything that can end the waits of a job.
 type Sources struct {
+	// Signals need to be only those that the waits name.
 	Signals []steps.Signal
 	Mailbox *mailbox.Box
 	// Ended has the times of the awaited batches that have ended.

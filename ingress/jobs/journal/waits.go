@@ -128,6 +128,14 @@ func dueOf(w *jsapi.JobWait) int64 {
 	return jobs.Forever
 }
 
+// Signals returns the names of the signals that end the waits.
+func (ws Waits) Signals() (names []string) {
+	for i := range ws {
+		names = append(names, ws[i].Signals...)
+	}
+	return names
+}
+
 // Earliest returns the wait with the first deadline, or one without a deadline if there is no other.
 func (ws Waits) Earliest() *jsapi.JobWait {
 	first := &ws[0]

@@ -7,7 +7,7 @@
 //
 //	ParseReply                    read the checkpoint and the signal of a worker's reply
 //	Save, Deliver                 write a checkpoint; add it to a delivery
-//	Signal, Value, Discard        store, read and remove a signal
+//	Signal, Named, Discard        store, read and remove a signal
 //	Suspend, Reschedule, Due      a job begins to wait; a request moves it; a new consumer indexes it
 //	Export, Import, Latest        a job becomes a dead letter, is redriven, and is found by an earlier sequence
 //	Describe, Details, Summarize  inspect
@@ -21,4 +21,5 @@
 //
 // A queue in which no job has any of this state has no rows, and its jobs read none. A large value is split into parts, and
 // only those that change are written. A checkpoint that grows at its end therefore costs little more than its growth.
+// Storing or reading a signal costs the same however many the job has.
 package steps

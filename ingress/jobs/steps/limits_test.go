@@ -6,13 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 )
 
-// mapRows has the methods of jobs.Rows that a Blob and a signal use.
+// mapRows has the methods of Rows that a Blob and a signal use.
 type mapRows struct {
-	jobs.Rows
+	Rows
 	values map[string][]byte
 }
 
@@ -41,7 +40,7 @@ func TestABlobHasMoreThan256Parts(t *testing.T) {
 }
 
 func TestAJobTakes5000Signals(t *testing.T) {
-	s := Load(mapRows{values: map[string][]byte{}})
+	s := Load(mapRows{values: map[string][]byte{}}, func() int { return levelOwnSignals })
 	var earlier []byte
 	for i := range 4999 {
 		earlier = appendSignal(earlier, Signal{Name: strconv.Itoa(i), Time: 1})

@@ -17,7 +17,7 @@ func (s *Store) Export(seq uint64) []byte {
 		return nil
 	}
 	h.awaited, h.until = "", 0
-	saved := codec.AppendField(codec.AppendField(nil, h.encode()), s.blobOf(rowkind.StepSignals, seq).Get())
+	saved := codec.AppendField(codec.AppendField(nil, h.encode()), s.readSignals(seq).encodeAll())
 	return append(saved, s.blobOf(rowkind.StepCheckpoint, seq).Get()...)
 }
 
@@ -43,11 +43,11 @@ func HasCheckpoint(saved []byte) bool {
 func (s *Store) Import(seq uint64, from Origin) {
 	r := codec.Reader{Rest: from.Saved}
 	h := decodeHead(r.Field())
-	signals := r.Field()
+	list := r.Field()
 	if from.Restart {
 		h.checkpointSize, h.signalCount = 0, 0
 	} else if len(from.Saved) > 0 {
-		s.blobOf(rowkind.StepSignals, seq).Put(signals)
+		s.importSignals(seq, list)
 		s.blobOf(rowkind.StepCheckpoint, seq).Put(r.Rest)
 	}
 	h.earlierSeqs = append(h.earlierSeqs, from.Seq)

@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/storage/codec"
@@ -93,37 +91,4 @@ func decodeHead(value []byte) (h head) {
 		h.earlierSeqs = append(h.earlierSeqs, r.Uvarint())
 	}
 	return h
-}
-
-// Signal is a stored signal.
-type Signal struct {
-	Name  string
-	Value []byte
-	// Time is that of its arrival, or 0 below feature level 12.
-	Time int64
-	// Once is the ID that the job remembers when a restart consumes the signal, or "". It needs a Time.
-	Once string
-}
-
-// appendSignal encodes a signal. Its time and Once follow its name, each after a space, which a name cannot contain.
-func appendSignal(b []byte, signal Signal) []byte {
-	name := []byte(signal.Name)
-	if signal.Time != 0 {
-		name = strconv.AppendInt(append(name, ' '), signal.Time, 10)
-	}
-	if signal.Once != "" {
-		name = append(append(name, ' '), signal.Once...)
-	}
-	return codec.AppendField(codec.AppendField(b, name), signal.Value)
-}
-
-func decodeSignals(value []byte) (all []Signal) {
-	r := codec.Reader{Rest: value}
-	for len(r.Rest) > 0 {
-		name, rest, _ := strings.Cut(r.Text(), " ")
-		arrival, once, _ := strings.Cut(rest, " ")
-		at, _ := strconv.ParseInt(arrival, 10, 64)
-		all = append(all, Signal{Name: name, Value: r.Field(), Time: at, Once: once})
-	}
-	return all
 }

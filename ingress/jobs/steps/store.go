@@ -2,8 +2,6 @@ package steps
 
 import (
 	"encoding/base64"
-	"fmt"
-	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
@@ -12,9 +10,17 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// Rows is the planned state of a queue's own rows.
+type Rows interface {
+	jobs.Rows
+	// Scan calls f for all rows with from <= key < end, where end <= to. It stops after about limit rows.
+	Scan(from, to []byte, limit int, f func(key, value []byte)) (end []byte)
+}
+
 // Store holds the state of the jobs of one queue.
 type Store struct {
-	rows jobs.Rows
+	rows  Rows
+	level func() int
 
 	// The state row.
 	count            uint64 // of the jobs that have a head
@@ -23,9 +29,9 @@ type Store struct {
 	floorNeededUpTo  uint64 // the highest job that a deleted consumer has delivered
 }
 
-// Load returns the Store of a queue's rows.
-func Load(rows jobs.Rows) *Store {
-	s := &Store{rows: rows}
+// Load returns the Store of a queue's rows. level returns the cluster's feature level.
+func Load(rows Rows, level func() int) *Store {
+	s := &Store{rows: rows, level: level}
 	s.Reload()
 	return s
 }
@@ -104,78 +110,6 @@ func (s *Store) Deliver(m *record.Message) *record.Message {
 	return jobs.WithHeader(m, jsapi.HdrJobCheckpoint, base64.StdEncoding.EncodeToString(checkpoint))
 }
 
-// Value returns the value of a signal, or false if the job does not have it.
-func (s *Store) Value(seq uint64, name string) ([]byte, bool) {
-	for _, signal := range s.Signals(seq) {
-		if signal.Name == name {
-			return signal.Value, true
-		}
-	}
-	return nil, false
-}
-
-// Signals returns the signals of a job, oldest first.
-func (s *Store) Signals(seq uint64) []Signal {
-	if h, _ := s.readHead(seq); h.signalCount == 0 {
-		return nil
-	}
-	return decodeSignals(s.blobOf(rowkind.StepSignals, seq).Get())
-}
-
-// Discard removes the named signals of a job, so that they can be sent again. It ignores those that the job does not have.
-func (s *Store) Discard(seq uint64, names []string) {
-	if len(names) == 0 {
-		return
-	}
-	h, ok := s.readHead(seq)
-	var left []byte
-	for _, signal := range s.Signals(seq) {
-		if slices.Contains(names, signal.Name) {
-			h.signalCount--
-		} else {
-			left = appendSignal(left, signal)
-		}
-	}
-	if ok {
-		s.blobOf(rowkind.StepSignals, seq).Put(left)
-		s.putHead(seq, &h)
-	}
-}
-
-// MaxSignals is the most signals of a job, and MaxSignalBytes bounds their values together.
-const (
-	MaxSignals     = 5000
-	MaxSignalBytes = jsapi.MaxJobValue + 256<<10
-)
-
-// Signal stores a signal that the job does not have yet. It reports whether that ends the job's wait; the caller must then
-// make the job due. The error names the limit that the signal would exceed.
-func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err error) {
-	h, _ := s.readHead(seq)
-	blob := s.blobOf(rowkind.StepSignals, seq)
-	encoded := blob.Get()
-	size := len(sent.Value)
-	for _, signal := range decodeSignals(encoded) {
-		size += len(signal.Value)
-	}
-	switch {
-	case h.signalCount >= MaxSignals:
-		return false, fmt.Errorf("job %d has %d signals, which is the most that a job can have: send messages instead",
-			seq, h.signalCount)
-	case size > MaxSignalBytes:
-		return false, fmt.Errorf("the signals of job %d would have %d bytes, and the limit is %d: "+
-			"send a message, or a reference in place of the value", seq, size, MaxSignalBytes)
-	}
-	blob.Put(appendSignal(encoded, sent))
-	wakes = h.awaited == sent.Name && h.until > now
-	if wakes {
-		h.awaited, h.until = "", now
-	}
-	h.signalCount++
-	s.putHead(seq, &h)
-	return wakes, nil
-}
-
 // Suspend records that a job waits until a time, or until it has the signal awaited, which may be empty. For the snooze of a
 // job without any state it writes nothing. Only its consumer then knows the time, which suffices because an early run under
 // a new consumer would skip no step.
@@ -231,13 +165,10 @@ func (s *Store) Describe(info *jsapi.JobInfo, now int64) {
 // infoSignals is the most bytes of its signals' values that the info of a job holds.
 const infoSignals = 256 << 10
 
-// Details adds the checkpoint and the signals to the info of a stored job.
-func (s *Store) Details(info *jsapi.JobInfo) {
-	h, _ := s.readHead(info.Seq)
-	if h.checkpointSize > 0 {
-		info.Checkpoint = s.blobOf(rowkind.StepCheckpoint, info.Seq).Get()
-	}
-	for _, signal := range s.Signals(info.Seq) {
+// Details adds the checkpoint and some or all of its signals to the info of a stored job.
+func (s *Store) Details(info *jsapi.JobInfo, shown []Signal) {
+	info.Checkpoint = s.Checkpoint(info.Seq)
+	for _, signal := range shown {
 		info.Signals = append(info.Signals, jsapi.JobSignal{Name: signal.Name, Value: signal.Value})
 	}
 	omitValues(info.Signals, infoSignals)
@@ -253,7 +184,7 @@ func (s *Store) End(seq uint64) {
 		s.blobOf(rowkind.StepCheckpoint, seq).Put(nil)
 	}
 	if h.signalCount > 0 {
-		s.blobOf(rowkind.StepSignals, seq).Put(nil)
+		s.readSignals(seq).removeAll()
 	}
 	for _, was := range h.earlierSeqs {
 		s.rows.Delete(rowKey(rowkind.StepLatest, was))

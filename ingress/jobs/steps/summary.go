@@ -21,7 +21,7 @@ func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo) {
 		return
 	}
 	info.Seq, info.RedrivenFrom = seq, h.earlierSeqs
-	s.Details(info)
+	s.Details(info, s.Signals(seq))
 	if len(info.Checkpoint) > recordCheckpoint {
 		info.Checkpoint = shortenCheckpoint(info.Checkpoint)
 		info.CheckpointTruncated = true
