@@ -37,6 +37,7 @@ func NewTestClient(options ...ClientOption) *TestClient {
 		client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{},
 		holds:   memoryHolds{},
 		tenants: memoryTenants{},
+		options: map[taskName]headers{},
 	}
 	c.backend = m
 	c.rejectsChanges = true
@@ -76,6 +77,7 @@ func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Han
 	queues, err := indexHandlers(handlers)
 	err = cmp.Or(c.optionsErr, err)
 	c.memory.retryPutOff()
+	c.memory.declareOptions(queues)
 	for err == nil {
 		run := c.memory.startRun(ctx, queues, end)
 		if run == nil {
@@ -116,6 +118,7 @@ type memory struct {
 	batches map[batchName][]member
 
 	paused     map[string]bool
+	options    map[taskName]headers // of the tasks whose handlers it has been given
 	holds      memoryHolds
 	tenants    memoryTenants
 	batchRules batchRules
@@ -139,6 +142,8 @@ type memoryJob struct {
 
 	queue, task        string
 	headers            headers
+	declared           headers  // the limits that it has taken from its task
+	started            bool     // it keeps those limits
 	awaitedBatches     []string // the batches that it waits for
 	runs               int
 	attemptsAtProgress int                     // the attempts before a workflow's last progress
@@ -170,7 +175,7 @@ func (j *memoryJob) ended() bool { return j.State != "" && j.State != "running" 
 func (j *memoryJob) runsWith(h *Handler) bool { return h != nil && (h.workflow || len(j.lines) == 0) }
 
 func (j *memoryJob) policy() retryPolicy {
-	first, longest, _ := strings.Cut(cmp.Or(j.headers.get(hdrBackoff), testBackoff), ",")
+	first, longest, _ := strings.Cut(cmp.Or(j.headers.get(hdrBackoff), j.declared.get(hdrBackoff), testBackoff), ",")
 	base := parseDuration(first).Milliseconds()
 	return retryPolicy{j.MaxAttempts, base, max(base, parseDuration(cmp.Or(longest, testMaxBackoff)).Milliseconds())}
 }
@@ -278,13 +283,13 @@ func (m *memory) newJob(r *Request) *memoryJob {
 		job.Tenant = strings.Split(r.subject, ".")[token-1]
 		job.headers = job.headers.with(hdrTenant, job.Tenant)
 	}
-	if priority, err := strconv.Atoi(r.Header(hdrPriority)); err == nil {
+	declaredPriority := m.options[taskName{r.Queue, r.Task}].get(hdrPriority)
+	if priority, err := strconv.Atoi(cmp.Or(r.Header(hdrPriority), declaredPriority)); err == nil {
 		job.Priority = Priority(priority)
 	} else if parent, _ := strconv.Atoi(r.Header(hdrParent)); parent > 0 && len(m.jobs[parent-1].lines) > 0 {
 		job.Priority = m.jobs[parent-1].Priority
 	}
-	job.MaxAttempts, _ = strconv.Atoi(r.Header(hdrMaxAttempts))
-	job.MaxAttempts = cmp.Or(job.MaxAttempts, testAttempts)
+	m.takeDeclaredLimits(job)
 	if ttl := parseDuration(r.Header(hdrTTL)); ttl > 0 {
 		job.expires = m.now.Add(ttl)
 	}

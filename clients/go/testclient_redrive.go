@@ -284,7 +284,8 @@ func (q memoryQueue) revive(job *memoryJob) {
 	job.State, job.Reason = "", ""
 	job.Ended, job.keptFor = time.Time{}, nil
 	job.Attempts, job.attemptsAtProgress = 0, 0
-	job.held = nil
+	job.held, job.started = nil, false
+	q.takeDeclaredLimits(job)
 	q.countJob(job)
 	q.open = append(q.open, job)
 	if len(job.lines) > 0 {

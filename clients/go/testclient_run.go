@@ -110,7 +110,8 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 	stored.waits, stored.onFailure = nil, handler.task.onFailure
 	stored.Attempts++
 	stored.runs++
-	lines := append(slices.Clone(stored.headers), header{loop.HeaderProgress, stored.Progress})
+	stored.started = true
+	lines := append(slices.Concat(stored.headers, stored.declared), header{loop.HeaderProgress, stored.Progress})
 	if stored.ID == "" {
 		lines = append(lines, header{hdrAlias, stored.idOrDefault()})
 	}

@@ -90,3 +90,19 @@ func TestWorkIsIdleInATestClient(t *testing.T) {
 	equal(t, c.Work(ctx, Worker{}, numberTask.Handle(untilStopped)), nil)
 	equal(t, []any{ctx.Err() != nil, numberTask.Enqueued(c)[0].State}, "[true ready]")
 }
+
+func TestAJobOfAnotherServiceGetsTheOptionsOfItsTask(t *testing.T) {
+	ctx, c, remote := t.Context(), NewTestClient(), NewTask[int, int]("Q", "charge")
+	var runs []int
+	handler := NewTask[int, int]("Q", "charge", MaxAttempts(2), Backoff(time.Hour, 0), PriorityHigh).Handle(
+		func(_ context.Context, job *Job, _ int) (int, error) {
+			runs = append(runs, job.MaxAttempts())
+			return 0, errors.New("declined")
+		})
+	must(remote.Enqueue(ctx, c.Client, 1))
+	equal(t, c.Advance(ctx, 59*time.Minute, handler), nil)
+	equal(t, runs, "[2]")
+	equal(t, c.Drain(ctx, handler) != nil, true)
+	equal(t, runs, "[2 2]")
+	equal(t, must(must(remote.Enqueue(ctx, c.Client, 2)).Info(ctx)).Priority, PriorityHigh)
+}

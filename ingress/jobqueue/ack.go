@@ -199,7 +199,7 @@ func (o *ackOp) planOrdinary(now int64) jobs.Result {
 	o.lastHold = o.held && !o.timedOut && sched.IsLastHold(o.seq, o.consumerSeq, now)
 	o.saveReport()
 	if o.unstarted {
-		sched.RefundRate(o.seq, o.consumerSeq, now)
+		sched.MarkUnstarted(o.seq, o.consumerSeq, now)
 	}
 	if o.voidedByTimeout() {
 		return sched.Nak(o.seq, o.consumerSeq, jobs.Backoff, now)

@@ -192,7 +192,7 @@ func (a *journalAck) planVerb() jobs.Result {
 			a.readPage()
 		}
 	case journal.VerbPolicy:
-		attempts, base, longest := a.scheduler.RetryPolicy(a.queue.readJob(a.seq).Limits)
+		attempts, base, longest := a.scheduler.RetryPolicy(a.scheduler.Attempt(a.seq).Limits)
 		a.answer = fmt.Appendf(nil, `+POLICY {"attempts":%d,"base":%d,"max":%d}`,
 			attempts, base.Milliseconds(), longest.Milliseconds())
 	case journal.VerbWake: // the job still has its lease, so there is nothing to wake

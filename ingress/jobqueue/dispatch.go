@@ -124,7 +124,9 @@ func (j *jobConsumer) nextDelivery(now int64) (jobs.Delivery, *record.Message, j
 		}
 		job := &j.peeked
 		*job, _ = j.queue.rules.Read(m)
-		if !j.scheduler.VerifyPeeked(job) {
+		job.Declared = j.queue.declaredLimits(m)
+		limits, ok := j.scheduler.VerifyPeeked(job)
+		if !ok {
 			return d, nil, jobs.Indexing
 		}
 		if j.postponeIfEarly(m) || j.postponeForQuota(m, now) {
@@ -136,7 +138,7 @@ func (j *jobConsumer) nextDelivery(now int64) (jobs.Delivery, *record.Message, j
 		}
 		parked := j.scheduler.Park(job)
 		if !parked && j.routeToWorker(m, job, now) {
-			return d, m, status
+			return d, withLimits(m, job, limits), status
 		}
 	}
 	return jobs.Delivery{}, nil, jobs.Unfinished

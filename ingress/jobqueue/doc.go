@@ -37,6 +37,7 @@
 //	failures.go                 failure jobs
 //	outputs.go                  the lines that jobs emit; outputs_sweep.go removes them
 //	requests.go                 the JOB requests; also views.go, workers.go, stats.go and release.go
+//	task_options.go             the options that jobs get from the declaration of their task
 //	services.go                 several consumers on one queue; also keys.go and handover.go
 //	tenants.go, erase.go        the settings of single tenants, and erasing; tenants_list.go lists the tenants
 //	purged.go                   the records of jobs that are removed while they run

@@ -207,7 +207,7 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 		if attempt.Number == 0 {
 			attempt = j.scheduler.Attempt(m.Seq)
 		}
-		j.describeAttempt(&info, job, attempt)
+		j.describeAttempt(&info, m, job, attempt)
 	}
 	switch {
 	case why.recorded:

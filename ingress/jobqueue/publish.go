@@ -5,17 +5,12 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
 )
 
 // publishHook implements publish.JobQueue.
 type publishHook struct {
 	replacer
 	members
-}
-
-func (h *publishHook) FillOptions(subject string, header []byte) []byte {
-	return h.queue.options.Fill(subject, header)
 }
 
 func (h *publishHook) CheckSameTask(seq uint64, subject string) *jsapi.Error {
@@ -46,24 +41,4 @@ func (h *publishHook) AdmitTenant(tenant string, others, multiple uint64) *jsapi
 
 func (h *publishHook) CountRejected(count int, subject string, err *jsapi.Error) {
 	h.queue.CountRejected(count, subject, err)
-}
-
-// declareOptions implements consumer.Set.DeclareOptions.
-func (q *Queue) declareOptions(changes declare.TaskOptions) *jsapi.Error {
-	if changes == nil {
-		return nil
-	}
-	if err := q.options.Declare(changes); err != nil {
-		return jsapi.WithText(jsapi.CodeBadRequest, err.Error())
-	}
-	q.ids.Begin(q.lastStarted()) // the workers that declare options also read default IDs
-	return nil
-}
-
-// lastStarted returns the highest sequence that any consumer has delivered.
-func (q *Queue) lastStarted() (seq uint64) {
-	for j := range q.allConsumers {
-		seq = max(seq, j.scheduler.Info().DeliveredStream)
-	}
-	return seq
 }

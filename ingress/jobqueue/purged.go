@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // A job that is removed while it runs may still be finished by its worker. Its record then says so, and a restore does not
@@ -26,7 +27,7 @@ func (q *Queue) recordPurgedRuns() {
 			job, _ := q.rules.Read(m)
 			info := jsapi.JobInfo{State: jsapi.JobCancelled, Purged: true, HasOutput: q.outputs.store.Has(seq)}
 			info.CustomHeaders = jobs.HasCustomHeaders(m.Header)
-			j.describeAttempt(&info, &job, j.scheduler.Attempt(seq))
+			j.describeAttempt(&info, m, &job, j.scheduler.Attempt(seq))
 			if r := q.failures.links.RecordOf(m); r != nil {
 				info.FailureOf = r.Seq
 			}
@@ -41,10 +42,15 @@ func (q *Queue) recordPurgedRuns() {
 }
 
 // describeAttempt adds the last attempt to the final info of a job.
-func (j *jobConsumer) describeAttempt(info *jsapi.JobInfo, job *jobs.Job, attempt jobs.Attempt) {
+func (j *jobConsumer) describeAttempt(info *jsapi.JobInfo, m *record.Message, job *jobs.Job, attempt jobs.Attempt) {
+	limits := job.Limits.Or(attempt.Limits)
+	if attempt.Number == 0 {
+		limits = limits.Or(j.queue.declaredLimits(m))
+	}
+	limits.Describe(info, job.Limits)
 	info.Consumer = j.handle.Config().Name
 	info.Attempts = attempt.Number
-	info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit)
+	info.MaxAttempts = cmp.Or(limits.Attempts, attempt.Limit)
 	if attempt.HasLease() {
 		info.Started = jobs.Timestamp(attempt.Start)
 		info.Worker = j.WorkerName(attempt.Worker)

@@ -56,6 +56,9 @@ func (x controlIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	defer x.queue.failures.describeJob(info)
 	x.queue.steps.Describe(info, now)
 	info.HasOutput = x.queue.outputs.store.Has(job.Seq)
+	if m := x.queue.plannedMessage(job.Seq); m != nil {
+		job.Declared = x.queue.declaredLimits(m)
+	}
 	j := x.queue.consumerWithJob(info.Subject, job)
 	if j == nil {
 		delayEnd := job.CorrectedDue(x.queue.group.Clock.Timeline())

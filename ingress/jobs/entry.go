@@ -27,6 +27,7 @@ type entry struct {
 	backoff           bool  // the server chose its last delay, and not the worker
 	parked            bool  // it owns its key in this consumer, but another consumer holds the key
 	snoozed           bool  // a delivery has ended without using an attempt
+	unstarted         bool  // it is snoozed, but no handler has been called for it
 	inChainPriorities bool  // it is in a chain, and counted in the chainPriorities of its key
 	kept              bool  // it comes from a Rebuild, and is not in the index; not stored
 	raisedBy          uint8 // how far the priority of its lane is above the job's own priority
@@ -52,6 +53,7 @@ const (
 	flagWait
 	flagHeld
 	flagUndelivered
+	flagUnstarted // release 0.9.0 ignores it, so it needs no feature level
 )
 
 // newEntry returns the entry that a job has until it is first delivered or moved.
@@ -60,6 +62,17 @@ func newEntry(job *Job) entry {
 		seq: job.Seq, lane: laneID{tenant: job.Tenant, priority: job.Priority}, key: job.Key, unique: job.Unique,
 		at: job.Due, delayed: job.Due > job.Time, limits: job.Limits,
 	}
+}
+
+// hasStarted reports whether a handler may have been called for the job.
+func (e *entry) hasStarted() bool { return e.deliveries > 0 || (e.snoozed && !e.unstarted) }
+
+// limitsFor returns the limits under which a job runs. They follow the declaration of its task until it has started.
+func (e *entry) limitsFor(job *Job) Limits {
+	if e.hasStarted() {
+		return e.limits
+	}
+	return job.Limits.Or(job.Declared)
 }
 
 func (e *entry) hasKey() bool { return e.key != Name{} }
@@ -85,7 +98,8 @@ func (e *entry) appendTo(b []byte) []byte {
 		valueIf(e.lane.reserved, flagReserved) |
 		valueIf(e.wait != requestedWait{}, flagWait) |
 		valueIf(e.held.count > 0, flagHeld) |
-		valueIf(e.undelivered > 0, flagUndelivered)
+		valueIf(e.undelivered > 0, flagUndelivered) |
+		valueIf(e.unstarted, flagUnstarted)
 	b = codec.AppendUvarints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
 		if name != none {
@@ -124,6 +138,7 @@ func (d *decoder) entry() (e entry) {
 	e.backoff = flags&flagBackoff != 0
 	e.parked = flags&flagParked != 0
 	e.snoozed = flags&flagSnoozed != 0
+	e.unstarted = flags&flagUnstarted != 0
 	e.inChainPriorities = flags&flagCounted != 0
 	e.lane.reserved = flags&flagReserved != 0
 	e.lane.priority = uint8(d.UpTo(priorities - 1))

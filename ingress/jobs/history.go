@@ -69,8 +69,9 @@ func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	var h headers
 	h.parse(m.Header)
 	info.ID = cmp.Or(string(h.id), CutText(string(h.alias), maxNameLen))
-	info.Priority, info.Backoff = jsapi.DefaultJobPriority, string(h.backoff)
-	info.Timeout = string(h.timeout)
+	info.Priority = jsapi.DefaultJobPriority
+	info.Backoff = cmp.Or(string(h.backoff), info.Backoff) // it may have those of its task
+	info.Timeout = cmp.Or(string(h.timeout), info.Timeout)
 	info.Batches, info.After = h.batchNames(), h.awaitedBatches()
 	info.OnFailure = string(h.onFailure)
 	if h.scheduledAt != nil && len(h.schedule) == 0 {
@@ -134,6 +135,8 @@ type Attempt struct {
 	Number uint64
 	// Limit is the number at which a failure kills the job, or 0 for none.
 	Limit int
+	// Limits are those of the job and its task when it started.
+	Limits Limits
 	// ConsumerSeq and Start are those of the lease, or 0 if the job has none.
 	ConsumerSeq uint64
 	Start       int64
@@ -152,12 +155,12 @@ func (a Attempt) HasLease() bool { return a.Start != 0 }
 func (s *Scheduler) Attempt(seq uint64) Attempt {
 	if l := s.leases.bySeq[seq]; l != nil {
 		return Attempt{
-			Number: l.deliveries, Limit: s.policy.maxAttempts(l.limits),
+			Number: l.deliveries, Limit: s.policy.maxAttempts(l.limits), Limits: l.limits,
 			ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone, Worker: l.worker, Tenant: l.lane.tenant,
 		}
 	}
 	e, _ := s.rows.jobRow(seq)
-	return Attempt{Number: e.deliveries, Limit: s.policy.maxAttempts(e.limits)}
+	return Attempt{Number: e.deliveries, Limit: s.policy.maxAttempts(e.limits), Limits: e.limits}
 }
 
 // WasDelivered reports whether a job has had a delivery, also one that used no attempt.

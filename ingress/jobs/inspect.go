@@ -62,7 +62,8 @@ func Timestamp(t int64) time.Time { return time.Unix(0, t).UTC() }
 
 // Describe fills in the state and the due time of a job that no consumer has indexed.
 func (j *Job) Describe(info *jsapi.JobInfo, now int64) {
-	info.MaxAttempts = j.Limits.Attempts
+	info.MaxAttempts = j.Limits.Or(j.Declared).Attempts
+	j.Declared.Describe(info, j.Limits)
 	describeWait(info, j.Due, max(now, j.Time))
 }
 
@@ -77,7 +78,9 @@ func describeWait(info *jsapi.JobInfo, due, now int64) {
 // Describe adds the error that killed it.
 func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
 	e, where := s.index.locate(job)
-	info.Attempts, info.MaxAttempts = e.deliveries, s.policy.maxAttempts(job.Limits)
+	limits := e.limitsFor(job)
+	limits.Describe(info, job.Limits)
+	info.Attempts, info.MaxAttempts = e.deliveries, s.policy.maxAttempts(limits)
 	info.HeldRuns = e.held.count
 	switch where {
 	case inLease:

@@ -37,6 +37,8 @@ type Job struct {
 	// The hashes Key and ID include the tenant. Unique includes the tenant and the subject.
 	Tenant, Key, Unique, ID Name
 	Limits                  Limits
+	// Declared are the limits of its task, from which it takes those that it lacks when it starts. The owner sets them.
+	Declared Limits
 	// Linked is set if the job joins a batch, waits for a batch or has a parent; see LinkReader.
 	Linked bool
 	// Replaces is set if it takes its unique name from an earlier job.

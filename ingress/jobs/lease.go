@@ -26,6 +26,7 @@ type lease struct {
 	onTrial     bool        // the job is a suspect that started alone; see lost.go
 	ahead       bool        // the job may have to wait for a slot of its worker; see ahead.go
 	renewed     bool        // the worker has extended it at least once
+	first       bool        // the job had not started before; not stored
 	loaded      bool        // it was made before Load
 	probes      uint8       // see Scheduler.handleLossInElection
 	probedSince int64       // see Scheduler.handleLossOnConnection

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Limits are the limits that a job's headers set. Zero means none.
+// Limits are the limits that a job's headers set, or the declaration of its task. Zero means none.
 type Limits struct {
 	// Attempts replaces Config.MaxDeliver.
 	Attempts int
@@ -24,6 +25,68 @@ type Retry struct {
 	Set bool
 	// Max is negative if the job sets only its Base.
 	Base, Max time.Duration
+}
+
+// ParseLimits returns the limits among the declared options of a task.
+func ParseLimits(options map[string]string) Limits {
+	value := func(name string) []byte { return []byte(strings.TrimSpace(options[name])) }
+	h := headers{
+		attempts: value(jsapi.HdrJobMaxAttempts), timeout: value(jsapi.HdrJobTimeout), backoff: value(jsapi.HdrJobBackoff),
+	}
+	return h.parseLimits()
+}
+
+// Or returns l with the limits that it lacks taken from other.
+func (l Limits) Or(other Limits) Limits {
+	return Limits{cmp.Or(l.Attempts, other.Attempts), cmp.Or(l.Timeout, other.Timeout), cmp.Or(l.Retry, other.Retry)}
+}
+
+// AddTo returns a copy of a header block, whose limits are own, with those of l that it lacks.
+func (l Limits) AddTo(header []byte, own Limits) []byte {
+	const room = 128 // for the three headers
+	block := jsapi.BeginHeader(make([]byte, 0, len(header)+room), header)
+	if own.Attempts == 0 && l.Attempts != 0 {
+		block = jsapi.AppendHeaderUint(block, jsapi.HdrJobMaxAttempts, uint64(l.Attempts))
+	}
+	if own.Timeout == 0 && l.Timeout != 0 {
+		block = jsapi.AppendHeader(block, jsapi.HdrJobTimeout, formatDuration(l.Timeout))
+	}
+	if !own.Retry.Set && l.Retry.Set {
+		block = jsapi.AppendHeader(block, jsapi.HdrJobBackoff, l.Retry.format())
+	}
+	return jsapi.EndHeader(block)
+}
+
+// Describe adds the timeout and the backoff to the info of a job whose own limits lack them.
+func (l Limits) Describe(info *jsapi.JobInfo, own Limits) {
+	if own.Timeout == 0 && l.Timeout != 0 {
+		info.Timeout = formatDuration(l.Timeout)
+	}
+	if !own.Retry.Set && l.Retry.Set {
+		info.Backoff = l.Retry.format()
+	}
+}
+
+// format reverses parseRetry.
+func (r Retry) format() string {
+	if r.Max < 0 {
+		return formatDuration(r.Base)
+	}
+	return formatDuration(r.Base) + "," + formatDuration(r.Max)
+}
+
+// formatDuration writes a duration with a single unit, which every worker can read.
+func formatDuration(d time.Duration) string {
+	unit, name := time.Millisecond, "ms"
+	switch {
+	case d >= time.Hour && d%time.Hour == 0:
+		unit, name = time.Hour, "h"
+	case d >= time.Minute && d%time.Minute == 0:
+		unit, name = time.Minute, "m"
+	case d%time.Second == 0:
+		unit, name = time.Second, "s"
+	}
+	return strconv.FormatInt(int64(d/unit), 10) + name
 }
 
 // parseRetry reads the value of jsapi.HdrJobBackoff. It returns the zero Retry for an invalid one.

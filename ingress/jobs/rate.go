@@ -209,11 +209,12 @@ func (rl *rateLimiter) skipBurst(lastDelivery int64) {
 // MarkSent reports that the deliveries up to a consumer sequence have left for their workers. It changes no rows.
 func (s *Scheduler) MarkSent(consumerSeq uint64, now int64) { s.rates.markSent(consumerSeq, now) }
 
-// RefundRate frees the slots that a running job has used under the consumer's rate and its tenant's rate. The caller must
-// end the lease next. Without a burst, a slot stays used if a later slot has been used, because two jobs would otherwise
-// start too close together.
-func (s *Scheduler) RefundRate(seq, consumerSeq uint64, now int64) {
+// MarkUnstarted notes that a job's handler was never called, and frees the slots that its delivery has used under the
+// consumer's rate and its tenant's rate. The caller must end the lease next. Without a burst, a slot stays used if a later
+// slot has been used, because two jobs would otherwise start too close together.
+func (s *Scheduler) MarkUnstarted(seq, consumerSeq uint64, now int64) {
 	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
+		l.unstarted = l.first
 		s.refundRates(l)
 	}
 }

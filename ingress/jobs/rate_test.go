@@ -99,7 +99,7 @@ func TestSlowCommitsAndLateTimersLeaveTheRateCloseToItsSetting(t *testing.T) {
 	})
 }
 
-func TestRefundRateFreesOnlyTheLatestSlot(t *testing.T) {
+func TestMarkUnstartedFreesOnlyTheLatestSlot(t *testing.T) {
 	t.Parallel()
 	for _, cfg := range []Config{{RateCount: 1, RatePeriod: time.Hour}, {TenantRateCount: 1, TenantRatePeriod: time.Hour}} {
 		cfg.AckWait = 24 * time.Hour
@@ -116,11 +116,11 @@ func TestRefundRateFreesOnlyTheLatestSlot(t *testing.T) {
 		older := takeAndSendLate()
 		q.wait(2 * time.Hour)
 		latest := takeAndSendLate()
-		q.RefundRate(older.Seq, older.ConsumerSeq, q.now)
+		q.MarkUnstarted(older.Seq, older.ConsumerSeq, q.now)
 		if d := q.take(); d.Seq != 0 {
 			t.Errorf("%+v: the refund of an older slot let job %d run", cfg, d.Seq)
 		}
-		q.RefundRate(latest.Seq, latest.ConsumerSeq, q.now)
+		q.MarkUnstarted(latest.Seq, latest.ConsumerSeq, q.now)
 		if d := q.take(); d.Seq != 3 {
 			t.Errorf("%+v: after the refund of the latest slot, got job %d, want 3", cfg, d.Seq)
 		}

@@ -130,10 +130,11 @@ func (s *Scheduler) pickLane() (*lane, Status) {
 	return nil, Empty
 }
 
-// peekedEntry returns the entry of the job that Peek has just returned.
+// peekedEntry returns the entry of the job that Peek has just returned, with the limits under which it will run.
 func (ix *jobIndex) peekedEntry(job *Job) (entry, bool) {
 	e := newEntry(job)
 	if ix.lanes.open(e.lane).startsWith(&e) {
+		e.limits = e.limitsFor(job)
 		return e, true
 	}
 	e, ok := ix.rows.jobRow(job.Seq)
@@ -142,17 +143,18 @@ func (ix *jobIndex) peekedEntry(job *Job) (entry, bool) {
 		ix.rows.reportCorrupt("job")
 		return e, false
 	}
+	e.limits = e.limitsFor(job)
 	return e, true
 }
 
-// VerifyPeeked reports whether the index agrees with the stored job that Peek has just returned. Otherwise Err is set, and
-// the job must not be delivered.
-func (s *Scheduler) VerifyPeeked(job *Job) bool {
-	s.index.peekedEntry(job)
+// VerifyPeeked returns the limits under which the stored job that Peek has just returned will run, and reports whether the
+// index agrees with that job. Otherwise Err is set, and the job must not be delivered.
+func (s *Scheduler) VerifyPeeked(job *Job) (Limits, bool) {
+	e, _ := s.index.peekedEntry(job)
 	if s.leases.bySeq[job.Seq] != nil {
 		s.rows.reportCorrupt("entry")
 	}
-	return s.rows.err == nil
+	return e.limits, s.rows.err == nil
 }
 
 // Take leases the job that Peek has just returned. Between the two, no call may change the index. Park, Reserve and Route
@@ -167,9 +169,11 @@ func (s *Scheduler) take(job *Job, ahead bool, now int64) Delivery {
 	}
 	source := s.lanes.removeEntry(&e)
 	s.policy.endWait(&e)
+	first := !e.hasStarted()
+	e.unstarted = false
 	s.index.countDelivery(&e)
 	l := s.leases.newLease(&e)
-	l.ahead = ahead
+	l.ahead, l.first = ahead, first
 	s.rates.chargeConsumer(l.consumerSeq)
 	s.rates.chargeTenant(e.lane.tenant, l.consumerSeq)
 	s.leases.assignWorker(l)
@@ -195,6 +199,7 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) Result {
 		return s.leases.resultOf(l, Gone)
 	}
 	e := l.entry
+	e.unstarted = l.first && e.snoozed
 	s.index.uncountDelivery(&e)
 	s.lanes.open(e.lane).resumedNext = e.resumed
 	if l.onTrial {

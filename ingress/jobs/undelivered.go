@@ -80,6 +80,7 @@ func (s *Scheduler) handleLossOnConnection(l *lease) bool {
 // retryUndelivered ends a lease, and makes its job ready without using an attempt.
 func (s *Scheduler) retryUndelivered(l *lease) {
 	e := l.entry
+	e.unstarted = l.first
 	if s.endAttempt(l) {
 		s.index.refundAttempt(&e)
 		s.index.resume(e, s.policy.clock)

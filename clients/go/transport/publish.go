@@ -37,7 +37,7 @@ func (e JobTooLargeError) Unwrap() error { return e.error }
 // their outcomes. The lane combines the parts of concurrent calls into messages. It is safe for concurrent use.
 type Publisher struct {
 	Conn *Conn
-	// FillOptions gives jobs the declared options of their task.
+	// FillOptions gives jobs the declared options of their task on a leader of release 0.9.0. Later ones always do that.
 	FillOptions bool
 	// FindQueue, unless it is nil, is called when nothing seems to take a subject. It may create the queue. Its error fails
 	// the message, except that the message is repeated after [ErrUnconfirmed] and [ErrPermission].

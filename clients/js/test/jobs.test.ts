@@ -234,3 +234,17 @@ test("middleware wraps enqueues and runs, and cannot reorder the jobs of one cal
     ["u3", -3],
   ]);
 });
+
+test("a job of another service gets the options of its task", async () => {
+  const { jobs, queue } = setUp();
+  const runs: unknown[] = [];
+  queue.task("charge", { maxAttempts: 2, backoff: "1h", priority: 7 }, (_: void, job) => {
+    runs.push(job.maxAttempts);
+    throw new Error("declined");
+  });
+  const job = await queue.task("charge").enqueue();
+  await jobs.advance("59m");
+  assert.deepEqual([runs, (await job.info()).priority], [[2], 7]);
+  await assert.rejects(jobs.drain(), /declined/);
+  assert.deepEqual(runs, [2, 2]);
+});

@@ -99,3 +99,23 @@ def test_an_option_that_selects_no_behaviour_is_rejected() -> None:
         ]:
             with pytest.raises(InvalidError, match=message):
                 call()
+
+
+def test_a_job_of_another_service_gets_the_options_of_its_task() -> None:
+    queue, runs = Holdfast().queue("Q"), []
+
+    @queue.task("charge", max_attempts=2, backoff="1h", priority=7)
+    def charge(job: Job) -> None:
+        runs.append(job.max_attempts)
+        raise ValueError("declined")
+
+    @queue.declare("charge")
+    def remote() -> None: ...
+
+    with TestClient() as test:
+        handle = remote.enqueue()
+        test.advance("59m")
+        assert [runs, handle.info().priority] == [[2], 7]
+        with pytest.raises(ValueError, match="declined"):
+            test.drain()
+        assert runs == [2, 2]

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/ingresstest"
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/options"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/coalesce"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
 )
 
@@ -40,9 +40,7 @@ func TestJobsGetTheDeclaredOptionsOfTheirTask(t *testing.T) {
 		n.PublishJob("s.b")
 		want("a job of another task", 3, 4)
 		n.Enqueue("s.a", "library", "")
-		want("a library's job", 3, 4)
-		n.Publish("s.a", ingresstest.CoalescedHeader(1, coalesce.HeaderFillOptions, "true"), ingresstest.Fields("", "x"))
-		want("a command's job", 1, 7)
+		want("a library's job", 1, 7)
 		n.changeSchedule(everyMinute(nil))
 		pass(time.Minute + time.Second)
 		want("a firing", 1, 7)
@@ -76,14 +74,115 @@ func TestInvalidTaskOptionsChangeNothing(t *testing.T) {
 	})
 }
 
-func TestAWorkerDeclaresATaskWhoseNewJobsWouldBeRejected(t *testing.T) {
+func TestADeclaredPriorityIsLoweredToTheMaximumOfTheQueue(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.configureQueue(m{"queue": m{jsapi.MetaMaxPriority: "5"}})
 		urgent := m{jsapi.HdrJobPriority: "9"}
-		if err := n.declareOptions(m{"a": urgent, strings.Repeat("t", 256): urgent}).Error; err != nil {
-			t.Fatal(err)
+		must[declare.Response](n, "JOB.DECLARE.S", m{
+			"task_options":  m{"a": urgent, strings.Repeat("t", 256): urgent},
+			"failure_tasks": m{"a": m{"task": "undo", "headers": urgent}},
+		})
+		n.WantError(n.Send("s.a", header(jsapi.HdrJobPriority, "9"), "x"), jsapi.CodeBadRequest, "max_priority")
+		n.PublishJob("s.a")
+		n.jobCall("CANCEL", m{"seq": 1})
+		for seq := range 2 {
+			if got := n.jobCall("INFO", m{"seq": seq + 1}).Priority; got != 5 {
+				t.Errorf("job %d has priority %d, want 5", seq+1, got)
+			}
 		}
-		n.WantError(n.Send("s.a", "", "x"), jsapi.CodeBadRequest, "max_priority")
+	})
+}
+
+func limitsOf(attempts, timeout, backoff string) m {
+	return m{jsapi.HdrJobMaxAttempts: attempts, jsapi.HdrJobTimeout: timeout, jsapi.HdrJobBackoff: backoff}
+}
+
+// wantLimits checks the attempts, the timeout and the backoff in a job's header block.
+func (n *node) wantLimits(block, want string) {
+	n.T.Helper()
+	value := func(name string) []byte { return jobs.HeaderValue([]byte(block), name) }
+	got := fmt.Sprintf("%s %s %s", value(jsapi.HdrJobMaxAttempts), value(jsapi.HdrJobTimeout), value(jsapi.HdrJobBackoff))
+	if strings.TrimSpace(got) != want {
+		n.T.Errorf("the job has the limits %q, want %q", got, want)
+	}
+}
+
+func TestAJobFromBeforeItsFirstWorkerGetsTheDeclaredLimits(t *testing.T) {
+	t.Parallel()
+	disturbed(t, func(t *testing.T, n *node, disturb func()) {
+		n.Enqueue("s.a", "library", "", ingresstest.Lines(jsapi.HdrJobKey, "k", jsapi.HdrJobTimeout, "5s"),
+			ingresstest.Lines(jsapi.HdrJobKey, "k"))
+		n.declareOptions(m{"a": limitsOf("1", "1m30s", "1500ms,1d")})
+		disturb()
+		started := n.WantJobs(1, 2)
+		n.wantLimits(started[0].Header, "1 90s 1500ms,24h")
+		n.wantLimits(started[1].Header, "1 5s 1500ms,24h")
+		n.Ack(started[0].Reply, "-NAK")
+		n.Ack(started[1].Reply, "-NAK")
+		n.wantLimits(n.WantJobs(3)[0].Header, "1 90s 1500ms,24h")
+		info := n.jobCall("INFO", m{"seq": 1})
+		if info.State != jsapi.JobDead || info.MaxAttempts != 1 || info.Timeout != "90s" || info.Backoff != "1500ms,24h" {
+			t.Errorf("after one failure, the job is %+v", info)
+		}
+	})
+}
+
+func TestAJobKeepsItsLimitsOnceItHasStarted(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.declareOptions(m{"a": limitsOf("4", "1m", "0s")})
+		for _, subject := range []string{"s.a", "s.a", "s.b", "s.b"} {
+			n.PublishJob(subject)
+		}
+		first := n.WantJobs(1, 2, 3, 4)
+		n.Ack(first[0].Reply, "-NAK")
+		n.Ack(first[1].Reply, "+SNOOZE 0s")
+		n.Ack(first[2].Reply, "+SNOOZE 0s")
+		n.Send(first[3].Reply, header("X-Holdfast-Unstarted", "true"), "+SNOOZE 0s") // as a worker without its handler does
+		n.declareOptions(m{"a": limitsOf("1", "2m", "1s"), "b": limitsOf("1", "2m", "1s")})
+		n.FailOver()
+		second := n.WantJobs(1, 2, 3, 4)
+		for i, want := range []string{"4 1m 0s", "4 1m 0s", "", "1 2m 1s"} {
+			n.wantLimits(second[i].Header, want)
+		}
+		n.Ack(second[1].Reply, "+TERM")
+		n.Call("STREAM.REDRIVE.S", "")
+		n.wantLimits(n.WantJobs(5)[0].Header, "1 2m 1s")
+	})
+}
+
+func TestAFailureJobGetsTheLimitsOfTheFailureTask(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
+		n.PublishJob("s.a", "X-Holdfast-Failure-Task", "true")
+		n.jobCall("CANCEL", m{"seq": 1})
+		must[declare.Response](n, "JOB.DECLARE.S", m{
+			"task_options":  m{"a": limitsOf("1", "1m", "1s")},
+			"failure_tasks": m{"a": m{"task": "undo", "headers": m{jsapi.HdrJobMaxAttempts: "9"}}},
+		})
+		n.wantLimits(n.Deliveries(n.Pull("W", `{"batch":1,"holdfast_workflows":true}`))[0].Header, "9")
+	})
+}
+
+func TestTheJobsOfATenantGetTheDeclaredLimits(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		n.CreateJobQueue(nil, m{jsapi.MetaTenantToken: "2"})
+		n.CreateConsumer("W", nil)
+		n.declareOptions(m{"a.b": limitsOf("1", "1m", "1s")})
+		n.PublishJob("s.acme.a.b")
+		n.wantLimits(n.WantJobs(1)[0].Header, "1 1m 1s")
+		n.PublishJob("s.a.b")
+		n.wantLimits(n.WantJobs(2)[0].Header, "")
+	})
+}
+
+func TestLimitsAreStoredWithAJobWhileAnOlderNodeMayLead(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{FeatureLevel: func() int { return 16 }}, nil, func(_ *testing.T, n *node) {
+		n.declareOptions(m{"a": limitsOf("1", "1m", "1s")})
+		n.PublishJob("s.a", jsapi.HdrJobTimeout, "5s")
+		n.wantLimits(string((deadPair{n}).messages("S")[0].Header), "1 5s 1s")
 	})
 }

@@ -106,7 +106,7 @@ func (t *Tasks) checkDeclaration(task string, onFailure *declare.FailureTask) er
 			return errors.New(err.Description)
 		}
 	}
-	return options.Check(onFailure.Headers, cfg.JobQueue().MaxPriority)
+	return options.Check(onFailure.Headers)
 }
 
 func beginHeader(headers map[string]string) []byte {
@@ -133,8 +133,21 @@ func (t *Tasks) Compose(m *record.Message) (task string, job *record.Message) {
 	if onFailure == nil { // the task's worker knows which handler to run
 		onFailure = &declare.FailureTask{Task: task}
 	}
+	declared := onFailure.Headers
+	if priority := declared[jsapi.HdrJobPriority]; priority != "" {
+		declared = maps.Clone(declared)
+		declared[jsapi.HdrJobPriority] = options.ClampPriority(priority, t.config())
+	}
 	subject := declare.JoinSubject(t.config(), onFailure.Task, tenant)
-	return task, &record.Message{Subject: subject, Header: headerOf(m, onFailure.Headers)}
+	return task, &record.Message{Subject: subject, Header: headerOf(m, declared)}
+}
+
+// Limits returns the declared attempts, backoff and timeout of the failure task of a task.
+func (t *Tasks) Limits(task string) jobs.Limits {
+	if onFailure := t.declared[task]; onFailure != nil {
+		return jobs.ParseLimits(onFailure.Headers)
+	}
+	return jobs.Limits{}
 }
 
 // headerOf returns the header block of the failure job of m. Besides the declared headers, it has m's tenant, priority,

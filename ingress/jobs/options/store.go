@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -17,12 +18,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
 )
 
-const (
-	// MaxBytes bounds the JSON of a queue's declarations.
-	MaxBytes = 1 << 20
-	// maxPriority is that of any queue. A task above its own queue's maximum must not keep a worker from starting.
-	maxPriority = 9
-)
+// MaxBytes bounds the JSON of a queue's declarations.
+const MaxBytes = 1 << 20
 
 // names returns the headers that are options of a task.
 func names() []string {
@@ -34,6 +31,16 @@ type Store struct {
 	blob     steps.Blob
 	config   func() *jsapi.StreamConfig
 	declared declare.TaskOptions
+
+	// bySubject has the declared tasks by their subject without a tenant, so that a job's lookup allocates nothing.
+	bySubject   map[string]*task
+	tenantToken int
+}
+
+// A task has the declared options of one task.
+type task struct {
+	headers map[string]string
+	limits  jobs.Limits
 }
 
 // Load returns the Store in a queue's rows. config returns the queue's planned configuration.
@@ -47,6 +54,32 @@ func Load(rows jobs.Rows, config func() *jsapi.StreamConfig) *Store {
 func (s *Store) Reload() {
 	s.declared = declare.TaskOptions{}
 	_ = json.Unmarshal(s.blob.Get(), &s.declared) // it is empty if there are none
+	s.indexTasks()
+}
+
+func (s *Store) indexTasks() {
+	cfg := s.config()
+	s.tenantToken = cfg.JobQueue().TenantToken
+	s.bySubject = make(map[string]*task, len(s.declared))
+	for name, headers := range s.declared {
+		s.bySubject[declare.JoinSubject(cfg, name, "")] = &task{headers: headers, limits: jobs.ParseLimits(headers)}
+	}
+}
+
+// taskOf returns the declared task of a job's subject, or nil.
+func (s *Store) taskOf(subject string) *task {
+	if s.tenantToken == 0 || len(s.bySubject) == 0 {
+		return s.bySubject[subject]
+	}
+	var buf [256]byte
+	key, position := buf[:0], 0
+	for token := range strings.SplitSeq(subject, ".") {
+		position++
+		if position != s.tenantToken {
+			key = append(append(key, '.'), token...)
+		}
+	}
+	return s.bySubject[string(key[min(len(key), 1):])]
 }
 
 // Declare replaces the options of the given tasks. It applies all changes or none.
@@ -56,7 +89,7 @@ func (s *Store) Declare(changes declare.TaskOptions) error {
 		if !jsapi.ValidLiteral(task) { // a long name is valid, because a worker may keep such a task for its stored jobs
 			return fmt.Errorf("invalid task %.64q: use a name without spaces, wildcards or empty tokens", task)
 		}
-		if err := cmp.Or(Check(headers, maxPriority), CheckChanged(headers, s.declared[task])); err != nil {
+		if err := cmp.Or(Check(headers), CheckChanged(headers, s.declared[task])); err != nil {
 			return fmt.Errorf("invalid options for task %.64q: %w", task, err)
 		}
 		next[task] = headers
@@ -73,30 +106,37 @@ func (s *Store) Declare(changes declare.TaskOptions) error {
 	}
 	s.blob.Put(value)
 	s.declared = next
+	s.indexTasks()
 	return nil
 }
 
-// Fill returns the header block of a new job with the options of its task that it lacks.
-func (s *Store) Fill(subject string, header []byte) []byte {
-	if len(s.declared) == 0 {
-		return header
+// Limits returns the declared attempts, backoff and timeout of the task of a subject.
+func (s *Store) Limits(subject string) jobs.Limits {
+	if t := s.taskOf(subject); t != nil {
+		return t.limits
 	}
-	task, _, isTask := declare.SplitSubject(s.config(), subject)
-	declared := s.declared[task]
-	if !isTask || declared == nil {
-		return header
-	}
-	block := jsapi.BeginHeader(nil, header)
-	for _, name := range names() {
-		if value, ok := declared[name]; ok && jobs.HeaderValue(header, name) == nil {
-			block = jsapi.AppendHeader(block, name, value)
-		}
-	}
-	return jsapi.EndHeader(block)
+	return jobs.Limits{}
 }
 
-// Check returns an error unless all headers are valid options of a task.
-func Check(headers map[string]string, highestPriority int) error {
+// FillPriority returns the header block of a new job with the declared priority of its task, unless it has its own.
+func (s *Store) FillPriority(subject string, header []byte) []byte {
+	t := s.taskOf(subject)
+	if t == nil || t.headers[jsapi.HdrJobPriority] == "" || jobs.HeaderValue(header, jsapi.HdrJobPriority) != nil {
+		return header
+	}
+	priority := ClampPriority(t.headers[jsapi.HdrJobPriority], s.config())
+	return jsapi.EndHeader(jsapi.AppendHeader(jsapi.BeginHeader(nil, header), jsapi.HdrJobPriority, priority))
+}
+
+// ClampPriority lowers a declared priority to the highest one of a queue.
+func ClampPriority(declared string, queue *jsapi.StreamConfig) string {
+	priority, _ := strconv.Atoi(strings.TrimSpace(declared)) // Check has validated it
+	return strconv.Itoa(min(priority, queue.JobQueue().MaxPriority))
+}
+
+// Check returns an error unless all headers are valid options of a task. A priority above the queue's maximum must not keep
+// a worker from starting; see ClampPriority.
+func Check(headers map[string]string) error {
 	block := jsapi.BeginHeader(nil, nil)
 	for name, value := range headers {
 		if !slices.Contains(names(), name) || strings.ContainsFunc(value, unicode.IsControl) {
@@ -104,7 +144,7 @@ func Check(headers map[string]string, highestPriority int) error {
 		}
 		block = jsapi.AppendHeader(block, name, value)
 	}
-	rules := jobs.Rules{MaxPriority: highestPriority}
+	rules := jobs.Rules{MaxPriority: jsapi.MaxJobPriority}
 	if _, bad := rules.Check("", jsapi.EndHeader(block), 0); bad != nil {
 		return errors.New(bad.Description)
 	}

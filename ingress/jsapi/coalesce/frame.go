@@ -13,8 +13,6 @@ import (
 const (
 	// Header marks a coalesced message. Its value is the number of entries, and its name matches in any case.
 	Header = wire.HeaderJobs
-	// HeaderFillOptions on an enqueue gives its jobs the declared options of their task, as a plain publish gets them.
-	HeaderFillOptions = "X-Holdfast-Fill-Options"
 	// MaxEntries bounds the number of entries.
 	MaxEntries = wire.MaxEntries
 	// MaxBytes bounds the body, whatever max_payload allows.

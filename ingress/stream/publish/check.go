@@ -26,7 +26,7 @@ func (o *Op) prepareMessage() *jsapi.Error {
 			return e
 		}
 	}
-	if o.target.jobs != nil && !o.fromLibrary {
+	if o.target.jobs != nil {
 		o.header = o.target.jobs.FillOptions(o.subject, o.header)
 	}
 	return o.prepareSubjectAndHeaders()

@@ -209,10 +209,9 @@ func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 	if _, ok := jsapi.HeaderGet(m.header, hdrNoTenant); ok {
 		commonErr = m.target.checkTenantOptional()
 	}
-	_, wantsOptions := jsapi.HeaderGet(m.header, coalesce.HeaderFillOptions)
 	due := m.expiryDue // from an earlier Plan; the first stored job writes that row again
 	for i, o := range c.eachJob() {
-		o.shed, o.err, o.fromLibrary = m.shed, commonErr, !wantsOptions
+		o.shed, o.err = m.shed, commonErr
 		stop := o.resolveCoalesced(s, &blocked)
 		if !stop {
 			o.expiryDue = due

@@ -24,7 +24,6 @@ type Op struct {
 	transformed bool // the stream's subject transform was applied
 	moved       bool // it comes from Appender.Move
 	batched     bool // it is part of an atomic or fast batch; see JoinBatch
-	fromLibrary bool // its producer knows the task's options, so those that it lacks are not filled in
 	holdsTotal  bool // the server has set the payload to a counter's new total
 
 	expiryDue   int64             // the last result of Ages.Age

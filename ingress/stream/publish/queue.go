@@ -8,7 +8,7 @@ import (
 
 // JobQueue is what a publish needs of a job queue. Its parts are listed in the order in which an enqueue uses them.
 type JobQueue interface {
-	// FillOptions returns the header block of a job with the declared options of its task that it lacks.
+	// FillOptions returns the header block of a new job with the declared options of its task that it is stored with.
 	FillOptions(subject string, header []byte) []byte
 
 	EarlierJobs

@@ -160,6 +160,7 @@ func (q queue) request(subject, body string) (reply []byte) {
 // jobInfo has the fields of the server's job info that the scenarios check.
 type jobInfo struct {
 	Subject, State, ID, Key, Tenant, Reason, Progress, Consumer string
+	Backoff, Timeout                                            string
 	Priority, Attempts                                          int
 	MaxAttempts                                                 int    `json:"max_attempts"`
 	OnFailure                                                   string `json:"on_failure"`

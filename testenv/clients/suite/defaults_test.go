@@ -3,7 +3,6 @@ package suite
 import (
 	"fmt"
 	"maps"
-	"strings"
 	"syscall"
 	"testing"
 )
@@ -190,29 +189,27 @@ func TestJobsOfOtherProducersGetTheOptionsOfTheirTask(t *testing.T) {
 	t.Parallel()
 	together(t, libraries(), func(t *testing.T, l language) {
 		q := newQueue(t)
-		headersOf := func(task string, flags ...string) string {
-			q.holdfast("job add", append([]string{task, "{}", "--delay", "1h"}, flags...)...)
-			request := fmt.Sprintf(`{"last_by_subj":"%s.%s"}`, strings.ToLower(q.name), task)
-			stored := decode[struct{ Message struct{ Hdrs []byte } }](t, q.request("$JS.API.STREAM.MSG.GET."+q.name, request))
-			return string(stored.Message.Hdrs)
+		optionsOf := func(seq uint64) string {
+			info := q.info(seq)
+			return fmt.Sprint(info.MaxAttempts, " ", info.Priority, " ", info.Backoff, " ", info.Timeout)
 		}
-		requireNoOption := func(task string) {
-			for _, name := range []string{"Max-Attempts", "Backoff", "Timeout", "Priority"} {
-				equal(t, task+" has "+name, strings.Contains(headersOf(task), name), false)
-			}
+		producer := q.start(l, patientCalls)
+		enqueue := func(task string, options object) uint64 {
+			options["delay_ms"] = hourMS
+			return producer.enqueue(task, nil, options).Seq
 		}
+		early := enqueue("remote", object{})
 		defaults := object{"max_attempts": 1, "priority": 7, "backoff_ms": 5000, "timeout_ms": 60_000}
 		old := q.start(l, patientCalls)
 		old.readyWork(object{"defaults": defaults})
-		contains(t, headersOf("remote"), "Max-Attempts: 1\r", "Priority: 7\r", "Backoff: 5", "Timeout: ")
-		contains(t, headersOf("remote", "--max-attempts", "3"), "Max-Attempts: 3\r", "Priority: 7\r")
-		requireNoOption("echo")
-		ofLibrary := old.enqueue("remote", nil, object{"delay_ms": hourMS})
-		equal(t, "the attempts of a library's job", q.info(ofLibrary.Seq).MaxAttempts, 30)
+		equal(t, "a job from before the worker", optionsOf(early), "1 4 5s 1m")
+		equal(t, "a job of another service", optionsOf(enqueue("remote", object{})), "1 7 5s 1m")
+		equal(t, "a job with its own attempts", optionsOf(enqueue("remote", object{"max_attempts": 3})), "3 7 5s 1m")
+		equal(t, "a job of another task", optionsOf(enqueue("echo", object{})), "30 4  ")
 
 		old.signal(syscall.SIGTERM)
 		<-old.exited
 		q.start(l, patientCalls).readyWork()
-		requireNoOption("remote")
+		equal(t, "a job after the options were removed", optionsOf(enqueue("remote", object{})), "30 4  ")
 	})
 }

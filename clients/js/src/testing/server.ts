@@ -54,6 +54,8 @@ export interface FakeJob {
   /** When a chain of debounced jobs runs at the latest. */
   latest: number;
   runs: number;
+  /** The attempts, backoff and timeout that its task had when it started. */
+  declared?: wire.Headers | undefined;
   /** The failed attempts since its last progress. */
   failures: number;
   /** The times of its runs that have failed without using an attempt. */
@@ -150,7 +152,16 @@ function countWaits(body: string): number {
   return waits.filter(({ signals, topics, ask, batch }) => signals ?? topics ?? ask ?? batch).length;
 }
 
-function policy({ headers }: FakeJob) {
+/** Returns the limits of a job's task, which the job keeps once it has started. */
+function declaredLimits({ queue, task, declared }: FakeJob): wire.Headers {
+  const options = declared ?? queue.tasks.get(task)?.declaredOptions() ?? {};
+  return Object.fromEntries(Object.entries(options).filter(([name]) => name !== "Holdfast-Priority"));
+}
+
+const headersWithLimits = (job: FakeJob): wire.Headers => ({ ...declaredLimits(job), ...job.headers });
+
+function policy(job: FakeJob) {
+  const headers = headersWithLimits(job);
   const [base = 1000, max = 21_600_000] = list(headers["Holdfast-Backoff"]).map((span) => toMillis(span, "backoff"));
   return { attempts: Number(headers["Holdfast-Max-Attempts"] ?? 30), base, max: Math.max(base, max) };
 }
@@ -177,6 +188,7 @@ export class FakeServer implements Transport, Leases {
       const isWorkflow = job.journal.lines.length > 0;
       if (isWorkflow) job.journal.append(['{"kind":"redrive"}'], this.now);
       if (isWorkflow || !job.keptFor) Object.assign(job, { due: this.now, waits: undefined });
+      job.declared = undefined;
       this.#open.add(
         Object.assign(job, { end: undefined, endedAt: undefined, failures: 0, held: undefined, cascaded: false }),
       );
@@ -235,8 +247,10 @@ export class FakeServer implements Transport, Leases {
   }
 
   deliver(job: FakeJob): Delivery {
-    const { seq, headers, payload, journal } = job;
+    const { seq, payload, journal } = job;
+    const headers = headersWithLimits(job);
     Object.assign(job, {
+      declared: declaredLimits(job),
       runs: job.runs + 1,
       due: this.now,
       after: [],
@@ -385,8 +399,6 @@ export class FakeServer implements Transport, Leases {
     for (let i = 0; i < fields.length; i += 2) {
       const headers = wire.decodeHeaders(fields[i]!);
       const parent = this.#parent(headers);
-      const inherited = parent?.journal.lines[0] && parent.headers["Holdfast-Priority"];
-      if (inherited) headers["Holdfast-Priority"] ??= inherited;
       const problem = parent?.end ? "the parent has ended: lease lost" : checkJob(headers, fields[i + 1]!);
       receipts.push(problem ? { problem } : this.#store(this.#create(queue, subject, headers, fields[i + 1]!)));
     }
@@ -404,6 +416,10 @@ export class FakeServer implements Transport, Leases {
     const at = headers["Holdfast-Deliver-At"];
     const due = at ? this.now + Math.max(Date.parse(at) - Date.now(), 0) : this.#after(headers["Holdfast-Delay"]);
     const task = wire.taskOf(subject, queue.tenantToken ?? 0);
+    const parent = this.#parent(headers);
+    const inherited = parent?.journal.lines[0] && parent.headers["Holdfast-Priority"];
+    const rank = queue.tasks.get(task)?.defaults["Holdfast-Priority"] ?? inherited;
+    if (rank) headers["Holdfast-Priority"] ??= rank;
     const expires = this.#after(headers["Nats-TTL"] ?? "forever");
     const job = { seq: this.jobs.length + 1, queue, subject, task, headers, payload, due, expires, runs: 0, errors: [] };
     return {
@@ -718,7 +734,7 @@ export class FakeServer implements Transport, Leases {
     const run = (job.run = new Run(job.queue.tasks.get(job.task)!, delivery, this, this.#clock(until)));
     const running = platform.inFreshContext?.(() => run.execute()) ?? run.execute();
     this.#active.add(running);
-    const timeout = job.headers["Holdfast-Timeout"];
+    const timeout = headersWithLimits(job)["Holdfast-Timeout"];
     const cancelTimer =
       timeout && systemClock.after(Math.min(toMillis(timeout, ""), 2 ** 31 - 1), () => run.stop("timeout"));
     const outcome = await running;

@@ -21,7 +21,7 @@ from .._transport._lease import CANCELLED, LEASE_LOST, Cause, Lease
 from .._transport._output_buffer import OUTPUT, is_accepted
 from .._transport._replies import TOO_LARGE
 from .._transport._settings import Settings
-from .._worker._handler import Handler, Registry, declare_failure_task
+from .._worker._handler import Handler, Registry, declare_failure_task, declare_options
 from .._workflow._holds import HOLD
 from .._workflow._journal import dump
 from .._workflow._journal_link import FAILURE, JOURNAL, VERSION
@@ -54,6 +54,10 @@ class Record:
     held: list[int] = field(default_factory=list)
     """The times of its runs that have failed without using an attempt."""
     runs: int = 0
+    declared: dict[str, str] = field(default_factory=dict)
+    """The attempts, backoff and timeout of its task."""
+    started: bool = False
+    """Whether it keeps those."""
     reason: str = ""
     result: bytes = b""
     errors: list[str] = field(default_factory=list)
@@ -154,8 +158,9 @@ class Record:
         return header, *self.scope, self.headers[header]
 
     def policy(self) -> dict[str, int]:
-        base, longest, *_ = map(_wire.milliseconds, [*(self.names("Holdfast-Backoff") or ["1s"]), "6h"])
-        return {"attempts": int(self.headers.get("Holdfast-Max-Attempts", 30)), "base": base, "max": max(base, longest)}
+        options = self.declared | self.headers
+        base, longest, *_ = map(_wire.milliseconds, [*options.get("Holdfast-Backoff", "1s").split(","), "6h"])
+        return {"attempts": int(options.get("Holdfast-Max-Attempts", 30)), "base": base, "max": max(base, longest)}
 
     def saved_lines(self) -> list[bytes]:
         checkpoint = base64.b64decode(self.headers.get("Holdfast-Checkpoint", ""))
@@ -231,6 +236,14 @@ class Memory(Connection):
         queue, _, name = job.subject.partition(".")
         return next((q._handlers[name] for q in self.queues if q.name.lower() == queue and name in q._handlers), None)
 
+    def _declared_options(self, job: Record) -> dict[str, str]:
+        return declare_options(task) if (task := self.handler(job)) else {}
+
+    def _take_declared_limits(self, job: Record) -> None:
+        if not job.started:
+            job.declared = self._declared_options(job)
+            job.declared.pop("Holdfast-Priority", None)
+
     def due(self, job: Record) -> float:
         if job.state != "ready" or not job.journal.waits:
             return job.due
@@ -294,13 +307,14 @@ class Memory(Connection):
 
     def lease(self, job: Record) -> Lease:
         job.state, job.awaited, job.journal.waits = "running", [], []
-        job.runs, job.put_off = job.runs + 1, ""
+        self._take_declared_limits(job)
+        job.runs, job.put_off, job.started = job.runs + 1, "", True
         job.output.begin_run(job.failures + 1)
         ack = f"$JS.ACK.queue.workers.{job.failures + 1}.{job.seq}.{job.runs}.{job.published.timestamp() * 1e9:.0f}.0"
         journal = {JOURNAL: job.journal.header()} if job.journal.lines else {}
         journal |= {VERSION: str(job.version)} if job.version else {}
         alias = {} if "Holdfast-Id" in job.headers else {"X-Holdfast-Alias": job.id}
-        job.lease = Lease((job.subject, ack.encode(), job.headers | alias | journal, job.payload), 0)
+        job.lease = Lease((job.subject, ack.encode(), job.declared | job.headers | alias | journal, job.payload), 0)
         return job.lease
 
     def release(self, lease: Lease) -> None:
@@ -526,6 +540,7 @@ class Memory(Connection):
         return "ready", "hold" if self._management.holds.until(*job.scope) > self.now else ""
 
     def info(self, job: Record) -> dict[str, Any]:
+        self._take_declared_limits(job)
         (state, held_by), due, journal = self._state(job), self.due(job), job.journal
         info = {
             "seq": job.seq,
@@ -567,6 +582,8 @@ class Memory(Connection):
 
     def _store(self, subject: str, headers: dict[str, str], payload: bytes) -> tuple[Record, bool]:
         job = Record(len(self.jobs) + 1, subject, headers, payload, self._after(headers.get("Holdfast-Delay", "0s")), [])
+        if priority := self._declared_options(job).get("Holdfast-Priority"):
+            headers.setdefault("Holdfast-Priority", priority)
         job.awaited = job.names("Holdfast-After")
         if at := headers.get("Holdfast-Deliver-At"):
             job.due = self._millis(_codec.parse_time(at))
@@ -716,7 +733,7 @@ class Memory(Connection):
             job.due = self.now
         self._named.update(dict.fromkeys(self._names_to_claim(job), job))
         job.state, job.reason, job.failures, job.end_time = "ready", "", 0, math.inf
-        job.held = []
+        job.held, job.started = [], False
         self._management.tenants.add(job)
         if key := job.scoped("Holdfast-Key"):
             self._keys[key].append(job)
