@@ -295,7 +295,9 @@ func (q memoryQueue) revive(job *memoryJob) {
 
 // reasonToSkip returns why a job that has failed cannot be redriven, or "".
 func (q memoryQueue) reasonToSkip(job *memoryJob) string {
-	sameID := q.findJob(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
+	hasTakenID := func(later *memoryJob) bool {
+		return job.ID != "" && later.ID == job.ID && later.Tenant == job.Tenant && later.queue == job.queue
+	}
 	needsName := !job.finishes() || job.headers.get(hdrReplace) == ""
 	nameTaken := needsName && q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil
 	mayUndo := func(other *memoryJob) bool {
@@ -304,7 +306,7 @@ func (q memoryQueue) reasonToSkip(job *memoryJob) string {
 	switch {
 	case slices.ContainsFunc(q.jobs, mayUndo):
 		return skippedFailureTask
-	case sameID != nil && !sameID.ended(), nameTaken:
+	case slices.ContainsFunc(q.jobs[job.Seq:], hasTakenID), nameTaken:
 		return skippedDuplicate
 	}
 	return ""

@@ -180,3 +180,22 @@ func TestASharedChildEndsWithItsLastParent(t *testing.T) {
 		equal(t, []string{c.memory.jobs[1].State, c.memory.jobs[2].State}, []string{want, want})
 	}
 }
+
+func TestATestClientSkipsALetterWhoseIDALaterJobHasTaken(t *testing.T) {
+	ctx, c := t.Context(), NewTestClient()
+	var charged []int
+	handler := numberTask.Handle(func(_ context.Context, _ *Job, n int) (int, error) {
+		charged = append(charged, n)
+		if n == 0 {
+			return 0, Permanent(errors.New("outage"))
+		}
+		return n, nil
+	})
+	dead := must(numberTask.Enqueue(ctx, c.Client, 0, ID("charge-17")))
+	equal(t, c.Drain(ctx, handler) != nil, true)
+	must(numberTask.Enqueue(ctx, c.Client, 1, ID("charge-17"), ReuseID()))
+	equal(t, c.Drain(ctx, handler), nil)
+	equal(t, errors.Is(dead.Redrive(ctx), ErrRejected), true)
+	equal(t, c.Drain(ctx, handler), nil)
+	equal(t, charged, "[0 1]")
+}

@@ -22,7 +22,7 @@ func TestHTTPLinksSignTheOptionsOfAJob(t *testing.T) {
 	t.Parallel()
 	g, shop := startShopGateway(t)
 	hook := signRequest(`POST /tasks/a?max_attempts=1&key=ledger&key_field=user.id&ttl=1d&id_field=id&reuse_id=true&fixed_headers={"X-From":"shop"}`)
-	const options = "Holdfast-Max-Attempts:[1] Holdfast-Reuse-Id:[true] Nats-TTL:[24h0m0s] X-From:[shop] X-Holdfast-Once:[true]]"
+	const options = "Holdfast-Max-Attempts:[1] Holdfast-Reuse-Id:[true] Nats-TTL:[24h0m0s] X-From:[shop]]"
 	g.expect(hook, `{"id":1}`, "202", "Holdfast-Max-Attempts: 9")
 	shop.wantStored("SHOP", 1, `shop.a {"id":1} map[Holdfast-Id:[1] Holdfast-Key:[ledger] `+options)
 	shop.send(shop.take("workers", "a", ""), "-NAK", "")

@@ -58,17 +58,33 @@ func (d deadJobs) Handled(seq uint64, job *record.Message) bool {
 	return c.set.Handled(seq, c.linksOf(job))
 }
 
-func (d deadJobs) IsIDDone(job *record.Message) bool {
-	id := d.queue.rules.ID(job.Subject, job.Header)
+func (d deadJobs) HolderOfID(job *record.Message) (id jobs.Name, holder uint64) {
+	id = d.queue.rules.ID(job.Subject, job.Header)
 	if id == (jobs.Name{}) {
-		return false
+		return id, 0
 	}
-	seq := d.queue.history.SeqOfID(id)
-	if seq == 0 {
-		return false
+	return id, d.queue.history.SeqOfID(id)
+}
+
+// noteReusedID is called before a new job takes an ID. If the holder is dead but still stored, leaveIDToSuccessor notes it.
+func (q *Queue) noteReusedID(id jobs.Name) {
+	holder := q.history.SeqOfID(id)
+	if holder == 0 {
+		return
 	}
-	latest := d.queue.history.Record(seq)
-	return latest != nil && latest.State == jsapi.JobDone
+	q.deadLetters.TrimReusedIDs()
+	if info := q.history.Record(holder); q.kept.has(holder) || (info != nil && info.State == jsapi.JobDead) {
+		q.deadLetters.NoteReusedID(holder, id)
+	}
+}
+
+// leaveIDToSuccessor is called when a dead job leaves the queue. If a later job has taken its ID while it waited for its
+// letter, it clears job.ID, so that the history record does not take the ID back.
+func (q *Queue) leaveIDToSuccessor(job *jobs.Job) {
+	if job.ID != (jobs.Name{}) && q.history.SeqOfID(job.ID) > job.Seq {
+		q.deadLetters.NoteReusedID(job.Seq, job.ID)
+		job.ID = jobs.Name{}
+	}
 }
 
 func (d deadJobs) Redriven(seq uint64, job *record.Message) {

@@ -146,6 +146,8 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 	q.tenants.Removed(&job)
 	if job.Aliased {
 		q.passOnAlias(&job, why)
+	} else if why.leavesForLetter() {
+		q.leaveIDToSuccessor(&job)
 	}
 	j := q.consumerWithJob(m.Subject, &job)
 	if why.keptFor != 0 {

@@ -16,5 +16,8 @@ func (x controlIndex) EraseRemains(job *jsapi.JobInfo) (bytes uint64) {
 	x.CancelKept(job.Seq)
 	q.batches.set.Erase(job.Seq, jobs.RecordLinks(job))
 	q.batches.scheduleNextStep()
+	if job.ID != "" && job.State != jsapi.JobDone {
+		q.deadLetters.EraseReusedID(job.Seq, jobs.IDName(job.Tenant, job.ID))
+	}
 	return q.outputs.store.Erase(job.Seq)
 }

@@ -25,6 +25,9 @@ func (q *Queue) Stored(m *record.Message) {
 		q.replaceRunning(m.Subject, job.Unique)
 	}
 	q.unique.Assign(job.Unique, job.Seq)
+	if job.ReusesID {
+		q.noteReusedID(job.ID)
+	}
 	q.unique.Assign(job.ID, job.Seq)
 	if began != 0 {
 		q.debounceRows().Continue(&job, began)

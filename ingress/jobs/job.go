@@ -43,6 +43,8 @@ type Job struct {
 	Linked bool
 	// Replaces is set if it takes its unique name from an earlier job.
 	Replaces bool
+	// ReusesID is set if it may take its ID from a dead or cancelled job.
+	ReusesID bool
 	// Aliased is set if ID comes from HdrAlias.
 	Aliased bool
 	// Latest is Time plus the job's maximum delay, or 0 if it has none. See Debounces.
@@ -107,6 +109,7 @@ func (r Rules) tenantOf(subject string, h *headers) []byte {
 func (r Rules) jobOf(subject string, h *headers, now int64) Job {
 	job := Job{Time: now, Due: now, Priority: jsapi.DefaultJobPriority, Limits: h.parseLimits(), Linked: h.hasLinks()}
 	job.Replaces = h.replace != nil
+	job.ReusesID = h.reuseID != nil
 	d, ok := h.parseWait(now)
 	if ok && h.delay == nil { // the wait comes from Holdfast-Deliver-At
 		job.At = max(jsapi.After(now, int64(d)), 1)

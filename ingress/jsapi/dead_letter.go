@@ -73,7 +73,7 @@ type RedriveChoice struct {
 
 // RedriveSkips counts the letters that a redrive has skipped, by cause.
 type RedriveSkips struct {
-	// Duplicate means that a stored job has the letter's unique name or ID.
+	// Duplicate means that a stored job has the letter's unique name, or that a later job has taken its ID.
 	Duplicate uint64 `json:"duplicate,omitempty"`
 	// NotAccepted means that the queue no longer accepts its subject, size or headers.
 	NotAccepted uint64 `json:"not_accepted,omitempty"`

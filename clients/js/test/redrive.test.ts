@@ -127,3 +127,21 @@ test("a restart runs a refunded order from its first step", async () => {
   await handle.result();
   assert.deepEqual(effects, ["charge", "refund", "charge"]);
 });
+
+test("a redrive skips a letter whose ID a later job has taken", async () => {
+  const holdfast = new Holdfast({ logger: { warn: () => undefined, error: () => undefined } });
+  const jobs = new TestClient(holdfast);
+  const queue = holdfast.queue("Q");
+  const charged: boolean[] = [];
+  const charge = queue.task("charge", (works: boolean) => {
+    charged.push(works);
+    if (!works) throw new PermanentError("outage");
+  });
+  await charge.enqueue(false, { id: "charge-17" });
+  await assert.rejects(jobs.drain(), /outage/);
+  await charge.enqueue(true, { id: "charge-17", reuseId: true });
+  await jobs.drain();
+  await queue.redrive();
+  await jobs.drain();
+  assert.deepEqual(charged, [false, true]);
+});

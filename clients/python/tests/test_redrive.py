@@ -161,3 +161,22 @@ def test_a_redrive_can_leave_the_relatives_dead(
         with pytest.raises((PermanentError, StepFailedError)):
             memory.drain()
     assert queue.redrive(task="order", **options).redriven == redriven
+
+
+def test_a_redrive_skips_a_letter_whose_id_a_later_job_has_taken(queue: Queue, memory: TestClient) -> None:
+    charged: list[bool] = []
+
+    @queue.task("charge", reuse_id=True)
+    def charge(works: bool) -> None:
+        charged.append(works)
+        if not works:
+            raise PermanentError("outage")
+
+    charge.using(id="charge-17").enqueue(False)
+    with pytest.raises(PermanentError):
+        memory.drain()
+    charge.using(id="charge-17").enqueue(True)
+    memory.drain()
+    queue.redrive()
+    memory.drain()
+    assert charged == [False, True]

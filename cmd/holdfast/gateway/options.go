@@ -38,9 +38,6 @@ func (x *exchange) readOptions() (map[string]string, error) {
 	if x.checkDurations() != nil { // only a link gets here, whose holder cannot correct it
 		options[jsapi.HdrKeepMeaning] = "true"
 	}
-	if x.query.Has("reuse_id") {
-		options["X-Holdfast-Once"] = "true"
-	}
 	if text := options[headerTTL]; text != "" {
 		ttl, err := jsapi.ParseDuration(text)
 		if err != nil {

@@ -185,7 +185,7 @@ type redriveCmd struct {
 	Limit   *int                    `placeholder:"N" help:"Move at most this many, oldest first (default: all)."`
 	Restart bool                    `xor:"steps,retry" help:"Drop the jobs' saved steps and signals, so that all their steps run again (default: they continue)."`
 	Forget  []natsclient.Verbatim   `xor:"steps" sep:"none" placeholder:"STEP" help:"Run this step of a workflow again, even if it is done or its failure was handled. Can be repeated. A job without the step stays dead."`
-	Force   bool                    `help:"Also move jobs whose failure a parent workflow or a failure task has handled."`
+	Force   bool                    `help:"Also move jobs that a parent, a failure task or a later job with the ID has handled."`
 	Redrive natsclient.RedriveFlags `embed:""`
 	Match   natsclient.Match        `embed:""`
 	Client  natsclient.ClientFlags  `embed:""`

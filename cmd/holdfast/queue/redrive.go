@@ -132,8 +132,8 @@ func (r *redriven) describeSkipped(w io.Writer, queue string) {
 	again := fmt.Sprintf(`. To run them, publish them again with new IDs and batch names; "holdfast queue dead %s --json" `+
 		"prints their subjects, headers and payloads", shell.Quote(queue))
 	explain(r.SkippedFor.Duplicate,
-		"a stored job has the same Holdfast-Unique or Holdfast-Id. Redrive again when it has ended. "+
-			"If the job is a webhook whose resend is done, it needs no redrive, and --force would handle the event twice")
+		"a stored job has the same Holdfast-Unique, or a later job has taken the Holdfast-Id. Redrive again when a stored "+
+			"job has ended. If the later job is done, the letter needs no redrive, and --force would do its work twice")
 	explain(r.SkippedFor.NotAccepted, `the queue no longer accepts the subject, size or priority; see "holdfast queue edit"`)
 	explain(r.SkippedFor.BatchCancelled, "their batch was cancelled"+again)
 	explain(r.SkippedFor.BatchForgotten, "their batch was forgotten, in a purge of the queue or after --batch-keep"+again)

@@ -17,7 +17,7 @@ def make_signer() -> LinkSigner:
     return LinkSigner(os.environ.get("GATEWAY_URL", "http://127.0.0.1:8222"), os.environ["HOLDFAST_LINK_SECRET"])
 
 
-@queue.task("event", timeout="1m", reuse_id=True, headers={"X-Holdfast-Once": "true"})
+@queue.task("event", timeout="1m", reuse_id=True)
 def on_event(job: Job, kind: str, body: str) -> None:
     print(f"handled {job.id} {kind}", flush=True)  # do the work here
 

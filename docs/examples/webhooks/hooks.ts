@@ -16,13 +16,9 @@ function readSecret(name: string): string {
 
 const makeSigner = () => new LinkSigner(process.env.GATEWAY_URL ?? "http://127.0.0.1:8222", process.env.HOLDFAST_LINK_SECRET);
 
-const onEvent = queue.task(
-  "event",
-  { timeout: "1m", headers: { "X-Holdfast-Once": "true" } },
-  ({ kind }: { kind: string; body: string }, job) => {
-    console.log("handled", job.id, kind); // do the work here
-  },
-);
+const onEvent = queue.task("event", { timeout: "1m" }, ({ kind }: { kind: string; body: string }, job) => {
+  console.log("handled", job.id, kind); // do the work here
+});
 
 const onStripe = queue.task("stripe", { timeout: "1m" }, async ({ body, receivedAt }: Webhook, job) => {
   const signature = job.headers["Stripe-Signature"] ?? "";

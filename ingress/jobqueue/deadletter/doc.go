@@ -6,6 +6,7 @@
 //
 //	move.go     the move: Wake turns dead jobs into letters, with the headers of header.go
 //	redrive.go  the redrive: Redrive turns letters into new jobs, except those that skip.go rejects
+//	reused.go   the jobs whose IDs later jobs have taken
 //	tree.go     the relatives that come back with each of these jobs
 //	recall.go   the recall: an ack that arrives after its job has moved removes the letter
 //	restore.go  the letters that a restored queue takes from the queue that it replaces

@@ -28,8 +28,8 @@ type Jobs interface {
 	CanRedrive(seq uint64, job *record.Message) batches.Revival
 	// Handled reports whether a parent has acted on the failure of that job.
 	Handled(seq uint64, job *record.Message) bool
-	// IsIDDone reports whether the latest job with the ID of this job is done.
-	IsIDDone(job *record.Message) bool
+	// HolderOfID returns the ID of a job and the latest job that has it, or zeros.
+	HolderOfID(job *record.Message) (id jobs.Name, holder uint64)
 	// Redriven is called after the new job has been planned.
 	Redriven(seq uint64, job *record.Message)
 	// Restarted is called after Redriven for a new job that starts over, and so no longer needs its children.

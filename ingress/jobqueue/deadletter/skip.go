@@ -13,10 +13,6 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// hdrOnce marks a job whose work is finished if another job with its ID is done. For example, a webhook's job dies, and its
-// sender repeats the event. Once the second job is done, a redrive must not run the first.
-const hdrOnce = "X-Holdfast-Once"
-
 // skipCause is why a redrive leaves a letter in the dead-letter stream. See jsapi.RedriveSkips.
 type skipCause uint8
 
@@ -69,7 +65,7 @@ func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*reco
 	case headerNumber(letter.Header, HdrUnreadOf) != 0 && q.Journals().HasOnlyPassedOnMessages(letter.Seq):
 		return nil, skipDone
 	case how.force:
-	case headerText(job.Header, hdrOnce) == "true" && q.jobs.IsIDDone(job):
+	case q.hasLostID(oldSeq, job):
 		return nil, skipDuplicate
 	case !how.reopens && q.jobs.Handled(oldSeq, job):
 		return nil, skipHandled
@@ -124,6 +120,14 @@ func (q *Queue) checkBesideReplacement(letter, job *record.Message, how options)
 		return cause
 	}
 	job.Header = withoutHeaders(job.Header, jsapi.HdrJobUnique, jsapi.HdrJobReplace, jsapi.HdrJobMaxDelay)
+	return checkAccepted(q.stream, job)
+}
+
+// checkKept is checkAccepted for the kept job seq.
+func (q *Queue) checkKept(seq uint64, job *record.Message) skipCause {
+	if q.hasLostID(seq, job) {
+		return skipDuplicate
+	}
 	return checkAccepted(q.stream, job)
 }
 

@@ -240,8 +240,8 @@ func (t *tree) enterKept(s *step, seq uint64, parent *frame) {
 		t.noteObstacle("its death cancelled job %d, whose failure task has not ended, or may have undone that job's steps",
 			seq)
 		return
-	case checkAccepted(q.stream, job) != skipNone:
-		t.noteObstacle("its death cancelled job %d, which cannot continue: %s", seq, checkAccepted(q.stream, job).explain())
+	case q.checkKept(seq, job) != skipNone:
+		t.noteObstacle("its death cancelled job %d, which cannot continue: %s", seq, q.checkKept(seq, job).explain())
 		return
 	}
 	f.open = t.branchesOf(s, &f, job, q.stores.Journals)
@@ -483,7 +483,7 @@ func (t *tree) resumeKept(s *step, seq, with uint64, p progress) *jsapi.Error {
 		return nil
 	}
 	job.Header = jobHeader(job.Header)
-	if q.jobs.CanRedrive(seq, job) != batches.Revivable || checkAccepted(q.stream, job) != skipNone {
+	if q.jobs.CanRedrive(seq, job) != batches.Revivable || q.checkKept(seq, job) != skipNone {
 		return nil // it has changed since enterKept
 	}
 	if err := checkQueueLimits(s.to, job, job.Header); err != nil {

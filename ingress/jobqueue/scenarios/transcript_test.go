@@ -125,8 +125,6 @@ func (s *transcript) jobHeader(key, value string) []string {
 	switch key {
 	case "parent":
 		return []string{hdrParent, s.delivery(value).Reply}
-	case "once":
-		return []string{"X-Holdfast-Once", value}
 	case "msg-id":
 		return []string{jsapi.HdrMsgID, value}
 	}

@@ -45,7 +45,7 @@ const (
 	BatchKeeping  = 62 // by dead job: the tasks of the cascades that keep their jobs for it
 	BatchCameBack = 63 // by dead letter: it was redriven because a relative needed it
 
-	// Settings and small records of the queue. A purge keeps the settings, the options and the first default ID.
+	// Settings and small records of the queue. A purge keeps the settings, the options and the last two.
 	Debounce          = 64 // by job: when its series of replacements began
 	DeclaredSchedules = 65 // the sequences of the schedules that workers have declared
 	TenantState       = 66 // the default limit on stored jobs, and the number of settings rows
@@ -53,6 +53,7 @@ const (
 	TenantCount       = 68 // by tenant: its stored jobs
 	TaskOptions       = 69 // by part
 	FirstDefaultID    = 70 // the lowest sequence that has a default ID
+	ReusedID          = 71 // by dead or kept job and its ID: a later job has taken that ID
 
 	// Package steps. A purge deletes the kinds before StepState as one range.
 	StepHead       = 96  // by job

@@ -16,8 +16,8 @@ func whySkipped(reply *jsapi.RedriveResponse) string {
 			causes = append(causes, cause)
 		}
 	}
-	add(skips.Duplicate, "a stored job has the same ID or unique name (redrive again when it has ended), "+
-		"or the resend of a webhook is done")
+	add(skips.Duplicate, "a stored job has the same unique name (redrive again when it has ended), "+
+		"or a later job has taken the ID")
 	add(skips.NotAccepted, "the queue no longer accepts the subject, size or priority (change its settings)")
 	add(skips.BatchCancelled, "the batch was cancelled"+again)
 	add(skips.BatchForgotten, "the batch was forgotten"+again)

@@ -167,10 +167,11 @@ export class FakeManagement {
 
   #reasonToSkip(job: FakeJob): string | undefined {
     const { "Holdfast-Tenant": tenant, "Holdfast-Id": id } = job.headers;
-    const hasId = ({ headers }: FakeJob) => headers["Holdfast-Id"] === id && headers["Holdfast-Tenant"] === tenant;
+    const hasId = ({ queue, headers }: FakeJob) =>
+      queue === job.queue && headers["Holdfast-Id"] === id && headers["Holdfast-Tenant"] === tenant;
     const mayUndo = (failureJob: FakeJob) => job.journal.lines.length > 0 || !failureJob.end || this.#hasLetter(failureJob);
     if (this.store.jobs.some((other) => other.failed === job && mayUndo(other))) return "failure_task";
     const holder = finishes(job) && "Holdfast-Replace" in job.headers ? undefined : this.#holderOfName(job);
-    return (holder ?? (id && this.#select(job.queue, {}).some(hasId))) ? "duplicate" : undefined;
+    return (holder ?? (id && this.store.jobs.slice(job.seq).some(hasId))) ? "duplicate" : undefined;
   }
 }

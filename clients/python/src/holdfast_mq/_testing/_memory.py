@@ -725,7 +725,8 @@ class Memory(Connection):
         failure_jobs = (other for other in self.jobs if other.failure_of is job)
         if any(job.saved_lines() or not other.ended or other.has_letter for other in failure_jobs):
             return "failure_task"
-        return "duplicate" if any(not self._named[name].ended for name in self._names_to_claim(job)) else None
+        has_lost_id = self._named.get(job.scoped("Holdfast-Id") or (), job) is not job
+        return "duplicate" if has_lost_id or any(not self._named[name].ended for name in self._names_to_claim(job)) else None
 
     def _revive(self, job: Record) -> None:
         """Make a job wait again. A kept job that is no workflow also keeps its delay."""
