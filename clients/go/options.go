@@ -50,8 +50,8 @@ func formatWait(d time.Duration) string {
 	return max(d, 0).String()
 }
 
-// ID names a job within its tenant, for [Task.ByID]. While the job or its record exists, which by default is until a day
-// after its end, another job with that ID is a duplicate and is not stored. One of another task gets [ErrIDTaken].
+// ID names a job within its tenant, for [Task.ByID]. Until the history's age has passed after the job's end, by default a
+// day, another job with that ID is a duplicate and is not stored. One of another task gets [ErrIDTaken].
 func ID(id string) Option { return header{hdrID, id} }
 
 // ReuseID lets the job take the [ID] of a dead or cancelled job.

@@ -16,10 +16,10 @@ func TestQueueInfoWarnsOfAHistoryThatFillsEarly(t *testing.T) {
 		j.add("q.a")
 	}
 	j.job(shell.ExitOK, "finish Q 1 2 3")
-	j.want(shell.ExitOK, "info Q", "limit of 2 records", "frees its job ID", "holdfast queue edit Q --history-max-msgs")
+	j.want(shell.ExitOK, "info Q", "limit of 2 records", "removes a record", "holdfast queue edit Q --history-max-msgs")
 	for _, flags := range []string{"--history-max-msgs 100", "--history-max-msgs 2 --history-max-age 0"} {
 		j.want(shell.ExitOK, "edit Q "+flags)
-		if info := j.want(shell.ExitOK, "info Q"); strings.Contains(info, "frees its job ID") {
+		if info := j.want(shell.ExitOK, "info Q"); strings.Contains(info, "removes a record") {
 			t.Errorf("with %s: %s", flags, info)
 		}
 	}

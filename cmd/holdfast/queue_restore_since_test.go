@@ -135,6 +135,45 @@ func TestARestoreKeepsTheRecordsAndLettersOfTheQueueThatItReplaces(t *testing.T)
 	}
 }
 
+func TestARestoreKeepsTheIDsWhoseRecordsWereRemovedEarly(t *testing.T) {
+	t.Parallel()
+	for _, mistake := range []string{"purge", "rm"} {
+		t.Run(mistake, func(t *testing.T) {
+			t.Parallel()
+			r := startShop(t)
+			r.want(shell.ExitOK, "edit SHOP --history-max-msgs 1")
+			run := func(task string, headers ...string) {
+				r.enqueue(task, `"seq":`, headers...)
+				r.end(task, "+ACK")
+			}
+			run("old")
+			run("erased")
+			run("ofTenant", jsapi.HdrJobTenant, "gone")
+			run("filler")
+			r.enqueue("repeated", `"seq":`)
+			file := r.backUp()
+
+			r.shop.call("ERASE", `{"id":"erased"}`, `"state":"done"`)
+			r.tenant("erase SHOP gone --force")
+			r.want(shell.ExitOK, mistake+" SHOP --force")
+			r.shop.call("DECLARE", "", `"consumer":"workers"`)
+			r.want(shell.ExitOK, "edit SHOP --history-max-msgs 1")
+			for _, task := range []string{"repeated", "later", "last"} {
+				run(task)
+			}
+
+			r.restore(shell.ExitOK, file+" --replace-empty", `Restored queue "SHOP"`)
+			r.wantCounts(0, 0)
+			for _, id := range []string{"old", "filler", "repeated", "later", "last"} {
+				r.enqueue(id, isDuplicate)
+			}
+			r.enqueue("erased", `"seq":`)
+			r.enqueue("ofTenant", `"seq":`, jsapi.HdrJobTenant, "gone")
+			r.wantCounts(2, 0)
+		})
+	}
+}
+
 func TestARestoreCopiesALongHistoryAndUndoesItsPurge(t *testing.T) {
 	t.Parallel()
 	const each = 600 // more than two steps of the copy, and of the catch-up

@@ -102,7 +102,7 @@ func (st *stream) useDescription(d *plan.StreamDescription) {
 		s.Skipped = d.Skipped
 		s.SetTimerRule(st.Target.TimerRule(s))
 		if st.isHistory() {
-			history.Index(s)
+			history.Index(s, &st.Stream)
 		} else if d.Config.DeadLetterFor() != "" {
 			deadletter.Index(s)
 		}

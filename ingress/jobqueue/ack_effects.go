@@ -97,7 +97,7 @@ func (o *ackOp) lateReply() lateReply {
 // finishRecord changes a dead job to done in its history record and its batches, when a late ack removes its dead letter.
 func (o *ackOp) finishRecord(letter *record.Message) {
 	q := o.consumer.queue
-	q.history.Finish(o.seq, &o.report)
+	q.history.Finish(o.seq, q.rules.ID(letter.Subject, letter.Header), &o.report)
 	q.outputs.noteRecalled(o)
 	q.batches.correctToDone(o.seq, q.batches.linksOf(letter), &o.report)
 }

@@ -47,7 +47,7 @@ func (c members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Err
 	defer c.scheduleNextStep()
 	original := &batches.Original{Seq: duplicateOf}
 	if placed == 0 || len(p.Batches) > 1 { // otherwise it has no batch to join
-		original = c.describeOriginal(duplicateOf)
+		original = c.describeOriginal(duplicateOf, c.queue.rules.ID(m.Subject, m.Header))
 	}
 	if err := c.set.Join(p, original, c.now()); err != nil {
 		return 0, err
@@ -63,14 +63,14 @@ func (c members) ContinuesBatch(m record.Message) bool {
 }
 
 // FreesID reports whether a publish may take the ID of the job seq: it asks for that, and the job is dead or cancelled.
-func (c members) FreesID(header []byte, seq uint64) bool {
+func (c members) FreesID(header []byte, seq uint64, id jobs.Name) bool {
 	if !jobs.ReusesID(header) {
 		return false
 	}
 	if state := c.queue.storedState(seq); state != "" {
 		return state == jsapi.JobDead
 	}
-	info := c.queue.history.Record(seq)
+	info := c.queue.history.Outcome(seq, id)
 	return info != nil && info.State != jsapi.JobDone
 }
 
@@ -80,9 +80,9 @@ func (c *batchCoordinator) needsMember(links jobs.Links) bool {
 	return (links.Parent == nil || c.queue.leaseIsValid(links.Parent)) && c.set.At(links) == 0
 }
 
-// describeOriginal describes the job that a publish duplicates. If that has left the queue without a record, it counts as
-// cancelled. If it is dead and was redriven, the redriven job takes its place.
-func (c *batchCoordinator) describeOriginal(seq uint64) *batches.Original {
+// describeOriginal describes the job that a publish duplicates. If that has left the history too, it counts as
+// cancelled. If it is dead and was redriven, the redriven job takes its place. id is that of the publish.
+func (c *batchCoordinator) describeOriginal(seq uint64, id jobs.Name) *batches.Original {
 	o := &batches.Original{Seq: seq, Outcome: jsapi.JobCancelled}
 	if m := c.queue.plannedMessage(seq); m != nil {
 		if _, isJob := c.queue.rules.Read(m); isJob {
@@ -92,13 +92,13 @@ func (c *batchCoordinator) describeOriginal(seq uint64) *batches.Original {
 		}
 		return o
 	}
-	info := c.queue.history.Record(seq)
+	info := c.queue.history.Outcome(seq, id)
 	if info == nil {
 		return o
 	}
 	if info.State == jsapi.JobDead && info.ID != "" {
 		if redriven := c.queue.history.SeqOfID(jobs.IDName(info.Tenant, info.ID)); redriven > seq {
-			return c.describeOriginal(redriven)
+			return c.describeOriginal(redriven, id)
 		}
 	}
 	o.Links = jobs.RecordLinks(info)
@@ -123,7 +123,7 @@ func (c members) CheckAtomic(messages []record.Message) *jsapi.Error {
 // Retried reports whether an atomic publish repeats one that is stored: the job seq, which m duplicates, is already in m's
 // batches. It then forgets any rejection of these messages by an earlier repeat.
 func (c members) Retried(messages []record.Message, m record.Message, seq uint64) bool {
-	if !c.set.Counts(c.linksOf(&m), c.describeOriginal(seq)) {
+	if !c.set.Counts(c.linksOf(&m), c.describeOriginal(seq, c.queue.rules.ID(m.Subject, m.Header))) {
 		return false
 	}
 	for i := range messages {

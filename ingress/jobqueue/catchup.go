@@ -87,7 +87,7 @@ func (o *catchUpOp) visitNext() (size int, found bool) {
 	case len(o.marks) == 0:
 		return 0, false
 	case phase == restored.Records:
-		return o.visitMessage(q.history.Plan(), o.visitRecord)
+		return o.visitHistory()
 	default:
 		return 0, o.clearErasedTenant()
 	}
@@ -113,6 +113,20 @@ func (o *catchUpOp) visitMessage(s *plan.Stream, visit func(*record.Message)) (s
 
 func (o *catchUpOp) isErased(info *jsapi.JobInfo) bool {
 	return o.marks.Covers(o.queue.stream.Target.Lineage, info)
+}
+
+// visitHistory visits the next record, or after the last one the next retained IDs.
+func (o *catchUpOp) visitHistory() (size int, found bool) {
+	q := o.queue
+	size, found = o.visitMessage(q.history.Plan(), o.visitRecord)
+	if found {
+		return size, true
+	}
+	q.restore.After, found = q.history.EraseMarkedIDs(o.marks, q.restore.After)
+	if found {
+		size = plan.StepBytes
+	}
+	return size, found
 }
 
 func (o *catchUpOp) visitRecord(m *record.Message) {

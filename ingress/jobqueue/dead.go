@@ -73,7 +73,7 @@ func (q *Queue) noteReusedID(id jobs.Name) {
 		return
 	}
 	q.deadLetters.TrimReusedIDs()
-	if info := q.history.Record(holder); q.kept.has(holder) || (info != nil && info.State == jsapi.JobDead) {
+	if info := q.history.Outcome(holder, id); q.kept.has(holder) || (info != nil && info.State == jsapi.JobDead) {
 		q.deadLetters.NoteReusedID(holder, id)
 	}
 }

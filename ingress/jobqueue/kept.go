@@ -232,9 +232,10 @@ func (k *keptJobs) handleLateReply(seq uint64, reply lateReply) {
 	case finished && q.plannedMessage(next) != nil:
 		q.endJob(next, endCause{state: jsapi.JobDone, result: reply.finished.Result, truncated: reply.finished.Truncated})
 	case finished:
-		links := q.batches.linksOf(k.store.Message(next))
+		m := k.store.Message(next)
+		links, id := q.batches.linksOf(m), q.rules.ID(m.Subject, m.Header)
 		k.drop(next)
-		q.history.Finish(next, reply.finished)
+		q.history.Finish(next, id, reply.finished)
 		q.batches.correctToDone(next, links, reply.finished)
 	default:
 		if reply.checkpoint != nil {

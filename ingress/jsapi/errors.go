@@ -159,14 +159,14 @@ const (
 	TextMsgTooLarge       = "message too large"
 )
 
-// HistoryAdvice ends the text of a rejection for lack of space, because the records of jobs with an ID do not give way.
-const HistoryAdvice = "; if job histories take the space, lower --history-max-age or run holdfast queue purge --history, " +
+// historyAdvice ends the text of a rejection for low disk space, because the IDs in a history do not give way.
+const historyAdvice = "; if job histories take the space, lower --history-max-age or run holdfast queue purge --history, " +
 	"both of which free job IDs"
 
 // ErrLowDiskSpace returns error 10023 for a leader whose disk is nearly full. The text begins with JetStream's.
 func ErrLowDiskSpace() *Error {
 	return WithText(CodeInsufficientResources,
-		"insufficient resources: the server is low on disk space; drain or purge streams, or enlarge its disk"+HistoryAdvice)
+		"insufficient resources: the server is low on disk space; drain or purge streams, or enlarge its disk"+historyAdvice)
 }
 
 // ErrSubjectOverlap returns error 10065. It appends the name of the stream that owns the subjects to JetStream's text.

@@ -23,6 +23,12 @@ type Indexer interface {
 	Seal()
 }
 
+// An EvictionIndexer is an Indexer that distinguishes evictions from other removals.
+type EvictionIndexer interface {
+	// Evicted is called instead of Removed for Stream.Evict.
+	Evicted(m *record.Message)
+}
+
 // SetIndexer makes the stream a job queue.
 func (s *Stream) SetIndexer(x Indexer) {
 	s.indexer = x

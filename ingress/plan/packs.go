@@ -40,7 +40,7 @@ type plannedPack struct {
 	bytes      int
 	changedIn  uint64 // number of the envelope with its last change
 	changed    bool   // it is in packs.changed
-	rewrite    bool   // the open envelope shortens a record, or removes one other than the stream's first
+	rewrite    bool   // the open envelope removes a record other than the stream's first
 }
 
 // UsePacks declares that the stream may have packed messages (see package pack). It must precede any change of the
@@ -159,23 +159,6 @@ func (s *Stream) changePack(k *plannedPack, rewrite bool) {
 	k.changedIn = s.planner.openNumber
 	k.changed = true
 	k.rewrite = k.rewrite || rewrite
-}
-
-// ShortenPacked replaces the payload of the packed message seq with that of short, which has the same subject and header.
-// It returns false if the message is not packed, or short is no smaller. Reads may return the longer one for a while.
-func (s *Stream) ShortenPacked(seq uint64, short pack.Record) bool {
-	k, r := s.nextPacked(seq)
-	if r == nil || r.Seq != seq || short.Size >= r.Size || s.planner.phase != planning {
-		return false
-	}
-	s.planner.markChanged(s)
-	s.changePack(k, true)
-	s.state.Bytes -= uint64(r.Size - short.Size)
-	short.Seq, short.Time = seq, r.Time
-	*r = short
-	s.tail.replace(seq, tailEntry(r))
-	s.planner.recentJobs.drop(messageKey{s.ID, seq})
-	return true
 }
 
 // Peek returns the first planned message at or above from and its stored size, or nil. A packed message comes without its

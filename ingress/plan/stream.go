@@ -348,6 +348,19 @@ func (s *Stream) Remove(seq uint64) bool {
 	return m != nil
 }
 
+// Evict is Remove for a message that a limit of the stream pushes out.
+func (s *Stream) Evict(seq uint64) bool {
+	x, ok := s.indexer.(EvictionIndexer)
+	if !ok {
+		return s.Remove(seq)
+	}
+	m := s.RemoveJob(seq)
+	if m != nil {
+		x.Evicted(m)
+	}
+	return m != nil
+}
+
 // RemoveJob is Remove for use by the stream's Indexer, which it therefore does not notify. It returns the message, or nil.
 func (s *Stream) RemoveJob(seq uint64) *record.Message {
 	m, size := s.removePacked(seq)

@@ -62,14 +62,6 @@ func (t *Tail) Drop(seq uint64) {
 	}
 }
 
-// replace exchanges the message of seq, if the tail has one.
-func (t *Tail) replace(seq uint64, m *record.Message) {
-	if old, _ := t.peek(seq); old != nil {
-		t.bytes += tailSize(m) - tailSize(old)
-		t.msgs[seq-t.base] = m
-	}
-}
-
 // clearEntry empties an entry.
 func (t *Tail) clearEntry(i int) {
 	if m := t.msgs[i]; m != nil {

@@ -57,7 +57,7 @@ func (c collector) collectConnections(e emitter) {
 		"Jobs that ended without the record that their history should have.",
 		float64(c.Server.JobRecordsDropped()))
 	e.counter("job_records_evicted_total",
-		"Records of a history that were removed or shortened early, to leave the space of a disk or a quota to jobs.",
+		"Records of a history that were removed early, to leave the space of a disk or a quota to jobs.",
 		float64(c.Server.JobRecordsEvicted()))
 	e.gauge("job_histories_crowd_disk", "Whether job histories lose records, or soon will, because of this node's disk.",
 		boolValue(c.Server.HistoriesCrowdDisk()))

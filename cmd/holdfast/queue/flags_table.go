@@ -51,7 +51,7 @@ type historySettings struct {
 	Stream   string         `new:"" name:"history-stream" placeholder:"NAME" help:"Name of the history stream. By default it is the queue's name, followed by _HISTORY."`
 	MaxAge   *time.Duration `name:"history-max-age" type:"retention" placeholder:"DURATION" help:"How long a record is kept, or 0 for no limit. A new history has 1d."`
 	MaxMsgs  *int           `name:"history-max-msgs" type:"limit" placeholder:"N" help:"Most records that are kept, or unlimited. Unless it is set, it is 1000000 for each day of --history-max-age."`
-	MaxBytes *int           `name:"history-max-bytes" type:"size-limit" placeholder:"SIZE" help:"Size above which the oldest records are removed. That frees their IDs. A new history has no such limit, unless the account requires one."`
+	MaxBytes *int           `name:"history-max-bytes" type:"size-limit" placeholder:"SIZE" help:"Size above which the oldest records are removed. A new history has no such limit, unless the account requires one."`
 }
 
 type consumerSettings struct {

@@ -66,7 +66,7 @@ func (s *historySettings) plan(
 	} else {
 		plan.add(want.Name, []change{{"--history", "missing", "created"}}, func(ctx context.Context) error {
 			_, err := c.createStream(ctx, want)
-			// A size limit frees job IDs early, so the history gets the queue's only if the account demands one.
+			// A size limit removes records early, so the history gets the queue's only if the account demands one.
 			if jsapi.IsCode(err, jsapi.CodeStreamMaxBytesRequired) {
 				want.MaxBytes = queue.MaxBytes
 				_, err = c.createStream(ctx, want)

@@ -45,7 +45,14 @@ type companionCopy struct {
 	// next is the next sequence to copy. The backup has the messages up to the time known.
 	next  uint64
 	known int64
+
+	// The retained IDs of a history are copied after its records. If records are evicted before they were copied, the IDs
+	// are copied again once the queue is frozen.
+	nextID                   []byte
+	copiedIDs, missedRecords bool
 }
+
+func (c *companionCopy) isHistory() bool { return c.to.description.Config.HistoryFor() != "" }
 
 // mergeReplaced copies until nothing is left. It returns errUnfinished after limit, unless that is 0.
 func (r *restore) mergeReplaced(ctx context.Context, replaced *Streams, limit time.Duration) error {
@@ -61,15 +68,22 @@ func (r *restore) mergeReplaced(ctx context.Context, replaced *Streams, limit ti
 		return errReplacedChanged
 	}
 	began := time.Now()
+	isLate := func() bool { return limit > 0 && time.Since(began) > limit }
 	for _, c := range r.merge.copies {
 		// Under load, the source keeps growing. The rest is copied once it is frozen.
 		for last := c.to.replaces.state.LastSeq; c.next <= last; {
-			if limit > 0 && time.Since(began) > limit {
+			if isLate() {
 				return errUnfinished
 			}
 			if err := r.copyStep(ctx, c); err != nil {
 				return err
 			}
+		}
+		if limit == 0 && c.missedRecords {
+			c.nextID, c.copiedIDs, c.missedRecords = nil, false, false
+		}
+		if err := r.copyIDs(ctx, c, isLate); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -153,27 +167,75 @@ func (r *restore) copyStep(ctx context.Context, c *companionCopy) error {
 	return nil
 }
 
-// planCopies plans one step, and returns the sequence at which to continue and the counters of the restored stream.
-func (r *restore) planCopies(p *plan.Planner, c *companionCopy) (next uint64, state record.StreamState, _ error) {
+// copyIDs copies the remaining retained IDs of a history. It returns errUnfinished once it is late.
+func (r *restore) copyIDs(ctx context.Context, c *companionCopy, isLate func() bool) error {
+	for c.isHistory() && !c.copiedIDs {
+		if isLate() {
+			return errUnfinished
+		}
+		if err := r.copyIDStep(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *restore) copyIDStep(ctx context.Context, c *companionCopy) error {
+	if err := r.checkSpace(); err != nil {
+		return err
+	}
+	var next []byte
+	var failure error
+	err := r.write(ctx, func(p *plan.Planner) {
+		var from, to *plan.Stream
+		from, to, failure = r.openCopy(p, c)
+		if failure == nil {
+			next = history.AdoptIDs(to, from, r.queueStream().description.FirstID, c.nextID, r.merge.numbersOf)
+		}
+		putMarker(p, &r.marked, stateIncoming) // so that the envelope is never empty
+	})
+	if err != nil {
+		return err
+	}
+	if failure != nil {
+		return fmt.Errorf("copying stream %q: %w", c.to.Name, failure)
+	}
+	c.nextID, c.copiedIDs = next, next == nil
+	return nil
+}
+
+// openCopy returns the replaced stream and the restored one, with their indexes.
+func (r *restore) openCopy(p *plan.Planner, c *companionCopy) (from, to *plan.Stream, _ error) {
 	from, errFrom := p.Open(c.to.replaces.id)
 	to, errTo := p.Open(r.ids[c.to.ID])
 	if err := errors.Join(errFrom, errTo); err != nil {
-		return 0, state, err
+		return nil, nil, err
 	}
-	isHistory := c.to.description.Config.HistoryFor() != ""
-	if isHistory {
-		history.Index(to)
+	if c.isHistory() {
+		history.Index(from, nil)
+		history.Index(to, nil)
 		history.Rebuilt(to) // an earlier Plan of this step may have been discarded
 	} else {
 		deadletter.Index(from)
 		deadletter.Index(to)
 	}
+	return from, to, nil
+}
+
+// planCopies plans one step, and returns the sequence at which to continue and the counters of the restored stream.
+func (r *restore) planCopies(p *plan.Planner, c *companionCopy) (next uint64, state record.StreamState, _ error) {
+	from, to, err := r.openCopy(p, c)
+	if err != nil {
+		return 0, state, err
+	}
+	hasCopiedIDs := c.copiedIDs || c.nextID != nil
+	c.missedRecords = c.missedRecords || (hasCopiedIDs && c.next < from.State().FirstSeq)
 	next = c.next
 	for n, read := 0, 0; n < mergeStep && read < plan.StepBytes && !p.Full() && next <= from.Applied().LastSeq; n++ {
 		m, after := from.Search(next, nil, mergeStep)
 		switch {
 		case m == nil || m.Time <= c.known:
-		case isHistory:
+		case c.isHistory():
 			if err := history.Adopt(to, r.queueStream().description.FirstID, m, r.merge.numbersOf); err != nil {
 				return 0, state, err
 			}

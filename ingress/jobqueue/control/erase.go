@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/deadletter"
+	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -108,6 +109,9 @@ const eraseStepJobs = 128
 // eraseStep is a step of a JOB.BULK with "erase".
 func (o *bulkOp) eraseStep() uint64 {
 	e, step := &eraser{queue: o.queue}, &o.planned
+	if o.err == nil && o.queue.env.History.CheckErasable() == nil {
+		o.queue.env.History.EraseIDsOf(o.wanted.req.Tenant)
+	}
 	for n := 0; o.err == nil && len(step.left) > 0 && n < eraseStepJobs && e.bytes < plan.StepBytes; n++ {
 		var found bool
 		found, o.err = e.eraseIfSelected(step.left[0], &o.wanted)
@@ -190,8 +194,17 @@ func (o *eraseOp) Plan(*plan.Planner) uint64 {
 	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
 }
 
-// lookupLetter is called after lookupJob has failed. It sets info if the job, or its unread messages, have a dead letter.
+// lookupLetter is called after lookupJob has failed. It sets info if the job's ID is retained, or if the job or its unread
+// messages have a dead letter.
 func (o *eraseOp) lookupLetter() {
+	if retained := o.findRetained(); retained != nil {
+		letter, complete := o.queue.env.Letters.Search(retained.Seq)
+		retained.DeadSeq, o.searching = letter, !complete
+		if complete {
+			o.info, o.err = retained, nil
+		}
+		return
+	}
 	own, complete := o.lookupUnrecorded()
 	o.searching = !complete
 	if own != nil || !complete || o.ref.Seq == 0 {
@@ -250,6 +263,7 @@ func (o *eraseOp) marksOf(parts []*jsapi.JobInfo) (keys []erasure.Key) {
 
 func (o *eraseOp) erasePart(part *jsapi.JobInfo) *jsapi.Error {
 	q, e := o.queue, &eraser{queue: o.queue}
+	q.env.History.EraseID(part.Seq, jobs.IDName(part.Tenant, part.ID))
 	if m := q.planned().Planned(part.Seq); m != nil {
 		return e.eraseStored(m, part)
 	}

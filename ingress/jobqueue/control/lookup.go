@@ -134,9 +134,25 @@ func (q *Queue) followRedrives(s *plan.Stream, seq uint64) uint64 {
 	return cmp.Or(q.env.Steps.Latest(seq), q.env.History.Latest(seq), seq)
 }
 
+// findRetained is called if lookupJob finds nothing. It returns the outcome of a job whose ID is still taken, or nil.
+func (o *jobOp) findRetained() *jsapi.JobInfo {
+	if o.ref.ID == "" {
+		return nil
+	}
+	history, id := o.queue.env.History, jobs.IDName(o.ref.Tenant, o.ref.ID)
+	info := history.Outcome(history.SeqOfID(id), id)
+	if info != nil {
+		info.ID, info.Tenant = o.ref.ID, o.ref.Tenant
+	}
+	return info
+}
+
 func (o *jobOp) whyUnknown(s *plan.Stream) string {
 	const byMsgID = " as its Holdfast-Id; JOB.LIST also finds a stored job by its Nats-Msg-Id"
-	switch ref, last := &o.ref, s.State().LastSeq; {
+	switch ref, last, retained := &o.ref, s.State().LastSeq, o.findRetained(); {
+	case retained != nil:
+		return fmt.Sprintf("job %d, which has the ID %q, is %s, and the history has removed its record to make space",
+			retained.Seq, ref.ID, retained.State)
 	case ref.Unique != "":
 		return fmt.Sprintf("no job of task %q and this tenant holds the unique name %.255q, which is free once its job ends",
 			ref.Task, ref.Unique)

@@ -70,7 +70,7 @@ type Index interface {
 	// DescribeRelatives completes the info of a job. m is nil if the job has ended.
 	DescribeRelatives(info *jsapi.JobInfo, m *record.Message)
 	// Skip counts a dead job that has left the queue as done, and starts to redrive the jobs that died because of it.
-	Skip(seq uint64, links jobs.Links, result []byte)
+	Skip(seq uint64, id jobs.Name, links jobs.Links, result []byte)
 	// ListTenants lists the tenants above a name. DescribeTenant returns one, and TenantDefaults what it inherits.
 	ListTenants(after jobs.Name) TenantList
 	DescribeTenant(tenant string) jsapi.TenantInfo
@@ -93,11 +93,14 @@ type History interface {
 	RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo
 	Tenants() (tenants []string, complete bool)
 	SeqOfID(id jobs.Name) uint64
+	Outcome(seq uint64, id jobs.Name) *jsapi.JobInfo
 	Latest(seq uint64) uint64
 	Stream() *leader.Stream
 	Message(seq uint64) *record.Message
 	CheckErasable() *jsapi.Error
 	Erase(m *record.Message) (ownJob bool)
+	EraseID(seq uint64, id jobs.Name)
+	EraseIDsOf(tenant string)
 	DependsOn() uint64
 }
 

@@ -97,7 +97,7 @@ func (o *skipOp) skipEnded(l *deadletter.Letter) {
 		o.err = badRequest("the dead letter of job %d was redriven or removed, so there is nothing to skip", info.Seq)
 	}
 	if o.err == nil {
-		q.env.Index.Skip(info.Seq, links, o.result)
+		q.env.Index.Skip(info.Seq, jobs.IDName(info.Tenant, info.ID), links, o.result)
 		info.State, info.Result = jsapi.JobDone, o.result
 		info.Reason, info.DeadSeq = "", 0
 	}

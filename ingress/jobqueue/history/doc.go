@@ -9,7 +9,9 @@
 //
 //	reply.go     ParseReply reads the result, error and progress from a worker's reply
 //	notes.go     stores the errors and progress of a job, its notes, while the job is in the queue
-//	queue.go     End completes a job's info and appends its record; Record and SeqOfID read records
+//	queue.go     End completes a job's info and appends its record; Record reads records
+//	ids.go       SeqOfID finds the job that has an ID; the row of an ID is in idrow.go
+//	retained.go  keeps the IDs of records that are removed before the history's max_age
 //	encode.go    encodes a record
 //	index.go     maintains the rows that find a record by its job's sequence or ID
 //	segments.go  the part of that index that covers packed records
@@ -17,7 +19,7 @@
 //	watch.go     Watcher, on every node, compares the histories with the free space of its disk and of the quotas
 //	shortage.go  decides when the disk of a replica that does not lead has been short of space for long enough
 //	evict.go     Evictor, on a group's leader, shrinks histories when a Watcher asks for it
-//	shrink.go    removes the oldest records without an ID, and then shortens the others
+//	shrink.go    removes the oldest records
 //
 // # Storage
 //
@@ -28,6 +30,6 @@
 // From feature level 11, records are packed: those of one envelope share a compact row (see storage/pack). Every reader
 // still gets one JSON message per job.
 //
-// When space is short, old records give way so that jobs can still be stored. A job with an ID always keeps a short
-// record. Low disk space does not keep a new record from being written.
+// When space is short, old records give way so that jobs can still be stored. Their IDs stay taken.
+// Low disk space does not keep a new record from being written.
 package history

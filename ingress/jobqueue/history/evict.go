@@ -21,7 +21,7 @@ import (
 
 // Request is a Watcher's request to a group's leader to evict records. Repeating it removes nothing more.
 type Request struct {
-	// Streams shrink until they hold Size bytes together. Each keeps its newest Keep bytes whole.
+	// Streams shrink until they hold Size bytes together. Each keeps its newest Keep bytes.
 	Streams []record.StreamID `json:"streams,omitempty"`
 	Size    int64             `json:"size,omitempty"`
 	Keep    int64             `json:"keep,omitempty"`
@@ -69,7 +69,7 @@ func (c cause) problemAndRemedy() (problem, remedy string) {
 	return "disk space is running out", "add disk space"
 }
 
-// Evictor removes and shortens records before their stream's limits would, for one leadership term of a group.
+// Evictor removes records before their stream's limits would, for one leadership term of a group.
 type Evictor struct {
 	group   *leader.Group
 	find    func(record.StreamID) *leader.Stream
@@ -112,7 +112,7 @@ func (v *Evictor) logEviction(st *leader.Stream, records uint64, why cause) {
 	if now := v.group.Clock.Now(); now-v.warnedAt[st.Row.ID] >= warnEvery {
 		v.warnedAt[st.Row.ID] = now
 		problem, remedy := why.problemAndRemedy()
-		v.group.Log.Warn(problem+"; removing the oldest records of a history early, or shortening those with a job ID",
+		v.group.Log.Warn(problem+"; removing the oldest records of a history early",
 			zap.String("account", st.Row.Account), zap.String("history", st.Row.Name),
 			zap.String("remedy", remedy+", or lower the history's limits"))
 	}
@@ -133,7 +133,7 @@ func Warning(st *leader.Stream) string {
 	}
 	problem, remedy := why.problemAndRemedy()
 	return fmt.Sprintf("The oldest records are removed early to leave space for jobs, because %s (%d so far, last at %s). "+
-		"The record of a job with an ID loses only its payload and its result. To keep whole records, %s.",
+		"Their job IDs stay taken. To keep the records, %s.",
 		problem, records, last.Format(time.RFC3339), remedy)
 }
 

@@ -2,16 +2,19 @@ package history
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"strconv"
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -97,9 +100,11 @@ func findRecord(s *plan.Stream, queue record.StreamID, seq uint64) uint64 {
 	return 0
 }
 
-// Index makes a history stream keep the rows that find its records. It must precede any change of the stream.
-func Index(s *plan.Stream) {
-	if _, ok := s.Indexer().(*index); ok {
+// Index makes a history stream keep the rows that find its records. It must precede any change of the stream. st is the
+// stream whose plan is s, or nil during a restore.
+func Index(s *plan.Stream, st *leader.Stream) {
+	if x, ok := s.Indexer().(*index); ok {
+		x.retained.stream = cmp.Or(st, x.retained.stream)
 		return
 	}
 	x := &index{planned: s}
@@ -108,6 +113,7 @@ func Index(s *plan.Stream) {
 	x.rows = s.JobRows(0)
 	x.rows.Filter(rowkind.HistoryByID)
 	x.packed, x.tenants = segments{planned: s, rows: x.rows}, tenants{planned: s, rows: x.rows}
+	x.retained = retainedIDs{stream: st, planned: s, rows: x.rows}
 }
 
 // Rebuilt must be called for every loaded stream when the planned state has been discarded. s may be nil.
@@ -116,9 +122,7 @@ func Rebuilt(s *plan.Stream) {
 		return
 	}
 	if x, ok := s.Indexer().(*index); ok {
-		x.packed.reset()
-		x.tenants.reset()
-		x.progress = progress{}
+		x.reset()
 	}
 }
 
@@ -128,7 +132,16 @@ type index struct {
 	rows     *plan.JobRows
 	packed   segments
 	tenants  tenants
+	retained retainedIDs
 	progress progress
+}
+
+// reset discards what is in memory.
+func (x *index) reset() {
+	x.packed.reset()
+	x.tenants.reset()
+	x.retained.reset()
+	x.progress = progress{}
 }
 
 // isPacked reports whether a record that is passed to the Indexer is packed. Such a record comes without its payload.
@@ -159,9 +172,46 @@ func (x *index) Stored(m *record.Message) {
 	}
 }
 
-// Removed implements plan.Indexer. It deletes only the rows that still point to this record. A later record may have
-// taken over the ID row of a redriven job, or all rows of a job that a late ack has finished (see Queue.Finish).
+// noteTenant is called after a record was stored, because a packed one reaches Stored without its tenant.
+func (x *index) noteTenant(r reference, info *jsapi.JobInfo) {
+	if info.Tenant == "" || info.ID+info.MsgID == "" {
+		return
+	}
+	x.tenants.add(info.Tenant)
+	if r.id != (jobs.Name{}) {
+		row := readIDRow(x.rows, r.idKey())
+		row.tenant = erasure.TagOf(info.Tenant)
+		x.rows.Put(r.idKey(), row.encode())
+	}
+}
+
+// Removed implements plan.Indexer. It frees the record's ID.
 func (x *index) Removed(m *record.Message) {
+	if key, _ := x.removeRecord(m); key != nil {
+		x.rows.Delete(key)
+	}
+}
+
+// Evicted implements plan.EvictionIndexer. Without a max_age, only the limits say how long an ID is taken.
+func (x *index) Evicted(m *record.Message) {
+	if x.retained.isSupported() && x.retained.maxAge() > 0 {
+		x.removeRetainingID(m)
+	} else {
+		x.Removed(m)
+	}
+}
+
+// removeRetainingID is Removed for a record whose ID stays taken.
+func (x *index) removeRetainingID(m *record.Message) {
+	if key, row := x.removeRecord(m); key != nil {
+		x.retained.put(key, row.withOutcome(m.Subject, m.Time))
+	}
+}
+
+// removeRecord deletes the rows that still point to a removed record, except that of its ID, which it returns. A later
+// record may have taken over the ID row of a redriven job, or all rows of a job that a late ack has finished (see
+// Queue.Finish). idKey is then nil.
+func (x *index) removeRecord(m *record.Message) (idKey []byte, _ idRow) {
 	x.progress.resized(x.planned, m.Seq)
 	r, done := referenceOf(m), strings.HasPrefix(m.Subject, string(jsapi.JobDone))
 	named := r.id != (jobs.Name{}) || len(r.earlier) > 0
@@ -172,29 +222,32 @@ func (x *index) Removed(m *record.Message) {
 		x.rows.Delete(r.seqKey())
 	}
 	if replaced {
-		return
-	}
-	if r.id != (jobs.Name{}) && getNumber(x.rows, r.idKey()) == r.seq {
-		x.rows.Delete(r.idKey())
+		return nil, idRow{}
 	}
 	for _, was := range r.earlier {
 		if getNumber(x.rows, r.latestKey(was)) == r.seq {
 			x.rows.Delete(r.latestKey(was))
 		}
 	}
+	if r.id != (jobs.Name{}) {
+		key := r.idKey()
+		if row := readIDRow(x.rows, key); row.seq == r.seq {
+			return key, row
+		}
+	}
+	return nil, idRow{}
 }
 
 // Purged implements plan.Indexer.
 func (x *index) Purged() {
-	x.rows.DeleteRange([]byte{rowkind.HistoryBySeq}, []byte{rowkind.HistoryTenant + 1})
-	x.packed.reset()
-	x.tenants.reset()
-	x.progress = progress{}
+	x.rows.DeleteRange([]byte{rowkind.HistoryBySeq}, []byte{rowkind.HistoryRetained + 1})
+	x.reset()
 }
 
 // Seal implements plan.Indexer.
 func (x *index) Seal() {
 	x.packed.seal()
+	x.retained.seal()
 	if x.planned.State().Messages == 0 { // segments.seal has deleted the tenants' rows too
 		x.tenants.reset()
 	}

@@ -27,7 +27,7 @@ func LimitWarning(st *leader.Stream) string {
 	if kept >= cfg.MaxAge/10*9 {
 		return ""
 	}
-	return fmt.Sprintf("At the present rate, the history's limit of %s removes a record and frees its job ID after "+
+	return fmt.Sprintf("At the present rate, the history's limit of %s removes a record and its result after "+
 		`about %v, although its max age is %v. Raise the limit with "holdfast queue edit %s %s".`,
 		limit, max(kept.Round(time.Second), time.Second), cfg.MaxAge, cfg.HistoryFor(), flag)
 }

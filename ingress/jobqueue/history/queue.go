@@ -116,7 +116,8 @@ func (q *Queue) End(
 }
 
 // Finish replaces the record of a dead job with one that says done, after a late ack has removed its dead letter.
-func (q *Queue) Finish(seq uint64, ack *Reply) {
+// id is the job's jobs.Job.ID.
+func (q *Queue) Finish(seq uint64, id jobs.Name, ack *Reply) {
 	history, s := q.historyStream()
 	if history == nil {
 		return
@@ -124,13 +125,13 @@ func (q *Queue) Finish(seq uint64, ack *Reply) {
 	old := recordOf(s, q.stream.LastingID(), seq)
 	info := decodeRecord(old)
 	if info == nil {
+		q.finishRetained(seq, id)
 		return
 	}
 	info.State, info.Result = jsapi.JobDone, ack.Result
 	info.Reason, info.DeadSeq = "", 0
 	info.ResultTruncated = ack.Truncated
-	id := jobs.IDName(info.Tenant, info.ID)
-	if q.appendRecord(info, id, decodeReceipts(old), 0) && !history.Config().DenyDelete {
+	if q.appendRecord(info, jobs.IDName(info.Tenant, info.ID), decodeReceipts(old), 0) && !history.Config().DenyDelete {
 		s.Remove(old.Seq)
 	}
 }
@@ -165,7 +166,9 @@ func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name, receipts mailbox
 		err = q.makeRoom(history, &r, free, quota)
 	}
 	if err != nil && id != (jobs.Name{}) {
-		r, err = q.encodeShort(history, subject, ref, info) // it may exceed any quota, or the job could run again
+		free, _ = q.freeQuota(history)
+		r, err = q.encodeShort(history, subject, ref, info)
+		_ = q.makeRoom(history, &r, free, quota) // it may exceed any quota, or the job could run again
 	}
 	if err != nil {
 		return q.dropRecord(err.Error())
@@ -173,8 +176,8 @@ func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name, receipts mailbox
 	var out publish.Appender
 	out.Begin(q.stream.Group.Planner, history.Target)
 	out.MovePacked(s, r)
-	if info.Tenant != "" && (info.ID != "" || info.MsgID != "") {
-		q.noteTenant(s, info.Tenant)
+	if x, ok := s.Indexer().(*index); ok {
+		x.noteTenant(ref, info)
 	}
 	return true
 }
@@ -187,12 +190,17 @@ func checkMaxBytes(history *leader.Stream, r *pack.Record) error {
 	return nil
 }
 
-// encodeShort returns the short form of a record.
+// encodeShort returns a record with only the job's identity, outcome and times. A reader of its result gets an error.
 func (q *Queue) encodeShort(
 	history *leader.Stream, subject string, ref reference, info *jsapi.JobInfo,
 ) (pack.Record, error) {
 	short := *info
-	shortenRecord(&short)
+	abridgeRecord(&short)
+	short.Data, short.Progress = nil, ""
+	short.Errors = short.Errors[max(len(short.Errors)-1, 0):]
+	if len(short.Result) > len(droppedResult) {
+		short.Result, short.ResultTruncated = []byte(droppedResult), true
+	}
 	ref.receipts = ref.receipts.Few()
 	r, err := q.encoder.encode(subject, ref, &short)
 	if err == nil {
@@ -345,19 +353,6 @@ func decodeReceipts(m *record.Message) mailbox.Receipts {
 		return nil
 	}
 	return decoded.Receipts
-}
-
-// SeqOfID returns the sequence of the stored job that has an ID, or else that of the last recorded one. It returns 0 if
-// the ID is free.
-func (q *Queue) SeqOfID(id jobs.Name) uint64 {
-	if seq, ok := (jobs.Unique{Rows: q.rows}).Lookup(id); ok {
-		return seq
-	}
-	_, s := q.historyStream()
-	if s == nil {
-		return 0
-	}
-	return getNumber(s.JobRows(0), reference{queue: q.stream.LastingID(), id: id}.idKey())
 }
 
 // Latest follows the redrives of the job seq, and returns the sequence of its last recorded successor, or 0.

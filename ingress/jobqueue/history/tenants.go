@@ -80,12 +80,6 @@ func (t *tenants) sweep() {
 	}
 }
 
-func (q *Queue) noteTenant(s *plan.Stream, tenant string) {
-	if x, ok := s.Indexer().(*index); ok {
-		x.tenants.add(tenant)
-	}
-}
-
 // Tenants returns the tenants that may have a record with an ID, in no order. The list is not complete while the history
 // has unpacked records, or of more than maxTenants tenants.
 func (q *Queue) Tenants() (all []string, complete bool) {

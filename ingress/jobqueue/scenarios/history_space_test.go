@@ -45,15 +45,11 @@ func (n *node) wantEvicted(cause string) {
 	}
 }
 
-// wantShortRecord checks that a job which had a large result keeps its ID, and that a reader of the result gets an error.
-func (n *node) wantShortRecord(seq uint64) {
+// wantRetainedID checks that a job of storeJobs has lost its record, and has kept its ID.
+func (n *node) wantRetainedID(seq uint64) {
 	n.T.Helper()
 	n.wantID(fmt.Sprint(seq), seq, true)
-	info := n.jobCall("INFO", m{"id": fmt.Sprint(seq)})
-	if info.State != jsapi.JobDone || info.Ended.IsZero() || info.Data != nil || info.Size != 4000 ||
-		info.ResultError() != "it was removed to free space" {
-		n.T.Fatalf("job %d has the record %+v", seq, info)
-	}
+	n.WantError(n.sendJobCall("INFO", fmt.Sprintf(`{"id":"%d"}`, seq)), jsapi.CodeNoMessageFound, "is done, and the history has removed")
 }
 
 // carryWithoutID passes a job of 4 kB without an ID through S.
@@ -64,59 +60,44 @@ func (n *node) carryWithoutID() {
 	n.drain(1, "ok")
 }
 
-func TestRecordsWithoutAnIDGiveWayBeforeTheBodiesOfOthers(t *testing.T) {
+func TestRecordsWithAnIDStayWhileAnOlderNodeMayLead(t *testing.T) {
 	t.Parallel()
-	result := strings.Repeat("r", 100)
-	withHistory(t, Config{Quotas: maxFile(400_000)}, nil, func(t *testing.T, n *node) {
+	var level atomic.Int64
+	level.Store(16)
+	cfg := Config{Quotas: maxFile(400_000), FeatureLevel: func() int { return int(level.Load()) }}
+	withHistory(t, cfg, nil, func(t *testing.T, n *node) {
 		n.storeJobs(10)
-		n.drain(10, result)
+		n.drain(10, "ok")
 		for range 200 { // twice the quota, and no publish is rejected
 			n.carryWithoutID()
 		}
-		if info := n.jobCall("INFO", m{"seq": 1}); string(info.Result) != result || string(info.Data) != fourKB {
-			t.Fatalf("a record with an ID has shrunk before the others: %+v", info)
+		if info := n.jobCall("INFO", m{"seq": 1}); string(info.Data) != fourKB {
+			t.Fatalf("the oldest record is %+v", info)
 		}
-		for range 60 {
-			n.storeJobs(1)
-			n.drain(1, result)
+		level.Store(17)
+		for range 20 {
+			n.carryWithoutID()
 		}
-		for range 2 {
-			n.wantShortRecord(1)
-			n.wantShortRecord(211)
-			if info := n.jobCall("INFO", m{"seq": 270}); string(info.Result) != result {
-				t.Fatalf("the newest record is %+v", info)
-			}
-			if state := n.historyInfo().State; state.Msgs != 70 || state.Bytes > 200_000 {
-				t.Fatalf("the history has the state %+v", state)
-			}
-			n.EndTerm()
-			n.Lead()
-			pass(time.Minute)
-		}
-		// The counted bytes are exact, or some would remain.
-		must[jsapi.Response](n, "STREAM.PURGE.H", m{"filter": "done.s.a", "keep": 1})
-		if state := n.historyInfo().State; state.Msgs != 1 || state.Bytes < 5500 || state.Bytes > 6000 {
-			t.Errorf("the last record has the state %+v", state)
-		}
+		n.wantRetainedID(1)
 	})
 }
 
-func TestIDsOutlastAFullQuotaAndThenPublishesAreRejected(t *testing.T) {
+func TestIDsOutlastAFullQuotaAndPublishesContinue(t *testing.T) {
 	t.Parallel()
+	const count = 300
 	withHistory(t, Config{Quotas: maxFile(20_000)}, nil, func(t *testing.T, n *node) {
-		var count uint64
-		publish := func() string { return n.Publish("s.a", header(jsapi.HdrJobID, fmt.Sprint(count+1)), "") }
-		for !strings.Contains(n.Reply(publish()).Body, "error") {
-			count++
+		for range count { // even their short records are several times as large as the quota
+			n.storeJobs(1)
+			n.drain(1, strings.Repeat("r", 30_000))
 		}
-		n.drain(int(count), "ok") // the records are several times as large as the quota
-		pass(time.Minute)
+		n.FailOver()
 		for seq := uint64(1); seq <= count; seq++ {
 			n.wantID(fmt.Sprint(seq), seq, true)
 		}
-		n.WantError(publish(), jsapi.CodeAccountResourcesExceeded, "lower --history-max-age or run holdfast queue purge --history")
-		must[jsapi.Response](n, "STREAM.PURGE.H", nil)
-		n.wantID("new", count+1, false)
+		n.wantRetainedID(1)
+		if bytes := n.historyInfo().State.Bytes; bytes > 10_000 {
+			t.Errorf("the history has %d bytes", bytes)
+		}
 	})
 }
 
@@ -215,9 +196,6 @@ func (d *followerDisk) wantBytes(after time.Duration, want uint64) {
 	d.T.Helper()
 	pass(after)
 	got := d.historyInfo().State.Bytes
-	if want == keptRecordBytes { // the short records come on top
-		got -= d.Server.JobRecordsEvicted() * 300
-	}
 	if got > want+d.before/followerRecords/4 || got < want-2*d.before/followerRecords {
 		d.T.Fatalf("the history has %d bytes, want %d", got, want)
 	}
@@ -279,7 +257,7 @@ func TestHistoryGivesWayOnAFollowersDisk(t *testing.T) {
 		d.wantBytes(40*time.Second, keptRecordBytes)
 		n.wantEvicted("disk space")
 		n.wantID(fmt.Sprint(count), count, true)
-		n.wantShortRecord(1)
+		n.wantRetainedID(1)
 
 		n.EndTerm()
 		n.Lead()

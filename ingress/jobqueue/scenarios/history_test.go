@@ -222,7 +222,7 @@ func TestAFullPurgeAndSchedulesLeaveNoRecordsOrRows(t *testing.T) {
 	})
 }
 
-func TestAnIDIsTakenWhileItsJobOrRecordExists(t *testing.T) {
+func TestAnIDIsTakenUntilTheHistorysAgeHasPassed(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		n.setHistory("UPDATE", m{"max_msgs": 2, "max_age": time.Hour})
@@ -247,12 +247,12 @@ func TestAnIDIsTakenWhileItsJobOrRecordExists(t *testing.T) {
 		n.wantID("a", 1, true)
 		n.wantID("a", 2, true, jsapi.HdrJobTenant, "other")
 		finish(3) // evicts the record of job 1
-		n.wantHistoryRows(4)
-		n.wantID("a", 4, false)
+		n.wantID("a", 1, true)
 		n.FailOver()
 		pass(2 * time.Hour)
 		n.wantRecords()
 		n.wantHistoryRows(0)
+		n.wantID("a", 4, false)
 		n.wantID("b", 5, false)
 
 		for _, job := range n.WantJobs(4, 5) {

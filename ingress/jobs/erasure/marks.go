@@ -2,6 +2,7 @@ package erasure
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
@@ -33,10 +34,18 @@ func Job(queue lineage.Lineage, seq uint64) Key {
 }
 
 // ID returns the key of a tenant's jobs with an ID.
-func ID(tenant, id string) Key {
-	name := jobs.IDName(tenant, id)
-	return newKey(markJob, name[:])
-}
+func ID(tenant, id string) Key { return Name(jobs.IDName(tenant, id)) }
+
+// Name is ID for a jobs.Job.ID.
+func Name(id jobs.Name) Key { return newKey(markJob, id[:]) }
+
+// A TenantTag is a part of a tenant's Key, for rows that must be small.
+type TenantTag uint64
+
+// TagOf returns the tag of a tenant.
+func TagOf(tenant string) TenantTag { return Tenant(tenant).tag() }
+
+func (k Key) tag() TenantTag { return TenantTag(binary.BigEndian.Uint64(k[1:])) }
 
 // Marks has the time of the latest erasure of each key, in nanoseconds of cluster time.
 type Marks map[Key]int64
@@ -49,6 +58,17 @@ func (m Marks) CountTenants() (count int) {
 		}
 	}
 	return count
+}
+
+// ByTag returns the times of the tenants' marks.
+func (m Marks) ByTag() map[TenantTag]int64 {
+	times := make(map[TenantTag]int64)
+	for key, erased := range m {
+		if key[0] == markTenant {
+			times[key.tag()] = erased
+		}
+	}
+	return times
 }
 
 // After returns the marks from after a time.

@@ -56,7 +56,7 @@ type State struct {
 	UndoneUpTo int64 `json:"undone_up_to,omitempty"`
 
 	Phase Phase `json:"phase,omitempty"`
-	// Next is the sequence, and After the tenant, at which the phase continues.
+	// Next is the sequence, and After the tenant or the ID, at which the phase continues.
 	Next    uint64    `json:"next,omitempty"`
 	After   jobs.Name `json:"after,omitzero"`
 	Omitted Omitted   `json:"omitted"`

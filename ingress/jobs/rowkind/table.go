@@ -121,11 +121,12 @@ const Saved = 1
 // The rows of a history stream, which has none of the kinds above. A purge deletes them as one range.
 const (
 	HistoryBySeq    = 1 // the sequence of a job's record, unless that is packed
-	HistoryByID     = 2 // the sequence of the last recorded job with an ID
-	HistoryEvicted  = 3 // how many records were removed or shortened early, when last, and why
+	HistoryByID     = 2 // the sequence of the last recorded job with an ID; it may outlast the record
+	HistoryEvicted  = 3 // how many records were removed early, when last, and why
 	HistoryLatest   = 4 // the sequence of a redriven job's last recorded successor
 	HistoryRun      = 5 // by first record: the jobs of consecutive packed records
 	HistoryBucket   = 6 // by queue, bucket and segment: where those jobs are recorded
 	HistorySegments = 7 // the oldest and the open segment
 	HistoryTenant   = 8 // by tenant: it has had a record with an ID
+	HistoryRetained = 9 // the ages of the IDs that have outlasted their records, and the progress of their removal
 )

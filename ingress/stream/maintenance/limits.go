@@ -43,7 +43,7 @@ func shrink(s *plan.Stream, cfg *jsapi.StreamConfig, at limitCursor) (next limit
 		if step.spent() {
 			return at, true
 		}
-		if !s.Remove(s.State().FirstSeq) {
+		if !s.Evict(s.State().FirstSeq) {
 			break
 		}
 	}

@@ -106,7 +106,7 @@ func (o *Op) resolveID(id jobs.Name) {
 	holder, queue := o.holderOfID(id), o.target.jobs
 	o.ack.Seq = cmp.Or(holder, o.ack.Seq)
 	if holder != 0 {
-		o.err = queue.CheckSameTask(holder, o.subject)
+		o.err = queue.CheckSameTask(holder, id, o.subject)
 	}
 	if o.err != nil {
 		o.ack.Seq = 0

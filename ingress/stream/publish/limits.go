@@ -109,7 +109,7 @@ func (l limits) removeExcess(s *plan.Stream, subject string) {
 		return
 	}
 	for l.exceededBy(s) {
-		if !s.Remove(s.State().FirstSeq) {
+		if !s.Evict(s.State().FirstSeq) {
 			return
 		}
 	}

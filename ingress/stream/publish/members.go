@@ -17,7 +17,7 @@ func (t *Target) batchMembers() JobBatches { //nolint:ireturn // the job queue s
 // holderOfID returns the sequence of the job that has the ID, or 0 if the ID is free or the publish may take it over.
 func (o *Op) holderOfID(id jobs.Name) uint64 {
 	seq := o.target.jobs.SeqOfID(id)
-	if m := o.target.batchMembers(); seq != 0 && m != nil && m.FreesID(o.header, seq) {
+	if m := o.target.batchMembers(); seq != 0 && m != nil && m.FreesID(o.header, seq, id) {
 		return 0
 	}
 	return seq

@@ -28,7 +28,7 @@ type EarlierJobs interface {
 	// SeqOfID returns the sequence of the stored or recorded job with an ID, or 0.
 	SeqOfID(id jobs.Name) uint64
 	// CheckSameTask returns an error unless the job seq, which has the ID of a publish, has the task of its subject.
-	CheckSameTask(seq uint64, subject string) *jsapi.Error
+	CheckSameTask(seq uint64, id jobs.Name, subject string) *jsapi.Error
 	// TenantOf returns the tenant of a job that is stored or has a record.
 	TenantOf(seq uint64) (tenant jobs.Name, known bool)
 	// RetryNow ends the backoff of a stored job, and reports whether it had one.
@@ -48,7 +48,7 @@ type JobBatches interface {
 	// cannot have that parent.
 	AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error)
 	// FreesID reports whether a publish may take the ID of the job seq.
-	FreesID(header []byte, seq uint64) bool
+	FreesID(header []byte, seq uint64, id jobs.Name) bool
 	// Check adds a publish to its job batches if it is a duplicate: its original joins them in its place. It returns that
 	// original, which the batches may find even if duplicateOf is 0, and an error if they reject the publish.
 	Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error)

@@ -28,7 +28,7 @@ func (o *Op) chargeQuota(streamBytes, size uint64) *jsapi.Error {
 	}
 	err := meter.Admit(cfg, streamBytes, size)
 	if err != nil && o.target.batchMembers() != nil {
-		return jsapi.WithText(err.ErrCode, err.Description+"; drain queues, or raise the quota"+jsapi.HistoryAdvice)
+		return jsapi.WithText(err.ErrCode, err.Description+"; drain queues, or raise the quota")
 	}
 	return err
 }

@@ -31,7 +31,7 @@ export interface TaskOptions {
 
 /** The options of one job. */
 export interface EnqueueOptions extends TaskOptions {
-  /** A name to find the job by. While the job or its record exists, another one with this ID is a duplicate, or an error if it has another task. */
+  /** A name to find the job by. Until the history's age has passed after its end, another one with this ID is a duplicate, or an error if it has another task. */
   id?: string | undefined;
   /** Allows the `id` of a job that is dead or was cancelled. */
   reuseId?: boolean | undefined;
