@@ -21,6 +21,8 @@ const (
 	defaultHold = time.Second
 	// maxHeldTime is how long a job or a step may be held.
 	maxHeldTime = 72 * time.Hour
+	// maxHeldWait bounds how far the delay of a hold doubles for its job or step.
+	maxHeldWait = 5 * time.Minute
 	// After quickHolds, each hold of a step adds a second to its shortest pause, so that maxHeldTime fits into a journal.
 	quickHolds = 100
 )
@@ -29,8 +31,9 @@ const (
 // most an hour. It works inside a step and in a last attempt too. Jobs without a tenant count as one tenant. If delay
 // is not positive, the hold lasts one second, and the job backs off.
 //
-// A hold uses no attempt, and in a step no try. The job or step fails for good once it has been held for three days, and at
-// least as often as it has attempts. [UseAttempt] changes that.
+// A hold uses no attempt, and in a step no try. The wait of the job or step doubles with each of its holds, up to five
+// minutes. It fails for good once it has been held for three days, and at least as often as it has attempts.
+// [UseAttempt] changes that.
 func HoldTenant(err error, delay time.Duration) error { return loop.Hold(err, scopeTenant, delay) }
 
 // HoldQueue is like [HoldTenant], for all jobs of the queue, or of the worker's service.
@@ -60,6 +63,14 @@ func ParseRetryAfter(value string) time.Duration {
 func isHeld(err error) bool {
 	_, found := findHold(err)
 	return found && loop.SparesAttempt(err)
+}
+
+// heldWait returns the wait of a job or a step after its nth hold, which has asked for a delay.
+func heldWait(delay time.Duration, holds int) time.Duration {
+	if doublings := holds - 1; delay <= maxHeldWait>>doublings {
+		return delay << doublings
+	}
+	return max(delay, maxHeldWait)
 }
 
 // countHold adds a held try to a step's entry, given the step's previous entry. It reports whether that was the last one.

@@ -45,6 +45,28 @@ func TestHoldsEndAfterThreeDaysAndAsManyAsAttempts(t *testing.T) {
 	}
 }
 
+func TestTheWaitDoublesWithEachHoldUpToFiveMinutes(t *testing.T) {
+	for _, inStep := range []bool{false, true} {
+		c, calls := NewTestClient(WithLogger(slog.New(slog.DiscardHandler))), 0
+		call := func() (any, error) {
+			calls++
+			return nil, HoldQueue(errors.New("HTTP 429"), time.Minute)
+		}
+		task := NewWorkflow[int, any]("Q", "sync")
+		handler := task.Handle(func(ctx context.Context, job *Job, _ int) (any, error) {
+			if inStep {
+				return Step(ctx, job, "call", call)
+			}
+			return call()
+		})
+		must(task.Enqueue(t.Context(), c.Client, 1))
+		equal(t, c.Advance(t.Context(), 719*time.Second, handler), nil) // at 0, 1, 3 and 7 minutes
+		equal(t, calls, 4)
+		equal(t, c.Advance(t.Context(), 2*time.Second, handler), nil)
+		equal(t, calls, 5)
+	}
+}
+
 func TestThreeDaysOfShortHoldsFitIntoAJournal(t *testing.T) {
 	saved, now := newJournal(), int64(1)
 	for saved.calls["call"].State != stepFailed {

@@ -331,6 +331,9 @@ func (e *journalEntry) planRetry(previous *savedCall, policy retryPolicy, cause 
 	if isHeld(cause) {
 		isLast = e.countHold(previous, policy.Attempts)
 		shortest = time.Duration(e.Held-quickHolds) * time.Second
+		if retry, delayed := errors.AsType[loop.RetryError](cause); delayed {
+			shortest = heldWait(retry.Delay, e.Held)
+		}
 	} else {
 		isLast = policy.Attempts > 0 && e.Tries >= policy.Attempts
 	}

@@ -73,7 +73,7 @@ func TestWorkURLTurnsStatusesIntoOutcomes(t *testing.T) {
 	}
 	p := w.start("--concurrency 3 --url " + endpoint.URL + "/hidden --secret-file " + secret)
 	w.awaitStored("Q_HISTORY", 6)
-	p.awaitLog("snoozed for 1h", 1)
+	p.awaitLog("returned to the queue: HTTP 429", 1)
 	p.stop()
 
 	for seq, texts := range map[string][]string{

@@ -8,6 +8,9 @@ import "time"
 // MaxHeldTime is how long a job may be held. That is about as long as the retries of a declared queue last.
 const MaxHeldTime = 72 * time.Hour
 
+// maxHeldWait bounds how far the delay of a held run doubles.
+const maxHeldWait = 5 * time.Minute
+
 // heldRuns is the part of an entry that records its held runs. Progress and a snooze with a delay clear it.
 type heldRuns struct {
 	count uint64
@@ -26,7 +29,16 @@ func (s *Scheduler) IsLastHold(seq, consumerSeq uint64, now int64) bool {
 	return limit > 0 && l.held.count+1 >= uint64(limit) && span >= int64(MaxHeldTime)
 }
 
-// Hold is like Nak, but uses no attempt. Its backoff grows with the held runs.
+// waitAfter returns the wait of a job whose latest held run has asked for a delay. It doubles with each held run, so that a
+// job which is always turned away does not keep holding the others.
+func (h heldRuns) waitAfter(delay time.Duration) time.Duration {
+	if doublings := h.count - 1; delay <= maxHeldWait>>doublings {
+		return delay << doublings
+	}
+	return max(delay, maxHeldWait)
+}
+
+// Hold is like Nak, but uses no attempt. Its delay or its backoff grows with the held runs.
 func (s *Scheduler) Hold(seq, consumerSeq uint64, delay time.Duration, now int64) Result {
 	l := s.leaseOf(seq, consumerSeq, now)
 	if l == nil || l.timeoutAt() <= s.policy.clock {
@@ -50,6 +62,8 @@ func (s *Scheduler) Hold(seq, consumerSeq uint64, delay time.Duration, now int64
 	e.backoff = delay == Backoff
 	if e.backoff {
 		delay = s.policy.backoffAfter(e.deliveries+e.held.count, e.limits)
+	} else {
+		delay = e.held.waitAfter(delay)
 	}
 	s.index.resumeAfter(e, int64(delay))
 	s.index.offerKey(e.key)

@@ -73,7 +73,7 @@ func (r *run) finish(result string, cause error) {
 	case r.err == nil:
 		r.ack(result, jsapi.MaxJobValue)
 	default:
-		if hold, ok := errors.AsType[loop.HoldError](r.err); ok {
+		if hold, ok := errors.AsType[loop.HoldError](r.err); ok && hold.Header != "" {
 			if err := r.lease.SendHold(hold.Header); err != nil {
 				r.warn(err)
 			}

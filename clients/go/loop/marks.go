@@ -49,6 +49,11 @@ func Hold(err error, scope string, delay time.Duration) error {
 	return unlessNil(err, HoldError{RetryAfter(err, delay), scope + " " + min(delay, wire.MaxDelay).String()})
 }
 
+// HoldJob returns a [HoldError] without a header, which delays only its job, or nil for nil.
+func HoldJob(err error, delay time.Duration) error {
+	return unlessNil(err, HoldError{error: RetryAfter(err, delay)})
+}
+
 // UseAttempt returns an [AttemptUsedError], or nil for nil.
 func UseAttempt(err error) error { return unlessNil(err, AttemptUsedError{err}) }
 

@@ -123,8 +123,23 @@ test("holds end after three days, and as many as there are attempts", async () =
   }
 });
 
-test("a step's shortest pause grows after its 100th hold", () => {
-  const error = new RetryError("busy", { after: 1, hold: "queue" });
+test("a step's shortest pause grows after its 100th hold without a delay", () => {
+  const error = new RetryError("busy", { after: undefined, hold: "queue" });
   const pause = (held: number) => retryDelay(error, { policy: {}, tries: 0, held }, { attempts: 1, base: 1, max: 1 }, 0);
   assert.deepEqual([100, 101, 800].map(pause), [1, 1000, 700_000]);
+});
+
+test("the wait of a job or a step doubles with its holds, up to five minutes", async () => {
+  for (const inStep of [false, true]) {
+    const holdfast = new Holdfast();
+    const jobs = new TestClient(holdfast);
+    let calls = 0;
+    const call = () => Promise.reject(new RetryError(`call ${++calls}`, { after: "1m", hold: "queue" }));
+    const sync = holdfast.queue("Q").workflow("sync", (_: void, job) => (inStep ? job.step("call", call) : call()));
+    await sync.enqueue();
+    await jobs.advance("719s"); // at 0, 1, 3 and 7 minutes
+    assert.equal(calls, 4);
+    await jobs.advance("1s");
+    assert.equal(calls, 5);
+  }
 });

@@ -128,3 +128,23 @@ def test_a_hold_without_a_delay_backs_off() -> None:
         sync.enqueue()
         jobs.advance(100)
         assert len(made) == 7
+
+
+@pytest.mark.parametrize("in_step", [False, True])
+def test_the_wait_doubles_with_each_hold_up_to_five_minutes(in_step: bool) -> None:
+    calls = []
+
+    def call() -> None:
+        calls.append(1)
+        raise RetryAfter(60, hold="queue")
+
+    @Holdfast().queue("Q").workflow("sync")
+    def sync(job: Job) -> None:
+        job.step("call", call) if in_step else call()
+
+    with TestClient() as jobs:
+        sync.enqueue()
+        jobs.advance(719)  # at 0, 1, 3 and 7 minutes
+        assert len(calls) == 4
+        jobs.advance(1)
+        assert len(calls) == 5

@@ -42,13 +42,15 @@ type simulation struct {
 	running  int
 	done     int
 	dead     []uint64
-	failures int         // attempts that were used
-	requests []time.Time // that reached the server
+	failures int                      // attempts that were used
+	requests []time.Time              // that reached the server
+	delays   map[uint64]time.Duration // the latest Retry-After, by job
 }
 
 type queued struct {
 	seq                uint64
 	priority, failures int
+	held               int
 	due                time.Time
 }
 
@@ -77,7 +79,7 @@ func testWebhook(t *testing.T, url string) (*runner, *webhook) {
 
 func simulate(t *testing.T, jobs int, serve func(w http.ResponseWriter, r *http.Request, seq int)) *simulation {
 	t.Helper()
-	s := new(simulation)
+	s := &simulation{delays: map[uint64]time.Duration{}}
 	s.runner, s.hook = testWebhook(t, "http://127.0.0.1/jobs")
 	listener := make(pipeListener, 64)
 	s.hook.transport.Load().DialContext = func(context.Context, string, string) (net.Conn, error) {
@@ -94,6 +96,9 @@ func simulate(t *testing.T, jobs int, serve func(w http.ResponseWriter, r *http.
 		s.mu.Unlock()
 		seq, _ := strconv.Atoi(r.Header.Get("Holdfast-Seq"))
 		serve(w, r, seq)
+		s.mu.Lock()
+		s.delays[uint64(seq)] = retryAfter(w.Header().Get("Retry-After"), time.Now())
+		s.mu.Unlock()
 	})}
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() { _ = server.Close() })
@@ -150,7 +155,10 @@ func (s *simulation) end(j *queued, err error) {
 		return
 	}
 	delay, notSnoozed := time.ParseDuration(strings.TrimPrefix(err.Error(), "snoozed for "))
-	if notSnoozed != nil {
+	if strings.HasPrefix(err.Error(), "HTTP 429") { // a held run
+		delay = max(s.delays[j.seq], min(s.delays[j.seq]<<min(j.held, 10), 5*time.Minute))
+		j.held++
+	} else if notSnoozed != nil {
 		delay = retryBase << j.failures / 2
 		j.failures++
 		s.failures++
@@ -240,7 +248,10 @@ func TestRetryAfterPausesTheWorker(t *testing.T) {
 				t.Errorf("%+v: %d requests in the first pause, and %d in the second", c, first, len(s.requests)-first)
 			}
 			back.Store(true)
-			if s.run(t, c.concurrency, time.Second); s.done != 100 || s.failures > 0 {
+			if s.run(t, c.concurrency, time.Second); s.done < 99 {
+				t.Errorf("%+v: %d jobs are done after the pause", c, s.done)
+			}
+			if s.run(t, c.concurrency, time.Minute); s.done != 100 || s.failures > 0 { // one job has been held twice
 				t.Errorf("%+v: %d jobs are done, and %d attempts used", c, s.done, s.failures)
 			}
 		})

@@ -103,8 +103,8 @@ func (h *webhook) post(ctx context.Context, job *worker.Job, out *output) (summa
 	reply := h.exchange(ctx, job)
 	if reply.status == http.StatusTooManyRequests && h.hold != nil {
 		h.endpoint.end(request, job.Seq, up, 0) // a pause of this worker would stop the other tenants too
-		snoozed := worker.Snooze(reply.retryAfter)
-		return snoozed.Error() + ", with a hold", h.hold(snoozed, reply.retryAfter)
+		summary, err = reply.failure(out.secrets)
+		return "returned to the queue, with a hold: " + summary, h.hold(err, reply.retryAfter)
 	}
 	own := h.endpoint.end(request, job.Seq, reply.health, reply.retryAfter)
 	summary, err = reply.failure(out.secrets)
@@ -117,8 +117,7 @@ func (h *webhook) post(ctx context.Context, job *worker.Job, out *output) (summa
 	case reply.health == unknown:
 		return "", shortageError{err}
 	case reply.status == http.StatusTooManyRequests:
-		err = worker.Snooze(reply.retryAfter)
-		return err.Error(), err
+		return "returned to the queue: " + summary, worker.HoldJob(err, reply.retryAfter)
 	case reply.status == http.StatusUnprocessableEntity:
 		return "failed permanently: " + summary, worker.Permanent(err)
 	case !own:

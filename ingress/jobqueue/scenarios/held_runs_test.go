@@ -23,7 +23,7 @@ func TestAHeldRunUsesNoAttemptAndKeepsItsError(t *testing.T) {
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.PublishJob("s.a", jsapi.HdrJobMaxAttempts, "1")
 		for range 45 {
-			pass(time.Second)
+			pass(5 * time.Minute)
 			n.holdRun(1, jsapi.HdrJobRetryAfter, "1s")
 		}
 		n.FailOver()
@@ -34,11 +34,47 @@ func TestAHeldRunUsesNoAttemptAndKeepsItsError(t *testing.T) {
 		if page := must[jsapi.JobListResponse](n, "JOB.LIST.S", m{"view": "retrying"}); len(page.Jobs) != 1 {
 			t.Errorf("%d jobs are listed as retrying", len(page.Jobs))
 		}
-		pass(time.Second)
+		pass(5 * time.Minute)
 		n.confirm(n.WantJobs(1)[0], "+ACK", "")
 		if got := n.wantRecords("1 done")[0]; got.Attempts != 1 {
 			t.Errorf("the record is %+v", got)
 		}
+	})
+}
+
+func TestTheDelayOfHeldRunsDoublesUpToFiveMinutes(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.PublishJob("s.a")
+		for _, run := range []struct{ delay, want int }{
+			{10, 10}, {10, 20}, {10, 40}, {1, 8}, {10, 160}, {10, 300}, {3600, 3600}, {10, 300},
+		} {
+			n.holdRun(1, jsapi.HdrJobRetryAfter, fmt.Sprint(run.delay, "s"))
+			left := time.Until(n.jobCall("INFO", m{"seq": 1}).Due)
+			if left.Round(time.Second) != time.Duration(run.want)*time.Second {
+				t.Fatalf("after a delay of %d s, the job waits for %v, want %d s", run.delay, left, run.want)
+			}
+			pass(left)
+		}
+	})
+}
+
+func TestAJobThatIsAlwaysTurnedAwayLetsTheOthersRun(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.PublishJob("s.busy", jsapi.HdrJobPriority, "9")
+		n.publishBacklog(300)
+		for range 1200 { // one slot, for 12 s
+			for _, job := range n.Fetch(1) {
+				if job.Subject == "s.busy" {
+					n.replyWith(job, "-NAK 1s", "", hdrHeld, "true", "X-Holdfast-Hold", "queue 1s")
+				} else {
+					n.Ack(job.Reply, "+ACK")
+				}
+			}
+			pass(10 * time.Millisecond)
+		}
+		n.WantMessages(1, "after 12 s")
 	})
 }
 

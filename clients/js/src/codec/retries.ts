@@ -7,7 +7,13 @@ import { isAmbiguous, orNow, parseDuration, toMillis } from "./options.js";
 export const DEFAULT_HOLD = 1000;
 /** The milliseconds for which a job or a step may be held. */
 export const MAX_HELD_TIME = 3 * 864e5;
+const MAX_HELD_WAIT = 300_000;
 const MAX_DELAY = 366 * 864e5;
+
+/** Returns the milliseconds that a job or a step waits after a number of holds. The delay doubles, up to five minutes. */
+export function heldWait(delay: number, holds: number): number {
+  return Math.max(delay, Math.min(delay * 2 ** Math.min(holds - 1, 20), MAX_HELD_WAIT));
+}
 
 /** Returns the milliseconds until the retry, or nothing if the usual backoff applies. */
 export function delayOf(error: RetryError, warn?: Warn): number | undefined {

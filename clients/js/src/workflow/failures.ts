@@ -1,7 +1,7 @@
 // Converts between errors and their saved form, and decides about a step's next try.
 import { parse, stringify } from "../codec/json.js";
 import { checkOptions, type StepOptions, toMillis } from "../codec/options.js";
-import { delayOf, MAX_HELD_TIME } from "../codec/retries.js";
+import { delayOf, heldWait, MAX_HELD_TIME } from "../codec/retries.js";
 import { cut, toBase64 } from "../codec/wire.js";
 import { HoldfastError, isHeld, JobFailedError, RetryError, StepFailedError, summarize } from "../errors.js";
 import type { Warn } from "../runtime/log.js";
@@ -52,7 +52,8 @@ export function retryDelay(error: unknown, step: Tries, job: Policy, heldFor: nu
   if (attempts > 0 && isLast) return undefined;
   const own = error instanceof RetryError ? delayOf(error) : undefined;
   const pause = own ?? Math.ceil((Math.min(base * 2 ** Math.min(tries + held - 1, 60), max) * (1 + Math.random())) / 2);
-  return isHeld(error) ? Math.max(pause, 1000 * (held - QUICK_HOLDS)) : pause;
+  if (!isHeld(error)) return pause;
+  return own === undefined ? Math.max(pause, 1000 * (held - QUICK_HOLDS)) : heldWait(own, held);
 }
 
 export function encodeError(error: unknown, fields: ErrorFields): string {

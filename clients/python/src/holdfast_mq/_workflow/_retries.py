@@ -14,6 +14,7 @@ DEFAULT_HOLD = 1.0
 """The seconds of a hold without a usable delay."""
 MAX_HELD_TIME = 3 * 86_400_000
 """The milliseconds for which a job or a step may be held."""
+_MAX_HELD_WAIT = 300_000
 _MAX_DELAY = 366 * 86400
 _RECENT = 60
 
@@ -29,6 +30,11 @@ def is_held(error: BaseException) -> bool:
     if type(error) is ExceptionGroup:
         return all(map(is_held, error.exceptions))
     return isinstance(error, RetryAfter) and bool(error._holdfast_hold) and not error._holdfast_uses_attempt
+
+
+def held_wait(delay: int, holds: int) -> int:
+    """Return the milliseconds that a job or a step waits after a number of holds. The delay doubles, up to five minutes."""
+    return max(delay, min(delay << min(holds - 1, 20), _MAX_HELD_WAIT))
 
 
 def delay_of(error: BaseException) -> float | None:

@@ -29,7 +29,7 @@ from ._failures import describe, failed_steps, follows_failed_step, is_permanent
 from ._fields import ErrorFields
 from ._journal import Entry, Journal, dump
 from ._journal_link import BatchChanged, JournalLink, TooManyEntries
-from ._retries import MAX_HELD_TIME, delay_of, is_held
+from ._retries import MAX_HELD_TIME, delay_of, held_wait, is_held
 
 MAX_ESCAPED = 256
 """The most names in an entry of the kind escaped."""
@@ -723,7 +723,7 @@ def _failed_try(step: Step, error: BaseException, previous: Entry, policy: dict[
         delay = delay_of(error)
         ms = random.randint(longest // 2, longest) if delay is None else milliseconds(delay)
         if is_held(error):
-            ms = max(ms, 1000 * (held - QUICK_HOLDS))
+            ms = max(ms, 1000 * (held - QUICK_HOLDS)) if delay is None else held_wait(ms, held)
         entry = _entry(step, "retrying", value, tries=tries, held=held or None, held_since=since, ms=ms)
     entry.options = {"errors": [f"step {step.name!r}: {text}"]}
     return entry
