@@ -175,6 +175,15 @@ func (j *jobConsumer) Take(a *deliver.Action, now int64) {
 	j.noteLease(a, j.scheduler.Take(&j.peeked, now))
 }
 
+// TakeRenewingFirst implements deliver.JobSource.
+func (j *jobConsumer) TakeRenewingFirst(a *deliver.Action, now int64) {
+	d, renewFirst := j.scheduler.TakeRenewingFirst(&j.peeked, now)
+	if renewFirst {
+		a.Message = jobs.WithHeader(a.Message, jobs.HdrRenewFirst, "true")
+	}
+	j.noteLease(a, d)
+}
+
 // TakeAhead implements deliver.JobSource.
 func (j *jobConsumer) TakeAhead(a *deliver.Action, now int64) bool {
 	if !j.scheduler.MayLeaseAhead(&j.peeked) {

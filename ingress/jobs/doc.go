@@ -74,7 +74,8 @@
 //   - A holder (leaseHolder) is a worker with leases as one consumer sees it. A process (workerProcess) is the same worker,
 //     with the same ID, across all consumers of the Raft group and account.
 //   - A loss is a lease that has expired. Its job is a suspect until a worker next replies for it.
-//   - A lost delivery has never reached its worker, and is no loss (undelivered.go).
+//   - A lost delivery has never reached its worker, and is no loss (undelivered.go). Nor is a last attempt that its worker
+//     has promised to renew first, and has not renewed (lastattempt.go).
 //   - A trial starts a suspect alone on an idle process, which takes no other job during the trial window. That window is
 //     the ack wait, up to maxTrialWindow. A long job is one that has run for longer than the window.
 //   - A suspect's share is the highest number of suspects that its process may run at a time.

@@ -22,9 +22,10 @@ import (
 //
 // groups.go extends these rules to a worker process that serves several Raft groups.
 //
-// A job with a single attempt must never start twice, so it dies with its worker. While such jobs are being delivered,
-// suspects get a trial after their first loss too. A worker is unnamed if its pulls carry no worker ID. The jobs of unnamed
-// workers use an attempt for every loss, because stock NATS clients fail a job by letting its lease expire.
+// A job with a single attempt must never start twice, so it dies with its worker once it may have started. While such
+// jobs are being delivered, suspects get a trial after their first loss too. A worker is unnamed if its pulls carry no
+// worker ID. The jobs of unnamed workers use an attempt for every loss, because stock NATS clients fail a job by letting
+// its lease expire.
 
 const (
 	// The numbers of consecutive losses from which a suspect gets a trial, gets a share, and can use up its last attempt

@@ -162,6 +162,9 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 	if l == nil {
 		return false
 	}
+	if l.timeoutAt() <= s.policy.clock && s.retryIfNeverRenewed(l) { // it is too late to start
+		return false
+	}
 	end := jsapi.After(s.policy.clock, int64(d))
 	if d == 0 {
 		end = max(l.end, jsapi.After(s.policy.clock, int64(s.policy.cfg.AckWait)))

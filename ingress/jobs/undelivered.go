@@ -32,7 +32,7 @@ func (s *Scheduler) handleLostDelivery(l *lease) bool {
 	if l.renewed || !l.holder.named() {
 		return false
 	}
-	return s.handleLossInElection(l) || s.handleLossOnConnection(l)
+	return s.retryIfNeverRenewed(l) || s.handleLossInElection(l) || s.handleLossOnConnection(l)
 }
 
 // handleLossInElection handles a delivery that may never have left an earlier leader.

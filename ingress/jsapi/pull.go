@@ -38,6 +38,8 @@ type NextRequest struct {
 	DefaultIDs bool
 	// Ahead asks a job queue for jobs that may wait in the worker. It is the field holdfast_ahead.
 	Ahead bool
+	// RenewsFirst promises that the worker renews a last attempt before it starts it. It is the field holdfast_renews_first.
+	RenewsFirst bool
 	// Versions is the field holdfast_versions as encoding/json writes it, or empty: the versions of the worker's workflows.
 	Versions string
 	// Process is a random number that all pulls of one process share. It is the field holdfast_process.
@@ -108,8 +110,9 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Attempts  int           `json:"holdfast_max_attempts,omitempty"`
 		Ahead     bool          `json:"holdfast_ahead,omitempty"`
 
-		DefaultIDs bool              `json:"holdfast_default_ids,omitempty"`
-		Versions   map[string]uint32 `json:"holdfast_versions,omitempty"`
+		RenewsFirst bool              `json:"holdfast_renews_first,omitempty"`
+		DefaultIDs  bool              `json:"holdfast_default_ids,omitempty"`
+		Versions    map[string]uint32 `json:"holdfast_versions,omitempty"`
 	}
 	var req JSApiConsumerGetNextRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -135,6 +138,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Workflows:   req.Workflows,
 		Ahead:       req.Ahead,
 		DefaultIDs:  req.DefaultIDs,
+		RenewsFirst: req.RenewsFirst,
 		Process:     req.Process,
 		MaxAttempts: req.Attempts,
 		Worker:      strings.Clone(strings.ToValidUTF8(req.Worker[:min(len(req.Worker), maxWorkerName)], "")),

@@ -51,6 +51,8 @@ func (q *NextRequest) setScanned(key, value []byte) bool {
 		q.DefaultIDs, ok = scanBool(value)
 	case `"holdfast_ahead"`:
 		q.Ahead, ok = scanBool(value)
+	case `"holdfast_renews_first"`:
+		q.RenewsFirst, ok = scanBool(value)
 	case `"holdfast_worker"`:
 		q.Worker, ok = scanName(value)
 	default:

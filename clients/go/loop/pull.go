@@ -58,6 +58,8 @@ type pullRequest struct {
 	Process  uint64        `json:"holdfast_process"`
 	MaxBytes int           `json:"max_bytes,omitempty"`
 	Ahead    bool          `json:"holdfast_ahead,omitempty"`
+
+	RenewsFirst bool `json:"holdfast_renews_first"`
 }
 
 // keepPulling asks for as many jobs as there are free slots, until ctx ends or the worker cannot continue.
@@ -189,8 +191,9 @@ func (w *Worker) openPull(withheld int) (request pullRequest, inbox string) {
 	}
 	batch := transport.AtMost(uncovered, consumer.MaxBatch)
 	request = pullRequest{
-		Batch: batch, Expires: transport.AtMost(expiry, consumer.MaxExpires), MaxBytes: w.budget.limit(batch, now), Coalesce: true,
-		Worker: w.config.Name, Process: processID, Ahead: extra > 0, PullOptions: consumer.Pull,
+		Batch: batch, Expires: transport.AtMost(expiry, consumer.MaxExpires), MaxBytes: w.budget.limit(batch, now),
+		Coalesce: true, Worker: w.config.Name, Process: processID, Ahead: extra > 0, RenewsFirst: true,
+		PullOptions: consumer.Pull,
 	}
 	w.pullCount++
 	inbox = w.inbox + strconv.Itoa(w.pullCount)

@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"strings"
 	"time"
 )
 
@@ -70,6 +71,22 @@ func (w *Worker) renewIfDue(l *Lease, ackWait time.Duration) time.Duration {
 		l.Send("+WPI", "", w.handleRenewalAnswer)
 	}
 	return unconfirmed
+}
+
+// renewBeforeStart renews the lease of a last attempt, and reports whether its job may start. The server then knows that a
+// job whose lease expires without a renewal has not started.
+func (w *Worker) renewBeforeStart(l *Lease) bool {
+	if !strings.Contains(l.headers, headerRenewFirst) {
+		return true
+	}
+	r := l.Await("+WPI", "")
+	if r.Answer != "" {
+		return false
+	}
+	w.mu.Lock()
+	l.renewed = r.sent
+	w.mu.Unlock()
+	return l.Cause() == nil
 }
 
 // keepLease renews a job's lease, and stops the job before an unconfirmed lease can expire.

@@ -32,6 +32,7 @@ const (
 	HeaderUnstarted  = "X-Holdfast-Unstarted"
 	headerCheckpoint = "Holdfast-Checkpoint"
 	headerKey        = "Holdfast-Key"
+	headerRenewFirst = "X-Holdfast-Renew-First"
 	headerWorker     = "Holdfast-Worker"
 )
 

@@ -312,6 +312,7 @@ func (w *Worker) runJob(l *Lease) (next *Lease) {
 		w.starting.Add(-1)
 	}
 	mayStart := !l.isAhead || w.mayStartAhead(l)
+	mayStart = mayStart && w.renewBeforeStart(l)
 	began, returned := time.Now(), false
 	defer func() { // also after runtime.Goexit
 		took := time.Since(began)

@@ -14,6 +14,8 @@ type JobSource interface {
 	Peek(now int64) (a Action, searching bool)
 	// Take records the delivery that Peek has just returned.
 	Take(a *Action, now int64)
+	// TakeRenewingFirst is Take for a request with jsapi.NextRequest.RenewsFirst. It may add a header to the Message.
+	TakeRenewingFirst(a *Action, now int64)
 	// TakeAhead is Take for a request that asks for jobs ahead. It rejects a job that must not wait in its worker.
 	TakeAhead(a *Action, now int64) bool
 	// Return undoes a delivery that was recorded but not sent. It must not call the Consumer.
@@ -112,15 +114,18 @@ func (c *Consumer) dispatchOne(out []Action, tag uint64, now int64) ([]Action, o
 		c.markReady()
 		return out, unfinished
 	}
-	if r := c.requests.at(0); !r.ahead {
+	switch r := c.requests.at(0); {
+	case !r.ahead && r.renewsFirst:
+		jobs.source.TakeRenewingFirst(&a, now)
+	case !r.ahead:
 		jobs.source.Take(&a, now)
-	} else if !jobs.source.TakeAhead(&a, now) {
+	case !jobs.source.TakeAhead(&a, now):
 		out = c.sendFinalStatus(out, r, statusAction(r.reply, jsapi.StatusNoMessages))
 		c.requests.pop()
 		c.markReady()
 		return out, unfinished
 	}
-	d.pending = a.Pending
+	d.pending, d.msg = a.Pending, a.Message
 	d.to, d.origin, d.since = c.destination()
 	d.size = len(d.msg.Subject) + len(d.msg.Header) + len(d.msg.Payload)
 	c.turnBytes += d.size

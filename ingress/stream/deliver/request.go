@@ -21,6 +21,7 @@ type request struct {
 	served       int // messages delivered
 	noWait       bool
 	ahead        bool // see jsapi.NextRequest.Ahead; noWait is then set too
+	renewsFirst  bool // see jsapi.NextRequest.RenewsFirst
 	maxAttempts  int  // see jsapi.NextRequest.MaxAttempts
 	coalesce     bool
 	workflows    bool   // the worker supports workflows
@@ -158,6 +159,7 @@ func (c *Consumer) PullFrom(
 		id: queue.lastID, reply: reply, origin: origin, batchLeft: q.Batch, bytesLeft: max(q.MaxBytes, 0), expires: Never,
 		received: now, noWait: q.NoWait, group: group, coalesce: q.Coalesce, worker: q.Worker, workflows: q.Workflows,
 		maxAttempts: q.MaxAttempts,
+		renewsFirst: q.RenewsFirst,
 		process:     q.Process,
 		versions:    q.Versions,
 	}

@@ -275,7 +275,7 @@ export class Consumer {
   #update(): void {
     this.#wake?.();
     this.#watchForFreeze();
-    for (let jobs; (jobs = this.#ahead.take(this.#room));) this.leases.start(jobs);
+    for (let jobs; (jobs = this.#ahead.take(this.#room));) this.leases.admit(jobs);
     if (!this.leases.replies.congested) this.#pull();
   }
 
@@ -312,6 +312,7 @@ export class Consumer {
         holdfast_worker: name,
         holdfast_process: PROCESS,
         holdfast_max_attempts: declared.max_attempts,
+        holdfast_renews_first: true,
         holdfast_workflows: true,
         holdfast_versions: this.config.versions,
       });
@@ -363,7 +364,7 @@ export class Consumer {
     }
     if (ahead && this.#takesJobs) return this.#ahead.add(delivered);
     this.leases.giveBack(fields.splice(4 * this.#room));
-    this.leases.start(delivered);
+    this.leases.admit(delivered);
   }
 
   #afterStatus(status: string): void {

@@ -33,6 +33,8 @@ import { isBulk, type Pending, Replies } from "./replies.js";
 const DEFAULT_TIMEOUT = 3_600_000;
 /** Tells the server that another job has blocked this one, which therefore uses no attempt even after its timeout. */
 const BLOCKED = "X-Holdfast-Blocked: true\r\n";
+/** Marks a last attempt. The server repeats one whose lease expires without a renewal, so it must not start before that. */
+const RENEW_FIRST = "X-Holdfast-Renew-First";
 /** The causes after which a handler must stop. After an outage, its job may still be its own. */
 const ENDINGS: Partial<Record<StopCause, string>> = {
   timeout: "timed out",
@@ -91,6 +93,9 @@ export class Leases {
   /** The leases of abandoned handlers that are still held, each with its nak and the time of that. */
   readonly #kept = new Map<number, { lease: Lease; nak: string; until: number }>();
   readonly #exchange: Exchange;
+  /** The number of jobs that have a slot, and wait for their first renewal. */
+  #renewingFirst = 0;
+  #stopped = false;
   #nextId = 0;
   #pinging = false;
   #warnedOfHistory = false;
@@ -113,12 +118,12 @@ export class Leases {
 
   /** The number of slots in use. */
   get running(): number {
-    return this.#running.size;
+    return this.#running.size + this.#renewingFirst;
   }
 
   /** The number of leases that a shutdown waits for. */
   get held(): number {
-    return this.#running.size + this.#kept.size;
+    return this.running + this.#kept.size;
   }
 
   /** The number of jobs whose handlers have yet to start. */
@@ -156,6 +161,28 @@ export class Leases {
         ended: false,
       });
     }
+  }
+
+  /** Like `start`, but a last attempt waits in its slot for its first renewal. */
+  admit(delivered: Delivered): void {
+    if (!delivered.fields.some((field, i) => i % 4 === 2 && field.includes(RENEW_FIRST))) return this.start(delivered);
+    const fields: string[] = [];
+    for (let i = 0; i < delivered.fields.length; i += 4) {
+      const job = delivered.fields.slice(i, i + 4);
+      if (job[2]!.includes(RENEW_FIRST)) this.#renewFirst({ ...delivered, fields: job });
+      else fields.push(...job);
+    }
+    this.start({ ...delivered, fields });
+  }
+
+  #renewFirst(job: Delivered): void {
+    const answered = (answer: string, reply: Pending) => {
+      this.#renewingFirst--;
+      if (answer === "" && !this.#stopped) this.start({ ...job, at: reply.sent! });
+      else this.giveBack(job.fields);
+    };
+    this.#renewingFirst++;
+    this.replies.add({ lease: { ack: job.fields[1]!, progress: "" }, headers: "", body: "+WPI", answered });
   }
 
   replyWithoutLease(ack: string, body: string, headers = ""): void {
@@ -211,6 +238,7 @@ export class Leases {
   }
 
   stopAll(): void {
+    this.#stopped = true;
     this.#returnUnstarted();
     for (const lease of this.#running.values()) this.#stop(lease, "shutdown");
   }

@@ -47,6 +47,7 @@ LATE_SUCCESS_CAUSES = (Cause.CANCELLED, Cause.LOST, Cause.NOT_RENEWED)
 
 BLOCKED = b"X-Holdfast-Blocked: true\r\n"
 UNSTARTED = b"X-Holdfast-Unstarted: true\r\n"
+RENEW_FIRST = "X-Holdfast-Renew-First"
 
 
 class Runner(Protocol):
@@ -307,7 +308,20 @@ class LeaseLoop:
             lease.got_slot = now
         self._running.update(leases)
         self._held.update(leases)
+        if last_attempts := [lease for lease in leases if RENEW_FIRST in lease.headers]:
+            self._replies.send([(lease.pack(b"+WPI"), self._start_renewed, lease) for lease in last_attempts])
+            leases = [lease for lease in leases if RENEW_FIRST not in lease.headers]
         self._start(leases)
+
+    def _start_renewed(self, lease: Lease, answer: bytes) -> None:
+        """Start a last attempt after its first renewal. The server repeats one whose lease expires without a renewal."""
+        if not answer and lease.cause is None and lease.outcome is None:
+            self._start([lease])
+            return
+        self._running.discard(lease)
+        if lease.outcome is None:
+            self._return_unstarted([lease])
+        self._pulls.pull()
 
     def _wake_parked(self) -> None:
         """Leave the work of the parked handlers to other workers."""

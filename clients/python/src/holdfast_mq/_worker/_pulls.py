@@ -149,6 +149,7 @@ class Pulls:
                 "holdfast_coalesce": True,
                 "holdfast_worker": self.worker,
                 "holdfast_process": self._process,
+                "holdfast_renews_first": True,
             }
             if ahead:
                 request["holdfast_ahead"] = True
