@@ -121,7 +121,8 @@ func scheduledJob(queue string, tenantToken int, request *apiRequest) (Request, 
 	if !request.Overlap && job.Header(hdrUnique) == "" {
 		job.SetHeader(hdrUnique, cutText("schedule-"+request.Name, maxName))
 	}
-	return job, checkJobHeaders(job.headers)
+	err := cmp.Or(checkJobHeaders(job.headers), checkJobSize(&job))
+	return job, err
 }
 
 // firstUntil returns the schedule that fires next, or nil if none does until end.

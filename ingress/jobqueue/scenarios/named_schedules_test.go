@@ -1,6 +1,7 @@
 package scenarios_test
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -307,5 +308,47 @@ func TestEachTenantHasItsOwnScheduleNames(t *testing.T) {
 		n.wantFirings(1)
 		n.changeSchedule(scheduleAction(jsapi.ScheduleDelete))
 		n.WantMessages(0, "after the last delete")
+	})
+}
+
+func TestAScheduleIsRejectedUnlessItsJobsAreAccepted(t *testing.T) {
+	t.Parallel()
+	const maxSize = 2000
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.CreateJobQueue(m{"max_msg_size": maxSize, "allow_msg_schedules": true, "allow_rollup_hdrs": true}, nil)
+		n.CreateConsumer("W", nil)
+		published := header(jsapi.HdrSchedule, "@every 1m", jsapi.HdrScheduleTarget, "s.a")
+		accepted := 0
+		for size := maxSize - 400; size <= maxSize; size += 5 {
+			data := strings.Repeat("x", size)
+			named := everyMinute(m{"name": fmt.Sprint(size), "overlap": true, "data": []byte(data)})
+			if ingresstest.Request[jsapi.ScheduleResponse](n.Node, "JOB.SCHEDULE.S", named).Error == nil {
+				accepted++
+			}
+			if !strings.Contains(n.Reply(n.Publish(fmt.Sprint("s.", size), published, data)).Body, "error") {
+				accepted++
+			}
+		}
+		if accepted < 50 {
+			t.Fatalf("only %d schedules were accepted", accepted)
+		}
+		pass(time.Minute + time.Second)
+		if fired := n.Fetch(200); len(fired) != accepted {
+			t.Errorf("%d schedules were accepted, and %d have fired", accepted, len(fired))
+		}
+	})
+}
+
+func TestANamedScheduleHasTheLimitOfAJobsArguments(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.Hub.Leaf.MaxBytes = 8 << 20
+		n.CreateJobQueue(nil, nil)
+		n.changeSchedule(everyMinute(m{"data": make([]byte, jsapi.MaxJobValue)}))
+		tooLarge := everyMinute(m{"data": make([]byte, jsapi.MaxJobValue+1)})
+		err := ingresstest.Request[jsapi.ScheduleResponse](n.Node, "JOB.SCHEDULE.S", tooLarge).Error
+		if err == nil || !strings.Contains(err.Description, "for a job's arguments") {
+			t.Errorf("the error is %v", err)
+		}
 	})
 }

@@ -135,6 +135,9 @@ func (o *Op) resolveJobIdentity(s *plan.Stream) {
 	}
 	if o.err == nil && len(o.parsed.Schedule) > 0 {
 		o.ack.Seq = o.seqOfEqualSchedule(s)
+		if o.ack.Seq == 0 && o.target.jobs != nil {
+			o.err = o.checkFiring(s)
+		}
 	}
 	o.ack.Duplicate = o.ack.Seq != 0
 }

@@ -194,14 +194,19 @@ func zoneOf(h *jsapi.PublishHeaders) *time.Location {
 	return time.UTC
 }
 
-// appendFiring stores the result of composeFiring, and sets its ack.Seq.
-func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
-	if a.target.transform != nil {
+// prepareFiring transforms the subject of a result of composeFiring, and checks its size.
+func (o *Op) prepareFiring() *jsapi.Error {
+	if o.target.transform != nil {
 		if err := o.transformSubject(); err != nil {
-			return FiringRejected, err
+			return err
 		}
 	}
-	if err := o.checkSize(); err != nil {
+	return o.checkSize()
+}
+
+// appendFiring stores the result of composeFiring, and sets its ack.Seq.
+func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
+	if err := o.prepareFiring(); err != nil {
 		return FiringRejected, err
 	}
 	last := s.State().LastSeq

@@ -2,6 +2,7 @@ package publish
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,6 +48,20 @@ func (o *Op) prepareRecurringJob(s *plan.Stream, pattern cron.Pattern) *jsapi.Er
 	}
 	o.continueInterval(last, pattern, s.NextTime())
 	return nil
+}
+
+// checkFiring rejects a valid schedule of a job queue if the queue would reject its jobs, which have further headers.
+func (o *Op) checkFiring(s *plan.Stream) *jsapi.Error {
+	const second = int64(time.Second)
+	longest := nextWallTime(s)/second*second - 1 // a time that has all digits
+	appender := Appender{target: o.target}
+	job := appender.composeFiring(s, o.asMessage(), longest+s.Timeline().Ahead(), func(*record.Message) {})
+	job.stampFiring(longest)
+	if err := job.prepareFiring(); err != nil {
+		return err
+	}
+	_, err := o.target.CheckJob(s, job.subject, job.header, job.payload)
+	return cmp.Or(err, o.target.checkArguments(job.payload))
 }
 
 // checkScheduleWait applies the limits of a job's delay to the wait of @at or @every.

@@ -97,8 +97,10 @@ func (o *Op) checkNamedSchedule(s *plan.Stream) *jsapi.Error {
 	if err := o.checkScheduleWait(times.Wait()); err != nil {
 		return err
 	}
-	_, err = o.target.CheckJob(s, o.subject, o.header, o.payload)
-	return err
+	if _, err := o.target.CheckJob(s, o.subject, o.header, o.payload); err != nil {
+		return err
+	}
+	return o.checkFiring(s)
 }
 
 // replaceSchedule stores a named schedule in place of old, which may be nil. It keeps the interval's phase and the record of
