@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-
-	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 // decodeCheckOf returns a function that checks whether the JSON of a T can be decoded again. That fails for a value in a
@@ -82,7 +80,6 @@ func decode[T any](data []byte) (T, error) {
 	if len(data) == 0 {
 		return value, nil
 	}
-	data = wire.WithDefaults(data)
 	if raw, ok := any(&value).(*json.RawMessage); ok && json.Valid(data) { // Unmarshal would read it twice
 		*raw = bytes.Clone(bytes.Trim(data, jsonSpace))
 		return value, nil

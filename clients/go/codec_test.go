@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/clients/go/duration"
-	"github.com/holdfast-mq/holdfast/clients/go/wire"
 )
 
 func TestDurationSpellings(t *testing.T) {
@@ -158,12 +157,4 @@ func benchmarkCodec[T any](b *testing.B, data []byte) {
 			must(0, json.Unmarshal(must(json.Marshal(&value)), new(T)))
 		}
 	})
-}
-
-func TestHiddenDefaultsAreRevealedAsInTheOtherLibraries(t *testing.T) {
-	cases := must(decode[[]struct{ Stored, Revealed string }](must(os.ReadFile("../../testenv/cases/defaults.json"))))
-	for _, c := range cases {
-		equal(t, string(wire.WithDefaults([]byte(c.Stored))), c.Revealed)
-	}
-	equal(t, must(decode[struct{ Currency string }]([]byte(cases[0].Stored))).Currency, "€")
 }

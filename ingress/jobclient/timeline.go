@@ -155,7 +155,7 @@ func (e *Event) decodeValue(value []byte) {
 			e.Error = strings.TrimSuffix(fmt.Sprintf("job %d is %s: %s", child.Seq, child.State, withoutStack), ": ")
 		}
 	case json.Valid(value):
-		e.Value = jsapi.WithDefaults(value)
+		e.Value = value
 	default:
 		e.Data = value
 	}

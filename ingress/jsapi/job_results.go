@@ -1,10 +1,5 @@
 package jsapi
 
-import "github.com/holdfast-mq/holdfast/clients/go/wire"
-
-// WithDefaults returns arguments, a result or a step's value with the defaults that Python stores in their whitespace.
-func WithDefaults(value []byte) []byte { return wire.WithDefaults(value) }
-
 // MaxJobPosition is the highest value of HdrJobPosition.
 const MaxJobPosition = 999_999
 

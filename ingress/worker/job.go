@@ -75,7 +75,7 @@ type Job struct {
 func (w *worker) Accept(d loop.Delivery) *loop.Lease {
 	header := func(name string) string { return wire.FindHeader(d.Headers, name) }
 	r := &run{Job: Job{
-		Seq: d.Seq, Subject: d.Subject, Header: wire.ParseHeaders(d.Headers), Data: wire.WithDefaults(d.Data),
+		Seq: d.Seq, Subject: d.Subject, Header: wire.ParseHeaders(d.Headers), Data: d.Data,
 		ID:     cmp.Or(header(jsapi.HdrJobID), header(hdrAlias)),
 		Tenant: header(jsapi.HdrJobTenant), Key: header(jsapi.HdrJobKey),
 		Published: d.Enqueued, Attempt: d.Attempt, Trace: map[string]string{}, worker: w, asking: make(chan struct{}, 1),

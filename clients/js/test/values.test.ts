@@ -4,7 +4,6 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import "../src/runtime/context.js";
-import { withDefaults } from "../src/codec/defaults.js";
 import { fromJson, toJson } from "../src/codec/json.js";
 import { parseDuration, toMillis, toRetention } from "../src/codec/options.js";
 import { Holdfast, PermanentError } from "../src/index.js";
@@ -199,10 +198,4 @@ test("a null hides no value that JSON changes", () => {
   for (const value of [NaN, new Date(NaN), new Map(), [].values(), new Uint8Array(1), { toJSON: () => new Set() }]) {
     assert.throws(() => toJson({ ...ordinary, deep: [{ value }] }, "it"), /"value" is/);
   }
-});
-
-test("hidden defaults are revealed as in the other libraries", () => {
-  const cases = JSON.parse(readFileSync("../../testenv/cases/defaults.json", "utf8")) as Record<string, string>[];
-  for (const { stored, revealed } of cases) assert.equal(withDefaults(stored!), revealed);
-  assert.deepEqual(fromJson(cases[0]!.stored!, "it"), { amount: 10, currency: "€" });
 });

@@ -7,7 +7,6 @@ import dataclasses
 import enum
 import os
 import random
-import re
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -23,7 +22,6 @@ import pydantic
 import pytest
 
 from holdfast_mq import Holdfast, Job, PermanentError, Queue, _codec
-from holdfast_mq._codec import _marks
 from holdfast_mq._codec._signature import Signature
 from holdfast_mq.errors import InvalidError
 from holdfast_mq.testing import TestClient
@@ -253,8 +251,9 @@ def test_a_value_that_its_annotation_would_change_fails(route: str, kind: Any, v
     ],
 )
 def test_released_payloads_and_conversions_stay(kind: Any, sent: Any, stored: str, got: Any) -> None:
-    payload = Signature(annotated(lambda value: None, {"value": kind})).encode((sent,), {})[0]
-    assert re.sub(_marks.HIDDEN + rb"[ \t]+", b"", payload) == f'{{"value":{stored}}}'.encode()
+    assert (
+        Signature(annotated(lambda value: None, {"value": kind})).encode((sent,), {})[0] == f'{{"value":{stored}}}'.encode()
+    )
     for route in CHECKED_ROUTES:
         assert exact(carry(route, kind, sent)) == exact(got)
 

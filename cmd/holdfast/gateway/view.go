@@ -43,7 +43,7 @@ func (x *exchange) viewOf(job *jsapi.JobInfo) *jobView {
 	switch {
 	case view.ResultError != "":
 	case isJSON(job.Result) && !job.ResultTruncated:
-		view.Result = jsapi.WithDefaults(job.Result)
+		view.Result = job.Result
 	default:
 		view.ResultBase64 = job.Result
 	}

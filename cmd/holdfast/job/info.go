@@ -117,7 +117,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	if job.HasOutput {
 		row("Output", q.jobCommand("logs", job.Seq))
 	}
-	row("Result", string(jsapi.WithDefaults(job.Result)))
+	row("Result", string(job.Result))
 	if job.ResultTruncated && job.ResultError() == "" {
 		row("Result truncated", fmt.Sprintf("yes; its worker kept only the first %d bytes", len(job.Result)))
 	}
@@ -138,11 +138,10 @@ func describeTimes(job *jsapi.JobInfo, now time.Time, row func(name, value strin
 }
 
 func describePayload(job *jsapi.JobInfo) string {
-	payload := string(jsapi.WithDefaults(job.Data))
 	if job.Size > len(job.Data) {
-		return payload + "... (" + humanize.IBytes(uint64(job.Size)) + " in all)"
+		return string(job.Data) + "... (" + humanize.IBytes(uint64(job.Size)) + " in all)"
 	}
-	return payload
+	return string(job.Data)
 }
 
 func describeErrors(job *jsapi.JobInfo, now time.Time, row func(name, value string)) {
@@ -465,7 +464,7 @@ func summarizeOutcome(job *jsapi.JobInfo) (label, value string) {
 	case job.ResultTruncated && job.ResultError() == "":
 		return "truncated result", string(job.Result)
 	case job.State == jsapi.JobDone:
-		return "result", string(jsapi.WithDefaults(job.Result))
+		return "result", string(job.Result)
 	case jobclient.IsSuspended(job) && !job.Retrying(): // it has got past its last error
 		return "", ""
 	}

@@ -66,7 +66,7 @@ func (c *waitCmd) awaitJob(ctx context.Context, q *queue, client *natsclient.Cli
 		err = shell.Exit(exitTruncated,
 			fmt.Errorf("job %d is done, but its result was not stored: %s", job.Seq, job.ResultError()))
 	case c.Result:
-		_, err = q.Stdout.Write(jsapi.WithDefaults(job.Result))
+		_, err = q.Stdout.Write(job.Result)
 		if err == nil && job.ResultTruncated {
 			err = shell.Exit(exitTruncated, fmt.Errorf(
 				"job %d is done, but its worker truncated the result to %d bytes; "+

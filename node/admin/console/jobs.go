@@ -76,8 +76,8 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	if jobclient.IsSuspended(info) {
 		j.Awaited = clip(jobclient.DescribeWaits(info.Waits...))
 	}
-	if result := jsapi.WithDefaults(info.Result); len(result) > 0 {
-		j.Result = new(newContent(result, len(result)))
+	if len(info.Result) > 0 {
+		j.Result = new(newContent(info.Result, len(info.Result)))
 	}
 	j.Checkpoint, j.Signals, j.Journal, j.JobInfo.UnreadMessages = nil, nil, nil, nil
 	for _, m := range info.UnreadMessages {
@@ -85,13 +85,12 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	}
 	j.RedrivenFrom = formatSeqs(info.RedrivenFrom)
 	j.Data, j.JobInfo.Result, j.Subject = nil, nil, clip(info.Subject)
-	payload := jsapi.WithDefaults(info.Data)
 	p := preview{
 		Seq: info.Seq, Subject: j.Subject, Time: info.Published, Headers: [][2]string{},
-		content: newContent(payload, textBytes-utf8Slack), Schedule: info.State == jsapi.JobSchedule, Job: j,
+		content: newContent(info.Data, textBytes-utf8Slack), Schedule: info.State == jsapi.JobSchedule, Job: j,
 	}
 	if len(info.Data) > 0 {
-		p.Size = info.Size + len(payload) - len(info.Data)
+		p.Size = info.Size
 	}
 	if n := len(info.Errors); n > 0 {
 		p.Error, j.ErrorFields = clip(jobclient.ErrorSummary(info.Errors[n-1].Text)), string(info.Errors[n-1].Fields)
@@ -106,7 +105,7 @@ func newListedJob(info *jsapi.JobInfo) *preview {
 	p := newJobPreview(info)
 	p.Job.UnreadMessages, p.Job.ErrorFields = nil, ""
 	if p.Job.Result != nil {
-		*p.Job.Result = newContent(jsapi.WithDefaults(info.Result), fieldBytes)
+		*p.Job.Result = newContent(info.Result, fieldBytes)
 	}
 	if n := len(info.Errors); n > 0 {
 		p.Job.Errors = []jsapi.JobError{{Time: info.Errors[n-1].Time, Reason: info.Errors[n-1].Reason, Text: p.Error}}

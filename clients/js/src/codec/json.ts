@@ -1,5 +1,4 @@
 import { HoldfastError, invalid, messageOf } from "../errors.js";
-import { withDefaults } from "./defaults.js";
 
 type Plain = string | number | boolean | null | undefined | void | readonly Plain[] | { readonly [key: string]: Plain };
 
@@ -171,7 +170,7 @@ export function toJson(value: unknown, what: string, inspect?: Inspect): string 
 
 export function fromJson(text: string, what: string): unknown {
   try {
-    return text === "" ? undefined : parse(withDefaults(text));
+    return text === "" ? undefined : parse(text);
   } catch (error) {
     throw invalid(`${what} is not JSON: ${messageOf(error)}`);
   }

@@ -14,10 +14,11 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from typing import Any
 
-from . import _generics, _json, _marks, _unset
+from . import _generics, _unset
 from ._changes import Change, Guard, Harm, cost
 from ._json import Simplify, simplify, to_plain
 from ._json import encode as encode
+from ._json import loads as loads
 from ._json import parse_time as parse_time
 from ._shapes import ANY, Shape, Union, is_record, shape_of
 from ._shapes import UnknownArgument as UnknownArgument
@@ -105,33 +106,22 @@ def decoder(kind: Any) -> Callable[[Any], Any]:
     return shape_of(kind).decode
 
 
-def loads(data: bytes) -> Any:
-    """Return stored JSON as plain values, with the unset fields of models, or raise ValueError."""
-    return _json.loads(_marks.reveal(data))
-
-
-def _decode(decode: Callable[[Any], Any], data: bytes) -> Any:
-    if _marks.HIDDEN in data:
-        return _unset.restore(decode, data, _marks.reveal(data))
-    return decode(_json.loads(data))
-
-
 def read(shape: Shape, guard: Guard, what: str, data: bytes) -> Any:
     """Return the value of stored JSON, or raise ValueError if not even a loose reading fits."""
     if data.endswith(LOOSE):
-        return _decode(functools.partial(shape.decode, loose=True), data)
+        return shape.decode(loads(data), True)
     if data.endswith(PLAIN):
         return loads(data)
     if data.endswith(UNCHECKED):
-        return _decode(shape.rebuild, data)
+        return shape.rebuild(loads(data))
     try:
-        return _decode(shape.decode, data)
+        return shape.decode(loads(data))
     except UnknownArgument:
         raise
     except Exception as error:
         if not guard.is_strict():
             with contextlib.suppress(Exception):
-                value = _decode(functools.partial(shape.decode, loose=True), data)
+                value = shape.decode(loads(data), True)
                 guard.warn(what, [_stays_plain(str(error))])
                 return value
         raise
@@ -142,7 +132,7 @@ def encode_arguments(shape: Shape, guard: Guard, named: dict[str, Any]) -> tuple
 
     The second result is that of `Guard.check_input`.
     """
-    data, extended = _dump_hiding_unset(shape, named)
+    data, extended = _dump_set_fields(shape, named)
     changes = _secrets(named, data)
     try:
         changes += _compare(shape, named, data, extended)
@@ -162,7 +152,7 @@ def encode_work(shape: Shape, guard: Guard, what: str, value: object, *, subclas
 
     With `subclasses`, even a strict guard lets an instance arrive as the base class that its reader was promised.
     """
-    data, extended = _dump_hiding_unset(shape, value)
+    data, extended = _dump_set_fields(shape, value)
     changes = _secrets(value, data)
     if extended or not shape.plain:
         changes += _compare_readable(shape, value, data, extended)
@@ -194,7 +184,7 @@ def encode_step(shape: Shape, guard: Guard, what: str, value: object) -> bytes:
 def _is_rebuilt(shape: Shape, value: object, data: bytes) -> bool:
     """Report whether `Shape.rebuild` gives a value's class and content back."""
     try:
-        got = shape.rebuild(_json.loads(data))
+        got = shape.rebuild(loads(data))
         has_content = to_plain(got) == to_plain(value)
         has_classes = all(change.harm <= Harm.LOST for change in shape.compare(value, got, False))
     except Exception:
@@ -205,11 +195,11 @@ def _is_rebuilt(shape: Shape, value: object, data: bytes) -> bool:
 def encode_signal(value: object, guard: Guard | None = None, what: str = "a signal") -> bytes:
     """Return a value as JSON for a reader whose annotation is not known.
 
-    The reader may need unset fields to tell the members of a union apart, so they are shown instead of hidden.
+    The reader may need unset fields to tell the members of a union apart, so they are marked instead of omitted.
     """
-    data, extended = _dump_whole(value)
-    if (sparse := _dump_hiding_unset(ANY, value)[0]) != data:
-        data = _marks.show(_json.loads(data), _json.loads(sparse))
+    data, extended = _dump(value)
+    if (sparse := _dump_set_fields(ANY, value)[0]) != data:
+        data = _unset.mark(loads(data), loads(sparse))
     changes = list(_compare_records(value))
     if changes and not extended:
         data, changes = _choose_reading(data, changes, list(_compare_records(value, loose=True)))
@@ -221,57 +211,42 @@ def encode_signal(value: object, guard: Guard | None = None, what: str = "a sign
 def read_signal(kind: Any, guard: Guard, what: str, data: bytes, *, exact: bool) -> Any:
     """Return the value of a signal or message. With `exact`, only its sender can ask for a loose reading."""
     if isinstance(shape := shape_of(kind), Union):
-        guard.check(what, list(shape.ambiguity(_json.loads(data))))  # which the sender could not check
-
-    def read_data(data: bytes) -> Any:
-        return shape.decode(_json.loads(data)) if exact and not data.endswith(LOOSE) else read(shape, guard, what, data)
-
-    if (sparse := _marks.without_shown(data)) == data:
-        return read_data(data)
-    if _needs_unset_fields(shape, sparse, data):
-        return _unset.mark_unset(read_data(data), sparse, data)
-    suffix = LOOSE if data.endswith(LOOSE) else b""
-    return _unset.restore(lambda plain: read_data(encode(plain) + suffix), sparse, data)
+        guard.check(what, list(shape.ambiguity(loads(data))))  # which the sender could not check
+    if (sparse := _unset.without_marked(data)) != data and _restores(shape, sparse, data):
+        data = sparse
+    return shape.decode(loads(data)) if exact and not data.endswith(LOOSE) else read(shape, guard, what, data)
 
 
-def _dump_hiding_unset(shape: Shape, value: object) -> tuple[bytes, bool]:
-    """Like `_dump`, but hide the unset fields of models, unless the reader needs them, as to choose from a union."""
+def _dump_set_fields(shape: Shape, value: object) -> tuple[bytes, bool]:
+    """Like `_dump`, without the unset fields of models, unless the reader needs them, as to choose from a union."""
     for keeps_literals in (False, True):
         omitter = _unset.Omitter(keeps_literals=keeps_literals)
         data, extended = _dump(value, omitter)
-        if not omitter.has_omitted:
+        if not omitter.has_omitted or _reads_alike(shape, data, _dump(value)[0]):
             return data, extended
-        whole = _dump_whole(value) if omitter.has_omitted_secret else _dump(value)
-        if _reads_alike(shape, data, whole[0]):
-            return _marks.hide(_json.loads(whole[0]), _json.loads(data)), extended
-    return whole
-
-
-def _dump_whole(value: object) -> tuple[bytes, bool]:
-    """Like `_dump`, without the secret defaults of models."""
-    return _dump(value, _unset.Omitter(keeps_literals=False, only_secrets=True))
+    return _dump(value)
 
 
 def _reads_alike(shape: Shape, sparse: bytes, whole: bytes) -> bool:
     """Report whether the JSON without unset fields gives a value, and the same one as the whole JSON does, if any."""
     try:
-        got = shape.decode(_json.loads(sparse))
+        got = shape.decode(loads(sparse))
     except Exception:
         return False
     try:
-        wanted = shape.decode(_json.loads(whole))
+        wanted = shape.decode(loads(whole))
     except Exception:
         return True
     return not list(shape.compare(wanted, got, False))
 
 
-def _needs_unset_fields(shape: Shape, sparse: bytes, whole: bytes) -> bool:
-    """Report whether the JSON without unset fields gives other classes than the whole JSON does."""
+def _restores(shape: Shape, sparse: bytes, whole: bytes) -> bool:
+    """Like `_reads_alike`, but also for the parts that stay plain JSON, where no class would restore a field."""
     try:
-        changes = shape.compare(shape.decode(_json.loads(whole)), shape.decode(_json.loads(sparse)), False)
-        return any(change.harm is Harm.WRONG_CLASS or change.is_subclass for change in changes)
+        restored = to_plain(shape.decode(loads(sparse))) == to_plain(shape.decode(loads(whole)))
     except Exception:
-        return False
+        restored = True  # `_reads_alike` decides
+    return restored and _reads_alike(shape, sparse, whole)
 
 
 def _dump(value: object, simplify: Simplify = simplify) -> tuple[bytes, bool]:
@@ -287,7 +262,7 @@ def _dump(value: object, simplify: Simplify = simplify) -> tuple[bytes, bool]:
 
 def _compare(shape: Shape, value: object, data: bytes, extended: bool, loose: bool = False) -> list[Change]:
     """Decode a value's JSON, and return how the value has changed. It raises only the errors of decoding."""
-    got = shape.decode(_json.loads(data), loose)
+    got = shape.decode(loads(data), loose)
     changes: list[Change] = []
     if extended or not shape.plain:
         try:
@@ -337,7 +312,7 @@ def _secrets(value: object, data: bytes) -> list[Change]:
 def _compare_records(value: Any, loose: bool = False) -> Iterator[Change]:
     """Yield the changes to the dataclasses and models in a value, if each is read as its own class."""
     if is_record(value):
-        yield from _compare_readable(shape_of(type(value)), value, _dump_whole(value)[0], False, loose)
+        yield from _compare_readable(shape_of(type(value)), value, _dump(value)[0], False, loose)
     if dataclasses.is_dataclass(value):
         value = [getattr(value, field.name) for field in dataclasses.fields(value) if field.init]
     if isinstance(value, Mapping | list | tuple | set | frozenset | deque):

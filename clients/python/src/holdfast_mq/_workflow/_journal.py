@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from .._codec import loads
+from .._codec._json import loads
 from .._transport._results import NOT_STORED
 
 _CALLS = ("step", "sleep", "signal", "receive", "any", "ask", "map")

@@ -8,7 +8,7 @@ import math
 from collections.abc import Coroutine, Sequence
 from typing import Any, Protocol
 
-from .._codec import loads
+from .._codec._json import loads
 from .._journal_link import Failure, Released
 from .._runtime import _io
 from .._transport._endings import Unreadable
