@@ -130,7 +130,8 @@ func (w *Worker) replyLane(prefix string) *replyLane {
 		lane.renewals.Send = func(replies []*Reply) { w.deliverReplies(subject, replies) }
 		lane.others.Limit, lane.others.Woken = w.conn.PackLimit, &w.starting
 		lane.others.Send = func(replies []*Reply) {
-			if (len(replies) >= manyReplies || w.hasFewSlots()) && !transport.IsClosed(w.cancelled) && w.conn.CheckReady() == nil {
+			freesManySlots := len(replies) >= manyReplies || w.hasFewSlots()
+			if freesManySlots && !transport.IsClosed(w.cancelled) && w.conn.CheckReady() == nil {
 				_ = w.sendPulls() // keepPulling repeats them
 			}
 			w.deliverReplies(subject, replies)

@@ -132,7 +132,8 @@ func (c *Conn) Request(ctx context.Context, m *nats.Msg, timeout time.Duration, 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if c.owned != nil {
-		defer c.owned.requests.add(m.Subject, cancel)()
+		remove := c.owned.requests.add(m.Subject, cancel)
+		defer remove()
 	}
 	extra := TimeFor(len(m.Data))
 	timeout += extra

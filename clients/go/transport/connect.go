@@ -59,7 +59,8 @@ func Dial(config Config) *Conn {
 	owned.state.Store(&connState{status: nats.CONNECTING})
 	c := New(owned, config.Domain)
 	c.owned = owned
-	owned.dialer = &dialer{Config: config, configured: config.Servers, onViolation: func(err error) { owned.requests.deny(err, c.API) }}
+	deny := func(violation error) { owned.requests.deny(violation, c.API) }
+	owned.dialer = &dialer{Config: config, configured: config.Servers, onViolation: deny}
 	go owned.keepConnected(owned.connect())
 	go c.pinger.keepAlive(owned.closed)
 	return c
@@ -87,7 +88,8 @@ func ParseServers(list string) ([]*url.URL, error) {
 			return nil, fmt.Errorf("server URL %d is malformed; write it as nats://user:password@host:4222, "+
 				"and percent-encode special characters", len(urls)+1)
 		}
-		u.Host = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), map[string]string{"ws": "80", "wss": "443"}[u.Scheme], "4222"))
+		port := cmp.Or(u.Port(), map[string]string{"ws": "80", "wss": "443"}[u.Scheme], "4222")
+		u.Host = net.JoinHostPort(u.Hostname(), port)
 		urls = append(urls, u)
 	}
 	if len(urls) == 0 {

@@ -51,7 +51,8 @@ type Publisher struct {
 // A Call says where and how jobs are stored.
 type Call struct {
 	Queue, Subject string
-	// AssumesNoTenantToken makes a queue with a tenant token reject the jobs. It would take a part of the task as the tenant.
+	// AssumesNoTenantToken makes a queue with a tenant token reject the jobs. It would take a part of the task
+	// as the tenant.
 	AssumesNoTenantToken bool
 	// Timeout is how long the jobs are repeated without progress.
 	Timeout time.Duration
@@ -363,7 +364,8 @@ func (l *enqueueLane) trySend(m *enqueueMessage) (*enqueueReply, error) {
 		return nil, ErrSplit
 	}
 	return nil, JobTooLargeError{
-		fmt.Errorf("%w: the job has %d bytes, and max_payload allows %d; store large data elsewhere", ErrInvalid, size, limit),
+		fmt.Errorf("%w: the job has %d bytes, and max_payload allows %d; store large data elsewhere",
+			ErrInvalid, size, limit),
 	}
 }
 
