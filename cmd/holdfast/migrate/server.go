@@ -147,7 +147,8 @@ func (s *server) nextMessage(ctx context.Context, stream string, req jsapi.MsgGe
 	var reply jsapi.MsgGetResponse
 	err := s.retryRequest(ctx, func() error {
 		data, err := s.exchangeRequest(ctx, s.apiSubject(jsapi.VerbStreamMsgGet, stream), req)
-		if errors.Is(err, natsclient.ErrNoReply) && !s.fitsReplies && s.mayBeBehindLeafnode() { // a retry could close the link again
+		// A retry could close the link again.
+		if errors.Is(err, natsclient.ErrNoReply) && !s.fitsReplies && s.mayBeBehindLeafnode() {
 			return fmt.Errorf("no reply from %s to a get of message %d; %s", s.flag, req.Seq, s.leafnodeHazard())
 		}
 		if err != nil {

@@ -90,21 +90,9 @@ func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfi
 	if c != nil && c.cfg.IsService() && c.cfg.HasAssignedTasks() && !o.req.Assign {
 		return c, nil
 	}
-	var unclaimed []string
-	for _, task := range o.req.Tasks {
-		filter, bad := declare.FilterOf(st.Config(), task)
-		if bad != nil {
-			return nil, bad
-		}
-		switch other := st.consumerFor(filter); {
-		case other != nil && other == c:
-		case other != nil && other != st.defaultConsumer():
-			return nil, declare.ErrClaimed(st.Row.Name, task, other.cfg.Name)
-		case c != nil && !c.cfg.IsService():
-			return nil, declare.ErrFixedFilters(st.Row.Name, name, task)
-		default:
-			unclaimed = append(unclaimed, filter)
-		}
+	unclaimed, bad := o.unclaimedFilters(c)
+	if bad != nil {
+		return nil, bad
 	}
 	assigns := o.req.Assign && st.Group.Features.Current() >= levelAssignedTasks && (c == nil || c.cfg.IsService())
 	if len(unclaimed) == 0 && (!assigns || c.cfg.HasAssignedTasks()) {
@@ -121,6 +109,28 @@ func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfi
 		cfg.Metadata[jsapi.MetaAssigned] = "true"
 	}
 	return o.put(p, cfg)
+}
+
+// unclaimedFilters returns the filters of the requested tasks that the service c lacks. c is nil for a new service.
+func (o *declareOp) unclaimedFilters(c *consumer) ([]string, *jsapi.Error) {
+	st, name := o.set, o.req.Service
+	var unclaimed []string
+	for _, task := range o.req.Tasks {
+		filter, bad := declare.FilterOf(st.Config(), task)
+		if bad != nil {
+			return nil, bad
+		}
+		switch other := st.consumerFor(filter); {
+		case other != nil && other == c:
+		case other != nil && other != st.defaultConsumer():
+			return nil, declare.ErrClaimed(st.Row.Name, task, other.cfg.Name)
+		case c != nil && !c.cfg.IsService():
+			return nil, declare.ErrFixedFilters(st.Row.Name, name, task)
+		default:
+			unclaimed = append(unclaimed, filter)
+		}
+	}
+	return unclaimed, nil
 }
 
 // put plans a consumer as CONSUMER.CREATE would. It lowers max_ack_pending to what the limits allow.
