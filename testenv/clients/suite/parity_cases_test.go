@@ -318,7 +318,7 @@ var parityCases = []parityCase{
 		replacedWhileItRuns("delayed", "sleep", forAnHour("packing"), object{"on_replace": "finish"}),
 	},
 	{"a firing has its time, also after a redrive", func(c *trial) {
-		at := time.Now().Add(2 * time.Second).Truncate(time.Second)
+		at := time.Now().Add(5 * time.Second).Truncate(time.Second) // the first request also creates the queue
 		c.schedule("@at " + at.Format(time.RFC3339)).ok()
 		c.start()
 		r := c.next()
