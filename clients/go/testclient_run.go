@@ -249,7 +249,7 @@ func (r *memoryRun) holdRun(failure attemptError, delay string) {
 	}
 	job.Attempts--
 	if delay != "" {
-		delay = heldWait(parseDuration(delay), len(job.held)).String()
+		delay = longestHeldWait(parseDuration(delay), len(job.held)).String()
 	}
 	doublings := min(job.Attempts-job.attemptsAtProgress+len(job.held)-1, 27)
 	r.setDelay(job, cmp.Or(delay, fmt.Sprint(min(policy.Base<<doublings, policy.Max), "ms")))

@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"errors"
+	"math/rand/v2"
 	"net/http"
 	"strconv"
 	"strings"
@@ -31,8 +32,8 @@ const (
 // most an hour. It works inside a step and in a last attempt too. Jobs without a tenant count as one tenant. If delay
 // is not positive, the hold lasts one second, and the job backs off.
 //
-// A hold uses no attempt, and in a step no try. The wait of the job or step doubles with each of its holds, up to five
-// minutes. It fails for good once it has been held for three days, and at least as often as it has attempts.
+// A hold uses no attempt, and in a step no try. The longest wait of the job or step doubles with each of its holds, up to
+// five minutes. It fails for good once it has been held for three days, and at least as often as it has attempts.
 // [UseAttempt] changes that.
 func HoldTenant(err error, delay time.Duration) error { return loop.Hold(err, scopeTenant, delay) }
 
@@ -65,8 +66,14 @@ func isHeld(err error) bool {
 	return found && loop.SparesAttempt(err)
 }
 
-// heldWait returns the wait of a job or a step after its nth hold, which has asked for a delay.
+// heldWait returns the wait of a step after its nth hold, which has asked for a delay. It is random, so that steps which
+// were turned away together do not return together.
 func heldWait(delay time.Duration, holds int) time.Duration {
+	shortest, longest := longestHeldWait(delay, max(holds-1, 1)), longestHeldWait(delay, holds)
+	return shortest + rand.N(longest-shortest+1) //nolint:gosec // jitter
+}
+
+func longestHeldWait(delay time.Duration, holds int) time.Duration {
 	if doublings := holds - 1; delay <= maxHeldWait>>doublings {
 		return delay << doublings
 	}

@@ -60,11 +60,22 @@ func TestTheWaitDoublesWithEachHoldUpToFiveMinutes(t *testing.T) {
 			return call()
 		})
 		must(task.Enqueue(t.Context(), c.Client, 1))
-		equal(t, c.Advance(t.Context(), 719*time.Second, handler), nil) // at 0, 1, 3 and 7 minutes
+		// The waits are 1, 1 to 2, 2 to 4, 4 to 5, and 5 minutes.
+		equal(t, c.Advance(t.Context(), 479*time.Second, handler), nil)
 		equal(t, calls, 4)
-		equal(t, c.Advance(t.Context(), 2*time.Second, handler), nil)
+		equal(t, c.Advance(t.Context(), 242*time.Second, handler), nil)
 		equal(t, calls, 5)
 	}
+}
+
+func TestStepsThatWereHeldTogetherReturnApart(t *testing.T) {
+	waits := map[time.Duration]bool{}
+	for range 100 {
+		wait := heldWait(time.Second, 4)
+		equal(t, wait >= 4*time.Second && wait <= 8*time.Second, true)
+		waits[wait] = true
+	}
+	equal(t, len(waits) > 1, true)
 }
 
 func TestThreeDaysOfShortHoldsFitIntoAJournal(t *testing.T) {

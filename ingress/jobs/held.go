@@ -29,10 +29,16 @@ func (s *Scheduler) IsLastHold(seq, consumerSeq uint64, now int64) bool {
 	return limit > 0 && l.held.count+1 >= uint64(limit) && span >= int64(MaxHeldTime)
 }
 
-// waitAfter returns the wait of a job whose latest held run has asked for a delay. It doubles with each held run, so that a
-// job which is always turned away does not keep holding the others.
-func (h heldRuns) waitAfter(delay time.Duration) time.Duration {
-	if doublings := h.count - 1; delay <= maxHeldWait>>doublings {
+// heldWait returns the wait of a job whose nth held run has asked for a delay. It doubles with each held run, so that a job
+// which is always turned away does not keep holding the others. It is random, so that jobs which were turned away together
+// do not return together.
+func (p *policy) heldWait(delay time.Duration, holds uint64) time.Duration {
+	shortest, longest := longestHeldWait(delay, max(holds-1, 1)), longestHeldWait(delay, holds)
+	return longest - time.Duration(p.random(int64(longest-shortest)+1))
+}
+
+func longestHeldWait(delay time.Duration, holds uint64) time.Duration {
+	if doublings := holds - 1; delay <= maxHeldWait>>doublings {
 		return delay << doublings
 	}
 	return max(delay, maxHeldWait)
@@ -63,7 +69,7 @@ func (s *Scheduler) Hold(seq, consumerSeq uint64, delay time.Duration, now int64
 	if e.backoff {
 		delay = s.policy.backoffAfter(e.deliveries+e.held.count, e.limits)
 	} else {
-		delay = e.held.waitAfter(delay)
+		delay = s.policy.heldWait(delay, e.held.count)
 	}
 	s.index.resumeAfter(e, int64(delay))
 	s.index.offerKey(e.key)

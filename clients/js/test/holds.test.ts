@@ -137,9 +137,16 @@ test("the wait of a job or a step doubles with its holds, up to five minutes", a
     const call = () => Promise.reject(new RetryError(`call ${++calls}`, { after: "1m", hold: "queue" }));
     const sync = holdfast.queue("Q").workflow("sync", (_: void, job) => (inStep ? job.step("call", call) : call()));
     await sync.enqueue();
-    await jobs.advance("719s"); // at 0, 1, 3 and 7 minutes
+    await jobs.advance("479s"); // the waits are 1, 1 to 2, 2 to 4, 4 to 5, and 5 minutes
     assert.equal(calls, 4);
-    await jobs.advance("1s");
+    await jobs.advance("241s");
     assert.equal(calls, 5);
   }
+});
+
+test("steps that were held together return apart", () => {
+  const error = new RetryError("busy", { after: "1s", hold: "queue" });
+  const pause = () => retryDelay(error, { policy: {}, tries: 0, held: 4 }, { attempts: 1, base: 1, max: 1 }, 0) ?? 0;
+  const waits = new Set(Array.from({ length: 100 }, pause));
+  assert.ok(waits.size > 1 && Math.min(...waits) >= 4000 && Math.max(...waits) <= 8000);
 });

@@ -11,7 +11,7 @@ from holdfast_mq._codec._changes import Guard
 from holdfast_mq._workflow._calls import Step
 from holdfast_mq._workflow._fields import ErrorFields
 from holdfast_mq._workflow._journal import Entry
-from holdfast_mq._workflow._retries import delay_of
+from holdfast_mq._workflow._retries import delay_of, held_wait
 from holdfast_mq._workflow._rules import _failed_try
 from holdfast_mq.errors import InvalidError
 from holdfast_mq.testing import TestClient
@@ -144,7 +144,12 @@ def test_the_wait_doubles_with_each_hold_up_to_five_minutes(in_step: bool) -> No
 
     with TestClient() as jobs:
         sync.enqueue()
-        jobs.advance(719)  # at 0, 1, 3 and 7 minutes
+        jobs.advance(479)  # the waits are 1, 1 to 2, 2 to 4, 4 to 5, and 5 minutes
         assert len(calls) == 4
-        jobs.advance(1)
+        jobs.advance(241)
         assert len(calls) == 5
+
+
+def test_steps_that_were_held_together_return_apart() -> None:
+    waits = {held_wait(1000, 4) for _ in range(100)}
+    assert 4000 <= min(waits) < max(waits) <= 8000

@@ -46,16 +46,35 @@ func TestTheDelayOfHeldRunsDoublesUpToFiveMinutes(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.PublishJob("s.a")
-		for _, run := range []struct{ delay, want int }{
-			{10, 10}, {10, 20}, {10, 40}, {1, 8}, {10, 160}, {10, 300}, {3600, 3600}, {10, 300},
+		for _, run := range []struct{ delay, shortest, longest int }{
+			{10, 10, 10}, {10, 10, 20}, {10, 20, 40}, {1, 4, 8}, {10, 80, 160}, {10, 160, 300}, {3600, 3600, 3600}, {10, 300, 300},
 		} {
 			n.holdRun(1, jsapi.HdrJobRetryAfter, fmt.Sprint(run.delay, "s"))
 			left := time.Until(n.jobCall("INFO", m{"seq": 1}).Due)
-			if left.Round(time.Second) != time.Duration(run.want)*time.Second {
-				t.Fatalf("after a delay of %d s, the job waits for %v, want %d s", run.delay, left, run.want)
+			if seconds := int(left.Round(time.Second).Seconds()); seconds < run.shortest || seconds > run.longest {
+				t.Fatalf("the job waits for %v, want %+v", left, run)
 			}
 			pass(left)
 		}
+	})
+}
+
+// Without the random part of the wait, these jobs return in ever rarer waves, and need more than four minutes.
+func TestABacklogGetsThroughAnUpstreamWithFourCallsASecond(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.publishBacklog(100)
+		for range 150 {
+			for i, job := range n.Fetch(50) {
+				if i < 4 {
+					n.Ack(job.Reply, "+ACK")
+				} else {
+					n.replyWith(job, "-NAK 1s", "", hdrHeld, "true")
+				}
+			}
+			pass(time.Second)
+		}
+		n.WantMessages(0, "after 150 s")
 	})
 }
 

@@ -10,8 +10,14 @@ export const MAX_HELD_TIME = 3 * 864e5;
 const MAX_HELD_WAIT = 300_000;
 const MAX_DELAY = 366 * 864e5;
 
-/** Returns the milliseconds that a job or a step waits after a number of holds. The delay doubles, up to five minutes. */
+/** Returns the milliseconds that a step waits after a number of holds. They are random, so that steps do not return together. */
 export function heldWait(delay: number, holds: number): number {
+  const shortest = longestHeldWait(delay, Math.max(holds - 1, 1));
+  return shortest + Math.ceil((longestHeldWait(delay, holds) - shortest) * Math.random());
+}
+
+/** Returns the longest wait of a job or a step after a number of holds. The delay doubles, up to five minutes. */
+export function longestHeldWait(delay: number, holds: number): number {
   return Math.max(delay, Math.min(delay * 2 ** Math.min(holds - 1, 20), MAX_HELD_WAIT));
 }
 

@@ -4,7 +4,7 @@ import { stringify } from "../codec/json.js";
 import { toMillis } from "../codec/options.js";
 import { OUTPUT } from "../codec/output.js";
 import { type ResultPage, tooLarge } from "../codec/results.js";
-import { heldWait, MAX_HELD_TIME } from "../codec/retries.js";
+import { longestHeldWait, MAX_HELD_TIME } from "../codec/retries.js";
 import * as wire from "../codec/wire.js";
 import { describe, hasCode, invalid, messageOf } from "../errors.js";
 import { platform } from "../runtime/platform.js";
@@ -771,7 +771,7 @@ export class FakeServer implements Transport, Leases {
     if (held ? staysHeld : job.failures < attempts && reason !== "term") {
       const doublings = Math.min(job.failures + (held?.length ?? 0) - 1, 60);
       const delay = headers["Holdfast-Retry-After"];
-      const wait = delay ? heldWait(toMillis(delay, "delay"), held?.length ?? 1) : Math.min(base * 2 ** doublings, max);
+      const wait = delay ? longestHeldWait(toMillis(delay, "delay"), held?.length ?? 1) : Math.min(base * 2 ** doublings, max);
       job.due = this.now + wait;
       job.errors.push(error);
       return undefined;

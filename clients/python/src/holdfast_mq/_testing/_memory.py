@@ -25,7 +25,7 @@ from .._worker._handler import Handler, Registry, declare_failure_task, declare_
 from .._workflow._holds import HOLD
 from .._workflow._journal import dump
 from .._workflow._journal_link import FAILURE, JOURNAL, VERSION
-from .._workflow._retries import MAX_HELD_TIME, held_wait
+from .._workflow._retries import MAX_HELD_TIME, longest_held_wait
 from ..errors import HoldfastError
 from ._memory_asks import AskClosed
 from ._memory_journal import MAX_VALUE, MemoryJournal
@@ -423,7 +423,7 @@ class Memory(Connection):
             self._end(job, "dead", "nak")
         else:
             backoff = min(policy["base"] << min(job.failures + len(job.held) - 1, 40), policy["max"])
-            job.due = self.now + (held_wait(_wire.milliseconds(delay), len(job.held)) if delay else backoff)
+            job.due = self.now + (longest_held_wait(_wire.milliseconds(delay), len(job.held)) if delay else backoff)
 
     def _fail(self, job: Record, reason: str, delay: str | None, keeps_work: bool) -> None:
         policy = job.policy()

@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import random
 import time
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
@@ -33,7 +34,12 @@ def is_held(error: BaseException) -> bool:
 
 
 def held_wait(delay: int, holds: int) -> int:
-    """Return the milliseconds that a job or a step waits after a number of holds. The delay doubles, up to five minutes."""
+    """Return the milliseconds that a step waits after a number of holds. They are random, so that steps do not return together."""
+    return random.randint(longest_held_wait(delay, max(holds - 1, 1)), longest_held_wait(delay, holds))
+
+
+def longest_held_wait(delay: int, holds: int) -> int:
+    """Return the longest wait of a job or a step after a number of holds. The delay doubles, up to five minutes."""
     return max(delay, min(delay << min(holds - 1, 20), _MAX_HELD_WAIT))
 
 
