@@ -96,6 +96,10 @@ def _snake_case(name: str) -> str:
     return re.sub(r"([a-z\d])([A-Z])", r"\1_\2", name).replace("-", "_").lower()
 
 
+def names_credential(name: str) -> bool:
+    return bool(_CREDENTIAL.search(_snake_case(name)))
+
+
 def _is_credential(name: str, value: object) -> bool:
     is_count = isinstance(value, int | float) and _COUNT.search(name)
     return bool(_CREDENTIAL.search(name)) and not isinstance(value, bool) and not is_count

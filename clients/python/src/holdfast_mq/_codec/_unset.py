@@ -22,7 +22,7 @@ class Omitter:
         self.has_omitted = False
 
     def __call__(self, value: Any) -> Any:
-        if not (_is_model(value) and (exclude := self._find(value))):
+        if not (is_model(value) and (exclude := self._find(value))):
             return _json.simplify(value)
         self.has_omitted = True
         return value.model_dump(mode="json", by_alias=True, exclude=exclude)
@@ -32,14 +32,14 @@ class Omitter:
         if getattr(value, "__pydantic_root_model__", False):
             return self._find(value.root)
         found = {
-            name: inner for name, part in _parts(value) if type(part) not in _json.SCALARS and (inner := self._find(part))
+            name: inner for name, part in parts(value) if type(part) not in _json.SCALARS and (inner := self._find(part))
         }
-        if _is_model(value):
+        if is_model(value):
             unset = (name for name in type(value).model_fields if name not in value.model_fields_set)
-            found |= {name: True for name in unset if self._is_restored(value, name)}
+            found |= {name: True for name in unset if self.is_restored(value, name)}
         return found
 
-    def _is_restored(self, model: Any, name: str) -> bool:
+    def is_restored(self, model: Any, name: str) -> bool:
         field = type(model).model_fields[name]
         value: Any = getattr(model, name, None)
         if typing.get_origin(field.annotation) is typing.Literal and (
@@ -49,12 +49,12 @@ class Omitter:
         if field.default_factory is None:
             return _is_default(value, field.default)
         # A factory may generate another value each time, such as an ID. An empty one is the same on both sides.
-        if _is_model(value):
+        if is_model(value):
             return all(self._find(value).get(inner) is True for inner in type(value).model_fields) and not value.model_extra
         return isinstance(value, list | dict | set | frozenset | tuple | deque) and not value
 
 
-def _is_model(value: object) -> bool:
+def is_model(value: object) -> bool:
     return isinstance(getattr(type(value), "model_fields", None), dict) and hasattr(value, "model_fields_set")
 
 
@@ -66,8 +66,8 @@ def _is_default(value: Any, default: Any) -> bool:
         return False
 
 
-def _parts(value: Any) -> Iterable[tuple[Any, Any]]:
-    if _is_model(value):
+def parts(value: Any) -> Iterable[tuple[Any, Any]]:
+    if is_model(value):
         return [*vars(value).items(), *(value.model_extra or {}).items()]
     if dataclasses.is_dataclass(type(value)):
         return ((field.name, getattr(value, field.name, None)) for field in dataclasses.fields(value))

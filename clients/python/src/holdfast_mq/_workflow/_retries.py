@@ -34,7 +34,7 @@ def is_held(error: BaseException) -> bool:
 
 
 def held_wait(delay: int, holds: int) -> int:
-    """Return the milliseconds that a step waits after a number of holds. They are random, so that steps do not return together."""
+    """Return the milliseconds that a step waits after a number of holds. They are random, to spread the steps."""
     return random.randint(longest_held_wait(delay, max(holds - 1, 1)), longest_held_wait(delay, holds))
 
 
