@@ -40,12 +40,14 @@ func (l *Load) startLibrary(ctx context.Context, js jetstream.JetStream, cfg Con
 	}); err != nil {
 		return fmt.Errorf("the library's worker did not declare its queue: %w; see %s", err, log)
 	}
-	if err := retry(ctx, func(ctx context.Context) error { return shortenQuickLeases(ctx, js) }); err != nil {
-		return fmt.Errorf("shortening the leases of the quick jobs: %w", err)
-	}
-	l.library.freezing, err = process.StartChild(log, nil, cfg.Library, "freeze", urls)
-	if err != nil {
-		return err
+	if cfg.Freeze {
+		if err := retry(ctx, func(ctx context.Context) error { return shortenQuickLeases(ctx, js) }); err != nil {
+			return fmt.Errorf("shortening the leases of the quick jobs: %w", err)
+		}
+		l.library.freezing, err = process.StartChild(log, nil, cfg.Library, "freeze", urls)
+		if err != nil {
+			return err
+		}
 	}
 	rate := strconv.Itoa(max(cfg.Rate/libraryShare, 1))
 	l.library.producer, err = process.StartChild(log, nil, cfg.Library, "produce", urls, rate)
@@ -92,7 +94,7 @@ func (l *libraryLoad) finish(ctx context.Context, js jetstream.JetStream, r *Res
 		}
 		return err
 	})
-	if !l.worker.Running() || !l.freezing.Running() {
+	if !l.worker.Running() || (l.freezing != nil && !l.freezing.Running()) {
 		r.add("library exited", "a worker failed; see %s", l.worker.Log())
 	}
 	l.close()

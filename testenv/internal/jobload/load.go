@@ -51,6 +51,8 @@ type Config struct {
 	Workflows bool
 	// Library is the path of a build of testenv/clients/programs/load. It adds a queue, and its log in Dir.
 	Library, Dir string
+	// Freeze adds a second worker of the library, which freezes at times.
+	Freeze bool
 }
 
 // Load is a running workload.
