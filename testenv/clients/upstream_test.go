@@ -62,7 +62,7 @@ func TestUpstreamRecipes(t *testing.T) {
 	goProgram := filepath.Join(t.TempDir(), "contacts")
 	runGo(t, goExample, "go build -o "+goProgram+" ./contacts")
 
-	// The backlogs run side by side, because each takes 25 s and little CPU.
+	// The backlogs run side by side, because each takes about a minute and little CPU.
 	var checks []func(t *testing.T)
 	for _, worker := range [][]string{
 		{goProgram}, {"node", "contacts.js"}, {filepath.Join(venv, "bin", "holdfast-mq"), "contacts", "--concurrency", "50"},
