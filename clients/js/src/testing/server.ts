@@ -771,7 +771,9 @@ export class FakeServer implements Transport, Leases {
     if (held ? staysHeld : job.failures < attempts && reason !== "term") {
       const doublings = Math.min(job.failures + (held?.length ?? 0) - 1, 60);
       const delay = headers["Holdfast-Retry-After"];
-      const wait = delay ? longestHeldWait(toMillis(delay, "delay"), held?.length ?? 1) : Math.min(base * 2 ** doublings, max);
+      const wait = delay
+        ? longestHeldWait(toMillis(delay, "delay"), held?.length ?? 1)
+        : Math.min(base * 2 ** doublings, max);
       job.due = this.now + wait;
       job.errors.push(error);
       return undefined;
