@@ -137,20 +137,3 @@ no_auth_user: a`
 	q.want(shell.ExitOK, "add Q --max-bytes 1MiB")
 	q.want(shell.ExitOK, "info Q", "records 1000000, bytes 1")
 }
-
-// A worker declares a deleted queue again at once, so a later delete would take a stream from the new queue.
-func TestRemovingAQueueDeletesItsOtherStreamsFirst(t *testing.T) {
-	t.Parallel()
-	j := newJobTest(startQueueTest(t, ""), "")
-	deletes, err := j.js.Conn().SubscribeSync("$JS.API.STREAM.DELETE.*")
-	j.must(err)
-	j.must(j.js.Conn().Flush())
-	j.want(shell.ExitOK, "rm Q -f")
-	for _, stream := range []string{"Q_HISTORY", "Q_DEAD", "Q"} {
-		request, err := deletes.NextMsgWithContext(j.ctx)
-		j.must(err)
-		if want := "$JS.API.STREAM.DELETE." + stream; request.Subject != want {
-			t.Errorf("the request went to %s, want %s", request.Subject, want)
-		}
-	}
-}

@@ -98,8 +98,7 @@ func (c *client) printRemoved(stream *jsapi.StreamInfo, n uint64) error {
 	})
 }
 
-// Run deletes the queue last. A running worker declares it again at once, and would adopt streams that are about to be
-// deleted. A repeat deletes the rest.
+// Run deletes the queue first, so that no job dies without a dead-letter stream. A repeat deletes the rest.
 func (r *rmCmd) Run(p *natsclient.Process) error {
 	return run(p, &r.Client, func(ctx context.Context, c *client) error {
 		streams, err := r.streams(ctx, c)
@@ -115,7 +114,7 @@ func (r *rmCmd) Run(p *natsclient.Process) error {
 				return err
 			}
 		}
-		for _, name := range slices.Backward(names) {
+		for _, name := range names {
 			_, err := natsclient.Request[jsapi.Response](ctx, c.Client, c.Subject(jsapi.VerbStreamDelete, name), nil)
 			if err != nil {
 				return fmt.Errorf("deleting %q: %w; repeating the command deletes what is left", name, err)
