@@ -248,10 +248,12 @@ func TestRetryAfterPausesTheWorker(t *testing.T) {
 				t.Errorf("%+v: %d requests in the first pause, and %d in the second", c, first, len(s.requests)-first)
 			}
 			back.Store(true)
-			if s.run(t, c.concurrency, time.Second); s.done < 99 {
+			s.run(t, c.concurrency, time.Second)
+			if s.done < 99 {
 				t.Errorf("%+v: %d jobs are done after the pause", c, s.done)
 			}
-			if s.run(t, c.concurrency, time.Minute); s.done != 100 || s.failures > 0 { // one job has been held twice
+			s.run(t, c.concurrency, time.Minute)
+			if s.done != 100 || s.failures > 0 { // one job has been held twice
 				t.Errorf("%+v: %d jobs are done, and %d attempts used", c, s.done, s.failures)
 			}
 		})
