@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -70,7 +69,7 @@ func (r restoreTest) restoreWhile(args, reason string, f func()) {
 	r.t.Helper()
 	waited := false
 	env := shell.Env{Context: r.t.Context(), Stdout: io.Discard}
-	env.Args = strings.Fields("queue restore SHOP " + args + " --admin " + r.admin)
+	env.Args = strings.Fields("queue restore SHOP --no-skip-ended " + args + " --admin " + r.admin)
 	env.Stderr = writerFunc(func(line []byte) (int, error) {
 		r.t.Logf("%s", line)
 		if bytes.Contains(line, []byte(reason)) && !waited {
@@ -95,32 +94,32 @@ func TestARestoreKeepsTheRecordsAndLettersOfTheQueueThatItReplaces(t *testing.T)
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := startShop(t)
-			for _, task := range []string{"old", "oldDead", "repeated", "waiting"} {
+			for _, task := range []string{"old", "oldDead", "waiting"} {
 				r.enqueue(task, `"seq":`)
 			}
 			r.end("old", "+ACK first")
 			r.end("oldDead", "+TERM")
-			r.wantCounts(2, 1)
+			r.wantCounts(1, 1)
 			file := r.backUp()
 
 			r.want(shell.ExitOK, c.mistake+" SHOP --force")
 			r.shop.call("DECLARE", "", `"consumer":"workers"`)
-			for _, task := range []string{"later", "repeated", "laterDead"} { // after a delete, they have the sequences 1 to 3
+			for _, task := range []string{"later", "another", "laterDead"} { // after a delete, they have the sequences 1 to 3
 				r.enqueue(task, `"seq":`)
 			}
 			r.end("later", "+ACK second")
-			r.end("repeated", "+ACK third")
+			r.end("another", "+ACK third")
 			r.shop.send(r.shop.take("workers", "laterDead", ""), "+TERM", "", jsapi.HdrJobCheckpoint, "aGFsZg==")
 
-			r.restore(shell.ExitOK, file+" --replace-empty"+c.flags, "Done since          1 (3)")
+			r.restore(shell.ExitOK, file+" --replace-empty"+c.flags, `Restored queue "SHOP"`)
 			r.restore(shell.ExitOK, file+" --replace-empty"+c.flags, "An earlier command has restored")
 			for range 2 { // the second time, the restored queue is replaced
 				r.wantCounts(1, 2)
-				for id, result := range map[string]string{"old": "Zmlyc3Q=", "later": "c2Vjb25k", "repeated": "dGhpcmQ="} {
+				for id, result := range map[string]string{"old": "Zmlyc3Q=", "later": "c2Vjb25k", "another": "dGhpcmQ="} {
 					r.enqueue(id, isDuplicate)
 					r.wantID(id, result)
 				}
-				r.wantID("waiting", `"seq":4,`)
+				r.wantID("waiting", `"seq":3,`)
 				r.wantID("laterDead", `"state":"dead"`)
 				r.want(shell.ExitOK, "purge SHOP --filter shop.waiting --force")
 				r.restore(shell.ExitOK, file+" --replace-empty"+c.flags, `Restored queue "SHOP"`)
@@ -150,7 +149,6 @@ func TestARestoreKeepsTheIDsWhoseRecordsWereRemovedEarly(t *testing.T) {
 			run("erased")
 			run("ofTenant", jsapi.HdrJobTenant, "gone")
 			run("filler")
-			r.enqueue("repeated", `"seq":`)
 			file := r.backUp()
 
 			r.shop.call("ERASE", `{"id":"erased"}`, `"state":"done"`)
@@ -158,13 +156,13 @@ func TestARestoreKeepsTheIDsWhoseRecordsWereRemovedEarly(t *testing.T) {
 			r.want(shell.ExitOK, mistake+" SHOP --force")
 			r.shop.call("DECLARE", "", `"consumer":"workers"`)
 			r.want(shell.ExitOK, "edit SHOP --history-max-msgs 1")
-			for _, task := range []string{"repeated", "later", "last"} {
+			for _, task := range []string{"later", "last"} {
 				run(task)
 			}
 
 			r.restore(shell.ExitOK, file+" --replace-empty", `Restored queue "SHOP"`)
 			r.wantCounts(0, 0)
-			for _, id := range []string{"old", "filler", "repeated", "later", "last"} {
+			for _, id := range []string{"old", "filler", "later", "last"} {
 				r.enqueue(id, isDuplicate)
 			}
 			r.enqueue("erased", `"seq":`)
@@ -174,7 +172,7 @@ func TestARestoreKeepsTheIDsWhoseRecordsWereRemovedEarly(t *testing.T) {
 	}
 }
 
-func TestARestoreCopiesALongHistoryAndUndoesItsPurge(t *testing.T) {
+func TestARestoreCopiesALongHistoryAndReopensItsJobs(t *testing.T) {
 	t.Parallel()
 	const each = 600 // more than two steps of the copy, and of the catch-up
 	r := startShop(t)
@@ -194,18 +192,15 @@ func TestARestoreCopiesALongHistoryAndUndoesItsPurge(t *testing.T) {
 	file := r.backUp()
 	r.want(shell.ExitOK, "purge SHOP --history --force")
 	finish()
-	r.restore(shell.ExitOK, file+" --replace-empty", fmt.Sprintf("Done since          %d", each))
-	r.wantCounts(0, 0)
-	if records := r.shop.stream("SHOP_HISTORY").CachedInfo().State.Msgs; records != 2*each {
-		t.Errorf("the history has %d records, want one for each job", records)
+	r.restore(shell.ExitOK, file+" --replace-empty")
+	r.wantCounts(each, 0)
+	if records := r.shop.stream("SHOP_HISTORY").CachedInfo().State.Msgs; records != each {
+		t.Errorf("the history has %d records, want one for each job that had ended before the backup", records)
 	}
 	for n := range each {
 		r.shop.send("shop.pay", "", isDuplicate, jsapi.HdrJobID, fmt.Sprint("before", n))
 		r.shop.send("shop.pay", "", isDuplicate, jsapi.HdrJobID, fmt.Sprint("during", n))
 	}
-
-	r.restore(shell.ExitOK, file+" --replace-empty --no-skip-ended", "run again, because of --no-skip-ended")
-	r.wantCounts(each, 0)
 	r.wantID("during0", `"state":"ready"`)
 }
 
@@ -224,129 +219,8 @@ func TestABackupIgnoresARestoreThatWaitsForItsQueue(t *testing.T) {
 		r.end("late", "+ACK")
 		r.end("old", "+ACK")
 	})
-	r.wantCounts(0, 0)
+	r.wantCounts(1, 1) // the job of the backup, and the letter that was copied before its redrive
 	r.enqueue("late", isDuplicate)
-}
-
-func TestADeadJobHasOneLetterAndOneFailureJobAfterARestore(t *testing.T) {
-	t.Parallel()
-	r := startShop(t)
-	r.enqueue("redriven", `"seq":1`)
-	r.end("redriven", "+TERM")
-	r.wantCounts(0, 1)
-	for _, id := range []string{"undone", "pending"} {
-		r.shop.send("shop.trip", "", `"seq":`, jsapi.HdrJobID, id, jsapi.HdrJobDelay, "1h")
-	}
-	r.enqueue("dies", `"seq":4`)
-	running := r.shop.take("workers", "dies", "")
-	file := r.backUp()
-
-	r.shop.send(running, "+TERM boom", "")
-	r.want(shell.ExitOK, "redrive SHOP --seq 1", "Moved 1 dead")
-	r.end("redriven", "+ACK")
-	r.shop.call("RUN", `{"id":"undone"}`, `"state":"ready"`)
-	r.end("trip", "+TERM")
-	r.end("refund", "+ACK")
-	r.shop.call("RUN", `{"id":"pending"}`, `"state":"ready"`)
-	r.end("trip", "+TERM")
-	r.wantCounts(1, 3)
-	r.want(shell.ExitOK, "purge SHOP --force") // it removes the second failure job
-
-	r.restore(shell.ExitOK, file+" --replace-empty", "Dead since          3 (2-4)")
-	r.wantCounts(1, 3)
-	r.wantID("dies", `"text":"boom"`)
-	r.wantID("redriven", `"state":"done"`)
-	r.want(shell.ExitOK, "resume SHOP")
-	r.end("refund", "+ACK")
-	r.wantCounts(0, 3)
-}
-
-func TestARestoreWaitsForTheWorkersOfPurgedJobs(t *testing.T) {
-	t.Parallel()
-	for name, purge := range map[string]string{"whole": "", "filtered": " --filter shop.*"} {
-		for _, isTemporary := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, ", temporary node ", isTemporary), func(t *testing.T) {
-				t.Parallel()
-				r := startShop(t)
-				r.enqueue("pay", `"seq":1`)
-				r.enqueue("stops", `"seq":2`)
-				pay, stops := r.shop.take("workers", "pay", ""), r.shop.take("workers", "stops", "")
-				file := r.backUp()
-				r.want(shell.ExitOK, "purge SHOP --force"+purge)
-				target, flags := r, " --replace-empty"
-				if isTemporary {
-					target = startRestoreTest(t, "")
-					flags = " --into " + value(url.Parse(target.admin))(t).Port()
-				}
-				r.restoreWhile(file+flags, "removed job", func() {
-					r.shop.send(pay, "+WPI", jsapi.ReplyErrCancelled)
-					r.shop.send(pay, "+ACK paid", "")
-					r.shop.send(stops, "-NAK", "")
-				})
-				target.wantCounts(1, 0)
-				target.wantID("pay", `"result":"cGFpZA=="`)
-				target.enqueue("pay", isDuplicate)
-				target.wantID("stops", `"state":"running"`)
-			})
-		}
-	}
-}
-
-func TestARestoreUndoesACancelUnlessTheWorkerHasFinished(t *testing.T) {
-	t.Parallel()
-	r := startShop(t)
-	var runs []string
-	for _, task := range []string{"finishes", "notices"} {
-		r.enqueue(task, `"seq":`)
-		runs = append(runs, r.shop.take("workers", task, ""))
-	}
-	file := r.backUp()
-	r.shop.call("CANCEL", `{"seq":1}`, `"state":"cancelled"`)
-	r.shop.call("CANCEL", `{"seq":2}`, `"state":"cancelled"`)
-	r.shop.send(runs[1], "+WPI", jsapi.ReplyErrCancelled)
-	for _, reply := range runs {
-		r.shop.send(reply, "+ACK", "")
-	}
-	r.wantID("finishes", `"state":"cancelled"`)
-	r.restore(shell.ExitOK, file+" --replace-empty", "Done since          1 (1)", "Cancelled since     1 (2)")
-	r.wantCounts(1, 0)
-	r.wantID("notices", `"state":"running"`)
-}
-
-func TestARestoreListsTheCancelledJobsThatComeBack(t *testing.T) {
-	t.Parallel()
-	r := startShop(t)
-	for _, task := range []string{"purged", "cancelled", "deleted"} {
-		r.enqueue(task, `"seq":`)
-	}
-	r.shop.take("workers", "purged", "")
-	file := r.backUp()
-	r.shop.call("CANCEL", `{"seq":2}`, `"state":"cancelled"`)
-	r.want(shell.ExitOK, "purge SHOP --filter shop.deleted --force")
-	r.want(shell.ExitOK, "purge SHOP --force")
-	r.restore(shell.ExitOK, file+" --dry-run", "cancel them again", "Cancelled since     1 (2)\n")
-}
-
-func TestATemporaryNodeGetsNoLetterThatWasRedriven(t *testing.T) {
-	t.Parallel()
-	r := startShop(t)
-	for _, task := range []string{"done", "stored", "purged", "stays"} {
-		r.enqueue(task, `"seq":`)
-		r.end(task, "+TERM")
-	}
-	r.wantCounts(0, 4)
-	file := r.backUp()
-	for _, seq := range []string{"1", "2", "3"} {
-		r.want(shell.ExitOK, "redrive SHOP --seq "+seq, "Moved 1 dead")
-	}
-	r.end("done", "+ACK")
-	r.want(shell.ExitOK, "purge SHOP --filter shop.purged --force")
-
-	temporary := startRestoreTest(t, "")
-	r.restore(shell.ExitOK, file+" --into "+value(url.Parse(temporary.admin))(t).Port())
-	temporary.wantCounts(0, 2)
-	temporary.want(shell.ExitOK, "redrive SHOP", "Moved 2 dead")
-	temporary.want(shell.ExitOK, "peek SHOP", "shop.purged", "shop.stays")
 }
 
 // heldPublish enqueues a job, and returns how long that took.
@@ -366,7 +240,7 @@ func TestARestoreDelaysProducersOnlyWhileThatHelps(t *testing.T) {
 		if took := r.heldPublish("held"); took < round/10 {
 			t.Errorf("a publish has passed after %v, although the restore waits", took)
 		}
-		r.restore(shell.ExitFailed, file+" --replace-empty --timeout 500ms", "nothing was restored", "--into")
+		r.restore(shell.ExitFailed, file+" --replace-empty --timeout 500ms", "nothing was restored", "raise --timeout")
 		if took := r.heldPublish("free"); took > round/2 {
 			t.Errorf("a publish has waited for %v, although the queue does not shrink", took)
 		}
@@ -419,19 +293,12 @@ func TestARestoreOmitsWhatWasErased(t *testing.T) {
 
 	const listed = "Jobs and schedules  6 (3-4, 9-12)"
 	r.restore(shell.ExitOK, file+" --dry-run", listed, "only the restore counts")
-	temporary := startRestoreTest(t, "")
-	for _, target := range []restoreTest{temporary, r} {
-		flags := " --replace-empty"
-		if target.admin != r.admin {
-			flags = " --into " + value(url.Parse(target.admin))(t).Port()
-		}
-		r.restore(shell.ExitOK, file+flags, "--include-erased", listed, "Dead letters        1\n  History records     2")
-		target.wantCounts(2, 1)
-		target.shop.wantCustomer("leaves", isUnknown)
-		target.shop.wantCustomer("stays", `"state":"done"`, `"state":"dead"`, `"state":"delayed"`)
-		target.tenant("info SHOP stays --json", `"paused": true`, `"max_running": 3`)
-		target.shop.call("LIST", `{"view":"tenants","tenant":"leaves"}`, `{"tenant":"leaves","running":0`)
-	}
+	r.restore(shell.ExitOK, file+" --replace-empty", "--include-erased", listed, "Dead letters        1\n  History records     2")
+	r.wantCounts(2, 1)
+	r.shop.wantCustomer("leaves", isUnknown)
+	r.shop.wantCustomer("stays", `"state":"done"`, `"state":"dead"`, `"state":"delayed"`)
+	r.tenant("info SHOP stays --json", `"paused": true`, `"max_running": 3`)
+	r.shop.call("LIST", `{"view":"tenants","tenant":"leaves"}`, `{"tenant":"leaves","running":0`)
 	r.shop.call("INFO", `{"id":"returns","tenant":"leaves"}`, `"state":"done"`)
 
 	r.want(shell.ExitOK, "rm SHOP --force")

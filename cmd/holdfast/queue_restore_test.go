@@ -54,7 +54,7 @@ func (r restoreTest) backUp() string {
 
 func (r restoreTest) restore(code int, args string, texts ...string) {
 	r.t.Helper()
-	wantRun(r.t, code, append(strings.Fields("queue restore SHOP "+args+" --admin "+r.admin), r.flags...), texts...)
+	wantRun(r.t, code, append(strings.Fields("queue restore SHOP --no-skip-ended "+args+" --admin "+r.admin), r.flags...), texts...)
 }
 
 // wantStored checks how many streams have any row on the node.
@@ -121,7 +121,7 @@ func TestQueueRestoreKeepsAllStateInAClusterThatUsesTheSameIDs(t *testing.T) {
 	// A restored queue can be restored again, here from a pipe.
 	piped := shell.Env{Stdin: bytes.NewReader(value(os.ReadFile(r.backUp()))(t)), Stdout: io.Discard}
 	r.want(shell.ExitOK, "rm SHOP --force")
-	if code, stderr := runPiped(t, piped, "queue", "restore", "SHOP", "-", "--admin", r.admin); code != shell.ExitOK {
+	if code, stderr := runPiped(t, piped, "queue", "restore", "SHOP", "-", "--no-skip-ended", "--admin", r.admin); code != shell.ExitOK {
 		t.Fatal(stderr)
 	}
 	for _, consumer := range []string{"workers", "labels"} {
@@ -162,7 +162,7 @@ func TestQueueRestoreReplacesOnlyAnEmptyQueue(t *testing.T) {
 	})
 	var younger string
 	env := shell.Env{Context: t.Context(), Stdout: io.Discard}
-	env.Args = []string{"queue", "restore", "SHOP", file, "--replace-empty", "--admin", late.admin}
+	env.Args = []string{"queue", "restore", "SHOP", file, "--replace-empty", "--no-skip-ended", "--admin", late.admin}
 	env.Stderr = writerFunc(func(line []byte) (int, error) {
 		t.Logf("%s", line)
 		if bytes.Contains(line, []byte("has jobs or schedules")) && younger == "" {

@@ -69,20 +69,3 @@ func (e *Engine) markErased(queue *leader.Stream, keys []erasure.Key, ac *api.Ca
 		release = queue.Retain()
 	}
 }
-
-// RemovedRuns implements move.Engine.
-func (t *transit) RemovedRuns(ctx context.Context, id record.StreamID) (uint64, error) {
-	counted := make(chan uint64, 1)
-	err := t.runOnEngine(ctx, func() error {
-		st := t.e.streams[id]
-		if st == nil || (!t.e.loadStream(st) && st.quarantined == "") {
-			return fmt.Errorf("group %d has not loaded the existing queue yet", t.e.group)
-		}
-		counted <- st.queue.RemovedRuns()
-		return nil
-	})
-	if err != nil {
-		return 0, err
-	}
-	return <-counted, nil
-}

@@ -31,9 +31,6 @@ type Scan struct {
 	// Passed, if set, is called now and then with the oldest message that a search for a text has covered. It returns
 	// false to end the scan.
 	Passed func(*jsapi.StoredMsg) bool
-
-	// firings makes the scan a search for the records of scheduled jobs. It needs NewestFirst.
-	firings bool
 }
 
 // RecordReader is a Transport with a faster way to read a history stream that allows direct gets.
@@ -76,7 +73,7 @@ func (s *scanner) visitRange(ctx context.Context, from, end uint64) (more bool, 
 	if err != nil || first == nil || first.Sequence >= end {
 		return err == nil, err
 	}
-	if s.client.text != "" || s.firings {
+	if s.client.text != "" {
 		return s.visitMatches(ctx, first, end)
 	}
 	if !s.NewestFirst && !s.visit(first) {

@@ -71,7 +71,7 @@ func (s *scanner) visitMatches(ctx context.Context, first *jsapi.StoredMsg, end 
 		return s.visitHalves(ctx, first.Sequence, end)
 	}
 	seqs, err := s.client.SearchAll(ctx, name, jsapi.JobSearchRequest{
-		JobListRequest: jsapi.JobListRequest{From: first.Sequence}, To: end - 1, Text: s.client.text, Firings: s.firings,
+		JobListRequest: jsapi.JobListRequest{From: first.Sequence}, To: end - 1, Text: s.client.text,
 	})
 	if err != nil {
 		return false, err

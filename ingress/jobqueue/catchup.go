@@ -9,9 +9,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// A restored queue catches up with what has happened since its backup: it ends the jobs that have ended since, and removes
-// what was erased. That is the last part of its load, so requests wait, and no timer or background work of the queue runs.
-// Each step stores its position with its effects, and the next leader continues.
+// A restored queue catches up with what has happened since its backup: it removes what was erased, and applies the
+// current settings of its tenants. That is the last part of its load, so requests wait, and no timer or background work
+// of the queue runs. Each step stores its position with its effects, and the next leader continues.
 
 // catchUpStep is the most jobs, letters, records or tenants that one step visits.
 const catchUpStep = 128
@@ -48,8 +48,6 @@ type catchUpOp struct {
 	queue *Queue
 	marks erasure.Marks
 	done  func()
-
-	hasOutcomes bool // see restored.OutcomeRows
 }
 
 // Plan implements plan.Op.
@@ -58,7 +56,6 @@ func (o *catchUpOp) Plan(p *plan.Planner) uint64 {
 	if q.stream.Gone || q.stream.Plan() == nil {
 		return 0
 	}
-	o.hasOutcomes = restored.HasOutcomes(q.rows)
 	for n, read := 0, 0; n < catchUpStep && read < plan.StepBytes && !p.Full() && q.MustCatchUp(); n++ {
 		size, found := o.visitNext()
 		read += size
@@ -113,6 +110,40 @@ func (o *catchUpOp) visitMessage(s *plan.Stream, visit func(*record.Message)) (s
 
 func (o *catchUpOp) isErased(info *jsapi.JobInfo) bool {
 	return o.marks.Covers(o.queue.stream.Target.Lineage, info)
+}
+
+func (o *catchUpOp) visitLetter(m *record.Message) {
+	q := o.queue
+	letter, info := q.deadLetters.Get(m.Seq), q.deadLetters.Describe(m)
+	q.rules.DescribeHeaders(info, m)
+	if o.isErased(info) && q.control.EraseLetter(letter) {
+		q.restore.Omitted.DeadLetters++
+	}
+}
+
+// visitJob removes a job that was erased. Any other job loses the record that it has got in the replaced queue.
+func (o *catchUpOp) visitJob(m *record.Message) {
+	q, info := o.queue, new(jsapi.JobInfo)
+	q.history.Describe(info, m)
+	info.RedrivenFrom = q.steps.EarlierSeqs(m.Seq)
+	if _, isJob := q.rules.Read(m); !isJob {
+		info.State = jsapi.JobSchedule
+	}
+	if !o.isErased(info) {
+		q.history.Reopen(m.Seq)
+		return
+	}
+	q.dropLease(m)
+	q.control.EraseStored(m, info)
+	q.restore.Omitted.Jobs++
+}
+
+// dropLease ends the lease that a job had in the backup. No worker holds it.
+func (q *Queue) dropLease(m *record.Message) {
+	if j := q.consumerWithLease(m.Subject, m.Seq); j != nil && j.scheduler.Running(m.Seq) {
+		j.scheduler.Snooze(m.Seq, j.scheduler.Attempt(m.Seq).ConsumerSeq, 0, q.now())
+		j.recordChanges()
+	}
 }
 
 // visitHistory visits the next record, or after the last one the next retained IDs.

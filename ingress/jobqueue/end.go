@@ -32,7 +32,6 @@ type endCause struct {
 	truncated bool   // the worker has truncated the result
 	letterSeq uint64 // the sequence of the dead letter
 	unreadSeq uint64 // see jsapi.JobInfo.UnreadSeq
-	recorded  bool   // it has ended since its backup, and has a record of that
 
 	runTime       time.Duration // the length of the attempt that has finished the job, or 0
 	countedAsDead bool          // the statistics have counted the job as dead
@@ -211,13 +210,10 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 		}
 		j.describeAttempt(&info, m, job, attempt)
 	}
-	switch {
-	case why.recorded:
-		q.history.EndRecorded(&info, m)
-	case q.history.On():
+	if q.history.On() {
 		info.CustomHeaders = jobs.HasCustomHeaders(m.Header)
 		q.history.End(&info, m, job.ID, q.receiptsOf(m.Seq), q.linkSource(why))
-	default:
+	} else {
 		q.history.Describe(&info, m)
 	}
 	if q.control.Watches(m.Seq) {

@@ -9,8 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// A job that is removed while it runs may still be finished by its worker. Its record then says so, and a restore does not
-// repeat the job.
+// A job that is removed while it runs may still be finished by its worker. Its record then says so.
 
 // recordPurgedRuns writes a record for each job that runs during a full purge. Call it before the purge deletes any row.
 func (q *Queue) recordPurgedRuns() {
@@ -85,19 +84,4 @@ func (q *Queue) describeRemovedRun(info *jsapi.JobInfo) {
 	if j := q.consumerWithLease(info.Subject, info.Seq); j != nil && j.scheduler.Running(info.Seq) {
 		info.LeaseEnd = jobs.Timestamp(j.scheduler.LeaseEnd(info.Seq))
 	}
-}
-
-// RemovedRuns returns the number of removed jobs whose workers still hold their leases.
-func (q *Queue) RemovedRuns() (count uint64) {
-	if q == nil {
-		return 0
-	}
-	for j := range q.allConsumers {
-		for _, attempt := range j.scheduler.Leases {
-			if attempt.Gone && !j.handle.Gone() {
-				count++
-			}
-		}
-	}
-	return count
 }

@@ -103,7 +103,7 @@ func (r *recorder) countJob(seq uint64, event stats.Event, d time.Duration) {
 // countEnd counts a job that leaves the queue. A job that waited for its dead letter was counted when it died.
 func (r *recorder) countEnd(subject string, why *endCause) {
 	switch {
-	case why.retried, why.recorded:
+	case why.retried:
 	case why.state == jsapi.JobDone:
 		r.countEvent(subject, stats.Done, why.runTime)
 	case why.state == jsapi.JobCancelled:

@@ -23,6 +23,7 @@
 //	GET  /move?id=…               progress or outcome of that move, by the fields of its row: record.MoveStatus
 //	GET  /moves                   the moves in progress: []record.MoveStatus
 //	POST /restore-queue           one step of "holdfast queue restore", a move.RestoreStep in gob: move.RestoreReply
+//	POST /restore-queue/erasures  what was erased in a queue: QueueErasures
 //	POST /accept-clock            confirms to all leaders that the wall clocks are correct: []AcceptedClock
 //	POST /accept-clock/backwards  the same, also for clocks that are ahead of them: []AcceptedClock
 //	POST /backup                  the archive; with ?confirm it counts as complete only after POST /backup/stored

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"encoding/gob"
 	"fmt"
 	"net/http"
@@ -8,11 +9,33 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/engine/move"
+	"github.com/holdfast-mq/holdfast/node/backup"
 	"github.com/holdfast-mq/holdfast/storage"
 )
 
 // maxRestoreStep has space for the largest message, and fits into a call between nodes.
 const maxRestoreStep = 68 << 20
+
+// repeatsJobs is the reason to reject a restore of a queue without --no-skip-ended.
+const repeatsJobs = `the backup comes from this cluster or from one that it was restored from, so jobs that have ended ` +
+	`since would run again. To bring back only the jobs of a purge or a cancel, use "holdfast queue undo %s". ` +
+	`To restore every job of the backup anyway, add --no-skip-ended`
+
+// takeRestoreStep rejects a backup whose jobs this cluster may have run, unless the operator accepts that. The command of
+// release 0.9.0 names no cluster, so the leader rejects it in that case.
+func (s *Server) takeRestoreStep(ctx context.Context, step *move.RestoreStep) (move.RestoreReply, error) {
+	if queue := step.Queue; queue != nil && queue.Cluster != "" && !queue.RepeatEnded {
+		isOwn, err := backup.Continues(s.node.View.Host.Meta(), queue.Cluster)
+		if err != nil {
+			return move.RestoreReply{}, err
+		}
+		if isOwn && queue.Jobs > 0 {
+			return move.RestoreReply{Rejected: fmt.Sprintf(repeatsJobs, queue.Name)}, nil
+		}
+		queue.RepeatEnded = true
+	}
+	return s.node.Frontend.Server.RestoreQueue(ctx, step)
+}
 
 // onRestoreQueue serves POST /restore-queue. After the status 503, a new attempt may succeed.
 func (s *Server) onRestoreQueue(w http.ResponseWriter, r *http.Request) {
@@ -27,7 +50,7 @@ func (s *Server) onRestoreQueue(w http.ResponseWriter, r *http.Request) {
 		})
 		return
 	}
-	reply, err := s.node.Frontend.Server.RestoreQueue(r.Context(), &step)
+	reply, err := s.takeRestoreStep(r.Context(), &step)
 	if err != nil {
 		replyJSON(w, http.StatusServiceUnavailable, Problem{Error: err.Error()})
 		return

@@ -155,7 +155,7 @@ func (s *Server) newRoutes() *router {
 	routes.handle("POST /backup", s.backupHandler())
 	routes.handle("POST /backup/stored", s.onBackupStored)
 	routes.handle("POST /restore-queue", s.onRestoreQueue)
-	s.registerSavedJobs(routes)
+	routes.handle("POST /restore-queue/erasures", s.onQueueErasures)
 	s.registerArchive(routes)
 	routes.handle("POST /transfer", s.onTransfer)
 	groupRoutes{s.node.View}.register(routes)

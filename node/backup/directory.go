@@ -105,6 +105,13 @@ func (d *directory) ancestors() (clusters []string) {
 	return clusters
 }
 
+// Continues reports whether the cluster with this metadata has the given ID, or descends from that cluster through restores.
+func Continues(meta *replication.Meta, id string) (bool, error) {
+	own, _, errOwn := replication.Row[replication.ClusterRow](meta, replication.ClusterKey)
+	ancestor, errAncestor := meta.Get(ancestorPrefix + id)
+	return own.ID == id || ancestor.Version != 0, errors.Join(errOwn, errAncestor)
+}
+
 // predecessors returns the ancestors whose archives may expire.
 func (d *directory) predecessors() (clusters []string) {
 	for _, row := range d.rows {

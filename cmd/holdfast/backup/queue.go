@@ -8,7 +8,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 )
 
@@ -52,13 +51,10 @@ func (c *QueueCmd) Run(env *shell.Env) error {
 	return c.printResult(env, found)
 }
 
-// preview finds what has happened since the backup. If no node replies, it only warns.
+// preview finds what was erased since the backup. If no node replies, it only warns.
 func (c *QueueCmd) preview(ctx context.Context, env *shell.Env, q *foundQueue) error {
 	c.Client.Timeout = min(c.Client.Timeout, dryRunTimeout)
-	err := c.findEnded(ctx, env, q, ctx.Err)
-	if err == nil {
-		err = c.readChanges(ctx, q)
-	}
+	err := c.readErasures(ctx, q)
 	if err != nil && ctx.Err() == nil {
 		warn(env, "%v", err)
 		return nil
@@ -67,35 +63,16 @@ func (c *QueueCmd) preview(ctx context.Context, env *shell.Env, q *foundQueue) e
 }
 
 func (c *QueueCmd) restore(ctx context.Context, env *shell.Env, q *foundQueue, backup func() *io.SectionReader) error {
-	target := &c.Client
-	if c.Into != 0 {
-		// A node that was started in this shell has the token of HOLDFAST_ADMIN_TOKEN_FILE. A node without one ignores it.
-		target = &operate.Flags{
-			Admin: fmt.Sprint("http://127.0.0.1:", c.Into), TokenFile: c.Client.TokenFile, Timeout: c.Client.Timeout,
-		}
-	}
-	if q.DeadLetters > 0 && c.givesOutcomes(q) {
-		progress := newProgress(env.Stderr, "Reading dead letters")
-		if err := readWithProgress(ctx, progress, backup(), q.readLetters); err != nil {
-			return fmt.Errorf("nothing was restored: %s: %w", c.File, archiveError(err))
-		}
-	}
-	if err := c.readChanges(ctx, q); err != nil {
+	if err := c.readErasures(ctx, q); err != nil {
 		return fmt.Errorf("nothing was restored: %w", err)
 	}
 	q.saved.Erasures = q.erasures.Encode()
-	upload := queueUpload{env: env, client: target, queue: &q.saved, backup: backup}
-	upload.onBegun = func() error {
-		if err := c.findEnded(ctx, env, q, func() error { return upload.keepAlive(ctx) }); err != nil {
-			return err
-		}
-		return upload.sendGiven(ctx, q.outcomes, q.tenants)
-	}
+	upload := queueUpload{env: env, client: &c.Client, queue: &q.saved, backup: backup}
 	if err := upload.run(ctx); err != nil {
 		return err
 	}
 	omitted, err := upload.awaitCatchUp(ctx)
-	q.Omitted, q.Repeated, q.Skipped = omitted, upload.repeated, c.SkipEnded
+	q.Omitted, q.Repeated = omitted, upload.repeated
 	return err
 }
 
@@ -162,20 +139,14 @@ func (c *QueueCmd) printResult(env *shell.Env, q *foundQueue) error {
 	if q.PassedDeadlines > 0 {
 		env.Line("  Past a deadline     %d (their TTLs or waits have timed out since the backup)", q.PassedDeadlines)
 	}
-	c.printEnded(env, q)
-	printCancelled(env, q)
 	c.printErased(env, q)
 	switch {
 	case c.DryRun:
 	case q.Consumers == 0:
 		env.Line("It has no consumer to pause, so the first worker that declares it starts its jobs.")
 	default:
-		env.Line("The queue arrives paused. A job that has ended since the backup runs again if it has no record any more.")
-		resume := "holdfast queue resume " + shell.Quote(q.Queue)
-		if c.Into != 0 {
-			resume += " --server URL_OF_THE_TEMPORARY_NODE"
-		}
-		env.Line("Cancel the jobs that must not run. Then start the queue:\n\n  %s", resume)
+		env.Line("The queue arrives paused. Every job of the backup runs, even if it has ended since.")
+		env.Line("Cancel the jobs that must not run. Then start the queue:\n\n  holdfast queue resume %s", shell.Quote(q.Queue))
 	}
 	return nil
 }

@@ -16,9 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/engine/move"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/lineage"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/node/backup/archive"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -43,11 +41,6 @@ type foundQueue struct {
 	Restored    bool      `json:"restored"`
 	// PassedDeadlines counts the jobs whose TTL, or whose wait for an event, has ended since the backup.
 	PassedDeadlines int `json:"passed_deadlines"`
-	// Ended has the sequences of the jobs that have ended since, by their outcomes. It is nil if no node could tell.
-	Ended   map[outcome.Kind][]uint64 `json:"ended"`
-	Skipped bool                      `json:"skipped"`
-	// Cancelled has the sequences of the jobs that come back although they were cancelled since.
-	Cancelled []uint64 `json:"cancelled,omitempty"`
 	// Erased has the sequences of the jobs and schedules that were erased since. Omitted is only known after a restore.
 	Erased  []uint64         `json:"erased,omitempty"`
 	Omitted restored.Omitted `json:"omitted,omitzero"`
@@ -56,17 +49,9 @@ type foundQueue struct {
 
 	saved      move.SavedQueue
 	jobs       []savedJob
-	hasHistory bool
-	lastRecord uint64 // the last sequence of the history
 	lineage    lineage.Lineage
 	erasures   erasure.Marks
 	undoneUpTo int64 // see restored.State
-	// letters has the jobs of the dead letters in letterStream, once readLetters has run.
-	letters      []savedJob
-	letterStream record.StreamID
-	// outcomes and tenants are for a restore that cannot read them from a queue that it replaces.
-	outcomes []outcome.Outcome
-	tenants  []jsapi.TenantSettings
 }
 
 // queueFinder collects the queues of one name from a backup.
@@ -178,10 +163,8 @@ func (f *queueFinder) addStream(s move.SavedStream) error {
 		position = len(q.saved.Streams)
 	case d.Config.DeadLetterFor() == f.name:
 		q.DeadLetters += state.Messages
-		q.letterStream = s.ID
 	case d.Config.HistoryFor() == f.name:
 		q.Records += state.Messages
-		q.hasHistory, q.lastRecord = true, state.LastSeq
 	default:
 		return nil
 	}
@@ -209,6 +192,7 @@ func (f *queueFinder) choose(account string) (*foundQueue, error) {
 	}
 	q.Created, q.saved.Created = f.manifest.Created, f.manifest.Created
 	q.saved.Account, q.saved.Name = account, f.name
+	q.saved.Cluster, q.saved.Jobs = f.manifest.Cluster, q.Jobs
 	q.saved.FeatureLevel, q.saved.RowFormat = f.manifest.FeatureLevel, f.manifest.RowFormat
 	q.erasures = make(erasure.Marks)
 	for _, row := range f.erasures {

@@ -12,7 +12,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -27,13 +26,12 @@ const (
 
 // savedJob is a message of a queue in a backup. Its times are in nanoseconds.
 type savedJob struct {
-	outcome.Job
-	subject string
+	seq        uint64
+	published  int64
+	id, tenant string
+	subject    string
 	// deadline is the end of its TTL, or of its first wait for an event, or 0.
 	deadline int64
-
-	isSchedule bool
-	payload    []byte // of a schedule
 }
 
 // savedJobs collects the jobs of a queue from its rows, which come in key order.
@@ -51,16 +49,12 @@ func (j *savedJobs) addRow(key, value []byte) error {
 		if err != nil {
 			return err
 		}
-		job := savedJob{Job: outcome.Job{Seq: m.Seq, Published: m.Time}, subject: subjectOfJobs(&m)}
-		job.ID = string(jobs.HeaderValue(m.Header, jsapi.HdrJobID))
-		job.Tenant = string(jobs.HeaderValue(m.Header, jsapi.HdrJobTenant))
+		job := savedJob{seq: m.Seq, published: m.Time, subject: subjectOfJobs(&m)}
+		job.id = string(jobs.HeaderValue(m.Header, jsapi.HdrJobID))
+		job.tenant = string(jobs.HeaderValue(m.Header, jsapi.HdrJobTenant))
 		text, _ := jsapi.HeaderGet(m.Header, jsapi.HdrTTL)
 		if ttl, _ := jsapi.ParseTTL(text); ttl > 0 {
 			job.deadline = jsapi.After(m.Time, int64(ttl))
-		}
-		_, job.isSchedule = jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTarget)
-		if job.isSchedule {
-			job.payload = bytes.Clone(m.Payload)
 		}
 		j.list = append(j.list, job)
 	case key[0] == 'Q' && bytes.Equal(key[5:], restored.StoredKey(restored.StateKey())):
@@ -92,7 +86,7 @@ func (j *savedJobs) addWaits(seq uint64, waits []jsapi.JobWait) {
 }
 
 func (j *savedJobs) find(seq uint64) (position int, found bool) {
-	return slices.BinarySearchFunc(j.list, seq, func(job savedJob, seq uint64) int { return cmp.Compare(job.Seq, seq) })
+	return slices.BinarySearchFunc(j.list, seq, func(job savedJob, seq uint64) int { return cmp.Compare(job.seq, seq) })
 }
 
 // from returns the jobs from the queue's first sequence on. Obsolete rows may remain below that.
@@ -101,7 +95,7 @@ func (j *savedJobs) from(first uint64, queue *jsapi.StreamConfig) []savedJob {
 	list, settings := j.list[i:], queue.JobQueue()
 	for i := range list {
 		tenant, _ := settings.FromSubject(list[i].subject)
-		list[i].Tenant = cmp.Or(tenant, list[i].Tenant)
+		list[i].tenant = cmp.Or(tenant, list[i].tenant)
 	}
 	return list
 }

@@ -17,8 +17,6 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress/engine/move"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 	"github.com/holdfast-mq/holdfast/node/backup/archive"
 	"github.com/holdfast-mq/holdfast/storage"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -27,8 +25,6 @@ import (
 const (
 	// stepBytes is the size at which rows are sent. It is below the limit that proxies commonly have for a request.
 	stepBytes = 512 << 10
-	// givenPerStep is the most outcomes or tenants in one step.
-	givenPerStep = 1024
 	// stepEvery keeps an attempt alive while the rows of other streams are skipped.
 	stepEvery = 2 * time.Second
 	// repeatAfter is the pause before a step or an attempt is repeated.
@@ -51,9 +47,6 @@ type queueUpload struct {
 	client *operate.Flags
 	queue  *move.SavedQueue
 	backup func() *io.SectionReader
-	// onBegun is called when an attempt has begun. A queue that it will replace has been empty by then, so its history has
-	// the last word on every job of the backup.
-	onBegun func() error
 
 	last      move.RestoreStep // has the current attempt, and the number of its latest step
 	accepted  time.Time        // when the cluster last accepted a step
@@ -104,12 +97,9 @@ func (u *queueUpload) attempt(ctx context.Context) error {
 	}
 	u.last = move.RestoreStep{Attempt: reply.Attempt}
 	u.queue.Earlier = append(u.queue.Earlier, reply.Attempt.Queue)
-	err = u.onBegun()
-	if err == nil {
-		err = readWithProgress(ctx, newProgress(u.env.Stderr, "Restoring"), u.backup(), func(backup io.Reader) error {
-			return u.sendRows(ctx, backup)
-		})
-	}
+	err = readWithProgress(ctx, newProgress(u.env.Stderr, "Restoring"), u.backup(), func(backup io.Reader) error {
+		return u.sendRows(ctx, backup)
+	})
 	if err == nil {
 		err = u.sendNext(ctx, &move.RestoreStep{Commit: true})
 	}
@@ -164,29 +154,6 @@ func (u *queueUpload) sendRows(ctx context.Context, backup io.Reader) error {
 	return flush()
 }
 
-// sendGiven sends what the restored queue cannot learn from a queue that it replaces.
-func (u *queueUpload) sendGiven(ctx context.Context, outcomes []outcome.Outcome, tenants []jsapi.TenantSettings) error {
-	for len(outcomes) > 0 {
-		count := 0
-		for size := 0; count < min(len(outcomes), givenPerStep) && size < stepBytes; count++ {
-			size += len(outcomes[count].Last.Result)
-			for _, e := range outcomes[count].Last.Errors {
-				size += len(e.Text)
-			}
-		}
-		if err := u.sendNext(ctx, &move.RestoreStep{Outcomes: outcomes[:count]}); err != nil {
-			return err
-		}
-		outcomes = outcomes[count:]
-	}
-	for page := range slices.Chunk(tenants, givenPerStep) {
-		if err := u.sendNext(ctx, &move.RestoreStep{Tenants: page}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // awaitCatchUp returns once the restored queue serves requests. The cluster gets there without the command.
 func (u *queueUpload) awaitCatchUp(ctx context.Context) (restored.Omitted, error) {
 	queue := *u.queue
@@ -201,14 +168,6 @@ func (u *queueUpload) awaitCatchUp(ctx context.Context) (restored.Omitted, error
 				"repeat the command to wait for that", err)
 		}
 	}
-}
-
-// keepAlive sends an empty step if the attempt needs one.
-func (u *queueUpload) keepAlive(ctx context.Context) error {
-	if time.Since(u.accepted) < stepEvery {
-		return nil
-	}
-	return u.sendNext(ctx, new(move.RestoreStep))
 }
 
 func (u *queueUpload) sendNext(ctx context.Context, step *move.RestoreStep) error {
@@ -253,21 +212,21 @@ func (u *queueUpload) post(ctx context.Context, step *move.RestoreStep) (reply m
 	case err != nil:
 		return reply, err
 	}
-	defer func() { _ = resp.Body.Close() }() // read only
-	switch resp.StatusCode {
-	case http.StatusOK:
-		err = json.NewDecoder(resp.Body).Decode(&reply)
-	case http.StatusNotFound, http.StatusMethodNotAllowed:
-		err = errCannotRestore(resp)
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		err = temporaryError{operate.ReplyError(resp)}
-	default:
-		err = operate.ReplyError(resp)
-	}
+	err = readRestoreReply(resp, &reply)
 	return reply, err
 }
 
-func errCannotRestore(resp *http.Response) error {
-	return fmt.Errorf("%s cannot restore a queue; check --admin, and use the command of that node's release",
-		resp.Request.URL.Host)
+// readRestoreReply decodes and closes the reply to a request of a restore.
+func readRestoreReply(resp *http.Response, reply any) error {
+	defer func() { _ = resp.Body.Close() }() // read only
+	switch resp.StatusCode {
+	case http.StatusOK:
+		return json.NewDecoder(resp.Body).Decode(reply)
+	case http.StatusNotFound, http.StatusMethodNotAllowed:
+		return fmt.Errorf("%s cannot restore a queue; check --admin, and use the command of that node's release",
+			resp.Request.URL.Host)
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return temporaryError{operate.ReplyError(resp)}
+	}
+	return operate.ReplyError(resp)
 }

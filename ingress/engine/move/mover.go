@@ -60,8 +60,6 @@ type Engine interface {
 	Withhold(ctx context.Context, s *Streams) error
 	// Freeze parks the requests of the source's streams. It returns once their rows are applied and cannot change any more.
 	Freeze(ctx context.Context, s *Streams) error
-	// RemovedRuns returns how many removed jobs of a queue still have a lease.
-	RemovedRuns(ctx context.Context, queue record.StreamID) (uint64, error)
 	// HoldPublishes delays the publishes of a queue for a moment, so that its workers catch up. Calls prolong that.
 	HoldPublishes(ctx context.Context, queue record.StreamID) error
 	// Leave ends the subscriptions of the frozen streams, and gives their parked requests to pass.

@@ -152,9 +152,6 @@ func (r *restore) takeStep(ctx context.Context, s *RestoreStep, number uint64) e
 	case s.Commit:
 		return r.commit(ctx)
 	}
-	if err := r.storeGiven(ctx, s); err != nil {
-		return err
-	}
 	var page []byte
 	err := record.EachRowChange(s.Rows, func(c record.RowChange) error {
 		if err := r.renumber(c); err != nil {

@@ -55,28 +55,6 @@ func (r *restore) storeErasures(ctx context.Context) error {
 	return erasure.Store(ctx, r.m.cfg.Meta, r.Account, r.queue.Name, marks)
 }
 
-// storeGiven stores the outcomes and the tenants that the command has found in another queue.
-func (r *restore) storeGiven(ctx context.Context, s *RestoreStep) error {
-	var rows []restored.Row
-	for i := range s.Outcomes {
-		if s.Outcomes[i].Last == nil {
-			return fmt.Errorf("%w: the outcome of job %d is incomplete", record.ErrFormat, s.Outcomes[i].Seq)
-		}
-		rows = append(rows, restored.OutcomeRows(&s.Outcomes[i])...)
-	}
-	for i := range s.Tenants {
-		row := restored.TenantRow(&s.Tenants[i])
-		if len(row.Value) > maxRowValue {
-			return fmt.Errorf("%w: the settings of tenant %.64q are too large", record.ErrFormat, s.Tenants[i].Tenant)
-		}
-		rows = append(rows, row)
-	}
-	return r.storeQueueRows(ctx, rows)
-}
-
-// maxRowValue is the limit of command.Builder.JobRow.
-const maxRowValue = 1<<16 - 1
-
 // prepareCatchUp stores the settings of the replaced queue's tenants, and the state that makes the queue catch up.
 func (r *restore) prepareCatchUp(ctx context.Context) error {
 	if err := r.copyTenants(ctx); err != nil {
@@ -148,7 +126,7 @@ func (m *Mover) awaitCatchUp(ctx context.Context, queue *SavedQueue) (restored.O
 	case now != before:
 		err = errUnfinished
 	default:
-		err = waitError("the cluster is ending the jobs that have ended since the backup")
+		err = waitError("the cluster is removing the erased data from the queue")
 	}
 	return now.Omitted, err
 }

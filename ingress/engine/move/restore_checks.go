@@ -26,6 +26,10 @@ type existingStream struct {
 
 // checkBeginning finds the reasons to reject a restore that are known before any row is copied.
 func (r *restore) checkBeginning(ctx context.Context) error {
+	if !r.queue.RepeatEnded { // a command or a node of release 0.9.0 expects the leader to skip jobs
+		return rejectf(`this cluster's restores also repeat the jobs that have ended since the backup; use the ` +
+			`command and a node of its release, or add --no-skip-ended`)
+	}
 	if err := r.m.catchUp(ctx); err != nil {
 		return fmt.Errorf("group %d cannot read the metadata group: %w", r.m.cfg.Group, err)
 	}
@@ -130,39 +134,20 @@ func (r *restore) readExisting(row *record.StreamRow) (existingStream, error) {
 func (r *restore) checkEmpty() error {
 	if queue := r.streams[len(r.streams)-1]; queue.replaces.state.Messages > 0 {
 		return waitError(fmt.Sprintf("the existing queue %q has jobs or schedules; its producers are slowed until its "+
-			"workers have emptied it; otherwise raise --timeout, or restore into a temporary node with --into", queue.Name))
+			"workers have emptied it; otherwise raise --timeout, or restore into a temporary node", queue.Name))
 	}
 	return nil
 }
 
-// checkDrained is checkEmpty, but first waits for the workers of removed jobs, which may still finish them. While the
-// existing queue has jobs, it holds back the producers.
+// checkDrained is checkEmpty, but holds back the producers while the existing queue has jobs.
 func (r *restore) checkDrained(ctx context.Context) error {
 	existing := r.queueStream().replaces
-	if err := r.checkRemovedRuns(ctx, existing.id); err != nil {
-		return err
-	}
 	if existing.state.Messages > 0 {
 		if err := r.m.cfg.Engine.HoldPublishes(ctx, existing.id); err != nil {
 			return waitError(err.Error())
 		}
 	}
 	return r.checkEmpty()
-}
-
-func (r *restore) checkRemovedRuns(ctx context.Context, id record.StreamID) error {
-	if id == 0 || r.queue.RepeatEnded {
-		return nil
-	}
-	leases, err := r.m.cfg.Engine.RemovedRuns(ctx, id)
-	switch {
-	case err != nil:
-		return waitError(err.Error())
-	case leases > 0:
-		return waitError(fmt.Sprintf("workers still run removed jobs of the existing queue %q; let them finish, or stop "+
-			"them", r.queue.Name))
-	}
-	return nil
 }
 
 func (r *restore) checkSpace() error {

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -21,9 +19,6 @@ type RestoreStep struct {
 	Number uint64
 	// Rows are encoded record.RowChanges with the keys of the backup, without the descriptions and states of streams.
 	Rows []byte
-	// Outcomes and Tenants are what the command has found in a queue that this restore cannot read.
-	Outcomes []outcome.Outcome
-	Tenants  []jsapi.TenantSettings
 	// Commit or Abort ends the attempt.
 	Commit, Abort bool
 	// Await, with Queue, follows the commit. It is done once the restored queue has caught up.
@@ -45,7 +40,10 @@ type SavedQueue struct {
 	Account, Name string
 	// Streams has the queue last, after its dead-letter and history streams.
 	Streams []SavedStream
-	// Created, FeatureLevel and RowFormat are those of the backup.
+	// Jobs counts the jobs and schedules of the queue.
+	Jobs uint64
+	// Cluster, Created, FeatureLevel and RowFormat are those of the backup.
+	Cluster                 string
 	Created                 time.Time
 	FeatureLevel, RowFormat int
 	// Time and Offset are the cluster time of the queue's group, and how far that was ahead of wall time.

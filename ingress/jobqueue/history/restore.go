@@ -2,7 +2,6 @@ package history
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"time"
 
@@ -115,41 +114,9 @@ func renumber(info *jsapi.JobInfo, n restored.Numbers) {
 	info.DeadSeq = n.Letter(info.DeadSeq)
 }
 
-// Find is an outcome.Lookup that sees only records, and the retained IDs of jobs that are done.
-func (q *Queue) Find(ref jsapi.JobRef) (*jsapi.JobInfo, error) {
-	seq := ref.Seq
-	switch {
-	case ref.ID != "":
-		id := jobs.IDName(ref.Tenant, ref.ID)
-		row := q.rowOfID(id)
-		seq = row.seq
-		if row.state == jsapi.JobDone {
-			info := q.Outcome(seq, id)
-			info.Published = cmp.Or(info.Published, info.Ended) // it counts for every job that was published before that
-			return info, nil
-		}
-	case ref.Follow:
-		seq = q.Latest(seq)
-	}
-	return q.RecordIf(seq, ""), nil
-}
-
-// EndRecorded is End for a job that has its record already.
-func (q *Queue) EndRecorded(info *jsapi.JobInfo, m *record.Message) {
-	q.Describe(info, m)
-	q.deleteNotes(info)
-}
-
 // Reopen removes the record of a job that is in the queue again.
 func (q *Queue) Reopen(seq uint64) {
 	if m := q.Message(seq); m != nil && q.CheckErasable() == nil {
 		q.Erase(m)
-	}
-}
-
-// SetErrors replaces the errors of a stored job.
-func (q *Queue) SetErrors(seq uint64, all []jsapi.JobError) {
-	if q.On() && len(all) > 0 {
-		q.putErrors(seq, all)
 	}
 }

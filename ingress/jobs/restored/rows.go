@@ -1,7 +1,6 @@
 package restored
 
 import (
-	"encoding/binary"
 	"encoding/json"
 	"slices"
 	"time"
@@ -9,10 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi/outcome"
 )
-
-const partSize = 16 << 10
 
 // A Phase is a pass over one kind of the queue's data.
 type Phase int
@@ -32,7 +28,7 @@ func (p Phase) Next() Phase { return (p + 1) % (CurrentTenants + 1) }
 
 // Options are the choices of a restore.
 type Options struct {
-	// RepeatEnded lets the jobs run again that have ended since the backup.
+	// RepeatEnded accepts that jobs run again which have ended since the backup. Without it, release 0.9.0 skipped them.
 	RepeatEnded bool `json:"repeat_ended,omitempty"`
 	// IncludeErased undoes the erasures since the backup.
 	IncludeErased bool `json:"include_erased,omitempty"`
@@ -85,36 +81,6 @@ func (s *State) Row() Row {
 	return Row{StateKey(), value}
 }
 
-func outcomeKey(seq uint64, part int) []byte {
-	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64([]byte{rowkind.RestoredOutcome}, seq), uint16(part))
-}
-
-// OutcomeRows encodes an outcome that the restored history cannot have.
-func OutcomeRows(o *outcome.Outcome) (rows []Row) {
-	value, _ := json.Marshal(o) // it was decoded from JSON
-	for part := range slices.Chunk(value, partSize) {
-		rows = append(rows, Row{outcomeKey(o.Seq, len(rows)), part})
-	}
-	return rows
-}
-
-// HasOutcomes reports whether a queue has any OutcomeRows.
-func HasOutcomes(rows jobs.Rows) bool {
-	_, _, found := rows.Seek([]byte{rowkind.RestoredOutcome}, []byte{rowkind.RestoredOutcome + 1})
-	return found
-}
-
-// ReadOutcome decodes the OutcomeRows of a job.
-func ReadOutcome(rows jobs.Rows, seq uint64) (o outcome.Outcome, found bool) {
-	var value []byte
-	for part := 0; len(value) == part*partSize; part++ {
-		text, _ := rows.Get(outcomeKey(seq, part))
-		value = append(value, text...)
-	}
-	found = json.Unmarshal(value, &o) == nil
-	return o, found
-}
-
 // TenantRow encodes the current settings of a tenant, which replace those of the backup.
 func TenantRow(settings *jsapi.TenantSettings) Row {
 	name := jobs.TenantName(settings.Tenant)
@@ -132,7 +98,7 @@ func NextTenant(rows jobs.Rows, after jobs.Name) (settings jsapi.TenantSettings,
 	return settings, found
 }
 
-// DeleteInputs deletes the outcomes and the tenants.
+// DeleteInputs deletes the tenants, and the outcomes that release 0.9.0 may have stored.
 func DeleteInputs(rows jobs.Rows) {
 	rows.DeleteRange([]byte{rowkind.RestoredOutcome}, []byte{rowkind.RestoredTenant + 1})
 }

@@ -102,7 +102,7 @@ const (
 
 	// Package restored.
 	RestoredState   = 200
-	RestoredOutcome = 201 // by sequence and part
+	RestoredOutcome = 201 // only release 0.9.0 wrote it
 	RestoredTenant  = 202 // by tenant
 
 	// Package saved. Every node reads this row for the quotas.

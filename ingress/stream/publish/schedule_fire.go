@@ -23,7 +23,7 @@ type Firing uint8
 
 // The outcomes of Fire.
 const (
-	FiringStopped   Firing = iota // the schedule is no longer active, or has had this firing before a restore
+	FiringStopped   Firing = iota // the schedule is no longer active
 	FiringStored                  // a message was appended
 	FiringDuplicate               // a stored job has the schedule's Holdfast-Unique
 	FiringRejected                // see the error
@@ -77,9 +77,6 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 	t := s.Timeline()
 	if !a.isScheduleActive(s, m, now) {
 		s.MoveTimer(nextTimer(t, m, noFiring))
-		return FiringStopped, nil
-	}
-	if a.postponeRestored(s, m, due) {
 		return FiringStopped, nil
 	}
 	pattern, err := patternOf(dialectOf(a.target.Config), m)

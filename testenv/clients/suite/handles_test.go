@@ -30,7 +30,7 @@ func (q backedUpQueue) operate(args ...string) {
 
 func (q backedUpQueue) restore(flags ...string) {
 	q.t.Helper()
-	q.operate(append([]string{"queue", "restore", q.name, q.file, "--replace-empty"}, flags...)...)
+	q.operate(append([]string{"queue", "restore", q.name, q.file, "--replace-empty", "--no-skip-ended"}, flags...)...)
 	q.holdfast("queue resume")
 }
 
@@ -69,8 +69,8 @@ func TestHandleStaysWithItsJob(t *testing.T) {
 		finish(second, "second")
 		p.send("result", object{"seq": 1}).is("namesake")
 
-		q.restore("--keep-sequences", "--no-skip-ended") // the namesake has finished with the ID of a saved job
-		q.holdfast("queue edit", "--max-msgs", "1000")   // which stores the queue's description again
+		q.restore("--keep-sequences")
+		q.holdfast("queue edit", "--max-msgs", "1000") // which stores the queue's description again
 		third := order("third", object{})
 		equal(t, "the sequence", third.Seq, unsaved.Seq)
 		namesake.isGone()

@@ -334,7 +334,7 @@ func (c *crowd) eraseOneTenant() {
 
 	stop()
 	c.holdfast("queue rm", "--force")
-	c.operate("queue", "restore", c.name, file, "--replace-empty")
+	c.operate("queue", "restore", c.name, file, "--replace-empty", "--no-skip-ended")
 	contains(c.t, c.holdfast("tenant info", tenantName(3), "--json"), `"max_running": 2`, `"max_jobs": 5`)
 }
 

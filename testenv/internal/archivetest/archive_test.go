@@ -2,7 +2,6 @@ package archivetest
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -112,66 +111,6 @@ func guideCommands(t *testing.T, firstWords string, values *strings.Replacer) (c
 		commands = append(commands, strings.Fields(line)[1:])
 	}
 	return commands
-}
-
-func TestTheGuideUndoesThePurgeOfABusyQueue(t *testing.T) {
-	s, jobs := newSite(t), new(ledger)
-	c := s.startCluster(3)
-	s.startArchiver(c)
-	producers, workers := newClients(t, c.URLs(), jobs), newClients(t, c.URLs(), jobs)
-	producers.declare(t, "EMAILS")
-	_, err := producers.send("$JS.API.JOB.SCHEDULE.EMAILS", `{"name":"digest","pattern":"0 8 29 2 *","subject":"emails.digest"}`)
-	must(t, err)
-	s.awaitArchived()
-	const parallel = 4
-	for i := range parallel {
-		producers.produce("EMAILS", fmt.Sprint(i), false)
-		workers.work("EMAILS", 20*time.Millisecond) // slower than the producers, so the queue is never empty
-	}
-	poll.For(t, "a backlog", func() bool { return workers.stored(t, "EMAILS") > 1000 })
-	t.Log(s.run("queue", "purge", "EMAILS", "--force", "--server", c.URLs()))
-	purged := time.Now()
-
-	moment, restoreAt := awaitRestoreAt(t, c)
-	jobs.awaitMore(t, 1000)
-	temporary := s.startCluster(1)
-	_, port, _ := net.SplitHostPort(temporary.Nodes[0].Admin)
-	values := strings.NewReplacer(
-		"s3://backups/holdfast", place, "2027-01-04T09:30:12.481516234Z", moment, "before.backup", filepath.Join(s.dir, "before.backup"),
-		"10.0.0.1:8222 --admin-token-file admin.token", c.Nodes[0].Admin, "8333", port, "127.0.0.1:4333", temporary.Nodes[0].Client,
-	)
-	for _, firstWords := range []string{"holdfast archive export s3://backups/holdfast before.backup", "holdfast queue restore EMAILS before.backup --into"} {
-		for _, command := range guideCommands(t, firstWords, values) {
-			t.Log(s.run(command...))
-		}
-	}
-	rescuers := newClients(t, temporary.URLs(), jobs)
-	for range parallel {
-		rescuers.work("EMAILS", 0)
-	}
-	rescuers.awaitDrained(t, "EMAILS")
-	producers.stop()
-	for range parallel {
-		workers.work("EMAILS", 0)
-	}
-	workers.awaitDrained(t, "EMAILS")
-	workers.stop()
-	rescuers.stop()
-
-	var inFlight int
-	for id, job := range jobs.jobs {
-		switch {
-		case job.confirmed.IsZero():
-		case len(job.started) == 0 && job.sent.Before(purged) && job.confirmed.After(restoreAt):
-			inFlight++
-		case len(job.started) != 1:
-			t.Errorf("the job %s has run %d times: %+v", id, len(job.started), job)
-		}
-	}
-	t.Logf("of %d jobs, %d were rescued, and %d enqueues in flight were lost", len(jobs.jobs), rescuers.ended.Load(), inFlight)
-	if rescuers.ended.Load() < 900 {
-		t.Error("too few jobs were rescued")
-	}
 }
 
 // awaitRestoreAt returns the restore_at of a purge in the trail, as its text and as a time.

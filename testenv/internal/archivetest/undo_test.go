@@ -82,7 +82,7 @@ func TestTheGuideRestoresABusyQueueInPlaceThroughKills(t *testing.T) {
 	erased := time.Now()
 	moment, restoreAt := awaitRestoreAt(t, c)
 
-	// The producers keep their rate, so the queue is never empty. One repeats some IDs, which the purge may have freed.
+	// The producers keep their rate, so the queue is never empty.
 	poll.For(t, "a new backlog", func() bool { return slow.stored(t, "EMAILS") > 100 })
 	workers := newClients(t, c.URLs(), jobs)
 	for range 5 { // so that they can work off the backlog within the default timeout
@@ -97,7 +97,6 @@ func TestTheGuideRestoresABusyQueueInPlaceThroughKills(t *testing.T) {
 			})
 		}
 	}
-	repeatIDs()
 	s.awaitArchived()
 
 	values := strings.NewReplacer(
@@ -125,7 +124,7 @@ func TestTheGuideRestoresABusyQueueInPlaceThroughKills(t *testing.T) {
 	workers.awaitDrained(t, "EMAILS")
 	slow.stop()
 
-	var rescued, dead uint64
+	var rescued, dead, diedTwice uint64
 	for id, job := range jobs.snapshot() {
 		wasInFlight := len(job.started) == 0 && job.sent.Before(purged) && job.confirmed.After(restoreAt)
 		switch {
@@ -134,8 +133,11 @@ func TestTheGuideRestoresABusyQueueInPlaceThroughKills(t *testing.T) {
 				t.Errorf("the erased job %s is back: %+v", id, job)
 			}
 		case len(job.started) == 0 && (job.confirmed.IsZero() || wasInFlight):
-		case job.cameBackAfterFailing(id, restoreAt, purged):
-			dead++
+		case job.ranTwiceAround(restoreAt, purged):
+			if strings.Contains(id, failing) {
+				dead++
+				diedTwice++
+			}
 		case len(job.started) != 1:
 			t.Errorf("the job %s has run %d times: %+v", id, len(job.started), job)
 		case strings.Contains(id, failing):
@@ -144,13 +146,13 @@ func TestTheGuideRestoresABusyQueueInPlaceThroughKills(t *testing.T) {
 			rescued++
 		}
 	}
-	if letters := workers.stored(t, "EMAILS_DEAD"); letters != dead || dead == 0 || rescued < 300 {
+	if letters := workers.stored(t, "EMAILS_DEAD"); letters < dead || letters > dead+diedTwice || dead == 0 || rescued < 300 {
 		t.Errorf("%d jobs were rescued, and %d dead jobs have %d letters", rescued, dead, letters)
 	}
 }
 
-// cameBackAfterFailing reports whether a job that has run twice was running during a purge. If such a run fails, the guide
-// says that the job comes back.
-func (j *ledgerJob) cameBackAfterFailing(id string, purgeBegan, purgeEnded time.Time) bool {
-	return strings.Contains(id, failing) && len(j.started) == 2 && j.started[0].Before(purgeEnded) && j.replied.After(purgeBegan)
+// ranTwiceAround reports whether a job has run twice, and was running during a purge. The backup has such a job, so a restore
+// repeats it.
+func (j *ledgerJob) ranTwiceAround(purgeBegan, purgeEnded time.Time) bool {
+	return len(j.started) == 2 && j.started[0].Before(purgeEnded) && j.replied.After(purgeBegan)
 }

@@ -25,7 +25,7 @@ func restoreQueues(t *testing.T, n *testenv.Node, want *manifest, bin, backup st
 			continue
 		}
 		cmd := exec.CommandContext(bounded(t), bin,
-			"queue", "restore", name, backup, "--keep-sequences", "--admin", n.Config().AdminListen)
+			"queue", "restore", name, backup, "--keep-sequences", "--no-skip-ended", "--admin", n.Config().AdminListen)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", cmd, err, out)
 		}
@@ -44,7 +44,7 @@ func (q queue) replaceFromBackup(bin, admin string) {
 	for _, suffix := range []string{"", "_DEAD", "_HISTORY"} {
 		must(t, q.js.DeleteStream(bounded(t), q.name+suffix))
 	}
-	runCommand(t, bin, "queue", "restore", q.name, backup, "--keep-sequences", "--admin", admin)
+	runCommand(t, bin, "queue", "restore", q.name, backup, "--keep-sequences", "--no-skip-ended", "--admin", admin)
 	_, err := q.js.ResumeConsumer(bounded(t), q.name, "workers")
 	must(t, err)
 }
