@@ -254,6 +254,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A schedule of {{ $labels.stream }} has skipped firings. holdfast schedule ls shows which, and why."
+      - alert: HoldfastScheduleLate
+        expr: max without (instance, pod) (holdfast_stream_late_firing_age_seconds) >= 900
+        labels: {severity: warning}
+        annotations:
+          summary: "A firing of a schedule of {{ $labels.stream }} waits for a job that keeps failing. holdfast schedule ls shows which schedule."
       - alert: HoldfastJobsPutOff
         expr: sum without (instance, pod) (increase(holdfast_stream_put_off_total[3m])) > 0
         for: 5m

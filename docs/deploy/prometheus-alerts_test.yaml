@@ -253,6 +253,19 @@ tests:
       - {eval_time: 25m, alertname: HoldfastConnectionsRejected, exp_alerts: []}
       - {eval_time: 25m, alertname: HoldfastScheduleSkipped, exp_alerts: []}
 
+  - name: a late firing fires an alert after 15 minutes, until it is enqueued
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_stream_late_firing_age_seconds{instance="n1",stream="Q"}', values: 0+60x20 stale}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: HoldfastScheduleLate, exp_alerts: []}
+      - eval_time: 16m
+        alertname: HoldfastScheduleLate
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: Q}
+            exp_annotations: {summary: "A firing of a schedule of Q waits for a job that keeps failing. holdfast schedule ls shows which schedule."}
+      - {eval_time: 23m, alertname: HoldfastScheduleLate, exp_alerts: []}
+
   - name: jobs stay put off after a bad deploy, but not during a good one
     interval: 1m
     input_series:

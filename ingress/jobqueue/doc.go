@@ -41,6 +41,7 @@
 //	services.go                 several consumers on one queue; also keys.go and handover.go
 //	tenants.go, erase.go        the settings of single tenants, and erasing; tenants_list.go lists the tenants
 //	purged.go                   the records of jobs that are removed while they run
+//	late.go                     the late firings of schedules
 //	catchup.go                  how a restored queue catches up with the time since its backup
 //	backlog.go, repair.go       building an index, and rebuilding an inconsistent one
 //	info.go                     a consumer's info; its warnings are in warnings.go, ascii.go and leftovers.go

@@ -39,6 +39,7 @@ type endCause struct {
 
 	expired     bool   // by its TTL or by max_age
 	removed     bool   // by a limit, a purge or a delete request
+	evicted     bool   // it is removed by a limit
 	superseded  bool   // it was replaced after it had begun its work, which its failure task must undo
 	cascaded    bool   // it is cancelled with its descendants, because an ancestor has ended
 	keptFor     uint64 // that ancestor, if it is dead and the job is kept for its redrive; see keptJobs
@@ -79,6 +80,11 @@ func (q *Queue) Removed(m *record.Message) {
 	q.planEffectsOfRemoval(m, &endCause{state: jsapi.JobCancelled, removed: true})
 }
 
+// Evicted implements plan.EvictionIndexer.
+func (q *Queue) Evicted(m *record.Message) {
+	q.planEffectsOfRemoval(m, &endCause{state: jsapi.JobCancelled, removed: true, evicted: true})
+}
+
 // expireJob implements leader.Stream.ExpireJob. The children of a workflow end with it. It returns the size of the failure
 // job that it has stored, if any.
 func (q *Queue) expireJob(seq uint64) (stored uint64) {
@@ -95,6 +101,8 @@ func (q *Queue) expireJob(seq uint64) (stored uint64) {
 func (q *Queue) processDeath(seq uint64, marks deathMarks) {
 	if m := q.plannedMessage(seq); m != nil {
 		why := endCause{state: jsapi.JobDead, diesInQueue: true, deathMarks: marks}
+		job, _ := q.rules.Read(m)
+		q.late.noteEnd(&job, &why)
 		q.failures.releaseKey(seq)
 		q.failures.storeFailureJob(q.prepareFailureAndCascade(m, &why))
 	}
@@ -131,6 +139,7 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 	job, ok := q.rules.Read(m)
 	if !ok { // the message is a schedule
 		q.scheduleRows().Remove(m.Seq)
+		q.late.Take(m.Seq)
 		q.control.Changed(m.Seq)
 		return
 	}
@@ -143,6 +152,7 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 	}
 	q.freeNames(&job)
 	q.tenants.Removed(&job)
+	q.late.noteEnd(&job, why)
 	if job.Aliased {
 		q.passOnAlias(&job, why)
 	} else if why.leavesForLetter() {

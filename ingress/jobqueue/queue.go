@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/defaultid"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/late"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/options"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/restored"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
@@ -46,6 +47,7 @@ type Queue struct {
 	batches     *batchCoordinator
 	failures    *failures
 	kept        *keptJobs
+	late        *lateFirings
 	outputs     *outputs
 	enqueues    Enqueues
 	stats       recorder
@@ -95,6 +97,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.steps = steps.Load(q.rows, g.Features.Current)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
 	q.failures = newFailures(q)
+	q.late = &lateFirings{queue: q, store: late.Load(rows)}
 	q.kept = &keptJobs{queue: q, store: kept.Load(rows)}
 	stores := deadletter.Stores{Journals: q.journals, Failures: q.failures.links, Kept: q.kept.store, IDs: q.ids}
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, stores, out.MaxPayload)
@@ -147,6 +150,7 @@ func (q *Queue) SetUnloaded(consumers int) {
 	q.kept.schedulePoll(0)
 	q.outputs.sweeper.schedulePoll(0)
 	q.enqueues.updateTimer()
+	q.late.wake()
 	q.stats.depth = q.sumJobCounts()
 	q.group.Post(q.startMovingDead)
 }
@@ -167,6 +171,7 @@ func (q *Queue) Reload() {
 	q.failures.reload()
 	q.kept.reload()
 	q.outputs.reload()
+	q.late.reload()
 	q.deadLetters.Reload()
 	q.control.Rebuilt()
 	q.batches.reload()
@@ -204,6 +209,7 @@ func (q *Queue) Detach() {
 		q.group.Timers.Set(&q.enqueues, noTimer)
 		q.group.Timers.Set(q.kept, noTimer)
 		q.group.Timers.Set(&q.outputs.sweeper, noTimer)
+		q.group.Timers.Set(q.late, noTimer)
 		q.stats.cancelSave()
 		for j := range q.allConsumers {
 			j.repair.close()

@@ -61,5 +61,6 @@ func (q *Queue) Totals() *stats.Totals {
 	}
 	totals := q.stats.table.Totals()
 	totals.SkippedFirings = q.stream.SkippedFirings
+	totals.OldestLateFiring = q.late.oldestAge()
 	return totals
 }

@@ -59,6 +59,7 @@ func (q *Queue) Purged() {
 	q.kept.store.Purge()
 	q.outputs.store.Purge()
 	q.scheduleRows().Purge()
+	q.late.store.Purge()
 	q.debounceRows().Purge()
 	q.batches.set.Purge()
 	q.batches.scheduleNextStep()

@@ -100,6 +100,7 @@
 //	steps       checkpoints, signals and the earlier sequences of redriven jobs
 //	failure     failure tasks, and the jobs that run them
 //	kept        the jobs that are cancelled for a dead ancestor, until its redrive
+//	late        the firings of schedules that wait for a failing job
 //	journal     the entries, waits and restarts of workflows
 //	mailbox     the messages of one job
 //	output      the lines that jobs emit, and the pages that followers read

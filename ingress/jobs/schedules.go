@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"encoding/binary"
+	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
 	"github.com/holdfast-mq/holdfast/storage/codec"
@@ -40,6 +41,14 @@ func (s Schedules) Get(seq uint64) Firings {
 	f := Firings{Last: d.time(), Next: d.time(), Skipped: d.Uvarint(), SkippedAt: d.time()}
 	f.SkipReason = string(d.Rest)
 	return f
+}
+
+// Skip records firings of a schedule that ran no job.
+func (s Schedules) Skip(seq, count uint64, now int64, reason string) {
+	f := s.Get(seq)
+	f.Skipped += count
+	f.SkippedAt, f.SkipReason = now, fmt.Sprintf("%.200s", reason)
+	s.Put(seq, f)
 }
 
 // Has reports whether a schedule is listed.

@@ -241,6 +241,8 @@ type JobInfo struct {
 	Skipped     uint64    `json:"skipped,omitempty"`
 	LastSkipped time.Time `json:"last_skipped,omitzero"`
 	SkipReason  string    `json:"skip_reason,omitempty"`
+	// Late are the times of the firings that wait for the end of the schedule's previous job, oldest first.
+	Late []time.Time `json:"late,omitempty"`
 	// Next are the next firings of a schedule, up to three.
 	Next []time.Time `json:"next,omitempty"`
 	// Name and Paused describe a schedule that JOB.SCHEDULE has created.

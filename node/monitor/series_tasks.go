@@ -14,7 +14,7 @@ import (
 type statsBuilder struct {
 	budget
 
-	rejected, skipped, putOff, unread, events, wait, run []*dto.Metric
+	rejected, skipped, late, putOff, unread, events, wait, run []*dto.Metric
 }
 
 // histogram counts durations in seconds.
@@ -46,7 +46,7 @@ func (b *seriesBuilder) addStats(streams []engine.StreamReport) []*dto.MetricFam
 		taskEvents.newFamily(dto.MetricType_COUNTER, s.events),
 		taskWait.newFamily(dto.MetricType_HISTOGRAM, s.wait), taskRun.newFamily(dto.MetricType_HISTOGRAM, s.run),
 		skippedFirings.newFamily(dto.MetricType_COUNTER, s.skipped), putOff.newFamily(dto.MetricType_COUNTER, s.putOff),
-		unreadMessages.newFamily(dto.MetricType_COUNTER, s.unread),
+		unreadMessages.newFamily(dto.MetricType_COUNTER, s.unread), lateFiring.newFamily(dto.MetricType_GAUGE, s.late),
 	}, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 })
 }
 
@@ -61,6 +61,10 @@ func (s *statsBuilder) addCounters(q *engine.StreamReport) {
 	s.putOff = append(s.putOff, newCounter(q.Totals.Unreadable, account, label("cause", "unreadable"), stream),
 		newCounter(q.Totals.NoVersion, account, label("cause", "version"), stream))
 	s.unread = append(s.unread, newCounter(q.Totals.Unread, account, stream))
+	if age := q.Totals.OldestLateFiring; age > 0 && s.admit(1) {
+		gauge := &dto.Gauge{Value: new(age.Seconds())}
+		s.late = append(s.late, &dto.Metric{Label: []*dto.LabelPair{account, stream}, Gauge: gauge})
+	}
 }
 
 func (s *statsBuilder) addEvents(q *engine.StreamReport) {

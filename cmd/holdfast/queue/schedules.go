@@ -26,6 +26,14 @@ func (s schedule) skips(now time.Time) string {
 	return fmt.Sprintf("%d (last %s: %s)", s.Skipped, natsclient.Relative(s.LastSkipped, now), s.SkipReason)
 }
 
+// lateFirings describes the firings that wait for the end of the schedule's previous job.
+func (s schedule) lateFirings(now time.Time) string {
+	if len(s.Late) == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%d (oldest %s)", len(s.Late), natsclient.Relative(s.Late[0], now.Add(-s.ClockOffset)))
+}
+
 // Run lists the schedules of one queue or of all by their sequences and subjects.
 func (s *schedulesCmd) Run(p *natsclient.Process) error {
 	return listSchedules(p, &s.Client, s.Name, describeSchedules)
@@ -79,7 +87,7 @@ func (c *client) queueOrAll(ctx context.Context, name string) ([]*jsapi.StreamIn
 
 func describeNamedSchedules(w io.Writer, schedules []schedule, now time.Time) {
 	row := withTenants(w, schedules)
-	row("TENANT", "QUEUE\tNAME\tPATTERN\tZONE\tSUBJECT\tLAST\tNEXT\tSKIPPED")
+	row("TENANT", "QUEUE\tNAME\tPATTERN\tZONE\tSUBJECT\tLAST\tNEXT\tLATE\tSKIPPED")
 	for _, s := range schedules {
 		next := natsclient.When(s.Due, now.Add(-s.ClockOffset))
 		for _, at := range s.Next[min(1, len(s.Next)):] {
@@ -89,17 +97,18 @@ func describeNamedSchedules(w io.Writer, schedules []schedule, now time.Time) {
 			next = "paused"
 		}
 		name := cmp.Or(s.Name, fmt.Sprintf("(message %d)", s.Seq))
-		row(s.Tenant, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, name, s.Pattern,
-			cmp.Or(s.TimeZone, "UTC"), s.Target, natsclient.Relative(s.LastFired, now), next, s.skips(now))
+		row(s.Tenant, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, name, s.Pattern, cmp.Or(s.TimeZone, "UTC"),
+			s.Target, natsclient.Relative(s.LastFired, now), next, s.lateFirings(now), s.skips(now))
 	}
 }
 
 func describeSchedules(w io.Writer, schedules []schedule, now time.Time) {
 	row := withTenants(w, schedules)
-	row("TENANT", "QUEUE\tSEQ\tSUBJECT\tPATTERN\tZONE\tTARGET\tLAST\tNEXT\tSKIPPED")
+	row("TENANT", "QUEUE\tSEQ\tSUBJECT\tPATTERN\tZONE\tTARGET\tLAST\tNEXT\tLATE\tSKIPPED")
 	for _, s := range schedules {
-		row(s.Tenant, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, s.Seq, s.Subject, s.Pattern, cmp.Or(s.TimeZone, "UTC"),
-			s.Target, natsclient.When(s.LastFired, now), natsclient.When(s.Due, now.Add(-s.ClockOffset)), s.skips(now))
+		row(s.Tenant, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, s.Seq, s.Subject, s.Pattern,
+			cmp.Or(s.TimeZone, "UTC"), s.Target, natsclient.When(s.LastFired, now),
+			natsclient.When(s.Due, now.Add(-s.ClockOffset)), s.lateFirings(now), s.skips(now))
 	}
 }
 

@@ -156,6 +156,7 @@ func (o *bulkOp) changeJob(m *record.Message, info *jsapi.JobInfo, now int64) *j
 		} else {
 			o.planned.UnfinishedChildren += childrenLeft(info)
 		}
+		q.env.Index.DropLateFirings(m.Seq)
 		q.env.Index.Cancel(m.Subject, m.Seq)
 	case o.wanted.retrying() && len(info.Waits) > 0 && !journal.Waits(info.Waits).Earliest().Retry:
 		return badRequest("job %d has a deadline before its retry, which would pass instead: run it by itself", m.Seq)

@@ -42,6 +42,8 @@ type Index interface {
 	// Move changes the due time of a waiting job. It returns false while the job's consumer has not indexed it. at is
 	// the wall-clock time that the request named, or 0 if it named a delay.
 	Move(subject string, job *jobs.Job, due, at int64) bool
+	// DropLateFirings drops the firings of schedules that wait for the end of a job.
+	DropLateFirings(job uint64)
 	// Cancel removes a job, and notifies its worker.
 	Cancel(subject string, seq uint64)
 	// Finish removes a job that is not running as done.

@@ -116,7 +116,7 @@ func hasDeadline(r *jsapi.JobInfo) bool {
 }
 
 func describesSchedule(r *jsapi.JobInfo) bool {
-	return len(r.Pattern)+len(r.TimeZone)+len(r.Target)+len(r.Next)+len(r.Name)+len(r.SkipReason) > 0 ||
+	return len(r.Pattern)+len(r.TimeZone)+len(r.Target)+len(r.Next)+len(r.Late)+len(r.Name)+len(r.SkipReason) > 0 ||
 		r.Paused || r.Skipped > 0 || !r.LastFired.IsZero() || !r.LastSkipped.IsZero()
 }
 

@@ -93,7 +93,7 @@ func TestSkippedFiringsAreCountedOnceAndKept(t *testing.T) {
 		n.Replan(func() { pass(6 * time.Second) })
 		want(3, 3, "job 2 had not finished")
 
-		// A run by hand is no firing, and a firing that ends a backoff is not skipped.
+		// A run by hand is no firing, and a late firing is not skipped.
 		n.changeSchedule(scheduleAction(jsapi.ScheduleRun))
 		n.finishJobs("-NAK", 2)
 		pass(time.Minute)

@@ -55,6 +55,11 @@ const (
 	FirstDefaultID    = 70 // the lowest sequence that has a default ID
 	ReusedID          = 71 // by dead or kept job and its ID: a later job has taken that ID
 
+	// Package late. A purge deletes them as one range.
+	LateFirings = 80 // by schedule
+	LateByJob   = 81 // by the job that the firings wait for, and schedule
+	LateByTime  = 82 // by the time of the oldest firing, and schedule
+
 	// Package steps. A purge deletes the kinds before StepState as one range.
 	StepHead       = 96  // by job
 	StepCheckpoint = 97  // by job and part

@@ -193,6 +193,8 @@ type Totals struct {
 	Unreadable, NoVersion, Unread uint64
 	// SkippedFirings is set by the owner of the Table.
 	SkippedFirings uint64
+	// OldestLateFiring is the age of the oldest late firing, or 0. The owner sets it too.
+	OldestLateFiring time.Duration
 }
 
 // Totals returns a copy of the counts.

@@ -39,6 +39,22 @@ func (t Timetable) Next(due, now int64) int64 {
 	return t.unfired(t.Pattern.Next(due-offset, now-offset))
 }
 
+// maxWalked is the most firings that Missed counts one by one.
+const maxWalked = 256
+
+// Missed returns how many firings Next passes over. Beyond maxWalked, it assumes that their average distance continues.
+func (t Timetable) Missed(due, now int64) (count uint64) {
+	end := min(t.Next(due, now)-1, time.Unix(0, now).Round(time.Second).UnixNano())
+	first := t.Next(due, due)
+	for at := first; at != 0 && at <= end; at = t.Next(at, at) {
+		if count == maxWalked {
+			return count + 1 + uint64((end-at)/((at-first)/maxWalked))
+		}
+		count++
+	}
+	return count
+}
+
 // unfired returns the cluster time of the first match from the given wall time on that has not fired while the clock was
 // ahead. It returns 0 for no match.
 func (t Timetable) unfired(match int64) int64 {

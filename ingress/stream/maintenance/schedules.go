@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-const outcomes = publish.FiringRetried + 1
+const outcomes = publish.FiringLate + 1
 
 // Firings counts the committed firings of schedules, indexed by publish.Firing.
 type Firings [outcomes]atomic.Uint64
@@ -27,7 +27,7 @@ func (o *timerOp) fire(s *plan.Stream, m *record.Message, due int64, step *step)
 }
 
 func (o *timerOp) countFirings() {
-	o.t.st.SkippedFirings += o.fired[publish.FiringDuplicate] + o.fired[publish.FiringRejected]
+	o.t.st.SkippedFirings += o.fired[publish.FiringDuplicate] + o.fired[publish.FiringRejected] + o.out.MissedFirings
 	for outcome, n := range o.fired {
 		o.t.runner.firings[outcome].Add(n)
 	}

@@ -10,6 +10,9 @@ import (
 // deduplication, quotas, limits, rollups, expiry and republishing like a client's. Their subject is not transformed,
 // and their other headers are not checked, except those of a job. The zero value is ready for Begin.
 type Appender struct {
+	// MissedFirings counts the firings since Begin that Fire has passed over, because it came late.
+	MissedFirings uint64
+
 	planner    *plan.Planner
 	target     *Target
 	expiryDue  int64 // the last result of Ages.Age
@@ -26,6 +29,7 @@ func (a *Appender) Begin(p *plan.Planner, target *Target) {
 	a.planner = p
 	a.target = target
 	a.unfinished = nil
+	a.MissedFirings = 0
 }
 
 // Append plans a message of the target's stream and returns its sequence, or that of the message it duplicates.

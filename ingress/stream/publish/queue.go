@@ -2,6 +2,7 @@ package publish
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/late"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -13,6 +14,7 @@ type JobQueue interface {
 
 	EarlierJobs
 	JobBatches
+	Schedules
 
 	// MayLimitTenants reports whether any tenant may have a limit on its stored jobs.
 	MayLimitTenants() bool
@@ -68,6 +70,18 @@ type JobBatches interface {
 	// Retried reports whether an atomic batch is stored already, given that its message m duplicates the job seq. If so, it
 	// clears the rejections that earlier repeats of these messages have recorded.
 	Retried(messages []record.Message, m record.Message, seq uint64) bool
+}
+
+// Schedules is what the late firings of schedules need; see package late.
+type Schedules interface {
+	// HasFailed reports whether a stored job has had a failed attempt.
+	HasFailed(seq uint64) bool
+	// AllowsLateFirings reports whether the cluster's feature level allows late firings.
+	AllowsLateFirings() bool
+	// LateFirings returns their rows.
+	LateFirings() *late.Store
+	// ResumeLateFirings gives a schedule the late firings of the schedule that it has replaced.
+	ResumeLateFirings(schedule uint64, times []int64)
 }
 
 // jobTarget is the part of a Target that only a job queue has.

@@ -27,7 +27,7 @@ const (
 	FiringStored                  // a message was appended
 	FiringDuplicate               // a stored job has the schedule's Holdfast-Unique
 	FiringRejected                // see the error
-	FiringRetried                 // the stored job with the schedule's Holdfast-Unique was in its backoff, and runs now
+	FiringLate                    // it waits for the stored job with the schedule's Holdfast-Unique, which has failed
 )
 
 // firstTimer returns the timer that a message gets when it is stored in a stream with schedules.
@@ -82,26 +82,32 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 	pattern, err := patternOf(dialectOf(a.target.Config), m)
 	if err != nil { // an earlier leader knew a time zone that this node does not
 		s.MoveTimer(nextTimer(t, m, now+firingRetryDelay))
-		a.recordSkippedFiring(s, m.Seq, 0, err)
+		a.recordSkippedFirings(s, m.Seq, 1, err.Description)
 		return FiringRejected, err
 	}
-	next := timetableOf(t, pattern, m.Time).Next(due, now)
+	times := timetableOf(t, pattern, m.Time)
+	next := times.Next(due, now)
+	if a.target.jobs != nil {
+		a.recordMissedFirings(s, m.Seq, times.Missed(due, now))
+		_ = a.FireLate(s, m, read) // so that an older firing is not overtaken; the queue repeats it after an error
+	}
 	if a.target.lowOnDisk() {
 		s.MoveTimer(nextTimer(t, m, cmp.Or(next, now+firingRetryDelay)))
-		a.recordSkippedFiring(s, m.Seq, 0, jsapi.ErrLowDiskSpace())
+		a.recordSkippedFirings(s, m.Seq, 1, jsapi.ErrLowDiskSpace().Description)
 		return FiringRejected, jsapi.ErrLowDiskSpace()
 	}
 	o := a.composeFiring(s, m, next, read)
-	o.stampFiring(cmp.Or(pattern.At(), due-t.Ahead()))
+	at := cmp.Or(pattern.At(), due-t.Ahead())
+	o.stampFiring(at)
 	isJobQueue := a.target.Config.IsJobQueue()
 	if next == noFiring && isJobQueue {
 		a.target.removeSchedule(s, m.Seq) // first, so that a full queue has room for the job
 	}
 	outcome, err := a.appendFiring(s, o)
-	if a.retryDuplicate(outcome, o.ack.Seq) {
-		outcome = FiringRetried
-	} else if outcome != FiringStored {
-		a.recordSkippedFiring(s, m.Seq, o.ack.Seq, err)
+	if outcome == FiringDuplicate {
+		outcome = a.resolveDuplicateFiring(s, m.Seq, o.ack.Seq, at)
+	} else if err != nil {
+		a.recordSkippedFirings(s, m.Seq, 1, err.Description)
 	}
 	switch {
 	case next != noFiring:
@@ -216,11 +222,4 @@ func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
 		return FiringDuplicate, nil
 	}
 	return FiringStored, nil
-}
-
-// retryDuplicate is called with the result of appendFiring. If the firing duplicates the job seq, and that job waits for a
-// retry, it runs the job now: its backoff would otherwise suppress the schedule for hours. It reports whether it did.
-func (a *Appender) retryDuplicate(outcome Firing, seq uint64) bool {
-	queue := a.target.jobs
-	return outcome == FiringDuplicate && queue != nil && queue.RetryNow(seq)
 }

@@ -2,10 +2,10 @@ package publish
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/late"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -27,21 +27,16 @@ func (a *Appender) recordFiring(s *plan.Stream, seq uint64, outcome Firing, next
 	rows.Put(seq, firings)
 }
 
-// recordSkippedFiring records that a firing of the schedule seq ran no job. The cause is err or, if that is nil, the
-// unfinished job holder, which has the schedule's unique name.
-func (a *Appender) recordSkippedFiring(s *plan.Stream, seq, holder uint64, err *jsapi.Error) {
-	if !a.recordsFirings(s, seq) {
-		return
+// recordSkippedFirings records that firings of the schedule seq ran no job, if the stream is a job queue.
+func (a *Appender) recordSkippedFirings(s *plan.Stream, seq, count uint64, reason string) {
+	if count > 0 && a.recordsFirings(s, seq) {
+		jobs.Schedules{Rows: s.JobRows(wholeQueue)}.Skip(seq, count, a.planner.Now(), reason)
 	}
-	rows := jobs.Schedules{Rows: s.JobRows(wholeQueue)}
-	firings := rows.Get(seq)
-	firings.Skipped++
-	firings.SkippedAt = a.planner.Now()
-	firings.SkipReason = fmt.Sprintf("job %d had not finished", holder)
-	if err != nil {
-		firings.SkipReason = fmt.Sprintf("%.200s", err.Description)
-	}
-	rows.Put(seq, firings)
+}
+
+func (a *Appender) recordMissedFirings(s *plan.Stream, seq, count uint64) {
+	a.MissedFirings += count
+	a.recordSkippedFirings(s, seq, count, "the queue was unavailable")
 }
 
 // recordsFirings reports whether the schedule seq is still stored in a job queue.
@@ -66,6 +61,9 @@ func DescribeSchedule(info *jsapi.JobInfo, s *plan.Stream, m *record.Message, no
 	info.Skipped = firings.Skipped
 	if info.Skipped > 0 {
 		info.LastSkipped, info.SkipReason = jobs.Timestamp(firings.SkippedAt), firings.SkipReason
+	}
+	for _, at := range late.Load(s.JobRows(wholeQueue)).Get(m.Seq).Times {
+		info.Late = append(info.Late, jobs.Timestamp(at).Truncate(time.Millisecond))
 	}
 	t := s.Timeline()
 	info.ClockOffset = time.Duration(t.Ahead())

@@ -103,15 +103,17 @@ func (o *Op) checkNamedSchedule(s *plan.Stream) *jsapi.Error {
 	return o.checkFiring(s)
 }
 
-// replaceSchedule stores a named schedule in place of old, which may be nil. It keeps the interval's phase and the record of
-// past firings. It checks no limit, so that a schedule can be paused in a full queue.
+// replaceSchedule stores a named schedule in place of old, which may be nil. It keeps the interval's phase, the record of
+// past firings and the late ones. It checks no limit, so that a schedule can be paused in a full queue.
 func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 	rows := jobs.Schedules{Rows: s.JobRows(wholeQueue)}
 	var fired jobs.Firings
+	var waiting []int64
 	if old != nil {
 		pattern, _ := patternOf(schedule.Jobs, &record.Message{Header: o.header})
 		o.continueInterval(old, pattern, s.NextTime())
 		fired = rows.Get(old.Seq)
+		waiting = a.target.jobs.LateFirings().Take(old.Seq)
 		s.Remove(old.Seq)
 	}
 	o.replacedSeq, o.ack = 0, jsapi.PubAck{}
@@ -121,10 +123,11 @@ func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 	if fired != (jobs.Firings{}) && s.Planned(o.ack.Seq) != nil {
 		rows.Put(o.ack.Seq, fired)
 	}
+	a.target.jobs.ResumeLateFirings(o.ack.Seq, waiting)
 }
 
-// runSchedule stores the job of a schedule now. seq is that job, or the stored job that has its unique name. retried is the
-// result of retryDuplicate.
+// runSchedule stores the job of a schedule now. seq is that job, or the stored job that has its unique name. retried is set
+// if the backoff of that job has been ended.
 func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (seq uint64, retried bool, err *jsapi.Error) {
 	if a.target.lowOnDisk() {
 		return 0, false, jsapi.ErrLowDiskSpace()
@@ -134,7 +137,7 @@ func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (seq uint64, r
 	o.stampFiring(nextWallTime(s))
 	outcome, err := a.appendFiring(s, o)
 	a.recordFiring(s, m.Seq, outcome, firings.Next)
-	retried = a.retryDuplicate(outcome, o.ack.Seq)
+	retried = outcome == FiringDuplicate && a.target.jobs.RetryNow(o.ack.Seq)
 	return o.ack.Seq, retried, err
 }
 
