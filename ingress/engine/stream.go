@@ -89,8 +89,9 @@ func (st *stream) useDescription(d *plan.StreamDescription) {
 		Needed: st.consumers.Needed,
 		Quota:  st.e.mgr.Quota.Meter(&st.Row),
 
-		MaxPayload: st.account.MaxPayload,
-		Lineage:    lineage.Lineage{Created: d.Created, Rewind: d.Rewind},
+		MaxPayload:   st.account.MaxPayload,
+		FeatureLevel: st.Group.Features.Current,
+		Lineage:      lineage.Lineage{Created: d.Created, Rewind: d.Rewind},
 	}
 	st.Target.UseTransforms(st)
 	if st.queue == nil {

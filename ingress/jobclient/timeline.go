@@ -84,7 +84,7 @@ func (c Client) ReadTimeline(ctx context.Context, queue string, job *jsapi.JobIn
 // addEntry adds an event, or updates that of a call in open, which has no outcome yet.
 func (t *Timeline) addEntry(e *entry, open map[string]*Event) {
 	switch {
-	case e.State == "part", e.Kind == "results": // more failures or the results of a map, which its batch lists
+	case e.State == "part", e.Kind == "results", e.Kind == "marked_results": // a map's batch lists its failures and results
 		return
 	case e.Kind == "forget":
 		delete(open, e.Name)

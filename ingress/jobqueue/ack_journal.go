@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 )
 
 // parseJournal reads the workflow part of a reply: journal entries to append, and a verb such as +AWAIT. It returns the
@@ -243,8 +244,11 @@ func (a *journalAck) readPage() {
 	a.answer = []byte("+LINES\n")
 	if a.journal.OfFailure {
 		a.answer = a.queue.failures.links.Read(a.answer, a.seq, a.journal.Number, a.answerLimit())
-	} else {
-		a.answer = a.queue.journals.Read(a.answer, a.seq, a.journal.Number, a.answerLimit())
+		return
+	}
+	a.answer = a.queue.journals.Read(a.answer, a.seq, a.journal.Number, a.answerLimit())
+	if !a.journal.Whole {
+		a.answer = unset.OmitInSteps(a.answer)
 	}
 }
 

@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/stats"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/deliver"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -246,6 +248,14 @@ func (o *returnOp) Done(*plan.Planner) {}
 
 // Fail implements plan.Op.
 func (o *returnOp) Fail(bool) {}
+
+// WithoutUnsetFields implements consumer.Jobs.
+func (*jobConsumer) WithoutUnsetFields(m *record.Message) *record.Message {
+	delivered := *m
+	delivered.Header = journal.WithoutUnsetFields(m.Header)
+	delivered.Payload = unset.Omit(m.Payload)
+	return &delivered
+}
 
 // forWorker returns a job as it is delivered: m itself, or a copy with its saved state and other added headers.
 func (q *Queue) forWorker(m *record.Message) *record.Message {

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 )
 
 // NextRequest is a pull request.
@@ -40,6 +42,8 @@ type NextRequest struct {
 	Ahead bool
 	// RenewsFirst promises that the worker renews a last attempt before it starts it. It is the field holdfast_renews_first.
 	RenewsFirst bool
+	// OmitsUnset is set for a worker that must not get unset fields; see package unset.
+	OmitsUnset bool
 	// Versions is the field holdfast_versions as encoding/json writes it, or empty: the versions of the worker's workflows.
 	Versions string
 	// Process is a random number that all pulls of one process share. It is the field holdfast_process.
@@ -139,6 +143,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Ahead:       req.Ahead,
 		DefaultIDs:  req.DefaultIDs,
 		RenewsFirst: req.RenewsFirst,
+		OmitsUnset:  unset.IsOldPull(body),
 		Process:     req.Process,
 		MaxAttempts: req.Attempts,
 		Worker:      strings.Clone(strings.ToValidUTF8(req.Worker[:min(len(req.Worker), maxWorkerName)], "")),

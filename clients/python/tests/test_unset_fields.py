@@ -1,5 +1,6 @@
 """The unset fields of a Pydantic model stay unset, without any loss of a value or a class."""
 
+import json
 from dataclasses import dataclass
 from typing import Annotated, Any, Literal
 from uuid import UUID, uuid4
@@ -9,8 +10,9 @@ import pytest
 from pydantic import BaseModel, Field
 from test_values import CHECKED_ROUTES, carry, exact
 
-from holdfast_mq import Job, Queue
-from holdfast_mq._codec import _defaults
+from holdfast_mq import Job, Queue, _codec
+from holdfast_mq._codec._changes import Guard
+from holdfast_mq._codec._shapes import shape_of
 from holdfast_mq.testing import TestClient
 
 ROUTES = [*CHECKED_ROUTES, "signal", "message"]
@@ -100,7 +102,7 @@ def test_a_default_that_was_changed_in_place_arrives(route: str) -> None:
 def test_generated_values_and_tags_arrive(route: str, sent: BaseModel) -> None:
     got = carry(route, Annotated[Cat | Dog, Field(discriminator="kind")], sent)
     assert exact(got) == exact(sent)
-    assert "name" not in got.model_fields_set or (type(sent), route in CHECKED_ROUTES) == (Dog, False)
+    assert "name" not in got.model_fields_set
 
 
 @pytest.mark.parametrize("route", ROUTES)
@@ -109,34 +111,45 @@ def test_a_union_without_tags_keeps_the_fields_that_tell_its_members_apart(route
     assert exact(carry(route, Approve | Reject, sent)) == exact(sent)
 
 
-@pytest.mark.parametrize("route", ["signal", "message"])
-def test_a_wait_without_a_type_gets_all_fields(route: str) -> None:
+@pytest.mark.parametrize("route", ROUTES)
+@pytest.mark.filterwarnings("ignore:the step 'value' returns a dict")
+def test_a_reader_without_a_type_gets_all_fields(route: str) -> None:
     assert carry(route, Any, Approve(by="ada")) == {"by": "ada", "comment": ""}
 
 
-def model(**fields: Any) -> Any:
-    return pydantic.create_model("Quote", amount=(int, ...), **fields)
+def model(name: str = "Quote", config: Any = None, /, **fields: Any) -> Any:
+    return pydantic.create_model(name, __config__=config, amount=(int, ...), **fields)
 
 
-def deploy(queue: Queue, kind: Any, seen: list[Any]) -> Any:
+def deploy(queue: Queue, kind: Any, seen: list[Any]) -> tuple[Any, Any]:
     def quote() -> Any:
         return {7: [kind(amount=10)]}
 
+    def note(asked: Any) -> None:
+        seen.append(asked)
+
     def order(job: Job, asked: Any) -> None:
         quoted = job.step("quote", quote)[7][0]
+        of_child = job.map("children", [child.call()])[0][7][0]
+        signalled = job.wait_for("early", type=kind)
         job.wait_for("accepted", timeout=None)
-        seen.extend([asked, quoted, job.step("later", quote)[7][0]])
+        seen.extend([asked, quoted, of_child, signalled, job.step("later", quote)[7][0]])
 
     quote.__annotations__ = {"return": dict[int, list[kind]]}
+    note.__annotations__ = {"asked": kind}
     order.__annotations__ = {"job": Job, "asked": kind}
     queue._handlers.clear()
-    return queue.workflow("order")(order)
+    child = queue.task("quote")(quote)
+    queue.task("note")(note)
+    return queue.workflow("order")(order), child
 
 
 @pytest.mark.parametrize(
     ("before", "after", "wanted"),
     [
         (model(currency=(str, "EUR")), model(currency=(str, "USD")), {"currency": "EUR"}),
+        (model(currency=(str, "EUR")), model("Renamed", currency=(str, "USD")), {"currency": "EUR"}),
+        (model(a=(int, 1), gone=(int, 1)), model("Quote", {"extra": "forbid"}, a=(int, 2)), {"a": 1}),
         (model(a=(str, Field("x", alias="A"))), model(a=(str, Field("y", alias="A"))), {"a": "x"}),
         (model(cap=(int | None, None)), model(cap=(int | None, 5)), {"cap": None}),
         (model(tags=(set[int], set())), model(tags=(set[int], {1})), {"tags": set()}),
@@ -146,39 +159,79 @@ def deploy(queue: Queue, kind: Any, seen: list[Any]) -> Any:
         (model(a=(int, 1), gone=(int, 1)), model(a=(int, 2), added=(int, 3)), {"a": 1, "added": 3}),
     ],
 )
-def test_a_replay_keeps_the_defaults_that_a_deploy_changes(
+def test_stored_values_keep_the_defaults_that_a_deploy_changes(
     queue: Queue, memory: TestClient, before: Any, after: Any, wanted: dict[str, Any]
 ) -> None:
     seen: list[Any] = []
-    handle = deploy(queue, before, seen).enqueue(before(amount=10))
+    order, quote = deploy(queue, before, seen)
+    handle, quoted = order.enqueue(before(amount=10)), quote.enqueue()
+    handle.signal("early", before(amount=10))
     memory.drain()
-    deploy(queue, after, seen)
+    unstarted: Any = queue._handlers["note"]
+    unstarted.enqueue(before(amount=10))
+    _, quote = deploy(queue, after, seen)
+    memory.drain()
     handle.signal("accepted")
     memory.drain()
-    asked, quoted, later = seen
-    assert vars(asked) == vars(quoted) == {"amount": 10} | wanted
-    assert asked.model_fields_set == quoted.model_fields_set == {"amount"}
+    *stored, later = seen
+    stored.append(quote.handle(seq=quoted.seq).result()[7][0])
+    assert [(vars(value), value.model_fields_set) for value in stored] == [({"amount": 10} | wanted, {"amount"})] * 6
     assert later == after(amount=10)
 
 
+def store(kind: Any, value: Any) -> bytes:
+    return _codec.encode_step(shape_of(kind), Guard(), "it", value)
+
+
+def read(kind: Any, data: bytes) -> Any:
+    return _codec.read(shape_of(kind), Guard(), "it", data)
+
+
+def test_a_field_that_has_lost_its_default_gets_the_stored_one() -> None:
+    before, after = model(currency=(str, "EUR")), model(currency=(str, ...))
+    assert read(after, store(before, before(amount=1))).currency == "EUR"
+
+
 def test_an_earlier_default_that_no_longer_fits_is_an_error() -> None:
-    after = model(currency=(Literal["USD", "GBP"], "USD"))
-    with pytest.raises(ValueError, match=r"the earlier default of Quote\.currency no longer fits"):
-        _defaults.restore(after(amount=1), {"Quote": {"currency": "EUR"}})
+    before, after = model(currency=(str, "EUR")), model(currency=(Literal["USD", "GBP"], "USD"))
+    with pytest.raises(ValueError, match="currency"):
+        read(after, store(before, before(amount=1)))
 
 
-def test_secret_defaults_are_not_stored() -> None:
-    url = "postgres://app:hunter2@db/shop"
-    settings = model(
-        login=(pydantic.SecretStr, pydantic.SecretStr("hunter2")),
-        api_keys=(list[str], ["hunter2"]),
-        database=(str, url),
-        replica=(pydantic.PostgresDsn, pydantic.PostgresDsn(url)),
-        hidden=(str, Field("hunter2", exclude=True)),
-        max_tokens=(int, 5),
-    )
-    assert _defaults.collect([settings(amount=1)] * 1000) == {"Quote": {"max_tokens": 5}}
+@pytest.mark.parametrize("route", ROUTES)
+def test_validators_see_no_default(route: str) -> None:
+    class Contact(BaseModel):
+        email: str | None = None
+        phone: str | None = None
+        country: Annotated[str, pydantic.AfterValidator(str.upper)] = "ch"
+
+        @pydantic.model_validator(mode="after")
+        def has_one(self) -> Contact:
+            assert len(self.model_fields_set) == 1
+            return self
+
+    assert carry(route, Contact, Contact(phone="1")) == Contact(phone="1")
 
 
-def test_classes_of_one_name_do_not_share_their_defaults() -> None:
-    assert _defaults.collect([model(a=(int, 1))(amount=1), model(a=(int, 2))(amount=1)]) == {}
+def test_secret_defaults_and_those_that_their_annotation_rejects_are_not_stored() -> None:
+    def settings(secret: str) -> Any:
+        url = f"postgres://app:{secret}@db/shop"
+        return model(
+            login=(pydantic.SecretStr, pydantic.SecretStr(secret)),
+            api_keys=(list[str], [secret]),
+            database=(str, url),
+            replica=(pydantic.PostgresDsn, pydantic.PostgresDsn(url)),
+            hidden=(str, Field(secret, exclude=True)),
+            note=(str, None),
+            count=(int, Field(0, gt=0)),
+            max_tokens=(int, 5),
+        )
+
+    before, after = settings("hunter2"), settings("rotated")
+    data = store(before, before(amount=1))
+    assert json.loads(data) == json.loads(_codec.encode_signal(before(amount=1))) == {"amount": 1, "max_tokens": 5}
+    assert read(after, data) == after(amount=1)
+
+
+def test_indented_json_has_no_marks() -> None:
+    assert read(Address, b'{\n \t\t "city": "Bern",\n \t\t "zipCode": "1"}').model_fields_set == {"city", "zip"}

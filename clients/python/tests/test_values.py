@@ -22,6 +22,7 @@ import pydantic
 import pytest
 
 from holdfast_mq import Holdfast, Job, PermanentError, Queue, _codec
+from holdfast_mq._codec._marks import without_marked
 from holdfast_mq._codec._signature import Signature
 from holdfast_mq.errors import InvalidError
 from holdfast_mq.testing import TestClient
@@ -251,9 +252,9 @@ def test_a_value_that_its_annotation_would_change_fails(route: str, kind: Any, v
     ],
 )
 def test_released_payloads_and_conversions_stay(kind: Any, sent: Any, stored: str, got: Any) -> None:
-    assert (
-        Signature(annotated(lambda value: None, {"value": kind})).encode((sent,), {})[0] == f'{{"value":{stored}}}'.encode()
-    )
+    signature, released = Signature(annotated(lambda value: None, {"value": kind})), f'{{"value":{stored}}}'.encode()
+    assert without_marked(signature.encode((sent,), {})[0]) == released
+    assert exact(signature.decode(released)["value"]) == exact(got)
     for route in CHECKED_ROUTES:
         assert exact(carry(route, kind, sent)) == exact(got)
 

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 )
 
 const quotaRemedy = "Remove jobs or dead letters, or raise the quota."
@@ -117,7 +118,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	if job.HasOutput {
 		row("Output", q.jobCommand("logs", job.Seq))
 	}
-	row("Result", string(job.Result))
+	row("Result", unset.Text(job.Result))
 	if job.ResultTruncated && job.ResultError() == "" {
 		row("Result truncated", fmt.Sprintf("yes; its worker kept only the first %d bytes", len(job.Result)))
 	}
@@ -139,9 +140,9 @@ func describeTimes(job *jsapi.JobInfo, now time.Time, row func(name, value strin
 
 func describePayload(job *jsapi.JobInfo) string {
 	if job.Size > len(job.Data) {
-		return string(job.Data) + "... (" + humanize.IBytes(uint64(job.Size)) + " in all)"
+		return unset.Text(job.Data) + "... (" + humanize.IBytes(uint64(job.Size)) + " in all)"
 	}
-	return string(job.Data)
+	return unset.Text(job.Data)
 }
 
 func describeErrors(job *jsapi.JobInfo, now time.Time, row func(name, value string)) {
@@ -462,9 +463,9 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 func summarizeOutcome(job *jsapi.JobInfo) (label, value string) {
 	switch {
 	case job.ResultTruncated && job.ResultError() == "":
-		return "truncated result", string(job.Result)
+		return "truncated result", unset.Text(job.Result)
 	case job.State == jsapi.JobDone:
-		return "result", string(job.Result)
+		return "result", unset.Text(job.Result)
 	case jobclient.IsSuspended(job) && !job.Retrying(): // it has got past its last error
 		return "", ""
 	}

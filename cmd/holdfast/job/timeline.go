@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 )
 
 // pageSize returns the number of entries to read.
@@ -96,7 +97,8 @@ func (q *queue) describeTimeline(w io.Writer, job *jsapi.JobInfo, page *jobclien
 
 func describeOutcome(e *jobclient.Event) string {
 	const valueLength = 100 // --json has all of it
-	value, failure := natsclient.Clip(string(e.Value)+string(e.Data), valueLength), natsclient.Clip(e.Error, shownValue)
+	value := natsclient.Clip(unset.Text(e.Value)+string(e.Data), valueLength)
+	failure := natsclient.Clip(e.Error, shownValue)
 	switch {
 	case failure == "":
 	case e.Kind == "step" && e.State == "done":
@@ -153,7 +155,7 @@ func (q *queue) describeWorkflow(job *jsapi.JobInfo, row func(name, value string
 		row("Unread", natsclient.Count(uint64(job.Unread[topic]), "message")+" on "+topic)
 	}
 	for _, m := range job.UnreadMessages {
-		value := natsclient.Clip(string(m.Value), shownValue)
+		value := natsclient.Clip(unset.Text(m.Value), shownValue)
 		row("Message", fmt.Sprintf("%s on %s: %s", m.Time.Format(time.RFC3339), m.Topic, value))
 	}
 	if job.FailureSeq != 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/output"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
@@ -295,9 +296,11 @@ func (o *infoOp) Done(p *plan.Planner) {
 		o.call.Answer(page)
 	case !o.planAgain && o.search != nil && o.err == nil:
 		o.close()
+		o.omitUnsetFields()
 		o.call.Answer(outcomesResponse{jsapi.NewResponse(jsapi.VerbJobInfo), o.search.outcomes})
 	case !o.planAgain:
 		o.close()
+		o.omitUnsetFields()
 		o.limitResult()
 		o.jobOp.Done(p)
 	default:
@@ -307,6 +310,20 @@ func (o *infoOp) Done(p *plan.Planner) {
 		if o.outdated {
 			o.wake()
 		}
+	}
+}
+
+// omitUnsetFields changes the results of the reply if its reader needs that; see package unset.
+func (o *infoOp) omitUnsetFields() {
+	switch {
+	case !unset.IsOldRequest(o.call.Body):
+	case o.search != nil:
+		for i := range o.search.outcomes {
+			o.search.outcomes[i].Result = unset.Omit(o.search.outcomes[i].Result)
+		}
+	case o.info != nil:
+		o.info = new(*o.info) // other requests may share it
+		o.info.Result = unset.Omit(o.info.Result)
 	}
 }
 

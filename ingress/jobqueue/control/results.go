@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
@@ -93,6 +94,11 @@ func (o *resultsOp) Done(*plan.Planner) {
 	if o.err != nil {
 		o.call.Error(o.err)
 		return
+	}
+	if unset.IsOldRequest(o.call.Body) {
+		for i := range o.page.Results {
+			o.page.Results[i].Result = unset.Omit(o.page.Results[i].Result)
+		}
 	}
 	o.call.Answer(o.page)
 }

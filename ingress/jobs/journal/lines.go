@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/rowkind"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -162,4 +163,14 @@ func (s *Store) Deliver(m *record.Message, maxPayload func() int) *record.Messag
 		value = base64.StdEncoding.AppendEncode(append(value, ' '), s.Read(nil, m.Seq, 0, inlineBytes))
 	}
 	return jobs.WithHeader(m, hdrJournal, string(value))
+}
+
+// WithoutUnsetFields applies unset.OmitInSteps to the lines that Deliver has added to a header block.
+func WithoutUnsetFields(header []byte) []byte {
+	_, inline, _ := bytes.Cut(jobs.HeaderValue(header, hdrJournal), []byte{' '})
+	lines, err := base64.StdEncoding.AppendDecode(nil, inline)
+	if err != nil || len(lines) == 0 {
+		return header
+	}
+	return bytes.Replace(header, inline, base64.StdEncoding.AppendEncode(nil, unset.OmitInSteps(lines)), 1)
 }

@@ -8,6 +8,7 @@ import (
 	"iter"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 )
 
 // A map is a call of a workflow that starts children and waits for their batch. A worker needs a commit of its own to save
@@ -68,6 +69,9 @@ func (m *Map) Outcome(results iter.Seq[jsapi.JobResult], limit int) (entries []b
 	for r := range results {
 		fits := len(entries)+base64.StdEncoding.EncodedLen(len(r.Result)) <= limit
 		if !fits || count == m.Count || r.Position != uint64(count) || r.State != jsapi.JobDone || r.ResultTruncated {
+			return nil
+		}
+		if unset.IsMarked(r.Result) { // a worker of release 0.9.0 may read the entry
 			return nil
 		}
 		if count > 0 {

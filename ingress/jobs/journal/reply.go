@@ -36,7 +36,9 @@ type Reply struct {
 	Batch string
 	// OfFailure is set if VerbRead asks for the journal of the job whose failure this job handles.
 	OfFailure bool
-	Await     Await
+	// Whole is set if VerbRead asks for the unset fields in the values of steps; see package unset.
+	Whole bool
+	Await Await
 	// Round describes the restart of VerbRestart, or the one that VerbDone may cause.
 	Round Round
 	// Arguments are those of VerbRestart.
@@ -119,6 +121,7 @@ func (r *Reply) parseArguments(args []byte) (rejection string) {
 		return ""
 	case VerbRead:
 		args, r.OfFailure = bytes.CutSuffix(args, []byte(" failure"))
+		args, r.Whole = bytes.CutSuffix(args, []byte(" whole"))
 	case VerbWake:
 		if r.Append != nil {
 			return badJournal("%s comes after the lease, so it takes no entries", r.Verb)

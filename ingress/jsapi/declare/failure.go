@@ -42,6 +42,8 @@ type Response struct {
 	TaskOptions bool `json:"task_options,omitempty"`
 	// LeaseAhead is true if the cluster supports the field holdfast_ahead of a pull.
 	LeaseAhead bool `json:"lease_ahead,omitempty"`
+	// UnsetFields is true if a worker may store marked fields; see package unset.
+	UnsetFields bool `json:"unset_fields,omitempty"`
 	// QueueCreated lets a worker notice that its queue was deleted, even if another client has declared it again.
 	QueueCreated time.Time `json:"queue_created"`
 	// Warnings describe the schedules and tasks that the request's Code lacks.

@@ -26,6 +26,11 @@ const (
 func (c *consumer) SendJobs(earlier, jobs []deliver.Action, pull *jsapi.NextRequest) (sent int, err error) {
 	e := c.set.scheduler
 	c.runActions(e, earlier)
+	if pull.OmitsUnset {
+		for i := range jobs {
+			jobs[i].Message = c.jobs.WithoutUnsetFields(jobs[i].Message)
+		}
+	}
 	if pull.Coalesce && !c.cfg.HeadersOnly && jobs[0].Pin == nil {
 		var added []byte
 		if pull.MaxAttempts != 0 && pull.MaxAttempts != c.cfg.MaxDeliver {

@@ -4,6 +4,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
@@ -172,6 +173,7 @@ func (o *declareOp) Done(*plan.Planner) {
 		Workflows: true,
 	}
 	reply.TaskOptions, reply.LeaseAhead = true, true
+	reply.UnsetFields = o.set.Group.Features.Current() >= unset.Level
 	reply.QueueCreated = o.set.Created
 	o.ac.Answer(reply)
 }

@@ -36,6 +36,8 @@ type Jobs interface {
 	Dispatching() bool
 	// ForStockClient returns a job in a form that the client at an inbox can read.
 	ForStockClient(m *record.Message, inbox string) *record.Message
+	// WithoutUnsetFields returns a job for a pull with jsapi.NextRequest.OmitsUnset.
+	WithoutUnsetFields(m *record.Message) *record.Message
 	// UpdateTimer follows every call into the deliver.Consumer.
 	UpdateTimer()
 	// SetReceiver records the subscription that a delivery is sent to, or the name of its worker.

@@ -22,6 +22,7 @@ type request struct {
 	noWait       bool
 	ahead        bool // see jsapi.NextRequest.Ahead; noWait is then set too
 	renewsFirst  bool // see jsapi.NextRequest.RenewsFirst
+	omitsUnset   bool // see jsapi.NextRequest.OmitsUnset
 	maxAttempts  int  // see jsapi.NextRequest.MaxAttempts
 	coalesce     bool
 	workflows    bool   // the worker supports workflows
@@ -160,6 +161,7 @@ func (c *Consumer) PullFrom(
 		received: now, noWait: q.NoWait, group: group, coalesce: q.Coalesce, worker: q.Worker, workflows: q.Workflows,
 		maxAttempts: q.MaxAttempts,
 		renewsFirst: q.RenewsFirst,
+		omitsUnset:  q.OmitsUnset,
 		process:     q.Process,
 		versions:    q.Versions,
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/coalesce"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/reason"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -62,6 +63,9 @@ func (c *Coalesced) checkOwnHeaders() *jsapi.Error {
 	for line := range bytes.Lines(coalesce.Headers(c.message.header)) {
 		name, _, _ := bytes.Cut(line, []byte(":"))
 		if string(name) == jsapi.HdrMsgID || bytes.EqualFold(name, []byte(coalesce.Header)) {
+			continue
+		}
+		if string(name) == unset.Header && c.message.target.FeatureLevel() >= unset.Level {
 			continue
 		}
 		const prefix = "holdfast"

@@ -41,6 +41,8 @@ type Target struct {
 	Acked func(level jsapi.AckLevel, arrived int64)
 	// MaxPayload returns the size of the account's largest message in bytes.
 	MaxPayload func() int
+	// FeatureLevel returns the cluster's feature level.
+	FeatureLevel func() int
 
 	// See UseTransforms.
 	transform     *jsapi.Transform

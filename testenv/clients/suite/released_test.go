@@ -3,8 +3,10 @@
 package suite
 
 import (
+	"cmp"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -116,4 +118,31 @@ func TestWorkflowsFinishAfterAnUpgrade(t *testing.T) {
 			})
 		}
 	})
+}
+
+// A worker of the release takes every stored field of a Pydantic model for a set one, so it must get only those.
+func TestFieldsStayUnsetAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
+	c := startReleasedNode(t)
+	run := func(tree, role string, q queue) string {
+		python := cmp.Or(os.Getenv("PYTHON"), "python3")
+		cmd := exec.CommandContext(bounded(t), python, "testdata/unset_fields.py", role, q.name)
+		cmd.Env = []string{"NATS_URL=" + q.url, "PYTHONPATH=" + tree + "/clients/python/src"}
+		cmd.Stderr = t.Output()
+		out, err := cmd.Output()
+		check(t, err)
+		return strings.TrimSpace(string(out))
+	}
+	expect := func(writer, reader, want string) {
+		q := newQueueOn(t, c)
+		run(writer, "store", q)
+		if got := run(reader, "read", q); got != want {
+			t.Errorf("the library in %s has read the values of %s as %q, want %q", reader, writer, got, want)
+		}
+	}
+	expect(root, releasedTree, "USD ['amount']")
+	upgradeNode(t, c)
+	expect(root, releasedTree, "USD ['amount']")
+	expect(releasedTree, root, "USD ['amount']")
+	expect(root, root, "EUR ['amount']")
 }

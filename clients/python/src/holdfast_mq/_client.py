@@ -452,7 +452,8 @@ class Queue(Management):
         request = {"name": name, "pattern": pattern, "subject": subject, "headers": headers, **fields}
         if time_zone:
             request["time_zone"] = time_zone
-        await self._endpoint.request("SCHEDULE", request | {"data": base64.b64encode(call.payload).decode()})
+        payload = self._endpoint.storable(call.payload)
+        await self._endpoint.request("SCHEDULE", request | {"data": base64.b64encode(payload).decode()})
 
 
 class _Batch(contextlib.ExitStack):

@@ -141,7 +141,8 @@ class Call(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
             if endpoint.tenant_token is None and "." in call.task.name and not queue._client._stand_in:
                 headers = headers | NO_TENANT
             to_headers({"headers": headers})
-        return {"subject": subject, "headers": json.dumps(headers), "payload_text": self.payload.decode()}
+        payload = queue._endpoint.storable(self.payload)
+        return {"subject": subject, "headers": json.dumps(headers), "payload_text": payload.decode()}
 
     @property
     def _read_result(self) -> _codec.Reader:

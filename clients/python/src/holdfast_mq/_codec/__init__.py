@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from typing import Any
 
-from . import _generics, _unset
+from . import _defaults, _exact, _generics, _json, _marks, _unset
 from ._changes import Change, Guard, Harm, cost
 from ._json import Simplify, simplify, to_plain
 from ._json import encode as encode
@@ -43,6 +43,8 @@ def resolve(annotation: Any, function: Any, fallback: dict[str, Any] | None = No
     """Evaluate an annotation of a function, which is text under `from __future__ import annotations`."""
     if annotation is inspect.Parameter.empty:
         return Any
+    if isinstance(annotation, type):
+        return annotation
     scope = {**(fallback or {}), **getattr(inspect.unwrap(function), "__globals__", {})}
     holder = types.SimpleNamespace(__annotations__={"it": annotation})
     return typing.get_type_hints(holder, scope, include_extras=True)["it"]
@@ -109,22 +111,30 @@ def decoder(kind: Any) -> Callable[[Any], Any]:
 def read(shape: Shape, guard: Guard, what: str, data: bytes) -> Any:
     """Return the value of stored JSON, or raise ValueError if not even a loose reading fits."""
     if data.endswith(LOOSE):
-        return shape.decode(loads(data), True)
+        return _decode(shape, data, loose=True)
     if data.endswith(PLAIN):
         return loads(data)
     if data.endswith(UNCHECKED):
-        return shape.rebuild(loads(data))
+        return _rebuild(shape, data)
     try:
-        return shape.decode(loads(data))
+        return _decode(shape, data)
     except UnknownArgument:
         raise
     except Exception as error:
         if not guard.is_strict():
             with contextlib.suppress(Exception):
-                value = shape.decode(loads(data), True)
+                value = _decode(shape, data, loose=True)
                 guard.warn(what, [_stays_plain(str(error))])
                 return value
         raise
+
+
+def _decode(shape: Shape, data: bytes, loose: bool = False) -> Any:
+    return _defaults.restore((lambda text: shape.decode(loads(text), True)) if loose else shape.read, data)
+
+
+def _rebuild(shape: Shape, data: bytes) -> Any:
+    return _defaults.restore(lambda text: shape.rebuild(loads(text)), data)
 
 
 def encode_arguments(shape: Shape, guard: Guard, named: dict[str, Any]) -> tuple[bytes, str]:
@@ -132,7 +142,9 @@ def encode_arguments(shape: Shape, guard: Guard, named: dict[str, Any]) -> tuple
 
     The second result is that of `Guard.check_input`.
     """
-    data, extended = _dump_set_fields(shape, named)
+    if exact := _exact.encode(shape, named):
+        return exact, ""
+    data, extended = _dump_marked(shape, named)
     changes = _secrets(named, data)
     try:
         changes += _compare(shape, named, data, extended)
@@ -152,7 +164,11 @@ def encode_work(shape: Shape, guard: Guard, what: str, value: object, *, subclas
 
     With `subclasses`, even a strict guard lets an instance arrive as the base class that its reader was promised.
     """
-    data, extended = _dump_set_fields(shape, value)
+    return _exact.encode(shape, value) or _encode_compared(shape, guard, what, value, subclasses)
+
+
+def _encode_compared(shape: Shape, guard: Guard, what: str, value: object, subclasses: bool) -> bytes:
+    data, extended = _dump_marked(shape, value)
     changes = _secrets(value, data)
     if extended or not shape.plain:
         changes += _compare_readable(shape, value, data, extended)
@@ -167,7 +183,9 @@ def encode_work(shape: Shape, guard: Guard, what: str, value: object, *, subclas
 
 def encode_step(shape: Shape, guard: Guard, what: str, value: object) -> bytes:
     """Like `encode_work`, but it returns only JSON that `read` accepts. Otherwise a misfit would pass for a bad deploy."""
-    data = encode_work(shape, guard, what, value)
+    if exact := _exact.encode(shape, value):
+        return exact
+    data = _encode_compared(shape, guard, what, value, False)
     try:
         if shape is not ANY:
             read(shape, guard, what, data)
@@ -184,7 +202,7 @@ def encode_step(shape: Shape, guard: Guard, what: str, value: object) -> bytes:
 def _is_rebuilt(shape: Shape, value: object, data: bytes) -> bool:
     """Report whether `Shape.rebuild` gives a value's class and content back."""
     try:
-        got = shape.rebuild(loads(data))
+        got = _rebuild(shape, data)
         has_content = to_plain(got) == to_plain(value)
         has_classes = all(change.harm <= Harm.LOST for change in shape.compare(value, got, False))
     except Exception:
@@ -193,13 +211,10 @@ def _is_rebuilt(shape: Shape, value: object, data: bytes) -> bool:
 
 
 def encode_signal(value: object, guard: Guard | None = None, what: str = "a signal") -> bytes:
-    """Return a value as JSON for a reader whose annotation is not known.
-
-    The reader may need unset fields to tell the members of a union apart, so they are marked instead of omitted.
-    """
-    data, extended = _dump(value)
-    if (sparse := _dump_set_fields(ANY, value)[0]) != data:
-        data = _unset.mark(loads(data), loads(sparse))
+    """Return a value as JSON for a reader whose annotation is not known."""
+    if is_record(value) and (exact := _exact.encode(shape_of(type(value)), value)):
+        return exact
+    data, extended = _dump_marked(ANY, value)
     changes = list(_compare_records(value))
     if changes and not extended:
         data, changes = _choose_reading(data, changes, list(_compare_records(value, loose=True)))
@@ -212,41 +227,51 @@ def read_signal(kind: Any, guard: Guard, what: str, data: bytes, *, exact: bool)
     """Return the value of a signal or message. With `exact`, only its sender can ask for a loose reading."""
     if isinstance(shape := shape_of(kind), Union):
         guard.check(what, list(shape.ambiguity(loads(data))))  # which the sender could not check
-    if (sparse := _unset.without_marked(data)) != data and _restores(shape, sparse, data):
-        data = sparse
-    return shape.decode(loads(data)) if exact and not data.endswith(LOOSE) else read(shape, guard, what, data)
+    if _marks.is_marked(data) and _needs_unset_fields(shape, data):
+        return _defaults.mark_unset(shape.read(data), data)
+    return _decode(shape, data) if exact and not data.endswith(LOOSE) else read(shape, guard, what, data)
 
 
-def _dump_set_fields(shape: Shape, value: object) -> tuple[bytes, bool]:
-    """Like `_dump`, without the unset fields of models, unless the reader needs them, as to choose from a union."""
+def _needs_unset_fields(shape: Shape, data: bytes) -> bool:
+    """Report whether JSON without its unset fields gives other classes, as it can for a union."""
+    try:
+        got = shape.read(_marks.without_marked(data))
+        if _json.encode_natively(got) == data.replace(_marks.MARK, b""):
+            return False
+        return any(
+            change.harm is Harm.WRONG_CLASS or change.is_subclass for change in shape.compare(shape.read(data), got, False)
+        )
+    except Exception:
+        return False
+
+
+def _dump_marked(shape: Shape, value: object) -> tuple[bytes, bool]:
+    """Like `_dump`, but mark the unset fields of models, unless the reader needs them, as to choose from a union."""
     for keeps_literals in (False, True):
         omitter = _unset.Omitter(keeps_literals=keeps_literals)
-        data, extended = _dump(value, omitter)
-        if not omitter.has_omitted or _reads_alike(shape, data, _dump(value)[0]):
-            return data, extended
-    return _dump(value)
+        sparse, extended = _dump(value, omitter)
+        if not omitter.has_omitted:
+            return sparse, extended
+        whole = _dump(value, _unset.Omitter(keeps_literals=False, only_hidden=True))[0]
+        if _reads_alike(shape, value, sparse, whole):
+            return _marks.mark(loads(whole), loads(sparse)), extended
+    return whole, extended
 
 
-def _reads_alike(shape: Shape, sparse: bytes, whole: bytes) -> bool:
-    """Report whether the JSON without unset fields gives a value, and the same one as the whole JSON does, if any."""
+def _reads_alike(shape: Shape, value: object, sparse: bytes, whole: bytes) -> bool:
+    """Report whether the JSON without unset fields gives the value, or the same one as the whole JSON does, if any."""
     try:
-        got = shape.decode(loads(sparse))
+        got = shape.read(sparse)
     except Exception:
         return False
     try:
-        wanted = shape.decode(loads(whole))
+        if not list(shape.compare(shape.read(whole), got, False)):
+            return True
     except Exception:
         return True
-    return not list(shape.compare(wanted, got, False))
-
-
-def _restores(shape: Shape, sparse: bytes, whole: bytes) -> bool:
-    """Like `_reads_alike`, but also for the parts that stay plain JSON, where no class would restore a field."""
-    try:
-        restored = to_plain(shape.decode(loads(sparse))) == to_plain(shape.decode(loads(whole)))
-    except Exception:
-        restored = True  # `_reads_alike` decides
-    return restored and _reads_alike(shape, sparse, whole)
+    with contextlib.suppress(Exception):  # a validator may change a default that it is given
+        return to_plain(got) == to_plain(value) and not list(shape.compare(value, got, False))
+    return False
 
 
 def _dump(value: object, simplify: Simplify = simplify) -> tuple[bytes, bool]:
@@ -262,7 +287,7 @@ def _dump(value: object, simplify: Simplify = simplify) -> tuple[bytes, bool]:
 
 def _compare(shape: Shape, value: object, data: bytes, extended: bool, loose: bool = False) -> list[Change]:
     """Decode a value's JSON, and return how the value has changed. It raises only the errors of decoding."""
-    got = shape.decode(loads(data), loose)
+    got = _decode(shape, data, loose)
     changes: list[Change] = []
     if extended or not shape.plain:
         try:
@@ -312,7 +337,7 @@ def _secrets(value: object, data: bytes) -> list[Change]:
 def _compare_records(value: Any, loose: bool = False) -> Iterator[Change]:
     """Yield the changes to the dataclasses and models in a value, if each is read as its own class."""
     if is_record(value):
-        yield from _compare_readable(shape_of(type(value)), value, _dump(value)[0], False, loose)
+        yield from _compare_readable(shape_of(type(value)), value, _dump_marked(ANY, value)[0], False, loose)
     if dataclasses.is_dataclass(value):
         value = [getattr(value, field.name) for field in dataclasses.fields(value) if field.init]
     if isinstance(value, Mapping | list | tuple | set | frozenset | deque):

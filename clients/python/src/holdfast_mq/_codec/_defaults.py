@@ -1,87 +1,101 @@
-"""Keeps the values of the unset fields of Pydantic models, which JSON omits, so that a deploy does not change a replay."""
+"""Gives the unset fields of Pydantic models the defaults that they had when they were stored, even after a deploy."""
 
 import contextlib
-import functools
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, NamedTuple
 
-from .._runtime._secrets import Mask
-from . import _json
-from ._redaction import names_credential
-from ._shapes import shape_of
-from ._unset import Omitter, is_model, parts
-
-type Defaults = dict[str, dict[str, Any]]
-"""The JSON of each default, by the names of its class and its field."""
-
-_OMITTER = Omitter(keeps_literals=False)
+from . import _json, _marks
+from ._json import is_model
+from ._unset import accepts, parts
 
 
-def collect(value: object) -> Defaults:
-    """Return the defaults that a value uses, without secrets, and without those that have no JSON form."""
-    found: Defaults = {}
-    classes: dict[str, type] = {}
-    ambiguous = set()
-    for model in _models(value):
-        kind = type(model)
-        if classes.setdefault(kind.__name__, kind) is not kind:
-            ambiguous.add(kind.__name__)
-        fields = found.setdefault(kind.__name__, {})
-        for name, field in kind.model_fields.items():
-            if name in model.model_fields_set or name in fields or field.exclude or not _OMITTER.is_restored(model, name):
-                continue
-            if not _has_secret(name, default := getattr(model, name, None)):
-                with contextlib.suppress(ValueError):
-                    fields[name] = _to_json(default)
-    return {name: fields for name, fields in found.items() if fields and name not in ambiguous}
-
-
-def restore(value: object, defaults: Defaults) -> None:
-    """Give the unset fields in a decoded value their stored defaults, or raise ValueError if one no longer fits."""
-    for model in _models(value) if defaults else ():
-        kind = type(model)
-        for name, stored in defaults.get(kind.__name__, {}).items():
-            if name not in kind.model_fields or name in model.model_fields_set or _equals(getattr(model, name), stored):
-                continue
-            try:
-                vars(model)[name] = shape_of(kind.model_fields[name].annotation).decode(stored)
-            except ValueError as error:
-                if stored is not None:  # a field that can no longer be None has no other value than its new default
-                    raise ValueError(f"the earlier default of {kind.__name__}.{name} no longer fits: {error}") from None
-
-
-def _to_json(value: object) -> Any:
-    return _json.loads(_json.encode(_json.to_plain(value)))
-
-
-def _equals(default: object, stored: Any) -> bool:
-    if isinstance(default, set | frozenset) and isinstance(stored, list):  # its order differs between processes
-        return sorted(map(_json.encode, _to_json(default))) == sorted(map(_json.encode, stored))
+def restore(read: Callable[[bytes], Any], data: bytes) -> Any:
+    """Read JSON that may have marks. A validator does not expect a default, so it sees only those that have changed."""
+    sparse = _marks.without_marked(data)
+    if sparse is data:
+        return read(data)
     try:
-        return bool(_to_json(default) == stored)
-    except ValueError:
-        return False
+        value = read(sparse)
+    except Exception:
+        with contextlib.suppress(Exception):  # a field may have lost its default
+            return mark_unset(read(data), data)
+        raise
+    with contextlib.suppress(Exception):
+        if _json.encode_natively(value) == data.replace(_marks.MARK, b""):
+            return value
+    part, has_changed = _json.loads(sparse), False
+    for owner, members, unset, supplied in list(_objects(value, part, _json.loads(data), _json_of(value))):
+        changed = {key: item for key, item in unset.items() if key not in supplied or supplied[key] != item}
+        if changed := _accepted(owner, changed) if is_model(owner) else changed:
+            members.update(changed)
+            has_changed = True
+    return mark_unset(read(_json.encode(part)), data) if has_changed else value
 
 
-def _models(value: Any) -> Iterator[Any]:
-    """Yield the models in a value. A model that is itself a default may be shared with its class, so it is left out."""
-    unset: set[str] = set()
+def mark_unset(value: Any, data: bytes) -> Any:
+    """Make the fields unset that are marked in a value's JSON, and return the value."""
+    for found in _objects(value, _json.loads(_marks.without_marked(data)), _json.loads(data), None):
+        _unset_fields(found.owner, found.unset)
+    return value
+
+
+def _unset_fields(model: Any, members: Any) -> None:
+    if is_model(model) and isinstance(members, dict):
+        for key, name in _names(model).items():
+            if key in members and name in model.model_fields_set:
+                model.model_fields_set.remove(name)
+                _unset_fields(getattr(model, name), members[key])
+
+
+def _json_of(value: Any) -> Any:
+    with contextlib.suppress(ValueError):
+        return _json.to_plain(value)
+    return None
+
+
+def _accepted(model: Any, members: dict[str, Any]) -> dict[str, Any]:
+    """Return members as the model reads them, without the fields that it lacks, and without a null that it rejects."""
+    accepted = {}
+    for key, name in _names(model).items() if members else ():
+        if key in members and (members[key] is not None or accepts(type(model), name, b"null")):
+            alias = type(model).model_fields[name].validation_alias or name
+            accepted[alias if isinstance(alias, str) else key] = members[key]
+    return accepted
+
+
+def _names(model: Any) -> dict[str, str]:
+    """Return the names of a model's fields by their keys in JSON."""
+    return {field.serialization_alias or name: name for name, field in type(model).model_fields.items()}
+
+
+class _Object(NamedTuple):
+    """An object of stored JSON that has unset fields."""
+
+    owner: Any
+    """What it was decoded to, if that is known."""
+    members: dict[str, Any]
+    unset: dict[str, Any]
+    supplied: dict[str, Any]
+    """The JSON of `owner`."""
+
+
+def _objects(value: Any, part: Any, whole: Any, supplied: Any) -> Iterator[_Object]:
+    if part == whole or whole == supplied or type(part) is not type(whole) or not isinstance(part, list | dict):
+        return
+    while getattr(value, "__pydantic_root_model__", False):
+        value = value.root
+    part, whole, supplied = _by_key(part), _by_key(whole), _by_key(supplied)
+    if unset := {key: item for key, item in whole.items() if key not in part}:
+        yield _Object(value, part, unset, supplied)
     if is_model(value):
-        yield value
-        unset = type(value).model_fields.keys() - value.model_fields_set
-    for name, part in parts(value):
-        if type(part) not in _json.SCALARS and name not in unset:
-            yield from _models(part)
+        children = {key: getattr(value, name, None) for key, name in _names(value).items()}
+    elif isinstance(value, Mapping):  # its keys may have been converted
+        children = {key: value.get(key, item) for key, item in zip(part, value.values(), strict=False)}
+    else:
+        children = dict(parts(value))
+    for key, item in part.items():
+        yield from _objects(children.get(key), item, whole.get(key), supplied.get(key))
 
 
-def _has_secret(name: str, value: Any) -> bool:
-    if isinstance(value, str) or hasattr(value, "unicode_string"):  # or a URL of Pydantic
-        return bool(value) and _is_secret_text(name, str(value))
-    if hasattr(value, "get_secret_value"):
-        return True
-    return any(_has_secret(key if isinstance(key, str) else name, part) for key, part in parts(value))
-
-
-@functools.lru_cache(maxsize=1024)
-def _is_secret_text(name: str, text: str) -> bool:
-    return names_credential(name) or Mask()(text) != text
+def _by_key(plain: Any) -> dict[Any, Any]:
+    return plain if isinstance(plain, dict) else dict(enumerate(plain)) if isinstance(plain, list) else {}

@@ -3,6 +3,7 @@
 import base64
 import dataclasses
 import enum
+import functools
 import json
 import re
 from collections import deque
@@ -10,7 +11,7 @@ from collections.abc import Callable, Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import PurePath
-from typing import Any
+from typing import Any, cast
 from uuid import UUID
 
 SCALARS = frozenset([str, int, float, bool, type(None)])
@@ -22,12 +23,39 @@ _PERIOD = re.compile(r"(-?)P(?=.*\d)(?:(\d+)Y)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+
 Simplify = Callable[[Any], Any]
 
 
+def cached[F: Callable[..., Any]](function: F) -> F:
+    """Remember what a function has found out about a class."""
+    return cast(F, functools.lru_cache(maxsize=4096)(function))
+
+
+@cached
+def model_fields(kind: Any) -> dict[str, Any]:
+    """Return the fields of a Pydantic model, whose own property is slow."""
+    return dict(kind.model_fields)
+
+
+def is_model(value: object) -> bool:
+    return is_model_class(type(value))
+
+
+def is_model_class(kind: object) -> bool:
+    return isinstance(kind, type) and hasattr(kind, "model_fields_set")
+
+
+@cached
+def init_fields(kind: type) -> tuple[str, ...] | None:
+    """Return the names of the fields that a dataclass stores, or None for another class."""
+    return tuple(field.name for field in dataclasses.fields(kind) if field.init) if dataclasses.is_dataclass(kind) else None
+
+
 def simplify(value: Any) -> Any:
     """Return an object as a value that is closer to JSON, or raise ValueError."""
+    if type(value) is Decimal or type(value) is UUID:
+        return str(value)
     if hasattr(value, "model_dump"):
         return value.model_dump(mode="json", by_alias=True)
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return _fields(value)
+    if (names := init_fields(type(value))) is not None:
+        return _fields(value, names)
     if isinstance(value, enum.Enum):
         return value.value
     if isinstance(value, date | time):
@@ -40,9 +68,9 @@ def simplify(value: Any) -> Any:
     raise ValueError(f"a value of the type {type(value).__name__} has no JSON form{remedy}")
 
 
-def _fields(record: Any) -> dict[str, Any]:
+def _fields(record: Any, names: tuple[str, ...]) -> dict[str, Any]:
     """A dataclass of Pydantic can declare that its bytes are base64, as an image in a message of Pydantic AI does."""
-    fields = {field.name: getattr(record, field.name) for field in dataclasses.fields(record) if field.init}
+    fields = {name: getattr(record, name) for name in names}
     if getattr(record, "__pydantic_config__", {}).get("val_json_bytes") != "base64":
         return fields
     return {name: to_plain(value) if isinstance(value, bytes) else value for name, value in fields.items()}
@@ -58,6 +86,17 @@ def encode(value: object, simplify: Simplify = simplify) -> bytes:
         return encoder.encode(value).encode()
     except (TypeError, RecursionError) as error:
         raise ValueError(str(error)) from None
+
+
+def encode_natively(value: Any) -> bytes:
+    """Like `encode`, but Pydantic writes the outer models. That is faster, but bypasses their method `model_dump`."""
+    if is_model(value):
+        return bytes(value.__pydantic_serializer__.to_json(value, by_alias=True, warnings=False))
+    if type(value) is list and value and is_model(value[0]):
+        return b"[%b]" % b",".join(map(encode_natively, value))
+    if type(value) is dict and any(is_model(item[0] if type(item) is list and item else item) for item in value.values()):
+        return b"{%b}" % b",".join([b"%b:%b" % (encode(_key(key)), encode_natively(item)) for key, item in value.items()])
+    return encode(value)
 
 
 def to_plain(value: Any, simplify: Simplify = simplify) -> Any:

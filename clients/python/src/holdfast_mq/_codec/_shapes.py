@@ -70,6 +70,10 @@ class Shape:
         self.plain = plain
         """Whether JSON keeps every value of this type, so that a comparison is needless."""
 
+    def read(self, data: bytes) -> Any:
+        """Like `decode`, for JSON that is not parsed yet."""
+        return self.decode(_json.loads(data))
+
     def decode(self, value: Any, loose: bool = False) -> Any:
         """Convert parsed JSON to the type, or raise ValueError.
 
@@ -498,6 +502,11 @@ class _Validated(Shape):
     def _adapter(self) -> Any:
         return sys.modules["pydantic"].TypeAdapter(self.kind)
 
+    def read(self, data: bytes) -> Any:
+        with contextlib.suppress(sys.modules["pydantic"].ValidationError):  # `decode` explains it
+            return self._adapter.validate_json(data)
+        return super().read(data)
+
     def decode(self, value: Any, loose: bool = False) -> Any:
         try:
             return self._adapter.validate_json(json.dumps(value))
@@ -592,24 +601,46 @@ class Arguments(Shape):
     def __init__(self, shapes: dict[str, Shape], required: set[str], rest: str) -> None:
         super().__init__(dict, plain=all(shape.plain for shape in shapes.values()))
         self._shapes, self._required, self._rest = shapes, required, rest
+        self._models = {name: s.kind for name, s in shapes.items() if name != rest and _json.is_model_class(s.kind)}
 
     def decode(self, value: Any, loose: bool = False) -> Any:
         if value is None:
             value = {}
         elif type(value) is not dict:
             raise ValueError(f"expected a JSON object with the arguments by name, got {json.dumps(value):.80}")
-        shapes = self._shapes
-        if not self._rest and not value.keys() <= shapes.keys():
-            raise UnknownArgument(min(value.keys() - shapes.keys()))
+        self.check_names(value)
+        for name, item in value.items():
+            value[name] = self.shape_for(name).decode_part(name, item, loose)
+        return value
+
+    def read(self, data: bytes) -> Any:
+        if self._models:
+            adapter, others = self._parser
+            with contextlib.suppress(sys.modules["pydantic"].ValidationError):  # `decode` explains it
+                return others.decode(adapter.validate_json(data))
+        return super().read(data)
+
+    @functools.cached_property
+    def _parser(self) -> tuple[Any, Arguments]:
+        """Pydantic's parser, which decodes the models in the same pass, and the shape that decodes the other arguments."""
+        pydantic = sys.modules["pydantic"]
+        kinds = dict.fromkeys((name for name in self._shapes if name != self._rest), Any) | self._models
+        members = typing.TypedDict("members", kinds, total=False)  # type: ignore[misc]
+        others = Arguments(self._shapes | dict.fromkeys(self._models, ANY), self._required, self._rest)
+        return pydantic.TypeAdapter(pydantic.with_config(extra="allow")(members)), others
+
+    def check_names(self, value: dict[str, Any]) -> None:
+        if not self._rest and not value.keys() <= self._shapes.keys():
+            raise UnknownArgument(min(value.keys() - self._shapes.keys()))
         if not self._required <= value.keys():
             raise ValueError(f"{', '.join(sorted(self._required - value.keys()))}: missing")
-        for name, item in value.items():
-            value[name] = (shapes.get(name) or shapes[self._rest]).decode_part(name, item, loose)
-        return value
+
+    def shape_for(self, name: str) -> Shape:
+        return self._shapes.get(name) or self._shapes[self._rest]
 
     def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         for name, value in sent.items():
-            yield from (self._shapes.get(name) or self._shapes[self._rest]).compare_part(name, value, got[name], extended)
+            yield from self.shape_for(name).compare_part(name, value, got[name], extended)
 
 
 ANY = Shape(Any, plain=True)

@@ -73,10 +73,5 @@ class Signature:
         _ = self.read_result  # fail for a bad annotation before the job is stored
         return encoded
 
-    @property
-    def has_classes(self) -> bool:
-        """Whether an argument is more than plain JSON."""
-        return not self._arguments.plain
-
     def decode(self, payload: bytes) -> dict[str, Any]:
         return _codec.read(self._arguments, self.guard, "the arguments", payload)  # type: ignore[no-any-return]

@@ -1,24 +1,24 @@
 """Keeps the unset fields of Pydantic models unset, so that a receiver can apply a model with `exclude_unset`."""
 
 import dataclasses
-import re
+import functools
 import typing
 from collections import deque
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from .._runtime._secrets import Mask
 from . import _json
-
-_MARK = b" \t\t "  # JSON has no raw tab in a string, and other readers see whitespace
-_MARKED = re.compile(_MARK + b".+?" + _MARK)
+from ._json import is_model
+from ._redaction import names_credential
+from ._shapes import shape_of
 
 
 class Omitter:
     """A `_json.Simplify` that leaves out the unset fields which the receiver's class restores."""
 
-    def __init__(self, *, keeps_literals: bool) -> None:
-        """A Literal with one value is always kept, as the tag of a union. One with several is less often a tag."""
-        self._keeps_literals = keeps_literals
+    def __init__(self, *, keeps_literals: bool, only_hidden: bool = False) -> None:
+        self._keeps_literals, self._only_hidden = keeps_literals, only_hidden
         self.has_omitted = False
 
     def __call__(self, value: Any) -> Any:
@@ -35,27 +35,34 @@ class Omitter:
             name: inner for name, part in parts(value) if type(part) not in _json.SCALARS and (inner := self._find(part))
         }
         if is_model(value):
-            unset = (name for name in type(value).model_fields if name not in value.model_fields_set)
-            found |= {name: True for name in unset if self.is_restored(value, name)}
+            unset = _json.model_fields(type(value)).keys() - value.model_fields_set
+            found |= {name: True for name in unset if self._omits(value, name)}
         return found
 
+    def _omits(self, model: Any, name: str) -> bool:
+        return self.is_restored(model, name) and (not self._only_hidden or is_hidden(model, name))
+
     def is_restored(self, model: Any, name: str) -> bool:
-        field = type(model).model_fields[name]
+        field = _json.model_fields(type(model))[name]
         value: Any = getattr(model, name, None)
-        if typing.get_origin(field.annotation) is typing.Literal and (
-            self._keeps_literals or len(typing.get_args(field.annotation)) == 1
-        ):
+        if is_tag(field) or (self._keeps_literals and _is_literal(field)):
             return False
         if field.default_factory is None:
             return _is_default(value, field.default)
         # A factory may generate another value each time, such as an ID. An empty one is the same on both sides.
         if is_model(value):
-            return all(self._find(value).get(inner) is True for inner in type(value).model_fields) and not value.model_extra
+            is_unset = not (value.model_fields_set or value.model_extra)
+            return is_unset and all(self.is_restored(value, inner) for inner in type(value).model_fields)
         return isinstance(value, list | dict | set | frozenset | tuple | deque) and not value
 
 
-def is_model(value: object) -> bool:
-    return isinstance(getattr(type(value), "model_fields", None), dict) and hasattr(value, "model_fields_set")
+def is_tag(field: Any) -> bool:
+    """A Literal with one value is always kept, as the tag of a union. One with several is less often a tag."""
+    return _is_literal(field) and len(field.annotation.__args__) == 1
+
+
+def _is_literal(field: Any) -> bool:
+    return getattr(field.annotation, "__origin__", None) is typing.Literal
 
 
 def _is_default(value: Any, default: Any) -> bool:
@@ -76,18 +83,35 @@ def parts(value: Any) -> Iterable[tuple[Any, Any]]:
     return enumerate(value) if isinstance(value, list | tuple | deque) else ()
 
 
-def mark(whole: Any, part: Any) -> bytes:
-    """Return the JSON of `whole`, with marks around the members that `part` lacks. Both are parsed JSON."""
-    if isinstance(whole, list) and isinstance(part, list) and len(whole) == len(part):
-        return b"[%b]" % b",".join(map(mark, whole, part, strict=True))
-    if not (isinstance(whole, dict) and isinstance(part, dict)):
-        return _json.encode(whole)
-    members = b",".join(b"%b:%b" % (_json.encode(key), mark(item, part[key])) for key, item in whole.items() if key in part)
-    if unset := {key: item for key, item in whole.items() if key not in part}:
-        members += _MARK + (b"," if members else b"") + _json.encode(unset)[1:-1] + _MARK
-    return b"{%b}" % members
+def is_hidden(model: Any, name: str) -> bool:
+    """Report whether the default of a field must not be stored, because it is a secret or its annotation rejects it."""
+    value = getattr(model, name, None)
+    if value is None:
+        return not accepts(type(model), name, b"null")
+    try:
+        return _has_secret(name, value) or not accepts(type(model), name, _json.encode(_json.to_plain(value)))
+    except ValueError:  # it has no JSON form, or one that only Pydantic knows
+        return not type(value).__module__.startswith(("pydantic", "ipaddress"))
 
 
-def without_marked(data: bytes) -> bytes:
-    """Return the JSON of the argument `part` of `mark`."""
-    return _MARKED.sub(b"", data)
+@_json.cached
+def accepts(kind: Any, name: str, data: bytes) -> bool:
+    """Report whether the annotation of a model's field accepts JSON."""
+    try:
+        shape_of(kind.model_fields[name].rebuild_annotation()).decode(_json.loads(data))
+    except Exception:
+        return False
+    return True
+
+
+def _has_secret(name: str, value: Any) -> bool:
+    if isinstance(value, str) or hasattr(value, "unicode_string"):  # or a URL of Pydantic
+        return bool(value) and _is_secret_text(name, str(value))
+    if hasattr(value, "get_secret_value"):
+        return True
+    return any(_has_secret(key if isinstance(key, str) else name, part) for key, part in parts(value))
+
+
+@functools.lru_cache(maxsize=1024)
+def _is_secret_text(name: str, text: str) -> bool:
+    return names_credential(name) or Mask()(text) != text

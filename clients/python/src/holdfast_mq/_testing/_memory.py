@@ -454,7 +454,7 @@ class Memory(Connection):
         journal = job.journal
         if verb == b"+READ":
             start, _, of_failure = text.partition(" ")
-            lines = job.failure_of.saved_lines() if job.failure_of and of_failure else journal.lines
+            lines = job.failure_of.saved_lines() if job.failure_of and of_failure == "failure" else journal.lines
             return b"+LINES\n" + b"".join(lines[int(start) :])
         if verb == b"+RESULTS":
             return b"+RESULTS " + dump(self._results(job.scope, text.partition(" ")[2]))
@@ -649,7 +649,7 @@ class Memory(Connection):
             self.schedules.apply(queue, request, self.date(self.now))
             return {}
         if verb == "DECLARE":
-            return {}
+            return {"unset_fields": True}
         if verb in VERBS:
             return self._management.answer(verb, queue, request)
         if verb == "RESULTS":

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from .._codec._marks import without_marked
 from .._runtime import _clock as time
 from .._runtime._io import log
 from ..errors import (
@@ -37,6 +38,9 @@ NO_TENANT = {"X-Holdfast-No-Tenant": "true"}
 """Has a queue with tenants in its subjects reject a job, instead of reading a part of the task's name as the tenant."""
 FROM_HANDLER = "X-Holdfast-From-Handler"
 """Lets a job pass its tenant's limit, because a running job of that tenant could not finish without it."""
+
+COMPACT = (",", ":")
+"""The separators in requests. The server takes one with spaces for that of release 0.9.0, and omits unset fields."""
 
 _REJECTIONS: dict[str, type[RejectedError]] = {"tenant_full": TenantFullError, "id_taken": IdTakenError}
 _NEED_AN_ID = ("SIGNAL", "RUN")
@@ -81,6 +85,8 @@ class Endpoint:
         """The tenant's position in subjects, 0 if it is a header, or None if that is not known yet."""
         self.has_history = False
         """Set once a job's record has been seen."""
+        self.stores_unset = True
+        """False once the cluster has turned out too old to keep the unset fields of models from workers of 0.9.0."""
         self.waits = Waits(self.request)
         self.setup = Setup()
         self._wanted_token = tenant_token
@@ -90,6 +96,10 @@ class Endpoint:
     def api(self) -> str:
         """The prefix of the subjects of requests."""
         return self.connection.settings.api_prefix()
+
+    def storable(self, value: bytes) -> bytes:
+        """Return arguments, a result or a step's value as this cluster may store it."""
+        return value if self.stores_unset else without_marked(value)
 
     def adopt_name(self, stream: str) -> None:
         """Use the name of the queue that has stored a job, if this one is a misspelling of it."""
@@ -111,7 +121,7 @@ class Endpoint:
         with_result: bool = False,
     ) -> dict[str, Any]:
         """Send a request until it is answered. `wait` is how long the server may hold it."""
-        subject, data = f"{self.api}.{api}.{verb}.{self.name}", json.dumps(body).encode()
+        subject, data = f"{self.api}.{api}.{verb}.{self.name}", json.dumps(body, separators=COMPACT).encode()
         deadline = deadline or time.monotonic() + self.connection.settings.timeout + extra_time(data)
         headers = origin.headers() | ({"X-Holdfast-Request-Id": secrets.token_hex(12)} if verb in _NEED_AN_ID else {})
         if (api, verb) == ("JOB", "INFO") and not with_result:
@@ -185,6 +195,7 @@ class Endpoint:
                 f"the queue {self.name} has tenant_token={token}, not {self._wanted_token}, and cannot change"
             )
         self.tenant_token = token
+        self.stores_unset = bool(reply.get("unset_fields"))
         return Layout(
             subjects=reply.get("subjects") or [],
             consumer=reply.get("consumer") or service or "workers",

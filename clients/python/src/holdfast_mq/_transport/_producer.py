@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from .._codec._marks import MARK
 from .._runtime import _clock as time
 from .._runtime import _io
 from ..errors import HoldfastError, InvalidError, NoQueueError, PermissionDeniedError, UnconfirmedError
@@ -26,6 +27,8 @@ DEADLINE_SPREAD = 1.0  # jobs share a message, and so a deadline, only if their 
 MAX_WAVE_BYTES = 8 << 20
 REPEAT_WINDOW = 100.0  # the server recognizes a repeated message for two minutes
 MESSAGE_TOO_LARGE = 10054
+UNSET_FIELDS = "Holdfast-Unset-Fields"
+"""Has a cluster that is too old for marked fields reject a message."""
 NOT_STORED = "the job was not stored: "
 UNSENT = "the server did not confirm an earlier job of the same call"
 
@@ -140,14 +143,15 @@ class Producer:
             return None
         try:
             subject, headers = endpoint.known_route(job.task, job.headers)
-            data = _wire.pack(_wire.encode_headers(headers), job.payload)
+            data = _wire.pack(_wire.encode_headers(headers), endpoint.storable(job.payload))
         except InvalidError:
             return None
         if len(data) > min(connection.message_size, self._node_limit):
             return None
         message_id, started = _new_id(), time.monotonic()
+        marked = f"{UNSET_FIELDS}: true\r\n" if MARK in data else ""
         try:
-            reply = direct.request(subject, data, f"{_wire.COUNT}: 1\r\nNats-Msg-Id: {message_id}\r\n".encode())
+            reply = direct.request(subject, data, f"{_wire.COUNT}: 1\r\nNats-Msg-Id: {message_id}\r\n{marked}".encode())
             return None if reply is None else self._read_direct_reply(parse_reply(reply))
         except Unavailable, NoQueueError:
             return _io.call(self._repeat(subject, data, message_id, started, timeout))
@@ -296,6 +300,10 @@ class Producer:
     async def _request(
         self, subject: str, message: _Message, body: bytes, headers: dict[str, str], timeout: float
     ) -> dict[str, Any]:
+        if MARK in body and self.endpoint.stores_unset:
+            headers = headers | {UNSET_FIELDS: "true"}
+        elif MARK in body:
+            body = _wire.pack(*map(self.endpoint.storable, _wire.unpack(body)))
         message.unanswered += 1
         try:
             reply = parse_reply((await self.endpoint.connection.request(subject, body, timeout, headers)).data)
@@ -303,6 +311,11 @@ class Producer:
             message.unanswered -= 1
             raise
         if error := reply.get("error"):
+            if UNSET_FIELDS in headers and UNSET_FIELDS in error.get("description", ""):
+                self.endpoint.stores_unset = False
+                message.unanswered -= 1
+                del headers[UNSET_FIELDS]
+                return await self._request(subject, message, body, headers, timeout)
             if error.get("err_code") == MESSAGE_TOO_LARGE and len(message.entries) > 1:
                 self._node_limit = min(self._node_limit, len(body) // 2)
                 raise _Split

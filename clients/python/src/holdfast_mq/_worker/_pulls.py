@@ -18,7 +18,7 @@ from .._runtime import _clock as time
 from .._runtime import _io
 from .._transport import _wire
 from .._transport._connection import Connection, Unavailable, finishes, publish_denied, status
-from .._transport._endpoint import Endpoint, Layout
+from .._transport._endpoint import COMPACT, Endpoint, Layout
 from .._transport._lease import Delivery
 from ..errors import HoldfastError, PermissionDeniedError, UnconfirmedError
 from ._health import Obstacle
@@ -162,7 +162,7 @@ class Pulls:
             # A limit costs a status message per pull, so a backlog of small jobs goes without.
             if self._max_bytes and batch > 1 and (now - self._delivered > 1 or batch * self.job_size > MAX_BYTES // 4):
                 request["max_bytes"] = self._max_bytes
-            _io.spawn(self._publish(json.dumps(request).encode(), inbox))
+            _io.spawn(self._publish(json.dumps(request, separators=COMPACT).encode(), inbox))
 
     async def close(self) -> None:
         """Stop pulling, and deliver the jobs that were on their way."""

@@ -168,7 +168,7 @@ def _call(job: Run) -> Any:
         raise
     if job.task._is_workflow or FAILURE in job._lease.headers:
         handler = functools.partial(signature.function, *[job] * signature.takes_job, **arguments)
-        return (_acall_with_journal if signature.is_async else _call_with_journal)(job, handler, arguments)
+        return (_acall_with_journal if signature.is_async else _call_with_journal)(job, handler)
     return signature.function(job, **arguments) if signature.takes_job else signature.function(**arguments)
 
 
@@ -182,17 +182,17 @@ def _mismatch(job: Run) -> str | None:
     return None
 
 
-def _call_with_journal(job: Run, handler: Callable[[], Any], arguments: dict[str, Any]) -> Any:
-    workflow = _io.call(_load_journals(job, arguments))
+def _call_with_journal(job: Run, handler: Callable[[], Any]) -> Any:
+    workflow = _io.call(_load_journals(job))
     return workflow.run(handler) if workflow else handler()
 
 
-async def _acall_with_journal(job: Run, handler: Callable[[], Any], arguments: dict[str, Any]) -> Any:
-    workflow = await _load_journals(job, arguments)
+async def _acall_with_journal(job: Run, handler: Callable[[], Any]) -> Any:
+    workflow = await _load_journals(job)
     return await (workflow.arun(handler) if workflow else handler())
 
 
-async def _load_journals(job: Run, arguments: dict[str, Any]) -> WorkflowRun | None:
+async def _load_journals(job: Run) -> WorkflowRun | None:
     """Read the job's own journal, and that of the job whose failure it handles."""
     task, lease = job.task, job._lease
     link = JournalLink(lease, job._channel, task.queue._endpoint, task)
@@ -202,10 +202,7 @@ async def _load_journals(job: Run, arguments: dict[str, Any]) -> WorkflowRun | N
         await link.load()
         job._link = link
         children = Children(task.queue, lease)
-        workflow = WorkflowRun(link, children, asyncio.get_running_loop(), _loop.adopt)
-        if task._signature.has_classes:
-            workflow.keep_defaults(arguments)
-        job._calls = workflow
+        job._calls = WorkflowRun(link, children, asyncio.get_running_loop(), _loop.adopt)
         return job._calls
     return None
 
@@ -228,7 +225,7 @@ def _encode_result(job: Run, result: object) -> bytes:
     if result is None or job.task._signature.discard_result:
         return b""
     try:
-        return job.task._signature.encode_result(result)
+        return job.task.queue._endpoint.storable(job.task._signature.encode_result(result))
     except Exception as error:
         return not_stored(f"it is not JSON that restores it: {job.task.queue._field_options.mask(message_of(error))}")
 

@@ -9,7 +9,6 @@ from typing import Any, Protocol
 
 from .. import _codec
 from .._calls import ChildFailedError, Received
-from .._codec import _defaults
 from .._codec._changes import Guard
 from .._codec._shapes import is_record, shape_of
 from .._runtime._secrets import Mask
@@ -52,7 +51,6 @@ class Step:
     def __post_init__(self) -> None:
         self._type = _codec.return_type(self.function)
         self._what = f"the value of the step {self.name!r}"
-        self.defaults: _defaults.Defaults = {}  # those of the encoded value
 
     def call_function(self, run: Leased, limit: TimeLimit | None) -> Any:
         try:
@@ -74,8 +72,7 @@ class Step:
 
     def encode(self, value: object, mask: Mask) -> bytes:
         try:
-            data = _codec.encode_step(shape := shape_of(self._type), self.guard, self._what, value)
-            self.defaults = {} if shape.plain else _defaults.collect(value)
+            data = _codec.encode_step(shape_of(self._type), self.guard, self._what, value)
         except Exception as error:
             remedy = getattr(type(value), "_step_remedy", "")
             return not_stored(f"it is not JSON that restores it: {mask(message_of(error))}" + (remedy and f"; {remedy}"))
@@ -93,9 +90,7 @@ class Step:
         if (cause := cause_of_loss(entry.value)) is not None:
             remedy = f"after a fix, run the step again with `holdfast queue redrive QUEUE --forget {self.name!r}`"
             raise ResultLostError(f"the step {self.name!r} ran, but its value was not stored: {cause}; {remedy}")
-        value = _codec.read(shape_of(self._type), self.guard, self._what, _marked(entry))
-        _defaults.restore(value, entry.head.get("defaults", {}))
-        return value
+        return _codec.read(shape_of(self._type), self.guard, self._what, _marked(entry))
 
 
 @dataclass

@@ -74,8 +74,6 @@ class Journal:
         """Whether an operator has made the job forget a call, so that it may take another path."""
         self.result_bytes = 0
         """The size of all entries of the kind results."""
-        self.argument_defaults: dict[str, dict[str, Any]] = {}
-        """The defaults that the models in the job's arguments had in its first run."""
         self._results: dict[str, bytes] = {}  # by batch
         self._parts: dict[str, list[Any]] = {}
         self._reopened: Counter[str] = Counter()  # how often each ask has opened again after a quarantined answer
@@ -101,7 +99,6 @@ class Journal:
     def add(self, entry: Entry) -> None:
         entry.order, name = self.length, entry.name
         self.length += 1
-        self.argument_defaults = self.argument_defaults or entry.head.get("argument_defaults", {})
         match entry.kind:
             case "map" if entry.state == "part":
                 self._parts.setdefault(name, []).extend(_plain(entry.value) or ())
@@ -139,7 +136,7 @@ class Journal:
         """Add an entry that is no call."""
         name = entry.name
         match entry.kind:
-            case "results":
+            case "results" | "marked_results":
                 self._results[entry.head["batch"]] = entry.value
                 self.result_bytes += len(entry.value)
             case "checkpoint":

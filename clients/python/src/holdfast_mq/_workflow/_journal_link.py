@@ -129,13 +129,14 @@ class JournalLink:
             raise Unreadable(f"the job's saved steps are not readable; redrive it with a restart: {error!r}") from None
 
     async def _read_lines(self, length: int) -> None:
+        request = b"+READ %d whole" if self._endpoint.stores_unset else b"+READ %d"
         if (cached := journals.take(self.key)) and cached.count <= length:
-            page, last = await self._read(b"+READ %d" % (cached.count - 1)), cached.last
+            page, last = await self._read(request % (cached.count - 1)), cached.last
             if page.startswith(last):  # a line has its time, so the cached lines are the start of this journal
                 cached.add(page[len(last) :])
                 self._lines = cached
         while self._lines.count < length:
-            if not (page := await self._read(b"+READ %d" % self._lines.count)):
+            if not (page := await self._read(request % self._lines.count)):
                 raise HoldfastError(f"the job's journal ends after {self._lines.count} of {length} entries")
             self._lines.add(page)
 
@@ -184,6 +185,8 @@ class JournalLink:
             if self.options.on_replace == "finish":
                 options["on_replace"] = "finish"
             for entry in entries:
+                if entry.kind == "step":
+                    entry.value = self._endpoint.storable(entry.value)
                 if self._finishes_by_default and entry.kind in ("step", "map"):
                     entry.head["auto_finish"] = True
                 for name, items in entry.options.items():
@@ -224,6 +227,7 @@ class JournalLink:
         return await _on_io_loop(self._endpoint.results(batch, self._lease.headers.get(TENANT)))
 
     async def restart(self, payload: bytes) -> None:
+        payload = self._endpoint.storable(payload)
         await self._ask(b"+RESTART %b\n%b" % (dump(self._next_round()), payload), "the job was not restarted", True, ())
 
     def done(self, result: bytes) -> bytes:

@@ -15,7 +15,7 @@ import uuid
 from collections import defaultdict, deque
 from typing import Any, NamedTuple, Protocol
 
-from .._codec import _defaults
+from .._codec._marks import is_marked
 from .._codec._shapes import shape_of
 from .._journal_link import Released
 from .._runtime import _io, _sentry
@@ -121,7 +121,6 @@ class Workflow:
         self._running: dict[str, float] = {}
         self._finished: deque[_Try] = deque()
         self._unsaved: deque[Entry] = deque()
-        self._unsaved_defaults: _defaults.Defaults = {}  # those of the arguments, which go with the next entry
         self._waiting: dict[str, Entry] = {}
         self._outcomes: list[tuple[int, str]] = []  # a heap
         self._receiving: dict[str, Caller] = {}  # the open calls that wait for messages or answers
@@ -143,13 +142,6 @@ class Workflow:
         self._restart: Restart | None = None
         self._must_return_messages = False
         self._error: BaseException | None = None
-
-    def keep_defaults(self, arguments: dict[str, Any]) -> None:
-        """Give the models in the arguments the defaults that they had in the first run, or raise ValueError."""
-        if self._journal.argument_defaults:
-            _defaults.restore(arguments, self._journal.argument_defaults)
-        else:
-            self._unsaved_defaults = _defaults.collect(arguments)
 
     @property
     def replaying(self) -> bool:
@@ -509,9 +501,6 @@ class Workflow:
     def _save(self, entry: Entry) -> None:
         if entry.state and (outer := self._reached[entry.name][0]):
             entry.head["in"] = entry.outer = outer
-        if self._unsaved_defaults and entry.head:
-            entry.head["argument_defaults"] = self._unsaved_defaults
-            self._unsaved_defaults = {}
         self._unsaved.append(entry)
         if entry.state in ("waiting", "retrying") and entry.kind != "ask" and entry.name in self._open:
             self._waiting[entry.name] = entry
@@ -546,8 +535,7 @@ class Workflow:
             if not isinstance(call, Step):
                 self._save(self._journal.calls[call.name].with_batch("waiting", auto_done=True))
             elif isinstance(result, bytes):
-                fields = {"tries": tries if tries > 1 else None, "took": took or None, "defaults": call.defaults or None}
-                self._save(_entry(call, "done", result, **fields))
+                self._save(_entry(call, "done", result, tries=tries if tries > 1 else None, took=took or None))
             else:
                 policy = {**await self._link.policy(), **call.policy}
                 entry = _failed_try(call, result, saved or Entry({}), policy, self._link.error_fields)
@@ -651,7 +639,9 @@ class Workflow:
         journal, value = self._journal, dump(results)
         room = min(MAX_RESULTS, MAX_ALL_RESULTS - journal.result_bytes, self._link.max_payload // 2)
         if len(results) == waiting.head["count"] and len(value) <= room and journal.length < MAX_ENTRIES_WITH_RESULTS:
-            self._save(Entry({"kind": "results", "name": waiting.name, "batch": waiting.head["batch"]}, value))
+            # Release 0.9.0 would take marked fields for set ones. It ignores the other kind, and asks the server.
+            kind = "marked_results" if any(is_marked(base64.b64decode(result)) for result in results) else "results"
+            self._save(Entry({"kind": kind, "name": waiting.name, "batch": waiting.head["batch"]}, value))
 
     async def _receive(self, call: Wait, waiting: Entry, event: dict[str, Any]) -> None:
         name, value = event["name"], base64.b64decode(event.get("value") or "")

@@ -146,12 +146,6 @@ class WorkflowRun:
     def saved_calls(self) -> dict[str, Entry]:
         return self._link.journal.calls
 
-    def keep_defaults(self, arguments: dict[str, Any]) -> None:
-        try:
-            self._workflow.keep_defaults(arguments)
-        except ValueError as error:
-            raise Unreadable(f"invalid arguments: {error}") from None
-
     def run(self, handler: Callable[[], Any]) -> Any:
         """Run a `def` handler."""
         self._root_thread, failure = threading.current_thread(), None
