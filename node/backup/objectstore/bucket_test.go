@@ -236,3 +236,28 @@ func TestVersionsAreListedOnlyInABucketThatHasThem(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionsWithoutDeleteMarkersAreReported(t *testing.T) {
+	mock, b := startBucket(t)
+	for status, want := range map[string]string{"Enabled": "lifecycle rule", "Suspended": "", "": "storage.buckets.get"} {
+		mock.setFault(func(w http.ResponseWriter, r *http.Request) bool {
+			w.Header().Set("X-Guploader-Uploadid", "1")
+			switch {
+			case r.Method == http.MethodDelete:
+				w.WriteHeader(http.StatusNoContent)
+			case r.URL.Query().Has("versioning") && status != "":
+				_, _ = w.Write([]byte("<VersioningConfiguration><Status>" + status + "</Status></VersioningConfiguration>"))
+			default:
+				reject(w, r, http.StatusForbidden, "AccessDenied", "Access Denied")
+			}
+			return true
+		})
+		must(t, b.Delete(t.Context(), "a"))
+		err := b.DeleteVersions(t.Context(), "", func(string) bool { return true })
+		if want == "" {
+			must(t, err)
+		} else if wantError(t, err, want); !errors.Is(err, ErrKept) {
+			t.Errorf("versioning %q gives %v", status, err)
+		}
+	}
+}

@@ -73,6 +73,8 @@ type wholeReplies struct {
 	*http.Transport
 	// versioned is set once a deletion has revealed that the bucket keeps versions. Asking would need another permission.
 	versioned atomic.Bool
+	// deleted is set by each deletion, and isGoogle by a reply of Google Cloud Storage to one.
+	deleted, isGoogle atomic.Bool
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -93,9 +95,17 @@ func (t *wholeReplies) RoundTrip(request *http.Request) (*http.Response, error) 
 	case err != nil:
 		return nil, err
 	}
-	if request.Method == http.MethodDelete && reply.Header.Get("X-Amz-Delete-Marker") == "true" {
-		t.versioned.Store(true)
+	if request.Method == http.MethodDelete {
+		t.noteDeletion(reply.Header)
 	}
 	reply.Body = io.NopCloser(bytes.NewReader(body))
 	return reply, nil
+}
+
+func (t *wholeReplies) noteDeletion(reply http.Header) {
+	t.deleted.Store(true)
+	t.isGoogle.Store(reply.Get("X-Guploader-Uploadid") != "")
+	if reply.Get("X-Amz-Delete-Marker") == "true" {
+		t.versioned.Store(true)
+	}
 }

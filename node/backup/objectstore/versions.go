@@ -14,10 +14,10 @@ import (
 // versionsPerRequest is small enough for a slow server to reply within stallTimeout.
 const versionsPerRequest = 200
 
-// DeleteVersions implements Store. It sends nothing until a Delete has left a version.
+// DeleteVersions implements Store. It lists nothing until a Delete has left a delete marker.
 func (b *bucket) DeleteVersions(ctx context.Context, prefix string, isExpired func(key string) bool) error {
 	if !b.transport.versioned.Load() {
-		return nil
+		return b.checkUnmarkedVersions(ctx)
 	}
 	sweep := &versionSweep{bucket: b}
 	var key string
@@ -44,6 +44,26 @@ func (b *bucket) DeleteVersions(ctx context.Context, prefix string, isExpired fu
 		return err
 	}
 	return fmt.Errorf("%d versions of expired objects remain: %w", sweep.kept, sweep.reason)
+}
+
+// checkUnmarkedVersions returns ErrKept if the bucket may have kept the objects that were deleted since the last call. Google
+// keeps versions without delete markers, and does not list them as S3 does. Elsewhere, a missing marker is proof enough if
+// the bucket's settings cannot be read.
+func (b *bucket) checkUnmarkedVersions(ctx context.Context) error {
+	if !b.transport.deleted.Swap(false) {
+		return nil
+	}
+	const remedy = "turn versioning off, or add a lifecycle rule that deletes noncurrent versions"
+	versioning, err := b.client.Load().GetBucketVersioning(ctx, b.name)
+	switch {
+	case versioning.Enabled():
+		return fmt.Errorf("%w, because the bucket %q has versioning that the archiver cannot clean up, so erased data "+
+			"stays in old versions; %s", ErrKept, b.name, remedy)
+	case err != nil && ctx.Err() == nil && b.transport.isGoogle.Load():
+		return fmt.Errorf("%w if the bucket %q has versioning, which the archiver cannot find out (%w); "+
+			"allow storage.buckets.get", ErrKept, b.name, err)
+	}
+	return ctx.Err()
 }
 
 // A versionSweep deletes versions in batches.
