@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node/backup/shipping"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
@@ -67,4 +68,16 @@ func TestARestoredClusterNamesItsSourceToTheArchiver(t *testing.T) {
 	if source := value(os.ReadDir(sample))(t)[0].Name(); !slices.Equal(cut.Predecessors, []string{source}) {
 		t.Errorf("the predecessors are %q, want %s", cut.Predecessors, source)
 	}
+}
+
+func TestEveryNodeKnowsHowFarTheArchiveReaches(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, 3, testcluster.Options{})
+	status := []string{"cluster", "status", "--admin", c.Running("n2").AdminURL()}
+	wantRun(t, shell.ExitOK, status, "No archiver reports")
+	startArchiver(t, t.TempDir(), c.Running("n1").AdminURL()).await("up to date")
+	poll.For(t, "the archiver's report", func() bool {
+		_, stdout, _ := try(t, status...)
+		return strings.Contains(stdout, "newest restorable moment was")
+	})
 }

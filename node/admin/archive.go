@@ -58,7 +58,10 @@ func (a archiveRoutes) handler(send func(context.Context, http.ResponseWriter, *
 	}
 }
 
-func (a archiveRoutes) sendCut(ctx context.Context, w http.ResponseWriter, _ *shipping.Request) error {
+func (a archiveRoutes) sendCut(ctx context.Context, w http.ResponseWriter, r *shipping.Request) error {
+	if r.ArchiveAge != nil {
+		a.s.node.View.NoteArchiveAge(*r.ArchiveAge)
+	}
 	ctx, cancel := context.WithTimeout(ctx, cutTimeout)
 	defer cancel()
 	cut, err := a.s.node.Backups.Cut(ctx)

@@ -30,6 +30,8 @@ type Availability struct {
 	Notes []string `json:"notes,omitempty"`
 	// Clocks report the nodes and groups whose clocks are wrong.
 	Clocks []string `json:"clocks,omitempty"`
+	// Archive is nil unless an archiver has reported to a reachable node since that node started.
+	Archive *ArchiveReport `json:"archive,omitempty"`
 	// Remedy says how to proceed if the data of a group's majority is lost.
 	Remedy string `json:"remedy,omitempty"`
 }
@@ -127,6 +129,7 @@ func (sv *Surveyor) Availability(ctx context.Context) Availability {
 	go func() { moves <- sv.view.Moves(ctx) }()
 	c := sv.takeCensus(ctx, ids)
 	a := Availability{Copies: c.layout.Copies, Notes: sv.view.PlacementWarnings(), Clocks: c.survey.clocks}
+	a.Archive = c.survey.archive
 	if m := <-moves; len(m) > 0 {
 		a.StreamMoves = m
 	}

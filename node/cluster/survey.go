@@ -64,6 +64,8 @@ type report struct {
 	Groups map[uint32]groupReport `json:"groups,omitempty"`
 	// Replicas are those that the node holds.
 	Replicas map[uint32]replicaReport `json:"replicas,omitempty"`
+	// Archive is what an archiver has last reported to the node.
+	Archive *ArchiveReport `json:"archive,omitempty"`
 }
 
 // A replicaReport is a replica as its own node sees it.
@@ -94,13 +96,14 @@ type Survey struct {
 	disks       map[string]placement.Disk
 	replicas    map[string]map[uint32]replicaReport
 	Unreachable map[string]bool
-	clocks      []string // the ClockWarnings of all nodes
+	clocks      []string       // the ClockWarnings of all nodes
+	archive     *ArchiveReport // the newest of all nodes
 }
 
 func (sv *Surveyor) onReport(context.Context, string, uint32, []byte) ([]byte, error) {
 	r := report{
 		Stopping: sv.isStopping(), Held: sv.held.Load(), LowDisk: sv.isLowOnDisk(), Groups: make(map[uint32]groupReport),
-		Clocks: sv.view.ClockWarnings(), Replicas: make(map[uint32]replicaReport),
+		Clocks: sv.view.ClockWarnings(), Replicas: make(map[uint32]replicaReport), Archive: sv.view.archiveReport(),
 	}
 	for _, g := range sv.host.Groups() {
 		st := g.Status()
@@ -170,6 +173,7 @@ func (sv *Surveyor) Survey(ctx context.Context, ids []string) *Survey {
 		s.disks[id] = reports[i].Disk
 		s.replicas[id] = reports[i].Replicas
 		s.held[id] = reports[i].Held
+		s.archive = newerReport(s.archive, reports[i].Archive)
 		s.clocks = append(s.clocks, reports[i].Clocks...)
 		s.Unreachable[id] = errs[i] != nil && !LacksCall(errs[i])
 		for group, r := range reports[i].Groups {

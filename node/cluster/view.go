@@ -37,8 +37,9 @@ type View struct {
 	Meta  *Meta
 	Peers *Peers
 
-	cfg *config.Settings
-	log *zap.Logger
+	cfg     *config.Settings
+	archive atomic.Pointer[archiveNote]
+	log     *zap.Logger
 
 	// highest is set once the cluster has reached the highest level that this node accepts.
 	highest atomic.Bool

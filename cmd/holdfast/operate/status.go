@@ -3,11 +3,14 @@ package operate
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node/admin"
+	"github.com/holdfast-mq/holdfast/node/backup/shipping"
 	"github.com/holdfast-mq/holdfast/node/cluster"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/placement"
@@ -70,6 +73,7 @@ func (s *clusterStatus) print(env *shell.Env, admin string) error {
 	s.printAvailability(env)
 	s.printLowDisks(env)
 	s.printChanges(env)
+	env.Line("%s", describeArchive(s.Availability.Archive))
 	problems := slices.Clone(s.Ready.Reasons)
 	for _, reason := range s.Health.Reasons {
 		if !slices.Contains(problems, reason) {
@@ -85,6 +89,23 @@ func (s *clusterStatus) print(env *shell.Env, admin string) error {
 		env.Line("The node at %s serves.", admin)
 	}
 	return nil
+}
+
+// describeArchive says whether the newest moments are restorable.
+func describeArchive(report *cluster.ArchiveReport) string {
+	const unprotected = "The newest moments are not restorable"
+	rounded := func(seconds float64) time.Duration { return time.Duration(math.Ceil(seconds)) * time.Second }
+	switch {
+	case report == nil:
+		return "No archiver reports to the nodes, so the newest moments may not be restorable."
+	case rounded(report.SilentSeconds) > shipping.HealthyAge:
+		return fmt.Sprintf("%s: the archiver has been gone for %v.", unprotected, rounded(report.SilentSeconds))
+	case report.AgeSeconds == nil:
+		return unprotected + ": the archive has no complete base; see the archiver's log."
+	case rounded(*report.AgeSeconds) > shipping.HealthyAge:
+		return fmt.Sprintf("%s: the archive is %v behind; see the archiver's log.", unprotected, rounded(*report.AgeSeconds))
+	}
+	return fmt.Sprintf("The archive's newest restorable moment was %v ago.", rounded(*report.AgeSeconds))
 }
 
 // printLowDisks names the nodes that are low on disk space, and the groups that reject publishes as a result.

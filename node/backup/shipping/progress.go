@@ -1,5 +1,10 @@
 package shipping
 
+import "time"
+
+// HealthyAge is the greatest age of the newest restorable moment at which an archive counts as up to date.
+const HealthyAge = time.Minute
+
 // Progress is what an archiver has stored. The cluster keeps the log that follows.
 type Progress struct {
 	// Archiver identifies the archive. It is the same after a restart, and has IDLength hexadecimal digits.

@@ -142,7 +142,7 @@ func (a *archiver) shipLast(ctx context.Context) (err error) {
 
 func (a *archiver) shipToNewCut(ctx context.Context) error {
 	asked := time.Now()
-	cut, err := a.nodes.cut(ctx)
+	cut, err := a.nodes.cut(ctx, a.monitor.age())
 	if err != nil {
 		return err
 	}

@@ -14,11 +14,10 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/node/backup/shipping"
 )
 
 const (
-	// healthyAge is the greatest age of the newest restorable cut at which /healthz replies 200.
-	healthyAge = time.Minute
 	// trustedFor is how long the archive counts as complete after the start of a check.
 	trustedFor    = checkEvery + 50*time.Second
 	progressEvery = 10 * time.Second
@@ -115,7 +114,7 @@ func (m *monitor) age() float64 {
 }
 
 func (m *monitor) checkHealth() error {
-	if m.age() <= healthyAge.Seconds() {
+	if m.age() <= shipping.HealthyAge.Seconds() {
 		return nil
 	}
 	m.mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"strings"
 	"time"
@@ -72,9 +73,12 @@ func (n *nodes) useNext() {
 	}
 }
 
-// cut asks the current node for a cut.
-func (n *nodes) cut(ctx context.Context) (*shipping.Cut, error) {
-	cut, err := n.current.cut(ctx)
+// cut asks the current node for a cut, and reports the age of the archive to it.
+func (n *nodes) cut(ctx context.Context, ageSeconds float64) (*shipping.Cut, error) {
+	if math.IsInf(ageSeconds, 1) {
+		ageSeconds = -1
+	}
+	cut, err := n.current.cut(ctx, &shipping.Request{ArchiveAge: &ageSeconds})
 	n.accepted = n.accepted || err == nil
 	n.rejections++
 	if !errors.As(err, new(tokenError)) {
@@ -131,8 +135,8 @@ func (n *node) ask(ctx context.Context, route string, request *shipping.Request,
 	return reply, n.failure(errors.Join(err, body.Close()))
 }
 
-func (n *node) cut(ctx context.Context) (*shipping.Cut, error) {
-	reply, err := n.ask(ctx, "cut", new(shipping.Request), cutTimeout)
+func (n *node) cut(ctx context.Context, request *shipping.Request) (*shipping.Cut, error) {
+	reply, err := n.ask(ctx, "cut", request, cutTimeout)
 	if err != nil {
 		return nil, err
 	}
