@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"net/textproto"
@@ -17,7 +18,8 @@ import (
 // The limits of a server with default settings. The shared suite compares the checks in this file with the server's.
 const (
 	testMaxHeaders  = 64_511
-	testMaxValue    = 4 << 20 // of arguments, a step, a signal, a message, an answer or a result
+	testMaxValue    = 4 << 20  // of arguments, a step, a signal, a message, an answer or a result
+	testMaxEscaped  = 11 << 19 // of arguments with their backslashes
 	testMaxEntries  = 10_000
 	testMaxJournal  = 32 << 20
 	testMaxSignals  = 5000
@@ -88,7 +90,7 @@ func checkJobHeaders(all headers) error {
 
 func checkJobSize(job *Request) error {
 	switch size := len(job.headers.appendLines(nil)); {
-	case len(job.Args) > testMaxValue:
+	case len(job.Args)-bytes.Count(job.Args, []byte(`\`)) > testMaxValue, len(job.Args) > testMaxEscaped:
 		return rejectedf("the arguments have %d bytes, and half of max_payload is %d; store large data elsewhere",
 			len(job.Args), testMaxValue)
 	case size > testMaxHeaders:

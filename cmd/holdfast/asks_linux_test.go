@@ -103,6 +103,8 @@ func TestHTTPStoresLargeBodies(t *testing.T) {
 	g, _ := startShopGateway(t)
 	event := `"` + strings.Repeat(`\"`, 950<<10/2) + `"` // body_field doubles it
 	g.expect(signRequest("POST /tasks/hook?body_field=body"), event, `202 {"seq":1,`)
+	event = `[` + strings.Repeat(`{"name":"value of a field"},`, 4<<20/28-1) + `{}]`
+	g.expect(signRequest("POST /tasks/hook?body_field=body&time_field=at"), event, `202 {"seq":2,`)
 	largest := `"` + strings.Repeat("v", 4<<20-2) + `"`
 	for _, request := range []string{"POST /tasks/a", "POST /jobs/1/signals/a", "POST /jobs/1/messages/a"} {
 		g.expect(request, largest, "20[02] ")

@@ -85,7 +85,7 @@ func checkWebhookRecipes(t *testing.T, c cluster, printLinks *exec.Cmd, newWorke
 	}
 	// work runs a worker until the queue is empty, and checks which events of each sender it has handled.
 	// The variables in env override those of a healthy worker.
-	work := func(env []string, events ...string) {
+	work := func(env []string, events ...string) string {
 		t.Helper()
 		worker := newWorker()
 		worker.Env = slices.Concat(worker.Env, secretVariables(senderSecret), env)
@@ -108,6 +108,7 @@ func checkWebhookRecipes(t *testing.T, c cluster, printLinks *exec.Cmd, newWorke
 		if !slices.Equal(got, want) {
 			t.Fatalf("the worker has handled %q, want %q", got, want)
 		}
+		return log()
 	}
 	checkOrder(t, postWebhook(t, links[2], `{"type":"url_verification","challenge":"3eZb"}`, nil), "200 3eZb")
 
@@ -144,6 +145,13 @@ func checkWebhookRecipes(t *testing.T, c cluster, printLinks *exec.Cmd, newWorke
 	c.holdfast(t, "queue", "redrive", "HOOKS")
 	work(nil, "redriven", "workRedriven")
 
+	// Slack's notices have no event, and so no ID.
+	const notice = `{"type":"app_rate_limited","minute_rate_limited":1518467820}`
+	checkOrder(t, postWebhook(t, links[2], notice, signBody("slack", "", notice, senderSecret, time.Now())), stored)
+	if log := work(nil); !strings.Contains(log, "app_rate_limited") {
+		t.Errorf("the worker has not handled Slack's notice:\n%s", log)
+	}
+
 	// Each tenant has its own IDs, so both events run.
 	shared := slices.Clone(links)
 	for _, tenant := range []string{"acme", "bolt"} {
@@ -177,14 +185,19 @@ func secretVariables(secret string) []string {
 
 // signEvent follows each sender's documented format.
 func signEvent(sender, event, secret string, at time.Time) (body string, headers map[string]string) {
-	id, seconds := sender+"_"+event, fmt.Sprint(at.Unix())
+	id := sender + "_" + event
 	body = fmt.Sprintf("{\n  \"id\": %q, \"event_id\": %[1]q, \"object\": \"event\", \"type\": \"a\", \"event\": {\"type\": \"<ü>\\/\"}\n}\n", id)
+	return body, signBody(sender, id, body, secret, at)
+}
+
+func signBody(sender, id, body, secret string, at time.Time) (headers map[string]string) {
+	seconds := fmt.Sprint(at.Unix())
 	sign := func(prefix string) string {
 		mac := hmac.New(sha256.New, []byte(secret))
 		mac.Write([]byte(prefix + body))
 		return fmt.Sprintf("%x", mac.Sum(nil))
 	}
-	return body, map[string]map[string]string{
+	return map[string]map[string]string{
 		"stripe": {"Stripe-Signature": "t=" + seconds + ",v1=" + sign(seconds+".")},
 		"github": {"X-Hub-Signature-256": "sha256=" + sign(""), "X-GitHub-Delivery": id, "X-GitHub-Event": "push"},
 		"slack":  {"X-Slack-Signature": "v0=" + sign("v0:"+seconds+":"), "X-Slack-Request-Timestamp": seconds},

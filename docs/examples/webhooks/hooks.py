@@ -66,6 +66,9 @@ def on_slack(job: Job, body: str, received_at: int) -> None:
     if not verifier.is_valid_request(body, job.headers):
         raise PermanentError("the signature is invalid or was too old")
     callback = json.loads(body)
+    if "event" not in callback:  # a notice such as app_rate_limited, which has no ID
+        on_event.using(tenant=job.tenant).enqueue(callback["type"], body)
+        return
     on_event.using(id=f"slack:{callback['event_id']}", tenant=job.tenant).enqueue(callback["event"]["type"], body)
 
 

@@ -61,7 +61,12 @@ const onSlack = queue.task("slack", { timeout: "1m" }, async ({ body, receivedAt
     nowMilliseconds: receivedAt * 1000,
   });
   if (!isGenuine) throw new PermanentError("the signature is invalid or was too old");
-  const callback = JSON.parse(body) as { event_id: string; event: { type: string } };
+  const callback = JSON.parse(body) as { type: string; event_id: string; event?: { type: string } };
+  if (!callback.event) {
+    // A notice such as app_rate_limited, which has no ID.
+    await onEvent.enqueue({ kind: callback.type, body }, { tenant: job.tenant });
+    return;
+  }
   const id = `slack:${callback.event_id}`;
   await onEvent.enqueue({ kind: callback.event.type, body }, { id, tenant: job.tenant, reuseId: true });
 });

@@ -110,6 +110,24 @@ func TestAJobAtAllLimitsSurvivesADeathAndARedrive(t *testing.T) {
 	})
 }
 
+func TestEscapesCountOnlyTowardsAHigherLimit(t *testing.T) {
+	t.Parallel()
+	withLargeValues(t, func(_ *testing.T, n *node) {
+		largest := largestValue("a") + strings.Repeat(`\`, jsapi.MaxEscapedArguments-jsapi.MaxJobValue)
+		for _, tooLarge := range []string{largest + `\`, largestValue("a") + `\"`} {
+			n.WantError(n.Publish("s.trip", "", tooLarge), jsapi.CodeStreamMessageExceedsMaximum, "4194304 bytes")
+		}
+		n.Reply(n.Publish("s.trip", "", largest))
+		job := n.wantWorkflows(1)[0]
+		n.fillJournal(job, 0, largestValue("v"))
+		n.confirm(job, "+TERM", "")
+		n.wantRedrive(m{}, 1, jsapi.RedriveSkips{})
+		if n.wantWorkflows(2)[0].Body != largest {
+			n.T.Error("the arguments have changed")
+		}
+	})
+}
+
 func TestAFailureJobSharesItsSpaceWithTheFailedJournal(t *testing.T) {
 	t.Parallel()
 	withLargeValues(t, func(_ *testing.T, n *node) {

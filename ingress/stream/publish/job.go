@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 
@@ -71,13 +72,14 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 }
 
 // checkArguments rejects a new job whose payload could not be returned in base64. A max_payload above the default raises the
-// limit.
+// limit. Backslashes count only towards a higher one, so that a text within the limit also fits as a JSON string.
 func (t *Target) checkArguments(payload []byte) *jsapi.Error {
 	if len(payload) <= jsapi.MaxJobValue || t.jobs == nil {
 		return nil
 	}
 	limit := max(jsapi.MaxJobValue, t.MaxPayload()/2)
-	if len(payload) <= limit {
+	unescaped := len(payload) - bytes.Count(payload, []byte(`\`))
+	if unescaped <= limit && len(payload) <= max(limit, jsapi.MaxEscapedArguments) {
 		return nil
 	}
 	return jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(

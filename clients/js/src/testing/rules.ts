@@ -4,7 +4,13 @@ import { encodeHeaders, type Headers, toBytes } from "../codec/wire.js";
 
 const MAX_DELAY = 366 * 86_400_000;
 const MAX_JOB = 4 << 20;
+const MAX_ESCAPED_JOB = 11 << 19; // with its backslashes
+const BACKSLASH = 0x5c;
 const MAX_HEADERS = 64_511;
+
+const fitsJob = (payload: Uint8Array) =>
+  payload.length <= MAX_JOB ||
+  (payload.length <= MAX_ESCAPED_JOB && payload.filter((b) => b !== BACKSLASH).length <= MAX_JOB);
 
 type Rule = [accepts: string, test: (value: string) => boolean];
 
@@ -56,7 +62,7 @@ export function checkJob(headers: Headers, payload: string): string | undefined 
     return `the job would expire first: use a delay below its Nats-TTL of ${ttl}`;
   }
   const size = toBytes(encodeHeaders(headers)).length;
-  if (size <= MAX_HEADERS && toBytes(payload).length <= MAX_JOB) return undefined;
+  if (size <= MAX_HEADERS && fitsJob(toBytes(payload))) return undefined;
   return `the job is too large: max_payload allows ${MAX_JOB} bytes of arguments and ${MAX_HEADERS} of headers; send a reference`;
 }
 

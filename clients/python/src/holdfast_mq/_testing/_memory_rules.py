@@ -12,6 +12,7 @@ from ..errors import InvalidError
 
 MAX_DELAY = 366 * 86400
 MAX_JOB = 4 << 20
+MAX_ESCAPED_JOB = 11 << 19  # with its backslashes
 MAX_HEADERS = 64_511
 
 
@@ -93,7 +94,8 @@ def check_job(headers: dict[str, str], payload: bytes) -> None:
         raise Rejection("Holdfast-Delay and Holdfast-Deliver-At cannot be combined: send only one of them")
     if ttl and (_time_until(at) if at else span(delay)) >= span(ttl):
         raise Rejection(f"the job would expire first: use a delay below its Nats-TTL of {ttl}")
-    if len(_wire.encode_headers(headers)) > MAX_HEADERS or len(payload) > MAX_JOB:
+    too_large = len(payload) - payload.count(b"\\") > MAX_JOB or len(payload) > MAX_ESCAPED_JOB
+    if too_large or len(_wire.encode_headers(headers)) > MAX_HEADERS:
         raise Rejection(f"max_payload allows {MAX_JOB} bytes of arguments and {MAX_HEADERS} of headers; send a reference")
 
 
