@@ -403,7 +403,7 @@ func TestSecurityInvalidCredentialsAreRejectedBeforeAnythingIsWritten(t *testing
 		"is a directory":   func(c *Config) { c.ClusterSecretFile = t.TempDir() },
 		"fewer than 32":    func(c *Config) { c.ClusterSecretFile, c.ClusterSecret = "", oldSecret+","+newSecret[:20] },
 		"3 secrets":        func(c *Config) { writeLines(t, c.ClusterSecretFile, oldSecret, newSecret, oldSecret) },
-		"holds 2 lines":    func(c *Config) { c.AdminTokenFile = tokenFile(t, "admin", testToken) },
+		"holds 3 lines":    func(c *Config) { c.AdminTokenFile = tokenFile(t, testToken, testToken, testToken) },
 		"is not printable": func(c *Config) { c.AdminTokenFile = tokenFile(t, "\x00"+testToken) },
 	} {
 		c := secretConfig(t, "n1", oldSecret)

@@ -25,11 +25,12 @@ import (
 // accepts the client, it logs the cause and keeps trying; [Client.Health] and failed calls have the cause too. It
 // replaces a frozen connection within 15 seconds, and tries the given servers before those that the cluster announces.
 func Connect(servers string, options ...ClientOption) (*Client, error) {
-	c := newClient(append([]ClientOption{WithJSDomain(os.Getenv("NATS_JS_DOMAIN"))}, options...))
+	variables := readVariables()
+	c := newClient(append([]ClientOption{WithJSDomain(variables["NATS_JS_DOMAIN"])}, options...))
 	if err := c.checkOptions(); err != nil {
 		return nil, err
 	}
-	urls, err := transport.ParseServers(cmp.Or(servers, os.Getenv("NATS_URL"), nats.DefaultURL))
+	urls, err := transport.ParseServers(cmp.Or(servers, variables["NATS_URL"], nats.DefaultURL))
 	if err != nil {
 		return nil, invalidf("%w", err)
 	}
@@ -38,7 +39,7 @@ func Connect(servers string, options ...ClientOption) (*Client, error) {
 			return nil, invalidf("the server URL has the scheme %q; use nats, tls, ws or wss", server.Scheme)
 		}
 	}
-	settings, variables := c.natsOptions, readVariables()
+	settings := c.natsOptions
 	config := transport.Config{
 		Servers: urls, Domain: c.domain, OnEvent: c.logConnection(),
 		Options: func() (nats.Options, error) { return natsOptions(settings, variables) },
@@ -69,7 +70,7 @@ func readVariables() natsVariables {
 	values := natsVariables{}
 	for _, entry := range os.Environ() {
 		if name, value, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "NATS_") {
-			values[name] = value
+			values[name] = transport.TrimValue(value)
 		}
 	}
 	return values
@@ -130,7 +131,8 @@ func (v natsVariables) applyLogin(o *nats.Options) error {
 	}
 	o.User = v["NATS_USER"]
 	o.Password = v["NATS_PASSWORD"]
-	o.Token = v["NATS_TOKEN"]
+	token, _, _ := strings.Cut(v["NATS_TOKEN"], "\n") // the nodes' file has a second line during a rotation
+	o.Token = strings.TrimSpace(token)
 	if file := v["NATS_NKEY"]; file != "" {
 		option, err := nats.NkeyOptionFromSeed(file)
 		if err != nil {

@@ -199,6 +199,16 @@ func TestInvalidSettingsAreNamed(t *testing.T) {
 	}
 }
 
+func TestVariablesAreReadAsANodeReadsThem(t *testing.T) {
+	t.Setenv("NATS_USER", " ann\r\n")
+	t.Setenv("NATS_PASSWORD", "\"a b\"\n")
+	t.Setenv("NATS_TOKEN", "first\r\nsecond\n")
+	t.Setenv("NATS_CREDS", "\n")
+	o, err := natsOptions(nil, readVariables())
+	equal(t, err, nil)
+	equal(t, o.User+","+o.Password+","+o.Token, "ann,a b,first")
+}
+
 func TestOptionsComeBeforeVariables(t *testing.T) {
 	v := natsVariables{"NATS_USER": "ada", "NATS_INBOX_PREFIX": "_a", "NATS_TLS_FIRST": "1"}
 	o := must(natsOptions([]nats.Option{nats.Token("token")}, v))

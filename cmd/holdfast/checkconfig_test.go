@@ -64,7 +64,7 @@ func TestStartAndCheckRejectTheSameSettingsAndWriteNothing(t *testing.T) {
 		{"--nats-config", `listen: "a b:4222"`, "not an IP address or a host name"},
 		{"--admin-token-file", "", "no such file"},
 		{"--admin-token-file", "short", "holds 5 characters"},
-		{"--admin-token-file", "the token\n0123456789abcdef\n", "holds 2 lines"},
+		{"--admin-token-file", "the token\n0123456789abcdef\n", "holds 9 characters"},
 		{"--cluster-secret-file", "short", "fewer than 32"},
 		{"--data-dir", "a file", "is not a directory"},
 		{"--config", "", "no such file"},
@@ -156,7 +156,7 @@ func TestCheckConfigWarnsOfAFileWithoutSettings(t *testing.T) {
 		want                bool
 	}{
 		{"--config", "", "has no settings", true},
-		{"--config", "# bind: 10.0.0.1\njoin:\n", "has no settings", true},
+		{"--config", "---\n# bind: 10.0.0.1\n", "has no settings", true},
 		{"--config", "groups: 2", "has no settings", false},
 		{"--nats-config", "", "is empty", true},
 	} {

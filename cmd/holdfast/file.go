@@ -16,7 +16,6 @@ import (
 	"github.com/alecthomas/kong"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
 )
 
@@ -97,9 +96,8 @@ func parseSettings(r io.Reader, known []string) (map[string]string, error) {
 			return nil, fmt.Errorf("line %d: %q is given twice; give it once", key.Line, key.Value)
 		}
 		seen[key.Value] = true
-		// Earlier versions took null for a directory's name, and stored data there.
-		if isNull(value) && (key.Value != "data-dir" || !shell.Exists(value.Value)) {
-			continue
+		if lacksValue(key.Value, value) {
+			return nil, fmt.Errorf("line %d: %q lacks a value; give one, or remove the key for its default", key.Line, key.Value)
 		}
 		text, err := settingText(key.Value, value)
 		if err != nil {
@@ -111,6 +109,18 @@ func parseSettings(r io.Reader, known []string) (map[string]string, error) {
 }
 
 func isNull(value *yaml.Node) bool { return value.Kind == yaml.ScalarNode && value.Tag == "!!null" }
+
+// lacksValue reports whether a value, or an item of it, is null or empty, as a template leaves it for an unset variable. An
+// empty string turns a listener off, and an empty list is a value.
+func lacksValue(key string, value *yaml.Node) bool {
+	value = cmp.Or(value.Alias, value)
+	if value.Kind != yaml.ScalarNode {
+		return slices.ContainsFunc(value.Content, func(item *yaml.Node) bool {
+			return cmp.Or(item.Alias, item).Kind == yaml.ScalarNode && lacksValue("", item)
+		})
+	}
+	return isNull(value) || (strings.TrimSpace(value.Value) == "" && !strings.HasSuffix(key, "-listen"))
+}
 
 // takesList reports whether a setting has several values.
 func takesList(key string) bool {
@@ -136,7 +146,7 @@ func settingText(key string, value *yaml.Node) (string, error) {
 	case value.Kind == yaml.SequenceNode && len(value.Content) > 1 && !takesList(key):
 		return "", fmt.Errorf("line %d: %q is a list; give one value", value.Line, key)
 	case value.Kind == yaml.SequenceNode:
-		for _, v := range slices.DeleteFunc(slices.Clone(value.Content), isNull) {
+		for _, v := range value.Content {
 			v = cmp.Or(v.Alias, v)
 			if v.Kind != yaml.ScalarNode {
 				return "", fmt.Errorf("line %d: %q contains an item that is not a value; give a list of values",
@@ -190,9 +200,6 @@ func (c *serveCmd) useFile(ctx *kong.Context, path string) error {
 			return nil, nil //nolint:nilnil // nil makes kong try the next source
 		case flag.PlaceHolder == "FILE":
 			return locateFile(flag.Name, text, filepath.Dir(path))
-		case flag.Name == "data-dir" && strings.EqualFold(text, "null"):
-			c.warnings = append(c.warnings,
-				"data-dir: using the directory "+shell.Absolute(text)+", although null means not set")
 		}
 		return text, nil
 	}))

@@ -123,6 +123,7 @@ func TestJobAddLines(t *testing.T) {
 	for _, tc := range [][3]string{
 		{"fits\n" + strings.Repeat(large, 14) + "\nnot read\n", "Enqueued 1 job.\n", "stopped at line 2, which exceeds"},
 		{"fits\n\nthe queue is full\n", "Enqueued 1 job.\n", "Line 3 was not stored"},
+		{"[\n  {},\n  {}\n]\n", "Enqueued 0 jobs.\n", "jq -c '.[]'"},
 	} {
 		if out, text := j.pipe(shell.ExitFailed, tc[0], "add", "Q", "a", "--lines"); out != tc[1] ||
 			!strings.Contains(text, tc[2]) {
@@ -268,5 +269,29 @@ func TestJobAddOverABadLink(t *testing.T) {
 			j.url = link.Addr()
 			j.job(shell.ExitFailed, "add Q a x", "not stored", link.Addr()+": connect: connection refused")
 		})
+	}
+}
+
+func TestADashStandsForStandardInput(t *testing.T) {
+	t.Parallel()
+	const text = `{"to":"müller"}`
+	parse := func(args, stdin string) (*cli, error) {
+		c := new(cli)
+		parser := value(newParser(c, &shell.Env{Stdin: strings.NewReader(stdin)}, "host", func(int) {}))(t)
+		_, err := parser.Parse(strings.Fields(args))
+		return c, err
+	}
+	for _, args := range []string{
+		"job signal Q 1 name -", "job send Q 1 topic -", "job answer Q ask -", "job finish Q 1 --result -",
+		"schedule add Q name @daily -",
+	} {
+		if c, err := parse(args, savedForms(text)["UTF-16"]); err != nil || !strings.Contains(fmt.Sprint(c.Job, c.Schedule), text) {
+			t.Errorf("%s has not read standard input: %v", args, err)
+		}
+		for want, stdin := range map[string]string{"is empty": "", "more than": strings.Repeat("1", jsapi.MaxJobValue+1)} {
+			if _, err := parse(args, stdin); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want %q", args, err, want)
+			}
+		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node"
+	"github.com/holdfast-mq/holdfast/node/config"
 )
 
 // AfterApply normalizes the values of the chosen command once flags, variables and the file have been read.
@@ -110,6 +111,8 @@ func normalizeValue(v *kong.Value) (warning string, err error) {
 		return warning, err
 	case slices.Contains([]string{"min-ack", "profile", "cut-off-action", "log-level", "log-format"}, v.Name):
 		v.Target.SetString(strings.ToLower(trimValue(v.Target.String())))
+	case v.Name == "token":
+		v.Target.SetString(config.FirstToken(trimValue(v.Target.String())))
 	case v.Target.Kind() == reflect.String:
 		v.Target.SetString(trimValue(v.Target.String()))
 	case v.Target.Type() == reflect.TypeFor[[]string]():

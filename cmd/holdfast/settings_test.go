@@ -37,13 +37,21 @@ func TestEmptyVariablesDoNotOverrideTheFile(t *testing.T) {
 	}
 }
 
-func TestNullInTheFileIsNotSet(t *testing.T) {
+func TestAKeyWithoutAValueIsRejected(t *testing.T) {
 	t.Parallel()
-	for _, text := range []string{"node-id: null\ndata-dir: ~\njoin: null\ngroups:\n", "---\n# nothing yet\n"} {
-		got, err := parsed(t, "--config", writeSettings(t, t.TempDir(), "holdfast.yaml", text))
-		if err != nil || got.NodeID != "host" || got.DataDir != "./data" || len(got.Join) != 0 || got.Groups != 1 {
-			t.Errorf("%q: %+v, %v", text, got, err)
+	for _, text := range []string{
+		"data-dir:", "data-dir: ~", "node-id: null", "join:", `join: ""`, "join:\n  - a\n  -", `join: [a, " "]`,
+		"peers: {n1: }", "cluster-secret-file: ''", "admin-listen:",
+	} {
+		key, _, _ := strings.Cut(text, ":")
+		_, err := parsed(t, "--config", writeSettings(t, t.TempDir(), "holdfast.yaml", text))
+		if err == nil || !strings.Contains(err.Error(), `line 1: "`+key+`" lacks a value`) {
+			t.Errorf("%q: %v", text, err)
 		}
+	}
+	got, err := parsed(t, "--config", writeSettings(t, t.TempDir(), "holdfast.yaml", "admin-listen: ''\njoin: []"))
+	if err != nil || got.AdminListen != "" {
+		t.Errorf("%+v, %v", got, err)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/holdfast-mq/holdfast/clients/go/duration"
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -55,7 +56,7 @@ func parseDuration(text string) (time.Duration, error) {
 	return d, duration.Check(text)
 }
 
-// withUnit returns a parser of how long something is kept, which needs a unit unless it is zero.
+// withUnit returns a parser of an interval or a lifetime, which needs a unit unless it is zero.
 func withUnit(parse func(string) (time.Duration, error)) func(string) (time.Duration, error) {
 	return func(text string) (time.Duration, error) {
 		d, err := parse(text)
@@ -175,14 +176,8 @@ func decodeTime(ctx *kong.DecodeContext, target reflect.Value) error {
 	return err
 }
 
-// trimValue removes the blanks, carriage return and quotes that environment files leave around a value.
-func trimValue(text string) string {
-	text = strings.TrimSpace(text)
-	if last := len(text) - 1; last > 0 && text[0] == text[last] && (text[0] == '"' || text[0] == '\'') {
-		return strings.TrimSpace(text[1:last])
-	}
-	return text
-}
+// trimValue reads a value as the libraries read their variables.
+func trimValue(text string) string { return transport.TrimValue(text) }
 
 // blanksAroundEquals matches the separator in "id = address".
 var blanksAroundEquals = regexp.MustCompile(`\s*=\s*`)

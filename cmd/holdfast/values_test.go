@@ -47,7 +47,7 @@ func savedForms(text string) map[string]string {
 
 func TestFilesAreReadAsPeopleSaveThem(t *testing.T) {
 	t.Parallel()
-	const settings = "groups: 2\nbind: &host a\njoin:\n  - *host\n  -\n  - b\n---\n"
+	const settings = "groups: 2\nbind: &host a\njoin:\n  - *host\n  - b\n---\n"
 	forms := savedForms(settings)
 	forms["tabs"] = strings.NewReplacer("  - ", "\t-\t", "  ", "\t", ": ", ":\t").Replace(settings)
 	forms["non-breaking spaces"] = strings.ReplaceAll(strings.ReplaceAll(settings, " ", "\u00a0"), "host\u00a0", "host ")
@@ -59,7 +59,7 @@ func TestFilesAreReadAsPeopleSaveThem(t *testing.T) {
 	}
 	const token = "0123456789abcdef"
 	for form, text := range savedForms(token + "\n") {
-		if got, err := config.ReadAdminToken(writeSettings(t, t.TempDir(), "token", text)); got != token {
+		if got, err := config.ReadTokens("", writeSettings(t, t.TempDir(), "token", text)); !cmp.Equal(got, []string{token}) {
 			t.Errorf("token with %s: %q, %v", form, got, err)
 		}
 	}
@@ -125,11 +125,11 @@ func TestEveryCommandExpandsItsPaths(t *testing.T) {
 
 func TestAnExistingDirectoryWinsWithAWarning(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, name := range []string{"~", "null", "$HOME/data"} {
+	for _, name := range []string{"~", "$HOME/data"} {
 		if err := os.MkdirAll(name, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		c, warnings := parsedCommand(t, "serve", "-c", writeSettings(t, ".", "holdfast.yaml", "data-dir: "+name))
+		c, warnings := parsedCommand(t, "serve", "-c", writeSettings(t, ".", "holdfast.yaml", "data-dir: '"+name+"'"))
 		if c.Serve.Node.DataDir != name || !strings.Contains(warnings, shell.Absolute(name)) {
 			t.Errorf("%s: directory %q, warnings %q", name, c.Serve.Node.DataDir, warnings)
 		}
@@ -235,10 +235,13 @@ func TestEveryKindOfFlagRejectsAnAmbiguousDuration(t *testing.T) {
 		"tenant edit Q acme --rate 5/M", "serve --recovery-wait 3M", "archive run /archive --keep 3M")
 }
 
-func TestRetentionNeedsAUnit(t *testing.T) {
+func TestIntervalsAndLifetimesNeedAUnit(t *testing.T) {
 	t.Parallel()
 	wantUnparsed(t, "has no unit", "queue add Q --history-max-age 7", "queue edit Q --history-max-age 1.5",
-		"queue edit Q --batch-keep 90", "queue add Q --retry-for 3", "archive run /archive --keep 7")
+		"queue edit Q --batch-keep 90", "queue add Q --retry-for 3", "archive run /archive --keep 7",
+		"serve --verify-interval 24", "serve --backup-interval 24", "archive run /archive --interval 5",
+		"link GET http://a/v1 --expires 7", "queue stats Q --since 24", "queue pause Q --for 30", "job add Q --ttl 24")
+	parsedCommand(t, "serve", "--verify-interval", "0", "--recovery-wait", "30")
 	parsedCommand(t, "queue", "add", "Q", "--history-max-age", "0")
 }
 

@@ -77,8 +77,8 @@ type Config struct {
 
 	// ConfigFile is the path of a nats-server configuration file; see the package comment. Empty: none.
 	ConfigFile string
-	// ClientToken, if set, returns the token with which clients log in. Reload calls it again.
-	ClientToken func() (string, error)
+	// ClientTokens, if set, returns the one or two tokens with which clients log in. Reload calls it again.
+	ClientTokens func() ([]string, error)
 	// RequireLogins rejects settings that let strangers in without a login, also in a reload. See OpenError.
 	RequireLogins bool
 

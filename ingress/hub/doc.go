@@ -38,7 +38,7 @@
 // too: a server without JetStream that finds it on imports $JS.API.> from its system account into that account,
 // and so does one that has routes and no accounts at all (the latter is prevented by registering one unused account).
 //
-// The hub turns authorization on only for an uplink or Config.ClientToken. Without authorization, Holdfast also
+// The hub turns authorization on only for an uplink or Config.ClientTokens. Without authorization, Holdfast also
 // connects without credentials.
 //
 // # Limits meant for clients

@@ -79,7 +79,7 @@ func Start(ctx context.Context, cfg Config) (*Hub, error) {
 		return nil, err
 	}
 	limits := h.prepareRoom(h.opts)
-	h.srv, err = server.NewServer(h.opts)
+	h.srv, err = p.newServer(h.opts)
 	if err != nil {
 		return nil, fileError(cfg.ConfigFile, err)
 	}

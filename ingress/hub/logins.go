@@ -3,6 +3,7 @@ package hub
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -21,12 +22,12 @@ func (e *OpenError) Error() string { return fmt.Sprintf("%v: %s; %s", ErrConfig,
 // Unwrap implements errors.Unwrap.
 func (e *OpenError) Unwrap() error { return ErrConfig }
 
-// planToken makes clients log in with Config.ClientToken. It runs after findAccounts.
-func (p *plan) planToken() (err error) {
-	if p.cfg.ClientToken == nil {
+// planToken makes clients log in with Config.ClientTokens. It runs after findAccounts.
+func (p *plan) planToken() error {
+	if p.cfg.ClientTokens == nil {
 		return nil
 	}
-	p.token, err = p.cfg.ClientToken()
+	tokens, err := p.cfg.ClientTokens()
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -35,7 +36,8 @@ func (p *plan) planToken() (err error) {
 		return fmt.Errorf("%w: %s has logins, and there is a client token too; "+
 			"remove HOLDFAST_CLIENT_TOKEN or --client-token-file, or else the file's logins", ErrConfig, p.file.path)
 	}
-	o.Authorization = p.token
+	p.tokens = strings.Join(tokens, tokenSeparator)
+	o.Authorization = p.tokens
 	p.requireAuthorization()
 	return p.file.rejectUnsupported()
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
-func fixedToken() (string, error) { return "the-token", nil }
+func fixedToken() ([]string, error) { return []string{"the-token"}, nil }
 
 func TestSettingsThatAdmitStrangersAreRejected(t *testing.T) {
 	t.Parallel()
@@ -88,26 +88,57 @@ func TestClientsLogInWithTheToken(t *testing.T) {
 	for _, text := range []string{"max_payload: 2MB", "accounts { S { users: [{user: s, password: p}] } }, system_account: S"} {
 		var token atomic.Value
 		token.Store("first")
-		h := start(t, Config{ConfigFile: write(t, "nats.conf", text), ClientToken: func() (string, error) {
-			return fmt.Sprint(token.Load()), nil
+		h := start(t, Config{ConfigFile: write(t, "nats.conf", text), ClientTokens: func() ([]string, error) {
+			return strings.Fields(fmt.Sprint(token.Load())), nil
 		}})
 		answer(t, service(t, h, globalAccount), "ask", "ours")
 		old := connect(t, h.ClientURL(), nats.Token("first"), nats.NoReconnect(), nats.ErrorHandler(ignoreErrors))
-		token.Store("second")
-		if err := h.Reload(); err != nil {
-			t.Fatal(err)
-		}
-		poll.For(t, "the client with the old token to be disconnected", old.IsClosed)
-		for _, wrong := range []string{"", "first"} {
-			nc, err := nats.Connect(h.ClientURL(), nats.Token(wrong))
-			nc.Close()
-			if !errors.Is(err, nats.ErrAuthorization) {
-				t.Errorf("%s: a client with the token %q: %v", text, wrong, err)
+		reload := func(tokens string) {
+			token.Store(tokens)
+			if err := h.Reload(); err != nil {
+				t.Fatal(err)
 			}
 		}
-		if got := request(connect(t, h.ClientURL(), nats.Token("second")), "ask"); got != "ours" {
+		reload("first second")
+		renewed := connect(t, h.ClientURL(), nats.Token("second"), nats.NoReconnect())
+		reload("second first")
+		for _, wrong := range []string{"", "third", "second" + tokenSeparator + "first"} {
+			wantRejected(t, h, nats.Token(wrong))
+		}
+		if got := request(old, "ask"); got != "ours" {
+			t.Errorf("%s: during the rotation, a client with the old token got %q", text, got)
+		}
+		reload("second")
+		poll.For(t, "the client with the old token to be disconnected", old.IsClosed)
+		wantRejected(t, h, nats.Token("first"))
+		if got := request(renewed, "ask"); got != "ours" {
 			t.Errorf("%s: a client with the new token got %q", text, got)
 		}
+	}
+}
+
+func wantRejected(t *testing.T, h *Hub, login nats.Option) {
+	t.Helper()
+	nc, err := nats.Connect(h.ClientURL(), login)
+	nc.Close()
+	if !errors.Is(err, nats.ErrAuthorization) {
+		t.Errorf("a client with a wrong login got %v", err)
+	}
+}
+
+func TestSystemUsersLogInBesideTheToken(t *testing.T) {
+	t.Parallel()
+	const text = "accounts { S { users: [{user: s, password: %s}] } }, system_account: S"
+	path := write(t, "nats.conf", fmt.Sprintf(text, "old"))
+	h := start(t, Config{ConfigFile: path, ClientTokens: fixedToken})
+	old := connect(t, h.ClientURL(), nats.UserInfo("s", "old"), nats.NoReconnect(), nats.ErrorHandler(ignoreErrors))
+	if err := errors.Join(os.WriteFile(path, fmt.Appendf(nil, text, "new"), 0o600), h.Reload()); err != nil {
+		t.Fatal(err)
+	}
+	poll.For(t, "the client with the old password to be disconnected", old.IsClosed)
+	wantRejected(t, h, nats.UserInfo("s", "old"))
+	if got := request(connect(t, h.ClientURL(), nats.UserInfo("s", "new")), "$SYS.REQ.SERVER.PING"); !strings.Contains(got, "statsz") {
+		t.Errorf("the system user got %q", got)
 	}
 }
 
@@ -119,7 +150,7 @@ func TestATokenBesideTheLoginsOfTheFileIsRejected(t *testing.T) {
 		"authorization { token: other }", "authorization { user: a, password: p }",
 		"accounts { A { jetstream: enabled, users: [{user: a, password: p}] } }",
 	} {
-		err := Check(Config{ConfigFile: write(t, "nats.conf", text), ClientToken: fixedToken, Log: zap.NewNop()})
+		err := Check(Config{ConfigFile: write(t, "nats.conf", text), ClientTokens: fixedToken, Log: zap.NewNop()})
 		if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "HOLDFAST_CLIENT_TOKEN") {
 			t.Errorf("%s: %v", text, err)
 		}

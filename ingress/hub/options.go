@@ -42,7 +42,7 @@ type plan struct {
 	listen   addr
 	routing  bool   // there is a route listener
 	auth     bool   // clients must authenticate
-	token    string // of Config.ClientToken
+	tokens   string // of Config.ClientTokens, joined by tokenSeparator
 	accounts []Account
 	clients  map[string]login // by account
 	leafs    map[string]login // by account
@@ -329,7 +329,7 @@ func (p *plan) users(o *server.Options) {
 	if !p.auth {
 		return
 	}
-	o.Authorization = cmp.Or(p.token, o.Authorization)
+	o.Authorization = cmp.Or(p.tokens, o.Authorization)
 	// A single user is looked up only if there is no list of users, so it becomes part of the list. A token
 	// needs no such care: it is compared for clients that send no user name.
 	if o.Username != "" {

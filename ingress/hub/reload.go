@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Reload reads Config.ClientToken, Config.ConfigFile and its certificates again, and applies them as nats-server does on
+// Reload reads Config.ClientTokens, Config.ConfigFile and its certificates again, and applies them as nats-server does on
 // SIGHUP: clients that are no longer authorized are disconnected, the others stay. If the file is invalid, or
 // changes a setting that needs a restart, the error wraps ErrConfig and the old settings stay in force, with
 // their certificates renewed. Reload applies nothing if the file and the certificates are unchanged.
@@ -52,7 +52,7 @@ func (h *Hub) reloadFile() error {
 	if change := h.current.restartChange(next); change != "" {
 		return restartError(next.file.path, change)
 	}
-	if next.digest != h.current.digest || next.token != h.current.token {
+	if next.digest != h.current.digest || next.tokens != h.current.tokens {
 		if err := h.applyPlan(next); err != nil {
 			return err
 		}

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"crypto/sha256"
-	"crypto/subtle"
 	"errors"
 	"net/http"
 	"net/netip"
@@ -41,9 +40,9 @@ func (s *Server) requireAuthorization(next, readOnly http.Handler) http.Handler 
 			})
 		case want == nil, isOpenMonitoring(s.cfg, r):
 			next.ServeHTTP(w, r)
-		case bearsToken(header, &want.admin):
+		case bearsToken(header, want.admin):
 			next.ServeHTTP(w, s.withProxyUser(r))
-		case bearsToken(header, &want.readOnly):
+		case bearsToken(header, want.readOnly):
 			if s.cfg.AdminHidePayloads {
 				r = r.WithContext(console.WithHiddenPayloads(r.Context()))
 			}
@@ -64,10 +63,10 @@ func replyUnauthorized(w http.ResponseWriter) {
 	replyJSON(w, http.StatusUnauthorized, Problem{Error: "the request has no valid token (Authorization: Bearer …)"})
 }
 
-func bearsToken(header string, want *digest) bool {
+func bearsToken(header string, want digests) bool {
 	scheme, token, _ := strings.Cut(header, " ")
 	got := sha256.Sum256([]byte(strings.TrimSpace(token)))
-	return strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare(want[:], got[:]) == 1
+	return strings.EqualFold(scheme, "Bearer") && want.contains(got)
 }
 
 // isLocalHostHeader reports whether a Host header names this machine. Browsers always send one; HTTP/1.0 probes may not.

@@ -3,12 +3,14 @@ package admin
 import (
 	"cmp"
 	"crypto/sha256"
+	"crypto/subtle"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -23,11 +25,23 @@ type Credentials struct {
 	certificate atomic.Pointer[tls.Certificate] // nil without TLS
 }
 
-// digest is the SHA-256 of a token. No token has the zero value.
-type digest = [sha256.Size]byte
+// digests are the SHA-256 sums of the tokens of one setting.
+type digests [][sha256.Size]byte
+
+func digestsOf(tokens []string) (sums digests) {
+	for _, token := range tokens {
+		sums = append(sums, sha256.Sum256([]byte(token)))
+	}
+	return sums
+}
+
+// contains takes the same time for every sum that is missing.
+func (d digests) contains(sum [sha256.Size]byte) bool {
+	return slices.ContainsFunc(d, func(own [sha256.Size]byte) bool { return subtle.ConstantTimeCompare(own[:], sum[:]) == 1 })
+}
 
 // tokens are replaced together, so that they always differ.
-type tokens struct{ admin, readOnly digest }
+type tokens struct{ admin, readOnly digests }
 
 // LoadCredentials reads the files that the settings name.
 func LoadCredentials(cfg *config.Settings) (*Credentials, error) {
@@ -51,11 +65,11 @@ func (c *Credentials) loadTokens() error {
 	}
 	next := *cmp.Or(c.tokens.Load(), &tokens{})
 	if c.cfg.AdminTokenFile == "" {
-		next.admin = sha256.Sum256([]byte(c.cfg.AdminToken))
+		next.admin = digestsOf(config.SplitTokens(c.cfg.AdminToken))
 	}
-	err := errors.Join(c.readToken(config.TokenFlag, c.cfg.AdminTokenFile, &next.admin),
-		c.readToken(config.ReadOnlyTokenFlag, c.cfg.AdminReadOnlyTokenFile, &next.readOnly))
-	if next.readOnly == next.admin && next.admin != (digest{}) {
+	err := errors.Join(c.readTokens(config.TokenFlag, c.cfg.AdminTokenFile, &next.admin),
+		c.readTokens(config.ReadOnlyTokenFlag, c.cfg.AdminReadOnlyTokenFile, &next.readOnly))
+	if slices.ContainsFunc(next.readOnly, next.admin.contains) {
 		return errors.Join(err, config.NewError(config.ReadOnlyTokenFlag, "has the same token as "+config.TokenFlag,
 			"give each file its own token, such as the output of `holdfast secret new`"))
 	}
@@ -63,20 +77,20 @@ func (c *Credentials) loadTokens() error {
 	return err
 }
 
-// readToken replaces sum with the digest of the token in a file. It reads a pipe only once.
-func (c *Credentials) readToken(flag, path string, sum *digest) error {
+// readTokens replaces sums with those of the tokens in a file. It reads a pipe only once.
+func (c *Credentials) readTokens(flag, path string, sums *digests) error {
 	if path == "" {
 		return nil
 	}
-	if alreadyRead := *sum != (digest{}); alreadyRead && config.IsPipe(path) {
+	if alreadyRead := len(*sums) > 0; alreadyRead && config.IsPipe(path) {
 		return nil
 	}
-	token, err := config.ReadToken(flag, path)
+	tokens, err := config.ReadTokens(flag, path)
 	if err != nil {
 		return err
 	}
 	c.cfg.WarnIfReadable(path)
-	*sum = sha256.Sum256([]byte(token))
+	*sums = digestsOf(tokens)
 	return nil
 }
 

@@ -46,7 +46,7 @@ type Config struct {
 	// NATSConfig is a nats-server configuration file for the embedded hub: accounts, users, TLS, limits.
 	NATSConfig string `name:"nats-config" env:"HOLDFAST_NATS_CONFIG" placeholder:"FILE" help:"nats-server configuration file with accounts, users, TLS and limits for the embedded server." group:"NATS"`
 	// ClientTokenFile or ClientToken supplies the token with which clients log in, in place of the users of NATSConfig.
-	ClientTokenFile string `name:"client-token-file" env:"HOLDFAST_CLIENT_TOKEN_FILE" placeholder:"FILE" help:"File with the token that NATS clients must send, as their NATS_TOKEN; make one with: holdfast secret new. HOLDFAST_CLIENT_TOKEN may hold the token instead." group:"NATS"`
+	ClientTokenFile string `name:"client-token-file" env:"HOLDFAST_CLIENT_TOKEN_FILE" placeholder:"FILE" help:"File with the token that NATS clients must send, as their NATS_TOKEN, or two to rotate; make one with: holdfast secret new. HOLDFAST_CLIENT_TOKEN may hold the token instead." group:"NATS"`
 	ClientToken     string `kong:"-"`
 	// AllowAnonymous turns hub.Config.RequireLogins off.
 	AllowAnonymous bool `name:"allow-anonymous" env:"HOLDFAST_ALLOW_ANONYMOUS" help:"Start even if clients from the network need no login. Anybody who reaches the node can then read and delete every queue." group:"NATS"`
@@ -96,7 +96,7 @@ type Config struct {
 	// MoveRate limits the copies that this node sends for balance, in bytes per second; 0 = the default.
 	MoveRate int `name:"move-rate" env:"HOLDFAST_MOVE_RATE" placeholder:"BYTES" help:"Bytes per second that this node sends to even out the data, at least 64KiB (default 32MiB, also for 0). Repairs are not limited." group:"Cluster"`
 	// VerifyInterval is the time between two comparisons of a group's replicas; 0 = never. The metadata leader's applies.
-	VerifyInterval time.Duration `name:"verify-interval" env:"HOLDFAST_VERIFY_INTERVAL" default:"24h" placeholder:"DURATION" help:"How often the cluster compares its replicas in the background (default 24h). 0 turns that off. Use the same value on all nodes." group:"Cluster"`
+	VerifyInterval time.Duration `name:"verify-interval" type:"retention" env:"HOLDFAST_VERIFY_INTERVAL" default:"24h" placeholder:"DURATION" help:"How often the cluster compares its replicas in the background (default 24h). 0 turns that off. Use the same value on all nodes." group:"Cluster"`
 	// PlacementTuning overrides the waiting times and thresholds of placement, such as "stable=2s,retire=5s". For tests.
 	PlacementTuning string `name:"placement-tuning" env:"HOLDFAST_PLACEMENT_TUNING" hidden:"" placeholder:"KEY=VALUE,…" help:"For tests: stable, grow, stuck, retire, rest, window, min-bytes, min-rate." group:"Cluster"`
 	// ClusterSecretFile or ClusterSecret supplies the secret that secures Raft, gossip and routes. Without one,
@@ -126,7 +126,7 @@ type Config struct {
 	// MetricsLimit bounds the series of streams and consumers in /metrics. 0 means DefaultMetricsLimit, and -1 none.
 	MetricsLimit int `name:"metrics-limit" env:"HOLDFAST_METRICS_LIMIT" default:"200000" placeholder:"N" help:"Maximum number of stream and consumer series in /metrics (default 200000, also for 0); -1 exports none." group:"Admin"`
 	// BackupInterval is the expected time between backups. With 0, no backup is ever overdue.
-	BackupInterval time.Duration `name:"backup-interval" env:"HOLDFAST_BACKUP_INTERVAL" placeholder:"DURATION" help:"Expected time between backups, such as 24h. Turns on the metric and the alert for an overdue backup; it takes no backups." group:"Admin"`
+	BackupInterval time.Duration `name:"backup-interval" type:"period" env:"HOLDFAST_BACKUP_INTERVAL" placeholder:"DURATION" help:"Expected time between backups, such as 24h. Turns on the metric and the alert for an overdue backup; it takes no backups." group:"Admin"`
 
 	// SegmentSize is the size of the stream groups' log files, in bytes; 0 = seglog.DefaultSegmentSize. The first start
 	// writes a whole segment, so tests that start many nodes make it small. A larger entry raises it to the default.

@@ -56,32 +56,72 @@ func ReadSecrets(c *Config) ([]string, error) {
 // HasAdminToken reports whether an admin token was given, valid or not.
 func HasAdminToken(c *Config) bool { return c.AdminTokenFile != "" || c.AdminToken != "" }
 
-// ReadAdminToken returns the token in an admin token file, or "" if path is empty.
-func ReadAdminToken(path string) (string, error) { return ReadToken(TokenFlag, path) }
+// maxTokens is how many tokens a file or a variable may hold. A node accepts both, so that its clients can change from one to
+// the other.
+const maxTokens = 2
 
-// ReadToken returns the token in the file that flag names, or "" if path is empty.
-func ReadToken(flag, path string) (string, error) {
+// ReadTokens returns the tokens in the file that flag names, or none if path is empty.
+func ReadTokens(flag, path string) ([]string, error) {
 	if path == "" {
-		return "", nil
+		return nil, nil
 	}
-	lines, err := readCredentialFile(flag, path)
+	tokens, err := readCredentialFile(flag, path)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	token := strings.Join(lines, "")
-	var problem string
-	switch {
-	case len(lines) > 1:
-		problem = fmt.Sprintf("holds %d lines", len(lines))
-	case strings.ContainsFunc(token, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }):
-		problem = "holds a character that is not printable"
-	case len(token) < MinAdminToken || len(token) > MaxAdminToken:
-		problem = fmt.Sprintf("holds %d characters", len(token))
-	default:
-		return token, nil
+	return checkTokens(flag, path+" ", tokens)
+}
+
+// ReadTokenVariable returns the tokens in the value of a variable, or none if that is empty.
+func ReadTokenVariable(variable, value string) ([]string, error) {
+	if value == "" {
+		return nil, nil
 	}
-	remedy := fmt.Sprintf("put one line of %d to %d printable characters into the file", MinAdminToken, MaxAdminToken)
-	return "", NewError(flag, path+" "+problem, remedy)
+	return checkTokens(variable, "", SplitTokens(value))
+}
+
+// SplitTokens splits the value of a variable into its lines. A comma separates two tokens too, if both are long enough.
+func SplitTokens(value string) []string {
+	tokens := strings.FieldsFunc(value, func(r rune) bool { return r == '\r' || r == '\n' })
+	first, second, _ := strings.Cut(value, ",")
+	if len(tokens) == 1 && min(len(first), len(second)) >= MinAdminToken {
+		tokens = []string{first, second}
+	}
+	for i := range tokens {
+		tokens[i] = strings.TrimSpace(tokens[i])
+	}
+	return tokens
+}
+
+// FirstToken returns the token that a client sends if its variable has this value.
+func FirstToken(value string) string { return append(SplitTokens(value), "")[0] }
+
+// checkTokens returns the tokens of a setting if they are valid. An error's problem begins with source.
+func checkTokens(setting, source string, tokens []string) ([]string, error) {
+	problem := describeInvalidTokens(tokens)
+	if problem == "" {
+		return tokens, nil
+	}
+	return nil, NewError(setting, source+problem, fmt.Sprintf("give one line of %d to %d printable characters, such as "+
+		"the output of `holdfast secret new`, and a second line to rotate", MinAdminToken, MaxAdminToken))
+}
+
+func describeInvalidTokens(tokens []string) string {
+	if len(tokens) == 0 {
+		return "holds 0 characters"
+	}
+	if len(tokens) > maxTokens {
+		return fmt.Sprintf("holds %d lines", len(tokens))
+	}
+	for _, token := range tokens {
+		switch {
+		case strings.ContainsFunc(token, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }):
+			return "holds a character that is not printable"
+		case len(token) < MinAdminToken || len(token) > MaxAdminToken:
+			return fmt.Sprintf("holds %d characters", len(token))
+		}
+	}
+	return ""
 }
 
 // readCredentialFile reads the file that flag names.
@@ -110,21 +150,15 @@ func IsPipe(path string) bool {
 // checkCredentials validates AdminToken and the cluster secret. A pipe is left for Start to read.
 func (c *Config) checkCredentials(v *problems) {
 	if c.AdminTokenFile == "" {
-		checkTokenVariable(v, "HOLDFAST_ADMIN_TOKEN", c.AdminToken)
+		if _, err := ReadTokenVariable("HOLDFAST_ADMIN_TOKEN", c.AdminToken); err != nil {
+			v.errs = append(v.errs, err)
+		}
 	}
 	if IsPipe(c.ClusterSecretFile) {
 		return
 	}
 	if _, err := ReadSecrets(c); err != nil {
 		v.errs = append(v.errs, err)
-	}
-}
-
-// checkTokenVariable validates the token in a variable, if it is set.
-func checkTokenVariable(v *problems, variable, token string) {
-	if n := len(token); n > 0 && (n < MinAdminToken || n > MaxAdminToken || strings.ContainsFunc(token, unicode.IsControl)) {
-		v.add(variable, fmt.Sprintf("is not one line of %d to %d characters", MinAdminToken, MaxAdminToken),
-			"use the output of `holdfast secret new`")
 	}
 }
 

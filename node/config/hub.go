@@ -37,7 +37,7 @@ func (s *Settings) HubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Confi
 		DefaultClusterName: "holdfast", RequireLogins: !s.AllowAnonymous,
 	}
 	if s.clientTokenSetting() != "" {
-		cfg.ClientToken = s.readClientToken
+		cfg.ClientTokens = s.readClientTokens
 	}
 	if keyring != nil {
 		cfg.RouteTLS = keyring.TLS(secret.Routes)

@@ -32,25 +32,28 @@ func (c *Config) checkClientToken(v *problems) {
 	case IsPipe(c.ClientTokenFile):
 		v.add(setting, c.ClientTokenFile+" is a pipe, which can be read only once", "give a regular file")
 	default:
-		checkTokenVariable(v, setting, c.ClientToken)
-		if _, err := c.readClientToken(); err != nil {
+		if _, err := c.readClientTokens(); err != nil {
 			v.errs = append(v.errs, err)
 		}
 	}
 }
 
-// readClientToken returns the client token, which must not give its holders any further access.
-func (c *Config) readClientToken() (token string, err error) {
-	token = c.ClientToken
+// readClientTokens returns the client tokens, which must not give their holders any further access.
+func (c *Config) readClientTokens() ([]string, error) {
+	tokens, err := ReadTokenVariable(ClientTokenVariable, c.ClientToken)
 	if c.ClientTokenFile != "" {
-		token, err = ReadToken(ClientTokenFlag, c.ClientTokenFile)
+		tokens, err = ReadTokens(ClientTokenFlag, c.ClientTokenFile)
 	}
-	if err == nil && slices.Contains(c.operatorCredentials(), token) {
-		return "", NewError(c.clientTokenSetting(),
+	if err != nil {
+		return nil, err
+	}
+	reserved := c.operatorCredentials()
+	if slices.ContainsFunc(tokens, func(token string) bool { return slices.Contains(reserved, token) }) {
+		return nil, NewError(c.clientTokenSetting(),
 			"is also the cluster secret or an admin token, which clients must not have",
 			"give each its own output of `holdfast secret new`")
 	}
-	return token, err
+	return tokens, nil
 }
 
 // operatorCredentials returns the cluster secrets and the admin tokens. It skips pipes, which can be read only once, and
@@ -61,11 +64,11 @@ func (c *Config) operatorCredentials() (all []string) {
 	}
 	for _, path := range []string{c.AdminTokenFile, c.AdminReadOnlyTokenFile} {
 		if !IsPipe(path) {
-			token, _ := ReadAdminToken(path)
-			all = append(all, token)
+			tokens, _ := ReadTokens(TokenFlag, path)
+			all = append(all, tokens...)
 		}
 	}
-	return append(all, c.AdminToken)
+	return append(all, SplitTokens(c.AdminToken)...)
 }
 
 // NeedsOwnSecret reports whether a node without a cluster secret must invent one, because local users could otherwise

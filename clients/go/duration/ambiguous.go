@@ -27,7 +27,7 @@ func Check(text string) error {
 func CheckRetention(text string) error {
 	text = strings.TrimSpace(text)
 	if strings.Trim(text, "+-.0123456789") == "" && strings.ContainsAny(text, "123456789") {
-		return fmt.Errorf("%.64q has no unit; write %.64[1]sd for days, or %.64[1]ss for seconds", text)
+		return fmt.Errorf("%.64q has no unit; write %.64[1]sd for days, %.64[1]sh for hours, or %.64[1]ss for seconds", text)
 	}
 	return Check(text)
 }

@@ -58,6 +58,14 @@ test("a failure that a bigint has caused is explained", async () => {
   assert.equal(warnings.filter((text) => text.includes("convert it with Number()")).length, 3);
 });
 
+test("variables are read as a node reads them", (t) => {
+  const variables = { NATS_USER: " ann\r\n", NATS_PASSWORD: '"a b"\n', NATS_TOKEN: "first\r\nsecond\n", NATS_CREDS: "\n" };
+  Object.assign(process.env, variables);
+  t.after(() => Object.keys(variables).forEach((name) => delete process.env[name]));
+  const { user, pass, token } = readSettings({}).nats;
+  assert.deepEqual([user, pass, token], ["ann", "a b", "first"]);
+});
+
 test("an option overrides its NATS variable", (t) => {
   const variables = { NATS_JS_DOMAIN: "hub", NATS_TLS_FIRST: "true", NATS_INBOX_PREFIX: "mine" };
   Object.assign(process.env, variables);

@@ -68,6 +68,13 @@ def test_a_bad_variable_is_named(closed_port: int, monkeypatch: pytest.MonkeyPat
     assert variable in str(enqueue_error(closed_port))
 
 
+def test_variables_are_read_as_a_node_reads_them(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, value in {"USER": " ann\r\n", "PASSWORD": '"a b"\n', "TOKEN": "first\r\nsecond\n", "CREDS": "\n"}.items():
+        monkeypatch.setenv(f"NATS_{name}", value)
+    options = Settings().options()
+    assert [options[name] for name in ("user", "password", "token")] == ["ann", "a b", "first"]
+
+
 def test_silent_announced_addresses_do_not_keep_a_client_from_its_balancer(monkeypatch: pytest.MonkeyPatch) -> None:
     servers, tried = Servers(["nats://balancer"]), list[str]()
     servers.announce(Server("nats://balancer"), ["nats://a", "nats://balancer", "nats://b"])

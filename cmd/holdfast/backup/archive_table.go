@@ -15,7 +15,7 @@ type archiveRunCmd struct {
 	TokenFile string        `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"File with the nodes' admin token."`
 	TLSCA     string        `name:"admin-tls-ca" env:"HOLDFAST_ADMIN_TLS_CA" placeholder:"FILE" help:"PEM certificates to trust for the admin listeners. Implies https."`
 	Timeout   time.Duration `default:"60s" help:"How long to wait for the next rows of a base."`
-	Interval  time.Duration `env:"HOLDFAST_ARCHIVE_INTERVAL" default:"1s" help:"How often to store the latest changes, from 10ms to 30s. A lost cluster loses about this much."`
+	Interval  time.Duration `type:"period" env:"HOLDFAST_ARCHIVE_INTERVAL" default:"1s" help:"How often to store the latest changes, from 10ms to 30s. A lost cluster loses about this much."`
 	BaseEvery time.Duration `type:"period" env:"HOLDFAST_ARCHIVE_BASE_EVERY" default:"6h" help:"How often to store a full copy of each group. An export replays the changes since that copy."`
 	Keep      time.Duration `type:"period" env:"HOLDFAST_ARCHIVE_KEEP" default:"72h" help:"How far back the archive must reach, with a unit, as in 7d. Older objects are deleted, except the last two bases and the changes since."`
 	Listen    string        `env:"HOLDFAST_ARCHIVE_LISTEN" placeholder:"HOST:PORT" help:"Serve /healthz and /metrics on this address, without authentication."`

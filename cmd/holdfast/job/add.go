@@ -132,7 +132,7 @@ func (c *addCmd) payload(ctx context.Context, out *enqueuer) ([]byte, error) {
 	if len(payload) > out.maxPayload() {
 		return nil, out.tooLarge("the payload")
 	}
-	return decodeJSON(payload), nil
+	return natsclient.DecodeJSON(payload), nil
 }
 
 // report prints the job's sequence, or with --wait its result.

@@ -43,7 +43,7 @@ type jobOptions struct {
 	Backoff     *time.Duration   `type:"wait" placeholder:"DURATION" help:"Longest wait before the first retry; it doubles with each failure (default: the queue's)."`
 	BackoffMax  *time.Duration   `type:"wait" placeholder:"DURATION" help:"Longest wait before any retry. It needs --backoff."`
 	Timeout     *time.Duration   `placeholder:"DURATION" help:"Fail an attempt that takes longer."`
-	TTL         *time.Duration   `name:"ttl" placeholder:"DURATION" help:"Cancel the job if it has not ended after this long."`
+	TTL         *time.Duration   `name:"ttl" type:"period" placeholder:"DURATION" help:"Cancel the job if it has not ended after this long."`
 	Batch       []string         `new:"" placeholder:"NAME" help:"Join these batches."`
 	After       []string         `new:"" placeholder:"NAME" help:"Wait until the members of these batches have ended."`
 	OnFailure   natsclient.Value `placeholder:"ACTION" help:"What the job does if one of those members failed: die or run (default: die)."`

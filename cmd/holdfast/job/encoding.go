@@ -15,15 +15,6 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 )
 
-// decodeJSON returns JSON that was saved with a byte order mark as plain UTF-8, which is all that workers can parse. Any
-// other payload keeps every byte.
-func decodeJSON(payload []byte) []byte {
-	if text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), payload); err == nil && json.Valid(text) {
-		return text
-	}
-	return payload
-}
-
 // decodeText drops a byte order mark, and converts the UTF-16 of Windows PowerShell to UTF-8.
 func decodeText(input io.Reader) io.Reader {
 	return transform.NewReader(input, unicode.BOMOverride(transform.Nop))
@@ -59,6 +50,9 @@ func (c *lineChecker) check(line []byte, number int) error {
 		return nil
 	case isJSON:
 		c.hasJSON = c.hasJSON || bytes.IndexAny(line, "{[") == 0
+	case beginsJSON(line) && line[0] == '[':
+		return fmt.Errorf(`line %d begins a JSON array that spans several lines. Each line becomes a job, and "jq -c '.[]'" `+
+			"writes one element per line; for a single job, leave out --lines", number)
 	case beginsJSON(line):
 		return notJSON(number)
 	default:

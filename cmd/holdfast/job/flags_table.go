@@ -141,7 +141,7 @@ type rerunCmd struct {
 type finishCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
-	Result natsclient.Verbatim    `once:"" placeholder:"TEXT" help:"The result to record, up to 4 MiB, or 64 KiB if the queue has large results turned off."`
+	Result natsclient.Verbatim    `type:"input" once:"" placeholder:"TEXT" help:"The result to record, up to 4 MiB, or 64 KiB if the queue has large results turned off. With -, it is read from standard input."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }
@@ -150,7 +150,7 @@ type sendCmd struct {
 	Queue     string                 `arg:"" help:"Name of the queue."`
 	Job       natsclient.Value       `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job. A sequence follows its job through redrives."`
 	Topic     natsclient.Value       `arg:"" help:"Topic of the message."`
-	Value     natsclient.Verbatim    `arg:"" help:"Its value as JSON, up to 4 MiB."`
+	Value     natsclient.Verbatim    `type:"input" arg:"" help:"Its value as JSON, up to 4 MiB. With -, it is read from standard input."`
 	MessageID natsclient.Value       `name:"message-id" once:"" placeholder:"ID" help:"The job ignores a second message with this ID (default: a random one)."`
 	Lookup    lookupFlags            `embed:""`
 	Client    natsclient.ClientFlags `embed:""`
@@ -175,7 +175,7 @@ type asksCmd struct {
 type answerCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Ask    natsclient.Value       `arg:"" help:"ID of the ask."`
-	Value  natsclient.Verbatim    `arg:"" help:"The answer as JSON, such as true."`
+	Value  natsclient.Verbatim    `type:"input" arg:"" help:"The answer as JSON, such as true. With -, it is read from standard input."`
 	Client natsclient.ClientFlags `embed:""`
 }
 
@@ -183,7 +183,7 @@ type signalCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Job    natsclient.Value       `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job. A sequence follows its job through redrives."`
 	Name   natsclient.Value       `arg:"" help:"Name of the signal."`
-	Value  natsclient.Verbatim    `arg:"" optional:"" help:"Its value, up to 4 MiB. The client libraries expect JSON."`
+	Value  natsclient.Verbatim    `type:"input" arg:"" optional:"" help:"Its value, up to 4 MiB. The client libraries expect JSON. With -, it is read from standard input."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/holdfast-mq/holdfast/clients/go/transport"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/node/admin"
 	"github.com/holdfast-mq/holdfast/node/cluster"
@@ -132,17 +133,21 @@ func adminURL(admin string) (string, error) {
 	return strings.TrimSuffix(u.String(), "/"), nil
 }
 
-// readToken reads the token file as a node does, but leaves it to the receiver to reject a short token: the receiver may
-// be a proxy.
+// readToken returns the first token of the file or the variable. It reads them as a node does, but leaves it to the receiver
+// to reject a short token: the receiver may be a proxy.
 func (f *Flags) readToken() (string, error) {
 	if f.TokenFile == "" {
-		return strings.TrimSpace(os.Getenv(TokenVariable)), nil
+		return config.FirstToken(transport.TrimValue(os.Getenv(TokenVariable))), nil
 	}
 	tokens, err := smallfile.ReadSecrets(f.TokenFile)
 	if err == nil && len(tokens) == 1 && len(tokens[0]) < config.MinAdminToken {
 		return tokens[0], nil
 	}
-	return config.ReadAdminToken(f.TokenFile)
+	tokens, err = config.ReadTokens(config.TokenFlag, f.TokenFile)
+	if err != nil {
+		return "", err
+	}
+	return tokens[0], nil
 }
 
 // Get requests a path from the node that the flags name, and decodes the reply into out.

@@ -114,7 +114,7 @@ type infoCmd struct {
 
 type statsCmd struct {
 	Name     string                 `arg:"" help:"Name of the queue."`
-	Since    time.Duration          `default:"1h" help:"How far to look back, up to 24h. The start is rounded down to 5 minutes."`
+	Since    time.Duration          `type:"period" default:"1h" help:"How far to look back, up to 24h. The start is rounded down to 5 minutes."`
 	Task     string                 `once:"" placeholder:"NAME" help:"Only this task."`
 	Timeline bool                   `help:"Also show the figures over time, for every 5 minutes or every hour."`
 	Client   natsclient.ClientFlags `embed:""`
@@ -193,7 +193,7 @@ type redriveCmd struct {
 
 type pauseCmd struct {
 	Name     string                 `arg:"" help:"Name of the queue."`
-	For      *time.Duration         `placeholder:"DURATION" help:"Resume automatically after this long (default: never)."`
+	For      *time.Duration         `type:"period" placeholder:"DURATION" help:"Resume automatically after this long (default: never)."`
 	Consumer []string               `placeholder:"NAME" help:"Only these consumers (default: all)."`
 	Client   natsclient.ClientFlags `embed:""`
 }

@@ -28,7 +28,7 @@ type storedSchedule struct {
 type scheduleAddCmd struct {
 	Ref     scheduleRef         `embed:""`
 	Pattern string              `arg:"" help:"When it fires: a cron expression such as '0 8 * * *', @daily, '@every 5m' or '@at 2030-01-31T08:00:00Z'."`
-	Payload natsclient.Verbatim `arg:"" optional:"" help:"Payload of each job."`
+	Payload natsclient.Verbatim `type:"input" arg:"" optional:"" help:"Payload of each job. With -, it is read from standard input."`
 
 	Subject  string                `once:"" placeholder:"SUBJECT" help:"Subject of the jobs (default: the queue's name in lower case, a dot, and the schedule's name)."`
 	TimeZone string                `once:"" placeholder:"ZONE" help:"Time zone of a cron expression, such as Europe/Berlin (default: UTC)."`

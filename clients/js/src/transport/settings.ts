@@ -9,7 +9,10 @@ export interface Settings {
   nats: nats.NodeConnectionOptions;
 }
 
-const setting = (value: string | undefined, variable: string) => value ?? (process.env[variable] || undefined);
+const setting = (value: string | undefined, variable: string) => value ?? natsVariable(variable);
+
+/** The nodes' token file has a second line during a rotation. */
+const tokenVariable = () => natsVariable("NATS_TOKEN")?.split("\n")[0]?.trim();
 
 function file(path: string | undefined, variable: string): Buffer | undefined {
   const name = setting(path, variable);
@@ -51,7 +54,7 @@ export function readSettings(options: ConnectOptions): Settings {
       name: options.name,
       user: setting(options.user, "NATS_USER") ?? (secret && name),
       pass: setting(options.password, "NATS_PASSWORD") ?? secret,
-      token: setting(options.token, "NATS_TOKEN") ?? (secret ? undefined : name),
+      token: options.token ?? tokenVariable() ?? (secret ? undefined : name),
       authenticator: creds ? nats.credsAuthenticator(creds) : seed ? nats.nkeyAuthenticator(Buffer.from(seed)) : undefined,
       tls: secure ? { ca, cert, key, handshakeFirst } : undefined,
       inboxPrefix,

@@ -74,9 +74,10 @@ export function denial(error: unknown): HoldfastError | undefined {
 
 const API = "$JS.API.";
 
-/** Reads a variable. Edge runtimes may lack `process`. */
-export function natsVariable(name: "NATS_JS_DOMAIN" | "NATS_TLS_FIRST"): string | undefined {
-  return globalThis.process?.env?.[name];
+/** Reads a variable as a node does, without the white space and quotes around its value. Edge runtimes may lack `process`. */
+export function natsVariable(name: string): string | undefined {
+  const text = globalThis.process?.env?.[name]?.trim();
+  return text?.replace(/^(["'])(.*)\1$/s, "$2").trim() || undefined;
 }
 
 /** Returns the end of an error that such a variable may have caused. */

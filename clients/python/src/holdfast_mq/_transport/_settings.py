@@ -105,7 +105,13 @@ VARIABLES = [f"NATS_{field.name.upper()}" for field in fields(Settings) if field
 
 
 def _variable(name: str) -> str | None:
-    return os.environ.get(f"NATS_{name.upper()}") or None
+    """Read a variable as a node does, without the white space and quotes around its value."""
+    text = os.environ.get(f"NATS_{name.upper()}", "").strip()
+    if len(text) > 1 and text[0] == text[-1] and text[0] in "\"'":
+        text = text[1:-1].strip()
+    if name == "token":  # the nodes' token file has a second line during a rotation
+        text = text.partition("\n")[0].strip()
+    return text or None
 
 
 def _read_credentials(path: str) -> RawCredentials:
