@@ -79,7 +79,7 @@ func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 	switch schedule := m.schedules.firstUntil(until); {
 	case schedule != nil && !end.IsZero() && (expired == nil || schedule.next.Before(until)):
 		m.now = laterOf(m.now, schedule.next)
-		m.storeJob(m.schedules.fire(schedule, m.now))
+		m.schedules.fire(schedule, m.now, m.storeFiring)
 	case expired != nil:
 		m.now = laterOf(m.now, until)
 		m.cancelForGood(expired, "expired")
@@ -95,7 +95,7 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	stored := m.nextJob(handlers)
-	for m.fireTimer(stored, end) {
+	for m.schedules.fireLate(m.storeFiring) || m.fireTimer(stored, end) {
 		stored = m.nextJob(handlers)
 	}
 	if stored == nil || (!end.IsZero() && laterOf(stored.Due, m.holds.until(stored)).After(end)) {

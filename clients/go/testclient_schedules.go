@@ -16,7 +16,12 @@ type memorySchedule struct {
 	tenant  string
 	pattern cron.Pattern
 	next    time.Time
+	late    []time.Time // the firings that wait for the end of holder
+	holder  *memoryJob
 }
+
+// maxLateFirings is the server's limit for one schedule.
+const maxLateFirings = 10
 
 // memorySchedules are the schedules of a test client.
 type memorySchedules struct{ stored []*memorySchedule }
@@ -40,13 +45,18 @@ func (s *memorySchedules) apply(queue string, tenantToken int, request *apiReque
 		return err
 	}
 	schedule, next := Schedule{request.Name, request.Pattern, request.TimeZone, request.Overlap}, nextFiring(pattern, now)
-	if i := slices.IndexFunc(s.stored, same); i >= 0 && s.stored[i].Schedule == schedule {
-		next = s.stored[i].next
+	old := new(memorySchedule)
+	if i := slices.IndexFunc(s.stored, same); i >= 0 {
+		old = s.stored[i]
+	}
+	if old.Schedule == schedule {
+		next = old.next
 	}
 	if next.IsZero() {
 		return rejectedf("%.64q never fires: use a date that exists and is in the future", request.Pattern)
 	}
-	s.stored = append(slices.DeleteFunc(s.stored, same), &memorySchedule{schedule, job, tenant, pattern, next})
+	stored := &memorySchedule{schedule, job, tenant, pattern, next, old.late, old.holder}
+	s.stored = append(slices.DeleteFunc(s.stored, same), stored)
 	return nil
 }
 
@@ -135,12 +145,52 @@ func (s *memorySchedules) firstUntil(end time.Time) (first *memorySchedule) {
 	return first
 }
 
-// fire moves a schedule to its next firing, and returns its job.
-func (s *memorySchedules) fire(schedule *memorySchedule, now time.Time) *Request {
-	at := schedule.next.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano)
+// A firingStore stores the job of a firing. It returns that job or the one that it duplicates, or nil after a rejection.
+type firingStore func(*Request) *memoryJob
+
+// fire stores the job of a schedule, and moves it to its next firing. The firing is late if it finds a job that has failed.
+func (s *memorySchedules) fire(schedule *memorySchedule, now time.Time, store firingStore) {
+	at := schedule.next
 	schedule.next = nextFiring(schedule.pattern, now)
 	s.stored = slices.DeleteFunc(s.stored, func(other *memorySchedule) bool { return other.next.IsZero() })
-	job := schedule.job
-	job.headers = slices.Clone(job.headers).with(hdrScheduledAt, at)
+	job := store(schedule.jobAt(at))
+	if job != nil && len(job.Errors) > 0 && len(schedule.late) < maxLateFirings {
+		schedule.late, schedule.holder = append(schedule.late, at), job
+	}
+}
+
+// fireLate stores the job of one late firing whose previous job has ended, and reports whether it did.
+func (s *memorySchedules) fireLate(store firingStore) bool {
+	for _, schedule := range s.stored {
+		if len(schedule.late) == 0 || !schedule.holder.ended() {
+			continue
+		}
+		request := schedule.jobAt(schedule.late[0])
+		job := store(request)
+		if job == nil {
+			continue
+		}
+		schedule.holder = job
+		if !request.duplicate {
+			schedule.late = schedule.late[1:]
+			return true
+		}
+	}
+	return false
+}
+
+func (s *memorySchedule) jobAt(at time.Time) *Request {
+	job := s.job
+	text := at.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano)
+	job.headers = slices.Clone(job.headers).with(hdrScheduledAt, text)
 	return &job
+}
+
+// storeFiring is a firingStore.
+func (m *memory) storeFiring(request *Request) *memoryJob {
+	m.storeJob(request)
+	if request.err != nil {
+		return nil
+	}
+	return m.findJob(request.Queue, &apiRequest{Seq: request.seq})
 }

@@ -82,6 +82,22 @@ func TestTestClientScheduleFollowsItsZoneAndFiresOnlyInAdvance(t *testing.T) {
 	equal(t, times, "[03-29T07:30 04-01T06:30 04-05T06:30]")
 }
 
+func TestTestClientRunsLateFiringsAfterTheFailingJob(t *testing.T) {
+	ctx, c := t.Context(), NewTestClient()
+	c.memory.now = time.Date(2030, 3, 1, 12, 0, 0, 0, time.UTC)
+	var days []int
+	handler := numberTask.Handle(func(_ context.Context, job *Job, _ int) (int, error) {
+		days = append(days, job.ScheduledAt().Day())
+		if len(days) == 1 {
+			return 0, RetryAfter(errors.New("down"), 300*time.Hour)
+		}
+		return 0, nil
+	})
+	equal(t, numberTask.Schedule(ctx, c.Client, Schedule{Name: "s", Pattern: "@daily"}, 1), nil)
+	equal(t, c.Advance(ctx, 14*24*time.Hour, handler), nil)
+	equal(t, days, "[2 2 3 4 5 6 7 8 9 10 11 12 15]")
+}
+
 func TestWorkIsIdleInATestClient(t *testing.T) {
 	c := NewTestClient()
 	must(numberTask.Enqueue(t.Context(), c.Client, 1))

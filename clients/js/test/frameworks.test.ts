@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { test } from "node:test";
-import { Holdfast, PermanentError } from "../src/index.js";
+import { Holdfast, PermanentError, RetryError } from "../src/index.js";
 import { TestClient } from "../src/testing.js";
 
 function setUp() {
@@ -54,6 +54,18 @@ test("numeric progress, a negative sleep, a bare restart and a discarded result"
   });
   const job = await flow.enqueue();
   assert.deepEqual([await job.result(), (await job.info()).progress, rounds], [null, "42", 2]);
+});
+
+test("late firings run after the job that has failed", async (t) => {
+  t.mock.timers.enable({ apis: ["Date", "setTimeout", "setImmediate"], now: Date.parse("2030-03-01T12:00:00Z") });
+  const { jobs, queue } = setUp();
+  const days: number[] = [];
+  const task = queue.task("t", (_: undefined, job) => {
+    if (days.push(job.scheduledAt!.getUTCDate()) === 1) throw new RetryError("down", { after: "300h" });
+  });
+  await task.schedule("s", "@daily", undefined);
+  await jobs.advance("14d");
+  assert.deepEqual(days, [2, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15]);
 });
 
 test("a schedule follows its zone, and fires only in advance", async (t) => {

@@ -39,6 +39,20 @@ def test_the_backoff_doubles_and_only_the_last_error_is_raised() -> None:
             test.advance(1)
 
 
+def test_late_firings_run_after_the_job_that_has_failed() -> None:
+    client, times = Holdfast(), []
+
+    @client.queue("Q").task("t", cron="@daily")
+    def bill(job: Job) -> None:
+        times.append(job.scheduled_at)
+        if len(times) == 1:
+            raise RetryAfter("300h")
+
+    with TestClient(client) as test:
+        test.advance("14d")
+    assert [(at - times[0]).days for at in times] == [0, *range(11), 13]
+
+
 def test_the_cron_of_a_task_is_checked_and_fires_only_in_advance() -> None:
     client, runs = Holdfast(), []
     client.queue("Q").task("t", cron="@daily")(lambda: runs.append(1))

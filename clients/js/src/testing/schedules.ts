@@ -24,10 +24,30 @@ interface Schedule {
   pattern: Pattern;
   /** In Unix milliseconds. */
   next: number;
+  /** The firings that wait for the end of `holder`. */
+  late: number[];
+  holder?: FiredJob | undefined;
 }
+
+interface FiredJob {
+  readonly end?: unknown;
+  readonly errors: readonly unknown[];
+}
+
+/** Stores the job of a firing. It returns that job or the one that it duplicates, or nothing after a rejection. */
+type Store = (
+  queue: QueueState,
+  subject: string,
+  headers: Headers,
+  payload: string,
+) => { job: FiredJob; duplicate: boolean } | undefined;
+
+const MAX_LATE_FIRINGS = 10;
 
 export class FakeSchedules {
   readonly stored = new Map<string, Schedule>();
+
+  constructor(private readonly store: Store) {}
 
   /** Answers a request. It throws if the server would reject that. */
   apply(queue: QueueState, request: ScheduleRequest, now: number): { next?: Date[] } {
@@ -47,7 +67,7 @@ export class FakeSchedules {
     const unchanged = old?.request.pattern === request.pattern && old.request.time_zone === request.time_zone;
     const first = unchanged ? old.next : pattern(now);
     if (first === Infinity) throw new Error(`"${request.pattern}" never fires: use a date that exists and is in the future`);
-    this.stored.set(key, { queue, request, tenant, pattern, next: first });
+    this.stored.set(key, { queue, request, tenant, pattern, next: first, late: old?.late ?? [], holder: old?.holder });
     const next: Date[] = [];
     for (let at = first; at < Infinity && next.length < 3; at = pattern(at)) next.push(new Date(at));
     return { next };
@@ -68,19 +88,34 @@ export class FakeSchedules {
     return Math.min(...Array.from(this.stored.values(), ({ next }) => next));
   }
 
-  /** Returns a job for each schedule that is due. */
-  *fire(now: number): Iterable<[queue: QueueState, subject: string, headers: Headers, payload: string]> {
+  /** Stores a job for each schedule that is due. A firing is late if it finds a job that has failed. */
+  fire(now: number): void {
     for (const [key, schedule] of this.stored) {
-      if (schedule.next > now) continue;
-      const firing = { "X-Holdfast-Scheduled-At": new Date(schedule.next).toISOString() };
+      const at = schedule.next;
+      if (at > now) continue;
       if ((schedule.next = schedule.pattern(now)) === Infinity) this.stored.delete(key);
-      const { name, overlap, subject, headers, data } = schedule.request;
-      yield [
-        schedule.queue,
-        subject,
-        { ...(!overlap && { "Holdfast-Unique": `schedule-${name}` }), ...headers, ...firing },
-        fromBase64(data),
-      ];
+      const job = this.#enqueue(schedule, at)?.job;
+      if (!job?.errors.length || schedule.late.length === MAX_LATE_FIRINGS) continue;
+      schedule.late.push(at);
+      schedule.holder = job;
     }
+  }
+
+  /** Stores the job of each late firing whose previous job has ended. */
+  fireLate(): void {
+    for (const schedule of this.stored.values()) {
+      const [at] = schedule.late;
+      const stored = at !== undefined && schedule.holder?.end ? this.#enqueue(schedule, at) : undefined;
+      if (!stored) continue;
+      schedule.holder = stored.job;
+      if (!stored.duplicate) schedule.late.shift();
+    }
+  }
+
+  #enqueue({ queue, request }: Schedule, at: number): ReturnType<Store> {
+    const { name, overlap, subject, headers, data } = request;
+    const unique = !overlap && { "Holdfast-Unique": `schedule-${name}` };
+    const firing = { "X-Holdfast-Scheduled-At": new Date(at).toISOString() };
+    return this.store(queue, subject, { ...unique, ...headers, ...firing }, fromBase64(data));
   }
 }

@@ -173,7 +173,10 @@ export class FakeServer implements Transport, Leases {
   readonly #open = new Set<FakeJob>();
   readonly #active = new Set<Promise<unknown>>();
   readonly #batches = new BatchRules();
-  readonly schedules = new FakeSchedules();
+  readonly schedules = new FakeSchedules((...firing) => {
+    const { seq, duplicate = false } = this.#store(this.#create(...firing));
+    return seq === undefined ? undefined : { job: this.jobs[seq - 1]!, duplicate };
+  });
   readonly maxAttempts = 30;
   /** The jobs that were put off since the test last asked to run jobs. */
   readonly #putOff = new Set<FakeJob>();
@@ -237,7 +240,7 @@ export class FakeServer implements Transport, Leases {
       const firing = this.schedules.nextFiring - this.epoch;
       await this.drain(Math.min(firing, until));
       more = firing <= until;
-      if (more) for (const job of this.schedules.fire(this.epoch + this.now)) this.#store(this.#create(...job));
+      if (more) this.schedules.fire(this.epoch + this.now);
     }
   }
 
@@ -684,6 +687,7 @@ export class FakeServer implements Transport, Leases {
 
   /** Returns the job that expires next, or that a single worker would run next. */
   #next(until = Infinity): FakeJob | undefined {
+    this.schedules.fireLate();
     let best: FakeJob | undefined;
     let earliest = Infinity;
     // The holder of a key runs at the highest priority that waits behind it.

@@ -1,7 +1,6 @@
 """The test client's stand-in for a server. It keeps jobs in memory, has a virtual clock, and runs on the loop of `_io`."""
 
 import base64
-import contextlib
 import json
 import math
 import re
@@ -34,7 +33,6 @@ from ._memory_output import MemoryOutput
 from ._memory_redrive import MemoryRedrive
 from ._memory_rules import BatchRules, IdTaken, Rejection, check_job
 from ._memory_schedules import MemorySchedules
-from ._memory_tenants import TenantFull
 
 _NOT_IN_UNREAD_LETTER = re.compile(
     r"(Nats|X-Holdfast|Holdfast)-(?!(Tenant|Key|Priority|Max-Attempts|Backoff|Timeout|Scheduled-At|Failure)$)"
@@ -256,9 +254,9 @@ class Memory(Connection):
         """Return the jobs that can run next, in order, and advance the clock to their time, but not past `until`."""
         fires = until < math.inf
         while True:
-            for firing in self.schedules.fire(self.date(self.now)) if fires else ():
-                with contextlib.suppress(TenantFull):
-                    self._store(*firing)
+            self.schedules.fire_late(self._store)
+            if fires:
+                self.schedules.fire(self.date(self.now), self._store)
             jobs = self._unblocked()
             if ready := sorted((job for job in jobs if self.start_time(job) <= self.now), key=self._rank, reverse=True):
                 # The end of a job with others behind its key changes the order.

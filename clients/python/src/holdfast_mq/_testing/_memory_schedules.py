@@ -1,15 +1,29 @@
 """The schedules of the test client."""
 
 import base64
-from collections.abc import Iterator
-from dataclasses import dataclass
+import contextlib
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, Protocol
 
 from ._memory_cron import Pattern, parse_pattern
 from ._memory_rules import Rejection, check_job, is_name
+from ._memory_tenants import TenantFull
 
 _FOR_SINGLE_JOBS = {"Holdfast-Id", "Holdfast-Delay", "Holdfast-Deliver-At", "Holdfast-Batch", "Holdfast-After"}
+_MAX_LATE_FIRINGS = 10
+
+
+class FiredJob(Protocol):
+    errors: list[str]
+
+    @property
+    def ended(self) -> bool: ...
+
+
+type Store = Callable[[str, dict[str, str], bytes], tuple[FiredJob, bool]]
+"""Stores a subject, headers and a payload. Returns the job, and whether that is an earlier one."""
 
 
 @dataclass
@@ -17,6 +31,15 @@ class StoredSchedule:
     request: dict[str, Any]
     pattern: Pattern
     next: datetime
+    late: list[datetime] = field(default_factory=list)
+    """The firings that wait for the end of `holder`."""
+    holder: FiredJob | None = None
+
+    def enqueue(self, at: datetime, store: Store) -> tuple[FiredJob, bool]:
+        request = self.request
+        unique = {} if request.get("overlap") else {"Holdfast-Unique": f"schedule-{request['name']}"}
+        firing = {"X-Holdfast-Scheduled-At": at.astimezone(UTC).isoformat(timespec="milliseconds")}
+        return store(request["subject"], unique | request["headers"] | firing, base64.b64decode(request["data"]))
 
 
 class MemorySchedules:
@@ -40,7 +63,7 @@ class MemorySchedules:
         if old and all(old.request.get(f) == request.get(f) for f in ("pattern", "time_zone")):
             old.request = request
         elif first := pattern(now):
-            self.stored[key] = StoredSchedule(request, pattern, first)
+            self.stored[key] = StoredSchedule(request, pattern, first, old.late if old else [], old.holder if old else None)
         else:
             raise Rejection(f'"{request["pattern"]}" never fires: use a date that exists and is in the future')
 
@@ -55,17 +78,27 @@ class MemorySchedules:
     def firings(self) -> list[datetime]:
         return [schedule.next for schedule in self.stored.values()]
 
-    def fire(self, now: datetime) -> Iterator[tuple[str, dict[str, str], bytes]]:
-        """Return the subject, headers and payload of a job for each schedule that is due."""
+    def fire(self, now: datetime, store: Store) -> None:
+        """Store a job for each schedule that is due. A firing is late if it finds a job that has failed."""
         for key, schedule in list(self.stored.items()):
-            if schedule.next > now:
+            at = schedule.next
+            if at > now:
                 continue
-            at = schedule.next.astimezone(UTC).isoformat(timespec="milliseconds")
             if following := schedule.pattern(now):
                 schedule.next = following
             else:
                 del self.stored[key]
-            request = schedule.request
-            unique = {} if request.get("overlap") else {"Holdfast-Unique": f"schedule-{request['name']}"}
-            headers = unique | request["headers"] | {"X-Holdfast-Scheduled-At": at}
-            yield request["subject"], headers, base64.b64decode(request["data"])
+            with contextlib.suppress(TenantFull):
+                job, _ = schedule.enqueue(at, store)
+                if job.errors and len(schedule.late) < _MAX_LATE_FIRINGS:
+                    schedule.late.append(at)
+                    schedule.holder = job
+
+    def fire_late(self, store: Store) -> None:
+        """Store the job of each late firing whose previous job has ended."""
+        for schedule in self.stored.values():
+            if schedule.late and schedule.holder and schedule.holder.ended:
+                with contextlib.suppress(TenantFull):
+                    schedule.holder, is_duplicate = schedule.enqueue(schedule.late[0], store)
+                    if not is_duplicate:
+                        del schedule.late[0]
