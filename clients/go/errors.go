@@ -152,7 +152,7 @@ func (e reasonError) Unwrap() error { return e.reason }
 
 const (
 	codeNotFound = 10037
-	codeNoStream = 10059
+	codeNoStream = wire.CodeNoStream
 )
 
 // classify returns the library's error for e.

@@ -161,6 +161,23 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 	}
 }
 
+func TestAnEnqueueDeclaresAQueueThatHasJustBeenDeleted(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		declared := false
+		s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
+			switch {
+			case strings.Contains(m.Subject, "DECLARE"):
+				declared = true
+				return text(`{"subjects":["q.>"]}`), nil
+			case !declared:
+				return text(`{"error":{"err_code":10059,"description":"stream not found"}}`), nil
+			}
+			return text(`{"seqs":[7]}`), nil
+		}
+		equal(t, must(numberTask.Enqueue(t.Context(), c, 1)).Seq, 7)
+	})
+}
+
 type positive int
 
 func (p positive) Validate() error {

@@ -110,7 +110,7 @@ func TestDeclareCompletesOrRejects(t *testing.T) {
 	q := startQueueTest(t, "")
 	nc := q.dial()
 	q.want(0, "add LEFT --max-bytes 1MiB")
-	q.want(0, "rm LEFT --keep-dead-letters --force")
+	q.want(0, "rm LEFT --keep-dead-letters --force --permanent")
 	if got := declareQueue(t, nc, "LEFT", "{}"); got.Error != nil || !got.History {
 		t.Errorf("with the dead letters of an earlier queue: %+v", got)
 	}

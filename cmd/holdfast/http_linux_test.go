@@ -56,7 +56,7 @@ func TestHTTPJobs(t *testing.T) {
 	g.expect("GET /v1/queues/NEW/jobs/1", "", "404.*unknown_queue")
 	for range 2 {
 		g.expect("POST /v1/queues/NEW/tasks/a", "", `202 {"seq":1,`)
-		g.want(shell.ExitOK, "rm NEW --force")
+		g.want(shell.ExitOK, "rm NEW --force --permanent")
 	}
 	g.expect("POST /v1/queues/shop/tasks/a", "", "40.*queue_case")
 	g.expect("GET /readyz", "", "200")
@@ -184,7 +184,7 @@ func TestHTTPLinks(t *testing.T) {
 	g.want(shell.ExitOK, "redrive SHOP")
 	g.expect(byID, "", `200 {"seq":4,"state":"ready"}`)
 	read := g.follow(signRequest("GET /jobs/3/events"))
-	g.want(shell.ExitOK, "rm SHOP --force")
+	g.want(shell.ExitOK, "rm SHOP --force --permanent")
 	read("unknown_queue")
 	g.expect("POST /tasks/a", "", `202 {"seq":1`)
 	g.expect(approve, "", "410.*queue is younger")

@@ -299,7 +299,7 @@ func TestNumberThatIsASequenceAndAnIDIsRejected(t *testing.T) {
 		j.add("q.a", "Nats-Msg-Id:2,3")
 		j.job(shell.ExitFailed, "cancel Q 2,3", "2,3 is ambiguous")
 		j.job(shell.ExitOK, "cancel Q 2,3 --by-seq", "Job 2 is cancelled", "Job 3 is cancelled")
-		j.want(shell.ExitOK, "rm Q --force")
+		j.want(shell.ExitOK, "rm Q --force --permanent")
 	}
 }
 

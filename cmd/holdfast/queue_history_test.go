@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -34,7 +35,7 @@ func TestQueueHistoryFromCreationToDeletion(t *testing.T) {
 	j.must(j.js.DeleteStream(j.ctx, "Q_HISTORY"))
 	j.want(shell.ExitOK, "info Q", "records are dropped")
 	j.want(shell.ExitOK, "add Q", "Q_HISTORY created")
-	j.want(shell.ExitOK, "rm Q -f", "Deleted Q and Q_DEAD and Q_HISTORY")
+	j.want(shell.ExitOK, "rm Q -f --permanent", "Deleted Q and Q_DEAD and Q_HISTORY")
 
 	j.want(shell.ExitOK, "add Q")
 	j.must(j.js.DeleteStream(j.ctx, "Q"))
@@ -136,4 +137,50 @@ no_auth_user: a`
 	q := startQueueTest(t, strict)
 	q.want(shell.ExitOK, "add Q --max-bytes 1MiB")
 	q.want(shell.ExitOK, "info Q", "records 1000000, bytes 1")
+}
+
+// A worker declares a deleted queue again at once, so a later delete would take a stream from the new queue.
+func TestRemovingAQueueDeletesItsOtherStreamsFirst(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	deletes, err := j.js.Conn().SubscribeSync("$JS.API.STREAM.DELETE.*")
+	j.must(err)
+	j.must(j.js.Conn().Flush())
+	j.want(shell.ExitOK, "rm Q -f --permanent")
+	for _, stream := range []string{"Q_HISTORY", "Q_DEAD", "Q"} {
+		request, err := deletes.NextMsgWithContext(j.ctx)
+		j.must(err)
+		if want := "$JS.API.STREAM.DELETE." + stream; request.Subject != want {
+			t.Errorf("the request went to %s, want %s", request.Subject, want)
+		}
+	}
+}
+
+func TestRemovingAQueueWithJobsOrWorkersNeedsPermanent(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	r.shop.call("SCHEDULE", `{"name":"digest","pattern":"0 8 29 2 *","subject":"shop.digest"}`, `"changed":true`)
+	r.enqueue("pay", `"seq":2`)
+	r.want(shell.ExitFailed, "rm SHOP --force", "has 1 job,", "holdfast queue purge SHOP", "--permanent")
+	r.end("pay", "+ACK")
+
+	conn := r.shop.js.Conn()
+	pull := value(conn.SubscribeSync(conn.NewInbox()))(t)
+	r.must(conn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.SHOP.workers", pull.Subject, []byte(`{"batch":1}`)))
+	r.shop.call("WORKERS", "", `"free":1`)
+	r.want(shell.ExitFailed, "rm SHOP --force", "1 connected worker", "--permanent")
+	r.must(pull.Unsubscribe())
+	r.shop.call("WORKERS", "", `"workers":[]`)
+
+	_, err := r.runWith("rm SHOP", func(p *natsclient.Process) {
+		p.Terminal = readerFunc(func(answer []byte) (int, error) {
+			r.enqueue("late", `"seq":3`)
+			return copy(answer, "y\n"), nil
+		})
+	})
+	if err == nil {
+		t.Fatal("a job that arrived during the prompt was deleted")
+	}
+	r.end("late", "+ACK")
+	r.want(shell.ExitOK, "rm SHOP --force", "Deleted SHOP")
 }

@@ -213,7 +213,7 @@ func TestQueueRemovalsNeedConfirmation(t *testing.T) {
 	q.addDeadLetters(1)
 	q.publish("q.a", "q.a", "q.b", "q.c", "q.c") // 2 to 6
 	answer := func(r io.Reader) func(*natsclient.Process) { return func(p *natsclient.Process) { p.Terminal = r } }
-	for _, command := range []string{"rm Q", "purge Q", "purge Q --dead", "cancel Q --seq 2", "cancel Q --filter q.b"} {
+	for _, command := range []string{"rm Q --permanent", "purge Q", "purge Q --dead", "cancel Q --seq 2", "cancel Q --filter q.b"} {
 		q.want(shell.ExitFailed, command, "nothing was changed", "--force")
 		for _, text := range []string{"", "\n", "no\n"} {
 			if out, err := q.runWith(command, answer(strings.NewReader(text))); err == nil || !strings.Contains(out, "[y/N]") {
@@ -237,7 +237,7 @@ func TestQueueRemovalsNeedConfirmation(t *testing.T) {
 	q.want(shell.ExitOK, "peek Q", "q.during")
 	q.want(shell.ExitOK, "purge Q --dead -f", "Removed 1 dead letter")
 	q.want(shell.ExitFailed, "rm Q_DEAD -f", `its queue, "Q"`)
-	q.want(shell.ExitOK, "rm Q -f", "Deleted Q and Q_DEAD")
+	q.want(shell.ExitOK, "rm Q -f --permanent", "Deleted Q and Q_DEAD")
 	q.want(shell.ExitFailed, "rm Q -f", `no queue "Q"`)
 }
 
@@ -256,7 +256,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 	q.want(shell.ExitFailed, "redrive Q", "holdfast queue add", "Q --dead-letter Q_DEAD")
 	q.want(shell.ExitOK, "add Q --dead-letter Q_DEAD", "Q_DEAD exists")
 	q.want(shell.ExitOK, "redrive Q --seq 1", "is now job 1")
-	q.want(shell.ExitOK, "rm Q -f --keep-dead-letters", "Deleted Q and Q_HISTORY.")
+	q.want(shell.ExitOK, "rm Q -f --permanent --keep-dead-letters", "Deleted Q and Q_HISTORY.")
 	q.want(shell.ExitOK, "rm Q -f", "Deleted Q_DEAD.")
 }
 

@@ -88,8 +88,8 @@ func TestARestoreKeepsTheRecordsAndLettersOfTheQueueThatItReplaces(t *testing.T)
 	for name, c := range map[string]struct{ mistake, flags string }{
 		"a purge":                  {"purge", ""},
 		"a purge, kept sequences":  {"purge", " --keep-sequences"},
-		"a delete":                 {"rm", ""},
-		"a delete, kept sequences": {"rm", " --keep-sequences"},
+		"a delete":                 {"rm --permanent", ""},
+		"a delete, kept sequences": {"rm --permanent", " --keep-sequences"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -136,7 +136,7 @@ func TestARestoreKeepsTheRecordsAndLettersOfTheQueueThatItReplaces(t *testing.T)
 
 func TestARestoreKeepsTheIDsWhoseRecordsWereRemovedEarly(t *testing.T) {
 	t.Parallel()
-	for _, mistake := range []string{"purge", "rm"} {
+	for _, mistake := range []string{"purge", "rm --permanent"} {
 		t.Run(mistake, func(t *testing.T) {
 			t.Parallel()
 			r := startShop(t)
@@ -301,14 +301,14 @@ func TestARestoreOmitsWhatWasErased(t *testing.T) {
 	r.shop.call("LIST", `{"view":"tenants","tenant":"leaves"}`, `{"tenant":"leaves","running":0`)
 	r.shop.call("INFO", `{"id":"returns","tenant":"leaves"}`, `"state":"done"`)
 
-	r.want(shell.ExitOK, "rm SHOP --force")
+	r.want(shell.ExitOK, "rm SHOP --force --permanent")
 	r.restore(shell.ExitOK, file, listed)
 	r.wantCounts(2, 1)
 	r.tenant("info SHOP stays --json", `"max_running": 3`)
 
 	// An erasure that was undone stays so in the later backups.
 	for _, flags := range []string{" --include-erased", ""} {
-		r.want(shell.ExitOK, "rm SHOP --force")
+		r.want(shell.ExitOK, "rm SHOP --force --permanent")
 		r.restore(shell.ExitOK, file+flags)
 		r.wantCounts(8, 2)
 		r.tenant("info SHOP leaves --json", `"max_running": 3`)

@@ -120,7 +120,7 @@ func TestQueueRestoreKeepsAllStateInAClusterThatUsesTheSameIDs(t *testing.T) {
 
 	// A restored queue can be restored again, here from a pipe.
 	piped := shell.Env{Stdin: bytes.NewReader(value(os.ReadFile(r.backUp()))(t)), Stdout: io.Discard}
-	r.want(shell.ExitOK, "rm SHOP --force")
+	r.want(shell.ExitOK, "rm SHOP --force --permanent")
 	if code, stderr := runPiped(t, piped, "queue", "restore", "SHOP", "-", "--no-skip-ended", "--admin", r.admin); code != shell.ExitOK {
 		t.Fatal(stderr)
 	}
@@ -148,7 +148,7 @@ func TestQueueRestoreReplacesOnlyAnEmptyQueue(t *testing.T) {
 	r.shop.send("shop.old", "", `"seq":1`)
 	r.shop.take("workers", "old", "")
 	file := r.backUp()
-	r.want(shell.ExitOK, "rm SHOP --force")
+	r.want(shell.ExitOK, "rm SHOP --force --permanent")
 	r.beforeCommit(func(*move.RestoreStep) bool {
 		r.shop.call("DECLARE", "", `"created":true`)
 		return false
@@ -220,7 +220,7 @@ func TestQueueRestoreIsWholeOrLeavesNothing(t *testing.T) {
 	r.shop.call("DECLARE", "", `"created":true`)
 	r.shop.send("shop.large", strings.Repeat("x", 900<<10), `"seq":1`)
 	file := r.backUp()
-	r.want(shell.ExitOK, "rm SHOP --force")
+	r.want(shell.ExitOK, "rm SHOP --force --permanent")
 
 	intact := value(os.ReadFile(file))(t)
 	flipped := bytes.Clone(intact)
@@ -283,7 +283,7 @@ func TestQueueRestoreRespectsAccountsTokensAndQuotas(t *testing.T) {
 		r.shop.send("shop.of_"+user, strings.Repeat("x", 600<<10), `"seq":1`)
 	}
 	file := r.backUp()
-	r.want(shell.ExitOK, "rm SHOP --force")
+	r.want(shell.ExitOK, "rm SHOP --force --permanent")
 
 	r.restore(shell.ExitUsage, file, `["A" "B"]`, "--account")
 	args := file + " --account A"
@@ -296,7 +296,7 @@ func TestQueueRestoreRespectsAccountsTokensAndQuotas(t *testing.T) {
 	r.restore(shell.ExitFailed, args, "maximum number of streams")
 	r.shop.send("other.task", strings.Repeat("x", 600<<10), `"seq":1`)
 	r.restore(shell.ExitFailed, args, "max_file leaves")
-	r.want(shell.ExitOK, "rm OTHER --force")
+	r.want(shell.ExitOK, "rm OTHER --force --permanent")
 
 	r.shop.call("DECLARE", "", `"created":true`) // its streams do not count twice
 	r.restore(shell.ExitOK, args+" --replace-empty")

@@ -36,7 +36,7 @@ func TestDestructiveActionsLeaveATrailFromEveryNode(t *testing.T) {
 		{"queue purge Q --force", "action:purge messages:1"},
 		{"tenant pause Q acme", `action:edit tenants.acme:{"paused":true}`},
 		{`job add Q a "secret"`, ""},
-		{"queue rm Q --force", "action:delete messages:1"},
+		{"queue rm Q --force --permanent", "action:delete messages:1"},
 	} {
 		via := c.Nodes[i%len(c.Nodes)]
 		wantRun(t, shell.ExitOK, strings.Fields(step.command+" --user ada --password secret --server "+via.URL()))

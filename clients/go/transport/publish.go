@@ -28,6 +28,9 @@ const maxRepeatTime = 100 * time.Second
 // ErrSplit means that a message stored nothing, and that its entries must be sent in smaller messages.
 var ErrSplit = errors.New("the message is too large")
 
+// ErrQueueDeleted is the answer of a queue that has just been deleted. A moment later, its subjects have no responders.
+var ErrQueueDeleted = errors.New("the queue has just been deleted")
+
 // A JobTooLargeError fails one job, and not the rest of its call.
 type JobTooLargeError struct{ error }
 
@@ -411,11 +414,12 @@ func (l *enqueueLane) sendAndRead(m *enqueueMessage, size int, body func() []byt
 		return nil, fmt.Errorf("%w: %w", ErrTemporary, nats.ErrMaxPayload)
 	}
 	mayHaveArrived := !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, ErrDisconnected)
-	m.mayBeStored = m.mayBeStored || mayHaveArrived
-	if err != nil {
-		return nil, err
+	var reply *enqueueReply
+	if err == nil {
+		reply, err = l.readAnswer(m, answer.Data)
 	}
-	return l.readAnswer(m, answer.Data)
+	m.mayBeStored = m.mayBeStored || (mayHaveArrived && !errors.Is(err, ErrQueueDeleted))
+	return reply, err
 }
 
 // readAnswer decodes the answer to a message, and updates the facts about the queue.
@@ -430,6 +434,8 @@ func (l *enqueueLane) readAnswer(m *enqueueMessage, data []byte) (*enqueueReply,
 		return nil, doubtError{fmt.Errorf(`%w takes %s: something else answered %.100q; use another queue name, or remove `+
 			`that stream and run "holdfast queue add %s"`, ErrNoQueue, l.subject, data, l.queue)}
 	case reply.Error == nil:
+	case reply.Error.Code == wire.CodeNoStream:
+		return nil, fmt.Errorf("%w: %w (%w)", ErrTemporary, ErrQueueDeleted, nats.ErrNoResponders)
 	case wire.IsTemporary(reply.Error.Code):
 		return nil, fmt.Errorf("%w: %w", ErrTemporary, reply.Error)
 	case reply.Error.Code != wire.CodeTooLarge:
@@ -470,6 +476,9 @@ func (l *enqueueLane) prepareRetry(m *enqueueMessage, cause error) error {
 			`queue is missing, run "holdfast queue add %s", or let this client create it (%s)`,
 			ErrNoQueue, l.subject, l.queue, l.queue, err.Error())
 	case err != nil && !errors.Is(err, ErrUnconfirmed) && ctx.Err() == nil:
+		if errors.Is(cause, ErrQueueDeleted) {
+			return fmt.Errorf("%w: %w", ErrQueueDeleted, err)
+		}
 		return err
 	}
 	return nil

@@ -52,6 +52,9 @@ func (e *Error) Error() string { return e.Description }
 // CodeTooLarge is the code of a message or a job that exceeds a limit.
 const CodeTooLarge = 10054
 
+// CodeNoStream is the code of a request for a queue that does not exist.
+const CodeNoStream = 10059
+
 // IsTemporary reports whether a request that was rejected with a code is sent again.
 func IsTemporary(code int) bool {
 	const unavailable, noResources, tooManyRequests = 10008, 10023, 10167

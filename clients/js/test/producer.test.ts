@@ -82,6 +82,15 @@ test("each enqueue of an outage fails after about 15 s, and is not sent afterwar
   assert.equal(sent.length, count);
 });
 
+test("an enqueue declares a queue that has just been deleted", async (t) => {
+  const advance = virtualTime(t);
+  const deleted = json({ error: { err_code: 10059, description: "stream not found" } });
+  const declared = setUp((payloads, count) => (count === 1 ? deleted : stored(payloads))).store(1);
+  const denied = setUp(() => deleted, new HoldfastError("permission", "denied")).store(1);
+  await Promise.all([assert.rejects(denied, { code: "no_queue" }), advance(16_000)]);
+  assert.deepEqual(await declared, [0]);
+});
+
 test("a message is split if the node behind the server rejects its size", async () => {
   const error = { err_code: 10054, description: "message size exceeds maximum allowed" };
   const { store } = setUp((payloads, _, { data }) => (data.length > 2048 ? json({ error }) : stored(payloads)));

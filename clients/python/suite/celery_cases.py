@@ -396,7 +396,7 @@ def purged_results() -> None:
     sent, removed = divide.delay(1, 1), divide.apply_async([1, 1], queue="removed")
     ignored = note.delay("ignored")
     holdfast("queue", "purge", "CELERY", "--force")
-    holdfast("queue", "rm", "REMOVED", "--force")
+    holdfast("queue", "rm", "REMOVED", "--force", "--permanent")
     for task_id in ("seen", sent.id, removed.id):
         assert app.AsyncResult(task_id).state == "REVOKED", task_id
         fails(app.AsyncResult(task_id), "purged")

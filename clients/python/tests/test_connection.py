@@ -153,3 +153,23 @@ def test_a_large_request_waits_longer(size: int, extra: int, overloaded: bool, m
     monkeypatch.setattr("random.uniform", lambda *span: pauses.append(span) or 0)
     _io.call(connection.request("subject", bytes(size), 2))
     assert (timeouts, pauses) == ([2 + extra], [(0, extra / 2)] if overloaded and extra else [])
+
+
+def test_an_enqueue_declares_a_queue_that_has_just_been_deleted(closed_port: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    subjects: list[str] = []
+
+    async def request(_: Connection, subject: str, *__: object, **___: object) -> Any:
+        subjects.append(subject)
+        if "DECLARE" in subject:
+            return SimpleNamespace(headers=None, data=b'{"subjects":["q.>"],"consumer":"workers"}')
+        deleted = b'{"error":{"err_code":10059,"description":"stream not found"}}'
+        return SimpleNamespace(headers=None, data=deleted if len(subjects) == 1 else b'{"seqs":[7]}')
+
+    async def ready(*_: object) -> None:
+        pass
+
+    monkeypatch.setattr(Connection, "request", request)
+    monkeypatch.setattr(Connection, "ready", ready)
+    with Holdfast(f"127.0.0.1:{closed_port}") as client:
+        assert client.queue("Q").task("t")(lambda: None).enqueue().seq == 7
+    assert subjects == ["q.t", "$JS.API.JOB.DECLARE.Q", "q.t"]

@@ -227,6 +227,7 @@ type purgeCmd struct {
 type rmCmd struct {
 	Name            string                 `arg:"" help:"Name of the queue, or of a dead-letter or history stream whose queue is gone."`
 	KeepDeadLetters bool                   `help:"Keep the dead-letter stream."`
+	Permanent       bool                   `help:"Delete the queue even if it has jobs or connected workers. No undo brings it back."`
 	Force           bool                   `short:"f" help:"Do not ask for confirmation."`
 	Client          natsclient.ClientFlags `embed:""`
 }

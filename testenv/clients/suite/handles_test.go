@@ -58,7 +58,7 @@ func TestHandleStaysWithItsJob(t *testing.T) {
 		named, unnamed := order("named", object{"id": "order"}), order("unnamed", object{})
 		q.operate("backup", q.file)
 		unsaved := order("unsaved", object{})
-		q.holdfast("queue rm", "--force")
+		q.holdfast("queue rm", "--force", "--permanent")
 
 		namesake, second := order("namesake", object{"id": "order"}), order("second", object{})
 		equal(t, "the sequences", [2]uint64{namesake.Seq, second.Seq}, [2]uint64{1, 2})
@@ -88,7 +88,7 @@ func TestHandleGetsNoResultFromARunOfTheDeletedQueue(t *testing.T) {
 		p := q.worker(l)
 		p.enqueue("remote", nil, nil)
 		stale := p.attempt(1)
-		q.holdfast("queue rm", "--force")
+		q.holdfast("queue rm", "--force", "--permanent")
 		j := p.enqueue("remote", nil, nil)
 		current := p.attempt(1)
 		stale.finish("stale")
@@ -155,7 +155,7 @@ func TestHandlesThroughADeleteAndARestoreUnderLoad(t *testing.T) {
 		}
 		results := awaitSaved()
 		awaitLoad()
-		q.holdfast("queue rm", "--force")
+		q.holdfast("queue rm", "--force", "--permanent")
 		awaitLoad()
 		for _, result := range append(results, awaitSaved()...) {
 			result.fails("unknown_job no_queue")
@@ -186,7 +186,7 @@ func TestWorkerWarnsOfItsSetupAfterADelete(t *testing.T) {
 		}
 		runs[0].finish(nil)
 		q.operate("backup", q.file)
-		q.holdfast("queue rm", "--force")
+		q.holdfast("queue rm", "--force", "--permanent")
 		warning := []string{"queue was deleted and declared again", "the schedule report", "the setting rate"}
 		workers[0].awaitLog(warning...)
 		workers[1].awaitLog(warning...) // it has no open pull, but loses its lease

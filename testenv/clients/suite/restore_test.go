@@ -95,7 +95,7 @@ func TestADeletedQueueIsRestoredUnderItsWorkersThroughALeaderKill(t *testing.T) 
 	}
 	operate(0, "backup", file)
 	saved := charges.Load()
-	q.holdfast("queue rm", "--force")
+	q.holdfast("queue rm", "--force", "--permanent")
 	equal(t, "jobs in the queue that the worker has declared again", q.state("").Messages, 0)
 	contains(t, operate(1, "queue", "restore", q.name, file, "--no-skip-ended"), "--replace-empty")
 

@@ -333,7 +333,7 @@ func (c *crowd) eraseOneTenant() {
 	equal(c.t, "the values after the erase", fmt.Sprint(after), fmt.Sprint(map[string]int{"leaving": 0, "staying": before["staying"]}))
 
 	stop()
-	c.holdfast("queue rm", "--force")
+	c.holdfast("queue rm", "--force", "--permanent")
 	c.operate("queue", "restore", c.name, file, "--replace-empty", "--no-skip-ended")
 	contains(c.t, c.holdfast("tenant info", tenantName(3), "--json"), `"max_running": 2`, `"max_jobs": 5`)
 }

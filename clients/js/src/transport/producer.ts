@@ -16,6 +16,7 @@ import type { Sizes, Transport } from "./transport.js";
 const MAX_IN_FLIGHT = 4;
 /** The error of a node whose `max_payload` is below that of the NATS server in front of it. */
 const EXCEEDS_MAXIMUM = 10054;
+const NO_STREAM = 10059;
 
 export interface Receipt {
   seq: number;
@@ -214,8 +215,15 @@ export class Producer {
           declared ??= await this.#declare(subject, retry);
         continue;
       }
-      mayBeStored = true;
       const answer = parseReply<Answer>(reply.data, subject);
+      if (answer.error?.err_code === NO_STREAM) {
+        // The queue has just been deleted. A moment later, its subjects have no responders.
+        this.#lastCause = answer.error.description;
+        this.#hasStored = false;
+        if (!declared?.denied) declared = await this.#declare(subject, retry);
+        continue;
+      }
+      mayBeStored = true;
       if (answer.seqs) {
         this.#hasStored = true;
         this.#takesBareSubjects ||= NO_TENANT in headers && !answer.errors?.length;

@@ -45,19 +45,33 @@ func (s *Session) Enqueue(job *Job) transport.Job {
 			return outcome
 		case !errors.Is(outcome.Err, errUnserved):
 			return outcome
-		case !facts.assumed:
-			s.forgetFacts(job.Queue)
-			outcome.Err = errNoResponders
-		case facts.hasStored.Load(), time.Since(began) < min(electionTime, s.config.Connection.Timeout/2):
-			outcome.Err = errNoResponders
-		default:
-			outcome.Err = fmt.Errorf(`%w: nothing takes the subject %s; start a worker or run "holdfast queue add", `+
-				`and send Holdfast-Tenant-Token if the queue has a tenant token`, ErrNoQueue, to.Subject)
 		}
+		outcome.Err = s.explainUnserved(facts, to, outcome.Err, time.Since(began))
 		if !IsTemporary(outcome.Err) || time.Until(deadline) < delay+firstPause || !transport.Sleep(s.ctx, delay) {
 			return outcome
 		}
 	}
+}
+
+// explainUnserved returns the error for a job that has reached no queue after a wait. To a user who may only publish, a queue
+// without a leader looks like a missing one. If the queue has confirmed a job, the error is therefore temporary, because
+// senders do not repeat a request after 404.
+func (s *Session) explainUnserved(facts *queueFacts, to transport.Call, cause error, waited time.Duration) error {
+	if errors.Is(cause, transport.ErrQueueDeleted) {
+		facts.hasStored.Store(false)
+	}
+	switch {
+	case !facts.assumed:
+		s.forgetFacts(to.Queue)
+		return errNoResponders
+	case facts.hasStored.Load():
+		return fmt.Errorf("%w, so the queue has no leader or was deleted; with the permission to read the queue's "+
+			"info, this user would get 404 for a deleted queue", errNoResponders)
+	case waited < min(electionTime, s.config.Connection.Timeout/2):
+		return errNoResponders
+	}
+	return fmt.Errorf(`%w: nothing takes the subject %s; start a worker or run "holdfast queue add", `+
+		`and send Holdfast-Tenant-Token if the queue has a tenant token`, ErrNoQueue, to.Subject)
 }
 
 func (s *Session) publish(to transport.Call, job *Job) transport.Job {

@@ -29,6 +29,7 @@ REPEAT_WINDOW = 100.0  # the server recognizes a repeated message for two minute
 MESSAGE_TOO_LARGE = 10054
 UNSET_FIELDS = "Holdfast-Unset-Fields"
 """Has a cluster that is too old for marked fields reject a message."""
+NO_STREAM = 10059
 NOT_STORED = "the job was not stored: "
 UNSENT = "the server did not confirm an earlier job of the same call"
 
@@ -319,6 +320,10 @@ class Producer:
             if error.get("err_code") == MESSAGE_TOO_LARGE and len(message.entries) > 1:
                 self._node_limit = min(self._node_limit, len(body) // 2)
                 raise _Split
+            if error.get("err_code") == NO_STREAM:  # a moment later, the subjects of a deleted queue have no responders
+                message.unanswered -= 1
+                self._queue_exists = False
+                raise NoResponders("the queue has just been deleted")
             if isinstance(problem := self.endpoint.error(error), HoldfastError):
                 message.unanswered -= 1
             raise problem
