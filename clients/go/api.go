@@ -124,6 +124,7 @@ type apiRequest struct {
 	Tenant   string `json:"tenant,omitempty"`
 	Follow   bool   `json:"follow,omitempty"`
 	Wait     string `json:"wait,omitempty"`
+	WaitName string `json:"wait_name,omitempty"`
 	Children bool   `json:"children,omitempty"`
 	Name     string `json:"name,omitempty"`
 	Value    []byte `json:"value,omitempty"`

@@ -210,10 +210,15 @@ func (r *Ref[A, R]) Erase(ctx context.Context) error {
 	return nil
 }
 
-// RunNow ends the job's delay, its pause before a retry, or its [Sleep]. A [WaitFor] times out. Of a workflow's several
-// deadlines, it ends only the earliest.
-func (r *Ref[A, R]) RunNow(ctx context.Context) error {
-	return r.call(ctx, "RUN", apiRequest{requestID: rand.Text()}, nil)
+// RunNow ends the job's delay, its pause before a retry, or its earliest [Sleep]. It never times out a [WaitFor] or an
+// [Ask], and fails with [ErrRejected] if the job has only those deadlines.
+func (r *Ref[A, R]) RunNow(ctx context.Context) error { return r.EndWait(ctx, "") }
+
+// EndWait ends the workflow's sleep or the backoff of its step with this name, or times out its wait or ask with this
+// name. A wait without a deadline cannot time out, so its job only runs and waits again. It fails with [ErrRejected] if
+// the wait is over.
+func (r *Ref[A, R]) EndWait(ctx context.Context, name string) error {
+	return r.call(ctx, "RUN", apiRequest{WaitName: name, requestID: rand.Text()}, nil)
 }
 
 // Signal stores a named value with the job, before or during its [WaitFor]. The first value of a name wins; a later one
@@ -501,7 +506,15 @@ func resultOf[R any](o outcome) (R, error) {
 	}
 	result, err := decode[R](o.Result)
 	if err != nil {
-		return none, fmt.Errorf("holdfast: job %d is done, but its result does not decode: %w", o.Seq, err)
+		return none, fmt.Errorf("holdfast: %s is done, but its result does not decode: %w", o.describeJob(), err)
 	}
 	return result, nil
+}
+
+// describeJob names the job of an outcome. The results that a journal has saved have no sequences.
+func (o *outcome) describeJob() string {
+	if o.Seq == 0 {
+		return "the job"
+	}
+	return fmt.Sprint("job ", o.Seq)
 }

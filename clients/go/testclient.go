@@ -491,12 +491,7 @@ func (m *memory) handleJobRequest(verb, queue string, request *apiRequest) (answ
 	case verb == "RUN" && job.State != "":
 		err = rejectedf("job %d is running: only a waiting job can be moved", job.Seq)
 	case verb == "RUN":
-		if first := job.firstDeadline(); first.Until != 0 {
-			job.appendLine(m.now, (&journalEntry{Kind: kindWake, Name: first.Name, Until: m.now.UnixMilli()}).formatLine())
-			job.findAsk(first.Ask).Deadline = m.now
-		}
-		job.awaitedBatches = nil
-		m.makeReady(job)
+		err = m.runNow(job, request.WaitName)
 	default:
 		return m.deliverSignal(job, request)
 	}

@@ -109,6 +109,31 @@ func (w *memoryWorkflow) firstDeadline() (first waitSpec) {
 	return first
 }
 
+// runNow serves the request RUN for a job that waits. name is the wait to end, or empty.
+func (m *memory) runNow(job *memoryJob, name string) error {
+	eligible := memoryWorkflow{waits: slices.DeleteFunc(slices.Clone(job.waits), func(w waitSpec) bool {
+		if name != "" {
+			return w.Name != name
+		}
+		return len(w.Signals)+len(w.Topics)+len(w.Ask)+len(w.Batch) > 0
+	})}
+	switch deadline := job.firstDeadline(); {
+	case len(eligible.waits) > 0:
+	case name != "":
+		return rejectedf("the wait %q of job %d is over, or has not begun, so nothing has changed", name, job.Seq)
+	case deadline.Until != 0:
+		return rejectedf("job %d waits at %q, which would time out, so nothing has changed: send what it waits for, or "+
+			"name that wait to end it", job.Seq, deadline.Name)
+	}
+	if first := eligible.firstDeadline(); first.Until != 0 {
+		job.appendLine(m.now, (&journalEntry{Kind: kindWake, Name: first.Name, Until: m.now.UnixMilli()}).formatLine())
+		job.findAsk(first.Ask).Deadline = m.now
+	}
+	job.awaitedBatches = nil
+	m.makeReady(job)
+	return nil
+}
+
 // firstEvent returns a list with the earliest event of any of the waits, which is empty if there is no event.
 func (m *memory) firstEvent(job *memoryJob, waits []waitSpec) []waitEvent {
 	var events []waitEvent

@@ -52,7 +52,7 @@ func Ask[T any](
 	accepts := acceptedKinds(reflect.TypeFor[T]())
 	err = job.engine.runCall(ctx, name, kindAsk, func(c *durableCall) (err error) {
 		if c.saved().State == "" {
-			err = c.openAsk(job, question, timeout, accepts)
+			err = c.openAsk(job, question, timeout, reflect.TypeFor[T]())
 		}
 		saved = c.saved()
 		return err
@@ -77,13 +77,13 @@ func Ask[T any](
 }
 
 // openAsk saves a new ask, which then takes an answer.
-func (c *durableCall) openAsk(job *Job, question any, timeout time.Duration, accepts []string) error {
+func (c *durableCall) openAsk(job *Job, question any, timeout time.Duration, answer reflect.Type) error {
 	if timeout > wire.MaxDelay && timeout != Forever {
 		return errLongWait(c.name, timeout)
 	}
 	id := fmt.Sprintf("%d-%s", job.Seq, rand.Text())
 	entry := &journalEntry{Kind: kindAsk, Name: c.name, State: stepWaiting, Ask: id, MS: toMillis(timeout)}
-	entry.Accepts = accepts
+	entry.Accepts, entry.Shape = acceptedKinds(answer), answerShape(answer)
 	c.withoutLock(func() { entry.value = job.encodeWork("the question of "+c.name, question) })
 	if isLost(entry.value) {
 		return permanentf("the question of %q cannot be saved: %s", c.name, causeOfLoss(entry.value))

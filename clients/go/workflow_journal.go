@@ -53,6 +53,7 @@ type journalEntry struct {
 	Topic   string   `json:"topic,omitempty"`
 	Ask     string   `json:"ask,omitempty"`
 	Accepts []string `json:"accepts,omitempty"`
+	Shape   string   `json:"shape,omitempty"`
 	Batch   string   `json:"batch,omitempty"`
 	Count   int      `json:"count,omitempty"`
 	Failed  int      `json:"failed,omitempty"`

@@ -52,7 +52,7 @@ func TestJobListsAndAnswersAsks(t *testing.T) {
 	j.job(shell.ExitUsage, "answer Q "+first+" yes", "not JSON")
 	j.job(shell.ExitFailed, "answer Q "+first+" 1", "takes a boolean, such as true, but the answer is a number")
 	j.job(shell.ExitFailed, "answer Q 1 true", "ID of an ask")
-	j.job(shell.ExitOK, "answer Q "+first+" true", "Job 1 has the answer. It is ready.")
+	j.job(shell.ExitOK, "answer Q "+first+" true", "Job 1 has the answer.", "If its worker rejects")
 	j.job(shell.ExitFailed, "answer Q "+first+" false", "has an answer already")
 	j.job(shell.ExitOK, "cancel Q 2")
 	j.job(shell.ExitFailed, "answer Q "+second+" true", "is closed: its job is cancelled")

@@ -53,7 +53,7 @@ func TestOnlyAJavaWorkerGetsASCIIHeadersUnasked(t *testing.T) {
 	j.want(shell.ExitOK, "edit Q --consumer workers --ascii-headers")
 }
 
-func TestRunSaysWhichWaitsItTimesOut(t *testing.T) {
+func TestRunTimesOutOnlyTheWaitsThatItNames(t *testing.T) {
 	t.Parallel()
 	j := newJobTest(startQueueTest(t, ""), "")
 	const approval = `{"name":"approval","signals":["yes"]}`
@@ -66,10 +66,12 @@ func TestRunSaysWhichWaitsItTimesOut(t *testing.T) {
 		_, err := j.js.Conn().RequestWithContext(j.ctx, j.take(), []byte(reply))
 		j.must(err)
 	}
-	j.job(shell.ExitUsage, "run Q --all", "times out waits for signals")
-	j.job(shell.ExitOK, "run Q 1", "has timed out")
-	j.job(shell.ExitFailed, "run Q --all --state delayed", "run 4 jobs of Q, and time out 2 waits for a signal")
-	j.job(shell.ExitOK, "run Q --all --state delayed --force", "timed out 2 waits")
+	j.job(shell.ExitFailed, "run Q 1", `waits at "yes", which would time out`, "with --wait")
+	j.job(shell.ExitOK, "run Q 1 --wait yes", "Job 1 is ready")
+	j.job(shell.ExitFailed, "run Q 1 --wait yes", "is over")
+	j.job(shell.ExitFailed, "run Q --all --state delayed --force", "Rescheduled 2 jobs", "skipped 2 jobs", "with --wait")
+	j.job(shell.ExitFailed, "run Q --all --state delayed --wait approval --force", "Rescheduled 1 job", "skipped 1 job")
+	j.job(shell.ExitOK, "info Q 2", "waits for the signal yes")
 }
 
 func TestLinesThatAreNotTheJobsAreRejected(t *testing.T) {

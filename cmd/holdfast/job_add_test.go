@@ -56,6 +56,10 @@ func TestJobAddKeepsEveryByte(t *testing.T) {
 	j.wantStored(7, "q.a.b", `{"a":1}`)
 	j.pipe(shell.ExitUsage, "", "finish", "Q", "1", "--result", strings.Repeat("1", jsapi.MaxJobValue+1))
 	j.pipe(shell.ExitOK, "", "finish", "Q", "1", "--result", `"yes"`)
+	j.job(shell.ExitFailed, "finish Q 1 --result 2", "--replace replaces that")
+	j.job(shell.ExitOK, "finish Q 1 --result 2 --replace", "has the new result")
+	j.job(shell.ExitOK, "info Q 1", "done (finished by hand)", "Result 2")
+	j.pipe(shell.ExitOK, "", "finish", "Q", "1", "--replace", "--result", `"yes"`)
 	if result, _ := j.pipe(shell.ExitOK, "", "wait", "Q", "1", "--result"); result != `"yes"` {
 		t.Errorf("the result is %s", result)
 	}

@@ -129,6 +129,8 @@ func readsDeadLetters(ac *api.Call) bool {
 		return has(`"journal_from"`) || has(`"output_after"`) || has(`"data"`)
 	case jsapi.VerbJobList, jsapi.VerbJobSearch, jsapi.VerbJobBulk:
 		return bytes.Contains(ac.Body, []byte(`"ended"`)) || bytes.Contains(ac.Body, []byte(`"summary"`))
+	case jsapi.VerbJobFinish:
+		return bytes.Contains(ac.Body, []byte(`"replace"`))
 	default:
 		return ac.Req.Verb == jsapi.VerbJobSkip || ac.Req.Verb == jsapi.VerbJobErase
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/errortext"
 )
 
 const (
@@ -84,7 +86,7 @@ func groupID(reason string, parts []string) string {
 }
 
 // splitError returns the start of an error as fixed text at the even indexes, and the values between them at the odd ones.
-func splitError(text string) []string { return splitValues(ErrorSummary(text), isHTTPStatus) }
+func splitError(text string) []string { return splitValues(errortext.Summary(text), isHTTPStatus) }
 
 // splitValues is splitError for any text. isFixed reports which words count as fixed text although they look like values.
 func splitValues(text string, isFixed func(text string, start, end int) bool) (parts []string) {

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/errortext"
 )
 
 func TestErrorSummaryLeavesOutStacks(t *testing.T) {
@@ -19,7 +21,7 @@ func TestErrorSummaryLeavesOutStacks(t *testing.T) {
 		{"java.io.IOException: x\n\tat a.B.c(B.java:1)", "java.io.IOException: x"},
 	} {
 		for _, text := range []string{c[0], strings.NewReplacer("\n", " ", "\t", " ").Replace(c[0])} {
-			if got := ErrorSummary(text); got != c[1] {
+			if got := errortext.Summary(text); got != c[1] {
 				t.Errorf("%q: got %q, want %q", text, got, c[1])
 			}
 		}

@@ -53,6 +53,8 @@ type Event struct {
 	Error string `json:"error,omitempty"`
 	// Child is the failed child of a map that Error names.
 	Child uint64 `json:"-"`
+	// Names are the calls on whose failures the handler has acted, in an event of the kind "acted".
+	Names []string `json:"-"`
 	// Spans are its tries and waits within the page.
 	Spans []Span `json:"-"`
 
@@ -112,6 +114,7 @@ func newEvent(e *entry) *Event {
 	event := &Event{
 		Entry: e.index + 1, Time: e.time, Kind: e.Kind, Name: e.Name, State: e.State, Took: e.Took,
 		Signal: e.Signal, Topic: e.Topic, Ask: e.Ask, Batch: e.Batch, Error: e.Error, Spans: appendSpans(nil, e, 0),
+		Names: e.Names,
 	}
 	if e.State == "waiting" && e.MS > 0 {
 		event.deadline = e.time.UnixMilli() + e.MS

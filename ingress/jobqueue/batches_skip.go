@@ -17,7 +17,7 @@ const redrivePause = time.Second
 // Skip implements control.Index. It counts a dead job as done, and starts to redrive the jobs that died because of it.
 func (x controlIndex) Skip(seq uint64, id jobs.Name, links jobs.Links, result []byte) {
 	c := x.queue.batches
-	ack := &history.Reply{Result: result}
+	ack := &history.Reply{Result: result, ByHand: jsapi.ByHandSkipped}
 	x.queue.history.Finish(seq, id, ack)
 	c.correctToDone(seq, links, ack)
 	c.set.Resume(seq, links)

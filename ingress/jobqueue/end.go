@@ -30,6 +30,7 @@ type endCause struct {
 	attempt   jobs.Attempt // the attempt whose reply has ended the job; if empty, reportFinalInfo asks the job's consumer
 	result    []byte
 	truncated bool   // the worker has truncated the result
+	byHand    string // see jsapi.JobInfo.ByHand
 	letterSeq uint64 // the sequence of the dead letter
 	unreadSeq uint64 // see jsapi.JobInfo.UnreadSeq
 
@@ -202,7 +203,7 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 	info := jsapi.JobInfo{
 		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letterSeq,
 		FailureSeq: why.failureSeq, UnreadSeq: why.unreadSeq, HasOutput: q.outputs.store.Has(m.Seq),
-		Purged: why.removed,
+		Purged: why.removed, ByHand: why.byHand,
 	}
 	if r := q.failures.links.RecordOf(m); r != nil {
 		info.FailureOf = r.Seq

@@ -25,14 +25,17 @@ func (j *jobConsumer) postponeIfEarly(m *record.Message) bool {
 }
 
 // postponeIfEarly calls jobConsumer.postponeIfEarly on the consumer that has the job.
-func (q *Queue) postponeIfEarly(m *record.Message) {
+func (q *Queue) postponeIfEarly(m *record.Message) bool {
 	if !q.group.Clock.Timeline().Affects(m.Time) {
-		return
+		return false
 	}
 	job, _ := q.rules.Read(m)
-	if j := q.consumerWithJob(m.Subject, &job); j != nil && j.postponeIfEarly(m) {
+	j := q.consumerWithJob(m.Subject, &job)
+	postponed := j != nil && j.postponeIfEarly(m)
+	if postponed {
 		j.recordAndRequestDispatch()
 	}
+	return postponed
 }
 
 // untrustedWait is the pause between two attempts to forget batches while nothing may expire by age.

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Call answers a JOB request or STREAM.RELEASE about a stream. age is the time since the request arrived.
@@ -163,20 +164,17 @@ func (x controlIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 	return all, indexed || !needsCompleteIndexes
 }
 
-func (x controlIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
+func (x controlIndex) Move(subject string, job *jobs.Job, wait *jsapi.JobWait, due, at int64) bool {
 	q := x.queue
 	j := q.consumerWithJob(subject, job)
 	now := q.now()
-	if m := q.plannedMessage(job.Seq); m != nil {
-		j.postponeIfEarly(m) // after a correction of the clock, its wait may only seem to be over
-	}
 	moved := j.scheduler.Move(job, due, now)
-	switch waits := q.journals.Waits(job.Seq, now); {
+	switch {
 	case !moved:
-	case waits != nil && waits.Earliest().Until == 0: // a workflow without a deadline; its next run sends its waits again
+	case wait != nil && wait.Until == 0: // its next run sends its waits again
 		q.journals.Wake(job.Seq, now)
-	case waits != nil: // a workflow, whose earliest deadline moves
-		j.scheduler.Move(job, q.journals.MoveDeadline(job.Seq, due, now), now)
+	case wait != nil:
+		j.scheduler.Move(job, q.journals.MoveDeadline(job.Seq, wait.Name, due, now), now)
 	default:
 		if at != 0 {
 			j.scheduler.MoveTo(job, at, now)
@@ -187,6 +185,8 @@ func (x controlIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
 	j.recordAndRequestDispatch()
 	return moved
 }
+
+func (x controlIndex) PostponeIfEarly(m *record.Message) bool { return x.queue.postponeIfEarly(m) }
 
 func (x controlIndex) Cancel(subject string, seq uint64) { x.queue.cancelJob(subject, seq, endCause{}) }
 
@@ -201,8 +201,8 @@ func (q *Queue) cancelJob(subject string, seq uint64, why endCause) {
 	}
 }
 
-func (x controlIndex) Finish(seq uint64, result []byte) {
-	x.queue.endJob(seq, endCause{state: jsapi.JobDone, result: result})
+func (x controlIndex) Finish(seq uint64, result []byte, byHand string) {
+	x.queue.endJob(seq, endCause{state: jsapi.JobDone, result: result, byHand: byHand})
 }
 
 func (x controlIndex) CancelBatch(name jobs.Name) {

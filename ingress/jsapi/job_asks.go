@@ -11,6 +11,8 @@ import (
 const (
 	// MaxJobQuestion is the most bytes in the JSON of a question.
 	MaxJobQuestion = 8 << 10
+	// MaxJobAskText is the most bytes in JobAsk.Shape and JobAsk.Rejected.
+	MaxJobAskText = 1 << 10
 	// MaxJobAsks is the most asks of a job that are open, or have an answer which the job has not read.
 	MaxJobAsks = 64
 )
@@ -30,6 +32,12 @@ type JobAsk struct {
 	Asked    time.Time       `json:"asked"`
 	// Deadline is zero if the ask has none.
 	Deadline time.Time `json:"deadline,omitzero"`
+	// Accepts has the kinds of JSON that the ask takes, or is empty if it takes any. Shape is the worker's description of
+	// the answer, for people.
+	Accepts []string `json:"accepts,omitempty"`
+	Shape   string   `json:"shape,omitempty"`
+	// Rejected is why the worker has rejected the last answer.
+	Rejected string `json:"rejected,omitempty"`
 }
 
 var askID = regexp.MustCompile(`^([1-9]\d{0,19})-[A-Za-z0-9]{16,64}$`)

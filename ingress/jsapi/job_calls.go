@@ -39,6 +39,10 @@ type JobRunRequest struct {
 	// Delay is a duration up to MaxJobDelay, such as "90s".
 	Delay string    `json:"delay,omitempty"`
 	At    time.Time `json:"at,omitzero"`
+	// Wait names one of JobInfo.OpenWaits. The request fails if that is over. Without it, no wait for an event times out.
+	Wait string `json:"wait_name,omitempty"`
+	// Until is the deadline of Wait, if the caller has seen one. It tells the wait from a later one of the same name.
+	Until int64 `json:"until,omitempty"`
 }
 
 // JobInfoResponse is the reply to JOB.INFO, JOB.CANCEL, JOB.RUN and JOB.FINISH. JobInfo is nil after an error.

@@ -183,6 +183,8 @@ type JobInfo struct {
 	Finished bool `json:"finished,omitempty"`
 	// Purged is set for a cancelled job that a purge, a delete request or a limit has removed.
 	Purged bool `json:"purged,omitempty"`
+	// ByHand is set for a done job whose result comes from JOB.FINISH or JOB.SKIP, and not from a worker.
+	ByHand string `json:"by_hand,omitempty"`
 	// RedrivenFrom are the sequences that the job had before its redrives: the first, and up to 31 of the latest.
 	RedrivenFrom []uint64 `json:"redriven_from,omitempty"`
 

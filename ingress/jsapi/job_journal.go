@@ -30,6 +30,35 @@ type JobWait struct {
 	Retry bool `json:"retry,omitempty"`
 }
 
+// IsTimer reports whether only its deadline ends the wait, so that reaching the deadline is no timeout.
+func (w *JobWait) IsTimer() bool { return len(w.Signals)+len(w.Topics)+len(w.Batch)+len(w.Ask) == 0 }
+
+// DelayWait is the name that OpenWaits gives to the delay, backoff or sleep of a job that is not a suspended workflow.
+const DelayWait = "delay"
+
+// OpenWaits returns the waits that JOB.RUN can name. Those of a job that is not a suspended workflow are named after its
+// signal or its batches, or else DelayWait.
+func (j *JobInfo) OpenWaits() (waits []JobWait) {
+	var until int64
+	if !j.Due.IsZero() {
+		until = j.Due.UnixMilli()
+	}
+	switch {
+	case len(j.Waits) > 0:
+		return j.Waits
+	case j.State == JobWaiting:
+		for _, batch := range j.WaitingFor {
+			waits = append(waits, JobWait{Name: batch, Batch: batch})
+		}
+	case j.State != JobDelayed && j.State != JobBlocked:
+	case j.WaitingForSignal != "":
+		waits = []JobWait{{Name: j.WaitingForSignal, Signals: []string{j.WaitingForSignal}, Until: until}}
+	default:
+		waits = []JobWait{{Name: DelayWait, Until: until, Retry: j.Retrying()}}
+	}
+	return waits
+}
+
 // JobMessage is a message that a job has not received.
 type JobMessage struct {
 	Topic string    `json:"topic"`

@@ -60,6 +60,8 @@ type JobBulkRequest struct {
 	// InCurrentError.
 	Text string      `json:"text,omitempty"`
 	In   []TextPlace `json:"in,omitempty"`
+	// Wait makes "run" end only the wait of this name; see JobRunRequest.
+	Wait string `json:"wait_name,omitempty"`
 	// Children makes "cancel" include the descendants of each job.
 	Children bool `json:"children,omitempty"`
 	// Erase makes "cancel" leave no record, output or result, and start no failure task. It needs Tenant, and ignores

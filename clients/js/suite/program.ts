@@ -438,6 +438,8 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
       return job().erase();
     case "run_now":
       return job().runNow();
+    case "end_wait":
+      return job().runNow({ wait: command.name });
     case "signal":
       return job().signal(command.name, command.value ?? null);
     case "send":

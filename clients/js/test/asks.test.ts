@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
+import { answerShape } from "../src/codec/shape.js";
 import { type Ask, LinkSigner, PermanentError, type StepFailedError } from "../src/index.js";
 import { collect, openAsks, setUp } from "./harness.js";
 
@@ -245,11 +246,13 @@ test("the ask of a cancelled or dead job is closed, and a redrive opens it again
   assert.equal(await dead.result(), "again");
 });
 
-test("runNow times an ask out, and closes it at once", async () => {
+test("runNow times an ask out only by its name, and closes it at once", async () => {
   const env = setUp();
   const job = await env.queue.workflow("w", (_: void, job) => job.ask("q", null, { timeout: "1d" })).enqueue();
   const [ask] = await openAsks(env);
-  await job.runNow();
+  await assert.rejects(job.runNow(), /waits at "q", which would time out/);
+  await assert.rejects(job.runNow({ wait: "earlier" }), /is over/);
+  await job.runNow({ wait: "q" });
   assert.equal(await ask!.answer(true), "closed");
   assert.equal(await job.result(), null);
 });
@@ -274,4 +277,11 @@ test("the limits of asks hold at their values, and mistakes name their cause", a
     await flow.enqueue(args);
     await assert.rejects(env.jobs.advance(0), message);
   }
+});
+
+test("an ask describes the answer that its schema takes", () => {
+  const decision = z.object({ ok: z.boolean(), sizes: z.array(z.enum(["s", "l"])), note: z.string().nullable().optional() });
+  assert.equal(answerShape(decision), '{"ok": boolean, "sizes": ["s" | "l"], "note"?: string | null}');
+  assert.equal(answerShape(z.boolean()), undefined);
+  assert.equal(answerShape({ "~standard": { validate: (value) => ({ value }) } }), undefined);
 });

@@ -745,6 +745,8 @@ def execute(command: Command) -> Any:
     if command["do"] in ("signal", "send"):
         options = {"id": command["message_id"]} if command.get("message_id") else {}
         return {"duplicate": not invoke(handle, command["do"], command["name"], command.get("value"), **options)}
+    if command["do"] == "end_wait":
+        return invoke(handle, "run_now", wait=command["name"])
     if command["do"] == "retry_failed":
         return invoke(handle, "redrive", retry_failed=True)
     if command["do"] == "redrive_anew":

@@ -52,7 +52,11 @@ def test_a_late_answer_reaches_no_other_ask(h: Harness, end: str) -> None:
     [first] = h.queue.asks()
     assert first.deadline == first.asked + timedelta(hours=1)
     if end == "run_now":
-        handle.run_now()
+        with pytest.raises(RejectedError, match="would time out"):
+            handle.run_now()
+        handle.run_now(wait="invoice-0")
+        with pytest.raises(RejectedError, match="is over"):
+            handle.run_now(wait="invoice-0")
         assert first.answer(True) == "closed"
     h.client.advance("1h" if end == "timeout" else 0)
     assert first.answer(True) == "closed"

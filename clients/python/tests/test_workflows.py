@@ -259,7 +259,7 @@ def test_a_deploy_adds_no_old_receipts_to_a_loop_that_restarts(h: Harness) -> No
     handle.signal("renew")
     h.client.advance("301d")
     deployed = True
-    handle.run_now()
+    handle.run_now(wait="renew")
     h.client.advance(0)
     assert (h.effects, handle.info().args) == ([12, 13], {"month": 13})
 

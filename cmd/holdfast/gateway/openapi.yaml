@@ -322,6 +322,9 @@ components:
         question: {description: Any JSON.}
         asked: {type: string, format: date-time}
         deadline: {type: string, format: date-time}
+        accepts: {type: array, items: {type: string}, description: The kinds of JSON that the ask takes.}
+        shape: {type: string, description: "The expected answer, for people."}
+        rejected: {type: string, description: Why the worker has rejected the last answer.}
         seq: {type: integer, format: int64, description: The sequence of its job.}
         subject: {type: string}
         tenant: {type: string}

@@ -9,6 +9,7 @@ import (
 	"io"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -29,7 +30,7 @@ func (c *asksCmd) Run(p *natsclient.Process) error {
 			for i := range page.Asks {
 				ask := &page.Asks[i]
 				natsclient.Line(w, "%s\t%d\t%s\t%s\t%s\t%s", ask.ID, ask.Seq, cmp.Or(ask.Tenant, "-"), ask.Name,
-					q.describeDeadline(&ask.JobAsk), natsclient.Clip(string(ask.Question), shownValue))
+					q.describeDeadline(&ask.JobAsk), natsclient.Clip(jobclient.QuestionText(ask.Question, ""), shownValue))
 			}
 			natsclient.Line(w, "\nTo answer one: %s", q.answerCommand("ASK"))
 			if page.Next != 0 {
@@ -71,8 +72,15 @@ func (c *answerCmd) Run(p *natsclient.Process) error {
 			return fmt.Errorf("the ask has an answer already, so this one was ignored; see: %s",
 				q.jobCommand("info", reply.Seq))
 		}
+		verdict := q.Jobs.AwaitVerdict(ctx, q.name, reply.Seq, string(c.Ask))
+		if verdict.Rejected != "" {
+			return fmt.Errorf("the worker has rejected the answer, so the ask is open again: %s", verdict.Rejected)
+		}
 		return q.Print(reply, func(w io.Writer) {
-			natsclient.Line(w, "Job %d has the answer. It is %s.", reply.Seq, string(reply.State))
+			natsclient.Line(w, "Job %d has the answer.", reply.Seq)
+			if !verdict.Accepted {
+				natsclient.Line(w, "If its worker rejects the answer, the ask opens again.")
+			}
 		})
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"reflect"
 	"slices"
 	"time"
@@ -20,8 +19,6 @@ type bulkResult struct {
 	Matched uint64 `json:"matched"`
 	Changed uint64 `json:"changed"`
 	Skipped uint64 `json:"skipped"`
-	// TimedOut counts the matched jobs whose wait for a signal or a message a run times out.
-	TimedOut uint64 `json:"timed_out,omitempty"`
 	// Why is the server's reason for the first skipped job.
 	Why string `json:"why,omitempty"`
 	// UnfinishedChildren counts the children of the cancelled jobs that stay in the queue.
@@ -67,12 +64,6 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 	}
 	result := &bulkResult{Matched: uint64(len(seqs))}
 	plan := fmt.Sprintf("%s %s of %s", action, natsclient.Count(result.Matched, "job"), q.name)
-	if action == "run" && len(seqs) > 0 && search.State == jsapi.JobDelayed {
-		result.TimedOut, err = q.countTimeouts(ctx, search.JobListRequest, seqs)
-		if err != nil {
-			return err
-		}
-	}
 	if action == "cancel" && (b.DryRun || !b.Force) {
 		effects, err := q.DescribeCancel(ctx, q.name, jsapi.JobBulkRequest{Seqs: seqs, Children: req.Children})
 		if err != nil {
@@ -80,8 +71,8 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 		}
 		plan += effects
 	}
-	if result.TimedOut > 0 {
-		plan += ", and time out " + natsclient.Count(result.TimedOut, "wait") + " for a signal or a message"
+	if req.Wait != "" {
+		plan += fmt.Sprintf(", if they wait at %q, which then ends or times out", req.Wait)
 	}
 	switch {
 	case len(seqs) == 0:
@@ -109,7 +100,8 @@ func (q *queue) reportBulk(
 		result.Alive, err = q.selectJobs(ctx, search, req)
 	}
 	if result.Skipped > 0 {
-		err = fmt.Errorf("skipped %s; the first because %s", natsclient.Count(result.Skipped, "job"), result.Why)
+		skipped := natsclient.Count(result.Skipped, "job")
+		err = explainWaitFlag(fmt.Errorf("skipped %s; the first because %s", skipped, result.Why))
 	}
 	return cmp.Or(q.Print(result, func(w io.Writer) { result.describe(w, pastTense(req)) }), err)
 }
@@ -145,34 +137,8 @@ func (q *queue) changeSelected(ctx context.Context, req jsapi.JobBulkRequest, se
 	return nil
 }
 
-// countTimeouts counts the jobs among the sorted seqs for which timesOut holds.
-func (q *queue) countTimeouts(ctx context.Context, list jsapi.JobListRequest, seqs []uint64) (count uint64, _ error) {
-	list.From = seqs[0]
-	err := q.Jobs.ScanJobs(ctx, q.name, list, func(job *jsapi.JobInfo) bool {
-		if _, selected := slices.BinarySearch(seqs, job.Seq); selected && timesOut(job) {
-			count++
-		}
-		return job.Seq < seqs[len(seqs)-1]
-	})
-	return count, err
-}
-
-// timesOut reports whether running a job now times out its wait for a signal or a message. In a workflow, only the earliest
-// deadline passes.
-func timesOut(job *jsapi.JobInfo) bool {
-	if job.State != jsapi.JobDelayed || len(job.Waits) == 0 {
-		return job.State == jsapi.JobDelayed && job.WaitingForSignal != ""
-	}
-	deadline := func(wait jsapi.JobWait) int64 { return cmp.Or(wait.Until, math.MaxInt64) }
-	first := slices.MinFunc(job.Waits, func(a, b jsapi.JobWait) int { return cmp.Compare(deadline(a), deadline(b)) })
-	return first.Until != 0 && len(first.Signals)+len(first.Topics) > 0
-}
-
 func (r *bulkResult) describe(w io.Writer, done string) {
 	natsclient.Line(w, "%s %s.", done, natsclient.Count(r.Changed, "job"))
-	if r.TimedOut > 0 {
-		natsclient.Line(w, "This timed out %s for a signal or a message.", natsclient.Count(r.TimedOut, "wait"))
-	}
 	if others := r.Matched - r.Changed - r.Skipped; others > 0 && r.repeated {
 		natsclient.Line(w, "%d more had changed already, probably by a request whose reply was lost.", others)
 	} else if others > 0 {

@@ -100,8 +100,7 @@ func (c *runCmd) Validate() error {
 	case err != nil:
 		return err
 	case c.Bulk.All && c.Bulk.State == nil:
-		return errors.New("--all needs a --state, such as retrying; with delayed, it also ends sleeps and planned delays, " +
-			"and times out waits for signals and messages")
+		return errors.New("--all needs a --state, such as retrying; with delayed, it also ends sleeps and planned delays")
 	case !c.Bulk.All && c.Queue != "" && len(c.Jobs) == 0:
 		return errors.New(`expected "<job> ...", which are sequences or IDs, or --all`)
 	}
@@ -113,14 +112,14 @@ func (c *runCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	if c.Bulk.All {
 		return q.run(p, &c.Client, func(ctx context.Context) error {
-			return c.Bulk.changeAll(ctx, q, jsapi.JobBulkRequest{Action: "run"}, c.Lookup.Tenant)
+			return c.Bulk.changeAll(ctx, q, jsapi.JobBulkRequest{Action: "run", Wait: string(c.Wait)}, c.Lookup.Tenant)
 		})
 	}
-	req := jsapi.JobRunRequest{At: c.At}
+	req := jsapi.JobRunRequest{At: c.At, Wait: string(c.Wait)}
 	if c.Delay != nil {
 		req.Delay = c.Delay.String()
 	}
-	move, timedOut := change{done: "rescheduled"}, make(map[uint64]bool)
+	move := change{done: "rescheduled"}
 	move.apply = func(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
 		switch {
 		case job.DeadSeq != 0:
@@ -129,17 +128,22 @@ func (c *runCmd) Run(p *natsclient.Process) error {
 			return nil, fmt.Errorf("it has already ended as %s. To run it again: %s", job.State,
 				q.CommandLine("holdfast", "job", "rerun", q.name, fmt.Sprint(job.Seq), "--by-seq"))
 		}
-		req.Seq, timedOut[job.Seq] = job.Seq, timesOut(job)
-		return q.request(ctx, jsapi.VerbJobRun, req)
+		req.Seq = job.Seq
+		moved, err := q.request(ctx, jsapi.VerbJobRun, req)
+		return moved, explainWaitFlag(err)
 	}
 	move.describe = func(job *jsapi.JobInfo) string {
-		text := fmt.Sprintf("Job %d is %s: %s.", job.Seq, job.State, summarize(job, q.now()))
-		if timedOut[job.Seq] && c.Delay == nil && c.At.IsZero() {
-			text += " Its wait for a signal or a message has timed out."
-		}
-		return text
+		return fmt.Sprintf("Job %d is %s: %s.", job.Seq, job.State, summarize(job, q.now()))
 	}
 	return q.run(p, &c.Client, func(ctx context.Context) error { return q.changeEach(ctx, c.Jobs, &c.Lookup, move) })
+}
+
+// explainWaitFlag adds the flag to an error that asks for the name of a wait.
+func explainWaitFlag(err error) error {
+	if err != nil && strings.Contains(err.Error(), "name that wait to end it") {
+		return fmt.Errorf("%w; name it with --wait", err)
+	}
+	return err
 }
 
 // Validate is called by the parser.
@@ -152,33 +156,51 @@ func (c *finishCmd) checkResult(limit int) error {
 	return nil
 }
 
+func (c *finishCmd) request(job *jsapi.JobInfo) jsapi.JobFinishRequest {
+	return jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Result: []byte(c.Result.Text), Replace: c.Replace}
+}
+
+// checkRecorded returns an error if a job that is done has another result than the command's.
+func (c *finishCmd) checkRecorded(job *jsapi.JobInfo) error {
+	switch {
+	case string(job.Result) == c.Result.Text:
+		return nil
+	case job.ByHand != "":
+		return fmt.Errorf("it is already done, with the result %.80q; --replace replaces that", job.Result)
+	}
+	return fmt.Errorf("it is already done, with the result %.80q", job.Result)
+}
+
 // Run ends jobs as done. Repeating it with the same result is harmless.
 func (c *finishCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	finish := change{done: "finished"}
 	finish.apply = func(ctx context.Context, job *jsapi.JobInfo) (_ *jsapi.JobInfo, err error) {
-		if job.Ended.IsZero() {
-			req := jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Result: []byte(c.Result.Text)}
-			job, err = q.request(ctx, jsapi.VerbJobFinish, req)
+		if job.Ended.IsZero() || c.Replace {
+			job, err = q.request(ctx, jsapi.VerbJobFinish, c.request(job))
 			if err != nil {
 				return nil, err
 			}
 		}
-		switch {
-		case job.State != jsapi.JobDone:
+		if job.State != jsapi.JobDone {
 			return nil, fmt.Errorf("it has already ended as %s", job.State)
-		case string(job.Result) != c.Result.Text:
-			return nil, fmt.Errorf("it is already done, with the result %.80q", job.Result)
 		}
-		return job, nil
+		return job, c.checkRecorded(job)
 	}
 	finish.describe = func(job *jsapi.JobInfo) string { return fmt.Sprintf("Job %d is done.", job.Seq) }
+	if c.Replace {
+		finish.describe = describeReplacement
+	}
 	return q.run(p, &c.Client, func(ctx context.Context) error {
 		if err := c.checkResult(q.info.Config.ResultLimit()); err != nil {
 			return shell.Usage(err)
 		}
 		return q.changeEach(ctx, c.Jobs, &c.Lookup, finish)
 	})
+}
+
+func describeReplacement(job *jsapi.JobInfo) string {
+	return fmt.Sprintf("Job %d has the new result. Redrive any job that has died of the old one.", job.Seq)
 }
 
 // changeEach changes the jobs that it can, reports the others on standard error, and fails if there are any. It stops

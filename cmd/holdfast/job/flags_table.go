@@ -125,6 +125,7 @@ type runCmd struct {
 	Jobs   names                  `arg:"" optional:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
 	Delay  *time.Duration         `type:"wait" xor:"when" placeholder:"DURATION" help:"Run them after this long (default: now)."`
 	At     time.Time              `xor:"when" placeholder:"TIME" help:"Run them at this time, such as 2027-01-02T08:00:00Z or '2027-01-02 08:00 +01:00'."`
+	Wait   natsclient.Value       `once:"" placeholder:"NAME" help:"End only this wait, as holdfast job info names it, and change nothing if it is over. Without it, no ask and no wait for a signal or a message times out."`
 	Bulk   bulkFlags              `embed:"" group:"All jobs that match"`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
@@ -139,11 +140,12 @@ type rerunCmd struct {
 }
 
 type finishCmd struct {
-	Queue  string                 `arg:"" help:"Name of the queue."`
-	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
-	Result natsclient.Verbatim    `type:"input" once:"" placeholder:"TEXT" help:"The result to record, up to 4 MiB, or 64 KiB if the queue has large results turned off. With -, it is read from standard input."`
-	Lookup lookupFlags            `embed:""`
-	Client natsclient.ClientFlags `embed:""`
+	Queue   string                 `arg:"" help:"Name of the queue."`
+	Jobs    names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
+	Result  natsclient.Verbatim    `type:"input" once:"" placeholder:"TEXT" help:"The result to record, up to 4 MiB, or 64 KiB if the queue has large results turned off. If a job of a library waits for it, it must be JSON. With -, it is read from standard input."`
+	Replace bool                   `help:"Replace the result of a job that was finished or skipped before."`
+	Lookup  lookupFlags            `embed:""`
+	Client  natsclient.ClientFlags `embed:""`
 }
 
 type sendCmd struct {

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/errortext"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/unset"
 )
 
@@ -68,6 +69,14 @@ func (c *infoCmd) Run(p *natsclient.Process) error {
 	})
 }
 
+// describeState tells a job that an operator has finished or skipped from one that has succeeded.
+func describeState(job *jsapi.JobInfo) string {
+	if job.ByHand != "" {
+		return fmt.Sprintf("%s (%s by hand)", job.State, job.ByHand)
+	}
+	return string(job.State)
+}
+
 // describe writes every field of a job that is set.
 func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	now := q.now()
@@ -77,7 +86,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 		}
 	}
 	row("Job", fmt.Sprint(job.Seq, " in ", q.name))
-	row("State", string(job.State))
+	row("State", describeState(job))
 	row("Why", q.explain(ctx, job))
 	row("Put off", job.PutOff)
 	row("Quota", job.Quota)
@@ -464,13 +473,15 @@ func summarizeOutcome(job *jsapi.JobInfo) (label, value string) {
 	switch {
 	case job.ResultTruncated && job.ResultError() == "":
 		return "truncated result", unset.Text(job.Result)
+	case job.ByHand != "":
+		return "by hand:", strings.TrimSpace(job.ByHand + " " + string(job.Result))
 	case job.State == jsapi.JobDone:
 		return "result", unset.Text(job.Result)
 	case jobclient.IsSuspended(job) && !job.Retrying(): // it has got past its last error
 		return "", ""
 	}
 	last := natsclient.LastError(job)
-	last.Text = jobclient.ErrorSummary(last.Text)
+	last.Text = errortext.Summary(last.Text)
 	if !isFailing(job) {
 		label = "earlier error"
 	}

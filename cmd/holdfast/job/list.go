@@ -54,6 +54,9 @@ func (c *lsCmd) Run(p *natsclient.Process) error {
 		if slices.Contains(c.State, retrying) && q.info.Config.History() == "" {
 			natsclient.Line(q.Stderr, "The errors of these jobs are not kept. %s", q.noHistory())
 		}
+		if c.Search != "" && q.info.Config.History() == "" {
+			natsclient.Line(q.Stderr, "Only the errors of dead jobs are kept, and can be found. %s", q.noHistory())
+		}
 		if c.Search != "" {
 			q.WaitForLeaders()
 			q.Jobs = q.Jobs.Containing(string(c.Search))

@@ -17,16 +17,18 @@ func (c *skipCmd) Validate() error { return (*finishCmd)(c).Validate() }
 // Run counts dead jobs as done. Repeating it with the same result is harmless.
 func (c *skipCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
-	skip := change{done: "skipped"}
+	skip, finish := change{done: "skipped"}, (*finishCmd)(c)
 	skip.apply = func(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
-		req := jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Result: []byte(c.Result.Text)}
-		job, err := q.request(ctx, jsapi.VerbJobSkip, req)
-		if err == nil && string(job.Result) != c.Result.Text {
-			return nil, fmt.Errorf("it is already done, with the result %.80q", job.Result)
+		job, err := q.request(ctx, jsapi.VerbJobSkip, finish.request(job))
+		if err != nil {
+			return nil, err
 		}
-		return job, err
+		return job, finish.checkRecorded(job)
 	}
 	skip.describe = func(job *jsapi.JobInfo) string {
+		if c.Replace {
+			return describeReplacement(job)
+		}
 		if len(job.Batches) == 0 {
 			return fmt.Sprintf("Job %d counts as done.", job.Seq)
 		}

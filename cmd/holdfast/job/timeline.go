@@ -149,7 +149,10 @@ func (q *queue) describeWorkflow(job *jsapi.JobInfo, row func(name, value string
 		row("Wait", fmt.Sprint(more, " more, which --json lists"))
 	}
 	for _, ask := range job.Asks {
-		row("Ask", fmt.Sprintf("%s (%s): %s", ask.Name, ask.ID, natsclient.Clip(string(ask.Question), shownValue)))
+		question := jobclient.QuestionText(ask.Question, "")
+		row("Ask", fmt.Sprintf("%s (%s): %s", ask.Name, ask.ID, natsclient.Clip(question, shownValue)))
+		row("Ask takes", jobclient.DescribeAnswer(&ask))
+		row("Answer rejected", ask.Rejected)
 	}
 	for _, topic := range slices.Sorted(maps.Keys(job.Unread)) {
 		row("Unread", natsclient.Count(uint64(job.Unread[topic]), "message")+" on "+topic)
@@ -184,5 +187,6 @@ func (q *queue) explainWaits(job *jsapi.JobInfo) string {
 	case wait.Batch != "":
 		return text + "See: " + q.membersCommand(wait.Batch, job.Tenant)
 	}
-	return text + "To move its earliest deadline to now: " + q.jobCommand("run", job.Seq)
+	first := slices.MinFunc(job.Waits, func(a, b jsapi.JobWait) int { return cmp.Compare(a.Until, b.Until) })
+	return text + "To end its earliest wait now: " + q.jobCommand("run", job.Seq, "--wait", first.Name)
 }

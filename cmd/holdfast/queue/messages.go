@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/errortext"
 )
 
 // previewBytes bounds the payload in a list of messages, as text.
@@ -150,7 +151,7 @@ func (s *selection) describeDeath(w io.Writer, m *message) {
 	}
 	if detail := m.header(jsapi.HdrDeadDetail); detail != "" {
 		if len(s.Seq) == 0 {
-			detail = jobclient.ErrorSummary(detail)
+			detail = errortext.Summary(detail)
 		}
 		reason += " (" + detail + ")"
 	}

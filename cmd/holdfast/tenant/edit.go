@@ -178,5 +178,9 @@ func (r *ref) setPause(p *natsclient.Process, patch map[string]any, state string
 }
 
 func describeLoad(info *jsapi.TenantInfo) string {
-	return fmt.Sprintf("%d running and %d queued jobs", info.Running, info.Queued)
+	blocked := ""
+	if info.Blocked > 0 {
+		blocked = fmt.Sprintf(", and %d blocked by their keys", info.Blocked)
+	}
+	return fmt.Sprintf("%d running and %d queued jobs%s", info.Running, info.Queued, blocked)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/erasure"
-	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -31,11 +30,13 @@ func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
 		return badRequest("dead letters cannot run: redrive them")
 	case req.Children && (req.Action != "cancel" || req.View == viewEnded):
 		return badRequest(`"children" needs the action cancel, and jobs that are in the queue`)
+	case req.Wait != "" && req.Action != "run":
+		return badRequest(`"wait_name" needs the action run`)
 	case len(req.Seqs) == 0 || len(req.Seqs) > jsapi.MaxJobListScan:
 		return badRequest(`"seqs" has %d sequences: send 1 to %d`, len(req.Seqs), jsapi.MaxJobListScan)
 	}
 	o := &bulkOp{queue: q, call: call, wanted: wanted, cancels: req.Action == "cancel", children: req.Children}
-	o.erases = req.Erase
+	o.erases, o.wait = req.Erase, req.Wait
 	if err := o.requireText(&req); err != nil {
 		return err
 	}
@@ -89,6 +90,7 @@ type bulkOp struct {
 	// children makes the cancel include the descendants.
 	children bool
 	erases   bool
+	wait     string // see jsapi.JobBulkRequest.Wait
 	// places is nil for a request without a text.
 	places []jsapi.TextPlace
 	finder textFinder
@@ -158,10 +160,8 @@ func (o *bulkOp) changeJob(m *record.Message, info *jsapi.JobInfo, now int64) *j
 		}
 		q.env.Index.DropLateFirings(m.Seq)
 		q.env.Index.Cancel(m.Subject, m.Seq)
-	case o.wanted.retrying() && len(info.Waits) > 0 && !journal.Waits(info.Waits).Earliest().Retry:
-		return badRequest("job %d has a deadline before its retry, which would pass instead: run it by itself", m.Seq)
 	default:
-		return q.moveJob(m, info, now, 0, now)
+		return q.moveJob(m, info, &move{wait: o.wait, onlyRetry: o.wanted.retrying(), due: now}, now)
 	}
 	return nil
 }

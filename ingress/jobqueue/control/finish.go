@@ -33,25 +33,33 @@ func (q *Queue) decodeFinish(call *api.Call, o *finishOp) *jsapi.Error {
 	if req.Force && call.Req.Verb != jsapi.VerbJobFinish {
 		return badRequest(`"force" is only for JOB.FINISH: leave it out`)
 	}
-	o.force = req.Force
+	o.force, o.replace = req.Force, req.Replace
+	o.byHand = jsapi.ByHandFinished
+	if call.Req.Verb == jsapi.VerbJobSkip {
+		o.byHand = jsapi.ByHandSkipped
+	}
 	o.queue, o.call = q, call
 	o.ref, o.result = req.JobRef, req.Result
 	return nil
 }
 
-// finishOp is JOB.FINISH. Repeating it is harmless: a job that is done keeps its result.
+// finishOp is JOB.FINISH. Repeating it is harmless: a job that is done keeps its result, unless replace is set.
 type finishOp struct {
 	jobOp
 	result []byte
 	// force also finishes a running job. The leases in a restored queue have no workers.
-	force bool
+	force   bool
+	replace bool
+	byHand  string
 }
 
 // Plan implements plan.Op.
-func (o *finishOp) Plan(*plan.Planner) uint64 {
+func (o *finishOp) Plan(p *plan.Planner) uint64 {
 	q := o.queue
 	switch m := o.lookupJob(); {
-	case o.err != nil, o.info.State == jsapi.JobDone:
+	case o.err != nil:
+	case o.info.State == jsapi.JobDone:
+		o.err = o.replaceResult(p.Now())
 	case m == nil:
 		o.err = badRequest("job %d has already ended as %s, so it cannot be finished", o.info.Seq, o.info.State)
 	case o.info.State == jsapi.JobRunning && !o.force:
@@ -61,9 +69,18 @@ func (o *finishOp) Plan(*plan.Planner) uint64 {
 	case q.stream.Config().Sealed:
 		o.err = jsapi.NewError(jsapi.CodeStreamSealed)
 	default:
-		q.ending = &o.jobOp // Ended replaces its info
-		q.env.Index.Finish(m.Seq, o.result)
-		q.ending = nil
+		o.err = o.finishStored(m.Seq)
 	}
-	return q.env.History.DependsOn()
+	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
+}
+
+func (o *finishOp) finishStored(seq uint64) *jsapi.Error {
+	q := o.queue
+	if err := o.checkResult(); err != nil {
+		return err
+	}
+	q.ending = &o.jobOp // Ended replaces its info
+	q.env.Index.Finish(seq, o.result, o.byHand)
+	q.ending = nil
+	return nil
 }

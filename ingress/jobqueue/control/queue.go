@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
@@ -40,14 +41,19 @@ type Index interface {
 	NextTenant(after jobs.Name) (tenant jobs.Name, ok bool)
 	ActiveTenants() (tenants []jobs.Name, complete bool)
 	// Move changes the due time of a waiting job. It returns false while the job's consumer has not indexed it. at is
-	// the wall-clock time that the request named, or 0 if it named a delay.
-	Move(subject string, job *jobs.Job, due, at int64) bool
+	// the wall-clock time that the request named, or 0 if it named a delay. wait is the one of a suspended workflow's
+	// waits that moves, and nil for any other job.
+	Move(subject string, job *jobs.Job, wait *jsapi.JobWait, due, at int64) bool
+	// PostponeIfEarly delays a job that a correction of the clock has made due too early, and reports whether it did.
+	PostponeIfEarly(m *record.Message) bool
 	// DropLateFirings drops the firings of schedules that wait for the end of a job.
 	DropLateFirings(job uint64)
 	// Cancel removes a job, and notifies its worker.
 	Cancel(subject string, seq uint64)
 	// Finish removes a job that is not running as done.
-	Finish(seq uint64, result []byte)
+	Finish(seq uint64, result []byte, byHand string)
+	// ReplaceResult stores the result in the info of a done job in the job's record and in its batch.
+	ReplaceResult(info *jsapi.JobInfo)
 	// Admit returns an error if a quota keeps a job from receiving a signal or message now.
 	Admit(seq uint64, req *jsapi.JobSignalRequest) *jsapi.Error
 	// Signal stores a signal that a job does not have, and ends the job's wait for it. The error names a limit.
@@ -93,6 +99,7 @@ type History interface {
 	Record(seq uint64) *jsapi.JobInfo
 	Receipts(seq uint64) mailbox.Receipts
 	RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo
+	RecentlyDone() iter.Seq[*jsapi.JobInfo]
 	Tenants() (tenants []string, complete bool)
 	SeqOfID(id jobs.Name) uint64
 	Outcome(seq uint64, id jobs.Name) *jsapi.JobInfo
@@ -115,7 +122,7 @@ type Env struct {
 	Letters *deadletter.Queue
 	// Batches is only read.
 	Batches *batches.Set
-	// Steps, Journals and Output are only read.
+	// Steps and Output are only read, and so is Journals, except for the entries that replace a result.
 	Steps    *steps.Store
 	Journals *journal.Store
 	Output   *output.Store

@@ -68,11 +68,13 @@ func (q *Queue) searchJobs(call *api.Call) *jsapi.Error {
 	o.matches = func(s *plan.Stream, m *record.Message) bool {
 		var info jsapi.JobInfo
 		q.env.History.Describe(&info, m)
-		if !wanted.selectsLabels(&info) || !o.finder.inJob(m.Payload, info.Errors) {
+		// Without a history, only the index has an error: that of a dead job.
+		lacksText := q.env.History.On() && !o.finder.inJob(m.Payload, info.Errors)
+		if lacksText || !wanted.selectsLabels(&info) {
 			return false
 		}
 		job := q.describeJob(s, m)
-		selected := wanted.selectsJob(job)
+		selected := wanted.selectsJob(job) && (q.env.History.On() || o.finder.inJob(m.Payload, job.Errors))
 		if selected && o.req.Group {
 			o.addToGroup(m, job)
 		}
@@ -138,7 +140,8 @@ func (o *searchOp) matchesRecord(_ *plan.Stream, m *record.Message) bool {
 
 func (o *searchOp) matchesLetter(_ *plan.Stream, m *record.Message) bool {
 	detail, _ := jsapi.HeaderGet(m.Header, jsapi.HdrDeadDetail)
-	return o.finder.inBytes(detail) || o.finder.inBytes(m.Payload)
+	reason, _ := jsapi.HeaderGet(m.Header, jsapi.HdrDeadReason)
+	return o.finder.inJob(m.Payload, []jsapi.JobError{{Reason: string(reason), Text: string(detail)}})
 }
 
 // Plan implements plan.Op. It takes one step. It finds only committed messages, so a rebuild leaves the page valid.

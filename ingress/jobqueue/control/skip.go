@@ -9,7 +9,7 @@ import (
 )
 
 // skipOp is JOB.SKIP, which counts a dead job as done. The caller has loaded the dead-letter stream. Repeating it is
-// harmless: a job that is done keeps its result.
+// harmless: a job that is done keeps its result, unless replace is set.
 type skipOp struct {
 	finishOp
 	searching bool // the job has no record, and the search for its dead letter is incomplete
@@ -36,6 +36,7 @@ func (o *skipOp) Plan(p *plan.Planner) uint64 {
 	case o.err != nil:
 		o.skipUnrecorded()
 	case o.info.State == jsapi.JobDone:
+		o.err = o.replaceResult(p.Now())
 	case o.info.State != jsapi.JobDead:
 		o.err = badRequest("job %d is %s: only a dead job can be skipped", o.info.Seq, o.info.State)
 	case m != nil: // the dead job is still in the queue, and its batches still wait for it
@@ -90,7 +91,9 @@ func (o *jobOp) lookupUnrecorded() (l *deadletter.Letter, complete bool) {
 func (o *skipOp) skipEnded(l *deadletter.Letter) {
 	q, info := o.queue, o.info
 	links := jobs.RecordLinks(info)
+	o.err = o.checkResult()
 	switch {
+	case o.err != nil:
 	case l != nil:
 		o.err = q.env.Letters.Remove(l)
 	case info.DeadSeq != 0 && !q.env.Batches.HasFailed(info.Seq, links):
@@ -100,6 +103,7 @@ func (o *skipOp) skipEnded(l *deadletter.Letter) {
 		q.env.Index.Skip(info.Seq, jobs.IDName(info.Tenant, info.ID), links, o.result)
 		info.State, info.Result = jsapi.JobDone, o.result
 		info.Reason, info.DeadSeq = "", 0
+		info.ByHand = o.byHand
 	}
 }
 
@@ -109,6 +113,7 @@ func (o *skipOp) Done(p *plan.Planner) {
 		o.jobOp.Done(p)
 		return
 	}
-	next := &skipOp{finishOp: finishOp{jobOp: jobOp{queue: o.queue, call: o.call, ref: o.ref}, result: o.result}}
+	next := &skipOp{finishOp: o.finishOp}
+	next.jobOp = jobOp{queue: o.queue, call: o.call, ref: o.ref}
 	o.queue.stream.Group.Post(func() { o.queue.stream.SubmitCall(next, o.call) })
 }

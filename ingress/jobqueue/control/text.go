@@ -11,12 +11,15 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/errortext"
 )
 
 const (
 	// maxSearchText is the longest text of a search, and maxSearchedBytes how much of a payload is compared with it.
 	maxSearchText    = 256
 	maxSearchedBytes = 1 << 20
+	// earlierError is what the console shows before an error that a job has got past.
+	earlierError = "earlier error: "
 )
 
 // indentedLine finds the frames of a stack. A word in their source code, such as "timeout", is not why a job has failed.
@@ -29,19 +32,37 @@ func newTextFinder(text string) (textFinder, *jsapi.Error) {
 	if len(text) > maxSearchText {
 		return textFinder{}, badRequest("the text has %d bytes: search for at most %d", len(text), maxSearchText)
 	}
-	return textFinder{text: appendLower(nil, []byte(text), false)}, nil
+	lower := appendLower(nil, []byte(text), false)
+	if rest, _ := bytes.CutPrefix(lower, []byte(earlierError)); len(rest) > 0 {
+		lower = rest
+	}
+	return textFinder{text: lower}, nil
 }
 
 // inJob reports whether the text is in a job's payload or errors.
 func (f *textFinder) inJob(payload []byte, errs []jsapi.JobError) bool {
-	return len(f.text) == 0 || f.inBytes(payload) ||
-		slices.ContainsFunc(errs, func(e jsapi.JobError) bool { return f.inBytes([]byte(e.Text)) })
+	return len(f.text) == 0 || f.inBytes(payload) || slices.ContainsFunc(errs, f.inError)
+}
+
+func (f *textFinder) inError(e jsapi.JobError) bool {
+	return f.inBytes([]byte(e.Text)) || f.inListedLine(e)
+}
+
+// inListedLine reports whether the text is in an error as a list shows it.
+func (f *textFinder) inListedLine(e jsapi.JobError) bool {
+	console, commands := errortext.Lines(e.Reason, e.Text)
+	return f.inBytes([]byte(console)) || f.inBytes([]byte(commands))
+}
+
+// inCause is inError without the error's stack.
+func (f *textFinder) inCause(e jsapi.JobError) bool {
+	return f.inBytes(indentedLine.ReplaceAll([]byte(e.Text), nil)) || f.inListedLine(e)
 }
 
 // placeIn returns the first place in which a job has the text, or "". The finder must have a text.
 func (f *textFinder) placeIn(payload []byte, job *jsapi.JobInfo) jsapi.TextPlace {
 	switch n := len(job.Errors); {
-	case n > 0 && job.Failing() && f.inBytes(indentedLine.ReplaceAll([]byte(job.Errors[n-1].Text), nil)):
+	case n > 0 && job.Failing() && f.inCause(job.Errors[n-1]):
 		return jsapi.InCurrentError
 	case f.inJob(nil, job.Errors):
 		return jsapi.InEarlierError

@@ -97,7 +97,7 @@ func worthLinking(info *jsapi.JobInfo) bool {
 func isOrdinary(r *jsapi.JobInfo) bool {
 	required := r.Subject != "" && r.State != "" && !r.Published.IsZero() && min(r.Priority, r.MaxAttempts, r.Size) >= 0
 	texts := len(r.HeldBy) + len(r.OnFailure) + len(r.WaitingForSignal) + len(r.Reason) + len(r.Progress) + len(r.PutOff) +
-		len(r.Quota) + len(r.FailureTask) + len(r.TenantLimit)
+		len(r.Quota) + len(r.FailureTask) + len(r.TenantLimit) + len(r.ByHand)
 	lists := len(r.After) + len(r.Steps) + len(r.WaitingFor) + len(r.Errors) + len(r.RedrivenFrom) + len(r.Checkpoint) +
 		len(r.Signals) + len(r.Waits) + len(r.Unread) + len(r.UnreadMessages) + len(r.Asks)
 	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf | uint64(r.Version) |

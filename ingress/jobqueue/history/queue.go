@@ -115,8 +115,8 @@ func (q *Queue) End(
 	q.appendRecord(info, id, receipts, source)
 }
 
-// Finish replaces the record of a dead job with one that says done, after a late ack has removed its dead letter.
-// id is the job's jobs.Job.ID.
+// Finish replaces the record of a dead job with one that says done, after a late ack or a skip has removed its dead letter.
+// It also replaces a result that was set by hand. id is the job's jobs.Job.ID.
 func (q *Queue) Finish(seq uint64, id jobs.Name, ack *Reply) {
 	history, s := q.historyStream()
 	if history == nil {
@@ -130,7 +130,7 @@ func (q *Queue) Finish(seq uint64, id jobs.Name, ack *Reply) {
 	}
 	info.State, info.Result = jsapi.JobDone, ack.Result
 	info.Reason, info.DeadSeq = "", 0
-	info.ResultTruncated = ack.Truncated
+	info.ResultTruncated, info.ByHand = ack.Truncated, ack.ByHand
 	if q.appendRecord(info, jobs.IDName(info.Tenant, info.ID), decodeReceipts(old), 0) && !history.Config().DenyDelete {
 		s.Remove(old.Seq)
 	}

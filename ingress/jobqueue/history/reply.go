@@ -26,6 +26,8 @@ type Reply struct {
 	Result []byte
 	// Truncated is set if the worker has truncated the result.
 	Truncated bool
+	// ByHand is set if the result comes from a request instead; see jsapi.JobInfo.ByHand.
+	ByHand string
 	// Error is the error text of a nak or term: valid UTF-8 of at most jsapi.MaxJobErrorBytes.
 	Error string
 	// Fields are the structured fields of that error.

@@ -184,7 +184,7 @@ func TestAnAskCloses(t *testing.T) {
 			n.wantAsks(nil, id)
 			pass(time.Millisecond)
 		},
-		"by a run now":   func(n *node, _ string) { n.jobCall("RUN", m{"seq": 1}) },
+		"by a run now":   func(n *node, id string) { n.jobCall("RUN", m{"seq": 1, "wait_name": "pay" + id}) },
 		"by a cancel":    func(n *node, _ string) { n.jobCall("CANCEL", m{"seq": 1}) },
 		"by an erasure":  func(n *node, _ string) { n.Call("STREAM.PURGE.S", "") },
 		"by a forget":    func(n *node, id string) { n.jobCall("FORGET", m{"seq": 1, "step": "pay" + id}) },
@@ -402,5 +402,27 @@ func TestAnAskTakesOnlyTheKindsThatItAccepts(t *testing.T) {
 		disturb()
 		wantRejection("true", "takes a string")
 		n.wantOutcome(id, `"yes"`, stored)
+	})
+}
+
+func TestAnOpenAskHasItsShapeAndItsLastRejection(t *testing.T) {
+	t.Parallel()
+	disturbed(t, func(t *testing.T, n *node, disturb func()) {
+		id := askID(n.PublishJob("s.trip").Seq, 1)
+		wait := awaiting(askWait(id, time.Now().Add(askTime)))
+		entry := strings.Replace(askEntry(id, "1"), "{", `{"accepts":["object"],"shape":"{\"ok\": boolean}",`, 1)
+		n.confirm(n.wantWorkflows(1)[0], appending(0, changingAsk(id, "open"), entry)+wait, "")
+		if ask := n.wantAsks(nil, id)[0]; fmt.Sprint(ask.Accepts, ask.Shape, ask.Rejected) != `[object]{"ok": boolean}` {
+			t.Errorf("the new ask is %+v", ask)
+		}
+		for at, cause := range []string{"ok is missing", "ok is no boolean"} {
+			n.wantOutcome(id, "{}", stored)
+			entry = fmt.Sprintf(`{"kind":"quarantined","ask":%q,"error":%q}`, id, cause)
+			n.confirm(n.wantWorkflows(1)[0], appending(at+1, changingAsk(id, "rejected"), entry)+wait, "")
+			disturb()
+			if ask := n.wantAsks(nil, id)[0]; ask.Rejected != cause {
+				t.Errorf("the rejection is %q, want %q", ask.Rejected, cause)
+			}
+		}
 	})
 }

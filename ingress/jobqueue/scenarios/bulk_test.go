@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -117,8 +118,10 @@ func TestBulkRunOfRetriesEndsNoOtherWait(t *testing.T) {
 			n.confirm(job, appending(0, "", "a")+awaiting(fmt.Sprintf(
 				`{"name":"step","timeout":60000,"retry":true},{"name":"w","signals":["ok"],"timeout":%d}`, timeout)), "")
 		}
-		n.wantBulk(m{"action": "run", "view": "retrying", "seqs": n.searchAll("S", m{"view": "retrying"})}, 1, 1)
-		n.wantWorkflows(2)
+		n.wantBulk(m{"action": "run", "view": "retrying", "seqs": n.searchAll("S", m{"view": "retrying"})}, 2, 0)
+		for _, job := range n.wantWorkflows(1, 2) {
+			n.wantJournal(job, "a", fmt.Sprintf(`{"kind":"wake","name":"step","until":%d}`, time.Now().UnixMilli()))
+		}
 	})
 }
 

@@ -159,7 +159,7 @@ func (r *stepsTrial) step() {
 	case j.run != nil:
 		r.work(j, name)
 	case op < 45:
-		r.jobCall("RUN", m{"seq": j.first, "follow": true, "delay": "30s"})
+		r.jobCall("RUN", m{"seq": j.first, "follow": true, "delay": "30s", "wait_name": j.awaited})
 		j.due = time.Now().Add(30 * time.Second)
 	case op < 70 && j.awaited != "":
 		r.signal(j, j.awaited)

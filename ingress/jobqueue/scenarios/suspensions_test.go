@@ -151,7 +151,7 @@ func (r *journalTrial) interrupt(w *modelWorkflow) {
 	switch r.rng.IntN(3) {
 	case 0:
 		at := time.Now().Add(30 * time.Second)
-		r.jobCall("RUN", m{"seq": w.seq, "at": at})
+		r.jobCall("RUN", m{"seq": w.seq, "at": at, "wait_name": "w"})
 		w.wait.Until = at.UnixMilli()
 		w.entries = append(w.entries, fmt.Sprintf(`{"kind":"wake","name":"w","until":%d}`, w.wait.Until))
 	case 1:

@@ -99,6 +99,9 @@ func (s *Set) Conclude(links jobs.Links, r *jsapi.JobResult, letter uint64, now 
 	s.releaseTies(r.Seq, letter, now)
 }
 
+// ReplaceResult changes the result of a job that is done.
+func (s *Set) ReplaceResult(links jobs.Links, r *jsapi.JobResult) { s.putResults(links, r) }
+
 func (s *Set) putResults(links jobs.Links, r *jsapi.JobResult) {
 	if links.Positioned {
 		s.putResult(links.Batches[0].Name, links.Position, r)

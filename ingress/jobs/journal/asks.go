@@ -2,8 +2,10 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
@@ -35,6 +37,7 @@ type askEntry struct {
 	Ask, Name, State string
 	MS               *uint64
 	Accepts          []string
+	Shape            string
 }
 
 // parseAskEntry returns the head and the question of an entry, or false unless that begins the ask with an ID.
@@ -54,6 +57,26 @@ func (a *Append) findAsk(id string) (e askEntry, question []byte, index int) {
 		index++
 	}
 	return e, nil, -1
+}
+
+// parseRejection returns the error of an entry that quarantines an answer to an ask, or false for any other entry.
+func parseRejection(entry []byte, id string) (cause string, ok bool) {
+	var e struct{ Kind, Ask, Error string }
+	text, _, _ := bytes.Cut(entry, []byte{'\t'})
+	ok = json.Unmarshal(text, &e) == nil && e.Kind == "quarantined" && e.Ask == id
+	return e.Error, ok
+}
+
+// findRejection returns the index in the journal of the append's entry that quarantines an answer, or 0.
+func (a *Append) findRejection(id string) int {
+	index := int(a.At)
+	for entry := range bytes.Lines(a.Entries) {
+		if _, ok := parseRejection(entry, id); ok {
+			return index
+		}
+		index++
+	}
+	return 0
 }
 
 func (a *Append) checkOpening(seq uint64, id string) (rejection string) {
@@ -127,6 +150,7 @@ func (s *Store) changeAsks(seq uint64, a *Append, now int64) {
 			case change.State == askRejected:
 				ask.Answered, ask.Size = 0, 0
 				ask.Accepts = change.Accepts
+				ask.Rejection = a.findRejection(change.ID)
 				box.PutAsk(ask)
 			default:
 				box.CloseAsks(func(other *mailbox.Ask) bool { return other.ID == change.ID })
@@ -252,15 +276,29 @@ func (s *Store) OpenAsks(seq uint64, now int64, offset time.Duration) (asks []js
 		if ask.Until != 0 {
 			open.Deadline = jobs.Timestamp(s.deadlineOf(&ask) * millisecond).Add(-offset)
 		}
-		s.eachLine(&h, ask.Entry, 0, func(line []byte) bool {
-			_, entry := splitLine(line)
-			_, question, _ := parseAskEntry(entry, ask.ID)
-			if len(question) <= jsapi.MaxJobQuestion && json.Valid(question) {
-				open.Question = bytes.Clone(question)
-			}
-			return false
-		})
+		opening, question, _ := parseAskEntry(s.readEntry(&h, ask.Entry), ask.ID)
+		if len(question) <= jsapi.MaxJobQuestion && json.Valid(question) {
+			open.Question = question
+		}
+		open.Accepts, open.Shape = ask.Accepts, cutAskText(opening.Shape)
+		if ask.Rejection != 0 {
+			cause, _ := parseRejection(s.readEntry(&h, ask.Rejection), ask.ID)
+			open.Rejected = cutAskText(cmp.Or(cause, "it does not fit the ask"))
+		}
 		asks = append(asks, open)
 	}
 	return asks
+}
+
+// readEntry returns a copy of the entry at an index of a journal.
+func (s *Store) readEntry(h *head, index int) (entry []byte) {
+	s.eachLine(h, index, 0, func(line []byte) bool {
+		_, entry = splitLine(bytes.Clone(line))
+		return false
+	})
+	return entry
+}
+
+func cutAskText(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), jsapi.MaxJobAskText)], "")
 }

@@ -55,11 +55,11 @@ func (ws Waits) Describe(info *jsapi.JobInfo) {
 		if len(w.Signals) > 0 && info.WaitingForSignal == "" {
 			info.WaitingForSignal = w.Signals[0]
 		}
-		info.Sleeping = info.Sleeping && isTimer(&w) && !w.Retry
+		info.Sleeping = info.Sleeping && w.IsTimer() && !w.Retry
 		switch {
 		case w.Batch != "":
 			info.HeldBy = jsapi.HeldByBatch
-		case !isTimer(&w) && info.HeldBy != jsapi.HeldByBatch:
+		case !w.IsTimer() && info.HeldBy != jsapi.HeldByBatch:
 			info.HeldBy = jsapi.HeldBySignal
 		}
 	}

@@ -88,3 +88,27 @@ func (m *Map) Outcome(results iter.Seq[jsapi.JobResult], limit int) (entries []b
 	entries = append(entries, "]\n"...)
 	return fmt.Appendf(entries, `{"kind":"map","name":%s,"state":"done","batch":%s,"count":%d}`+"\n", m.Name, batch, count)
 }
+
+// ReplaceResult returns an entry that supersedes the saved results of a batch in a job's journal, with another result at
+// one position. It returns nil if the journal has no such results.
+func (s *Store) ReplaceResult(seq uint64, batch string, position uint64, result []byte) (entry []byte) {
+	h := s.readHead(seq)
+	var latest []byte
+	s.eachLine(&h, 0, pageBytes, func(line []byte) bool {
+		var e struct{ Kind, Batch string }
+		text := headOf(line)
+		parsed := bytes.Contains(text, []byte(`results"`)) && json.Unmarshal(text, &e) == nil
+		if parsed && e.Batch == batch && (e.Kind == "results" || e.Kind == "marked_results") {
+			_, latest = splitLine(bytes.Clone(line))
+		}
+		return true
+	})
+	text, value, _ := bytes.Cut(latest, []byte{'\t'})
+	var results []string
+	if json.Unmarshal(value, &results) != nil || position >= uint64(len(results)) {
+		return nil
+	}
+	results[position] = base64.StdEncoding.EncodeToString(result)
+	value, _ = json.Marshal(results) // strings always encode
+	return fmt.Appendf(nil, "%s\t%s\n", text, value)
+}

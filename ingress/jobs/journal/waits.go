@@ -36,8 +36,6 @@ type Await struct {
 	Batches []string `json:"-"`
 }
 
-func isTimer(w *jsapi.JobWait) bool { return len(w.Signals)+len(w.Topics)+len(w.Batch)+len(w.Ask) == 0 }
-
 func (a *Await) parse(text []byte) (rejection string) {
 	rejection = decodeOptions(text, a)
 	if rejection != "" {
@@ -52,7 +50,7 @@ func (a *Await) parse(text []byte) (rejection string) {
 		for _, name := range slices.Concat(w.Signals, w.Topics) {
 			size += len(name)
 		}
-		if !isTimer(&w.JobWait) {
+		if !w.IsTimer() {
 			counted++
 		}
 		hasTwoDeadlines := w.Until > 0 && w.Timeout != nil
@@ -108,7 +106,7 @@ func (a *Await) Begin(start int64) Waits {
 		return waits
 	}
 	rank := func(w *jsapi.JobWait) int64 {
-		if isTimer(w) {
+		if w.IsTimer() {
 			return dueOf(w)
 		}
 		return 0
@@ -175,11 +173,10 @@ func (s *Store) SuspendedBy(seq uint64) (run uint64) { return s.readHead(seq).su
 // Due returns when the suspension of a job ends or has ended, or 0 if the job has run since.
 func (s *Store) Due(seq uint64) int64 { return int64(s.readHead(seq).due) }
 
-// MoveDeadline changes the earliest deadline of a job that has Waits, and notes that in its journal. It returns when the job
-// is due.
-func (s *Store) MoveDeadline(seq uint64, until, now int64) (due int64) {
+// MoveDeadline changes the deadline of one of a job's Waits, and notes that in its journal. It returns when the job is due.
+func (s *Store) MoveDeadline(seq uint64, name string, until, now int64) (due int64) {
 	waits := s.Waits(seq, now)
-	w := waits.Earliest()
+	w := &waits[slices.IndexFunc(waits, func(w jsapi.JobWait) bool { return w.Name == name })]
 	w.Until = until / millisecond
 	s.Note(seq, Note{Kind: "wake", Name: w.Name, Until: w.Until}, now)
 	s.AlignDeadlines(seq, waits, now)

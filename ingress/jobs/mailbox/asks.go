@@ -21,6 +21,8 @@ type Ask struct {
 	// Answered is when the answer arrived in Unix nanoseconds, or 0. Size is that of the answer.
 	Answered int64 `json:"answered,omitempty"`
 	Size     int   `json:"size,omitempty"`
+	// Rejection is the index of the journal's entry that has quarantined the last answer, or 0.
+	Rejection int `json:"rejection,omitempty"`
 }
 
 func (a *Ask) bytes() int { return rowOverhead + len(a.ID) + len(a.Name) + a.Size }

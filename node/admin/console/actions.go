@@ -43,8 +43,11 @@ type action struct {
 	Tenant string `json:"tenant"`
 	// Children makes the cancel of a job or a batch include the descendants.
 	Children bool `json:"children"`
-	// Result is that of a finished or skipped job.
-	Result string `json:"result"`
+	// Result is that of a finished or skipped job. Replace changes the result of one that is done.
+	Result  string `json:"result"`
+	Replace bool   `json:"replace"`
+	// Waits has the wait that a run ends for each job, as the page has seen it.
+	Waits map[uint64]jsapi.JobWait `json:"waits"`
 	// These five are options of a redrive. Relatives is true by default.
 	Restart     bool  `json:"restart"`
 	Force       bool  `json:"force"`
@@ -133,6 +136,9 @@ func (a *api) performCall(ctx context.Context, t target, c apiCall, done *outcom
 			return errAwaitsParent
 		}
 		done.addRedrive(request.Seq, &reply)
+		if err == nil && reply.SkippedFor.FailureTask > 0 {
+			done.Undone = append(done.Undone, a.findUndone(ctx, t, &request)...)
+		}
 		return err
 	}
 	var reply callReply
@@ -140,6 +146,9 @@ func (a *api) performCall(ctx context.Context, t target, c apiCall, done *outcom
 		return err
 	}
 	done.addReply(c, &reply)
+	if request, ok := c.request.(jsapi.JobSignalRequest); ok && request.Ask != "" && !reply.Duplicate {
+		done.Verdict = a.client(t.Account).AwaitVerdict(ctx, t.Stream, reply.Seq, request.Ask)
+	}
 	return nil
 }
 
@@ -195,6 +204,10 @@ func (act *action) redriveRequest() jsapi.RedriveRequest {
 	return request
 }
 
+func (act *action) finishRequest() jsapi.JobFinishRequest {
+	return jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: act.Seq}, Result: []byte(act.Result), Replace: act.Replace}
+}
+
 func (act *action) signalRequest() (request jsapi.JobSignalRequest, err error) {
 	request = jsapi.JobSignalRequest{Name: act.Signal, Topic: act.Topic, MessageID: act.MessageID, Value: []byte(act.Value)}
 	request.Seq, request.Ask = act.Seq, act.Ask
@@ -245,11 +258,12 @@ func (act *action) buildRequest(name string) (subject string, request any, err e
 	case "cancel-job":
 		return on(jsapi.VerbJobCancel), jsapi.JobCancelRequest{JobRef: job, Children: act.Children}, nil
 	case "run":
-		return on(jsapi.VerbJobRun), job, nil
+		seen := act.Waits[act.Seq]
+		return on(jsapi.VerbJobRun), jsapi.JobRunRequest{JobRef: job, Wait: seen.Name, Until: seen.Until}, nil
 	case "finish":
-		return on(jsapi.VerbJobFinish), jsapi.JobFinishRequest{JobRef: job, Result: []byte(act.Result)}, nil
+		return on(jsapi.VerbJobFinish), act.finishRequest(), nil
 	case "skip":
-		return on(jsapi.VerbJobSkip), jsapi.JobFinishRequest{JobRef: job, Result: []byte(act.Result)}, nil
+		return on(jsapi.VerbJobSkip), act.finishRequest(), nil
 	case "cancel-batch":
 		batch := jsapi.JobRef{Batch: act.Batch, Tenant: act.Tenant}
 		return on(jsapi.VerbJobCancel), jsapi.JobCancelRequest{JobRef: batch, Children: act.Children}, nil

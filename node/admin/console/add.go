@@ -37,6 +37,8 @@ type newJob struct {
 type added struct {
 	Seq       uint64 `json:"seq,string"`
 	Duplicate bool   `json:"duplicate"`
+	// Repeat is set if an earlier try of the request has stored the job.
+	Repeat bool `json:"repeat"`
 }
 
 func (a *api) addJob(r *http.Request) (any, error) {
@@ -110,7 +112,20 @@ func (a *api) enqueueJob(r *http.Request, action string, t target, build jobBuil
 	if err == nil {
 		err = jobclient.DecodeReply(reply, &ack)
 	}
-	return added{ack.Seq, ack.Duplicate}, err
+	repeat := ack.Duplicate && a.isEarlierTry(ctx, t, m, ack.Seq)
+	return added{Seq: ack.Seq, Duplicate: ack.Duplicate && !repeat, Repeat: repeat}, err
+}
+
+// isEarlierTry reports whether the job that a message duplicates was stored by an earlier try of the same request. A job
+// that is unknown has ended, so it holds no unique name.
+func (a *api) isEarlierTry(ctx context.Context, t target, m *ports.Msg, seq uint64) bool {
+	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
+	_, hasID := jsapi.HeaderGet(m.Header, jsapi.HdrJobID)
+	other, err := a.findJob(ctx, t, jsapi.JobRef{Seq: seq})
+	if other == nil { // the history may retain an ID without its record
+		return len(msgID) > 0 && err == nil && !hasID
+	}
+	return len(msgID) > 0 && other.MsgID == string(msgID)
 }
 
 func (j *newJob) subject(queue *jsapi.StreamConfig) (string, error) {

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 )
 
 // asksPerPage is about how many asks a page has.
@@ -21,13 +21,27 @@ type shownAsk struct {
 	Deadline time.Time `json:"deadline,omitzero"`
 	Seq      uint64    `json:"seq,string"`
 	Tenant   string    `json:"tenant,omitempty"`
+	// Subject and JobID are set only in the list of a queue's asks.
+	Subject string `json:"subject,omitempty"`
+	JobID   string `json:"job_id,omitempty"`
+	// Takes describes the answer, and Rejected is the worker's reason for rejecting the last one.
+	Takes    string `json:"takes,omitempty"`
+	Rejected string `json:"rejected,omitempty"`
 }
 
-func newAsk(open *jsapi.JobAsk, seq uint64, tenant string) shownAsk {
-	shown := shownAsk{ID: open.ID, Name: open.Name, Asked: open.Asked, Deadline: open.Deadline, Seq: seq, Tenant: tenant}
-	if len(open.Question) > 0 {
-		shown.Question = new(newContent(open.Question, len(open.Question)))
+func newAsk(open *jobclient.OpenAsk) shownAsk {
+	shown := shownAsk{
+		ID: open.ID, Name: open.Name, Asked: open.Asked, Deadline: open.Deadline, Seq: open.Seq, Tenant: open.Tenant,
+		Subject: clip(open.Subject), JobID: open.JobID, Takes: jobclient.DescribeAnswer(&open.JobAsk), Rejected: open.Rejected,
 	}
+	if len(open.Question) == 0 {
+		return shown
+	}
+	text := jobclient.QuestionText(open.Question, "  ")
+	if !isText(text) { // JSON escapes its control characters
+		text = string(open.Question)
+	}
+	shown.Question = new(newContent([]byte(text), len(text)))
 	return shown
 }
 
@@ -45,14 +59,13 @@ func (a *api) listAsks(ctx context.Context, q url.Values) (any, error) {
 	found, err := a.client(t.Account).ListAsks(ctx, t.Stream, q.Get("tenant"), from, asksPerPage)
 	page := askPage{Asks: []shownAsk{}, Next: found.Next}
 	for i := range found.Asks {
-		open := &found.Asks[i]
-		page.Asks = append(page.Asks, newAsk(&open.JobAsk, open.Seq, open.Tenant))
+		page.Asks = append(page.Asks, newAsk(&found.Asks[i]))
 	}
 	return page, err
 }
 
 func hideQuestions(asks []shownAsk) {
 	for i := range asks {
-		asks[i].Question = nil
+		asks[i].Question, asks[i].Rejected = nil, ""
 	}
 }

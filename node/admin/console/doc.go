@@ -28,7 +28,7 @@
 //	GET  workflow            a batch and the batches and jobs connected to it: account, stream, batch, tenant
 //	GET  payload             one whole payload, as a download: account, stream, seq
 //	POST matches             run or cancel such jobs: action, seqs, state, text, in, children
-//	POST schedule            run, pause or resume a schedule: action, name
+//	POST schedule            run, pause, resume or delete a schedule: action, name, tenant
 //	POST add, rerun          store a job: see newJob, or the seq of one that has ended
 //	POST redrive, cancel, cancel-job, cancel-batch, run, finish, skip, send, forget, purge, pause, resume, lift,
 //	     pause-tenant, resume-tenant: see action

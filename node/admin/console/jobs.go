@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"math"
 	"net/url"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/errortext"
 )
 
 // job is a job's info for the page. Its own fields hide those of the info.
@@ -46,6 +48,8 @@ type job struct {
 	Waits    []wait     `json:"waits,omitempty"`
 	Asks     []shownAsk `json:"asks,omitempty"`
 	Timeline *timeline  `json:"timeline,omitempty"`
+	// Wait is the wait that the button to run the job ends: the one with the earliest deadline.
+	Wait *jsapi.JobWait `json:"wait,omitempty"`
 	// UnreadMessages and ErrorFields, which are those of the last error, are not set in a list.
 	UnreadMessages []unreadMessage `json:"unread_messages,omitempty"`
 	ErrorFields    string          `json:"error_fields,omitempty"`
@@ -68,9 +72,10 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	for _, w := range info.Waits {
 		j.Waits = append(j.Waits, wait{w, jobclient.DescribeWaits(w)})
 	}
+	j.Wait = earliestWait(info)
 	j.JobInfo.Asks = nil
 	for i := range info.Asks {
-		j.Asks = append(j.Asks, newAsk(&info.Asks[i], info.Seq, info.Tenant))
+		j.Asks = append(j.Asks, newAsk(&jobclient.OpenAsk{JobAsk: info.Asks[i], Seq: info.Seq, Tenant: info.Tenant}))
 	}
 	j.Parent, j.FailureSeq, j.FailureOf = info.Parent, info.FailureSeq, info.FailureOf
 	if jobclient.IsSuspended(info) {
@@ -93,11 +98,24 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 		p.Size = info.Size
 	}
 	if n := len(info.Errors); n > 0 {
-		p.Error, j.ErrorFields = clip(jobclient.ErrorSummary(info.Errors[n-1].Text)), string(info.Errors[n-1].Fields)
+		p.Error, j.ErrorFields = clip(errortext.Summary(info.Errors[n-1].Text)), string(info.Errors[n-1].Fields)
 		j.Errors = slices.Clone(info.Errors)
 		j.Errors[n-1].Fields = "" // the page would round large numbers
 	}
 	return p
+}
+
+func earliestWait(info *jsapi.JobInfo) *jsapi.JobWait {
+	waits := info.OpenWaits()
+	if len(waits) == 0 {
+		return nil
+	}
+	deadline := func(w jsapi.JobWait) int64 { return cmp.Or(w.Until, math.MaxInt64) }
+	first := slices.MinFunc(waits, func(a, b jsapi.JobWait) int { return cmp.Compare(deadline(a), deadline(b)) })
+	if info.PutOff != "" { // each try only puts the job off again
+		first.Until = 0
+	}
+	return &first
 }
 
 // newListedJob is newJobPreview for a row of a list. The job's page has its whole result and errors.
@@ -192,6 +210,9 @@ func (a *api) listJobs(ctx context.Context, q url.Values) (any, error) {
 	s, err := searchOf(q)
 	if err != nil {
 		return nil, err
+	}
+	if s.state == jsapi.JobSchedule {
+		return a.listSchedules(ctx, s)
 	}
 	indexed, err := a.lookUpIndexed(ctx, s)
 	if err != nil {

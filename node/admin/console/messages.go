@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/errortext"
 )
 
 const (
@@ -145,7 +146,7 @@ func newPreview(m *jsapi.StoredMsg) preview {
 	p.Size = jobclient.PayloadSize(m)
 	if reason := header(jsapi.HdrDeadReason); reason != "" {
 		detail, _ := jsapi.HeaderGet(m.Header, jsapi.HdrDeadDetail)
-		p.Error = clip(jobclient.ErrorSummary(string(detail)))
+		p.Error = clip(errortext.Summary(string(detail)))
 		p.Dead = &death{
 			Reason: reason, Detail: header(jsapi.HdrDeadDetail), Job: header(jsapi.HdrDeadSequence),
 			Consumer: header(jsapi.HdrDeadConsumer), Deliveries: header(jsapi.HdrDeadDeliveries),

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -33,6 +34,10 @@ type outcome struct {
 	// Unmatched and Choices are those of jsapi.JobBulkResponse and jsapi.RedriveResponse.
 	Unmatched []string `json:"unmatched,omitempty"`
 	Choices   []choice `json:"choices,omitempty"`
+	// Undone are the letters that a redrive has skipped, because a failure task may have undone the steps of their jobs.
+	Undone []choice `json:"undone,omitempty"`
+	// Verdict is what the worker has made of an answer.
+	jobclient.Verdict
 }
 
 // choice is a jsapi.RedriveChoice.
@@ -74,6 +79,7 @@ func (o *outcome) addRedrive(letter uint64, reply *jsapi.RedriveResponse) {
 // callReply has the fields that the console reads from the replies to all actions except a redrive.
 type callReply struct {
 	Purged             uint64         `json:"purged"`
+	Seq                uint64         `json:"seq"`
 	State              jsapi.JobState `json:"state"`
 	Result             []byte         `json:"result"`
 	Duplicate          bool           `json:"duplicate"`

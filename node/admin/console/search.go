@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi/errortext"
 )
 
 // searchTime is how long a request looks for matches. The page then shows the progress, and continues the search.
@@ -91,5 +92,9 @@ func (s *search) matches(j *jsapi.JobInfo) bool {
 }
 
 func (s *search) matchesError(e *jsapi.JobError) bool {
-	return strings.Contains(strings.ToLower(e.Text), s.errorText)
+	if strings.Contains(strings.ToLower(e.Text), s.errorText) {
+		return true
+	}
+	listed, _ := errortext.Lines(e.Reason, e.Text)
+	return strings.Contains(strings.ToLower(listed), s.errorText)
 }

@@ -1,8 +1,12 @@
 package console
 
 import (
+	"context"
+	"net/url"
+	"strconv"
 	"strings"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -34,4 +38,26 @@ func whySkipped(reply *jsapi.RedriveResponse) string {
 	add(skips.Replay, "the job would die of a saved failure again (redrive with the option Retry failed, Restart or Replay)")
 	add(skips.Done, "it has the unread messages of a job that is done, which must not run again")
 	return strings.Join(causes, "; ")
+}
+
+// maxUndone is the most letters that findUndone returns.
+const maxUndone = 256
+
+// findUndone returns the letters of a redrive's selection that remain, and whose jobs have failure jobs. If they cannot be
+// read, the user gets only the cause of the skips.
+func (a *api) findUndone(ctx context.Context, t target, request *jsapi.RedriveRequest) (undone []choice) {
+	query := url.Values{
+		"account": {t.Account}, "stream": {t.Stream}, "filter": {request.Filter}, "letter": {strconv.FormatUint(request.Seq, 10)},
+	}
+	letters, err := a.openArchive(ctx, query, jobclient.DeadLetters)
+	if err != nil {
+		return nil
+	}
+	_, _ = letters.scanMessages(ctx, letters.filter, func(m *jsapi.StoredMsg) bool {
+		if _, ok := jsapi.HeaderGet(m.Header, jsapi.HdrDeadPrefix+"Failure"); ok {
+			undone = append(undone, choice{Letter: m.Sequence, Job: letters.deadJob(m).Seq})
+		}
+		return len(undone) < maxUndone
+	})
+	return undone
 }

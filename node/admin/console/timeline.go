@@ -21,6 +21,7 @@ type event struct {
 	Value *content         `json:"value,omitempty"`
 	Spans []jobclient.Span `json:"spans"`
 	Child uint64           `json:"child,string,omitempty"`
+	Names []string         `json:"names,omitempty"`
 }
 
 // quarantinedBytes is how much of a quarantined value is shown.
@@ -43,7 +44,7 @@ func (a *api) readTimeline(ctx context.Context, t target, info *jsapi.JobInfo, f
 	}
 	shown := &timeline{Timeline: page, Events: make([]event, len(page.Events)), Limit: jobclient.TimelinePage}
 	for i, e := range page.Events {
-		shown.Events[i] = event{Event: e, Spans: e.Spans, Child: e.Child}
+		shown.Events[i] = event{Event: e, Spans: e.Spans, Child: e.Child, Names: e.Names}
 		if len(e.Value) > 0 {
 			shown.Events[i].Value = new(newContent(e.Value, textBytes))
 		} else if len(e.Data) > 0 { // all of a small quarantined value, so that it can be sent again

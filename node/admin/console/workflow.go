@@ -37,6 +37,7 @@ type flowJob struct {
 	Subject string         `json:"subject"`
 	State   jsapi.JobState `json:"state"`
 	Reason  string         `json:"reason,omitempty"`
+	ByHand  string         `json:"by_hand,omitempty"`
 	Batches []string       `json:"batches,omitempty"`
 	After   []string       `json:"after,omitempty"`
 }
@@ -122,6 +123,7 @@ func (w *flowWalk) add(info *jsapi.JobInfo) {
 	j := flowJob{
 		Seq: info.Seq, DeadSeq: info.DeadSeq, ID: cmp.Or(info.ID, info.MsgID), Subject: clip(info.Subject),
 		State: info.State, Reason: info.Reason, Batches: info.Batches, After: slices.Concat(info.After, info.Steps),
+		ByHand: info.ByHand,
 	}
 	w.jobs[j.Seq] = j
 	for _, name := range slices.Concat(j.After, j.Batches) {

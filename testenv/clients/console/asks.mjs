@@ -34,13 +34,13 @@ export async function asks(t, browser) {
   await t.test("an ask is answered on the page of its job", async () => {
     await page.goto(`${home}#/job?stream=INVOICES&seq=1`);
     await fillAnswer(page.getByLabel("Waits and messages"), 1);
-    await confirm(page, "Answer", "The job has the answer.");
+    await confirm(page, "Answer", "The answer is stored, and no worker has checked it yet.");
   });
 
   await t.test("the tab lists the open asks, and a second or late answer is told so", async () => {
     await page.goto(`${home}#/queue?stream=INVOICES&tab=asks`);
     const list = page.getByRole("list", { name: "Asks" });
-    await sees(list, "#3");
+    await sees(list, "pay #3");
     await inspectBoth(page, "asks");
     for (const [seq, verb, request, text] of /** @type {const} */ ([
       [2, "SIGNAL", { ask: idOf(2) }, "has an answer already"], [3, "CANCEL", { seq: 3 }, "is closed"],

@@ -68,12 +68,13 @@ export async function timeline(t, browser) {
     await sees(events, "Forget quote");
   });
 
-  await t.test("a dead job and its failure job link to each other, and a redrive needs force", async () => {
+  await t.test("a dead job and its failure job link to each other, and a redrive needs a choice", async () => {
     await run(55, [], "+TERM no rooms");
     await press(page.getByLabel("Details"), "job 2", "link");
     await press(page.getByLabel("Details"), "job 1", "link");
     await press(page, "Redrive");
-    await confirm(page, "Redrive", "Skipped, because a failure task has not ended, or may have undone");
+    await sees(dialog, "may undo the saved steps");
+    assert.equal(await dialog.locator("input[type=radio]:invalid").count(), 2);
     await page.goto(`${home}#/queue?stream=TRIPS&tab=dead`);
     await sees(page, "Dead letter 1");
     assert.equal(await page.locator(".messages .facts").getByText("Attempts").count(), 0);
@@ -83,8 +84,7 @@ export async function timeline(t, browser) {
     await sees(events, "Done at try 51");
     for (const text of ["Terminated by its worker: no rooms", "job 2"]) await sees(page, text);
     await press(events, "Repeat flight");
-    await dialog.getByText("Options").click();
-    await dialog.getByLabel("Force").check();
+    await dialog.getByLabel("Continue").check();
     await inspectBoth(page, "timeline-redrive");
     await confirm(page, "Redrive", "The new job is 3.");
     await page.waitForURL(/seq=3/);

@@ -91,7 +91,7 @@ func firstEventWins(q queue, p *program) {
 	appeal := object{"name": "appeal", "of": object{"signals": list{"late"}, "topics": list{}}, "ms": hourMS}
 	s.suspend(q, "wait_any", appeal)
 	q.holdfast("queue pause")
-	s.job.send("run_now").ok()
+	s.job.send("end_wait", object{"name": "appeal"}).ok()
 	q.holdfast("job signal", fmt.Sprint(s.job.Seq), "late", "true")
 	q.holdfast("queue resume")
 	s.do("wait_any", appeal).is(nil)

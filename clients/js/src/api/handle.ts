@@ -254,9 +254,14 @@ export class JobHandle<Args = unknown, Result = unknown> {
     });
   }
 
-  /** Ends the job's delay, backoff or sleep. A workflow that waits without a deadline runs again, and renews its waits. */
-  async runNow(): Promise<void> {
-    await this.#call("RUN");
+  /**
+   * Ends the job's delay, backoff or earliest sleep. A workflow that waits without a deadline runs again, and renews its
+   * waits. An ask or a wait for a signal or a message times out only if `wait` has its name. The call is rejected if that
+   * wait is over.
+   */
+  async runNow(options: { wait?: string | undefined } = {}): Promise<void> {
+    checkOptions(options, ["wait"]);
+    await this.#call("RUN", { wait_name: options.wait });
   }
 
   /**

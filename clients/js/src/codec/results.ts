@@ -86,10 +86,10 @@ export async function readBatch(readPage: (from: number) => Promise<ResultPage>)
   return found;
 }
 
-export function decodeResult(job: EndedJob): unknown {
+export function decodeResult(job: EndedJob, name = job.seq ? `job ${job.seq}` : "the job"): unknown {
   const cause = lostResult(job);
-  if (cause === undefined) return fromJson(fromBase64(job.result), `the result of job ${job.seq}`) ?? null;
-  throw new ResultLostError(`${job.seq ? `job ${job.seq}` : "the job"} is done, but its result was not stored: ${cause}`);
+  if (cause === undefined) return fromJson(fromBase64(job.result), `the result of ${name}`) ?? null;
+  throw new ResultLostError(`${name} is done, but its result was not stored: ${cause}`);
 }
 
 export const toJobError = (member: Member) =>

@@ -112,7 +112,7 @@ interface NextRound {
 }
 
 type Body = Partial<
-  Record<"id" | "tenant" | "batch" | "name" | "topic" | "message_id" | "ask" | "value" | "wait", string>
+  Record<"id" | "tenant" | "batch" | "name" | "topic" | "message_id" | "ask" | "value" | "wait" | "wait_name", string>
 > & {
   seq?: number;
 } & OutputRequest;
@@ -143,13 +143,15 @@ const nameOf = ({ seq, task, queue }: FakeJob) => describeJob(seq, task, queue.n
 /** Whether a job has lost its unique name, and may only finish its round. */
 const isSuperseded = ({ journal, alwaysFinishes, headers }: FakeJob) =>
   journal.hasBegun && !alwaysFinishes && !("Holdfast-Unique" in headers);
+const isTimer = ({ signals, topics, ask, batch }: Wait) => !(signals ?? topics ?? ask ?? batch);
+
 const areEndless = (waits: Wait[]) => waits.every(({ until, batch }) => until === Infinity && !batch);
 const refusal = (code: number, description: string, reason?: string) => ({ error: { err_code: code, description, reason } });
 
 /** Counts the waits of a reply that are more than a timer. */
 function countWaits(body: string): number {
   const { waits = [] } = JSON.parse(/(?:^|\n)\+AWAIT (.*)/s.exec(body)?.[1] ?? "{}") as { waits?: Wait[] };
-  return waits.filter(({ signals, topics, ask, batch }) => signals ?? topics ?? ask ?? batch).length;
+  return waits.filter((wait) => !isTimer(wait)).length;
 }
 
 /** Returns the limits of a job's task, which the job keeps once it has started. */
@@ -366,9 +368,17 @@ export class FakeServer implements Transport, Leases {
     Object.assign(job, { payload, failures: 0, held: undefined, version: Math.max(job.version ?? 0, version) });
   }
 
-  #runNow(job: FakeJob): object {
+  #runNow(job: FakeJob, name: string | undefined): object {
     if (job.run) return refusal(10003, `job ${job.seq} is running: only a waiting job can be moved`);
-    const first = this.dueAt(job) > this.now && job.waits?.reduce((a, b) => (b.until! < a.until! ? b : a));
+    const open = (this.dueAt(job) > this.now ? (job.waits ?? []) : []).toSorted((a, b) => a.until! - b.until! || 0);
+    const isEndless = open[0]?.until === Infinity;
+    const first = open.find((wait) => (name ? wait.name === name : isEndless || isTimer(wait)));
+    if (name && !first)
+      return refusal(10003, `the wait "${name}" of job ${job.seq} is over, or has not begun, so nothing has changed`);
+    if (open[0] && !first) {
+      const problem = `job ${job.seq} waits at "${open[0].name}", which would time out, so nothing has changed`;
+      return refusal(10003, `${problem}: send what it waits for, or name that wait to end it`);
+    }
     if (first && first.until === Infinity) job.waits = undefined;
     else if (first) {
       first.until = this.now;
@@ -506,7 +516,7 @@ export class FakeServer implements Transport, Leases {
     if (job.end && verb === "SIGNAL" && job.journal.hasHadMessage(body.message_id)) return { duplicate: true };
     if (job.end && (verb === "RUN" || verb === "SIGNAL")) return refusal(10003, "the job has ended");
     if (verb === "CANCEL") this.#cancel(job);
-    if (verb === "RUN") return this.#runNow(job);
+    if (verb === "RUN") return this.#runNow(job, body.wait_name);
     if (verb === "SIGNAL") {
       const { duplicate, refused } = job.journal.send(body, this.now);
       return refused ? refusal(10003, refused) : { duplicate };

@@ -2,6 +2,7 @@
 import { fromJson, type Schema, validate } from "../codec/json.js";
 import { acceptedKinds, type JsonKind } from "../codec/kinds.js";
 import { checkOptions, orNow, toMillis } from "../codec/options.js";
+import { answerShape } from "../codec/shape.js";
 import { messageOf } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
 import { randomUUID } from "../runtime/globals.js";
@@ -42,11 +43,12 @@ export class AskCall {
   /** Saves a new ask with this question, and then calls `opened`. */
   open(question: string, opened: () => void): void {
     const { engine, name, host } = this;
-    const { timeout } = this.settings;
+    const { timeout, schema } = this.settings;
     const ms = timeout === undefined ? undefined : toMillis(orNow(timeout), "its timeout", (text) => host.warn(text));
     const ask = `${host.seq}-${randomUUID().replaceAll("-", "")}`;
     engine.prepare(name, async () => {
-      const head = { kind: "ask", name, state: "waiting", ask, ms, accepts: this.#accepts() } as const;
+      const shape = schema && answerShape(schema);
+      const head = { kind: "ask", name, state: "waiting", ask, ms, accepts: this.#accepts(), shape } as const;
       await engine.saveAndWait(head, question, { asks: [{ id: ask, state: "open" }] });
       opened();
     })();

@@ -23,6 +23,8 @@ export interface Head {
   ask?: string;
   /** The kinds of JSON that the ask takes. Without them, it takes any value. */
   accepts?: JsonKind[];
+  /** Describes the answer to the person who gives it. */
+  shape?: string;
   /** The nesting step that has made the call. Once that is saved, no run reaches the call again. */
   in?: string;
   signal?: string;

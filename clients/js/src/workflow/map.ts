@@ -82,7 +82,7 @@ export class MapCall {
         if (this.settled) return { status: "rejected", reason: new StepFailedError(this.name, lost) };
         throw lost;
       }
-      const value = orUnreadable(() => decodeResult(member));
+      const value = orUnreadable(() => decodeResult(member, `item ${position} of the map "${this.name}"`));
       return this.settled ? { status: "fulfilled", value } : value;
     });
   }

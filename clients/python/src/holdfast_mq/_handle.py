@@ -240,13 +240,17 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
         with contextlib.suppress(UnknownJobError):
             await _io.acall(self._request("ERASE"))
 
-    def run_now(self) -> None:
-        """End the job's delay, backoff or sleep. A workflow that waits without a deadline runs, and renews its waits."""
-        _io.call(self._request("RUN"))
+    def run_now(self, *, wait: str | None = None) -> None:
+        """End the job's delay, backoff or earliest sleep. A workflow that waits without a deadline renews its waits.
 
-    async def arun_now(self) -> None:
+        An ask or a wait for a signal or a message times out only if `wait` has its name. If that wait is over, the call
+        raises RejectedError.
+        """
+        _io.call(self._request_run(wait))
+
+    async def arun_now(self, *, wait: str | None = None) -> None:
         """Like `run_now`, for asyncio."""
-        await _io.acall(self._request("RUN"))
+        await _io.acall(self._request_run(wait))
 
     def redrive(
         self, *, retry_failed: bool = False, restart: bool = False, replay: bool = False, relatives: bool = True
@@ -342,6 +346,9 @@ class Handle(Generic[R_co]):  # noqa: UP046 (the variance is part of the API)
                 owner = f"of the tenant {self._tenant!r}" if self._tenant else "without a tenant"
                 raise UnknownJobError(f"{self._queue.name} has no job {self._seq} {owner}; {hint}") from None
             raise UnknownJobError(f"{self._queue.name} has no job {self._seq or self.id!r} ({error}); {hint}") from None
+
+    async def _request_run(self, wait: str | None) -> None:
+        await (self._request("RUN") if wait is None else self._request("RUN", wait_name=wait))
 
     @property
     def _must_check_tenant(self) -> bool:

@@ -5,7 +5,7 @@ import { cancelOptions, childrenLeft } from "./cancel.js";
 import { linkJobs } from "./describe.js";
 import { confirm } from "./dialog.js";
 import { h } from "./dom.js";
-import { integer, plural } from "./format.js";
+import { integer, plural, sentence } from "./format.js";
 import { name } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
@@ -41,6 +41,7 @@ export async function apply(verb, target, seqs, report, closed) {
     // A warning that a letter stays dead is out of date if that letter is selected too.
     sum.warnings = [...(sum.warnings ?? []), ...(done.warnings ?? [])].filter(({ letter }) => !letter || !seqs.includes(letter));
     sum.choices = [...(sum.choices ?? []), ...(done.choices ?? [])];
+    sum.undone = [...(sum.undone ?? []), ...(done.undone ?? [])];
     sum.first_seq ??= done.first_seq;
     sum.last_seq = done.last_seq ?? sum.last_seq;
     sum.why ??= done.why;
@@ -52,7 +53,7 @@ export async function apply(verb, target, seqs, report, closed) {
 export const subject = (seqs, noun) => (seqs.length === 1 ? `${noun} ${seqs[0]}` : plural(seqs.length, noun));
 
 /** @param {Outcome} outcome */
-const skips = ({ skipped, why }) => (skipped > 0 ? ` Skipped ${integer(skipped)}: ${why}.` : "");
+export const skips = ({ skipped, why }) => (skipped > 0 ? ` Skipped ${integer(skipped)}: ${why}.` : "");
 
 /** What the request to run a job does, by the label of its button. */
 export const runEffects = {
@@ -74,11 +75,9 @@ export function runLabel(job) {
   const delayedByKey = job.state === "blocked" && Date.parse(job.due ?? "") > Date.now();
   if (job.state !== "delayed" && job.state !== "waiting" && !delayedByKey) return undefined;
   if (job.waits) {
-    // Only the earliest deadline passes.
-    const earliest = job.waits.filter(({ until }) => until).sort((a, b) => (a.until ?? 0) - (b.until ?? 0)).at(0);
-    if (!earliest) return "Wake";
-    if (earliest.retry) return "Retry step now";
-    return earliest.signals || earliest.topics || earliest.ask ? "Time out wait" : "End sleep";
+    if (!job.wait?.until) return "Wake";
+    if (job.wait.retry) return "Retry step now";
+    return job.wait.signals || job.wait.topics || job.wait.ask ? "Time out wait" : "End sleep";
   }
   if (job.waiting_for_signal) return "Time out wait";
   if (job.sleeping) return "End sleep";
@@ -86,89 +85,47 @@ export function runLabel(job) {
 }
 
 /**
+ * Ends the waits that the user has seen, and no later ones.
  * @param {Target} queue
- * @param {string[]} seqs
+ * @param {Job[]} jobs
  * @param {keyof typeof runEffects} label
  */
-export const runNow = (queue, seqs, label) =>
-  confirm({
+export function runNow(queue, jobs, label) {
+  const seqs = jobs.map(({ seq }) => seq);
+  const waits = Object.fromEntries(jobs.map(({ seq, wait }) => [seq, wait && { name: wait.name, until: wait.until }]));
+  const [first, ...others] = new Set(jobs.map((job) => (job.waits || job.waiting_for_signal) && job.wait?.name));
+  return confirm({
     title: `${label}: ${subject(seqs, "job")}?`,
-    body: [h("p", {}, runEffects[label])],
+    body: [first && others.length === 0 && h("p", {}, "This applies to ", strong(first), "."), h("p", {}, runEffects[label])],
     verb: label,
     destructive: label === "Time out wait" || label === "Run without waiting",
     async run(report) {
-      const done = await apply("run", queue, seqs, report);
-      return linkJobs(queue, `Made ${plural(done.changed, "job")} due.${skips(done)}`);
+      const done = await apply("run", { ...queue, waits }, seqs, report);
+      return linkJobs(queue, done.changed === 0 && seqs.length === 1 ? sentence(done.why) : `Made ${plural(done.changed, "job")} due.${skips(done)}`);
     },
   });
+}
 
 /**
  * @param {Target} queue
  * @param {string[]} seqs
- * @param {string} noun
  */
-export function cancel(queue, seqs, noun) {
-  const verb = `Cancel ${noun}${seqs.length === 1 ? "" : "s"}`;
-  const options = noun === "job" ? cancelOptions(queue) : undefined;
+export function cancel(queue, seqs) {
+  const verb = `Cancel job${seqs.length === 1 ? "" : "s"}`;
+  const options = cancelOptions(queue);
   return confirm({
-    title: `Cancel ${subject(seqs, noun)}?`,
+    title: `Cancel ${subject(seqs, "job")}?`,
     body: [
-      h("p", {}, seqs.length === 1 ? "It is" : "They are", " permanently removed from ", strong(queue.stream), ".",
-        noun === "job" && " The worker of a running job is notified when it next reports progress."),
-      ...(options?.elements ?? []),
+      h("p", {}, seqs.length === 1 ? "It is" : "They are", " permanently removed from ", strong(queue.stream),
+        ". The worker of a running job is notified when it next reports progress."),
+      ...options.elements,
     ],
     verb,
     destructive: true,
-    prepare: options && ((_, closed) => options.count(seqs, closed).then(() => verb)),
+    prepare: (_, closed) => options.count(seqs, closed).then(() => verb),
     async run(report) {
-      const done = await apply("cancel-job", { ...queue, children: options?.children() }, seqs, report);
-      return linkJobs(queue, `Cancelled ${plural(done.changed, noun)}.${skips(done)}${childrenLeft(done)}`);
-    },
-  });
-}
-
-/** @param {Job} job */
-export const mayFinish = (job) => !job.ended && job.state !== "running" && job.state !== "schedule";
-
-/**
- * @param {Target} queue
- * @param {string[]} seqs
- */
-export function finish(queue, seqs) {
-  const result = h("input", { autocomplete: "off", placeholder: "Optional" });
-  return confirm({
-    title: `Finish ${subject(seqs, "job")}?`,
-    body: [
-      h("p", {}, seqs.length === 1 ? "It ends" : "They end", " as done without running, and dependent jobs continue. ",
-        "Unfinished children still run, unless their workflow has the option to cancel them."),
-      h("label", {}, "Result", result),
-    ],
-    verb: "Finish",
-    async run(report) {
-      const done = await apply("finish", { ...queue, result: result.value }, seqs, report);
-      return linkJobs(queue, `Finished ${plural(done.changed, "job")}.${skips(done)}`);
-    },
-  });
-}
-
-/**
- * Counts a dead job as done.
- * @param {Target} queue
- * @param {string} seq
- */
-export function skip(queue, seq) {
-  const result = h("input", { autocomplete: "off", placeholder: "Optional; a parent expects JSON" });
-  return confirm({
-    title: `Skip job ${seq}?`,
-    body: [
-      h("p", {}, "It counts as done without running again, and its dead letter is removed. Jobs that died only because of it continue."),
-      h("label", {}, "Result", result),
-    ],
-    verb: "Skip",
-    destructive: true,
-    async run() {
-      const done = await post("skip", { ...queue, seq, result: result.value });
-      return linkJobs(queue, done.changed > 0 ? `Job ${seq} counts as done.` : skips(done));
+      const done = await apply("cancel-job", { ...queue, children: options.children() }, seqs, report);
+      return linkJobs(queue, `Cancelled ${plural(done.changed, "job")}.${skips(done)}${childrenLeft(done)}`);
     },
   });
 }

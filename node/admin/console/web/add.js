@@ -1,6 +1,6 @@
 // The actions that store a job: adding one by hand, and running one again.
 
-import { enqueue } from "./api.js";
+import { enqueue, NoReply, Unavailable } from "./api.js";
 import { linkJobs } from "./describe.js";
 import { confirm } from "./dialog.js";
 import { h } from "./dom.js";
@@ -37,6 +37,8 @@ export function addJob({ account, stream, subjects }) {
     oninput: () => (hint.hidden = payload.value === "" || isJSON(payload.value)),
   });
   const id = messageID();
+  /** @type {string | undefined} the fields of the first try that may have stored the job */
+  let unanswered;
   return confirm({
     title: `Add a job to ${stream}`,
     body: [
@@ -54,8 +56,13 @@ export function addJob({ account, stream, subjects }) {
     verb: "Add job",
     async run() {
       const fields = Object.fromEntries([...new FormData(payload.form ?? undefined)].map(([field, value]) => [field, String(value).trim()]));
-      const { seq, duplicate } = await enqueue("add", { ...fields, payload: payload.value, msg_id: id, account, stream });
-      return linkJobs({ account, stream }, duplicate ? `Nothing was added, because job ${seq} has the same ID or unique name.` : `Added job ${seq}.`);
+      const job = { ...fields, payload: payload.value, msg_id: id, account, stream };
+      const { seq, duplicate, repeat } = await enqueue("add", job).catch((error) => {
+        if (error instanceof Unavailable || error instanceof NoReply) unanswered ??= JSON.stringify(job);
+        throw error;
+      });
+      const edited = repeat && unanswered !== JSON.stringify(job) ? " An earlier try had stored it, so it lacks your later changes." : "";
+      return linkJobs({ account, stream }, duplicate ? `Nothing was added, because job ${seq} has the same ID or unique name.` : `Added job ${seq}.${edited}`);
     },
   });
 }

@@ -23,7 +23,10 @@ export const hiddenBy = "The setting --admin-hide-payloads hides them from this 
 export class Unauthorized extends Error {}
 
 /** The queue has no leader at the moment. */
-class Unavailable extends Error {}
+export class Unavailable extends Error {}
+
+/** The node has not replied. */
+export class NoReply extends Error {}
 
 /**
  * Repeats a request through a leader change, for up to a minute.
@@ -56,7 +59,7 @@ async function send(path, action) {
   if (secret) headers.set("Authorization", `Bearer ${String.fromCharCode(...new TextEncoder().encode(secret))}`);
   const signal = AbortSignal.timeout(timeouts[method]);
   const response = await fetch(`console/api/${path}`, { method, headers, signal, body: JSON.stringify(action) }).catch(() => {
-    throw new Error(action ? "no reply from the node; the action may have taken effect" : "cannot reach the node");
+    throw new NoReply(action ? "no reply from the node; the action may have taken effect" : "cannot reach the node");
   });
   if (response.ok) return response;
   if (response.status === 401) {
@@ -90,7 +93,7 @@ export async function post(route, action) {
 /**
  * @param {"add" | "rerun"} route
  * @param {Target & Record<string, string>} job
- * @returns {Promise<{ seq: string, duplicate: boolean }>}
+ * @returns {Promise<{ seq: string, duplicate: boolean, repeat: boolean }>}
  */
 export async function enqueue(route, job) {
   return (await send(route, job)).json();

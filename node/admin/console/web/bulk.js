@@ -189,7 +189,7 @@ export async function changeAll(action, queue, query) {
       field.element,
       h("p", {}, cancels ? `They are permanently removed${query.state ? "" : ", even if they are running"}.`
         : "They are due at once. Keys, pauses and limits still apply.",
-      !cancels && query.state === "delayed" && " This also ends sleeps, and times out waits for signals."),
+      !cancels && query.state === "delayed" && " This also ends sleeps. It skips the jobs that wait only for a signal, a message or an answer with a deadline."),
       ...(options?.elements ?? []),
       h("p", { class: "muted" }, "Later jobs are not affected. Closing this dialog stops the action."),
     ],

@@ -49,7 +49,7 @@ function nodeRow(node, groups, self) {
       h("div", { class: "inline" }, node.id, node.zone && badge(`zone ${node.zone}`), node.id === self && badge("this node")),
       nodeState(node),
       node.voter ? "voter" : "non-voter",
-      leads.join(", ") || "–",
+      leads.length === 0 ? "–" : `${leads.length === 1 ? "group" : "groups"} ${leads.join(", ")}`,
       node.reachable ? integer(lag) : "–",
       ...(groups[0]?.placement ? [diskUse(node)] : []),
       node.clients || "–",
@@ -89,7 +89,7 @@ export function clusterView({ session, signal }) {
       movesCard(cluster),
       placementCard(cluster),
       h("section", { class: "card" }, h("h2", {}, "Nodes"),
-        table("Nodes", ["Node", "State", "Role", "Leads groups", "Lag (entries)", ...disk, "Client address", "Version"],
+        table("Nodes", ["Node", "State", "Role", "Leads", "Lag (entries)", ...disk, "Client address", "Version"],
           nodes.map((n) => nodeRow(n, groups, session.node)))),
       h("section", { class: "card" }, h("h2", {}, "Raft groups"),
         table("Raft groups", ["Group", "Leader", "Healthy voters", "Follower lag (entries)"], groups.map(groupRow))));

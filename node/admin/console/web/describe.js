@@ -10,14 +10,26 @@ import { address, badge, button, moment, name, notice } from "./widgets.js";
 /** @import { Content, Job, Preview, QueueDetail, Rejection, State, Target } from "./types.js" */
 
 /** @type {Record<State, import("./widgets.js").Tone>} */
-export const tones = {
+const tones = {
   ready: "plain", running: "active", delayed: "plain", blocked: "warn", waiting: "plain", schedule: "plain",
   done: "good", dead: "bad", cancelled: "plain",
 };
 
-/** @param {State} state */
-export const stateBadge = (state) => badge(state, tones[state]);
+/** @typedef {Pick<Job, "state" | "by_hand">} Standing */
 
+/**
+ * A job that an operator has finished or skipped counts as done, but has not succeeded.
+ * @param {Standing} job
+ */
+export const stateText = ({ state, by_hand: byHand }) => (byHand ? `${byHand} by hand` : state);
+
+/** @param {Standing} job */
+export const stateTone = ({ state, by_hand: byHand }) => (byHand ? "warn" : tones[state]);
+
+/** @param {Standing} job */
+export const stateBadge = (job) => badge(stateText(job), stateTone(job));
+
+/** A search finds these names too; see errortext.Label. */
 const reasons = new Map([
   ["term", "Terminated by its worker"], ["nak", "Failed"], ["ack_wait", "Lease expired"], ["timeout", "Timed out"],
   ["dependency", "A job that it waited for failed"],
@@ -90,7 +102,7 @@ export const namedJobLink = (queue, { seq, subject, job }) =>
  * @param {Preview} m
  */
 export function errorLine(queue, { dead, job, error: text }) {
-  const error = dead ?? (job?.state !== "done" && job?.errors?.at(-1));
+  const error = dead ?? ((job?.state !== "done" || job.by_hand) && job?.errors?.at(-1));
   if (!error) return undefined;
   const hidden = access.hidesPayloads && h("span", { class: "muted" }, "the text is hidden by --admin-hide-payloads");
   if (dead || job?.failing) return h("p", { class: "clamp" }, failure(error.reason, hidden || errorText(queue, job, text)));
@@ -130,6 +142,7 @@ export function situation(queue, job) {
   const worker = job.worker ? name(job.worker) : undefined;
   if (job.ended && job.reason === "replaced") return ["Replaced by a later job ", moment(job.ended)];
   if (job.ended && job.reason === "dependency") return ["Not run, because a job in ", batchLinks(queue, job, job.after), " failed"];
+  if (job.ended && job.by_hand) return ["Counted as done ", moment(job.ended), ", without a successful run"];
   if (job.ended) return ["Ended ", moment(job.ended), worker && " on ", worker];
   if (job.state === "dead") return ["Waits to move to the dead letters"];
   if (job.state === "running") {

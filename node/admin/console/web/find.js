@@ -31,7 +31,7 @@ const keyOf = ({ account, stream, seq }) => JSON.stringify([account, stream, seq
 function item(match) {
   const { account, stream, job } = match;
   return job && h("li", { "data-key": keyOf(match) },
-    h("div", { class: "inline" }, h("strong", {}, jobLink(match, match.seq, h("span", {}, name(match.subject), ` #${match.seq}`))), stateBadge(job.state),
+    h("div", { class: "inline" }, h("strong", {}, jobLink(match, match.seq, h("span", {}, name(match.subject), ` #${match.seq}`))), stateBadge(job),
       account !== "$G" && badge(`account ${account}`)),
     errorLine(match, match),
     h("p", { class: "facts" }, h("span", {}, "Queue ", h("a", { href: address("queue", match) }, name(stream))),

@@ -138,7 +138,7 @@ function boxContent(queue, batches, jobs, width) {
     : jobs.toSorted((a, b) => urgency.indexOf(a.state) - urgency.indexOf(b.state)).slice(0, maxRows - 1);
   const rows = shown.map((job) => h("div", { class: "box-row", "data-key": job.seq },
     h("span", { title: `Job ${job.seq} on ${job.subject}` }, jobLink(queue, job.seq, name(job.id ?? `#${job.seq} ${job.subject}`))),
-    job.reason === "dependency" ? h("span", { class: "badge warn", title: "A job that it waited for failed" }, "not run") : stateBadge(job.state)));
+    job.reason === "dependency" ? h("span", { class: "badge warn", title: "A job that it waited for failed" }, "not run") : stateBadge(job)));
   if (shown.length < jobs.length) {
     rows.push(h("div", { class: "box-row muted" }, names.length > 0 ? "and more" : "and more without a batch"));
   }

@@ -1,20 +1,21 @@
 // One job: its state, timeline and payload.
 
-import { cancel, finish, mayFinish, runLabel, runNow, skip } from "./actions.js";
+import { cancel, runLabel, runNow } from "./actions.js";
 import { runAgain } from "./add.js";
 import { access, get, hiddenBy } from "./api.js";
 import { cancelChildren, children } from "./cancel.js";
 import {
   attempts, batchLinks, dump, errorText, extent, failure, headerList, jobLink, letterNote, namedJobLink, payloadView, related, situation,
-  stateBadge, taskOf, tones,
+  stateBadge, stateText, stateTone, taskOf,
 } from "./describe.js";
 import { h, patch } from "./dom.js";
 import { capital, integer, plural, sentence } from "./format.js";
 import { journalPager, mayRepeat, pendingSteps, repeatStep, sendButton } from "./journal.js";
 import { jobOutput } from "./output.js";
 import { poll } from "./poll.js";
-import { redrive, redriveWarning } from "./redrive.js";
-import { skippedFirings } from "./schedules.js";
+import { redriveJob, redriveWarning } from "./redrive.js";
+import { finish, mayFinish, replaceResult, skip } from "./results.js";
+import { cancelSchedules, skippedFirings } from "./schedules.js";
 import { deepestDead, hasBranch, jobTree } from "./tree.js";
 import { waterfall } from "./waterfall.js";
 import { actionButton, address, empty, isOpen, moment, name, notice, setParams } from "./widgets.js";
@@ -47,7 +48,7 @@ function errorBody(reason, text = "", summary = name) {
 function attemptErrors(job) {
   const errors = (job.errors ?? []).filter(({ reason }) => reason !== "dependency");
   // The last attempt of a dead job has failed. That of any other job with a start has not.
-  const open = job.state !== "dead" && job.started !== undefined;
+  const open = job.state !== "dead" && job.by_hand !== "skipped" && job.started !== undefined;
   return { errors, open, unlisted: job.attempts - errors.length - Number(open) };
 }
 
@@ -134,7 +135,7 @@ function timeline(job) {
     job.progress && { time: "", tone: "active", title: "Last progress", body: [h("p", {}, name(job.progress))] },
     job.lease_end && { time: job.lease_end, tone: "plain future", title: "The lease ends, unless the worker extends it" },
     future && !job.waits && { time: job.due ?? "", tone: "plain future", title: dueTitle(job) },
-    job.ended && { time: job.ended, tone: tones[job.state], title: capital(job.state), body: resultView(job) },
+    job.ended && { time: job.ended, tone: stateTone(job), title: capital(stateText(job)), body: resultView(job) },
   ]);
 }
 
@@ -175,6 +176,7 @@ function details(queue, subject, job) {
     Batches: batchLinks(queue, job, job.batches), "Runs after": batchLinks(queue, job, job.after),
     "On failure": job.after && (job.on_failure ?? "die"), "Latest wait": !job.timeline && batchLinks(queue, job, job.steps),
     Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target, "Skipped firings": schedule && skippedFirings(queue, job),
+    "Late firings": job.late?.map((time) => new Date(time).toLocaleString()).join("; "),
     Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && allAttempts(job), "Step tries": stepTries(job),
     Consumer: job.consumer, "Scheduled for": job.scheduled_at && new Date(job.scheduled_at).toLocaleString(),
     Progress: job.timeline && job.progress, "Lease ends": job.timeline && job.lease_end && moment(job.lease_end),
@@ -230,7 +232,7 @@ const hasOrphans = (job) => Boolean(job.ended && !job.redriven_as && job.unfinis
  * @param {Job} job
  * @param {(action: Promise<unknown>) => unknown} after
  */
-function jobButtons({ queue, letter }, job, after) {
+function jobButtons({ queue, m, letter, relatives }, job, after) {
   const [target, { seq }] = [{ account: queue.account, stream: queue.stream }, job];
   /** @type {(text: string, action: () => Promise<unknown>, attributes?: { class: string }) => HTMLElement} */
   const action = (text, action, attributes) => actionButton(text, () => after(action()), attributes);
@@ -241,14 +243,15 @@ function jobButtons({ queue, letter }, job, after) {
   return h("div", { class: "buttons" },
     job.name && h("a", { href: address("queue", target, { tab: "schedules" }) }, "Run, pause or resume it"),
     job.waiting_for_signal && !job.waits && sendButton(target, seq, { signal: job.waiting_for_signal }, after),
-    run && action(run, () => runNow(target, [seq], run)),
-    queue.records && mayFinish(job) && action("Finish", () => finish(target, [seq])),
+    run && action(run, () => runNow(target, [job], run)),
+    queue.records && mayFinish(job) && action("Finish", () => finish(target, [job])),
     paged && !job.ended && mayRepeat(job) && action("Repeat a step", () => repeatStep(queue, job)),
-    mayRedrive && action("Redrive", () => redrive(target, [letter.seq], letterNote(letter), { queue, job }), { class: "primary" }),
-    mayRedrive && queue.records && action("Skip", () => skip(target, seq)),
+    mayRedrive && action("Redrive", () => redriveJob(queue, job, relatives?.ancestors, letterNote(letter)), { class: "primary" }),
+    mayRedrive && queue.records && action("Skip", () => skip(target, job)),
+    job.by_hand && action("Replace result", () => replaceResult(target, job)),
     job.ended && !letter && !job.redriven_as && !job.kept_for && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
     hasOrphans(job) && queue.store.may_delete && action("Cancel children", () => cancelChildren(target, job)),
-    !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => cancel(target, [seq], noun)));
+    !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => (m?.schedule ? cancelSchedules(target, [m]) : cancel(target, [seq]))));
 }
 
 /**
@@ -259,11 +262,11 @@ function jobButtons({ queue, letter }, job, after) {
 function verdict(found, root, after) {
   const { queue, m, letter } = found;
   const { job } = root;
-  const last = job.state === "dead" && job.reason !== "dependency" && job.errors?.at(-1);
+  const last = (job.state === "dead" || job.by_hand === "skipped") && job.reason !== "dependency" && job.errors?.at(-1);
   const onlyRecord = !letter && !job.redriven_as;
   const cause = job.state !== "done" && deadDescendant(queue, deepestDead(root));
-  return h("div", { class: `card verdict line ${tones[job.state]}`, "data-key": "verdict" },
-    h("div", {}, h("h2", {}, capital(job.state)), cause,
+  return h("div", { class: `card verdict line ${stateTone(job)}`, "data-key": "verdict" },
+    h("div", {}, h("h2", {}, capital(stateText(job))), cause,
       last && h("p", { class: cause ? "clamp past" : "clamp" }, failure(last.reason, errorText(queue, job, (m ?? letter)?.error))),
       h("p", {}, ...situation(queue, job), job.state === "dead" && m?.job?.dead_seq && onlyRecord && ". Its dead letter has been redriven or removed"),
       hasOrphans(job) && h("p", { class: "cause" }, `It has left ${children(job.unfinished_children ?? 0)}, which will still run.`),
@@ -280,7 +283,7 @@ function verdict(found, root, after) {
  * @param {Relatives} [relatives]
  */
 const trail = (queue, relatives) => [...(relatives?.ancestors ?? []), ...(relatives?.failure_of ? [relatives.failure_of] : [])]
-  .map((m) => h("span", { "data-key": m.seq }, namedJobLink(queue, m), " ", m.job && stateBadge(m.job.state)));
+  .map((m) => h("span", { "data-key": m.seq }, namedJobLink(queue, m), " ", m.job && stateBadge(m.job)));
 
 /** @param {Visit} visit */
 export function jobView({ params, signal }) {

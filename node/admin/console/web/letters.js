@@ -8,7 +8,7 @@ import { integer, plural, sentence } from "./format.js";
 import { pagedList } from "./list.js";
 import { messageList } from "./messages.js";
 import { searched, searchProgress } from "./progress.js";
-import { redrive } from "./redrive.js";
+import { redrive, redriveLetter } from "./redrive.js";
 import { actionButton, button, notice } from "./widgets.js";
 
 /** @import { Source } from "./list.js" */
@@ -49,7 +49,10 @@ export function letterSource(queue, query) {
     route: "letters", query, noun: "dead letter", layout: messageList, store, nothing: ["No dead letters"],
     version: (q) => `${store(q).messages} ${store(q).last_seq}`,
     operations: [
-      { verb: "Redrive", applies, run: (seqs, note) => redrive({ account, stream }, seqs, note) },
+      {
+        verb: "Redrive", applies,
+        run: (seqs, note, messages) => (messages?.length === 1 ? redriveLetter(queue, messages[0], note) : redrive({ account, stream }, seqs, note)),
+      },
       { verb: "Delete", applies, run: (seqs, note) => remove({ account, stream: store(queue).stream }, seqs, "dead letter", note) },
     ],
   };

@@ -8,7 +8,7 @@ import { h, patch } from "./dom.js";
 import { integer, sentence } from "./format.js";
 import { awaitedSources, sendButton } from "./journal.js";
 import { searched, searchProgress } from "./progress.js";
-import { scheduleButtons } from "./schedules.js";
+import { scheduleButtons, scheduleTitle } from "./schedules.js";
 import { button, empty, notice, steps } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
@@ -19,7 +19,7 @@ import { button, empty, notice, steps } from "./widgets.js";
  * @typedef {object} Operation
  * @property {string} verb
  * @property {(m: Preview) => boolean} applies
- * @property {(seqs: string[], note?: Child) => Promise<unknown>} run
+ * @property {(seqs: string[], note?: Child, messages?: Preview[]) => Promise<unknown>} run
  */
 
 /**
@@ -33,6 +33,7 @@ import { button, empty, notice, steps } from "./widgets.js";
  * @property {(queue: QueueDetail) => string} version changes when the list is likely to have changed
  * @property {Operation[]} operations
  * @property {Child[]} nothing the title and the text of an empty list
+ * @property {Child} [unsearched] what the search cannot find
  * @property {(queue: QueueDetail, after: (action: Promise<unknown>) => Promise<void>, listed: number) => Child[]} [buttons] for the whole list
  * @property {() => unknown} [onload] is called with each load of the first page
  */
@@ -89,13 +90,13 @@ export function pagedList(queue, source, refreshQueue) {
   /** @param {Preview} m */
   function entry(m) {
     const possible = operations.filter((o) => o.applies(m));
-    const what = `${m.schedule && noun === "job" ? "schedule" : noun} ${m.seq}`;
+    const what = m.job?.state === "schedule" ? `schedule ${scheduleTitle(m)}` : `${noun} ${m.seq}`;
     return {
       m,
       box: possible.length > 0 && checkbox(`Select ${what}`, [m]),
       buttons: [...scheduleButtons(queue, m.job, after),
         ...awaitedSources(m.job).slice(0, maxSendButtons).map((source) => sendButton(queue, m.seq, source, after)),
-        ...possible.map((o) => button(o.verb, () => after(o.run([m.seq], letterNote(m))), { "aria-label": `${o.verb} ${what}` }))],
+        ...possible.map((o) => button(o.verb, () => after(o.run([m.seq], letterNote(m), [m])), { "aria-label": `${o.verb} ${what}` }))],
     };
   }
 
@@ -103,8 +104,9 @@ export function pagedList(queue, source, refreshQueue) {
     const selectable = page?.messages.filter((m) => operations.some((o) => o.applies(m))) ?? [];
     const chosen = selectable.filter((m) => selected.has(m.seq));
     const onSelection = operations.map((o) => {
-      const seqs = chosen.filter(o.applies).map((m) => m.seq);
-      return seqs.length > 0 && button(`${o.verb} ${integer(seqs.length)} selected`, () => after(o.run(seqs)));
+      const messages = chosen.filter(o.applies);
+      const seqs = messages.map((m) => m.seq);
+      return seqs.length > 0 && button(`${o.verb} ${integer(seqs.length)} selected`, () => after(o.run(seqs, undefined, messages)));
     });
     const buttons = [
       listedVersion !== source.version(queue) && button("Show changes", load, { class: "link" }),
@@ -129,7 +131,7 @@ export function pagedList(queue, source, refreshQueue) {
     showBar();
     if (page) {
       const { messages, next, partial } = page;
-      const [title, ...hint] = searching || pages.length > 1 ? [`No ${noun}s match${partial ? " so far" : ""}`] : source.nothing;
+      const [title, ...hint] = searching || pages.length > 1 ? [`No ${noun}s match${partial ? " so far" : ""}`, source.unsearched] : source.nothing;
       patch(list,
         messages.length === 0
           ? empty(String(title), ...hint)
@@ -202,7 +204,8 @@ export function pagedList(queue, source, refreshQueue) {
       queue = current;
       const idle = page?.messages.length === 0 && !searching && !page.partial && !list.ariaBusy;
       const fired = noun === "schedule" && !list.ariaBusy && page?.messages.some((m) => Date.parse(m.job?.due ?? "") < Date.now());
-      if (fired || repaused || (idle && listedVersion !== source.version(queue))) void load();
+      const failed = !page && !list.ariaBusy; // the queue replies again, so the list may too
+      if (failed || fired || repaused || (idle && listedVersion !== source.version(queue))) void load();
       else show();
     },
   };

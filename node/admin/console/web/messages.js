@@ -3,8 +3,9 @@
 import { access } from "./api.js";
 import { attempts, batchLinks, errorLine, headerList, jobLink, payloadView, related, situation, snippet, stateBadge } from "./describe.js";
 import { h } from "./dom.js";
+import { plural } from "./format.js";
 import { isJobQueue } from "./queues.js";
-import { skippedFirings } from "./schedules.js";
+import { scheduleTitle, skippedFirings } from "./schedules.js";
 import { address, badge, moment, name, table } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
@@ -59,7 +60,7 @@ function item(queue, target, { m, box, buttons }) {
     h("div", { class: "line" },
       h("div", { class: "inline" }, box,
         jobSeq ? jobLink(queue, jobSeq, `#${jobSeq}`) : h("span", { class: "muted" }, `#${m.seq}`), h("strong", {}, name(m.job?.name ?? m.subject)),
-        m.job ? stateBadge(m.job.state) : m.schedule && stateBadge("schedule"),
+        m.job ? stateBadge(m.job) : m.schedule && stateBadge({ state: "schedule" }),
         ignored.length > 0 && badge(`${ignored.join(", ")} ignored: not a job queue`, "warn")),
       h("div", { class: "buttons" }, ...buttons)),
     errorLine(queue, m),
@@ -88,6 +89,12 @@ function firing(time, timeZone) {
   return h("div", {}, moment(time), h("div", { class: "muted small" }, date));
 }
 
+/**
+ * A name that wraps after its punctuation.
+ * @param {string} text
+ */
+const wrapping = (text) => h("bdi", {}, ...text.split(/(?<=[.,/_])/).flatMap((part) => [part, h("wbr")]));
+
 /** @type {Layout} */
 export const scheduleTable = (queue, _target, entries) =>
   h("div", { class: "schedules" },
@@ -95,13 +102,13 @@ export const scheduleTable = (queue, _target, entries) =>
       entries.map(({ m, box, buttons }) => {
         const zone = m.job?.time_zone ?? "UTC";
         return {
-          key: m.seq,
+          key: scheduleTitle(m),
           cells: [
-            h("div", { class: "inline" }, box, h("a", { href: address("job", queue, { seq: m.seq, schedule: m.subject }) }, name(m.job?.name ?? m.subject)),
-              m.job?.paused && badge("paused", "warn"),
-              !!m.job?.tenant && h("span", {}, "tenant ", name(m.job.tenant))),
-            h("code", {}, name(m.job?.pattern ?? "")),
-            name(zone), name(m.job?.target ?? ""), firing(m.job?.last_fired, zone), firing(m.job?.due, zone), skippedFirings(queue, m.job),
+            h("div", { class: "inline" }, box, h("a", { href: address("job", queue, { seq: m.seq, schedule: m.subject }) }, wrapping(m.job?.name ?? m.subject)),
+              m.job?.paused && badge("paused", "warn"), m.job?.late && badge(plural(m.job.late.length, "late firing"), "warn"),
+              !!m.job?.tenant && h("span", { class: "muted small" }, "tenant ", name(m.job.tenant))),
+            h("code", {}, wrapping(m.job?.pattern ?? "")),
+            wrapping(zone), wrapping(m.job?.target ?? ""), firing(m.job?.last_fired, zone), firing(m.job?.due, zone), skippedFirings(queue, m.job),
             h("div", { class: "buttons" }, ...buttons),
           ],
         };

@@ -10,7 +10,7 @@ import { record, withHistory } from "./history.js";
 import { holdsOf } from "./holds.js";
 import { periodCharts } from "./periods.js";
 import { poll } from "./poll.js";
-import { byState, isJobQueue, tags } from "./queues.js";
+import { byState, isJobQueue, onlyPausedAreReady, tags } from "./queues.js";
 import { tabbedLists } from "./tabs.js";
 import { actionButton, badge, button, count, empty, name, notice, pager, table } from "./widgets.js";
 
@@ -46,6 +46,12 @@ const facts = (queue) => [
   h("span", {}, `Led by ${queue.leader}`),
 ];
 
+/** @param {QueueDetail} queue */
+function describeReady(queue) {
+  if (onlyPausedAreReady(queue)) return `The ready jobs belong to ${queue.paused_tenants === 1 ? "a paused tenant" : "paused tenants"}`;
+  return `The oldest ready job has waited ${duration(queue.ready_age)}${queue.paused_tenants ? ", apart from those of paused tenants" : ""}`;
+}
+
 /** @param {Visit} visit */
 export function queueView({ session, params, signal }) {
   const target = { account: params.get("account") ?? "$G", stream: params.get("stream") ?? "" };
@@ -78,7 +84,7 @@ export function queueView({ session, params, signal }) {
     patch(add, isJobQueue(queue) && actionButton("Add job", !session.locked && (() => lists.after(addJob(queue)))));
     patch(summary, ...facts(queue));
     patch(headline, isJobQueue(queue) && h("span", {}, `${integer(queue.done)} done in the last hour`),
-      isJobQueue(queue) && byState(queue).ready > 0 && h("span", {}, `The oldest ready job has waited ${duration(queue.ready_age)}`),
+      isJobQueue(queue) && byState(queue).ready > 0 && h("span", {}, describeReady(queue)),
       button("Charts and consumers", () => charts.scrollIntoView(), { class: "link" }));
     patch(problem, session.locked && notice("warn", sentence(session.locked)),
       queue.rejected > 0 && rejections(queue.rejected, "the last hour", queue.last_rejection),

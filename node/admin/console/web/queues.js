@@ -28,10 +28,17 @@ export const byState = ({ waiting, blocked, dependent, delayed, running }) =>
   ({ ready: Math.max(waiting - blocked, 0), blocked, waiting: dependent, delayed, running });
 
 /**
+ * The jobs of a paused tenant are ready, but do not count for the age of the oldest ready job.
+ * @param {Row} queue
+ */
+export const onlyPausedAreReady = (queue) => byState(queue).ready > 0 && queue.ready_age === 0 && Boolean(queue.paused_tenants);
+
+/**
  * How long the oldest ready job has waited. Other streams know only the age of their oldest message.
  * @param {Row} queue
  */
 function oldest(queue) {
+  if (onlyPausedAreReady(queue)) return h("span", { class: "muted", title: "The ready jobs belong to paused tenants" }, "paused");
   if (isJobQueue(queue) && byState(queue).ready > 0) return duration(queue.ready_age);
   const stored = !isJobQueue(queue) && byState(queue).ready > 0;
   return h("span", { class: "muted", title: stored && "The age of the oldest message" }, stored ? `${duration(queue.age)} old` : "–");

@@ -1,5 +1,5 @@
-// The redrive of dead letters. If a workflow would die of a saved failure again, the server leaves it, and a second dialog
-// asks what to do with it.
+// The redrive of dead letters. The server leaves a workflow that would die of a saved failure again, or whose failure task may
+// have undone its steps. The dialog for one job then begins with the choice, and any other is followed by a second dialog.
 
 import { apply, strong, subject } from "./actions.js";
 import { get, post, retrying } from "./api.js";
@@ -11,7 +11,7 @@ import { notice } from "./widgets.js";
 
 /** @import { Result, Work } from "./dialog.js" */
 /** @import { Child } from "./dom.js" */
-/** @import { Action, Choice, Job, Outcome, QueueDetail, Target } from "./types.js" */
+/** @import { Action, Choice, Job, Outcome, Preview, QueueDetail, Target } from "./types.js" */
 
 /**
  * The job in the only letter of a redrive, and a step of it to repeat.
@@ -35,6 +35,17 @@ const modes = {
   replay: "Replay: keep the failure, because the code now catches it",
 };
 
+const undoneModes = new Map([
+  ["", "Continue: keep the saved steps, because the failure task has not undone them"],
+  ["restart", "Restart: run all steps again, because the failure task has undone them"],
+]);
+
+/**
+ * Whether a failure task may have undone the saved steps of a dead job.
+ * @param {Job} [job]
+ */
+const isUndone = (job) => Boolean(job?.failure_seq && (job.workflow || job.saved?.some(({ kind }) => kind !== "signal")));
+
 /**
  * Words a warning for the console. The quoted names of steps stay as they are.
  * @param {string} text
@@ -46,10 +57,17 @@ export const redriveWarning = (text) =>
 const warningList = (warnings) =>
   warnings.length > 0 && h("div", { class: "stack warnings", tabindex: "0" }, ...warnings.map((text) => notice("warn", redriveWarning(text))));
 
-/** @param {boolean} required whether the user must choose, because a plain redrive would be skipped */
-function modeField(required) {
-  const radios = Object.entries(modes).filter(([value]) => value || !required)
-    .map(([value, text]) => ({ text, input: h("input", { type: "radio", name: "mode", value, required, checked: !value }) }));
+/**
+ * A plain redrive would be skipped for either cause, so the user must then choose.
+ * @param {boolean} replays whether the job would die of a saved failure again
+ * @param {boolean} undone whether a failure task may have undone its steps
+ */
+function modeField(replays, undone) {
+  const required = replays || undone;
+  const offered = Object.entries(modes).filter(([value]) => (replays ? value : !undone || value === "" || value === "restart"));
+  const radios = offered.map(([value, text]) => ({
+    text: (undone && undoneModes.get(value)) || text, input: h("input", { type: "radio", name: "mode", value, required, checked: !required && !value }),
+  }));
   const chosen = () => radios.find(({ input }) => input.checked)?.input.value;
   return {
     element: h("fieldset", { "aria-label": "Saved steps" }, ...radios.map(({ text, input }) => h("label", { class: "check" }, input, text))),
@@ -110,6 +128,42 @@ function ancestorField(dead) {
   return { element, prepare, letter: () => (box.checked ? letter : undefined) };
 }
 
+/** @type {(queue: Target, jobs: string[]) => HTMLElement} */
+const undoneNote = (queue, jobs) =>
+  h("p", {}, "The failure task of ", ...jobLinks(queue, jobs), " has run or will run, and may undo the saved steps. Check what it does before you choose.");
+
+/**
+ * Redrives a dead job. If a dead ancestor has a failure task, the job can come back only with that ancestor.
+ * @param {QueueDetail} queue
+ * @param {Job} job
+ * @param {Preview[] | undefined} ancestors
+ * @param {Child} note
+ */
+export function redriveJob(queue, job, ancestors = [], note) {
+  const target = { account: queue.account, stream: queue.stream };
+  const top = ancestors.find((m, i) => isUndone(m.job) && ancestors.slice(i).every((below) => below.job?.dead_seq));
+  if (!top?.job) return redrive(target, [job.dead_seq ?? ""], note, { queue, job });
+  const why = h("p", {}, `Job ${job.seq} can come back only with its dead ancestor `, namedJobLink(queue, top), ".");
+  return redrive(target, [top.job.dead_seq ?? ""], why, { queue, job: top.job });
+}
+
+/**
+ * Redrives the letter in a row of a list.
+ * @param {QueueDetail} queue
+ * @param {Preview} letter
+ * @param {Child} note
+ */
+export async function redriveLetter(queue, { seq, dead, headers }, note) {
+  const target = { account: queue.account, stream: queue.stream };
+  // The choice comes first if the job is known. Otherwise it follows the redrive.
+  const mayBeUndone = headers.some(([header]) => /^holdfast-(dead-failure|parent)$/i.test(header));
+  const job = mayBeUndone ? (await get("job", { ...target, seq: dead?.job ?? "" }).catch(() => null))?.job : undefined;
+  const relatives = job?.parent ? await get("relatives", { ...target, parent: job.parent }).catch(() => undefined) : undefined;
+  if (document.querySelector("dialog")) return undefined; // a second click has opened it meanwhile
+  const needsChoice = job?.dead_seq === seq && [job, ...(relatives?.ancestors ?? []).map((m) => m.job)].some(isUndone);
+  return needsChoice ? redriveJob(queue, job, relatives?.ancestors, note) : redrive(target, [seq], note);
+}
+
 /**
  * Moves the selected dead letters back to the queue, or all of them.
  * @param {Target} queue
@@ -119,13 +173,18 @@ function ancestorField(dead) {
  */
 export async function redrive(queue, seqs, note, dead) {
   const warnings = dead?.step ? [] : (dead?.job.redrive_warnings ?? []);
-  const mustChoose = warnings.some((text) => text.includes("--replay"));
-  const [mode, ancestor] = [modeField(mustChoose), ancestorField(dead)];
+  const [replays, undone] = [warnings.some((text) => text.includes("--replay")), isUndone(dead?.job)];
+  const mustChoose = replays || undone;
+  const [mode, ancestor] = [modeField(replays, undone), ancestorField(dead)];
   const [force, relatives] = [h("input", { type: "checkbox" }), h("input", { type: "checkbox", checked: true })];
   const step = h("input", { autocomplete: "off", spellcheck: "false", placeholder: "Optional", value: dead?.step });
   mode.element.onchange = () => (step.disabled = mode.members().restart); // a restart forgets every step
-  /** @type {{ choices: Choice[], result: Result, more: boolean, redriven: number } | undefined} */
+  /** @type {{ choices: Choice[], result: Result, more: boolean, redriven: number, replays: boolean } | undefined} */
   let undecided;
+  /** @type {Choice[]} the letters that wait for the choice about their failure tasks */
+  let undoneLetters = [];
+  /** @type {Set<string>} the letters that the user has chosen to continue despite their failure tasks */
+  const forced = new Set();
 
   /** @type {(action: Action) => Promise<Outcome>} */
   const repeatStep = (action) => post("redrive", { ...action, seq: seqs?.[0], job: dead?.job.seq, forget: step.value });
@@ -143,15 +202,18 @@ export async function redrive(queue, seqs, note, dead) {
       summary: linkJobs(queue, summarize(done, letters?.length) + (above ? ` Its ancestor: ${summarize(above, 1)}` : "")),
       details: [...explain(done), ...(above ? explain(above) : [])].map((text) => linkJobs(queue, text)),
     };
-    const choices = (above ?? done).choices ?? [];
+    const { choices: replaying = [], undone: skipped = [] } = above ?? done;
+    undoneLetters = [...undoneLetters.filter(({ letter }) => !letters?.includes(letter)), ...skipped];
+    const choices = replaying.length > 0 ? replaying : undoneLetters;
     if (choices.length === 0 || closed.aborted) return result;
-    undecided = { choices: topmost(choices), result, more: !letters && choices.length === maxChoices, redriven: done.redriven };
+    const more = !letters && choices.length === maxChoices;
+    undecided = { choices: topmost(choices), result, more, redriven: done.redriven, replays: replaying.length > 0 };
     return undefined;
   }
 
   /** @param {NonNullable<typeof undecided>} question */
-  function choose({ choices, result, more, redriven }) {
-    const [choice, letters] = [modeField(true), choices.map(({ letter }) => letter)];
+  function choose({ choices, result, more, redriven, replays }) {
+    const [choice, letters] = [modeField(replays, !replays), choices.map(({ letter }) => letter)];
     const selected = letters.every((letter) => !seqs || seqs.includes(letter));
     const repeats = step.value !== "" && redriven === 0;
     const reasons = h("div");
@@ -168,8 +230,10 @@ export async function redrive(queue, seqs, note, dead) {
       title: `How should ${choices.length === 1 ? `job ${choices[0].job}` : plural(choices.length, "workflow")} continue?`,
       body: [
         ...(selected || redriven > 0 || seqs?.length !== 1 ? resultView(result) : [h("p", {}, "Nothing was redriven, because the job can come back only with its ancestor.")]),
-        h("p", {}, "A redrive would make ", ...jobLinks(queue, choices.map(({ job }) => job)), " die of a saved failure again, because ",
-          "another call began after the failure. Check in the timeline whether that call has undone earlier work."),
+        replays
+          ? h("p", {}, "A redrive would make ", ...jobLinks(queue, choices.map(({ job }) => job)), " die of a saved failure again, because ",
+            "another call began after the failure. Check in the timeline whether that call has undone earlier work.")
+          : undoneNote(queue, choices.map(({ job }) => job)),
         reasons, choice.element,
         repeats && !selected && h("p", { class: "muted" }, "Retry failed also repeats the step ", strong(step.value), "."),
         more && h("p", { class: "muted" }, `This choice covers the first ${integer(maxChoices)} letters. Redrive again for any others.`),
@@ -177,7 +241,9 @@ export async function redrive(queue, seqs, note, dead) {
       verb: "Redrive",
       prepare: selected ? undefined : explainAncestor,
       async run(report, closed) {
-        const action = { ...queue, ...choice.members(), force: selected && force.checked, relatives: relatives.checked };
+        if (!replays && !choice.members().restart) for (const letter of letters) forced.add(letter);
+        const forces = (selected && force.checked) || (!choice.members().restart && letters.every((letter) => forced.has(letter)));
+        const action = { ...queue, ...choice.members(), force: forces, relatives: relatives.checked };
         if (repeats && selected && !action.restart) return complete(await repeatStep(action), letters, closed);
         if (repeats && action.retry_failed) {
           // The ancestor would bring this job back with the step. So the job goes first, although its failure still counts as handled.
@@ -199,6 +265,7 @@ export async function redrive(queue, seqs, note, dead) {
         : h("p", {}, "They return to ", strong(queue.stream), " as new jobs, oldest first, with the dead children and dependencies that they need."),
       ancestor.element,
       warningList(warnings),
+      undone && undoneNote(queue, [dead?.job.seq ?? ""]),
       mustChoose && mode.element,
       h("details", { class: "options", open: warnings.length > 0 && !mustChoose }, h("summary", {}, "Options"),
         !mustChoose && mode.element,
@@ -209,7 +276,8 @@ export async function redrive(queue, seqs, note, dead) {
     verb: "Redrive",
     prepare: dead?.job.parent ? ancestor.prepare : undefined,
     async run(report, closed) {
-      const action = { ...queue, ...mode.members(), force: force.checked, relatives: relatives.checked };
+      if (undone && !mode.members().restart) forced.add(seqs?.[0] ?? "");
+      const action = { ...queue, ...mode.members(), force: force.checked || forced.size > 0, relatives: relatives.checked };
       if (step.value && !action.restart) return complete(await repeatStep(action), seqs, closed);
       return complete(await (seqs ? apply("redrive", action, seqs, report, closed) : post("redrive", action)), seqs, closed);
     },

@@ -1,6 +1,6 @@
 // The tabs and the search of a queue's page. The address holds both.
 
-import { cancel, finish, purge, remove, runEffects, runLabel, runNow } from "./actions.js";
+import { cancel, purge, remove, runEffects, runLabel, runNow } from "./actions.js";
 import { runAgain } from "./add.js";
 import { access } from "./api.js";
 import { askPanel } from "./asks.js";
@@ -11,13 +11,15 @@ import { letterPanel, letterSource } from "./letters.js";
 import { pagedList } from "./list.js";
 import { messageList, scheduleTable } from "./messages.js";
 import { byState, isJobQueue } from "./queues.js";
+import { finish } from "./results.js";
+import { cancelSchedules } from "./schedules.js";
 import { taskPanel } from "./tasks.js";
 import { tenantPanel } from "./tenants.js";
 import { actionButton, address, badge, button, choice, empty, name, setParams } from "./widgets.js";
 import { workerPanel } from "./workers.js";
 
 /** @import { Operation, Source } from "./list.js" */
-/** @import { QueueDetail, Store, Target, Visit } from "./types.js" */
+/** @import { Preview, QueueDetail, Store, Target, Visit } from "./types.js" */
 /** @typedef {{ element: HTMLElement, update: (queue: QueueDetail) => void, load?: () => unknown }} Panel */
 /** @typedef {Record<string, string>} Query */
 
@@ -45,13 +47,16 @@ const parameters = {
 /** @param {Store} store */
 const version = (store) => `${store.messages} ${store.last_seq}`;
 
+/** @type {(messages?: Preview[]) => import("./types.js").Job[]} */
+const jobsOf = (messages = []) => messages.flatMap(({ job }) => job ?? []);
+
 /**
  * One operation for each effect that running a job can have. A job's page also offers to wake it.
  * @param {Target} queue
  * @returns {Operation[]}
  */
 const runOperations = (queue) => /** @type {(keyof typeof runEffects)[]} */ (Object.keys(runEffects)).filter((verb) => verb !== "Wake")
-  .map((verb) => ({ verb, applies: (m) => runLabel(m.job) === verb, run: (seqs) => runNow(queue, seqs, verb) }));
+  .map((verb) => ({ verb, applies: (m) => runLabel(m.job) === verb, run: (_seqs, _note, messages) => runNow(queue, jobsOf(messages), verb) }));
 
 /**
  * @param {QueueDetail} queue
@@ -71,10 +76,16 @@ export function storedSource(queue, query) {
     nothing: schedules
       ? ["No schedules", "A job with the header Nats-Schedule repeats."]
       : [query.state ? `No ${query.state} jobs` : `No ${noun}s`],
+    unsearched: noun === "job" && query.text && !queue.records &&
+      "This queue keeps no history, so it stores no errors of its waiting jobs. Only their arguments were searched.",
+    options: { skip_schedules: "1" },
     operations: [
       ...runOperations(target),
-      { verb: "Finish", applies: (m) => Boolean(m.job?.forever && queue.records), run: (seqs) => finish(target, seqs) },
-      { verb: "Cancel", applies: (m) => mayDelete && Boolean(m.job && !m.job.ended), run: (seqs) => cancel(target, seqs, noun) },
+      { verb: "Finish", applies: (m) => Boolean(m.job?.forever && queue.records), run: (_seqs, _note, messages) => finish(target, jobsOf(messages)) },
+      {
+        verb: "Cancel", applies: (m) => mayDelete && Boolean(m.job && !m.job.ended),
+        run: (seqs, _note, messages = []) => (schedules ? cancelSchedules(target, messages) : cancel(target, seqs)),
+      },
       { verb: "Delete", applies: (m) => mayDelete && !m.job, run: (seqs) => remove(target, seqs, noun) },
     ],
     buttons: ({ store, jobs }, after, listed) => [
@@ -120,9 +131,10 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
   function currentTab() {
     const tab = params.get("tab");
     if (!isJobQueue(queue)) return "messages";
+    if (tab === "schedules") return tab;
     if (params.get("job") || (params.get("text") && !tab && !params.get("state"))) return "found";
     if (tab === "tasks" || tab === "workers" || tab === "tenants" || tab === "asks") return tab;
-    return tab === "schedules" || tab === "history" || (tab === "dead" && queue.letters) ? tab : "stored";
+    return tab === "history" || (tab === "dead" && queue.letters) ? tab : "stored";
   }
 
   /** @param {Query} change */
@@ -137,7 +149,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
       .filter((field) => !access.hidesPayloads || (field !== "text" && field !== "error"));
     if (queue.records && currentTab() !== "schedules" && currentTab() !== "asks") fields.splice(fields.indexOf("tenant") + 1, 0, "batch");
     const control = (/** @type {string} */ field) => {
-      const label = labels[/** @type {keyof typeof labels} */ (field)];
+      const label = field === "job" && currentTab() === "schedules" ? "Name" : labels[/** @type {keyof typeof labels} */ (field)];
       return field === "within"
         ? h("select", { name: field, "data-key": field, "aria-label": "Period", onchange: () => form.requestSubmit() },
           ...Object.entries(periods).map(([text, value]) => h("option", { value }, text)))
@@ -177,6 +189,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     if (tab === "found") {
       return [
         titled("In the queue", list(storedSource(queue, query))),
+        ...(queue.store.messages > queue.jobs ? [titled("In the schedules", list(storedSource(queue, { ...query, state: "schedule" })))] : []),
         ...(queue.records ? [titled("In the history", list(recordSource(queue, query)))] : []),
         ...(queue.letters ? [titled("In the dead letters", list(letterSource(queue, query)))] : []),
       ];
@@ -188,7 +201,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     if (tab === "history") return [list(recordSource(queue, query))];
     if (tab === "dead") return [letterPanel(queue, query, refreshQueue, go)];
     if (tab === "schedules") return [list(storedSource(queue, { ...query, state: "schedule" }))];
-    return [list({ ...storedSource(queue, query), options: { skip_schedules: "1" } })];
+    return [list(storedSource(queue, query))];
   }
 
   /** @type {(text: string, pressed: boolean, change: Query, n?: number, alarming?: boolean) => HTMLElement} */
@@ -197,8 +210,10 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
 
   function showChoices() {
     const [current, jobs] = [currentTab(), isJobQueue(queue)];
+    // The tenants are searched for a part of a name, but the other tabs take a whole name.
+    const cleared = { job: "", state: "", group: "", paused: "", ...(current === "tenants" && { tenant: "" }) };
     /** @type {(tab: string, text: string, n?: number) => HTMLElement} */
-    const tab = (tab, text, n) => counted(text, tab === current, { tab, job: "", state: "", group: "", paused: "" }, n, tab === "dead");
+    const tab = (tab, text, n) => counted(text, tab === current, { tab, ...cleared }, n, tab === "dead");
     patch(tabs, jobs ? tab("stored", "Jobs", queue.jobs) : tab("messages", "Messages", queue.messages),
       jobs && tab("tasks", "Tasks"), jobs && tab("workers", "Workers"), jobs && tab("tenants", "Tenants"),
       jobs && queue.records && tab("asks", "Asks"), jobs && tab("schedules", "Schedules"), jobs && tab("history", "History", queue.records?.messages),

@@ -90,12 +90,27 @@ export function jobTree(queue) {
 }
 
 /**
- * Finds the deepest dead job among the loaded descendants. A child has the depth 1.
+ * Reports whether a workflow has continued after the failures of a map, and has not died of them either.
+ * @param {Job} job
+ * @param {string} batch
+ * @param {Preview[]} children
+ */
+function hasHandled({ timeline, waits = [], state, errors }, batch, children) {
+  if (!timeline || waits.some((wait) => wait.batch === batch)) return false;
+  const named = state === "dead" ? [...(errors?.at(-1)?.text ?? "").matchAll(/\bjob (\d+)\b/g)].map(([, seq]) => seq) : [];
+  if (children.some(({ seq }) => named.includes(seq))) return false;
+  const map = timeline.events.findLast((event) => event.batch === batch && event.kind === "map");
+  const acted = timeline.events.some(({ kind, names }) => kind === "acted" && names?.includes(map?.name ?? ""));
+  return !map || map.state === "done" || (map.state === "failed" && acted);
+}
+
+/**
+ * Finds the deepest dead job among the loaded descendants whose deaths are not handled. A child has the depth 1.
  * @param {Branch} branch
  * @returns {{ m: Preview, depth: number } | undefined}
  */
-export function deepestDead({ groups }) {
-  const found = [...groups.values()].flatMap(({ jobs, branches }) => jobs.flatMap((m) => {
+export function deepestDead({ job, groups }) {
+  const found = [...groups].filter(([batch, { jobs }]) => !hasHandled(job, batch, jobs)).flatMap(([, { jobs, branches }]) => jobs.flatMap((m) => {
     const branch = branches.get(m.seq);
     const below = m.job?.state !== "done" && branch && deepestDead(branch);
     if (below) return { m: below.m, depth: below.depth + 1 };

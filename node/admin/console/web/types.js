@@ -73,22 +73,23 @@
  *   redriven_from?: string[], redrive_warnings?: string[], redriven_as?: string, payload_cut?: boolean, parent?: string, failure_seq?: string, failure_of?: string,
  *   awaited?: string, waits?: Wait[], asks?: Ask[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
  *   version?: number, put_off?: string, error_fields?: string, unread_messages?: { topic: string, time: string, value: Content }[],
- *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean, workflow?: boolean,
+ *   skipped?: number, last_skipped?: string, skip_reason?: string, late?: string[], abridged?: boolean, workflow?: boolean,
  *   redriven_with?: string, kept_for?: string, unfinished_children?: number, failure_task?: string, failing?: boolean, scheduled_at?: string, quota?: string,
- *   has_output?: boolean }} Job
+ *   has_output?: boolean, wait?: Omit<Wait, "text">, by_hand?: "finished" | "skipped" }} Job
  * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
  *   retry?: boolean, ask?: string }} Wait
- * @typedef {{ id: string, name: string, question?: Content, asked: string, deadline?: string, seq: string, tenant?: string }} Ask
+ * @typedef {{ id: string, name: string, question?: Content, asked: string, deadline?: string, seq: string, tenant?: string,
+ *   subject?: string, job_id?: string, takes?: string, rejected?: string }} Ask
  * @typedef {{ asks: Ask[], next?: string }} AskPage
  * @typedef {{ time: string, kind: string, name?: string, state?: string, status: string, tries?: number, took_ms?: number, signal?: string,
- *   topic?: string, ask?: string, batch?: string, value?: Content, error?: string, child?: string,
+ *   topic?: string, ask?: string, batch?: string, value?: Content, error?: string, child?: string, names?: string[],
  *   spans: { state: string, from: number, to?: number }[] }} JournalEvent
  * @typedef {{ first: number, last: number, entries: number, limit: number, omitted?: number, events: JournalEvent[] }} Timeline
  * @typedef {{ kind: "step" | "signal" | "checkpoint", name?: string, status?: string, open?: boolean, value?: Content }} Saved
  * @typedef {{ batch: string, tenant?: string, pending: number, done: number, failed: number, waiters: number, closed: boolean,
  *   cancelled?: boolean, created: string, ended?: string }} Batch
  * @typedef {{ seq: string, dead_seq?: string, id?: string, subject: string, state: State, reason?: string, batches?: string[],
- *   after?: string[] }} FlowJob
+ *   after?: string[], by_hand?: Job["by_hand"] }} FlowJob
  * @typedef {{ batches: Batch[], jobs: FlowJob[], partial: boolean, more_dead: boolean }} Workflow
  * @typedef {Content & { seq: string, subject: string, time: string, headers: [string, string][], more_headers: number,
  *   schedule: boolean, dead?: Death, job?: Job, error?: string }} Preview
@@ -106,11 +107,12 @@
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
  *   tenant?: string, result?: string, restart?: boolean, force?: boolean, retry_failed?: boolean, replay?: boolean, relatives?: boolean, forget?: string, job?: string, value?: string,
  *   signal?: string, topic?: string, message_id?: string, ask?: string, action?: string, state?: string, name?: string,
- *   children?: boolean, text?: string, in?: string[] }} Action
+ *   children?: boolean, text?: string, in?: string[], replace?: boolean, waits?: Record<string, Job["wait"]> }} Action
  * @typedef {{ letter: string, job: string, ancestors?: string[] }} Choice
  * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,
  *   why?: string, relatives?: number, resumed?: number, already?: number, unfinished_children?: number,
- *   warnings?: { text: string, letter?: string }[], unmatched?: string[], choices?: Choice[] }} Outcome
+ *   warnings?: { text: string, letter?: string }[], unmatched?: string[], choices?: Choice[], undone?: Choice[],
+ *   accepted?: boolean, rejected?: string }} Outcome
  * @typedef {{ children: number, bound: number, failure_tasks: string[] }} CancelEffects
  * @typedef {{ position: number, type?: string, topic?: string, step?: string, text: string, is_string?: boolean, level?: string,
  *   time?: number, attempt?: number, from?: number, all?: boolean, reason?: string }} OutputLine

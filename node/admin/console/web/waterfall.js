@@ -1,7 +1,7 @@
 // A workflow's timeline: its steps, tries, waits and descendants, as rows on one time axis.
 
 import { timeAxis } from "./axis.js";
-import { batchLink, dump, errorText, extent, failure, jobLink, linkJobs, namedJobLink, situation, snippet, stateBadge, tones } from "./describe.js";
+import { batchLink, dump, errorText, extent, failure, jobLink, linkJobs, namedJobLink, situation, snippet, stateBadge, stateTone } from "./describe.js";
 import { h } from "./dom.js";
 import { capital, elapsed, integer, plural } from "./format.js";
 import { eventButton } from "./journal.js";
@@ -54,8 +54,8 @@ const muted = (...content) => h("span", { class: "muted" }, ...content);
  */
 function jobBars(job, now) {
   const to = job.ended ? Date.parse(job.ended) : now;
-  const tone = tones[job.state];
-  const run = job.state === "running" ? "Running" : `Its last run, which ended as ${job.state}`;
+  const tone = stateTone(job);
+  const run = job.state === "running" ? "Running" : `Its last run, which ended as ${job.by_hand === "skipped" ? "dead" : job.state}`;
   return [
     { from: Math.min(Date.parse(job.published), to), to, tone, title: "In the queue" },
     ...(job.started || job.ended ? [{ from: job.started ? Math.min(Date.parse(job.started), to) : to, to, tone, busy: true, title: run }] : []),
@@ -186,7 +186,7 @@ function jobRows(context, m, branch, depth) {
   const error = job.failing && job.errors?.at(-1);
   return [{
     key: `job ${job.seq}`, depth, bars: jobBars(job, now), fold: hasBranch(job) ? { key: `job ${job.seq}`, name: `job ${job.seq}` } : undefined,
-    label: [h("span", { class: "call" }, job.failure_of && muted("Failure task "), namedJobLink(queue, m)), stateBadge(job.state),
+    label: [h("span", { class: "call" }, job.failure_of && muted("Failure task "), namedJobLink(queue, m)), stateBadge(job),
       h("span", { class: "outcome" }, ...(job.ended ? [] : situation(queue, job)))],
     // The rows of an unfolded job have the error where it arose.
     notes: [error && !branch?.job.timeline?.events.some(({ state }) => state === "failed") && h("p", { class: "clamp" }, failure(error.reason, errorText(queue, job, m.error)))],

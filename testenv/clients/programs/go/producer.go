@@ -199,6 +199,8 @@ func control(ctx context.Context, job *rawRef, c *command) (any, error) {
 		return nil, job.Erase(ctx)
 	case "run_now":
 		return nil, job.RunNow(ctx)
+	case "end_wait":
+		return nil, job.EndWait(ctx, c.Name)
 	case "redrive":
 		return nil, job.Redrive(ctx)
 	case "retry_failed":

@@ -27,7 +27,7 @@ from .._workflow._journal_link import FAILURE, JOURNAL, VERSION
 from .._workflow._retries import MAX_HELD_TIME, longest_held_wait
 from ..errors import HoldfastError
 from ._memory_asks import AskClosed
-from ._memory_journal import MAX_VALUE, MemoryJournal
+from ._memory_journal import MAX_VALUE, MemoryJournal, is_timer
 from ._memory_manage import VERBS, MemoryManagement
 from ._memory_output import MemoryOutput
 from ._memory_redrive import MemoryRedrive
@@ -680,7 +680,7 @@ class Memory(Connection):
         if verb == "CANCEL":
             self._cancel(job)
         elif verb == "RUN":
-            self._run_now(job)
+            self._run_now(job, request.get("wait_name"))
         return (job.journal.receive(request, self.now) if verb == "SIGNAL" else {}) | self.info(job)
 
     def _answer_ask(self, queue: str, request: dict[str, Any]) -> dict[str, Any]:
@@ -697,13 +697,21 @@ class Memory(Connection):
                 return describe_put_off(describe_job(other.seq, task.name, task.queue.name), other.put_off)
         return "the test client runs jobs only in drain()"
 
-    def _run_now(self, job: Record) -> None:
+    def _run_now(self, job: Record, name: str | None) -> None:
         if job.state == "running":
             raise Rejection(f"job {job.seq} is running: only a waiting job can be moved")
-        if self.due(job) == math.inf:
-            job.journal.waits = []  # its next run registers them again
-        if job.journal.waits:
-            job.journal.run_now(self.now)
+        waits = sorted(job.journal.waits if self.due(job) > self.now else (), key=lambda wait: wait["until"])
+        if name:
+            eligible = [wait for wait in waits if wait["name"] == name]
+        else:
+            eligible = [wait for wait in waits if is_timer(wait) or waits[0]["until"] == math.inf]
+        if eligible:
+            job.journal.end_wait(eligible[0], self.now)
+        elif name:
+            raise Rejection(f'the wait "{name}" of job {job.seq} is over, or has not begun, so nothing has changed')
+        elif waits:
+            problem = f'job {job.seq} waits at "{waits[0]["name"]}", which would time out, so nothing has changed'
+            raise Rejection(f"{problem}: send what it waits for, or name that wait to end it")
         job.due, job.awaited = self.now, []
 
     def _redrive(self, letters: list[Record], request: dict[str, Any]) -> dict[str, Any]:

@@ -24,6 +24,10 @@ MAX_UNREAD_BYTES = 17 << 20
 MAX_EARLIER_TOPICS = 64
 
 
+def is_timer(wait: dict[str, Any]) -> bool:
+    return wait.keys().isdisjoint(("signals", "topics", "ask", "batch"))
+
+
 class MemoryJournal:
     def __init__(self) -> None:
         self.lines: list[bytes] = []
@@ -154,7 +158,7 @@ class MemoryJournal:
 
     def open_waits(self, waits: list[dict[str, Any]], now: int) -> bytes:
         """Return the error, if any."""
-        if sum(not wait.keys().isdisjoint(("signals", "topics", "ask", "batch")) for wait in waits) > MAX_WAITS:
+        if sum(not is_timer(wait) for wait in waits) > MAX_WAITS:
             return b"-ERR too large: a job may have 64 open waits for signals, topics and batches; open fewer at once"
         self.waits = [{"until": now + wait.get("timeout", math.inf)} | wait for wait in waits]
         self.asks.follow(self.waits, suspended=False)
@@ -178,8 +182,10 @@ class MemoryJournal:
             events.append(event | {"wait": wait["name"]})
         return sorted(events, key=lambda event: (event["time"], event.get("seq", math.inf)))
 
-    def run_now(self, now: int) -> None:
-        if now < (wait := min(self.waits, key=lambda wait: wait["until"]))["until"] < math.inf:
+    def end_wait(self, wait: dict[str, Any], now: int) -> None:
+        if wait["until"] == math.inf:
+            self.waits = []  # the next run registers them again
+        else:
             wait["until"] = now
             self.note(now, kind="wake", name=wait["name"], until=now)
             self.asks.follow([wait], suspended=False)

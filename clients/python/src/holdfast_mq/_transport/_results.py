@@ -45,10 +45,12 @@ def failure(job: dict[str, Any]) -> JobFailedError:
 
 
 def result_of(job: dict[str, Any], read: Reader) -> Any:
+    name = f"job {job['seq']}" if job.get("seq") else "the job"
     if (cause := lost_result(job)) is not None:
-        name = f"job {job['seq']}" if job.get("seq") else "the job"
         raise ResultLostError(f"{name} is done, but its result was not stored: {cause}")
     try:
         return read(base64.b64decode(job.get("result") or ""))
     except ValueError as error:
-        raise HoldfastError(f"job {job.get('seq')} is done, but its result does not decode: {error}") from None
+        if not job.get("seq") and "position" in job:  # a journal saves the results of a map without sequences
+            name = f"the child for item {job['position']}"
+        raise HoldfastError(f"{name} is done, but its result does not decode: {error}") from None

@@ -24,6 +24,7 @@ from .._transport._endings import Unreadable
 from .._transport._results import lost_result
 from .._transport._wire import milliseconds, or_now
 from ..errors import Interrupted, PermanentError, Snooze
+from ._answer_shape import answer_shape
 from ._calls import Durable, Key, Map, Question, Restart, Saved, Step, Wait, encode_error, takes_input
 from ._children import check_new_map
 from ._failures import describe, failed_steps, follows_failed_step, is_permanent, message_of
@@ -226,7 +227,8 @@ class Workflow:
         if saved:
             self._place(saved)
         elif isinstance(call, Question):
-            entry = _entry(call, "waiting", call.value, ask=call.id, ms=call.ms, accepts=_accepts(call))
+            shape = answer_shape(call.answer_type)
+            entry = _entry(call, "waiting", call.value, ask=call.id, ms=call.ms, accepts=_accepts(call), shape=shape)
             entry.options = _ask_change(call.id, "open")
             self._save(entry)
         elif isinstance(call, Step):
