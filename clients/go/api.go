@@ -158,13 +158,14 @@ type apiRequest struct {
 	Data     []byte            `json:"data,omitempty"`
 	Overlap  bool              `json:"overlap,omitempty"`
 
-	Unique string   `json:"unique,omitempty"`
-	Task   string   `json:"task,omitempty"`
-	State  string   `json:"state,omitempty"`
-	View   string   `json:"view,omitempty"`
-	To     int      `json:"to,omitempty"`
-	Limit  int      `json:"limit,omitempty"`
-	Seqs   []uint64 `json:"seqs,omitempty"`
+	Unique  string          `json:"unique,omitempty"`
+	Task    string          `json:"task,omitempty"`
+	State   string          `json:"state,omitempty"`
+	View    string          `json:"view,omitempty"`
+	To      int             `json:"to,omitempty"`
+	Limit   int             `json:"limit,omitempty"`
+	Seqs    []uint64        `json:"seqs,omitempty"`
+	Removal *removalOptions `json:"removal,omitempty"`
 
 	Consumer map[string]any      `json:"consumer,omitempty"`
 	History  map[string]any      `json:"history,omitempty"`

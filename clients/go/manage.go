@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"iter"
@@ -156,8 +157,12 @@ func (q *Queue) Counts(ctx context.Context) (Counts, error) {
 // A Filter selects the jobs that match each of its fields that is not empty. State is one of those of [Info].
 type Filter struct {
 	State, Task, Tenant string
-	// AllTenants lets [Queue.Purge] run without a Tenant, also in a queue that has no tenants.
+	// AllTenants lets [Queue.Cancel] and [Queue.Purge] run without a Tenant, also in a queue that has no tenants.
 	AllTenants bool
+	// Permanent makes those two keep nothing for an undo. They need it for more than a million jobs.
+	Permanent bool
+	// SkipFailureTasks allows [Queue.Purge] in a queue that has failure tasks.
+	SkipFailureTasks bool
 }
 
 // requests returns one request for each place that may hold the jobs: the queue itself, and the view of ended jobs.
@@ -268,37 +273,72 @@ func (q *Queue) RedriveWith(ctx context.Context, task string, options RedriveOpt
 	return reply.Redriven, reply.Skipped, err
 }
 
-// Purge cancels jobs, or deletes dead ones, and returns their number. Without a state, it leaves running and dead jobs.
-// Schedules stay, and so do the jobs that are enqueued meanwhile.
+// Cancel ends jobs and their descendants, starts their failure tasks, and returns the number of the jobs. It deletes dead
+// jobs. Without a state, it leaves running and dead jobs. Schedules stay, and so do failure jobs unless Task names them.
+// "holdfast queue undo" can resume the jobs.
 //
 // The filter needs a Tenant or AllTenants, so that an empty variable cannot select the jobs of every tenant.
+func (q *Queue) Cancel(ctx context.Context, f Filter) (cancelled int, err error) {
+	if f.SkipFailureTasks {
+		return 0, invalidf("Cancel starts failure tasks: use Purge with SkipFailureTasks")
+	}
+	return q.remove(ctx, "cancel", f)
+}
+
+// Purge is like [Queue.Cancel], but discards the jobs: no failure task starts, and their IDs are free again. In a queue
+// with failure tasks, the filter therefore needs SkipFailureTasks, unless its state is "dead".
 func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
+	return q.remove(ctx, "purge", f)
+}
+
+// removalOptions make the requests of a cancel or a purge one removal.
+type removalOptions struct {
+	Token            string            `json:"token"`
+	More             bool              `json:"more"`
+	Total            int               `json:"total"`
+	Selection        map[string]string `json:"selection,omitzero"`
+	Task             string            `json:"task"`
+	Permanent        bool              `json:"permanent"`
+	SkipFailureTasks bool              `json:"skip_failure_tasks"`
+}
+
+func (q *Queue) remove(ctx context.Context, action string, f Filter) (removed int, _ error) {
 	if f.AllTenants == (f.Tenant != "") {
-		return 0, invalidf("the filter of Purge needs either a Tenant, or AllTenants for the jobs of the whole queue")
+		return 0, invalidf("the filter of a %s needs either a Tenant, or AllTenants for the jobs of the whole queue", action)
 	}
 	searches := f.requests()
 	for i := range searches {
 		search := searches[i]
+		options := &removalOptions{Token: rand.Text(), Task: f.Task, Permanent: f.Permanent, SkipFailureTasks: f.SkipFailureTasks}
 		switch f.State {
 		case "":
 			search.View = viewPending
+			options.Selection = map[string]string{"task": f.Task, "tenant": f.Tenant}
 		case stateDone, stateCancelled:
 			search.View = "" // for the server's error about the state
 		}
-		found, err := q.search(ctx, search)
+		pages, err := q.search(ctx, search)
 		if err != nil {
-			return purged, err
+			return removed, err
 		}
-		for _, seqs := range slices.Backward(found) { // so that no job is released from behind its key
-			var reply bulkReply
-			request := apiRequest{Action: "cancel", Seqs: seqs, State: f.State, View: search.View, extraTime: longRequest}
-			if err := q.call(ctx, "BULK", request, &reply); err != nil {
-				return purged, err
+		options.Total = len(slices.Concat(pages...))
+		request := apiRequest{Action: action, State: f.State, View: search.View, extraTime: longRequest}
+		if search.View != viewEnded {
+			request.Removal, request.Children = options, true
+			if len(pages) == 0 { // the server must still learn of the selection
+				pages = append(pages, nil)
 			}
-			purged += reply.Changed
+		}
+		for number, seqs := range slices.Backward(pages) { // so that no job is released from behind its key
+			var reply bulkReply
+			request.Seqs, options.More = seqs, number > 0
+			if err := q.call(ctx, "BULK", request, &reply); err != nil {
+				return removed, err
+			}
+			removed += reply.Changed
 		}
 	}
-	return purged, nil
+	return removed, nil
 }
 
 // search returns the pages of a SEARCH that have sequences.

@@ -219,12 +219,15 @@ func (t *TenantHandle) Erase(ctx context.Context) error {
 		}
 		if pass == 0 { // a backup may still have data, so the server must learn of the erasure
 			nothing := apiRequest{Action: "cancel", Erase: true, State: stateSchedule, Tenant: t.name, Seqs: []uint64{0}}
-			if err := t.queue.call(ctx, "BULK", nothing, nil); err != nil {
+			var reply bulkReply // it counts the jobs that were kept for an undo
+			if err := t.queue.call(ctx, "BULK", nothing, &reply); err != nil {
 				return err
 			}
-			t.queue.client.log().WarnContext(ctx,
-				"holdfast: Erase found no data of the tenant; check both names, unless the tenant was erased before",
-				"queue", t.queue.name, "tenant", t.name)
+			if reply.Changed == 0 {
+				t.queue.client.log().WarnContext(ctx,
+					"holdfast: Erase found no data of the tenant; check both names, unless the tenant was erased before",
+					"queue", t.queue.name, "tenant", t.name)
+			}
 		}
 		return t.configure(ctx, "", nil)
 	}

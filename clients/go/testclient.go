@@ -158,6 +158,7 @@ type memoryJob struct {
 	output        memoryOutput
 	letterDeleted bool
 	erased        bool
+	purged        bool // it has no record, and its ID is free
 	counted       bool // towards the limit of its tenant
 	replaced      bool // it has lost its unique name
 }
@@ -315,7 +316,7 @@ func (m *memory) setDelay(job *memoryJob, text string) {
 
 // findDuplicate returns the existing job that makes job a duplicate, or else the job that it replaces. Both may be nil.
 func (m *memory) findDuplicate(job *memoryJob) (original, replaced *memoryJob) {
-	if other := m.findJob(job.queue, &apiRequest{ID: job.ID, Tenant: job.Tenant}); other != nil &&
+	if other := m.findJob(job.queue, &apiRequest{ID: job.ID, Tenant: job.Tenant}); other != nil && !other.purged &&
 		(job.headers.get(hdrReuseID) == "" || !other.ended() || other.State == stateDone) {
 		return other, nil
 	}

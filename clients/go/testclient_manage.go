@@ -33,7 +33,7 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 	case request.View == viewTenants:
 		return q.describeTenant(request.Tenant), nil
 	case verb == "BULK":
-		return q.cancelAll(request.Seqs), nil
+		return q.removeAll(request)
 	case request.State == stateSchedule:
 		return q.listSchedules(request.Tenant), nil
 	}
@@ -55,14 +55,40 @@ func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error
 	return found, nil
 }
 
-// cancelAll cancels jobs, or deletes their dead letters.
-func (q memoryQueue) cancelAll(seqs []uint64) bulkReply {
-	for _, seq := range slices.Backward(seqs) {
-		job := q.jobs[seq-1]
-		job.letterDeleted = job.State == stateDead
-		q.cancelOne(job, "")
+// removeAll cancels or purges jobs, or deletes their dead letters.
+func (q memoryQueue) removeAll(request *apiRequest) (reply bulkReply, _ error) {
+	purges := request.Action == "purge" && request.State != stateDead
+	hasFailureTask := func(job *memoryJob) bool { return job.queue == q.name && job.onFailure != nil }
+	if purges && !request.Removal.SkipFailureTasks && slices.ContainsFunc(q.jobs, hasFailureTask) {
+		return reply, rejectedf("the queue has failure tasks, which a purge does not start: use cancel to start them, " +
+			"or purge with the option to skip failure tasks")
 	}
-	return bulkReply{Changed: len(seqs)}
+	for _, seq := range slices.Backward(request.Seqs) {
+		job := q.jobs[seq-1]
+		switch {
+		case job.State == stateDead:
+			job.letterDeleted = true
+		case job.failureOf != nil && job.task != request.Removal.Task:
+			continue
+		default:
+			if purges {
+				q.markPurged(job)
+			}
+			q.cancelForGood(job, "")
+		}
+		reply.Changed++
+	}
+	return reply, nil
+}
+
+// markPurged keeps a job and its descendants from starting failure tasks, and frees the IDs of those that do not run.
+func (m *memory) markPurged(job *memoryJob) {
+	if !job.ended() {
+		job.keepsWork, job.purged = true, job.State != "running"
+	}
+	for _, child := range m.childrenOf(job) {
+		m.markPurged(child)
+	}
 }
 
 func (q memoryQueue) configure(request *apiRequest) error {
@@ -98,6 +124,7 @@ func (q memoryQueue) selectJobs(request *apiRequest) (jobs []*memoryJob) {
 	for _, job := range q.jobs {
 		inView := job.ended() == (request.View == viewEnded) && (request.View != viewPending || job.State == "")
 		inView = inView && !job.letterDeleted
+		inView = inView && !job.purged
 		if request.View == viewRecords {
 			inView = job.ended() && !job.erased
 		}

@@ -52,8 +52,37 @@ func TestPromptsCountFailureTasksAndAPurgeStartsNone(t *testing.T) {
 	j.want(shell.ExitFailed, "cancel Q --seq 1,2,99", effects)
 	j.want(shell.ExitFailed, "cancel Q --filter q.>", "cancel 2 jobs", effects)
 	j.job(shell.ExitFailed, "cancel Q --all", effects)
+	j.want(shell.ExitFailed, "purge Q --filter q.child", "purge 1 job on q.child", "fail a child of 1 other job")
 	j.want(shell.ExitOK, "purge Q -f --filter q.parent")
-	j.wantSeqs("", 2)
+	j.job(6, "wait Q 2 --timeout 30s")
+	j.wantSeqs("")
+}
+
+func TestOneCommandUndoesARemoval(t *testing.T) {
+	t.Parallel()
+	j := newFamily(t)
+	j.want(shell.ExitOK, "undo Q", "no purge or cancel")
+	j.want(shell.ExitOK, "cancel Q -f --filter q.>", "Removed 2 jobs", "within 3d, run: holdfast queue undo Q 1")
+	j.want(shell.ExitOK, "purge Q -f", "Removed 0 jobs", "Left 1 failure job")
+	j.want(shell.ExitOK, "info Q", "Removal 1 cancel, filter q.>: 2 jobs, kept until")
+	j.want(shell.ExitOK, "undo Q", "cancel, filter q.> 2 2 kept until")
+	for range 2 {
+		j.want(shell.ExitOK, "undo Q 1", "had 2 jobs. Resumed 2.")
+		j.wantSeqs("", 4, 5)
+	}
+
+	j.add("q.a", "Holdfast-Id:a")
+	j.job(shell.ExitOK, "cancel Q --all -f --filter q.child", "queue undo Q 2")
+	j.want(shell.ExitOK, "purge Q -f --filter q.a", "queue undo Q 3")
+	j.add("q.a", "Holdfast-Id:a")
+	j.want(shell.ExitFailed, "undo Q --since 1h", "undo 3 removals of Q, with 1 job")
+	j.want(shell.ExitOK, "undo Q --since 1h -f", "Omitted 1: another job or schedule has taken its ID")
+
+	j.want(shell.ExitOK, "purge Q -f --permanent", "cannot be undone, because it was requested as permanent")
+	j.want(shell.ExitFailed, "undo Q 4", "no removal 4")
+	j.want(shell.ExitOK, "edit Q --keep-removed 0s", "3d -> 0s")
+	j.add("q.a")
+	j.want(shell.ExitOK, "purge Q -f", "cannot be undone, because the queue's setting")
 }
 
 func TestPromptsInspectAThousandJobs(t *testing.T) {
@@ -65,13 +94,15 @@ func TestPromptsInspectAThousandJobs(t *testing.T) {
 	j.want(shell.ExitFailed, "cancel Q --filter q.parent", "cancel 1001 jobs", "1000 failure tasks for the first 1000 jobs alone")
 }
 
-func TestQueueCancelRemovesSchedules(t *testing.T) {
+func TestQueueCancelRemovesOnlyTheSchedulesThatItNames(t *testing.T) {
 	t.Parallel()
 	j := newJobTest(startQueueTest(t, ""), "--schedules")
 	for _, subject := range []string{"q.timer.a", "q.timer.b"} {
 		j.add(subject, "Nats-Schedule:@daily", "Nats-Schedule-Target:q.report")
 	}
-	j.want(shell.ExitOK, "cancel Q -f --seq 1", "Removed 1")
-	j.want(shell.ExitOK, "cancel Q -f --filter q.timer.*", "Removed 1")
+	j.want(shell.ExitOK, "cancel Q -f --seq 1", "Removed 1 schedule")
+	j.want(shell.ExitOK, "purge Q -f", "Removed 0 jobs")
+	j.want(shell.ExitFailed, "cancel Q -f --filter q.timer.*", "no job on")
+	j.want(shell.ExitOK, "cancel Q -f --filter q.timer.* --everything", "Removed 1 schedule")
 	j.want(shell.ExitOK, "info Q", "Stored 0 messages")
 }

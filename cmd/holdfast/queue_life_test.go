@@ -231,7 +231,7 @@ func TestQueueRemovalsNeedConfirmation(t *testing.T) {
 		q.publish("q.during")
 		return copy(p, "y\n"), nil
 	})))
-	if err != nil || !strings.Contains(out, "(2 jobs)") || !strings.Contains(out, "Removed 2 jobs") {
+	if err != nil || !strings.Contains(out, "purge 2 jobs of Q with any descendants. Continue") || !strings.Contains(out, "Removed 2 jobs") {
 		t.Errorf("purge: %v\n%s", err, out)
 	}
 	q.want(shell.ExitOK, "peek Q", "q.during")

@@ -272,6 +272,20 @@ func (c shopClient) wantCustomer(tenant string, want ...string) {
 	}
 }
 
+func TestARestoreOmitsTheRemovedJobsThatWereErased(t *testing.T) {
+	t.Parallel()
+	r := startShop(t)
+	for _, tenant := range []string{"leaves", "stays"} {
+		r.enqueue("later", `"seq":`, jsapi.HdrJobDelay, "1h", jsapi.HdrJobTenant, tenant)
+	}
+	r.want(shell.ExitOK, "purge SHOP --force")
+	file := r.backUp()
+	r.tenant("erase SHOP leaves --force", "1 job")
+	r.want(shell.ExitOK, "rm SHOP --force --permanent")
+	r.restore(shell.ExitOK, file)
+	r.want(shell.ExitOK, "undo SHOP 1", "Resumed 1.", "Omitted 1: it was erased")
+}
+
 func TestARestoreOmitsWhatWasErased(t *testing.T) {
 	t.Parallel()
 	r := startShop(t)
@@ -283,7 +297,7 @@ func TestARestoreOmitsWhatWasErased(t *testing.T) {
 	file := r.backUp()
 	r.tenant("erase SHOP leaves --force")
 	r.shop.call("ERASE", `{"seq":9}`, "shop.bySeq")
-	r.want(shell.ExitOK, "purge SHOP --force")
+	r.want(shell.ExitOK, "purge SHOP --force --everything --permanent")
 	r.tenant("erase SHOP emptied --force", "Found no")
 	r.shop.call("ERASE", `{"seq":10}`, isUnknown)
 	r.shop.call("ERASE", `{"id":"purgedByID"}`, isUnknown)

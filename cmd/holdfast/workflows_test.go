@@ -86,7 +86,7 @@ func TestCommandsExplainAnIncompleteWorkflow(t *testing.T) {
 	j.add("q.a", "Holdfast-Batch:b")
 	j.reply(j.take(), "+TERM")
 	j.job(5, "wait Q --batch b")
-	j.want(shell.ExitOK, "purge Q --force")
+	j.want(shell.ExitOK, "purge Q --force --everything --permanent")
 	for _, flags := range []string{"", " --seq 1"} {
 		j.want(shell.ExitOK, "redrive Q"+flags, "Skipped and kept 1: their batch was forgotten", "publish them again")
 	}

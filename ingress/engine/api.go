@@ -108,7 +108,7 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 		e.answerJobStats(st, ac)
 	case jsapi.VerbStreamRelease, jsapi.VerbJobWorkers, jsapi.VerbJobSignal, jsapi.VerbJobSchedule, jsapi.VerbJobResults,
 		jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish,
-		jsapi.VerbJobBulk, jsapi.VerbJobForget, jsapi.VerbJobSkip, jsapi.VerbJobInfo, jsapi.VerbJobErase:
+		jsapi.VerbJobBulk, jsapi.VerbJobForget, jsapi.VerbJobSkip, jsapi.VerbJobInfo, jsapi.VerbJobErase, jsapi.VerbJobUndo:
 		st.queue.Call(ac, time.Since(c.At))
 	case jsapi.VerbStreamSnapshot:
 		st.handleSnapshot(ac)

@@ -132,7 +132,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	if len(o.worker) > 0 {
 		j.scheduler.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
 	}
-	wasKept := j.queue.kept.has(o.seq) && o.holdsLease(j.scheduler.Attempt(o.seq))
+	wasKept := j.queue.kept.has(o.seq) && (o.holdsLease(j.scheduler.Attempt(o.seq)) || j.queue.removals.acceptsLateAck(o))
 	emitting := j.queue.outputs.attemptBefore(o)
 	tenant, holds := o.tenantToHold()
 	switch {

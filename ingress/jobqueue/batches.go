@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/batches"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/removal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -302,6 +303,8 @@ func (o *batchStepOp) handleJob(seq uint64, v batches.Verdict) (more bool) {
 		q.journals.Wake(seq, c.now())
 	}
 	switch j := q.consumerWithJob(m.Subject, &job); {
+	case removal.IsRoot(c.set.Keeper()):
+		q.removals.removeDescendant(m, &job, c.set.Keeper())
 	case v == batches.Cancel || v == batches.CancelDescendant || c.set.Cancelled(seq, c.linksOf(m)):
 		why := endCause{cascaded: v == batches.CancelDescendant}
 		if keeper := c.set.Keeper(); q.kept.store.HasRoot(keeper) {

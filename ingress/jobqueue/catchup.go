@@ -83,6 +83,8 @@ func (o *catchUpOp) visitNext() (size int, found bool) {
 		return 0, o.applyCurrentTenant()
 	case len(o.marks) == 0:
 		return 0, false
+	case phase == restored.KeptJobs:
+		return o.visitKept()
 	case phase == restored.Records:
 		return o.visitHistory()
 	default:
@@ -136,6 +138,22 @@ func (o *catchUpOp) visitJob(m *record.Message) {
 	q.dropLease(m)
 	q.control.EraseStored(m, info)
 	q.restore.Omitted.Jobs++
+}
+
+// visitKept visits the next job that is kept for an undo or a redrive.
+func (o *catchUpOp) visitKept() (size int, found bool) {
+	q := o.queue
+	seq := q.kept.store.Next(q.restore.Next)
+	q.restore.Next = seq + 1
+	info := q.removals.DescribeJob(seq)
+	if info == nil {
+		return 0, seq != 0
+	}
+	if o.isErased(info) {
+		controlIndex{q}.EraseRemains(info)
+		q.restore.Omitted.Jobs++
+	}
+	return info.Size, true
 }
 
 // dropLease ends the lease that a job had in the backup. No worker holds it.

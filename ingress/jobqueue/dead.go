@@ -44,6 +44,8 @@ func (d deadJobs) SetWaiting(reason string) {
 	d.queue.deadWaitingFor = reason
 }
 
+func (x controlIndex) HasLetters() bool { return x.queue.hasDeadLetterStream }
+
 func (x controlIndex) MovesDead() bool {
 	return x.queue.deadWaitingFor == "" && x.queue.deadLetters.TargetName() != ""
 }

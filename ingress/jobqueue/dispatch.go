@@ -114,6 +114,9 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 // start out of the way: those that are early, are held back by a quota, belong to another consumer, have a key that another
 // consumer holds, or need a worker that is not free. After jobs.MaxStep of those it returns jobs.Unfinished.
 func (j *jobConsumer) nextDelivery(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
+	if j.queue.removals.holdsDeliveries() {
+		return jobs.Delivery{}, nil, jobs.Withheld
+	}
 	for range jobs.MaxStep {
 		d, status := j.scheduler.Peek(now)
 		if status != jobs.Found {
@@ -198,6 +201,7 @@ func (j *jobConsumer) TakeAhead(a *deliver.Action, now int64) bool {
 func (j *jobConsumer) noteLease(a *deliver.Action, d jobs.Delivery) {
 	j.queue.group.Acks.JobLeased()
 	a.Pending = d.Pending
+	j.queue.removals.noteLease(a.Message)
 	j.queue.suspensions.endSuspension(&j.peeked)
 	j.queue.stats.countEvent(a.Message.Subject, stats.Started, j.scheduler.WaitOfLastTake())
 }

@@ -34,6 +34,7 @@
 //	replaced.go                 workflows that outlast their replacement
 //	batches.go                  batches and their waiters; also batches_members.go, batches_skip.go and children.go
 //	kept.go, relatives.go       the descendants that a death cancels, and the relatives that a redrive brings back
+//	removals.go, undo.go        purges and bulk cancels, and their undo; also the files that begin with these names
 //	failures.go                 failure jobs
 //	outputs.go                  the lines that jobs emit; outputs_sweep.go removes them
 //	requests.go                 the JOB requests; also views.go, workers.go, stats.go and release.go
@@ -61,6 +62,7 @@
 //	batch           a named group of jobs, its members, for which other jobs can wait
 //	workflow        a job that saves its steps in a journal, and replays them in each run
 //	service         a consumer that takes some of the queue's tasks; the default consumer takes the rest
+//	removal         one purge or bulk cancel, whose jobs are kept for an undo
 //	record          the entry of an ended job in the queue's history
 //	gone job        a job that has left the stream while a worker still holds its lease
 //	review          a pass in steps over a consumer's waiting jobs, after a change that affects many of them

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -43,10 +44,16 @@ type endCause struct {
 	evicted     bool   // it is removed by a limit
 	superseded  bool   // it was replaced after it had begun its work, which its failure task must undo
 	cascaded    bool   // it is cancelled with its descendants, because an ancestor has ended
-	keptFor     uint64 // that ancestor, if it is dead and the job is kept for its redrive; see keptJobs
+	keptFor     uint64 // the root for which it is kept: that ancestor if it is dead, or a removal; see keptJobs
 	diesInQueue bool   // it has just died, and stays in the queue until it is moved to the dead letters
 	restarted   bool   // its arguments are not the payload of its message; Queue.planEffectsOfRemoval sets it
 	failureSeq  uint64 // its failure job, or 0; Queue.planEffectsOfRemoval sets it
+
+	removal      uint64    // the root of the purge or the bulk cancel that ends it, or 0
+	entry        *kept.Job // what that removal keeps of it
+	withChildren bool      // that removal includes its descendants
+	unrecorded   bool      // it gets no record, so its ID is free
+	keepsJournal bool      // it is kept, and has a journal or may still get one; keptJobs.keep sets it
 }
 
 // deathMarks are what the last reply of a dead job says about its work.
@@ -118,7 +125,7 @@ func (q *Queue) prepareFailureAndCascade(m *record.Message, why *endCause) (fail
 	if failureJob != nil && why.superseded {
 		q.failures.links.SetReason(m.Seq, why.reason)
 	}
-	cascades := !why.leavesForLetter() && q.journals.CancelsChildren(m.Seq)
+	cascades := !why.leavesForLetter() && (why.withChildren || q.journals.CancelsChildren(m.Seq))
 	if why.cascaded { // the ancestor's cascade cancels them, but a failure job needs a cascade of its own to wait for
 		cascades = failureJob != nil
 	}
@@ -128,7 +135,7 @@ func (q *Queue) prepareFailureAndCascade(m *record.Message, why *endCause) (fail
 	case why.diesInQueue:
 		q.kept.addRoot(m.Seq)
 	default:
-		q.batches.set.Cascade(m.Seq, why.keptFor)
+		q.batches.set.Cascade(m.Seq, cmp.Or(why.removal, why.keptFor))
 	}
 	q.batches.scheduleNextStep()
 	return failureJob
@@ -161,7 +168,7 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 	}
 	j := q.consumerWithJob(m.Subject, &job)
 	if why.keptFor != 0 {
-		q.kept.keep(q.ids.Pin(m), &job, j, why.keptFor)
+		q.kept.keep(m, &job, j, why)
 	} else {
 		q.kept.endRoot(m.Seq, why.letterSeq)
 	}
@@ -175,12 +182,7 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 		q.reportFinalInfo(m, &job, j, why)
 	}
 	q.outputs.end(m.Seq, why.letterSeq)
-	if why.keptFor != 0 {
-		q.journals.Keep(m.Seq)
-	} else {
-		q.steps.End(m.Seq)
-		q.failures.cleanUpJob(m, why)
-	}
+	q.endSavedState(m, why)
 	if why.state == jsapi.JobDone { // otherwise a dead letter or a failure job may keep the state
 		q.quota.Release(m.Seq)
 	}
@@ -189,6 +191,21 @@ func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 		j.recordAndRequestDispatch()
 	}
 	q.failures.storeFailureJob(failureJob)
+}
+
+// endSavedState deletes the saved state of a job that has left the queue, as far as the job is not kept.
+func (q *Queue) endSavedState(m *record.Message, why *endCause) {
+	if why.keptFor == 0 {
+		q.steps.End(m.Seq)
+		q.failures.cleanUpJob(m, why)
+		return
+	}
+	if why.keepsJournal {
+		q.journals.Keep(m.Seq)
+	}
+	if q.failures.links.IsFailureJob(m) {
+		q.failures.releaseKey(m.Seq)
+	}
 }
 
 // releaseUnblocked lets the jobs run that have waited for a lease or a cascade which has just ended.
@@ -221,10 +238,13 @@ func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer
 		}
 		j.describeAttempt(&info, m, job, attempt)
 	}
-	if q.history.On() {
+	switch {
+	case why.unrecorded:
+		q.history.EndUnrecorded(&info, m)
+	case q.history.On():
 		info.CustomHeaders = jobs.HasCustomHeaders(m.Header)
 		q.history.End(&info, m, job.ID, q.receiptsOf(m.Seq), q.linkSource(why))
-	} else {
+	default:
 		q.history.Describe(&info, m)
 	}
 	if q.control.Watches(m.Seq) {

@@ -13,7 +13,7 @@ func (x controlIndex) Discard(subject string, seq uint64) {
 
 func (x controlIndex) EraseRemains(job *jsapi.JobInfo) (bytes uint64) {
 	q := x.queue
-	x.CancelKept(job.Seq)
+	q.kept.cancel(job.Seq, jsapi.OmittedErased)
 	q.batches.set.Erase(job.Seq, jobs.RecordLinks(job))
 	q.batches.scheduleNextStep()
 	if job.ID != "" && job.State != jsapi.JobDone {

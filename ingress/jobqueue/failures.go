@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/failure"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/removal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi/declare"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -123,7 +124,9 @@ func (f *failures) prepareFailureJob(m *record.Message, why *endCause) *record.M
 	if j := q.consumerWithLease(m.Subject, m.Seq); j != nil && j.scheduler.Running(m.Seq) {
 		f.links.MarkStopping(m.Seq) // its handler runs until the worker notices, or the lease expires
 	}
-	q.batches.markChildrenHandled(m.Seq)
+	if !removal.IsRoot(why.keptFor) { // otherwise an undo may still withdraw the failure job; see keptJobs.drop
+		q.batches.markChildrenHandled(m.Seq)
+	}
 	return failureJob
 }
 
@@ -152,10 +155,15 @@ func (f *failures) cleanUpJob(m *record.Message, why *endCause) {
 	}
 	q.journals.Drop(m.Seq)
 	if f.links.IsFailureJob(m) {
-		isStored := func(seq uint64) bool { return q.plannedMessage(seq) != nil || q.kept.has(seq) }
-		f.links.End(m.Seq, isStored)
+		f.endFailureJob(m.Seq)
 		f.releaseKey(m.Seq)
 	}
+}
+
+// endFailureJob deletes the link of a job that is neither in the queue nor kept, if it is a failure job.
+func (f *failures) endFailureJob(seq uint64) {
+	q := f.queue
+	f.links.End(seq, func(failed uint64) bool { return q.plannedMessage(failed) != nil || q.kept.has(failed) })
 }
 
 // waitReason returns why the failure job of a failed job cannot start yet, or "" if it can.

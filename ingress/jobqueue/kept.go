@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/kept"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/removal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -23,7 +24,8 @@ const (
 	keptPollPerRoot = 10 * time.Millisecond
 )
 
-// keptJobs keeps the descendants that the death of a workflow cancels (package kept), and resumes them with its redrive.
+// keptJobs keeps the descendants that the death of a workflow cancels (package kept), and resumes them with its redrive. The
+// type removals uses keep, resume and drop for the jobs of a purge or a bulk cancel.
 //
 //  1. addRoot is called when the workflow dies, and endRoot when it leaves the queue.
 //  2. keep is called for each descendant that its cascade cancels. The job ends as cancelled, but its saved state stays.
@@ -40,6 +42,8 @@ type keptJobs struct {
 	store *kept.Store
 
 	stopped []uint64 // the jobs that releaseStopped has to check
+
+	erasing, erased erasedTenant // the latest pass of removals.EraseTenant that has begun, and that has ended
 
 	polling  bool                // the timer is set, or a sweep is in flight
 	swept    deadletter.Removals // at the start of the last sweep
@@ -80,18 +84,28 @@ func (k *keptJobs) leadsTo(root, seq uint64) bool {
 	return root != 0 && (seq == root || seq == k.topRoot(root))
 }
 
-// keep stores a job that is leaving the queue for a root. Its consumer j, which may be nil, still knows the job.
-func (k *keptJobs) keep(m *record.Message, job *jobs.Job, j *jobConsumer, root uint64) {
+// keep stores a job that is leaving the queue for why.keptFor. Its consumer j, which may be nil, still knows the job.
+func (k *keptJobs) keep(m *record.Message, job *jobs.Job, j *jobConsumer, why *endCause) {
 	q := k.queue
-	entry := kept.Job{Root: root}
+	entry := cmp.Or(why.entry, new(kept.Job))
+	entry.Root = why.keptFor
 	if holder := q.consumerWithLease(m.Subject, m.Seq); holder != nil {
 		entry.Stopping = holder.scheduler.Running(m.Seq)
 	}
-	hasRun := entry.Stopping || q.hasSaved(m.Seq) || (j != nil && j.scheduler.Attempt(m.Seq).Number > 0)
-	if !hasRun {
+	if why.entry == nil && !entry.Stopping && !q.hasSaved(m.Seq) && (j == nil || j.scheduler.Attempt(m.Seq).Number == 0) {
 		entry.Due = job.Due
 	}
-	k.store.Add(m, entry)
+	if q.group.Features.Current() >= removal.Level {
+		entry.Published, entry.Size = m.Time, plan.StoredSize(m.Subject, m.Header, m.Payload)
+		if job.ID != (jobs.Name{}) && k.store.NameHolder(job.ID) < m.Seq {
+			entry.Names = append(entry.Names, job.ID)
+		}
+	}
+	k.store.Add(q.ids.Pin(m), job.Tenant, entry)
+	q.removals.noteKept(entry)
+	if entry.Stopping || q.journals.Has(m.Seq) {
+		why.keepsJournal = true
+	}
 }
 
 // has reports whether the saved state of a job that has left the queue must stay.
@@ -103,28 +117,34 @@ func (k *keptJobs) has(seq uint64) bool {
 // topRoot returns the dead job whose redrive would resume the job seq, or 0.
 func (k *keptJobs) topRoot(seq uint64) uint64 {
 	entry, ok := k.store.Get(seq)
-	if !ok || entry.Resumed {
+	if !ok || entry.Resumed || removal.IsRoot(entry.Root) {
 		return 0
 	}
 	return cmp.Or(k.topRoot(entry.Root), entry.Root)
 }
 
-// Resume implements deadletter.Jobs. It gives the state of the kept job seq to the job next, which has just been stored.
+// Resume implements deadletter.Jobs.
 func (d deadJobs) Resume(seq uint64, next *record.Message) (size uint64) {
-	q, k, now := d.queue, d.queue.kept, d.queue.now()
-	entry, _ := k.store.Get(seq)
-	q.batches.set.ReleaseKept(seq, now)
-	d.Redriven(seq, next)
-	k.store.Detach(seq, entry.Root)
-	k.endRoot(seq, 0)
+	entry, _ := d.queue.kept.store.Get(seq)
+	return d.queue.kept.resume(seq, &entry, next)
+}
 
+// resume gives the state of the kept job seq to the job next, which has just been stored. It returns the size of that state.
+func (k *keptJobs) resume(seq uint64, entry *kept.Job, next *record.Message) (size uint64) {
+	q, isUndo := k.queue, removal.IsRoot(entry.Root)
+	q.batches.set.ReleaseKept(seq, q.now())
+	deadJobs{q}.Redriven(seq, next)
+	k.detach(seq, entry, "")
 	awaited, due := q.steps.Suspension(seq)
 	saved := q.steps.Export(seq)
 	q.steps.End(seq)
 	q.steps.Import(next.Seq, steps.Origin{Seq: seq, Saved: saved})
-	q.outputs.redrive(next.Seq, steps.Origin{Seq: seq}, q.history.RecordIf(seq, ""))
+	var ended *jsapi.JobInfo
+	if !isUndo {
+		ended = q.history.RecordIf(seq, "")
+	}
+	q.outputs.redrive(next.Seq, steps.Origin{Seq: seq}, ended)
 	size = uint64(len(saved)) + q.journals.CopyTo(q.journals, seq, next.Seq)
-
 	if entry.Stopping {
 		entry.Resumed, entry.Entries = true, q.journals.Entries(seq)
 		k.store.Update(seq, entry)
@@ -132,12 +152,31 @@ func (d deadJobs) Resume(seq uint64, next *record.Message) (size uint64) {
 		return size
 	}
 	k.forget(seq)
-	k.noteRedrive(next.Seq)
-	k.suspend(next.Seq, awaited, max(due, entry.Due))
-	if q.journals.Entries(next.Seq) == 0 { // a workflow registers its waits again
-		k.restoreBatchWait(seq, next.Seq)
+	if !isUndo || entry.Interrupted { // its steps get new attempts
+		k.noteRedrive(next.Seq)
+	}
+	awaitedBatches := entry.Steps
+	switch {
+	case !isUndo:
+		due = max(due, entry.Due)
+		if ended != nil && ended.State == jsapi.JobCancelled {
+			awaitedBatches = ended.Steps
+		}
+	case !entry.Waiting:
+		awaitedBatches = nil
+	}
+	k.suspend(next.Seq, awaited, due)
+	if len(awaitedBatches) > 0 && q.journals.Entries(next.Seq) == 0 { // a workflow registers its waits again
+		k.restoreBatchWait(next.Seq, awaitedBatches)
 	}
 	return size
+}
+
+// detach takes a job from its root. why is empty if the job is resumed.
+func (k *keptJobs) detach(seq uint64, entry *kept.Job, why jsapi.Omission) {
+	k.store.Detach(seq, entry)
+	k.endRoot(seq, 0)
+	k.queue.removals.noteLeft(entry, why)
 }
 
 func (k *keptJobs) noteRedrive(seq uint64) {
@@ -156,14 +195,10 @@ func (k *keptJobs) suspend(seq uint64, awaited string, until int64) {
 	}
 }
 
-// restoreBatchWait makes the job next wait for the batches of the latest step of the job seq.
-func (k *keptJobs) restoreBatchWait(seq, next uint64) {
+// restoreBatchWait makes the job next wait for the batches of its latest step again.
+func (k *keptJobs) restoreBatchWait(next uint64, names []string) {
 	c := k.queue.batches
-	info := k.queue.history.RecordIf(seq, jsapi.JobCancelled)
-	if info == nil || len(info.Steps) == 0 {
-		return
-	}
-	if wait, rejection := c.prepareWait(next, info.Steps); rejection == "" && c.set.Suspend(next, wait.batches, c.now()) {
+	if wait, rejection := c.prepareWait(next, names); rejection == "" && c.set.Suspend(next, wait.batches, c.now()) {
 		k.moveJob(next, jobs.WaitingDueTime)
 	}
 	c.scheduleNextStep()
@@ -179,20 +214,31 @@ func (k *keptJobs) moveJob(seq uint64, due int64) {
 	}
 }
 
+// cancel is drop for a job whose descendants must not be resumed either, if they end with it.
+func (k *keptJobs) cancel(seq uint64, why jsapi.Omission) {
+	if q := k.queue; k.has(seq) && q.journals.CancelsChildren(seq) {
+		controlIndex{q}.CancelChildren(seq)
+	}
+	k.drop(seq, why)
+}
+
 // drop deletes a kept job that has not been resumed. It does nothing for any other job.
-func (k *keptJobs) drop(seq uint64) {
+func (k *keptJobs) drop(seq uint64, why jsapi.Omission) {
 	q := k.queue
 	entry, ok := k.store.Get(seq)
 	if !ok || entry.Resumed {
 		return
 	}
+	if removal.IsRoot(entry.Root) && q.failures.links.FailureSeq(seq) != 0 { // no undo can withdraw its failure job any more
+		q.batches.markChildrenHandled(seq)
+	}
 	q.batches.set.ReleaseKept(seq, q.now())
 	q.batches.set.DropKept(seq)
 	q.batches.scheduleNextStep()
 	q.steps.End(seq)
-	k.store.Detach(seq, entry.Root)
-	k.endRoot(seq, 0)
+	k.detach(seq, &entry, why)
 	k.forget(seq)
+	q.failures.endFailureJob(seq)
 }
 
 // forget deletes the last rows of a kept job, and its journal unless a failure job still needs that.
@@ -226,16 +272,24 @@ func (k *keptJobs) handleLateReply(seq uint64, reply lateReply) {
 	entry, _ := k.store.Get(seq)
 	next := k.successorOf(seq, &entry)
 	// A handler that knows of the cancel may return without having done its work, and a failure job may undo that work.
-	finished := reply.finished != nil && !entry.Notified && q.failures.links.FailureSeq(seq) == 0
+	// A purge has no failure jobs, and counts any ack, as it does for a job that it has not kept.
+	returned := reply.finished != nil && (!entry.Notified || removal.IsPurge(entry.Root))
+	finished := returned && q.failures.links.FailureSeq(seq) == 0
 	switch {
 	case next == 0:
+	case returned && !finished:
+		q.removals.omit(next, jsapi.OmittedFinished)
 	case finished && q.plannedMessage(next) != nil:
 		q.endJob(next, endCause{state: jsapi.JobDone, result: reply.finished.Result, truncated: reply.finished.Truncated})
 	case finished:
 		m := k.store.Message(next)
 		links, id := q.batches.linksOf(m), q.rules.ID(m.Subject, m.Header)
-		k.drop(next)
-		q.history.Finish(next, id, reply.finished)
+		if q.removals.has(next) { // ackOp.recordRemovedRun has changed its record
+			k.cancel(next, jsapi.OmittedFinished)
+		} else {
+			k.drop(next, jsapi.OmittedFinished)
+			q.history.Finish(next, id, reply.finished)
+		}
 		q.batches.correctToDone(next, links, reply.finished)
 	default:
 		if reply.checkpoint != nil {
@@ -243,7 +297,7 @@ func (k *keptJobs) handleLateReply(seq uint64, reply lateReply) {
 		}
 		if reply.notifies && !entry.Notified {
 			entry.Notified = true
-			k.store.Update(seq, entry)
+			k.store.Update(seq, &entry)
 		}
 	}
 }
@@ -265,7 +319,7 @@ func (k *keptJobs) releaseStopped() {
 		if !entry.Resumed {
 			entry.Stopping = false
 			if ok {
-				k.store.Update(seq, entry)
+				k.store.Update(seq, &entry)
 			}
 			continue
 		}
@@ -284,7 +338,7 @@ func (k *keptJobs) releaseStopped() {
 
 // schedulePoll sets the timer while there are rows. roots is the number that the last sweep has read.
 func (k *keptJobs) schedulePoll(roots int) {
-	if q := k.queue; !k.polling && !k.store.Empty() && !q.stream.Gone {
+	if q := k.queue; !k.polling && k.store.HasRoots() && !q.stream.Gone {
 		k.polling = true
 		q.group.Timers.Set(k, q.now()+int64(keptPoll+time.Duration(roots)*keptPollPerRoot))
 	}
@@ -332,7 +386,7 @@ func (o *sweepKeptOp) Plan(p *plan.Planner) uint64 {
 			bytes += size
 		}
 		if seq := k.store.NextJob(root, 0); !stays && seq != 0 {
-			k.drop(seq)
+			k.drop(seq, jsapi.OmittedExpired)
 			continue
 		}
 		if !stays {

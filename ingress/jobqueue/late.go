@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/late"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/stream/publish"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -65,6 +66,24 @@ func (l *lateFirings) noteEnd(job *jobs.Job, why *endCause) {
 			l.PutBack(schedule, l.Take(schedule))
 		}
 	}
+}
+
+// takeFor returns and clears the late firings that wait for a job of a schedule.
+func (l *lateFirings) takeFor(job *record.Message) []int64 {
+	schedule := l.scheduleOf(job)
+	if schedule == 0 || l.store.Get(schedule).Job != job.Seq {
+		return nil
+	}
+	return l.Take(schedule)
+}
+
+// scheduleOf returns the stored schedule that has the subject from which a job was fired, or 0.
+func (l *lateFirings) scheduleOf(job *record.Message) uint64 {
+	subject, _ := jsapi.HeaderGet(job.Header, jsapi.HdrScheduler)
+	if len(subject) == 0 {
+		return 0
+	}
+	return l.queue.planned.SubjectStat(string(subject)).Last
 }
 
 // drop skips the late firings that wait for a job, so that the removal of that job starts no other.
@@ -199,6 +218,3 @@ func (h *publishHook) LateFirings() *late.Store { return h.queue.late.store }
 func (h *publishHook) ResumeLateFirings(schedule uint64, times []int64) {
 	h.queue.late.PutBack(schedule, times)
 }
-
-// DropLateFirings implements control.Index.
-func (x controlIndex) DropLateFirings(job uint64) { x.queue.late.drop(job) }

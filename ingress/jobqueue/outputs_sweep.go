@@ -24,21 +24,21 @@ const (
 type outputSweeper struct {
 	queue *Queue
 
-	polling   bool     // the timer is set, or a sweep is in flight
-	swept     removals // at the start of the last sweep
-	upToDate  bool     // since then, only a removal can have left output without its job
-	notBefore int64    // the earliest time of the next complete sweep
+	polling   bool          // the timer is set, or a sweep is in flight
+	swept     removalCounts // at the start of the last sweep
+	upToDate  bool          // since then, only a removal can have left output without its job
+	notBefore int64         // the earliest time of the next complete sweep
 }
 
-// removals is a value that changes whenever a record or a dead letter is removed.
-type removals struct {
+// removalCounts is a value that changes whenever a record or a dead letter is removed.
+type removalCounts struct {
 	letters deadletter.Removals
 	history record.StreamID
 	records uint64
 }
 
-func (w *outputSweeper) countRemovals() removals {
-	r := removals{letters: w.queue.deadLetters.Removals()}
+func (w *outputSweeper) countRemovals() removalCounts {
+	r := removalCounts{letters: w.queue.deadLetters.Removals()}
 	if s := w.queue.history.Plan(); s != nil {
 		r.history, r.records = s.ID, s.State().LastSeq-s.State().Messages
 	}

@@ -63,7 +63,7 @@ func (o *ackOp) recordRemovedRun() {
 	q, sched := o.consumer.queue, o.consumer.scheduler
 	gone, cancelled := sched.Orphaned(o.seq)
 	isLate := !o.holdsLease(o.attempt)
-	if (!gone && !isLate) || o.kind.statesOutcome() || q.kept.has(o.seq) {
+	if (!gone && !isLate) || o.kind.statesOutcome() || (q.kept.has(o.seq) && !q.removals.has(o.seq)) {
 		return
 	}
 	switch {

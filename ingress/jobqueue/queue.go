@@ -48,6 +48,7 @@ type Queue struct {
 	failures    *failures
 	kept        *keptJobs
 	late        *lateFirings
+	removals    *removals
 	outputs     *outputs
 	enqueues    Enqueues
 	stats       recorder
@@ -103,10 +104,11 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, stores, out.MaxPayload)
 	q.batches = newBatchCoordinator(q)
 	q.outputs = newOutputs(q)
+	q.removals = newRemovals(q)
 	q.control = control.New(control.Env{
 		Stream: st, Rules: q.rules, Index: controlIndex{q}, History: q.history, Waits: g.waits, Batches: q.batches.set,
 		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters, Output: q.outputs.store,
-		IDs: q.ids, MarkErased: g.cfg.MarkErased,
+		IDs: q.ids, Removals: q.removals, MarkErased: g.cfg.MarkErased,
 	})
 	st.ExpireJob, consumers.DeclareFailureTasks = q.expireJob, q.failures.declareTasks
 	consumers.DeclareOptions = q.declareOptions
@@ -146,6 +148,7 @@ func (q *Queue) SetUnloaded(consumers int) {
 		j.continueBackgroundWork()
 	}
 	verifyCounts(q)
+	q.removals.continueWork()
 	q.batches.scheduleNextStep()
 	q.kept.schedulePoll(0)
 	q.outputs.sweeper.schedulePoll(0)
@@ -175,6 +178,7 @@ func (q *Queue) Reload() {
 	q.deadLetters.Reload()
 	q.control.Rebuilt()
 	q.batches.reload()
+	q.removals.reload()
 	tenantsChangedIn := q.tenantsChangedIn // schedulers keep copies of the limits of their busy tenants
 	q.tenantsChangedIn = 0
 	for j := range q.allConsumers {
@@ -208,6 +212,7 @@ func (q *Queue) Detach() {
 		q.group.Timers.Set(q.batches, noTimer)
 		q.group.Timers.Set(&q.enqueues, noTimer)
 		q.group.Timers.Set(q.kept, noTimer)
+		q.group.Timers.Set(&q.removals.sweeper, noTimer)
 		q.group.Timers.Set(&q.outputs.sweeper, noTimer)
 		q.group.Timers.Set(q.late, noTimer)
 		q.stats.cancelSave()

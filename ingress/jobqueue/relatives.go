@@ -71,7 +71,9 @@ func (x controlIndex) DescribeRelatives(info *jsapi.JobInfo, m *record.Message) 
 	if n := len(info.RedrivenFrom); n > 0 {
 		info.RedrivenWith = set.RedrivenWith(info.RedrivenFrom[n-1], jobs.RecordLinks(info))
 	}
-	info.KeptFor = q.kept.topRoot(info.Seq)
+	if m == nil {
+		info.KeptFor, info.Removal = q.kept.topRoot(info.Seq), q.removals.numberOf(info.Seq)
+	}
 	q.describeRemovedRun(info)
 	if m != nil {
 		info.CancelsChildren = q.journals.CancelsChildren(m.Seq)
@@ -80,13 +82,7 @@ func (x controlIndex) DescribeRelatives(info *jsapi.JobInfo, m *record.Message) 
 }
 
 // CancelKept implements control.Index.
-func (x controlIndex) CancelKept(seq uint64) {
-	q := x.queue
-	if q.kept.has(seq) && q.journals.CancelsChildren(seq) {
-		x.CancelChildren(seq)
-	}
-	q.kept.drop(seq)
-}
+func (x controlIndex) CancelKept(seq uint64) { x.queue.kept.cancel(seq, jsapi.OmittedCancelled) }
 
 func (d deadJobs) HasSaved(seq uint64) bool { return d.queue.hasSaved(seq) }
 

@@ -20,6 +20,7 @@ func (q *Queue) Stored(m *record.Message) {
 	q.stats.countEvent(m.Subject, stats.Enqueued, 0)
 	q.group.Acks.JobStored()
 	q.tenants.Stored(&job, func() string { return q.rules.TenantText(m.Subject, m.Header) })
+	q.removals.noteStored(&job)
 	j := q.consumerOf(m.Subject)
 	if j != nil && job.Replaces {
 		q.replaceRunning(m.Subject, job.Unique)
@@ -57,11 +58,13 @@ func (q *Queue) Purged() {
 	q.failures.links.Purge()
 	q.journals.Purge()
 	q.kept.store.Purge()
+	q.removals.store.Purge()
 	q.outputs.store.Purge()
 	q.scheduleRows().Purge()
 	q.late.store.Purge()
 	q.debounceRows().Purge()
 	q.batches.set.Purge()
+	q.removals.continueWork()
 	q.batches.scheduleNextStep()
 	q.control.Purged()
 	for j := range q.allConsumers {
@@ -74,6 +77,7 @@ func (q *Queue) Purged() {
 
 // Seal implements plan.Indexer. It writes the rows of the changed schedulers, just before the envelope is proposed.
 func (q *Queue) Seal() {
+	q.removals.store.Flush()
 	for _, j := range q.unflushed {
 		if j.unflushed {
 			j.repair.beforeFlush() // it can add other consumers to the list

@@ -237,6 +237,22 @@ func WithHeader(m *record.Message, name, value string) *record.Message {
 	return &delivered
 }
 
+// WithoutWait returns the header block of a job without the batches that it waits for.
+func WithoutWait(h []byte) []byte {
+	return WithoutHeaders(h, jsapi.HdrJobAfter, jsapi.HdrJobOnFailure, jsapi.HdrJobEmpty)
+}
+
+// WithoutHeaders returns a header block without the headers that have these names in any case.
+func WithoutHeaders(h []byte, names ...string) []byte {
+	for line := range strings.SplitSeq(string(h), crlf) {
+		name, _, _ := strings.Cut(line, ":")
+		if slices.ContainsFunc(names, func(unwanted string) bool { return strings.EqualFold(name, unwanted) }) {
+			h = jsapi.HeaderRemove(h, name)
+		}
+	}
+	return h
+}
+
 // CutText returns at most size bytes from the start of a valid UTF-8 text.
 func CutText(text string, size int) string {
 	if len(text) <= size {

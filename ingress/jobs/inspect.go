@@ -100,6 +100,12 @@ func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
 	}
 }
 
+// Progress returns the attempts that a stored job has used, and when it is due.
+func (s *Scheduler) Progress(job *Job) (attempts uint64, due int64) {
+	e, _ := s.index.locate(job)
+	return e.deliveries, s.policy.correctedDue(job, &e)
+}
+
 // BlockingLimit returns the first limit of the consumer that keeps a ready job from running, or "".
 func (s *Scheduler) BlockingLimit(job *Job, now int64) jsapi.JobHold {
 	switch t := s.lanes.tenants[job.Tenant]; {

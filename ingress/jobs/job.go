@@ -169,6 +169,18 @@ func (r Rules) checkDelay(h *headers, now int64) string {
 	return r.checkExpiry(name, d, h)
 }
 
+// ExpiryOf returns when a stored job expires, or Never, and the setting that causes it.
+func ExpiryOf(cfg *jsapi.StreamConfig, m *record.Message) (at int64, setting string) {
+	value, _ := jsapi.HeaderGet(m.Header, jsapi.HdrTTL)
+	switch ttl, _ := jsapi.ParseTTL(value); {
+	case ttl > 0 && (cfg.MaxAge <= 0 || ttl < cfg.MaxAge):
+		return jsapi.After(m.Time, int64(ttl)), "its " + jsapi.HdrTTL
+	case ttl != jsapi.TTLNever && cfg.MaxAge > 0:
+		return jsapi.After(m.Time, int64(cfg.MaxAge)), "the queue's max_age"
+	}
+	return Never, ""
+}
+
 // checkExpiry rejects a delay that the job would not outlive. name is the header that asks for it.
 func (r Rules) checkExpiry(name string, delay time.Duration, h *headers) string {
 	const text = "%s delays the job by %v, so it would expire first: use a delay below %s of %v"

@@ -49,6 +49,18 @@ func (s *Scheduler) Transfer(job *Job, to *Scheduler, now int64) {
 	s.Remove(job, now)
 }
 
+// SetAttempts gives the job that has just been added the attempts that it had used before it left the queue.
+func (s *Scheduler) SetAttempts(job *Job, attempts uint64, now int64) {
+	e, where := s.index.locate(job)
+	if where == notIndexed {
+		return
+	}
+	e.deliveries, e.limits = attempts, job.Limits.Or(job.Declared)
+	e.resumed, e.backoff = true, job.Due > job.Time
+	s.Remove(job, now)
+	s.index.adoptJob(job, e, DeadJob{}, now)
+}
+
 // adoptJob adds a job that keeps the attempts and the time of e, its entry in another consumer or before a Rebuild.
 func (ix *jobIndex) adoptJob(job *Job, e entry, death DeadJob, now int64) {
 	fresh := newEntry(job)

@@ -119,4 +119,6 @@ type JobListResponse struct {
 	// Tenants is the page of JobViewTenants. TenantDefaults has what a tenant without settings gets.
 	Tenants        []TenantInfo    `json:"tenants,omitempty"`
 	TenantDefaults *TenantSettings `json:"tenant_defaults,omitempty"`
+	// Removals is the page of JobViewRemovals.
+	Removals []JobRemoval `json:"removals,omitempty"`
 }

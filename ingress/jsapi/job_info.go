@@ -188,12 +188,14 @@ type JobInfo struct {
 	// RedrivenFrom are the sequences that the job had before its redrives: the first, and up to 31 of the latest.
 	RedrivenFrom []uint64 `json:"redriven_from,omitempty"`
 
-	// The next five fields are only in the reply to a request about one job.
+	// The next six fields are only in the reply to a request about one job.
 
 	// RedrivenWith is the dead job whose redrive has brought this one back, because it needs it.
 	RedrivenWith uint64 `json:"redriven_with,omitempty"`
 	// KeptFor is the dead job whose death has cancelled this one, and whose redrive would continue it.
 	KeptFor uint64 `json:"kept_for,omitempty"`
+	// Removal is the purge or cancel whose undo would resume this job.
+	Removal uint64 `json:"removal,omitempty"`
 	// UnfinishedChildren counts the job's children that are still in the queue. The reply to JOB.CANCEL counts those that
 	// it leaves there.
 	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`

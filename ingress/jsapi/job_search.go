@@ -49,9 +49,9 @@ type JobSearchResponse struct {
 
 // JobBulkRequest is the body of JOB.BULK, which changes the jobs of a page of JOB.SEARCH.
 type JobBulkRequest struct {
-	// Action is "run" or "cancel".
+	// Action is "run", BulkCancel or BulkPurge.
 	Action string `json:"action"`
-	// Seqs has up to MaxJobListScan sequences.
+	// Seqs has up to MaxJobListScan sequences. It may be empty with Removal.
 	Seqs []uint64 `json:"seqs"`
 	// State and View are those of the search. A job that no longer meets them is left as it is.
 	State JobState `json:"state,omitempty"`
@@ -62,12 +62,14 @@ type JobBulkRequest struct {
 	In   []TextPlace `json:"in,omitempty"`
 	// Wait makes "run" end only the wait of this name; see JobRunRequest.
 	Wait string `json:"wait_name,omitempty"`
-	// Children makes "cancel" include the descendants of each job.
+	// Children makes a cancel or a purge include the descendants of each job.
 	Children bool `json:"children,omitempty"`
 	// Erase makes "cancel" leave no record, output or result, and start no failure task. It needs Tenant, and ignores
 	// the jobs of other tenants.
 	Erase  bool   `json:"erase,omitempty"`
 	Tenant string `json:"tenant,omitempty"`
+	// Removal needs a purge or a cancel of jobs that are in the queue. Without it, each request is a removal of its own.
+	Removal *RemovalOptions `json:"removal,omitempty"`
 }
 
 // JobBulkResponse is the reply to JOB.BULK. Jobs that had already left the queue are not in it.
@@ -81,4 +83,8 @@ type JobBulkResponse struct {
 	Unmatched []uint64 `json:"unmatched,omitempty"`
 	// UnfinishedChildren counts the children of the cancelled jobs that are still in the queue.
 	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`
+	// FailureJobs counts the failure jobs that stay in the queue, because the request does not name them.
+	FailureJobs uint64 `json:"failure_jobs,omitempty"`
+	// Removal describes the removal so far. Its Number is 0 if it is not listed.
+	Removal *JobRemoval `json:"removal,omitempty"`
 }

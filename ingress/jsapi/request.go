@@ -72,6 +72,7 @@ const (
 	VerbJobBulk       // Holdfast's own
 	VerbJobConfigure  // Holdfast's own
 	VerbJobErase      // Holdfast's own
+	VerbJobUndo       // Holdfast's own
 )
 
 // verbArgs describes the tokens that follow a verb: <s> is a stream, and <c> a consumer.
@@ -147,6 +148,7 @@ var verbRows = [...]verbRow{
 	{VerbJobBulk, argsStream, "JOB.BULK", "job_bulk"},
 	{VerbJobConfigure, argsStream, "JOB.CONFIGURE", "job_configure"},
 	{VerbJobErase, argsStream, "JOB.ERASE", "job_erase"},
+	{VerbJobUndo, argsStream, "JOB.UNDO", "job_undo"},
 }
 
 func (v Verb) tableRow() *verbRow {

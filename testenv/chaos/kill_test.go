@@ -12,15 +12,15 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
-func setting(t *testing.T, name string, def int) int {
-	t.Helper()
+func setting(tb testing.TB, name string, def int) int {
+	tb.Helper()
 	s := os.Getenv(name)
 	if s == "" {
 		return def
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil {
-		t.Fatalf("%s=%q: want a number", name, s)
+		tb.Fatalf("%s=%q: want a number", name, s)
 	}
 	return n
 }
@@ -33,10 +33,10 @@ func long(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, what string, err error) {
-	t.Helper()
+func must(tb testing.TB, what string, err error) {
+	tb.Helper()
 	if err != nil {
-		t.Fatalf("%s: %v", what, err)
+		tb.Fatalf("%s: %v", what, err)
 	}
 }
 
@@ -54,15 +54,15 @@ func newClusterWith(ctx context.Context, t *testing.T, flags []string, tags ...s
 }
 
 // binaryWith builds the binary with build tags, or returns HOLDFAST_BIN if it needs none.
-func binaryWith(ctx context.Context, t *testing.T, tags ...string) string {
-	t.Helper()
+func binaryWith(ctx context.Context, tb testing.TB, tags ...string) string {
+	tb.Helper()
 	bin := os.Getenv("HOLDFAST_BIN")
 	if bin == "" || len(tags) > 0 {
 		var err error
 		begin := time.Now()
-		bin, err = process.Build(ctx, "../..", t.TempDir(), tags...)
-		must(t, "building", err)
-		t.Logf("built in %v", time.Since(begin).Round(time.Millisecond))
+		bin, err = process.Build(ctx, "../..", tb.TempDir(), tags...)
+		must(tb, "building", err)
+		tb.Logf("built in %v", time.Since(begin).Round(time.Millisecond))
 	}
 	return bin
 }

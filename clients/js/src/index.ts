@@ -13,6 +13,8 @@ export type {
   BurstSettings,
   HistorySettings,
   JobFilter,
+  CancelFilter,
+  PurgeFilter,
   QueueCounts,
   QueueSettings,
   ScheduleInfo,

@@ -38,8 +38,12 @@ export async function manage(queue: Queue, call: string, fields: Record<string, 
     case "resume":
     case "counts":
     case "redrive":
-    case "purge":
+    case "cancel":
       return queue[call](fields);
+    case "purge": {
+      const { skip_failure_tasks: skipFailureTasks, ...filter } = fields;
+      return queue.purge({ ...filter, skipFailureTasks });
+    }
     case "jobs":
       return collect(queue.jobs(fields), ({ task, state, args }) => ({ task, state, args }));
     case "schedules":

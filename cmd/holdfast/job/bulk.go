@@ -8,7 +8,7 @@ import (
 	"io"
 	"reflect"
 	"slices"
-	"time"
+	"strconv"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -25,6 +25,8 @@ type bulkResult struct {
 	UnfinishedChildren uint64 `json:"unfinished_children,omitempty"`
 	// Alive are the jobs that stay in the queue, because they did not match at the moment of the change.
 	Alive []uint64 `json:"alive,omitempty"`
+
+	natsclient.Removed
 
 	repeated bool // a request was sent twice
 }
@@ -62,10 +64,20 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 	if err != nil {
 		return err
 	}
+	if req.Removal != nil && req.Removal.Everything && b.State == nil && search.Text == "" {
+		schedules := search
+		schedules.State = jsapi.JobSchedule
+		found, err := q.Jobs.SearchAll(ctx, q.name, schedules)
+		if err != nil {
+			return err
+		}
+		seqs = slices.Sorted(slices.Values(append(seqs, found...)))
+	}
+	req.Seqs = seqs
 	result := &bulkResult{Matched: uint64(len(seqs))}
 	plan := fmt.Sprintf("%s %s of %s", action, natsclient.Count(result.Matched, "job"), q.name)
 	if action == "cancel" && (b.DryRun || !b.Force) {
-		effects, err := q.DescribeCancel(ctx, q.name, jsapi.JobBulkRequest{Seqs: seqs, Children: req.Children})
+		effects, err := q.DescribeRemoval(ctx, q.name, &req)
 		if err != nil {
 			return err
 		}
@@ -75,16 +87,16 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, req jsapi.JobBulkRe
 		plan += fmt.Sprintf(", if they wait at %q, which then ends or times out", req.Wait)
 	}
 	switch {
-	case len(seqs) == 0:
+	case len(seqs) == 0 && (action == "run" || b.DryRun): // a cancel still limits the undo of earlier removals
 		return q.Print(result, func(w io.Writer) { natsclient.Line(w, "No jobs match.") })
 	case b.DryRun:
 		return q.Print(result, func(w io.Writer) { natsclient.Line(w, "This would %s.", plan) })
-	case !b.Force:
-		if err := q.Confirm(ctx, plan); err != nil {
+	case !b.Force && len(seqs) > 0:
+		if err := q.ConfirmBulk(ctx, plan, &req); err != nil {
 			return err
 		}
 	}
-	if err := q.changeSelected(ctx, req, seqs, result); err != nil {
+	if err := q.changeSelected(ctx, req, result); err != nil {
 		return err
 	}
 	result.repeated = repeated.Load()
@@ -113,17 +125,17 @@ func pastTense(req *jsapi.JobBulkRequest) string {
 	return "Rescheduled"
 }
 
-// changeSelected sends the request for each page of seqs, and adds the replies to result.
-func (q *queue) changeSelected(ctx context.Context, req jsapi.JobBulkRequest, seqs []uint64, result *bulkResult) error {
-	if req.Action == "cancel" { // so that no selected job is released by the end of an earlier one
-		slices.Reverse(seqs)
+// changeSelected sends the request in pages, and adds the replies to result.
+func (q *queue) changeSelected(ctx context.Context, req jsapi.JobBulkRequest, result *bulkResult) error {
+	if req.Action == jsapi.BulkCancel {
+		reply, removed, err := q.RemoveJobs(ctx, q.name, &req)
+		result.Changed, result.Removed = reply.Changed, removed
+		result.UnfinishedChildren, result.Alive = reply.UnfinishedChildren, reply.Unmatched
+		return err
 	}
-	reported := time.Now()
-	for page := range slices.Chunk(seqs, jsapi.MaxJobListScan) {
-		if time.Since(reported) > time.Second {
-			natsclient.Line(q.Stderr, "%s %d of %d so far.", pastTense(&req), result.Changed, result.Matched)
-			reported = time.Now()
-		}
+	progress := q.Progress("Rescheduled %d of " + strconv.Itoa(len(req.Seqs)) + " so far.")
+	for page := range slices.Chunk(req.Seqs, jsapi.MaxJobListScan) {
+		progress(result.Changed)
 		req.Seqs = page
 		reply, err := q.Jobs.ChangeJobs(ctx, q.name, req)
 		if err != nil {
@@ -131,15 +143,19 @@ func (q *queue) changeSelected(ctx context.Context, req jsapi.JobBulkRequest, se
 		}
 		result.Changed, result.Skipped = result.Changed+reply.Changed, result.Skipped+reply.Skipped
 		result.Why = cmp.Or(result.Why, reply.Why)
-		result.UnfinishedChildren += reply.UnfinishedChildren
 		result.Alive = append(result.Alive, reply.Unmatched...)
 	}
 	return nil
 }
 
 func (r *bulkResult) describe(w io.Writer, done string) {
+	if r.Matched == 0 && len(r.Alive) == 0 {
+		natsclient.Line(w, "No jobs match.")
+		return
+	}
 	natsclient.Line(w, "%s %s.", done, natsclient.Count(r.Changed, "job"))
-	if others := r.Matched - r.Changed - r.Skipped; others > 0 && r.repeated {
+	defer r.Describe(w, r.Changed)
+	if others := r.Matched - r.Changed - r.Skipped - r.FailureJobs; others > 0 && r.repeated {
 		natsclient.Line(w, "%d more had changed already, probably by a request whose reply was lost.", others)
 	} else if others > 0 {
 		natsclient.Line(w, "%d more had changed already.", others)

@@ -27,6 +27,9 @@ func (c *cancelCmd) Validate() error {
 	if err := c.Bulk.check(&c.Lookup, len(c.Jobs) > 0 || c.Batch != ""); err != nil || c.Bulk.All {
 		return err
 	}
+	if c.Removal != (natsclient.RemovalFlags{}) {
+		return errors.New("--everything and --permanent need --all; a cancel of single jobs or of a batch is always permanent")
+	}
 	return checkTarget(c.Queue, len(c.Jobs), c.Batch, &c.Lookup)
 }
 
@@ -37,7 +40,9 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
 	if c.Bulk.All {
 		return q.run(p, &c.Client, func(ctx context.Context) error {
-			return c.Bulk.changeAll(ctx, q, jsapi.JobBulkRequest{Action: "cancel", Children: c.children()}, c.Lookup.Tenant)
+			options := c.Removal.Options(new(c.Bulk.request(c.Lookup.Tenant)))
+			req := jsapi.JobBulkRequest{Action: jsapi.BulkCancel, Children: c.children(), Removal: options}
+			return c.Bulk.changeAll(ctx, q, req, c.Lookup.Tenant)
 		})
 	}
 	if c.Batch != "" {
@@ -63,7 +68,7 @@ func (c *cancelCmd) cancelOne(q *queue) change {
 		wasRunning[job.Seq] = job.State == jsapi.JobRunning
 		hadChildren[job.Seq] = job.UnfinishedChildren > 0
 		// A redrive would resume a child that the death of its parent has cancelled, unless it is cancelled again.
-		mayBeResumed := job.State == jsapi.JobCancelled && len(job.Batches) > 0
+		mayBeResumed := job.State == jsapi.JobCancelled && (len(job.Batches) > 0 || job.Removal != 0)
 		leftChildren := job.State == jsapi.JobCancelled && c.children()
 		if job.Ended.IsZero() || evenIfEnded || mayBeResumed || leftChildren {
 			req := jsapi.JobCancelRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Children: c.children()}

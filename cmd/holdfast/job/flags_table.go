@@ -111,13 +111,14 @@ type logsCmd struct {
 }
 
 type cancelCmd struct {
-	Queue    string                 `arg:"" help:"Name of the queue."`
-	Jobs     names                  `arg:"" optional:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
-	Batch    natsclient.Value       `once:"" placeholder:"NAME" help:"Close this batch and cancel all its members."`
-	Children *bool                  `negatable:"" help:"Also cancel the jobs that these have published as children or waited for in a step, to any depth. This is the default, except for a job that is done or dead. With --no-children, only a workflow's own option ends them."`
-	Bulk     bulkFlags              `embed:"" group:"All jobs that match"`
-	Lookup   lookupFlags            `embed:""`
-	Client   natsclient.ClientFlags `embed:""`
+	Queue    string                  `arg:"" help:"Name of the queue."`
+	Jobs     names                   `arg:"" optional:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
+	Batch    natsclient.Value        `once:"" placeholder:"NAME" help:"Close this batch and cancel all its members."`
+	Children *bool                   `negatable:"" help:"Also cancel the jobs that these have published as children or waited for in a step, to any depth. This is the default, except for a job that is done or dead. With --no-children, only a workflow's own option ends them."`
+	Bulk     bulkFlags               `embed:"" group:"All jobs that match"`
+	Removal  natsclient.RemovalFlags `embed:"" group:"All jobs that match"`
+	Lookup   lookupFlags             `embed:""`
+	Client   natsclient.ClientFlags  `embed:""`
 }
 
 type runCmd struct {

@@ -20,6 +20,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/shell"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // Print writes a result: as JSON, or by calling text with a writer that aligns columns separated by tabs.
@@ -74,11 +75,23 @@ func (c *Client) CommandLine(words ...string) string {
 
 // Confirm asks whether to do something that cannot be undone. action is a phrase such as "delete queue A".
 func (c *Client) Confirm(ctx context.Context, action string) error {
+	return c.ask(ctx, action, " It cannot be undone.")
+}
+
+// ConfirmBulk is Confirm for a JOB.BULK, whose removal can be undone unless it is permanent.
+func (c *Client) ConfirmBulk(ctx context.Context, action string, req *jsapi.JobBulkRequest) error {
+	if req.Removal == nil || req.Removal.Permanent {
+		return c.Confirm(ctx, action)
+	}
+	return c.ask(ctx, action, "")
+}
+
+func (c *Client) ask(ctx context.Context, action, warning string) error {
 	needsForce := fmt.Errorf("this would %s; nothing was changed. Add --force to confirm without a terminal", action)
 	if c.Terminal == nil {
 		return needsForce
 	}
-	_, _ = fmt.Fprintf(c.Stderr, "This will %s. It cannot be undone. Continue? [y/N] ", Printable(action))
+	_, _ = fmt.Fprintf(c.Stderr, "This will %s.%s Continue? [y/N] ", Printable(action), warning)
 	answers := make(chan string, 1)
 	go func() { // a read cannot be interrupted, so after a signal this ends with the process
 		answer, _ := bufio.NewReader(c.Terminal).ReadString('\n')

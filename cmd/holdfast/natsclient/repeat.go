@@ -30,8 +30,9 @@ const (
 
 func repetitionOf(verb jsapi.Verb, body []byte) repetition {
 	var fields struct {
-		Wait   string
-		Action jsapi.ScheduleAction
+		Wait    string
+		Action  jsapi.ScheduleAction
+		Removal *jsapi.RemovalOptions
 	}
 	_ = json.Unmarshal(body, &fields) // a request may have no body
 	switch verb {
@@ -45,7 +46,12 @@ func repetitionOf(verb jsapi.Verb, body []byte) repetition {
 	case jsapi.VerbJobSignal, jsapi.VerbJobRun, jsapi.VerbJobForget:
 		return asChangeByID
 	case jsapi.VerbJobCancel, jsapi.VerbJobFinish, jsapi.VerbJobSkip, jsapi.VerbJobConfigure, jsapi.VerbConsumerPause,
-		jsapi.VerbStreamCreate, jsapi.VerbStreamUpdate, jsapi.VerbConsumerCreate:
+		jsapi.VerbStreamCreate, jsapi.VerbStreamUpdate, jsapi.VerbConsumerCreate, jsapi.VerbJobUndo:
+		return asChange
+	case jsapi.VerbJobBulk:
+		if fields.Removal == nil {
+			return never
+		}
 		return asChange
 	case jsapi.VerbJobSchedule:
 		if fields.Action == jsapi.ScheduleRun {

@@ -23,8 +23,9 @@ type Command struct {
 	Redrive   redriveCmd   `cmd:"" help:"Move dead letters back into their queue."`
 	Pause     pauseCmd     `cmd:"" help:"Stop delivering jobs. Running jobs and publishing continue."`
 	Resume    resumeCmd    `cmd:"" help:"Deliver jobs again after a pause, and lift the holds that workers have asked for."`
-	Cancel    cancelCmd    `cmd:"" help:"Cancel jobs or schedules by sequence or subject. As with holdfast job cancel, their children end too, and their failure tasks run."`
-	Purge     purgeCmd     `cmd:"" help:"Remove all jobs and schedules of a queue, or its dead letters, or its history. No failure task runs."`
+	Cancel    cancelCmd    `cmd:"" help:"Cancel jobs by sequence or subject. Their descendants end too, and their failure tasks run."`
+	Purge     purgeCmd     `cmd:"" help:"Discard the jobs of a queue, or its dead letters, or its history. No failure task runs."`
+	Undo      undoCmd      `cmd:"" help:"Resume the jobs of a purge or a bulk cancel. Without a number, list those removals."`
 	Release   releaseCmd   `cmd:"" help:"Free the keys that cancelled or purged jobs still hold, once their workers are dead."`
 	Rm        rmCmd        `cmd:"" aliases:"delete" help:"Delete a queue with its jobs, consumers, dead letters and history."`
 }
@@ -41,6 +42,7 @@ type queueSettings struct {
 	Schedules   bool           `help:"Let publishers create schedules, and with that remove any job. This cannot be turned off again. holdfast schedule does not need it."`
 	Atomic      bool           `help:"Allow publishers to enqueue several jobs atomically."`
 	BatchKeep   *time.Duration `type:"period" placeholder:"DURATION" help:"How long a batch is remembered after its last job, 1m to 366d. A new queue has 7d."`
+	KeepRemoved *time.Duration `type:"retention" placeholder:"DURATION" help:"How long the jobs of a purge or a bulk cancel are kept for holdfast queue undo, 0s to 366d. A new queue has 3d."`
 	MaxBatches  *int           `placeholder:"N" help:"Reject new batches while this many are remembered. A new queue has 10000000."`
 
 	LargeResults *bool `help:"Store a task's results of up to 4 MiB instead of 64 KiB, as a new queue does. For a queue that has this turned off."`
@@ -206,22 +208,32 @@ type resumeCmd struct {
 }
 
 type cancelCmd struct {
-	Name     string                 `arg:"" help:"Name of the queue."`
-	Seq      sequences              `xor:"which" placeholder:"N" help:"The sequences to cancel, as a publish returned them."`
-	Filter   *string                `xor:"which" once:"" placeholder:"SUBJECT" help:"Cancel everything on these subjects; wildcards are allowed."`
-	Children bool                   `negatable:"" default:"true" help:"Also cancel the descendants of these jobs. With --no-children, only a workflow's own option ends them."`
-	Dead     bool                   `help:"Remove dead letters instead, as numbered by holdfast queue dead."`
-	Force    bool                   `short:"f" help:"Do not ask for confirmation."`
-	Client   natsclient.ClientFlags `embed:""`
+	Name     string                  `arg:"" help:"Name of the queue."`
+	Seq      sequences               `xor:"which" placeholder:"N" help:"The sequences of the jobs or schedules to cancel, as a publish returned them."`
+	Filter   *string                 `xor:"which" once:"" placeholder:"SUBJECT" help:"Cancel the jobs on these subjects; wildcards are allowed."`
+	Children bool                    `negatable:"" default:"true" help:"Also cancel the descendants of these jobs. With --no-children, only a workflow's own option ends them."`
+	Dead     bool                    `help:"Remove dead letters instead, as numbered by holdfast queue dead."`
+	Removal  natsclient.RemovalFlags `embed:""`
+	Force    bool                    `short:"f" help:"Do not ask for confirmation."`
+	Client   natsclient.ClientFlags  `embed:""`
 }
 
 type purgeCmd struct {
-	Name    string                 `arg:"" help:"Name of the queue."`
-	Filter  *string                `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
-	Dead    bool                   `xor:"stream" help:"Remove the dead letters instead of the jobs."`
-	History bool                   `xor:"stream" help:"Remove the records of the history instead of the jobs. That frees their IDs."`
-	Force   bool                   `short:"f" help:"Do not ask for confirmation."`
-	Client  natsclient.ClientFlags `embed:""`
+	Name    string                  `arg:"" help:"Name of the queue."`
+	Filter  *string                 `once:"" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed."`
+	Dead    bool                    `xor:"stream" help:"Remove the dead letters instead of the jobs."`
+	History bool                    `xor:"stream" help:"Remove the records of the history instead of the jobs. That frees their IDs."`
+	Removal natsclient.RemovalFlags `embed:""`
+	Force   bool                    `short:"f" help:"Do not ask for confirmation."`
+	Client  natsclient.ClientFlags  `embed:""`
+}
+
+type undoCmd struct {
+	Name     string                 `arg:"" help:"Name of the queue."`
+	Removals []uint64               `arg:"" optional:"" name:"removal" help:"The numbers of the removals, as purge and cancel print them."`
+	Since    *time.Duration         `type:"period" placeholder:"DURATION" help:"Undo all removals of this time, such as 2h."`
+	Force    bool                   `short:"f" help:"Do not ask for confirmation if --since selects several removals."`
+	Client   natsclient.ClientFlags `embed:""`
 }
 
 type rmCmd struct {

@@ -49,6 +49,8 @@ type summary struct {
 	Quota *jsapi.QuotaUsage `json:"quota,omitempty"`
 	// TenantMaxJobs is the default limit on the stored jobs of a tenant. Only info has it.
 	TenantMaxJobs int `json:"tenant_max_jobs,omitempty"`
+	// Removals are the newest purges and cancels that keep jobs. Only info has them.
+	Removals []jsapi.JobRemoval `json:"removals,omitempty"`
 	// Warnings are those of the history and of all consumers, and in info also those of the queue.
 	Warnings []string `json:"warnings,omitempty"`
 
@@ -226,12 +228,14 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 		s.Quota, s.OutputBytes = notes.Quota, notes.OutputBytes
 		s.Warnings = append(s.Warnings, notes.Warnings...)
 		s.TenantMaxJobs = c.tenantMaxJobs(ctx, s)
+		s.Removals = c.keptRemovals(ctx, s.Name)
 		return c.Print(s, func(w io.Writer) {
 			s.describe(w)
 			if s.OutputBytes > 0 {
 				line(w, "Output of jobs\t%s", humanize.IBytes(s.OutputBytes))
 			}
 			describeQuota(w, &notes)
+			describeRemovals(w, s.Removals)
 			if last := s.LastRejection; last != nil {
 				line(w, "Rejected publishes\t%d; the last %s", s.RejectedPublishes, describeRejection(last, queue.TimeStamp))
 			}
@@ -294,6 +298,9 @@ func (s *summary) describe(w io.Writer) {
 	}
 	if settings.MaxPriority < jsapi.MaxJobPriority {
 		line(w, "Max priority\t%d", settings.MaxPriority)
+	}
+	if cfg.KeepRemoved() != jsapi.DefaultKeepRemoved {
+		line(w, "Removed jobs\tkept for %s", natsclient.Duration(cfg.KeepRemoved()))
 	}
 	if keep, most := cfg.BatchLimits(); keep != jsapi.DefaultBatchKeep || most != jsapi.DefaultMaxBatches {
 		line(w, "Batches\tat most %d, kept for %s", most, natsclient.Duration(keep))

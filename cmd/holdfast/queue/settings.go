@@ -39,6 +39,9 @@ func (s *queueSettings) apply(old *jsapi.StreamConfig) *jsapi.StreamConfig {
 	if s.LargeResults != nil {
 		cfg.Metadata[jsapi.MetaLargeResults] = "true"
 	}
+	if s.KeepRemoved != nil {
+		cfg.Metadata[jsapi.MetaKeepRemoved] = s.KeepRemoved.String()
+	}
 	if s.BatchKeep != nil {
 		cfg.Metadata[jsapi.MetaBatchKeep] = s.BatchKeep.String()
 	}
@@ -153,6 +156,7 @@ func queueChanges(from, to *jsapi.StreamConfig) []change {
 		{"--schedules", strconv.FormatBool(from.AllowSchedules), strconv.FormatBool(to.AllowSchedules)},
 		{"--atomic", strconv.FormatBool(from.AllowAtomic), strconv.FormatBool(to.AllowAtomic)},
 		{"--batch-keep", natsclient.Duration(oldKeep), natsclient.Duration(newKeep)},
+		{"--keep-removed", natsclient.Duration(from.KeepRemoved()), natsclient.Duration(to.KeepRemoved())},
 		{"--max-batches", strconv.Itoa(oldMax), strconv.Itoa(newMax)},
 	})
 }

@@ -102,11 +102,19 @@ func (k *cancelCmd) Validate() error {
 	if k.Name != "" && len(k.Seq) == 0 && k.Filter == nil {
 		return errors.New(`give --seq or --filter; "holdfast queue purge" removes all jobs`)
 	}
+	if k.Dead && k.Removal.Everything {
+		return errors.New("--everything concerns jobs; leave it out with --dead")
+	}
 	return checkRemovalFilter(k.Filter)
 }
 
-// Validate checks the filter.
-func (k *purgeCmd) Validate() error { return checkRemovalFilter(k.Filter) }
+// Validate is called by the parser.
+func (k *purgeCmd) Validate() error {
+	if (k.Dead || k.History) && k.Removal.Everything {
+		return errors.New("--everything concerns jobs; leave it out with --dead and --history")
+	}
+	return checkRemovalFilter(k.Filter)
+}
 
 // checkRemovalFilter also rejects an empty filter, so that an unset shell variable does not remove everything.
 func checkRemovalFilter(filter *string) error {

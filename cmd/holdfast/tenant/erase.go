@@ -94,9 +94,11 @@ func (r *ref) eraseAll(ctx context.Context, c *natsclient.Client, total *erased)
 		}
 		// A backup may have data although the queue has none, so the server must learn of the erasure.
 		if *total == (erased{Tenant: total.Tenant}) {
-			_, err = c.Jobs.ChangeJobs(ctx, r.Queue, jsapi.JobBulkRequest{
+			var reply jsapi.JobBulkResponse
+			reply, err = c.Jobs.ChangeJobs(ctx, r.Queue, jsapi.JobBulkRequest{
 				Action: "cancel", Erase: true, Tenant: string(r.Tenant), State: jsapi.JobSchedule, Seqs: []uint64{0},
 			})
+			total.Jobs = reply.Changed // those that were kept for an undo
 		}
 		if err != nil {
 			return err

@@ -72,6 +72,8 @@ func actionOf(verb jsapi.Verb) string {
 		return "jobs"
 	case jsapi.VerbJobErase:
 		return "erase job"
+	case jsapi.VerbJobUndo:
+		return "undo"
 	case jsapi.VerbJobSchedule:
 		return "schedule"
 	default:
@@ -142,9 +144,17 @@ func describeAction(e *entry, r *Request, body, reply object) *entry {
 		e.action = action + " schedule"
 	case jsapi.VerbJobBulk:
 		e.action = clip(action) + " jobs"
+		if action == jsapi.BulkPurge {
+			e.action = action
+		}
 		if decode[bool](body["erase"]) {
 			e.action = "erase jobs"
 		}
+		if number := decode[jsapi.JobRemoval](reply["removal"]).Number; number != 0 {
+			e.details = append(e.details, zap.Uint64("removal", number))
+		}
+	case jsapi.VerbJobUndo:
+		e.details = append(e.details, zap.String("removals", clip(string(body["removals"]))))
 	case jsapi.VerbJobErase:
 		body = object{"seq": reply["seq"]} // the request may name the job by an ID, which is erased too
 	default:

@@ -1,6 +1,7 @@
 package metaapi
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -8,10 +9,12 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/engine/directory"
 	"github.com/holdfast-mq/holdfast/ingress/engine/request"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/removal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/plan/quota"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
+	"github.com/holdfast-mq/holdfast/ingress/stream/leader"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -78,7 +81,7 @@ func (r *Rules) PrepareUpdate(
 		bad = r.checkPlacement(row.Group, old.Placement, cfg.Placement)
 	}
 	if bad == nil {
-		bad = r.checkNewPartners(row, old, cfg)
+		bad = cmp.Or(r.checkNewPartners(row, old, cfg), r.checkFeatureLevel(cfg))
 	}
 	return cfg, bad
 }
@@ -110,10 +113,19 @@ func (r *Rules) checkNewStream(account string, group uint32, cfg *jsapi.StreamCo
 	if cfg.FirstSeq > jsapi.MaxFirstSeq {
 		return jsapi.ErrInvalidConfig(fmt.Sprintf("first sequence can not be larger than %d", uint64(jsapi.MaxFirstSeq)))
 	}
-	if bad := r.checkOrigins(account, cfg); bad != nil {
+	if bad := cmp.Or(r.checkOrigins(account, cfg), r.checkFeatureLevel(cfg)); bad != nil {
 		return bad
 	}
 	return r.checkPlacement(group, nil, cfg.Placement)
+}
+
+// checkFeatureLevel rejects a setting that a node of an earlier release would not accept in an update.
+func (r *Rules) checkFeatureLevel(cfg *jsapi.StreamConfig) *jsapi.Error {
+	if cfg.Metadata[jsapi.MetaKeepRemoved] == "" {
+		return nil
+	}
+	features := leader.Features{Current: r.Config.FeatureLevel, Hold: r.Config.FeatureLevelHold}
+	return features.Require(removal.Level, jsapi.MetaKeepRemoved)
 }
 
 // checkPlacement rejects a new placement in a cluster, where it would promise that some nodes do not store the stream.

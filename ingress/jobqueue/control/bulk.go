@@ -15,34 +15,20 @@ import (
 const bulkStep = 32
 
 func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
-	var req jsapi.JobBulkRequest
-	if err := jsapi.DecodeStrict(call.Body, &req); err != nil {
+	o := &bulkOp{queue: q, call: call}
+	req := &o.req
+	err := jsapi.DecodeStrict(call.Body, req)
+	if err != nil {
 		return err
 	}
-	wanted, err := q.storedSelector(&jsapi.JobListRequest{State: req.State, View: req.View, Tenant: req.Tenant})
-	err = cmp.Or(err, q.checkBulkErase(&req))
-	switch {
-	case err != nil:
-		return err
-	case req.Action != "run" && req.Action != "cancel":
-		return badRequest(`invalid "action" %.64q: use run or cancel`, req.Action)
-	case req.View == viewEnded && req.Action != "cancel":
-		return badRequest("dead letters cannot run: redrive them")
-	case req.Children && (req.Action != "cancel" || req.View == viewEnded):
-		return badRequest(`"children" needs the action cancel, and jobs that are in the queue`)
-	case req.Wait != "" && req.Action != "run":
-		return badRequest(`"wait_name" needs the action run`)
-	case len(req.Seqs) == 0 || len(req.Seqs) > jsapi.MaxJobListScan:
-		return badRequest(`"seqs" has %d sequences: send 1 to %d`, len(req.Seqs), jsapi.MaxJobListScan)
-	}
-	o := &bulkOp{queue: q, call: call, wanted: wanted, cancels: req.Action == "cancel", children: req.Children}
-	o.erases, o.wait = req.Erase, req.Wait
-	if err := o.requireText(&req); err != nil {
+	o.wanted, err = q.storedSelector(&jsapi.JobListRequest{State: req.State, View: req.View, Tenant: req.Tenant})
+	err = cmp.Or(err, q.checkBulkErase(req), checkBulk(req), q.prepareRemoval(req), o.requireText(req))
+	if err != nil {
 		return err
 	}
 	slices.Sort(req.Seqs)
-	// Cancelling the oldest job first would release the next one of its key, or fail the jobs that wait for its batch.
-	if o.cancels {
+	// Removing the oldest job first would release the next one of its key, or fail the jobs that wait for its batch.
+	if req.Action != "run" {
 		slices.Reverse(req.Seqs)
 	}
 	o.applied.left = slices.Compact(req.Seqs)
@@ -52,6 +38,22 @@ func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
 		marks = append(marks, erasure.Tenant(req.Tenant))
 	}
 	q.submitAfterMarking(marks, o, call)
+	return nil
+}
+
+func checkBulk(req *jsapi.JobBulkRequest) *jsapi.Error {
+	switch runs := req.Action == "run"; {
+	case !runs && req.Action != jsapi.BulkCancel && req.Action != jsapi.BulkPurge:
+		return badRequest(`invalid "action" %.64q: use run, cancel or purge`, req.Action)
+	case req.View == viewEnded && runs:
+		return badRequest("dead letters cannot run: redrive them")
+	case req.Children && (runs || req.View == viewEnded):
+		return badRequest(`"children" needs the action cancel or purge, and jobs that are in the queue`)
+	case req.Wait != "" && !runs:
+		return badRequest(`"wait_name" needs the action run`)
+	case (len(req.Seqs) == 0 && req.Removal == nil) || len(req.Seqs) > jsapi.MaxJobListScan:
+		return badRequest(`"seqs" has %d sequences: send 1 to %d`, len(req.Seqs), jsapi.MaxJobListScan)
+	}
 	return nil
 }
 
@@ -83,14 +85,10 @@ func (o *bulkOp) selects(m *record.Message, job *jsapi.JobInfo) bool {
 // bulkOp is JOB.BULK. Each step waits for its commit, so the action cannot fill the group's log ahead of other queues.
 type bulkOp struct {
 	plan.OpBase
-	queue   *Queue
-	call    *api.Call
-	wanted  selector
-	cancels bool
-	// children makes the cancel include the descendants.
-	children bool
-	erases   bool
-	wait     string // see jsapi.JobBulkRequest.Wait
+	queue  *Queue
+	call   *api.Call
+	req    jsapi.JobBulkRequest
+	wanted selector
 	// places is nil for a request without a text.
 	places []jsapi.TextPlace
 	finder textFinder
@@ -105,6 +103,8 @@ type bulkOp struct {
 type bulkProgress struct {
 	jsapi.JobBulkResponse
 	left []uint64
+	// An erasure ends with a pass over the kept jobs, whose position is nil at its start and at its end.
+	keptFrom []byte
 }
 
 // Plan implements plan.Op.
@@ -116,18 +116,16 @@ func (o *bulkOp) Plan(p *plan.Planner) uint64 {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	if o.erases {
+	switch {
+	case o.req.Erase:
 		return o.eraseStep()
-	}
-	if o.wanted.req.View == viewEnded {
+	case o.req.View == viewEnded:
 		return o.removeLetters()
+	case removesJobs(&o.req):
+		return o.removeStep(p, s)
 	}
-	if o.cancels {
-		o.err = q.checkDeletable()
-	}
-	for n, read := 0, 0; o.err == nil && len(step.left) > 0 && n < bulkStep && read < listStepBytes; n++ {
-		m := s.Planned(step.left[0])
-		step.left = step.left[1:]
+	for n, read := 0, 0; len(step.left) > 0 && n < bulkStep && read < listStepBytes; n++ {
+		m := o.readNext(s)
 		if m == nil {
 			continue
 		}
@@ -137,7 +135,8 @@ func (o *bulkOp) Plan(p *plan.Planner) uint64 {
 			step.Unmatched = append(slices.Clip(step.Unmatched), m.Seq)
 			continue
 		}
-		if err := o.changeJob(m, info, p.Now()); err != nil {
+		wanted := &move{wait: o.req.Wait, onlyRetry: o.wanted.retrying(), due: p.Now()}
+		if err := q.moveJob(m, info, wanted, p.Now()); err != nil {
 			step.Skipped++
 			step.Why = cmp.Or(step.Why, err.Description)
 		} else {
@@ -147,25 +146,6 @@ func (o *bulkOp) Plan(p *plan.Planner) uint64 {
 	return q.env.History.DependsOn()
 }
 
-func (o *bulkOp) changeJob(m *record.Message, info *jsapi.JobInfo, now int64) *jsapi.Error {
-	switch q := o.queue; {
-	case o.cancels && info.State == jsapi.JobSchedule:
-		q.planned().Remove(m.Seq)
-	case o.cancels:
-		q.env.Index.DescribeRelatives(info, m)
-		if o.children {
-			q.env.Index.CancelChildren(m.Seq)
-		} else {
-			o.planned.UnfinishedChildren += childrenLeft(info)
-		}
-		q.env.Index.DropLateFirings(m.Seq)
-		q.env.Index.Cancel(m.Subject, m.Seq)
-	default:
-		return q.moveJob(m, info, &move{wait: o.wait, onlyRetry: o.wanted.retrying(), due: now}, now)
-	}
-	return nil
-}
-
 // Done implements plan.Op.
 func (o *bulkOp) Done(*plan.Planner) {
 	o.applied = o.planned
@@ -173,7 +153,7 @@ func (o *bulkOp) Done(*plan.Planner) {
 	case o.abandoned:
 	case o.err != nil:
 		o.call.Error(o.err)
-	case len(o.applied.left) > 0:
+	case len(o.applied.left) > 0 || o.applied.keptFrom != nil:
 		o.queue.stream.YieldReply(o)
 	default:
 		o.call.Answer(o.applied.JobBulkResponse)

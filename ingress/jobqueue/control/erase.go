@@ -120,6 +120,11 @@ func (o *bulkOp) eraseStep() uint64 {
 		}
 		step.left = step.left[1:]
 	}
+	if o.err == nil && len(step.left) == 0 {
+		var erased uint64
+		erased, step.keptFrom = o.queue.env.Removals.EraseTenant(o.req.Tenant, step.keptFrom)
+		step.Changed += erased
+	}
 	return max(o.queue.env.History.DependsOn(), o.queue.env.Letters.DependsOn())
 }
 
@@ -236,7 +241,7 @@ func (o *eraseOp) describePart(seq uint64) *jsapi.JobInfo {
 	if m := q.planned().Planned(seq); m != nil {
 		return q.describeJob(q.planned(), m)
 	}
-	if info := q.env.History.Record(seq); info != nil {
+	if info := q.describeEnded(seq); info != nil {
 		return info
 	}
 	letter, _ := q.env.Letters.Search(seq)
@@ -269,6 +274,9 @@ func (o *eraseOp) erasePart(part *jsapi.JobInfo) *jsapi.Error {
 	}
 	if err := e.eraseLetter(o.letterOfJob(part.Seq, part.DeadSeq)); err != nil {
 		return err
+	}
+	if kept := q.env.Removals.DescribeJob(part.Seq); kept != nil {
+		q.env.Index.EraseRemains(kept)
 	}
 	return e.eraseRecord(q.env.History.Message(part.Seq))
 }

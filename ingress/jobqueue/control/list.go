@@ -118,7 +118,7 @@ func (o *listOp) pageComplete() bool {
 	case o.req.View == jsapi.JobViewNext:
 		return o.work >= o.limit()
 	}
-	return len(o.page.Jobs)+len(o.page.Tenants) >= o.limit() || o.work >= jsapi.MaxJobListScan ||
+	return len(o.page.Jobs)+len(o.page.Tenants)+len(o.page.Removals) >= o.limit() || o.work >= jsapi.MaxJobListScan ||
 		o.bytes >= plan.StepBytes ||
 		o.data >= maxListData
 }
@@ -131,6 +131,8 @@ func (o *listOp) chooseSource(s *plan.Stream) source {
 		return o.endedSource
 	case req.View == jsapi.JobViewTenants:
 		return o.tenantSource()
+	case req.View == jsapi.JobViewRemovals:
+		return o.removalSource
 	case req.View == jsapi.JobViewAsks:
 		return o.askSource(s)
 	case !selectsStoredJobs(req.View):

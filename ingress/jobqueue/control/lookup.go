@@ -90,7 +90,7 @@ func (o *jobOp) lookupJob() *record.Message {
 		q.env.Index.DescribeRelatives(o.info, m)
 		return m
 	}
-	o.info = q.env.History.Record(seq)
+	o.info = q.describeEnded(seq)
 	if o.info == nil {
 		o.err = jsapi.WithText(jsapi.CodeNoMessageFound, o.whyUnknown(s))
 	} else {
@@ -100,9 +100,18 @@ func (o *jobOp) lookupJob() *record.Message {
 	return nil
 }
 
-// seqOfID returns the sequence of a tenant's job or last record with an ID, which may be a default ID, or 0.
+// describeEnded returns the info of a job that has a record or is kept, or nil.
+func (q *Queue) describeEnded(seq uint64) *jsapi.JobInfo {
+	if info := q.env.History.Record(seq); info != nil {
+		return info
+	}
+	return q.env.Removals.DescribeJob(seq)
+}
+
+// seqOfID returns the sequence of a tenant's last stored, recorded or kept job with an ID, which may be a default ID, or 0.
 func (q *Queue) seqOfID(s *plan.Stream, tenant jobs.Name, id string) uint64 {
-	if seq := q.env.History.SeqOfID(tenant.ID(id)); seq != 0 {
+	name := tenant.ID(id)
+	if seq := max(q.env.History.SeqOfID(name), q.env.Removals.HolderOfID(name)); seq != 0 {
 		return seq
 	}
 	if seq, owner := q.findDefaultID(s, id); owner == tenant {
@@ -120,7 +129,7 @@ func (q *Queue) findDefaultID(s *plan.Stream, id string) (seq uint64, tenant job
 	if m := s.Planned(seq); m != nil && q.env.IDs.Of(m) == id {
 		return seq, q.env.Rules.Tenant(m.Subject, m.Header)
 	}
-	if r := q.env.History.Record(seq); r != nil && defaultid.Names(id, r) {
+	if r := q.describeEnded(seq); r != nil && (defaultid.Names(id, r) || r.ID == id) {
 		return seq, jobs.TenantName(r.Tenant)
 	}
 	return 0, tenant

@@ -140,6 +140,9 @@ func (x *outcomeSearch) findOutcome(s *plan.Stream, seq *uint64) (ended *outcome
 	if info := q.env.History.RecordIf(*seq, ""); info != nil {
 		return outcomeOf(info), work + len(info.Result)
 	}
+	if info := q.env.Removals.DescribeJob(*seq); info != nil {
+		return outcomeOf(info), work + info.Size
+	}
 	ended, _ = waits.recall(q.keyOf(*seq))
 	if ended == nil {
 		ended = &outcome{}

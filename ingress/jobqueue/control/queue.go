@@ -32,6 +32,8 @@ type Index interface {
 	Counts() (counts map[jsapi.JobState]uint64, ok bool)
 	// Paused reports whether the queue has consumers, and all are paused.
 	Paused() bool
+	// HasLetters reports whether the queue names a dead-letter stream.
+	HasLetters() bool
 	// MovesDead reports whether a job that has died is about to move to the dead-letter stream.
 	MovesDead() bool
 	// Upcoming returns up to limit ready jobs in their probable order: those of a tenant, or of all if it is empty.
@@ -46,8 +48,6 @@ type Index interface {
 	Move(subject string, job *jobs.Job, wait *jsapi.JobWait, due, at int64) bool
 	// PostponeIfEarly delays a job that a correction of the clock has made due too early, and reports whether it did.
 	PostponeIfEarly(m *record.Message) bool
-	// DropLateFirings drops the firings of schedules that wait for the end of a job.
-	DropLateFirings(job uint64)
 	// Cancel removes a job, and notifies its worker.
 	Cancel(subject string, seq uint64)
 	// Finish removes a job that is not running as done.
@@ -73,7 +73,7 @@ type Index interface {
 	// CancelTree is CancelBatch for their descendants too, and CancelChildren for the descendants of one job.
 	CancelTree(name jobs.Name)
 	CancelChildren(seq uint64)
-	// CancelKept keeps a redrive from resuming a job that the death of an ancestor has cancelled.
+	// CancelKept keeps a redrive or an undo from resuming a job that has left the queue.
 	CancelKept(seq uint64)
 	// DescribeRelatives completes the info of a job. m is nil if the job has ended.
 	DescribeRelatives(info *jsapi.JobInfo, m *record.Message)
@@ -115,11 +115,12 @@ type History interface {
 
 // Env connects a Queue to its stream and its group.
 type Env struct {
-	Stream  *leader.Stream
-	Rules   jobs.Rules
-	Index   Index
-	History History
-	Letters *deadletter.Queue
+	Stream   *leader.Stream
+	Rules    jobs.Rules
+	Index    Index
+	History  History
+	Removals Removals
+	Letters  *deadletter.Queue
 	// Batches is only read.
 	Batches *batches.Set
 	// Steps and Output are only read, and so is Journals, except for the entries that replace a result.
@@ -193,6 +194,8 @@ func (q *Queue) Call(call *api.Call, age time.Duration) {
 		err = q.getResults(call)
 	case jsapi.VerbJobErase:
 		err = q.eraseJob(call)
+	case jsapi.VerbJobUndo:
+		err = q.undoRemovals(call)
 	case jsapi.VerbJobSkip:
 		err = q.skipJob(call)
 	case jsapi.VerbJobFinish:

@@ -81,7 +81,7 @@ func (q *Queue) moveJob(m *record.Message, info *jsapi.JobInfo, to *move, now in
 		return err
 	}
 	skipped := q.stream.Group.Clock.Timeline().Skipped(m.Time)
-	if expiry, setting := expiryOf(q.stream.Config(), m); to.due-skipped >= expiry && to.due > now {
+	if expiry, setting := jobs.ExpiryOf(q.stream.Config(), m); to.due-skipped >= expiry && to.due > now {
 		return badRequest("job %d would expire first, at %s by %s: use an earlier time",
 			info.Seq, jobs.Timestamp(expiry).Format(time.RFC3339), setting)
 	}
@@ -166,16 +166,4 @@ func (to *move) errOver(info *jsapi.JobInfo) *jsapi.Error {
 		return badRequest(text+"the job has a wait of that name with another deadline", to.wait, info.Seq)
 	}
 	return badRequest(text+"the job waits at %.255q", to.wait, info.Seq, open.Earliest().Name)
-}
-
-// expiryOf returns when a stored job expires, or jobs.Never, and the setting that causes it.
-func expiryOf(cfg *jsapi.StreamConfig, m *record.Message) (at int64, setting string) {
-	value, _ := jsapi.HeaderGet(m.Header, jsapi.HdrTTL)
-	switch ttl, _ := jsapi.ParseTTL(value); {
-	case ttl > 0 && (cfg.MaxAge <= 0 || ttl < cfg.MaxAge):
-		return jsapi.After(m.Time, int64(ttl)), "its " + jsapi.HdrTTL
-	case ttl != jsapi.TTLNever && cfg.MaxAge > 0:
-		return jsapi.After(m.Time, int64(cfg.MaxAge)), "the queue's max_age"
-	}
-	return jobs.Never, ""
 }

@@ -39,13 +39,17 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 		if *req != (jsapi.JobListRequest{View: req.View, Tenant: req.Tenant, From: req.From, Limit: req.Limit}) {
 			return badRequest(`the view "tenants" accepts only "tenant", "from" and "limit"`)
 		}
+	case jsapi.JobViewRemovals:
+		if *req != (jsapi.JobListRequest{View: req.View, From: req.From, Limit: req.Limit}) {
+			return badRequest(`the view "removals" accepts only "from" and "limit"`)
+		}
 	case viewRecords:
 		if req.State != "" {
 			return badRequest(`the view "records" takes no "state"`)
 		}
 	default:
 		return badRequest(
-			`invalid "view" %.64q: use pending, ended, summary, retrying, failing, asks, next, counts, id or tenants`,
+			`invalid "view" %.64q: use pending, ended, summary, retrying, failing, asks, next, counts, id, tenants or removals`,
 			req.View,
 		)
 	}

@@ -2,7 +2,6 @@ package deadletter
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"time"
 
@@ -76,22 +75,6 @@ func jobHeader(letter []byte) []byte {
 		}
 		if strings.EqualFold(name, jsapi.HdrJobDelay) || strings.EqualFold(name, jsapi.HdrJobDeliverAt) {
 			return jsapi.HeaderRemove(h, name) // a job has at most one of them
-		}
-	}
-	return h
-}
-
-// withoutWait returns the header block of a job without the batches that it waits for.
-func withoutWait(h []byte) []byte {
-	return withoutHeaders(h, jsapi.HdrJobAfter, jsapi.HdrJobOnFailure, jsapi.HdrJobEmpty)
-}
-
-// withoutHeaders returns a header block without the headers that have these names in any case.
-func withoutHeaders(h []byte, names ...string) []byte {
-	for line := range strings.SplitSeq(string(h), crlf) {
-		name, _, _ := strings.Cut(line, ":")
-		if slices.ContainsFunc(names, func(unwanted string) bool { return strings.EqualFold(name, unwanted) }) {
-			h = jsapi.HeaderRemove(h, name)
 		}
 	}
 	return h

@@ -119,6 +119,14 @@ func (q *Queue) HasLetterOf(job, letter uint64) (exists bool, size int) {
 	return headerNumber(m.Header, jsapi.HdrDeadSequence) == job, len(m.Header) + len(m.Payload)
 }
 
+// LastSeq returns the sequence of the newest letter that there has been, or 0. It does not load the dead-letter stream.
+func (q *Queue) LastSeq() uint64 {
+	if s := q.streams.Plan(q.stream, q.TargetName()); s != nil {
+		return s.State().LastSeq
+	}
+	return 0
+}
+
 // Removals is a value that changes whenever a letter is removed.
 type Removals struct {
 	stream record.StreamID

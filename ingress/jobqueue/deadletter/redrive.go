@@ -295,7 +295,7 @@ func (q *Queue) moveLetter(s *step, letter, job *record.Message, how options) *j
 	from := steps.Origin{Seq: headerNumber(letter.Header, jsapi.HdrDeadSequence), Restart: how.restart, Forget: how.forget}
 	published, _ := time.Parse(time.RFC3339Nano, headerText(letter.Header, jsapi.HdrDeadPublished))
 	job.Header = q.stores.IDs.Pin(&record.Message{Seq: from.Seq, Time: published.UnixNano(), Header: job.Header}).Header
-	if err := checkQueueLimits(s.to, letter, job.Header); err != nil {
+	if err := CheckQueueLimits(s.to, letter, job.Header); err != nil {
 		return err
 	}
 	if err := s.storeCopy(letter, job.Header); err != nil {
@@ -311,9 +311,9 @@ func (q *Queue) moveLetter(s *step, letter, job *record.Message, how options) *j
 	return nil
 }
 
-// checkQueueLimits rejects a job that would exceed a limit of the queue, whatever its discard policy: a redrive
+// CheckQueueLimits rejects a job that would exceed a limit of the queue, whatever its discard policy: a redrive
 // evicts nothing.
-func checkQueueLimits(queue *leader.Stream, m *record.Message, header []byte) *jsapi.Error {
+func CheckQueueLimits(queue *leader.Stream, m *record.Message, header []byte) *jsapi.Error {
 	cfg, s := queue.Config(), queue.Plan()
 	switch {
 	case exceedsLimit(s.State().Messages+1, cfg.MaxMsgs):

@@ -74,7 +74,7 @@ func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*reco
 	}
 	revival := q.jobs.CanRedrive(oldSeq, job)
 	if revival == batches.Forgotten && headerText(letter.Header, jsapi.HdrDeadReason) != jsapi.JobReasonDependency {
-		job.Header = withoutWait(job.Header) // it has run, so its wait was over
+		job.Header = jobs.WithoutWait(job.Header) // it has run, so its wait was over
 		revival = q.jobs.CanRedrive(oldSeq, job)
 	}
 	switch revival {
@@ -119,7 +119,7 @@ func (q *Queue) checkBesideReplacement(letter, job *record.Message, how options)
 	if !resumesDebounced || !q.Journals().FinishesIfReplaced(letter.Seq) {
 		return cause
 	}
-	job.Header = withoutHeaders(job.Header, jsapi.HdrJobUnique, jsapi.HdrJobReplace, jsapi.HdrJobMaxDelay)
+	job.Header = jobs.WithoutHeaders(job.Header, jsapi.HdrJobUnique, jsapi.HdrJobReplace, jsapi.HdrJobMaxDelay)
 	return checkAccepted(q.stream, job)
 }
 
@@ -134,7 +134,7 @@ func (q *Queue) checkKept(seq uint64, job *record.Message) skipCause {
 // checkAccepted returns why the queue would never store a job or sees it as a duplicate, or skipNone.
 func checkAccepted(queue *leader.Stream, job *record.Message) skipCause {
 	cfg := queue.Config()
-	if !storesSubject(cfg, job.Subject) || exceedsLimit(uint64(len(job.Header)+len(job.Payload)), int64(cfg.MaxMsgSize)) ||
+	if !StoresSubject(cfg, job.Subject) || exceedsLimit(uint64(len(job.Header)+len(job.Payload)), int64(cfg.MaxMsgSize)) ||
 		exceedsLimit(plan.StoredSize(job.Subject, job.Header, job.Payload), cfg.MaxBytes) {
 		return skipNotAccepted
 	}
@@ -147,8 +147,8 @@ func checkAccepted(queue *leader.Stream, job *record.Message) skipCause {
 	return skipNone
 }
 
-// storesSubject reports whether a subject matches the stream's subjects, or could be a result of its subject transform.
-func storesSubject(cfg *jsapi.StreamConfig, subject string) bool {
+// StoresSubject reports whether a subject matches the stream's subjects, or could be a result of its subject transform.
+func StoresSubject(cfg *jsapi.StreamConfig, subject string) bool {
 	if slices.ContainsFunc(cfg.Subjects, func(filter string) bool { return jsapi.SubjectMatches(filter, subject) }) {
 		return true
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/journal"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/removal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -218,10 +219,11 @@ func (t *tree) enterLetter(s *step, letter, job *record.Message, how options) {
 // enterKept visits the job seq if it is kept and can be resumed. It invalidates parent.
 func (t *tree) enterKept(s *step, seq uint64, parent *frame) {
 	q := t.queue
-	job := q.stores.Kept.Message(seq)
-	if job == nil || t.left[seq] || !t.resumesKept() {
+	entry, ok := q.stores.Kept.Get(seq)
+	if !ok || entry.Resumed || removal.IsRoot(entry.Root) || t.left[seq] || !t.resumesKept() {
 		return
 	}
+	job := q.stores.Kept.Message(seq)
 	s.bytes += uint64(len(job.Header) + len(job.Payload))
 	job.Header = jobHeader(job.Header)
 	f := frame{seq: seq, how: t.how.forRelatives(), leaves: parent.leaves}
@@ -486,7 +488,7 @@ func (t *tree) resumeKept(s *step, seq, with uint64, p progress) *jsapi.Error {
 	if q.jobs.CanRedrive(seq, job) != batches.Revivable || q.checkKept(seq, job) != skipNone {
 		return nil // it has changed since enterKept
 	}
-	if err := checkQueueLimits(s.to, job, job.Header); err != nil {
+	if err := CheckQueueLimits(s.to, job, job.Header); err != nil {
 		return err
 	}
 	if err := s.move(s.to.Plan(), job.Subject, job.Header, job.Payload); err != nil {

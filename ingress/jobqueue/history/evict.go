@@ -75,8 +75,9 @@ type Evictor struct {
 	find    func(record.StreamID) *leader.Stream
 	evicted *atomic.Uint64
 
-	lowUntil int64 // the jobs published up to this time were stored while a disk was low
-	warnedAt map[record.StreamID]int64
+	lowUntil     int64 // the jobs published up to this time were stored while a disk was low
+	crowdedUntil int64 // see DiskCrowded
+	warnedAt     map[record.StreamID]int64
 }
 
 // NewEvictor returns the Evictor of a term. find returns a history stream if it is loaded and may change, and is called
@@ -94,10 +95,16 @@ func (v *Evictor) Handle(r *Request) {
 	if r.Low {
 		v.lowUntil = until
 	}
+	if r.Disk {
+		v.crowdedUntil = until
+	}
 	if len(r.Streams) > 0 {
 		v.group.Submit(&evictOp{evictor: v, request: r, until: until})
 	}
 }
+
+// DiskCrowded reports whether a replica has recently asked for records to be removed for the sake of its disk.
+func (v *Evictor) DiskCrowded() bool { return v.group.Clock.Now() < v.crowdedUntil }
 
 // recordEviction adds planned removals to the stream's row that Warning reads.
 func (v *Evictor) recordEviction(s *plan.Stream, records uint64, why cause) {

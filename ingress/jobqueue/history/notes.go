@@ -44,6 +44,31 @@ func (q *Queue) deleteNotes(info *jsapi.JobInfo) {
 	}
 }
 
+// Notes returns the stored form of a job's errors, and its progress.
+func (q *Queue) Notes(seq uint64) (errors, progress []byte) {
+	if !q.mayHaveNotes(seq) {
+		return nil, nil
+	}
+	errors, _ = q.rows.Get(noteKey(rowkind.Errors, seq))
+	return errors, q.readProgress(seq)
+}
+
+// SetNotes gives the results of Notes to a job that has just been stored.
+func (q *Queue) SetNotes(seq uint64, errors, progress []byte) {
+	if len(errors) > 0 {
+		q.putNote(rowkind.Errors, seq, errors)
+	}
+	if len(progress) > 0 {
+		q.putNote(rowkind.Progress, seq, progress)
+	}
+}
+
+// EndUnrecorded is End for a job that gets no record.
+func (q *Queue) EndUnrecorded(info *jsapi.JobInfo, m *record.Message) {
+	q.Describe(info, m)
+	q.deleteNotes(info)
+}
+
 // Purge forgets the errors and progress of all jobs.
 func (q *Queue) Purge() {
 	if q.On() {

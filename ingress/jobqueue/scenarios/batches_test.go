@@ -75,8 +75,8 @@ func (n *node) recreateConsumer() {
 func (n *node) wantBatchesForgotten() {
 	n.T.Helper()
 	n.Call("STREAM.PURGE.D", "")
-	n.setQueueMetadata(m{jsapi.MetaBatchKeep: "1m"})
-	pass(time.Minute + time.Second)
+	n.setQueueMetadata(m{jsapi.MetaBatchKeep: "1m", jsapi.MetaKeepRemoved: "0s"})
+	pass(time.Minute + 2*time.Second)
 	n.wantJobRows(1)
 }
 

@@ -148,7 +148,7 @@ func TestBulkAndSearchRejectBadRequests(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, m{"deny_delete": true}, func(_ *testing.T, n *node) {
 		for _, bad := range [][3]string{
-			{"BULK.S", `{"action":"drop","seqs":[1]}`, "use run or cancel"},
+			{"BULK.S", `{"action":"drop","seqs":[1]}`, "use run, cancel or purge"},
 			{"BULK.S", `{"action":"cancel"}`, "send 1 to 1024"},
 			{"BULK.S", `{"action":"run","seqs":[1],"state":"done"}`, "history stream"},
 			{"BULK.S", `{"action":"run","seqs":[1],"in":["arguments"]}`, `needs the "text"`},

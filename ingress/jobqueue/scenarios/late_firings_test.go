@@ -153,8 +153,9 @@ func TestRemovingTheJobOrTheScheduleStartsNoLateFiring(t *testing.T) {
 		"a purge": {func(n *node) { must[jsapi.PurgeResponse](n, "STREAM.PURGE.S", m{"filter": "s.a"}) }, 2},
 		"a bulk cancel": {func(n *node) {
 			must[jsapi.JobBulkResponse](n, "JOB.BULK.S", m{"action": "cancel", "seqs": []int{2}})
-		}, 2},
-		"an erasure": {func(n *node) { n.jobCall("ERASE", m{"seq": 2}) }, 2},
+		}, 0}, // its removal keeps them
+		"a permanent cancel": {func(n *node) { n.removeJobs(jsapi.BulkCancel, nil, m{"permanent": true}) }, 2},
+		"an erasure":         {func(n *node) { n.jobCall("ERASE", m{"seq": 2}) }, 2},
 		"a full purge": {func(n *node) {
 			must[jsapi.PurgeResponse](n, "STREAM.PURGE.S", m{})
 			n.changeSchedule(everyMinute(nil))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jobs/removal"
 	"github.com/holdfast-mq/holdfast/ingress/jobs/writeback"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -189,6 +190,7 @@ func (s *sortedRows) byKind() map[byte][]row {
 
 // recount is a queue as its stored rows describe it.
 type recount struct {
+	removals    removal.State
 	outputBytes uint64
 	kept        int // the jobs that are kept for a redrive
 	jobs        map[uint64]*storedJob
@@ -283,7 +285,9 @@ func (n *node) recount() *recount {
 	for _, x := range r.indexes {
 		x.read()
 	}
-	r.checkQueueRows(queueRows, r.checkKept(queueRows))
+	kept := r.checkKept(queueRows)
+	r.checkQueueRows(queueRows, kept)
+	r.checkRemovals(queueRows, kept)
 	r.checkHolders()
 	r.checkCascades(queueRows)
 	r.checkOutput(queueRows)

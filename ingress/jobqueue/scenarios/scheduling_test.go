@@ -24,12 +24,15 @@ func (n *node) confirm(job sent, payload, want string) {
 	}
 }
 
+// lastRemovalRow stays for good, so that no number of a removal is used twice.
+const lastRemovalRow = "\x00\x00\x00\x00\xbc"
+
 // wantJobRows checks the number of rows in the index of stream 1, without those of its statistics.
 func (n *node) wantJobRows(want int) {
 	n.T.Helper()
 	var keys []string
 	_, err := n.Group.Store.JobRows(1, nil, []byte{0xff}, math.MaxInt32, func(key, _ []byte) bool {
-		if !isStatsRow(key) {
+		if !isStatsRow(key) && string(key) != lastRemovalRow {
 			keys = append(keys, fmt.Sprintf("%x", key))
 		}
 		return true

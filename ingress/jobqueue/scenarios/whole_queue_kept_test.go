@@ -6,6 +6,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/jobs/removal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -40,6 +41,7 @@ func (r *queueTrial) killParent() {
 func (r *queueTrial) checkNothingKept() {
 	r.request("STREAM.PURGE.D", nil)
 	r.request("STREAM.RELEASE.S", m{"all": true})
+	r.expireRemovals()
 	pass(5 * time.Second)
 	if r.check(); r.last.kept > 0 {
 		r.fail("%d jobs are kept without dead letters", r.last.kept)
@@ -77,7 +79,7 @@ func (r *recount) checkKept(rows []row) map[uint64]bool {
 			r.expect(value.number() != 0 || r.jobs[seq] != nil || messages[seq], "the root %d has left unnoticed", seq)
 		case rowKeptMember:
 			members[numberAt(1)] = true
-			r.expect(roots[numberAt(0)], "the kept job %d has no root", numberAt(1))
+			r.expect(roots[numberAt(0)] || removal.IsRoot(numberAt(0)), "the kept job %d has no root", numberAt(1))
 		case rowKeptJob:
 			r.kept++
 			value.skip(1)

@@ -67,6 +67,8 @@ var trialActions = []struct {
 	{2, (*queueTrial).replyLate},
 	{6, (*queueTrial).replyWithOptions},
 	{3, (*queueTrial).killParent},
+	{3, (*queueTrial).removeJobs},
+	{1, (*queueTrial).undo},
 	{10, (*queueTrial).changeJob},
 	{3, (*queueTrial).inspect},
 	{5, (*queueTrial).followAny},

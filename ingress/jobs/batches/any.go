@@ -19,7 +19,7 @@ func (s *Set) Poll(seq uint64, batches []jobs.Batch) (ended map[string]int64) {
 		if b.hasResults() {
 			s.addHold(seq, b.name, tieResults|tieChildren)
 		}
-		if s.hasEnded(named) {
+		if s.hasEnded(named) && (b.failed == 0 || !s.Paused) {
 			ended[named.Text] = int64(b.ended)
 		}
 	}

@@ -24,12 +24,17 @@ func (s *Set) HasFailed(seq uint64, links jobs.Links) bool {
 
 // Resume is called after the Correct of a skipped job, or after the Revive of a job that Blocked has accepted. It
 // schedules the visit of the dead letters of the job's batches, unless other members have failed.
-func (s *Set) Resume(seq uint64, links jobs.Links) {
+func (s *Set) Resume(seq uint64, links jobs.Links) { s.ResumeAfter(seq, links, 0) }
+
+// ResumeAfter is Resume for the dead letters after one.
+func (s *Set) ResumeAfter(seq uint64, links jobs.Links, letter uint64) {
 	for _, named := range s.memberships(seq, links) {
 		if b, ok := s.readBatch(named.Name); ok && b.failed == 0 && s.hasLink(b.id, Member, seq) {
 			b.flags |= flagResumed
 			s.putBatch(&b)
-			s.visitFrom(&b, b.letter)
+			if b.letter != 0 {
+				s.visitFrom(&b, max(b.letter, letter+1))
+			}
 		}
 	}
 }

@@ -32,6 +32,8 @@ type Set struct {
 	// Keep is how long an idle batch is remembered, and Max the most batches. The owner may change them at any time.
 	Keep time.Duration
 	Max  int
+	// Paused is explained in pause.go. The owner may change it at any time.
+	Paused bool
 
 	env  Env
 	rows Rows

@@ -76,7 +76,9 @@ func (s *Set) addTask(t task) {
 func (s *Set) Deadline() int64 {
 	const second = int64(time.Second)
 	switch {
-	case s.firstTask != s.nextTask:
+	case s.Paused:
+		return jobs.Never
+	case s.HasTasks():
 		return 1
 	case s.idle == 0:
 		return jobs.Never
@@ -89,6 +91,9 @@ type Apply func(seq uint64, v Verdict) (more bool)
 
 // Step forgets the batches that have been idle for Keep, and works on the tasks in turn.
 func (s *Set) Step(now int64, apply Apply) {
+	if s.Paused {
+		return
+	}
 	left := MaxStep
 	for limit := now - int64(s.Keep); left > MaxStep/2 && s.mayForget(limit); left-- {
 		s.visitIdle(limit, now)

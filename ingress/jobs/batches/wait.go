@@ -105,13 +105,13 @@ func (s *Set) beginWait(seq uint64, w wait, now int64) (waits bool) {
 			s.addHold(seq, b.name, tieResults)
 		}
 	}
-	switch s.evaluateWait(w) {
-	case Free:
+	switch status := s.evaluateWait(w); {
+	case status == Waiting:
+	case status == Failed, s.Paused: // the owner cannot remove a job while it stores it
+		s.addTask(task{kind: taskDecideOne, from: seq})
+	default:
 		s.endWait(seq, w, now)
 		return false
-	case Failed: // the owner cannot remove a job while it stores it
-		s.addTask(task{kind: taskDecideOne, from: seq})
-	case Waiting:
 	}
 	s.putWait(seq, w)
 	return true

@@ -173,6 +173,12 @@ func (s *Store) EndFailed(failed uint64) {
 	s.journals.Drop(failed)
 }
 
+// Unlink is called for a failed job that is resumed, after its failure job has been removed without having run.
+func (s *Store) Unlink(failed uint64) {
+	s.Stopped(failed)
+	s.rows.Delete(rowKey(rowkind.FailureFailed, failed))
+}
+
 // End is called after the failure job seq has been removed. stored reports whether a job is still in the queue.
 func (s *Store) End(seq uint64, stored func(uint64) bool) {
 	r := s.Record(seq)

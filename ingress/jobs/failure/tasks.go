@@ -142,6 +142,9 @@ func (t *Tasks) Compose(m *record.Message) (task string, job *record.Message) {
 	return task, &record.Message{Subject: subject, Header: headerOf(m, declared)}
 }
 
+// Any reports whether any task has a failure task.
+func (t *Tasks) Any() bool { return len(t.declared) > 0 }
+
 // Limits returns the declared attempts, backoff and timeout of the failure task of a task.
 func (t *Tasks) Limits(task string) jobs.Limits {
 	if onFailure := t.declared[task]; onFailure != nil {

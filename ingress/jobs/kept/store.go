@@ -1,6 +1,7 @@
 package kept
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 
@@ -22,27 +23,15 @@ const (
 	NoLetter = math.MaxUint64
 )
 
-// Job describes a kept job.
-type Job struct {
-	Root uint64
-	// Due is when the delay ends with which the job was published, or 0.
-	Due int64
-	// Stopping is set until the lease of the job's last run ends, and Notified once that run has learned of the cancel.
-	Stopping, Notified bool
-	// Resumed is set if a redrive has made a new job of a job that is Stopping. The new job got that many Entries of its
-	// journal. The job has no root or message any more.
-	Resumed bool
-	Entries int
-}
-
 // Store holds the kept jobs of one queue.
 type Store struct {
-	rows  jobs.Rows
+	rows  steps.Rows
 	empty bool
+	added uint64
 }
 
 // Load returns the Store of a queue's rows.
-func Load(rows jobs.Rows) *Store {
+func Load(rows steps.Rows) *Store {
 	s := &Store{rows: rows}
 	s.Reload()
 	return s
@@ -52,9 +41,10 @@ func Load(rows jobs.Rows) *Store {
 func (s *Store) Reload() {
 	_, _, found := s.rows.Seek([]byte{rowkind.KeptRoot}, []byte{rowkind.KeptJob + 1})
 	s.empty = !found
+	s.added++
 }
 
-// Empty reports whether there is no root and no job. It reads no rows.
+// Empty returns true only if there is no root and no job. It reads no rows.
 func (s *Store) Empty() bool { return s.empty }
 
 func rowKey(kind byte, numbers ...uint64) []byte {
@@ -87,6 +77,15 @@ func (s *Store) LetterOf(root uint64) uint64 {
 // HasRoot reports whether a job is a root that may still be redriven.
 func (s *Store) HasRoot(root uint64) bool { return s.LetterOf(root) != NoLetter }
 
+// HasRoots reports whether any root is a dead job.
+func (s *Store) HasRoots() bool {
+	if s.empty {
+		return false
+	}
+	root, _ := s.NextRoot(0)
+	return root != 0
+}
+
 // NextRoot returns the first root at or above from and its dead letter, or zeros.
 func (s *Store) NextRoot(from uint64) (root, letter uint64) {
 	key, value, ok := s.rows.Seek(rowKey(rowkind.KeptRoot, from), []byte{rowkind.KeptRoot + 1})
@@ -103,6 +102,15 @@ func (s *Store) DeleteRoot(root uint64) {
 	s.Reload()
 }
 
+// Next returns the first job of any root at or above from, or 0.
+func (s *Store) Next(from uint64) uint64 {
+	key, _, ok := s.rows.Seek(rowKey(rowkind.KeptJob, from), []byte{rowkind.KeptJob + 1})
+	if !ok {
+		return 0
+	}
+	return binary.BigEndian.Uint64(key[1:])
+}
+
 // NextJob returns the first job of a root at or above from, or 0.
 func (s *Store) NextJob(root, from uint64) uint64 {
 	key, _, ok := s.rows.Seek(rowKey(rowkind.KeptMember, root, from), rowKey(rowkind.KeptMember, root+1))
@@ -116,31 +124,81 @@ func (s *Store) chunkOf(seq uint64, i int) steps.Blob {
 	return steps.Blob{Rows: s.rows, Key: append(rowKey(rowkind.Saved, seq), byte(i))}
 }
 
-// Add keeps the job m. Its root must exist.
-func (s *Store) Add(m *record.Message, job Job) {
-	value := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(len(m.Subject))), uint64(len(m.Header)))
+// Add keeps the job m of a tenant. If its root is a dead job, PutRoot must have added that.
+func (s *Store) Add(m *record.Message, tenant jobs.Name, job *Job) {
+	s.empty = false
+	s.added++
+	value := make([]byte, 0, 2*binary.MaxVarintLen32+len(m.Subject)+len(m.Header)+len(m.Payload))
+	value = codec.AppendUvarints(value, uint64(len(m.Subject)), uint64(len(m.Header)))
 	value = append(append(append(value, m.Subject...), m.Header...), m.Payload...)
 	for i := 0; i*chunkSize < len(value); i++ {
 		s.chunkOf(m.Seq, i).Put(value[i*chunkSize : min((i+1)*chunkSize, len(value))])
 	}
-	s.rows.Put(rowKey(rowkind.KeptMember, job.Root, m.Seq), nil)
+	s.rows.Put(rowKey(rowkind.KeptMember, job.Root, m.Seq), tenantValue(tenant))
+	for _, name := range job.Names {
+		s.rows.Put(nameKey(name), binary.AppendUvarint(nil, m.Seq))
+	}
 	s.Update(m.Seq, job)
 }
 
-// Update replaces the description of a job.
-func (s *Store) Update(seq uint64, job Job) {
-	var flags uint64
-	for i, set := range []bool{job.Stopping, job.Notified, job.Resumed} {
-		if set {
-			flags |= 1 << i
+// tenantValue returns the value of a job's member row. That is never empty, unlike in the rows of earlier releases.
+func tenantValue(tenant jobs.Name) []byte {
+	if tenant == (jobs.Name{}) {
+		return []byte{0}
+	}
+	return tenant[:]
+}
+
+func nameKey(name jobs.Name) []byte { return append([]byte{rowkind.KeptName}, name[:]...) }
+
+// NameHolder returns the last job that was added with a name among its Names and has not been detached, or 0.
+func (s *Store) NameHolder(name jobs.Name) (seq uint64) {
+	if !s.empty && name != (jobs.Name{}) {
+		value, _ := s.rows.Get(nameKey(name))
+		seq, _ = binary.Uvarint(value)
+	}
+	return seq
+}
+
+// Added returns a number that changes whenever a job may have been added.
+func (s *Store) Added() uint64 { return s.added }
+
+// ScanTenant is one step of a pass over all jobs, which begins at the position nil. It calls visit for those that may belong
+// to a tenant, until that returns false. It returns the next position, which is nil at the end.
+func (s *Store) ScanTenant(tenant jobs.Name, from []byte, visit func(seq uint64) bool) (next []byte) {
+	const limit = 1024
+	if from == nil {
+		from = []byte{rowkind.KeptMember}
+	}
+	var keys [][]byte
+	end, wanted := []byte{rowkind.KeptMember + 1}, tenantValue(tenant)
+	next = s.rows.Scan(from, end, limit, func(key, value []byte) {
+		if len(value) == 0 || bytes.Equal(value, wanted) {
+			keys = append(keys, bytes.Clone(key))
+		}
+	})
+	for _, key := range keys {
+		if !visit(binary.BigEndian.Uint64(key[len(key)-8:])) {
+			return append(key, 0)
 		}
 	}
-	var value []byte
-	for _, n := range []uint64{job.Root, flags, uint64(job.Due), uint64(job.Entries)} {
-		value = binary.AppendUvarint(value, n)
+	if bytes.Equal(next, end) {
+		return nil
 	}
-	s.rows.Put(rowKey(rowkind.KeptJob, seq), value)
+	return next
 }
+
+// NextRemoved returns the first job at or after a root and a sequence whose root is a removal below end, or zeros.
+func (s *Store) NextRemoved(fromRoot, fromSeq, end uint64) (root, seq uint64) {
+	key, _, ok := s.rows.Seek(rowKey(rowkind.KeptMember, max(fromRoot, FirstRemoval), fromSeq), rowKey(rowkind.KeptMember, end))
+	if !ok {
+		return 0, 0
+	}
+	return binary.BigEndian.Uint64(key[1:]), binary.BigEndian.Uint64(key[1+8:])
+}
+
+// Update replaces the description of a job.
+func (s *Store) Update(seq uint64, job *Job) { s.rows.Put(rowKey(rowkind.KeptJob, seq), job.encode()) }
 
 // Get returns the description of a job, and whether it is kept. It reads no rows if the Store is Empty.
 func (s *Store) Get(seq uint64) (job Job, ok bool) {
@@ -148,13 +206,7 @@ func (s *Store) Get(seq uint64) (job Job, ok bool) {
 		return job, false
 	}
 	value, ok := s.rows.Get(rowKey(rowkind.KeptJob, seq))
-	r := codec.Reader{Rest: value}
-	job.Root = r.Uvarint()
-	flags := r.Uvarint()
-	job.Stopping, job.Notified, job.Resumed = flags&1 != 0, flags&2 != 0, flags&4 != 0
-	job.Due = int64(r.Uvarint())
-	job.Entries = int(r.Uvarint())
-	return job, ok
+	return decodeJob(value), ok
 }
 
 // Message returns the message of a job, or nil.
@@ -175,25 +227,27 @@ func (s *Store) Message(seq uint64) *record.Message {
 	return &record.Message{Seq: seq, Subject: string(subject), Header: header, Payload: r.Rest}
 }
 
-// Detach deletes the message of a job, and takes the job from its root. Its description stays until Delete.
-func (s *Store) Detach(seq, root uint64) {
-	for i := 0; len(s.chunkOf(seq, i).Start()) > 0; i++ {
-		s.chunkOf(seq, i).Put(nil)
+// Detach deletes the message and the names of a job, and takes the job from its root. Its description stays until Delete.
+func (s *Store) Detach(seq uint64, job *Job) {
+	for i, full := 0, true; full; i++ {
+		full = s.chunkOf(seq, i).Delete() == chunkSize
 	}
-	s.rows.Delete(rowKey(rowkind.KeptMember, root, seq))
+	s.rows.Delete(rowKey(rowkind.KeptMember, job.Root, seq))
+	for _, name := range job.Names {
+		if s.NameHolder(name) == seq {
+			s.rows.Delete(nameKey(name))
+		}
+	}
 }
 
-// Delete deletes the description of a job, after Detach.
-func (s *Store) Delete(seq uint64) {
-	s.rows.Delete(rowKey(rowkind.KeptJob, seq))
-	s.Reload()
-}
+// Delete deletes the description of a job, after Detach. Empty stays false until Reload, because that has to search.
+func (s *Store) Delete(seq uint64) { s.rows.Delete(rowKey(rowkind.KeptJob, seq)) }
 
 // Purge forgets all roots and jobs.
 func (s *Store) Purge() {
 	if !s.empty {
 		s.rows.DeleteRange([]byte{rowkind.Saved}, []byte{rowkind.Saved + 1})
-		s.rows.DeleteRange([]byte{rowkind.KeptRoot}, []byte{rowkind.KeptJob + 1})
+		s.rows.DeleteRange([]byte{rowkind.KeptRoot}, []byte{rowkind.KeptName + 1})
 		s.empty = true
 	}
 }

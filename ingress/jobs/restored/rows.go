@@ -21,10 +21,11 @@ const (
 	Records
 	ErasedTenants
 	CurrentTenants
+	KeptJobs
 )
 
 // Next returns the phase that follows.
-func (p Phase) Next() Phase { return (p + 1) % (CurrentTenants + 1) }
+func (p Phase) Next() Phase { return (p + 1) % (KeptJobs + 1) }
 
 // Options are the choices of a restore.
 type Options struct {

@@ -97,6 +97,12 @@ const (
 	KeptRoot   = 184 // by root: its dead letter
 	KeptMember = 185 // by root and job
 	KeptJob    = 186 // by job
+	KeptName   = 187 // by ID or unique name: the kept job that had it
+
+	// Package removal. A purge deletes all but RemovalState as one range.
+	RemovalState = 188 // the counters, and the running undo
+	Removal      = 189 // by number
+	RemovalToken = 190 // by token: the number
 
 	// Package output. A purge deletes them as one range.
 	OutputState = 192 // the counters

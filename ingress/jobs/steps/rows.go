@@ -67,6 +67,19 @@ func (b Blob) Put(value []byte) {
 	}
 }
 
+// Delete deletes the value, and returns its size.
+func (b Blob) Delete() (size int) {
+	for i := 0; size == i*partSize; i++ {
+		part, ok := b.Rows.Get(b.partKey(i))
+		if !ok {
+			break
+		}
+		size += len(part)
+		b.Rows.Delete(b.partKey(i))
+	}
+	return size
+}
+
 // head is the row that every job with any state has.
 type head struct {
 	checkpointSize int

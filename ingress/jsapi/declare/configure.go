@@ -43,7 +43,7 @@ func DecodeChanges(body []byte) (*Changes, *jsapi.Error) {
 	}
 	return c, cmp.Or(
 		c.Queue.checkKeys("max_msgs", "max_bytes", "allow_atomic", jsapi.MetaMaxPriority, jsapi.MetaKeyPriority,
-			jsapi.MetaBatchKeep, jsapi.MetaMaxBatches, jsapi.MetaLargeResults),
+			jsapi.MetaBatchKeep, jsapi.MetaMaxBatches, jsapi.MetaLargeResults, jsapi.MetaKeepRemoved),
 		c.History.checkKeys("max_age", "max_msgs", "max_bytes"),
 		c.Consumer.checkKeys("max_deliver", "ack_wait", "max_ack_pending", "max_waiting", jsapi.MetaRetryBase,
 			jsapi.MetaRetryMax, jsapi.MetaRate, jsapi.MetaTenantRate, jsapi.MetaTenantMaxRunning, jsapi.MetaASCIIHeaders,

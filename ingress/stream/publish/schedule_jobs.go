@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
-// hdrScheduleFirst is set by the server on an @every schedule that replaces one with the same interval. It holds the
-// time of the first firing. The fired messages do not get it, like every header that starts with Nats-Schedule.
+// hdrScheduleFirst is set by the server on an @every schedule that replaces one with the same interval, and by an undo.
+// It holds the time of the first firing. The fired messages do not get it, like every header that starts with Nats-Schedule.
 const hdrScheduleFirst = jsapi.HdrSchedule + "-First"
 
 // dialectOf returns the dialect of a stream's schedules. It cannot change.
@@ -107,14 +107,23 @@ func (o *Op) continueInterval(old *record.Message, pattern cron.Pattern, now int
 	if next <= now {                       // advance it by whole intervals to the first time after now
 		next = jsapi.After(now, every-(now-next)%every)
 	}
-	o.header = jsapi.HeaderSet(o.header, hdrScheduleFirst, time.Unix(0, next).UTC().Format(time.RFC3339Nano))
+	o.header = WithFirstFiring(o.header, next)
+}
+
+// WithFirstFiring returns the header block of a schedule that is stored again, and first fires at a time. If that has passed,
+// the schedule makes up one firing. The time 0 leaves the first firing to its pattern.
+func WithFirstFiring(header []byte, at int64) []byte {
+	if at == noFiring {
+		return jsapi.HeaderRemove(header, hdrScheduleFirst)
+	}
+	return jsapi.HeaderSet(header, hdrScheduleFirst, time.Unix(0, at).UTC().Format(time.RFC3339Nano))
 }
 
 // firstFiring returns the first firing of a job queue's stored schedule, or 0.
 func firstFiring(t *timeline.Timeline, pattern cron.Pattern, m *record.Message) int64 {
 	if value, ok := jsapi.HeaderGet(m.Header, hdrScheduleFirst); ok {
 		if first, err := time.Parse(time.RFC3339Nano, string(value)); err == nil {
-			return max(first.UnixNano(), m.Time)
+			return first.UnixNano()
 		}
 	}
 	return timetableOf(t, pattern, m.Time).First()

@@ -27,6 +27,7 @@ func TestJobsDoNotDropOrBlockEachOther(t *testing.T) {
 			{"the schedules of two tenants both fire", firesTheScheduleOfEachTenant},
 			{"a failure job holds the key of a job that had started", holdsTheKeyForAFailureJob},
 			{"a job without steps is redriven after its failure job", redrivesAfterAFailureJob},
+			{"only a cancel starts failure tasks, and only a purge frees IDs", cancelsOrPurges},
 			{"a job without an ID gets one", givesEachJobAnID},
 		}
 		if !b.inMemory {
@@ -129,6 +130,23 @@ func holdsTheKeyForAFailureJob(c *trial) {
 	c.manage("pause", nil).ok()
 	delayed.send("cancel").ok()
 	c.becomes(next, "ready")
+}
+
+func cancelsOrPurges(c *trial) {
+	c.start(withFailureTask)
+	c.manage("pause", nil).ok()
+	cancelled := c.add(object{"id": "cancelled"})
+	c.manage("cancel", nil).is(1)
+	c.manage("cancel", nil).is(0) // the failure job stays
+	equal(c.t, "the job with the ID of the cancelled one", c.add(object{"id": "cancelled"}).Seq, cancelled.Seq)
+
+	purged := c.add(object{"id": "purged"})
+	c.manage("purge", nil).fails("rejected", "use cancel")
+	c.manage("purge", object{"skip_failure_tasks": true}).is(1)
+	c.ends(purged, "cancelled")
+	equal(c.t, "the job with the ID of the purged one", c.add(object{"id": "purged"}).Seq, purged.Seq+1)
+	c.counts(object{"ready": 2, "paused": true})
+	c.manage("cancel", object{"task": "undo"}).is(1)
 }
 
 func redrivesAfterAFailureJob(c *trial) {

@@ -109,7 +109,7 @@ func listsAndPurges(c *trial) {
 	c.manage("jobs", object{"state": "failed"}).fails("rejected", "dead")
 	c.manage("purge", object{"state": "done"}).fails("rejected", "dead")
 
-	c.manage("purge", object{"state": "ready", "task": "echo"}).is(1)
+	c.manage("cancel", object{"state": "ready", "task": "echo"}).is(1)
 	c.manage("jobs", object{"state": "cancelled"}).is(list{listedJob("echo", "cancelled", 1)})
 	c.manage("purge", object{"tenant": "acme"}).is(2)
 	c.ends(delayed, "cancelled")
@@ -285,7 +285,7 @@ func TestManagementNeedsItsOwnPermissions(t *testing.T) {
 
 var managementVerbs = map[string]string{
 	"configure": "JOB.CONFIGURE", "pause": "JOB.CONFIGURE", "counts": "JOB.LIST", "jobs": "JOB.LIST",
-	"redrive": "STREAM.REDRIVE", "purge": "JOB.SEARCH",
+	"redrive": "STREAM.REDRIVE", "purge": "JOB.SEARCH", "cancel": "JOB.SEARCH",
 }
 
 func TestWorkerWarnsOfLeftovers(t *testing.T) {

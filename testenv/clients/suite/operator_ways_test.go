@@ -105,11 +105,11 @@ func bulkCancels() []way {
 			return o.post("cancel-batch", object{"batch": m.Batches[0]})
 		}},
 		{
-			name: "a library's purge", applies: (*member).isLive,
+			name: "a library's cancel", applies: (*member).isLive,
 			reach: func(m *member, all family) family {
 				return all.filter(func(other *member) bool { return other.task == m.task && other.isCancelled() })
 			},
-			use: func(o *operator, m *member) answer { return o.manage("purge", object{"task": m.task}) },
+			use: func(o *operator, m *member) answer { return o.manage("cancel", object{"task": m.task}) },
 		},
 		{name: "queue cancel --dead", applies: (*member).hasLetter, use: func(o *operator, m *member) answer {
 			o.deleted = append(o.deleted, m.DeadSeq)

@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,17 +17,9 @@ import (
 )
 
 // cpuSeconds returns the CPU time of all threads of some processes.
-func cpuSeconds(tb testing.TB, pids ...int) (seconds float64) {
-	const userField, ticksPerSecond = 11, 100
-	for _, pid := range pids {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		must(tb, err)
-		_, fields, _ := strings.Cut(string(stat), ") ")
-		for _, field := range strings.Fields(fields)[userField : userField+2] {
-			ticks, _ := strconv.ParseFloat(field, 64)
-			seconds += ticks / ticksPerSecond
-		}
-	}
+func cpuSeconds(tb testing.TB, pids ...int) float64 {
+	seconds, err := process.CPUSeconds(pids...)
+	must(tb, err)
 	return seconds
 }
 

@@ -5,7 +5,7 @@ import { checkOptions, toRetention } from "../codec/options.js";
 import { taskOf } from "../codec/wire.js";
 import { hasCode, invalid } from "../errors.js";
 import type { Duration } from "../runtime/duration.js";
-import { performance } from "../runtime/globals.js";
+import { performance, randomUUID } from "../runtime/globals.js";
 import type { RemoteQueue } from "../transport/queue.js";
 import type { CallOptions } from "../transport/requests.js";
 import { type AnswerOutcome, answerAsk, Ask } from "./ask.js";
@@ -55,6 +55,16 @@ export interface JobFilter<State = JobInfo["state"]> {
 }
 
 export type StoredState = Exclude<JobInfo["state"], "done" | "cancelled">;
+
+export interface CancelFilter extends JobFilter<StoredState> {
+  /** Keeps nothing for `holdfast queue undo`. More than a million jobs need this. */
+  permanent?: boolean | undefined;
+}
+
+export interface PurgeFilter extends CancelFilter {
+  /** Allows the purge in a queue that has failure tasks. */
+  skipFailureTasks?: boolean | undefined;
+}
 
 /** The number of jobs in each state, and whether the queue is paused. */
 export type QueueCounts = Record<StoredState, number> & { paused: boolean };
@@ -198,21 +208,27 @@ export class Manager {
     return { redriven: reply.redriven, skipped: reply.skipped };
   }
 
-  async purge(filter: JobFilter<StoredState>): Promise<number> {
-    checkOptions(filter, ["state", "task", "tenant"]);
-    this.#checkDefined("purge", filter, ["state", "task", "tenant"]);
-    const { state } = filter;
-    let purged = 0;
+  async remove(action: "cancel" | "purge", filter: PurgeFilter): Promise<number> {
+    const known = ["state", "task", "tenant", "permanent"] as const;
+    checkOptions(filter, action === "purge" ? [...known, "skipFailureTasks"] : [...known]);
+    this.#checkDefined(action, filter, ["state", "task", "tenant"]);
+    const { state, task, tenant } = toConditions(filter);
+    const options = { task, permanent: filter.permanent, skip_failure_tasks: filter.skipFailureTasks };
+    let removed = 0;
     for (const view of state === "dead" ? [undefined, "ended"] : [state ? undefined : "pending"]) {
-      const found = await this.search({ ...toConditions(filter), view });
+      const pages = await this.search({ state, task, tenant, view });
+      const isStored = view !== "ended";
+      const selection = state ? undefined : { task, tenant };
+      const removal = { ...options, token: randomUUID(), total: pages.flat().length, selection };
+      if (isStored && pages.length === 0) pages.push([]); // The server must still learn of the selection.
       // The newest go first, so that no job is released from behind its key.
-      for (const seqs of found.reverse()) {
-        const request = { action: "cancel", seqs, state, view };
-        const reply = await this.call<{ changed: number }>("BULK", request, LONG);
-        purged += reply.changed;
+      for (let seqs = pages.pop(); seqs; seqs = pages.pop()) {
+        const ofStored = isStored && { children: true, removal: { ...removal, more: pages.length > 0 } };
+        const reply = await this.call<{ changed: number }>("BULK", { action, seqs, state, view, ...ofStored }, LONG);
+        removed += reply.changed;
       }
     }
-    return purged;
+    return removed;
   }
 
   /** Returns the pages of a SEARCH that have sequences. */

@@ -16,12 +16,13 @@ import {
   type BacklogSettings,
   type BurstSettings,
   type HistorySettings,
+  type CancelFilter,
   type JobFilter,
+  type PurgeFilter,
   Manager,
   type QueueCounts,
   type QueueSettings,
   type ScheduleInfo,
-  type StoredState,
 } from "./manage.js";
 import type { RedriveOptions } from "./redrive.js";
 import { type Handler, Task } from "./task.js";
@@ -182,11 +183,20 @@ export class Queue {
   }
 
   /**
-   * Cancels jobs, or deletes dead ones, and returns their number. Without a state, it leaves running and dead jobs.
-   * Schedules stay, and so do the jobs that are enqueued meanwhile.
+   * Ends jobs and their descendants, starts their failure tasks, and returns the number of the jobs. It deletes dead jobs.
+   * Without a state, it leaves running and dead jobs. Schedules stay, and so do failure jobs unless `task` names them.
+   * `holdfast queue undo` can resume the jobs.
    */
-  purge(filter: JobFilter<StoredState> = {}): Promise<number> {
-    return this.#manager.purge(filter);
+  cancel(filter: CancelFilter = {}): Promise<number> {
+    return this.#manager.remove("cancel", filter);
+  }
+
+  /**
+   * Like `cancel`, but discards the jobs: no failure task starts, and their IDs are free again. In a queue with failure
+   * tasks, the call therefore needs `skipFailureTasks`, unless its state is `"dead"`.
+   */
+  purge(filter: PurgeFilter = {}): Promise<number> {
+    return this.#manager.remove("purge", filter);
   }
 
   /** Lists the schedules. */

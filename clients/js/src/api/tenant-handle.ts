@@ -161,9 +161,11 @@ export class TenantHandle {
       if (pass === 0) {
         // A backup may still have data, so the server must learn of the erasure.
         const nothing = { state: "schedule", tenant: this.name, seqs: [0] };
-        await this.#manager.call("BULK", { ...nothing, action: "cancel", erase: true }, LONG);
+        const request = { ...nothing, action: "cancel", erase: true };
+        const { changed } = await this.#manager.call<{ changed?: number }>("BULK", request, LONG);
         const text = `erase found no data of the tenant "${this.name}"; check both names, unless it was erased before`;
-        this.#queue.log.write("warn", `queue ${this.#queue.name}: ${text}`);
+        // The reply counts the jobs that were kept for an undo.
+        if (!changed) this.#queue.log.write("warn", `queue ${this.#queue.name}: ${text}`);
       }
       return this.#change(null);
     }

@@ -4,7 +4,7 @@ import { toMillis } from "../codec/options.js";
 import type { QueueState } from "../worker/queue.js";
 import { FakeHolds } from "./holds.js";
 import { finishes } from "./journal.js";
-import { forgetWork, redrive, type Relatives } from "./redrive.js";
+import { descendants, forgetWork, redrive, type Relatives } from "./redrive.js";
 import type { FakeSchedules } from "./schedules.js";
 import type { FakeJob } from "./server.js";
 import { FakeTenants, type TenantsRequest } from "./tenants.js";
@@ -18,6 +18,8 @@ export interface ManageRequest
   from?: number;
   paused?: boolean;
   erase?: boolean;
+  action?: string;
+  removal?: { task?: string; skip_failure_tasks?: boolean };
   relatives?: boolean;
   retry_failed?: boolean;
   restart?: boolean;
@@ -29,6 +31,7 @@ interface Store extends Pick<Relatives, "jobs" | "dependencies" | "revive"> {
   schedules: FakeSchedules;
   info(job: FakeJob): WireInfo;
   cancel(job: FakeJob): void;
+  cancelTree(job: FakeJob): void;
 }
 
 function checkRate(rate: string): void {
@@ -57,8 +60,23 @@ export class FakeManagement {
     if (verb !== "BULK") return undefined;
     const jobs = request.seqs!.map((seq) => this.store.jobs[seq - 1]!).reverse();
     if (request.erase) return { changed: jobs.map((job) => this.erase(job)).length };
-    jobs.forEach((job) => (job.end ? this.#deletedLetters.add(job) : this.store.cancel(job)));
-    return { changed: jobs.length };
+    return { changed: this.#remove(queue, jobs, request) };
+  }
+
+  /** Cancels or purges jobs, or deletes their dead letters. */
+  #remove(queue: QueueState, jobs: FakeJob[], { action, state, removal }: ManageRequest): number {
+    const purges = action === "purge" && state !== "dead";
+    if (purges && !removal?.skip_failure_tasks && queue.tasks.values().some(({ onFailure }) => onFailure)) {
+      const remedy = "use cancel to start them, or purge with the option to skip failure tasks";
+      throw new Error(`the queue has failure tasks, which a purge does not start: ${remedy}`);
+    }
+    const selected = jobs.filter((job) => job.end !== undefined || !job.failed || job.task === removal?.task);
+    for (const job of selected) {
+      if (purges) for (const other of [job, ...descendants(job)]) other.purged ||= !other.end;
+      if (state === "dead") this.#deletedLetters.add(job);
+      else this.store.cancelTree(job);
+    }
+    return selected.length;
   }
 
   /** Hides a job from all requests. Its batches see it as cancelled. */
@@ -101,7 +119,7 @@ export class FakeManagement {
     }
     return this.store.jobs.filter((job) => {
       const inView = view === "records" ? job.end : !job.end !== (view === "ended") && !this.#deletedLetters.has(job);
-      if (job.queue !== queue || job.erased || !inView) return false;
+      if (job.queue !== queue || job.erased || job.purged || !inView) return false;
       const info = this.store.info(job);
       const inState = view === "pending" ? PENDING.includes(info.state) : (state ?? info.state) === info.state;
       return inState && (task ?? job.task) === job.task && (tenant ?? info.tenant) === info.tenant;

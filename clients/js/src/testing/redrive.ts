@@ -134,3 +134,5 @@ export function redrive(letters: FakeJob[], relatives: Relatives): object {
   }
   return { ...reply, warnings: Array.from(warnings, (text) => ({ text })) };
 }
+
+export const descendants = (job: FakeJob): FakeJob[] => job.children.flatMap((child) => [child, ...descendants(child)]);

@@ -27,6 +27,7 @@ import { idleThread } from "./idle.js";
 import { FakeJournal, finishes } from "./journal.js";
 import { FakeManagement } from "./manage.js";
 import { FakeOutput, type OutputRequest } from "./output.js";
+import { descendants } from "./redrive.js";
 import { BatchRules, checkJob } from "./rules.js";
 import { FakeSchedules, type ScheduleRequest } from "./schedules.js";
 
@@ -95,6 +96,8 @@ export interface FakeJob {
   /** The batches on whose failures it has acted. */
   acted?: (string | undefined)[];
   erased?: boolean;
+  /** It has no record and no failure job, and its ID is free. */
+  purged?: boolean;
   errors: string[];
   /** The fields of its last error. */
   errorFields?: Record<string, unknown>;
@@ -125,7 +128,6 @@ const idOf = ({ seq, headers }: FakeJob) => headers["Holdfast-Id"] ?? `job-${seq
 const priority = (job: FakeJob) => Number(job.headers["Holdfast-Priority"] ?? 4);
 const ackOf = (job: FakeJob) =>
   `$JS.ACK.${job.queue.name}.workers.${job.failures + 1}.${job.seq}.${job.runs}.${Date.parse(job.published)}000000.0`;
-const descendants = (job: FakeJob): FakeJob[] => job.children.flatMap((child) => [child, ...descendants(child)]);
 /** Returns the descendants that end with a job. A child that another parent awaits continues, and may pass to that parent. */
 function releaseDescendants(job: FakeJob, forGood: boolean, family = descendants(job)): FakeJob[] {
   return [...job.children].flatMap((child) => {
@@ -187,6 +189,7 @@ export class FakeServer implements Transport, Leases {
     schedules: this.schedules,
     info: (job) => this.#info(job),
     cancel: (job) => this.#cancelOne(job),
+    cancelTree: (job) => this.#cancel(job),
     dependencies: (job) =>
       list(job.headers["Holdfast-After"]).flatMap((batch) => this.#sharing(job, "Holdfast-Batch", batch)),
     revive: (job) => {
@@ -455,6 +458,7 @@ export class FakeServer implements Transport, Leases {
     const { headers } = job;
     const place = headers["Holdfast-Position"] && `${headers["Holdfast-Batch"]} ${headers["Holdfast-Position"]}`;
     let named = this.#sharing(job, "Holdfast-Id").at(-1);
+    if (named?.purged) named = undefined;
     if (named?.erased ?? (headers["Holdfast-Reuse-Id"] && named?.end && named.end.state !== "done")) named = undefined;
     if (named && named.task !== job.task) {
       const problem = `the ID belongs to job ${named.seq} of another task, "${named.task}": give each task its own IDs`;
@@ -638,7 +642,7 @@ export class FakeServer implements Transport, Leases {
     if (end.error) job.errors.push(end.error);
     const isDropped = end.reason === "replaced" && !job.journal.hasBegun;
     const hasFailed = end.state !== "done" && !isDropped && !end.keepsWork;
-    if (hasFailed && !job.failed && !job.erased) this.#enqueueFailureTask(job);
+    if (hasFailed && !job.failed && !job.erased && !job.purged) this.#enqueueFailureTask(job);
     if (!job.cancelsChildren) return;
     const unfinished = releaseDescendants(job, end.state !== "dead").filter((descendant) => !descendant.end);
     for (const descendant of unfinished) {

@@ -1,6 +1,7 @@
 """The calls with which an application manages a queue."""
 
 import abc
+import uuid
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass, fields
 from datetime import datetime
@@ -211,18 +212,66 @@ class Management(abc.ABC):
         fields = request_fields(retry_failed, restart, replay, relatives)
         return await _io.acall(_redrive(self._endpoint, self._conditions("redrive", task=task), fields))
 
-    def purge(self, *, state: StoredState = _OMITTED, task: Task[..., Any] | str = _OMITTED, tenant: str = _OMITTED) -> int:
-        """Cancel jobs, or delete dead ones, and return their number. Without a state, leave running and dead jobs.
+    def cancel(
+        self,
+        *,
+        state: StoredState = _OMITTED,
+        task: Task[..., Any] | str = _OMITTED,
+        tenant: str = _OMITTED,
+        permanent: bool = False,
+    ) -> int:
+        """End jobs and their descendants, start their failure tasks, and return the number of the jobs. Delete dead jobs.
 
-        Schedules stay, and so do the jobs that are enqueued meanwhile. A filter that is None is an error.
+        Without a state, running and dead jobs stay. Schedules stay, and so do failure jobs unless `task` names them.
+        A filter that is None is an error. `holdfast queue undo` can resume the jobs, unless the call has `permanent`.
         """
-        return _io.call(_purge(self._endpoint, self._conditions("purge", state=state, task=task, tenant=tenant)))
+        conditions = self._conditions("cancel", state=state, task=task, tenant=tenant)
+        return _io.call(_remove(self._endpoint, "cancel", conditions, {"permanent": permanent}))
+
+    async def acancel(
+        self,
+        *,
+        state: StoredState = _OMITTED,
+        task: Task[..., Any] | str = _OMITTED,
+        tenant: str = _OMITTED,
+        permanent: bool = False,
+    ) -> int:
+        """Like `cancel`, for asyncio."""
+        conditions = self._conditions("cancel", state=state, task=task, tenant=tenant)
+        return await _io.acall(_remove(self._endpoint, "cancel", conditions, {"permanent": permanent}))
+
+    def purge(
+        self,
+        *,
+        state: StoredState = _OMITTED,
+        task: Task[..., Any] | str = _OMITTED,
+        tenant: str = _OMITTED,
+        permanent: bool = False,
+        skip_failure_tasks: bool = False,
+    ) -> int:
+        """Like `cancel`, but discard the jobs: no failure task starts, and their IDs are free again.
+
+        In a queue with failure tasks, the call therefore needs `skip_failure_tasks`, unless its state is "dead".
+        """
+        conditions = self._conditions("purge", state=state, task=task, tenant=tenant)
+        return _io.call(
+            _remove(self._endpoint, "purge", conditions, {"permanent": permanent, "skip_failure_tasks": skip_failure_tasks})
+        )
 
     async def apurge(
-        self, *, state: StoredState = _OMITTED, task: Task[..., Any] | str = _OMITTED, tenant: str = _OMITTED
+        self,
+        *,
+        state: StoredState = _OMITTED,
+        task: Task[..., Any] | str = _OMITTED,
+        tenant: str = _OMITTED,
+        permanent: bool = False,
+        skip_failure_tasks: bool = False,
     ) -> int:
         """Like `purge`, for asyncio."""
-        return await _io.acall(_purge(self._endpoint, self._conditions("purge", state=state, task=task, tenant=tenant)))
+        conditions = self._conditions("purge", state=state, task=task, tenant=tenant)
+        return await _io.acall(
+            _remove(self._endpoint, "purge", conditions, {"permanent": permanent, "skip_failure_tasks": skip_failure_tasks})
+        )
 
     def _conditions(self, call: str, **filters: object) -> Json:
         """Return the filters of a request. One that is None is usually a missing value, so it is rejected."""
@@ -315,14 +364,21 @@ async def _redrive(endpoint: Endpoint, conditions: Json, fields: dict[str, bool]
     return Redriven(reply["redriven"], reply["skipped"])
 
 
-async def _purge(endpoint: Endpoint, conditions: Json) -> int:
-    purged, state = 0, conditions.get("state", "")
+async def _remove(endpoint: Endpoint, action: str, conditions: Json, options: Json) -> int:
+    removed, state = 0, conditions.get("state", "")
     for view in {"": ["pending"], "dead": ["", "ended"]}.get(state, [""]):
         pages = await _search(endpoint, conditions | {"view": view})
-        for seqs in reversed(pages):  # so that no job is released from behind its key
-            reply = await _request(endpoint, "BULK", {"action": "cancel", "seqs": seqs, "state": state, "view": view}, LONG)
-            purged += reply["changed"]
-    return purged
+        request: Json = {"action": action, "state": state, "view": view}
+        removal = options | {"token": str(uuid.uuid4()), "total": sum(map(len, pages)), "task": conditions.get("task")}
+        if view != "ended":
+            removal["selection"] = None if state else conditions
+            request |= {"children": True, "removal": removal}
+            pages = pages or [[]]  # the server must still learn of the selection
+        while pages:
+            seqs = pages.pop()  # the newest first, so that no job is released from behind its key
+            removal["more"] = bool(pages)
+            removed += (await _request(endpoint, "BULK", request | {"seqs": seqs}, LONG))["changed"]
+    return removed
 
 
 async def _search(endpoint: Endpoint, search: Json) -> list[list[int]]:

@@ -169,9 +169,10 @@ class TenantHandle:
                 continue
             if passes == 0:  # a backup may still have data, so the server must learn of the erasure
                 nothing: Json = {"state": "schedule", "tenant": self.name, "seqs": [0]}
-                await _request(endpoint, "BULK", nothing | {"action": "cancel", "erase": True}, LONG)
-                text = "queue %s: erase found no data of the tenant %r; check both names, unless it was erased before"
-                _io.log.warning(text, endpoint.name, self.name)
+                reply = await _request(endpoint, "BULK", nothing | {"action": "cancel", "erase": True}, LONG)
+                if not reply.get("changed"):  # that counts the jobs that were kept for an undo
+                    text = "queue %s: erase found no data of the tenant %r; check both names, unless it was erased before"
+                    _io.log.warning(text, endpoint.name, self.name)
             return await self._change(None)
         raise RejectedError(
             f"tenant {self.name!r} still gets new jobs, and stays paused: stop its producers, and erase it again"

@@ -58,9 +58,13 @@ func manage(ctx context.Context, client *holdfast.Client, c *command) (any, erro
 	case "redrive":
 		redriven, skipped, err := queue.Redrive(ctx, filter.Task)
 		return object{"redriven": redriven, "skipped": skipped}, err
-	case "purge":
+	case "cancel", "purge":
 		_, hasTenant := with["tenant"]
 		filter.AllTenants = !hasTenant
+		if call == "cancel" {
+			return queue.Cancel(ctx, filter)
+		}
+		_, filter.SkipFailureTasks = with["skip_failure_tasks"]
 		return queue.Purge(ctx, filter)
 	case "cancel_unique":
 		task := newRawTask(c.Queue, filter.Task)

@@ -92,6 +92,7 @@ class Record:
     """The batches on whose failures it has acted."""
     letter_deleted: bool = False
     erased: bool = False
+    purged: bool = False
     error_fields: dict[str, Any] = field(default_factory=dict)
     """Those of its last error."""
 
@@ -177,7 +178,9 @@ class Memory(Connection):
         self.connection = self
         self.schedules = MemorySchedules()
         self.jobs: list[Record] = []
-        self._management = MemoryManagement(self.jobs, self.schedules, self.info, self._cancel_one, self._redrive)
+        self._management = MemoryManagement(
+            self.jobs, self.schedules, self.info, self._cancel_one, self._cancel, self._redrive, self._has_failure_tasks
+        )
         self.queues: dict[Registry, None] = {}
         """The queues that have used it."""
         self.put_off: set[Record] = set()
@@ -233,6 +236,11 @@ class Memory(Connection):
     def handler(self, job: Record) -> Handler | None:
         queue, _, name = job.subject.partition(".")
         return next((q._handlers[name] for q in self.queues if q.name.lower() == queue and name in q._handlers), None)
+
+    def _has_failure_tasks(self, queue: str) -> bool:
+        return any(
+            declare_failure_task(task) for q in self.queues if q.name.lower() == queue for task in q._handlers.values()
+        )
 
     def _declared_options(self, job: Record) -> dict[str, str]:
         return declare_options(task) if (task := self.handler(job)) else {}
@@ -499,7 +507,7 @@ class Memory(Connection):
             self._keys[key].remove(job)
         job.held_key = None
         is_dropped = reason == "replaced" and not job.journal.has_begun
-        task = None if state == "done" or is_dropped or job.failure_of or job.erased else self.handler(job)
+        task = None if state == "done" or is_dropped or job.failure_of or job.erased or job.purged else self.handler(job)
         if task and not keeps_work and (declared := declare_failure_task(task)):
             failed = {"task": task.name, "seq": job.seq, "id": job.id}
             failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:])}
@@ -595,7 +603,7 @@ class Memory(Connection):
         unique = unique and (*unique, subject)
         place = ("place", job.names("Holdfast-Batch")[0], at) if (at := headers.get("Holdfast-Position")) else None
         old = self._named.get(place or ()) or self._named.get(id_ or ())
-        if old and (old.erased or "Holdfast-Reuse-Id" in headers) and old.state in ("dead", "cancelled"):
+        if old and (old.erased or old.purged or "Holdfast-Reuse-Id" in headers) and old.state in ("dead", "cancelled"):
             old = None
         if old and old is self._named.get(id_ or ()) and old.subject != subject:
             task = old.subject.partition(".")[2]

@@ -24,7 +24,9 @@ class MemoryManagement:
     schedules: MemorySchedules
     info: Callable[[Record], Json]
     cancel: Callable[[Record], None]
+    cancel_tree: Callable[[Record], None]
     redrive: Callable[[list[Record], Json], Json]
+    has_failure_tasks: Callable[[str], bool]
     paused: dict[str, bool] = field(default_factory=dict)
     holds: MemoryHolds = field(default_factory=MemoryHolds)
     tenants: MemoryTenants = field(default_factory=MemoryTenants)
@@ -50,7 +52,7 @@ class MemoryManagement:
             case "SEARCH":
                 return {"seqs": [job.seq for job in self._select(queue, request)]}
             case "BULK":
-                return self._cancel_all([self.jobs[seq - 1] for seq in reversed(request["seqs"])])
+                return self._remove_all(queue, request)
             case "REDRIVE":
                 letters = [job for job in self._select(queue, request | _LETTERS) if request.get("seq", job.seq) == job.seq]
                 return self.redrive(letters, request)
@@ -72,12 +74,21 @@ class MemoryManagement:
             del stored[key]
         return {"seqs": [0] * len(found)}
 
-    def _cancel_all(self, jobs: list[Record]) -> Json:
-        """Cancel jobs, or delete their dead letters."""
+    def _remove_all(self, queue: str, request: Json) -> Json:
+        """Cancel or purge jobs, or delete their dead letters."""
+        options, purges = request.get("removal", {}), request["action"] == "purge" and request["state"] != "dead"
+        if purges and not options["skip_failure_tasks"] and self.has_failure_tasks(queue):
+            remedy = "use cancel to start them, or purge with the option to skip failure tasks"
+            raise Rejection(f"the queue has failure tasks, which a purge does not start: {remedy}")
+        jobs = [self.jobs[seq - 1] for seq in reversed(request["seqs"])]
+        jobs = [job for job in jobs if job.ended or not job.failure_of or job.subject == f"{queue}.{options['task']}"]
         for job in jobs:
             job.letter_deleted = job.state == "dead"
-            if not job.ended:
-                self.cancel(job)
+            if job.ended:
+                continue
+            for other in [job, *job.descendants()] if purges else ():
+                other.purged = not other.ended
+            self.cancel_tree(job)
         return {"changed": len(jobs)}
 
     def _list(self, queue: str, request: Json) -> Json:
@@ -103,7 +114,7 @@ class MemoryManagement:
             in_view = request["view"] != "pending" or has["state"] in _PENDING
             return in_view and all(request.get(name, value) == value for name, value in has.items())
 
-        jobs = [job for job in self.jobs if job.scope[0] == queue and job.ended == ended and not job.erased]
+        jobs = [job for job in self.jobs if job.scope[0] == queue and job.ended == ended and not (job.erased or job.purged)]
         return [job for job in jobs if (request["view"] == "records" or not job.letter_deleted) and selects(job)]
 
 

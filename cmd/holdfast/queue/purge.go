@@ -1,0 +1,183 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/natsclient"
+	"github.com/holdfast-mq/holdfast/ingress/jobclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// removed is the result of cancel and purge.
+type removed struct {
+	Stream string `json:"stream"`
+	// Count includes Schedules.
+	Count     uint64 `json:"removed"`
+	Schedules uint64 `json:"schedules,omitempty"`
+	natsclient.Removed
+}
+
+// Run removes the jobs, the dead letters or the records of a queue.
+func (k *purgeCmd) Run(p *natsclient.Process) error {
+	return run(p, &k.Client, func(ctx context.Context, c *client) error {
+		stream, err := k.target(ctx, c)
+		if err != nil {
+			return err
+		}
+		result := &removed{Stream: stream.Config.Name}
+		if k.Dead || k.History || (k.Filter == nil && k.Removal == natsclient.RemovalFlags{Everything: true, Permanent: true}) {
+			result.Count, err = k.purgeStream(ctx, c, stream)
+		} else {
+			jobs := &jobRemoval{client: c, result: result, action: jsapi.BulkPurge, flags: k.Removal, children: true, force: k.Force}
+			err = jobs.removeMatches(ctx, orZero(k.Filter))
+		}
+		if err != nil {
+			return err
+		}
+		return c.printRemoved(stream, result)
+	})
+}
+
+func (k *purgeCmd) target(ctx context.Context, c *client) (*jsapi.StreamInfo, error) {
+	if k.Dead {
+		_, letters, err := c.lettersOf(ctx, k.Name)
+		return letters, err
+	}
+	queue, err := c.Queue(ctx, k.Name)
+	if err != nil || !k.History {
+		return queue, err
+	}
+	history, err := c.Companion(ctx, &queue.Config, jobclient.History)
+	if err == nil && history == nil {
+		err = fmt.Errorf("queue %q has no history", k.Name)
+	}
+	return history, err
+}
+
+// purgeStream removes messages of any kind for good.
+func (k *purgeCmd) purgeStream(ctx context.Context, c *client, stream *jsapi.StreamInfo) (uint64, error) {
+	name, body := stream.Config.Name, jsapi.PurgeRequest{Subject: orZero(k.Filter)}
+	if k.History && k.Filter != nil {
+		body.Subject = "*." + body.Subject // a record's subject begins with its outcome
+	}
+	if !k.Force {
+		action := fmt.Sprintf("remove everything in %s (%s)", name, contents(stream))
+		if k.Filter != nil {
+			action = fmt.Sprintf("remove everything on %s from %s", *k.Filter, name)
+		}
+		if err := c.Confirm(ctx, action); err != nil {
+			return 0, err
+		}
+		body.Sequence = stream.State.LastSeq + 1 // messages that were published during the prompt stay
+	}
+	reply, err := natsclient.Request[jsapi.PurgeResponse](ctx, c.Client, c.Subject(jsapi.VerbStreamPurge, name), body)
+	if _, replied := errors.AsType[*jsapi.Error](err); err != nil && !replied {
+		err = fmt.Errorf("%w; the removal may still take effect, so check the queue before you repeat it", err)
+	}
+	return reply.Purged, err
+}
+
+// A jobRemoval is a purge or a cancel of jobs.
+type jobRemoval struct {
+	client          *client
+	result          *removed
+	action          string
+	flags           natsclient.RemovalFlags
+	children, force bool
+}
+
+// removeMatches removes the jobs on the subjects of a filter, which may be empty.
+func (r *jobRemoval) removeMatches(ctx context.Context, filter string) error {
+	c, queue := r.client, r.result.Stream
+	c.WaitForLeaders()
+	search := jsapi.JobSearchRequest{JobListRequest: jsapi.JobListRequest{Filter: filter}}
+	options := r.flags.Options(&search)
+	jobs, err := c.Jobs.SearchAll(ctx, queue, search)
+	var schedules []uint64
+	if err == nil && r.flags.Everything {
+		search.State = jsapi.JobSchedule
+		schedules, err = c.Jobs.SearchAll(ctx, queue, search)
+	}
+	if err != nil {
+		return err
+	}
+	what := jobsAndSchedules(uint64(len(jobs)), uint64(len(schedules)))
+	if filter != "" {
+		what += " on " + filter
+	}
+	return r.remove(ctx, what, slices.Sorted(slices.Values(append(jobs, schedules...))), options)
+}
+
+// removeSequences removes the jobs and schedules with some sorted sequences, and reports those that are missing.
+func (r *jobRemoval) removeSequences(ctx context.Context, seqs []uint64) error {
+	c, queue := r.client, r.result.Stream
+	c.WaitForLeaders()
+	var missing []uint64
+	for _, seq := range seqs {
+		var found []uint64
+		for _, state := range []jsapi.JobState{"", jsapi.JobSchedule} {
+			search := jsapi.JobSearchRequest{JobListRequest: jsapi.JobListRequest{From: seq, State: state}, To: seq}
+			page, err := c.Jobs.SearchAll(ctx, queue, search)
+			if err != nil {
+				return err
+			}
+			found = append(found, page...)
+		}
+		if len(found) == 0 {
+			missing = append(missing, seq)
+		}
+	}
+	if len(missing) < len(seqs) {
+		if err := r.remove(ctx, numbered("job", seqs), seqs, r.flags.Options(nil)); err != nil {
+			return err
+		}
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("%s in %s", notFound("job", missing), queue)
+	}
+	return nil
+}
+
+// remove asks, and then removes the sorted sequences. what describes them.
+func (r *jobRemoval) remove(ctx context.Context, what string, seqs []uint64, options *jsapi.RemovalOptions) error {
+	c, queue := r.client, r.result.Stream
+	req := &jsapi.JobBulkRequest{Action: r.action, Seqs: seqs, Children: r.children, Removal: options}
+	if !r.force && len(seqs) > 0 {
+		effects, err := c.DescribeRemoval(ctx, queue, req)
+		if err == nil {
+			err = c.ConfirmBulk(ctx, r.action+" "+what+" of "+queue+effects, req)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	reply, result, err := c.RemoveJobs(ctx, queue, req)
+	r.result.Count, r.result.Removed = reply.Changed, result
+	r.result.Schedules = orZero(reply.Removal).Schedules
+	return err
+}
+
+func jobsAndSchedules(jobs, schedules uint64) string {
+	switch {
+	case schedules == 0:
+		return count(jobs, "job")
+	case jobs == 0:
+		return count(schedules, "schedule")
+	}
+	return count(jobs, "job") + " and " + count(schedules, "schedule")
+}
+
+func (c *client) printRemoved(stream *jsapi.StreamInfo, r *removed) error {
+	return c.Print(r, func(w io.Writer) {
+		what := count(r.Count, noun(stream))
+		if r.Schedules > 0 {
+			what = jobsAndSchedules(r.Count-r.Schedules, r.Schedules)
+		}
+		line(w, "Removed %s from %s.", what, r.Stream)
+		r.Describe(w, r.Count)
+	})
+}
