@@ -105,7 +105,7 @@ func TestJobAddOptions(t *testing.T) {
 	j.job(shell.ExitFailed, "add T a x --tenant acme --wait", "nothing was stored", "--history")
 	j.job(shell.ExitOK, "add T a x --tenant acme", "Job 1 is stored.")
 	j.job(shell.ExitOK, "list T", "t.acme.a")
-	j.want(shell.ExitOK, "delete T --force")
+	j.want(shell.ExitOK, "delete T --force --permanent")
 }
 
 func TestJobAddLines(t *testing.T) {

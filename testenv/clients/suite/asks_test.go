@@ -70,12 +70,12 @@ var askCases = []parityCase{
 		j.send("run_now").fails("rejected", "would time out")
 		j.send("end_wait", object{"name": "second"}).fails("rejected", "is over")
 		j.send("end_wait", object{"name": "first"}).ok()
-		j.send("end_wait", object{"name": "first"}).fails("rejected", "is over")
 		c.answer(first, true).is("closed")
 		r := c.runOf(j, 1)
 		r.send("ask", approval("first", "invoice 1")).is(timedOut)
 
 		second := c.suspendsOn(j, r, approval("second", "invoice 2"))
+		j.send("end_wait", object{"name": "first"}).fails("rejected", "is over")
 		c.answer(first, true).is("closed")
 		equal(c.t, "open asks", len(c.asks()), 1)
 		j.send("cancel").ok()
