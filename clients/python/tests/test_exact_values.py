@@ -43,7 +43,8 @@ LEAVES: list[tuple[Any, list[Any]]] = [
     (set[int], [set(), {1, 2}]),
     (UUID | str, [UUID(int=7), "a"]),
     (Any, [None, 1, {"a": 0, "b": [None, "a"]}, (1,), NOON]),
-    (Annotated[int, Field(gt=0)], [1, 5]),
+    (Annotated[int, Field(gt=0)], [0, 1, 5]),
+    (Annotated[str, Field(max_length=2, pattern="a|^$")], TEXTS),
     (Annotated[str, pydantic.AfterValidator(lambda text: text + "!")], TEXTS),
     (Annotated[int, pydantic.PlainSerializer(lambda number: 0)], [0, 1]),
     (pydantic.SecretStr, [pydantic.SecretStr("a")]),
@@ -159,7 +160,7 @@ class Unit(enum.Enum):
 
 class Line(BaseModel):
     id: UUID = Field(default_factory=uuid4)
-    price: Decimal
+    price: Decimal = Field(gt=0)
     unit: Unit = Unit.PIECE
     note: str | None = None
     tags: list[str] = Field(default_factory=list)
@@ -172,10 +173,11 @@ class Order(BaseModel):
 
 
 def test_an_ordinary_model_is_encoded_once_and_never_decoded(monkeypatch: pytest.MonkeyPatch) -> None:
-    order = Order(lines=[Line(price=Decimal(1)), Line(price=Decimal(2), note="a")])
+    order = Order(lines=[Line(price=Decimal(1)), Line(price=Decimal(2), note="a"), Line(price=Decimal(3), note=None)])
     signature = Signature(annotated(lambda order: None, {"order": Order}))
     with monkeypatch.context() as patch:
         patch.setattr(_codec._shapes.Arguments, "read", None)
         patch.setattr(_unset.Omitter, "__call__", None)
         data, _ = signature.encode((order,), {})
-    assert signature.decode(data) == {"order": order}
+    got = signature.decode(data)["order"]
+    assert got == order and ["note" in line.model_fields_set for line in got.lines] == [False, True, True]

@@ -7,6 +7,7 @@ import os
 import queue
 import socket
 import socketserver
+import subprocess
 import sys
 import threading
 import time
@@ -94,3 +95,17 @@ def test_the_exit_names_the_threads_that_it_waits_for(caplog: pytest.LogCaptureF
     threading.Thread(target=beat, name="heartbeat").start()
     assert _await_pending_work(joined, lambda: math.inf)
     assert len(caplog.messages) == 1 and "make them daemons" in caplog.text
+
+
+def test_the_import_loads_neither_the_worker_nor_nats() -> None:
+    code = """
+import sys
+from holdfast_mq import Holdfast
+names = {"nats", "http.server", "holdfast_mq._worker._engine", "holdfast_mq._workflow._rules"}
+queue = Holdfast().queue("Q")
+queue.workflow("t")(lambda job: None)
+assert not names & sys.modules.keys(), names & sys.modules.keys()
+queue.worker()  # a deploy may replace the files while it runs
+assert names - sys.modules.keys() == {"http.server"}, names - sys.modules.keys()
+"""
+    subprocess.run([sys.executable, "-c", code], check=True)

@@ -11,7 +11,7 @@ import pytest
 from workflow_harness import Harness, race
 
 from holdfast_mq import Job, PermanentError, Queue, StepFailedError
-from holdfast_mq._workflow import _rules
+from holdfast_mq._workflow import _rules, _workflow_run
 from holdfast_mq.testing import TestClient
 
 
@@ -331,3 +331,22 @@ def test_a_wait_in_a_secondary_thread_warns_once(
         memory.drain()
         assert handle.result() == 7
     assert caplog.text.count("waits in a secondary thread") == in_pool
+
+
+def test_a_replay_passes_only_its_new_calls_to_the_loop(h: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+    passed, make_caller = list[str](), _workflow_run._Thread
+
+    def note_call(call: Any, outer: Any) -> Any:
+        passed.append(call.name)
+        return make_caller(call, outer)
+
+    def flow(job: Job) -> list[int]:
+        values = []
+        for i in range(5):
+            values.append(job.step(f"step-{i}", int, i))
+            job.sleep(f"sleep-{i}", 60)
+        return values
+
+    monkeypatch.setattr(_workflow_run, "_Thread", note_call)
+    assert h.run(flow).result() == [0, 1, 2, 3, 4]
+    assert (passed.count("step-0"), passed.count("sleep-0")) == (1, 2)

@@ -30,13 +30,13 @@ from ._transport._producer import Outcome, Outgoing, Producer
 from ._transport._settings import DEFAULT_TIMEOUT, Settings
 from ._transport._wire import Duration, check_token, seconds
 from ._worker import Worker
-from ._worker._engine import Engine, WorkerOptions
 from ._worker._handler import current_run
 from ._worker._health import KeptProbes
 from ._worker._hooks import Hook, Hooks, check_hook
 from ._workflow._workflow_options import WorkflowOptions
 from .errors import HoldfastError, InvalidError
 lazy from ._testing._memory import Memory
+lazy from ._worker._engine import Engine, WorkerOptions
 
 _ErrorHook = Callable[[BaseException, Job | None], object]
 MAX_DECLARED = 1000  # the server checks no more schedules against a worker's code

@@ -8,12 +8,12 @@ import dataclasses
 import enum
 import re
 import sys
-from collections import Counter
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from itertools import chain, compress, repeat
 from operator import attrgetter, contains, itemgetter, not_
-from typing import Any
+from types import GenericAlias
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from . import _json, _marks, _shapes, _unset
@@ -26,9 +26,10 @@ _CERTAIN_LEAVES = SCALARS | {Decimal, UUID, date, datetime}
 _LEAVES = _CERTAIN_LEAVES | {time, timedelta}
 _NEUTRAL_CONFIG = {"title", "frozen", "extra", "from_attributes", "validate_assignment", "json_schema_extra"}
 _MODEL_HOOKS = {"__init__", "model_post_init", "__get_pydantic_core_schema__"}
-_FIELD_RULES = ("metadata", "validation_alias", "serialization_alias", "exclude", "exclude_if", "validate_default")
+_FIELD_RULES = ("validation_alias", "serialization_alias", "exclude", "exclude_if", "validate_default")
 _OMITTER = _unset.Omitter(keeps_literals=False)
 _TEXT = shape_of(str)
+_default_members: dict[tuple[type, str], bytes] = {}
 
 
 def encode(shape: Shape, value: object) -> bytes | None:
@@ -45,19 +46,31 @@ def encode(shape: Shape, value: object) -> bytes | None:
     return data if is_exact else None
 
 
-def _mark(whole: bytes, unset: Counter[bytes], value: object) -> bytes:
+class _Defaulted(NamedTuple):
+    """The column of a field that is unset in some models."""
+
+    values: list[Any]
+    are_set: list[bool]
+
+    def find_defaults(self) -> list[bool]:
+        """Return whether the field is set, for each value that has the JSON of the default."""
+        default = repr(self.values[self.are_set.index(False)])
+        return [*compress(self.are_set, map(default.__eq__, map(repr, self.values)))]
+
+
+def _mark(whole: bytes, unset: dict[bytes, list[_Defaulted]], value: object) -> bytes:
+    """Find the unset fields by their text. The number of its occurrences shows whether anything else has that text."""
     data = whole
-    for member, count in unset.items():
-        pieces = _pattern(member).split(data)
-        if len(pieces) != count + 1:  # the same text is also a set field
+    for member, columns in unset.items():
+        pieces = re.split(re.escape(member) + b"(?=[,}])", data) if member[-1:].isdigit() else data.split(member)
+        if len(pieces) == 1 + sum(column.are_set.count(False) for column in columns):
+            data = _marks.enclose(member).join(pieces)
+        elif len(columns) == 1 and len(pieces) == 1 + len(are_set := columns[0].find_defaults()):
+            members = [member if is_set else _marks.enclose(member) for is_set in are_set]
+            data = b"".join(chain.from_iterable(zip(pieces, [*members, b""], strict=True)))
+        else:
             return _marks.mark(_json.loads(whole), _json.loads(_json.encode(value, _OMITTER)))
-        data = _marks.enclose(member).join(pieces)
     return _marks.finish(data)
-
-
-@_json.cached
-def _pattern(member: bytes) -> re.Pattern[bytes]:
-    return re.compile(re.escape(member) + b"(?=[,}])")
 
 
 class _Survey:
@@ -65,8 +78,8 @@ class _Survey:
 
     def __init__(self, shape: Shape, value: Any) -> None:
         self.columns: list[object] = []
-        self.unset: Counter[bytes] = Counter()
-        """The JSON members of the fields that need marks."""
+        self.unset: dict[bytes, list[_Defaulted]] = {}
+        """The fields that need marks, by the JSON of their name and default."""
         self.is_certain = True
         if isinstance(shape, Arguments):
             shape.check_names(value)
@@ -102,50 +115,48 @@ class _Survey:
         elif _json.is_model(column[0]):
             self._visit_models(kind, column, depth)
         else:
-            fields = _dataclass_shapes(kind) if inner is ANY else inner._fields
-            for name, shape in fields.items():
-                self._visit([*map(attrgetter(name), column)], shape, depth)
+            for field in dataclasses.fields(kind):
+                self._visit(
+                    [*map(attrgetter(field.name), column)], ANY if inner is ANY else inner._fields[field.name], depth
+                )
 
     def _visit_models(self, kind: Any, models: list[Any], depth: int) -> None:
         members, set_names = [*map(vars, models)], [*map(attrgetter("__pydantic_fields_set__"), models)]
-        for name, shape, has_default in _model_shapes(kind):
+        for name, shape, has_default, constraints in _model_columns(kind):
             values = [*map(itemgetter(name), members)]
             if has_default and not all(are_set := [*map(contains, set_names, repeat(name))]):
-                unset = [*compress(values, map(not_, are_set))]
-                if self._note_defaults(models[are_set.index(False)], name, unset):
-                    values = [*compress(values, are_set)]
+                values = self._take_defaults(models[are_set.index(False)], name, _Defaulted(values, are_set))
             self._visit(values, shape, depth)
+            if constraints and self.is_certain:
+                self.is_certain = constraints.validate_python(values) == values
         if kind.model_config.get("extra") == "allow":
             self._visit([model.model_extra for model in models], ANY, depth)
 
-    def _note_defaults(self, first: Any, name: str, unset: list[Any]) -> bool:
-        """Report whether the unset values of a field get marks, instead of being sent like set ones."""
+    def _take_defaults(self, first: Any, name: str, column: _Defaulted) -> list[Any]:
+        """Note the values of a field that get marks, and return the others. A generated value is sent like a set one."""
+        unset = [*compress(column.values, map(not_, column.are_set))]
         member, field = _default_member(first, name), _json.model_fields(type(first))[name]
         if member and unset.count(unset[0]) == len(unset):
             self.is_certain &= isinstance(field.default_factory, type | None)  # a function may return another value
-            self.unset[member] += len(unset)
+            self.unset.setdefault(member, []).append(column)
             self.columns.append(member)
-            return True
+            return [*compress(*column)]
         if member or not (field.default_factory or _unset.is_tag(field)) or not _LEAVES.issuperset(map(type, unset)):
             raise ValueError("a default may have been changed in place")
-        return False
+        return column.values
 
 
 def _default_member(model: Any, name: str) -> bytes | None:
     if not _OMITTER.is_restored(model, name):
         return None
-    members = _default_members(type(model))
-    if name not in members:
+    if (key := (type(model), name)) not in _default_members:
+        if len(_default_members) > 4096:  # a program may create classes for ever
+            _default_members.clear()
         member = model.__pydantic_serializer__.to_json(model, by_alias=True, include={name}, warnings=False)[1:-1]
         if not member or _unset.is_hidden(model, name) or model.__pydantic_root_model__:
             raise ValueError("a default is not stored")
-        members[name] = member
-    return members[name]
-
-
-@_json.cached
-def _default_members(_kind: type) -> dict[str, bytes]:
-    return {}
+        _default_members[key] = member
+    return _default_members[key]
 
 
 def _are_in_range(kind: type, column: list[Any], inner: Any) -> bool:
@@ -204,7 +215,7 @@ def _is_plain_dataclass(kind: Any) -> bool:
 
 
 def _is_plain_model(kind: Any) -> bool:
-    """Report whether a model only stores its fields, without a validator, a constraint, an alias or a serializer."""
+    """Report whether a model only stores its fields, without a validator, an alias or a serializer."""
     own_classes = set(kind.__mro__) - set(sys.modules["pydantic"].BaseModel.__mro__)
     decorators = kind.__pydantic_decorators__
     return (
@@ -213,15 +224,23 @@ def _is_plain_model(kind: Any) -> bool:
         and all(_MODEL_HOOKS.isdisjoint(vars(parent)) for parent in own_classes)
         and not any(getattr(decorators, group.name) for group in dataclasses.fields(decorators))
         and not any(getattr(field, rule, None) for field in kind.model_fields.values() for rule in _FIELD_RULES)
+        and all(_is_constraint(note) for field in kind.model_fields.values() for note in field.metadata)
     )
 
 
+def _is_constraint(note: object) -> bool:
+    return type(note).__module__ in ("annotated_types", "pydantic._internal._fields")
+
+
 @_json.cached
-def _model_shapes(kind: Any) -> list[tuple[str, Shape, bool]]:
-    if kind.model_dump is not sys.modules["pydantic"].BaseModel.model_dump:
+def _model_columns(kind: Any) -> list[tuple[str, Shape, bool, Any]]:
+    """Return each field's name and shape, whether it has a default, and an adapter that checks a column's constraints."""
+    pydantic, columns = sys.modules["pydantic"], []
+    if kind.model_dump is not pydantic.BaseModel.model_dump:
         raise ValueError("the class has its own JSON")
-    return [(name, shape_of(field.annotation), not field.is_required()) for name, field in kind.model_fields.items()]
-
-
-def _dataclass_shapes(kind: Any) -> dict[str, Shape]:
-    return {field.name: ANY for field in dataclasses.fields(kind)}
+    for name, field in kind.model_fields.items():
+        adapter = (
+            field.metadata and _is_plain_model(kind) and pydantic.TypeAdapter(GenericAlias(list, field.rebuild_annotation()))
+        )
+        columns.append((name, shape_of(field.annotation), not field.is_required(), adapter))
+    return columns

@@ -34,7 +34,9 @@ def enclose(member: bytes) -> bytes:
 def finish(data: bytes) -> bytes:
     """Put marks around each run of enclosed members, and around the comma that would be left without that run."""
     data = data.replace(_CLOSE + b"," + _OPEN, b",").replace(b"," + _OPEN, MARK + b",")
-    return _FIRST_MEMBERS.sub(MARK + rb"\1\2" + MARK, data).replace(_CLOSE, MARK)
+    if _OPEN in data:
+        data = _FIRST_MEMBERS.sub(MARK + rb"\1\2" + MARK, data)
+    return data.replace(_CLOSE, MARK)
 
 
 def is_marked(data: bytes) -> bool:

@@ -2,11 +2,14 @@
 
 import asyncio
 import contextlib
+import contextvars
 import functools
 import logging
 import os
 import sys
 import threading
+import weakref
+from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import CancelledError, Future
 from typing import Any
@@ -47,6 +50,39 @@ class _Call[T]:
         self._task.add_done_callback(lambda _: self._ended.release())
 
 
+class _Mailbox:
+    """Passes functions to a loop from other threads. Those that arrive before the loop has woken share one wake-up."""
+
+    def __init__(self) -> None:
+        self._functions: deque[Callable[[], object]] = deque()
+        self._is_due = False
+
+    def post(self, target: asyncio.AbstractEventLoop, function: Callable[[], object]) -> None:
+        self._functions.append(function)
+        if self._is_due:
+            return
+        try:
+            self._is_due = True
+            target.call_soon_threadsafe(self._deliver)
+        except BaseException:  # such as KeyboardInterrupt
+            self._is_due = False
+            raise
+
+    def _deliver(self) -> None:
+        self._is_due = False
+        while self._functions:
+            self._functions.popleft()()
+
+
+_mailboxes: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Mailbox] = weakref.WeakKeyDictionary()
+
+
+def _post(target: asyncio.AbstractEventLoop, function: Callable[[], object]) -> None:
+    with contextlib.suppress(RuntimeError):  # the application has just closed its loop
+        if not target.is_closed():
+            (_mailboxes.get(target) or _mailboxes.setdefault(target, _Mailbox())).post(target, function)
+
+
 @functools.lru_cache(maxsize=1024)
 def warn_once(text: str) -> None:
     log.warning("%s", text)
@@ -84,7 +120,26 @@ def call[T](work: Coroutine[Any, Any, T]) -> T:
 
 async def acall[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine on the loop from another event loop."""
-    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, loop()))
+    here, there, context = asyncio.get_running_loop(), loop(), contextvars.copy_context()
+    ended: asyncio.Future[None] = here.create_future()
+    task: asyncio.Task[T]
+
+    def start() -> None:
+        nonlocal task
+        task = context.run(spawn, work)
+        task.add_done_callback(report)
+
+    def report(done: asyncio.Task[T]) -> None:
+        _ = done.cancelled() or done.exception()  # a cancelled caller does not retrieve it
+        _post(here, lambda: None if ended.done() else ended.set_result(None))
+
+    _post(there, start)
+    try:
+        await ended
+    except asyncio.CancelledError:
+        _post(there, lambda: task.cancel())
+        raise
+    return task.result()
 
 
 def spawn[T](work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:

@@ -9,8 +9,8 @@ import ssl
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 
-from nats.aio.msg import Msg
-from nats.aio.subscription import Subscription
+lazy from nats.aio.msg import Msg
+lazy from nats.aio.subscription import Subscription
 
 from .._runtime import _clock as time
 from .._runtime import _io, _threads
@@ -20,12 +20,12 @@ from ..errors import HoldfastError, InvalidError, PermissionDeniedError
 from ._direct import Direct
 from ._downloads import Downloads
 from ._servers import Server, Servers
-from ._session import Session
 from ._settings import Settings
 from ._transit import Request
 from ._transit import Unavailable as Unavailable
 from ._window import SMALL_MESSAGE, Window
 from ._wire import MESSAGE_OVERHEAD
+lazy from ._session import Session
 
 DEFAULT_MAX_PAYLOAD = 1 << 20
 WARN_EVERY = 30.0
@@ -42,6 +42,7 @@ class Connection:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
+        _ = Session  # loads nats-py now, because an import on the loop would hold up every connection
         self.loop = _io.loop()
         self.window = Window()
         """It counts every request. Senders of bulk data wait for room in it."""

@@ -1,7 +1,7 @@
 """A second, blocking socket, on which a thread that sends one request after another does its own I/O.
 
 Passing a request to the loop's thread and back takes about as long as a nearby server needs to store a job. The socket
-only serves such a series, so an ordinary process has one connection. It makes first tries, and leaves repeats to the loop.
+only serves such a series, so an idle process has one connection. It makes first tries, and leaves repeats to the loop.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ from .._runtime._io import log
 from ._transit import Unavailable
 
 MIN_SERIES = 20  # requests, before the socket opens
-MAX_GAP = 0.1  # between the requests of a series
+MAX_GAP = 1.0  # between the requests of a series
 IDLE_TIME = 1.0  # without a request, before the socket closes
 PATIENCE = 1.0  # for each connect, write and read
 

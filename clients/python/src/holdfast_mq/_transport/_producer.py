@@ -19,8 +19,8 @@ from . import _wire
 from ._connection import NoResponders, Unavailable, backoff, extra_time
 from ._direct import PATIENCE
 from ._endpoint import NO_TENANT, TENANT, Endpoint, parse_reply, try_timeout
-from ._session import LimitLowered
 from ._transit import NoReply
+lazy from ._session import LimitLowered
 
 MAX_IN_FLIGHT = 4  # messages per subject; further jobs gather meanwhile
 DEADLINE_SPREAD = 1.0  # jobs share a message, and so a deadline, only if their own deadlines are this close

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from nats.aio.client import RawCredentials
+lazy from nats.aio.client import RawCredentials
 
 from ..errors import InvalidError
 from ._wire import check_token

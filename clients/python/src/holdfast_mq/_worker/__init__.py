@@ -8,9 +8,9 @@ The jobs that were leased beyond the slots wait in `_ahead`.
 from typing import Unpack
 
 from .._transport._wire import Duration, seconds
-from ._engine import Engine, ErrorHook, WorkerOptions, check_concurrency
-from ._group import Group
 from ._handler import Registry
+lazy from ._engine import Engine, ErrorHook, WorkerOptions, check_concurrency
+lazy from ._group import Group
 
 
 class Worker:

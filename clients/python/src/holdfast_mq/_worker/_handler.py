@@ -20,11 +20,11 @@ from .._workflow._fields import ErrorFields
 from .._workflow._journal_link import JOURNAL, VERSION, JournalLink
 from .._workflow._scope import current_try
 from .._workflow._workflow_options import WorkflowOptions
-from .._workflow._workflow_run import WorkflowRun
 from ..errors import Interrupted
 from ._health import KeptProbes
 from ._hooks import Hooks
 from ._output import Output
+lazy from .._workflow._workflow_run import WorkflowRun
 
 DECLARED_HEADERS = {"Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"}
 

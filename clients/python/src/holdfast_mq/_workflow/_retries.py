@@ -5,7 +5,7 @@ import math
 import random
 import time
 from datetime import UTC, datetime, timedelta
-from email.utils import parsedate_to_datetime
+lazy from email.utils import parsedate_to_datetime
 
 from .._runtime import _io
 from .._transport._wire import or_now, seconds

@@ -109,6 +109,7 @@ class Workflow:
         self._newest = next((entry.name for entry in reversed(outcomes) if entry.is_value), None)
         self._last_outcome = next((entry.name for entry in reversed(outcomes) if not entry.outer), None)
         self._last_call = next(reversed(self._reachable), None)
+        self._to_replay = deque(entry for entry in outcomes if not entry.outer)  # only for the handler's thread
         self._initial_length = journal.length
         self._has_acted = bool(journal.acted)  # even if that is not saved yet
         self._retries = False  # the job runs again, without the failures that have ended the handler
@@ -192,6 +193,15 @@ class Workflow:
         if saved and saved.kind != call.kind:
             raise Unreadable(f"{name!r} was saved as a {saved.kind}, but is now a {call.kind}; give it a new name")
         return saved
+
+    def is_next_value(self, call: Saved) -> bool:
+        """Report whether the earliest outcome that this run has yet to reach is the value of this call."""
+        pending, saved = self._to_replay, self._journal.calls.get(call.name)
+        while pending and pending[0].name in self._reached:
+            pending.popleft()
+        if not pending or pending[0] is not saved or self._ended or self._link.cause:
+            return False
+        return saved.is_value and saved.kind == call.kind
 
     def open(self, caller: Caller, outer: str = "", outer_try: object = None) -> None:
         if not self._ended:

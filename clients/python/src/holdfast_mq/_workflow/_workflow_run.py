@@ -206,6 +206,8 @@ class WorkflowRun:
             return self._decode(
                 call, saved or self._save_inner(call, call.call_function(self._link, self._time_limit(call)))
             )
+        if not outer and (saved := self._replay_in_thread(call)):
+            return self._decode(call, saved)
         caller = _Thread(call, outer)
         if caller.thread is not self._root_thread and not outer and isinstance(call, Wait | Map):
             self._link.warn_once("thread", f"{call.name!r} {WAITS_IN_THREAD}")
@@ -324,6 +326,16 @@ class WorkflowRun:
         self._unwound = True
         if any(lock.locked() for lock in activity.locks):  # a branch was waiting for another job
             await self._workflow.wake(certain=True)
+
+    def _replay_in_thread(self, call: Durable) -> Entry | None:
+        """Return a saved value without the passage to the loop and back, if the handler's thread is the only caller."""
+        root = self._root_thread
+        if threading.current_thread() is not root or not isinstance(call, Step | Wait) or call.kind == "ask":
+            return None
+        # In this order, because another thread is added before its call counts as reached.
+        if self._workflow.is_next_value(call) and self._threads <= {root}:
+            return self._workflow.reach(call)
+        return None
 
     def _watch_race(self, task: asyncio.Task[Any]) -> RaceWatch:
         if task not in self._races:
