@@ -81,3 +81,20 @@ func TestEveryNodeKnowsHowFarTheArchiveReaches(t *testing.T) {
 		return strings.Contains(stdout, "newest restorable moment was")
 	})
 }
+
+func TestAnEmptyClusterInThePlaceOfTheArchivedOneMustBeAccepted(t *testing.T) {
+	t.Parallel()
+	place := t.TempDir()
+	archiveNewCluster := func() *testArchiver {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		archiver := startArchiver(t, place, c.Running("n1").AdminURL())
+		archiver.await("up to date")
+		return archiver
+	}
+	archiveNewCluster().stop()
+	wantRun(t, shell.ExitOK, []string{"archive", "accept", place}, "No cluster")
+	archiver := archiveNewCluster()
+	archiver.await("has replaced cluster")
+	wantRun(t, shell.ExitOK, []string{"archive", "accept", place}, "Accepted cluster")
+	archiver.await("has been accepted")
+}

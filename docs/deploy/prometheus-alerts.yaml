@@ -102,6 +102,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The archive of {{ $labels.job }} has lost some moments. holdfast archive status lists them."
+      - alert: HoldfastClusterReplaced
+        expr: max by (job) (holdfast_archive_cluster_replaced) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "An empty cluster has replaced that of {{ $labels.job }}. Restore it, or run holdfast archive accept."
       # The log that is kept for an archiver counts as free, because a node deletes it when space is short.
       - alert: HoldfastDiskLow
         expr: >-

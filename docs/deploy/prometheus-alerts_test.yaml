@@ -367,6 +367,18 @@ tests:
             exp_annotations: {summary: "The archive of archive/gap has lost some moments. holdfast archive status lists them."}
       - {eval_time: 131m, alertname: HoldfastArchiveGap, exp_alerts: []}
 
+  - name: a replaced cluster fires until it is accepted
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_archive_cluster_replaced{job="archive/a"}', values: 0 1 1 0}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: HoldfastClusterReplaced
+        exp_alerts:
+          - exp_labels: {severity: critical, job: archive/a}
+            exp_annotations: {summary: "An empty cluster has replaced that of archive/a. Restore it, or run holdfast archive accept."}
+      - {eval_time: 3m, alertname: HoldfastClusterReplaced, exp_alerts: []}
+
   - name: the log that is kept for an archiver does not make a disk low
     interval: 1m
     input_series:

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -50,7 +51,8 @@ func (s *Source) tryCut(ctx context.Context) (*shipping.Cut, error) {
 	began, offset := s.host.ArchiveTime()
 	cut := &shipping.Cut{
 		Cluster: s.host.ClusterID(), Began: began, ClockOffset: &offset, Moves: before.moveCount(),
-		Predecessors: before.predecessors(),
+		Predecessors: before.predecessors(), IsRestored: len(before.ancestors()) > 0,
+		Nodes: slices.Sorted(maps.Keys(s.view.Configured())),
 	}
 	positions := make([]datedPosition, len(before.groups))
 	var all sync.WaitGroup

@@ -7,6 +7,11 @@ type ArchiveCmd struct {
 	Run    archiveRunCmd    `cmd:"" help:"Copy every change of a cluster to a directory or a bucket, until a signal. Needs the admin token."`
 	Status archiveStatusCmd `cmd:"" help:"List the clusters in an archive, the periods to which they can be restored, and the gaps."`
 	Export archiveExportCmd `cmd:"" help:"Write a backup from an archive, as of its latest moment or an earlier one. Contacts no node."`
+	Accept archiveAcceptCmd `cmd:"" help:"Accept that an empty cluster has replaced the archived one, which ends the archiver's alert. Deletes no data."`
+}
+
+type archiveAcceptCmd struct {
+	Place string `arg:"" help:"Directory or s3://BUCKET/FOLDER of the archive."`
 }
 
 type archiveRunCmd struct {

@@ -8,6 +8,7 @@
 //
 //	CLUSTER/v1/log/TIME-ID-PARENT-FLAGS             a segment
 //	CLUSTER/v1/base/TIME-FROM-GROUP-RANDOM-NUMBER   a part of a base, numbered from 0; the last one ends with "-end"
+//	CLUSTER/replaces                                the ID of the cluster that it has replaced (replaced.go), as text
 //
 // TIME is the end of a cut in UTC, as in 20270104T120000.000Z, rounded up. It can go back along a chain: after the repair
 // of a cluster's clock (repair.go), or because release 0.8.0 took it from one node's wall clock (walldated.go).

@@ -38,6 +38,9 @@ type Cut struct {
 	ClockOffset *time.Duration `json:"clock_offset,omitempty"`
 	// Predecessors are the clusters that this one was restored from, and whose archives may expire.
 	Predecessors []string `json:"predecessors,omitempty"`
+	// IsRestored is set if the cluster comes from a restore. Nodes are the IDs of its members, sorted.
+	IsRestored bool     `json:"restored,omitempty"`
+	Nodes      []string `json:"nodes,omitempty"`
 }
 
 // HasLayoutOf reports whether no stream has moved between two cuts, and both have the same groups, with and without leaders.

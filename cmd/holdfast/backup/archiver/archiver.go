@@ -51,6 +51,8 @@ type archiver struct {
 
 	progress progress
 	gaps     gapWatch
+	// acceptanceChecked is when checkAcceptance has last asked the storage.
+	acceptanceChecked time.Time
 
 	bases  baseCopier
 	upkeep upkeep
@@ -107,6 +109,7 @@ func (a *archiver) round(ctx context.Context) error {
 	}
 	if err == nil {
 		a.tendBases(ctx)
+		a.checkAcceptance(ctx)
 	} else if errors.As(err, new(nodeError)) {
 		a.nodes.useNext()
 	}
@@ -179,6 +182,11 @@ func (a *archiver) resume(ctx context.Context, cut *shipping.Cut) error {
 	if err != nil && !chain.IsLoss(err) {
 		return err
 	}
+	replaced, failure := a.findReplaced(ctx, cut, link == nil && err == nil)
+	if failure != nil {
+		return fmt.Errorf("cannot compare the cluster with the others in the archive: %w", failure)
+	}
+	a.monitor.noteReplacement(cut.Cluster, replaced)
 	a.beginChain(cut.Cluster)
 	switch {
 	case err != nil:

@@ -310,7 +310,7 @@ func TestAnOutageLosesNoMomentWhileTheLogLasts(t *testing.T) {
 			t.Fatal("a round has succeeded on full storage")
 		}
 	}
-	w.monitor.setRestorable(time.Now().Add(-healthyAge - time.Second))
+	w.monitor.setRestorable(time.Now().Add(-shipping.HealthyAge - time.Second))
 	health := httptest.NewRecorder()
 	natsclient.ServeCheck(w.monitor.checkHealth, "ok")(health, nil)
 	if health.Code != http.StatusServiceUnavailable || !strings.Contains(health.Body.String(), "is full") {
@@ -319,7 +319,7 @@ func TestAnOutageLosesNoMomentWhileTheLogLasts(t *testing.T) {
 	before := len(w.keys("log"))
 	w.store.isFull.Store(false)
 	w.must(w.pass(time.Second))
-	if added := len(w.keys("log")) - before; added != 3 || w.monitor.age() > healthyAge.Seconds() {
+	if added := len(w.keys("log")) - before; added != 3 || w.monitor.age() > shipping.HealthyAge.Seconds() {
 		t.Errorf("caught up in %d segments, and the age is %v", added, w.monitor.age())
 	}
 	w.wantRanges(1)

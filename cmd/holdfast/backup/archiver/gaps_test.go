@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/node/backup/chain"
 	"github.com/holdfast-mq/holdfast/node/backup/objectstore"
+	"github.com/holdfast-mq/holdfast/node/backup/shipping"
 )
 
 // corrupt changes one byte of an object, and returns a function that repairs it.
@@ -60,7 +61,7 @@ func TestAnObjectThatIsCorruptedInPlaceIsNoticed(t *testing.T) {
 				repair := w.corrupt(key)
 				w.wantGapReported(false)
 				w.check()
-				if w.monitor.age() <= healthyAge.Seconds() {
+				if w.monitor.age() <= shipping.HealthyAge.Seconds() {
 					t.Errorf("after the check, the age is %v", w.monitor.age())
 				}
 				w.work(3, time.Second)

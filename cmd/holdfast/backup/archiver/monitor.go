@@ -38,6 +38,8 @@ type monitor struct {
 	checkFailure error
 	// lastGap is when lost moments were last noticed, in Unix seconds, or 0.
 	lastGap int64
+	// replacement is set while the cluster has replaced an unrelated one, and nobody has accepted that.
+	replacement error
 }
 
 // noteFailure records the result of a round.
@@ -85,6 +87,32 @@ func (m *monitor) noteGap(text string) {
 	m.lastGap = time.Now().Unix()
 }
 
+// noteReplacement records which unrelated cluster the archived one has replaced, or that there is none.
+func (m *monitor) noteReplacement(cluster, previous string) {
+	var replacement error
+	if previous != "" {
+		replacement = fmt.Errorf("cluster %s has replaced cluster %.64s and lacks its jobs, as after the loss of every "+
+			`volume; restore the earlier cluster, or keep the new one with "holdfast archive accept"`, cluster, previous)
+		m.Line("Warning: %v", replacement)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.replacement = replacement
+}
+
+func (m *monitor) checkReplacement() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.replacement
+}
+
+func (m *monitor) replacedGauge() float64 {
+	if m.checkReplacement() != nil {
+		return 1
+	}
+	return 0
+}
+
 // lastGapTime is no counter, because a gap is often noticed at the start, and the first scrape would then see no increase.
 func (m *monitor) lastGapTime() float64 {
 	m.mu.Lock()
@@ -114,6 +142,9 @@ func (m *monitor) age() float64 {
 }
 
 func (m *monitor) checkHealth() error {
+	if err := m.checkReplacement(); err != nil {
+		return err
+	}
 	if m.age() <= shipping.HealthyAge.Seconds() {
 		return nil
 	}
@@ -135,6 +166,10 @@ func (m *monitor) serve(ctx context.Context, address string) (stop func(), err e
 		Name: "holdfast_archive_last_gap_timestamp_seconds",
 		Help: "When this archiver last noticed moments that the archive has lost; 0 if it has not.",
 	}, m.lastGapTime))
+	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "holdfast_archive_cluster_replaced",
+		Help: "1 while the cluster has replaced an unrelated one, until a restore or holdfast archive accept.",
+	}, m.replacedGauge))
 	metrics := promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 	stop, err = natsclient.ServeMonitor(ctx, address, &m.Logger, m.checkHealth, metrics.ServeHTTP)
 	if err != nil {

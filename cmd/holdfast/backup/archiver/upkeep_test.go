@@ -44,7 +44,7 @@ func (w *world) wantNoticed() {
 		w.t.Error("the status does not show the loss")
 	}
 	w.check()
-	if code, _ := w.health(); code == http.StatusOK || w.monitor.age() <= healthyAge.Seconds() {
+	if code, _ := w.health(); code == http.StatusOK || w.monitor.age() <= shipping.HealthyAge.Seconds() {
 		w.t.Errorf("after the check, the health is %d and the age %v", code, w.monitor.age())
 	}
 	w.work(2, time.Second)
