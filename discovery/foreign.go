@@ -10,7 +10,9 @@ import (
 
 // ForeignSeed returns the error of the latest join if it reached another cluster at one of seeds (host:port), and
 // nil otherwise. Unlike Conflicts, it ignores nodes that contacted this one, so an error means that a seed is wrong.
-func (d *Discovery) ForeignSeed(ctx context.Context, seeds []string) error {
+//
+// It also ignores one of members, which are node IDs, that has bootstrapped a cluster alone. That node has lost its data.
+func (d *Discovery) ForeignSeed(ctx context.Context, seeds, members []string) error {
 	latest := d.seeds.latest.Load()
 	if latest == nil {
 		return nil
@@ -18,7 +20,9 @@ func (d *Discovery) ForeignSeed(ctx context.Context, seeds []string) error {
 	ctx, cancel := context.WithTimeout(ctx, d.timings.dial)
 	defer cancel()
 	for _, f := range *latest {
-		if !strings.Contains(f.err.Error(), ErrOtherCluster.Error()) { // memberlist returns text
+		text := f.err.Error() // memberlist returns only that
+		isLone := func(id string) bool { return strings.Contains(text, describeLoneNode(id)) }
+		if !strings.Contains(text, ErrOtherCluster.Error()) || slices.ContainsFunc(members, isLone) {
 			continue
 		}
 		for _, seed := range seeds {
@@ -33,3 +37,5 @@ func (d *Discovery) ForeignSeed(ctx context.Context, seeds []string) error {
 	}
 	return nil
 }
+
+func describeLoneNode(id string) string { return "node " + id + " has started a cluster of its own" }

@@ -160,6 +160,9 @@ func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 		if err == nil && at.name != g.self.name {
 			err = checkSameCluster(at.name, tags.ClusterID, want)
 		}
+		if err != nil && len(nodes) == 1 && tags.Expect == 1 {
+			err = fmt.Errorf("%w; %s", err, describeLoneNode(at.name))
+		}
 		if err != nil {
 			return g.rejectNode(at, err)
 		}

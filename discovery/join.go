@@ -34,6 +34,12 @@ func (s *seeds) retry() {
 	}
 }
 
+// Invite contacts a node that has no seeds, so that it learns of the members.
+func (d *Discovery) Invite(addr string) error {
+	_, err := d.joinNow([]string{addr})
+	return err
+}
+
 // joinNow tries the addresses once. It holds joinMu so that Leave waits: Serf announces a join when it completes, and
 // an announcement after the leave would undo the leave.
 func (d *Discovery) joinNow(addrs []string) (int, error) {

@@ -364,7 +364,7 @@ func TestSecurityOnlyTheNodeThatJoinsAnotherClusterExits(t *testing.T) {
 				}
 				n1.waitRejected(t, plane, secret.OtherCluster, 1)
 			}
-			if foreign := n1.peers.Gossip().ForeignSeed(t.Context(), n1.cfg.Join); foreign != nil || len(n1.Failed()) > 0 {
+			if foreign := n1.peers.Gossip().ForeignSeed(t.Context(), n1.cfg.Join, nil); foreign != nil || len(n1.Failed()) > 0 {
 				t.Errorf("the contacted node exits: %v", foreign)
 			}
 			storeOn(t, n1, "after")

@@ -50,7 +50,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.descriptors = descriptors.NewGuard(n.log)
 	for _, step := range []func(context.Context) error{
 		n.cfg.AwaitAdvertisedName, n.claimDataDir, n.checkStoredPeers, n.watchDisk,
-		n.startGroups, n.startFrontend, n.joinCluster, n.serveSystemAccount, n.startAdmin,
+		n.startGroups, n.checkEarlierClaim, n.startFrontend, n.joinCluster, n.serveSystemAccount, n.startAdmin,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, errors.Join(err, n.Stop(ctx))
@@ -156,6 +156,10 @@ func (n *Node) startGroups(context.Context) error {
 		DiskSpeed: n.diskSpeed.Read,
 	})
 	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))
+}
+
+func (n *Node) checkEarlierClaim(ctx context.Context) error {
+	return lifecycle.CheckEarlierClaim(ctx, n.cfg, n.view)
 }
 
 func (n *Node) startFrontend(ctx context.Context) error {

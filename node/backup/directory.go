@@ -17,9 +17,6 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// ancestorPrefix and an ID are the key of a row for each cluster that this one descends from through restores.
-const ancestorPrefix = "restored-from/"
-
 // expiringSuffix ends the value of such a row if the ancestor's archive may expire. Release 0.8.0 has promised to keep it.
 const expiringSuffix = " expiring"
 
@@ -98,7 +95,7 @@ func (d *directory) addRow(row record.MetaRow) (err error) {
 
 func (d *directory) ancestors() (clusters []string) {
 	for _, row := range d.rows {
-		if id, ok := strings.CutPrefix(row.Key, ancestorPrefix); ok {
+		if id, ok := strings.CutPrefix(row.Key, cluster.AncestorPrefix); ok {
 			clusters = append(clusters, id)
 		}
 	}
@@ -108,14 +105,14 @@ func (d *directory) ancestors() (clusters []string) {
 // Continues reports whether the cluster with this metadata has the given ID, or descends from that cluster through restores.
 func Continues(meta *replication.Meta, id string) (bool, error) {
 	own, _, errOwn := replication.Row[replication.ClusterRow](meta, replication.ClusterKey)
-	ancestor, errAncestor := meta.Get(ancestorPrefix + id)
+	ancestor, errAncestor := meta.Get(cluster.AncestorPrefix + id)
 	return own.ID == id || ancestor.Version != 0, errors.Join(errOwn, errAncestor)
 }
 
 // predecessors returns the ancestors whose archives may expire.
 func (d *directory) predecessors() (clusters []string) {
 	for _, row := range d.rows {
-		if id, ok := strings.CutPrefix(row.Key, ancestorPrefix); ok && strings.HasSuffix(string(row.Value), expiringSuffix) {
+		if id, ok := strings.CutPrefix(row.Key, cluster.AncestorPrefix); ok && strings.HasSuffix(string(row.Value), expiringSuffix) {
 			clusters = append(clusters, id)
 		}
 	}
@@ -150,7 +147,7 @@ func describesCluster(key string) bool {
 	}
 	prefixes := []string{
 		replication.NodePrefix, replication.GroupPrefix, replication.DroppedPrefix, cluster.LeavePrefix, record.MovePrefix,
-		replication.ArchiverPrefix, keptCutsPrefix,
+		replication.ArchiverPrefix, keptCutsPrefix, cluster.AbsentPrefix,
 	}
 	return slices.Contains(keys, key) ||
 		slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })

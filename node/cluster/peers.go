@@ -46,6 +46,9 @@ func (p *Peers) Update(members []discovery.Member) {
 // SetAddress records the Raft address that a node has reported itself.
 func (p *Peers) SetAddress(id, addr string) { p.reported.Store(id, addr) }
 
+// Remember gives LastHeard a stored Raft address of a node, unless gossip has had one.
+func (p *Peers) Remember(id, addr string) { p.gossiped.LoadOrStore(id, addr) }
+
 // Retain drops the addresses of all nodes but those that the cluster has a record of. nil means that the records may
 // be stale, and drops nothing.
 func (p *Peers) Retain(recorded map[string]bool) {

@@ -86,6 +86,7 @@ func (a *Auth) secretsLoaded(secrets []string) {
 // SecureRaft adds authentication and the recording of rejections to the Raft transport's configuration.
 func (a *Auth) SecureRaft(c transport.Config) transport.Config {
 	c.Secure = a.raft.Secure
+	c.ClaimsNothing = len(a.cfg.Peers) > 0
 	c.Rejected = func(addr net.Addr, err error) {
 		if _, recorded := errors.AsType[*secret.RejectedError](err); recorded || secret.Disconnected(err) {
 			return

@@ -50,6 +50,9 @@ type Config struct {
 	Listen string
 	// Resolve returns the current address of a node. It must not block.
 	Resolve func(nodeID string) (addr string, ok bool)
+	// ClaimsNothing keeps this node's dials from counting as a Claim. It is for a node that dials the nodes of its settings,
+	// which may be wrong, and not only the members of its cluster.
+	ClaimsNothing bool
 	// Secure wraps a fresh connection before the first frame, as TLS does. It may
 	// block until the connection's deadline, which is set. nil means none.
 	Secure func(conn net.Conn, client bool) (net.Conn, error)

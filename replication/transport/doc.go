@@ -108,7 +108,7 @@
 //
 // The handshake and the welcome are the first frames, at most 4 KiB each. The welcome has the same form in all
 // versions. The other side must be the intended node of the same cluster. A node that does not know its cluster yet is
-// accepted, until it learns the ID and the connection ends.
+// accepted, until it learns the ID and the connection ends. A handshake with the request id 1 is no Claim (claim.go).
 //
 // After its handshake, a snapshot connection carries one hello, one snapshot open, an ack with the number of bytes that
 // the receiver already holds, and the remaining chunks. At most one window is unacknowledged, which bounds what a

@@ -93,6 +93,9 @@ func (t *Transport) acceptHandshake(nc net.Conn) (*conn, handshake, error) {
 	}
 	hs, err := parseHandshake(f.payload)
 	own := t.cfg.ClusterID()
+	if err == nil && f.req != claimsNothing {
+		t.noteClaim(&hs, own)
+	}
 	if err == nil {
 		err = checkIdentity(own, hs.cluster, hs.to, t.cfg.NodeID)
 	}

@@ -183,7 +183,11 @@ func (t *Transport) dialHandshake(
 		version: Protocol, kind: kind, cluster: own, from: t.cfg.NodeID, to: node,
 		boot: t.boot, dial: t.dials.Add(1),
 	}
-	b := endFrame(appendHandshake(beginFrame(nil, frameHandshake, group, 0), hs))
+	var request uint64
+	if t.cfg.ClaimsNothing {
+		request = claimsNothing
+	}
+	b := endFrame(appendHandshake(beginFrame(nil, frameHandshake, group, request), hs))
 	if _, err := nc.Write(b); err != nil {
 		return nil, fmt.Errorf("handshake: %w", err)
 	}

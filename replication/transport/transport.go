@@ -23,6 +23,7 @@ type Transport struct {
 	start    time.Time
 	counters Counters
 	dials    atomic.Uint64 // numbers this node's dials
+	claim    atomic.Pointer[Claim]
 	serials  atomic.Uint64 // numbers connections, inbound and outbound
 	requests atomic.Uint64
 	pacer    pacer

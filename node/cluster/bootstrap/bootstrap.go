@@ -79,6 +79,8 @@ func (b *Bootstrapper) Start(ctx context.Context, tasks *task.Group) error {
 	case b.cfg.BootstrapExpect > 1, b.cfg.BootstrapExpect == 1 && len(b.cfg.Join) > 0:
 		tasks.Go(func(ctx context.Context) { b.runBootstrap(ctx, b.votersUnlessBlocked) })
 	case len(b.cfg.Join) > 0: // the cluster's leader adds this node
+	case b.listensFirst():
+		tasks.Go(b.bootstrapUnlessClaimed)
 	default:
 		return b.host.BootstrapSingle(ctx)
 	}
@@ -86,10 +88,13 @@ func (b *Bootstrapper) Start(ctx context.Context, tasks *task.Group) error {
 }
 
 // Expect returns how many nodes this one waits for. It is 0 if the NODE file was lost: the node already has a cluster.
-// It is also 0 after JoinOnly.
+// It is also 0 after JoinOnly. A seedless node expects only itself, which keeps its joiners from a bootstrap of their own.
 func (b *Bootstrapper) Expect() int {
 	if b.host.Lost() || b.joinOnly != "" {
 		return 0
+	}
+	if b.cfg.IsSeedless() && b.view.IsOriginal() {
+		return 1
 	}
 	return b.cfg.BootstrapExpect
 }
@@ -218,7 +223,7 @@ const (
 
 func (b *Bootstrapper) onBegun(context.Context, string, uint32, []byte) ([]byte, error) {
 	switch {
-	case b.proposing.Load() || b.storedVoters() != nil || b.host.Lost() || b.joinOnly != "":
+	case b.proposing.Load() || b.storedVoters() != nil || b.host.Lost() || b.joinOnly != "" || b.cfg.IsSeedless():
 		return []byte(hasBegun), nil
 	case len(b.listBlockers()) > 0:
 		return []byte(isBlocked), nil

@@ -7,6 +7,7 @@
 // Bootstrapper.Start (bootstrap.go) chooses between a single-node cluster, runBootstrap, and doing nothing. The last is for
 // a node that joins an existing cluster: the metadata leader finds it in gossip and adds it (package controller).
 // runBootstrap polls until the initial voters are known (voters.go) and no other node objects, and then calls createCluster.
+// A node that names no other node first listens for a cluster that it may belong to (seedless.go).
 //
 // The package also reports what a node is waiting for, for /readyz.
 package bootstrap

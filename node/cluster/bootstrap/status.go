@@ -30,6 +30,9 @@ func (b *Bootstrapper) WaitingFor() []string {
 	if gossip == nil {
 		return nil
 	}
+	if b.listensFirst() && b.Expect() > 0 {
+		return []string{b.describeSeedlessWait()}
+	}
 	if clusterMember(b.peers.Members()) == nil {
 		why = append(why, b.describeHeadCount())
 	}

@@ -43,7 +43,7 @@ func (c *Controller) forgetGoneNodes(ctx context.Context, nodes []membership.Nod
 	return nil
 }
 
-// deregisterNode deletes a node's row and its entry in the list of initial voters.
+// deregisterNode deletes a node's row and its entry in the list of initial voters. A seedless node stays on record as absent.
 func (c *Controller) deregisterNode(ctx context.Context, id string) error {
 	row, ok := c.meta.Get(replication.NodeKey(id))
 	if !ok {
@@ -51,6 +51,13 @@ func (c *Controller) deregisterNode(ctx context.Context, id string) error {
 	}
 	conds := []record.MetaCond{{Key: row.Key, Version: row.Version}}
 	writes := []record.MetaWrite{{Key: row.Key}}
+	if c.view.Level() >= cluster.AbsentLevel {
+		absent := record.MetaWrite{Key: cluster.AbsentPrefix + id} // without a value, it deletes an earlier row
+		if c.view.SeedlessNodes()[id].Seedless && !c.view.Leaving(id) {
+			absent.Value = row.Value
+		}
+		writes = append(writes, absent)
+	}
 	initial, at, err := replication.Row[[]string](c.host.Meta(), cluster.InitialVotersKey)
 	if err != nil {
 		return err
@@ -87,6 +94,9 @@ func (c *Controller) pruneForgotten() {
 		known[strings.TrimPrefix(r.Key, replication.NodePrefix)] = true
 		return true
 	})
+	for id := range c.view.SeedlessNodes() {
+		known[id] = true
+	}
 	c.peers.Retain(known)
 	maps.DeleteFunc(c.reasons, func(group uint32, _ string) bool { return c.host.Group(group) == nil })
 	maps.DeleteFunc(c.balancer.excluded, func(id string, _ time.Time) bool { return !known[id] })

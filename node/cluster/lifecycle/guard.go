@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -90,7 +91,8 @@ func (g *guard) checkGossipPeers(ctx context.Context) (ours bool, foreign string
 		livePeer := own && m.Status == discovery.Alive
 		ours = ours || livePeer
 	}
-	if err := g.peers.Gossip().ForeignSeed(ctx, g.cfg.Join); err != nil {
+	members := slices.Collect(maps.Keys(g.view.Configured()))
+	if err := g.peers.Gossip().ForeignSeed(ctx, g.cfg.Join, members); err != nil {
 		foreign = strings.Join(strings.Fields(err.Error()), " ")
 	}
 	return ours, foreign

@@ -178,10 +178,16 @@ func (m *Member) planRemoval(id string) (conds []record.MetaCond, writes []recor
 		return conds, nil, fmt.Errorf("node %s cannot leave: it is the only voter, or the last one that is not leaving", id)
 	}
 	server := m.view.Replica(id, replication.Metadata)
-	if server == "" {
+	if server != "" {
+		writes = append(writes, record.MetaWrite{Key: cluster.LeavePrefix + id, Value: []byte(server)})
+	}
+	if _, isAbsent := m.meta.Get(cluster.AbsentPrefix + id); isAbsent {
+		writes = append(writes, record.MetaWrite{Key: cluster.AbsentPrefix + id})
+	}
+	if writes == nil {
 		return conds, nil, fmt.Errorf("node %s: %w", id, record.ErrNotFound)
 	}
-	return conds, []record.MetaWrite{{Key: cluster.LeavePrefix + id, Value: []byte(server)}}, nil
+	return conds, writes, nil
 }
 
 // failIfRemoved fails a node that was removed from its cluster, even if it was down at the time and returns with its old

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -81,6 +82,7 @@ func (m *Member) Start(tasks *task.Group) {
 	for _, loop := range []func(context.Context){
 		m.guard.failIfForeign, m.guard.failIfDuplicate, m.keepConnected, m.failIfRemoved, m.guard.notifyEvicted,
 		m.watchLevel, m.announceAddress, m.keepRegistered, m.becomeReady, m.leaveInBackground,
+		m.guard.failIfClaimed, m.inviteSeedless,
 	} {
 		tasks.Go(loop)
 	}
@@ -109,6 +111,7 @@ func (m *Member) keepRegistered(ctx context.Context) {
 			NATS: m.node.Addresses.AdvertisedClientAddr(), Route: m.node.Addresses.RouteAddr(),
 			Admin: m.cfg.AdminAddr(), Version: version, Feature: m.cfg.MaxFeatureLevel(),
 			Held: m.cfg.MaxFeatureLevel() < replication.FeatureLevel, Zone: m.cfg.Zone, Copies: m.cfg.Copies,
+			Seedless: m.cfg.IsSeedless() && m.cfg.HasSecret(),
 		}
 		if err := m.host.Register(ctx, row); err != nil {
 			m.log.Debug("not registered yet", zap.Error(err))
@@ -155,10 +158,11 @@ func (m *Member) watchLevel(ctx context.Context) {
 const dialTick = time.Second
 
 // keepConnected keeps a connection to every other node, even if no group needs one, so that peers can detect a duplicate
-// node ID.
+// node ID, and so that a node without its data learns that it has a cluster.
 func (m *Member) keepConnected(ctx context.Context) {
+	m.recallAddresses()
 	task.Every(ctx, dialTick, func() bool {
-		ids := m.peers.Live()
+		ids := slices.AppendSeq(m.peers.Live(), maps.Keys(m.view.Configured()))
 		m.meta.Scan(replication.NodePrefix, func(r record.MetaRow) bool {
 			ids = append(ids, strings.TrimPrefix(r.Key, replication.NodePrefix))
 			return true
@@ -171,6 +175,24 @@ func (m *Member) keepConnected(ctx context.Context) {
 		}
 		return true
 	})
+}
+
+// recallAddresses takes the addresses of members from the log, if the registry lacks any. The log is not applied without a leader.
+func (m *Member) recallAddresses() {
+	unknown := m.view.Configured()
+	maps.DeleteFunc(unknown, func(id string, _ bool) bool {
+		_, registered := m.meta.Get(replication.NodeKey(id))
+		return registered || id == m.cfg.NodeID
+	})
+	if len(unknown) == 0 || m.peers.Gossip() == nil {
+		return
+	}
+	stored := replication.StoredNodes(m.cfg.FileSystem(), m.cfg.DataDir)
+	for id := range unknown {
+		if addr := stored[id].Raft; addr != "" {
+			m.peers.Remember(id, addr)
+		}
+	}
 }
 
 // announceAddress sends this node's Raft address to the other nodes while no leader reaches it. The address may have
