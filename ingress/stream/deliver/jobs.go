@@ -204,7 +204,9 @@ func (c *Consumer) sendJobs(earlier []Action, outbox []jobDelivery, tag uint64) 
 			actions = append(actions, d.toAction(d.to))
 		}
 	}
-	jobs.pull = jsapi.NextRequest{Coalesce: r.coalesce, Worker: r.worker, MaxAttempts: r.maxAttempts, OmitsUnset: r.omitsUnset}
+	jobs.pull = jsapi.NextRequest{
+		Coalesce: r.coalesce, Worker: r.worker, MaxAttempts: r.maxAttempts, OmitsUnset: r.omitsUnset,
+	}
 	sent, err := c.outlet.SendJobs(earlier, actions, &jobs.pull)
 	for i := 0; sent > 0; i++ {
 		if d := &outbox[i]; d.before.id == r.id && d.status == nil {
