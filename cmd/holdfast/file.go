@@ -97,7 +97,8 @@ func parseSettings(r io.Reader, known []string) (map[string]string, error) {
 		}
 		seen[key.Value] = true
 		if lacksValue(key.Value, value) {
-			return nil, fmt.Errorf("line %d: %q lacks a value; give one, or remove the key for its default", key.Line, key.Value)
+			return nil, fmt.Errorf("line %d: %q lacks a value; give one, or remove the key for its default",
+				key.Line, key.Value)
 		}
 		text, err := settingText(key.Value, value)
 		if err != nil {

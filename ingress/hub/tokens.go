@@ -18,7 +18,9 @@ import (
 func authenticate(s *server.Server, client unsafe.Pointer, o *server.Options, isReload bool) bool
 
 //go:linkname indexUsers github.com/nats-io/nats-server/v2/server.(*Server).buildNkeysAndUsersFromOptions
-func indexUsers(s *server.Server, n []*server.NkeyUser, u []*server.User) (map[string]*server.NkeyUser, map[string]*server.User)
+func indexUsers(
+	s *server.Server, nkeys []*server.NkeyUser, users []*server.User,
+) (map[string]*server.NkeyUser, map[string]*server.User)
 
 // tokenSeparator joins the tokens in Options.Authorization, so that a reload changes them with the other options, and checks
 // the connected clients again.

@@ -3,7 +3,8 @@ package jsapi
 const (
 	// MaxJobValue is the most bytes of a job's arguments, a step's value, a signal, a message, an answer or a result.
 	MaxJobValue = 4 << 20
-	// MaxEscapedArguments is the most bytes of a job's arguments with their backslashes. In base64, they fit DefaultMaxPayload.
+	// MaxEscapedArguments is the most bytes of a job's arguments with their backslashes. In base64, they fit
+	// DefaultMaxPayload.
 	MaxEscapedArguments = 11 << 19
 	// DefaultMaxPayload is the default max_payload. A value of MaxJobValue bytes fits, also in base64.
 	DefaultMaxPayload = 2 * MaxJobValue

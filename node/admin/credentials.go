@@ -37,7 +37,9 @@ func digestsOf(tokens []string) (sums digests) {
 
 // contains takes the same time for every sum that is missing.
 func (d digests) contains(sum [sha256.Size]byte) bool {
-	return slices.ContainsFunc(d, func(own [sha256.Size]byte) bool { return subtle.ConstantTimeCompare(own[:], sum[:]) == 1 })
+	return slices.ContainsFunc(d, func(own [sha256.Size]byte) bool {
+		return subtle.ConstantTimeCompare(own[:], sum[:]) == 1
+	})
 }
 
 // tokens are replaced together, so that they always differ.

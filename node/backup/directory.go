@@ -112,7 +112,8 @@ func Continues(meta *replication.Meta, id string) (bool, error) {
 // predecessors returns the ancestors whose archives may expire.
 func (d *directory) predecessors() (clusters []string) {
 	for _, row := range d.rows {
-		if id, ok := strings.CutPrefix(row.Key, cluster.AncestorPrefix); ok && strings.HasSuffix(string(row.Value), expiringSuffix) {
+		id, ok := strings.CutPrefix(row.Key, cluster.AncestorPrefix)
+		if ok && strings.HasSuffix(string(row.Value), expiringSuffix) {
 			clusters = append(clusters, id)
 		}
 	}

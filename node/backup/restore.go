@@ -156,7 +156,8 @@ func seedGroups(r *archive.Reader, nodeID string, opts RestoreOptions) []replica
 	}
 	groups[replication.Metadata].Rows = func(put func(key, value []byte) error) error {
 		err := errors.Join(r.ReadGroup(put), put([]byte(cluster.RestoredKey), []byte(r.Manifest.Cluster)),
-			put([]byte(cluster.AncestorPrefix+r.Manifest.Cluster), []byte(r.Manifest.Created.Format(time.RFC3339)+expiringSuffix)))
+			put([]byte(cluster.AncestorPrefix+r.Manifest.Cluster),
+				[]byte(r.Manifest.Created.Format(time.RFC3339)+expiringSuffix)))
 		if err != nil || part.Of <= 1 {
 			return err
 		}

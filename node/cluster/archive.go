@@ -2,8 +2,8 @@ package cluster
 
 import "time"
 
-// An archiver says how far its archive reaches whenever it asks a node for a cut. Only that node remembers it, because a write
-// for each report would keep an idle cluster, and so its archive, changing.
+// An archiver says how far its archive reaches whenever it asks a node for a cut. Only that node remembers it, because a
+// write for each report would keep an idle cluster, and so its archive, changing.
 
 // An ArchiveReport is the latest report of an archiver.
 type ArchiveReport struct {

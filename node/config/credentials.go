@@ -56,8 +56,8 @@ func ReadSecrets(c *Config) ([]string, error) {
 // HasAdminToken reports whether an admin token was given, valid or not.
 func HasAdminToken(c *Config) bool { return c.AdminTokenFile != "" || c.AdminToken != "" }
 
-// maxTokens is how many tokens a file or a variable may hold. A node accepts both, so that its clients can change from one to
-// the other.
+// maxTokens is how many tokens a file or a variable may hold. A node accepts both, so that its clients can change from one
+// to the other.
 const maxTokens = 2
 
 // ReadTokens returns the tokens in the file that flag names, or none if path is empty.

@@ -65,8 +65,8 @@ func (s *Settings) ExpectsOthers() bool {
 	return len(s.Peers) > 1 || len(s.Join) > 0 || s.BootstrapExpect > 1
 }
 
-// IsSeedless reports whether other nodes can join this one, although its own settings name none. With an empty data directory,
-// such a node cannot tell a first start from the loss of its data.
+// IsSeedless reports whether other nodes can join this one, although its own settings name none. With an empty data
+// directory, such a node cannot tell a first start from the loss of its data.
 func (s *Settings) IsSeedless() bool {
 	return s.SerfListen != "" && len(s.Peers) == 0 && !s.ExpectsOthers()
 }

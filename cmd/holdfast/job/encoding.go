@@ -51,8 +51,8 @@ func (c *lineChecker) check(line []byte, number int) error {
 	case isJSON:
 		c.hasJSON = c.hasJSON || bytes.IndexAny(line, "{[") == 0
 	case beginsJSON(line) && line[0] == '[':
-		return fmt.Errorf(`line %d begins a JSON array that spans several lines. Each line becomes a job, and "jq -c '.[]'" `+
-			"writes one element per line; for a single job, leave out --lines", number)
+		return fmt.Errorf(`line %d begins a JSON array that spans several lines. Each line becomes a job, and `+
+			`"jq -c '.[]'" writes one element per line; for a single job, leave out --lines`, number)
 	case beginsJSON(line):
 		return notJSON(number)
 	default:

@@ -10,7 +10,8 @@ import (
 )
 
 // Nodes that have all lost their data start an empty cluster, and cannot tell that from a first start. The archive can,
-// because it has the folder of their previous cluster. A marker keeps that finding until an operator accepts the new cluster.
+// because it has the folder of their previous cluster. A marker keeps that finding until an operator accepts the new
+// cluster.
 
 func markerOf(cluster string) string { return cluster + "/replaces" }
 

@@ -46,9 +46,9 @@ func (b *bucket) DeleteVersions(ctx context.Context, prefix string, isExpired fu
 	return fmt.Errorf("%d versions of expired objects remain: %w", sweep.kept, sweep.reason)
 }
 
-// checkUnmarkedVersions returns ErrKept if the bucket may have kept the objects that were deleted since the last call. Google
-// keeps versions without delete markers, and does not list them as S3 does. Elsewhere, a missing marker is proof enough if
-// the bucket's settings cannot be read.
+// checkUnmarkedVersions returns ErrKept if the bucket may have kept the objects that were deleted since the last call.
+// Google keeps versions without delete markers, and does not list them as S3 does. Elsewhere, a missing marker is proof
+// enough if the bucket's settings cannot be read.
 func (b *bucket) checkUnmarkedVersions(ctx context.Context) error {
 	if !b.transport.deleted.Swap(false) {
 		return nil

@@ -18,8 +18,8 @@ type Request struct {
 	Through uint64 `json:"through"`
 	// Progress belongs to the route of that name, which needs no other field but Cluster.
 	Progress *Progress `json:"progress,omitempty"`
-	// ArchiveAge accompanies the request for a cut. It is the age of the newest restorable moment in seconds, or -1 if there is
-	// none.
+	// ArchiveAge accompanies the request for a cut. It is the age of the newest restorable moment in seconds, or -1 if
+	// there is none.
 	ArchiveAge *float64 `json:"archive_age,omitempty"`
 }
 

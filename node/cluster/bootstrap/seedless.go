@@ -41,7 +41,8 @@ func (b *Bootstrapper) bootstrapUnlessClaimed(ctx context.Context) {
 		}
 		if evidence := b.describeOwnCluster(); evidence != "" {
 			b.log.Warn("the data directory is empty, but " + evidence + "; waiting to rejoin instead of starting a new " +
-				"cluster. If that cluster has lost its majority, recover it. If it is obsolete, stop it and restart this node")
+				"cluster. If that cluster has lost its majority, recover it. " +
+				"If it is obsolete, stop it and restart this node")
 			return false
 		}
 		err := b.host.BootstrapSingle(ctx)

@@ -43,7 +43,8 @@ func (c *Controller) forgetGoneNodes(ctx context.Context, nodes []membership.Nod
 	return nil
 }
 
-// deregisterNode deletes a node's row and its entry in the list of initial voters. A seedless node stays on record as absent.
+// deregisterNode deletes a node's row and its entry in the list of initial voters. A seedless node stays on record as
+// absent.
 func (c *Controller) deregisterNode(ctx context.Context, id string) error {
 	row, ok := c.meta.Get(replication.NodeKey(id))
 	if !ok {

@@ -177,7 +177,8 @@ func (m *Member) keepConnected(ctx context.Context) {
 	})
 }
 
-// recallAddresses takes the addresses of members from the log, if the registry lacks any. The log is not applied without a leader.
+// recallAddresses takes the addresses of members from the log, if the registry lacks any. The log is not applied without a
+// leader.
 func (m *Member) recallAddresses() {
 	unknown := m.view.Configured()
 	maps.DeleteFunc(unknown, func(id string, _ bool) bool {

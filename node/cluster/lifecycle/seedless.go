@@ -34,7 +34,8 @@ func (m *Member) inviteSeedless(ctx context.Context) {
 				continue
 			}
 			m.peers.Remember(id, raft)
-			if clusterID, err := m.view.Ask(ctx, id, cluster.CallCluster, nil); err != nil || len(clusterID) > 0 {
+			clusterID, err := m.view.Ask(ctx, id, cluster.CallCluster, nil)
+			if err != nil || len(clusterID) > 0 {
 				continue
 			}
 			if err := m.peers.Gossip().Invite(serf); err != nil {

@@ -10,8 +10,8 @@ import (
 // acceptanceEvery is how often the archiver of a cluster that has replaced another checks whether that has been accepted.
 const acceptanceEvery = 10 * time.Second
 
-// findReplaced returns the unrelated cluster whose place the cluster of a cut has taken, or "". It decides that once, while the
-// cluster has no segment, by the cluster that this process has archived so far, or else by the node IDs.
+// findReplaced returns the unrelated cluster whose place the cluster of a cut has taken, or "". It decides that once,
+// while the cluster has no segment, by the cluster that this process has archived so far, or else by the node IDs.
 func (a *archiver) findReplaced(ctx context.Context, cut *shipping.Cut, isNew bool) (previous string, err error) {
 	switch {
 	case cut.IsRestored || len(cut.Nodes) == 0: // a node of release 0.9.0 reports neither
