@@ -81,11 +81,13 @@ func newQueue(limit int) *queue {
 }
 
 // offer adds an event of the given size if it fits. Events other than publishes may exceed the limit by a quarter, so
-// that workers can drain a flooded stream.
+// that workers can drain a flooded stream. A small queue also takes eight large publishes, up to three times its limit.
 func (q *queue) offer(ev event, size int) offerResult {
 	limit := q.limit
 	if ev.kind != evPublish {
 		limit += limit / 4
+	} else if size >= largeUpload {
+		limit = min(max(limit, 8*size), 3*limit)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()

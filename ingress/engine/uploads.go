@@ -17,6 +17,9 @@ const (
 	uploadMessage = 8 << 10
 	// uploadBytes is how much a client may add to a backlog before it is paused.
 	uploadBytes = 1 << 20
+	// A publish of largeUpload bytes is not rejected while the allowance for publishes in transit has space, because a
+	// small budget holds only a few of them, and each node may send some at once.
+	largeUpload = 256 << 10
 	// Clients are paused while more than 1/pauseShare of the budget is used, until at most 1/resumeShare is.
 	pauseShare, resumeShare = 6, 10
 	// maxUploadPause ends a pause if the backlog stays high for another reason, or if the leader fails.
@@ -53,7 +56,7 @@ func (u *uploads) admitPublish(account, reply string, op *plan.OpBase) bool {
 	if u.bytes[client] >= uploadBytes && u.group.Planner.AdmitInTransit(op) {
 		return true
 	}
-	if !u.group.Planner.AdmitOp(op, reply) {
+	if !u.group.Planner.AdmitOp(op, reply) && (op.Size < largeUpload || !u.group.Planner.AdmitInTransit(op)) {
 		return false
 	}
 	if u.group.Planner.Held() > u.group.Planner.Config().Budget/pauseShare {

@@ -74,6 +74,8 @@ type Config struct {
 	// RouteBacklog is how many bytes may wait for a connection from Hub.Client before the routes that feed it are slowed
 	// down, in both directions. Values below 16 MiB mean 16 MiB.
 	RouteBacklog int64
+	// Uploads selects the large messages of clients that take turns.
+	Uploads Uploads
 
 	// ConfigFile is the path of a nats-server configuration file; see the package comment. Empty: none.
 	ConfigFile string
@@ -89,6 +91,7 @@ type Config struct {
 	UplinkCredentials string
 	// UplinkMaxPayload is the largest message sent in an account with an uplink. Zero: 1 MiB with UplinkURLs or Domain,
 	// else max_payload.
+	// It is also the result of Receivers.LeafLimit, by default 1 MiB.
 	UplinkMaxPayload int
 	// DefaultMaxPayload is max_payload unless the file sets that, or there is an uplink. Zero: that of nats-server.
 	DefaultMaxPayload int

@@ -48,7 +48,7 @@
 // check from each of them (exempt.go). nats-server has no API for that: private.go sets the connection's own copies of
 // the limits. Publishers are paused while a client connection or a route has a backlog (throttle.go), and so are
 // the routes that feed it (routehold.go). The hub also opens the client port itself (listener.go), so that PauseClient
-// can stop reading from a single client.
+// can stop reading from a single client, and so that large uploads can take turns (uploads.go).
 //
 // A reload restores the limits for a moment. It closes a client connection that has max_subscriptions or more, which
 // then reconnects.

@@ -44,6 +44,7 @@ type Hub struct {
 	throttle  throttle
 	listener  clientListener
 	pauses    clientPauses
+	turns     uploadTurns
 	uplinks   uplinks
 
 	ctx    context.Context //nolint:containedctx // the scope of the goroutines in wg; ended by Stop

@@ -55,6 +55,7 @@ func (l *clientListener) Accept() (net.Conn, error) {
 		return conn, err
 	}
 	c := &pausableConn{TCPConn: tcp, listener: l, changed: make(chan struct{}, 1)}
+	c.uploader.hub = l.hub
 	l.conns.Store(c.RemoteAddr().String(), c)
 	return c, nil
 }
@@ -100,6 +101,7 @@ type pausableConn struct {
 	// uploading is the time until which the client counts as an uploader, or nil.
 	uploading atomic.Pointer[time.Time]
 	unchecked int // bytes read since the last call of awaitRoom
+	uploader  uploader
 }
 
 // pause makes reads wait for d from now, in place of any earlier pause. A read in progress still completes.
@@ -113,6 +115,9 @@ func (c *pausableConn) pause(d time.Duration) {
 
 // Read implements net.Conn.
 func (c *pausableConn) Read(p []byte) (int, error) {
+	if c.uploader.beforeRead() { // a pause would hold up the uploads behind it
+		return c.uploader.readInTurn(c.TCPConn, p)
+	}
 	for until := c.until.Load(); until != nil; until = c.until.Load() {
 		select {
 		case <-c.changed:
@@ -128,6 +133,9 @@ func (c *pausableConn) Read(p []byte) (int, error) {
 	}
 	n, err := c.TCPConn.Read(p)
 	c.unchecked += n
+	if n >= bulkRead {
+		c.uploader.findParser(c.RemoteAddr())
+	}
 	return n, err
 }
 
@@ -135,5 +143,6 @@ func (c *pausableConn) Read(p []byte) (int, error) {
 func (c *pausableConn) Close() error {
 	c.listener.conns.CompareAndDelete(c.RemoteAddr().String(), c)
 	c.pause(0)
+	c.uploader.close()
 	return c.TCPConn.Close()
 }

@@ -34,7 +34,7 @@ func (s *Settings) HubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Confi
 		RouteListen: s.RouteListen, RouteAdvertise: s.RouteAdvertise,
 		DefaultMaxPayload: jsapi.DefaultMaxPayload, Log: log.Named("nats"),
 		LameDuck: lameDuckGrace + lameDuckSpread, LameDuckGrace: lameDuckGrace,
-		DefaultClusterName: "holdfast", RequireLogins: !s.AllowAnonymous,
+		DefaultClusterName: "holdfast", RequireLogins: !s.AllowAnonymous, Uploads: s.uploads(),
 	}
 	if s.clientTokenSetting() != "" {
 		cfg.ClientTokens = s.readClientTokens

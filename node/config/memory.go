@@ -10,7 +10,9 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/clients/go/wire"
 	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/hub"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/ports"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -123,6 +125,15 @@ const bufferShare = 32
 func bufferBytes(memory int64, groups, maxPayload int) int {
 	least := maxPayload + min(3*maxPayload, 4<<20)
 	return int(min(max(memory/bufferShare/int64(groups), int64(least)), ingress.DefaultQueueBytes))
+}
+
+// A hub lets this share of the memory be on its way to the leaders in large jobs, up to maxUploadWindow. A larger window
+// would only delay the small jobs behind them.
+const uploadShare, maxUploadWindow = 64, 8 << 20
+
+// uploads selects the enqueues of single jobs, which is how the libraries send a large one.
+func (s *Settings) uploads() hub.Uploads {
+	return hub.Uploads{HeaderLine: wire.HeaderJobs + ": 1", Window: int(min(s.MemoryBudget()/uploadShare, maxUploadWindow))}
 }
 
 // LogTailBytes is how much of each Raft log stays in memory. Older entries are read from the file.
