@@ -48,6 +48,9 @@ func (a *Account) Reply(ac *api.Call, subject string, body []byte) {
 		return
 	}
 	m := &ports.Outgoing{Subject: subject, Header: ac.ReplyHeader, Body: body, Fenced: ac.Fence != nil}
+	if err := a.CheckLeaf(subject, len(m.Header)+len(body)); err != nil && ac.Req.Verb.IsJobCall() {
+		m.Body = ac.ErrorBody(jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, "the reply's "+err.Error()))
+	}
 	err := a.Link.Send(m)
 	if errors.Is(err, link.ErrOverflow) {
 		a.CountRejected()

@@ -2,6 +2,7 @@ package accounts
 
 import (
 	"context"
+	"fmt"
 	"time"
 )
 
@@ -34,6 +35,22 @@ func (a *Account) WatchSubscribers(subject string, changed func()) (cancel func(
 // FindReceiver implements consumer.Receivers.
 func (a *Account) FindReceiver(inbox string) (subscription any, reachable bool) {
 	return a.set.cfg.Receivers().Find(a.Name, inbox)
+}
+
+// ExceedsLeafLimit implements consumer.Receivers.
+func (a *Account) ExceedsLeafLimit(size int) bool {
+	limit := a.set.cfg.Receivers().LeafLimit(a.Name)
+	return limit > 0 && size > limit
+}
+
+// CheckLeaf implements consumer.Receivers.
+func (a *Account) CheckLeaf(inbox string, size int) error {
+	receivers := a.set.cfg.Receivers()
+	if !a.ExceedsLeafLimit(size) || !receivers.BehindLeaf(a.Name, inbox) {
+		return nil
+	}
+	return fmt.Errorf("%d bytes exceed the %d bytes that a leafnode connection carries; connect to a node directly, or "+
+		"raise max_payload on the leafnodes and --nats-max-payload on the nodes", size, receivers.LeafLimit(a.Name))
 }
 
 // Received implements consumer.Receivers.

@@ -73,8 +73,8 @@ func (p *plan) planUplinks() error {
 	}
 	return f.rejectFirst([]rule{
 		{
-			c.UplinkMaxPayload > 0 && !p.hasUplinks(), "leafnodes.remotes",
-			"--nats-max-payload applies to an uplink, but there is none; add one, or remove the flag",
+			c.UplinkMaxPayload > 0 && !p.hasUplinks() && !f.acceptsLeafnodes(), "leafnodes.remotes",
+			"--nats-max-payload applies to an uplink or a leafnode listener, but there is none; add one, or remove the flag",
 		},
 		{
 			f.opts.MaxPayload > 0 && int(f.opts.MaxPayload) < c.UplinkMaxPayload, "max_payload",

@@ -24,6 +24,7 @@ type Receivers struct {
 	hub *Hub
 	// Offsets within an account, a match result, a subscription, a connection and a route.
 	sublist, plain, queues, client, count, lock, kind, route, remote, options, subject, host, port uintptr
+	fromLeaf, origin                                                                               uintptr
 }
 
 // NewReceivers returns an error if this release of nats-server lacks one of the fields.
@@ -55,6 +56,8 @@ func (h *Hub) NewReceivers() (*Receivers, error) {
 	r.kind, _ = offset(client, "kind", "int")
 	r.options, _ = offset(client, "opts", "server.ClientOpts")
 	r.subject, _ = offset(subscription, "subject", "[]uint8")
+	r.fromLeaf, _ = offset(subscription, "leaf", "bool")
+	r.origin, _ = offset(subscription, "origin", "[]uint8")
 	r.host, _ = offset(client, "host", "string")
 	r.port, _ = offset(client, "port", "uint16")
 	r.route, route = offset(client, "route", "*server.route")
@@ -89,6 +92,32 @@ func (r *Receivers) Find(account, subject string) (subscription any, reachable b
 		return queues[0][0], true
 	}
 	return nil, len(plain)+len(queues) > 0
+}
+
+// LeafLimit returns the size of the largest message that the leafnodes of an account accept, or 0 if the hub accepts no
+// leafnodes. A leafnode does not announce its max_payload, and closes its connection at a larger message.
+func (r *Receivers) LeafLimit(account string) int {
+	p := r.hub.plan
+	if !p.file.acceptsLeafnodes() || p.file.hasUplink(account) { // the limit of an uplink applies to every message
+		return 0
+	}
+	return cmp.Or(p.cfg.UplinkMaxPayload, server.MAX_PAYLOAD_SIZE)
+}
+
+// BehindLeaf reports whether a message to an inbox would cross a leafnode connection of this server or of another node.
+//
+//nolint:gosec // the offsets were checked by NewReceivers
+func (r *Receivers) BehindLeaf(account, inbox string) bool {
+	a, err := r.hub.srv.LookupAccount(account)
+	if err != nil {
+		return false
+	}
+	result := unsafe.Pointer((*at[*server.Sublist](unsafe.Pointer(a), r.sublist)).Match(inbox))
+	return slices.ContainsFunc(*at[[]unsafe.Pointer](result, r.plain), func(sub unsafe.Pointer) bool {
+		isDirect := *at[int](*at[unsafe.Pointer](sub, r.client), r.kind) == server.LEAF
+		isRouted := *at[bool](sub, r.fromLeaf) || len(*at[[]byte](sub, r.origin)) > 0
+		return isDirect || isRouted
+	})
 }
 
 // Received returns how many messages the server has passed to a subscription, which may have ended.

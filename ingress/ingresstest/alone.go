@@ -89,6 +89,8 @@ func (Alone) Backlog(context.Context) (int, map[string][]string) { return 4 << 2
 type UncountedReceivers struct{}
 
 func (UncountedReceivers) Find(_, _ string) (subscription any, reachable bool) { return nil, true }
+func (UncountedReceivers) LeafLimit(string) int                                { return 0 }
+func (UncountedReceivers) BehindLeaf(_, _ string) bool                         { return false }
 func (UncountedReceivers) Received(any) uint64                                 { return 0 }
 func (UncountedReceivers) Server(any) (id string, routed bool)                 { return "", false }
 func (UncountedReceivers) Name(any) string                                     { return "" }

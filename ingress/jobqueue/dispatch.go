@@ -91,6 +91,10 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 		if j.asciiHeaders {
 			m = jobs.WithASCIIHeaders(m)
 		}
+		if j.putOffIfTooLarge(m, now) {
+			j.delivery.JobsChanged()
+			return a, true
+		}
 		a = deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending}
 		return a, false
 	case jobs.Unfinished:

@@ -26,6 +26,10 @@ const (
 	hdrUnreadable = "X-Holdfast-Unreadable"
 	// maxUnreadableText is how many bytes of that are kept.
 	maxUnreadableText = 1 << 10
+	// tooLargePrefix begins the stored cause of a job that is put off for its size.
+	tooLargePrefix = "the delivery's "
+	// addedHeaderRoom covers the headers that a delivery gets for its pull.
+	addedHeaderRoom = 256
 	// stuckAfter is how long a job must have been put off before the metrics count it. Shorter delays are normal while old
 	// and new code run together.
 	stuckAfter = 30 * time.Second
@@ -94,6 +98,20 @@ func (j *jobConsumer) routeToWorker(m *record.Message, job *jobs.Job, now int64)
 	return false
 }
 
+// putOffIfTooLarge is called for the delivery m of the job that the scheduler has just offered. It keeps the delivery from
+// the workers whose leafnode connections it would close. If no other worker is free, it puts the job off and returns true.
+func (j *jobConsumer) putOffIfTooLarge(m *record.Message, now int64) bool {
+	size := len(m.Header) + len(m.Payload) + addedHeaderRoom
+	if !j.queue.sender.ExceedsLeafLimit(size) {
+		return false
+	}
+	err := j.delivery.ChooseReceiver(func(reply string) error { return j.queue.sender.CheckLeaf(reply, size) }, now)
+	if err != nil {
+		j.putOff(&j.peeked, journal.PutOff{Unreadable: tooLargePrefix + err.Error()}, now)
+	}
+	return err != nil
+}
+
 // putOff delays a job that is not running, because no code can run it now.
 func (j *jobConsumer) putOff(job *jobs.Job, why journal.PutOff, now int64) {
 	due, age := j.queue.journals.PutOff(job.Seq, why, now, rand.Int64N)
@@ -118,6 +136,9 @@ func (j *jobConsumer) describePutOff(info *jsapi.JobInfo) {
 			need := needs[len(needs)-1]
 			text = fmt.Sprintf("no free worker had version %d or higher of %q", need.version, need.task)
 		}
+	}
+	if strings.HasPrefix(text, tooLargePrefix) {
+		hold = jsapi.HeldByLeafnode
 	}
 	if hold == jsapi.HeldByNoHandler {
 		task, _, _ := declare.SplitSubject(j.queue.stream.Config(), info.Subject)

@@ -40,6 +40,8 @@ const (
 	// not read its saved state. JobInfo.PutOff has the details.
 	HeldByVersion    JobHold = "version"
 	HeldByUnreadable JobHold = "unreadable"
+	// HeldByLeafnode means that the job is too large for the leafnode connections of the free workers.
+	HeldByLeafnode JobHold = "leafnode"
 	// HeldByNoHandler means that the last worker returned the job, because it does not know its task or an argument.
 	HeldByNoHandler JobHold = "no_handler"
 	// HeldByChildren means that a failure job waits until the descendants of the job Holder have stopped.

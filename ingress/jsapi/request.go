@@ -158,6 +158,9 @@ func (v Verb) tableRow() *verbRow {
 	return &verbRows[v]
 }
 
+// IsJobCall reports whether the verb belongs to the API of jobs, which JetStream does not have.
+func (v Verb) IsJobCall() bool { return strings.HasPrefix(v.tableRow().name, "JOB.") }
+
 // String returns the verb's subject below the prefix, "unknown" for VerbUnknown.
 func (v Verb) String() string {
 	if name := v.tableRow().name; name != "" {

@@ -102,6 +102,10 @@ type Receivers interface {
 	// Find reports whether a message to subject may reach anybody. The subscription is comparable, and nil if its
 	// messages cannot be counted.
 	Find(account, subject string) (subscription any, reachable bool)
+	// LeafLimit returns the largest message that the leafnodes of an account accept, or 0 if it has none.
+	LeafLimit(account string) int
+	// BehindLeaf reports whether a message to an inbox would cross the connection of such a leafnode.
+	BehindLeaf(account, inbox string) bool
 	// Received returns how many messages the hub has passed to a subscription, which may have ended.
 	Received(subscription any) uint64
 	// Server returns the ID of the hub of a subscription's client, and whether that is behind a route.

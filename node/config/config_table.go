@@ -54,7 +54,7 @@ type Config struct {
 	NATSLeafURL string `name:"nats-leaf-url" env:"HOLDFAST_NATS_LEAF_URL" placeholder:"URL,…" help:"Serve the clients of existing NATS servers: their leafnode listeners, nats:// or tls://, with user:password@ if needed." group:"NATS"`
 	NATSCreds   string `name:"nats-creds" env:"HOLDFAST_NATS_CREDS" placeholder:"FILE" help:"The .creds file for --nats-leaf-url." group:"NATS"`
 	// NATSMaxPayload is hub.Config.UplinkMaxPayload, and JSDomain is hub.Config.Domain.
-	NATSMaxPayload int    `name:"nats-max-payload" env:"HOLDFAST_NATS_MAX_PAYLOAD" placeholder:"BYTES" help:"Largest message that the account on those servers accepts (default 1MiB)." group:"NATS"`
+	NATSMaxPayload int    `name:"nats-max-payload" env:"HOLDFAST_NATS_MAX_PAYLOAD" placeholder:"BYTES" help:"Largest message that the account on those servers accepts, or on the leafnodes that connect to this cluster (default 1MiB)." group:"NATS"`
 	JSDomain       string `name:"js-domain" env:"HOLDFAST_JS_DOMAIN" placeholder:"NAME" help:"JetStream domain of this cluster. Must be the same on all nodes. Default with --nats-leaf-url: holdfast." group:"NATS"`
 
 	// Bind is the host of the client, Raft, gossip and route listeners; empty means loopback. It applies to each

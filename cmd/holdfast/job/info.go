@@ -293,6 +293,8 @@ func explainOtherHold(job *jsapi.JobInfo) string {
 		return fmt.Sprintf("It is the failure task of job %d, and waits for that job's descendants to stop.", job.Holder)
 	case jsapi.HeldByVersion:
 		return "It is put off until a worker with its version is free. After a rollback, deploy at least that version."
+	case jsapi.HeldByLeafnode:
+		return "It is put off, because it is too large for the leafnode connections of the free workers."
 	case jsapi.HeldByNoHandler:
 		return "No worker knows its task, or one of its arguments. Check the name, or deploy the handler."
 	case jsapi.HeldByUnreadable:

@@ -10,6 +10,10 @@ const receiptDelay = 5 * time.Millisecond
 type Receivers interface {
 	// FindReceiver reports whether a message may reach anybody. The subscription is nil if it cannot be counted.
 	FindReceiver(inbox string) (subscription any, reachable bool)
+	// ExceedsLeafLimit reports whether a message of a size is too large for the account's leafnodes.
+	ExceedsLeafLimit(size int) bool
+	// CheckLeaf returns an error if a message of a size would close a leafnode connection on its way to an inbox.
+	CheckLeaf(inbox string, size int) error
 	// Received returns how many messages the hub has passed to a subscription.
 	Received(subscription any) uint64
 	// ReceiverName returns the name of a subscription's connection, where known.

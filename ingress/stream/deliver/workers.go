@@ -74,6 +74,7 @@ type jobPulls struct {
 
 	workflows bool
 	match     func(versions string) bool // nil for any
+	passes    func(reply string) bool    // nil for any
 }
 
 func (c jobPulls) WithVersions(match func(versions string) bool) workerPulls { //nolint:ireturn // the interface's method
@@ -82,7 +83,7 @@ func (c jobPulls) WithVersions(match func(versions string) bool) workerPulls { /
 }
 
 func (c jobPulls) includes(r *request) bool {
-	return (r.workflows || !c.workflows) && (c.match == nil || c.match(r.versions))
+	return (r.workflows || !c.workflows) && (c.match == nil || c.match(r.versions)) && (c.passes == nil || c.passes(r.reply))
 }
 
 func (c jobPulls) Count() (supporting, others int) {
@@ -104,6 +105,26 @@ func (c jobPulls) Choose(accept func(worker uint64) bool, now int64) bool {
 		}
 	}
 	return false
+}
+
+// ChooseReceiver gives the delivery that a JobSource is about to return from Peek to a request whose reply subject passes a
+// check. It keeps a request that the source has chosen already. If no request is left, it returns the check's error.
+func (c *Consumer) ChooseReceiver(check func(reply string) error, now int64) (err error) {
+	queue := c.ensureRequests()
+	if c.jobs.chosen != 0 {
+		return check(queue.at(0).reply)
+	}
+	for i := 0; i < queue.count && err == nil; i++ {
+		err = check(queue.at(i).reply)
+	}
+	if err == nil {
+		return nil
+	}
+	passing := jobPulls{Consumer: c, passes: func(reply string) bool { return check(reply) == nil }}
+	if passing.Choose(func(uint64) bool { return true }, now) {
+		return nil
+	}
+	return err
 }
 
 func (c jobPulls) Next() (worker uint64, name string) {

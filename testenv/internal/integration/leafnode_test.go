@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/node"
@@ -40,12 +41,23 @@ func startWithFile(t *testing.T, size int, text string) *testcluster.Cluster {
 	}})
 }
 
-func startJetStream(t *testing.T, text string) *server.Server {
+func natsOptions(t *testing.T, text string) *server.Options {
 	t.Helper()
 	opts, err := server.ProcessConfigFile(natsFile(t, text))
 	noError(t, err)
 	opts.Host, opts.Port, opts.NoSigs, opts.NoLog = "127.0.0.1", server.RANDOM_PORT, true, true
+	return opts
+}
+
+func startJetStream(t *testing.T, text string) *server.Server {
+	t.Helper()
+	opts := natsOptions(t, text)
 	opts.JetStream, opts.StoreDir = true, t.TempDir()
+	return startNATS(t, opts)
+}
+
+func startNATS(t *testing.T, opts *server.Options) *server.Server {
+	t.Helper()
 	srv, err := server.NewServer(opts)
 	noError(t, err)
 	srv.Start()
@@ -142,4 +154,52 @@ func TestAWorkerWithShortPermissionsAcksBesideALeafnodeListener(t *testing.T) {
 		t.Errorf("the ack subject %s is short", m.Reply())
 	}
 	noError(t, m.DoubleAck(ctx))
+}
+
+func TestAJobIsNotSentOverALeafnodeConnectionThatIsTooSmall(t *testing.T) {
+	t.Parallel()
+	ctx := bounded(t)
+	g := newLinked(t, func(cfg *node.Config) { cfg.Groups, cfg.JSDomain = 1, "hf" })
+	g.bootstrap("n1", "n2", "n3")
+	direct := g.client("n1").Conn()
+	request := func(nc *nats.Conn, subject, body string) *nats.Msg {
+		t.Helper()
+		reply, err := nc.RequestWithContext(ctx, subject, []byte(body))
+		noError(t, err)
+		return reply
+	}
+	large := strings.Repeat("x", 2_000_000)
+	for i, id := range []string{"n1", "n2", "n3"} { // one of them is the leader, and the others are behind routes
+		queue := fmt.Sprint("Q", i)
+		leaf := startNATS(t, natsOptions(t, fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://127.0.0.1:%d" }] }`, g.leafs[id])))
+		worker := testcluster.Connect(t, leaf.ClientURL()).Conn()
+		request(direct, "$JS.API.JOB.DECLARE."+queue, "")
+		for _, payload := range []string{large, "small"} {
+			request(direct, strings.ToLower(queue)+".task", payload)
+		}
+		poll.Until(t, func() error {
+			_, err := worker.Request("$JS.hf.API.STREAM.INFO."+queue, nil, time.Second)
+			return err
+		})
+		pull, info := "$JS.hf.API.CONSUMER.MSG.NEXT."+queue+".workers", "$JS.hf.API.JOB.INFO."+queue
+		if job := request(worker, pull, `{"batch":1}`); string(job.Data) != "small" {
+			t.Fatalf("got %.100q, want the small job", job.Data)
+		}
+		_, err := worker.Subscribe("waiting", func(*nats.Msg) {})
+		noError(t, err)
+		noError(t, worker.PublishRequest(pull, "waiting", []byte(`{"batch":1}`)))
+		poll.For(t, "the cause in the job's info", func() bool {
+			text := string(request(worker, info, `{"seq":1}`).Data)
+			return strings.Contains(text, `"held_by":"leafnode"`) && strings.Contains(text, "--nats-max-payload")
+		})
+		if reply := request(worker, info, `{"seq":1,"data":true}`); !strings.Contains(string(reply.Data), `"err_code":10054`) {
+			t.Errorf("a large reply was answered with %.200s", reply.Data)
+		}
+		job := request(direct, pull, `{"batch":1}`)
+		meta, err := job.Metadata()
+		noError(t, err)
+		if len(job.Data) != len(large) || meta.NumDelivered != 1 {
+			t.Errorf("the direct worker got %d bytes in attempt %d", len(job.Data), meta.NumDelivered)
+		}
+	}
 }

@@ -153,6 +153,7 @@ export function situation(queue, job) {
   if (job.held_by === "failed_job" && job.holder) return ["Waits for the last lease of ", jobLink(queue, job.holder), " to end"];
   if (job.held_by === "children" && job.holder) return ["Waits until the descendants of ", jobLink(queue, job.holder), " have stopped"];
   if (job.held_by === "version") return ["Put off until a worker with its version is free", job.put_off && ": ", job.put_off && name(job.put_off)];
+  if (job.held_by === "leafnode") return ["Put off, because it is too large for the free workers", job.put_off && ": ", job.put_off && name(job.put_off)];
   if (job.held_by === "unreadable") {
     return ["Put off until a rollback or a fix, because a worker's code cannot read it", job.put_off && ": ", job.put_off && name(job.put_off),
       ". If its data is bad, cancel it, which runs its failure task"];
